@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 
@@ -65,9 +66,11 @@ func (a *app) rollbackReplay(ctx context.Context, f *replayFlags, addr, name str
 		if err != nil {
 			return err
 		}
+		lookFrom := int64(math.MaxInt64)
 		for _, kept := range ranges {
 			if kept.GetName() == name && lacksBeginning(st, kept) {
 				a.sayLacksBeginning(addr, kept)
+				lookFrom = earliestReplay(st, kept)
 			}
 		}
 		master, err := c.FindMaster(ctx)
@@ -80,14 +83,11 @@ func (a *app) rollbackReplay(ctx context.Context, f *replayFlags, addr, name str
 		}
 		defer func() { _ = m.Close() }() // nothing is lost by a failed goodbye
 		r := &replayer{
-			a: a, f: f, master: master, reader: m.Reader(), have: map[string]bool{},
+			a: a, f: f, master: master, client: m, reader: m.Reader(), have: map[string]bool{},
 			producer: m.Producer(client.ProducerOptions{}),
 			origin:   fmt.Sprintf("%s/%d/rollback/%s", st.GetBrokerName(), st.GetNodeId(), name),
 		}
-		if r.firstOffset, err = firstOffsetOf(ctx, m, master); err != nil {
-			return err
-		}
-		if err := r.survey(ctx, admin, name); err != nil {
+		if err := r.survey(ctx, admin, name, lookFrom); err != nil {
 			return err
 		}
 		if err := r.confirm(); err != nil {
@@ -98,6 +98,17 @@ func (a *app) rollbackReplay(ctx context.Context, f *replayFlags, addr, name str
 		}
 		return r.end(err)
 	})
+}
+
+// earliestReplay returns the first offset at which the master can have a replayed message of a range that lacks its
+// beginning. The master's log may have ended before that range, but each replay follows the truncating epoch's start.
+func earliestReplay(st *client.NodeStatus, kept *client.Rollback) int64 {
+	for _, e := range st.GetEpochs() {
+		if e.GetEpoch() >= kept.GetEpoch() {
+			return min(e.GetStartOffset(), kept.GetFromOffset())
+		}
+	}
+	return 0
 }
 
 func firstOffsetOf(ctx context.Context, c *client.Client, addr string) (int64, error) {
@@ -115,6 +126,7 @@ type replayer struct {
 	f        *replayFlags
 	origin   string
 	master   string
+	client   *client.Client // of the master
 	reader   *client.Reader
 	producer *client.Producer
 	// firstOffset is where the master's local log begins.
@@ -127,15 +139,14 @@ type replayer struct {
 	refused    []string
 }
 
-// survey reads the range once: how many messages there are, and which of them the master has.
-func (r *replayer) survey(ctx context.Context, admin *client.Admin, name string) error {
-	keys, topics, from := map[string]bool{}, map[string]bool{}, int64(-1)
+// survey reads the range once: how many messages there are, and which of them the master has. It searches the
+// master's log from the offset from, or from the first kept message if that is earlier.
+func (r *replayer) survey(ctx context.Context, admin *client.Admin, name string, from int64) error {
+	keys, topics := map[string]bool{}, map[string]bool{}
 	var order []string
 	err := admin.ReadRollback(ctx, name, func(m *client.StoredMessage) error {
 		r.kept++
-		if from < 0 {
-			from = m.GetOffset()
-		}
+		from = min(from, m.GetOffset())
 		key := m.GetMessage().GetProperties()[propUniqKey]
 		if m.GetMessage().GetProperties()["TIMER_DEL_UNIQKEY"] != "" && key != "" {
 			r.have[key] = true // it was recalled
@@ -159,6 +170,10 @@ func (r *replayer) survey(ctx context.Context, admin *client.Admin, name string)
 		}
 		queues, err := r.reader.Queues(ctx, topic)
 		if err != nil {
+			return err
+		}
+		// This is asked after the queues, because retention may remove a file at any time.
+		if r.firstOffset, err = firstOffsetOf(ctx, r.client, r.master); err != nil {
 			return err
 		}
 		for _, q := range queues {
