@@ -20,16 +20,23 @@ func hasLongRetention(ctx context.Context, s *site) {
 	must.Hold(strings.Contains(topics, `"8760"`), "no topic is kept for a year:\n%s", topics)
 }
 
-// ageMessages sends until the first file has left all disks, so that only the archive has the first messages.
+// ageMessages leaves the first messages only in the archive.
 func ageMessages(ctx context.Context, s *site) {
+	s.outrunDisks(ctx)
+	hasInvoices(ctx, s)
+}
+
+// outrunDisks sends until the present messages have left the disks of the main site.
+func (s *site) outrunDisks(ctx context.Context) {
+	const files = "/var/lib/tandem/commitlog/"
+	status := s.statusOf(ctx, s.master(ctx))
+	last := fmt.Sprintf("%020d", status.GetWatermarks().GetWrittenOffset()/status.GetFileSize()*status.GetFileSize())
 	s.host(workstation).shell(ctx, "head -c 500000 /dev/zero | tandemctl put --topic filler -q --count 56", 0)
-	s.eventually(ctx, "the removal of the first file", func(context.Context) {
-		for _, name := range s.nodes() {
-			first := must.Get(filepath.Glob(s.host(name).file("/var/lib/tandem/commitlog/" + strings.Repeat("0", 20))))
-			must.Hold(len(first) == 0, "%s still has it", name)
+	s.eventually(ctx, "the removal of the file "+last, func(context.Context) {
+		for _, name := range mainSite() {
+			must.Hold(len(must.Get(filepath.Glob(s.host(name).file(files+last)))) == 0, "%s still has it", name)
 		}
 	})
-	hasInvoices(ctx, s)
 }
 
 // awaitArchive waits until the archive has the present state. A new consumer group makes a point due at once.
@@ -45,7 +52,11 @@ func awaitArchive(ctx context.Context, s *site) {
 // noteTime chooses the time to which the archive is restored.
 func noteTime(ctx context.Context, s *site) {
 	awaitArchive(ctx, s)
-	s.export("TIME=" + time.Now().UTC().Format("2006-01-02T15:04:05.000Z"))
+	s.exportTime("TIME")
+}
+
+func (s *site) exportTime(variable string) {
+	s.export(variable + "=" + time.Now().UTC().Format("2006-01-02T15:04:05.000Z"))
 }
 
 // deleteInvoices is the mistake that a restore undoes. The message before it must not come back.
@@ -138,9 +149,13 @@ func (s *site) epochOf(ctx context.Context, host string) string {
 	return fmt.Sprintf("%016x", epochs[len(epochs)-1].GetId())
 }
 
-func noteStandbysEpoch(ctx context.Context, s *site) {
+func reportsOtherMaster(ctx context.Context, s *site) {
+	s.awaitFailure(ctx, "status", "ARCHIVE_OTHER_MASTER")
+}
+
+func noteMastersEpoch(ctx context.Context, s *site) {
 	awaitArchive(ctx, s)
-	s.export("EPOCH=" + s.epochOf(ctx, standbyHost))
+	s.export("EPOCH=" + s.epochOf(ctx, s.master(ctx)))
 }
 
 // hasOneHistory demands that a restore needs no choice, and follows the master.

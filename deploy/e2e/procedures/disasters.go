@@ -67,6 +67,11 @@ func disasterProcedures() (all []procedure) {
 			{name: "switch-sites", setup: protected, task: planned},
 			{name: "lose-site", setup: protected, task: p.losses(), sendsMayFail: nodesAreDown},
 			{name: "restore", setup: protected, task: p.restores(), sendsMayFail: nodesAreDown},
+			{name: "resend", setup: protected, task: p.resends(), sendsMayFail: nodesAreDown},
+			{name: "repair", setup: protected, task: p.repairs()},
+			{name: "two-groups", setup: protected, isIdle: true, task: []section{
+				newSection(zonesPage, servesBothGroups, "Several broker groups").after(addSecondGroup),
+			}},
 			p.upgrade(),
 		} {
 			if one.form = form; form == servicesForm {
@@ -112,25 +117,62 @@ func (p protection) losses() []section {
 	serveAtStandby := inTurn(crashMainSite, hasInvoices, pointApplications(standbyHost))
 	return []section{
 		lose(sendAtMainSite, serveAtStandby),
-		newSection(archivePage, hasOneHistory, "Choose between two histories").after(noteStandbysEpoch),
+		newSection(archivePage, hasOneHistory, "Choose between two histories").after(noteMastersEpoch),
 		newSection(zonesPage, inTurn(isMaster("mq-0"), p.healthy, pointApplications(mainSite()...)),
 			"Return to the main site"),
+		replay(),
 		lose(fenceMainSite), // This promotion is a mistake.
 		newSection(zonesPage, inTurn(p.healthy, resumeSends), "Lift a fence"),
 		lose(serveAtStandby),
 		newSection(zonesPage, inTurn(isWell, hasInvoices), "Stay at the second site"),
+		newSection(zonesPage, inTurn(hasInvoices, hasSecondNode), "Add nodes at the second site"),
+	}
+}
+
+func replay() section {
+	return newSection(zonesPage, hasReplayedOnce, "Resend truncated messages").after(noteKeptRange)
+}
+
+// resends bring back what a site has confirmed in vain: first the main site, and then the standby.
+func (p protection) resends() []section {
+	return []section{
+		newSection(zonesPage, inTurn(outrunDisksAtMainSite, sendAtMainSite, crashMainSite, hasInvoices),
+			"When the site is lost").after(separateSites),
+		newSection(archivePage, hasOneHistory, "Choose between two histories").after(noteMastersEpoch),
+		newSection(zonesPage, p.healthy, "Return to the main site"),
+		newSection(zonesPage, hasAbandonedInvoice, "Resend messages that only the archive has").
+			after(noteAbandonedEpoch),
+		newSection(archivePage, hasNoPin, "Remove a pin"),
+		replay(),
+		newSection(zonesPage, p.healthy, "Lift a fence").after(deposeMainSite),
+		replay(),
+		newSection(zonesPage, inTurn(isMaster("mq-0"), p.healthy, resumeSends), "Switch back").
+			after(inTurn(deposeMainSite, rejoinMainSite)),
+	}
+}
+
+func (p protection) repairs() []section {
+	return []section{
+		newSection(archivePage, inTurn(isRepaired, p.healthy), "Find lost and damaged messages").after(damageInvoice),
+		p.archiveDrill(),
+		newSection(archivePage, inTurn(p.layout.check, hasGivenUpArchive), "Give up lost objects").
+			after(inTurn(loseObjects, returnObjects, readOldMessages, loseObjects)),
 	}
 }
 
 func (p protection) restores() []section {
 	restored := inTurn(p.healthy, resumeSends)
-	settle := inTurn(pauseSends, p.layout.check)
+	settle := inTurn(pauseSends, promote("mq-0"), p.layout.check)
 	return []section{
-		newSection(archivePage, restored, "Restore").after(inTurn(pauseSends, noteTime, deleteInvoices)),
+		newSection(archivePage, inTurn(replaceOutdatedStandby, restored), "Restore").
+			after(inTurn(pauseSends, noteTime, deleteInvoices)),
 		p.backup.after(inTurn(pauseSends, removeBackup)),
 		newSection(backupPage, restored, "Restore a broker group").after(deleteInvoices),
 		newSection(backupPage, p.layout.check, "Snapshots of a data directory").after(settle),
-		newSection(backupPage, restored, "Restore a snapshot").after(deleteInvoices),
+		newSection(backupPage, inTurn(hasInvoices, resumeSends, reportsOtherMaster), "Restore a snapshot").
+			after(inTurn(promote("mq-1"), p.layout.check, promote("mq-0"), p.layout.check, deleteInvoices)),
+		newSection(archivePage, p.healthy, "Choose between two histories").after(noteMastersEpoch),
+		newSection(archivePage, inTurn(p.layout.check, hasGivenUpArchive), "Delete an old log").after(noteLogs),
 	}
 }
 

@@ -18,6 +18,8 @@ type procedure struct {
 	// fromRelease5 says that the setup installs that release.
 	fromRelease5 bool
 	isLedger     bool
+	// isIdle says that no applications run. Their account of messages covers only one broker group.
+	isIdle bool
 	// form is set if the pages cover both forms. Such a procedure also has a machine for a standby.
 	form string
 	// sendsMayFail gives the reason why applications may see errors. Without one, no send may fail.

@@ -36,6 +36,8 @@ type protectedState struct {
 	hasGivenUp bool
 	// objects are the files of the archive before a drill.
 	objects []string
+	// truncated is the last invoice that a master has confirmed while the other site did not copy it.
+	truncated struct{ invoice, host string }
 	// switchPauses has the longest time without a confirmed send in each planned switch.
 	switchPauses []time.Duration
 }
@@ -83,6 +85,16 @@ func (s *site) succeed(ctx context.Context, line string) (output string) {
 	return output
 }
 
+// demandFailure demands that a command fails, and names this cause.
+func (s *site) demandFailure(ctx context.Context, line, cause string) {
+	output := s.host(spareHost).shell(ctx, "if tandemctl "+line+"; then exit 1; fi", 0)
+	must.Hold(strings.Contains(output, cause), "tandemctl %s does not name %s:\n%s", line, cause, output)
+}
+
+func (s *site) awaitFailure(ctx context.Context, line, cause string) {
+	s.eventually(ctx, cause, func(ctx context.Context) { s.demandFailure(ctx, line, cause) })
+}
+
 // dial returns a client of the storages on some machines, which the caller closes.
 func (s *site) dial(ctx context.Context, hosts ...string) *client.Client {
 	options := client.Options{Addresses: withPort(hosts, "10911")}
@@ -127,10 +139,14 @@ func hasInvoices(ctx context.Context, s *site) {
 
 // demandBilling lets the consumer group billing go on at some addresses, where it must get these invoices next.
 func (s *site) demandBilling(ctx context.Context, addresses string, wanted []string) {
+	s.demandConsumed(ctx, "billing", addresses, wanted)
+}
+
+func (s *site) demandConsumed(ctx context.Context, group, addresses string, wanted []string) {
 	ctx, cancel := context.WithTimeout(ctx, s.limit.Patience)
 	defer cancel()
-	line := fmt.Sprintf("consume --topic invoices --group billing --raw --max %d --addr %s", len(wanted), addresses)
-	demandInvoices(must.Get(s.tandemctl(ctx, line+" --ordered")), wanted)
+	line := fmt.Sprintf("consume --topic invoices --group %s --raw --max %d --addr %s", group, len(wanted), addresses)
+	demandInvoices(must.Get(s.tandemctl(ctx, line+" --ordered --broker broker-a")), wanted)
 }
 
 func demandInvoices(output string, wanted []string) {

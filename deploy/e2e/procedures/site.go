@@ -136,7 +136,8 @@ func (s *site) follow(ctx context.Context, in instruction) {
 			say("%s: %v", name, step)
 			must.In(step.place, func() { output += s.do(ctx, s.host(name), in, step.text) })
 		}
-		if name == standbyHost { // A group does not wait for a standby that it does not know, but the reader does.
+		// A group does not wait for a standby that it does not know, but the reader does.
+		if name == standbyHost || name == secondStandbyHost {
 			s.awaitPorts(ctx)
 		}
 		fmt.Print(output)

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -92,16 +94,20 @@ func separateSites(ctx context.Context, s *site) {
 // sendAtMainSite lets the old master go on after the promotion, so that the archive has two histories.
 func sendAtMainSite(ctx context.Context, s *site) {
 	awaitArchive(ctx, s) // The standby announces itself meanwhile.
-	must.Get(s.tandemctl(ctx, "put --topic invoices invoice-of-the-old-site"))
+	s.sendInVain(ctx, s.master(ctx))
 	awaitArchive(ctx, s)
 }
 
-// crashMainSite also destroys the disk of one node.
+// crashMainSite also destroys the disk of one node, but spares the node whose messages are resent later.
 func crashMainSite(ctx context.Context, s *site) {
 	for _, name := range mainSite() {
 		s.host(name).crash()
 	}
-	s.host("mq-2").shell(ctx, "rm -r /var/lib/tandem/*", 0)
+	emptied := "mq-2"
+	if s.truncated.host == emptied {
+		emptied = "mq-1"
+	}
+	s.host(emptied).shell(ctx, "rm -r /var/lib/tandem/*", 0)
 	s.host(standbyHost).reconnect(ctx)
 }
 
@@ -112,6 +118,48 @@ func fenceMainSite(ctx context.Context, s *site) {
 			must.Hold(s.statusOf(ctx, name).GetSite().GetFenced(), "%s is not fenced", name)
 		}
 	})
+}
+
+// deposeMainSite promotes the standby while it reaches a serving master, which takes a further flag.
+func deposeMainSite(ctx context.Context, s *site) {
+	s.demandEqualLogs(ctx)
+	promote := fmt.Sprintf("promote %s:10911 --addr %[1]s:10911 --force --yes", standbyHost)
+	s.demandFailure(ctx, promote, "--depose")
+	must.Get(s.tandemctl(ctx, promote+" --depose"))
+	fenceMainSite(ctx, s)
+	s.sendInVain(ctx, standbyHost)
+}
+
+// rejoinMainSite lets the nodes copy the standby, whose last invoice therefore stays.
+func rejoinMainSite(ctx context.Context, s *site) {
+	must.Get(s.tandemctl(ctx, "standby rejoin mq-0:10911 --yes"))
+	s.invoices = append(s.invoices, s.truncated.invoice)
+	s.demandEqualLogs(ctx)
+	isMaster(standbyHost)(ctx, s)
+}
+
+// hasSecondNode demands that the former standby and its new slave are one healthy broker group.
+func hasSecondNode(ctx context.Context, s *site) {
+	status, nodes := s.succeed(ctx, "status"), []string{standbyHost, "mq-1"}
+	must.Hold(slices.Equal(found(storageRow, status), nodes) && slices.Equal(found(configSyncRow, status), nodes),
+		"the nodes are not %v\n%s", nodes, status)
+	s.demandEqualLogs(ctx)
+}
+
+// replaceOutdatedStandby gives the standby its data from before the only restore, and then empties it as advised.
+func replaceOutdatedStandby(ctx context.Context, s *site) {
+	h := s.host(standbyHost)
+	restartAfter := func(line string) {
+		h.crash()
+		h.shell(ctx, line, 0)
+		for _, u := range h.units {
+			u.start(ctx, 0)
+		}
+	}
+	restartAfter("rm -r /var/lib/tandem/*; cp -a /var/lib/tandem.*/* /var/lib/tandem")
+	s.awaitFailure(ctx, "status", "UNRELATED_LOG")
+	restartAfter("rm -r /var/lib/tandem/*")
+	s.awaitPorts(ctx)
 }
 
 // addStandbyOfRelease5 sets a standby up as the manual of that release says: it lists the nodes and itself, and the

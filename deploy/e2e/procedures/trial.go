@@ -51,7 +51,7 @@ func (t trial) play(ctx context.Context) (o outcome) {
 	s.form = p.form
 	err := must.Try(func() {
 		switch rest := s.setUp(ctx, p); {
-		case !t.WithApplications:
+		case !t.WithApplications || p.isIdle:
 			s.playSections(ctx, rest...)
 		case p.isLedger:
 			s.playUnderLedgerLoad(ctx, rest)
@@ -99,7 +99,7 @@ func (s *site) setUp(ctx context.Context, p procedure) []section {
 	if p.isLedger {
 		names = ledgerHosts()
 	} else if p.form != "" {
-		names = append(names, standbyHost)
+		names = append(names, standbyHost, secondStandbyHost)
 	}
 	for _, name := range append(names, workstation) {
 		s.hosts = append(s.hosts, newHost(ctx, network, name, s.Dir, s.Releases))
