@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
@@ -81,12 +82,25 @@ func isRepaired(ctx context.Context, s *site) {
 func loseObjects(ctx context.Context, s *site) {
 	s.host(spareHost).shell(ctx, "mkdir -p "+lostPacks+"; mv "+packFolder+"/0000000000[0-8]* "+lostPacks, 0)
 	s.demandFailure(ctx, verifyArchive, "has no such object")
-	// The present master has the invoices in its cache, so the next node takes over.
-	nodes := mainSite()
-	next := nodes[(slices.Index(nodes, s.master(ctx))+1)%len(nodes)]
-	promote(next)(ctx, s)
-	s.awaitFailure(ctx, readInvoices+" --addr "+next+":10911", "only in the archive")
+	s.emptyCaches(ctx)
+	s.awaitFailure(ctx, readInvoices, "only in the archive")
 	s.awaitFailure(ctx, "status", "ARCHIVE_OBJECT_MISSING")
+}
+
+// emptyCaches restarts the storages one by one, because they keep the blocks that they have read from the archive.
+func (s *site) emptyCaches(ctx context.Context) {
+	unit := "tandem"
+	if s.form == servicesForm {
+		unit = "tandem-storage"
+	}
+	for _, name := range s.order(ctx, instruction{hosts: mainSite(), masterLast: true}) {
+		s.host(name).systemctl(ctx, []string{"restart", unit})
+		s.awaitPorts(ctx)
+		s.eventually(ctx, "the return of "+name, func(ctx context.Context) {
+			status, _ := s.tandemctl(ctx, "status") // it may already report the missing objects
+			must.Hold(strings.Contains(status, "failover: ready"), "the status is\n%s", status)
+		})
+	}
 }
 
 func returnObjects(ctx context.Context, s *site) {
