@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"strconv"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -56,6 +57,16 @@ func End(span trace.Span, err error, options ...trace.SpanEndOption) {
 		Fail(span, errorType(err), err.Error())
 	}
 	span.End(options...)
+}
+
+// EndTime is the option that ends a span at an earlier time than now. Unlike trace.WithTimestamp, it keeps the span's
+// duration right if the machine's clock was set in between, and never makes it negative.
+func EndTime(span trace.Span, at time.Time) trace.SpanEndOption {
+	if recorded, ok := span.(interface{ StartTime() time.Time }); ok {
+		start := recorded.StartTime()
+		at = start.Add(max(at.Sub(start), 0)) // Sub uses the monotonic clock.
+	}
+	return trace.WithTimestamp(at)
 }
 
 // Fail gives a span the status ERROR. The reason, such as FLUSH_SLAVE_TIMEOUT, becomes the attribute error.type.

@@ -55,5 +55,5 @@ func (r *Retry[N]) TraceWaitSince(parent trace.Span, began time.Time, name strin
 	if reason := errdefs.ReasonOf(r.wait.cause); reason != "" {
 		span.SetAttributes(attribute.String("tandem.wait.reason", reason))
 	}
-	tracing.End(span, r.wait.failure, trace.WithTimestamp(r.wait.to))
+	tracing.End(span, r.wait.failure, tracing.EndTime(span, r.wait.to))
 }

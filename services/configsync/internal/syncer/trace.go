@@ -51,9 +51,10 @@ func (m *measurement) observe(recv func() (part, error)) func() (part, error) {
 
 // startOfPush returns when the fetch of a pushed transfer began. The master's time of sending makes a slow link
 // visible. It counts only within this node's wait, as clocks differ, and as a slow save before is no slow link.
+// That wait says nothing if this node's clock was set back meanwhile.
 func startOfPush(t *configsyncv1.TransferTrace, waitedSince, arrived time.Time) time.Time {
 	switch sent := t.GetSendTime().AsTime(); {
-	case t.GetSendTime() == nil || sent.After(arrived):
+	case t.GetSendTime() == nil || sent.After(arrived) || waitedSince.UnixNano() > arrived.UnixNano():
 		return arrived
 	case sent.Before(waitedSince):
 		return waitedSince

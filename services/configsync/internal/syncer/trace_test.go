@@ -24,6 +24,13 @@ func TestFetchBeginsWithinTheWaitWhateverTheMastersClockSays(t *testing.T) {
 	}
 }
 
+func TestFetchBeginsWithItsArrivalAfterTheClockWasSetBack(t *testing.T) {
+	trace := &configsyncv1.TransferTrace{SendTime: &timestamppb.Timestamp{Seconds: 15}}
+	if got := startOfPush(trace, time.Unix(1000, 0), time.Unix(20, 0)).Unix(); got != 20 {
+		t.Errorf("the transfer begins at %d, want 20", got)
+	}
+}
+
 func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 	spans := &spantest.Recorder{}
 	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
@@ -63,7 +62,7 @@ func (t Tracer) RecordFullSync(ctx context.Context, copies []Copy) {
 		bytes, err = bytes+c.Bytes, cmp.Or(err, c.Err)
 	}
 	span.SetAttributes(BytesKey.Int(bytes))
-	tracing.End(span, err, trace.WithTimestamp(last.Ended))
+	tracing.End(span, err, tracing.EndTime(span, last.Ended))
 }
 
 func (t Tracer) recordCopy(ctx context.Context, c Copy, about ...attribute.KeyValue) {
@@ -78,9 +77,9 @@ func (t Tracer) recordCopy(ctx context.Context, c Copy, about ...attribute.KeyVa
 	_, step := t.StepSince(ctx, c.Began, FetchSpan, about...)
 	step.SetAttributes(append(tracing.Server(c.Master), BytesKey.Int(c.Bytes))...)
 	if !c.Fetched.IsZero() {
-		step.End(trace.WithTimestamp(c.Fetched))
+		step.End(tracing.EndTime(step, c.Fetched))
 		_, step = t.StepSince(ctx, c.Fetched, SaveSpan, about...)
 	}
-	tracing.End(step, c.Err, trace.WithTimestamp(c.Ended))
-	tracing.End(span, c.Err, trace.WithTimestamp(c.Ended))
+	tracing.End(step, c.Err, tracing.EndTime(step, c.Ended))
+	tracing.End(span, c.Err, tracing.EndTime(span, c.Ended))
 }

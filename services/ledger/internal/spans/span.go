@@ -72,7 +72,7 @@ func (o *Observer) options(at time.Time, with []attribute.KeyValue) []trace.Span
 	}
 }
 
-func end(span trace.Span, at time.Time, err error) { tracing.End(span, err, trace.WithTimestamp(at)) }
+func end(span trace.Span, at time.Time, err error) { tracing.End(span, err, tracing.EndTime(span, at)) }
 
 func number[N ~int | ~int64](key attribute.Key, n N) attribute.KeyValue { return key.Int64(int64(n)) }
 

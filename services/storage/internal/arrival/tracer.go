@@ -101,12 +101,12 @@ func (t *Tracer) Observe(offset int64, v *record.View) {
 	if t.syncFlush {
 		t.step(ctx, "flush", at.written, at.confirmed)
 	}
-	span.End(trace.WithTimestamp(at.confirmed))
+	span.End(tracing.EndTime(span, at.confirmed))
 }
 
 func (t *Tracer) step(ctx context.Context, name string, from, to time.Time) context.Context {
 	ctx, span := t.tracer.Start(ctx, name, trace.WithTimestamp(from))
-	span.End(trace.WithTimestamp(to))
+	span.End(tracing.EndTime(span, to))
 	return ctx
 }
 

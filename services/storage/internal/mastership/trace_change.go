@@ -119,7 +119,7 @@ func (m *Manager) completeChange(ctx context.Context, start int64) {
 	}
 	ready := time.Now()
 	if m.log.Written().WaitUntil(ctx, start+1, ready.Add(writePatience)) != nil {
-		change.End(trace.WithTimestamp(ready))
+		change.End(tracing.EndTime(change, ready))
 		return
 	}
 	_, span := m.step(ctx, "wait for first write", trace.WithTimestamp(ready))

@@ -122,7 +122,7 @@ func (t *linkTrace) end(ctx context.Context, err error) {
 		_, span := tracing.StartStep(ctx, m.o.Tracer, step.name,
 			trace.WithTimestamp(step.began), trace.WithAttributes(step.attributes...))
 		if i+1 < len(t.steps) {
-			span.End(trace.WithTimestamp(t.steps[i+1].began))
+			span.End(tracing.EndTime(span, t.steps[i+1].began))
 		} else {
 			tracing.End(span, err)
 		}
