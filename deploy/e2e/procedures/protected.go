@@ -139,13 +139,13 @@ func hasInvoices(ctx context.Context, s *site) {
 
 // demandBilling lets the consumer group billing go on at some addresses, where it must get these invoices next.
 func (s *site) demandBilling(ctx context.Context, addresses string, wanted []string) {
-	s.demandConsumed(ctx, "billing", addresses, wanted)
+	s.demandConsumed(ctx, "--group billing", addresses, wanted)
 }
 
-func (s *site) demandConsumed(ctx context.Context, group, addresses string, wanted []string) {
+func (s *site) demandConsumed(ctx context.Context, flags, addresses string, wanted []string) {
 	ctx, cancel := context.WithTimeout(ctx, s.limit.Patience)
 	defer cancel()
-	line := fmt.Sprintf("consume --topic invoices --group %s --raw --max %d --addr %s", group, len(wanted), addresses)
+	line := fmt.Sprintf("consume --topic invoices %s --raw --max %d --addr %s", flags, len(wanted), addresses)
 	demandInvoices(must.Get(s.tandemctl(ctx, line+" --ordered --broker broker-a")), wanted)
 }
 

@@ -108,13 +108,10 @@ func returnObjects(ctx context.Context, s *site) {
 	inTurn(hasInvoices, isWell)(ctx, s)
 }
 
-// readOldMessages demands that a new consumer group gets to the archive by its attribute, and again by a reset.
+// readOldMessages demands that a new consumer group gets to the archive if it asks for that, and again by a reset.
 func readOldMessages(ctx context.Context, s *site) {
-	for _, line := range []string{
-		"group create audit --attribute consume.from=earliest",
-		"offset reset --group audit --topic invoices --to first --yes",
-	} {
-		must.Get(s.tandemctl(ctx, line))
-		s.demandConsumed(ctx, "audit", s.addresses(), s.invoices)
-	}
+	must.Get(s.tandemctl(ctx, "group create audit"))
+	s.demandConsumed(ctx, "--group audit --from first", s.addresses(), s.invoices)
+	must.Get(s.tandemctl(ctx, "offset reset --group audit --topic invoices --to first --yes"))
+	s.demandConsumed(ctx, "--group audit", s.addresses(), s.invoices)
 }
