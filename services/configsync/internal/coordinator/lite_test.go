@@ -248,6 +248,21 @@ func TestAnOperatorsResetReachesAnIdleLiteTopic(t *testing.T) {
 	})
 }
 
+func TestAnOperatorsResetReachesALiteTopicWithoutAnOffset(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a", "empty")
+		r.putLite("a", 1)
+		r.ack(r.expectLite("one", "a0")...)
+		inUse := r.c.LiteTopicsInUse("G", "T")
+		r.check(len(inUse) == 1 && inUse["a"], "%v are in use", inUse)
+		_, err := r.tables.ResetOffsets(r.t.Context(), []table.Reset{{Topic: rocketmq.LiteQueue("T", "a"), Group: "G"}})
+		r.must(err)
+		pass(2 * time.Second)
+		r.expectLite("one", "a0")
+	})
+}
+
 func TestSuspendingALiteTopicCountsNoAttempt(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()

@@ -33,6 +33,19 @@ func (c *Coordinator) LiteSubscriptions(group, parent string) (names []string) {
 	return names
 }
 
+// LiteTopicsInUse returns the lite topics of a parent in which a group may have progress that no offset shows yet.
+func (c *Coordinator) LiteTopicsInUse(group, parent string) map[string]bool {
+	names := map[string]bool{}
+	c.withLite(group, parent, func(lg *liteGroup) {
+		for topic := range lg.g.topics {
+			if of, name, isLite := rocketmq.SplitLiteQueue(topic); isLite && of == parent {
+				names[name] = true
+			}
+		}
+	})
+	return names
+}
+
 // DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
 func (c *Coordinator) DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag) {
 	c.withLite(group, parent, func(lg *liteGroup) {

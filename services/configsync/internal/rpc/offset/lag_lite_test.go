@@ -31,6 +31,7 @@ type liteWorld struct {
 	offsets    map[string]int64 // by key
 	topics     map[string]storage.LiteTopic
 	subscribed []string
+	inUse      map[string]bool
 	failure    error
 
 	lists, heads, visits int
@@ -107,6 +108,7 @@ func (*liteWorld) Account(_, _ string, at entry.QueueOffset, b storage.Bounds) (
 }
 
 func (w *liteWorld) LiteSubscriptions(_, _ string) []string                 { return w.subscribed }
+func (w *liteWorld) LiteTopicsInUse(_, _ string) map[string]bool            { return w.inUse }
 func (*liteWorld) DescribeLite(_, _ string, _ []*configsyncv1.LiteTopicLag) {}
 func (*liteWorld) WasReset(context.Context, table.Reset, uint32) []string   { return nil }
 
@@ -207,6 +209,21 @@ func TestAResetToATimeLeavesAbandonedLiteTopicsAlone(t *testing.T) {
 	_, err := s.Reset(t.Context(), &configsyncv1.ResetRequest{Group: "g", Topic: "chat", To: to})
 	if want := map[string]int64{liteKey("subscribed"): 2}; err != nil || !maps.Equal(w.offsets, want) {
 		t.Errorf("the offsets are %v (%v), want %v", w.offsets, err, want)
+	}
+}
+
+func TestAResetReachesALiteTopicBeforeItsFirstCommit(t *testing.T) {
+	for _, wildcard := range []bool{false, true} {
+		w, s := newLiteWorld(t, wildcard)
+		for _, name := range []string{"begun", "unread"} {
+			w.topics[name] = storage.LiteTopic{Bounds: storage.Bounds{Max: 2}}
+		}
+		w.inUse = map[string]bool{"begun": true}
+		to := &configsyncv1.ResetRequest_Earliest{Earliest: true}
+		_, err := s.Reset(t.Context(), &configsyncv1.ResetRequest{Group: "g", Topic: "chat", To: to})
+		if want := map[string]int64{liteKey("begun"): 0}; err != nil || !maps.Equal(w.offsets, want) {
+			t.Errorf("the offsets are %v (%v), want %v", w.offsets, err, want)
+		}
 	}
 }
 

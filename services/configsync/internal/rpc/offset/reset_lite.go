@@ -56,13 +56,15 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		return nil, err
 	}
 	parent, group := req.GetTopic(), req.GetGroup()
+	inUse := s.Coordinator.LiteTopicsInUse(group, parent) // This comes first, as a use ends only after its commit.
 	offsets := s.liteOffsets(parent, "", []string{group})[group]
 	topics, err := s.queues.LiteTopics(ctx, parent, "")
 	if err != nil {
 		return nil, err
 	}
 	if !req.GetLatest() && !s.liteGroupOf(group).Wildcard {
-		topics = onlyRead(topics, offsets, s.Coordinator.LiteSubscriptions(group, parent))
+		subscribed := s.Coordinator.LiteSubscriptions(group, parent)
+		topics = onlyRead(topics, offsets, slices.AppendSeq(subscribed, maps.Keys(inUse)))
 	}
 	targets, err := s.liteTargets(ctx, req, topics)
 	if err != nil {
@@ -75,7 +77,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 		at, known := offsets[name]
 		first, to := topics[name].Min, targets[name]
 		sum.OldOffset, sum.NewOffset = sum.GetOldOffset()+max(at.Offset, first), sum.GetNewOffset()+to
-		if known || to > first {
+		if known || inUse[name] || to > first {
 			rs = append(rs, table.Reset{Topic: rocketmq.LiteQueue(parent, name), Group: group, Offset: to})
 		}
 	}

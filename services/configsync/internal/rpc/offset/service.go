@@ -86,6 +86,8 @@ type Coordinator interface {
 	PulledTopics() map[string][]string
 	// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to.
 	LiteSubscriptions(group, parent string) []string
+	// LiteTopicsInUse returns the lite topics of a parent in which a group may have progress that no offset shows yet.
+	LiteTopicsInUse(group, parent string) map[string]bool
 	// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
 	DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag)
 	// Forget drops what it knows of where a group stands.
