@@ -60,8 +60,8 @@ type World struct {
 	// Bucket is nil without an archive.
 	Bucket *Bucket
 
-	// mu guards the state of all machines, services and processes. No goroutine waits while it holds mu.
-	mu         sync.Mutex
+	// mu guards the state of all machines, services and processes.
+	mu         wakeAllMutex
 	running    sync.WaitGroup
 	abandoned  bool
 	allListed  bool
