@@ -47,6 +47,17 @@ func (a *Admin) Status(ctx context.Context) (*NodeStatus, error) {
 	return st, nodes.Explain(err, a.n.Addr)
 }
 
+// Clock returns the time at the node. That is the zero time if the node runs release 5 or an earlier one.
+func (a *Admin) Clock(ctx context.Context) (time.Time, error) {
+	ctx, cancel := a.c.bounded(ctx)
+	defer cancel()
+	st, err := a.n.Admin.Status(ctx, &storagev1.StatusRequest{WithClock: true})
+	if st.GetClock() == nil {
+		return time.Time{}, nodes.Explain(err, a.n.Addr)
+	}
+	return st.GetClock().AsTime(), nil
+}
+
 // WatchStatus calls f with the status now and then every interval (100 ms to 1 h; 0: 1 s), until f returns an error, ctx ends
 // or the stream breaks.
 func (a *Admin) WatchStatus(ctx context.Context, interval time.Duration, f func(*NodeStatus) error) error {

@@ -151,7 +151,9 @@ func (LinkState) EnumDescriptor() ([]byte, []int) {
 }
 
 type StatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The response is to have the node's clock.
+	WithClock     bool `protobuf:"varint,1,opt,name=with_clock,json=withClock,proto3" json:"with_clock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -184,6 +186,13 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
 	return file_tandem_storage_v1_storage_admin_service_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *StatusRequest) GetWithClock() bool {
+	if x != nil {
+		return x.WithClock
+	}
+	return false
 }
 
 type Watermarks struct {
@@ -809,7 +818,9 @@ type StatusResponse struct {
 	RequiredAcks int32                  `protobuf:"varint,16,opt,name=required_acks,json=requiredAcks,proto3" json:"required_acks,omitempty"`
 	InSyncSlaves int32                  `protobuf:"varint,17,opt,name=in_sync_slaves,json=inSyncSlaves,proto3" json:"in_sync_slaves,omitempty"`
 	StartedAt    *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	Version      string                 `protobuf:"bytes,19,opt,name=version,proto3" json:"version,omitempty"`
+	// The time at the node. It is set only on request.
+	Clock   *timestamppb.Timestamp `protobuf:"bytes,91,opt,name=clock,proto3" json:"clock,omitempty"`
+	Version string                 `protobuf:"bytes,19,opt,name=version,proto3" json:"version,omitempty"`
 	// Free bytes of the disk that holds the log.
 	DiskFree int64 `protobuf:"varint,20,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"`
 	// Unset: none is known. A scrub finds what was not met yet.
@@ -1032,6 +1043,13 @@ func (x *StatusResponse) GetInSyncSlaves() int32 {
 func (x *StatusResponse) GetStartedAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetClock() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Clock
 	}
 	return nil
 }
@@ -3152,8 +3170,10 @@ var File_tandem_storage_v1_storage_admin_service_proto protoreflect.FileDescript
 
 const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\n" +
-	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a\x1ctandem/storage/v1/site.proto\x1a#tandem/storage/v1/tables_note.proto\"\x0f\n" +
-	"\rStatusRequest\"\xf6\x01\n" +
+	"-tandem/storage/v1/storage_admin_service.proto\x12\x11tandem.storage.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a#tandem/authz/v1/guard_service.proto\x1a\x1btandem/authz/v1/right.proto\x1a#tandem/cluster/v1/certificate.proto\x1a\x1ftandem/storage/v1/archive.proto\x1a\x1etandem/storage/v1/damage.proto\x1a(tandem/storage/v1/delivery_service.proto\x1a'tandem/storage/v1/message_service.proto\x1a+tandem/storage/v1/replication_service.proto\x1a!tandem/storage/v1/retention.proto\x1a\x1ctandem/storage/v1/site.proto\x1a#tandem/storage/v1/tables_note.proto\".\n" +
+	"\rStatusRequest\x12\x1d\n" +
+	"\n" +
+	"with_clock\x18\x01 \x01(\bR\twithClock\"\xf6\x01\n" +
 	"\n" +
 	"Watermarks\x12!\n" +
 	"\ffirst_offset\x18\x01 \x01(\x03R\vfirstOffset\x12%\n" +
@@ -3211,7 +3231,7 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"fromOffset\x12\x1b\n" +
 	"\tto_offset\x18\x02 \x01(\x03R\btoOffset\x12\x12\n" +
 	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x19\n" +
-	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xa1\x14\n" +
+	"\bfound_by\x18\x04 \x01(\tR\afoundBy\"\xd3\x14\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -3235,7 +3255,8 @@ const file_tandem_storage_v1_storage_admin_service_proto_rawDesc = "" +
 	"\rrequired_acks\x18\x10 \x01(\x05R\frequiredAcks\x12$\n" +
 	"\x0ein_sync_slaves\x18\x11 \x01(\x05R\finSyncSlaves\x129\n" +
 	"\n" +
-	"started_at\x18\x12 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12\x18\n" +
+	"started_at\x18\x12 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x120\n" +
+	"\x05clock\x18[ \x01(\v2\x1a.google.protobuf.TimestampR\x05clock\x12\x18\n" +
 	"\aversion\x18\x13 \x01(\tR\aversion\x12\x1b\n" +
 	"\tdisk_free\x18\x14 \x01(\x03R\bdiskFree\x126\n" +
 	"\x06damage\x18\x15 \x01(\v2\x1e.tandem.storage.v1.KnownDamageR\x06damage\x12D\n" +
@@ -3536,75 +3557,76 @@ var file_tandem_storage_v1_storage_admin_service_proto_depIdxs = []int32{
 	5,  // 12: tandem.storage.v1.StatusResponse.upstream:type_name -> tandem.storage.v1.UpstreamStatus
 	6,  // 13: tandem.storage.v1.StatusResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
 	41, // 14: tandem.storage.v1.StatusResponse.started_at:type_name -> google.protobuf.Timestamp
-	7,  // 15: tandem.storage.v1.StatusResponse.damage:type_name -> tandem.storage.v1.KnownDamage
-	16, // 16: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
-	39, // 17: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
-	43, // 18: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
-	13, // 19: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
-	44, // 20: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
-	45, // 21: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
-	36, // 22: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
-	46, // 23: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
-	12, // 24: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
-	38, // 25: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
-	15, // 26: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
-	37, // 27: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
-	47, // 28: tandem.storage.v1.StatusResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
-	11, // 29: tandem.storage.v1.StatusResponse.disk_forecast:type_name -> tandem.storage.v1.DiskForecast
-	48, // 30: tandem.storage.v1.StatusResponse.site:type_name -> tandem.storage.v1.SiteStatus
-	49, // 31: tandem.storage.v1.StatusResponse.archive:type_name -> tandem.storage.v1.ArchiveStatus
-	50, // 32: tandem.storage.v1.StatusResponse.archived_past:type_name -> tandem.storage.v1.ArchivedPast
-	51, // 33: tandem.storage.v1.StatusResponse.past_failure:type_name -> tandem.storage.v1.ArchiveFailure
-	52, // 34: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
-	53, // 35: tandem.storage.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
-	10, // 36: tandem.storage.v1.StatusResponse.duplicate_nodes:type_name -> tandem.storage.v1.DuplicateNode
-	40, // 37: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
-	41, // 38: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
-	40, // 39: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
-	40, // 40: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
-	14, // 41: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
-	53, // 42: tandem.storage.v1.WitnessStatus.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
-	41, // 43: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
-	41, // 44: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
-	40, // 45: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
-	9,  // 46: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
-	0,  // 47: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
-	6,  // 48: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
-	54, // 49: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
-	35, // 50: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
-	40, // 51: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
-	40, // 52: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
-	2,  // 53: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
-	17, // 54: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
-	19, // 55: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
-	21, // 56: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
-	23, // 57: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
-	25, // 58: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
-	27, // 59: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
-	29, // 60: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:input_type -> tandem.storage.v1.GiveUpArchivedPastRequest
-	55, // 61: tandem.storage.v1.StorageAdminService.ChangeSite:input_type -> tandem.storage.v1.ChangeSiteRequest
-	31, // 62: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
-	33, // 63: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
-	56, // 64: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
-	57, // 65: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
-	9,  // 66: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
-	18, // 67: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
-	20, // 68: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
-	22, // 69: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
-	24, // 70: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
-	26, // 71: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
-	28, // 72: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
-	30, // 73: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:output_type -> tandem.storage.v1.GiveUpArchivedPastResponse
-	58, // 74: tandem.storage.v1.StorageAdminService.ChangeSite:output_type -> tandem.storage.v1.ChangeSiteResponse
-	32, // 75: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
-	34, // 76: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
-	59, // 77: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
-	60, // 78: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
-	66, // [66:79] is the sub-list for method output_type
-	53, // [53:66] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	41, // 15: tandem.storage.v1.StatusResponse.clock:type_name -> google.protobuf.Timestamp
+	7,  // 16: tandem.storage.v1.StatusResponse.damage:type_name -> tandem.storage.v1.KnownDamage
+	16, // 17: tandem.storage.v1.StatusResponse.topic_table:type_name -> tandem.storage.v1.TopicTableStatus
+	39, // 18: tandem.storage.v1.StatusResponse.other_required:type_name -> tandem.storage.v1.StatusResponse.OtherRequiredEntry
+	43, // 19: tandem.storage.v1.StatusResponse.required_in_force:type_name -> tandem.storage.v1.RequiredInForce
+	13, // 20: tandem.storage.v1.StatusResponse.failover:type_name -> tandem.storage.v1.FailoverStatus
+	44, // 21: tandem.storage.v1.StatusResponse.retention:type_name -> tandem.storage.v1.RetentionStatus
+	45, // 22: tandem.storage.v1.StatusResponse.started_anew:type_name -> tandem.storage.v1.StartedAnew
+	36, // 23: tandem.storage.v1.StatusResponse.indexes:type_name -> tandem.storage.v1.IndexStatus
+	46, // 24: tandem.storage.v1.StatusResponse.delivery:type_name -> tandem.storage.v1.DeliveryStatus
+	12, // 25: tandem.storage.v1.StatusResponse.config_sync:type_name -> tandem.storage.v1.ConfigSyncStatus
+	38, // 26: tandem.storage.v1.StatusResponse.succession:type_name -> tandem.storage.v1.Succession
+	15, // 27: tandem.storage.v1.StatusResponse.witnessed_pairs:type_name -> tandem.storage.v1.WitnessedPair
+	37, // 28: tandem.storage.v1.StatusResponse.dedup:type_name -> tandem.storage.v1.DedupStatus
+	47, // 29: tandem.storage.v1.StatusResponse.tables_note:type_name -> tandem.storage.v1.TablesNote
+	11, // 30: tandem.storage.v1.StatusResponse.disk_forecast:type_name -> tandem.storage.v1.DiskForecast
+	48, // 31: tandem.storage.v1.StatusResponse.site:type_name -> tandem.storage.v1.SiteStatus
+	49, // 32: tandem.storage.v1.StatusResponse.archive:type_name -> tandem.storage.v1.ArchiveStatus
+	50, // 33: tandem.storage.v1.StatusResponse.archived_past:type_name -> tandem.storage.v1.ArchivedPast
+	51, // 34: tandem.storage.v1.StatusResponse.past_failure:type_name -> tandem.storage.v1.ArchiveFailure
+	52, // 35: tandem.storage.v1.StatusResponse.rights:type_name -> tandem.authz.v1.GuardStatus
+	53, // 36: tandem.storage.v1.StatusResponse.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	10, // 37: tandem.storage.v1.StatusResponse.duplicate_nodes:type_name -> tandem.storage.v1.DuplicateNode
+	40, // 38: tandem.storage.v1.DiskForecast.full_in:type_name -> google.protobuf.Duration
+	41, // 39: tandem.storage.v1.ConfigSyncStatus.stands_in_since:type_name -> google.protobuf.Timestamp
+	40, // 40: tandem.storage.v1.FailoverStatus.silence:type_name -> google.protobuf.Duration
+	40, // 41: tandem.storage.v1.FailoverStatus.timeout:type_name -> google.protobuf.Duration
+	14, // 42: tandem.storage.v1.FailoverStatus.witness:type_name -> tandem.storage.v1.WitnessStatus
+	53, // 43: tandem.storage.v1.WitnessStatus.expiring_certificates:type_name -> tandem.cluster.v1.ExpiringCertificate
+	41, // 44: tandem.storage.v1.WitnessedPair.last_call:type_name -> google.protobuf.Timestamp
+	41, // 45: tandem.storage.v1.TopicTableStatus.updated_at:type_name -> google.protobuf.Timestamp
+	40, // 46: tandem.storage.v1.WatchStatusRequest.interval:type_name -> google.protobuf.Duration
+	9,  // 47: tandem.storage.v1.WatchStatusResponse.status:type_name -> tandem.storage.v1.StatusResponse
+	0,  // 48: tandem.storage.v1.PromoteResponse.role:type_name -> tandem.storage.v1.Role
+	6,  // 49: tandem.storage.v1.ListRollbacksResponse.rollbacks:type_name -> tandem.storage.v1.Rollback
+	54, // 50: tandem.storage.v1.ReadRollbackResponse.messages:type_name -> tandem.storage.v1.StoredMessage
+	35, // 51: tandem.storage.v1.ReadRollbackResponse.gaps:type_name -> tandem.storage.v1.RollbackGap
+	40, // 52: tandem.storage.v1.DedupStatus.longest_window:type_name -> google.protobuf.Duration
+	40, // 53: tandem.storage.v1.DedupStatus.shortened_to:type_name -> google.protobuf.Duration
+	2,  // 54: tandem.storage.v1.StorageAdminService.Status:input_type -> tandem.storage.v1.StatusRequest
+	17, // 55: tandem.storage.v1.StorageAdminService.WatchStatus:input_type -> tandem.storage.v1.WatchStatusRequest
+	19, // 56: tandem.storage.v1.StorageAdminService.Range:input_type -> tandem.storage.v1.RangeRequest
+	21, // 57: tandem.storage.v1.StorageAdminService.Checksum:input_type -> tandem.storage.v1.ChecksumRequest
+	23, // 58: tandem.storage.v1.StorageAdminService.FlushNow:input_type -> tandem.storage.v1.FlushNowRequest
+	25, // 59: tandem.storage.v1.StorageAdminService.Promote:input_type -> tandem.storage.v1.PromoteRequest
+	27, // 60: tandem.storage.v1.StorageAdminService.Demote:input_type -> tandem.storage.v1.DemoteRequest
+	29, // 61: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:input_type -> tandem.storage.v1.GiveUpArchivedPastRequest
+	55, // 62: tandem.storage.v1.StorageAdminService.ChangeSite:input_type -> tandem.storage.v1.ChangeSiteRequest
+	31, // 63: tandem.storage.v1.StorageAdminService.ListRollbacks:input_type -> tandem.storage.v1.ListRollbacksRequest
+	33, // 64: tandem.storage.v1.StorageAdminService.ReadRollback:input_type -> tandem.storage.v1.ReadRollbackRequest
+	56, // 65: tandem.storage.v1.StorageAdminService.Scrub:input_type -> tandem.storage.v1.ScrubRequest
+	57, // 66: tandem.storage.v1.StorageAdminService.Repair:input_type -> tandem.storage.v1.RepairRequest
+	9,  // 67: tandem.storage.v1.StorageAdminService.Status:output_type -> tandem.storage.v1.StatusResponse
+	18, // 68: tandem.storage.v1.StorageAdminService.WatchStatus:output_type -> tandem.storage.v1.WatchStatusResponse
+	20, // 69: tandem.storage.v1.StorageAdminService.Range:output_type -> tandem.storage.v1.RangeResponse
+	22, // 70: tandem.storage.v1.StorageAdminService.Checksum:output_type -> tandem.storage.v1.ChecksumResponse
+	24, // 71: tandem.storage.v1.StorageAdminService.FlushNow:output_type -> tandem.storage.v1.FlushNowResponse
+	26, // 72: tandem.storage.v1.StorageAdminService.Promote:output_type -> tandem.storage.v1.PromoteResponse
+	28, // 73: tandem.storage.v1.StorageAdminService.Demote:output_type -> tandem.storage.v1.DemoteResponse
+	30, // 74: tandem.storage.v1.StorageAdminService.GiveUpArchivedPast:output_type -> tandem.storage.v1.GiveUpArchivedPastResponse
+	58, // 75: tandem.storage.v1.StorageAdminService.ChangeSite:output_type -> tandem.storage.v1.ChangeSiteResponse
+	32, // 76: tandem.storage.v1.StorageAdminService.ListRollbacks:output_type -> tandem.storage.v1.ListRollbacksResponse
+	34, // 77: tandem.storage.v1.StorageAdminService.ReadRollback:output_type -> tandem.storage.v1.ReadRollbackResponse
+	59, // 78: tandem.storage.v1.StorageAdminService.Scrub:output_type -> tandem.storage.v1.ScrubResponse
+	60, // 79: tandem.storage.v1.StorageAdminService.Repair:output_type -> tandem.storage.v1.RepairResponse
+	67, // [67:80] is the sub-list for method output_type
+	54, // [54:67] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_tandem_storage_v1_storage_admin_service_proto_init() }

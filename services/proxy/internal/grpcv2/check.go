@@ -2,6 +2,7 @@ package grpcv2
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 	"time"
@@ -69,7 +70,7 @@ func checkText(code v2.Code, what, text string) error {
 }
 
 // checkMessage checks all of a message but its topic and its type.
-func (s *Server) checkMessage(m *v2.Message) error {
+func (s *Server) checkMessage(ctx context.Context, m *v2.Message) error {
 	sys := m.GetSystemProperties()
 	switch size := len(m.GetBody()); {
 	case size == 0:
@@ -77,7 +78,7 @@ func (s *Server) checkMessage(m *v2.Message) error {
 	case size > s.o.MaxBody:
 		return s.tooLarge(size)
 	}
-	if at := sys.GetDeliveryTimestamp(); at != nil && (!at.IsValid() || time.Until(at.AsTime()) > s.o.MaxDelay) {
+	if at := sys.GetDeliveryTimestamp(); at != nil && (!at.IsValid() || s.isTooFarAhead(ctx, at.AsTime())) {
 		return refuse(v2.Code_ILLEGAL_DELIVERY_TIME, "the delivery time %s is invalid or more than %v ahead; "+
 			"use an earlier one, or raise maxDelayTime of the proxy", at.AsTime().Format(time.RFC3339), s.o.MaxDelay)
 	}
@@ -86,6 +87,11 @@ func (s *Server) checkMessage(m *v2.Message) error {
 		return refuse(v2.Code_BAD_REQUEST, "the transaction recovery time is %v; use 0s to %v", d, maxRecovery)
 	}
 	return cmp.Or(checkSystemProperties(sys), checkUserProperties(m))
+}
+
+// isTooFarAhead reports whether a delivery time is beyond the limit, by the proxy's clock and by the master's.
+func (s *Server) isTooFarAhead(ctx context.Context, at time.Time) bool {
+	return time.Until(at) > s.o.MaxDelay && at.Sub(s.core.MasterTime(ctx)) > s.o.MaxDelay
 }
 
 func (s *Server) tooLarge(size int) error {

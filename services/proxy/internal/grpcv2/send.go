@@ -50,7 +50,7 @@ type part struct {
 }
 
 func (s *Server) send(ctx context.Context, messages []*v2.Message) ([]*v2.SendResultEntry, error) {
-	parts, err := s.split(messages)
+	parts, err := s.split(ctx, messages)
 	if who := access.From(ctx); err == nil && who.HasQuota() {
 		err = who.Send(ctx, len(messages), proto.Size(&v2.SendMessageRequest{Messages: messages}))
 	}
@@ -131,7 +131,7 @@ func waits(kind v2.MessageType) bool {
 
 // split checks the messages of a request. Each message group, lite topic and priority is a part, as it has its own
 // queue, and so is each message that waits.
-func (s *Server) split(messages []*v2.Message) (parts []part, err error) {
+func (s *Server) split(ctx context.Context, messages []*v2.Message) (parts []part, err error) {
 	if n, most := len(messages), record.MaxBatch(s.o.MaxBody); n == 0 || n > most {
 		return nil, refuse(v2.Code_MESSAGE_CORRUPTED, "the request has %d messages; send 1 to %d", n, most)
 	}
@@ -141,7 +141,7 @@ func (s *Server) split(messages []*v2.Message) (parts []part, err error) {
 	}
 	places := map[partKey]int{} // in parts
 	for i, m := range messages {
-		illegal := s.checkMessage(m)
+		illegal := s.checkMessage(ctx, m)
 		liftProperties(m)
 		kind, err := typeOf(m.GetSystemProperties())
 		switch err = cmp.Or(illegal, err); {

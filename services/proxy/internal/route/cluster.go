@@ -122,6 +122,7 @@ type Cluster struct {
 	isolated atomic.Bool        // see isolation.go
 	alone    atomic.Bool        // see Alone
 	turns    [256]atomic.Uint32 // by the hash of a topic
+	clock    atomic.Pointer[clockReading]
 	homes    homeCache
 	parents  liteParents
 	rerouted metric.Int64Counter

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -46,8 +47,12 @@ type Admin struct {
 }
 
 // Status implements StorageAdminService.
-func (s *Admin) Status(ctx context.Context, _ *storagev1.StatusRequest) (*storagev1.StatusResponse, error) {
-	return s.visibleStatus(ctx), nil
+func (s *Admin) Status(ctx context.Context, req *storagev1.StatusRequest) (*storagev1.StatusResponse, error) {
+	st := s.visibleStatus(ctx)
+	if req.GetWithClock() {
+		st.Clock = timestamppb.Now()
+	}
+	return st, nil
 }
 
 // WatchStatus implements StorageAdminService.
