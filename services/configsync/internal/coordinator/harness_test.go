@@ -70,6 +70,7 @@ type rig struct {
 	stop     func()
 	slow     time.Duration // how long Below takes
 	over     chan struct{}
+	standby  []string     // the other site
 	silent   []string     // peers that do not respond
 	failover bool         // The broker group has automatic failover, and a send needs one slave.
 	followed lineage.List // the lineage that is saved for the offsets
@@ -146,7 +147,7 @@ func (r *rig) start() {
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
 		StorageRole: r.role, Master: func() string { return r.master }, MasterLost: func() time.Time { return r.masterLost },
 		Lineages: func() []lineage.List { return []lineage.List{r.followed} },
-		Expiry:   r.expiry, Peers: r.silent, Unpolled: func() []string { return r.silent },
+		Expiry:   r.expiry, Peers: r.silent, OtherSite: r.standby, Unpolled: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
 			if peer := r.peer.Load(); peer != nil {
 				return peer, nil

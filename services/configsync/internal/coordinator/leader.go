@@ -70,6 +70,7 @@ func (ld *leader) takeOver(ctx context.Context) error {
 		return errChanging
 	}
 	found := ld.c.gatherSnapshots(ctx)
+	ld.takeover.keptSite = ld.hasKeptSite(ctx, found.newest)
 	ld.poll = replica.NewPoll(found.silent)
 	for _, s := range found.all {
 		ld.inherited = append(ld.inherited, s.Version)

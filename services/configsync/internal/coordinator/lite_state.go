@@ -61,7 +61,11 @@ func (s *session) hasMissedOtherSite(from *snapshot.Snapshot) bool {
 	return s.generationsSince(from) > 0 && s.takeover.crashed
 }
 
+// generationsSince returns how often the serving site may have changed since a snapshot.
 func (s *session) generationsSince(from *snapshot.Snapshot) int64 {
+	if s.takeover.keptSite {
+		return 0
+	}
 	return generation.Of(s.lineage.Last().Epoch) - generation.Of(from.Epoch())
 }
 

@@ -74,6 +74,26 @@ func TestAPlannedSwitchKeepsLiteTopics(t *testing.T) {
 	})
 }
 
+func TestAnInterruptedSwitchKeepsLiteTopicsUnlessTheStandbyHasLed(t *testing.T) {
+	for hasLed, want := range map[bool]string{false: "a0", true: ""} {
+		theirs := snapshotOfOtherSite(t, func(r *rig) {
+			if hasLed {
+				r.changeSite(1, true)
+			}
+		})
+		simulate(t, func(r *rig) {
+			r.bind()
+			r.subscribe("one", "a")
+			r.putLite("a", 1)
+			r.standby = []string{"standby"}
+			r.withPeer(theirs, func() { r.changeSite(2, true) })
+			r.sync("one", &liteRequest{Add: []string{"a"}, CopyId: 1, FromCopy: true})
+			pass(20 * time.Second)
+			r.expectLite("one", want)
+		})
+	}
+}
+
 func TestOrderedQueuesWaitForTheOtherSiteAfterAnUnfence(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 2)

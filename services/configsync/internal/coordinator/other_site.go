@@ -1,11 +1,14 @@
 package coordinator
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 // A standby keeps its offsets behind its copy of the log, so that no group is past a message whose retry it lacks. It
@@ -25,11 +28,26 @@ func (s *session) isOfLostSite(from *snapshot.Snapshot, role storage.Role) bool 
 	return copiesOtherSite(role) || s.generationsSince(from) > 0 && !role.Site.GetSwitched()
 }
 
+// hasKeptSite reports whether the standby has not led in the generation that lies between a snapshot and this session,
+// as after an interrupted switch. A leader saves a snapshot before its first call, so an older one there proves that.
+func (ld *leader) hasKeptSite(ctx context.Context, from *snapshot.Snapshot) bool {
+	const thereAndBack = 2
+	before := generation.Of(from.Epoch())
+	if generation.Of(ld.epoch) != before+thereAndBack || len(ld.o.OtherSite) != 1 {
+		return false
+	}
+	theirs, err := ld.c.fetch(ctx, ld.o.OtherSite[0], 0, 0, pollSilence)
+	return err == nil && theirs != nil && generation.Of(theirs.Epoch()) <= before
+}
+
 // returnToOffsets takes back the queues that begin beyond their saved offsets. A subscription knows only its own
 // retries, and the messages in between may have been passed by an earlier subscription or by a puller. A group whose
 // start is not among the offsets starts again, by startAtLostSite.
 func (s *session) returnToOffsets(st *snapshot.State, taken int64) {
 	st.Notes.StartTimes.Keep("", otherSiteLostAt, taken)
+	if now := time.Now(); taken > now.UnixMilli() { // This site's clock is behind, and dates the new messages.
+		st.Notes.StartTimes.Limit(now.Add(-startMargin).UnixMilli())
+	}
 	st.Subscriptions = slices.DeleteFunc(st.Subscriptions, func(x snapshot.Subscription) bool {
 		_, _, isLite := lite.Split(x.Topic)
 		return !isLite && !s.hasOffsets(x.Group, x.Topic) && st.Notes.StartTimes.Get(x.Group, x.Topic) > 0

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"testing"
+	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
@@ -68,6 +69,23 @@ func TestAGroupWhoseStartTheStandbyLacksSkipsNothing(t *testing.T) {
 		r.check(r.position(0, nil).GetInsteadOfEnd() == 3, "a puller begins at %v", r.position(0, nil))
 		r.expect(&request{Group: "sharing", Start: latest}, 3, 4)
 		r.expect(&request{Group: "new", Start: latest})
+	})
+}
+
+func TestALostStartIsNotInTheFutureOfTheStandbysClock(t *testing.T) {
+	data := snapshotOfOtherSite(t, func(r *rig) {
+		pass(time.Hour)
+		r.expect(&request{Start: latest})
+	})
+	simulate(t, func(r *rig) {
+		r.stop()
+		s := &timedStorage{rig: r}
+		s.store(3)
+		pass(time.Minute)
+		r.storage, r.site = s, &storagev1.SiteStatus{Generation: 1}
+		r.restart(data, 3)
+		s.store(2)
+		r.expect(&request{Start: latest}, 3, 4)
 	})
 }
 

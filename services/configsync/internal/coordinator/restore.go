@@ -39,6 +39,7 @@ type inheritance struct {
 type takeover struct {
 	restored int64    // the stamp of the snapshot that the session began with
 	crashed  bool     // that snapshot was not the last state of its coordinator
+	keptSite bool     // the other site has had a generation since, and has given it back unused
 	replayed sync.Map // the callers that have repeated their reports since then
 }
 

@@ -52,6 +52,17 @@ func (ts *StartTimes) add(key hash, at startedAt) {
 	ts.put(key, at)
 }
 
+// Limit lowers the start times that are later than a time to that time.
+func (ts *StartTimes) Limit(latest int64) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	for key, at := range ts.all {
+		if at > startedAt(latest) {
+			ts.put(key, startedAt(latest))
+		}
+	}
+}
+
 // Join adds the times of a snapshot. Of two times for one group and topic, the earlier time counts.
 func (ts *StartTimes) Join(other *StartTimes) {
 	ts.mu.Lock()
