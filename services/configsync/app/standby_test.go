@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/generation"
 	"github.com/tandemlog/tandem/services/internal/standby"
 )
@@ -99,6 +100,7 @@ func TestAForcedStandbyIsNotPastAMessageWhoseRetryItLacks(t *testing.T) {
 func TestTheOffsetsOfALateStandbyKeepPaceWithItsLog(t *testing.T) {
 	t.Parallel()
 	home, remote := withStandby(t, 1, false)
+	home.nodes[0].commit("T", "G", 0)
 	same(t, home.nodes[0], remote.nodes[0])
 	home.growLog(10)
 	home.nodes[0].commit("T", "G", 1)
@@ -117,6 +119,8 @@ func TestAStandbyThatCatchesUpCopiesSnapshots(t *testing.T) {
 	t.Parallel()
 	home, remote := withStandby(t, 1, false)
 	n := remote.nodes[0]
+	home.nodes[0].commit("T", "other", 1)
+	n.awaitOffset("T", "other", 1)
 	home.is(n.stop(), nil)
 	dir := filepath.Join(n.cfg.StorePathRootDir, configDir, disk.OwnDir)
 	saved := func() int64 { return snapshot.OpenFile(vfs.OS(), dir, slog.New(slog.DiscardHandler)).Latest().Version }
@@ -125,4 +129,20 @@ func TestAStandbyThatCatchesUpCopiesSnapshots(t *testing.T) {
 	home.growLog(10)
 	n.start()
 	until(t, "a newer snapshot", func(context.Context) (bool, string) { return saved() > before, "" })
+	if st := n.app.syncer.State(entry.ConsumerOffsets); st.InSync || st.LastError != nil {
+		t.Errorf("the offsets that wait have the state %+v", st)
+	}
+}
+
+func TestANewStandbyHasOffsetsBeforeItHasTheLog(t *testing.T) {
+	t.Parallel()
+	home, remote := withStandby(t, 1, false)
+	n := remote.nodes[0]
+	home.is(n.stop(), nil)
+	home.growLog(10)
+	home.nodes[0].commit("T", "G", 1)
+	same(t, home.nodes...)
+	n.cfg.StorePathRootDir = t.TempDir()
+	n.start()
+	n.awaitOffset("T", "G", 1)
 }

@@ -65,6 +65,13 @@ func (t *Table) Detached() {
 	t.st.InSync = false
 }
 
+// Waiting notes an answer that has come, and cannot be taken yet. An earlier failure is over.
+func (t *Table) Waiting() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.st.InSync, t.st.LastError = false, nil
+}
+
 // Refused notes a part of an answer that was not taken.
 func (t *Table) Refused(reason string) {
 	t.mu.Lock()

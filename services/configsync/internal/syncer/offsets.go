@@ -8,6 +8,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
@@ -16,27 +17,36 @@ const firstLogPause, longestLogPause = 2 * time.Millisecond, 100 * time.Millisec
 
 // awaitLog waits until the storage has the log that a transfer of offsets relies on. Otherwise a forced promotion could
 // leave a group past a failed message whose retry or dead letter is lost. Later transfers wait in the stream, each with
-// its own end, so the offsets are as late as the log and no later.
+// its own end, so the offsets keep pace with a log that is steadily late.
 //
 // ownEpoch is the epoch of the local offsets. If that is of an earlier generation, they are replaced at once, because
-// the storage may be giving up the log in which they count.
+// the storage may be giving up the log in which they count. A node without any offsets does not wait either: after a
+// forced promotion all groups would count as new, and could skip their entire backlog.
 func (se *session) awaitLog(ctx context.Context, ownEpoch int64, h *configsyncv1.TransferHeader) error {
-	isOutdated := ownEpoch > 0 && generation.Of(ownEpoch) < generation.Of(h.GetEpoch())
+	isOutdated := ownEpoch <= 0 || generation.Of(ownEpoch) < generation.Of(h.GetEpoch())
 	if h.GetLogEnd() == 0 || se.s.o.HasLog == nil || se.lineage == nil || isOutdated {
 		return nil
 	}
 	if h.GetEpoch() != se.lineage.Last().Epoch { // The same node leads in another epoch.
 		return errMasterGone
 	}
+	se.isPaced.Store(true)
 	defer se.awaitsLog.Store(false)
 	pause := backoff.Backoff{Min: firstLogPause, Max: longestLogPause}
 	for !se.s.o.HasLog(ctx, se.lineage, h.GetLogEnd()) {
 		se.awaitsLog.Store(true)
+		se.s.kinds[entry.ConsumerOffsets].Waiting()
 		if !pause.Wait(ctx) {
 			return ctx.Err()
 		}
 	}
 	return nil
+}
+
+// leavesToWatch reports whether a round must not fetch the consumer offsets. The newest offsets would wait the longest
+// for the log, and would hold up both the earlier transfers and the rounds.
+func (se *session) leavesToWatch(c *configsyncv1.KindCheck) bool {
+	return se.awaitsLog.Load() || se.isPaced.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
 }
 
 // merge takes a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the

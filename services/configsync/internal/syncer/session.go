@@ -32,6 +32,8 @@ type session struct {
 	polled bool
 	// awaitsLog says that a transfer of consumer offsets is waiting for the storage.
 	awaitsLog atomic.Bool
+	// isPaced says that such transfers may have to wait. Only the watch brings their changes then, in their order.
+	isPaced atomic.Bool
 }
 
 func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient) *session {
@@ -169,7 +171,7 @@ func (se *session) round(ctx context.Context) error {
 			se.s.kinds[k].Failed(errBadAnswer.With("kind", k).WithMsg("the master did not answer for this kind"))
 		case resp.GetKinds()[i].GetResult() == configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED:
 			se.s.kinds[k].Succeeded(progress.Unchanged)
-		case k == entry.ConsumerOffsets && se.awaitsLog.Load(): // Newer offsets would have to wait even longer.
+		case k == entry.ConsumerOffsets && se.leavesToWatch(resp.GetKinds()[i]):
 		default:
 			all.Go(func() {
 				err := se.fetch(ctx, k, resp.GetKinds()[i], resp.GetEpoch(), asked)
