@@ -6,7 +6,7 @@ import (
 )
 
 // clockLife is how long a reading of a master's clock is used.
-const clockLife = 10 * time.Second
+const clockLife = 2 * time.Second
 
 // clockReading is the time at a master, and when this proxy got it.
 type clockReading struct{ there, here time.Time }
@@ -16,17 +16,25 @@ type clockReading struct{ there, here time.Time }
 func (c *Cluster) MasterTime(ctx context.Context) time.Time {
 	last := c.clock.Load()
 	if last == nil || time.Since(last.here) >= clockLife {
+		there := last.now() // If no master answers, the old reading goes on, and the next message does not ask again.
 		for _, b := range c.brokers {
-			if there := b.masterTime(ctx); !there.IsZero() {
-				c.clock.Store(&clockReading{there, time.Now()})
-				return there
+			if answer := b.masterTime(ctx); !answer.IsZero() {
+				there = answer
+				break
 			}
 		}
+		last = &clockReading{there, time.Now()}
+		c.clock.Store(last)
 	}
-	if last == nil {
+	return last.now()
+}
+
+// now returns the present time by a reading, or the zero time without one.
+func (r *clockReading) now() time.Time {
+	if r == nil || r.there.IsZero() {
 		return time.Time{}
 	}
-	return last.there.Add(time.Since(last.here))
+	return r.there.Add(time.Since(r.here))
 }
 
 // masterTime returns the zero time unless the group's master answers promptly.
