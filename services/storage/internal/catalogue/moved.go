@@ -73,7 +73,7 @@ func (k *keeper) keptAtFormerURL(pages map[int64]page) (kept archive.Cover, err 
 			}
 		}
 	}
-	return kept, nil
+	return kept, nil //nolint:nilerr // A damaged page only ends what is known of the former address.
 }
 
 // withoutExpected takes the expected ranges out of the expired ones, below the offset up to which these are a guess.
