@@ -170,6 +170,7 @@
 // broadcasting consumer that brings an offset and has never been seen is rewound to the start of the first epoch. The
 // reach of a group then proves nothing, as it covers unconsumed messages, so the first step under "A rival" applies.
 // It also applies to a group for [AwayTime] after one of its members has been sent back ([Situation.RevealsOtherLog]).
+// After a lifted fence, the rule for unseen broadcasting consumers lasts for good ([Situation.HadRival]).
 //
 // # A move to another proxy
 //

@@ -82,6 +82,8 @@ type Situation struct {
 	// at least up to FirstEpochAt, in bytes.
 	Rival        bool
 	FirstEpochAt int64
+	// HadRival says that such a node has once been promoted, and that it is not known where its log has parted.
+	HadRival bool
 	// CopyAway says that some node with a copy of the log does not follow it just now, for however short a time.
 	CopyAway bool
 	// StartMayBeLost says that the group may have had an earlier start, which a restore has lost.

@@ -84,7 +84,7 @@ func (s Situation) rewindPoints(c Claim) (points []int64) {
 	if len(s.Memory.Chain) > 0 && (isKnown || c.broadcasts() || s.beganInLostLog(c)) {
 		points = append(points, s.Memory.Chain[0].At) // No later link lies before it.
 	}
-	if s.Rival && c.broadcasts() && !isKnown && s.bringsOffset(c) { // It may have started at the rival.
+	if (s.Rival || s.HadRival) && c.broadcasts() && !isKnown && s.bringsOffset(c) { // It may have started at the rival.
 		points = append(points, s.FirstEpochAt)
 	}
 	return points

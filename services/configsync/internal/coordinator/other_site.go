@@ -18,6 +18,16 @@ import (
 // otherSiteLostAt is kept among the start times. It is the time of the last snapshot from a site that was lost.
 const otherSiteLostAt = "#site"
 
+// otherSiteHasLed is kept there too. It says that the other site has served from a log that was given up.
+const otherSiteHasLed = "#rival"
+
+// mayAwaitHandover reports whether the other site may have a last snapshot for this node. A master that has restarted
+// before it led in its generation no longer knows whether that began with a planned switch.
+func mayAwaitHandover(role storage.Role, own *snapshot.Snapshot) bool {
+	hasNotLed := generation.Of(own.Epoch()) == generation.Of(role.Lineage.Last().Epoch)-1
+	return role.Site.GetSwitched() || hasNotLed && role.Succession.GetSameNode()
+}
+
 // copiesOtherSite reports whether the node is a slave for which no retry waits, as its master is at the other site.
 func copiesOtherSite(role storage.Role) bool {
 	return !role.Master && (role.Site.GetPassive() || role.Site.GetUndeclared())

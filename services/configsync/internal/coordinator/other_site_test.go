@@ -102,3 +102,34 @@ func TestAStandInAtTheOtherSiteSendsAConnectedPullerBack(t *testing.T) {
 		r.verdict(stay, &claim{Committed: 3, Next: 3, Basis: connected})
 	})
 }
+
+func TestAnUnknownBroadcasterIsNotBelievedAfterAnUnfence(t *testing.T) {
+	bringing := func(id string) *claim {
+		c := broadcasterAt(id, 13)
+		c.Visit = &configsyncv1.PullerVisit{Proxy: 1, Connection: 1, Reading: true, ArrivedAt: 13}
+		return c
+	}
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 20)
+		r.verdict(stay, bringing("known"))
+		r.succeedWithAll()
+		r.changeSite(2, true)
+		r.handOverAfter(time.Hour)
+		r.rewinds(bringing("renamed"), 0)
+		r.verdict(stay, bringing("known"))
+	})
+}
+
+func TestAStandbyThatCrashesInASwitchStillGetsTheLastSnapshot(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a")
+		r.putLite("a", 1)
+		own := r.snapshot()
+		theirs := r.lastSnapshot()
+		r.standby, r.site = []string{"node"}, &storagev1.SiteStatus{Generation: 1}
+		r.succession = &storagev1.Succession{SameNode: true}
+		r.withPeer(theirs, func() { r.restart(own, r.log.Readable) })
+		r.expectLite("one", "a0")
+	})
+}

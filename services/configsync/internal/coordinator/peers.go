@@ -212,7 +212,7 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
 	own := c.file.Latest()
 	peers := c.o.Peers
-	if c.o.StorageRole().Site.GetSwitched() {
+	if mayAwaitHandover(c.o.StorageRole(), own) {
 		peers = slices.Concat(peers, c.o.OtherSite)
 	}
 	poll := replica.NewPoll(peers)

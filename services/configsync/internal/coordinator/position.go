@@ -194,6 +194,7 @@ func (s *session) judge(
 		HasFollowed:   s.pullers.Followers.Has(q.key(), group.Resets, claim.Broadcaster),
 		DeposedMaster: s.mayComeFromDeposedMaster(), Rival: s.mayHaveRival(), FirstEpochAt: s.lineage[0].Start,
 	}
+	_, now.HadRival = s.notes.StartTimes.Kept("", otherSiteHasLed)
 	_, now.StartMayBeLost = s.lostStartSince(q.group, q.topic)
 	if now.StandIn, err = s.server.describeQueue(ctx, q); err != nil {
 		return err

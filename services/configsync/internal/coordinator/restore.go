@@ -73,6 +73,9 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		s.epoch > from.Epoch()+1 && len(found.silent) > 0
 	state := s.stateInLog(from, shared, role)
 	s.notes.Inherit(&state.Notes)
+	if missedGeneration {
+		s.notes.StartTimes.Keep("", otherSiteHasLed, 0)
+	}
 	s.truncations.standbySeen.Store(from.Taken)
 	s.joinRewinds(found.all, from.Lineage)
 	s.joinOthers(state, found.others, shared, role)
