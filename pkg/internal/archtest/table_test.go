@@ -12,7 +12,7 @@ const (
 
 // testOnly packages may be imported by tests and by whoever has the right to anything.
 func testOnly() []string {
-	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/testkit/testmark", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/topics/topicstest", "pkg/internal/archtest", "services/internal/programtest", "services/internal/archive/bucket/buckettest"}
+	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/testkit/testmark", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/topics/topicstest", "pkg/internal/archtest", "services/internal/programtest", "services/internal/archive/bucket/buckettest", "services/storage/internal/derived/overlaptest"}
 }
 
 // table says for each package what it may import of this module. A short name is a package of the same service, for one
@@ -109,12 +109,14 @@ func table() map[string]string {
 		"services/storage/internal/saveprobe":               "vfs",
 		"services/storage/internal/rangehash":               "epoch",
 		"services/storage/internal/derived/queue":           "mappedfile durable watermark vfs derived/queue/queuefile derived/queue/summary derived/queue/unit derived/queue/shelf derived/queue/lite rocketmq/record",
-		"services/storage/internal/derived/queue/queuefile": "mappedfile vfs derived/queue/shelf derived/queue/unit",
+		"services/storage/internal/derived/queue/queuefile": "mappedfile vfs derived/queue/shelf derived/queue/unit derived/rangelock",
 		"services/storage/internal/derived/queue/shelf":     "vfs derived/queue/unit",
-		"services/storage/internal/derived/queue/lite":      "rocketmq packed mappedfile durable vfs derived/queue/queuefile derived/queue/unit services/internal/liteexpiry",
+		"services/storage/internal/derived/queue/lite":      "rocketmq packed mappedfile durable vfs derived/queue/queuefile derived/queue/unit derived/rangelock services/internal/liteexpiry",
 		"services/storage/internal/derived/queue/summary":   "durable vfs",
 		"services/storage/internal/derived/queue/unit":      "",
-		"services/storage/internal/derived/keyindex":        "rocketmq/record derived durable vfs ieeecrc",
+		"services/storage/internal/derived/keyindex":        "rocketmq/record derived derived/rangelock durable vfs ieeecrc",
+		"services/storage/internal/derived/rangelock":       "vfs",
+		"services/storage/internal/derived/overlaptest":     "vfs/memfs",
 		"services/storage/internal/derived":                 "rocketmq/record watermark vfs derived/queue derived/queue/lite services/internal/liteexpiry",
 		"services/storage/internal/derived/waiting":         "rocketmq/record derived durable vfs rocketmq ieeecrc",
 		"services/storage/internal/revive":                  "rocketmq/record store derived/queue derived/waiting receipt rocketmq backoff",

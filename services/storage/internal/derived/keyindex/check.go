@@ -19,7 +19,7 @@ type Finding struct {
 
 // Check compares all of the index with the log and changes nothing.
 func Check(ctx context.Context, fsys vfs.FS, root string, log derived.Records) (Finding, error) {
-	s := survey{folder: folder{fsys: fsys, root: root}, log: log, table: &table{}, budget: math.MaxInt64, compareAll: true}
+	s := survey{folder: newFolder(fsys, root), log: log, table: &table{}, budget: math.MaxInt64, compareAll: true}
 	if err := s.run(ctx, Layout{}); err != nil || s.disagrees() == "" && !s.lacks {
 		return Finding{}, err
 	}

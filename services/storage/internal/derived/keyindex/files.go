@@ -17,6 +17,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/rangelock"
 )
 
 const (
@@ -49,6 +50,11 @@ type folder struct {
 	fsys   vfs.FS
 	root   string
 	layout Layout
+	lock   *rangelock.Lock // for all files
+}
+
+func newFolder(fsys vfs.FS, root string) folder {
+	return folder{fsys: fsys, root: root, lock: rangelock.New()}
 }
 
 // Exists reports whether the store folder has, or had, a key index.
@@ -79,7 +85,7 @@ func (d folder) with(name string, flag int, use func(vfs.File) error) error {
 	if err != nil {
 		return err
 	}
-	err = use(f)
+	err = use(d.lock.Guard(f))
 	return cmp.Or(err, f.Close())
 }
 

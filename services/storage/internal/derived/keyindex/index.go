@@ -50,7 +50,7 @@ type Index struct {
 func New(fsys vfs.FS, root string, o Options) *Index {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	o.Log = o.Log.With("component", "keyindex")
-	return &Index{o: o, budget: verifyAtStart, folder: folder{fsys: fsys, root: root}}
+	return &Index{o: o, budget: verifyAtStart, folder: newFolder(fsys, root)}
 }
 
 // show gives Find other files.

@@ -47,7 +47,7 @@ func TestRocketMQsFilesAreRebuiltAndKeptByteForByte(t *testing.T) {
 				check(t, err)
 				l.data, l.size = append(l.data, b...), int64(len(b))
 			}
-			want := contents(t, folder{fsys: vfs.OS(), root: root})
+			want := contents(t, newFolder(vfs.OS(), root))
 			x, _ := build(t, memfs.New(), "/", Options{Layout: Layout{500, 2000}}, l)
 			if len(want) == 0 || !slices.EqualFunc(contents(t, x.folder), want, bytes.Equal) {
 				t.Errorf("%s/%s: the rebuilt files differ", name, side)

@@ -92,8 +92,11 @@ func (t *Table) read(p *page, dst []Entry, closedToo bool) ([]Entry, error) {
 	if t.err != nil || p.closed() && !closedToo {
 		return dst, t.err
 	}
+	// Behind the newest record lie entries that were truncated, or that the index is writing just now.
+	last := t.lists[p.First.Queue].last.QueueOffset
+	entries := min(max(last+1-p.First.QueueOffset, 0), pageEntries)
 	f := &t.files
-	f.buf = append(f.buf[:0], make([]byte, pageEntries*entrySize)...)
+	f.buf = append(f.buf[:0], make([]byte, entries*entrySize)...)
 	err := f.use(fileName(p.First), os.O_RDONLY, func(file vfs.File) error {
 		_, err := file.ReadAt(f.buf, position(p.First))
 		return err
@@ -105,9 +108,7 @@ func (t *Table) read(p *page, dst []Entry, closedToo bool) ([]Entry, error) {
 		t.err = derived.ErrIndexDamaged.Wrap(err)
 		return nil, t.err
 	}
-	// Behind the newest record lie entries that were truncated, or that the table is about to add.
-	last := t.lists[p.First.Queue].last.QueueOffset
-	for r, b := p.First, f.buf; len(b) > 0 && r.QueueOffset <= last; r.QueueOffset, b = r.QueueOffset+1, b[entrySize:] {
+	for r, b := p.First, f.buf; len(b) > 0; r.QueueOffset, b = r.QueueOffset+1, b[entrySize:] {
 		open := p.Open.has(r.QueueOffset)
 		if !open && !closedToo {
 			continue

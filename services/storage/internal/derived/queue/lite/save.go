@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/rangelock"
 )
 
 const (
@@ -53,7 +54,7 @@ func (t *Table) openUnits(flag int) error {
 	if err != nil {
 		return fmt.Errorf("open the units of lite topics: %w", err)
 	}
-	t.file = &unitFile{f: f, name: name}
+	t.file = &unitFile{f: rangelock.New().Guard(f), name: name}
 	t.file.users.Store(1)
 	return nil
 }

@@ -1,9 +1,5 @@
 package queuefile
 
-import (
-	"github.com/tandemlog/tandem/pkg/vfs"
-)
-
 // ReadCached is ReadAt for a caller that must not wait for the disk. It returns false unless the file is open and the
 // bytes are in memory. Anybody may call it.
 func (r *Row) ReadCached(b []byte, pos int64) bool {
@@ -18,7 +14,7 @@ func (r *Row) ReadCached(b []byte, pos int64) bool {
 		return false
 	}
 	defer r.pool.releaseAtOnce(h)
-	return vfs.ReadCached(h.f, b, pos-start) && moves == r.moves.Load()
+	return h.f.ReadCached(b, pos-start) && moves == r.moves.Load()
 }
 
 // releaseAtOnce is release, but leaves it to a goroutine to close a removed file, which may wait for the disk. The next

@@ -12,6 +12,7 @@
 // the row makes them again.
 //
 // Open files are shared. ReadAt may be called at any time by anybody; all other methods of a Row belong to its writer.
+// A read and a write of the same bytes take turns.
 //
 // What this package does not do: it decides nothing about what is in the files, and syncs only when asked to.
 package queuefile

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/rangelock"
 )
 
 // Pool keeps the most recently used files open. Its methods may be called concurrently.
@@ -33,7 +34,7 @@ type fileKey struct {
 // handle is an open file. All fields but f and key are guarded by Pool.mu.
 type handle struct {
 	key        fileKey
-	f          vfs.File
+	f          *rangelock.File
 	users      int
 	gone       bool // not in open any more: the last user closes it
 	prev, next *handle
@@ -117,7 +118,7 @@ func (p *Pool) admit(k fileKey, f vfs.File, removed int64) (*handle, error) {
 	}
 	e := p.use(k)
 	if e == nil {
-		e = &handle{key: k, f: f, users: 1}
+		e = &handle{key: k, f: rangelock.New().Guard(f), users: 1}
 		p.open[k] = e
 		p.attach(e)
 		f = nil
