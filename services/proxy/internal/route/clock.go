@@ -16,17 +16,16 @@ type clockReading struct{ there, here time.Time }
 func (c *Cluster) MasterTime(ctx context.Context) time.Time {
 	last := c.clock.Load()
 	if last == nil || time.Since(last.here) >= clockLife {
-		there := last.now() // If no master answers, the old reading goes on, and the next message does not ask again.
 		for _, b := range c.brokers {
 			if answer := b.masterTime(ctx); !answer.IsZero() {
-				there = answer
-				break
+				c.clock.Store(&clockReading{answer, time.Now()})
+				return answer
 			}
 		}
-		last = &clockReading{there, time.Now()}
-		c.clock.Store(last)
+		// The old reading goes on, unless another caller has got a new one, and the next message does not ask again.
+		c.clock.CompareAndSwap(last, &clockReading{last.now(), time.Now()})
 	}
-	return last.now()
+	return c.clock.Load().now()
 }
 
 // now returns the present time by a reading, or the zero time without one.
@@ -47,7 +46,8 @@ func (b *Broker) masterTime(ctx context.Context) time.Time {
 	if err != nil {
 		return time.Time{}
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupPatience)
+	// Other callers use the reading too, so it must not fail because this one has left.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupPatience)
 	defer cancel()
 	there, _ := admin.Clock(ctx) // The caller then goes by its own clock.
 	return there
