@@ -71,6 +71,7 @@ type rig struct {
 	slow     time.Duration // how long Below takes
 	over     chan struct{}
 	standby  []string     // the other site
+	peerUp   time.Time    // when the peer begins to answer
 	silent   []string     // peers that do not respond
 	failover bool         // The broker group has automatic failover, and a send needs one slave.
 	followed lineage.List // the lineage that is saved for the offsets
@@ -149,7 +150,7 @@ func (r *rig) start() {
 		Lineages: func() []lineage.List { return []lineage.List{r.followed} },
 		Expiry:   r.expiry, Peers: r.silent, OtherSite: r.standby, Unpolled: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
-			if peer := r.peer.Load(); peer != nil {
+			if peer := r.peer.Load(); peer != nil && !time.Now().Before(r.peerUp) {
 				return peer, nil
 			}
 			return nil, errChanging

@@ -94,6 +94,23 @@ func TestAnInterruptedSwitchKeepsLiteTopicsUnlessTheStandbyHasLed(t *testing.T) 
 	}
 }
 
+func TestAnInterruptedSwitchWaitsForAStandbyThatIsStillStarting(t *testing.T) {
+	theirs := snapshotOfOtherSite(t, func(*rig) {})
+	simulate(t, func(r *rig) {
+		r.bind()
+		r.subscribe("one", "a")
+		r.putLite("a", 1)
+		own := r.lastSnapshot()
+		r.standby, r.peerUp = []string{"standby"}, time.Now().Add(time.Second)
+		r.lineage = append(r.lineage, lineage.Entry{Epoch: generation.Floor(2), Start: r.log.Readable})
+		r.withPeer(theirs, func() {
+			r.restart(own, r.log.Readable)
+			pass(fetchWait)
+		})
+		r.expectLite("one", "a0")
+	})
+}
+
 func TestOrderedQueuesWaitForTheOtherSiteAfterAnUnfence(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 2)

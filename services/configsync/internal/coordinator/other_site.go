@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
@@ -46,8 +47,16 @@ func (ld *leader) hasKeptSite(ctx context.Context, from *snapshot.Snapshot) bool
 	if generation.Of(ld.epoch) != before+thereAndBack || len(ld.o.OtherSite) != 1 {
 		return false
 	}
-	theirs, err := ld.c.fetch(ctx, ld.o.OtherSite[0], 0, 0, pollSilence)
-	return err == nil && theirs != nil && generation.Of(theirs.Epoch()) <= before
+	// The standby's storage may have given the generation back before its config sync node has started.
+	for giveUp := time.Now().Add(fetchWait); ; {
+		theirs, err := ld.c.fetch(ctx, ld.o.OtherSite[0], 0, 0, pollSilence)
+		if err == nil {
+			return theirs != nil && generation.Of(theirs.Epoch()) <= before
+		}
+		if time.Now().After(giveUp) || !backoff.Sleep(ctx, askAgain) {
+			return false
+		}
+	}
 }
 
 // returnToOffsets takes back the queues that begin beyond their saved offsets. A subscription knows only its own
