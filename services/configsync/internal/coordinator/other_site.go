@@ -80,9 +80,22 @@ func (s *session) returnToOffsets(st *snapshot.State, taken int64) {
 	}
 }
 
+// noteUntimedStart lets a standby know that a group is not new in a topic, before the offsets get there. Lite topics
+// are too many for such notes.
+func (s *session) noteUntimedStart(group, topic string) {
+	if _, _, isLite := lite.Split(topic); !isLite {
+		s.notes.StartTimes.SetUntimed(group, topic, time.Now().UnixMilli())
+		s.saver.sweepSoon()
+	}
+}
+
 // startAtLostSite returns when a group has started in a topic, if that was at a site which has been lost since.
+// It returns the time 0 if the group may have begun at any message.
 func (s *session) startAtLostSite(group, topic string) (_ int64, found bool) {
 	lostAt, wasLost := s.notes.StartTimes.Kept("", otherSiteLostAt)
+	if wasLost && s.notes.StartTimes.IsUntimed(group, topic) && !s.hasOffsets(group, topic) {
+		return 0, true
+	}
 	started := s.notes.StartTimes.Get(group, topic)
 	return started, wasLost && started > 0 && started <= lostAt
 }

@@ -6,6 +6,8 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
 
 // snapshotOfOtherSite returns the snapshot of another node with five messages, at which consumers have done something.
@@ -70,6 +72,43 @@ func TestAGroupWhoseStartTheStandbyLacksSkipsNothing(t *testing.T) {
 		r.expect(&request{Group: "sharing", Start: latest}, 3, 4)
 		r.expect(&request{Group: "new", Start: latest})
 	})
+}
+
+func TestAGroupThatBeganByAResetWhichTheStandbyLacksSkipsNothing(t *testing.T) {
+	const first, end = 0, 5
+	for name, c := range map[string]struct {
+		begin func(*rig)
+		want  int64
+	}{
+		"a reset":             {func(r *rig) { r.reset(1) }, first},
+		"a start and a reset": {func(r *rig) { r.expect(&request{Start: latest}); r.reset(1) }, first},
+		"a reset in another broker group": {func(r *rig) {
+			req := &configsyncv1.AlignStartRequest{Group: "G", Topic: "T", StartTimestamp: new(int64(0))}
+			_, err := r.c.AlignStart(r.ctx(), req)
+			r.must(err)
+		}, first},
+		"a reset and a deletion": {func(r *rig) {
+			r.reset(1)
+			r.c.Removed([]table.Reset{{Group: "G", Topic: "T"}})
+		}, end},
+	} {
+		t.Run(name, func(t *testing.T) {
+			data := snapshotOfOtherSite(t, func(r *rig) { pass(time.Minute); c.begin(r) })
+			simulate(t, func(r *rig) {
+				r.stop()
+				s := &timedStorage{rig: r}
+				s.store(end)
+				pass(time.Hour)
+				r.storage, r.site = s, &storagev1.SiteStatus{Generation: 1}
+				r.restart(data, end)
+				r.setGroup(func(g *entry.GroupConfig) { g.Attributes = map[string]string{"consume.from": "latest"} })
+				at := r.position(0, nil)
+				r.check(at.GetBeginsAtFirst() == (c.want == first), "a puller begins at %v", at)
+				r.expect(&request{}, []int64{0, 1, 2, 3, 4}[c.want:]...)
+				r.expect(&request{Group: "new", Start: latest})
+			})
+		})
+	}
 }
 
 func TestALostStartIsNotInTheFutureOfTheStandbysClock(t *testing.T) {

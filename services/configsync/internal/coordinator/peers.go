@@ -264,6 +264,9 @@ func (c *Coordinator) WasReset(ctx context.Context, r table.Reset, resetEpoch ui
 		return nil
 	}
 	c.Moved(r.Group, resetEpoch)
+	if s := c.session.Load(); s != nil {
+		s.noteUntimedStart(r.Group, r.Topic)
+	}
 	missing := replica.Lacking(c.o.Replica.Await(ctx, replica.Reset))
 	if len(missing) > 0 {
 		c.o.Log.Warn("peers have not saved a reset yet; if one of them becomes master first, reset again",

@@ -139,7 +139,7 @@ func (ld *leader) noteRestore(readAt, logEnd int64) {
 // lostStartSince returns the time since which a group may have had a start that a restore has lost. The group's entry
 // proves nothing, as that may have been lost and created again. So the doubt ends only if an operator has chosen the
 // end of the queues since the restore, or when retention has removed messages that such a group would have been owed.
-// A start that was lost with the other site has a known time.
+// A start that was lost with the other site is known from that site's snapshot.
 func (s *session) lostStartSince(group, topic string) (_ int64, mayBeLost bool) {
 	if started, found := s.startAtLostSite(group, topic); found {
 		return started, true

@@ -147,6 +147,9 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 		return nil
 	}
 	s.notes.StartTimes.Set(g.name, topic, since)
+	if since == 0 {
+		s.noteUntimedStart(g.name, topic)
+	}
 	s.saver.sweepSoon() // so that the slaves get the time
 	return s.server.saveStart(ctx, all)
 }

@@ -51,4 +51,5 @@ func (n *All) Forget(q Queue) {
 	n.Losses.forget(q)
 	n.Tallies.forget(groupTopic{q.Group, q.Topic})
 	n.StartTimes.forget(startKey(q.Group, q.Topic))
+	n.StartTimes.forget(startKey(q.Group, untimedPrefix+q.Topic))
 }
