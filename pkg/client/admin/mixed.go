@@ -37,6 +37,11 @@ func (p *placing) misplace(addr string, id groupID, g *placedGroup) {
 
 // mixed returns ErrMixedClusters where the answers do not show which cluster is meant.
 func (p *placing) mixed() error {
+	if addr := p.entryToHalfDrill(); addr != "" {
+		return ErrMixedClusters.WithMsg("only one of %s and %s runs a drill, so a command could reach the live broker group",
+			addr, p.answers[addr].GetNode().GetBeside()).
+			WithRemedy("set both drill of the standby's config sync node and ha.drill of its storage, or neither")
+	}
 	for i, g := range p.groups {
 		a := g.first(hasLog)
 		if b := g.first(func(m member) bool { return m.otherLog(a.logID()) }); b.addr != "" {
@@ -53,4 +58,32 @@ func (p *placing) mixed() error {
 		}
 	}
 	return p.misplaced
+}
+
+// entryToHalfDrill returns a node in half a drill that is given, or that is a given proxy's only config sync node of a
+// broker group. It returns "" if there is none. Other nodes do not count, so that the live site is not hindered.
+func (s *survey) entryToHalfDrill() string {
+	for _, addr := range s.given {
+		if s.isInHalfDrill(addr) {
+			return addr
+		}
+		if !s.isProxy(addr) {
+			continue
+		}
+		for _, proxy := range s.answers[addr].GetProxies() {
+			for _, r := range proxy.GetRoutes() {
+				if listed := r.GetConfigSyncs(); len(listed) == 1 && s.isInHalfDrill(listed[0]) {
+					return listed[0]
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// isInHalfDrill reports whether exactly one of a node and the node beside it runs a drill.
+func (s *survey) isInHalfDrill(addr string) bool {
+	node := s.answers[addr].GetNode()
+	beside := s.answers[node.GetBeside()].GetNode()
+	return beside != nil && node.GetDrill() != beside.GetDrill()
 }

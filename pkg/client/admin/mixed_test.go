@@ -59,6 +59,27 @@ func TestANodeOfAnotherClusterIsLeftOut(t *testing.T) {
 	}
 }
 
+// halfDrill is twoGroups in which only the config sync node of a0 runs a drill. The proxy at q:3 lists only a0.
+func halfDrill() world {
+	w := twoGroups()
+	w["a0:2"].Node.Drill = true
+	route := &clusterv1.Route{
+		Name: "a", Storages: []string{"a0:1"}, ConfigSyncs: []string{"a0:2"}, Refused: []string{"a0:1"},
+	}
+	w["q:3"] = &clusterv1.DescribeResponse{
+		Kind: proxyKind, Proxies: []*clusterv1.Proxy{{Listen: "q:3", Routes: []*clusterv1.Route{route}}},
+	}
+	return w
+}
+
+func TestHalfADrillDoesNotHinderTheLiveSite(t *testing.T) {
+	for _, given := range []string{"a1:1", "a1:2", "p:3"} {
+		if err := halfDrill().discover(t, given, Options{}).mixed; err != nil {
+			t.Errorf("%s: %v", given, err)
+		}
+	}
+}
+
 func TestMixedClustersAreNotChanged(t *testing.T) {
 	for name, tc := range map[string]struct {
 		world world
@@ -69,6 +90,9 @@ func TestMixedClustersAreNotChanged(t *testing.T) {
 		"another cluster name":      {reused("d", "z").withoutProxies(), "x:1 b1:1"},
 		"the proxy has not noticed": {reused("c", "a").unnoticed(), "p:3"},
 		"two proxies":               {reused("d", "a"), "p:3 q:3"},
+		"half a drill's storage":    {halfDrill(), "a0:1"},
+		"half a drill's tables":     {halfDrill(), "a0:2"},
+		"half a drill's proxy":      {halfDrill(), "q:3"},
 	} {
 		ctx := t.Context()
 		c, err := OpenAt(ctx, tc.world.discover(t, tc.given, Options{}), Options{})

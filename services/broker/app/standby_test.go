@@ -2,6 +2,8 @@ package app
 
 import (
 	"context"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -9,9 +11,11 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
+	"github.com/tandemlog/tandem/services/internal/programtest"
 )
 
 func TestOneFileServesTheNodesAndTheStandby(t *testing.T) {
@@ -116,6 +120,24 @@ func (s *site) takeOver(known string, force bool) {
 	}
 }
 
+// refusesCommands checks that tandemctl neither sends nor changes anything through a site in half a drill.
+func (s *site) refusesCommands() {
+	s.t.Helper()
+	ctl := filepath.Join(programtest.Folder(s.t, "tandemctl"), "tandemctl")
+	s.await("the config sync node", func(st *storagev1.StatusResponse) bool {
+		return diagnosis.ConfigSyncOf(st).GetAddress() != ""
+	})
+	at, _ := parseNode("", s.address)
+	for _, addr := range []string{s.address, at.address(toConfigSync), s.endpoint} {
+		for _, line := range []string{"put --topic orders test", "topic create test"} {
+			out, err := exec.CommandContext(s.t.Context(), ctl, strings.Fields(line+" --addr "+addr)...).CombinedOutput()
+			if err == nil || !strings.Contains(string(out), "runs a drill") {
+				s.t.Errorf("%s at %s is not refused for the drill: %v\n%s", line, addr, err, out)
+			}
+		}
+	}
+}
+
 func TestOffsetsFollowTheServingSite(t *testing.T) {
 	testmark.Heavy(t)
 	t.Parallel()
@@ -162,6 +184,7 @@ func TestOffsetsFollowTheServingSite(t *testing.T) {
 	eventually(t, "the refusal of half a drill", func() bool {
 		return strings.Contains(remote.log.String(), "the node runs no drill")
 	})
+	remote.refusesCommands()
 
 	remote.kill()
 	remote.restart("-set", "drill=true")

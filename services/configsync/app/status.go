@@ -88,6 +88,7 @@ func (a *app) describe() *clusterv1.Node {
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeId: c.BrokerID,
 		Address: c.Advertise, Peers: a.shownPeers(), Beside: c.Storage.Address, Master: a.role.State().Writable,
 		LogId: a.logID.Get(), StartedAt: timestamppb.New(a.env.Machine.Started), KnowsLiteTopics: true,
+		Drill: c.Drill,
 	}
 }
 

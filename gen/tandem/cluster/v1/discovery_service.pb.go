@@ -250,8 +250,10 @@ type Node struct {
 	LogId uint64 `protobuf:"fixed64,9,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
 	// Unset: the node is of release 4 or older.
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The node is a standby that was started for a drill.
+	Drill         bool `protobuf:"varint,11,opt,name=drill,proto3" json:"drill,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -350,6 +352,13 @@ func (x *Node) GetLogId() uint64 {
 func (x *Node) GetKnowsLiteTopics() bool {
 	if x != nil {
 		return x.KnowsLiteTopics
+	}
+	return false
+}
+
+func (x *Node) GetDrill() bool {
+	if x != nil {
+		return x.Drill
 	}
 	return false
 }
@@ -939,7 +948,7 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.tandem.cluster.v1.NodeKindR\x04kind\x12+\n" +
 	"\x04node\x18\x02 \x01(\v2\x17.tandem.cluster.v1.NodeR\x04node\x122\n" +
-	"\aproxies\x18\x03 \x03(\v2\x18.tandem.cluster.v1.ProxyR\aproxies\"\xb8\x02\n" +
+	"\aproxies\x18\x03 \x03(\v2\x18.tandem.cluster.v1.ProxyR\aproxies\"\xce\x02\n" +
 	"\x04Node\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -953,7 +962,8 @@ const file_tandem_cluster_v1_discovery_service_proto_rawDesc = "" +
 	"\x06master\x18\b \x01(\bR\x06master\x12\x15\n" +
 	"\x06log_id\x18\t \x01(\x06R\x05logId\x12*\n" +
 	"\x11knows_lite_topics\x18\n" +
-	" \x01(\bR\x0fknowsLiteTopics\"\xc1\x04\n" +
+	" \x01(\bR\x0fknowsLiteTopics\x12\x14\n" +
+	"\x05drill\x18\v \x01(\bR\x05drill\"\xc1\x04\n" +
 	"\x05Proxy\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x16\n" +
 	"\x06listen\x18\x02 \x01(\tR\x06listen\x12\x18\n" +
