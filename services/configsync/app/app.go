@@ -31,6 +31,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/offset"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
 	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
@@ -228,6 +229,7 @@ func (a *app) openCoordinator() (err error) {
 		NodeID: c.BrokerID, MasterLost: a.syncer.Lost, LogID: a.logID, Lineages: a.role.Lineages,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
 		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSite: c.siteKeys().OtherSite(),
+		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
 	}
 	if a.queues != nil {
 		o.Storage, a.marks.List = a.queues, a.queues.List

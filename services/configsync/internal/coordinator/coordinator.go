@@ -98,6 +98,8 @@ type Options struct {
 	Meter               metric.Meter
 	Tracer              tabletrace.Tracer
 	TakeoverSpan        func() string // returns the parent for the span of the start; may be nil
+	// StartedEmpty says that the process has started without tables, and that only a node of Tandem can give it any.
+	StartedEmpty bool
 }
 
 var (

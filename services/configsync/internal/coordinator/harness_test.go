@@ -78,6 +78,7 @@ type rig struct {
 	storage  Storage      // nil: the rig
 	// These count from the next start on.
 	slave       bool
+	wasEmpty    bool
 	upstream    string
 	master      string // the node whose snapshots a slave copies
 	standbyAway bool
@@ -143,7 +144,7 @@ func (r *rig) start() {
 		SavedAt: func(context.Context, string, int64) (replica.Version, error) { return replica.Version{}, nil },
 	})
 	r.c, err = Open(r.fs, "/", Options{
-		Replica:    copies,
+		Replica: copies, StartedEmpty: r.wasEmpty,
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r), Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
 		StorageRole: r.role, Master: func() string { return r.master }, MasterLost: func() time.Time { return r.masterLost },

@@ -26,6 +26,8 @@ const (
 	offsetsReadAt, restoredEnd = "#read", "#end"
 	// restoredAsLatest marks each group that was restored with the attribute consume.from=latest.
 	restoredAsLatest = "#latest"
+	// unknownTime is noted as offsetsReadAt by a leader that lacks the restore's file. It is before every message.
+	unknownTime = 0
 )
 
 // ProgressVersions returns two numbers. The first changes when a group gets its first offset in a topic or is reset,
@@ -77,11 +79,17 @@ func (sub *subscription) appendProgress(b []byte, now int64) []byte {
 // adoptRestore adds what a restore has left for the first leader, unless the snapshot with which the session begins
 // already has that.
 func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) error {
-	if _, isAdopted := ld.notes.StartTimes.Kept("", restoredEnd); isAdopted {
+	if readAt, isNoted := ld.notes.StartTimes.Kept("", offsetsReadAt); isNoted && readAt != unknownTime {
 		return nil
 	}
 	data, found, err := ld.saver.file.ReadRestored()
+	end := ld.lineage[0].Start // The restored log ends where the first epoch begins.
 	if !found {
+		if ld.mayMissRestore(from) {
+			ld.o.Log.Warn("a silent peer may have the notes of a restore; " +
+				"consumer groups without offsets start at the first message on the disk")
+			ld.noteRestore(unknownTime, end)
+		}
 		return err
 	}
 	before := new(snapshot.Progress)
@@ -93,8 +101,7 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 		ld.o.Log.Warn("the restored progress of the groups cannot be read; they may get messages again",
 			slog.Any("error", err))
 	}
-	end := ld.lineage[0].Start // The restored log ends where the first epoch begins.
-	ld.noteRestore(max(left.Time-startMargin.Milliseconds(), 0), end)
+	ld.noteRestore(max(left.Time-startMargin.Milliseconds(), unknownTime), end)
 	ld.adoptTruncations(before, end)
 	ld.lite.origin.LacksHistory = true
 	if from.FollowsLeader() { // That leader lacked the file, and may have reset groups since.
@@ -110,6 +117,12 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 		}
 	}
 	return nil
+}
+
+// mayMissRestore reports whether this node may have copied the tables of a restored peer, and has lost that peer before
+// it got the restore's file or a snapshot. Only a restored or adopted log has messages before its first epoch.
+func (ld *leader) mayMissRestore(from *snapshot.Snapshot) bool {
+	return ld.o.StartedEmpty && ld.lineage[0].Start > 0 && !from.FollowsLeader() && ld.hasSilentPeers()
 }
 
 // adoptTruncations puts the truncations of the restored log, which ends at logEnd, before the session's own.

@@ -50,9 +50,43 @@ func TestAnEmptyNodeThatLeadsFirstGetsTheNotesOfTheRestore(t *testing.T) {
 	}
 }
 
+func TestAnEmptyNodeThatLeadsWithoutTheNotesOfTheRestoreSkipsNothing(t *testing.T) {
+	for name, c := range map[string]struct {
+		prepare func(*rig)
+		want    []int64
+	}{
+		"beside a silent peer":      {func(*rig) {}, []int64{0, 1, 2, 3, 4}},
+		"not without one":           {func(r *rig) { r.silent = nil }, nil},
+		"not on a RocketMQ store":   {func(r *rig) { r.wasEmpty = false }, nil},
+		"not in a new broker group": {func(r *rig) { r.lineage[0].Start = 0 }, nil},
+		"not after another leader": {func(r *rig) {
+			r.wasEmpty = false
+			r.start()
+			pass(time.Minute)
+			r.stop()
+			r.wasEmpty = true
+		}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(r *rig) {
+				r.restorePeer()
+				r.wasEmpty, r.storage = true, &timedStorage{rig: r, times: []int64{1, 2, 3, 4, 5}}
+				c.prepare(r)
+				r.start()
+				pass(time.Minute)
+				r.expect(&request{Group: "late", Start: latest}, c.want...)
+				r.handOver(time.Second)
+				pass(time.Minute)
+				r.expect(&request{Group: "later", Start: latest}, c.want...)
+			})
+		})
+	}
+}
+
 func TestARestoredNodeThatLeadsSecondDoesNotUndoAReset(t *testing.T) {
 	simulate(t, func(r *rig) {
 		left := r.restorePeer()
+		r.wasEmpty = true
 		r.start()
 		r.reset(0)
 		r.stop()
@@ -61,6 +95,8 @@ func TestARestoredNodeThatLeadsSecondDoesNotUndoAReset(t *testing.T) {
 		r.newEpoch(r.log.Readable)
 		r.withPeer(r.c.file.Latest().Data, r.start)
 		pass(time.Minute)
+		readAt, _ := r.c.session.Load().notes.StartTimes.Kept("", offsetsReadAt)
+		r.check(readAt > 0, "the file has not replaced what the empty node assumed")
 		r.expect(&request{}, 0, 1, 2, 3, 4)
 		r.expect(&request{Group: "late", Start: latest}, 3, 4)
 	})
