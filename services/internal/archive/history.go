@@ -21,6 +21,13 @@ func (r Range) Intersect(o Range) Range { return r.within(o) }
 // Overlaps reports whether two ranges have a byte in common.
 func (r Range) Overlaps(o Range) bool { return !r.within(o).empty() }
 
+// BlockGap returns the range of the gap by which an operator gives up the damaged block that begins at an offset. The
+// ranges of blocks overlap, but the first byte belongs to only one of them. No other gap is as short.
+func BlockGap(from int64) Range { return Range{from, from + 1} }
+
+// IsBlockGap reports whether a gap with this range is a [BlockGap].
+func (r Range) IsBlockGap() bool { return r == BlockGap(r.From) }
+
 // spanAt returns the bytes of a history's entry i. Bytes before the first start count as the first epoch's, and the
 // last epoch has no end.
 func spanAt(h lineage.List, i int) Range {

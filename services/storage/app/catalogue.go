@@ -47,7 +47,7 @@ func (a *app) archiveSources(ctx context.Context, b bucket.Bucket, log remote.Lo
 	for _, p := range found {
 		source := catalogue.Source{Range: p.Range, Log: p.Log, Archive: p.Archive, History: p.History, GivenUp: p.GivenUp}
 		if a.archiver.HasExpired(p.Time) { // A log without a master expires only by an operator's deletion.
-			source.GivenUp = []archive.Range{p.Range}
+			source.GivenUp = append([]archive.Range{p.Range}, p.GivenUp...)
 		}
 		sources = append(sources, source)
 		own.From = p.To

@@ -115,14 +115,11 @@ func (a *app) giveUpMissing(ctx context.Context, validateOnly bool) (*storagev1.
 	if a.cfg.HA.Drill {
 		return nil, errDrillOnlyReads
 	}
-	missing, err := a.catalogue.Missing(ctx)
+	missing, size, err := a.catalogue.Missing(ctx)
 	if err != nil && a.archiver.Status().GetFailure().GetReason() == parents.ErrFails.Reason {
 		return nil, parents.ErrFails.Wrap(err) // Its remedy names the command for a parent that does not answer.
 	}
-	out := &storagev1.GiveUpArchivedPastResponse{}
-	for _, r := range missing {
-		out.LogBytes += r.To - r.From
-	}
+	out := &storagev1.GiveUpArchivedPastResponse{LogBytes: size}
 	if err != nil || validateOnly || len(missing) == 0 {
 		return out, err
 	}

@@ -158,6 +158,22 @@ func (a *Archive) ReadPart(ctx context.Context, p object.Part) ([]byte, error) {
 	return p.Unpack(func(n archive.Name) ([]byte, error) { return a.bucket.Get(ctx, a.Key(n), 0, bucket.All) })
 }
 
+// DamagedBlocks fetches a pack, and returns those of the given blocks that are damaged in it.
+func (a *Archive) DamagedBlocks(
+	ctx context.Context, pack archive.Name, blocks []object.Block,
+) (damaged []object.Block, _ error) {
+	data, err := a.bucket.Get(ctx, a.Key(pack), 0, bucket.All)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range blocks {
+		if end := b.At + b.Size; end > int64(len(data)) || b.Check(data[b.At:end]) != nil {
+			damaged = append(damaged, b)
+		}
+	}
+	return damaged, nil
+}
+
 // ReadPlace returns a block or the map of a pack, and fails as [Archive.Read] does.
 func (a *Archive) ReadPlace(ctx context.Context, pack archive.Name, p object.Place) ([]byte, error) {
 	if p.Size == 0 {

@@ -196,14 +196,18 @@ func (s *Summary) describe(l remote.Listing, epoch uint64) {
 	}
 }
 
-// hasGivenUpPacks reports whether an object is a readable index whose missing and damaged packs an operator has given
-// up. The summary shows the gap instead.
+// hasGivenUpPacks reports whether an object is a readable index whose missing packs an operator has given up, or
+// some of whose damaged blocks. The summary shows the gaps instead.
 func hasGivenUpPacks(l remote.Listing, h lineage.List, n archive.Name) bool {
 	r, inHistory := n.Clip(h)
 	if !inHistory || len(l.Packs[n]) == 0 || l.IsCold(n) {
 		return false
 	}
-	_, lacks := archive.CoverOf(h, l.Names, archive.KindGap).Lacks(r)
+	gaps := archive.CoverOf(h, l.Names, archive.KindGap)
+	if errors.Is(l.Damaged[n], object.ErrDamaged) {
+		return slices.ContainsFunc(gaps, func(gap archive.Piece) bool { return gap.IsBlockGap() && gap.Overlaps(r) })
+	}
+	_, lacks := gaps.Lacks(r)
 	return !lacks
 }
 

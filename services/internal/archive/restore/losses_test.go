@@ -95,7 +95,15 @@ func TestVerifyAcceptsAPackThatIsGivenUp(t *testing.T) {
 			m := usual(t)
 			harm(m, m.key(archive.KindPack, 4))
 			m.verifies("pack/")
-			m.write(m.name(archive.KindGap, 0, 4), nil)
+			fitting, other := m.name(archive.KindGap, 0, 4), m.name(archive.KindGap, 0, 4)
+			if name == "missing" {
+				other.Range = archive.BlockGap(0)
+			} else {
+				fitting.Range = archive.BlockGap(0)
+			}
+			m.write(other, nil)
+			m.verifies("pack/")
+			m.write(fitting, nil)
 			m.verifies("")
 			harm(m, m.key(archive.KindPack, 8))
 			m.verifies("pack/")

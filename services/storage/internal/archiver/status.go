@@ -176,7 +176,7 @@ func (p *progress) measure(k *knowledge, l archive.Log) {
 	for _, gap := range archive.CoverOf(l.History, k.Names, archive.KindGap) {
 		// A master at a new address repeats the first gap with a later time, until the old objects arrive.
 		if last := len(p.gaps) - 1; gap.Object.Time <= began || gap.To <= k.Had.From {
-			if gap.From <= p.start { // Otherwise an operator has given up a later part.
+			if gap.From <= p.start && !gap.IsBlockGap() { // Otherwise an operator has given up another part.
 				p.start = max(p.start, gap.To)
 			}
 		} else if last >= 0 && gap.From <= p.gaps[last].To {

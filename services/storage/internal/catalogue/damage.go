@@ -16,7 +16,7 @@ import (
 // maxDamagedPacks bounds that memory. A reader that waits at a further pack meets its damage again.
 const maxDamagedPacks = 1024
 
-// errGivenUp is a damaged block in a range that an operator has given up. Readers skip it.
+// errGivenUp is a damaged block that an operator has given up. Readers skip it.
 var errGivenUp = errors.New("the damaged block was given up")
 
 // readBlock returns the bytes of a block, or errGivenUp.
@@ -33,14 +33,14 @@ func (c *Catalogue) readBlock(ctx context.Context, source Source, b block) ([]by
 	return data, err
 }
 
-// isGivenUp reports whether a block begins in a gap. In doubt it does not, so its readers try again.
+// isGivenUp reports whether a block has a gap of its own. In doubt it has none, so its readers try again.
 func isGivenUp(ctx context.Context, source Source, b block) bool {
-	start := archive.Range{From: b.Log.From, To: b.Log.From + 1}
-	found := slices.ContainsFunc(source.GivenUp, start.Overlaps)
+	start := archive.BlockGap(b.Log.From)
+	found := slices.Contains(source.GivenUp, start)
 	if !found {
 		_ = source.Archive.List(ctx, archive.KindGap, start.From, func(n archive.Name, _ int64) bool {
-			found = n.Epoch == b.pack.Epoch && n.Overlaps(start)
-			return !found
+			found = n.Epoch == b.pack.Epoch && n.Range == start
+			return !found && n.To <= start.To
 		})
 	}
 	return found
@@ -58,14 +58,18 @@ func (c *Catalogue) rememberDamage(b block) {
 func (c *Catalogue) forgetDamage(b block) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, known := c.damaged[b.pack]; known && len(c.damaged) == 1 {
+	if met, known := c.damaged[b.pack]; !known || met.At != b.At {
+		return
+	}
+	if len(c.damaged) == 1 {
 		c.failures[taskDamage] = failure{}
 	}
 	delete(c.damaged, b.pack)
 }
 
-// damagedSegments returns the segments in which a read has met a block that is still damaged and not given up.
-func (k *keeper) damagedSegments(ctx context.Context) (found []segment, _ error) {
+// damagedBlocks returns the damaged blocks of each pack in which a read has met one that is still damaged and not given
+// up.
+func (k *keeper) damagedBlocks(ctx context.Context) (found []object.Block, _ error) {
 	k.mu.Lock()
 	blocks := maps.Clone(k.damaged)
 	k.mu.Unlock()
@@ -78,12 +82,40 @@ func (k *keeper) damagedSegments(ctx context.Context) (found []segment, _ error)
 			k.forgetDamage(b)
 			continue
 		}
-		segments, err := k.segments(k.v.pages[k.v.pageAt(b.Log.From)])
+		others, err := k.damagedBeside(ctx, b)
 		if err != nil {
 			return nil, err
 		}
-		isOther := func(s segment) bool { return family(s.Object) != family(b.pack) }
-		found = append(found, slices.DeleteFunc(segments, isOther)...)
+		found = append(append(found, b.Block), others...)
 	}
 	return found, nil
+}
+
+// damagedBeside returns the other damaged blocks of a block's pack, so that one command is enough for all its queues.
+func (k *keeper) damagedBeside(ctx context.Context, met block) ([]object.Block, error) {
+	segments, err := k.segments(k.v.pages[k.v.pageAt(met.Log.From)])
+	i := slices.IndexFunc(segments, func(s segment) bool { return family(s.Object) == family(met.pack) })
+	if err != nil || i < 0 {
+		return nil, err
+	}
+	s, objects := segments[i], k.v.sourceAt(met.pack.From).Archive
+	index, err := objects.ReadIndex(ctx, s.Object)
+	if err != nil && !remote.Unreadable(err) { // A lost index must not keep the command from giving it up.
+		return nil, err
+	}
+	for _, part := range index {
+		for _, p := range part.Packs {
+			if p.Name != met.pack {
+				continue
+			}
+			blocks, err := p.Blocks()
+			if err != nil {
+				return nil, err
+			}
+			return objects.DamagedBlocks(ctx, p.Name, slices.DeleteFunc(blocks, func(b object.Block) bool {
+				return b.At == met.At || b.Topic == "" || !s.Overlaps(archive.BlockGap(b.Log.From))
+			}))
+		}
+	}
+	return nil, nil
 }

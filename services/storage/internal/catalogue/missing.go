@@ -163,23 +163,25 @@ func (c *Catalogue) Doubt() {
 // survey is the keeper's answer to [Catalogue.Missing].
 type survey struct {
 	missing []archive.Range
+	size    int64
 	err     error
 }
 
 // Missing compares all pages with the bucket. It returns the ranges before the local log in which objects are missing
-// without an explanation, or in which a read has met a damaged block, in the order of the log.
-func (c *Catalogue) Missing(ctx context.Context) ([]archive.Range, error) {
+// without an explanation, and an [archive.BlockGap] for each damaged block of the packs in which a read has met one.
+// They are in the order of the log. The size counts the bytes of those ranges and blocks.
+func (c *Catalogue) Missing(ctx context.Context) (_ []archive.Range, size int64, _ error) {
 	answer := make(chan survey, 1)
 	select {
 	case c.surveys <- answer:
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, 0, ctx.Err()
 	}
 	select {
 	case s := <-answer:
-		return s.missing, s.err
+		return s.missing, s.size, s.err
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, 0, ctx.Err()
 	}
 }
 
@@ -194,10 +196,11 @@ func (k *keeper) survey(ctx context.Context) survey {
 	} else if k.v == nil || k.v.sources == nil || k.v.reach() < older.To {
 		return survey{err: ErrBehind}
 	}
-	missing, err := k.damagedSegments(ctx)
+	damaged, err := k.damagedBlocks(ctx)
 	if err != nil {
 		return survey{err: err}
 	}
+	var missing []segment
 	for _, p := range k.v.pages {
 		some, err := k.faultyIn(p, (*segment).missing)
 		if err != nil {
@@ -211,5 +214,15 @@ func (k *keeper) survey(ctx context.Context) survey {
 			missing = append(missing, s)
 		}
 	})
-	return survey{coverOf(missing).Within(older), err}
+	out := survey{missing: coverOf(missing).Within(older), err: err}
+	for _, r := range out.missing {
+		out.size += r.To - r.From
+	}
+	for _, b := range damaged {
+		if b.Log.From < older.To {
+			out.missing, out.size = append(out.missing, archive.BlockGap(b.Log.From)), out.size+b.Size
+		}
+	}
+	slices.SortFunc(out.missing, func(a, b archive.Range) int { return cmp.Compare(a.From, b.From) })
+	return out
 }
