@@ -14,6 +14,7 @@ const (
 	plannedSwitches = 10
 
 	nodesAreDown = "all nodes are down for a while"
+	noSiteServes = "neither site serves for a while"
 )
 
 func mainSite() []string { return []string{"mq-0", "mq-1", "mq-2"} }
@@ -65,8 +66,10 @@ func disasterProcedures() (all []procedure) {
 		for _, one := range []procedure{
 			{name: "protect", setup: protected[:1], task: slices.Concat(protected[1:], p.upkeep())},
 			{name: "switch-sites", setup: protected, task: planned},
+			{name: "interrupt-switch", setup: protected, task: p.interruptions(), sendsMayFail: noSiteServes},
 			{name: "lose-site", setup: protected, task: p.losses(), sendsMayFail: nodesAreDown},
 			{name: "restore", setup: protected, task: p.restores(), sendsMayFail: nodesAreDown},
+			p.pairRestores(),
 			{name: "resend", setup: protected, task: p.resends(), sendsMayFail: nodesAreDown},
 			{name: "repair", setup: protected, task: p.repairs()},
 			{name: "two-groups", setup: protected, isIdle: true, task: []section{
@@ -89,6 +92,7 @@ func (p protection) upkeep() []section {
 		p.archiveDrill(),
 		newSection(archivePage, inTurn(hasMovedArchive, p.healthy), "Move the archive"),
 		newSection(backupPage, hasFillerTopic, "Restore only topics and consumer groups").after(deleteFillerTopic),
+		newSection(archivePage, hasReadDeadLetters, "Read archived dead letters").after(archiveDeadLetters),
 	}
 }
 
@@ -108,6 +112,25 @@ func (p protection) switches(count int) []section {
 	back := newSection(zonesPage, inTurn(isMaster("mq-0"), p.healthy), "Switch back")
 	there.isSwitch, back.isSwitch = true, true
 	return slices.Repeat([]section{there, back}, count/2)
+}
+
+// interruptions break a switch off in each direction, first by a failure of the network and then by Ctrl-C. The last
+// failure of the network lasts until the nodes serve again.
+func (p protection) interruptions() []section {
+	const heading = "If a switch is interrupted"
+	planned := p.switches(2)
+	there, back := planned[0], planned[1]
+	nodesServe := inTurn(mainSiteServes, p.healthy)
+	return append(planned,
+		newSection(zonesPage, there.reached, heading).
+			after(inTurn(noteTarget(standbyHost), interruptNetwork(there), reconnectSites, nodesServe)),
+		newSection(zonesPage, nodesServe, heading).
+			after(inTurn(noteTarget("mq-0"), interruptNetwork(back), reconnectSites, nodesServe)),
+		newSection(zonesPage, there.reached, heading).after(inTurn(noteTarget(standbyHost), interruptCommand(there))),
+		newSection(zonesPage, back.reached, heading).after(inTurn(noteTarget("mq-0"), interruptCommand(back))),
+		newSection(zonesPage, nodesServe, "Lift a fence").after(interruptNetwork(there)).
+			beforeCommand("systemctl start", inTurn(sendsWork, hasInvoices, reconnectSites)),
+	)
 }
 
 func (p protection) losses() []section {
@@ -164,15 +187,41 @@ func (p protection) restores() []section {
 	restored := inTurn(p.healthy, resumeSends)
 	settle := inTurn(pauseSends, promote("mq-0"), p.layout.check)
 	return []section{
-		newSection(archivePage, inTurn(replaceOutdatedStandby, restored), "Restore").
-			after(inTurn(pauseSends, noteTime, deleteInvoices)),
+		p.backup.after(inTurn(pauseSends, startSpareProxy, noteTime, changeAccounts, removeBackup)),
+		newSection(archivePage, inTurn(reportsOlderAccounts, hasOlderAccounts), "Restore").after(deleteInvoices),
+		newSection(archivePage, inTurn(hasNewerAccounts, replaceOutdatedStandby, restored), "Bring back newer accounts"),
 		p.backup.after(inTurn(pauseSends, removeBackup)),
 		newSection(backupPage, restored, "Restore a broker group").after(deleteInvoices),
 		newSection(backupPage, p.layout.check, "Snapshots of a data directory").after(settle),
 		newSection(backupPage, inTurn(hasInvoices, resumeSends, reportsOtherMaster), "Restore a snapshot").
-			after(inTurn(promote("mq-1"), p.layout.check, promote("mq-0"), p.layout.check, deleteInvoices)),
+			after(inTurn(promote("mq-2"), p.layout.check, promote("mq-0"), p.layout.check, deleteInvoices)),
 		newSection(archivePage, p.healthy, "Choose between two histories").after(noteMastersEpoch),
 		newSection(archivePage, inTurn(p.layout.check, hasGivenUpArchive), "Delete an old log").after(noteLogs),
+	}
+}
+
+// pairRestores restores a pair in all three ways, while its witness keeps running.
+func (p protection) pairRestores() procedure {
+	p.layout.nodes, p.layout.witness = pairHosts(), witnessHost
+	restored := inTurn(p.healthy, p.survivesCrash, resumeSends)
+	task := []section{
+		// The change of the master gives the witness a newer version of the same accounts.
+		newSection(archivePage, inTurn(reportsOlderAccounts, hasInvoices), "Restore").
+			after(inTurn(pauseSends, promote("mq-1"), p.healthy, noteTime, promote("mq-0"), p.layout.check, deleteInvoices)),
+		newSection(archivePage, restored, "Bring back newer accounts"),
+		p.backup.after(inTurn(pauseSends, removeBackup)),
+		newSection(backupPage, restored, "Restore a broker group").after(deleteInvoices),
+		newSection(backupPage, p.layout.check, "Snapshots of a data directory").
+			after(inTurn(pauseSends, promote("mq-0"), p.layout.check)),
+		newSection(backupPage, inTurn(isMaster("mq-1"), restored), "Restore a snapshot").
+			after(inTurn(p.stopSlave, deleteInvoices)).beforeCommand("tandemctl promote", waitsForOnlyCopy),
+	}
+	for i := range task {
+		task[i].isPair = true
+	}
+	return procedure{
+		name: "restore-pair", task: task, sendsMayFail: nodesAreDown,
+		setup: []section{p.install, p.archive, p.standby, p.backup.after(inTurn(p.makePair, p.healthy))},
 	}
 }
 

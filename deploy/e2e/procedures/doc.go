@@ -18,6 +18,7 @@
 //	<!-- on: mq-0; check: REASON -->        the block only checks something
 //	<!-- on: mq-0; precaution: REASON -->   the block prevents something that does not happen in the scene
 //	<!-- on: mq-0; form: services -->       the block applies only to that form, or only to the form broker
+//	<!-- on: mq-2; layout: pair -->         the block is played only for a pair, whose witness mq-2 skips all others
 //	<!-- not run: REASON -->                the block is left out
 //
 // The machine "workstation" has only tandemctl. All machines share /mnt. On a page for both forms, the unit tandem and

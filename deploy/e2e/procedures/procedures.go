@@ -34,8 +34,13 @@ type section struct {
 	renumbered int
 	// isSwitch says that the section is a planned switch of sites, whose pause is measured.
 	isSwitch bool
+	// isPair says that a page for any broker group is followed for a pair with a witness.
+	isPair bool
 	// event happens before the section, if it is set. reached checks the state after the section.
 	event, reached func(context.Context, *site)
+	// midway happens before the first block that begins with the command midwayAt, if it is set.
+	midway   func(context.Context, *site)
+	midwayAt string
 }
 
 func newSection(page string, reached func(context.Context, *site), headings ...string) section {
@@ -47,10 +52,15 @@ func (s section) after(event func(context.Context, *site)) section {
 	return s
 }
 
+func (s section) beforeCommand(command string, event func(context.Context, *site)) section {
+	s.midwayAt, s.midway = command, event
+	return s
+}
+
 // instructions reads the section from the pages in the folder docs.
 func (s section) instructions(docs, form string) []instruction {
 	text := renumber(string(must.Get(os.ReadFile(filepath.Join(docs, s.page)))), s.renumbered)
-	return inForm(must.Get(readInstructions(path.Base(s.page), text, s.headings)), form)
+	return inForm(inLayout(must.Get(readInstructions(path.Base(s.page), text, s.headings)), s.isPair), form)
 }
 
 // steps returns each step of the task once.

@@ -71,6 +71,19 @@ func TestNoBlockIsSkippedSilently(t *testing.T) {
 	}
 }
 
+func TestAWitnessTakesOnlyTheStepsForAPair(t *testing.T) {
+	const page = "# Task\n<!-- on: mq-2 mq-1 -->\n```sh\nls\n```\n<!-- on: mq-2; layout: pair -->\n```sh\nls\n```"
+	for isPair, want := range map[bool][][]string{false: {{"mq-2", "mq-1"}}, true: {{"mq-1"}, {"mq-2"}}} {
+		var got [][]string
+		for _, in := range inLayout(must.Get(readInstructions("page", page, []string{"Task"})), isPair) {
+			got = append(got, in.hosts)
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("isPair is %t: got %v, want %v", isPair, got, want)
+		}
+	}
+}
+
 func TestAnEditKeepsTheOtherKeys(t *testing.T) {
 	got := setKeys(parseYAML("ha: {peers: [a, b], failover: true}"), parseYAML("{ha: {peers: [a]}, tls: {mode: x}}"))
 	if want := parseYAML("{ha: {peers: [a], failover: true}, tls: {mode: x}}"); !reflect.DeepEqual(got, want) {

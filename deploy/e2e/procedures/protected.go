@@ -17,7 +17,8 @@ import (
 const (
 	operatorAccount, applicationAccount, accountSecret = "alice", "shop", "the-secret-of-this-run"
 
-	keyFile = "/etc/tandem/cluster.key"
+	keyFile        = "/etc/tandem/cluster.key"
+	enforcedRights = "rights: {mode: enforce, allowPlainText: true, keyFile: " + keyFile + "}"
 
 	// archivedInvoices is the number of invoices that only the archive has.
 	archivedInvoices = 2
@@ -57,7 +58,7 @@ func secure(ctx context.Context, s *site) {
 		u.kill()
 		must.Do(os.WriteFile(u.host.file(keyFile), []byte(first.read(keyFile)), 0o600))
 		u.host.shell(ctx, "chown tandem "+keyFile, 0)
-		u.host.edit(u.configFile(), "rights: {mode: enforce, allowPlainText: true, keyFile: "+keyFile+"}")
+		u.host.edit(u.configFile(), enforcedRights)
 		switch u.configFile() {
 		case brokerFile:
 			u.host.edit(brokerFile, "storage: {maxLogSize: 24MiB}")

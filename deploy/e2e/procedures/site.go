@@ -32,6 +32,7 @@ type site struct {
 	hasOmitted   bool
 	form         string
 	applications *applications // nil while none run
+	printed      string        // by the commands of the present section
 	protectedState
 }
 
@@ -141,6 +142,7 @@ func (s *site) follow(ctx context.Context, in instruction) {
 			s.awaitPorts(ctx)
 		}
 		fmt.Print(output)
+		s.printed += output
 		s.demandOutput(in, output)
 	}
 	s.awaitPorts(ctx) // A program opens its ports sooner than a reader gets to the next block.

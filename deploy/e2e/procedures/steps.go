@@ -20,6 +20,7 @@ type instruction struct {
 	exitCode    int
 	check       string // why the procedure also passes without the block
 	form        string // the only form to which the block applies
+	onlyForPair bool
 	steps       []step
 	output      []string
 }
@@ -38,7 +39,7 @@ func (s step) String() string {
 
 var (
 	waitingCommand = regexp.MustCompile(`^tandemctl status .*--wait|^until .* -health;`)
-	statusCommand  = regexp.MustCompile(`^tandemctl (ledger )?status`)
+	statusCommand  = regexp.MustCompile(`^tandemctl (ledger |rights )?status`)
 )
 
 // readInstructions returns the blocks that stand directly under these headings of a page, in the page's order.
@@ -80,6 +81,8 @@ func parseNote(note string) (in instruction, err error) {
 			in.hosts = strings.Fields(value)
 		case field == "order: master last":
 			in.masterLast = true
+		case field == "layout: pair":
+			in.onlyForPair = true
 		case key == "edit":
 			in.edit = value
 		case key == "shows":

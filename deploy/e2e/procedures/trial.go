@@ -133,18 +133,26 @@ func (s *site) playSections(ctx context.Context, sections ...section) {
 		if section.event != nil {
 			section.event(ctx, s)
 		}
-		follow := func() {
-			for _, in := range section.instructions(s.Docs, s.form) {
-				s.follow(ctx, in)
-			}
-		}
 		if section.isSwitch {
-			s.timeSwitch(ctx, follow)
+			s.timeSwitch(ctx, func() { s.followSection(ctx, section) })
 		} else {
-			follow()
+			s.followSection(ctx, section)
 		}
 		section.reached(ctx, s)
 	}
+}
+
+func (s *site) followSection(ctx context.Context, section section) {
+	s.printed = ""
+	midway := section.midway
+	for _, in := range section.instructions(s.Docs, s.form) {
+		if midway != nil && strings.HasPrefix(in.steps[0].text, section.midwayAt) {
+			midway(ctx, s)
+			midway = nil
+		}
+		s.follow(ctx, in)
+	}
+	must.Hold(midway == nil, "no block under %q begins with %q", section.headings, section.midwayAt)
 }
 
 // playUnderLedgerLoad plays sections under one client, which is given only the addresses of the present members.
