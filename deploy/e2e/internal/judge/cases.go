@@ -58,9 +58,9 @@ const rollbackGuard = 35 * time.Second
 
 // rolledBackByChecker reports whether a checker's wrong answer may have ended a transaction for good. That takes an
 // answer that may have arrived after rollbackGuard, and no commit of the sender that has certainly arrived while
-// the log had the message.
+// the log had the message. A commit does not count if a restore or a promotion has given its record up.
 func (h *History) rolledBackByChecker(m *message) bool {
-	if commit, sent := h.cases.commits[m.ID]; sent && h.arrives(commit) && !h.removedBy(m, commit) {
+	if commit, sent := h.cases.commits[m.ID]; sent && h.arrives(commit) && !h.removedBy(m, commit) && !m.lostCopy() {
 		return false
 	}
 	return slices.ContainsFunc(h.cases.wrongAnswers[m.ID], func(at time.Time) bool {

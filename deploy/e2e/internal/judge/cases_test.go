@@ -35,3 +35,29 @@ func TestWrongChecker(t *testing.T) {
 		"late, and the commit may have been lost": lose(40, standIn, true),
 	})
 }
+
+func TestAWrongCheckerBeforeALostCommit(t *testing.T) {
+	// Node b has the half message. Only node a stores the commit, and the message ends up in no queue.
+	lose := func(answerAfter int, winner string) func(story) {
+		return func(s story) {
+			s.Try(Message{ID: "m", Topic: "t", Transactional: true})
+			s.store("a", Record{ID: "m"})
+			s.Confirm("m")
+			s.follow("b", "a")
+			s.pass(answerAfter, complete)
+			s.AnswerWrongly("m")
+			s.pass(5, complete)
+			s.Decide("m", true)
+			s.SendCommit("m")
+			s.store("a", Record{ID: "m", Topic: "t"})
+			s.pass(5, complete)
+			s.prevail(winner)
+			s.Settle(broker, winner)
+		}
+	}
+	tell(t, Lost, map[string]func(story){
+		"the transaction is still open": lose(6, "b"),
+		"the winner has the commit":     lose(40, "a"),
+	})
+	tell(t, "", map[string]func(story){"the winner has only the rollback": lose(40, "b")})
+}
