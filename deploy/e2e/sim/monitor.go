@@ -98,9 +98,10 @@ func (r *run) observe(status *admin.Status, last time.Time) {
 		v.update(g, b)
 		r.noteMasters(g, b, last.Add(-lookInterval))
 		state := judge.State{
-			Complete:  status.Healthy() && len(s.active) == 0 && s.changed.Before(last),
-			Forfeited: !v.forfeited.Before(last) || v.epoch < v.promotedTo,
-			Owes:      s.mustServeClients() && s.clientsDisturbed.Before(last),
+			Complete:     status.Healthy() && len(s.active) == 0 && s.changed.Before(last),
+			Forfeited:    !v.forfeited.Before(last) || v.epoch < v.promotedTo,
+			Owes:         s.mustServeClients() && s.clientsDisturbed.Before(last),
+			StandInEnded: time.Unix(0, r.standInEnded.Load()),
 		}
 		s.wasAlone[v.master] = s.wasAlone[v.master] || !v.aloneSince.IsZero()
 		s.noteOnlyCopy(g, b)

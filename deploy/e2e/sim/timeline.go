@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
@@ -54,6 +55,8 @@ func (f Failure) String() string {
 type timeline struct {
 	began time.Time
 	pid   string // as the services log it; it is no part of the history
+	// standInEnded is when a slave last stopped serving consumers, in Unix nanoseconds. No status shows that time.
+	standInEnded atomic.Int64
 
 	mu     sync.Mutex // guards the following
 	out    io.Writer
@@ -75,6 +78,9 @@ func (t *timeline) write(who, text string) (line string) {
 }
 
 func (t *timeline) log(who, text string) {
+	if strings.Contains(text, "no longer serves consumers in place of a master") {
+		t.standInEnded.Store(time.Now().UnixNano())
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.write(who, text)

@@ -200,10 +200,18 @@ func TestAcknowledgements(t *testing.T) {
 			s.pass(1, states[len(states)-1])
 		}
 	}
+	standInEnds := func(afterRepeat time.Duration) func(story) {
+		return func(s story) {
+			s.during(func() { s.send(m); s.consume("m") }, 10, ledByA, standIn)
+			s.consume("m")
+			s.pass(1, State{Leaders: ledByA.Leaders, StandInEnded: time.Now().Add(afterRepeat)})
+		}
+	}
 	tell(t, AckUndone, map[string]func(story){
-		"by the node that took it":   repeat(10, ledByA, standIn, ledByA),
-		"by a node that has a copy":  repeat(10, complete, ledByB),
-		"by a stand-in that has one": repeat(10, complete, standIn),
+		"just after a stand-in's end": standInEnds(-100 * time.Millisecond),
+		"by the node that took it":    repeat(10, ledByA, standIn, ledByA),
+		"by a node that has a copy":   repeat(10, complete, ledByB),
+		"by a stand-in that has one":  repeat(10, complete, standIn),
 	})
 	tell(t, "", map[string]func(story){
 		"of a second copy that is gone": func(s story) {
@@ -212,6 +220,7 @@ func TestAcknowledgements(t *testing.T) {
 		},
 		"in the last seconds":         repeat(3, complete, State{}, State{}, State{}, State{}, State{}, ledByA),
 		"by a stand-in that was away": repeat(10, ledByA, standIn, standIn),
+		"just before its end":         standInEnds(100 * time.Millisecond),
 		"beside the leader":           repeat(10, ledByA, split, ledByA),
 		"after another leader":        repeat(10, ledByA, ledByB, ledByA),
 		"after a disk was emptied":    repeat(10, complete, emptied, ledByA),

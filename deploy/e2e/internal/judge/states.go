@@ -15,6 +15,8 @@ type State struct {
 	Leaders []string
 	// StandIn says that a slave serves consumers.
 	StandIn bool
+	// StandInEnded is when a slave last stopped doing so, which mostly lies between two States.
+	StandInEnded time.Time
 	// Steady says that there is one leader and no stand-in, and that since the last State no fault has touched the
 	// leader's machine.
 	Steady bool
@@ -135,8 +137,8 @@ func ackKept(states []State, acked, again time.Time) bool {
 		return false
 	}
 	previous, next := between[len(between)-2], between[len(between)-1]
-	split := previous.StandIn && len(previous.Leaders) > 0
-	return everywhere || next.at.After(again) && len(next.Leaders) > 0 && !next.StandIn && !split
+	stoodIn := next.StandIn || previous.StandIn && (len(previous.Leaders) > 0 || next.StandInEnded.After(again))
+	return everywhere || next.at.After(again) && len(next.Leaders) > 0 && !stoodIn
 }
 
 // changeKept reports whether a change of a table, answered at a time, must be there after the last state. A node that
