@@ -82,7 +82,7 @@ func TestWithoutItsCatalogueANodeKnowsNothing(t *testing.T) {
 		w.stop()
 		w.must(w.fs.RemoveAll(folder))
 		w.bucket.Set(buckettest.Failing)
-		changed := w.start().Changed()
+		w.start()
 		pass(time.Minute)
 		w.wantFailure("ARCHIVE_UNAVAILABLE")
 		w.waits(qa, 0)
@@ -92,6 +92,8 @@ func TestWithoutItsCatalogueANodeKnowsNothing(t *testing.T) {
 			!errors.Is(searchErr, store.ErrArchiveUnavailable) {
 			t.Errorf("known: %t, record: %v, search: %v", known, err, searchErr)
 		}
+		synctest.Wait() // The reads have woken the keeper, and a round that fails announces a change too.
+		changed := w.Changed()
 		w.bucket.Set(buckettest.None)
 		<-changed
 		w.wantFailure("")
