@@ -158,7 +158,7 @@ func (a *Archive) ReadPart(ctx context.Context, p object.Part) ([]byte, error) {
 	return p.Unpack(func(n archive.Name) ([]byte, error) { return a.bucket.Get(ctx, a.Key(n), 0, bucket.All) })
 }
 
-// DamagedBlocks fetches a pack, and returns those of the given blocks that are damaged in it.
+// DamagedBlocks fetches a pack, checks the given blocks in it, and returns the damaged blocks.
 func (a *Archive) DamagedBlocks(
 	ctx context.Context, pack archive.Name, blocks []object.Block,
 ) (damaged []object.Block, _ error) {
