@@ -131,7 +131,9 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 		state = new(secured.ConnectionState())
 	}
 	c.peer = s.core.Gate.Peer(nc.RemoteAddr(), state)
+	resetAtClose(nc, true)
 	c.close = sync.OnceFunc(func() {
+		resetAtClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet
 		close(c.closed)
 		_ = nc.Close() // nothing more is owed to the client
 	})
