@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/network"
@@ -164,7 +165,9 @@ func clientUnary(o ClientOptions) grpc.UnaryClientInterceptor {
 			ctx, cancel = context.WithTimeout(ctx, o.Timeout)
 			defer cancel()
 		}
-		return clientError(invoke(ctx, method, req, reply, cc, opts...), cc, o)
+		var server peer.Peer // gRPC fills it only if the call has got a working connection
+		err := invoke(ctx, method, req, reply, cc, append(slices.Clip(opts), grpc.Peer(&server))...)
+		return clientError(err, cc, o, server.Addr != nil)
 	}
 }
 
@@ -172,9 +175,9 @@ func clientStream(o ClientOptions) grpc.StreamClientInterceptor {
 	return func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 		cs, err := open(ctx, desc, cc, method, opts...)
 		if err != nil {
-			return nil, clientError(err, cc, o)
+			return nil, clientError(err, cc, o, false)
 		}
-		return &clientErrors{ClientStream: cs, turn: func(err error) error { return clientError(err, cc, o) }}, nil
+		return &clientErrors{ClientStream: cs, turn: func(err error) error { return clientError(err, cc, o, true) }}, nil
 	}
 }
 
@@ -196,13 +199,16 @@ func (s *clientErrors) SendMsg(m any) error { return s.turn(s.ClientStream.SendM
 func (s *clientErrors) RecvMsg(m any) error { return s.turn(s.ClientStream.RecvMsg(m)) }
 
 // clientError is FromStatus with the address where the server was not reached; one that is named already is the server's.
-func clientError(err error, cc *grpc.ClientConn, o ClientOptions) error {
+// connected says that the handshake had succeeded, so that neither the address nor the TLS settings are at fault.
+func clientError(err error, cc *grpc.ClientConn, o ClientOptions, connected bool) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		return err
 	}
 	err = FromStatus(err)
 	if e := errdefs.As(err); e != nil && e.Reason == ReasonUnreachable && e.Meta["address"] == "" {
-		if r := connectionRemedy(e.Msg, o.TLS); r != "" {
+		if connected {
+			e = e.WithRemedy("the server has stopped or crashed, or the network has failed: see the server's log")
+		} else if r := connectionRemedy(e.Msg, o.TLS); r != "" {
 			e = e.WithRemedy("%s", r)
 		}
 		addr := strings.TrimPrefix(cc.Target(), passthrough)
