@@ -89,7 +89,7 @@ func errNoAdmin(instead string) error {
 }
 
 func remarkOf(err error) string {
-	return fmt.Sprintf("%.2048s", strings.ToValidUTF8(err.Error(), "?"))
+	return fmt.Sprintf("%.2048s", strings.ToValidUTF8(core.Explain(err), "?"))
 }
 
 // codeOf returns the code for an error of this package or of Tandem's services.

@@ -65,9 +65,9 @@ func (s *Server) answerReceive(
 			backoff.Sleep(ctx, outagePause)
 			return refuse(v2.Code_MESSAGE_NOT_FOUND, "%v", err)
 		case core.Outage(err): // the consumer can do nothing but ask again, which it does at once
-			s.log(ctx, "ReceiveMessage", statusOf(err))
+			s.log(ctx, "ReceiveMessage", err)
 			backoff.Sleep(ctx, outagePause)
-			return refuse(v2.Code_MESSAGE_NOT_FOUND, "no message, as a broker group does not answer: %v", err)
+			return refuse(v2.Code_MESSAGE_NOT_FOUND, "no message, as a broker group does not answer: %s", core.Explain(err))
 		}
 		return err
 	})

@@ -112,7 +112,7 @@ func (s *Server) call(ctx context.Context, method string, req any, f func(contex
 	endSpan(span, status)
 	s.core.Measure(ctx, core.Outcome{Method: method, Code: status.GetCode().String()}, time.Since(start))
 	if failed(status) && !errors.Is(err, context.Canceled) {
-		s.log(ctx, method, status)
+		s.log(ctx, method, err)
 	}
 	return status
 }
@@ -120,22 +120,23 @@ func (s *Server) call(ctx context.Context, method string, req any, f func(contex
 // logFailure logs an error that no answer has, unless it is nil.
 func (s *Server) logFailure(ctx context.Context, method string, err error) {
 	if err != nil {
-		s.log(ctx, method, statusOf(err))
+		s.log(ctx, method, err)
 	}
 }
 
 // log reports a failure, unless one like it was just reported.
-func (s *Server) log(ctx context.Context, method string, status *v2.Status) {
-	if !s.core.MayLog(core.Outcome{Method: method, Code: status.GetCode().String()}) {
+func (s *Server) log(ctx context.Context, method string, err error) {
+	code := codeOf(err)
+	if !s.core.MayLog(core.Outcome{Method: method, Code: code.String()}) {
 		return
 	}
 	level := slog.LevelInfo
-	if status.GetCode() >= v2.Code_INTERNAL_ERROR {
+	if code >= v2.Code_INTERNAL_ERROR {
 		level = slog.LevelWarn
 	}
 	s.o.Log.LogAttrs(ctx, level, "call failed",
-		slog.String("method", method), slog.String("code", status.GetCode().String()),
+		slog.String("method", method), slog.String("code", code.String()),
 		slog.String("client", fmt.Sprintf("%.255s", clientID(ctx))),
 		slog.String("request_id", fmt.Sprintf("%.64s", header(ctx, "x-mq-request-id"))),
-		slog.String("error", status.GetMessage()))
+		slog.String("error", fitted(err.Error())))
 }

@@ -35,8 +35,10 @@ func statusOf(err error) *v2.Status {
 	if err == nil {
 		return statusOK
 	}
-	return &v2.Status{Code: codeOf(err), Message: fmt.Sprintf("%.2048s", strings.ToValidUTF8(err.Error(), "?"))}
+	return &v2.Status{Code: codeOf(err), Message: fitted(core.Explain(err))}
 }
+
+func fitted(text string) string { return fmt.Sprintf("%.2048s", strings.ToValidUTF8(text, "?")) }
 
 func failed(s *v2.Status) bool {
 	return s.GetCode() != v2.Code_OK && s.GetCode() != v2.Code_MESSAGE_NOT_FOUND
