@@ -14,9 +14,6 @@ import (
 // its offset before they get a snapshot without it.
 const liteLinger = 5000
 
-// briefWork is how long a member may have held a batch before a crash without counting as slow, milliseconds.
-const briefWork = 5000
-
 // isLite reports whether the subscription is to the light queue of a lite topic. That has no retry topics.
 func (sub *subscription) isLite() bool {
 	_, _, isLite := lite.Split(sub.topic())

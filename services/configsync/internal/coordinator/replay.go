@@ -23,6 +23,8 @@ const (
 	// replayWait is how long ordered queues wait for a caller that may have crashed too. Its members report by
 	// themselves meanwhile, and each report about an unknown delivery begins the wait anew.
 	replayWait = 15_000
+	// briefWork is how long a member may have held a batch before a crash without counting as slow.
+	briefWork = 5000
 	// recovery is how long after a crash callers are asked for their reports.
 	recovery = 2 * minute
 )
@@ -126,6 +128,8 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 	c.hold = 1 + c.wait()
 	for _, q := range sub.queues {
 		q.Hold(c.hold)
+		// While nothing changes no snapshot is taken, so an old one can show a slow listener as just begun.
+		q.ExpectBriefLastMessage(max(s.lite.origin.TakenAt, -briefWork) - briefWork)
 		if len(ids) == 0 && q.Ordered() {
 			q.Trust(c.hold)
 		}

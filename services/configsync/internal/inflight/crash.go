@@ -33,6 +33,14 @@ func (q *Queue) ExpectBriefWork(since int64) {
 	}
 }
 
+// ExpectBriefLastMessage is ExpectBriefWork for an ordered queue whose lease holds a single message. A larger batch
+// keeps its wait: its member may hang in an acknowledgement to a silent proxy, and go on with the rest afterwards.
+func (q *Queue) ExpectBriefLastMessage(since int64) {
+	if q.ordered && len(q.open) == 1 && q.open[0].held() && q.open[0].lease.held == 1 {
+		q.ExpectBriefWork(since)
+	}
+}
+
 // reach opens the offsets up to one that a lost delivery had. The ones before it are probably finished, but only
 // their own reports may say so.
 func (q *Queue) reach(offset int64) *entry {
