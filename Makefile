@@ -108,7 +108,7 @@ failover-scenes: build ## Automatic failover of three and five storages and of p
 	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),all) -scenes $(SCENES)
 
 .PHONY: pauses
-pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling restart and in faults (SCENES=rolling,crashes,frozen-slave,silent-slave,silent-master SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq; Java 17, Maven, haproxy; 3 to 6 minutes for each scene).
+pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling restart and in faults (SCENES=rolling,crashes,storage-crash,quick-restart,frozen-slave,silent-slave,silent-master SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq; Java 17, Maven, haproxy; 2 to 6 minutes for each scene).
 	@go run ./deploy/e2e/pauses -bin $(BIN) -scenes $(SCENES) $(if $(SETUPS),-setups $(SETUPS))
 
 .PHONY: procedures

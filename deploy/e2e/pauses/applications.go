@@ -73,7 +73,7 @@ func (s *stage) startApplications(ctx context.Context) {
 	var rows []row
 	settled := s.load.Await(ctx, time.Minute, func() bool {
 		rows = s.measure(step{began: time.Now().Add(-10 * time.Second)}, time.Now())
-		return !slices.ContainsFunc(rows, func(r row) bool { return r.ConsumerPause > shortPause })
+		return !slices.ContainsFunc(rows, func(r row) bool { return r.consumerPause() > shortPause })
 	})
 	if !settled {
 		s.say("consumers pause although all nodes run: %v", rows) // the first step's figures will have those pauses
@@ -110,7 +110,11 @@ func (s *stage) measure(from step, to time.Time) (rows []row) {
 		}
 		r := row{Step: from.name, Family: family, Plain: total(false), Ordered: total(true)}
 		for _, g := range groupsOf(family) {
-			r.ConsumerPause = max(r.ConsumerPause, s.load.GroupPause(g, from.began, to))
+			if pause := s.load.GroupPause(g, from.began, to); g.Ordered {
+				r.OrderedGroups = max(r.OrderedGroups, pause)
+			} else {
+				r.PlainGroups = max(r.PlainGroups, pause)
+			}
 		}
 		rows = append(rows, r)
 	}

@@ -42,7 +42,7 @@ func main() {
 		return
 	}
 	r := harness.New("pauses")
-	chosen := harness.ScenesFlag("all", rolling, crashes, frozenSlave, silentSlave, silentMaster)
+	chosen := harness.ScenesFlag("all", rolling, crashes, storageCrash, quickRestart, frozenSlave, silentSlave, silentMaster)
 	names := flag.String("setups", "broker,services", "some of "+strings.Join(setups, ","))
 	away := flag.Duration("away", time.Minute, "how long each node stays away")
 	parallel := flag.Int("parallel", 2, "scenes that are played side by side")
@@ -54,6 +54,7 @@ func main() {
 		for setup := range strings.SplitSeq(*names, ",") {
 			plans = append(plans, prepare(ctx, r, common, setup, chosen())...)
 		}
+		must.Hold(len(plans) > 0, "none of these setups has any of these scenes")
 		programs := clients.SteadyFamilies(ctx, common.ProgramsDir, *classic, *grpc)
 		var running errgroup.Group
 		running.SetLimit(max(*parallel, 1))
@@ -92,7 +93,7 @@ func prepare(ctx context.Context, r *harness.Run, p plan, setup string, scenes [
 	}
 	for _, p.Scene = range scenes {
 		p.Dir = filepath.Join(r.Root, setup+"-"+p.Scene)
-		if p.failsOver() || p.Scene != silentMaster {
+		if p.isPlayable() {
 			plans = append(plans, p)
 		}
 	}

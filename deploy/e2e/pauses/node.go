@@ -46,13 +46,17 @@ func (n *node) start(ctx context.Context) {
 }
 
 func (n *node) startProgram(ctx context.Context, p program) {
+	n.running = append(n.running, n.launch(ctx, p))
+}
+
+func (n *node) launch(ctx context.Context, p program) *spawn.Process {
 	cmd := n.Command(ctx, p.words[0], p.words[1:]...)
 	cmd.Env = p.env
 	process := must.Get(spawn.Start(n.Name+" "+p.name, filepath.Join(n.dir, p.name+".log"), cmd))
-	n.running = append(n.running, process)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	must.Do(process.Printed(ctx, p.ready))
+	return process
 }
 
 func (n *node) stop(ctx context.Context) {

@@ -26,8 +26,11 @@ type row struct {
 	Step, Family string
 	// Plain and Ordered are the producers of messages without and with an ordering key.
 	Plain, Ordered sends
-	ConsumerPause  time.Duration
+	// PlainGroups and OrderedGroups are the longest pauses of the unordered and the ordered consumer groups.
+	PlainGroups, OrderedGroups time.Duration
 }
+
+func (r row) consumerPause() time.Duration { return max(r.PlainGroups, r.OrderedGroups) }
 
 // sends is what some producers have noticed.
 type sends struct {
@@ -40,14 +43,24 @@ func (s sends) String() string {
 }
 
 func (r row) String() string {
-	return fmt.Sprintf("sends: %v; ordered: %v; consumers: %.1f s", r.Plain, r.Ordered, r.ConsumerPause.Seconds())
+	return fmt.Sprintf("sends: %v; ordered: %v; consumers: %.1f s; ordered: %.1f s",
+		r.Plain, r.Ordered, r.PlainGroups.Seconds(), r.OrderedGroups.Seconds())
 }
 
 // goal returns what the manual promises for a row, or an empty text, and whether the promise has held.
 func (p plan) goal(r row) (promise string, held bool) {
-	pause, ofSlave := max(r.Plain.Pause, r.Ordered.Pause, r.ConsumerPause), strings.Contains(r.Step, "slave")
+	sendPause := max(r.Plain.Pause, r.Ordered.Pause)
+	pause, ofSlave := max(sendPause, r.consumerPause()), strings.Contains(r.Step, "slave")
 	switch {
 	case p.Setup == release5 || p.Setup == original:
+	case p.Scene == storageCrash:
+		return "none fails, consumers 2 s", r.Plain.Failed+r.Ordered.Failed == 0 && r.PlainGroups <= 2*time.Second
+	case p.Scene == quickRestart && p.Setup == brokers && r.Family == classicGo: // it waits 30 s for a lost pull
+		return "sends 4 s", sendPause <= 4*time.Second
+	case p.Scene == quickRestart && p.Setup == brokers:
+		return "sends 4 s, consumers 7 s", sendPause <= 4*time.Second && r.PlainGroups <= 7*time.Second
+	case (p.Scene == silentSlave || p.Scene == silentMaster) && p.balanced():
+		return "sends 7 s", sendPause <= 7*time.Second
 	case p.Scene == rolling && p.balanced(): // a pull that ends with its proxy makes the Go client sleep for 3 s
 		return "none fails", r.Plain.Failed+r.Ordered.Failed == 0
 	case p.Scene == rolling, p.Setup == brokers && ofSlave && r.Family != grpcJava:

@@ -12,10 +12,12 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 )
 
-// The scenes. Each concerns all processes of a machine.
+// The scenes. All but storageCrash concern all processes of a machine.
 const (
 	rolling      = "rolling"       // each node is stopped in turn, the master last
 	crashes      = "crashes"       // each node is killed in turn, the master last
+	storageCrash = "storage-crash" // only the master's separate storage is killed
+	quickRestart = "quick-restart" // the master's broker is killed, and started again as systemd does
 	frozenSlave  = "frozen-slave"  // its kernel still accepts connections
 	silentSlave  = "silent-slave"  // its packets are dropped, as after a loss of power
 	silentMaster = "silent-master" // the same fault at the master
@@ -25,7 +27,22 @@ const (
 	// routeInterval is the time between a client's requests for a route.
 	routeInterval = 30 * time.Second
 	patience      = 3 * time.Minute
+	// restartDelay is systemd's default for RestartSec, which the shipped unit files do not set.
+	restartDelay = 100 * time.Millisecond
+	// storageAway outlasts a failover and the timeout of a send. No client has to find another proxy meanwhile.
+	storageAway = 10 * time.Second
 )
+
+// isPlayable reports whether the setup has what the scene disturbs.
+func (p plan) isPlayable() bool {
+	switch p.Scene {
+	case storageCrash:
+		return p.separate()
+	case quickRestart:
+		return p.failsOver() && !p.separate()
+	}
+	return p.failsOver() || p.Scene != silentMaster
+}
 
 // stage is the machines and the applications of one scene.
 type stage struct {
@@ -83,6 +100,13 @@ func (s *stage) disturb(ctx context.Context) {
 		for _, n := range turns {
 			s.outage(ctx, "crash", n, n.kill, func() { n.start(ctx) })
 		}
+	case storageCrash:
+		s.Away = min(s.Away, storageAway)
+		s.outage(ctx, "storage crash", master, func() { must.Do(master.running[0].Kill()) },
+			func() { master.running[0] = master.launch(ctx, master.programs[0]) })
+	case quickRestart:
+		s.Away = restartDelay
+		s.outage(ctx, "crash and restart", master, master.kill, func() { master.start(ctx) })
 	case frozenSlave:
 		s.outage(ctx, "freeze", slave, func() { slave.signal(syscall.SIGSTOP) }, func() { slave.signal(syscall.SIGCONT) })
 	case silentSlave:

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -16,12 +17,15 @@ const (
 	release5 = "release5" // as brokers
 	original = "rocketmq"
 
-	haproxy = "/usr/sbin/haproxy"
+	haproxy     = "/usr/sbin/haproxy"
+	haproxyFile = "deploy/config/haproxy.cfg"
 )
 
 var setups = []string{brokers, "services", "broker-balanced", "services-balanced", release5, original}
 
 func (p plan) balanced() bool { return strings.HasSuffix(p.Setup, "-balanced") }
+
+func (p plan) separate() bool { return strings.HasPrefix(p.Setup, "services") }
 
 // failsOver reports whether the setup survives the loss of its master. RocketMQ runs without a controller.
 func (p plan) failsOver() bool { return p.Setup != original }
@@ -74,31 +78,20 @@ telemetry: {debugListen: ":8083"}
 	balancedKeys = `classic: {advertise: ["balancer:8081"]}
 drainDelay: 3s
 `
-	haproxyFile = `listen tandem
-  bind :8081
-  timeout connect 1s
-  timeout client 10m
-  timeout server 10m
-  option redispatch 1
-  option httpchk GET /readyz
-  default-server check port %d inter 1s fall 2 rise 1 tcp-ut 5s
-  server mq-0 mq-0:8081
-  server mq-1 mq-1:8081
-  server mq-2 mq-2:8081
-`
 )
 
-// files returns each Tandem program of a machine with its file, and the port of the proxy's health check.
-func (p plan) files() (programs [][2]string, healthPort int) {
+// files returns each Tandem program of a machine with its file, and the environment that HAProxy needs for them.
+func (p plan) files() (programs [][2]string, balancerEnv []string) {
 	broker, proxy := brokerFile, proxyFile
 	if p.balanced() {
 		broker += "proxy:\n  " + strings.ReplaceAll(balancedKeys, "\n", "\n  ")
 		proxy += balancedKeys
 	}
-	if strings.HasPrefix(p.Setup, "services") {
-		return [][2]string{{"storage", storageFile}, {"configsync", configSyncFile}, {"proxy", proxy}}, 8083
+	if p.separate() {
+		programs = [][2]string{{"storage", storageFile}, {"configsync", configSyncFile}, {"proxy", proxy}}
+		return programs, append(os.Environ(), "HEALTH_PORT=8083")
 	}
-	return [][2]string{{"broker", broker}}, 10913
+	return [][2]string{{"broker", broker}}, nil
 }
 
 // startServers starts the three nodes, and creates the topics and the consumer groups.
@@ -107,7 +100,7 @@ func (s *stage) startServers(ctx context.Context) {
 		s.startRocketMQ(ctx)
 		return
 	}
-	files, healthPort := s.files()
+	files, balancerEnv := s.files()
 	for id, role := range roles {
 		n := s.newNode(fmt.Sprint("mq-", id))
 		fill := strings.NewReplacer("ID", fmt.Sprint(id), "ROLE", role, "DATA", filepath.Join(n.dir, "data"))
@@ -119,9 +112,8 @@ func (s *stage) startServers(ctx context.Context) {
 	}
 	s.awaitHealth(ctx)
 	if s.balanced() {
-		balancer := s.newNode("balancer")
-		balancer.configure("haproxy.cfg", fmt.Sprintf(haproxyFile, healthPort), haproxy, "-f")
-		balancer.start(ctx)
+		balancer := program{name: "haproxy", words: []string{haproxy, "-f", haproxyFile}, env: balancerEnv}
+		s.newNode("balancer").launch(ctx, balancer)
 	}
 	for _, t := range topics {
 		s.control(ctx, fmt.Sprintf("topic create %s --queues %d --attribute message.type=%s", t.name, t.queues, t.kind))
