@@ -136,7 +136,7 @@ func table() map[string]string {
 		"services/storage/internal/topics":                  "grpcx/authz rights topics/chunk watermark grpcx gen backoff dedup rocketmq rocketmq/record",
 		"services/storage/internal/topics/chunk":            "packed rocketmq services/internal/tablechunk",
 		"services/storage/internal/topics/topicstest":       "topics/chunk packed grpcx gen rocketmq services/internal/tablechunk",
-		"services/storage/internal/rpc":                     "packedbatch grpcx/authz rights own rocketmq rocketmq/record grpcx gen service/ballast watermark census vfs backoff identity services/internal/node services/internal/liteexpiry services/internal/sendgroup services/internal/lineage",
+		"services/storage/internal/rpc":                     "packedbatch grpcx/authz rights own rocketmq rocketmq/record grpcx gen service/ballast watermark census vfs backoff identity network services/internal/node services/internal/liteexpiry services/internal/sendgroup services/internal/lineage",
 		"services/configsync":                               "own grpcx service",
 		"services/configsync/app":                           "services/internal/standby own pkg gen services/internal/node services/internal/tablenote services/internal/certwatch",
 		"services/configsync/internal/table":                "table/entry table/ptree rocketmq rocketmq/fastjson services/internal/liteexpiry services/internal/markname",

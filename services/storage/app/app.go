@@ -365,7 +365,7 @@ func (a *app) savedTopics() map[string]topics.Saved {
 func (a *app) openRole() error {
 	c := a.cfg
 	var err error
-	a.peers = rpc.NewPeers(a.dialer.Dial)
+	a.peers = rpc.NewPeers(a.env.Machine.Network, a.dialer.Dial)
 	a.peers.Notes = a.configLink
 	a.env.Defer("peers", func(error) error { return a.peers.Close() })
 	others := slices.DeleteFunc(slices.Clone(c.ownSite()), func(p string) bool { return p == c.Advertise })
@@ -377,7 +377,7 @@ func (a *app) openRole() error {
 		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset,
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		ConfigSync: a.configLink.ConfigSync, AwaitCoordinator: a.configLink.AwaitCoordinator,
-		TLS: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(),
+		TLS: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(), Lookout: a.peers,
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost, Unfinished: a.recovery.Unfinished},
 		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
 		BootID:   a.bootID(), NewID: a.newEpochID,
@@ -451,7 +451,7 @@ func (a *app) openServer() error {
 	storagev1.RegisterStorageAdminServiceServer(a.server, &rpc.Admin{
 		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Operator: a.role, Repairer: repairer,
 		Rollbacks: rollback.New(a.fs, a.cfg.StorePathRootDir), Compose: a.status, Watched: a.configLink.Watched,
-		GiveUpTables: a.configLink.GiveUp, GiveUpPast: a.giveUpPast,
+		GiveUpTables: a.configLink.GiveUp, GiveUpPast: a.giveUpPast, NextRole: a.role.NextRole,
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,

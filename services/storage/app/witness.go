@@ -68,9 +68,10 @@ func (a *app) machine() string {
 
 // openWitness lets this process be the witness of other pairs.
 func (a *app) openWitness() (err error) {
+	nodes := rpc.NewPeers(a.env.Machine.Network, a.dialer.Dial)
 	o := witness.Options{
 		FS: a.fs, Root: a.cfg.StorePathRootDir, Cluster: a.cfg.BrokerClusterName, Machine: a.machine(),
-		Log: a.env.Logger.With("component", "witness"), Ask: rpc.NewPeers(a.dialer.Dial).AskOnce,
+		Log: a.env.Logger.With("component", "witness"), Ask: nodes.AskOnce, IsGone: nodes.IsGone,
 	}
 	if !a.cfg.WitnessOnly() {
 		o.BrokerName = a.cfg.BrokerName

@@ -199,7 +199,9 @@ type ConsultRequest struct {
 	ProcessId uint64 `protobuf:"fixed64,80,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	Address   string `protobuf:"bytes,81,opt,name=address,proto3" json:"address,omitempty"`
 	// The other node of the pair has reached this process at that address.
-	Reached       bool `protobuf:"varint,82,opt,name=reached,proto3" json:"reached,omitempty"`
+	Reached bool `protobuf:"varint,82,opt,name=reached,proto3" json:"reached,omitempty"`
+	// The caller has found its master dead. The witness then tries that master's address itself.
+	MasterDead    bool `protobuf:"varint,83,opt,name=master_dead,json=masterDead,proto3" json:"master_dead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,11 +306,18 @@ func (x *ConsultRequest) GetReached() bool {
 	return false
 }
 
+func (x *ConsultRequest) GetMasterDead() bool {
+	if x != nil {
+		return x.MasterDead
+	}
+	return false
+}
+
 type ConsultResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The record on the disk after this call.
 	Record *WitnessRecord `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
-	// The other node has not called as a serving master for the caller's ha.failoverTimeout.
+	// The other node has not called as a serving master for the caller's ha.failoverTimeout, or is dead.
 	Votes bool `protobuf:"varint,2,opt,name=votes,proto3" json:"votes,omitempty"`
 	// Identifies the running kernel of the witness's machine; empty: not known.
 	Machine string `protobuf:"bytes,3,opt,name=machine,proto3" json:"machine,omitempty"`
@@ -398,7 +407,7 @@ const file_tandem_storage_v1_witness_service_proto_rawDesc = "" +
 	"\bepoch_id\x18\x04 \x01(\x06R\aepochId\x12\x16\n" +
 	"\x06number\x18\x05 \x01(\x03R\x06number\x12\x14\n" +
 	"\x05nodes\x18\x06 \x03(\x03R\x05nodes\x12#\n" +
-	"\rshared_offset\x18\a \x01(\x03R\fsharedOffset\"\xf8\x02\n" +
+	"\rshared_offset\x18\a \x01(\x03R\fsharedOffset\"\x99\x03\n" +
 	"\x0eConsultRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
 	"\vbroker_name\x18\x02 \x01(\tR\n" +
@@ -411,7 +420,9 @@ const file_tandem_storage_v1_witness_service_proto_rawDesc = "" +
 	"\n" +
 	"process_id\x18P \x01(\x06R\tprocessId\x12\x18\n" +
 	"\aaddress\x18Q \x01(\tR\aaddress\x12\x18\n" +
-	"\areached\x18R \x01(\bR\areached\"\xf7\x01\n" +
+	"\areached\x18R \x01(\bR\areached\x12\x1f\n" +
+	"\vmaster_dead\x18S \x01(\bR\n" +
+	"masterDead\"\xf7\x01\n" +
 	"\x0fConsultResponse\x128\n" +
 	"\x06record\x18\x01 \x01(\v2 .tandem.storage.v1.WitnessRecordR\x06record\x12\x14\n" +
 	"\x05votes\x18\x02 \x01(\bR\x05votes\x12\x18\n" +

@@ -50,21 +50,10 @@ func (e *Elector) probeSlave(s Self) {
 	c.probe, c.probed = s.End, s.Now
 }
 
-// ObserveCall takes a peer's heartbeat. An earlier heartbeat may arrive just after the one that announces a stop.
-func (e *Elector) ObserveCall(s Self, r PromiseRequest) {
-	switch {
-	case r.NodeID != e.peers[0].NodeID:
-	case r.Stopping:
-		e.leaving = s.Now
-	case !s.within(e.Interval(), e.leaving):
-		e.leaving = time.Time{}
-	}
-}
-
 // slaveAway is true one Interval before the master would count as silent, which leaves the witness time to answer.
 func (e *Elector) slaveAway(s Self) bool {
 	patience := e.Timeout - e.Interval()
-	return !e.leaving.IsZero() && e.rules.enabled(ruleLeaves) ||
+	return !e.peers[0].leaving.IsZero() && e.rules.enabled(ruleLeaves) || e.isDead(s, 0) && s.FewInSync ||
 		!s.within(patience, e.copies.caughtUp) || !s.within(patience, e.peers[0].at)
 }
 

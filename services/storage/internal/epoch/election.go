@@ -214,6 +214,9 @@ func (e *Elector) DecideStand(s Self) (Stand, bool) {
 	if place > 0 && e.awaitsRestoredPeer(s) {
 		return Stand{}, false
 	}
+	if !e.standsAtOnce(s, place) {
+		since = latest(since, e.lastServedBy(s, func(int) bool { return true }))
+	}
 	first := e.wasMaster && e.rules.enabled(ruleFirst)
 	if !first && s.within(e.Timeout+time.Duration(3*place)*e.Interval()+e.jitter, since) {
 		return Stand{}, false

@@ -112,6 +112,8 @@ type contact struct {
 	followed time.Time // it followed this node and kept up
 	served   time.Time // it served as master
 	epoch    int64     // of which it was master then
+	leaving  time.Time // it has announced its stop
+	died     time.Time // see ObserveDeath
 }
 
 // Elector decides when a node is a candidate, whom it votes for, and when it cannot serve as master. It only decides
@@ -147,7 +149,6 @@ type Elector struct {
 	// Of a pair.
 	witness witnessContact
 	copies  copies
-	leaving time.Time // the peer has announced its stop
 }
 
 // NewElector makes the Elector of a process that starts.
@@ -248,7 +249,9 @@ func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
 }
 
 // Responds reports whether the last answer of the peer is current.
-func (e *Elector) Responds(s Self, peer int) bool { return s.within(e.Round(), e.peers[peer].at) }
+func (e *Elector) Responds(s Self, peer int) bool {
+	return s.within(e.Round(), e.peers[peer].at) && !e.isDead(s, peer)
+}
 
 // Current returns the answers that are current.
 func (e *Elector) Current(s Self) []PeerState {
@@ -262,12 +265,13 @@ func (e *Elector) Current(s Self) []PeerState {
 }
 
 // Master returns the peer to follow and its last answer: the writable master of the newest epoch, also one that cannot
-// serve, as it may lack only slaves. It is None when no such peer has responded within Timeout.
+// serve, as it may lack only slaves. It is None when no such peer has responded within Timeout, or it is dead.
 func (e *Elector) Master(s Self) (peer int, h PeerState) {
 	peer = None
 	for i := range e.peers {
 		c := &e.peers[i]
-		if c.WritableMaster && s.within(e.Timeout, c.at) && c.HighestEpoch().Number > h.HighestEpoch().Number {
+		lives := s.within(e.Timeout, c.at) && !e.isDead(s, i)
+		if c.WritableMaster && lives && c.HighestEpoch().Number > h.HighestEpoch().Number {
 			peer, h = i, c.PeerState
 		}
 	}
@@ -305,12 +309,17 @@ func (e *Elector) CannotServe(s Self) string {
 func (e *Elector) serves(s Self) bool { return s.Writable && e.CannotServe(s) == "" }
 
 // lastServed returns when a master other than node except was last known to serve an epoch that this node may follow.
-func (e *Elector) lastServed(s Self, except int64) (at time.Time) {
+// A dead master does not count.
+func (e *Elector) lastServed(s Self, except int64) time.Time {
+	return e.lastServedBy(s, func(peer int) bool { return e.peers[peer].NodeID != except && !e.isDead(s, peer) })
+}
+
+func (e *Elector) lastServedBy(s Self, counts func(peer int) bool) (at time.Time) {
 	if e.serves(s) {
 		return s.Now
 	}
 	for i := range e.peers {
-		if c := &e.peers[i]; c.NodeID != except && c.epoch >= s.Lineage.HighestEpoch().Number {
+		if c := &e.peers[i]; counts(i) && c.epoch >= s.Lineage.HighestEpoch().Number {
 			at = latest(at, c.served)
 		}
 	}

@@ -113,7 +113,8 @@ func (e *Elector) look(s Self) WitnessRequest {
 	l := s.Lineage
 	return WitnessRequest{
 		NodeID: e.NodeID, Serves: e.serves(s) && e.witnessResponds(s), Timeout: e.Timeout,
-		Record: Record{ID: e.record(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last().Key()},
+		MasterDead: !s.Writable && !e.masterDied(s).IsZero(),
+		Record:     Record{ID: e.record(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last().Key()},
 	}
 }
 

@@ -51,6 +51,8 @@ var timedEvents = map[string]func(n *timedNode, arg int){
 	"measure": func(n *timedNode, _ int) { n.w.gap, n.w.lastOK = 0, n.w.step },
 	"start":   func(n *timedNode, _ int) { n.start() },
 	"kill":    func(n *timedNode, _ int) { n.stop(false) },
+	"quit":    func(n *timedNode, _ int) { n.stop(true) }, // without a handover
+	"reject":  (*timedNode).reject,
 	"restart": func(n *timedNode, _ int) { n.stop(false); n.start() },
 	"power":   func(n *timedNode, _ int) { n.loseFrom(n.synced) },
 	"shorten": func(n *timedNode, _ int) { n.loseFrom(len(n.log) - 1) }, // a power loss that costs one record

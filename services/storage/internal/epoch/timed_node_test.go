@@ -46,6 +46,8 @@ type process struct {
 	peers    []*timedNode
 	beats    []call
 	nextTick time.Duration
+	// hurriesUntil ends the quick heartbeats after the sign of a death.
+	hurriesUntil time.Duration
 
 	watch       *SyncWatch // nil on an old node, and without config sync
 	probedSince int        // step
@@ -139,6 +141,9 @@ func (n *timedNode) stop(clean bool) {
 	if !n.up {
 		return
 	}
+	if n.w.seesDeaths {
+		n.showEnd(clean)
+	}
 	n.dropLinks()
 	n.process, n.clean = (process{link: None}), clean
 	if clean {
@@ -153,6 +158,7 @@ func (n *timedNode) act() {
 		n.nextTick += (1 + (n.clock-n.nextTick)/n.e.Interval()) * n.e.Interval()
 		n.e.Tick(n.self(), Disk{Full: n.full, Busy: n.stalled, Done: n.end()})
 	}
+	tick = tick || n.clock < n.hurriesUntil
 	observed := n.heartbeats(tick)
 	if n.witness != 0 {
 		n.beatWitness(tick)

@@ -2,6 +2,7 @@ package epoch
 
 import (
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -100,6 +101,7 @@ func (n *timedNode) beatWitness(tick bool) {
 
 func (n *timedNode) send(r WitnessRequest) *consult {
 	w := n.w
+	r.Address = strconv.Itoa(n.id)
 	c := &consult{from: n, e: n.e, to: n.ownWitness(), sent: n.clock, request: r, due: n.witnessArrival()}
 	w.consults = append(w.consults, c)
 	if r.Action != WitnessLook && w.chance(w.repeats) {
@@ -125,6 +127,7 @@ func (w *world) carryConsult(c *consult) bool {
 			return true
 		}
 		w.ids++
+		t.look(c.request)
 		next, changed := t.Decide(t.now(), c.request, w.ids)
 		if t.full {
 			return true

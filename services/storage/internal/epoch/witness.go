@@ -57,12 +57,14 @@ type WitnessRequest struct {
 	Process       uint64
 	Address, From string
 	Reached       bool
+	// MasterDead asks the witness to look at the master, which the caller has found dead.
+	MasterDead bool
 }
 
 // WitnessAnswer is the state of a witness after a request.
 type WitnessAnswer struct {
 	Record Record
-	// Votes: no other master has served for the caller's timeout.
+	// Votes: no other master has served for the caller's timeout, or that master is dead.
 	Votes bool
 	// Machine identifies the machine of the witness; "": not known.
 	Machine string
@@ -75,9 +77,11 @@ type Witness struct {
 	// Record is what the disk holds. The caller sets it after each save.
 	Record Record
 
-	rules  disabledRules
-	master int64
-	served time.Time
+	rules   disabledRules
+	master  int64
+	address string // of the master
+	// The master has last served, has last called, and was last found dead at these times.
+	served, called, died time.Time
 }
 
 // NewWitness makes the Witness of a process that has run since started. It counts a master's silence from then on.
@@ -94,7 +98,10 @@ func (w *Witness) Taken(r WitnessRequest) bool {
 func (w *Witness) Decide(now time.Time, r WitnessRequest, newID uint64) (next Record, changed bool) {
 	old, next := w.Record, r.Record
 	if r.Serves && next.Epoch.Number >= old.Epoch.Number {
-		w.master, w.served = r.NodeID, now
+		w.master, w.address, w.served = r.NodeID, r.Address, now
+	}
+	if r.NodeID == w.master {
+		w.called = now
 	}
 	if next.ID != old.ID && w.rules.enabled(ruleRecordID) {
 		return old, false
@@ -129,7 +136,8 @@ func (w disabledRules) supersedes(next, old Record) bool {
 }
 
 func (w *Witness) votes(now time.Time, r WitnessRequest) bool {
-	return w.master == r.NodeID || now.Sub(w.served) > r.Timeout || !w.rules.enabled(ruleWitnessWaits)
+	isDead := r.MasterDead && w.died.After(w.called)
+	return w.master == r.NodeID || now.Sub(w.served) > r.Timeout || isDead || !w.rules.enabled(ruleWitnessWaits)
 }
 
 // Answer returns the answer to r.

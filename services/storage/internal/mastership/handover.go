@@ -16,6 +16,8 @@ import (
 const (
 	// handOverWait is how long a master waits for a successor before it stops or is demoted without one.
 	handOverWait = 5 * time.Second
+	// announceWait is how long a node that stops tries to announce that to a silent peer.
+	announceWait = 250 * time.Millisecond
 	// coordinatorWait is for how long after its start an epoch is prolonged for its coordinator.
 	coordinatorWait = 3 * time.Second
 )
@@ -31,6 +33,9 @@ func (m *Manager) Retire(ctx context.Context) {
 	m.handOver(ctx)
 	if m.o.Pair != nil {
 		m.leave(ctx)
+	}
+	if m.o.Failover {
+		m.announceStop(ctx)
 	}
 }
 

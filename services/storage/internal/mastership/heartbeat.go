@@ -81,6 +81,9 @@ func (m *Manager) runHeartbeats(ctx context.Context) {
 	defer wg.Wait()
 	for peer := range m.beats {
 		wg.Go(func() { m.beat(ctx, peer) })
+		if m.o.Lookout != nil {
+			wg.Go(func() { m.watchForDeath(ctx, peer) })
+		}
 	}
 	if m.o.Pair != nil {
 		wg.Go(func() { m.beatWitness(ctx) })

@@ -56,9 +56,10 @@ type Manager struct {
 	refusal atomic.Pointer[errdefs.Error]
 	epochID atomic.Uint64
 
-	mu      sync.Mutex // guards st and elector; never held while waiting
-	st      State
-	elector *epoch.Elector // nil without ha.failover
+	mu       sync.Mutex // guards the following three; never held while waiting
+	st       State
+	nextRole chan struct{}  // nil while no one waits; see NextRole
+	elector  *epoch.Elector // nil without ha.failover
 
 	tracedPromise atomic.Pointer[promiseTrace]
 	linkFailures  map[string]bool // owned by the task; see isNewLinkOutcome

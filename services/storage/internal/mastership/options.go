@@ -78,6 +78,8 @@ type Options struct {
 	Failover                      bool
 	Priority                      int
 	FailoverTimeout, FlushTimeout time.Duration
+	// Lookout shows the death of a peer. If it is nil, only silence does.
+	Lookout Lookout
 	// Sites is zero unless the group knows its standby.
 	Sites Sites
 	// Pair is nil unless the group is a pair with a witness. It needs Failover.

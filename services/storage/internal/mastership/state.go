@@ -98,8 +98,23 @@ func (m *Manager) EpochID() uint64 { return m.epochID.Load() }
 func (m *Manager) update(f func(s *State)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	led, promised := m.st.leads, m.st.Lineage.Promised
 	f(&m.st)
 	m.publish()
+	if m.nextRole != nil && (led != m.st.leads || promised != m.st.Lineage.Promised) {
+		close(m.nextRole)
+		m.nextRole = nil
+	}
+}
+
+// NextRole returns a channel that is closed when the node begins or ceases to be master, or promises another epoch.
+func (m *Manager) NextRole() <-chan struct{} {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.nextRole == nil {
+		m.nextRole = make(chan struct{})
+	}
+	return m.nextRole
 }
 
 // takesPuts: on a full disk puts are tried and answer DISK_FULL, which also shows when there is space again.

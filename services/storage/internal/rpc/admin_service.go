@@ -44,6 +44,8 @@ type Admin struct {
 	Compose func() *storagev1.StatusResponse
 	// Watched is called when a config sync node begins or ends to watch the status; it may be nil.
 	Watched func(configSync string)
+	// NextRole returns a channel that is closed at the next change of the role or epoch. It is needed with Watched.
+	NextRole func() <-chan struct{}
 }
 
 // Status implements StorageAdminService.
@@ -63,6 +65,7 @@ func (s *Admin) WatchStatus(req *storagev1.WatchStatusRequest, stream grpc.Serve
 			return errdefs.Invalid("interval", "%v is not within 100ms and 1h", interval)
 		}
 	}
+	nextRole := func() <-chan struct{} { return nil }
 	if addr := req.GetConfigSyncAddress(); addr != "" && s.Watched != nil {
 		if err := authz.From(stream.Context()).CheckNode(); err != nil { // the storage will dial it, with its token
 			return err
@@ -72,15 +75,18 @@ func (s *Admin) WatchStatus(req *storagev1.WatchStatusRequest, stream grpc.Serve
 		}
 		s.Watched(addr)
 		defer s.Watched(addr)
+		nextRole = s.NextRole // Consumers wait until config sync has followed a change of the master.
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
+		changed := nextRole()
 		if err := stream.Send(&storagev1.WatchStatusResponse{Status: s.visibleStatus(stream.Context())}); err != nil {
 			return err
 		}
 		select {
 		case <-tick.C:
+		case <-changed:
 		case <-stream.Context().Done():
 			return context.Cause(stream.Context())
 		}

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/peer"
 
-	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -28,7 +27,7 @@ func (p *Peers) identify(ctx context.Context, addr string, r epoch.PromiseReques
 	if deadline, ok := ctx.Deadline(); ok && err == nil && kept.GetState() == connectivity.Ready {
 		first, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
-		if h, err := askState(first, kept, r); err == nil {
+		if h, err := p.askState(first, addr, kept, r); err == nil {
 			return h, nil
 		}
 	}
@@ -42,11 +41,13 @@ func (p *Peers) AskOnce(ctx context.Context, addr string, r epoch.PromiseRequest
 		return epoch.PeerState{}, err
 	}
 	defer func() { _ = conn.Close() }() // It fails only for a connection that is closed already.
-	return askState(ctx, conn, r)
+	return p.askState(ctx, addr, conn, r)
 }
 
-func askState(ctx context.Context, conn *grpc.ClientConn, r epoch.PromiseRequest) (epoch.PeerState, error) {
-	resp, err := storagev1.NewReplicationServiceClient(conn).Promise(ctx, keyToWire(r))
+func (p *Peers) askState(
+	ctx context.Context, addr string, conn *grpc.ClientConn, r epoch.PromiseRequest,
+) (epoch.PeerState, error) {
+	resp, err := p.callPromise(ctx, addr, conn, keyToWire(r))
 	if err != nil {
 		return epoch.PeerState{}, err
 	}

@@ -2,12 +2,14 @@ package rpc
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 )
@@ -19,12 +21,14 @@ type Peers struct {
 	Notes TablesNotes // nil: none
 	Past  *PastCarrier
 
+	network     *network.Network
+	lastReached sync.Map // has the *net.TCPAddr at which each address has last answered.
 	lastConsult atomic.Pointer[storagev1.ConsultResponse]
 }
 
-// NewPeers makes a Peers that dials with dial.
-func NewPeers(dial func(addr string) (*grpc.ClientConn, error)) *Peers {
-	return &Peers{Conns: grpcx.Conns{Dial: dial}}
+// NewPeers makes a Peers that dials with dial, in the process that has the network n.
+func NewPeers(n *network.Network, dial func(addr string) (*grpc.ClientConn, error)) *Peers {
+	return &Peers{Conns: grpcx.Conns{Dial: dial}, network: n}
 }
 
 func (p *Peers) client(addr string) (storagev1.ReplicationServiceClient, error) {
@@ -40,7 +44,7 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 	if r.Identify {
 		return p.identify(ctx, addr, r)
 	}
-	c, err := p.client(addr)
+	conn, err := p.Get(addr)
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
@@ -48,7 +52,7 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 	if !r.Apart {
 		req.TablesNote, req.SaveNote = exchange(p.Notes, nil), r.SaveNote
 	}
-	resp, err := c.Promise(ctx, req)
+	resp, err := p.callPromise(ctx, addr, conn, req)
 	if err != nil {
 		return epoch.PeerState{}, err
 	}

@@ -99,7 +99,7 @@ func dialPeers(t *testing.T, l rpc.Lineage) *rpc.Peers {
 	storagev1.RegisterReplicationServiceServer(srv, &rpc.Replication{Lineage: l})
 	ended := make(chan error, 1)
 	go func() { ended <- srv.Serve(ln) }()
-	p := rpc.NewPeers(func(string) (*grpc.ClientConn, error) {
+	p := rpc.NewPeers(nil, func(string) (*grpc.ClientConn, error) {
 		return grpc.NewClient(ln.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	})
 	t.Cleanup(func() {

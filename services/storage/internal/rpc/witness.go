@@ -29,6 +29,7 @@ func (s *Witness) Consult(ctx context.Context, r *storagev1.ConsultRequest) (*st
 		Timeout: r.GetTimeout().AsDuration(), Action: epoch.WitnessAction(r.GetAction()),
 		Record:  recordFromWire(r.GetRecord()),
 		Process: r.GetProcessId(), Address: r.GetAddress(), From: sourceOf(ctx), Reached: r.GetReached(),
+		MasterDead: r.GetMasterDead(),
 	})
 	if err != nil {
 		return nil, err
@@ -48,7 +49,7 @@ func (p *Peers) Consult(ctx context.Context, addr string, r epoch.WitnessRequest
 	a, err := storagev1.NewWitnessServiceClient(conn).Consult(ctx, &storagev1.ConsultRequest{
 		Cluster: r.Cluster, BrokerName: r.BrokerName, NodeId: r.NodeID, Serves: r.Serves,
 		Timeout: durationpb.New(r.Timeout), Action: storagev1.WitnessAction(r.Action), Record: recordToWire(r.Record),
-		ProcessId: r.Process, Address: r.Address, Reached: r.Reached,
+		ProcessId: r.Process, Address: r.Address, Reached: r.Reached, MasterDead: r.MasterDead,
 	})
 	if err == nil {
 		p.lastConsult.Store(a)

@@ -59,7 +59,9 @@ type Options struct {
 	Machine string
 	// Ask calls Promise at a node of a pair, to learn which process answers there.
 	Ask func(ctx context.Context, address string, r epoch.PromiseRequest) (epoch.PeerState, error)
-	Log *slog.Logger
+	// IsGone reports whether the IP address at which Ask has reached a node takes no connection any more.
+	IsGone func(ctx context.Context, address string, patience time.Duration) bool
+	Log    *slog.Logger
 }
 
 // Keeper keeps the records of all pairs. All methods may be called concurrently.
@@ -163,6 +165,7 @@ func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.W
 	if err := p.checkProcess(ctx, r); err != nil {
 		return a, err
 	}
+	died := k.lookAtMaster(ctx, p, r)
 	if p.lock.Acquire(ctx) != nil {
 		return a, context.Cause(ctx)
 	}
@@ -176,12 +179,32 @@ func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.W
 		return a, errTaken.WithRemedy("it serves another pair named %s: give each pair a brokerName of its own. "+
 			"If the other pair is gone, remove %s there", r.BrokerName, k.path(r.BrokerName))
 	}
+	if !died.IsZero() {
+		p.rules.ObserveDeath(died)
+	}
 	if err := k.apply(ctx, p, r); err != nil {
 		return a, err
 	}
 	a = p.rules.Answer(time.Now(), r)
 	a.Machine, a.Process = k.o.Machine, k.process
 	return a, nil
+}
+
+// lookAtMaster checks a caller's word that its master is dead. It returns when the look began that has confirmed this,
+// or the zero time. The pair is not locked during the look, so that a living master can call.
+func (k *Keeper) lookAtMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) time.Time {
+	if !r.MasterDead || p.lock.Acquire(ctx) != nil {
+		return time.Time{}
+	}
+	looked, address := time.Now(), ""
+	if p.rules != nil {
+		address = p.rules.Suspect(looked, r)
+	}
+	p.lock.Release()
+	if address == "" || !k.o.IsGone(ctx, address, epoch.Failover{Timeout: r.Timeout}.Interval()) {
+		return time.Time{}
+	}
+	return looked
 }
 
 func (k *Keeper) newRegister(brokerName string) *callers.Register {

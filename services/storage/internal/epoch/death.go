@@ -1,0 +1,77 @@
+package epoch
+
+import (
+	"slices"
+	"time"
+)
+
+// A peer that has closed its connections, and whose address takes no new one, is not waited for. This sign can be
+// false, as behind a firewall that rejects. Like the clocks, it only decides when a node tries.
+
+// CouldHaveDied reports whether the end of the connection to a peer is worth a look at its address. It is not after an
+// announced stop. Nor is it after a silence, because this node has then given the connection up by itself.
+func (e *Elector) CouldHaveDied(s Self, peer int) bool {
+	return e.Responds(s, peer) && e.peers[peer].leaving.IsZero()
+}
+
+// ObserveDeath records that the address of a peer has taken no connection in a look that began at the time looked.
+func (e *Elector) ObserveDeath(peer int, looked time.Time) { e.peers[peer].died = looked }
+
+// ObserveCall takes a peer's heartbeat. An earlier heartbeat may arrive just after the one that announces a stop, or
+// just after the sign of a death.
+func (e *Elector) ObserveCall(s Self, r PromiseRequest) {
+	for i := range e.peers {
+		c := &e.peers[i]
+		if c.NodeID != r.NodeID {
+			continue
+		}
+		if r.Stopping {
+			c.leaving = s.Now
+		} else if !s.within(e.Interval(), c.leaving) {
+			c.leaving = time.Time{}
+		}
+		if !s.within(e.Interval(), c.died) {
+			c.died = time.Time{}
+		}
+	}
+}
+
+// isDead reports whether the sign of a peer's death counts. Another voter must have answered since the look began, or
+// this node may be the one that has lost its network. The link must have ended, so that the voters order the
+// candidates by logs that no longer grow.
+func (e *Elector) isDead(s Self, peer int) bool {
+	c := &e.peers[peer]
+	return c.died.After(c.at) && e.responded.After(c.died) && s.Upstream != c.NodeID
+}
+
+// masterDied returns when a master that has served within Timeout was found dead, or the zero time.
+func (e *Elector) masterDied(s Self) (at time.Time) {
+	for i := range e.peers {
+		if c := &e.peers[i]; e.isDead(s, i) && s.within(e.Timeout, c.served) {
+			at = latest(at, c.died)
+		}
+	}
+	return at
+}
+
+// standsAtOnce reports whether a slave at this place in the order of candidates does not wait for the timeout. It gives
+// the other voters one Interval to see the death, as only their votes come with the final ends of their logs.
+func (e *Elector) standsAtOnce(s Self, place int) bool {
+	died := e.masterDied(s)
+	if died.IsZero() || place > 0 {
+		return false
+	}
+	withholds := func(h PeerState) bool { return !h.Ballot.Votes }
+	return !s.within(e.Interval(), died) || !slices.ContainsFunc(e.Current(s), withholds)
+}
+
+// Suspect returns the address at which the witness has to look before it decides on r, or "".
+func (w *Witness) Suspect(now time.Time, r WitnessRequest) string {
+	if !r.MasterDead || w.votes(now, r) {
+		return ""
+	}
+	return w.address
+}
+
+// ObserveDeath records that the address of Suspect has taken no connection in a look that began at the time looked.
+func (w *Witness) ObserveDeath(looked time.Time) { w.died = looked }
