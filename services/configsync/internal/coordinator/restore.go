@@ -60,7 +60,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		if s.truncations.history.ID != 0 {
 			s.truncations.chain = position.Chain{{At: s.truncations.history.At}}
 		}
-		s.pullers.RestoreLocks(nil, !s.takeover.crashed, 0)
+		s.restoreLocks(role, nil, !s.takeover.crashed, 0)
 		return nil
 	}
 	s.keepIssuers(from, shared)
@@ -92,7 +92,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
 	s.takeover.restored = from.Stamp()
 	s.saver.version.Store(from.Stamp())
-	s.pullers.RestoreLocks(from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
+	s.restoreLocks(role, from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
 	if s.hasMissedOtherSite(from) {
 		s.pullers.IgnoreRosters()
 	}
@@ -103,6 +103,13 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		s.receipts.deliveries.Store(from.Delivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
+}
+
+func (s *session) restoreLocks(role storage.Role, saved *snapshot.Locks, exact bool, age int64) {
+	s.pullers.RestoreLocks(saved, exact, age)
+	if !exact && !role.Succession.GetSameNode() {
+		s.pullers.OutlastOldMaster(role.FailoverTimeout.Milliseconds())
+	}
 }
 
 func (s *session) resumeAll(from *snapshot.State, missedGeneration bool) {

@@ -20,6 +20,8 @@ const (
 	lockTime = snapshot.MaxLockAge
 	// doubtTime covers those 30 s, and the time for an old coordinator to notice that it no longer leads.
 	doubtTime = snapshot.MaxDoubt
+	// coveredTimeout is the longest ha.failoverTimeout with which an old coordinator notices that in time.
+	coveredTimeout = 4000
 )
 
 // maxLocks bounds the locks of all groups.
@@ -206,7 +208,7 @@ func (g *group) owners() (list []*configsyncv1.QueueLock) {
 func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	saved := &snapshot.Locks{Doubt: max(0, ps.doubtUntil-now)}
+	saved := &snapshot.Locks{Doubt: min(max(0, ps.doubtUntil-now), snapshot.MaxDoubt)}
 	for name, g := range ps.groups {
 		for key, l := range g.locks {
 			if now < l.until { // A queue that is known to be free is saved too, or it would wait for the doubt to end.
@@ -218,6 +220,14 @@ func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
 		}
 	}
 	return saved
+}
+
+// OutlastOldMaster prolongs the doubt after a crash for a long ha.failoverTimeout, in milliseconds. A master that was
+// wrongly taken for dead gives locks for that long after the election.
+func (ps *Registry) OutlastOldMaster(timeout int64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.doubtUntil += max(0, timeout-coveredTimeout)
 }
 
 // RestoreLocks begins with the locks of a snapshot that was taken age ms ago. With exact, no other locks can exist.

@@ -113,6 +113,20 @@ func TestPullersOutlastTheirProxy(t *testing.T) {
 	}
 }
 
+func TestTheDoubtOutlastsAMasterThatWasTakenForDead(t *testing.T) {
+	const timeout, trusted = 20_000, 30_000
+	r := newPullRig(t)
+	r.RestoreLocks(nil, false, 0)
+	r.OutlastOldMaster(timeout)
+	if saved := r.SaveLocks(0).Doubt; saved != doubtTime {
+		t.Errorf("the saved doubt is %d, want the most that all releases read", saved)
+	}
+	if _, err := r.LockQueues(lockRequest("b", false), timeout+trusted); !errors.Is(err, ErrLocksUnknown) {
+		t.Fatalf("a lock while the old master's last one is trusted: %v", err)
+	}
+	r.expectLock("b", false, timeout+doubtTime, true)
+}
+
 func TestAQueueHasOneOwnerAcrossCoordinators(t *testing.T) {
 	r := newPullRig(t)
 	r.RestoreLocks(nil, false, 0)

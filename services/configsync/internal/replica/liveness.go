@@ -78,7 +78,7 @@ func (l *Liveness) Insist(ctx context.Context, peer string, pause backoff.Backof
 		watching.Go(func() { l.keepProbing(ctx, peer, takeOverProbeInterval) })
 		watching.Go(func() {
 			defer cancel()
-			for wait := deadWait; backoff.Sleep(ctx, wait) && !l.isDead(peer); {
+			for wait := l.leastWait(peer); backoff.Sleep(ctx, wait) && !l.isDead(peer); {
 				wait = takeOverProbeInterval
 			}
 		})
@@ -88,6 +88,17 @@ func (l *Liveness) Insist(ctx context.Context, peer string, pause backoff.Backof
 			return
 		}
 	}
+}
+
+// leastWait returns how long a new leader waits for a peer even if that peer is dead. A leader that has just crashed
+// cannot be back yet.
+func (l *Liveness) leastWait(peer string) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if st := l.peers[peer]; st.response.Leading && time.Since(st.respondedAt) < 2*probeInterval {
+		return takeOverProbeInterval
+	}
+	return deadWait
 }
 
 func (l *Liveness) keepProbing(ctx context.Context, peer string, interval time.Duration) {

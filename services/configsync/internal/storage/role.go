@@ -53,6 +53,8 @@ type Role struct {
 	// Succession says how a master's epoch began; nil: not known.
 	Succession *storagev1.Succession
 	Failover   bool // ha.failover
+	// FailoverTimeout is ha.failoverTimeout, or 0 without ha.failover.
+	FailoverTimeout time.Duration
 	// ConfirmsTables says that the storage has automatic failover, and notes tables on request. It keeps its value
 	// while the storage is lost, so that a change under way is not taken for one that needs no confirmation.
 	ConfirmsTables bool
@@ -209,6 +211,7 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 		Epoch: st.GetPromisedEpoch(), Readable: st.GetWatermarks().GetReadableOffset(),
 		Succession: st.GetSuccession(), Failover: st.GetFailover() != nil, LogID: st.GetLogId(),
 		Noted: st.GetTablesNote().GetVersions(), Site: st.GetSite(), ConfirmsTables: st.GetConfirmsTables(),
+		FailoverTimeout: st.GetFailover().GetTimeout().AsDuration(),
 	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
