@@ -17,6 +17,8 @@ const (
 	LongestPause = 500 * time.Millisecond
 	// MaxHops bounds the changes of the node that are made without a pause.
 	MaxHops = 4
+	// triesPerPause is how often a pause is made before it doubles. A crashed master is replaced within the first few.
+	triesPerPause = 2
 	// shortestTry is the time before the end in which another try is not worth it.
 	shortestTry = 50 * time.Millisecond
 )
@@ -119,7 +121,7 @@ func (r *Retry[N]) next(ctx context.Context, from N, last error) (N, error) {
 // pause returns how long to wait before the next try: shorter as the end comes near, so that the last one is close to it.
 func (r *Retry[N]) pause(last error) (time.Duration, bool) {
 	left := time.Until(r.until)
-	pause := min(Backoff(r.tries), LongestPause, left/2)
+	pause := min(Backoff(r.tries/triesPerPause), LongestPause, left/2)
 	if e := errdefs.As(last); e != nil {
 		pause = max(pause, e.RetryAfter)
 	}

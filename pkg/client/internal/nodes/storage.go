@@ -74,7 +74,7 @@ func NewStorages(addresses []string, dialer *grpcx.Dialer, r *roster.Roster) (St
 		New: func(addr string, conn *grpc.ClientConn) *Node {
 			w := &watch{
 				conn: s.Gate(addr, conn), calls: map[context.Context]context.CancelCauseFunc{},
-				check: func() (bool, time.Duration) { return s.leftBehind(addr) },
+				check: func(broken bool) (bool, time.Duration) { return s.leftBehind(addr, broken) },
 			}
 			return &Node{
 				Addr: addr, Msg: storagev1.NewMessageServiceClient(w), Admin: storagev1.NewStorageAdminServiceClient(conn),
@@ -114,8 +114,12 @@ func storageReport(st *storagev1.StatusResponse) roster.Report {
 
 // leftBehind reports whether the node at addr does not respond or has lost its group, while another one is the master
 // of a group with ha.failover, or its promoted standby. Puts go to that one from then on.
-func (s Storages) leftBehind(addr string) (is bool, next time.Duration) {
-	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
+func (s Storages) leftBehind(addr string, broken bool) (is bool, next time.Duration) {
+	patience := checkTimeout
+	if broken { // The address of a container that has died answers no attempt to connect.
+		patience = pollEvery
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if r := s.Ask(ctx, addr); r.Err == nil {
 		f := r.Status.GetFailover()

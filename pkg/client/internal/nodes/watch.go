@@ -25,10 +25,11 @@ var errLeftBehind = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable,
 // closes no connection, and keepalive takes five times as long as a failover. A node that is of use is never checked.
 type watch struct {
 	conn grpc.ClientConnInterface
-	// check says whether to give the node up, and when to look again.
-	check func() (leftBehind bool, next time.Duration)
+	// check says whether to give the node up, and when to look again. broken says that a call has lost its connection.
+	check func(broken bool) (leftBehind bool, next time.Duration)
 
 	answered   atomic.Bool // since the last look, with progress
+	broken     atomic.Bool // since the last check
 	leftBehind atomic.Bool // at the last look
 
 	mu    sync.Mutex
@@ -66,7 +67,7 @@ func (w *watch) look() {
 	}
 	leftBehind, next := false, watchEvery
 	if !answered {
-		leftBehind, next = w.check()
+		leftBehind, next = w.check(w.broken.Swap(false))
 	}
 	leftBehind = leftBehind && !w.answered.Load()
 	w.leftBehind.Store(leftBehind)
@@ -100,12 +101,16 @@ func progress(resp any) bool {
 
 // outcome notes an answer, and says of a call that look has ended why.
 func (w *watch) outcome(ctx context.Context, resp any, err error) error {
-	if err == nil {
+	switch {
+	case err == nil:
 		if progress(resp) {
 			w.answered.Store(true)
 		}
-	} else if errors.Is(context.Cause(ctx), errLeftBehind) && errors.Is(grpcx.FromStatus(err), context.Canceled) {
+	case errors.Is(context.Cause(ctx), errLeftBehind) && errors.Is(grpcx.FromStatus(err), context.Canceled):
 		return errLeftBehind
+	case errdefs.ReasonOf(err) == grpcx.ReasonUnreachable:
+		w.answered.Store(false)
+		w.broken.Store(true)
 	}
 	return err
 }

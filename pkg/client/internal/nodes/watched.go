@@ -15,7 +15,7 @@ import (
 func Watched(conn grpc.ClientConnInterface, replaced func() bool) *Watch {
 	return &watch{
 		conn: conn, calls: map[context.Context]context.CancelCauseFunc{},
-		check: func() (bool, time.Duration) { return replaced(), watchEvery },
+		check: func(bool) (bool, time.Duration) { return replaced(), watchEvery },
 	}
 }
 
