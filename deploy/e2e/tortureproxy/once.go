@@ -164,7 +164,7 @@ func (o *once) needsMore(rounds int) bool {
 }
 
 // plan has the faults. The master changes while answers are kept back, so that a repeat meets another node or another
-// process than its first copy did. A classic client gives up before an election ends, but outlasts the other changes.
+// process than its first copy did.
 func (o *once) plan(ctx context.Context, master int) []step {
 	node, nothing := o.Nodes[master], func() {}
 	kill := func() {

@@ -154,7 +154,12 @@ func (g *group) checkIdle() {
 }
 
 func (g *group) checkFailover() {
-	faults.Kill(g.master().Processes()...)
+	// A voter that has just started delays the election, so that each of the following sends has to wait.
+	master := g.master()
+	voter := g.Nodes[slices.IndexFunc(g.Nodes, func(n *cluster.Node) bool { return n != master && n != g.proxy })]
+	voter.Storage().Kill()
+	faults.Kill(master.Processes()...)
+	must(g.t, voter.Storage().Start())
 	const pipelined = 3
 	killed, classic := time.Now(), make(chan time.Duration, 1)
 	go func() { classic <- g.classicProducer().Flood(g.t.Context(), pipelined, pipelined, cluster.Patience) }()

@@ -8,10 +8,12 @@ import (
 // A peer that has closed its connections, and whose address takes no new one, is not waited for. This sign can be
 // false, as behind a firewall that rejects. Like the clocks, it only decides when a node tries.
 
-// CouldHaveDied reports whether the end of the connection to a peer is worth a look at its address. It is not after an
-// announced stop. Nor is it after a silence, because this node has then given the connection up by itself.
-func (e *Elector) CouldHaveDied(s Self, peer int) bool {
-	return e.Responds(s, peer) && e.peers[peer].leaving.IsZero()
+// CouldHaveDied reports whether a connection to a peer that has ended at the time closed is worth a look at its address.
+// It is not after a later answer, or after an announced stop. Nor is it after a silence, because this node has then
+// given the connection up by itself.
+func (e *Elector) CouldHaveDied(s Self, peer int, closed time.Time) bool {
+	c := &e.peers[peer]
+	return e.Responds(s, peer) && c.leaving.IsZero() && !c.at.After(closed)
 }
 
 // ObserveDeath records that the address of a peer has taken no connection in a look that began at the time looked.
@@ -55,14 +57,14 @@ func (e *Elector) masterDied(s Self) (at time.Time) {
 }
 
 // standsAtOnce reports whether a slave at this place in the order of candidates does not wait for the timeout. It gives
-// the other voters one Interval to see the death, as only their votes come with the final ends of their logs.
+// the other voters the time for their own looks, as only their votes come with the final ends of their logs.
 func (e *Elector) standsAtOnce(s Self, place int) bool {
 	died := e.masterDied(s)
 	if died.IsZero() || place > 0 {
 		return false
 	}
 	withholds := func(h PeerState) bool { return !h.Ballot.Votes }
-	return !s.within(e.Interval(), died) || !slices.ContainsFunc(e.Current(s), withholds)
+	return !s.within(2*e.Interval(), died) || !slices.ContainsFunc(e.Current(s), withholds)
 }
 
 // Suspect returns the address at which the witness has to look before it decides on r, or "".

@@ -33,7 +33,7 @@ var obstacleRemedies = map[string]string{
 	ReasonStopping:      "start the node again",
 	ReasonDiskFull:      "free some space on the disk that is full, or enlarge it",
 	ReasonDiskStalled:   "look at the disk on which a write does not end",
-	ReasonNoMaster:      "wait: the group elects a master after ha.failoverTimeout",
+	ReasonNoMaster:      "wait: the group elects a master after ha.failoverTimeout at the latest",
 	ReasonNoTables:      "wait until a slave has copied the tables; `tandemctl config status` says what keeps it",
 	ReasonOneCopy: "only one node has every confirmed message: have both nodes run until the slave has caught up. If that " +
 		"node is lost for good, `tandemctl promote NODE --force` gives up the messages that it has confirmed alone",
@@ -55,7 +55,7 @@ type Readiness struct {
 	Obstacle, ObstacleRemedy string
 	// Silence is the time since a master was last known to serve, or since the start.
 	Silence time.Duration
-	// MasterServes: a master has served within the timeout, as this node or its witness has seen.
+	// MasterServes: a master has served within the timeout and is not dead, as this node or its witness has seen.
 	MasterServes bool
 	// Candidate is the epoch that the node is a candidate for.
 	Candidate int64

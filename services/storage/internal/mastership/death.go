@@ -21,9 +21,8 @@ type Lookout interface {
 func (m *Manager) watchForDeath(ctx context.Context, peer int) {
 	addr := m.o.Peers[peer]
 	for m.o.Lookout.AwaitClose(ctx, addr) {
-		looked, suspect := time.Now(), false
-		m.consult(func(e *epoch.Elector, s epoch.Self) { suspect = !s.Stopping && e.CouldHaveDied(s, peer) })
-		if !suspect || !m.o.Lookout.IsGone(ctx, addr, m.elector.Interval()) {
+		looked, isGone := m.lookAfterClose(ctx, peer)
+		if !isGone {
 			continue
 		}
 		m.slog.Info("peer is gone: it has closed its connections, and takes no new one", "peer", addr)
@@ -31,6 +30,18 @@ func (m *Manager) watchForDeath(ctx context.Context, peer int) {
 		// Votes travel in the answers to heartbeats, and each voter sees the death at its own moment.
 		m.beatUntil(ctx, func(*epoch.Elector, epoch.Self) bool { return false })
 	}
+}
+
+// lookAfterClose looks several times, because the listener of a process that dies on a busy machine can outlast a look.
+func (m *Manager) lookAfterClose(ctx context.Context, peer int) (looked time.Time, isGone bool) {
+	const mostLooks = 4
+	closed, suspect := time.Now(), true
+	for looks := 0; looks < mostLooks && suspect && !isGone; looks++ {
+		looked = time.Now()
+		m.consult(func(e *epoch.Elector, s epoch.Self) { suspect = !s.Stopping && e.CouldHaveDied(s, peer, closed) })
+		isGone = suspect && m.o.Lookout.IsGone(ctx, m.o.Peers[peer], m.elector.Interval())
+	}
+	return looked, isGone
 }
 
 // announceStop keeps the peers from taking the end of this process for a crash. When a whole group stops, they would

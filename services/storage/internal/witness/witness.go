@@ -91,6 +91,7 @@ type pair struct {
 	callers *callers.Register
 	lock    ctxlock.Lock   // held while a call uses rules and the file
 	rules   *epoch.Witness // nil until the file is read
+	located time.Time      // when locateMaster has last asked; Keeper.mu guards it
 }
 
 // Open reads the records in the folder. It writes nothing.
@@ -165,6 +166,7 @@ func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.W
 	if err := p.checkProcess(ctx, r); err != nil {
 		return a, err
 	}
+	k.locateMaster(ctx, p, r)
 	died := k.lookAtMaster(ctx, p, r)
 	if p.lock.Acquire(ctx) != nil {
 		return a, context.Cause(ctx)
@@ -190,36 +192,27 @@ func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.W
 	return a, nil
 }
 
-// lookAtMaster checks a caller's word that its master is dead. It returns when the look began that has confirmed this,
-// or the zero time. The pair is not locked during the look, so that a living master can call.
-func (k *Keeper) lookAtMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) time.Time {
-	if !r.MasterDead || p.lock.Acquire(ctx) != nil {
-		return time.Time{}
-	}
-	looked, address := time.Now(), ""
-	if p.rules != nil {
-		address = p.rules.Suspect(looked, r)
-	}
-	p.lock.Release()
-	if address == "" || !k.o.IsGone(ctx, address, epoch.Failover{Timeout: r.Timeout}.Interval()) {
-		return time.Time{}
-	}
-	return looked
-}
-
 func (k *Keeper) newRegister(brokerName string) *callers.Register {
-	question := epoch.PromiseRequest{Cluster: k.o.Cluster, BrokerName: brokerName, NodeID: epoch.None, Identify: true}
 	return callers.New(callers.Options{
 		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
-			return k.o.Ask(ctx, address, question)
+			return k.identify(ctx, brokerName, address)
 		},
 		Log: k.o.Log.With("pair", brokerName),
 	})
 }
 
+func (k *Keeper) identify(ctx context.Context, brokerName, address string) (epoch.PeerState, error) {
+	question := epoch.PromiseRequest{Cluster: k.o.Cluster, BrokerName: brokerName, NodeID: epoch.None, Identify: true}
+	return k.o.Ask(ctx, address, question)
+}
+
+func callerOf(r epoch.WitnessRequest) callers.Caller {
+	return callers.Caller{NodeID: r.NodeID, Address: r.Address, Process: r.Process, Source: r.From}
+}
+
 // checkProcess keeps a copy of a node's machine from being elected, and from passing for the serving master.
 func (p *pair) checkProcess(ctx context.Context, r epoch.WitnessRequest) error {
-	c := callers.Caller{NodeID: r.NodeID, Address: r.Address, Process: r.Process, Source: r.From}
+	c := callerOf(r)
 	if r.Action == epoch.WitnessElect && !r.Reached {
 		return p.callers.Admit(c, p.callers.Check(ctx, c, r.Timeout/4), true)
 	}

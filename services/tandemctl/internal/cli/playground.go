@@ -230,7 +230,7 @@ func (p *play) introduce() {
 	if slave := p.slave(); slave != nil {
 		victim, then := slave, "then send, and look at the status"
 		if p.Failover() {
-			victim, then = p.Master, "a slave takes over in about 4 s"
+			victim, then = p.Master, "a slave takes over by itself"
 		}
 		sayf(w, "  kill -9 %d   # %s; %s\n", victim.PID(), victim.Name, then)
 	}
