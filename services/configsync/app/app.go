@@ -198,6 +198,7 @@ func (a *app) openRole() error {
 	if a.queues != nil {
 		o.HasLog = a.queues.HasLog
 	}
+	o.Connects = a.connects
 	a.syncer = syncer.New(o, a.registry, a.client)
 	if err := a.newMasters(); err != nil {
 		return err

@@ -125,11 +125,11 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 		return
 	}
 	c.awaited = ids
-	c.hold = 1 + c.wait()
+	c.hold = 1 + c.wait() + s.takeover.overlap
 	for _, q := range sub.queues {
 		q.Hold(c.hold)
 		// While nothing changes no snapshot is taken, so an old one can show a slow listener as just begun.
-		q.ExpectBriefLastMessage(max(s.lite.origin.TakenAt, -briefWork) - briefWork)
+		q.ExpectBriefLastMessage(max(s.lite.origin.TakenAt, -briefWork) - saveInterval.Milliseconds())
 		if len(ids) == 0 && q.Ordered() {
 			q.Trust(c.hold)
 		}

@@ -39,6 +39,7 @@ type inheritance struct {
 type takeover struct {
 	restored int64    // the stamp of the snapshot that the session began with
 	crashed  bool     // that snapshot was not the last state of its coordinator
+	overlap  int64    // see overlapOf
 	keptSite bool     // the other site has had a generation since, and has given it back unused
 	replayed sync.Map // the callers that have repeated their reports since then
 }
@@ -46,6 +47,7 @@ type takeover struct {
 // restore starts the session from snapshots, as far as they count in the present log. s.lineage is set.
 func (s *session) restore(ctx context.Context, role storage.Role, found inheritance) error {
 	from := found.newest
+	s.takeover.overlap = overlapOf(role)
 	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
 	s.identity.EpochId = s.lineage.Last().ID
 	s.truncations.history = nextHistory(from, s.lineage, role, hasOffsets, time.Now())
@@ -60,7 +62,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		if s.truncations.history.ID != 0 {
 			s.truncations.chain = position.Chain{{At: s.truncations.history.At}}
 		}
-		s.restoreLocks(role, nil, !s.takeover.crashed, 0)
+		s.restoreLocks(nil, !s.takeover.crashed, 0)
 		return nil
 	}
 	s.keepIssuers(from, shared)
@@ -92,7 +94,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
 	s.takeover.restored = from.Stamp()
 	s.saver.version.Store(from.Stamp())
-	s.restoreLocks(role, from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
+	s.restoreLocks(from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
 	if s.hasMissedOtherSite(from) {
 		s.pullers.IgnoreRosters()
 	}
@@ -105,11 +107,21 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 	return nil
 }
 
-func (s *session) restoreLocks(role storage.Role, saved *snapshot.Locks, exact bool, age int64) {
+func (s *session) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	s.pullers.RestoreLocks(saved, exact, age)
-	if !exact && !role.Succession.GetSameNode() {
-		s.pullers.OutlastOldMaster(role.FailoverTimeout.Milliseconds())
+	if !exact {
+		s.pullers.ProlongDoubt(s.takeover.overlap)
 	}
+}
+
+// overlapOf returns by how many milliseconds the waits after a crash are prolonged for a long ha.failoverTimeout. A
+// master that was wrongly taken for dead serves on for that timeout and one heartbeat.
+func overlapOf(role storage.Role) int64 {
+	const covered = 4 * time.Second // by the usual waits
+	if role.Succession.GetSameNode() {
+		return 0
+	}
+	return max(0, role.FailoverTimeout*9/8-covered).Milliseconds()
 }
 
 func (s *session) resumeAll(from *snapshot.State, missedGeneration bool) {

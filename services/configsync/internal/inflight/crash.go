@@ -36,8 +36,11 @@ func (q *Queue) ExpectBriefWork(since int64) {
 // ExpectBriefLastMessage is ExpectBriefWork for an ordered queue whose lease holds a single message. A larger batch
 // keeps its wait: its member may hang in an acknowledgement to a silent proxy, and go on with the rest afterwards.
 func (q *Queue) ExpectBriefLastMessage(since int64) {
-	if q.ordered && len(q.open) == 1 && q.open[0].held() && q.open[0].lease.held == 1 {
-		q.ExpectBriefWork(since)
+	if !q.ordered || len(q.open) != 1 || !q.open[0].held() {
+		return
+	}
+	if l := q.open[0].lease; l.held == 1 && l.uncertainSince > 0 && l.active >= since {
+		l.isLastAndBrief, q.wake = true, 0
 	}
 }
 

@@ -52,6 +52,8 @@ func (e *entry) deadline() int64 {
 	case l.uncertainSince == 0:
 	case l.isBrief:
 		end = min(end, l.uncertainSince+uncertainBrief)
+	case l.isLastAndBrief: // It may still wait behind older batches of its member, whose reports renew it.
+		end = min(end, idle+uncertainBrief)
 	case l.Ordered:
 		end = min(end, idle+uncertainIdleInOrder)
 	case l.renewed():

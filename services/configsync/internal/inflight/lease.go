@@ -37,6 +37,7 @@ type Lease struct {
 	couldNotReport bool  // the member could not report when the lease's time ended
 	staysUncertain bool  // its uncertainty is from an earlier crash, whose callers this coordinator may not know
 	isBrief        bool  // see Queue.ExpectBriefWork
+	isLastAndBrief bool  // see Queue.ExpectBriefLastMessage
 
 	held, sent, acknowledged int32 // messages
 	active                   int64 // when it was sent, or last known to be worked on

@@ -20,8 +20,6 @@ const (
 	lockTime = snapshot.MaxLockAge
 	// doubtTime covers those 30 s, and the time for an old coordinator to notice that it no longer leads.
 	doubtTime = snapshot.MaxDoubt
-	// coveredTimeout is the longest ha.failoverTimeout with which an old coordinator notices that in time.
-	coveredTimeout = 4000
 )
 
 // maxLocks bounds the locks of all groups.
@@ -222,12 +220,11 @@ func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
 	return saved
 }
 
-// OutlastOldMaster prolongs the doubt after a crash for a long ha.failoverTimeout, in milliseconds. A master that was
-// wrongly taken for dead gives locks for that long after the election.
-func (ps *Registry) OutlastOldMaster(timeout int64) {
+// ProlongDoubt adds milliseconds to the doubt after a crash.
+func (ps *Registry) ProlongDoubt(by int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	ps.doubtUntil += max(0, timeout-coveredTimeout)
+	ps.doubtUntil += by
 }
 
 // RestoreLocks begins with the locks of a snapshot that was taken age ms ago. With exact, no other locks can exist.

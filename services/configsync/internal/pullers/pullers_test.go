@@ -117,7 +117,7 @@ func TestTheDoubtOutlastsAMasterThatWasTakenForDead(t *testing.T) {
 	const timeout, trusted = 20_000, 30_000
 	r := newPullRig(t)
 	r.RestoreLocks(nil, false, 0)
-	r.OutlastOldMaster(timeout)
+	r.ProlongDoubt(timeout)
 	if saved := r.SaveLocks(0).Doubt; saved != doubtTime {
 		t.Errorf("the saved doubt is %d, want the most that all releases read", saved)
 	}

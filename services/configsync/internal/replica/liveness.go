@@ -90,8 +90,8 @@ func (l *Liveness) Insist(ctx context.Context, peer string, pause backoff.Backof
 	}
 }
 
-// leastWait returns how long a new leader waits for a peer even if that peer is dead. A leader that has just crashed
-// cannot be back yet.
+// leastWait returns how long a new leader waits for a peer even if that peer is dead. Consumers would wait in vain
+// for the leader that has just crashed.
 func (l *Liveness) leastWait(peer string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

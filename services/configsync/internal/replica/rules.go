@@ -80,7 +80,7 @@ const (
 
 var noWait = wait{quorum: noPeer}
 
-// rules says what each change waits for. The manual has the same table in concepts/guarantees.md.
+// rules says what each change waits for. The manual has the same table in concepts/replication.md.
 var rules = [...]rule{
 	TopicChange:   {[]Subject{Topics}, wait{safe, confirmTime}, noWait},
 	GroupChange:   {[]Subject{Groups}, wait{safe, confirmTime}, noWait},

@@ -129,6 +129,9 @@ func (s *Syncer) Probe(ctx context.Context, addr string) Probe {
 	if err != nil {
 		return Probe{Unreachable: true}
 	}
+	if s.o.Connects != nil && !s.o.Connects(ctx, addr) {
+		return Probe{Unreachable: true}
+	}
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), s.o.Timeout)
 	defer cancel()
 	versions := s.versions([]entry.Kind{entry.Topics, entry.Groups})

@@ -38,6 +38,9 @@ type Dial func(addr string) (configsyncv1.ConfigSyncServiceClient, error)
 
 // Options of a Syncer. Zero times get the defaults that are named.
 type Options struct {
+	// Connects reports whether there is a connection to a peer, or one comes about in a moment. It may be nil.
+	Connects func(ctx context.Context, addr string) bool
+
 	Cluster, BrokerName string
 	NodeID              int64
 	Address             string        // of this node, for peers
