@@ -78,16 +78,17 @@ func (s *story) killSlaves(ctx context.Context) {
 }
 
 func (s *story) killMaster(ctx context.Context) {
-	step("The master is killed with -9 and restarted a moment later")
+	step("The master's storage is killed with -9, a slave takes over, and the old master returns")
+	s.settle(ctx)
 	defer s.startLoad(ctx).Stop()
 	s.during(ctx, "before")
 	s.cluster.kill("master")
-	s.during(ctx, "the master is dead")
 	began := time.Now()
-	s.cluster.start("master")
-	epoch := s.awaitMaster(ctx) // a slave, where the restart takes longer than ha.failoverTimeout
-	say("%s accepts writes after %v: it was elected, took the best log and began epoch %d", s.leads,
+	epoch := s.awaitMaster(ctx)
+	say("%s accepts writes %v after the kill: it was elected, took the best log and began epoch %d", s.leads,
 		time.Since(began).Round(time.Millisecond), epoch)
+	s.during(ctx, "the master is dead")
+	s.cluster.start("master")
 	s.inSync(ctx)
 	s.during(ctx, "after")
 }
@@ -102,6 +103,15 @@ func (s *story) inSync(ctx context.Context) {
 	s.cluster.await(ctx, s.leads, "slaves in sync, failover ready", func(st *storagev1.StatusResponse) bool {
 		return int(st.GetInSyncSlaves()) == len(s.cluster.names)-1 && st.GetFailover().GetGroupReady()
 	})
+}
+
+// settle waits until each storage has run for longer than ha.failoverTimeout. Before that it has no vote.
+func (s *story) settle(ctx context.Context) {
+	for _, n := range s.cluster.names {
+		s.cluster.await(ctx, n, "having a vote", func(st *storagev1.StatusResponse) bool {
+			return time.Since(st.GetStartedAt().AsTime()) > st.GetFailover().GetTimeout().AsDuration()*9/8
+		})
+	}
 }
 
 // awaitMaster asks the storages in turn until one accepts writes, notes it as the master, and returns its epoch.

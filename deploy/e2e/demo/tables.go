@@ -36,6 +36,7 @@ func (s *story) changeMaster(ctx context.Context) {
 	step("The master's machine dies, a slave takes over by itself, and a consumer goes on where it stood")
 	s.consumeHalf(ctx)
 	old, first := s.leads, s.sendOrder(ctx)
+	s.settle(ctx)
 	s.failOver(ctx)
 	s.sendOrderAgain(ctx, first)
 	at := must.Get(s.reader.committed(ctx, s.leads))
