@@ -7,8 +7,9 @@
 //	              └── links ─▶ n2
 //
 // The nodes have ha.failover and the default times, in groups of three (required 1) and five (required 2), and in pairs
-// with a witness; -layout chooses among the layouts of layout.go. Each node has links of its own to the ports of the
-// other nodes and to its witness. Clients speak to the nodes directly, and the links between config sync nodes are not
+// with a witness; -layout chooses among the layouts of layout.go. In scenes that disturb the network, each node has
+// links of its own to the ports of the other nodes and to its witness.
+// Clients speak to the nodes directly, and the links between config sync nodes are not
 // disturbed. The load is paced, so that scenes run side by side. With -form broker or mixed, all or some nodes are
 // brokers, and a fault of a storage hits the whole process.
 //

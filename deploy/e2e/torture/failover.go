@@ -198,6 +198,10 @@ func (f *failover) table(scenes []scene) {
 		fmt.Printf("%-22s %5d %7d %7.2f %7.2f %9.2f %7.2f %8d %8d  %s\n", s.title(), len(o.pauses), o.changes,
 			harness.Percentile(o.pauses, 50).Seconds(), harness.Percentile(o.pauses, 100).Seconds(),
 			o.producers.Seconds(), o.readers.Seconds(), o.confirmed, o.reads, o.verdict())
+		if p := o.classicPauses; len(p) > 0 {
+			fmt.Printf("  sends at a proxy have paused for %.2f s (p50), %.2f s (p95) and %.2f s (max)\n",
+				harness.Percentile(p, 50).Seconds(), harness.Percentile(p, 95).Seconds(), harness.Percentile(p, 100).Seconds())
+		}
 		bad += len(o.bad)
 	}
 	must.Hold(bad == 0, "%d violations", bad)

@@ -33,6 +33,9 @@ type settings struct {
 	smallDisk   bool          // n0 has a disk that can be filled
 	release1    string        // the folder of release 1's binaries, to be run in place of this tree's
 
+	// linked says that the nodes call each other over links that can be disturbed. These hide the death of a process, as
+	// any TCP proxy does.
+	linked bool
 	secure bool // rights are enforced, and all ports have TLS
 	plain  bool // the pair has neither a witness nor ha.failover yet
 	spare  int  // further nodes, which are not of the group yet
@@ -120,7 +123,11 @@ func (c *group) wire() {
 // configure gives a node the current settings for its next start.
 func (c *group) configure(n *cluster.Node) {
 	set := func(settings ...string) { n.Set(cluster.Storage, settings...) }
-	n.SetPeers(c.links.From(n.ID, c.Addrs)[:c.copies])
+	peers := c.Addrs
+	if c.linked {
+		peers = c.links.From(n.ID, c.Addrs)
+	}
+	n.SetPeers(peers[:c.copies])
 	n.Set(cluster.ConfigSync, "peers="+strings.Join(c.SyncAddrs[:c.copies], ","))
 	set(fmt.Sprint("ha.required=", c.required))
 	switch syncTimeout := fmt.Sprint("ha.configSyncTimeout=", c.syncTimeout); {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
 // harm is a fault of one node of a trial.
@@ -131,6 +132,7 @@ func (t *trial) disturb(h harm, ids ...int) (heal func()) {
 		for pair, l := range mesh {
 			for _, id := range ids {
 				if h.disturbs(l, pair, id, t.role(0)) {
+					must.Hold(t.linked, "the scene needs the setting linked for: %s", h)
 					t.disturbed[l]++
 					links = append(links, l)
 				}

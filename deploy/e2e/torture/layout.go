@@ -17,11 +17,12 @@ const (
 )
 
 var (
-	groups     = []layout{three, five}
-	pairs      = []layout{witnessed, mutual}
-	onePair    = []layout{witnessed}
-	oneGroup   = []layout{three, five, witnessed}
-	allLayouts = []layout{three, five, witnessed, mutual}
+	groups      = []layout{three, five}
+	pairs       = []layout{witnessed, mutual}
+	onePair     = []layout{witnessed}
+	threeVoters = []layout{three, witnessed}
+	oneGroup    = []layout{three, five, witnessed}
+	allLayouts  = []layout{three, five, witnessed, mutual}
 )
 
 // nodes is the number of nodes of a broker group.

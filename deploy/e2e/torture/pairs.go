@@ -18,16 +18,20 @@ var secured = settings{secure: true, flush: "SYNC_FLUSH", logSize: 24 << 20}
 // pairScenes are the scenes that need a witness, the longest first.
 func pairScenes() []scene {
 	return []scene{
-		{name: "lose-witness", on: onePair, play: loseWitness},
+		{name: "lose-witness", on: onePair, settings: overLinks, play: loseWitness},
 		{name: "lose-two", on: onePair, ci: witnessed, play: loseTwo},
 		{name: "secure", on: onePair, ci: witnessed, settings: secured, play: func(t *trial) {
 			t.replace(replaced, 0, dead)
 			t.goAlone(dead)
 			t.restart(t.role(0))
 		}},
-		{name: "lose-slave", on: pairs, play: func(t *trial) { t.goAlone(dead, dead, dead, frozen, isolated, rejected) }},
+		{name: "lose-slave", on: pairs, settings: overLinks, play: func(t *trial) {
+			t.goAlone(dead, dead, dead, frozen, isolated, rejected)
+		}},
 		{name: "lose-alone", on: onePair, ci: witnessed, play: loseAlone, then: force},
-		{name: "cut-link", on: pairs, ci: mutual, play: func(t *trial) { t.goAlone(masterless, masterless) }},
+		{name: "cut-link", on: pairs, ci: mutual, settings: overLinks, play: func(t *trial) {
+			t.goAlone(masterless, masterless)
+		}},
 		{name: "wipe-witness", on: onePair, play: wipeWitness},
 		{name: "add-witness", on: onePair, settings: settings{plain: true}, play: addWitness},
 		{name: "new-witness", on: onePair, play: replaceWitness},

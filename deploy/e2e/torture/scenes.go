@@ -28,12 +28,15 @@ const (
 	unnoticed = time.Second
 	replaced  = 2 * timeout             // the master is gone
 	resigned  = 2*timeout + time.Second // it may have to notice first that it cannot serve
-	// medianOfKills bounds the median after kills of the master.
+	// medianOfKills bounds the median after kills of the master, each of which follows the start of a voter.
 	medianOfKills = 4 * time.Second
 )
 
 // undisturbed are the bounds of a fault that clients do not notice.
 var undisturbed = bounds{pause: unnoticed, sameEpoch: true}
+
+// overLinks are the settings of a scene that disturbs the network.
+var overLinks = settings{linked: true}
 
 // allScenes has the longest first. The scenes of pairs are of middle length.
 func allScenes() []scene {
@@ -44,18 +47,22 @@ func allScenes() []scene {
 func groupScenes() []scene {
 	return []scene{
 		{name: "kill", on: allLayouts, ci: three, play: kills},
-		{name: "flap-slave", play: func(t *trial) { t.flap(undisturbed, masterless, 33, t.role(1)) }},
-		{name: "flap-master", on: oneGroup, ci: three, play: func(t *trial) {
+		{name: "flap-slave", settings: overLinks, play: func(t *trial) { t.flap(undisturbed, masterless, 33, t.role(1)) }},
+		{name: "flap-master", on: oneGroup, ci: three, settings: overLinks, play: func(t *trial) {
 			t.flap(bounds{changes: 1, pause: resigned}, isolated, 33, t.role(0))
 		}},
-		{name: "cut-slave", ci: three, play: func(t *trial) {
+		{name: "crash", on: threeVoters, settings: settings{configSync: true}, play: crashes},
+		{name: "any-order", on: threeVoters, play: endInAnyOrder},
+		{name: "cut-slave", ci: three, settings: overLinks, play: func(t *trial) {
 			t.step(undisturbed, func() { t.suffer(isolated, pick(t, time.Minute, 3*timeout), t.role(1)) })
 		}},
-		{name: "flap-all", play: func(t *trial) { t.flap(bounds{pause: timeout}, isolated, 6, t.everyone()...) }},
-		{name: "cut-master", on: oneGroup, ci: five, play: func(t *trial) {
+		{name: "flap-all", settings: overLinks, play: func(t *trial) {
+			t.flap(bounds{pause: timeout}, isolated, 6, t.everyone()...)
+		}},
+		{name: "cut-master", on: oneGroup, ci: five, settings: overLinks, play: func(t *trial) {
 			t.replace(resigned, 4*timeout, isolated, rejected)
 		}},
-		{name: "one-way", on: oneGroup, ci: three, play: oneWay},
+		{name: "one-way", on: oneGroup, ci: three, settings: overLinks, play: oneWay},
 		{name: "freeze", on: oneGroup, ci: three, play: func(t *trial) { t.replace(replaced, 30*time.Second, frozen) }},
 		{name: "required", on: []layout{five}, ci: five, play: changeRequired},
 		{name: "sync-away", ci: three, separate: true, play: syncAway},
@@ -71,11 +78,11 @@ func groupScenes() []scene {
 			t.repeat(bounds{pause: replaced}, func() { t.suffer(dead, time.Second, t.everyone()...) })
 		}},
 		{name: "restart", on: oneGroup, ci: three, play: func(t *trial) {
-			t.repeat(bounds{pause: timeout}, func() { t.suffer(dead, rand.N(time.Second), t.role(0)) })
+			t.repeat(bounds{changes: 1, pause: timeout}, func() { t.suffer(dead, rand.N(time.Second), t.role(0)) })
 		}},
 		{name: "pause", on: oneGroup, ci: three, play: func(t *trial) {
-			t.repeat(bounds{pause: time.Second + unnoticed, sameEpoch: true}, func() {
-				t.suffer(frozen, time.Second, t.role(0))
+			t.repeat(bounds{pause: 2*time.Second + unnoticed, sameEpoch: true}, func() {
+				t.suffer(frozen, pick(t, 2*time.Second, time.Second), t.role(0))
 				t.wait(timeout)
 			})
 		}},

@@ -65,6 +65,7 @@ type trial struct {
 type outcome struct {
 	history
 	pauses             []time.Duration // longest time without a master, by step
+	classicPauses      []time.Duration // of sends at a proxy, by step; most scenes have none
 	producers, readers time.Duration   // longest pause of any
 	changes, confirmed int
 	skipped            string // why
