@@ -27,6 +27,7 @@ var all = []Release{
 	{3, "49120c69"},
 	{4, "07bc0d2e"},
 	{5, "aca3a0a5"},
+	{6, "032b49d9"},
 }
 
 // Name is what the files and folders of the release are called: release1.

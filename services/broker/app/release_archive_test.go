@@ -59,5 +59,5 @@ func (r *released) hasAllThatWasArchived() {
 	release.Same(t, "messages", messages,
 		release.Stored[storagev1.StoredMessage](t, r.from, "broker", "archived-message"))
 	r.hasTables("archived-")
-	r.hasAccounts()
+	r.hasAccounts(parts)
 }

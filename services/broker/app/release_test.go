@@ -67,7 +67,7 @@ func TestReleasedFolder(t *testing.T) {
 		r := unpackReleased(t, from)
 		r.startOn("data")
 		r.hasMessagesAndTables()
-		r.hasAccounts()
+		r.hasAccounts(parts)
 		at := netip.MustParseAddrPort(r.addr)
 		debug := &net.TCPAddr{IP: at.Addr().AsSlice(), Port: int(at.Port()) + toDebug}
 		release.KeepMetrics(t, "broker", debug)
@@ -85,7 +85,7 @@ func TestReleasedBackupAndExport(t *testing.T) {
 		mustRun(t, r.dir, ctl, "rights", "import", "accounts.json",
 			"--addr", r.addr, "--key-file", r.keyFile, "--context", "none", "--timeout", testkit.Patience.String())
 		r.hasMessagesAndTables()
-		r.hasAccounts()
+		r.hasAccounts(parts)
 	})
 }
 
@@ -137,9 +137,9 @@ func (r *released) hasTables(prefix string) {
 }
 
 // hasAccounts compares the accounts, and tries their secrets and rules. The secret of shop is being rotated.
-func (r *released) hasAccounts() {
+func (r *released) hasAccounts(processes int) {
 	t, ctx := r.t, r.t.Context()
-	r.agree(parts)
+	r.agree(processes)
 	have := need(need(r.cluster.Rights(ctx))(t).List(ctx, ""))(t)
 	release.Same(t, "accounts", have, release.Stored[config.Account](t, r.from, "broker", "account"))
 	for _, try := range []struct {

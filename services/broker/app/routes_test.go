@@ -159,7 +159,11 @@ func TestTheKindOfRoutesOutlastsARestartAndARestore(t *testing.T) {
 	}
 	check(t, t.TempDir(), "1MiB", clusterv1.ClassicRoutes_CLASSIC_ROUTES_SHARED)
 	release.Each(t, 5, func(t *testing.T, from release.Release) {
-		check(t, from.Folders(t, "broker"), "0", clusterv1.ClassicRoutes_CLASSIC_ROUTES_LOCAL_AFTER_UPGRADE)
+		want := clusterv1.ClassicRoutes_CLASSIC_ROUTES_SHARED
+		if from.Number == 5 {
+			want = clusterv1.ClassicRoutes_CLASSIC_ROUTES_LOCAL_AFTER_UPGRADE
+		}
+		check(t, from.Folders(t, "broker"), "0", want)
 	})
 }
 
