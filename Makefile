@@ -112,15 +112,15 @@ pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling 
 	@go run ./deploy/e2e/pauses -bin $(BIN) -scenes $(SCENES) $(if $(SETUPS),-setups $(SETUPS))
 
 .PHONY: procedures
-procedures: build ## The manual's procedures, with the commands of its pages, on machines in namespaces (SCENES=upgrade,add-node; OMIT=1: each must fail without any one needed step; RELEASE5=folder; Java 17, Maven, iproute2).
-	@go run ./deploy/e2e/procedures -bin $(BIN) -scenes $(SCENES) -release5 '$(RELEASE5)' $(if $(filter-out 0,$(OMIT)),-omit)
+procedures: build ## The manual's procedures, with the commands of its pages, on machines in namespaces (SCENES=upgrade,add-node; OMIT=1: each must fail without any one needed step; RELEASE5=folder RELEASE6=folder; Java 17, Maven, iproute2).
+	@go run ./deploy/e2e/procedures -bin $(BIN) -scenes $(SCENES) -release5 '$(RELEASE5)' -release6 '$(RELEASE6)' $(if $(filter-out 0,$(OMIT)),-omit)
 
 .PHONY: torture-ledger
 torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
 .PHONY: ledger-scenes
-ledger-scenes: build ## A ledger under load is upgraded from releases 1 to 4, and takes 20 million entries into 1 GiB (SCENES=upgrade1,upgrade2,upgrade3,upgrade4,purge).
+ledger-scenes: build ## A ledger under load is upgraded from releases 1 to 5, and takes 20 million entries into 1 GiB (SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,purge).
 	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
 
 .PHONY: torture-proxy
@@ -293,7 +293,7 @@ ci-processes:
 	@.ci/stage torture-proxy go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
 	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
 	@.ci/stage procedures $(MAKE) -o build procedures \
-	  SCENES=upgrade-standby,upgrade,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
+	  SCENES=upgrade-standby,upgrade-old-settings,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
 	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed FAILING=2
 	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights

@@ -75,6 +75,7 @@ func disasterProcedures() (all []procedure) {
 			{name: "two-groups", setup: protected, isIdle: true, task: []section{
 				newSection(zonesPage, servesBothGroups, "Several broker groups").after(addSecondGroup),
 			}},
+			p.upgradeFromRelease5(),
 			p.upgrade(),
 		} {
 			if one.form = form; form == servicesForm {
@@ -232,14 +233,4 @@ func (p protection) removals() []section {
 		newSection(archivePage, inTurn(p.layout.check, hasGivenUpArchive), "Turn it off"),
 		newSection(zonesPage, nodes.check, "Remove the standby"),
 	}
-}
-
-func (p protection) upgrade() procedure {
-	upgrade := upgradeOf("upgrade-standby", p.install, p.upgradeHeading)
-	upgrade.setup = append(upgrade.setup, p.archive, p.backup.after(inTurn(addStandbyOfRelease5, p.healthy, noteTime)))
-	upgrade.task[1].reached = p.healthy
-	upgrade.task = slices.Concat(upgrade.task,
-		[]section{newSection(upgradePage, inTurn(p.healthy, restoresEarlierCopies), "Upgrade a standby")},
-		p.switches(2), []section{p.archiveDrill()})
-	return upgrade
 }

@@ -1,8 +1,8 @@
 // Command procedures plays the manual's procedures with the files and commands of its pages: `make procedures`.
 //
-// procedures.go and disasters.go list them. They name only the sections to follow, the faults that come before, and the
-// state that must be reached. Each procedure runs in namespaces of its own, on machines with the manual's host names
-// and with private system directories.
+// procedures.go, upgrades.go and disasters.go list them. They name only the sections to follow, the faults that come
+// before, and the state that must be reached. Each procedure runs in namespaces of its own, on machines with the
+// manual's host names and with private system directories.
 //
 // RocketMQ's Java clients of both protocols, or a ledger's client, work meanwhile.
 //

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// The folders of the unpacked releases have these names. That of release 5 is its commit.
-	thisRelease, release5 = "this", "aca3a0a5"
+	// The folders of the unpacked releases have these names. An earlier release is named by its commit.
+	thisRelease, release5, release6 = "this", "aca3a0a5", "032b49d9"
 
 	// patience covers a classic client that needs two new routes. A trial without a needed step often fails by a
 	// command that never ends, so such trials have less.
@@ -34,10 +34,11 @@ const (
 // run is the harness outside the namespaces.
 type run struct {
 	*harness.Run
-	docs, release5Bin string
-	omit, idle        bool
-	parallel          int
-	patience          time.Duration
+	docs                     string
+	release5Bin, release6Bin string
+	omit, idle               bool
+	parallel                 int
+	patience                 time.Duration
 }
 
 func main() {
@@ -51,6 +52,7 @@ func main() {
 	r := &run{Run: harness.New("procedures")}
 	flag.StringVar(&r.docs, "docs", "deploy/docs", "folder of the manual")
 	flag.StringVar(&r.release5Bin, "release5", "", "folder of the programs of release 5; empty: they are built")
+	flag.StringVar(&r.release6Bin, "release6", "", "folder of the programs of release 6; empty: they are built")
 	flag.BoolVar(&r.omit, "omit", false, "leave out each needed step in turn, and demand that the procedure fails")
 	flag.BoolVar(&r.idle, "idle", false, "run no applications, which is quicker while a page is being written")
 	flag.IntVar(&r.parallel, "parallel", 3, "how many procedures run side by side")
@@ -94,16 +96,19 @@ func (r *run) prepare(ctx context.Context, procedures []procedure) trial {
 		must.Get(cluster.Output(ctx, "", append(command, configs...)...))
 	}
 	unpack(thisRelease, r.Bin, "deploy/config")
-	if slices.ContainsFunc(procedures, func(p procedure) bool { return p.fromRelease5 }) {
-		tree, bin := filepath.Join(r.Root, release5), r.release5Bin
+	for release, bin := range map[string]string{release5: r.release5Bin, release6: r.release6Bin} {
+		if !slices.ContainsFunc(procedures, func(p procedure) bool { return p.from == release }) {
+			continue
+		}
+		tree := filepath.Join(r.Root, release)
 		if bin == "" {
-			bin = must.Get(cluster.BuildCommit(ctx, tree, release5,
+			bin = must.Get(cluster.BuildCommit(ctx, tree, release,
 				"broker", "storage", "configsync", "proxy", "ledger", "tandemctl"))
 		} else {
-			must.Get(cluster.BuildCommit(ctx, tree, release5))
+			must.Get(cluster.BuildCommit(ctx, tree, release))
 		}
 		// Release 5 has no unit files for separate services and ledgers, so those are today's.
-		unpack(release5, bin, "deploy/config", filepath.Join(tree, "deploy/config"))
+		unpack(release, bin, "deploy/config", filepath.Join(tree, "deploy/config"))
 	}
 	if r.omit {
 		t.Patience = patienceWithOmissions

@@ -15,9 +15,9 @@ type procedure struct {
 	name string
 	// setup leads to the state in which the task begins. Other procedures put its sections to the test.
 	setup, task []section
-	// fromRelease5 says that the setup installs that release.
-	fromRelease5 bool
-	isLedger     bool
+	// from is the earlier release that the setup installs, if it is set.
+	from     string
+	isLedger bool
 	// isIdle says that no applications run. Their account of messages covers only one broker group.
 	isIdle bool
 	// form is set if the pages cover both forms. Such a procedure also has a machine for a standby.
@@ -87,32 +87,15 @@ func allProcedures() []procedure {
 		disasterProcedures(), serviceProcedures(), brokerProcedures(), pairProcedures(), ledgerProcedures())
 }
 
-func upgradeOf(name string, install section, headings ...string) procedure {
-	return procedure{
-		name: name, fromRelease5: true, sendsMayFail: routesAreLocal, setup: []section{install},
-		task: []section{
-			newSection(upgradePage, hasBackup, "Upgrade"), newSection(upgradePage, install.reached, headings...),
-		},
-	}
-}
-
 func brokerProcedures() []procedure {
 	const changePage, recoverPage = "guides/change-cluster.md", "guides/recover.md"
 	three, four := brokers("mq-0", "mq-1", "mq-2").check, brokers("mq-0", "mq-1", "mq-2", "mq-3").check
 	install := newSection("guides/install.md", three, "Install the brokers")
 	add := newSection(changePage, four, "Add a node")
-	upgrade := upgradeOf("upgrade", install, "Upgrade brokers")
-	share := section{
-		page: upgradePage, headings: []string{"Turn on shared routes"},
-		event: func(ctx context.Context, s *site) { s.demandRouteAdvice(ctx, true) },
-		reached: func(ctx context.Context, s *site) {
-			three(ctx, s)
-			s.demandRouteAdvice(ctx, false)
-		},
-	}
-	upgrade.task = append(upgrade.task, share)
 	return []procedure{
-		upgrade,
+		upgradeFromRelease5(install),
+		upgradeWithOldSettings(install),
+		upgradeOf("upgrade", install, "Upgrade brokers"),
 		{name: "install", task: []section{install}},
 		{name: "add-node", setup: []section{install}, task: []section{add}},
 		{name: "remove-node", setup: []section{install, add}, task: []section{
@@ -172,7 +155,7 @@ func ledgerProcedures() []procedure {
 	return []procedure{
 		{name: "install-ledger", isLedger: true, task: []section{install}},
 		{name: "change-ledger", isLedger: true, setup: []section{install}, task: changes},
-		{name: "upgrade-ledger", isLedger: true, fromRelease5: true, setup: []section{install}, task: []section{
+		{name: "upgrade-ledger", isLedger: true, from: release6, setup: []section{install}, task: []section{
 			newSection(upgradePage, install.reached, "Upgrade a ledger"), changes[0],
 		}},
 		{name: "recover-ledger", isLedger: true, setup: []section{install, changes[0]}, task: []section{

@@ -115,8 +115,8 @@ func (s *site) setUp(ctx context.Context, p procedure) []section {
 		s.playSections(ctx, p.task[0])
 		return p.task[1:]
 	}
-	if p.fromRelease5 {
-		s.release = release5
+	if p.from != "" {
+		s.release = p.from
 	}
 	// No step of the setup is left out, so a shorter patience would only fail it on a busy machine.
 	s.limit.Patience = patience

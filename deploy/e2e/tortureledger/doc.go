@@ -32,6 +32,7 @@
 //	                    refused until the last one is; then the group gets an id, and a member is replaced. It needs
 //	                    the Git history
 //	upgrade3, upgrade4  the same from releases 3 and 4, which refuse no change. From release 4 on, a group has an id
+//	upgrade5            the same from release 5
 //	purge               -entries go through a log of -limit MiB while a follower is stopped. Files and memory stay bounded
 //	                    and the rate holds; the follower comes back by itself, and a restart is ready within 2 s
 //

@@ -15,7 +15,7 @@ func main() {
 	lasts := flag.Duration("duration", 10*time.Minute, "how long, in rounds of 3 to 8 s of faults, and checks")
 	kills := flag.Int("kills", 0, "instead: kill the leader this often under load, and measure the pause of appends")
 	away := flag.Duration("isolate", 0, "instead: cut a follower off for so long, three ways, and watch its return")
-	scenes := harness.ScenesFlag("", "upgrade1", "upgrade2", "upgrade3", "upgrade4", "purge")
+	scenes := harness.ScenesFlag("", "upgrade1", "upgrade2", "upgrade3", "upgrade4", "upgrade5", "purge")
 	var size purgeSize
 	flag.IntVar(&size.entries, "entries", 20_000_000, "entries of 200 bytes in the scene purge")
 	flag.IntVar(&size.limit, "limit", 1024, "maxLogSize in the scene purge, MiB")

@@ -35,6 +35,8 @@ func (s *scene) play(ctx context.Context, name string, size purgeSize) {
 		s.upgrade(ctx, "49120c69", false)
 	case "upgrade4":
 		s.upgrade(ctx, "07bc0d2e", false)
+	case "upgrade5":
+		s.upgrade(ctx, "aca3a0a5", false)
 	case "purge":
 		s.purge(ctx, size)
 	default:
