@@ -122,6 +122,9 @@ func (e *episode) harmAndHeal(ctx context.Context, startLatest func()) {
 // family returns the kinds of faults of this episode. Rare orders come more often among a few kinds.
 func (e *episode) family() []faultKind {
 	f := pick(e.dice, []family{outage, outage, outage, links, disksAndRoles, unnoticed, anyFamily, anyFamily})
+	if e.Layout.Failover && e.dice.IntN(4) == 0 {
+		f = failovers
+	}
 	if e.Layout.Witness && e.dice.IntN(10) == 0 {
 		f = addresses
 	}

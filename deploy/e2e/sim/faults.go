@@ -21,6 +21,7 @@ const (
 	addresses
 	rivals
 	unnoticed
+	failovers
 	// archiving is played only in long runs with an archive, or by name.
 	archiving
 )
@@ -55,6 +56,9 @@ func faultKinds() []faultKind {
 		{"force", rivals, func(ctx context.Context, e *episode, m *world.Machine) { e.force(ctx, m) }},
 		{"rolling", unnoticed, func(ctx context.Context, e *episode, m *world.Machine) { e.restartInTurn(ctx, m) }},
 		{"slave", unnoticed, local((*episode).loseSlave)},
+		{"crash", failovers, func(ctx context.Context, e *episode, m *world.Machine) { e.crashSettled(ctx, m) }},
+		{"silence", failovers, func(ctx context.Context, e *episode, m *world.Machine) { e.silenceSettled(ctx, m) }},
+		{"false-death", failovers, local((*episode).feignDeath)},
 		{"slow-tables", archiving, local((*episode).slowTables)},
 	}
 	if !replay.Available() {

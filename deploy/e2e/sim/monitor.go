@@ -56,10 +56,7 @@ func (r *run) probe(ctx context.Context, g *world.Group, b *admin.Broker) {
 	}
 	p := storages.Producer(client.ProducerOptions{})
 	for n := 0; backoff.Sleep(ctx, lookInterval); n++ {
-		m := &client.Message{Topic: probeTopic, Body: []byte(probeTopic + " " + g.Name)}
-		if r.now.viewOf(g).retired {
-			m.Topic = retiredProbeTopic
-		}
+		m := r.probeMessage(g)
 		if n%taggedOnceIn == 0 {
 			m.Tag = probeTag
 		}
@@ -72,6 +69,14 @@ func (r *run) probe(ctx context.Context, g *world.Group, b *admin.Broker) {
 			unlock()
 		}
 	}
+}
+
+func (r *run) probeMessage(g *world.Group) *client.Message {
+	m := &client.Message{Topic: probeTopic, Body: []byte(probeTopic + " " + g.Name)}
+	if r.now.viewOf(g).retired {
+		m.Topic = retiredProbeTopic
+	}
+	return m
 }
 
 // observe takes a status. The one before was taken at the time last. The caller holds the situation's lock.

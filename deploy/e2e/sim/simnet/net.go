@@ -30,6 +30,7 @@ type Host struct {
 
 	net       *Net
 	off       bool
+	ignoring  bool           // see IgnoreDials
 	links     map[*Host]link // to other hosts
 	listeners map[uint16]*listener
 	dials     int
@@ -38,8 +39,8 @@ type Host struct {
 
 // link counts its faults, as they may overlap.
 type link struct {
-	cuts  int
-	delay time.Duration // the longest further delay
+	cuts, rejects int
+	delay         time.Duration // the longest further delay
 }
 
 // NewHost adds a host. A Net has room for 254.
@@ -67,6 +68,18 @@ func (n *Net) change(f func()) {
 // Cut holds back what h sends to another host, until heal is called.
 func (h *Host) Cut(to *Host) (heal func()) { return h.harm(to, link{cuts: 1}) }
 
+// Reject resets the connections of h with another host, and refuses that host's new ones until heal is called.
+func (h *Host) Reject(from *Host) (heal func()) {
+	defer h.Reset(from)
+	return from.harm(h, link{rejects: 1})
+}
+
+// IgnoreDials has h answer no attempt to connect, until heal is called. The address of a dead container does the same.
+func (h *Host) IgnoreDials() (heal func()) {
+	h.net.change(func() { h.ignoring = true })
+	return func() { h.net.change(func() { h.ignoring = false }) }
+}
+
 // Slow delays what h sends to another host by up to that long, until heal is called.
 func (h *Host) Slow(to *Host, most time.Duration) (heal func()) { return h.harm(to, link{delay: most}) }
 
@@ -78,11 +91,14 @@ func (h *Host) SlowPort(port uint16, most time.Duration) (heal func()) {
 }
 
 func (h *Host) harm(to *Host, by link) (heal func()) {
-	add := func(cuts int, delay time.Duration) {
-		h.net.change(func() { h.links[to] = link{h.links[to].cuts + cuts, h.links[to].delay + delay} })
+	add := func(sign int) {
+		h.net.change(func() {
+			l := h.links[to]
+			h.links[to] = link{l.cuts + sign*by.cuts, l.rejects + sign*by.rejects, l.delay + time.Duration(sign)*by.delay}
+		})
 	}
-	add(by.cuts, by.delay)
-	return func() { add(-by.cuts, -by.delay) }
+	add(1)
+	return func() { add(-1) }
 }
 
 func (h *Host) reaches(to *Host) bool { return h.links[to].cuts == 0 }

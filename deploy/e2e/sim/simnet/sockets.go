@@ -118,9 +118,9 @@ func (s *Sockets) connect(to *Host, at netip.AddrPort) (*conn, error) {
 	switch {
 	case s.closed:
 		return nil, net.ErrClosed
-	case from.off || to.off || !from.reaches(to) || !to.reaches(from) || l != nil && len(l.waiting) == backlog:
+	case from.off, to.off, to.ignoring, !from.reaches(to), !to.reaches(from), l != nil && len(l.waiting) == backlog:
 		return nil, nil
-	case l == nil:
+	case l == nil || from.links[to].rejects > 0:
 		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
 	}
 	from.dials++
