@@ -256,7 +256,7 @@ func table() map[string]string {
 		"deploy/e2e/parity":                      "pkg gen clients cluster rocketmq internal/harness internal/must",
 		"deploy/e2e/monitoring":                  "pkg gen cluster faults internal/harness internal/must internal/wait",
 		"deploy/e2e/rocketmq":                    "internal/must",
-		"deploy/e2e/torture":                     "pkg gen rounds cluster faults waiting internal/harness internal/must internal/wait internal/judge",
+		"deploy/e2e/torture":                     "pkg gen rounds cluster faults waiting internal/harness internal/must internal/wait internal/judge internal/light",
 		"deploy/e2e/cluster":                     "pkg gen faults internal/wait",
 		"deploy/e2e/internal/harness":            "pkg gen cluster internal/must internal/judge",
 		"deploy/e2e/internal/cgroup":             "",

@@ -47,9 +47,8 @@ type takeover struct {
 // restore starts the session from snapshots, as far as they count in the present log. s.lineage is set.
 func (s *session) restore(ctx context.Context, role storage.Role, found inheritance) error {
 	from := found.newest
-	s.takeover.overlap = overlapOf(role)
 	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
-	s.identity.EpochId = s.lineage.Last().ID
+	s.identity.EpochId, s.takeover.overlap = s.lineage.Last().ID, overlapOf(role)
 	s.truncations.history = nextHistory(from, s.lineage, role, hasOffsets, time.Now())
 	s.saver.noteChange()
 	shared := s.sharedWith(from)
