@@ -122,7 +122,8 @@ func (e *episode) harmAndHeal(ctx context.Context, startLatest func()) {
 // family returns the kinds of faults of this episode. Rare orders come more often among a few kinds.
 func (e *episode) family() []faultKind {
 	f := pick(e.dice, []family{outage, outage, outage, links, disksAndRoles, unnoticed, anyFamily, anyFamily})
-	if e.Layout.Failover && e.dice.IntN(4) == 0 {
+	playsFailovers := slices.ContainsFunc(e.kinds, func(k faultKind) bool { return k.family == failovers })
+	if playsFailovers && e.Layout.Failover && e.dice.IntN(4) == 0 {
 		f = failovers
 	}
 	if e.Layout.Witness && e.dice.IntN(10) == 0 {
