@@ -95,9 +95,12 @@ func (c *conn) drain() {
 		c.awaitFor(moveTime, func() bool { return false })
 	}
 	c.awaitFor(moveTime, func() bool {
-		c.leaving.seeking = true
+		c.leaving.seeking, was = true, c.leaving
 		return c.leaving.ending || c.leaving.sentAway || !c.leaving.produces
 	})
+	if was.produces && was.sentAway { // the client fails its request if it sees the end before it has acted on GO_AWAY
+		c.awaitFor(moveTime, func() bool { return false })
+	}
 	c.awaitFor(requestTime, func() bool {
 		c.leaving.ending = true
 		return c.leaving.owed == 0
