@@ -224,6 +224,7 @@ func (r *rig) role() storage.Role {
 	}
 	if r.failover {
 		role.Failover, role.ConfirmsTables, role.SendAcks = true, true, 1
+		role.FailoverTimeout = 8 * time.Second
 	}
 	return role
 }

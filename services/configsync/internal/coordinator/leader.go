@@ -62,6 +62,15 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	}
 }
 
+// overlap returns for how much longer the last leader may serve, if it is among the silent peers. A master that was
+// wrongly taken for dead notices that only after the timeout and one heartbeat.
+func (ld *leader) overlap(failoverTimeout time.Duration, silent []string) time.Duration {
+	if len(silent) == 0 {
+		return 0
+	}
+	return max(0, time.Until(ld.o.MasterLost().Add(failoverTimeout*9/8)))
+}
+
 // takeOver starts from the snapshots of all nodes.
 func (ld *leader) takeOver(ctx context.Context) error {
 	role := ld.o.StorageRole()
@@ -71,6 +80,7 @@ func (ld *leader) takeOver(ctx context.Context) error {
 	}
 	found := ld.c.gatherSnapshots(ctx)
 	ld.takeover.keptSite = ld.hasKeptSite(ctx, found.newest)
+	ld.takeover.overlap = ld.overlap(role.FailoverTimeout, found.silent).Milliseconds()
 	ld.poll = replica.NewPoll(found.silent)
 	for _, s := range found.all {
 		ld.inherited = append(ld.inherited, s.Version)

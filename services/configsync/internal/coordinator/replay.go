@@ -75,7 +75,7 @@ func (s *session) admit(caller uint64) error {
 		return nil
 	}
 	if _, done := s.takeover.replayed.Load(caller); !done {
-		return errReplay.With("version", s.takeover.restored)
+		return errReplay.With("version", s.takeover.lacksFrom)
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (sub *subscription) endReplay(caller uint64) {
 	if !c.stopAwaiting(caller) {
 		return
 	}
-	c.hold = 1 + inflight.Grace // for a caller that came after the snapshot
+	c.hold = 1 + inflight.Grace + sub.g.s.takeover.overlap // for a caller that came after the snapshot
 	for _, q := range sub.queues {
 		if q.Ordered() {
 			q.Trust(c.hold)

@@ -1,10 +1,12 @@
 package coordinator
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
 // The snapshot shows a batch as held, and the proxy that may have taken its acknowledgements has crashed too.
@@ -35,4 +37,41 @@ func TestTheWaitForABatchWhoseReportsMayBeLost(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The old master may be alive behind a firewall. With the rig's timeout, it goes on serving for 9 s.
+func TestAQuickElectionShortensNoWaitForOrder(t *testing.T) {
+	for silence, want := range map[time.Duration]time.Duration{0: 24 * time.Second, time.Minute: 15 * time.Second} {
+		simulate(t, func(r *rig) {
+			req := push("a")
+			req.Ordered, req.Caller = true, 7
+			r.lease(req)
+			r.put("T", 0, 1)
+			before := r.snapshot()
+			r.stop()
+			r.failover, r.silent, r.masterLost = true, []string{"old master"}, time.Now().Add(-silence)
+			r.restart(before, r.log.Readable)
+			req.Caller = 0
+			r.expectAfter(want, req, 0)
+		})
+	}
+}
+
+func TestAForcedStandInAsksForTheReportsThatItsMasterTook(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 2)
+		r.expect(&request{}, 0, 1)
+		ofMaster, version := r.snapshot(), r.c.file.Latest().Version
+		r.loseMaster(ofMaster)
+		pass(time.Minute)
+		r.lease(&request{})
+		ofStandIn := r.snapshot()
+		r.check(r.c.file.Latest().IsOfStandIn(), "the stand-in has taken no snapshot")
+		r.stop()
+		r.slave, r.succession = false, nil
+		r.restart(ofStandIn, r.log.Readable)
+		_, err := r.tryLease(r.ctx(), &request{Caller: 7, Ordered: true})
+		refusal := errdefs.As(err)
+		r.check(refusal != nil && refusal.Meta["version"] == fmt.Sprint(version), "%v, want version %d", err, version)
+	})
 }

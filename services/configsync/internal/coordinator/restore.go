@@ -37,18 +37,28 @@ type inheritance struct {
 
 // takeover says how a session has begun.
 type takeover struct {
-	restored int64    // the stamp of the snapshot that the session began with
-	crashed  bool     // that snapshot was not the last state of its coordinator
-	overlap  int64    // see overlapOf
-	keptSite bool     // the other site has had a generation since, and has given it back unused
-	replayed sync.Map // the callers that have repeated their reports since then
+	restored  int64    // the stamp of the snapshot that the session began with
+	lacksFrom int64    // the version from which on that snapshot may lack reports
+	crashed   bool     // that snapshot was not the last state of its coordinator
+	overlap   int64    // milliseconds by which the waits after a crash begin later; see leader.overlap
+	keptSite  bool     // the other site has had a generation since, and has given it back unused
+	replayed  sync.Map // the callers that have repeated their reports since then
+}
+
+// beginWith notes the snapshot of a session. If the last master may have gone on without this node, a stand-in's
+// snapshot lacks the reports that this master has taken meanwhile, however new its stamp is.
+func (t *takeover) beginWith(from *snapshot.Snapshot, role storage.Role) {
+	t.restored, t.lacksFrom = from.Stamp(), from.Stamp()
+	if !role.Continues(from.Epoch()) {
+		t.lacksFrom = from.Version
+	}
 }
 
 // restore starts the session from snapshots, as far as they count in the present log. s.lineage is set.
 func (s *session) restore(ctx context.Context, role storage.Role, found inheritance) error {
 	from := found.newest
 	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
-	s.identity.EpochId, s.takeover.overlap = s.lineage.Last().ID, overlapOf(role)
+	s.identity.EpochId = s.lineage.Last().ID
 	s.truncations.history = nextHistory(from, s.lineage, role, hasOffsets, time.Now())
 	s.saver.noteChange()
 	shared := s.sharedWith(from)
@@ -91,7 +101,7 @@ func (s *session) restore(ctx context.Context, role storage.Role, found inherita
 		return err
 	}
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
-	s.takeover.restored = from.Stamp()
+	s.takeover.beginWith(from, role)
 	s.saver.version.Store(from.Stamp())
 	s.restoreLocks(from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
 	if s.hasMissedOtherSite(from) {
@@ -111,16 +121,6 @@ func (s *session) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	if !exact {
 		s.pullers.ProlongDoubt(s.takeover.overlap)
 	}
-}
-
-// overlapOf returns by how many milliseconds the waits after a crash are prolonged for a long ha.failoverTimeout. A
-// master that was wrongly taken for dead serves on for that timeout and one heartbeat.
-func overlapOf(role storage.Role) int64 {
-	const covered = 4 * time.Second // by the usual waits
-	if role.Succession.GetSameNode() {
-		return 0
-	}
-	return max(0, role.FailoverTimeout*9/8-covered).Milliseconds()
 }
 
 func (s *session) resumeAll(from *snapshot.State, missedGeneration bool) {
