@@ -20,10 +20,15 @@ const (
 	together = 15 * time.Second
 )
 
+// sinceWhen has a time by the address of a storage. The witness has the empty address.
+type sinceWhen map[string]time.Time
+
 // contacts knows since when members of a broker group have been silent. The zero value is empty.
 type contacts struct {
 	mu          sync.Mutex
-	silentSince map[string]time.Time // by the address of a storage; the witness has the empty address
+	silentSince sinceWhen
+	lostSince   sinceWhen // also has the members that refuse connections
+	elected     string    // the address of a master with ha.failover, while it answers
 	hasWitness  bool
 	// asynchronous says that the last master that has answered needs no other member.
 	asynchronous bool
@@ -34,7 +39,13 @@ type contacts struct {
 func (cs *contacts) note(addr string, st *client.NodeStatus, err error, now time.Time) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	cs.set(addr, isSilence(err), now)
+	cs.silentSince.set(addr, isSilence(err), now)
+	cs.lostSince.set(addr, isSilence(err) || isAbsence(err), now)
+	if st.GetFailover() != nil && st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER {
+		cs.elected = addr
+	} else if cs.elected == addr {
+		cs.elected = ""
+	}
 	cs.absent = slices.DeleteFunc(cs.absent, func(other string) bool { return other == addr })
 	if isAbsence(err) {
 		cs.absent = append(cs.absent, addr)
@@ -44,18 +55,19 @@ func (cs *contacts) note(addr string, st *client.NodeStatus, err error, now time
 	}
 	if witness := st.GetFailover().GetWitness(); witness != nil {
 		cs.hasWitness = true
-		cs.set("", witness.GetReason() == reasonNoWitness, now)
+		cs.silentSince.set("", witness.GetReason() == reasonNoWitness, now)
+		cs.lostSince.set("", witness.GetReason() == reasonNoWitness, now)
 	}
 }
 
-func (cs *contacts) set(addr string, silent bool, now time.Time) {
-	if cs.silentSince == nil {
-		cs.silentSince = map[string]time.Time{}
+func (s *sinceWhen) set(addr string, holds bool, now time.Time) {
+	if *s == nil {
+		*s = sinceWhen{}
 	}
-	if !silent {
-		delete(cs.silentSince, addr)
-	} else if cs.silentSince[addr].IsZero() {
-		cs.silentSince[addr] = now
+	if !holds {
+		delete(*s, addr)
+	} else if (*s)[addr].IsZero() {
+		(*s)[addr] = now
 	}
 }
 
@@ -85,7 +97,11 @@ func (cs *contacts) countAbsent() int {
 func (cs *contacts) mostFellSilent(storages int) bool {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	times := slices.SortedFunc(maps.Values(cs.silentSince), time.Time.Compare)
+	since := cs.silentSince
+	if cs.elected != "" { // Behind a firewall that rejects, the others take this master for dead, and replace it.
+		since = cs.lostSince
+	}
+	times := slices.SortedFunc(maps.Values(since), time.Time.Compare)
 	members := storages + int(instrument.OneIf(cs.hasWitness))
 	most := members/2 + 1
 	if cs.asynchronous {

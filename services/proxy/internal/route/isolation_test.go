@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -29,6 +30,21 @@ func TestWhenAnIsolatedProxyMakesItsClientsReconnect(t *testing.T) {
 		}
 		if !slices.Equal(rounds, tc.want) {
 			t.Errorf("%s: the rounds begin at %v, want %v", name, rounds, tc.want)
+		}
+	}
+}
+
+func TestRefusalsAroundAnElectedMasterMayBeAPartition(t *testing.T) {
+	refused := client.ErrUnreachable.WithMsg("dial tcp 10.0.0.1:10911: connect: connection refused")
+	for role, want := range map[storagev1.Role]bool{
+		storagev1.Role_ROLE_SYNC_MASTER: true, storagev1.Role_ROLE_SLAVE: false,
+	} {
+		var cs contacts
+		cs.note("own", &client.NodeStatus{Role: role, Failover: &storagev1.FailoverStatus{}}, nil, time.Now())
+		cs.note("second", nil, refused, time.Now())
+		cs.note("third", nil, refused, time.Now())
+		if got := cs.mostFellSilent(3); got != want {
+			t.Errorf("beside a %v, a partition is possible: %t", role, got)
 		}
 	}
 }
