@@ -19,8 +19,10 @@ const (
 	// crashBound holds after the end of a process, and silenceBound after a machine has fallen silent.
 	crashBound, silenceBound = 1500 * time.Millisecond, 6 * time.Second
 	// syncsPerRecord is how often a witness syncs to save a record. WITNESS.md says that a failover waits for that.
-	syncsPerRecord = 2
-	putPause       = 20 * time.Millisecond
+	syncsPerRecord = 3
+	// A candidate waits electionRound for that save, and pauses up to as long before it asks again; see ELECTION.md.
+	electionRound = 1500 * time.Millisecond
+	putPause      = 20 * time.Millisecond
 )
 
 // settledGroup returns a group that is ready for a failover, with a node whose loss stops its puts: the master, or now
@@ -105,7 +107,11 @@ func (r *run) witnessTime(g *world.Group) time.Duration {
 	if g.Witness == nil || r.groupOf(g.Witness) != nil {
 		return 0
 	}
-	return syncsPerRecord * r.world.WitnessSync
+	save := syncsPerRecord * r.world.WitnessSync
+	if save > electionRound {
+		return max(save, 2*electionRound)
+	}
+	return save
 }
 
 // timeToPut returns how long it takes from now on until a group confirms a put, and at most groupBound.
