@@ -1,12 +1,19 @@
 package classic
 
-import "github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+import (
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+)
 
 // The Java client 5 connects to its name server again within 3 s, and turns to the next one only if it has no
 // connection when it needs a route. So Reconnect does not take it away from an isolated proxy.
 
 // firstThatStays is the version 5.0.0 of the Java client.
 const firstThatStays = 413
+
+// nextRound is the time after which a repeated request for a route belongs to another round, and not to a start.
+const nextRound = 20 * time.Second
 
 func (r *request) staysWithNameServer() bool {
 	return r.Language == frame.Java && r.Version >= firstThatStays
@@ -17,6 +24,12 @@ type javaRoutes struct {
 	predatesIsolation, consumes bool
 	// askedAlone says that the proxy was alone at the last request.
 	askedAlone bool
+	// A client that knows its name server by a host name works on a second connection. On this one, only its repeated
+	// request for firstTopic shows that it has a route.
+	firstTopic string
+	firstAsked time.Time
+	// hasNextTopic says that the client has a second topic, for which it could ask another name server.
+	hasNextTopic bool
 }
 
 // withholdFromJava notes a request for a route, and reports whether it is refused. The client then keeps the route that
@@ -27,7 +40,12 @@ func (c *conn) withholdFromJava(topic string, now isolation) bool {
 	r.java.predatesIsolation = r.java.predatesIsolation || !now.recent
 	r.java.consumes = r.java.consumes || isRetry(topic)
 	r.java.askedAlone = now.alone
-	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaMustMove()
+	if r.java.firstTopic == "" {
+		r.java.firstTopic, r.java.firstAsked = topic, now.at
+	}
+	r.java.hasNextTopic = r.java.hasNextTopic || topic != r.java.firstTopic
+	repeats := topic == r.java.firstTopic && now.at.Sub(r.java.firstAsked) >= nextRound
+	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaMustMove() || repeats && r.javaWasSentHere(now)
 	c.mu.Unlock()
 	if mustMove && !hasBetter {
 		c.close()
@@ -39,7 +57,7 @@ func (c *conn) withholdFromJava(topic string, now isolation) bool {
 func (c *conn) isKeptForJava(now isolation) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.routing.javaHasBetterRoute(now) || c.routing.javaMustMove()
+	return c.routing.javaHasBetterRoute(now) || c.routing.javaMustMove() || c.routing.javaWasSentHere(now)
 }
 
 // javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.
@@ -50,3 +68,8 @@ func (r *routing) javaHasBetterRoute(now isolation) bool {
 
 // javaMustMove is true for a client that has a route to this proxy already, and so loses nothing at the last node.
 func (r *routing) javaMustMove() bool { return r.java.askedAlone && (r.hasSent || r.hasPulled) }
+
+// javaWasSentHere is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.
+func (r *routing) javaWasSentHere(now isolation) bool {
+	return now.alone && r.java.hasNextTopic && !r.hasSent && !r.hasPulled && now.at.Sub(r.named[""]) < routeLife
+}

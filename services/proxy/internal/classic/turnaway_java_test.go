@@ -34,3 +34,25 @@ func TestWhichJavaClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 		}
 	}
 }
+
+func TestAJavaClientThatKnowsItsNameServerByNameMovesOn(t *testing.T) {
+	closed := false
+	c := &conn{close: func() { closed = true }}
+	now := isolation{time.Now(), true, true}
+	for _, topic := range []string{"orders", "%RETRY%billing", "orders"} {
+		if c.withholdFromJava(topic, now) {
+			t.Fatalf("a client that starts gets no route of %s", topic)
+		}
+		c.routing.note("")
+	}
+	if !c.isKeptForJava(now) {
+		t.Error("Reconnect would forget that the client has its routes")
+	}
+	now.at = now.at.Add(30 * time.Second)
+	if c.withholdFromJava("invoices", now) {
+		t.Error("the route of a new topic is withheld")
+	}
+	if !c.withholdFromJava("orders", now) || !closed {
+		t.Error("the client stays in its next round")
+	}
+}
