@@ -28,9 +28,9 @@ func (w *world) report(c *connection) {
 		return
 	}
 	w.note("reports %+v", p)
-	w.reaches[p.Broadcaster] = w.reaches[p.Broadcaster].Advance(p)
+	w.reaches[p.Broadcaster] = w.reaches[p.Broadcaster].Advance(p, w.end())
 	if p.Broadcasts() {
-		w.reaches[position.AllBroadcasters] = w.reaches[position.AllBroadcasters].Advance(p)
+		w.reaches[position.AllBroadcasters] = w.reaches[position.AllBroadcasters].Advance(p, w.end())
 	}
 }
 

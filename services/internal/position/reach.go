@@ -77,7 +77,7 @@ const (
 	Reading
 	// Left says that the connection has reported its last offset.
 	Left
-	// Lost says that the reports have ended without that, as after a crash.
+	// Lost says that the reports have ended without that, as after a crash, or at a Contested connection.
 	Lost
 )
 
@@ -94,22 +94,26 @@ type Reach struct {
 	LostAt int64
 }
 
-// Advance returns the reach after a report. A connection that the consumer has left changes little.
-func (r Reach) Advance(p Progress) Reach {
+// Advance returns the reach after a report, with the log at an offset. A connection that the consumer has left changes
+// little.
+func (r Reach) Advance(p Progress, logEnd int64) Reach {
 	switch {
 	case r.State == Untracked || r.History != p.History:
 		r = Reach{History: p.History, From: p.Visit.ArrivedAt, By: p.Visit.By}
 	case r.By != p.Visit.By && p.Visit.Reading && (r.State != Reading || p.Next > r.Next):
-		r.By, r.Contested = p.Visit.By, true
+		r.By, r.Contested = p.Visit.By, r.State != Left
 	case r.By == p.Visit.By && p.Next > r.Next:
 		r.Contested = false
 	}
 	r.From, r.Next = min(r.From, p.Visit.ArrivedAt), max(r.Next, p.Next)
-	if r.By == p.Visit.By {
+	switch {
+	case r.By != p.Visit.By:
+	case p.Visit.Reading:
+		r.State, r.LostAt = Reading, 0
+	case r.Contested: // The connection without a last report may have read further.
+		return r.Lose(logEnd)
+	default:
 		r.State, r.LostAt = Left, 0
-		if p.Visit.Reading {
-			r.State = Reading
-		}
 	}
 	return r
 }

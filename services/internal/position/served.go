@@ -26,7 +26,8 @@ func (s Situation) NextSharedReach(c Claim, verdict Verdict) Reach {
 		return s.Memory.SharedReach
 	}
 	c.Visit.ArrivedAt = min(c.Visit.ArrivedAt, s.broughtOffset(c))
-	return s.Memory.SharedReach.Advance(Progress{Visit: c.Visit, History: s.Truncation.History, Next: c.Next})
+	const noLogEnd = 0 // Only a connection that stops reading needs it.
+	return s.Memory.SharedReach.Advance(Progress{Visit: c.Visit, History: s.Truncation.History, Next: c.Next}, noLogEnd)
 }
 
 // Succeeds reports whether the claim may come from the broadcasting consumer that has left a reach, under a new id.

@@ -68,10 +68,11 @@ func (s *session) updateReach(q groupQueue, broadcaster string, next func(positi
 
 // takeProgress takes the report of a proxy.
 func (s *session) takeProgress(report *configsyncv1.PullerProgress) {
+	logEnd := s.o.StorageRole().Readable
 	for _, m := range report.GetQueues() {
 		if p := position.ProgressOf(m); p.History == s.truncations.history.ID {
 			q := groupQueue{m.GetGroup(), m.GetQueue().GetTopic(), m.GetQueue().GetQueueId()}
-			advance := func(r position.Reach) position.Reach { return r.Advance(p) }
+			advance := func(r position.Reach) position.Reach { return r.Advance(p, logEnd) }
 			s.updateReach(q, p.Broadcaster, advance)
 			if p.Broadcasts() {
 				s.updateReach(q, position.AllBroadcasters, advance)

@@ -1,0 +1,24 @@
+package position
+
+import "testing"
+
+// A consumer has moved to another proxy, has read the message 33 there, and that proxy has crashed before its report.
+func TestAnAbandonedConnectionDoesNotSayHowFarAConsumerHasRead(t *testing.T) {
+	const logEnd, queueEnd = 5000, 34
+	claim := func(connection uint64, offset int64) Claim {
+		visit := Visit{By: Visitor{Proxy: 1, Connection: connection}, Reading: true, ArrivedAt: offset}
+		return Claim{Unfinished: offset, Next: offset, Kind: Push, Broadcaster: "a", Visit: visit}
+	}
+	s := Situation{Group: Group{Offset: NoOffset}, Memory: Memory{
+		Reader: Reader{Accepted: true}, Reach: Reach{State: Reading, Next: 33}, Ends: map[int64]int64{logEnd: queueEnd},
+	}}
+	abandoned := claim(1, 33)
+	paused := Progress{Visit: Visit{By: abandoned.Visit.By}, Next: abandoned.Next}
+	s.Memory.Reach = s.NextReach(abandoned, Stay).Advance(paused, logEnd)
+
+	for offset, want := range map[int64]Verdict{queueEnd: Stay, queueEnd + 1: Rewind} {
+		if got := s.Judge(claim(2, offset)); got != want {
+			t.Errorf("at %d: %v, want %v", offset, got.Proto(), want.Proto())
+		}
+	}
+}
