@@ -65,8 +65,8 @@ func (e *episode) impactOf(how departure, machines ...*world.Machine) impact {
 		cost.pauses[g] = []time.Duration{stops: plannedPause, crashes: crashBound, fallsSilent: silenceBound}[how]
 		if !e.Layout.Failover || gone.count(g.Members()) > e.Layout.Required {
 			cost.down = append(cost.down, g)
-			if e.Layout.Failover { // A master that too few slaves can reach is replaced.
-				cost.elections[g] = 1
+			if e.Layout.Failover { // A master that too few slaves can reach is replaced, also one that has just taken over.
+				cost.elections[g]++
 			}
 		}
 	}
