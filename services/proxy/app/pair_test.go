@@ -102,7 +102,9 @@ func TestConsumersGoOnAtTheSlave(t *testing.T) {
 				var got received
 				r.must(r.broker.Await(r.ctx(), "a message for the new group", func() bool {
 					sharing.LongPollingTimeout = durationpb.New(time.Second)
-					got, _ = r.receive(sharing)
+					var err error
+					got, err = r.receive(sharing)
+					t.Logf("a receive for %q ends with %v, %v", want, got.GetStatus(), err)
 					return len(got.messages) > 0
 				}))
 				r.expect(v2.Code_OK)(r.AckMessage(r.ctx(), &v2.AckMessageRequest{

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync"
@@ -25,7 +26,10 @@ func (r *appenderRig) pipeline(count int) (bodies []string, wait func()) {
 		bodies = append(bodies, fmt.Sprint(i))
 		all.Go(func() {
 			defer p.Turn.End()
-			if results, err := r.Append(r.t.Context(), p); err != nil || !client.Stored(results[0].GetStatus()) {
+			// Puts that a new master has refused are repeated one by one, which can exceed the default timeout.
+			ctx, cancel := context.WithTimeout(r.t.Context(), 2*testkit.Patience)
+			defer cancel()
+			if results, err := r.Append(ctx, p); err != nil || !client.Stored(results[0].GetStatus()) {
 				r.t.Errorf("put %d: %v, %v", i, results, err)
 			}
 		})
