@@ -38,6 +38,7 @@ archives:
       - {src: deploy/config, info: *file}
       - {src: deploy/docs, info: *file}
       - {src: deploy/helm, info: *file}
+      - {src: proto/google, info: *file}
       - {src: proto/tandem, info: *file}
       # In a clone, deploy/monitoring is a link to this folder.
       - {src: deploy/helm/monitoring, dst: deploy/monitoring, info: *file}

@@ -1,5 +1,9 @@
 version: v2
 clean: true
+inputs:
+  - directory: .
+    exclude_paths:
+      - proto/google # its code is in google.golang.org/genproto
 plugins:
   - local: ["go", "tool", "protoc-gen-go"]
     out: gen

@@ -6,6 +6,7 @@ lint:
     - STANDARD
   ignore:
     - proto/apache # its names are RocketMQ's
+    - proto/google # a copy from googleapis, so that no tool needs the internet
 breaking:
   use:
     - FILE

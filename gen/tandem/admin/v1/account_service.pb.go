@@ -9,6 +9,7 @@ package adminv1
 import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	v1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -108,7 +109,8 @@ func (x *WhoAmIResponse) GetAccount() *v1.Account {
 
 type CreateAccountRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The account with its name, settings and rules. The account `anonymous` stands for callers without credentials.
+	// Required. The account with its name, settings and rules. The account `anonymous` stands for callers without
+	// credentials.
 	Account *v1.Account `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	// The secret, which should be long and random. It must be empty for `anonymous`, and may be empty for an account with
 	// certificate names.
@@ -217,7 +219,7 @@ func (x *CreateAccountResponse) GetChanged() bool {
 
 type GetAccountRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the account.
+	// Required. The name of the account.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -415,9 +417,10 @@ func (x *ListAccountsResponse) GetNextPageToken() string {
 
 type UpdateAccountRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the account, and the new values.
+	// Required. The name of the account, and the new values.
 	Account *v1.Account `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	// The fields to change: super, disabled, certificate_names, quota, or a single limit such as quota.send_messages.
+	// Without a mask, the fields that are set are changed. The path `*` replaces all four, but no rule and no secret.
 	UpdateMask *fieldmaskpb.FieldMask `protobuf:"bytes,2,opt,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
 	// Checks the request, and changes nothing.
 	ValidateOnly  bool `protobuf:"varint,3,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -479,7 +482,9 @@ func (x *UpdateAccountRequest) GetValidateOnly() bool {
 type UpdateAccountResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// False if the account already had these values.
-	Changed       bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	Changed bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Warnings with the code RULES_KEPT.
+	Warnings      []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -521,9 +526,16 @@ func (x *UpdateAccountResponse) GetChanged() bool {
 	return false
 }
 
+func (x *UpdateAccountResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type RotateSecretRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the account.
+	// Required. The name of the account.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The new secret. It must be empty if finish is set.
 	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
@@ -650,7 +662,7 @@ func (x *RotateSecretResponse) GetChanged() bool {
 
 type DeleteAccountRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the account.
+	// Required. The name of the account.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Checks the request, and changes nothing.
 	ValidateOnly  bool `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -705,7 +717,9 @@ func (x *DeleteAccountRequest) GetValidateOnly() bool {
 type DeleteAccountResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// False if there was no such account.
-	Changed       bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	Changed bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Warnings with the code NO_SUCH_ACCOUNT.
+	Warnings      []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -747,11 +761,18 @@ func (x *DeleteAccountResponse) GetChanged() bool {
 	return false
 }
 
+func (x *DeleteAccountResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type GrantRightsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the account.
+	// Required. The name of the account.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The rules, each with a resource and actions. The call takes all of them or none.
+	// Required. The rules, each with a resource and actions. The call takes all of them or none.
 	Rules []*v1.Rule `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
 	// Checks the request, and changes nothing.
 	ValidateOnly  bool `protobuf:"varint,3,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -857,9 +878,9 @@ func (x *GrantRightsResponse) GetChanged() bool {
 
 type RevokeRightsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the account.
+	// Required. The name of the account.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The rules, each with a resource and actions. The action All removes the account's rule on that resource.
+	// Required. The rules, each with a resource and actions. The action All removes the account's rule on that resource.
 	Rules []*v1.Rule `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
 	// Also changes rules that deny, so that wider rules count again.
 	LiftDenials bool `protobuf:"varint,3,opt,name=lift_denials,json=liftDenials,proto3" json:"lift_denials,omitempty"`
@@ -930,7 +951,9 @@ func (x *RevokeRightsRequest) GetValidateOnly() bool {
 type RevokeRightsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// False if the account had no such rule.
-	Changed       bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	Changed bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Warnings with the code NO_SUCH_RULE or STILL_ALLOWED.
+	Warnings      []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -972,13 +995,20 @@ func (x *RevokeRightsResponse) GetChanged() bool {
 	return false
 }
 
+func (x *RevokeRightsResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type ExplainRightRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the account. If it is empty, the question is about the caller.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// One of Pub, Sub, Create, Update, Delete, Get and List.
+	// Required. One of Pub, Sub, Create, Update, Delete, Get and List.
 	Action string `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
-	// A resource with its name, such as Topic:orders.
+	// Required. A resource with its name, such as Topic:orders.
 	Resource string `protobuf:"bytes,3,opt,name=resource,proto3" json:"resource,omitempty"`
 	// The IP address from which the account would call. The default is 127.0.0.1.
 	SourceIp      string `protobuf:"bytes,4,opt,name=source_ip,json=sourceIp,proto3" json:"source_ip,omitempty"`
@@ -1111,65 +1141,68 @@ var File_tandem_admin_v1_account_service_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_account_service_proto_rawDesc = "" +
 	"\n" +
-	"%tandem/admin/v1/account_service.proto\x12\x0ftandem.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1btandem/authz/v1/right.proto\x1a)tandem/configsync/v1/rights_service.proto\"\x0f\n" +
+	"%tandem/admin/v1/account_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1egoogle/protobuf/duration.proto\x1a google/protobuf/field_mask.proto\x1a\x1dtandem/admin/v1/warning.proto\x1a\x1btandem/authz/v1/right.proto\x1a)tandem/configsync/v1/rights_service.proto\"\x0f\n" +
 	"\rWhoAmIRequest\"I\n" +
 	"\x0eWhoAmIResponse\x127\n" +
-	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountR\aaccount\"\x91\x01\n" +
-	"\x14CreateAccountRequest\x127\n" +
-	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountR\aaccount\x12\x1b\n" +
-	"\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01R\x06secret\x12#\n" +
-	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\"1\n" +
+	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountR\aaccount\"\xa1\x01\n" +
+	"\x14CreateAccountRequest\x12=\n" +
+	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountB\x04\xe2A\x01\x02R\aaccount\x12\x1f\n" +
+	"\x06secret\x18\x02 \x01(\tB\a\xe2A\x01\x01\x80\x01\x01R\x06secret\x12)\n" +
+	"\rvalidate_only\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"1\n" +
 	"\x15CreateAccountResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\"'\n" +
-	"\x11GetAccountRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"M\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\"-\n" +
+	"\x11GetAccountRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\"M\n" +
 	"\x12GetAccountResponse\x127\n" +
-	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountR\aaccount\"Q\n" +
-	"\x13ListAccountsRequest\x12\x1b\n" +
-	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountR\aaccount\"]\n" +
+	"\x13ListAccountsRequest\x12!\n" +
+	"\tpage_size\x18\x01 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x02 \x01(\tR\tpageToken\"y\n" +
+	"page_token\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"y\n" +
 	"\x14ListAccountsResponse\x129\n" +
 	"\baccounts\x18\x01 \x03(\v2\x1d.tandem.configsync.v1.AccountR\baccounts\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xb1\x01\n" +
-	"\x14UpdateAccountRequest\x127\n" +
-	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountR\aaccount\x12;\n" +
-	"\vupdate_mask\x18\x02 \x01(\v2\x1a.google.protobuf.FieldMaskR\n" +
-	"updateMask\x12#\n" +
-	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\"1\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xc3\x01\n" +
+	"\x14UpdateAccountRequest\x12=\n" +
+	"\aaccount\x18\x01 \x01(\v2\x1d.tandem.configsync.v1.AccountB\x04\xe2A\x01\x02R\aaccount\x12A\n" +
+	"\vupdate_mask\x18\x02 \x01(\v2\x1a.google.protobuf.FieldMaskB\x04\xe2A\x01\x01R\n" +
+	"updateMask\x12)\n" +
+	"\rvalidate_only\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"g\n" +
 	"\x15UpdateAccountResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\"\xb8\x01\n" +
-	"\x13RotateSecretRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
-	"\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01R\x06secret\x123\n" +
-	"\aoverlap\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\aoverlap\x12\x16\n" +
-	"\x06finish\x18\x04 \x01(\bR\x06finish\x12#\n" +
-	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\"0\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\x124\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\xd4\x01\n" +
+	"\x13RotateSecretRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x12\x1f\n" +
+	"\x06secret\x18\x02 \x01(\tB\a\xe2A\x01\x01\x80\x01\x01R\x06secret\x129\n" +
+	"\aoverlap\x18\x03 \x01(\v2\x19.google.protobuf.DurationB\x04\xe2A\x01\x01R\aoverlap\x12\x1c\n" +
+	"\x06finish\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\x06finish\x12)\n" +
+	"\rvalidate_only\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"0\n" +
 	"\x14RotateSecretResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\"O\n" +
-	"\x14DeleteAccountRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
-	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"1\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\"[\n" +
+	"\x14DeleteAccountRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x12)\n" +
+	"\rvalidate_only\x18\x02 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"g\n" +
 	"\x15DeleteAccountResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\"\x7f\n" +
-	"\x12GrantRightsRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
-	"\x05rules\x18\x02 \x03(\v2\x1a.tandem.configsync.v1.RuleR\x05rules\x12#\n" +
-	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\"/\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\x124\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\x91\x01\n" +
+	"\x12GrantRightsRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x126\n" +
+	"\x05rules\x18\x02 \x03(\v2\x1a.tandem.configsync.v1.RuleB\x04\xe2A\x01\x02R\x05rules\x12)\n" +
+	"\rvalidate_only\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"/\n" +
 	"\x13GrantRightsResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\"\xa3\x01\n" +
-	"\x13RevokeRightsRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
-	"\x05rules\x18\x02 \x03(\v2\x1a.tandem.configsync.v1.RuleR\x05rules\x12!\n" +
-	"\flift_denials\x18\x03 \x01(\bR\vliftDenials\x12#\n" +
-	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\"0\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\"\xbb\x01\n" +
+	"\x13RevokeRightsRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x126\n" +
+	"\x05rules\x18\x02 \x03(\v2\x1a.tandem.configsync.v1.RuleB\x04\xe2A\x01\x02R\x05rules\x12'\n" +
+	"\flift_denials\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\vliftDenials\x12)\n" +
+	"\rvalidate_only\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"f\n" +
 	"\x14RevokeRightsResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\"z\n" +
-	"\x13ExplainRightRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06action\x18\x02 \x01(\tR\x06action\x12\x1a\n" +
-	"\bresource\x18\x03 \x01(\tR\bresource\x12\x1b\n" +
-	"\tsource_ip\x18\x04 \x01(\tR\bsourceIp\"\x82\x01\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\x124\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\x92\x01\n" +
+	"\x13ExplainRightRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x04name\x12\x1c\n" +
+	"\x06action\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\x06action\x12 \n" +
+	"\bresource\x18\x03 \x01(\tB\x04\xe2A\x01\x02R\bresource\x12!\n" +
+	"\tsource_ip\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\bsourceIp\"\x82\x01\n" +
 	"\x14ExplainRightResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12.\n" +
 	"\x04rule\x18\x02 \x01(\v2\x1a.tandem.configsync.v1.RuleR\x04rule\x12 \n" +
@@ -1223,8 +1256,9 @@ var file_tandem_admin_v1_account_service_proto_goTypes = []any{
 	(*ExplainRightResponse)(nil),  // 19: tandem.admin.v1.ExplainRightResponse
 	(*v1.Account)(nil),            // 20: tandem.configsync.v1.Account
 	(*fieldmaskpb.FieldMask)(nil), // 21: google.protobuf.FieldMask
-	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
-	(*v1.Rule)(nil),               // 23: tandem.configsync.v1.Rule
+	(*Warning)(nil),               // 22: tandem.admin.v1.Warning
+	(*durationpb.Duration)(nil),   // 23: google.protobuf.Duration
+	(*v1.Rule)(nil),               // 24: tandem.configsync.v1.Rule
 }
 var file_tandem_admin_v1_account_service_proto_depIdxs = []int32{
 	20, // 0: tandem.admin.v1.WhoAmIResponse.account:type_name -> tandem.configsync.v1.Account
@@ -1233,35 +1267,38 @@ var file_tandem_admin_v1_account_service_proto_depIdxs = []int32{
 	20, // 3: tandem.admin.v1.ListAccountsResponse.accounts:type_name -> tandem.configsync.v1.Account
 	20, // 4: tandem.admin.v1.UpdateAccountRequest.account:type_name -> tandem.configsync.v1.Account
 	21, // 5: tandem.admin.v1.UpdateAccountRequest.update_mask:type_name -> google.protobuf.FieldMask
-	22, // 6: tandem.admin.v1.RotateSecretRequest.overlap:type_name -> google.protobuf.Duration
-	23, // 7: tandem.admin.v1.GrantRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
-	23, // 8: tandem.admin.v1.RevokeRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
-	23, // 9: tandem.admin.v1.ExplainRightResponse.rule:type_name -> tandem.configsync.v1.Rule
-	0,  // 10: tandem.admin.v1.AccountService.WhoAmI:input_type -> tandem.admin.v1.WhoAmIRequest
-	2,  // 11: tandem.admin.v1.AccountService.CreateAccount:input_type -> tandem.admin.v1.CreateAccountRequest
-	4,  // 12: tandem.admin.v1.AccountService.GetAccount:input_type -> tandem.admin.v1.GetAccountRequest
-	6,  // 13: tandem.admin.v1.AccountService.ListAccounts:input_type -> tandem.admin.v1.ListAccountsRequest
-	8,  // 14: tandem.admin.v1.AccountService.UpdateAccount:input_type -> tandem.admin.v1.UpdateAccountRequest
-	10, // 15: tandem.admin.v1.AccountService.RotateSecret:input_type -> tandem.admin.v1.RotateSecretRequest
-	12, // 16: tandem.admin.v1.AccountService.DeleteAccount:input_type -> tandem.admin.v1.DeleteAccountRequest
-	14, // 17: tandem.admin.v1.AccountService.GrantRights:input_type -> tandem.admin.v1.GrantRightsRequest
-	16, // 18: tandem.admin.v1.AccountService.RevokeRights:input_type -> tandem.admin.v1.RevokeRightsRequest
-	18, // 19: tandem.admin.v1.AccountService.ExplainRight:input_type -> tandem.admin.v1.ExplainRightRequest
-	1,  // 20: tandem.admin.v1.AccountService.WhoAmI:output_type -> tandem.admin.v1.WhoAmIResponse
-	3,  // 21: tandem.admin.v1.AccountService.CreateAccount:output_type -> tandem.admin.v1.CreateAccountResponse
-	5,  // 22: tandem.admin.v1.AccountService.GetAccount:output_type -> tandem.admin.v1.GetAccountResponse
-	7,  // 23: tandem.admin.v1.AccountService.ListAccounts:output_type -> tandem.admin.v1.ListAccountsResponse
-	9,  // 24: tandem.admin.v1.AccountService.UpdateAccount:output_type -> tandem.admin.v1.UpdateAccountResponse
-	11, // 25: tandem.admin.v1.AccountService.RotateSecret:output_type -> tandem.admin.v1.RotateSecretResponse
-	13, // 26: tandem.admin.v1.AccountService.DeleteAccount:output_type -> tandem.admin.v1.DeleteAccountResponse
-	15, // 27: tandem.admin.v1.AccountService.GrantRights:output_type -> tandem.admin.v1.GrantRightsResponse
-	17, // 28: tandem.admin.v1.AccountService.RevokeRights:output_type -> tandem.admin.v1.RevokeRightsResponse
-	19, // 29: tandem.admin.v1.AccountService.ExplainRight:output_type -> tandem.admin.v1.ExplainRightResponse
-	20, // [20:30] is the sub-list for method output_type
-	10, // [10:20] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	22, // 6: tandem.admin.v1.UpdateAccountResponse.warnings:type_name -> tandem.admin.v1.Warning
+	23, // 7: tandem.admin.v1.RotateSecretRequest.overlap:type_name -> google.protobuf.Duration
+	22, // 8: tandem.admin.v1.DeleteAccountResponse.warnings:type_name -> tandem.admin.v1.Warning
+	24, // 9: tandem.admin.v1.GrantRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
+	24, // 10: tandem.admin.v1.RevokeRightsRequest.rules:type_name -> tandem.configsync.v1.Rule
+	22, // 11: tandem.admin.v1.RevokeRightsResponse.warnings:type_name -> tandem.admin.v1.Warning
+	24, // 12: tandem.admin.v1.ExplainRightResponse.rule:type_name -> tandem.configsync.v1.Rule
+	0,  // 13: tandem.admin.v1.AccountService.WhoAmI:input_type -> tandem.admin.v1.WhoAmIRequest
+	2,  // 14: tandem.admin.v1.AccountService.CreateAccount:input_type -> tandem.admin.v1.CreateAccountRequest
+	4,  // 15: tandem.admin.v1.AccountService.GetAccount:input_type -> tandem.admin.v1.GetAccountRequest
+	6,  // 16: tandem.admin.v1.AccountService.ListAccounts:input_type -> tandem.admin.v1.ListAccountsRequest
+	8,  // 17: tandem.admin.v1.AccountService.UpdateAccount:input_type -> tandem.admin.v1.UpdateAccountRequest
+	10, // 18: tandem.admin.v1.AccountService.RotateSecret:input_type -> tandem.admin.v1.RotateSecretRequest
+	12, // 19: tandem.admin.v1.AccountService.DeleteAccount:input_type -> tandem.admin.v1.DeleteAccountRequest
+	14, // 20: tandem.admin.v1.AccountService.GrantRights:input_type -> tandem.admin.v1.GrantRightsRequest
+	16, // 21: tandem.admin.v1.AccountService.RevokeRights:input_type -> tandem.admin.v1.RevokeRightsRequest
+	18, // 22: tandem.admin.v1.AccountService.ExplainRight:input_type -> tandem.admin.v1.ExplainRightRequest
+	1,  // 23: tandem.admin.v1.AccountService.WhoAmI:output_type -> tandem.admin.v1.WhoAmIResponse
+	3,  // 24: tandem.admin.v1.AccountService.CreateAccount:output_type -> tandem.admin.v1.CreateAccountResponse
+	5,  // 25: tandem.admin.v1.AccountService.GetAccount:output_type -> tandem.admin.v1.GetAccountResponse
+	7,  // 26: tandem.admin.v1.AccountService.ListAccounts:output_type -> tandem.admin.v1.ListAccountsResponse
+	9,  // 27: tandem.admin.v1.AccountService.UpdateAccount:output_type -> tandem.admin.v1.UpdateAccountResponse
+	11, // 28: tandem.admin.v1.AccountService.RotateSecret:output_type -> tandem.admin.v1.RotateSecretResponse
+	13, // 29: tandem.admin.v1.AccountService.DeleteAccount:output_type -> tandem.admin.v1.DeleteAccountResponse
+	15, // 30: tandem.admin.v1.AccountService.GrantRights:output_type -> tandem.admin.v1.GrantRightsResponse
+	17, // 31: tandem.admin.v1.AccountService.RevokeRights:output_type -> tandem.admin.v1.RevokeRightsResponse
+	19, // 32: tandem.admin.v1.AccountService.ExplainRight:output_type -> tandem.admin.v1.ExplainRightResponse
+	23, // [23:33] is the sub-list for method output_type
+	13, // [13:23] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_account_service_proto_init() }
@@ -1269,6 +1306,7 @@ func file_tandem_admin_v1_account_service_proto_init() {
 	if File_tandem_admin_v1_account_service_proto != nil {
 		return
 	}
+	file_tandem_admin_v1_warning_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

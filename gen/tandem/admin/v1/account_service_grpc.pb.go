@@ -49,7 +49,7 @@ type AccountServiceClient interface {
 	GetAccount(ctx context.Context, in *GetAccountRequest, opts ...grpc.CallOption) (*GetAccountResponse, error)
 	// ListAccounts returns the accounts with their rules.
 	ListAccounts(ctx context.Context, in *ListAccountsRequest, opts ...grpc.CallOption) (*ListAccountsResponse, error)
-	// UpdateAccount changes the settings that the mask names. It fails with ACCOUNT_NOT_FOUND, and with LAST_ADMIN if no
+	// UpdateAccount changes some settings, and keeps the others. It fails with ACCOUNT_NOT_FOUND, and with LAST_ADMIN if no
 	// enabled Super account would be left.
 	UpdateAccount(ctx context.Context, in *UpdateAccountRequest, opts ...grpc.CallOption) (*UpdateAccountResponse, error)
 	// RotateSecret gives an account a new secret, or ends its previous one. It fails with ACCOUNT_NOT_FOUND.
@@ -62,7 +62,7 @@ type AccountServiceClient interface {
 	// source addresses.
 	GrantRights(ctx context.Context, in *GrantRightsRequest, opts ...grpc.CallOption) (*GrantRightsResponse, error)
 	// RevokeRights takes the actions of each rule out of the account's rule on exactly that resource. A wider rule may
-	// still allow them, which ExplainRight shows. It fails with ACCOUNT_NOT_FOUND, and with RULE_DENIES for a denial.
+	// still allow them, which a warning says. It fails with ACCOUNT_NOT_FOUND, and with RULE_DENIES for a denial.
 	RevokeRights(ctx context.Context, in *RevokeRightsRequest, opts ...grpc.CallOption) (*RevokeRightsResponse, error)
 	// ExplainRight says whether an account may do something, and by which rule. It fails with ACCOUNT_NOT_FOUND.
 	ExplainRight(ctx context.Context, in *ExplainRightRequest, opts ...grpc.CallOption) (*ExplainRightResponse, error)
@@ -194,7 +194,7 @@ type AccountServiceServer interface {
 	GetAccount(context.Context, *GetAccountRequest) (*GetAccountResponse, error)
 	// ListAccounts returns the accounts with their rules.
 	ListAccounts(context.Context, *ListAccountsRequest) (*ListAccountsResponse, error)
-	// UpdateAccount changes the settings that the mask names. It fails with ACCOUNT_NOT_FOUND, and with LAST_ADMIN if no
+	// UpdateAccount changes some settings, and keeps the others. It fails with ACCOUNT_NOT_FOUND, and with LAST_ADMIN if no
 	// enabled Super account would be left.
 	UpdateAccount(context.Context, *UpdateAccountRequest) (*UpdateAccountResponse, error)
 	// RotateSecret gives an account a new secret, or ends its previous one. It fails with ACCOUNT_NOT_FOUND.
@@ -207,7 +207,7 @@ type AccountServiceServer interface {
 	// source addresses.
 	GrantRights(context.Context, *GrantRightsRequest) (*GrantRightsResponse, error)
 	// RevokeRights takes the actions of each rule out of the account's rule on exactly that resource. A wider rule may
-	// still allow them, which ExplainRight shows. It fails with ACCOUNT_NOT_FOUND, and with RULE_DENIES for a denial.
+	// still allow them, which a warning says. It fails with ACCOUNT_NOT_FOUND, and with RULE_DENIES for a denial.
 	RevokeRights(context.Context, *RevokeRightsRequest) (*RevokeRightsResponse, error)
 	// ExplainRight says whether an account may do something, and by which rule. It fails with ACCOUNT_NOT_FOUND.
 	ExplainRight(context.Context, *ExplainRightRequest) (*ExplainRightResponse, error)

@@ -9,6 +9,7 @@ package adminv1
 import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	v1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -773,9 +774,9 @@ type ChangeSiteRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Limits the search for the storage to one broker group.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
-	// The address of a storage of the site that does not serve, as the group's configuration has it. It is required.
+	// Required. The address of a storage of the site that does not serve, as the group's configuration has it.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// What to do. It is required.
+	// Required. What to do.
 	Action v1.SiteAction `protobuf:"varint,3,opt,name=action,proto3,enum=tandem.storage.v1.SiteAction" json:"action,omitempty"`
 	// Changes nothing, and returns the warnings.
 	ValidateOnly bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -972,7 +973,7 @@ func (x *RoleWarning) GetMessage() string {
 
 type RetireBrokerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The broker group. It is required.
+	// Required. The broker group.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
 	// Also changes FIFO topics of which messages wait, which can break their order.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
@@ -1262,7 +1263,7 @@ func (x *HeldTopic) GetRemedy() string {
 
 type ReinstateBrokerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The broker group. It is required.
+	// Required. The broker group.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
 	// Also changes FIFO topics of which messages wait, which can break their order.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
@@ -1554,76 +1555,76 @@ var File_tandem_admin_v1_cluster_service_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_cluster_service_proto_rawDesc = "" +
 	"\n" +
-	"%tandem/admin/v1/cluster_service.proto\x12\x0ftandem.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$tandem/admin/v1/cluster_status.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/site.proto\x1a-tandem/storage/v1/storage_admin_service.proto\"*\n" +
-	"\x10GetLayoutRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\"\xbf\x01\n" +
+	"%tandem/admin/v1/cluster_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$tandem/admin/v1/cluster_status.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a\x1btandem/authz/v1/right.proto\x1a\x1ctandem/storage/v1/site.proto\x1a-tandem/storage/v1/storage_admin_service.proto\"0\n" +
+	"\x10GetLayoutRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\"\xbf\x01\n" +
 	"\x11GetLayoutResponse\x12H\n" +
 	"\abrokers\x18\x01 \x03(\v2..tandem.admin.v1.GetLayoutResponse.BrokerGroupR\abrokers\x1a`\n" +
 	"\vBrokerGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bstorages\x18\x02 \x03(\tR\bstorages\x12!\n" +
-	"\fconfig_syncs\x18\x03 \x03(\tR\vconfigSyncs\"\xd4\x01\n" +
-	"\x17GetClusterStatusRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12/\n" +
-	"\x04view\x18\x02 \x01(\x0e2\x1b.tandem.admin.v1.StatusViewR\x04view\x12<\n" +
-	"\fnode_timeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vnodeTimeout\x122\n" +
-	"\x15skip_consumer_notices\x18\x04 \x01(\bR\x13skipConsumerNotices\"\x86\x01\n" +
+	"\fconfig_syncs\x18\x03 \x03(\tR\vconfigSyncs\"\xec\x01\n" +
+	"\x17GetClusterStatusRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x125\n" +
+	"\x04view\x18\x02 \x01(\x0e2\x1b.tandem.admin.v1.StatusViewB\x04\xe2A\x01\x01R\x04view\x12B\n" +
+	"\fnode_timeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationB\x04\xe2A\x01\x01R\vnodeTimeout\x128\n" +
+	"\x15skip_consumer_notices\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\x13skipConsumerNotices\"\x86\x01\n" +
 	"\x18GetClusterStatusResponse\x126\n" +
 	"\x06status\x18\x01 \x01(\v2\x1e.tandem.admin.v1.ClusterStatusR\x06status\x122\n" +
-	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\x8d\x02\n" +
-	"\x19WatchClusterStatusRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12/\n" +
-	"\x04view\x18\x02 \x01(\x0e2\x1b.tandem.admin.v1.StatusViewR\x04view\x12<\n" +
-	"\fnode_timeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vnodeTimeout\x122\n" +
-	"\x15skip_consumer_notices\x18\x04 \x01(\bR\x13skipConsumerNotices\x125\n" +
-	"\binterval\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\binterval\"\x88\x01\n" +
+	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xab\x02\n" +
+	"\x19WatchClusterStatusRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x125\n" +
+	"\x04view\x18\x02 \x01(\x0e2\x1b.tandem.admin.v1.StatusViewB\x04\xe2A\x01\x01R\x04view\x12B\n" +
+	"\fnode_timeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationB\x04\xe2A\x01\x01R\vnodeTimeout\x128\n" +
+	"\x15skip_consumer_notices\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\x13skipConsumerNotices\x12;\n" +
+	"\binterval\x18\x05 \x01(\v2\x19.google.protobuf.DurationB\x04\xe2A\x01\x01R\binterval\"\x88\x01\n" +
 	"\x1aWatchClusterStatusResponse\x126\n" +
 	"\x06status\x18\x01 \x01(\v2\x1e.tandem.admin.v1.ClusterStatusR\x06status\x122\n" +
-	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xba\x01\n" +
-	"\x0ePromoteRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1a\n" +
+	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xd2\x01\n" +
+	"\x0ePromoteRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
 	"\aaddress\x18\x02 \x01(\tH\x00R\aaddress\x12\x19\n" +
-	"\anode_id\x18\x03 \x01(\x03H\x00R\x06nodeId\x12#\n" +
-	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12\x14\n" +
-	"\x05force\x18\x05 \x01(\bR\x05force\x12\x16\n" +
-	"\x06depose\x18\x06 \x01(\bR\x06deposeB\x06\n" +
+	"\anode_id\x18\x03 \x01(\x03H\x00R\x06nodeId\x12)\n" +
+	"\rvalidate_only\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\x12\x1a\n" +
+	"\x05force\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\x05force\x12\x1c\n" +
+	"\x06depose\x18\x06 \x01(\bB\x04\xe2A\x01\x01R\x06deposeB\x06\n" +
 	"\x04node\"\xf4\x01\n" +
 	"\x0fPromoteResponse\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x128\n" +
 	"\bwarnings\x18\x03 \x03(\v2\x1c.tandem.admin.v1.RoleWarningR\bwarnings\x12:\n" +
 	"\x06result\x18\x04 \x01(\v2\".tandem.storage.v1.PromoteResponseR\x06result\x129\n" +
-	"\x06report\x18\x05 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06report\"\x8b\x01\n" +
-	"\rDemoteRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1a\n" +
+	"\x06report\x18\x05 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06report\"\x97\x01\n" +
+	"\rDemoteRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
 	"\aaddress\x18\x02 \x01(\tH\x00R\aaddress\x12\x19\n" +
-	"\anode_id\x18\x03 \x01(\x03H\x00R\x06nodeId\x12#\n" +
-	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnlyB\x06\n" +
+	"\anode_id\x18\x03 \x01(\x03H\x00R\x06nodeId\x12)\n" +
+	"\rvalidate_only\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnlyB\x06\n" +
 	"\x04node\"\xf2\x01\n" +
 	"\x0eDemoteResponse\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x128\n" +
 	"\bwarnings\x18\x03 \x03(\v2\x1c.tandem.admin.v1.RoleWarningR\bwarnings\x129\n" +
 	"\x06result\x18\x04 \x01(\v2!.tandem.storage.v1.DemoteResponseR\x06result\x129\n" +
-	"\x06report\x18\x05 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06report\"\xb9\x01\n" +
-	"\x11ChangeSiteRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x18\n" +
-	"\aaddress\x18\x02 \x01(\tR\aaddress\x125\n" +
-	"\x06action\x18\x03 \x01(\x0e2\x1d.tandem.storage.v1.SiteActionR\x06action\x12#\n" +
-	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12\x16\n" +
-	"\x06depose\x18\x05 \x01(\bR\x06depose\"\xa5\x01\n" +
+	"\x06report\x18\x05 \x01(\v2!.tandem.storage.v1.StatusResponseR\x06report\"\xd7\x01\n" +
+	"\x11ChangeSiteRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1e\n" +
+	"\aaddress\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\aaddress\x12;\n" +
+	"\x06action\x18\x03 \x01(\x0e2\x1d.tandem.storage.v1.SiteActionB\x04\xe2A\x01\x02R\x06action\x12)\n" +
+	"\rvalidate_only\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\x12\x1c\n" +
+	"\x06depose\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\x06depose\"\xa5\x01\n" +
 	"\x12ChangeSiteResponse\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x128\n" +
 	"\bwarnings\x18\x02 \x03(\v2\x1c.tandem.admin.v1.RoleWarningR\bwarnings\x12=\n" +
 	"\x06result\x18\x03 \x01(\v2%.tandem.storage.v1.ChangeSiteResponseR\x06result\";\n" +
 	"\vRoleWarning\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"|\n" +
-	"\x13RetireBrokerRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\x12#\n" +
-	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\x12\x12\n" +
-	"\x04wait\x18\x04 \x01(\bR\x04wait\"\xf6\x05\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\x94\x01\n" +
+	"\x13RetireBrokerRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x06broker\x12\x1a\n" +
+	"\x05force\x18\x02 \x01(\bB\x04\xe2A\x01\x01R\x05force\x12)\n" +
+	"\rvalidate_only\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\x12\x18\n" +
+	"\x04wait\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\x04wait\"\xf6\x05\n" +
 	"\x14RetireBrokerResponse\x12\x1c\n" +
 	"\tremovable\x18\x01 \x01(\bR\tremovable\x12\x14\n" +
 	"\x05began\x18\x02 \x01(\bR\x05began\x12%\n" +
@@ -1648,12 +1649,12 @@ const file_tandem_admin_v1_cluster_service_proto_rawDesc = "" +
 	"\tHeldTopic\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x16\n" +
-	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\x7f\n" +
-	"\x16ReinstateBrokerRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\x12#\n" +
-	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\x12\x12\n" +
-	"\x04wait\x18\x04 \x01(\bR\x04wait\"\xa6\x02\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\x97\x01\n" +
+	"\x16ReinstateBrokerRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x06broker\x12\x1a\n" +
+	"\x05force\x18\x02 \x01(\bB\x04\xe2A\x01\x01R\x05force\x12)\n" +
+	"\rvalidate_only\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\x12\x18\n" +
+	"\x04wait\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\x04wait\"\xa6\x02\n" +
 	"\x17ReinstateBrokerResponse\x12\x1e\n" +
 	"\n" +
 	"reinstated\x18\x01 \x01(\bR\n" +

@@ -9,6 +9,7 @@ package adminv1
 import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	v1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	fieldmaskpb "google.golang.org/protobuf/types/known/fieldmaskpb"
@@ -81,7 +82,7 @@ func (x *ClusterConsumerGroup) GetBrokers() map[string]*v1.SubscriptionGroup {
 
 type CreateConsumerGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name and the settings. Settings that are not set get RocketMQ's defaults.
+	// Required. The name and the settings. Settings that are not set get RocketMQ's defaults.
 	Group *v1.SubscriptionGroup `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Limits the change to one broker group. If it is empty, the call covers all broker groups.
 	Broker string `protobuf:"bytes,2,opt,name=broker,proto3" json:"broker,omitempty"`
@@ -198,7 +199,7 @@ func (x *CreateConsumerGroupResponse) GetWarnings() []*SettingsWarning {
 
 type GetConsumerGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the consumer group.
+	// Required. The name of the consumer group.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Limits the answer to one broker group. If it is empty, the call covers all broker groups.
 	Broker        string `protobuf:"bytes,2,opt,name=broker,proto3" json:"broker,omitempty"`
@@ -441,12 +442,14 @@ func (x *ListConsumerGroupsResponse) GetMissing() []*Failure {
 
 type UpdateConsumerGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the consumer group, and the new values.
+	// Required. The name of the consumer group, and the new values. Its `etag` is no condition, so copy that into
+	// `if_etag`.
 	Group *v1.SubscriptionGroup `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	// The fields of `group` to change, such as `retry_max_times`. Without a mask, the fields that are set are changed, so
 	// it takes a mask to set `consume_message_orderly` to false. The path `attributes` sets the attributes that `group`
 	// has, and keeps the others. A path such as `attributes.consume.from` sets that attribute alone, or removes it if
-	// `group` lacks it. The path `*` is refused.
+	// `group` lacks it. The path `*` replaces all settings: those that are not set get their defaults, and
+	// `replace_attributes` applies.
 	UpdateMask *fieldmaskpb.FieldMask `protobuf:"bytes,2,opt,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
 	// Makes the attributes of `group` the only ones, and so removes all others. Unless `group` has `lite.bind.topic`
 	// or the mask names it, a lite group keeps that attribute, `lite.sub.model` and `lite.sub.wildcard`.
@@ -610,7 +613,7 @@ func (x *UpdateConsumerGroupResponse) GetWarnings() []*SettingsWarning {
 
 type DeleteConsumerGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the consumer group.
+	// Required. The name of the consumer group.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Lets the call succeed if no broker group has the consumer group, as when it is repeated after a lost answer.
 	AllowMissing bool `protobuf:"varint,2,opt,name=allow_missing,json=allowMissing,proto3" json:"allow_missing,omitempty"`
@@ -702,7 +705,9 @@ func (x *DeleteConsumerGroupRequest) GetRemoveOffsets() bool {
 type DeleteConsumerGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The broker groups that have deleted the consumer group.
-	Brokers       []string `protobuf:"bytes,1,rep,name=brokers,proto3" json:"brokers,omitempty"`
+	Brokers []string `protobuf:"bytes,1,rep,name=brokers,proto3" json:"brokers,omitempty"`
+	// Warnings with the code NO_SUCH_GROUP.
+	Warnings      []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -744,62 +749,70 @@ func (x *DeleteConsumerGroupResponse) GetBrokers() []string {
 	return nil
 }
 
+func (x *DeleteConsumerGroupResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 var File_tandem_admin_v1_consumer_group_service_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_consumer_group_service_proto_rawDesc = "" +
 	"\n" +
-	",tandem/admin/v1/consumer_group_service.proto\x12\x0ftandem.admin.v1\x1a google/protobuf/field_mask.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a&tandem/admin/v1/settings_warning.proto\x1a\x1btandem/authz/v1/right.proto\x1a5tandem/configsync/v1/subscription_group_service.proto\"\xdd\x01\n" +
+	",tandem/admin/v1/consumer_group_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a google/protobuf/field_mask.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a&tandem/admin/v1/settings_warning.proto\x1a\x1dtandem/admin/v1/warning.proto\x1a\x1btandem/authz/v1/right.proto\x1a5tandem/configsync/v1/subscription_group_service.proto\"\xdd\x01\n" +
 	"\x14ClusterConsumerGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12L\n" +
 	"\abrokers\x18\x02 \x03(\v22.tandem.admin.v1.ClusterConsumerGroup.BrokersEntryR\abrokers\x1ac\n" +
 	"\fBrokersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12=\n" +
-	"\x05value\x18\x02 \x01(\v2'.tandem.configsync.v1.SubscriptionGroupR\x05value:\x028\x01\"\x98\x01\n" +
-	"\x1aCreateConsumerGroupRequest\x12=\n" +
-	"\x05group\x18\x01 \x01(\v2'.tandem.configsync.v1.SubscriptionGroupR\x05group\x12\x16\n" +
-	"\x06broker\x18\x02 \x01(\tR\x06broker\x12#\n" +
-	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\"\x98\x01\n" +
+	"\x05value\x18\x02 \x01(\v2'.tandem.configsync.v1.SubscriptionGroupR\x05value:\x028\x01\"\xaa\x01\n" +
+	"\x1aCreateConsumerGroupRequest\x12C\n" +
+	"\x05group\x18\x01 \x01(\v2'.tandem.configsync.v1.SubscriptionGroupB\x04\xe2A\x01\x02R\x05group\x12\x1c\n" +
+	"\x06broker\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12)\n" +
+	"\rvalidate_only\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"\x98\x01\n" +
 	"\x1bCreateConsumerGroupResponse\x12;\n" +
 	"\x05group\x18\x01 \x01(\v2%.tandem.admin.v1.ClusterConsumerGroupR\x05group\x12<\n" +
-	"\bwarnings\x18\x02 \x03(\v2 .tandem.admin.v1.SettingsWarningR\bwarnings\"E\n" +
-	"\x17GetConsumerGroupRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06broker\x18\x02 \x01(\tR\x06broker\"\x8b\x01\n" +
+	"\bwarnings\x18\x02 \x03(\v2 .tandem.admin.v1.SettingsWarningR\bwarnings\"Q\n" +
+	"\x17GetConsumerGroupRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x12\x1c\n" +
+	"\x06broker\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06broker\"\x8b\x01\n" +
 	"\x18GetConsumerGroupResponse\x12;\n" +
 	"\x05group\x18\x01 \x01(\v2%.tandem.admin.v1.ClusterConsumerGroupR\x05group\x122\n" +
-	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\x87\x01\n" +
-	"\x19ListConsumerGroupsRequest\x12\x16\n" +
-	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x16\n" +
-	"\x06broker\x18\x02 \x01(\tR\x06broker\x12\x1b\n" +
-	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\x9f\x01\n" +
+	"\x19ListConsumerGroupsRequest\x12\x1c\n" +
+	"\x06prefix\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06prefix\x12\x1c\n" +
+	"\x06broker\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12!\n" +
+	"\tpage_size\x18\x03 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xb7\x01\n" +
+	"page_token\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\xb7\x01\n" +
 	"\x1aListConsumerGroupsResponse\x12=\n" +
 	"\x06groups\x18\x01 \x03(\v2%.tandem.admin.v1.ClusterConsumerGroupR\x06groups\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xc2\x02\n" +
-	"\x1aUpdateConsumerGroupRequest\x12=\n" +
-	"\x05group\x18\x01 \x01(\v2'.tandem.configsync.v1.SubscriptionGroupR\x05group\x12;\n" +
-	"\vupdate_mask\x18\x02 \x01(\v2\x1a.google.protobuf.FieldMaskR\n" +
-	"updateMask\x12-\n" +
-	"\x12replace_attributes\x18\x03 \x01(\bR\x11replaceAttributes\x12#\n" +
-	"\rallow_missing\x18\x04 \x01(\bR\fallowMissing\x12\x17\n" +
-	"\aif_etag\x18\x05 \x01(\x06R\x06ifEtag\x12\x16\n" +
-	"\x06broker\x18\x06 \x01(\tR\x06broker\x12#\n" +
-	"\rvalidate_only\x18\a \x01(\bR\fvalidateOnly\"\xdb\x01\n" +
+	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xec\x02\n" +
+	"\x1aUpdateConsumerGroupRequest\x12C\n" +
+	"\x05group\x18\x01 \x01(\v2'.tandem.configsync.v1.SubscriptionGroupB\x04\xe2A\x01\x02R\x05group\x12A\n" +
+	"\vupdate_mask\x18\x02 \x01(\v2\x1a.google.protobuf.FieldMaskB\x04\xe2A\x01\x01R\n" +
+	"updateMask\x123\n" +
+	"\x12replace_attributes\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\x11replaceAttributes\x12)\n" +
+	"\rallow_missing\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\fallowMissing\x12\x1d\n" +
+	"\aif_etag\x18\x05 \x01(\x06B\x04\xe2A\x01\x01R\x06ifEtag\x12\x1c\n" +
+	"\x06broker\x18\x06 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12)\n" +
+	"\rvalidate_only\x18\a \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"\xdb\x01\n" +
 	"\x1bUpdateConsumerGroupResponse\x12;\n" +
 	"\x05group\x18\x01 \x01(\v2%.tandem.admin.v1.ClusterConsumerGroupR\x05group\x12A\n" +
 	"\bprevious\x18\x02 \x01(\v2%.tandem.admin.v1.ClusterConsumerGroupR\bprevious\x12<\n" +
-	"\bwarnings\x18\x03 \x03(\v2 .tandem.admin.v1.SettingsWarningR\bwarnings\"\xd2\x01\n" +
-	"\x1aDeleteConsumerGroupRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
-	"\rallow_missing\x18\x02 \x01(\bR\fallowMissing\x12\x17\n" +
-	"\aif_etag\x18\x03 \x01(\x06R\x06ifEtag\x12\x16\n" +
-	"\x06broker\x18\x04 \x01(\tR\x06broker\x12#\n" +
-	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12%\n" +
-	"\x0eremove_offsets\x18\x06 \x01(\bR\rremoveOffsets\"7\n" +
+	"\bwarnings\x18\x03 \x03(\v2 .tandem.admin.v1.SettingsWarningR\bwarnings\"\xf6\x01\n" +
+	"\x1aDeleteConsumerGroupRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x12)\n" +
+	"\rallow_missing\x18\x02 \x01(\bB\x04\xe2A\x01\x01R\fallowMissing\x12\x1d\n" +
+	"\aif_etag\x18\x03 \x01(\x06B\x04\xe2A\x01\x01R\x06ifEtag\x12\x1c\n" +
+	"\x06broker\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12)\n" +
+	"\rvalidate_only\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\x12+\n" +
+	"\x0eremove_offsets\x18\x06 \x01(\bB\x04\xe2A\x01\x01R\rremoveOffsets\"m\n" +
 	"\x1bDeleteConsumerGroupResponse\x12\x18\n" +
-	"\abrokers\x18\x01 \x03(\tR\abrokers2\xd5\x05\n" +
+	"\abrokers\x18\x01 \x03(\tR\abrokers\x124\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings2\xd5\x05\n" +
 	"\x14ConsumerGroupService\x12\x8f\x01\n" +
 	"\x13CreateConsumerGroup\x12+.tandem.admin.v1.CreateConsumerGroupRequest\x1a,.tandem.admin.v1.CreateConsumerGroupResponse\"\x1d\x92\xf5\x18\x19Create Group:{group.name}\x12}\n" +
 	"\x10GetConsumerGroup\x12(.tandem.admin.v1.GetConsumerGroupRequest\x1a).tandem.admin.v1.GetConsumerGroupResponse\"\x14\x92\xf5\x18\x10See Group:{name}\x12\x8d\x01\n" +
@@ -837,6 +850,7 @@ var file_tandem_admin_v1_consumer_group_service_proto_goTypes = []any{
 	(*SettingsWarning)(nil),             // 13: tandem.admin.v1.SettingsWarning
 	(*Failure)(nil),                     // 14: tandem.admin.v1.Failure
 	(*fieldmaskpb.FieldMask)(nil),       // 15: google.protobuf.FieldMask
+	(*Warning)(nil),                     // 16: tandem.admin.v1.Warning
 }
 var file_tandem_admin_v1_consumer_group_service_proto_depIdxs = []int32{
 	11, // 0: tandem.admin.v1.ClusterConsumerGroup.brokers:type_name -> tandem.admin.v1.ClusterConsumerGroup.BrokersEntry
@@ -852,22 +866,23 @@ var file_tandem_admin_v1_consumer_group_service_proto_depIdxs = []int32{
 	0,  // 10: tandem.admin.v1.UpdateConsumerGroupResponse.group:type_name -> tandem.admin.v1.ClusterConsumerGroup
 	0,  // 11: tandem.admin.v1.UpdateConsumerGroupResponse.previous:type_name -> tandem.admin.v1.ClusterConsumerGroup
 	13, // 12: tandem.admin.v1.UpdateConsumerGroupResponse.warnings:type_name -> tandem.admin.v1.SettingsWarning
-	12, // 13: tandem.admin.v1.ClusterConsumerGroup.BrokersEntry.value:type_name -> tandem.configsync.v1.SubscriptionGroup
-	1,  // 14: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:input_type -> tandem.admin.v1.CreateConsumerGroupRequest
-	3,  // 15: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:input_type -> tandem.admin.v1.GetConsumerGroupRequest
-	5,  // 16: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:input_type -> tandem.admin.v1.ListConsumerGroupsRequest
-	7,  // 17: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:input_type -> tandem.admin.v1.UpdateConsumerGroupRequest
-	9,  // 18: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:input_type -> tandem.admin.v1.DeleteConsumerGroupRequest
-	2,  // 19: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:output_type -> tandem.admin.v1.CreateConsumerGroupResponse
-	4,  // 20: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:output_type -> tandem.admin.v1.GetConsumerGroupResponse
-	6,  // 21: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:output_type -> tandem.admin.v1.ListConsumerGroupsResponse
-	8,  // 22: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:output_type -> tandem.admin.v1.UpdateConsumerGroupResponse
-	10, // 23: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:output_type -> tandem.admin.v1.DeleteConsumerGroupResponse
-	19, // [19:24] is the sub-list for method output_type
-	14, // [14:19] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	16, // 13: tandem.admin.v1.DeleteConsumerGroupResponse.warnings:type_name -> tandem.admin.v1.Warning
+	12, // 14: tandem.admin.v1.ClusterConsumerGroup.BrokersEntry.value:type_name -> tandem.configsync.v1.SubscriptionGroup
+	1,  // 15: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:input_type -> tandem.admin.v1.CreateConsumerGroupRequest
+	3,  // 16: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:input_type -> tandem.admin.v1.GetConsumerGroupRequest
+	5,  // 17: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:input_type -> tandem.admin.v1.ListConsumerGroupsRequest
+	7,  // 18: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:input_type -> tandem.admin.v1.UpdateConsumerGroupRequest
+	9,  // 19: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:input_type -> tandem.admin.v1.DeleteConsumerGroupRequest
+	2,  // 20: tandem.admin.v1.ConsumerGroupService.CreateConsumerGroup:output_type -> tandem.admin.v1.CreateConsumerGroupResponse
+	4,  // 21: tandem.admin.v1.ConsumerGroupService.GetConsumerGroup:output_type -> tandem.admin.v1.GetConsumerGroupResponse
+	6,  // 22: tandem.admin.v1.ConsumerGroupService.ListConsumerGroups:output_type -> tandem.admin.v1.ListConsumerGroupsResponse
+	8,  // 23: tandem.admin.v1.ConsumerGroupService.UpdateConsumerGroup:output_type -> tandem.admin.v1.UpdateConsumerGroupResponse
+	10, // 24: tandem.admin.v1.ConsumerGroupService.DeleteConsumerGroup:output_type -> tandem.admin.v1.DeleteConsumerGroupResponse
+	20, // [20:25] is the sub-list for method output_type
+	15, // [15:20] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_consumer_group_service_proto_init() }
@@ -877,6 +892,7 @@ func file_tandem_admin_v1_consumer_group_service_proto_init() {
 	}
 	file_tandem_admin_v1_failure_proto_init()
 	file_tandem_admin_v1_settings_warning_proto_init()
+	file_tandem_admin_v1_warning_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -7,6 +7,7 @@
 package adminv1
 
 import (
+	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -589,7 +590,7 @@ var File_tandem_admin_v1_message_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_message_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtandem/admin/v1/message.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x05\n" +
+	"\x1dtandem/admin/v1/message.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x05\n" +
 	"\aMessage\x12<\n" +
 	"\bposition\x18\x01 \x01(\v2 .tandem.admin.v1.MessagePositionR\bposition\x12\x1d\n" +
 	"\n" +
@@ -613,14 +614,14 @@ const file_tandem_admin_v1_message_proto_rawDesc = "" +
 	"\boutcomes\x18\x0f \x03(\v2\x1f.tandem.admin.v1.MessageOutcomeR\boutcomes\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9c\x01\n" +
-	"\x0fMessagePosition\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
-	"\bqueue_id\x18\x03 \x01(\x05R\aqueueId\x12!\n" +
-	"\fqueue_offset\x18\x04 \x01(\x03R\vqueueOffset\x12\x1d\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x01\n" +
+	"\x0fMessagePosition\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05topic\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\x05topic\x12\x1f\n" +
+	"\bqueue_id\x18\x03 \x01(\x05B\x04\xe2A\x01\x01R\aqueueId\x12'\n" +
+	"\fqueue_offset\x18\x04 \x01(\x03B\x04\xe2A\x01\x01R\vqueueOffset\x12#\n" +
 	"\n" +
-	"log_offset\x18\x05 \x01(\x03R\tlogOffset\"\xcb\x03\n" +
+	"log_offset\x18\x05 \x01(\x03B\x04\xe2A\x01\x01R\tlogOffset\"\xcb\x03\n" +
 	"\x0eMessageOutcome\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12;\n" +
 	"\x05state\x18\x02 \x01(\x0e2%.tandem.admin.v1.MessageOutcome.StateR\x05state\x12\x1a\n" +
@@ -643,13 +644,13 @@ const file_tandem_admin_v1_message_proto_rawDesc = "" +
 	"DeadLetter\x122\n" +
 	"\amessage\x18\x01 \x01(\v2\x18.tandem.admin.v1.MessageR\amessage\x12%\n" +
 	"\x0eoriginal_topic\x18\x02 \x01(\tR\roriginalTopic\x12\x16\n" +
-	"\x06resent\x18\x03 \x01(\bR\x06resent\"\xba\x01\n" +
-	"\x10DeadLetterFilter\x12\x1f\n" +
-	"\vmessage_ids\x18\x01 \x03(\tR\n" +
-	"messageIds\x120\n" +
-	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
-	"\x05until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12!\n" +
-	"\fwaiting_only\x18\x04 \x01(\bR\vwaitingOnlyB9Z7github.com/tandemlog/tandem/gen/tandem/admin/v1;adminv1b\x06proto3"
+	"\x06resent\x18\x03 \x01(\bR\x06resent\"\xd2\x01\n" +
+	"\x10DeadLetterFilter\x12%\n" +
+	"\vmessage_ids\x18\x01 \x03(\tB\x04\xe2A\x01\x01R\n" +
+	"messageIds\x126\n" +
+	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe2A\x01\x01R\x05since\x126\n" +
+	"\x05until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe2A\x01\x01R\x05until\x12'\n" +
+	"\fwaiting_only\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\vwaitingOnlyB9Z7github.com/tandemlog/tandem/gen/tandem/admin/v1;adminv1b\x06proto3"
 
 var (
 	file_tandem_admin_v1_message_proto_rawDescOnce sync.Once

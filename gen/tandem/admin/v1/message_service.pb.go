@@ -8,6 +8,7 @@ package adminv1
 
 import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
+	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -165,7 +166,9 @@ type FindMessagesResponse struct {
 	// The token of the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The broker groups that have not answered. The page lacks their entries.
-	Missing       []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	Missing []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	// Warnings with the code NO_SUCH_TOPIC.
+	Warnings      []*Warning `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -221,11 +224,18 @@ func (x *FindMessagesResponse) GetMissing() []*Failure {
 	return nil
 }
 
+func (x *FindMessagesResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type ReadMessageBodyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The message's `position`, unchanged.
+	// Required. The message's `position`, unchanged.
 	Position *MessagePosition `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
-	// The message's `message_id`. After a failover, another message can be at the same position.
+	// Required. The message's `message_id`. After a failover, another message can be at the same position.
 	MessageId     string `protobuf:"bytes,2,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -399,7 +409,9 @@ type CountDeadLettersResponse struct {
 	// The token of the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The broker groups that have not answered. The page lacks their entries.
-	Missing       []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	Missing []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	// Warnings with the code NO_SUCH_GROUP.
+	Warnings      []*Warning `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -455,11 +467,18 @@ func (x *CountDeadLettersResponse) GetMissing() []*Failure {
 	return nil
 }
 
+func (x *CountDeadLettersResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type ListDeadLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Limits the call to one broker group. If it is empty, the call covers all groups.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
-	// The consumer group. It is required.
+	// Required. The consumer group.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// Chooses the dead letters. Without a filter, all are chosen.
 	Filter *DeadLetterFilter `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
@@ -603,7 +622,7 @@ type ExportDeadLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Limits the call to one broker group. If it is empty, the call covers all groups.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
-	// The consumer group. It is required.
+	// Required. The consumer group.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// Chooses the dead letters. Without a filter, all are chosen.
 	Filter        *DeadLetterFilter `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
@@ -711,7 +730,7 @@ type ResendDeadLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Limits the call to one broker group. If it is empty, the call covers all groups.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
-	// The consumer group. It is required.
+	// Required. The consumer group.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// Chooses the dead letters. Without a filter, all are chosen.
 	Filter *DeadLetterFilter `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
@@ -793,7 +812,9 @@ type ResendDeadLettersResponse struct {
 	// The broker groups that have chosen dead letters, sorted by name.
 	Totals []*ResendDeadLettersResponse_Total `protobuf:"bytes,1,rep,name=totals,proto3" json:"totals,omitempty"`
 	// The filter's ids for which no answering broker group has a dead letter. Only the last response has them.
-	UnknownIds    []string `protobuf:"bytes,2,rep,name=unknown_ids,json=unknownIds,proto3" json:"unknown_ids,omitempty"`
+	UnknownIds []string `protobuf:"bytes,2,rep,name=unknown_ids,json=unknownIds,proto3" json:"unknown_ids,omitempty"`
+	// Warnings with the code NO_MEMBERS or NO_SUCH_GROUP. Only the last response has them.
+	Warnings      []*Warning `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -838,6 +859,13 @@ func (x *ResendDeadLettersResponse) GetTotals() []*ResendDeadLettersResponse_Tot
 func (x *ResendDeadLettersResponse) GetUnknownIds() []string {
 	if x != nil {
 		return x.UnknownIds
+	}
+	return nil
+}
+
+func (x *ResendDeadLettersResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1075,78 +1103,81 @@ var File_tandem_admin_v1_message_service_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_message_service_proto_rawDesc = "" +
 	"\n" +
-	"%tandem/admin/v1/message_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a\x1dtandem/admin/v1/message.proto\x1a\x1btandem/authz/v1/right.proto\"\x8b\x03\n" +
-	"\x13FindMessagesRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1d\n" +
+	"%tandem/admin/v1/message_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a\x1dtandem/admin/v1/message.proto\x1a\x1dtandem/admin/v1/warning.proto\x1a\x1btandem/authz/v1/right.proto\"\xcd\x03\n" +
+	"\x13FindMessagesRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05topic\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x05topic\x12#\n" +
 	"\n" +
-	"message_id\x18\x03 \x01(\tR\tmessageId\x12\x10\n" +
-	"\x03key\x18\x04 \x01(\tR\x03key\x120\n" +
-	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
-	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1e\n" +
-	"\bqueue_id\x18\a \x01(\x05H\x00R\aqueueId\x88\x01\x01\x12\x1d\n" +
+	"message_id\x18\x03 \x01(\tB\x04\xe2A\x01\x01R\tmessageId\x12\x16\n" +
+	"\x03key\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\x03key\x126\n" +
+	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe2A\x01\x01R\x05since\x126\n" +
+	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe2A\x01\x01R\x05until\x12$\n" +
+	"\bqueue_id\x18\a \x01(\x05B\x04\xe2A\x01\x01H\x00R\aqueueId\x88\x01\x01\x12#\n" +
 	"\n" +
-	"tag_filter\x18\b \x01(\tR\ttagFilter\x12)\n" +
-	"\x10include_outcomes\x18\t \x01(\bR\x0fincludeOutcomes\x12\x1b\n" +
+	"tag_filter\x18\b \x01(\tB\x04\xe2A\x01\x01R\ttagFilter\x12/\n" +
+	"\x10include_outcomes\x18\t \x01(\bB\x04\xe2A\x01\x01R\x0fincludeOutcomes\x12!\n" +
 	"\tpage_size\x18\n" +
-	" \x01(\x05R\bpageSize\x12\x1d\n" +
+	" \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\v \x01(\tR\tpageTokenB\v\n" +
-	"\t_queue_id\"\xa8\x01\n" +
+	"page_token\x18\v \x01(\tB\x04\xe2A\x01\x01R\tpageTokenB\v\n" +
+	"\t_queue_id\"\xde\x01\n" +
 	"\x14FindMessagesResponse\x124\n" +
 	"\bmessages\x18\x01 \x03(\v2\x18.tandem.admin.v1.MessageR\bmessages\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"u\n" +
-	"\x16ReadMessageBodyRequest\x12<\n" +
-	"\bposition\x18\x01 \x01(\v2 .tandem.admin.v1.MessagePositionR\bposition\x12\x1d\n" +
+	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x124\n" +
+	"\bwarnings\x18\x04 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\x81\x01\n" +
+	"\x16ReadMessageBodyRequest\x12B\n" +
+	"\bposition\x18\x01 \x01(\v2 .tandem.admin.v1.MessagePositionB\x04\xe2A\x01\x02R\bposition\x12#\n" +
 	"\n" +
-	"message_id\x18\x02 \x01(\tR\tmessageId\"-\n" +
+	"message_id\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\tmessageId\"-\n" +
 	"\x17ReadMessageBodyResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\x83\x01\n" +
-	"\x17CountDeadLettersRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1b\n" +
-	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\x9b\x01\n" +
+	"\x17CountDeadLettersRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x05group\x12!\n" +
+	"\tpage_size\x18\x03 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xc5\x02\n" +
+	"page_token\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\xfb\x02\n" +
 	"\x18CountDeadLettersResponse\x12G\n" +
 	"\x06counts\x18\x01 \x03(\v2/.tandem.admin.v1.CountDeadLettersResponse.CountR\x06counts\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x1a\x83\x01\n" +
+	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x124\n" +
+	"\bwarnings\x18\x04 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\x1a\x83\x01\n" +
 	"\x05Count\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x18\n" +
 	"\awaiting\x18\x03 \x01(\x03R\awaiting\x12\x16\n" +
 	"\x06resent\x18\x04 \x01(\x03R\x06resent\x12\x1a\n" +
-	"\barchived\x18\x05 \x01(\x03R\barchived\"\xbd\x01\n" +
-	"\x16ListDeadLettersRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\x129\n" +
-	"\x06filter\x18\x03 \x01(\v2!.tandem.admin.v1.DeadLetterFilterR\x06filter\x12\x1b\n" +
-	"\tpage_size\x18\x04 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\barchived\x18\x05 \x01(\x03R\barchived\"\xdb\x01\n" +
+	"\x16ListDeadLettersRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\x05group\x12?\n" +
+	"\x06filter\x18\x03 \x01(\v2!.tandem.admin.v1.DeadLetterFilterB\x04\xe2A\x01\x01R\x06filter\x12!\n" +
+	"\tpage_size\x18\x04 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"\xb5\x01\n" +
+	"page_token\x18\x05 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\xb5\x01\n" +
 	"\x17ListDeadLettersResponse\x12>\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x1b.tandem.admin.v1.DeadLetterR\vdeadLetters\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\x83\x01\n" +
-	"\x18ExportDeadLettersRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\x129\n" +
-	"\x06filter\x18\x03 \x01(\v2!.tandem.admin.v1.DeadLetterFilterR\x06filter\"Y\n" +
+	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\x95\x01\n" +
+	"\x18ExportDeadLettersRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\x05group\x12?\n" +
+	"\x06filter\x18\x03 \x01(\v2!.tandem.admin.v1.DeadLetterFilterB\x04\xe2A\x01\x01R\x06filter\"Y\n" +
 	"\x19ExportDeadLettersResponse\x12<\n" +
 	"\vdead_letter\x18\x01 \x01(\v2\x1b.tandem.admin.v1.DeadLetterR\n" +
-	"deadLetter\"\xbe\x01\n" +
-	"\x18ResendDeadLettersRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\x129\n" +
-	"\x06filter\x18\x03 \x01(\v2!.tandem.admin.v1.DeadLetterFilterR\x06filter\x12\x14\n" +
-	"\x05again\x18\x04 \x01(\bR\x05again\x12#\n" +
-	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\"\xa5\x03\n" +
+	"deadLetter\"\xdc\x01\n" +
+	"\x18ResendDeadLettersRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\x05group\x12?\n" +
+	"\x06filter\x18\x03 \x01(\v2!.tandem.admin.v1.DeadLetterFilterB\x04\xe2A\x01\x01R\x06filter\x12\x1a\n" +
+	"\x05again\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\x05again\x12)\n" +
+	"\rvalidate_only\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"\xdb\x03\n" +
 	"\x19ResendDeadLettersResponse\x12H\n" +
 	"\x06totals\x18\x01 \x03(\v20.tandem.admin.v1.ResendDeadLettersResponse.TotalR\x06totals\x12\x1f\n" +
 	"\vunknown_ids\x18\x02 \x03(\tR\n" +
-	"unknownIds\x1a9\n" +
+	"unknownIds\x124\n" +
+	"\bwarnings\x18\x03 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\x1a9\n" +
 	"\aRefusal\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\tR\amessage\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x03R\x05count\x1a\xe1\x01\n" +
@@ -1198,43 +1229,47 @@ var file_tandem_admin_v1_message_service_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),             // 15: google.protobuf.Timestamp
 	(*Message)(nil),                           // 16: tandem.admin.v1.Message
 	(*Failure)(nil),                           // 17: tandem.admin.v1.Failure
-	(*MessagePosition)(nil),                   // 18: tandem.admin.v1.MessagePosition
-	(*DeadLetterFilter)(nil),                  // 19: tandem.admin.v1.DeadLetterFilter
-	(*DeadLetter)(nil),                        // 20: tandem.admin.v1.DeadLetter
+	(*Warning)(nil),                           // 18: tandem.admin.v1.Warning
+	(*MessagePosition)(nil),                   // 19: tandem.admin.v1.MessagePosition
+	(*DeadLetterFilter)(nil),                  // 20: tandem.admin.v1.DeadLetterFilter
+	(*DeadLetter)(nil),                        // 21: tandem.admin.v1.DeadLetter
 }
 var file_tandem_admin_v1_message_service_proto_depIdxs = []int32{
 	15, // 0: tandem.admin.v1.FindMessagesRequest.since:type_name -> google.protobuf.Timestamp
 	15, // 1: tandem.admin.v1.FindMessagesRequest.until:type_name -> google.protobuf.Timestamp
 	16, // 2: tandem.admin.v1.FindMessagesResponse.messages:type_name -> tandem.admin.v1.Message
 	17, // 3: tandem.admin.v1.FindMessagesResponse.missing:type_name -> tandem.admin.v1.Failure
-	18, // 4: tandem.admin.v1.ReadMessageBodyRequest.position:type_name -> tandem.admin.v1.MessagePosition
-	12, // 5: tandem.admin.v1.CountDeadLettersResponse.counts:type_name -> tandem.admin.v1.CountDeadLettersResponse.Count
-	17, // 6: tandem.admin.v1.CountDeadLettersResponse.missing:type_name -> tandem.admin.v1.Failure
-	19, // 7: tandem.admin.v1.ListDeadLettersRequest.filter:type_name -> tandem.admin.v1.DeadLetterFilter
-	20, // 8: tandem.admin.v1.ListDeadLettersResponse.dead_letters:type_name -> tandem.admin.v1.DeadLetter
-	17, // 9: tandem.admin.v1.ListDeadLettersResponse.missing:type_name -> tandem.admin.v1.Failure
-	19, // 10: tandem.admin.v1.ExportDeadLettersRequest.filter:type_name -> tandem.admin.v1.DeadLetterFilter
-	20, // 11: tandem.admin.v1.ExportDeadLettersResponse.dead_letter:type_name -> tandem.admin.v1.DeadLetter
-	19, // 12: tandem.admin.v1.ResendDeadLettersRequest.filter:type_name -> tandem.admin.v1.DeadLetterFilter
-	14, // 13: tandem.admin.v1.ResendDeadLettersResponse.totals:type_name -> tandem.admin.v1.ResendDeadLettersResponse.Total
-	13, // 14: tandem.admin.v1.ResendDeadLettersResponse.Total.refusals:type_name -> tandem.admin.v1.ResendDeadLettersResponse.Refusal
-	0,  // 15: tandem.admin.v1.MessageService.FindMessages:input_type -> tandem.admin.v1.FindMessagesRequest
-	2,  // 16: tandem.admin.v1.MessageService.ReadMessageBody:input_type -> tandem.admin.v1.ReadMessageBodyRequest
-	4,  // 17: tandem.admin.v1.MessageService.CountDeadLetters:input_type -> tandem.admin.v1.CountDeadLettersRequest
-	6,  // 18: tandem.admin.v1.MessageService.ListDeadLetters:input_type -> tandem.admin.v1.ListDeadLettersRequest
-	8,  // 19: tandem.admin.v1.MessageService.ExportDeadLetters:input_type -> tandem.admin.v1.ExportDeadLettersRequest
-	10, // 20: tandem.admin.v1.MessageService.ResendDeadLetters:input_type -> tandem.admin.v1.ResendDeadLettersRequest
-	1,  // 21: tandem.admin.v1.MessageService.FindMessages:output_type -> tandem.admin.v1.FindMessagesResponse
-	3,  // 22: tandem.admin.v1.MessageService.ReadMessageBody:output_type -> tandem.admin.v1.ReadMessageBodyResponse
-	5,  // 23: tandem.admin.v1.MessageService.CountDeadLetters:output_type -> tandem.admin.v1.CountDeadLettersResponse
-	7,  // 24: tandem.admin.v1.MessageService.ListDeadLetters:output_type -> tandem.admin.v1.ListDeadLettersResponse
-	9,  // 25: tandem.admin.v1.MessageService.ExportDeadLetters:output_type -> tandem.admin.v1.ExportDeadLettersResponse
-	11, // 26: tandem.admin.v1.MessageService.ResendDeadLetters:output_type -> tandem.admin.v1.ResendDeadLettersResponse
-	21, // [21:27] is the sub-list for method output_type
-	15, // [15:21] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	18, // 4: tandem.admin.v1.FindMessagesResponse.warnings:type_name -> tandem.admin.v1.Warning
+	19, // 5: tandem.admin.v1.ReadMessageBodyRequest.position:type_name -> tandem.admin.v1.MessagePosition
+	12, // 6: tandem.admin.v1.CountDeadLettersResponse.counts:type_name -> tandem.admin.v1.CountDeadLettersResponse.Count
+	17, // 7: tandem.admin.v1.CountDeadLettersResponse.missing:type_name -> tandem.admin.v1.Failure
+	18, // 8: tandem.admin.v1.CountDeadLettersResponse.warnings:type_name -> tandem.admin.v1.Warning
+	20, // 9: tandem.admin.v1.ListDeadLettersRequest.filter:type_name -> tandem.admin.v1.DeadLetterFilter
+	21, // 10: tandem.admin.v1.ListDeadLettersResponse.dead_letters:type_name -> tandem.admin.v1.DeadLetter
+	17, // 11: tandem.admin.v1.ListDeadLettersResponse.missing:type_name -> tandem.admin.v1.Failure
+	20, // 12: tandem.admin.v1.ExportDeadLettersRequest.filter:type_name -> tandem.admin.v1.DeadLetterFilter
+	21, // 13: tandem.admin.v1.ExportDeadLettersResponse.dead_letter:type_name -> tandem.admin.v1.DeadLetter
+	20, // 14: tandem.admin.v1.ResendDeadLettersRequest.filter:type_name -> tandem.admin.v1.DeadLetterFilter
+	14, // 15: tandem.admin.v1.ResendDeadLettersResponse.totals:type_name -> tandem.admin.v1.ResendDeadLettersResponse.Total
+	18, // 16: tandem.admin.v1.ResendDeadLettersResponse.warnings:type_name -> tandem.admin.v1.Warning
+	13, // 17: tandem.admin.v1.ResendDeadLettersResponse.Total.refusals:type_name -> tandem.admin.v1.ResendDeadLettersResponse.Refusal
+	0,  // 18: tandem.admin.v1.MessageService.FindMessages:input_type -> tandem.admin.v1.FindMessagesRequest
+	2,  // 19: tandem.admin.v1.MessageService.ReadMessageBody:input_type -> tandem.admin.v1.ReadMessageBodyRequest
+	4,  // 20: tandem.admin.v1.MessageService.CountDeadLetters:input_type -> tandem.admin.v1.CountDeadLettersRequest
+	6,  // 21: tandem.admin.v1.MessageService.ListDeadLetters:input_type -> tandem.admin.v1.ListDeadLettersRequest
+	8,  // 22: tandem.admin.v1.MessageService.ExportDeadLetters:input_type -> tandem.admin.v1.ExportDeadLettersRequest
+	10, // 23: tandem.admin.v1.MessageService.ResendDeadLetters:input_type -> tandem.admin.v1.ResendDeadLettersRequest
+	1,  // 24: tandem.admin.v1.MessageService.FindMessages:output_type -> tandem.admin.v1.FindMessagesResponse
+	3,  // 25: tandem.admin.v1.MessageService.ReadMessageBody:output_type -> tandem.admin.v1.ReadMessageBodyResponse
+	5,  // 26: tandem.admin.v1.MessageService.CountDeadLetters:output_type -> tandem.admin.v1.CountDeadLettersResponse
+	7,  // 27: tandem.admin.v1.MessageService.ListDeadLetters:output_type -> tandem.admin.v1.ListDeadLettersResponse
+	9,  // 28: tandem.admin.v1.MessageService.ExportDeadLetters:output_type -> tandem.admin.v1.ExportDeadLettersResponse
+	11, // 29: tandem.admin.v1.MessageService.ResendDeadLetters:output_type -> tandem.admin.v1.ResendDeadLettersResponse
+	24, // [24:30] is the sub-list for method output_type
+	18, // [18:24] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_message_service_proto_init() }
@@ -1244,6 +1279,7 @@ func file_tandem_admin_v1_message_service_proto_init() {
 	}
 	file_tandem_admin_v1_failure_proto_init()
 	file_tandem_admin_v1_message_proto_init()
+	file_tandem_admin_v1_warning_proto_init()
 	file_tandem_admin_v1_message_service_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

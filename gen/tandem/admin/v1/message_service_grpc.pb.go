@@ -52,8 +52,9 @@ type MessageServiceClient interface {
 	// id and content, and gets all its attempts anew. The cluster remembers what was resent, so a repeated call without
 	// `again` sends no message twice. Each response has the totals so far, and the last one has the result.
 	//
-	// It fails with NO_RETRY_TOPIC if the group's consumers would not get the messages, with NO_SUCH_GROUP, or with
-	// PARTIAL_FAILURE. Single dead letters that cannot be resent do not fail the call: see `refused` and `unknown_ids`.
+	// It fails with NO_RETRY_TOPIC if the group's members are classic pull or broadcasting consumers, with NO_SUCH_GROUP,
+	// or with PARTIAL_FAILURE. In a group without members, the messages wait. Single dead letters that cannot be resent
+	// do not fail the call: see `refused` and `unknown_ids`.
 	ResendDeadLetters(ctx context.Context, in *ResendDeadLettersRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ResendDeadLettersResponse], error)
 }
 
@@ -177,8 +178,9 @@ type MessageServiceServer interface {
 	// id and content, and gets all its attempts anew. The cluster remembers what was resent, so a repeated call without
 	// `again` sends no message twice. Each response has the totals so far, and the last one has the result.
 	//
-	// It fails with NO_RETRY_TOPIC if the group's consumers would not get the messages, with NO_SUCH_GROUP, or with
-	// PARTIAL_FAILURE. Single dead letters that cannot be resent do not fail the call: see `refused` and `unknown_ids`.
+	// It fails with NO_RETRY_TOPIC if the group's members are classic pull or broadcasting consumers, with NO_SUCH_GROUP,
+	// or with PARTIAL_FAILURE. In a group without members, the messages wait. Single dead letters that cannot be resent
+	// do not fail the call: see `refused` and `unknown_ids`.
 	ResendDeadLetters(*ResendDeadLettersRequest, grpc.ServerStreamingServer[ResendDeadLettersResponse]) error
 	mustEmbedUnimplementedMessageServiceServer()
 }

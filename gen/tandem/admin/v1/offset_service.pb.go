@@ -9,6 +9,7 @@ package adminv1
 import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	v1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -192,7 +193,9 @@ type ListLagResponse struct {
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The broker groups that have not answered. The answer lacks their part. With `broker` set, another broker group is
 	// named too, because the lag then lacks the topics that a consumer group has read only there.
-	Missing       []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	Missing []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	// Warnings with the code NO_SUCH_GROUP, NO_SUCH_TOPIC or TOPIC_FORBIDDEN.
+	Warnings      []*Warning `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -244,6 +247,13 @@ func (x *ListLagResponse) GetNextPageToken() string {
 func (x *ListLagResponse) GetMissing() []*Failure {
 	if x != nil {
 		return x.Missing
+	}
+	return nil
+}
+
+func (x *ListLagResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -406,7 +416,7 @@ type DescribeConsumerGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Limits the answer to one broker group. If it is empty, the answer covers all broker groups.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
-	// The consumer group. It is required.
+	// Required. The consumer group.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// The most members and queues in the answer. The default is 500, and the limit is 10,000.
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
@@ -696,7 +706,7 @@ type ListMembersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Limits the answer to one broker group. If it is empty, the answer covers all broker groups.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
-	// The consumer group. It is required.
+	// Required. The consumer group.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// Whether the answer also has the field `reports`.
 	IncludeReports bool `protobuf:"varint,3,opt,name=include_reports,json=includeReports,proto3" json:"include_reports,omitempty"`
@@ -784,7 +794,9 @@ type ListMembersResponse struct {
 	// The page_token of the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The broker groups that have not answered. The answer lacks their part.
-	Missing       []*Failure `protobuf:"bytes,5,rep,name=missing,proto3" json:"missing,omitempty"`
+	Missing []*Failure `protobuf:"bytes,5,rep,name=missing,proto3" json:"missing,omitempty"`
+	// Warnings with the code NO_SUCH_GROUP.
+	Warnings      []*Warning `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -850,6 +862,13 @@ func (x *ListMembersResponse) GetNextPageToken() string {
 func (x *ListMembersResponse) GetMissing() []*Failure {
 	if x != nil {
 		return x.Missing
+	}
+	return nil
+}
+
+func (x *ListMembersResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -960,7 +979,9 @@ type ListConsumerOffsetsResponse struct {
 	// The page_token of the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The broker groups that have not answered. The answer lacks their part.
-	Missing       []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	Missing []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	// Warnings with the code NO_SUCH_GROUP, NO_SUCH_TOPIC or TOPIC_FORBIDDEN.
+	Warnings      []*Warning `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1016,13 +1037,20 @@ func (x *ListConsumerOffsetsResponse) GetMissing() []*Failure {
 	return nil
 }
 
+func (x *ListConsumerOffsetsResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type CommitOffsetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The broker group of the queue. It may be empty if the cluster has only one.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
-	// The consumer group. It is required.
+	// Required. The consumer group.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// The topic. It is required.
+	// Required. The topic.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The queue.
 	QueueId int32 `protobuf:"varint,4,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
@@ -1118,7 +1146,9 @@ func (x *CommitOffsetRequest) GetValidateOnly() bool {
 type CommitOffsetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The offset that holds now. It is the committed offset, or a higher one that was there before.
-	Offset        int64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	Offset int64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	// Warnings with the code NO_SUCH_GROUP or NO_SUCH_TOPIC.
+	Warnings      []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1160,13 +1190,20 @@ func (x *CommitOffsetResponse) GetOffset() int64 {
 	return 0
 }
 
+func (x *CommitOffsetResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type ResetOffsetsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Limits the reset to one broker group. If it is empty, the offsets are reset in all broker groups.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
-	// The consumer group. It is required, and need not exist yet.
+	// Required. The consumer group, which need not exist yet.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// The topic. It is required. For a lite group, the parent topic means all its lite topics.
+	// Required. The topic. For a lite group, the parent topic means all its lite topics.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Limits the reset to one queue.
 	QueueId *int32 `protobuf:"varint,4,opt,name=queue_id,json=queueId,proto3,oneof" json:"queue_id,omitempty"`
@@ -1337,7 +1374,9 @@ func (*ResetOffsetsRequest_Latest) isResetOffsetsRequest_To() {}
 type ResetOffsetsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The results of the broker groups that have queues of the topic.
-	Results       []*ResetOffsetsResponse_Result `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	Results []*ResetOffsetsResponse_Result `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	// Warnings with the code NO_SUCH_GROUP, NO_SUCH_TOPIC or TIME_IN_FUTURE.
+	Warnings      []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1375,6 +1414,13 @@ func (*ResetOffsetsResponse) Descriptor() ([]byte, []int) {
 func (x *ResetOffsetsResponse) GetResults() []*ResetOffsetsResponse_Result {
 	if x != nil {
 		return x.Results
+	}
+	return nil
+}
+
+func (x *ResetOffsetsResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1509,9 +1555,9 @@ type ResetDelayOffsetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The broker group. It may be empty if the cluster has only one.
 	Broker string `protobuf:"bytes,1,opt,name=broker,proto3" json:"broker,omitempty"`
-	// The delay level, from 1 on.
+	// Required. The delay level, from 1 on.
 	Level int32 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`
-	// The next queue offset that the level delivers. It is required.
+	// Required. The next queue offset that the level delivers.
 	Offset *int64 `protobuf:"varint,3,opt,name=offset,proto3,oneof" json:"offset,omitempty"`
 	// If it is set, the call makes its checks and says what would happen, but changes nothing.
 	ValidateOnly  bool `protobuf:"varint,4,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
@@ -1928,20 +1974,21 @@ var File_tandem_admin_v1_offset_service_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_offset_service_proto_rawDesc = "" +
 	"\n" +
-	"$tandem/admin/v1/offset_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a'tandem/admin/v1/group_description.proto\x1a\x1btandem/authz/v1/right.proto\x1a.tandem/configsync/v1/coordinator_service.proto\x1a)tandem/configsync/v1/offset_service.proto\"\xe1\x01\n" +
-	"\x0eListLagRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
-	"\x05topic\x18\x03 \x01(\tR\x05topic\x12!\n" +
-	"\ftopic_prefix\x18\x04 \x01(\tR\vtopicPrefix\x12,\n" +
-	"\x04view\x18\x05 \x01(\x0e2\x18.tandem.admin.v1.LagViewR\x04view\x12\x1b\n" +
-	"\tpage_size\x18\x06 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"$tandem/admin/v1/offset_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a'tandem/admin/v1/group_description.proto\x1a\x1dtandem/admin/v1/warning.proto\x1a\x1btandem/authz/v1/right.proto\x1a.tandem/configsync/v1/coordinator_service.proto\x1a)tandem/configsync/v1/offset_service.proto\"\x8b\x02\n" +
+	"\x0eListLagRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x05group\x12\x1a\n" +
+	"\x05topic\x18\x03 \x01(\tB\x04\xe2A\x01\x01R\x05topic\x12'\n" +
+	"\ftopic_prefix\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\vtopicPrefix\x122\n" +
+	"\x04view\x18\x05 \x01(\x0e2\x18.tandem.admin.v1.LagViewB\x04\xe2A\x01\x01R\x04view\x12!\n" +
+	"\tpage_size\x18\x06 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\a \x01(\tR\tpageToken\"\x97\x01\n" +
+	"page_token\x18\a \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\xcd\x01\n" +
 	"\x0fListLagResponse\x12(\n" +
 	"\x04lags\x18\x01 \x03(\v2\x14.tandem.admin.v1.LagR\x04lags\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xa5\x03\n" +
+	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x124\n" +
+	"\bwarnings\x18\x04 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\xa5\x03\n" +
 	"\x03Lag\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x16\n" +
@@ -1957,25 +2004,25 @@ const file_tandem_admin_v1_offset_service_proto_rawDesc = "" +
 	"\x0eunknown_queues\x18\v \x01(\x03R\runknownQueues\x12'\n" +
 	"\x0fretries_unknown\x18\f \x01(\bR\x0eretriesUnknown\x12,\n" +
 	"\x04lite\x18\r \x01(\v2\x18.tandem.admin.v1.LiteLagR\x04liteB\v\n" +
-	"\t_queue_id\"\x88\x01\n" +
-	"\x1cDescribeConsumerGroupRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1b\n" +
-	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\t_queue_id\"\xa0\x01\n" +
+	"\x1cDescribeConsumerGroupRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\x05group\x12!\n" +
+	"\tpage_size\x18\x03 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xdc\x02\n" +
+	"page_token\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\xdc\x02\n" +
 	"\x1dDescribeConsumerGroupResponse\x127\n" +
 	"\asummary\x18\x01 \x01(\v2\x1d.tandem.admin.v1.GroupSummaryR\asummary\x129\n" +
 	"\bfindings\x18\x02 \x03(\v2\x1d.tandem.admin.v1.GroupFindingR\bfindings\x126\n" +
 	"\amembers\x18\x03 \x03(\v2\x1c.tandem.admin.v1.GroupMemberR\amembers\x123\n" +
 	"\x06queues\x18\x04 \x03(\v2\x1b.tandem.admin.v1.GroupQueueR\x06queues\x12&\n" +
 	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x06 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"p\n" +
-	"\x1aListConsumerNoticesRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1b\n" +
-	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\amissing\x18\x06 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\x82\x01\n" +
+	"\x1aListConsumerNoticesRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12!\n" +
+	"\tpage_size\x18\x02 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\xb7\x02\n" +
+	"page_token\x18\x03 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\xb7\x02\n" +
 	"\x1bListConsumerNoticesResponse\x12M\n" +
 	"\anotices\x18\x01 \x03(\v23.tandem.admin.v1.ListConsumerNoticesResponse.NoticeR\anotices\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
@@ -1983,76 +2030,80 @@ const file_tandem_admin_v1_offset_service_proto_rawDesc = "" +
 	"\x06Notice\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x127\n" +
-	"\afinding\x18\x03 \x01(\v2\x1d.tandem.admin.v1.GroupFindingR\afinding\"\xa7\x01\n" +
-	"\x12ListMembersRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\x12'\n" +
-	"\x0finclude_reports\x18\x03 \x01(\bR\x0eincludeReports\x12\x1b\n" +
-	"\tpage_size\x18\x04 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\afinding\x18\x03 \x01(\v2\x1d.tandem.admin.v1.GroupFindingR\afinding\"\xc5\x01\n" +
+	"\x12ListMembersRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\x05group\x12-\n" +
+	"\x0finclude_reports\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\x0eincludeReports\x12!\n" +
+	"\tpage_size\x18\x04 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"\xf8\x02\n" +
+	"page_token\x18\x05 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\xae\x03\n" +
 	"\x13ListMembersResponse\x126\n" +
 	"\amembers\x18\x01 \x03(\v2\x1c.tandem.admin.v1.GroupMemberR\amembers\x12!\n" +
 	"\fmember_count\x18\x02 \x01(\x05R\vmemberCount\x12E\n" +
 	"\areports\x18\x03 \x03(\v2+.tandem.admin.v1.ListMembersResponse.ReportR\areports\x12&\n" +
 	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x05 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x1ac\n" +
+	"\amissing\x18\x05 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x124\n" +
+	"\bwarnings\x18\x06 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\x1ac\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12A\n" +
-	"\x05state\x18\x02 \x01(\v2+.tandem.configsync.v1.DescribeGroupResponseR\x05state\"\xde\x01\n" +
-	"\x1aListConsumerOffsetsRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
-	"\x05topic\x18\x03 \x01(\tR\x05topic\x12!\n" +
-	"\ftopic_prefix\x18\x04 \x01(\tR\vtopicPrefix\x12\x1d\n" +
+	"\x05state\x18\x02 \x01(\v2+.tandem.configsync.v1.DescribeGroupResponseR\x05state\"\x88\x02\n" +
+	"\x1aListConsumerOffsetsRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x05group\x12\x1a\n" +
+	"\x05topic\x18\x03 \x01(\tB\x04\xe2A\x01\x01R\x05topic\x12'\n" +
+	"\ftopic_prefix\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\vtopicPrefix\x12#\n" +
 	"\n" +
-	"lite_topic\x18\x05 \x01(\tR\tliteTopic\x12\x1b\n" +
-	"\tpage_size\x18\x06 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"lite_topic\x18\x05 \x01(\tB\x04\xe2A\x01\x01R\tliteTopic\x12!\n" +
+	"\tpage_size\x18\x06 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\a \x01(\tR\tpageToken\"\x9b\x02\n" +
+	"page_token\x18\a \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\xd1\x02\n" +
 	"\x1bListConsumerOffsetsResponse\x12M\n" +
 	"\aoffsets\x18\x01 \x03(\v23.tandem.admin.v1.ListConsumerOffsetsResponse.OffsetR\aoffsets\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x1aQ\n" +
+	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x124\n" +
+	"\bwarnings\x18\x04 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\x1aQ\n" +
 	"\x06Offset\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12/\n" +
-	"\x05queue\x18\x02 \x01(\v2\x19.tandem.configsync.v1.LagR\x05queue\"\xcb\x01\n" +
-	"\x13CommitOffsetRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
-	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x19\n" +
-	"\bqueue_id\x18\x04 \x01(\x05R\aqueueId\x12\x16\n" +
-	"\x06offset\x18\x05 \x01(\x03R\x06offset\x12\x18\n" +
-	"\adurable\x18\x06 \x01(\bR\adurable\x12#\n" +
-	"\rvalidate_only\x18\a \x01(\bR\fvalidateOnly\".\n" +
+	"\x05queue\x18\x02 \x01(\v2\x19.tandem.configsync.v1.LagR\x05queue\"\xf5\x01\n" +
+	"\x13CommitOffsetRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\x05group\x12\x1a\n" +
+	"\x05topic\x18\x03 \x01(\tB\x04\xe2A\x01\x02R\x05topic\x12\x1f\n" +
+	"\bqueue_id\x18\x04 \x01(\x05B\x04\xe2A\x01\x01R\aqueueId\x12\x1c\n" +
+	"\x06offset\x18\x05 \x01(\x03B\x04\xe2A\x01\x01R\x06offset\x12\x1e\n" +
+	"\adurable\x18\x06 \x01(\bB\x04\xe2A\x01\x01R\adurable\x12)\n" +
+	"\rvalidate_only\x18\a \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"d\n" +
 	"\x14CommitOffsetResponse\x12\x16\n" +
-	"\x06offset\x18\x01 \x01(\x03R\x06offset\"\xd4\x02\n" +
-	"\x13ResetOffsetsRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
-	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x1e\n" +
-	"\bqueue_id\x18\x04 \x01(\x05H\x01R\aqueueId\x88\x01\x01\x12\x1d\n" +
+	"\x06offset\x18\x01 \x01(\x03R\x06offset\x124\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"\xf8\x02\n" +
+	"\x13ResetOffsetsRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\x05group\x12\x1a\n" +
+	"\x05topic\x18\x03 \x01(\tB\x04\xe2A\x01\x02R\x05topic\x12$\n" +
+	"\bqueue_id\x18\x04 \x01(\x05B\x04\xe2A\x01\x01H\x01R\aqueueId\x88\x01\x01\x12#\n" +
 	"\n" +
-	"lite_topic\x18\x05 \x01(\tR\tliteTopic\x12\x18\n" +
+	"lite_topic\x18\x05 \x01(\tB\x04\xe2A\x01\x01R\tliteTopic\x12\x18\n" +
 	"\x06offset\x18\x06 \x01(\x03H\x00R\x06offset\x120\n" +
 	"\x04time\x18\a \x01(\v2\x1a.google.protobuf.TimestampH\x00R\x04time\x12\x1c\n" +
 	"\bearliest\x18\b \x01(\bH\x00R\bearliest\x12\x18\n" +
-	"\x06latest\x18\t \x01(\bH\x00R\x06latest\x12#\n" +
+	"\x06latest\x18\t \x01(\bH\x00R\x06latest\x12)\n" +
 	"\rvalidate_only\x18\n" +
-	" \x01(\bR\fvalidateOnlyB\x04\n" +
+	" \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnlyB\x04\n" +
 	"\x02toB\v\n" +
-	"\t_queue_id\"\xeb\x01\n" +
+	"\t_queue_id\"\xa1\x02\n" +
 	"\x14ResetOffsetsResponse\x12F\n" +
-	"\aresults\x18\x01 \x03(\v2,.tandem.admin.v1.ResetOffsetsResponse.ResultR\aresults\x1a\x8a\x01\n" +
+	"\aresults\x18\x01 \x03(\v2,.tandem.admin.v1.ResetOffsetsResponse.ResultR\aresults\x124\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\x1a\x8a\x01\n" +
 	"\x06Result\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12;\n" +
 	"\aoffsets\x18\x02 \x03(\v2!.tandem.configsync.v1.ResetOffsetR\aoffsets\x12+\n" +
-	"\x11unconfirmed_peers\x18\x03 \x03(\tR\x10unconfirmedPeers\"m\n" +
-	"\x17ListDelayOffsetsRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x1b\n" +
-	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\x11unconfirmed_peers\x18\x03 \x03(\tR\x10unconfirmedPeers\"\x7f\n" +
+	"\x17ListDelayOffsetsRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12!\n" +
+	"\tpage_size\x18\x02 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"\x92\x02\n" +
+	"page_token\x18\x03 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\x92\x02\n" +
 	"\x18ListDelayOffsetsResponse\x12J\n" +
 	"\aoffsets\x18\x01 \x03(\v20.tandem.admin.v1.ListDelayOffsetsResponse.OffsetR\aoffsets\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
@@ -2060,12 +2111,12 @@ const file_tandem_admin_v1_offset_service_proto_rawDesc = "" +
 	"\x06Offset\x12\x16\n" +
 	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\x05R\x05level\x12\x16\n" +
-	"\x06offset\x18\x03 \x01(\x03R\x06offset\"\x94\x01\n" +
-	"\x17ResetDelayOffsetRequest\x12\x16\n" +
-	"\x06broker\x18\x01 \x01(\tR\x06broker\x12\x14\n" +
-	"\x05level\x18\x02 \x01(\x05R\x05level\x12\x1b\n" +
-	"\x06offset\x18\x03 \x01(\x03H\x00R\x06offset\x88\x01\x01\x12#\n" +
-	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnlyB\t\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\"\xac\x01\n" +
+	"\x17ResetDelayOffsetRequest\x12\x1c\n" +
+	"\x06broker\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12\x1a\n" +
+	"\x05level\x18\x02 \x01(\x05B\x04\xe2A\x01\x02R\x05level\x12!\n" +
+	"\x06offset\x18\x03 \x01(\x03B\x04\xe2A\x01\x02H\x00R\x06offset\x88\x01\x01\x12)\n" +
+	"\rvalidate_only\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnlyB\t\n" +
 	"\a_offset\"9\n" +
 	"\x18ResetDelayOffsetResponse\x12\x1d\n" +
 	"\n" +
@@ -2128,64 +2179,70 @@ var file_tandem_admin_v1_offset_service_proto_goTypes = []any{
 	(*ResetOffsetsResponse_Result)(nil),        // 23: tandem.admin.v1.ResetOffsetsResponse.Result
 	(*ListDelayOffsetsResponse_Offset)(nil),    // 24: tandem.admin.v1.ListDelayOffsetsResponse.Offset
 	(*Failure)(nil),                            // 25: tandem.admin.v1.Failure
-	(*LiteLag)(nil),                            // 26: tandem.admin.v1.LiteLag
-	(*GroupSummary)(nil),                       // 27: tandem.admin.v1.GroupSummary
-	(*GroupFinding)(nil),                       // 28: tandem.admin.v1.GroupFinding
-	(*GroupMember)(nil),                        // 29: tandem.admin.v1.GroupMember
-	(*GroupQueue)(nil),                         // 30: tandem.admin.v1.GroupQueue
-	(*timestamppb.Timestamp)(nil),              // 31: google.protobuf.Timestamp
-	(*v1.DescribeGroupResponse)(nil),           // 32: tandem.configsync.v1.DescribeGroupResponse
-	(*v1.Lag)(nil),                             // 33: tandem.configsync.v1.Lag
-	(*v1.ResetOffset)(nil),                     // 34: tandem.configsync.v1.ResetOffset
+	(*Warning)(nil),                            // 26: tandem.admin.v1.Warning
+	(*LiteLag)(nil),                            // 27: tandem.admin.v1.LiteLag
+	(*GroupSummary)(nil),                       // 28: tandem.admin.v1.GroupSummary
+	(*GroupFinding)(nil),                       // 29: tandem.admin.v1.GroupFinding
+	(*GroupMember)(nil),                        // 30: tandem.admin.v1.GroupMember
+	(*GroupQueue)(nil),                         // 31: tandem.admin.v1.GroupQueue
+	(*timestamppb.Timestamp)(nil),              // 32: google.protobuf.Timestamp
+	(*v1.DescribeGroupResponse)(nil),           // 33: tandem.configsync.v1.DescribeGroupResponse
+	(*v1.Lag)(nil),                             // 34: tandem.configsync.v1.Lag
+	(*v1.ResetOffset)(nil),                     // 35: tandem.configsync.v1.ResetOffset
 }
 var file_tandem_admin_v1_offset_service_proto_depIdxs = []int32{
 	0,  // 0: tandem.admin.v1.ListLagRequest.view:type_name -> tandem.admin.v1.LagView
 	3,  // 1: tandem.admin.v1.ListLagResponse.lags:type_name -> tandem.admin.v1.Lag
 	25, // 2: tandem.admin.v1.ListLagResponse.missing:type_name -> tandem.admin.v1.Failure
-	26, // 3: tandem.admin.v1.Lag.lite:type_name -> tandem.admin.v1.LiteLag
-	27, // 4: tandem.admin.v1.DescribeConsumerGroupResponse.summary:type_name -> tandem.admin.v1.GroupSummary
-	28, // 5: tandem.admin.v1.DescribeConsumerGroupResponse.findings:type_name -> tandem.admin.v1.GroupFinding
-	29, // 6: tandem.admin.v1.DescribeConsumerGroupResponse.members:type_name -> tandem.admin.v1.GroupMember
-	30, // 7: tandem.admin.v1.DescribeConsumerGroupResponse.queues:type_name -> tandem.admin.v1.GroupQueue
-	25, // 8: tandem.admin.v1.DescribeConsumerGroupResponse.missing:type_name -> tandem.admin.v1.Failure
-	20, // 9: tandem.admin.v1.ListConsumerNoticesResponse.notices:type_name -> tandem.admin.v1.ListConsumerNoticesResponse.Notice
-	25, // 10: tandem.admin.v1.ListConsumerNoticesResponse.missing:type_name -> tandem.admin.v1.Failure
-	29, // 11: tandem.admin.v1.ListMembersResponse.members:type_name -> tandem.admin.v1.GroupMember
-	21, // 12: tandem.admin.v1.ListMembersResponse.reports:type_name -> tandem.admin.v1.ListMembersResponse.Report
-	25, // 13: tandem.admin.v1.ListMembersResponse.missing:type_name -> tandem.admin.v1.Failure
-	22, // 14: tandem.admin.v1.ListConsumerOffsetsResponse.offsets:type_name -> tandem.admin.v1.ListConsumerOffsetsResponse.Offset
-	25, // 15: tandem.admin.v1.ListConsumerOffsetsResponse.missing:type_name -> tandem.admin.v1.Failure
-	31, // 16: tandem.admin.v1.ResetOffsetsRequest.time:type_name -> google.protobuf.Timestamp
-	23, // 17: tandem.admin.v1.ResetOffsetsResponse.results:type_name -> tandem.admin.v1.ResetOffsetsResponse.Result
-	24, // 18: tandem.admin.v1.ListDelayOffsetsResponse.offsets:type_name -> tandem.admin.v1.ListDelayOffsetsResponse.Offset
-	25, // 19: tandem.admin.v1.ListDelayOffsetsResponse.missing:type_name -> tandem.admin.v1.Failure
-	28, // 20: tandem.admin.v1.ListConsumerNoticesResponse.Notice.finding:type_name -> tandem.admin.v1.GroupFinding
-	32, // 21: tandem.admin.v1.ListMembersResponse.Report.state:type_name -> tandem.configsync.v1.DescribeGroupResponse
-	33, // 22: tandem.admin.v1.ListConsumerOffsetsResponse.Offset.queue:type_name -> tandem.configsync.v1.Lag
-	34, // 23: tandem.admin.v1.ResetOffsetsResponse.Result.offsets:type_name -> tandem.configsync.v1.ResetOffset
-	1,  // 24: tandem.admin.v1.OffsetService.ListLag:input_type -> tandem.admin.v1.ListLagRequest
-	4,  // 25: tandem.admin.v1.OffsetService.DescribeConsumerGroup:input_type -> tandem.admin.v1.DescribeConsumerGroupRequest
-	6,  // 26: tandem.admin.v1.OffsetService.ListConsumerNotices:input_type -> tandem.admin.v1.ListConsumerNoticesRequest
-	8,  // 27: tandem.admin.v1.OffsetService.ListMembers:input_type -> tandem.admin.v1.ListMembersRequest
-	10, // 28: tandem.admin.v1.OffsetService.ListConsumerOffsets:input_type -> tandem.admin.v1.ListConsumerOffsetsRequest
-	12, // 29: tandem.admin.v1.OffsetService.CommitOffset:input_type -> tandem.admin.v1.CommitOffsetRequest
-	14, // 30: tandem.admin.v1.OffsetService.ResetOffsets:input_type -> tandem.admin.v1.ResetOffsetsRequest
-	16, // 31: tandem.admin.v1.OffsetService.ListDelayOffsets:input_type -> tandem.admin.v1.ListDelayOffsetsRequest
-	18, // 32: tandem.admin.v1.OffsetService.ResetDelayOffset:input_type -> tandem.admin.v1.ResetDelayOffsetRequest
-	2,  // 33: tandem.admin.v1.OffsetService.ListLag:output_type -> tandem.admin.v1.ListLagResponse
-	5,  // 34: tandem.admin.v1.OffsetService.DescribeConsumerGroup:output_type -> tandem.admin.v1.DescribeConsumerGroupResponse
-	7,  // 35: tandem.admin.v1.OffsetService.ListConsumerNotices:output_type -> tandem.admin.v1.ListConsumerNoticesResponse
-	9,  // 36: tandem.admin.v1.OffsetService.ListMembers:output_type -> tandem.admin.v1.ListMembersResponse
-	11, // 37: tandem.admin.v1.OffsetService.ListConsumerOffsets:output_type -> tandem.admin.v1.ListConsumerOffsetsResponse
-	13, // 38: tandem.admin.v1.OffsetService.CommitOffset:output_type -> tandem.admin.v1.CommitOffsetResponse
-	15, // 39: tandem.admin.v1.OffsetService.ResetOffsets:output_type -> tandem.admin.v1.ResetOffsetsResponse
-	17, // 40: tandem.admin.v1.OffsetService.ListDelayOffsets:output_type -> tandem.admin.v1.ListDelayOffsetsResponse
-	19, // 41: tandem.admin.v1.OffsetService.ResetDelayOffset:output_type -> tandem.admin.v1.ResetDelayOffsetResponse
-	33, // [33:42] is the sub-list for method output_type
-	24, // [24:33] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	26, // 3: tandem.admin.v1.ListLagResponse.warnings:type_name -> tandem.admin.v1.Warning
+	27, // 4: tandem.admin.v1.Lag.lite:type_name -> tandem.admin.v1.LiteLag
+	28, // 5: tandem.admin.v1.DescribeConsumerGroupResponse.summary:type_name -> tandem.admin.v1.GroupSummary
+	29, // 6: tandem.admin.v1.DescribeConsumerGroupResponse.findings:type_name -> tandem.admin.v1.GroupFinding
+	30, // 7: tandem.admin.v1.DescribeConsumerGroupResponse.members:type_name -> tandem.admin.v1.GroupMember
+	31, // 8: tandem.admin.v1.DescribeConsumerGroupResponse.queues:type_name -> tandem.admin.v1.GroupQueue
+	25, // 9: tandem.admin.v1.DescribeConsumerGroupResponse.missing:type_name -> tandem.admin.v1.Failure
+	20, // 10: tandem.admin.v1.ListConsumerNoticesResponse.notices:type_name -> tandem.admin.v1.ListConsumerNoticesResponse.Notice
+	25, // 11: tandem.admin.v1.ListConsumerNoticesResponse.missing:type_name -> tandem.admin.v1.Failure
+	30, // 12: tandem.admin.v1.ListMembersResponse.members:type_name -> tandem.admin.v1.GroupMember
+	21, // 13: tandem.admin.v1.ListMembersResponse.reports:type_name -> tandem.admin.v1.ListMembersResponse.Report
+	25, // 14: tandem.admin.v1.ListMembersResponse.missing:type_name -> tandem.admin.v1.Failure
+	26, // 15: tandem.admin.v1.ListMembersResponse.warnings:type_name -> tandem.admin.v1.Warning
+	22, // 16: tandem.admin.v1.ListConsumerOffsetsResponse.offsets:type_name -> tandem.admin.v1.ListConsumerOffsetsResponse.Offset
+	25, // 17: tandem.admin.v1.ListConsumerOffsetsResponse.missing:type_name -> tandem.admin.v1.Failure
+	26, // 18: tandem.admin.v1.ListConsumerOffsetsResponse.warnings:type_name -> tandem.admin.v1.Warning
+	26, // 19: tandem.admin.v1.CommitOffsetResponse.warnings:type_name -> tandem.admin.v1.Warning
+	32, // 20: tandem.admin.v1.ResetOffsetsRequest.time:type_name -> google.protobuf.Timestamp
+	23, // 21: tandem.admin.v1.ResetOffsetsResponse.results:type_name -> tandem.admin.v1.ResetOffsetsResponse.Result
+	26, // 22: tandem.admin.v1.ResetOffsetsResponse.warnings:type_name -> tandem.admin.v1.Warning
+	24, // 23: tandem.admin.v1.ListDelayOffsetsResponse.offsets:type_name -> tandem.admin.v1.ListDelayOffsetsResponse.Offset
+	25, // 24: tandem.admin.v1.ListDelayOffsetsResponse.missing:type_name -> tandem.admin.v1.Failure
+	29, // 25: tandem.admin.v1.ListConsumerNoticesResponse.Notice.finding:type_name -> tandem.admin.v1.GroupFinding
+	33, // 26: tandem.admin.v1.ListMembersResponse.Report.state:type_name -> tandem.configsync.v1.DescribeGroupResponse
+	34, // 27: tandem.admin.v1.ListConsumerOffsetsResponse.Offset.queue:type_name -> tandem.configsync.v1.Lag
+	35, // 28: tandem.admin.v1.ResetOffsetsResponse.Result.offsets:type_name -> tandem.configsync.v1.ResetOffset
+	1,  // 29: tandem.admin.v1.OffsetService.ListLag:input_type -> tandem.admin.v1.ListLagRequest
+	4,  // 30: tandem.admin.v1.OffsetService.DescribeConsumerGroup:input_type -> tandem.admin.v1.DescribeConsumerGroupRequest
+	6,  // 31: tandem.admin.v1.OffsetService.ListConsumerNotices:input_type -> tandem.admin.v1.ListConsumerNoticesRequest
+	8,  // 32: tandem.admin.v1.OffsetService.ListMembers:input_type -> tandem.admin.v1.ListMembersRequest
+	10, // 33: tandem.admin.v1.OffsetService.ListConsumerOffsets:input_type -> tandem.admin.v1.ListConsumerOffsetsRequest
+	12, // 34: tandem.admin.v1.OffsetService.CommitOffset:input_type -> tandem.admin.v1.CommitOffsetRequest
+	14, // 35: tandem.admin.v1.OffsetService.ResetOffsets:input_type -> tandem.admin.v1.ResetOffsetsRequest
+	16, // 36: tandem.admin.v1.OffsetService.ListDelayOffsets:input_type -> tandem.admin.v1.ListDelayOffsetsRequest
+	18, // 37: tandem.admin.v1.OffsetService.ResetDelayOffset:input_type -> tandem.admin.v1.ResetDelayOffsetRequest
+	2,  // 38: tandem.admin.v1.OffsetService.ListLag:output_type -> tandem.admin.v1.ListLagResponse
+	5,  // 39: tandem.admin.v1.OffsetService.DescribeConsumerGroup:output_type -> tandem.admin.v1.DescribeConsumerGroupResponse
+	7,  // 40: tandem.admin.v1.OffsetService.ListConsumerNotices:output_type -> tandem.admin.v1.ListConsumerNoticesResponse
+	9,  // 41: tandem.admin.v1.OffsetService.ListMembers:output_type -> tandem.admin.v1.ListMembersResponse
+	11, // 42: tandem.admin.v1.OffsetService.ListConsumerOffsets:output_type -> tandem.admin.v1.ListConsumerOffsetsResponse
+	13, // 43: tandem.admin.v1.OffsetService.CommitOffset:output_type -> tandem.admin.v1.CommitOffsetResponse
+	15, // 44: tandem.admin.v1.OffsetService.ResetOffsets:output_type -> tandem.admin.v1.ResetOffsetsResponse
+	17, // 45: tandem.admin.v1.OffsetService.ListDelayOffsets:output_type -> tandem.admin.v1.ListDelayOffsetsResponse
+	19, // 46: tandem.admin.v1.OffsetService.ResetDelayOffset:output_type -> tandem.admin.v1.ResetDelayOffsetResponse
+	38, // [38:47] is the sub-list for method output_type
+	29, // [29:38] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_offset_service_proto_init() }
@@ -2195,6 +2252,7 @@ func file_tandem_admin_v1_offset_service_proto_init() {
 	}
 	file_tandem_admin_v1_failure_proto_init()
 	file_tandem_admin_v1_group_description_proto_init()
+	file_tandem_admin_v1_warning_proto_init()
 	file_tandem_admin_v1_offset_service_proto_msgTypes[2].OneofWrappers = []any{}
 	file_tandem_admin_v1_offset_service_proto_msgTypes[13].OneofWrappers = []any{
 		(*ResetOffsetsRequest_Offset)(nil),

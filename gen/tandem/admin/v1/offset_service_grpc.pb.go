@@ -40,6 +40,7 @@ type OffsetServiceClient interface {
 	// ListLag counts the messages that consumer groups have not finished: new messages, unacknowledged messages, and
 	// retries. A consumer group reads a topic once it has an offset there in any broker group. From then on all queues of
 	// that topic count, in all broker groups. A consumer group that reads no topic, or does not exist, has no row.
+	// A `group` on which the caller has no right fails with ACCESS_DENIED, and such a `topic` has no rows.
 	ListLag(ctx context.Context, in *ListLagRequest, opts ...grpc.CallOption) (*ListLagResponse, error)
 	// DescribeConsumerGroup returns a consumer group's members and queues, and findings that say why it is stuck. It fails
 	// with NO_SUCH_GROUP if no broker group has settings, members, offsets or dead letters of it.
@@ -174,6 +175,7 @@ type OffsetServiceServer interface {
 	// ListLag counts the messages that consumer groups have not finished: new messages, unacknowledged messages, and
 	// retries. A consumer group reads a topic once it has an offset there in any broker group. From then on all queues of
 	// that topic count, in all broker groups. A consumer group that reads no topic, or does not exist, has no row.
+	// A `group` on which the caller has no right fails with ACCESS_DENIED, and such a `topic` has no rows.
 	ListLag(context.Context, *ListLagRequest) (*ListLagResponse, error)
 	// DescribeConsumerGroup returns a consumer group's members and queues, and findings that say why it is stuck. It fails
 	// with NO_SUCH_GROUP if no broker group has settings, members, offsets or dead letters of it.

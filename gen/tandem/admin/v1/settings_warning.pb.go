@@ -36,6 +36,7 @@ type SettingsWarning struct {
 	// - NOT_ARCHIVED: the retention does not keep the messages for their consumers.
 	// - OLD_ROUTE_IN_USE: the removed queues take sends until the end of the topic's `grace`.
 	// - ORDER_AT_RISK: messages can be consumed out of order.
+	// - STALE_ETAG: the update has overwritten other settings than those of its `etag`, which `if_etag` prevents.
 	// - STORED_ONLY: a setting is stored for RocketMQ, and nothing in Tandem obeys it.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// What happens, and what can be done about it, for people.

@@ -9,6 +9,7 @@ package adminv1
 import (
 	_ "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	v1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	fieldmaskpb "google.golang.org/protobuf/types/known/fieldmaskpb"
@@ -81,8 +82,8 @@ func (x *ClusterTopic) GetBrokers() map[string]*v1.Topic {
 
 type CreateTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name and the settings. Settings that are not set get RocketMQ's defaults. The numbers of queues apply to each
-	// broker group. The attribute `message.type` holds the type, such as FIFO.
+	// Required. The name and the settings. Settings that are not set get RocketMQ's defaults. The numbers of queues apply
+	// to each broker group. The attribute `message.type` holds the type, such as FIFO.
 	Topic *v1.Topic `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Limits the change to one broker group. If it is empty, the call covers all broker groups.
 	Broker string `protobuf:"bytes,2,opt,name=broker,proto3" json:"broker,omitempty"`
@@ -208,7 +209,7 @@ func (x *CreateTopicResponse) GetWarnings() []*SettingsWarning {
 
 type GetTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the topic.
+	// Required. The name of the topic.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Limits the answer to one broker group. If it is empty, the call covers all broker groups.
 	Broker        string `protobuf:"bytes,2,opt,name=broker,proto3" json:"broker,omitempty"`
@@ -451,12 +452,12 @@ func (x *ListTopicsResponse) GetMissing() []*Failure {
 
 type UpdateTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the topic, and the new values.
+	// Required. The name of the topic, and the new values. Its `etag` is no condition, so copy that into `if_etag`.
 	Topic *v1.Topic `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The fields of `topic` to change, such as `write_queues`. Without a mask, the fields that are set are changed, so it
 	// takes a mask to set `order` to false. The path `attributes` sets the attributes that `topic` has, and keeps the
 	// others. A path such as `attributes.dedup.window` sets that attribute alone, or removes it if `topic` lacks it. The
-	// path `*` is refused.
+	// path `*` replaces all settings: those that are not set get their defaults, and `replace_attributes` applies.
 	UpdateMask *fieldmaskpb.FieldMask `protobuf:"bytes,2,opt,name=update_mask,json=updateMask,proto3" json:"update_mask,omitempty"`
 	// Makes the attributes of `topic` the only ones, and so removes all others. The attribute `message.type` stays
 	// unless `topic` has it or the mask names it.
@@ -629,7 +630,7 @@ func (x *UpdateTopicResponse) GetWarnings() []*SettingsWarning {
 
 type DeleteTopicRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the topic.
+	// Required. The name of the topic.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Lets the call succeed if no broker group has the topic, as when it is repeated after a lost answer.
 	AllowMissing bool `protobuf:"varint,2,opt,name=allow_missing,json=allowMissing,proto3" json:"allow_missing,omitempty"`
@@ -711,7 +712,9 @@ func (x *DeleteTopicRequest) GetValidateOnly() bool {
 type DeleteTopicResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The broker groups that have deleted the topic.
-	Brokers       []string `protobuf:"bytes,1,rep,name=brokers,proto3" json:"brokers,omitempty"`
+	Brokers []string `protobuf:"bytes,1,rep,name=brokers,proto3" json:"brokers,omitempty"`
+	// Warnings with the code NO_SUCH_TOPIC.
+	Warnings      []*Warning `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -753,9 +756,16 @@ func (x *DeleteTopicResponse) GetBrokers() []string {
 	return nil
 }
 
+func (x *DeleteTopicResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type GetTopicSizeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the topic.
+	// Required. The name of the topic.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Limits the answer to one broker group. If it is empty, the call covers all broker groups.
 	Broker        string `protobuf:"bytes,2,opt,name=broker,proto3" json:"broker,omitempty"`
@@ -814,7 +824,9 @@ type GetTopicSizeResponse struct {
 	// The number of lite topics. It is 0 unless the topic has the type LITE.
 	LiteTopics int64 `protobuf:"varint,2,opt,name=lite_topics,json=liteTopics,proto3" json:"lite_topics,omitempty"`
 	// The broker groups that have not answered.
-	Missing       []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	Missing []*Failure `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
+	// Warnings with the code NO_SUCH_TOPIC.
+	Warnings      []*Warning `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -870,71 +882,80 @@ func (x *GetTopicSizeResponse) GetMissing() []*Failure {
 	return nil
 }
 
+func (x *GetTopicSizeResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 var File_tandem_admin_v1_topic_service_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_topic_service_proto_rawDesc = "" +
 	"\n" +
-	"#tandem/admin/v1/topic_service.proto\x12\x0ftandem.admin.v1\x1a google/protobuf/field_mask.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a&tandem/admin/v1/settings_warning.proto\x1a\x1btandem/authz/v1/right.proto\x1a(tandem/configsync/v1/topic_service.proto\"\xc1\x01\n" +
+	"#tandem/admin/v1/topic_service.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a google/protobuf/field_mask.proto\x1a\x1dtandem/admin/v1/failure.proto\x1a&tandem/admin/v1/settings_warning.proto\x1a\x1dtandem/admin/v1/warning.proto\x1a\x1btandem/authz/v1/right.proto\x1a(tandem/configsync/v1/topic_service.proto\"\xc1\x01\n" +
 	"\fClusterTopic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12D\n" +
 	"\abrokers\x18\x02 \x03(\v2*.tandem.admin.v1.ClusterTopic.BrokersEntryR\abrokers\x1aW\n" +
 	"\fBrokersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
-	"\x05value\x18\x02 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05value:\x028\x01\"\x9a\x01\n" +
-	"\x12CreateTopicRequest\x121\n" +
-	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05topic\x12\x16\n" +
-	"\x06broker\x18\x02 \x01(\tR\x06broker\x12#\n" +
-	"\rvalidate_only\x18\x03 \x01(\bR\fvalidateOnly\x12\x14\n" +
-	"\x05force\x18\x04 \x01(\bR\x05force\"\x88\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05value:\x028\x01\"\xb2\x01\n" +
+	"\x12CreateTopicRequest\x127\n" +
+	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicB\x04\xe2A\x01\x02R\x05topic\x12\x1c\n" +
+	"\x06broker\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12)\n" +
+	"\rvalidate_only\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\x12\x1a\n" +
+	"\x05force\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\x05force\"\x88\x01\n" +
 	"\x13CreateTopicResponse\x123\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1d.tandem.admin.v1.ClusterTopicR\x05topic\x12<\n" +
-	"\bwarnings\x18\x02 \x03(\v2 .tandem.admin.v1.SettingsWarningR\bwarnings\"=\n" +
-	"\x0fGetTopicRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06broker\x18\x02 \x01(\tR\x06broker\"{\n" +
+	"\bwarnings\x18\x02 \x03(\v2 .tandem.admin.v1.SettingsWarningR\bwarnings\"I\n" +
+	"\x0fGetTopicRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x12\x1c\n" +
+	"\x06broker\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06broker\"{\n" +
 	"\x10GetTopicResponse\x123\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1d.tandem.admin.v1.ClusterTopicR\x05topic\x122\n" +
-	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\x7f\n" +
-	"\x11ListTopicsRequest\x12\x16\n" +
-	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x16\n" +
-	"\x06broker\x18\x02 \x01(\tR\x06broker\x12\x1b\n" +
-	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\amissing\x18\x02 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\x97\x01\n" +
+	"\x11ListTopicsRequest\x12\x1c\n" +
+	"\x06prefix\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x06prefix\x12\x1c\n" +
+	"\x06broker\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12!\n" +
+	"\tpage_size\x18\x03 \x01(\x05B\x04\xe2A\x01\x01R\bpageSize\x12#\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xa7\x01\n" +
+	"page_token\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\tpageToken\"\xa7\x01\n" +
 	"\x12ListTopicsResponse\x125\n" +
 	"\x06topics\x18\x01 \x03(\v2\x1d.tandem.admin.v1.ClusterTopicR\x06topics\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x122\n" +
-	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xc4\x02\n" +
-	"\x12UpdateTopicRequest\x121\n" +
-	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicR\x05topic\x12;\n" +
-	"\vupdate_mask\x18\x02 \x01(\v2\x1a.google.protobuf.FieldMaskR\n" +
-	"updateMask\x12-\n" +
-	"\x12replace_attributes\x18\x03 \x01(\bR\x11replaceAttributes\x12#\n" +
-	"\rallow_missing\x18\x04 \x01(\bR\fallowMissing\x12\x17\n" +
-	"\aif_etag\x18\x05 \x01(\x06R\x06ifEtag\x12\x16\n" +
-	"\x06broker\x18\x06 \x01(\tR\x06broker\x12#\n" +
-	"\rvalidate_only\x18\a \x01(\bR\fvalidateOnly\x12\x14\n" +
-	"\x05force\x18\b \x01(\bR\x05force\"\xc3\x01\n" +
+	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\"\xf4\x02\n" +
+	"\x12UpdateTopicRequest\x127\n" +
+	"\x05topic\x18\x01 \x01(\v2\x1b.tandem.configsync.v1.TopicB\x04\xe2A\x01\x02R\x05topic\x12A\n" +
+	"\vupdate_mask\x18\x02 \x01(\v2\x1a.google.protobuf.FieldMaskB\x04\xe2A\x01\x01R\n" +
+	"updateMask\x123\n" +
+	"\x12replace_attributes\x18\x03 \x01(\bB\x04\xe2A\x01\x01R\x11replaceAttributes\x12)\n" +
+	"\rallow_missing\x18\x04 \x01(\bB\x04\xe2A\x01\x01R\fallowMissing\x12\x1d\n" +
+	"\aif_etag\x18\x05 \x01(\x06B\x04\xe2A\x01\x01R\x06ifEtag\x12\x1c\n" +
+	"\x06broker\x18\x06 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12)\n" +
+	"\rvalidate_only\x18\a \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\x12\x1a\n" +
+	"\x05force\x18\b \x01(\bB\x04\xe2A\x01\x01R\x05force\"\xc3\x01\n" +
 	"\x13UpdateTopicResponse\x123\n" +
 	"\x05topic\x18\x01 \x01(\v2\x1d.tandem.admin.v1.ClusterTopicR\x05topic\x129\n" +
 	"\bprevious\x18\x02 \x01(\v2\x1d.tandem.admin.v1.ClusterTopicR\bprevious\x12<\n" +
-	"\bwarnings\x18\x03 \x03(\v2 .tandem.admin.v1.SettingsWarningR\bwarnings\"\xa3\x01\n" +
-	"\x12DeleteTopicRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
-	"\rallow_missing\x18\x02 \x01(\bR\fallowMissing\x12\x17\n" +
-	"\aif_etag\x18\x03 \x01(\x06R\x06ifEtag\x12\x16\n" +
-	"\x06broker\x18\x04 \x01(\tR\x06broker\x12#\n" +
-	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\"/\n" +
+	"\bwarnings\x18\x03 \x03(\v2 .tandem.admin.v1.SettingsWarningR\bwarnings\"\xc1\x01\n" +
+	"\x12DeleteTopicRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x12)\n" +
+	"\rallow_missing\x18\x02 \x01(\bB\x04\xe2A\x01\x01R\fallowMissing\x12\x1d\n" +
+	"\aif_etag\x18\x03 \x01(\x06B\x04\xe2A\x01\x01R\x06ifEtag\x12\x1c\n" +
+	"\x06broker\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\x06broker\x12)\n" +
+	"\rvalidate_only\x18\x05 \x01(\bB\x04\xe2A\x01\x01R\fvalidateOnly\"e\n" +
 	"\x13DeleteTopicResponse\x12\x18\n" +
-	"\abrokers\x18\x01 \x03(\tR\abrokers\"A\n" +
-	"\x13GetTopicSizeRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06broker\x18\x02 \x01(\tR\x06broker\"\x87\x01\n" +
+	"\abrokers\x18\x01 \x03(\tR\abrokers\x124\n" +
+	"\bwarnings\x18\x02 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings\"M\n" +
+	"\x13GetTopicSizeRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x02R\x04name\x12\x1c\n" +
+	"\x06broker\x18\x02 \x01(\tB\x04\xe2A\x01\x01R\x06broker\"\xbd\x01\n" +
 	"\x14GetTopicSizeResponse\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x03R\bmessages\x12\x1f\n" +
 	"\vlite_topics\x18\x02 \x01(\x03R\n" +
 	"liteTopics\x122\n" +
-	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing2\xc4\x05\n" +
+	"\amissing\x18\x03 \x03(\v2\x18.tandem.admin.v1.FailureR\amissing\x124\n" +
+	"\bwarnings\x18\x04 \x03(\v2\x18.tandem.admin.v1.WarningR\bwarnings2\xc4\x05\n" +
 	"\fTopicService\x12w\n" +
 	"\vCreateTopic\x12#.tandem.admin.v1.CreateTopicRequest\x1a$.tandem.admin.v1.CreateTopicResponse\"\x1d\x92\xf5\x18\x19Create Topic:{topic.name}\x12e\n" +
 	"\bGetTopic\x12 .tandem.admin.v1.GetTopicRequest\x1a!.tandem.admin.v1.GetTopicResponse\"\x14\x92\xf5\x18\x10See Topic:{name}\x12u\n" +
@@ -976,6 +997,7 @@ var file_tandem_admin_v1_topic_service_proto_goTypes = []any{
 	(*SettingsWarning)(nil),       // 15: tandem.admin.v1.SettingsWarning
 	(*Failure)(nil),               // 16: tandem.admin.v1.Failure
 	(*fieldmaskpb.FieldMask)(nil), // 17: google.protobuf.FieldMask
+	(*Warning)(nil),               // 18: tandem.admin.v1.Warning
 }
 var file_tandem_admin_v1_topic_service_proto_depIdxs = []int32{
 	13, // 0: tandem.admin.v1.ClusterTopic.brokers:type_name -> tandem.admin.v1.ClusterTopic.BrokersEntry
@@ -991,25 +1013,27 @@ var file_tandem_admin_v1_topic_service_proto_depIdxs = []int32{
 	0,  // 10: tandem.admin.v1.UpdateTopicResponse.topic:type_name -> tandem.admin.v1.ClusterTopic
 	0,  // 11: tandem.admin.v1.UpdateTopicResponse.previous:type_name -> tandem.admin.v1.ClusterTopic
 	15, // 12: tandem.admin.v1.UpdateTopicResponse.warnings:type_name -> tandem.admin.v1.SettingsWarning
-	16, // 13: tandem.admin.v1.GetTopicSizeResponse.missing:type_name -> tandem.admin.v1.Failure
-	14, // 14: tandem.admin.v1.ClusterTopic.BrokersEntry.value:type_name -> tandem.configsync.v1.Topic
-	1,  // 15: tandem.admin.v1.TopicService.CreateTopic:input_type -> tandem.admin.v1.CreateTopicRequest
-	3,  // 16: tandem.admin.v1.TopicService.GetTopic:input_type -> tandem.admin.v1.GetTopicRequest
-	5,  // 17: tandem.admin.v1.TopicService.ListTopics:input_type -> tandem.admin.v1.ListTopicsRequest
-	7,  // 18: tandem.admin.v1.TopicService.UpdateTopic:input_type -> tandem.admin.v1.UpdateTopicRequest
-	9,  // 19: tandem.admin.v1.TopicService.DeleteTopic:input_type -> tandem.admin.v1.DeleteTopicRequest
-	11, // 20: tandem.admin.v1.TopicService.GetTopicSize:input_type -> tandem.admin.v1.GetTopicSizeRequest
-	2,  // 21: tandem.admin.v1.TopicService.CreateTopic:output_type -> tandem.admin.v1.CreateTopicResponse
-	4,  // 22: tandem.admin.v1.TopicService.GetTopic:output_type -> tandem.admin.v1.GetTopicResponse
-	6,  // 23: tandem.admin.v1.TopicService.ListTopics:output_type -> tandem.admin.v1.ListTopicsResponse
-	8,  // 24: tandem.admin.v1.TopicService.UpdateTopic:output_type -> tandem.admin.v1.UpdateTopicResponse
-	10, // 25: tandem.admin.v1.TopicService.DeleteTopic:output_type -> tandem.admin.v1.DeleteTopicResponse
-	12, // 26: tandem.admin.v1.TopicService.GetTopicSize:output_type -> tandem.admin.v1.GetTopicSizeResponse
-	21, // [21:27] is the sub-list for method output_type
-	15, // [15:21] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	18, // 13: tandem.admin.v1.DeleteTopicResponse.warnings:type_name -> tandem.admin.v1.Warning
+	16, // 14: tandem.admin.v1.GetTopicSizeResponse.missing:type_name -> tandem.admin.v1.Failure
+	18, // 15: tandem.admin.v1.GetTopicSizeResponse.warnings:type_name -> tandem.admin.v1.Warning
+	14, // 16: tandem.admin.v1.ClusterTopic.BrokersEntry.value:type_name -> tandem.configsync.v1.Topic
+	1,  // 17: tandem.admin.v1.TopicService.CreateTopic:input_type -> tandem.admin.v1.CreateTopicRequest
+	3,  // 18: tandem.admin.v1.TopicService.GetTopic:input_type -> tandem.admin.v1.GetTopicRequest
+	5,  // 19: tandem.admin.v1.TopicService.ListTopics:input_type -> tandem.admin.v1.ListTopicsRequest
+	7,  // 20: tandem.admin.v1.TopicService.UpdateTopic:input_type -> tandem.admin.v1.UpdateTopicRequest
+	9,  // 21: tandem.admin.v1.TopicService.DeleteTopic:input_type -> tandem.admin.v1.DeleteTopicRequest
+	11, // 22: tandem.admin.v1.TopicService.GetTopicSize:input_type -> tandem.admin.v1.GetTopicSizeRequest
+	2,  // 23: tandem.admin.v1.TopicService.CreateTopic:output_type -> tandem.admin.v1.CreateTopicResponse
+	4,  // 24: tandem.admin.v1.TopicService.GetTopic:output_type -> tandem.admin.v1.GetTopicResponse
+	6,  // 25: tandem.admin.v1.TopicService.ListTopics:output_type -> tandem.admin.v1.ListTopicsResponse
+	8,  // 26: tandem.admin.v1.TopicService.UpdateTopic:output_type -> tandem.admin.v1.UpdateTopicResponse
+	10, // 27: tandem.admin.v1.TopicService.DeleteTopic:output_type -> tandem.admin.v1.DeleteTopicResponse
+	12, // 28: tandem.admin.v1.TopicService.GetTopicSize:output_type -> tandem.admin.v1.GetTopicSizeResponse
+	23, // [23:29] is the sub-list for method output_type
+	17, // [17:23] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_tandem_admin_v1_topic_service_proto_init() }
@@ -1019,6 +1043,7 @@ func file_tandem_admin_v1_topic_service_proto_init() {
 	}
 	file_tandem_admin_v1_failure_proto_init()
 	file_tandem_admin_v1_settings_warning_proto_init()
+	file_tandem_admin_v1_warning_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
