@@ -86,6 +86,12 @@ leaderLease: true
 leadershipTransferWaitTimeout: 1s
 # How many entries a member may lack and still be chosen when the leader hands over its role.
 maxLeadershipTransferWaitIndex: 1000
+# How far a follower may be behind the leader before `peerPushQuota` applies to it.
+peerPushThrottlePoint: 300MiB
+# The most data that a follower beyond `peerPushThrottlePoint` gets in a second, unless a majority
+# needs that follower. It must exceed the rate at which the log grows, or the follower never catches
+# up. 0 turns the limit off.
+peerPushQuota: "0"
 # The largest body of an entry. With 0, the limit is what fits into an entry of 4MiB.
 maxBodySize: "4194228"
 # The most entries in one append.

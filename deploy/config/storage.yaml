@@ -184,6 +184,13 @@ haHousekeepingInterval: 20s
 haTransferBatchSize: 32KiB
 # How far a slave may be behind the master and still count as in sync.
 haSlaveFallbehindMax: 256MiB
+# If true, the master limits the rate to each slave or standby that is at least
+# `haSlaveFallbehindMax` behind. A slave that is needed to confirm sends is not limited. Set it on
+# all nodes.
+haFlowControlEnable: false
+# The most data that a lagging slave gets in a second with `haFlowControlEnable`. It must exceed the
+# rate at which the commit log grows, or the slave never catches up.
+maxHaTransferByteInSecond: 100MiB
 # How long a send waits for slaves to confirm it. After that time it is answered with
 # FLUSH_SLAVE_TIMEOUT.
 slaveTimeout: 5s

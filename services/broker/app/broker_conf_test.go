@@ -43,6 +43,17 @@ func TestBrokerConfIsTranslated(t *testing.T) {
 		has(t, "proxy.listen=:9000", "storage.flushDiskType=ASYNC_FLUSH")
 }
 
+func TestBrokerConfSetsTheQuota(t *testing.T) {
+	l := load(t, "broker.conf", "haFlowControlEnable=true\nmaxHaTransferByteInSecond=20971520")
+	l.has(t, "storage.haFlowControlEnable=true", "storage.maxHaTransferByteInSecond=20MiB")
+	if strings.Contains(l.notes, "haFlowControlEnable") {
+		t.Errorf("notes about a key that is honoured:\n%s", l.notes)
+	}
+	for _, unused := range []string{"0", "-1", "9223372036854775807"} {
+		load(t, "broker.conf", "maxHaTransferByteInSecond="+unused).has(t, "storage.haFlowControlEnable=false")
+	}
+}
+
 func TestBrokerConfAsPeopleWriteIt(t *testing.T) {
 	const without, keeps = "is read without its comment", "keeps its # or quotes"
 	for _, tc := range []struct{ line, want, note string }{

@@ -7,7 +7,8 @@ var sameInStorage = []string{
 	"flushDiskType", "flushCommitLogLeastPages", "mappedFileSizeCommitLog", "mappedFileSizeTimerLog", "maxMessageSize",
 	"defaultTopicQueueNums", "autoCreateTopicEnable", "messageDelayLevel", "enabledAppendPropCRC", "enableLmq",
 	"timerMaxDelaySec", "transactionCheckMax", "messageIndexEnable", "maxHashSlotNum", "maxIndexNum", "slaveReadEnable",
-	"accessMessageInMemoryMaxRatio", "haTransferBatchSize", "haSlaveFallbehindMax",
+	"accessMessageInMemoryMaxRatio", "haTransferBatchSize", "haSlaveFallbehindMax", "haFlowControlEnable",
+	"maxHaTransferByteInSecond",
 }
 
 // millisInStorage are those that broker.conf has in milliseconds, and the storage as durations.

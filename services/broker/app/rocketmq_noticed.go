@@ -96,7 +96,6 @@ var noticeables = []noticeable{
 		"the node with the highest storage.ha.priority is preferred as master",
 	},
 	{"asyncLearner=false", "this node may confirm sends; storage.ha.priority=0 keeps it from being elected"},
-	{"haFlowControlEnable=false", "replication has no rate limit"},
 	{"syncFromLastFile=false", "an empty slave copies the entire log of its master"},
 
 	// Discovery and monitoring.

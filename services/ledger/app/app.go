@@ -153,6 +153,7 @@ func (c *Config) consensus() consensus.Config {
 	}
 	o.TransferTimeout, o.MaxTransferLag = ms(c.LeadershipTransferWaitTimeout), raft.Index(c.MaxLeadershipTransferWaitIndex)
 	o.MaxUncommitted, o.Addresses = raft.Index(c.MaxPendingRequestsNum), c.members
+	o.ThrottlePoint, o.NewQuota = int64(c.PeerPushThrottlePoint), node.PushQuota(int64(c.PeerPushQuota))
 	for i, id := range c.PreferredLeaderIDs {
 		if o.Priority == nil {
 			o.Priority = map[raft.NodeID]int{}

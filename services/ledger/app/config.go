@@ -46,6 +46,9 @@ type Config struct {
 	LeadershipTransferWaitTimeout  time.Duration `yaml:"leadershipTransferWaitTimeout"`
 	MaxLeadershipTransferWaitIndex int           `yaml:"maxLeadershipTransferWaitIndex"`
 
+	PeerPushThrottlePoint service.Size `yaml:"peerPushThrottlePoint"`
+	PeerPushQuota         service.Size `yaml:"peerPushQuota"`
+
 	MaxBodySize           service.Size  `yaml:"maxBodySize"`
 	MaxBatchEntries       int           `yaml:"maxBatchEntries"`
 	MaxBatchSize          service.Size  `yaml:"maxBatchSize"`
@@ -78,7 +81,7 @@ func defaultConfig() *Config {
 		MinElectionTimeout: time.Second, MaxElectionTimeout: 2 * time.Second, HeartBeatTimeInterval: 200 * time.Millisecond,
 		LeaderLease: true, LeadershipTransferWaitTimeout: time.Second, MaxLeadershipTransferWaitIndex: 1000,
 		MaxBatchEntries: 4096, MaxBatchSize: 4 << 20, AppendTimeout: 5 * time.Second, MaxPendingRequestsNum: 128 << 10,
-		IdempotenceWindow: 256 << 10, MaxReplySize: grpcx.DefaultMaxMessage,
+		IdempotenceWindow: 256 << 10, MaxReplySize: grpcx.DefaultMaxMessage, PeerPushThrottlePoint: 300 << 20,
 	}
 }
 
@@ -237,6 +240,8 @@ func (c *Config) checkLimits() error {
 		errdefs.Within("maxBatchEntries", c.MaxBatchEntries, 1, 8192),
 		errdefs.Within("maxPendingRequestsNum", c.MaxPendingRequestsNum, 8192, 1<<24),
 		errdefs.Within("idempotenceWindow", c.IdempotenceWindow, 1, 1<<24),
+		errdefs.Within("peerPushThrottlePoint", c.PeerPushThrottlePoint, 0, 1<<50),
+		errdefs.Within("peerPushQuota", c.PeerPushQuota, 0, 1<<50),
 	)
 	if err != nil {
 		return err

@@ -66,6 +66,8 @@ func TestConfigNamesTheKey(t *testing.T) {
 		"maxBatchSize":                  func(c *Config) { c.MaxBatchSize = 1 << 30 },
 		"maxPendingRequestsNum":         func(c *Config) { c.MaxPendingRequestsNum = 1 },
 		"idempotenceWindow":             func(c *Config) { c.IdempotenceWindow = 0 },
+		"peerPushQuota":                 func(c *Config) { c.PeerPushQuota = -1 },
+		"peerPushThrottlePoint":         func(c *Config) { c.PeerPushThrottlePoint = -1 },
 		"maxReplySize":                  func(c *Config) { c.MaxReplySize = 1 << 20 },
 		"leadershipTransferWaitTimeout": func(c *Config) { c.LeadershipTransferWaitTimeout = 0 },
 		"tls.certFile":                  func(c *Config) { c.TLS.CertFile, c.TLS.KeyFile = "/missing", "/missing" },

@@ -42,6 +42,10 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 		"all entries.",
 	"maxLeadershipTransferWaitIndex": "How many entries a member may lack and still be chosen when the leader " +
 		"hands over its role.",
+	"peerPushThrottlePoint": "How far a follower may be behind the leader before `peerPushQuota` applies to it.",
+	"peerPushQuota": "The most data that a follower beyond `peerPushThrottlePoint` gets in a second, unless a " +
+		"majority needs that follower. It must exceed the rate at which the log grows, or the follower never " +
+		"catches up. 0 turns the limit off.",
 	"maxBodySize":     "The largest body of an entry. With 0, the limit is what fits into an entry of 4MiB.",
 	"maxBatchEntries": "The most entries in one append.",
 	"maxBatchSize":    "The largest total size of the bodies in one append.",

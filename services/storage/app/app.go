@@ -296,7 +296,7 @@ func (a *app) openReplication() error {
 	a.master = replication.NewMaster(replication.MasterOptions{
 		Heartbeat: c.HASendHeartbeatInterval, Housekeeping: c.HAHousekeepingInterval, BatchSize: int(c.HATransferBatchSize),
 		MaxFrame: int(c.HA.FrameSize), MaxSlaves: c.HA.MaxSlaves, LegacySlaves: c.HA.LegacySlaves, LegacyPeers: legacy, LegacyOutside: len(c.HA.Peers) > 0,
-		StartFromLast: c.HA.StartFrom == fromLast, FallBehindMax: int64(c.HASlaveFallbehindMax),
+		StartFromLast: c.HA.StartFrom == fromLast, FallBehindMax: int64(c.HASlaveFallbehindMax), Quota: a.quota(),
 		Congestion: c.HA.CongestionControl, Log: a.env.Logger, Meter: meter, TLS: accept,
 	}, commitlog.Intact{Log: a.log})
 	a.slave = replication.NewSlave(replication.SlaveOptions{
@@ -400,7 +400,7 @@ func (a *app) openRole() error {
 		Repeats: a.repeats, Withdrawn: a.withdrawn, Inspector: a.inspector,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer("store"),
 		Deleted: a.deleted, SlavesAt: a.master.SlavesAt, ExpectsSlaves: a.role.ExpectsSlaves,
-	}, storeLog{a.log, a.queuesLackSpace}, a.master, a.queues, a.topics, a.role)
+	}, storeLog{a.log, a.queuesLackSpace}, replication.ExplicitAcks{Master: a.master}, a.queues, a.topics, a.role)
 	return err
 }
 

@@ -76,14 +76,16 @@ type Config struct {
 	AccessMessageInMemoryMaxRatio int  `yaml:"accessMessageInMemoryMaxRatio"`
 
 	// Replication.
-	HASendHeartbeatInterval time.Duration `yaml:"haSendHeartbeatInterval"`
-	HAHousekeepingInterval  time.Duration `yaml:"haHousekeepingInterval"`
-	HATransferBatchSize     service.Size  `yaml:"haTransferBatchSize"`
-	HASlaveFallbehindMax    service.Size  `yaml:"haSlaveFallbehindMax"`
-	SlaveTimeout            time.Duration `yaml:"slaveTimeout"`
-	ReadyOnlyInSync         bool          `yaml:"readyOnlyInSync"`
-	HA                      HA            `yaml:"ha"`
-	Master                  Upstream      `yaml:"master"`
+	HASendHeartbeatInterval   time.Duration `yaml:"haSendHeartbeatInterval"`
+	HAHousekeepingInterval    time.Duration `yaml:"haHousekeepingInterval"`
+	HATransferBatchSize       service.Size  `yaml:"haTransferBatchSize"`
+	HASlaveFallbehindMax      service.Size  `yaml:"haSlaveFallbehindMax"`
+	HAFlowControlEnable       bool          `yaml:"haFlowControlEnable"`
+	MaxHATransferByteInSecond service.Size  `yaml:"maxHaTransferByteInSecond"`
+	SlaveTimeout              time.Duration `yaml:"slaveTimeout"`
+	ReadyOnlyInSync           bool          `yaml:"readyOnlyInSync"`
+	HA                        HA            `yaml:"ha"`
+	Master                    Upstream      `yaml:"master"`
 	// Only an operator may say so: a slave truncates what does not fit under rollback/; a starting master goes on with its own log
 	// and with the peers that respond. For a single promotion there is `tandemctl promote NODE --force`.
 	AllowDataLoss bool             `yaml:"allowDataLoss"`
@@ -161,9 +163,10 @@ func defaultConfig() *Config {
 		MessageIndexEnable:      indexAuto,
 		HASendHeartbeatInterval: 5 * time.Second, HAHousekeepingInterval: 20 * time.Second,
 		HATransferBatchSize: 32 << 10, HASlaveFallbehindMax: 256 << 20, SlaveTimeout: 5 * time.Second,
-		Retention: Retention{CleanResourceInterval: time.Second},
-		Archive:   defaultArchive(),
-		Delivery:  defaultDelivery(),
+		MaxHATransferByteInSecond: 100 << 20,
+		Retention:                 Retention{CleanResourceInterval: time.Second},
+		Archive:                   defaultArchive(),
+		Delivery:                  defaultDelivery(),
 		HA: HA{
 			Required: 1, StartWait: 3 * time.Second, RollbackKeep: 1 << 30, FrameSize: 256 << 10, MaxSlaves: 16, StartFrom: fromFirst,
 			TLS:             tlsOff,
@@ -289,6 +292,7 @@ func (c *Config) checkFiles() error {
 		errdefs.Within("maxMessageSize", c.MaxMessageSize, 1, 64<<20),
 		errdefs.Within("haTransferBatchSize", c.HATransferBatchSize, 1<<10, 4<<20-12),
 		errdefs.Within("haSlaveFallbehindMax", c.HASlaveFallbehindMax, 1, 1<<50),
+		c.checkQuota(),
 		errdefs.Within("ha.frameSize", c.HA.FrameSize, 1<<10, 4<<20-12),
 		errdefs.Within("ha.rollbackKeep", c.HA.RollbackKeep, 0, 1<<50),
 		errdefs.Within("maxReplySize", cmp.Or(c.MaxReplySize, 1<<20), 1<<20, 1<<30),

@@ -107,6 +107,10 @@ var docs = authz.WithDocs(grpcx.WithTLSDocs(map[string]string{
 		"longer than `haSendHeartbeatInterval`.",
 	"haTransferBatchSize":  "The most data that the master sends to a RocketMQ slave in one frame.",
 	"haSlaveFallbehindMax": "How far a slave may be behind the master and still count as in sync.",
+	"haFlowControlEnable": "If true, the master limits the rate to each slave or standby that is at least " +
+		"`haSlaveFallbehindMax` behind. A slave that is needed to confirm sends is not limited. Set it on all nodes.",
+	"maxHaTransferByteInSecond": "The most data that a lagging slave gets in a second with `haFlowControlEnable`. It " +
+		"must exceed the rate at which the commit log grows, or the slave never catches up.",
 	"slaveTimeout": "How long a send waits for slaves to confirm it. After that time it is answered with " +
 		"FLUSH_SLAVE_TIMEOUT.",
 	"readyOnlyInSync": "If true, a slave reports that it is ready (/readyz) only while it has caught up with the " +

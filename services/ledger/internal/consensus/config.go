@@ -17,7 +17,7 @@ var (
 
 const maxPeers = raft.MaxMembers
 
-// Config of a Core. Every limit but CommitDelay must be positive.
+// Config of a Core. Every limit but CommitDelay and ThrottlePoint must be positive.
 type Config struct {
 	push.Limits
 

@@ -344,6 +344,8 @@ func (fixed) Extent(first, last raft.Index, maxEntries int, maxBytes int64) (cou
 	return count, int64(count) * 100
 }
 
+func (fixed) Distance(first, last raft.Index) int64 { return int64(last-first+1) * 100 }
+
 // BenchmarkLeader is a leader of three: 64 entries proposed, sent, acked by both and committed.
 func BenchmarkLeader(b *testing.B) {
 	none := raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}

@@ -57,6 +57,8 @@
 //	a leader without a quorum steps down         thesis 6.2      after 6 s                         tickLeader
 //	reads by a round of heartbeats, or a lease   thesis 6.4      none: get answers anything (9)    readindex.go
 //	transfer, with a limit to the lag            thesis 3.10     5.4                               transfer.go
+//	a push quota, but not for a follower that a  -               also for that follower            markNeeded
+//	commit or a transfer needs
 //
 // A lease relies on followers that start no election and grant no vote for ElectionMin after a message of the leader. TakeLeadership
 // breaks that, and may arrive late, so a leader that has sent it uses no lease for the rest of its term. A node that starts also

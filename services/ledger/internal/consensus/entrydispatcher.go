@@ -47,6 +47,9 @@ func (c *Core) leaderView() *push.View {
 func (c *Core) dispatch() {
 	v := c.leaderView()
 	v.Delayed = false
+	if c.cfg.NewQuota != nil {
+		c.markNeeded()
+	}
 	for _, d := range c.peers {
 		v.Out = c.out.messages
 		d.Due(v)
@@ -56,7 +59,7 @@ func (c *Core) dispatch() {
 	}
 }
 
-// Delays says that the last Ready has held a COMMIT back, which a Ready after Config.CommitDelay sends.
+// Delays says that the last Ready has held a push back, so that another Ready is due after Config.CommitDelay.
 func (c *Core) Delays() bool { return c.role == Leader && c.view.Delayed }
 
 // onAnswer takes the answers to pushes and heartbeats.

@@ -44,6 +44,11 @@ func (l *memLog) Extent(first, last raft.Index, maxEntries int, maxBytes int64) 
 	return count, bytes
 }
 
+func (l *memLog) Distance(first, last raft.Index) int64 {
+	_, bytes := l.Extent(first, last, int(last-first+1), 1<<62)
+	return bytes
+}
+
 func testConfig(id raft.NodeID, n int) Config {
 	peers := []raft.NodeID{"a", "b", "c", "d", "e"}[:n]
 	c := DefaultConfig(id, peers, rand.NewPCG(1, uint64(id[0])))

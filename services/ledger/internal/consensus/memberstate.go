@@ -17,6 +17,7 @@ type memberState struct {
 
 	founding   bool       // the saved hard state says that this node is the founder
 	leadsSince raft.Ticks // leader
+	commitGoal commitGoal // leader
 
 	contradicts raft.NodeID // leader that has other entries than those committed here; empty: none is known
 
@@ -90,6 +91,7 @@ func (c *Core) becomeLeader() {
 // lead begins a leadership that knows nothing of its followers.
 func (c *Core) lead() {
 	c.leadsSince = c.now
+	c.commitGoal = commitGoal{c.log.Last, c.now}
 	c.drawIdentity()
 	c.role, c.leader, c.contradicts = Leader, c.cfg.ID, "" // the others contradict it from now on
 	c.transferee, c.leaseForfeit, c.spurned = "", false, 0

@@ -56,7 +56,7 @@ func (c *Core) preferBetter() {
 	var best *member
 	most := c.cfg.Priority[c.cfg.ID]
 	for _, d := range c.peers {
-		if p := c.cfg.Priority[d.ID]; p > most && c.canTakeOver(d) {
+		if p := c.cfg.Priority[d.ID]; p > most && !d.HeldBack && c.canTakeOver(d) {
 			best, most = d, p
 		}
 	}

@@ -142,6 +142,20 @@ func (l *Log) Extent(first, last raft.Index, maxEntries int, maxBytes int64) (co
 	return count, end.End() - u.Pos
 }
 
+// Distance returns the bytes from the start of entry first to the end of entry last, with the unused ends of the files
+// between them. It returns 0 if the entries cannot be read now.
+func (l *Log) Distance(first, last raft.Index) int64 {
+	from, ok, err := l.unit(first)
+	if err != nil || !ok {
+		return 0
+	}
+	to, ok, err := l.unit(last)
+	if err != nil || !ok {
+		return 0
+	}
+	return to.End() - from.Pos
+}
+
 // header reads and checks the header of entry i.
 func (l *Log) header(i raft.Index) (entry.Header, error) {
 	u, ok, err := l.unit(i)

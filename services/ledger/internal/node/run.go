@@ -36,7 +36,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) loop(ctx context.Context) error {
 	tick := time.NewTicker(n.o.TickInterval)
 	defer tick.Stop()
-	var delayed <-chan time.Time // nil: no COMMIT is held back
+	var delayed <-chan time.Time // nil: no push is held back
 	for {
 		select {
 		case <-ctx.Done():
@@ -86,7 +86,7 @@ func (n *Node) turn(ctx context.Context) error {
 	if err := n.work(ctx); err != nil {
 		return err
 	}
-	n.spans.EndRound()
+	n.spans.EndRound(n.core)
 	n.report(n.round.calls)
 	return nil
 }

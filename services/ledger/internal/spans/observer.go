@@ -183,7 +183,7 @@ func (o *Observer) Sending(messages []raft.Message) {
 }
 
 // EndRound ends a round of the loop, and with it the spans that have waited for too long.
-func (o *Observer) EndRound() {
+func (o *Observer) EndRound(core *consensus.Core) {
 	if o == nil {
 		return
 	}
@@ -194,6 +194,9 @@ func (o *Observer) EndRound() {
 	o.expireElection(now)
 	for _, p := range o.peers {
 		p.expireRequests(now)
+		if p.returning != nil {
+			p.returning.noteHold(now, core.HoldsBack(p.id))
+		}
 		p.expireReturn(now)
 	}
 	o.forgetRemovedPeers()

@@ -30,13 +30,15 @@ type followerReturn struct {
 	nonce    uint64     // of the follower's process
 	target   raft.Index // the leader's last entry at the beginning
 	matched  raft.Index
-	progress time.Time // when matched grew last
+	progress time.Time // when matched grew last, or the quota held the follower back
 	searches int
 
 	catchUp     trace.Span // nil before the first APPEND
 	first, last raft.Index // of the entries that were sent
 	batches     int
 	bytes       int64
+	held        time.Duration // by the quota
+	heldSince   time.Time     // zero unless the last round has held entries back
 }
 
 func (o *Observer) sendForReturn(out *outgoing) {
@@ -118,6 +120,17 @@ func (p *peer) advanceReturn(matched raft.Index) {
 	}
 }
 
+// noteHold adds up the time in which the quota keeps entries back. That time is no lack of progress.
+func (r *followerReturn) noteHold(now time.Time, holds bool) {
+	if !r.heldSince.IsZero() {
+		r.held += now.Sub(r.heldSince)
+	}
+	r.heldSince = time.Time{}
+	if holds {
+		r.heldSince, r.progress = now, now
+	}
+}
+
 // expireReturn gives up a return without progress. A follower with a full disk or a contradicting log answers COMPARE
 // for ever, and gets only this one trace.
 func (p *peer) expireReturn(now time.Time) {
@@ -135,6 +148,9 @@ func (p *peer) endReturn(err error) {
 	if r.catchUp != nil {
 		r.catchUp.SetAttributes(batchAttributes(r.first, int(r.last-r.first+1), r.bytes)...)
 		r.catchUp.SetAttributes(number(batchesKey, r.batches))
+		if r.held > 0 {
+			r.catchUp.SetAttributes(number(heldKey, r.held.Milliseconds()))
+		}
 		end(r.catchUp, now, err)
 	}
 	end(r.span, now, err)

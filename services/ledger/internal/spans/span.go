@@ -16,6 +16,7 @@ const (
 	nodeKey           = attribute.Key("tandem.node.id")
 	peerKey           = attribute.Key("tandem.peer.id")
 	bytesKey          = attribute.Key("tandem.bytes")
+	heldKey           = attribute.Key("tandem.quota.held_ms")
 	termKey           = attribute.Key("tandem.ledger.term")
 	indexKey          = attribute.Key("tandem.ledger.index")
 	entryTermKey      = attribute.Key("tandem.ledger.entry_term")

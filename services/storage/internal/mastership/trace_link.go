@@ -3,6 +3,7 @@ package mastership
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -80,6 +81,8 @@ func (t *linkTrace) catchUp(args *replication.StreamArgs, target int64) func(con
 	t.begin("connect", tracing.Server(args.Addr)...)
 	from, connected := t.m.log.End(), make(chan time.Time, 1)
 	args.Connected = connected
+	var held atomic.Int64
+	args.HeldBack = func(wait time.Duration) { held.Add(int64(wait)) }
 	return func(ctx context.Context) {
 		var began time.Time
 		select {
@@ -93,6 +96,9 @@ func (t *linkTrace) catchUp(args *replication.StreamArgs, target int64) func(con
 		if target > from {
 			_ = t.m.log.Written().Wait(ctx, target) // If the link ends first, its reason ends the trace.
 			t.steps = append(t.steps, linkStep{"catch up", began, logRange(from, min(t.m.log.End(), target))})
+			if ms := time.Duration(held.Load()).Milliseconds(); ms > 0 {
+				t.describe(attribute.Int64("tandem.quota.held_ms", ms))
+			}
 		}
 		if t.m.log.End() >= target {
 			t.end(ctx, nil)

@@ -18,6 +18,8 @@
 // report set free. Full frames are pipelined, many to one writev. Each slave has its own goroutines and place in the log, so a slow
 // one delays no other; one that takes no byte for the housekeeping interval is closed: it cannot hold a lease for ever.
 //
+// A Quota limits the rate to a slave that is far behind. The storage's docs/QUOTA.md has its rules.
+//
 // Slave receives: whatever part of a body has arrived is appended at once (frames split records anywhere, so a part of a frame
 // is as good as a frame). So nothing but an incomplete header ever waits in the 1 MiB buffer, and a link that dies in the
 // middle of a frame leaves exactly the bytes that came. It waits in the kernel, not in the runtime's poller (link.Take).

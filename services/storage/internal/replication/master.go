@@ -58,6 +58,7 @@ type MasterOptions struct {
 	StartFromLast bool
 	// FallBehindMax is the lag from which a slave is not in sync (haSlaveFallbehindMax, 256 MiB).
 	FallBehindMax int64
+	Quota         Quota
 	// Congestion names the kernel's congestion control for the links; empty: the system's.
 	Congestion string
 	TLS        TLS
@@ -89,6 +90,7 @@ type Master struct {
 	acks    *acks.Tracker
 	pending *link.PendingConns
 	count   masterCounters
+	demand  demand
 
 	mu       sync.Mutex // not held while anything waits or is written
 	open     bool
@@ -103,6 +105,7 @@ func NewMaster(o MasterOptions, src Source) *Master {
 	o = o.withDefaults()
 	m := &Master{
 		o: o, src: src, log: o.Log.With("component", "replication"),
+		demand:   demand{origin: time.Now()},
 		pending:  link.NewPendingConns(maxPending),
 		sessions: make(map[*session]struct{}),
 		grants:   make(map[wire.Token]*grant),

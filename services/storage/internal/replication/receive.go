@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/link"
@@ -29,13 +30,16 @@ type upstream struct {
 	queued int64 // bytes in bodies
 	lead   bool  // byte 0 must be put before the first body
 
+	heldBack func(time.Duration) // see StreamArgs
+	paused   bool                // the last frame was empty
+
 	once sync.Once
 	err  error // why the link ended; read after both goroutines
 }
 
 func newUpstream(s *Slave, conn net.Conn, mark *watermark.Mark, end int64, a StreamArgs) *upstream {
 	u := &upstream{
-		s: s, conn: conn, pos: end, limit: s.o.MaxFrame,
+		s: s, conn: conn, pos: end, limit: s.o.MaxFrame, heldBack: a.HeldBack,
 		in:     link.NewReader(conn, s.o.Housekeeping),
 		buf:    make([]byte, s.o.ReadBuffer),
 		bodies: make([][]byte, 0, 64),
@@ -62,7 +66,7 @@ func (u *upstream) end(reason error) {
 // receive reads bursts: what came of all bodies is appended at once, also a part of one, and then reported.
 func (u *upstream) receive() error {
 	for {
-		n, err := u.in.Read(u.buf[u.have:])
+		n, err := u.read()
 		if err != nil {
 			return err // what came of the body under way is in the log
 		}
@@ -71,6 +75,15 @@ func (u *upstream) receive() error {
 			return err
 		}
 	}
+}
+
+// read waits for more bytes in buf.
+func (u *upstream) read() (int, error) {
+	if u.paused && u.heldBack != nil {
+		began := time.Now()
+		defer func() { u.heldBack(time.Since(began)) }()
+	}
+	return u.in.Read(u.buf[u.have:])
 }
 
 // take handles the first n bytes of buf and leaves only an incomplete header in it.
@@ -115,7 +128,8 @@ func (u *upstream) header(h wire.Header) error {
 		return ErrFrameOffset.With("offset", h.Offset).With("end", u.pos)
 	case wire.OK:
 	}
-	if h.Size == 0 {
+	u.paused = h.Size == 0
+	if u.paused {
 		u.s.count.Heartbeats.Add(1)
 		u.s.lastHeartbeat.Store(u.in.Last().UnixNano())
 		return nil

@@ -31,6 +31,7 @@ type session struct {
 	stalled     bool          // guarded by Master.mu
 
 	out     *link.Sender
+	pacer   *pacer // nil without a quota
 	written *watermark.Mark
 	small   int64        // of write: end of the last small frame
 	awaited atomic.Int64 // report that write waits for, 0: none
@@ -48,6 +49,7 @@ func (s *session) attach(m *Master, conn net.Conn) {
 	s.written = m.src.Written()
 	s.out = link.NewSender(conn, m.src, s.start, s.frame, m.o.Housekeeping, &m.count.Counters)
 	s.out.CopyTo(link.HostOf(conn))
+	s.pacer = newPacer(m.o.Quota.BytesPerSecond, s.frame)
 }
 
 // end closes the session for the first reason given.
@@ -160,6 +162,9 @@ func (s *session) step() error {
 	}
 	if n <= 0 {
 		return s.pause(free)
+	}
+	if s.isLimited(end) {
+		return s.sendWithinQuota(n)
 	}
 	from := s.out.Pos()
 	if err := s.out.Send(n); err != nil {

@@ -77,6 +77,9 @@ type StreamArgs struct {
 	EmptyReport int64
 	// Connected gets the time at which the first report was sent. It must have room for that, or be nil.
 	Connected chan<- time.Time
+	// HeldBack, unless it is nil, is called with the length of each wait that follows an empty frame. While the slave
+	// is behind, these are the waits for the upstream's quota.
+	HeldBack func(time.Duration)
 }
 
 // LinkStatus is the link as the slave sees it.

@@ -39,6 +39,10 @@ type Dispatcher struct {
 	InflightEntries raft.Index // not answered yet
 	InflightBytes   int64
 
+	quota    Quota // nil until it first applies
+	Needed   bool  // The leader may be waiting for this follower, so no quota applies.
+	HeldBack bool  // The last Due has kept entries back because of the quota.
+
 	Commit     raft.Index // as the follower said
 	commitSent raft.Index
 	commitAt   raft.Ticks
@@ -56,7 +60,7 @@ type Dispatcher struct {
 	// Conflicts: the follower has committed entries that this leader does not have.
 	Conflicts bool
 
-	ProgressAt raft.Ticks // when Match moved last, or the follower lacked nothing
+	ProgressAt raft.Ticks // when Match moved last, or the follower lacked nothing or waited for its quota
 	progress   raft.Index // Match at that time
 	Resets     int        // times that it began anew at the leader's first entry
 }

@@ -14,5 +14,7 @@
 // refusal only for the exchange that it belongs to (Seq). While Appends are frequent, the commit index travels with the
 // next one, and a COMMIT is sent only after CommitDelay.
 //
+// A Quota can also limit the rate of APPEND to a follower that is far behind. It delays no other message.
+//
 // What this package does not do: it counts no quorum and moves no commit index; package consensus does, with what Acked says.
 package push

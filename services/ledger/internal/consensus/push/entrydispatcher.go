@@ -14,6 +14,7 @@ func (d *Dispatcher) Due(v *View) {
 	if d.State == Appending && d.Next-1 < v.Log.Base.Index || d.State == Truncating && d.probe.Index < v.Log.Base.Index {
 		d.compare(v.Log.End()) // purged in the meantime
 	}
+	d.HeldBack = false
 	switch d.State {
 	case Comparing, Truncating:
 		d.ask(v)
@@ -42,7 +43,7 @@ func (d *Dispatcher) ask(v *View) {
 	v.send(d, m)
 }
 
-// pushEntries fills the pipeline up to its quotas.
+// pushEntries fills the pipeline up to its limits.
 func (d *Dispatcher) pushEntries(v *View) {
 	end := v.Log.Last
 	if d.NonVoter { // else one that may not stand could have the longest log, and refuse every candidate
@@ -54,9 +55,19 @@ func (d *Dispatcher) pushEntries(v *View) {
 		if entries <= 0 || bytes <= 0 {
 			return
 		}
+		quota := d.quotaInForce(v)
+		if quota != nil {
+			if bytes = min(bytes, quota.Allowance(v.Now)); bytes == 0 {
+				d.HeldBack, v.Delayed = true, true
+				return
+			}
+		}
 		n, size := v.extent(d.Next, min(entries, v.Limits.MaxBatchEntries), min(bytes, v.Limits.MaxBatchBytes))
 		if n <= 0 {
 			return // the log cannot read it now; the next Ready asks again
+		}
+		if quota != nil {
+			quota.Spend(v.Now, size)
 		}
 		last := d.Next + raft.Index(n) - 1
 		before, _ := v.Log.Term(d.Next - 1)
@@ -128,6 +139,9 @@ func (d *Dispatcher) noteAnswer(v *View, m *raft.Message) {
 // HeartbeatAnswered takes the answer to a heartbeat, which also shows that a follower lost its log.
 func (d *Dispatcher) HeartbeatAnswered(v *View, m *raft.Message) {
 	d.noteAnswer(v, m)
+	if d.HeldBack { // The wait after a large entry must not let a purge overtake the follower.
+		d.ProgressAt = v.Now
+	}
 	if m.Round >= d.Round {
 		d.Full = m.Full
 	}

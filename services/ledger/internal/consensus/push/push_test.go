@@ -14,6 +14,8 @@ func (sizes) Extent(first, last raft.Index, maxEntries int, maxBytes int64) (cou
 	return count, int64(count) * 100
 }
 
+func (sizes) Distance(first, last raft.Index) int64 { return int64(last-first+1) * 100 }
+
 // leader holds 0..9 of term 1, 10..19 of term 3 and 20..29 of term 5, the last five not saved yet.
 func leader(t *testing.T) (*Dispatcher, *View) {
 	t.Helper()

@@ -13,6 +13,9 @@ type Limits struct {
 	// CommitDelay is how long a new commit index waits for an Append to carry it, while Appends follow each other that
 	// closely. A COMMIT and its answer cost as much as an Append of one entry. 0: it is sent at once.
 	CommitDelay raft.Ticks
+	// NewQuota makes the quota of a follower that lacks more than ThrottlePoint bytes. If it is nil, there is none.
+	NewQuota      func() Quota
+	ThrottlePoint int64
 }
 
 // Log is what is asked of the entry log, which holds all entries up to the last Advance.
@@ -20,6 +23,8 @@ type Log interface {
 	// Extent returns how many entries from first to last, at most maxEntries, take together at most maxBytes, and the bytes
 	// they take. The first is counted whatever its size.
 	Extent(first, last raft.Index, maxEntries int, maxBytes int64) (count int, bytes int64)
+	// Distance returns the bytes from the start of entry first to the end of entry last, or 0 if it cannot read them now.
+	Distance(first, last raft.Index) int64
 }
 
 // View is the leader as its dispatchers see it, and where they put what they send.
@@ -41,7 +46,7 @@ type View struct {
 	Stable      raft.Index   //
 	Pending     []raft.Entry // entries behind it, which are being saved
 	Out         []raft.Message
-	Delayed     bool   // a COMMIT waits for CommitDelay
+	Delayed     bool   // a COMMIT waits for CommitDelay, or an APPEND for its quota
 	Retries     uint64 // pushes that were not answered in time
 }
 

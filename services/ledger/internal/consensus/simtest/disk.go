@@ -67,6 +67,12 @@ func (d *disk) Extent(first, last raft.Index, maxEntries int, maxBytes int64) (c
 	return count, bytes
 }
 
+// Distance implements push.Log.
+func (d *disk) Distance(first, last raft.Index) int64 {
+	_, bytes := d.Extent(first, last, int(last-first+1), 1<<62)
+	return bytes
+}
+
 func emptyDisk() disk {
 	return disk{base: raft.Mark{Index: raft.NoIndex, Term: raft.NoTerm}, committed: raft.NoIndex}
 }

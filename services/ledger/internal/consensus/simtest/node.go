@@ -76,6 +76,9 @@ func (n *node) config() consensus.Config {
 	if n.w.opts.Seed%7 == 5 {
 		c.CommitDelay = 2 * tickEvery
 	}
+	if n.w.opts.Seed%7 == 4 {
+		c.ThrottlePoint, c.NewQuota = 1000, func() push.Quota { return &quota{paidAt: n.ticks()} }
+	}
 	if n.w.uneven && n.index%2 == 1 {
 		c.ElectionMin, c.ElectionMax, c.LeaseMargin = c.ElectionMin+electMin, c.ElectionMax+electMin, 2*c.LeaseMargin
 	}

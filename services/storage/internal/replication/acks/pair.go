@@ -21,6 +21,9 @@ func (p Pair) InSync() int {
 // InSyncChanged returns a mark that counts the changes of InSync.
 func (p Pair) InSyncChanged() *watermark.Mark { return p.changes }
 
+// Alone reports whether the master confirms puts without its slave.
+func (p Pair) Alone() bool { return p.alone.Load() }
+
 // SetAlone says whether the master confirms puts without its slave.
 func (p Pair) SetAlone(alone bool) {
 	if p.alone.Swap(alone) == alone {

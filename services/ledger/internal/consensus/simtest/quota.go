@@ -1,0 +1,18 @@
+package simtest
+
+import "github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
+
+// quotaPerTick is the rate of the push quota, in bytes.
+const quotaPerTick = 100
+
+// quota is a push.Quota that saves nothing up.
+type quota struct{ paidAt raft.Ticks }
+
+func (q *quota) Allowance(now raft.Ticks) int64 {
+	if now < q.paidAt {
+		return 0
+	}
+	return quotaPerTick * tickEvery
+}
+
+func (q *quota) Spend(now raft.Ticks, bytes int64) { q.paidAt = now + raft.Ticks(bytes/quotaPerTick) }
