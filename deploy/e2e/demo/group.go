@@ -111,10 +111,11 @@ func (g *group) killLeader(ctx context.Context) {
 	g.load.during(ctx, g.id(old)+" is back")
 }
 
-// comeBack starts a node and waits until the leader has it in the state APPEND, without a lag.
+// comeBack starts a node and waits until the leader has it in the state APPEND, without a lag. It prints the
+// pushes that took it there.
 func (g *group) comeBack(ctx context.Context, node string) {
+	began, term := time.Now(), g.term
 	g.cluster.start(node)
-	var seen []string
 	await(ctx, node+": following", func(ctx context.Context) (*ledgerv1.StatusResponse, error) {
 		g.find(ctx, g.term)
 		return g.cluster.ledgerAdmin(g.leader).Status(ctx, &ledgerv1.StatusRequest{})
@@ -123,15 +124,12 @@ func (g *group) comeBack(ctx context.Context, node string) {
 			if f.GetId() != g.id(node) || !f.GetConnected() {
 				continue
 			}
-			if s := ledger.PushStateName(f.GetState()); len(seen) == 0 || seen[len(seen)-1] != s {
-				seen = append(seen, s)
-			}
 			return f.GetState() == ledgerv1.PushState_PUSH_STATE_APPEND && !f.GetLearner() && f.GetLag() < appendsAtATime
 		}
 		return g.leader == node
 	})
-	if len(seen) > 0 {
-		say("%s is back; what %s did about it: %s", g.id(node), g.id(g.leader), strings.Join(seen, ", "))
+	if g.term == term { // An election on a busy machine may have interrupted the return.
+		say("%s is back; %s has pushed: %s", g.id(node), g.id(g.leader), g.pushesOfReturn(ctx, node, began))
 	}
 }
 

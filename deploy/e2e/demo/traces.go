@@ -63,6 +63,35 @@ func (g *group) traceAppend(ctx context.Context) {
 	g.cluster.showTrace(ctx, "Append", g.others(g.leader), "handle APPEND", "handle COMMIT")
 }
 
+// pushesOfReturn lists what the leader has sent to a follower that was started at a time. It reads the trace of the
+// return, because the leader's status shows COMPARE and TRUNCATE for only a moment.
+func (g *group) pushesOfReturn(ctx context.Context, node string, started time.Time) string {
+	trace := await(ctx, "the trace of the return of "+node, func(context.Context) (spantest.Spans, error) {
+		all := g.cluster.spans()
+		for _, s := range all.Named("catch up") {
+			if s.Attributes["tandem.peer.id"] == g.id(node) && s.Start.After(started) {
+				return all.Of(s.Trace), nil
+			}
+		}
+		return nil, nil
+	}, func(trace spantest.Spans) bool { return len(trace) > 0 })
+	slices.SortStableFunc(trace, func(a, b spantest.Span) int { return a.Start.Compare(b.Start) })
+	var pushes []string
+	for _, s := range trace {
+		value := func(key string) string { return s.Attributes["tandem.ledger."+key] }
+		switch s.Name {
+		case "COMPARE":
+			pushes = append(pushes, "COMPARE entry "+value("index"))
+		case "TRUNCATE":
+			pushes = append(pushes, "TRUNCATE after entry "+value("index"))
+		case "catch up":
+			pushes = append(pushes, fmt.Sprintf("APPEND entries %s to %s (batches: %s)",
+				value("first_index"), value("last_index"), value("batches")))
+		}
+	}
+	return strings.Join(pushes, ", ")
+}
+
 // showTrace prints the trace of a call as a tree. It fails unless each replica has added a span of each name.
 func (c *site) showTrace(ctx context.Context, call string, replicas []string, names ...string) {
 	label := func(s spantest.Span) string { return fmt.Sprintf("%s [%s]", s.ShortName(), s.Process) }
