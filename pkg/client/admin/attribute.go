@@ -17,6 +17,11 @@ import (
 var errChanged = errdefs.New(errdefs.FailedPrecondition, "PRECONDITION_FAILED", "the entry was changed").
 	WithRemedy("read it again")
 
+// otherEtag returns errChanged for an entry that lacks the wanted etag.
+func otherEtag[E Entry](have E, want uint64) error {
+	return errChanged.WithMsg("%s was changed", entryTitle(have)).With("have", have.GetEtag()).With("want", want)
+}
+
 // attributeTries bounds the tries of a change of one attribute that other changes overtake.
 const attributeTries = 8
 
@@ -59,7 +64,7 @@ func updateAttribute[E Entry](ctx context.Context, table entries[E], s *step[E],
 		case err != nil:
 			return nil, err
 		case o.Etag != 0 && o.Etag != s.before.GetEtag():
-			return nil, errChanged.With("have", s.before.GetEtag()).With("want", o.Etag)
+			return nil, otherEtag(s.before, o.Etag)
 		default:
 			read := config.Condition{Etag: s.before.GetEtag()}
 			after, err = table.Update(ctx, overAttributes(s.before, s.entry, o), s.fields, false, read)

@@ -32,7 +32,7 @@ func (c *Cluster) MessageAt(
 	case err == nil && stored != nil && m.ID() == id && m.GetOffset() == logOffset:
 		return m, nil
 	case err == nil || class == errdefs.NotFound || class == errdefs.OutOfRange || class == errdefs.InvalidArgument:
-		return Message{}, ErrNoSuchMessage
+		return Message{}, ErrNoSuchMessage.WithMsg("the message %.128q is not at this position", id)
 	}
 	return Message{}, err
 }

@@ -14,7 +14,7 @@ const etagOfNoEntry = 1
 func checkDeletion[E Entry](ctx context.Context, table entries[E], name string, etag uint64) error {
 	before, err := table.Get(ctx, name)
 	if err == nil && etag != 0 && etag != before.GetEtag() {
-		return errChanged
+		return otherEtag(before, etag)
 	}
 	return err
 }

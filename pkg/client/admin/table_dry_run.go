@@ -44,7 +44,7 @@ func (d dryEntries[E]) Create(ctx context.Context, e E, _ *config.Version) (E, e
 	}
 	switch _, err := d.Get(ctx, e.GetName()); {
 	case err == nil:
-		return nil, errExists
+		return nil, errExists.WithMsg("%s exists already", entryTitle(e))
 	case errdefs.ClassOf(err) != errdefs.NotFound:
 		return nil, err
 	}

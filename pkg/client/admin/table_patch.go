@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -41,8 +42,15 @@ func (t Table[E]) Add(ctx context.Context, e E, o ChangeOptions) (Changed[E], er
 
 // Patch is Update with warnings about the settings. An empty mask names the fields that are set. The path `attributes`
 // sets the entry's attributes and keeps the others, and `attributes.NAME` sets one, or removes it if the entry lacks
-// it. ChangeOptions.OnlyAttribute is not used.
+// it. The path `*` replaces all settings: unset fields get their defaults, and ChangeOptions.ReplaceAttributes applies.
+// ChangeOptions.OnlyAttribute is not used.
 func (t Table[E]) Patch(ctx context.Context, e E, mask []string, o ChangeOptions) (Changed[E], error) {
+	replacesAll := slices.Contains(mask, "*")
+	if replacesAll {
+		settable, _ := settableFields(e)
+		mask = slices.DeleteFunc(append(settable, mask...), func(path string) bool { return path == "*" })
+		e, o.ReplaceAttributes = t.made(e), true
+	}
 	p, err := patchOf(e, mask, o.ReplaceAttributes)
 	if err != nil {
 		return Changed[E]{}, err
@@ -53,7 +61,18 @@ func (t Table[E]) Patch(ctx context.Context, e E, mask []string, o ChangeOptions
 	}
 	o.OnlyAttribute, o.keptAttributes = strings.Join(p.attributes, ","), strings.Join(p.kept, ",")
 	changes, err := t.Update(ctx, p.entry, p.fields, o)
+	if replacesAll { // The caller has not chosen the fields, so only those that change deserve a warning.
+		p.fields = slices.DeleteFunc(p.fields, func(field string) bool { return t.isUnchanged(field, changes) })
+	}
 	return Changed[E]{changes, t.warnings(ctx, p, changes)}, err
+}
+
+// isUnchanged reports whether a field has kept its value in all broker groups, or has its default in a new entry.
+func (t Table[E]) isUnchanged(field string, changes []In[Change[E]]) bool {
+	return field != attributesField && !slices.ContainsFunc(changes, func(c In[Change[E]]) bool {
+		before := t.made(c.Value.Before)
+		return !proto.Equal(before, merged(before, c.Value.After, []string{field}))
+	})
 }
 
 // patch is a change in the terms of the nodes, whose masks cannot name single attributes.
@@ -133,6 +152,14 @@ func attributesOf[E Entry](e E) map[string]string {
 	}
 	g, _ := any(e).(*config.Group)
 	return g.GetAttributes()
+}
+
+// entryTitle names an entry and its kind in an error.
+func entryTitle[E Entry](e E) string {
+	if _, ok := any(e).(*config.Topic); ok {
+		return fmt.Sprintf("the topic %q", e.GetName())
+	}
+	return fmt.Sprintf("the consumer group %q", e.GetName())
 }
 
 // requestField returns the name that a field of an entry has in requests.

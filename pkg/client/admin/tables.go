@@ -326,7 +326,7 @@ func (t Table[E]) save(ctx context.Context, s *step[E], o ChangeOptions) (E, err
 		return e, err
 	}
 	if e, err = t.of(c).Get(ctx, s.entry.GetName()); err == nil && !t.same(e, s.entry) {
-		return nil, ErrExistsOtherwise
+		return nil, ErrExistsOtherwise.WithMsg("%s exists with other settings", entryTitle(e))
 	}
 	return e, err
 }

@@ -30,7 +30,8 @@ func (c *Cluster) spareRetiring(ctx context.Context, steps []*step[*config.Topic
 		switch {
 		case !s.chosen || s.err != nil || !matters || !s.broker.isRetiring(ctx):
 		case alone:
-			return ErrBrokerRetiring.With("broker", s.broker.Name)
+			return ErrBrokerRetiring.With("broker", s.broker.Name).
+				WithMsg("the broker group %s is being retired, and takes no more sends", s.broker.Name)
 		case creates:
 			s.chosen = false
 		default:

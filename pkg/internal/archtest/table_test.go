@@ -241,7 +241,7 @@ func table() map[string]string {
 		"services/tandemctl/internal/playground": "grpcx/authz rights client/admin/diagnosis human client client/config client/ledger durable spawn vfs gen",
 		"services/tandemctl/internal/aclimport":  "rights rocketmq rocketmq/remoting",
 		"services/tandemctl/internal/contexts":   "client/admin nearest durable vfs",
-		"services/tandemctl/internal/console":    "operation traces rights client client/admin client/admin/diagnosis client/config client/ledger human rocketmq backoff version gen",
+		"services/tandemctl/internal/console":    "operation traces rights client client/admin client/admin/diagnosis client/config client/ledger human rocketmq backoff version gen services/internal/adminapi",
 		"services/tandemctl/internal/operation":  "client client/admin client/config human rocketmq gen services/internal/litehome",
 		"services/tandemctl/internal/traces":     "tracing",
 		"services/tandemctl/internal/reference":  "",

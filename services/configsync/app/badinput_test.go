@@ -186,7 +186,7 @@ func TestUpdates(t *testing.T) {
 		t.Errorf("%v, %v", up, err)
 	}
 	_, refusal := m.topics().DeleteTopic(ctx, &configsyncv1.DeleteTopicRequest{Name: "TopicU", IfEtag: got.GetTopic().GetEtag()})
-	if !strings.Contains(fmt.Sprint(refusal), "etag: the entry or the table was changed") {
+	if !strings.Contains(fmt.Sprint(refusal), `etag: the topic "TopicU" was changed`) {
 		t.Errorf("deleted with an old etag: %v", refusal)
 	}
 	for i := range 25 {

@@ -86,14 +86,36 @@ func (s accountService) UpdateAccount(
 	c.Change = &configsyncv1.RightsChange_Update{Update: update}
 	invalid := cmp.Or(checkAccountName("account.name", c.GetAccount()), err)
 	changed, err := s.change(ctx, c, req.GetValidateOnly(), invalid)
-	return &adminv1.UpdateAccountResponse{Changed: changed}, err
+	if err != nil {
+		return nil, err
+	}
+	kept := s.keptRules(ctx, req.GetAccount(), req.GetUpdateMask().GetPaths())
+	return &adminv1.UpdateAccountResponse{Changed: changed, Warnings: kept}, nil
+}
+
+// expandAccountMask returns the paths of a mask, in which no path means all fields that are set, and `*` all fields.
+func expandAccountMask(a *config.Account, mask []string) []string {
+	paths := slices.DeleteFunc(slices.Clone(mask), func(path string) bool { return path == "*" })
+	for path, isSet := range map[string]bool{
+		"super":               a.GetSuper(),
+		"disabled":            a.GetDisabled(),
+		"certificate_names":   len(a.GetCertificateNames()) > 0,
+		"quota.send_messages": a.GetQuota().GetSendMessages() != 0,
+		"quota.send_bytes":    a.GetQuota().GetSendBytes() != 0,
+		"quota.receive_bytes": a.GetQuota().GetReceiveBytes() != 0,
+	} {
+		if len(mask) == 0 && isSet || slices.Contains(mask, "*") {
+			paths = append(paths, path)
+		}
+	}
+	return paths
 }
 
 func accountUpdateOf(a *config.Account, paths []string) (*configsyncv1.UpdateAccount, error) {
 	const remedy = "name super, disabled, certificate_names, quota or a field of quota; " +
 		"GrantRights, RevokeRights and RotateSecret change the rest"
-	if len(paths) == 0 {
-		return nil, errdefs.Invalid("update_mask", "is empty").WithRemedy(remedy)
+	if paths = expandAccountMask(a, paths); len(paths) == 0 {
+		return nil, errdefs.Invalid("update_mask", "names nothing to change").WithRemedy(remedy)
 	}
 	u, quota := &configsyncv1.UpdateAccount{}, a.GetQuota()
 	messages, sent, received := quota.GetSendMessages(), quota.GetSendBytes(), quota.GetReceiveBytes()
@@ -157,7 +179,11 @@ func (s accountService) DeleteAccount(
 	c.Change = &configsyncv1.RightsChange_Delete{Delete: &configsyncv1.DeleteAccount{}}
 	invalid := checkAccountName("name", c.GetAccount())
 	changed, err := s.change(ctx, c, req.GetValidateOnly(), invalid)
-	return &adminv1.DeleteAccountResponse{Changed: changed}, err
+	out := &adminv1.DeleteAccountResponse{Changed: changed}
+	if !changed {
+		out.Warnings = warning(warnNoAccount, "name", "there is no account %q", req.GetName())
+	}
+	return out, err
 }
 
 // GrantRights implements AccountService.
@@ -179,8 +205,14 @@ func (s accountService) RevokeRights(
 	c := &config.RightsChange{Account: req.GetName()}
 	c.Change = &configsyncv1.RightsChange_Revoke{Revoke: rules}
 	invalid := cmp.Or(checkAccountName("name", c.GetAccount()), checkRulesComplete(req.GetRules()))
+	before := s.storedAccount(ctx, req.GetName())
 	changed, err := s.change(ctx, c, req.GetValidateOnly(), invalid)
-	return &adminv1.RevokeRightsResponse{Changed: changed}, err
+	if err != nil {
+		return nil, err
+	}
+	return &adminv1.RevokeRightsResponse{
+		Changed: changed, Warnings: revocationWarnings(req.GetName(), before, req.GetRules(), changed),
+	}, nil
 }
 
 // checkRulesComplete refuses empty fields, which the nodes read as "all" in a revocation.

@@ -32,10 +32,21 @@ func serveAccounts[R proto.Message](
 		}
 		response, err := handle(ctx, accounts)
 		if err != nil {
-			return none, err // Nothing is achieved in part.
+			return none, withAccountName(err) // Nothing is achieved in part.
 		}
 		return response, nil
 	})
+}
+
+// withAccountName puts the account's name into the text of an error, because a status shows no metadata in its text.
+func withAccountName(err error) error {
+	switch e := errdefs.As(err); errdefs.ReasonOf(err) {
+	case rights.ErrNoAccount.Reason:
+		return e.WithMsg("there is no account %.255q", e.Meta["account"])
+	case rights.ErrAccountExists.Reason:
+		return e.WithMsg("the account %q exists already", e.Meta["account"])
+	}
+	return err
 }
 
 func findAccount(ctx context.Context, r *config.Rights, name string) (*config.Account, error) {

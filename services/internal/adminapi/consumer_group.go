@@ -63,9 +63,8 @@ func (s consumerGroupService) UpdateConsumerGroup(
 		o.ReplaceAttributes = req.GetReplaceAttributes()
 		done, err := c.GroupTable().Patch(ctx, req.GetGroup(), req.GetUpdateMask().GetPaths(), o)
 		before, after := beforeAndAfter(done)
-		return &response{
-			Group: clusterGroup(after), Previous: clusterGroup(before), Warnings: settingsWarnings(done.Warnings),
-		}, err
+		warned := append(staleEtag(req.GetGroup(), o.Etag, before, after), settingsWarnings(done.Warnings)...)
+		return &response{Group: clusterGroup(after), Previous: clusterGroup(before), Warnings: warned}, err
 	})
 }
 
@@ -76,6 +75,9 @@ func (s consumerGroupService) DeleteConsumerGroup(
 	type response = adminv1.DeleteConsumerGroupResponse
 	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
 		brokers, err := deleteEntry(ctx, c.GroupTable(), req.GetName(), req, req.GetRemoveOffsets())
+		if err == nil && len(brokers) == 0 {
+			return &response{Warnings: warning(warnNoGroup, "name", "%s", absence(c, "consumer group", req.GetName()))}, nil
+		}
 		return &response{Brokers: brokers}, err
 	})
 }

@@ -36,6 +36,9 @@ func (s messageService) CountDeadLetters(
 		}
 		rows, err := c.CountDeadLetters(ctx, req.GetGroup())
 		out := &response{}
+		if err == nil && len(rows) == 0 {
+			out.Warnings = unknownGroup(ctx, c, req.GetGroup(), "")
+		}
 		if out.Missing, err = missingOf(err); err != nil {
 			return nil, err
 		}
@@ -117,6 +120,8 @@ func (s messageService) ResendDeadLetters(
 				return err
 			}
 		}
-		return cmp.Or(err, stream.Send(resendResponseOf(result)))
+		last := resendResponseOf(result)
+		last.Warnings = ResendWarnings(ctx, c, q.Group, result)
+		return cmp.Or(err, stream.Send(last))
 	})
 }

@@ -121,6 +121,9 @@ func (s offsetService) ListMembers(
 		}
 		m, err := c.Members(ctx, req.GetGroup())
 		out := &response{}
+		if err == nil && m.Count == 0 {
+			out.Warnings = unknownGroup(ctx, c, req.GetGroup(), "")
+		}
 		if out.Missing, err = missingOf(err); err != nil {
 			return nil, err
 		}

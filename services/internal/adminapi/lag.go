@@ -86,6 +86,9 @@ func (s offsetService) ListLag(ctx context.Context, req *adminv1.ListLagRequest)
 				return lagOfPlace(view, place, rows)
 			})
 		}
+		if err == nil && len(out.GetLags()) == 0 {
+			out.Warnings = emptyLagWarnings(ctx, c, f)
+		}
 		if out.Missing, err = missingOf(err); err != nil {
 			return nil, err
 		}

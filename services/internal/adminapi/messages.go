@@ -33,6 +33,9 @@ func (s messageService) FindMessages(
 		}
 		found, more, err := c.FindMessagePage(ctx, search, p.ofMessages())
 		out := &response{}
+		if err == nil && len(found) == 0 {
+			out.Warnings = unknownTopic(ctx, c, "topic", req.GetTopic())
+		}
 		if out.Missing, err = missingOf(err); err != nil {
 			return nil, err
 		}

@@ -2,7 +2,9 @@ package adminapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
@@ -36,6 +38,9 @@ func (s offsetService) ListConsumerOffsets(
 			return &offset{Broker: rows[0].Broker, Queue: rows[0].Value}
 		})
 		out := &response{}
+		if err == nil && len(all) == 0 {
+			out.Warnings = emptyLagWarnings(ctx, c, f)
+		}
 		if out.Missing, err = missingOf(err); err != nil {
 			return nil, err
 		}
@@ -53,6 +58,7 @@ func (s offsetService) CommitOffset(
 ) (*adminv1.CommitOffsetResponse, error) {
 	type response = adminv1.CommitOffsetResponse
 	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
+		warned := unknownNames(ctx, c, req.GetGroup(), req.GetTopic())
 		held, err := c.Commit(ctx, &config.Offset{
 			Group: req.GetGroup(), Topic: req.GetTopic(), QueueId: req.GetQueueId(), Offset: req.GetOffset(),
 		}, admin.CommitOptions{Durable: req.GetDurable(), DryRun: req.GetValidateOnly()})
@@ -62,7 +68,7 @@ func (s offsetService) CommitOffset(
 		if err != nil {
 			return nil, err
 		}
-		return &response{Offset: held}, nil
+		return &response{Offset: held, Warnings: warned}, nil
 	})
 }
 
@@ -76,11 +82,11 @@ func (s offsetService) ResetOffsets(
 		if err := admin.LimitToLiteTopic(reset, req.GetLiteTopic()); err != nil {
 			return nil, err
 		}
+		out := &response{Warnings: ResetWarnings(ctx, c, reset)}
 		done, err := c.Reset(ctx, reset)
 		if err != nil && len(done) == 0 {
-			return nil, err
+			return nil, blameUnknownTopic(err, out.GetWarnings())
 		}
-		out := &response{}
 		for _, d := range done {
 			out.Results = append(out.Results, &adminv1.ResetOffsetsResponse_Result{
 				Broker: d.Broker, Offsets: d.Value.Offsets, UnconfirmedPeers: d.Value.Lacking,
@@ -88,6 +94,19 @@ func (s offsetService) ResetOffsets(
 		}
 		return out, err
 	})
+}
+
+// blameUnknownTopic corrects the nodes' advice to name a queue, as one node cannot know that the cluster lacks a topic.
+func blameUnknownTopic(err error, found warnings) error {
+	i := slices.IndexFunc(found, func(w *adminv1.Warning) bool { return w.GetCode() == warnNoTopic })
+	if partial, ok := errors.AsType[*admin.PartialError](err); ok && i >= 0 {
+		for _, f := range partial.Failed {
+			if errdefs.ClassOf(f.Err) == errdefs.NotFound {
+				f.Err = errdefs.As(f.Err).WithRemedy("%s", found[i].GetMessage())
+			}
+		}
+	}
+	return err
 }
 
 func resetRequestOf(req *adminv1.ResetOffsetsRequest) *config.ResetRequest {

@@ -63,9 +63,8 @@ func (s topicService) UpdateTopic(
 		o.ReplaceAttributes, o.Force = req.GetReplaceAttributes(), req.GetForce()
 		done, err := c.TopicTable().Patch(ctx, req.GetTopic(), req.GetUpdateMask().GetPaths(), o)
 		before, after := beforeAndAfter(done)
-		return &response{
-			Topic: clusterTopic(after), Previous: clusterTopic(before), Warnings: settingsWarnings(done.Warnings),
-		}, err
+		warned := append(staleEtag(req.GetTopic(), o.Etag, before, after), settingsWarnings(done.Warnings)...)
+		return &response{Topic: clusterTopic(after), Previous: clusterTopic(before), Warnings: warned}, err
 	})
 }
 
@@ -76,6 +75,9 @@ func (s topicService) DeleteTopic(
 	type response = adminv1.DeleteTopicResponse
 	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
 		brokers, err := deleteEntry(ctx, c.TopicTable(), req.GetName(), req, false)
+		if err == nil && len(brokers) == 0 {
+			return &response{Warnings: warning(warnNoTopic, "name", "%s", absence(c, "topic", req.GetName()))}, nil
+		}
 		return &response{Brokers: brokers}, err
 	})
 }
@@ -87,7 +89,11 @@ func (s topicService) GetTopicSize(
 	type response = adminv1.GetTopicSizeResponse
 	return serve(ctx, s.Server, req.GetBroker(), func(ctx context.Context, c *admin.Cluster) (*response, error) {
 		size, err := c.TopicSize(ctx, req.GetName())
-		missing, err := missingOf(err)
-		return &response{Messages: size.Messages, LiteTopics: size.LiteTopics, Missing: missing}, err
+		out := &response{Messages: size.Messages, LiteTopics: size.LiteTopics}
+		if err == nil {
+			out.Warnings = unknownTopic(ctx, c, "name", req.GetName())
+		}
+		out.Missing, err = missingOf(err)
+		return out, err
 	})
 }

@@ -18,7 +18,7 @@ func TestAccountsThroughTheAdminAPI(t *testing.T) {
 		t.Helper()
 		admin.adminSays(method, request+" validate_only:true", "changed")
 		admin.adminSays(method, request, "changed")
-		if again := admin.adminSays(method, request); again != "" {
+		if again := admin.adminSays(method, request); strings.Contains(again, "changed") {
 			t.Errorf("a repeated %s says %s", method, again)
 		}
 		r.may() // It waits for the proxy's accounts without a limit, whereas the call gives up on a stalled machine.

@@ -92,8 +92,6 @@ func (ld resender) Consumers(name string) *resend.Consumers {
 		r.Sharing = true
 	case r.Offsets[rocketmq.RetryPrefix+name]:
 		r.Classic = true
-	case ld.committers.last(name) > 0:
-		r.Refusal = "its consumers commit offsets by themselves"
 	}
 	return r
 }

@@ -88,9 +88,9 @@ func (m *Marks) DeleteGroup(ctx context.Context, name string, c registry.Conditi
 	case mark.Validate() != nil, len(own) == 0 && (!hadEntry || len(m.retryTopics(name)) == 0):
 		return err
 	case !hadEntry && m.marked(name):
-		return registry.ErrNotFound.With("key", name).With("offsets", "deleted")
+		return registry.NotFound(entry.Groups, name).With("key", name).With("offsets", "deleted")
 	case !hadEntry && c.Etag != nil:
-		return registry.ErrNotFound.With("key", name).With("offsets", "used")
+		return registry.NotFound(entry.Groups, name).With("key", name).With("offsets", "used")
 	}
 	return m.set(ctx, mark)
 }

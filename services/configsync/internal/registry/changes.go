@@ -26,11 +26,11 @@ func (c Condition) check(t *table.Table, key string) error {
 	e, exists := t.Get(key)
 	switch {
 	case c.Create && exists:
-		return ErrExists.With("key", key)
+		return ErrExists.WithMsg("the %s %q exists already", nounOf(t.Kind()), key).With("key", key)
 	case (c.Update || c.Etag != nil) && !exists:
-		return ErrNotFound.With("key", key)
+		return NotFound(t.Kind(), key).With("key", key)
 	case c.Etag != nil && *c.Etag != t.Etag(e):
-		return ErrPrecondition.WithField("etag").With("key", key)
+		return OtherEtag(t.Kind(), key).WithField("etag").With("key", key)
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func (r *Registry) NoteElsewhere(
 		have, _ := e.Get(name)
 		old, ok := have.Value.(*entry.TopicConfig)
 		if !ok {
-			return ErrNotFound.With("key", name)
+			return NotFound(entry.Topics, name).With("key", name)
 		}
 		next, err := old.WithElsewhere(notes, displaced)
 		if err != nil {

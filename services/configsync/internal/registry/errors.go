@@ -1,6 +1,9 @@
 package registry
 
-import "github.com/tandemlog/tandem/pkg/errdefs"
+import (
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
 
 // Errors of the registry.
 var (
@@ -18,3 +21,20 @@ var (
 	// ErrClosed: the registry was closed.
 	ErrClosed = errdefs.New(errdefs.Unavailable, "REGISTRY_CLOSED", "the registry is closed")
 )
+
+// NotFound returns ErrNotFound for a topic or a consumer group.
+func NotFound(kind entry.Kind, name string) *errdefs.Error {
+	return ErrNotFound.WithMsg("there is no %s %.255q", nounOf(kind), name)
+}
+
+// OtherEtag returns ErrPrecondition for a topic or a consumer group.
+func OtherEtag(kind entry.Kind, name string) *errdefs.Error {
+	return ErrPrecondition.WithMsg("the %s %q was changed", nounOf(kind), name)
+}
+
+func nounOf(kind entry.Kind) string {
+	if kind == entry.Topics {
+		return "topic"
+	}
+	return "consumer group"
+}

@@ -37,7 +37,7 @@ type Consumers struct {
 }
 
 // plan makes the copy of a dead letter, or refuses that dead letter. An error concerns all dead letters of the group.
-func (c *Consumers) plan(who *authz.Caller, r *letter, m *storagev1.StoredMessage, queue int32) error {
+func (c Consumers) plan(who *authz.Caller, r *letter, m *storagev1.StoredMessage, queue int32) error {
 	props := m.GetMessage().GetProperties()
 	origin := cmp.Or(props[rocketmq.PropertyDeadTopic], props[rocketmq.PropertyRetryTopic])
 	if origin == "" && len(c.Topics) == 1 {
@@ -46,10 +46,11 @@ func (c *Consumers) plan(who *authz.Caller, r *letter, m *storagev1.StoredMessag
 	if origin == "" && len(c.Topics) == 0 {
 		origin = c.LiteParent
 	}
-	// Only the dead letters of sharing members have rocketmq.PropertyDeadTopic.
-	if !c.Classic && !c.Sharing && (c.Refusal != "" || props[rocketmq.PropertyDeadTopic] == "") {
-		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", c.Group,
-			cmp.Or(c.Refusal, "it has no members, and none that it had is known to read one"))
+	if c.Refusal != "" {
+		return errNoRetryTopic.WithMsg("the group %s reads no retry topic: %s", c.Group, c.Refusal)
+	}
+	if !c.Classic && !c.Sharing { // No member is known. Only the dead letters of sharing members have this property.
+		c.Classic = props[rocketmq.PropertyDeadTopic] == ""
 	}
 	r.Topic = receipt.Retry.Topic(c.Group, origin)
 	if c.Classic {
@@ -87,7 +88,7 @@ func (c *Consumers) plan(who *authz.Caller, r *letter, m *storagev1.StoredMessag
 }
 
 // keepPriority gives a copy the queue of its priority, as a retry has. Classic consumers know no priorities.
-func (c *Consumers) keepPriority(r *letter, origin string) {
+func (c Consumers) keepPriority(r *letter, origin string) {
 	t := c.TopicTable.Topic(origin)
 	priority, ok := rocketmq.ParsePriority(r.copy.GetProperties()[rocketmq.PropertyPriority])
 	if ok && !c.Classic && t != nil && rocketmq.TopicType(t.Attributes) == rocketmq.TypePriority {
@@ -97,7 +98,7 @@ func (c *Consumers) keepPriority(r *letter, origin string) {
 
 // otherReader returns another group that would get a retry of a topic, or "". The classic consumers of the group a_b
 // have the same retry topic as the sharing members of the group a in the topic b.
-func (c *Consumers) otherReader(origin string) string {
+func (c Consumers) otherReader(origin string) string {
 	other, topic := c.Group+"_"+origin, receipt.Retry.Topic(c.Group, origin)
 	if c.Classic {
 		var fits bool

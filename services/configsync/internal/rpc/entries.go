@@ -171,7 +171,7 @@ func (s *entries[C, M]) get(ctx context.Context, name string) (table.Entry, *con
 		}
 	}
 	if !ok {
-		return e, nil, registry.ErrNotFound.With(s.what, name).WithField("name")
+		return e, nil, registry.NotFound(s.kind, name).With(s.what, name).WithField("name")
 	}
 	return e, wire.Version(t.Version()), nil
 }
@@ -203,18 +203,18 @@ func (s *entries[C, M]) rewrite(ctx context.Context, m M, paths []string, allowM
 		t := s.snapshot(s.kind)
 		old, exists := t.Get(m.GetName())
 		if !exists && !allowMissing {
-			return table.Entry{}, registry.ErrNotFound.With(s.what, m.GetName()).WithField(s.what + ".name")
+			return table.Entry{}, registry.NotFound(s.kind, m.GetName()).With(s.what, m.GetName()).WithField(s.what + ".name")
 		}
 		c := asked
 		if exists {
 			etag := t.Etag(old)
 			if asked.Etag != nil && *asked.Etag != etag {
-				return table.Entry{}, registry.ErrPrecondition.With("have", etag).With("want", *asked.Etag)
+				return table.Entry{}, registry.OtherEtag(s.kind, m.GetName()).With("have", etag).With("want", *asked.Etag)
 			}
 			c.Update, c.Etag = true, &etag
 		} else {
 			if asked.Etag != nil {
-				return table.Entry{}, registry.ErrNotFound
+				return table.Entry{}, registry.NotFound(s.kind, m.GetName())
 			}
 			if err := authz.From(ctx).Check(rights.Create, s.resource(m.GetName())); err != nil {
 				return table.Entry{}, err

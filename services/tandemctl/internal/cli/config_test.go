@@ -116,6 +116,7 @@ func TestOffset(t *testing.T) {
 	g := configtest.Start(t, 2)
 	configCtl(t, g, "", "offset", "list").want(t, exitOK, "", "no offsets there\n")
 	g.SetEnd("orders", 0, 100)
+	configCtl(t, g, "", "topic", "create", "orders")
 	commit := []string{"offset", "commit", "--group", "billing", "--topic", "orders", "--queue"}
 	configCtl(t, g, "", append(commit, "0", "--offset", "40", "--durable")...).want(t, exitOK, "orders@billing, queue 0 is at 40\n", "")
 	configCtl(t, g, "", append(commit, "0", "--offset", "30")...).want(t, exitOK, "orders@billing, queue 0 stays at 40, which is higher\n",
@@ -144,6 +145,7 @@ func TestOffsetReset(t *testing.T) {
 	key := configtest.Key{Group: "g", Topic: "t"}
 	g.SetEnd("t", 0, 100)
 	g.SetOffset(key, 40, 0)
+	configCtl(t, g, "", "topic", "create", "t")
 	reset := []string{"offset", "reset", "--group", "g", "--topic", "t"}
 	const toFirst = "QUEUE  FROM  TO  CHANGE\n0      40    0   -40\n"
 	configCtl(t, g, "", append(reset, "--to", "first", "--dry-run")...).want(t, exitOK, toFirst, "")

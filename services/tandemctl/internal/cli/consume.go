@@ -224,6 +224,7 @@ func (a *app) members(ctx context.Context, api *adminAPI, group string) error {
 	type report = adminv1.ListMembersResponse_Report
 	resp, failed := mergedPages(ctx, api, adminv1.NewOffsetServiceClient(api).ListMembers,
 		&adminv1.ListMembersRequest{Broker: a.broker, Group: group, IncludeReports: true})
+	a.showWarnings(resp.GetWarnings())
 	var reports []*report
 	for _, part := range resp.GetReports() { // Each page has a part of each report.
 		if i := slices.IndexFunc(reports, func(r *report) bool { return r.GetBroker() == part.GetBroker() }); i >= 0 {

@@ -33,13 +33,13 @@ func TestDeletions(t *testing.T) {
 	s.run("offset lag", exitOK, "mistyped")
 	s.run("group delete mistyped --yes", exitOK)
 	s.lacks(s.run("offset lag", exitOK), "mistyped")
-	s.run("group delete mistyped --yes", exitFailed, "no such entry")
+	s.run("group delete mistyped --yes", exitFailed, "there is no consumer group")
 	if len(offsets("mistyped")) != 1 {
 		t.Error("a plain deletion has removed the offsets")
 	}
 	for _, group := range []string{"mistyped", "billing"} {
 		s.run("group delete --yes --remove-offsets "+group, exitOK)
-		s.run("group delete --yes --remove-offsets "+group, exitFailed, "no such entry")
+		s.run("group delete --yes --remove-offsets "+group, exitFailed, "there is no consumer group")
 		if left := offsets(group); left != nil {
 			t.Errorf("%s keeps the offsets %v", group, left)
 		}

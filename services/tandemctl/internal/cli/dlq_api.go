@@ -119,13 +119,13 @@ func (api deadLetterAPI) withWholeBody(ctx context.Context, d *adminv1.DeadLette
 // resend returns the last totals, also with an error.
 func (api deadLetterAPI) resend(
 	ctx context.Context, q admin.DeadLetterQuery, o admin.ResendOptions,
-) (result admin.ResendResult, _ error) {
+) (result admin.ResendResult, warnings []*adminv1.Warning, _ error) {
 	req := &adminv1.ResendDeadLettersRequest{
 		Broker: api.broker, Group: q.Group, Filter: deadLetterFilter(q), Again: o.Again, ValidateOnly: o.DryRun,
 	}
 	err := eachResponse(ctx, api.service.ResendDeadLetters, req, func(resp *adminv1.ResendDeadLettersResponse) error {
-		result = adminapi.ResendResultFrom(resp)
+		result, warnings = adminapi.ResendResultFrom(resp), resp.GetWarnings()
 		return nil
 	})
-	return result, err
+	return result, warnings, err
 }

@@ -142,7 +142,7 @@ func (s *stage) messageAnswers(api deadLetterAPI, stored []*adminv1.Message) map
 			letters, _, err := api.newest(ctx, q, 10)
 			note(fmt.Sprint("list ", group, ids), letters, err)
 		}
-		result, err := api.resend(ctx, admin.DeadLetterQuery{Group: group}, admin.ResendOptions{DryRun: true})
+		result, _, err := api.resend(ctx, admin.DeadLetterQuery{Group: group}, admin.ResendOptions{DryRun: true})
 		note("resend "+group, result, err)
 	}
 	return answers

@@ -80,7 +80,7 @@ func (a *app) dlqResendCommand() *cobra.Command {
 			"gets all its attempts anew, and keeps its id, body, tag, keys and properties. The cluster remembers\n" +
 			"what was resent, so a repeated or interrupted command sends no message twice.\n\n" +
 			"Pull consumers, and consumers that commit offsets by themselves, read no retry topic. The command\n" +
-			"refuses their consumer groups.",
+			"is refused while only pull consumers run. In a consumer group without members, the messages wait.",
 		Example: "  tandemctl dlq resend --group billing --all\n" +
 			"  tandemctl dlq resend --group billing --since 2h --dry-run\n" +
 			"  tandemctl dlq resend --group billing --id 7F000001A3C2E91B04D5000003E80001 --again",
@@ -102,7 +102,8 @@ func (a *app) dlqResendCommand() *cobra.Command {
 }
 
 func (a *app) dlqResend(ctx context.Context, api deadLetterAPI, q admin.DeadLetterQuery, o admin.ResendOptions) error {
-	result, failed := api.resend(ctx, q, o)
+	result, warnings, failed := api.resend(ctx, q, o)
+	a.showWarnings(warnings)
 	noneChosen := len(result.Brokers)+len(result.Missing) == 0
 	if failed == nil && (noneChosen || len(q.IDs) == 0 || len(result.Missing) > 0) {
 		defer a.sayWhatIsLeftOut(ctx, api, q, noneChosen)

@@ -33,7 +33,7 @@ func TestATeamChangesItsTopicAtAProxy(t *testing.T) {
 	s.as("shop", "topic update orders --queues 4", exitFailed, "consumer groups that this account may not see")
 	s.as("shop", "topic update orders --queues 4 --force", exitOK, "unread by 1 other group")
 	s.as("shop", "topic update orders2 --create", exitFailed, "--action Create")
-	s.as("shop", "topic get orders2", exitFailed, "there is no such entry")
+	s.as("shop", "topic get orders2", exitFailed, `there is no topic "orders2"`)
 	s.as("shop", "topic delete orders --yes", exitFailed, "--action Delete")
 	s.as("shop", "topic get other", exitFailed, "access is denied")
 }

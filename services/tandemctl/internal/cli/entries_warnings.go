@@ -44,6 +44,13 @@ func (a *app) adviseStoredOnly(cmd *cobra.Command, warnings []*adminv1.SettingsW
 	}
 }
 
+// showWarnings writes the warnings of an answer of the admin API.
+func (a *app) showWarnings(warnings []*adminv1.Warning) {
+	for _, w := range warnings {
+		say(a.errOut, wrap("warning: ", a.hint(w.GetMessage()), width(a.errOut)))
+	}
+}
+
 // adviseOfWarnings writes the warnings for which the commands have no words of their own.
 func (a *app) adviseOfWarnings(cmd *cobra.Command, c reach, warnings []*adminv1.SettingsWarning) {
 	for _, w := range warnings {

@@ -74,6 +74,7 @@ func (a *app) offsetList(ctx context.Context, f *offsetFlags) error {
 	return a.withAPI(ctx, func(api *adminAPI) error {
 		list := a.clusterListing(api, a.out, "TOPIC", "GROUP", "QUEUE", "OFFSET", "FIRST", "NEXT", "LAG")
 		resp, failed := mergedPages(ctx, api, adminv1.NewOffsetServiceClient(api).ListConsumerOffsets, req)
+		a.showWarnings(resp.GetWarnings())
 		sortByTopic(api, resp.GetOffsets(), func(o *adminv1.ListConsumerOffsetsResponse_Offset) string {
 			return o.GetQueue().GetTopic()
 		})
@@ -139,6 +140,7 @@ func (a *app) offsetLag(ctx context.Context, f *offsetFlags, least int64) error 
 	}
 	return a.withAPI(ctx, func(api *adminAPI) error {
 		resp, failed := mergedPages(ctx, api, adminv1.NewOffsetServiceClient(api).ListLag, req)
+		a.showWarnings(resp.GetWarnings())
 		sortByTopic(api, resp.GetLags(), (*adminv1.Lag).GetTopic)
 		var sums []admin.In[admin.LagSum]
 		totals := map[[2]string]int64{} // --min is about all broker groups
@@ -195,6 +197,7 @@ func (a *app) offsetCommitCommand() *cobra.Command {
 				resp, err := adminv1.NewOffsetServiceClient(api).CommitOffset(cmd.Context(), &adminv1.CommitOffsetRequest{
 					Broker: a.broker, Group: f.group, Topic: f.topic, QueueId: f.queue, Offset: offset, Durable: durable,
 				})
+				a.showWarnings(resp.GetWarnings())
 				switch held := resp.GetOffset(); {
 				case err != nil:
 					return wrapUsage(err)
@@ -309,6 +312,9 @@ func (a *app) offsetReset(cmd *cobra.Command, f *resetFlags) error {
 		return a.previewed(f.dryRun, f.yes, question, func(w io.Writer, dry bool) error {
 			req.Broker, req.ValidateOnly = a.broker, dry
 			resp, failed := adminapi.Achieved(adminv1.NewOffsetServiceClient(api).ResetOffsets(cmd.Context(), req))
+			if dry || f.yes { // Otherwise the preview has shown them.
+				a.showWarnings(resp.GetWarnings())
+			}
 			resets := resp.GetResults()
 			l := a.clusterListing(api, w, "QUEUE", "FROM", "TO", "CHANGE")
 			for _, r := range resets {

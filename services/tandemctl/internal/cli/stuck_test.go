@@ -38,7 +38,7 @@ func TestStuckGroups(t *testing.T) {
 		s := newStage(t, bin, []int{1, 1})
 		exactExports(s)
 		searches(s)
-		refusedResends(s)
+		groupWithoutMembers(s)
 		manyGroups(s)
 		oneBrokerGroupDown(s)
 	})
@@ -298,14 +298,18 @@ func searches(s *stage) {
 	s.soon("get --id "+s.put(0, later), "events (not delivered yet)")
 }
 
-func refusedResends(s *stage) {
+func groupWithoutMembers(s *stage) {
 	s.topic("plain")
 	s.put(0, text("plain", "", "m"))
 	s.kill(0, 1, "committer", "plain")
 	s.must(s.cos[0].Leave(s.t.Context(), "committer", "worker-1"))
 	s.soon("offset commit -g committer -t plain --queue 0 --offset 1 --broker broker-a")
-	s.run("dlq resend -g committer --all", exitFailed, "reads no retry topic: its consumers commit offsets by themselves")
-	s.run("dlq list -g committer --waiting", exitOK, " no ")
+	s.run("dlq resend -g committer --all", exitOK, "%RETRY%committer_plain", "has no members")
+	s.kill(0, 1, "committer", "plain") // The next member gets it.
+	for _, line := range []string{"offset lag -g", "offset list -g", "group members"} {
+		s.run(line+" comitter", exitOK, `did you mean "committer"?`)
+	}
+	s.run("offset reset -g committer -t plain --time 2999-01-01T00:00:00Z --dry-run", exitOK, "is in the future")
 
 	for line, says := range map[string]string{
 		"resend -g committer": "say which dead letters", "export --all": "--group is missing",

@@ -35,7 +35,7 @@ func TestDedupWindow(t *testing.T) {
 		{"create u --type FIFO --attribute " + normal, exitUsage, "", "contradicts --attribute"},
 		{"create plain --dedup-window 0", exitOK, "-", ""},
 		{"update missing --dedup-window 1m", exitFailed, "", "there is none of that name"},
-		{"update t --dedup-window 1m --if-etag 1", exitFailed, "", "the entry was changed"},
+		{"update t --dedup-window 1m --if-etag 1", exitFailed, "", `the topic "t" was changed`},
 		{"update t --dedup-window 1m --attribute dedup.window=2m", exitUsage, "", "contradicts --attribute"},
 		{"update t --dedup-window 0 --attribute dedup.window=x", exitUsage, "", "contradicts --attribute"},
 		{"update t --dedup-window 120", exitUsage, "", `--dedup-window: dedup.window="120" is no duration`},

@@ -33,5 +33,5 @@ func TestARepeatOfAnUnconfirmedChangeWaitsAgain(t *testing.T) {
 	s.until(undo+" --timeout 1s", exitFailed, "too few nodes")
 	s.must(g.Heal())
 	s.until(undo, exitFailed, "is not being retired")
-	s.until("topic delete old --yes", exitFailed, "no such entry")
+	s.until("topic delete old --yes", exitFailed, `there is no topic "old"`)
 }

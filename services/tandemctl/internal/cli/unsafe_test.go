@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -17,7 +19,10 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/admin"
+	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
@@ -76,9 +81,9 @@ var unsafeRequests = []struct{ name, broker, reason, text, call, command, form s
 	},
 	{
 		"a resend that no consumer would get", "broker-a", "NO_RETRY_TOPIC", "reads no retry topic",
-		`MessageService/ResendDeadLetters "group":"u-committer"`,
-		"dlq resend -g u-committer --all",
-		"/resend?group=u-committer&until=9999999999999",
+		`MessageService/ResendDeadLetters "group":"u-puller"`,
+		"dlq resend -g u-puller --all",
+		"/resend?group=u-puller&until=9999999999999",
 	},
 }
 
@@ -165,15 +170,34 @@ func prepareUnsafeRequests(s *stage) {
 	patient := admin.Options{Timeout: cluster.Patience, Patience: cluster.Patience}
 	c, err := admin.Open(s.t.Context(), s.groups[0].Addrs, patient)
 	s.must(err)
-	defer c.Close()
+	s.t.Cleanup(func() { c.Close() })
 	co, err := c.Brokers()[0].Coordinator()
 	s.must(err)
 	s.cos = append(s.cos, co)
 	s.fill(0, "u-plain", 1)
-	s.kill(0, 1, "u-committer", "u-plain")
-	s.must(co.Leave(s.t.Context(), "u-committer", "worker-1"))
-	s.soon("offset commit -g u-committer -t u-plain --queue 0 --offset 1 --broker broker-a")
+	s.kill(0, 1, "u-puller", "u-plain")
+	s.must(co.Leave(s.t.Context(), "u-puller", "worker-1"))
+	s.keepPuller("u-puller")
 	s.run("retire broker-b --yes", exitFailed, "topic u-fifo: ")
+}
+
+// keepPuller gives a consumer group a classic pull consumer in the first broker group, until the test ends.
+func (s *stage) keepPuller(group string) {
+	ctx := s.t.Context()
+	report := &configsyncv1.RelayPullersRequest{News: &configsyncv1.RelayPullersRequest_Report{
+		Report: &configsyncv1.PullerReport{Group: group, Pullers: []*configsyncv1.Puller{{ClientId: "pull-1"}}},
+	}}
+	var relay sync.WaitGroup
+	s.t.Cleanup(relay.Wait)
+	relay.Go(func() {
+		_ = s.cos[0].RelayPullers(ctx, func(stream coordinator.PullerStream, _ int64) (err error) {
+			for err = stream.Send(report); err == nil && backoff.Sleep(ctx, time.Second); {
+				err = stream.Send(report)
+			}
+			return err
+		})
+	})
+	s.soon("group members "+group, "pull-1")
 }
 
 // callAPI makes a call that is written as SERVICE/METHOD and the fields of its request in JSON, and returns its error.

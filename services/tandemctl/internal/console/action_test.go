@@ -188,6 +188,7 @@ func TestAResetOfSeveralBrokerGroups(t *testing.T) {
 	if a, b := d.a.Offset(key), d.b.Offset(key); a != 500 || b != 400 {
 		t.Errorf("the offsets are %d and %d", a, b)
 	}
+	d.post("/reset", form+"to=time&at=2999-01-01T00:00:00Z", 200, "is in the future")
 	yes = d.post("/reset", form+"to=latest", 200, "skips 3,100 messages")
 	d.b.BeforeCall(func(*configtest.Node, string) error {
 		return errdefs.New(errdefs.FailedPrecondition, "BROKEN", "it is broken")

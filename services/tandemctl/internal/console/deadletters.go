@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
 )
 
 // deadBody is a page of the dead letters of one consumer group.
@@ -131,10 +132,11 @@ func (s *server) resendPage(r *http.Request, v *view) (page, error) {
 	if failed(err) && len(result.Brokers) == 0 {
 		return page{}, err
 	}
+	warnings := warningNotices(adminapi.ResendWarnings(r.Context(), c, q.Group, result))
 	return page{Template: "resent", Title: "Resend", Body: struct {
 		Group   string
 		Notices []notice
-	}{q.Group, outcome(result, err)}}, nil
+	}{q.Group, append(outcome(result, err), warnings...)}}, nil
 }
 
 // outcome says what a resend has done.

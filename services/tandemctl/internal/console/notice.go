@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
@@ -111,4 +112,12 @@ func retryAfter(err error) time.Duration {
 		return listRefresh
 	}
 	return 0
+}
+
+// warningNotices returns the warnings of the admin API as notices.
+func warningNotices(warnings []*adminv1.Warning) (all []notice) {
+	for _, w := range warnings {
+		all = append(all, notice{Reason: w.GetMessage(), Tone: toneWarn})
+	}
+	return all
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/adminapi"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/operation"
 )
 
@@ -138,7 +139,8 @@ func planReset(ctx context.Context, c *admin.Cluster, f form) (*plan, error) {
 	p := &plan{
 		Question: fmt.Sprintf("Reset the offsets of %s in %s to %s?", group, place, r.target),
 		About:    "These figures change while producers and consumers run. Consumers continue at the new offsets.",
-		Button:   "Reset offsets", Table: e.table, Notices: e.notices(),
+		Button:   "Reset offsets", Table: e.table,
+		Notices: append(warningNotices(adminapi.ResetWarnings(ctx, c, r.req)), e.notices()...),
 	}
 	p.do = func(ctx context.Context) (*report, error) {
 		resets, err := r.run(ctx, c, false)

@@ -18,7 +18,7 @@ var (
 	errNoStorage = errdefs.New(errdefs.FailedPrecondition, "NO_STORAGE", "only a storage can find this position").WithField("to").
 			WithRemedy("set storage.address, or reset to an offset")
 	errNothing = errdefs.New(errdefs.NotFound, "NO_OFFSETS", "the group has no offset in the topic, and the storage no queue of it").
-			WithField("topic").WithRemedy("name the queue with queue_id")
+			WithField("topic").WithRemedy("check the topic's name; if it is right, name the queue with queue_id")
 )
 
 // Reset implements OffsetService.

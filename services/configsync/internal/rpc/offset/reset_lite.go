@@ -40,7 +40,9 @@ func nothingToReset(req *configsyncv1.ResetRequest) error {
 		return errNothing.WithMsg("there is no lite topic %s of %s: it has had no message, or has expired", name, parent).
 			WithRemedy("check both names")
 	}
-	return errNothing.With("group", req.GetGroup()).With("topic", req.GetTopic())
+	return errNothing.With("group", req.GetGroup()).With("topic", req.GetTopic()).
+		WithMsg("the topic %q has no queue yet, and the consumer group %q has no offset in it",
+			req.GetTopic(), req.GetGroup())
 }
 
 // resetLite resets a lite group in all lite topics of its parent. Only a reset to the end includes the lite topics
