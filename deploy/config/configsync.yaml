@@ -14,11 +14,15 @@ telemetry:
   # variable OTEL_EXPORTER_OTLP_ENDPOINT is used.
   endpoint: ""
   # How the collector is called: grpc, http/protobuf or http/json. If it is empty, the variable
-  # OTEL_EXPORTER_OTLP_PROTOCOL decides, and the default is grpc.
+  # OTEL_EXPORTER_OTLP_PROTOCOL decides. The default is grpc, unless the endpoint ends in
+  # /v1/traces.
   protocol: ""
   # The fraction of new traces that the process records, from 0 to 1. Rare events, such as
   # elections, are recorded at any ratio.
   sampleRatio: 1.0
+  # The most traces that the process begins each second by its sample ratio. Rare events, and traces
+  # that a caller has sampled or requested, do not count. 0 means no limit; 100 suits production.
+  maxTracesPerSecond: 0
   # The lowest level of the lines that the process logs: debug, info, warn or error.
   logLevel: info
   # The format of the lines that the process logs: text or json.

@@ -76,6 +76,8 @@ storage:
 configsync: {}
 proxy:
   drainDelay: 3s
+# With an exporter of traces, bound their cost:
+# {tracesExporter: otlp, endpoint: "collector:4317", sampleRatio: 0.01, maxTracesPerSecond: 100}
 telemetry: {}
 
 # Objects for the Prometheus Operator and for Grafana's sidecar: deploy/docs/guides/monitor.md.

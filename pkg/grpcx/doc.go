@@ -6,7 +6,9 @@
 // field, metadata, remedy and retry pause arrive; what was wrapped around an errdefs.Error, and causes that are not
 // errdefs errors (they may hold paths), stay on the server, in its log.
 //
-//	call -> otelgrpc -> tracked -> ToStatus -> logged -> recovered -> deadline -> handler
+//	call -> observed -> tracked -> ToStatus -> logged -> recovered -> deadline -> handler
+//
+// A call that is not sampled is measured with labels that otelgrpc has made once for its method.
 //
 // A Dialer reaches a server of its own process over a connection in memory (ServerOptions.Direct). That is ordinary
 // gRPC, which needs no socket, name lookup or certificate. A trusted caller in the process can also pass Go values, by

@@ -17,7 +17,7 @@ func (o *observer) observe(d *grpc.ServiceDesc) *grpc.ServiceDesc {
 		observed.Methods[i].Handler = func(
 			srv any, ctx context.Context, read func(any) error, outer grpc.UnaryServerInterceptor,
 		) (any, error) {
-			ctx, call := o.begin(ctx, to)
+			ctx, call := o.begin(withCaller(ctx), to)
 			response, err := m.Handler(srv, ctx, read, outer)
 			call.end(err)
 			return response, err
@@ -26,7 +26,7 @@ func (o *observer) observe(d *grpc.ServiceDesc) *grpc.ServiceDesc {
 	for i, m := range d.Streams {
 		to := destination{method: "/" + d.ServiceName + "/" + m.StreamName}
 		observed.Streams[i].Handler = func(srv any, ss grpc.ServerStream) error {
-			ctx, call := o.begin(ss.Context(), to)
+			ctx, call := o.begin(withCaller(ss.Context()), to)
 			ender, _ := ss.(Ender) // Each stream of a Server is one.
 			err := m.Handler(srv, observedStream{ss, ender, ctx})
 			markFailure(ctx, to.method, err)

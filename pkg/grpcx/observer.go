@@ -2,20 +2,33 @@ package grpcx
 
 import (
 	"context"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/stats"
+
+	"github.com/tandemlog/tandem/pkg/internal/sampling"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
-// observer makes the server's spans and metrics for calls that gRPC does not observe. A nil observer makes none.
+// maxLabelled bounds the methods whose labels are kept, because a caller can name methods that do not exist.
+const maxLabelled = 1024
+
+// observer makes the spans and metrics of a server's calls. Only a call that may have a span passes otelgrpc's handler.
+// A nil observer makes none.
 type observer struct {
-	handler   stats.Handler
+	stats.Handler
 	providers Providers
-	// Without spans, the handler makes the same labels for every call of a method, so they are made once.
-	untraced bool
+	service   *sampling.Provider // nil unless the provider is that of Tandem's services
+	noSpans   bool
+	// Without a span, the handler makes the same labels for every call of a method, so they are made once.
 	labelled sync.Map // destination -> *labels
+	methods  atomic.Int64
 }
 
 // labels is what all untraced calls of a method have in common.
@@ -30,8 +43,41 @@ type destination struct {
 }
 
 func newObserver(p Providers) *observer {
-	_, untraced := p.orDefault().TracerProvider.(tracenoop.TracerProvider)
-	return &observer{handler: p.serverHandler(), providers: p, untraced: untraced}
+	_, noSpans := p.orDefault().TracerProvider.(tracenoop.TracerProvider)
+	service, _ := p.TracerProvider.(*sampling.Provider)
+	return &observer{Handler: p.serverHandler(), providers: p, service: service, noSpans: noSpans}
+}
+
+type labelsKey struct{}
+
+// TagRPC implements stats.Handler.
+func (o *observer) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
+	ctx, call := o.begin(withCaller(ctx), destination{method: info.FullMethodName})
+	if call.labels == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, labelsKey{}, call.labels)
+}
+
+// HandleRPC implements stats.Handler.
+func (o *observer) HandleRPC(ctx context.Context, event stats.RPCStats) {
+	if l, ok := ctx.Value(labelsKey{}).(*labels); !ok {
+		o.Handler.HandleRPC(ctx, event)
+	} else if end, ok := event.(*stats.End); ok {
+		observation{o, l.tagged, end.BeginTime, l}.end(end.Error)
+	}
+}
+
+// withCaller returns ctx with the span that the headers of its call name.
+func withCaller(ctx context.Context) context.Context {
+	switch values := metadata.ValueFromIncomingContext(ctx, parentHeader); {
+	case len(values) == 0:
+		return ctx
+	case values[0] == untracedParent:
+		return tracing.Untraced(ctx)
+	default:
+		return tracing.WithParent(ctx, values[0])
+	}
 }
 
 // observation is a call that has begun.
@@ -44,26 +90,51 @@ type observation struct {
 
 // begin returns the context in which the call goes on.
 func (o *observer) begin(ctx context.Context, to destination) (context.Context, observation) {
-	switch {
-	case o == nil:
+	if o == nil {
 		return ctx, observation{}
-	case !o.untraced:
-		began := time.Now()
-		ctx = o.tag(ctx, to)
-		return ctx, observation{o, ctx, began, nil}
 	}
+	began := time.Now()
+	ctx, traced := o.mayTrace(ctx, strings.TrimPrefix(to.method, "/"))
+	if !traced {
+		if l := o.labelsOf(to); l != nil {
+			return ctx, observation{o, l.tagged, began, l}
+		}
+	}
+	ctx = o.tag(ctx, to)
+	return ctx, observation{o, ctx, began, nil}
+}
+
+// mayTrace reports false for a call that certainly has no span. It returns the context in which the call goes on.
+func (o *observer) mayTrace(ctx context.Context, name string) (context.Context, bool) {
+	switch parent := trace.SpanContextFromContext(ctx); {
+	case parent.IsSampled():
+		return ctx, true
+	case o.noSpans || parent.TraceID() == untracedSpan.TraceID():
+		return ctx, false
+	case o.service == nil || !strings.HasPrefix(name, ownPackages):
+		return ctx, true
+	case parent.IsValid() || !beginsTrace(name):
+		return ctx, false
+	}
+	return o.service.Draw(ctx)
+}
+
+// labelsOf returns nil if there is no room for a further method.
+func (o *observer) labelsOf(to destination) *labels {
 	known, ok := o.labelled.Load(to)
-	if !ok {
-		known, _ = o.labelled.LoadOrStore(to, &labels{o.tag(context.Background(), to), samplesOf(o.providers, to)})
+	if !ok && o.methods.Load() < maxLabelled {
+		if known, ok = o.labelled.LoadOrStore(to, &labels{o.tag(untraced, to), samplesOf(o.providers, to)}); !ok {
+			o.methods.Add(1)
+		}
 	}
-	l := known.(*labels) //nolint:errcheck // the map holds nothing else
-	return ctx, observation{o, l.tagged, time.Now(), l}
+	l, _ := known.(*labels)
+	return l
 }
 
 func (o *observer) tag(ctx context.Context, to destination) context.Context {
-	ctx = o.handler.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: to.method})
+	ctx = o.Handler.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: to.method})
 	if to.addr != "" {
-		o.handler.HandleRPC(ctx, &stats.InHeader{FullMethod: to.method, LocalAddr: to.addr})
+		o.Handler.HandleRPC(ctx, &stats.InHeader{FullMethod: to.method, LocalAddr: to.addr})
 	}
 	return ctx
 }
@@ -75,6 +146,6 @@ func (o observation) end(err error) {
 			s.histogram.Record(context.Background(), took*s.perSecond, s.labels...)
 		}
 	} else if o.by != nil {
-		o.by.handler.HandleRPC(o.tagged, &stats.End{BeginTime: o.began, EndTime: time.Now(), Error: err})
+		o.by.Handler.HandleRPC(o.tagged, &stats.End{BeginTime: o.began, EndTime: time.Now(), Error: err})
 	}
 }

@@ -23,7 +23,7 @@ func samplesOf(p Providers, to destination) (all []sample) {
 	p.MeterProvider = samplingProvider{p.orDefault().MeterProvider, &all}
 	o := newObserver(p)
 	var began time.Time
-	o.handler.HandleRPC(o.tag(context.Background(), to),
+	o.Handler.HandleRPC(o.tag(untraced, to),
 		&stats.End{BeginTime: began, EndTime: began.Add(time.Second)})
 	return all
 }

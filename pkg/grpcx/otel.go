@@ -58,10 +58,6 @@ func (p Providers) serverHandler() stats.Handler {
 	return otelgrpc.NewServerHandler(p.orDefault().options()...)
 }
 
-func (p Providers) clientHandler() stats.Handler {
-	return otelgrpc.NewClientHandler(p.orDefault().options()...)
-}
-
 // instruments are the metrics of this package:
 //
 //	grpcx.panics               {panic}      rpc.method

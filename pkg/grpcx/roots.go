@@ -13,6 +13,22 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
+const (
+	ownPackages  = "tandem." // begins the names of Tandem's own services
+	parentHeader = "traceparent"
+)
+
+// These are tracing.Untraced as a context, as a span, and as the value of parentHeader.
+var (
+	untraced       = tracing.Untraced(context.Background())
+	untracedSpan   = trace.SpanContextFromContext(untraced)
+	untracedParent = "00-" + untracedSpan.TraceID().String() + "-" + untracedSpan.SpanID().String() + "-00"
+)
+
+func isUntraced(ctx context.Context) bool {
+	return trace.SpanContextFromContext(ctx).TraceID() == untracedSpan.TraceID()
+}
+
 // rootVerbs begin the names of the methods that store a message or change something on an operator's request.
 var rootVerbs = []string{
 	"Put", "Append", "Recall", "EndTransaction", "Create", "Update", "Delete", "Reset", "Import", "Promote", "Demote",
@@ -24,7 +40,7 @@ var rootVerbs = []string{
 // and heartbeats, which would outnumber the messages. They have spans only within their caller's trace.
 func beginsTrace(name string) bool {
 	service, method, _ := strings.Cut(name, "/")
-	if !strings.HasPrefix(service, "tandem.") {
+	if !strings.HasPrefix(service, ownPackages) {
 		return true
 	}
 	return service != "tandem.ledger.v1.PushService" && // its Append goes from the leader to a follower

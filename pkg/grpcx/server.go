@@ -200,7 +200,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	opts := s.grpcOptions(creds)
 	if !o.Providers.off() && !o.OwnCallTelemetry {
 		s.observer = newObserver(o.Providers)
-		opts = append(opts, grpc.StatsHandler(s.observer.handler))
+		opts = append(opts, grpc.StatsHandler(s.observer))
 	}
 	s.grpc = grpc.NewServer(append(opts, o.Tuning...)...)
 	healthpb.RegisterHealthServer(s.grpc, addressHealth{s.health, o.Advertise})

@@ -47,6 +47,8 @@ type Config struct {
 	Protocol string `yaml:"protocol"`
 	// SampleRatio is the part of the traces that begin here that is recorded, 0 to 1; the sampling of a caller is followed.
 	SampleRatio float64 `yaml:"sampleRatio"`
+	// MaxTracesPerSecond bounds the traces that SampleRatio chooses; 0: no bound.
+	MaxTracesPerSecond int `yaml:"maxTracesPerSecond"`
 	// LogLevel is info, debug, warn or error.
 	LogLevel string `yaml:"logLevel"`
 	// LogFormat is text or json.
@@ -82,6 +84,8 @@ var Docs = map[string]string{
 		"OTEL_EXPORTER_OTLP_PROTOCOL decides, and the default is grpc.",
 	"sampleRatio": "The fraction of new traces that the process records, from 0 to 1. Rare events, such as " +
 		"elections, are recorded at any ratio.",
+	"maxTracesPerSecond": "The most traces that the process begins each second by its sample ratio. Rare events, and " +
+		"traces that a caller has sampled or requested, do not count. 0 means no limit; 100 suits production.",
 	"logLevel":  "The lowest level of the lines that the process logs: debug, info, warn or error.",
 	"logFormat": "The format of the lines that the process logs: text or json.",
 	"debugListen": "The address of the debug port, which serves metrics, health checks and profiles without a " +
@@ -116,6 +120,8 @@ func (c *Config) Validate() error {
 	switch {
 	case !(c.SampleRatio >= 0 && c.SampleRatio <= 1): // NaN too
 		return errdefs.Invalid(prefix+"sampleRatio", "%v is not between 0 and 1", c.SampleRatio)
+	case c.MaxTracesPerSecond < 0:
+		return errdefs.Invalid(prefix+"maxTracesPerSecond", "%d is negative", c.MaxTracesPerSecond)
 	case c.ShutdownTimeout < 0:
 		return errdefs.Invalid(prefix+"shutdownTimeout", "%v is negative", c.ShutdownTimeout)
 	}

@@ -4,32 +4,28 @@ import (
 	"cmp"
 	"log/slog"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"time"
 
+	"go.opentelemetry.io/otel/attribute"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
-	"golang.org/x/time/rate"
 
+	"github.com/tandemlog/tandem/pkg/internal/sampling"
 	"github.com/tandemlog/tandem/pkg/tracing"
-)
-
-// A process begins eventBurst traces of one kind of event at once, and then one in each eventInterval.
-const (
-	eventBurst    = 20
-	eventInterval = 10 * time.Second
 )
 
 // The entry of the trace state that all spans of an event inherit. The queue of spans keeps room for them.
 const stateKey, stateEvent = "tandem", "event"
 
-// sampler returns the sampler of a ratio. While that has its default, 1, OpenTelemetry's variables take its place.
+// samplers returns which traces the process begins, and the SDK's sampler for the spans that pass these rules. While
+// the ratio has its default, 1, OpenTelemetry's variables take its place.
 //
 // All but always_off follow the caller's decision, also without "parentbased_": by it, the services keep their polls
 // out of the traces.
-func sampler(ratio float64, log *slog.Logger) sdktrace.Sampler {
+func (c *Config) samplers(log *slog.Logger) (sampling.Rules, sdktrace.Sampler) {
+	ratio := c.SampleRatio
 	name, arg := word("OTEL_TRACES_SAMPLER"), os.Getenv("OTEL_TRACES_SAMPLER_ARG")
 	kind, ignored := strings.TrimPrefix(name, "parentbased_"), ""
 	switch {
@@ -37,7 +33,7 @@ func sampler(ratio float64, log *slog.Logger) sdktrace.Sampler {
 	case ratio != 1:
 		ignored = "telemetry.sampleRatio is set"
 	case name == "always_off":
-		return sdktrace.NeverSample()
+		return sampling.Rules{NoEvents: true}, sdktrace.NeverSample()
 	case kind == "always_off":
 		ratio = 0
 	case kind == "traceidratio":
@@ -52,53 +48,26 @@ func sampler(ratio float64, log *slog.Logger) sdktrace.Sampler {
 	if ignored != "" {
 		log.Warn("OTEL_TRACES_SAMPLER is ignored", slog.String("value", name), slog.String("why", ignored))
 	}
-	return sdktrace.ParentBased(&rootSampler{
-		Sampler: sdktrace.TraceIDRatioBased(ratio), noEvents: kind == "always_off" && ratio == 0,
-		events: map[string]*rate.Limiter{},
-	})
+	rules := sampling.Rules{Ratio: ratio, PerSecond: c.MaxTracesPerSecond, NoEvents: kind == "always_off" && ratio == 0}
+	return rules, sdktrace.ParentBased(eventMarker{sdktrace.AlwaysSample()})
 }
 
-// rootSampler decides on the spans that begin a trace. Its ratio applies neither to rare events nor to requested traces.
-type rootSampler struct {
-	sdktrace.Sampler
-	noEvents bool
-
-	mu     sync.Mutex
-	events map[string]*rate.Limiter // by the span's name, so that a flapping link does not hide an election
-}
+// eventMarker gives the first span of a rare event the trace state that its steps inherit.
+type eventMarker struct{ sdktrace.Sampler }
 
 // ShouldSample implements sdktrace.Sampler.
-func (s *rootSampler) ShouldSample(p sdktrace.SamplingParameters) sdktrace.SamplingResult {
-	for _, a := range p.Attributes {
-		switch a.Key {
-		case tracing.RequestedKey:
-			return sdktrace.SamplingResult{Decision: sdktrace.RecordAndSample}
-		case tracing.EventKey:
-			if s.noEvents || !s.allow(p.Name) {
-				return sdktrace.SamplingResult{Decision: sdktrace.Drop}
-			}
-			state, _ := trace.TraceState{}.Insert(stateKey, stateEvent) // The entry is valid.
-			return sdktrace.SamplingResult{Decision: sdktrace.RecordAndSample, Tracestate: state}
-		}
+func (m eventMarker) ShouldSample(p sdktrace.SamplingParameters) sdktrace.SamplingResult {
+	result := m.Sampler.ShouldSample(p)
+	if slices.ContainsFunc(p.Attributes, marksEvent) {
+		result.Tracestate, _ = trace.TraceState{}.Insert(stateKey, stateEvent) // The entry is valid.
 	}
-	return s.Sampler.ShouldSample(p)
+	return result
 }
 
-func (s *rootSampler) allow(event string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.events[event] == nil {
-		s.events[event] = rate.NewLimiter(rate.Every(eventInterval), eventBurst)
-	}
-	return s.events[event].Allow()
-}
+func marksEvent(a attribute.KeyValue) bool { return a.Key == tracing.EventKey }
 
 // ofEvent reports whether a span is a rare event, or a step of one.
 func ofEvent(span sdktrace.ReadOnlySpan) bool {
-	for _, a := range span.Attributes() {
-		if a.Key == tracing.EventKey {
-			return true
-		}
-	}
-	return span.SpanContext().TraceState().Get(stateKey) == stateEvent
+	return span.SpanContext().TraceState().Get(stateKey) == stateEvent ||
+		slices.ContainsFunc(span.Attributes(), marksEvent)
 }

@@ -77,6 +77,28 @@ func TestEventsAreRecordedAtAnyRatioAndAtABoundedRate(t *testing.T) {
 	}
 }
 
+func TestTheServicesOfAProcessShareTheBoundOnTraces(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		received := &spantest.Recorder{}
+		tel := open(t, telemetry.Config{
+			Exporter: telemetry.Stdout, SampleRatio: 1, MaxTracesPerSecond: 10, SpanWriter: received.Writer("node"),
+		})
+		for range 3 {
+			backoff.Sleep(t.Context(), time.Second)
+			spans(tel, 100)
+			spans(tel.Part("proxy", tel.Logger), 100)
+		}
+		tracer := tel.TracerProvider.Tracer("")
+		ctx, _ := tracing.StartEvent(t.Context(), tracer, "election")
+		if _, step := tracer.Start(ctx, "vote"); !step.IsRecording() {
+			t.Error("the bound holds back a rare event")
+		}
+		if err := tel.Shutdown(t.Context()); err != nil || len(received.Spans()) != 30 {
+			t.Errorf("%d traces in three seconds, %v", len(received.Spans()), err)
+		}
+	})
+}
+
 // heldWriter writes nothing until it is released.
 type heldWriter struct {
 	io.Writer

@@ -29,6 +29,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/internal/sampling"
 )
 
 // Scope is the name of this package's meter.
@@ -48,6 +49,7 @@ type Telemetry struct {
 	gate     *spanGate  // nil while spans are not exported
 	tracers  *sdktrace.TracerProvider
 	tracing  func(service string) *sdktrace.TracerProvider // as above
+	sampler  *sampling.Sampler
 	meters   *sdkmetric.MeterProvider
 	registry *prometheus.Registry
 	nameless bool         // see Config.HideNames
@@ -140,7 +142,8 @@ func (t *Telemetry) openTraces(ctx context.Context, c *Config, service string, r
 		return fmt.Errorf("make span exporter: %w", err)
 	}
 	t.gate = newSpanGate(export, delay, t.to)
-	sample := sampler(c.SampleRatio, t.log)
+	rules, sample := c.samplers(t.log)
+	t.sampler = sampling.New(rules)
 	t.tracing = func(service string) *sdktrace.TracerProvider {
 		named := resource.NewSchemaless(append(res.Attributes(), serviceName(service))...)
 		return sdktrace.NewTracerProvider(
@@ -148,7 +151,7 @@ func (t *Telemetry) openTraces(ctx context.Context, c *Config, service string, r
 			sdktrace.WithIDGenerator(randomIDs{}))
 	}
 	t.tracers = t.tracing(service)
-	t.TracerProvider = t.tracers
+	t.TracerProvider = &sampling.Provider{TracerProvider: t.tracers, Sampler: t.sampler}
 	return nil
 }
 
@@ -157,7 +160,7 @@ func (t *Telemetry) openTraces(ctx context.Context, c *Config, service string, r
 func (t *Telemetry) Part(service string, log *slog.Logger) *Telemetry {
 	part := &Telemetry{Logger: log, TracerProvider: t.TracerProvider, MeterProvider: t.MeterProvider}
 	if t.tracing != nil {
-		part.TracerProvider = t.tracing(service)
+		part.TracerProvider = &sampling.Provider{TracerProvider: t.tracing(service), Sampler: t.sampler}
 	}
 	return part
 }

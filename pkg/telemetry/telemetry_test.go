@@ -423,13 +423,14 @@ func TestLogFormats(t *testing.T) {
 
 func TestConfigIsChecked(t *testing.T) {
 	for field, c := range map[string]telemetry.Config{
-		"telemetry.exporter":        {Exporter: "jaeger"},
-		"telemetry.endpoint":        {Exporter: telemetry.OTLP},
-		"telemetry.logLevel":        {LogLevel: "loud"},
-		"telemetry.logFormat":       {LogFormat: "xml"},
-		"telemetry.sampleRatio":     {SampleRatio: 2},
-		"telemetry.debugListen":     {DebugListen: "here"},
-		"telemetry.shutdownTimeout": {ShutdownTimeout: -1},
+		"telemetry.exporter":           {Exporter: "jaeger"},
+		"telemetry.endpoint":           {Exporter: telemetry.OTLP},
+		"telemetry.logLevel":           {LogLevel: "loud"},
+		"telemetry.logFormat":          {LogFormat: "xml"},
+		"telemetry.sampleRatio":        {SampleRatio: 2},
+		"telemetry.maxTracesPerSecond": {MaxTracesPerSecond: -1},
+		"telemetry.debugListen":        {DebugListen: "here"},
+		"telemetry.shutdownTimeout":    {ShutdownTimeout: -1},
 	} {
 		t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "")
 		if e := errdefs.As(c.Validate()); e == nil || e.Field != field {

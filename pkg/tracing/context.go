@@ -22,7 +22,15 @@ var untraced = trace.SpanFromContext(trace.ContextWithSpanContext(context.Backgr
 	trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{15: 1}, SpanID: trace.SpanID{7: 1}})))
 
 // Untraced returns a context whose calls have no spans and begin no trace, here or in the services that answer them.
-func Untraced(ctx context.Context) context.Context { return trace.ContextWithSpan(ctx, untraced) }
+func Untraced(ctx context.Context) context.Context {
+	if ctx == context.Background() {
+		return untracedBackground
+	}
+	return trace.ContextWithSpan(ctx, untraced)
+}
+
+// untracedBackground spares each send that is not sampled an allocation.
+var untracedBackground = trace.ContextWithSpan(context.Background(), untraced)
 
 // InTrace reports whether ctx belongs to a real trace, which may be unsampled. After Untraced or Request it does not.
 func InTrace(ctx context.Context) bool {

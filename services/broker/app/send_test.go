@@ -84,3 +84,40 @@ func TestSendsOfAConnectionAreStoredInTheirOrder(t *testing.T) {
 		}
 	}
 }
+
+// It counts for the whole process, so it does not run in parallel.
+func TestAnExporterAddsNoAllocationsToWhatIsNotSampled(t *testing.T) {
+	const sends = 64
+	measure := func(asBroker bool, exporter string) (send, pull float64) {
+		t.Run(fmt.Sprint(asBroker, exporter), func(t *testing.T) {
+			collector, stop, err := new(spantest.Recorder).Listen(t.Context(), "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(stop)
+			r := startReadRig(t, asBroker,
+				"telemetry.tracesExporter="+exporter, "telemetry.endpoint="+collector, "telemetry.sampleRatio=0")
+			c, frames, request := r.pullClient(), bytes.Repeat(sendFrame(0), sends), pullFrame(0)
+			send = leastAllocations(func() {
+				c.send(frames)
+				for range sends {
+					c.confirmed()
+				}
+			}) / sends
+			pull = leastAllocations(func() {
+				c.send(request)
+				c.records()
+			})
+			t.Logf("a send allocates %.1f times, and a pull %v times", send, pull)
+		})
+		return send, pull
+	}
+	for _, asBroker := range []bool{false, true} {
+		plainSend, plainPull := measure(asBroker, "none")
+		// The margins are for pools, which the race detector empties at random.
+		if send, pull := measure(asBroker, "otlp"); send > plainSend+2 || pull > plainPull+8 {
+			t.Errorf("broker %v: a send allocates %.1f times instead of %.1f, and a pull %v times instead of %v",
+				asBroker, send, plainSend, pull, plainPull)
+		}
+	}
+}

@@ -80,7 +80,8 @@ func programOf[C any](spec service.Spec[C], common func(*C) service.Common, keys
 	return func(ctx context.Context, m service.Machine, log, spans io.Writer) error {
 		all := keys
 		if spans != nil {
-			all = append(slices.Clip(keys), "telemetry.tracesExporter=stdout", "telemetry.sampleRatio=0.1")
+			all = append(slices.Clip(keys), "telemetry.tracesExporter=stdout", "telemetry.sampleRatio=0.1",
+				"telemetry.maxTracesPerSecond=5")
 		}
 		cfg, _, err := service.Load(spec, m.FS, "", all...)
 		if err != nil {

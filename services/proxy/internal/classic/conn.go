@@ -14,6 +14,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
@@ -120,8 +121,9 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 		local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
 		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
 	}
-	awaited, abandon := context.WithCancel(context.Background())
-	c.awaitedSends, c.otherSends = sharedContexts{parent: awaited}, sharedContexts{parent: context.Background()}
+	untraced := tracing.Untraced(context.Background())
+	awaited, abandon := context.WithCancel(untraced)
+	c.awaitedSends, c.otherSends = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
 	c.abandonSends = abandon
 	if c.from.IsValid() {
 		c.remote = c.from.String()

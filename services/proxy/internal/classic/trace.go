@@ -17,19 +17,21 @@ import (
 
 var serverSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer)}
 
-// startSpan begins a trace for a send, or goes on with the application's trace.
+// startSpan begins a trace for a send, or goes on with the application's trace. For a send that is not recorded it
+// returns ctx, which is untraced.
 func (x *sending) startSpan(ctx context.Context) context.Context {
 	tracer := x.conn.s.o.Tracer
 	if tracer == nil {
 		return ctx
 	}
+	parent := context.Background()
 	if properties := x.firstProperties(); strings.Contains(properties, record.PropertyTraceParent) {
 		carrier := propagation.MapCarrier(sendgroup.DecodeProperties([]byte(properties)))
-		ctx = propagation.TraceContext{}.Extract(ctx, carrier)
+		parent = propagation.TraceContext{}.Extract(parent, carrier)
 	}
-	ctx, span := tracer.Start(ctx, "SendMessage", serverSpan...)
-	if span.IsRecording() {
+	if _, span := tracer.Start(parent, "SendMessage", serverSpan...); span.IsRecording() {
 		x.span = span
+		return trace.ContextWithSpan(ctx, span)
 	}
 	return ctx
 }

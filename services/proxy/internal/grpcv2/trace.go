@@ -13,6 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
+var serverSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer)}
+
 // startCall starts the span of a call, below the header traceparent or else the parent in ctx. Without either, only a
 // send begins a trace: polls and heartbeats would outnumber the messages. The span is nil where there is none.
 func (s *Server) startCall(ctx context.Context, method string) (context.Context, trace.Span) {
@@ -20,12 +22,19 @@ func (s *Server) startCall(ctx context.Context, method string) (context.Context,
 		return ctx, nil
 	}
 	ctx = tracing.WithParent(ctx, header(ctx, propTraceParent))
-	if method != "SendMessage" && !trace.SpanContextFromContext(ctx).IsValid() {
-		return tracing.Untraced(ctx), nil
+	name := v2.MessagingService_SendMessage_FullMethodName[1:]
+	if method != "SendMessage" {
+		if !tracing.Recorded(ctx) {
+			return tracing.Untraced(ctx), nil
+		}
+		name = v2.MessagingService_ServiceDesc.ServiceName + "/" + method
 	}
-	name := v2.MessagingService_ServiceDesc.ServiceName + "/" + method
-	return s.o.Tracer.Start(ctx, name, trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(
-		attribute.String("rpc.method", name), attribute.String("messaging.client.id", clientID(ctx))))
+	ctx, span := s.o.Tracer.Start(ctx, name, serverSpan...)
+	if !span.IsRecording() {
+		return ctx, nil
+	}
+	span.SetAttributes(attribute.String("rpc.method", name), attribute.String("messaging.client.id", clientID(ctx)))
+	return ctx, span
 }
 
 // startStep starts a span in the trace of a message, linked to the call; nil unless that trace is recorded.
