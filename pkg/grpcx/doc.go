@@ -8,6 +8,9 @@
 //
 //	call -> observed -> tracked -> ToStatus -> logged -> recovered -> deadline -> handler
 //
+// go-grpc-middleware logs, recovers and selects. Its auth and ratelimit are not used: a Guard stands around the whole
+// method, not only around its handler, and a refusal for load must keep its reason and its retry pause.
+//
 // A call that is not sampled is measured with labels that otelgrpc has made once for its method.
 //
 // A Dialer reaches a server of its own process over a connection in memory (ServerOptions.Direct). That is ordinary

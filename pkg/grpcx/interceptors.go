@@ -9,10 +9,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors"
+	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/logging"
 	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/recovery"
+	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/selector"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -32,7 +34,7 @@ func (s *Server) unaryInterceptors() []grpc.UnaryServerInterceptor {
 			return resp, ToStatus(err)
 		},
 		recovery.UnaryServerInterceptor(recovery.WithRecoveryHandlerContext(s.recovered)),
-		withDeadline,
+		selector.UnaryServerInterceptor(withDeadline, selector.MatchFunc(lacksDeadline)),
 	}
 }
 
@@ -67,12 +69,14 @@ func (s *Server) recovered(ctx context.Context, p any) error {
 }
 
 func withDeadline(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, defaultTimeout)
-		defer cancel()
-	}
+	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
+	defer cancel()
 	return next(ctx, req)
+}
+
+func lacksDeadline(ctx context.Context, _ interceptors.CallMeta) bool {
+	_, has := ctx.Deadline()
+	return !has
 }
 
 // reportsPerSecond bounds the log lines about calls; a client in a loop must not fill the disk.
@@ -113,8 +117,7 @@ func (r *reporter) ended(ctx context.Context, method string, err error, took tim
 	if (err == nil && !slow) || errors.Is(err, errPanic) {
 		return
 	}
-	code := callCode(err)
-	level := logLevel(code)
+	level := logLevel(callCode(err))
 	if errors.Is(err, ErrDraining) { // every stop ends some streams
 		level = slog.LevelDebug
 	}
@@ -128,18 +131,11 @@ func (r *reporter) ended(ctx context.Context, method string, err error, took tim
 	if !ok {
 		return
 	}
-	attrs := []slog.Attr{slog.String("method", method), slog.String("code", code.String()), slog.Duration("took", took)}
-	if p, ok := peer.FromContext(ctx); ok {
-		attrs = append(attrs, slog.String("peer", p.Addr.String()))
-	}
+	fields := logging.Fields{"method", method, "took", took}
 	if suppressed > 0 {
-		attrs = append(attrs, slog.Int("suppressed", suppressed))
+		fields = append(fields, "suppressed", suppressed)
 	}
-	if err == nil {
-		r.log.LogAttrs(ctx, level, "slow call", attrs...)
-		return
-	}
-	r.log.LogAttrs(ctx, level, "call failed", append(attrs, slog.String("error", err.Error()))...)
+	logCall(ctx, r.log, level, method, err, fields)
 }
 
 func callCode(err error) codes.Code {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	middleware "github.com/grpc-ecosystem/go-grpc-middleware/v2"
 	"google.golang.org/grpc"
 )
 
@@ -28,7 +29,8 @@ func (o *observer) observe(d *grpc.ServiceDesc) *grpc.ServiceDesc {
 		observed.Streams[i].Handler = func(srv any, ss grpc.ServerStream) error {
 			ctx, call := o.begin(withCaller(ss.Context()), to)
 			ender, _ := ss.(Ender) // Each stream of a Server is one.
-			err := m.Handler(srv, observedStream{ss, ender, ctx})
+			wrapped := middleware.WrappedServerStream{ServerStream: ss, WrappedContext: ctx}
+			err := m.Handler(srv, &observedStream{wrapped, ender})
 			markFailure(ctx, to.method, err)
 			call.end(ToStatus(err))
 			return err
@@ -38,10 +40,6 @@ func (o *observer) observe(d *grpc.ServiceDesc) *grpc.ServiceDesc {
 }
 
 type observedStream struct {
-	grpc.ServerStream
+	middleware.WrappedServerStream
 	Ender
-
-	ctx context.Context //nolint:containedctx // A stream has one.
 }
-
-func (s observedStream) Context() context.Context { return s.ctx }
