@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
@@ -18,6 +19,11 @@ const (
 	signalMetrics = "metrics"
 )
 
+var (
+	signals      = []string{signalSpans, signalMetrics}
+	exporterKeys = map[string]string{signalSpans: "tracesExporter", signalMetrics: "metricsExporter"}
+)
+
 // collector is where spans and metrics go. It logs when exports begin to fail and when they work again, however many exports
 // fail in between.
 type collector struct {
@@ -30,14 +36,25 @@ type collector struct {
 	refusing map[string]bool // the collector runs, but has no service for the signal
 }
 
+// cannotStart reports an exporter that has refused its settings. The process runs without it.
+func (c *collector) cannotStart(signal string, err error) {
+	c.log.Warn("a signal is not exported", slog.String("signal", signal), slog.String("error", err.Error()),
+		slog.String("remedy", "correct the variables OTEL_EXPORTER_OTLP_*"))
+}
+
 // settle notes how an export went.
 func (c *collector) settle(signal string, err error) {
-	where, remedy := c.config.collectorOf(signal), "check telemetry.endpoint, and that an OTLP collector listens there for gRPC"
+	where := c.config.collectorOf(signal)
+	remedy := "check telemetry.endpoint, and that an OTLP collector listens there for gRPC; " +
+		"for HTTP, set telemetry.protocol or OTEL_EXPORTER_OTLP_PROTOCOL to http/protobuf"
 	if u := collectorURL(where); u != nil {
 		where = u.Redacted()
 	}
 	if c.config.overHTTP(signal) {
 		remedy = "check the endpoint and its path, and that an OTLP collector listens there for HTTP"
+	}
+	if strings.HasPrefix(where, "https://") {
+		remedy += "; without TLS, begin the endpoint with http://"
 	}
 	if c.config.exporterOf(signal) == Stdout {
 		where, remedy = Stdout, "check where standard output goes"
@@ -46,9 +63,8 @@ func (c *collector) settle(signal string, err error) {
 	defer c.mu.Unlock()
 	refused := status.Code(err) == codes.Unimplemented
 	if refused && !c.refusing[signal] {
-		key := map[string]string{signalSpans: "tracesExporter", signalMetrics: "metricsExporter"}[signal]
 		c.log.Warn("the collector does not take this signal", slog.String("endpoint", where),
-			slog.String("signal", signal), slog.String("remedy", "set telemetry."+key+" to none"))
+			slog.String("signal", signal), slog.String("remedy", "set telemetry."+exporterKeys[signal]+" to none"))
 	}
 	c.refusing[signal] = refused
 	before := len(c.failing)

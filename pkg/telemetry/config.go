@@ -1,10 +1,8 @@
 package telemetry
 
 import (
-	"cmp"
 	"io"
 	"net"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -81,7 +79,7 @@ var Docs = map[string]string{
 	"endpoint": "The address of an OTLP collector, as host:port or as an http or https URL. If it is empty, " +
 		"the variable OTEL_EXPORTER_OTLP_ENDPOINT is used.",
 	"protocol": "How the collector is called: grpc, http/protobuf or http/json. If it is empty, the variable " +
-		"OTEL_EXPORTER_OTLP_PROTOCOL decides, and the default is grpc.",
+		"OTEL_EXPORTER_OTLP_PROTOCOL decides. The default is grpc, unless the endpoint ends in /v1/traces.",
 	"sampleRatio": "The fraction of new traces that the process records, from 0 to 1. Rare events, such as " +
 		"elections, are recorded at any ratio.",
 	"maxTracesPerSecond": "The most traces that the process begins each second by its sample ratio. Rare events, and " +
@@ -131,47 +129,4 @@ func (c *Config) Validate() error {
 		}
 	}
 	return c.checkEndpoint(prefix + "endpoint")
-}
-
-// checkEndpoint checks that a signal which is to go to a collector has one. With the exporter otlp, one is enough.
-func (c *Config) checkEndpoint(field string) error {
-	missing := errdefs.Invalid(field, "is empty, and the exporter is otlp").
-		WithRemedy("set it to the collector's address, such as 127.0.0.1:4317")
-	wanted, found := false, false
-	for _, signal := range []string{signalSpans, signalMetrics} {
-		if cmp.Or(c.keyOf(signal), environmentExporter(signal), c.Exporter) != OTLP {
-			continue
-		}
-		wanted, found = true, found || c.collectorOf(signal) != ""
-		name, value := environmentEndpoint(signal)
-		switch u := collectorURL(endpointURL(c.Endpoint)); {
-		case c.Endpoint != "" && (u == nil || u.Port() == ""):
-			return errdefs.Invalid(field, "%q is neither host:port nor http://host:port nor https://host:port", c.Endpoint)
-		case c.Endpoint == "" && name != "" && collectorURL(value) == nil:
-			return errdefs.Invalid(field, "is empty, and %s is %q, which is not http://host:port or https://host:port", name, value)
-		case c.keyOf(signal) == OTLP && c.collectorOf(signal) == "":
-			return missing
-		}
-	}
-	if wanted && !found {
-		return missing
-	}
-	return nil
-}
-
-// collectorURL returns nil for what is no http or https URL.
-func collectorURL(s string) *url.URL {
-	u, err := url.Parse(s)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil
-	}
-	return u
-}
-
-// endpointURL is the collector's URL.
-func endpointURL(s string) string {
-	if strings.Contains(s, "://") {
-		return s
-	}
-	return "http://" + s
 }

@@ -13,5 +13,5 @@
 // A collector that is absent, refuses, or never answers costs the queue's memory and nothing else.
 //
 // What this package does not do: no instrument of any other package lives here, nothing is registered globally except
-// OpenTelemetry's error handler, and logs go to one writer only.
+// OpenTelemetry's error handler and logger, and logs go to one writer only.
 package telemetry

@@ -2,7 +2,6 @@ package telemetry
 
 import (
 	"cmp"
-	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -16,13 +15,28 @@ func variable(pattern, signal string) string {
 	return strings.Replace(pattern, "*", map[string]string{signalSpans: "TRACES", signalMetrics: "METRICS"}[signal], 1)
 }
 
+// otlpVariable returns the name of the variable that counts for a signal: the signal's own, or else the general one.
+func otlpVariable(pattern, signal string) string {
+	if name := variable(pattern, signal); text(name) != "" {
+		return name
+	}
+	return strings.Replace(pattern, "*_", "", 1)
+}
+
+func text(name string) string { return strings.TrimSpace(os.Getenv(name)) }
+
 // word returns the value of a variable whose values are not case-sensitive.
-func word(name string) string { return strings.ToLower(strings.TrimSpace(os.Getenv(name))) }
+func word(name string) string { return strings.ToLower(text(name)) }
+
+// words is word for a list.
+func words(name string) []string { return strings.Fields(strings.ReplaceAll(word(name), ",", " ")) }
+
+func sdkDisabled() bool { return word("OTEL_SDK_DISABLED") == "true" }
 
 // environmentExporter returns the exporter that OTEL_TRACES_EXPORTER or OTEL_METRICS_EXPORTER names; of a list, the
 // first that Tandem has for the signal. "": there is none.
 func environmentExporter(signal string) string {
-	names := strings.Split(strings.ReplaceAll(word(variable("OTEL_*_EXPORTER", signal)), " ", ""), ",")
+	names := words(variable("OTEL_*_EXPORTER", signal))
 	for _, name := range names {
 		switch {
 		case name == OTLP || name == None:
@@ -45,72 +59,27 @@ func (c *Config) keyOf(signal string) string {
 	return c.MetricsExporter
 }
 
-// exporterOf returns where a signal goes. What is said of the signal counts before what is said of both.
-func (c *Config) exporterOf(signal string) string {
-	if word("OTEL_SDK_DISABLED") == "true" {
-		return None
-	}
+// wantedExporter returns the exporter of a signal. What is said of the signal counts before what is said of both.
+func (c *Config) wantedExporter(signal string) string {
 	e := cmp.Or(c.keyOf(signal), environmentExporter(signal), c.Exporter, None)
-	if e == OTLP && c.collectorOf(signal) == "" || e == Stdout && signal == signalMetrics {
+	if sdkDisabled() || e == Stdout && signal == signalMetrics {
 		return None
 	}
 	return e
 }
 
+// exporterOf is wantedExporter, or None if that lacks its collector.
+func (c *Config) exporterOf(signal string) string {
+	if e := c.wantedExporter(signal); e != OTLP || c.collectorOf(signal) != "" {
+		return e
+	}
+	return None
+}
+
+func (c *Config) pushes(signal string) bool { return c.exporterOf(signal) == OTLP }
+
 // Traced reports whether spans are exported.
 func (c *Config) Traced() bool { return c.exporterOf(signalSpans) != None }
-
-// collectorOf returns where a signal goes with the exporter otlp; "": nowhere.
-func (c *Config) collectorOf(signal string) string {
-	_, value := environmentEndpoint(signal)
-	if c.Endpoint == "" && value == "" && environmentExporter(signal) == OTLP { // OpenTelemetry's default applies.
-		if c.overHTTP(signal) {
-			return "http://localhost:" + httpPort
-		}
-		return "http://localhost:" + grpcPort
-	}
-	return cmp.Or(c.Endpoint, value)
-}
-
-// endpointOf returns the URL that an exporter must be given; "": it reads the variables itself.
-func (c *Config) endpointOf(signal string) string {
-	if name, _ := environmentEndpoint(signal); c.Endpoint == "" && name != "" {
-		return ""
-	}
-	return endpointURL(c.collectorOf(signal))
-}
-
-// environmentEndpoint returns the variable that names the collector of a signal, and its value: the signal's variable
-// counts before the general one. "": there is none.
-func environmentEndpoint(signal string) (name, value string) {
-	for _, name := range []string{variable("OTEL_EXPORTER_OTLP_*_ENDPOINT", signal), "OTEL_EXPORTER_OTLP_ENDPOINT"} {
-		if value := os.Getenv(name); value != "" {
-			return name, value
-		}
-	}
-	return "", ""
-}
-
-// reportIgnored logs the variables that ask for what Tandem does not have. They are no error: they are often set for
-// all programs of a machine or a namespace.
-func (c *Config) reportIgnored(log *slog.Logger) {
-	var reported []string
-	ignored := func(name, why string) {
-		if !slices.Contains(reported, name) {
-			reported = append(reported, name)
-			log.Warn("a variable is ignored", slog.String("variable", name), slog.String("value", os.Getenv(name)),
-				slog.String("why", why))
-		}
-	}
-	for _, signal := range []string{signalSpans, signalMetrics} {
-		if name := variable("OTEL_*_EXPORTER", signal); word(name) != "" && environmentExporter(signal) == "" {
-			ignored(name, "use otlp or none, or console for traces")
-		}
-		if _, why := c.protocolOf(signal); why != "" && c.exporterOf(signal) == OTLP {
-			ignored(protocolVariable(signal), why)
-		}
-	}
-}
 
 // serviceName returns the name of the service, unless OTEL_SERVICE_NAME or OTEL_RESOURCE_ATTRIBUTES give another.
 func serviceName(service string) attribute.KeyValue {

@@ -55,12 +55,12 @@ func TestEachSignalHasASwitch(t *testing.T) {
 		{both: "otlp", metrics: "none", want: "spans"},
 		{both: "otlp", traces: "none", want: "metrics"},
 		{traces: "OTLP", want: "spans"},
-		{},
+		{want: "ignored"},
 		{both: "none", env: "TRACES_EXPORTER=otlp", want: "spans"},
 		{both: "otlp", env: "METRICS_EXPORTER=none", want: "spans"},
 		{both: "otlp", env: "METRICS_EXPORTER=prometheus", want: "spans"},
 		{env: "METRICS_EXPORTER=prometheus,otlp", want: "metrics"},
-		{traces: "none", env: "TRACES_EXPORTER=otlp"},
+		{traces: "none", env: "TRACES_EXPORTER=otlp", want: "ignored"},
 		{both: "otlp", env: "SDK_DISABLED=TRUE"},
 		{env: "TRACES_EXPORTER=zipkin", want: "ignored"},
 		{both: "otlp", env: "EXPORTER_OTLP_PROTOCOL=thrift", want: "spans metrics ignored"},
@@ -83,7 +83,7 @@ func TestEachSignalHasASwitch(t *testing.T) {
 			}
 			for what, got := range map[string]bool{
 				"spans": exports.Load() > 0, "metrics": metrics.calls.Load() > 0,
-				"ignored": strings.Count(log.String(), "is ignored") == 1,
+				"ignored": strings.Contains(log.String(), "is ignored"),
 			} {
 				if got != strings.Contains(c.want, what) {
 					t.Errorf("%s: %v, want %q; the log: %s", what, got, c.want, log)

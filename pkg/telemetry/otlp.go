@@ -3,7 +3,6 @@ package telemetry
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetricgrpc"
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetrichttp"
@@ -39,19 +38,22 @@ func protocolVariable(signal string) string {
 // all programs of a namespace, so it does not apply to an address that was chosen for gRPC.
 func (c *Config) protocolOf(signal string) (protocol, ignored string) {
 	asked := word(protocolVariable(signal))
-	_, fromVariable := environmentEndpoint(signal)
-	port := ""
-	if u := collectorURL(endpointURL(cmp.Or(c.Endpoint, fromVariable))); u != nil {
-		port = u.Port()
+	port, signalPath := "", false // Only HTTP has the path of a signal.
+	if u := collectorURL(c.namedCollector(signal)); u != nil {
+		port, signalPath = u.Port(), withoutSignal(u.Path) != u.Path && (c.Endpoint != "" || hasOwnEndpoint(signal))
 	}
 	switch {
-	case c.Protocol != "" || asked == "" || asked == protocolGRPC:
-		return cmp.Or(c.Protocol, protocolGRPC), ""
+	case c.Protocol != "":
+		return c.Protocol, when(asked != c.Protocol, overridden("protocol"))
+	case asked == "" && signalPath && port != grpcPort:
+		return protocolProtobuf, ""
+	case asked == "" || asked == protocolGRPC:
+		return protocolGRPC, ""
 	case asked != protocolProtobuf && asked != protocolJSON:
 		return protocolGRPC, "use grpc, http/protobuf or http/json"
 	case port == grpcPort:
 		return protocolGRPC, "the port 4317 is for gRPC; name the collector's HTTP port, usually 4318"
-	case c.Endpoint != "" && port != httpPort:
+	case c.Endpoint != "" && cmp.Or(port, httpPort) != httpPort && !signalPath:
 		return protocolGRPC, "telemetry.endpoint is set; set telemetry.protocol too, if that address is for HTTP"
 	}
 	return asked, ""
@@ -62,16 +64,14 @@ func (c *Config) overHTTP(signal string) bool {
 	return protocol != protocolGRPC
 }
 
-// signalURL appends the path of a signal to a collector's URL, as OpenTelemetry does for OTEL_EXPORTER_OTLP_ENDPOINT.
-func signalURL(collector, path string) string { return strings.TrimSuffix(collector, "/") + path }
-
+// spanExporter returns an exporter that reads its headers, certificates, compression and timeout from the variables.
 func (c *Config) spanExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
-	url := c.endpointOf(signalSpans)
+	u := c.exportURL(signalSpans, tracesPath)
 	protocol, _ := c.protocolOf(signalSpans)
 	if protocol == protocolGRPC {
-		options := []otlptracegrpc.Option{otlptracegrpc.WithTimeout(exportTimeout), otlptracegrpc.WithDialOption(noTXT)}
-		if url != "" {
-			options = append(options, otlptracegrpc.WithEndpointURL(url))
+		options := []otlptracegrpc.Option{otlptracegrpc.WithDialOption(noTXT)}
+		if u != nil {
+			options = append(options, otlptracegrpc.WithEndpointURL(u.String()))
 		}
 		return otlptracegrpc.New(ctx, options...)
 	}
@@ -79,31 +79,30 @@ func (c *Config) spanExporter(ctx context.Context) (sdktrace.SpanExporter, error
 	if protocol == protocolJSON {
 		encoding = otlptracehttp.EncodingJSON
 	}
-	options := []otlptracehttp.Option{otlptracehttp.WithTimeout(exportTimeout), otlptracehttp.WithEncoding(encoding)}
-	if url != "" {
-		options = append(options, otlptracehttp.WithEndpointURL(signalURL(url, "/v1/traces")))
+	options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(u.String()), otlptracehttp.WithEncoding(encoding)}
+	if u.Scheme == "http" { // The exporter would refuse a certificate of the variables.
+		options = append(options, otlptracehttp.WithTLSClientConfig(nil))
 	}
 	return otlptracehttp.New(ctx, options...)
 }
 
-// metricExporter returns an exporter that does not retry, because the next metrics come soon.
+// metricExporter is like spanExporter. Its exporter does not retry, because the next metrics come soon.
 func (c *Config) metricExporter(ctx context.Context) (sdkmetric.Exporter, error) {
-	url := c.endpointOf(signalMetrics)
+	u := c.exportURL(signalMetrics, metricsPath)
 	if !c.overHTTP(signalMetrics) {
 		options := []otlpmetricgrpc.Option{
-			otlpmetricgrpc.WithTimeout(exportTimeout), otlpmetricgrpc.WithRetry(otlpmetricgrpc.RetryConfig{}),
-			otlpmetricgrpc.WithDialOption(noTXT),
+			otlpmetricgrpc.WithRetry(otlpmetricgrpc.RetryConfig{}), otlpmetricgrpc.WithDialOption(noTXT),
 		}
-		if url != "" {
-			options = append(options, otlpmetricgrpc.WithEndpointURL(url))
+		if u != nil {
+			options = append(options, otlpmetricgrpc.WithEndpointURL(u.String()))
 		}
 		return otlpmetricgrpc.New(ctx, options...)
 	}
 	options := []otlpmetrichttp.Option{
-		otlpmetrichttp.WithTimeout(exportTimeout), otlpmetrichttp.WithRetry(otlpmetrichttp.RetryConfig{}),
+		otlpmetrichttp.WithEndpointURL(u.String()), otlpmetrichttp.WithRetry(otlpmetrichttp.RetryConfig{}),
 	}
-	if url != "" {
-		options = append(options, otlpmetrichttp.WithEndpointURL(signalURL(url, "/v1/metrics")))
+	if u.Scheme == "http" {
+		options = append(options, otlpmetrichttp.WithTLSClientConfig(nil))
 	}
 	return otlpmetrichttp.New(ctx, options...)
 }

@@ -20,8 +20,11 @@ func TestOTLPOverHTTP(t *testing.T) {
 	const protobuf = " application/x-protobuf"
 	for name, c := range map[string]struct{ variables, endpoint, protocol, traces, metrics string }{
 		"variables": {variables: "PROTOCOL=http/protobuf ENDPOINT=URL", traces: "/v1/traces" + protobuf, metrics: "/v1/metrics"},
-		"json":      {variables: "PROTOCOL=HTTP/JSON ENDPOINT=URL", traces: "/v1/traces application/json", metrics: "/v1/metrics"},
-		"keys":      {endpoint: "URL/a/", protocol: "http/protobuf", traces: "/a/v1/traces" + protobuf, metrics: "/a/v1/metrics"},
+		"json": {
+			variables: "TRACES_PROTOCOL=HTTP/JSON PROTOCOL=http/protobuf ENDPOINT=URL",
+			traces:    "/v1/traces application/json", metrics: "/v1/metrics",
+		},
+		"keys": {endpoint: "URL/a/", protocol: "http/protobuf", traces: "/a/v1/traces" + protobuf, metrics: "/a/v1/metrics"},
 		"signals": {
 			variables: "PROTOCOL=grpc TRACES_PROTOCOL=http/protobuf METRICS_PROTOCOL=http/protobuf " +
 				"TRACES_ENDPOINT=URL/spans METRICS_ENDPOINT=URL/numbers",

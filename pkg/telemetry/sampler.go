@@ -1,9 +1,6 @@
 package telemetry
 
 import (
-	"cmp"
-	"log/slog"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,32 +21,28 @@ const stateKey, stateEvent = "tandem", "event"
 //
 // All but always_off follow the caller's decision, also without "parentbased_": by it, the services keep their polls
 // out of the traces.
-func (c *Config) samplers(log *slog.Logger) (sampling.Rules, sdktrace.Sampler) {
+func (c *Config) samplers() (sampling.Rules, sdktrace.Sampler) {
 	ratio := c.SampleRatio
-	name, arg := word("OTEL_TRACES_SAMPLER"), os.Getenv("OTEL_TRACES_SAMPLER_ARG")
-	kind, ignored := strings.TrimPrefix(name, "parentbased_"), ""
+	kind, parentBased := strings.CutPrefix(word("OTEL_TRACES_SAMPLER"), "parentbased_")
 	switch {
-	case name == "":
 	case ratio != 1:
-		ignored = "telemetry.sampleRatio is set"
-	case name == "always_off":
+	case kind == "always_off" && !parentBased:
 		return sampling.Rules{NoEvents: true}, sdktrace.NeverSample()
 	case kind == "always_off":
 		ratio = 0
 	case kind == "traceidratio":
-		if r, err := strconv.ParseFloat(cmp.Or(strings.TrimSpace(arg), "1"), 64); err == nil && r >= 0 && r <= 1 {
-			ratio = r
-		} else {
-			ignored = "OTEL_TRACES_SAMPLER_ARG is not a number from 0 to 1"
-		}
-	case kind != "always_on":
-		ignored = "use always_on, always_off or traceidratio, with or without parentbased_"
-	}
-	if ignored != "" {
-		log.Warn("OTEL_TRACES_SAMPLER is ignored", slog.String("value", name), slog.String("why", ignored))
+		ratio, _ = environmentRatio()
 	}
 	rules := sampling.Rules{Ratio: ratio, PerSecond: c.MaxTracesPerSecond, NoEvents: kind == "always_off" && ratio == 0}
 	return rules, sdktrace.ParentBased(eventMarker{sdktrace.AlwaysSample()})
+}
+
+// environmentRatio returns OTEL_TRACES_SAMPLER_ARG, or 1. The SDK reads it too, but does not hand out its sampler.
+func environmentRatio() (ratio float64, valid bool) {
+	if r, err := strconv.ParseFloat(text("OTEL_TRACES_SAMPLER_ARG"), 64); err == nil && r >= 0 && r <= 1 {
+		return r, true
+	}
+	return 1, false
 }
 
 // eventMarker gives the first span of a rare event the trace state that its steps inherit.

@@ -23,7 +23,7 @@ func TestTheSamplerOfTheEnvironment(t *testing.T) {
 		{"always_off", "", 1, false, false},
 		{"parentbased_always_off", "", 1, false, false},
 		{"parentbased_traceidratio", "0", 1, false, false},
-		{"traceidratio", "", 1, true, false},
+		{"parentbased_traceidratio", "", 1, true, false},
 		{"traceidratio", "half", 1, true, true},
 		{"jaeger_remote", "", 1, true, true},
 		{"always_on", "", 0, false, true},

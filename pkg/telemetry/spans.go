@@ -3,7 +3,7 @@ package telemetry
 import (
 	"context"
 	"errors"
-	"strconv"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,11 +12,9 @@ import (
 )
 
 const (
-	spanQueue     = 2048
-	eventReserve  = 256 // further places for the spans of rare events, so that a flood of sends does not displace them
-	spanBatch     = 512
-	exportTimeout = 5 * time.Second
-	batchDelay    = 2 * time.Second
+	maxSpanQueue = 1 << 20 // The SDK allocates its queue at the start.
+	eventReserve = 256     // further places for rare events, so that a flood of sends does not displace them
+	batchDelay   = 2 * time.Second
 	// promptDelay is the batch delay of the stdout exporter: short, as a person may be watching.
 	promptDelay = 50 * time.Millisecond
 )
@@ -29,6 +27,7 @@ type spanGate struct {
 	sdktrace.SpanProcessor // the batch processor
 	export                 sdktrace.SpanExporter
 	to                     *collector
+	room                   int64 // for spans, without eventReserve
 
 	pending                  atomic.Int64
 	full, failed, atShutdown atomic.Int64
@@ -43,12 +42,21 @@ type spanGate struct {
 func newSpanGate(export sdktrace.SpanExporter, delay time.Duration, to *collector) *spanGate {
 	g := &spanGate{export: export, to: to}
 	g.closed, g.close = context.WithCancelCause(context.Background())
-	if ms, err := strconv.ParseInt(word("OTEL_BSP_SCHEDULE_DELAY"), 10, 32); err == nil && ms > 0 {
-		delay = time.Duration(ms) * time.Millisecond
+	// The SDK has read OTEL_BSP_* into o. It would panic or spin with some values.
+	adjust := func(o *sdktrace.BatchSpanProcessorOptions) {
+		if between("OTEL_BSP_SCHEDULE_DELAY", 1, math.MaxInt32) != "" {
+			o.BatchTimeout = delay
+		}
+		if o.MaxQueueSize < 1 || o.MaxQueueSize > maxSpanQueue {
+			o.MaxQueueSize = sdktrace.DefaultMaxQueueSize
+		}
+		if o.MaxExportBatchSize < 1 || o.MaxExportBatchSize > o.MaxQueueSize {
+			o.MaxExportBatchSize = min(sdktrace.DefaultMaxExportBatchSize, o.MaxQueueSize)
+		}
+		g.room = int64(o.MaxQueueSize)
+		o.MaxQueueSize += eventReserve
 	}
-	g.SpanProcessor = sdktrace.NewBatchSpanProcessor((*countedExporter)(g),
-		sdktrace.WithMaxQueueSize(spanQueue+eventReserve), sdktrace.WithMaxExportBatchSize(spanBatch),
-		sdktrace.WithBatchTimeout(delay), sdktrace.WithExportTimeout(exportTimeout))
+	g.SpanProcessor = sdktrace.NewBatchSpanProcessor((*countedExporter)(g), adjust)
 	return g
 }
 
@@ -57,7 +65,7 @@ func (g *spanGate) OnEnd(s sdktrace.ReadOnlySpan) {
 	if !s.SpanContext().IsSampled() {
 		return
 	}
-	if n := g.pending.Add(1); n > spanQueue+eventReserve || n > spanQueue && !ofEvent(s) {
+	if n := g.pending.Add(1); n > g.room+eventReserve || n > g.room && !ofEvent(s) {
 		g.pending.Add(-1)
 		g.full.Add(1)
 		return

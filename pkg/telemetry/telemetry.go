@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"os"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/go-logr/logr"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"go.opentelemetry.io/otel"
@@ -74,9 +76,9 @@ func Open(ctx context.Context, service, version string, c Config) (*Telemetry, e
 	}
 	t.budget = cmp.Or(t.budget, DefaultShutdown)
 	t.log = t.Logger.With(slog.String("component", "telemetry"))
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
-		t.log.Warn("opentelemetry error", slog.String("error", err.Error()))
-	}))
+	sdkErrors := &sdkLog{log: t.log}
+	otel.SetErrorHandler(sdkErrors)
+	otel.SetLogger(logr.New(sdkErrors))
 	attributes := []attribute.KeyValue{
 		serviceName(service),
 		attribute.String("tandem.program", strings.TrimPrefix(service, "tandem-")), // by it, rules know Tandem's targets
@@ -86,14 +88,13 @@ func Open(ctx context.Context, service, version string, c Config) (*Telemetry, e
 	for name, value := range c.Group {
 		attributes = append(attributes, attribute.String("tandem."+name, value))
 	}
-	res := resource.NewSchemaless(attributes...)
-	c.reportIgnored(t.log)
+	sdk, _ := resource.New(ctx, resource.WithTelemetrySDK()) // This detector cannot fail.
+	res := resource.NewSchemaless(append(sdk.Attributes(), attributes...)...)
+	c.reportVariables(t.log)
 	if c.Traced() || c.exporterOf(signalMetrics) != None {
 		t.to = &collector{config: &c, log: t.log, dropped: t.DroppedSpans, failing: map[string]bool{}, refusing: map[string]bool{}}
 	}
-	if err := t.openTraces(ctx, &c, service, res); err != nil {
-		return nil, err
-	}
+	t.openTraces(ctx, &c, service, res)
 	if err := t.openMetrics(ctx, &c, res); err != nil {
 		return nil, errors.Join(err, t.Shutdown(ctx))
 	}
@@ -120,7 +121,8 @@ func instance(name string) string {
 	return host + "-" + strconv.Itoa(os.Getpid())
 }
 
-func (t *Telemetry) openTraces(ctx context.Context, c *Config, service string, res *resource.Resource) error {
+func (t *Telemetry) openTraces(ctx context.Context, c *Config, service string, res *resource.Resource) {
+	t.TracerProvider = noop.NewTracerProvider()
 	var export sdktrace.SpanExporter
 	var err error
 	delay := batchDelay
@@ -135,14 +137,14 @@ func (t *Telemetry) openTraces(ctx context.Context, c *Config, service string, r
 	case OTLP:
 		export, err = c.spanExporter(ctx)
 	default:
-		t.TracerProvider = noop.NewTracerProvider()
-		return nil
+		return
 	}
 	if err != nil {
-		return fmt.Errorf("make span exporter: %w", err)
+		t.to.cannotStart(signalSpans, err)
+		return
 	}
 	t.gate = newSpanGate(export, delay, t.to)
-	rules, sample := c.samplers(t.log)
+	rules, sample := c.samplers()
 	t.sampler = sampling.New(rules)
 	t.tracing = func(service string) *sdktrace.TracerProvider {
 		named := resource.NewSchemaless(append(res.Attributes(), serviceName(service))...)
@@ -152,7 +154,6 @@ func (t *Telemetry) openTraces(ctx context.Context, c *Config, service string, r
 	}
 	t.tracers = t.tracing(service)
 	t.TracerProvider = &sampling.Provider{TracerProvider: t.tracers, Sampler: t.sampler}
-	return nil
 }
 
 // Part returns the telemetry of one of several services in the process. Its spans have that service's name, its
@@ -174,18 +175,7 @@ func (t *Telemetry) openMetrics(ctx context.Context, c *Config, res *resource.Re
 		return fmt.Errorf("make metrics exporter: %w", err)
 	}
 	opts := []sdkmetric.Option{sdkmetric.WithResource(res), sdkmetric.WithReader(prom)}
-	if c.exporterOf(signalMetrics) == OTLP {
-		export, err := c.metricExporter(ctx)
-		if err != nil {
-			return fmt.Errorf("make metrics exporter: %w", err)
-		}
-		reading := []sdkmetric.PeriodicReaderOption{
-			sdkmetric.WithTimeout(exportTimeout), sdkmetric.WithProducer(histograms),
-		}
-		if os.Getenv("OTEL_METRIC_EXPORT_INTERVAL") == "" { // else the SDK reads it
-			reading = append(reading, sdkmetric.WithInterval(metricPeriod))
-		}
-		reader := sdkmetric.NewPeriodicReader(reportedMetrics{export, t.to}, reading...)
+	if reader := t.pushingReader(ctx, c, histograms); reader != nil {
 		opts = append(opts, sdkmetric.WithReader(reader))
 	}
 	t.meters = sdkmetric.NewMeterProvider(opts...)
@@ -195,6 +185,23 @@ func (t *Telemetry) openMetrics(ctx context.Context, c *Config, res *resource.Re
 		t.MeterProvider = t.meters
 	}
 	return t.countDrops()
+}
+
+// pushingReader returns the reader that sends metrics to a collector, or nil.
+func (t *Telemetry) pushingReader(ctx context.Context, c *Config, histograms sdkmetric.Producer) sdkmetric.Reader {
+	if !c.pushes(signalMetrics) {
+		return nil
+	}
+	export, err := c.metricExporter(ctx)
+	if err != nil {
+		t.to.cannotStart(signalMetrics, err)
+		return nil
+	}
+	options := []sdkmetric.PeriodicReaderOption{sdkmetric.WithProducer(histograms)}
+	if between("OTEL_METRIC_EXPORT_INTERVAL", 1, math.MaxInt32) != "" { // else the SDK reads it
+		options = append(options, sdkmetric.WithInterval(metricPeriod))
+	}
+	return sdkmetric.NewPeriodicReader(reportedMetrics{export, t.to}, options...)
 }
 
 // countDrops makes telemetry.spans.dropped: {span}, reason queue_full, export_failed or shutdown.

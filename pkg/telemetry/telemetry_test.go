@@ -443,7 +443,7 @@ func TestConfigIsChecked(t *testing.T) {
 			t.Errorf("%s: got %v", endpoint, e)
 		}
 	}
-	for _, endpoint := range []string{"collector:4317", "http://[::1]:4317", "https://collector:4317"} {
+	for _, endpoint := range []string{"collector:4317", "http://[::1]:4317", "https://host:4317", "https://host/otlp"} {
 		if err := (&telemetry.Config{Exporter: telemetry.OTLP, Endpoint: endpoint}).Validate(); err != nil {
 			t.Errorf("%s: %v", endpoint, err)
 		}
@@ -454,10 +454,6 @@ func TestConfigIsChecked(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://collector:4317")
 	if err := (&telemetry.Config{Exporter: telemetry.OTLP}).Validate(); err != nil {
 		t.Errorf("named by the environment: %v", err)
-	}
-	t.Setenv("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", "collector:4317")
-	if e := errdefs.As((&telemetry.Config{Exporter: telemetry.OTLP}).Validate()); e == nil || !strings.Contains(e.Msg, "OTEL_EXPORTER_OTLP_METRICS_ENDPOINT") {
-		t.Errorf("a variable without a scheme: %v", e)
 	}
 	if err := (&telemetry.Config{}).Validate(); err != nil {
 		t.Errorf("the zero value: %v", err)
