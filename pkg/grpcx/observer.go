@@ -111,7 +111,7 @@ func (o *observer) mayTrace(ctx context.Context, name string) (context.Context, 
 		return ctx, true
 	case o.noSpans || parent.TraceID() == untracedSpan.TraceID():
 		return ctx, false
-	case o.service == nil || !strings.HasPrefix(name, ownPackages):
+	case o.service == nil || !strings.HasPrefix(name, ownPackages) || isChange(name):
 		return ctx, true
 	case parent.IsValid() || !beginsTrace(name):
 		return ctx, false

@@ -3,12 +3,14 @@ package grpcx
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/stats"
 
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/internal/sampling"
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 	"github.com/tandemlog/tandem/pkg/tracing"
@@ -17,6 +19,7 @@ import (
 const (
 	putMethod    = "/tandem.storage.v1.MessageService/Put"
 	getMethod    = "/tandem.storage.v1.MessageService/Get"
+	createMethod = "/tandem.configsync.v1.TopicService/CreateTopic"
 	appendMethod = "/tandem.ledger.v1.LedgerService/Append"
 )
 
@@ -60,5 +63,51 @@ func TestACallIsDrawnOnce(t *testing.T) {
 	o := newObserver(serviceProviders(&spantest.Recorder{}, sampling.Rules{Ratio: 1, PerSecond: 1}))
 	if !tracing.Recorded(o.TagRPC(t.Context(), &stats.RPCTagInfo{FullMethodName: appendMethod})) {
 		t.Error("the only trace of this second is not recorded")
+	}
+}
+
+func TestAChangeIsARareEvent(t *testing.T) {
+	const unsampled = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00"
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			ratio  float64
+			parent string
+			want   int
+		}{{0, "", 20}, {0, unsampled, 20}, {1, "", 50}, {1, untracedParent, 0}} {
+			o, got := newObserver(serviceProviders(&spantest.Recorder{}, sampling.Rules{Ratio: c.ratio})), 0
+			ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs(parentHeader, c.parent))
+			for range 50 {
+				if tracing.Recorded(o.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: createMethod})) {
+					got++
+				}
+			}
+			if got != c.want {
+				t.Errorf("%+v: %d changes are recorded", c, got)
+			}
+		}
+	})
+}
+
+func TestARefusedStepOfAServiceHasNotFailed(t *testing.T) {
+	for _, c := range []struct {
+		ofService bool
+		class     errdefs.Class
+		status    string
+	}{{true, errdefs.AlreadyExists, ""}, {true, errdefs.Unavailable, "ERROR"}, {false, errdefs.AlreadyExists, "ERROR"}} {
+		spans, info := &spantest.Recorder{}, &stats.RPCTagInfo{FullMethodName: createMethod}
+		p, err := serviceProviders(spans, sampling.Rules{Ratio: 1}), errdefs.New(c.class, "REFUSED", "refused")
+		server := newObserver(p)
+		if !c.ofService {
+			p.TracerProvider = spans.Provider("application")
+		}
+		ctx, operation := p.TracerProvider.Tracer("").Start(t.Context(), "operation")
+		client := p.clientHandler()
+		calling := client.TagRPC(ctx, info)
+		called := server.TagRPC(arriving(calling), info)
+		markFailure(called, createMethod, err)
+		server.HandleRPC(called, &stats.End{Error: ToStatus(err)})
+		client.HandleRPC(calling, &stats.End{Error: ToStatus(err)})
+		operation.End()
+		spans.AwaitTree(t, "operation\n CreateTopic | "+c.status+"\n  CreateTopic | "+c.status)
 	}
 }

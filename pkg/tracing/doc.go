@@ -1,7 +1,7 @@
 // Package tracing says which work belongs to which trace. The services and the Go client share it.
 //
-//	sends, appends, an operator's changes   begin a trace if the ratio of samples chooses them, or after Request
-//	elections, connections, catch-ups       begin a trace whatever the ratio is, at a bounded rate: StartEvent
+//	sends and appends                       begin a trace if the ratio of samples chooses them, or after Request
+//	elections, catch-ups, admin changes     begin a trace whatever the ratio is, at a bounded rate: StartEvent
 //	the steps of such work                  have a span only within a recorded trace: StartStep
 //	polls and heartbeats                    have no span: Untraced
 //

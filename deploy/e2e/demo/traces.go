@@ -108,10 +108,10 @@ func (c *site) showTrace(ctx context.Context, call string, replicas []string, na
 	must.Do(err)
 }
 
-// traceOf returns the trace whose root is the call, or nil while a span of that trace lacks its parent.
+// traceOf returns the requested trace whose root is the call, or nil while one of its spans lacks its parent.
 func traceOf(all spantest.Spans, call string) spantest.Spans {
 	for _, s := range all.Named(call) {
-		if s.Parent == "" && !s.Failed {
+		if s.Attributes[string(tracing.RequestedKey)] != "" && !s.Failed {
 			return all.Of(s.Trace).Match(call)
 		}
 	}

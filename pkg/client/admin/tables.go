@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
 // ErrExistsOtherwise says that a broker group has the entry that was to be created, with other settings.
@@ -205,7 +206,7 @@ func (t Table[E]) plan(ctx context.Context, e E, fields []string) []*step[E] {
 		s.chosen = slices.ContainsFunc(chosen, func(o *Broker) bool { return o.Name == b.Name })
 		c, err := b.Config()
 		if err == nil {
-			s.before, err = t.of(c).Get(ctx, e.GetName())
+			s.before, err = t.of(c).Get(tracing.Untraced(ctx), e.GetName()) // An absent entry is no failure.
 		}
 		if errdefs.ClassOf(err) != errdefs.NotFound {
 			s.err = err

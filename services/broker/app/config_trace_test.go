@@ -6,7 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/spawn"
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
@@ -74,4 +76,41 @@ func TestConfigSyncIsTraced(t *testing.T) {
 	spans.AwaitTree(t, `
 		full config sync | @node1 tandem.bytes=*
 		  copy table | tandem.config.table=topics tandem.config.reason=no_table`)
+}
+
+func TestAnOperatorsChangesAreTracedWithoutFailedSpans(t *testing.T) {
+	t.Parallel()
+	for _, asBroker := range []bool{false, true} {
+		spans := &spantest.Recorder{}
+		collector, stop, err := spans.Listen(t.Context(), "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(stop)
+		r := startReadRig(t, asBroker, "proxy.classic.allowAdmin=true",
+			"telemetry.tracesExporter=otlp", "telemetry.endpoint="+collector, "telemetry.sampleRatio=0")
+		r.store(1)
+		r.awaitMasterFound(t)
+		conn := servicetest.Dial(t, r.cfg.Proxy.Listen)
+		defer conn.Close()
+		topics := adminv1.NewTopicServiceClient(conn)
+		_, err = topics.CreateTopic(r.bounded(), &adminv1.CreateTopicRequest{Topic: &configsyncv1.Topic{Name: "bills"}})
+		r.must(err)
+		_, err = topics.DeleteTopic(r.bounded(), &adminv1.DeleteTopicRequest{Name: "absent", AllowMissing: true})
+		r.must(err)
+		mqadmin := r.pullClient()
+		mqadmin.send(frame.Append(nil, &frame.Command{Code: 17, Language: frame.Java, Fields: map[string]string{
+			"topic": "parcels", "readQueueNums": "1", "writeQueueNums": "1", "perm": "6",
+			"topicFilterType": "SINGLE_TAG", "defaultTopic": "TBW102", "order": "false",
+		}}, 0))
+		mqadmin.confirmed()
+		for root, call := range map[string]string{
+			"CreateTopic": "CreateTopic", "DeleteTopic": "DeleteTopic", "UPDATE_AND_CREATE_TOPIC": "UpdateTopic",
+		} {
+			tree := spans.AwaitTree(t, root+"\n "+call+"\n  "+call)
+			if tree.Where(func(s spantest.Span) bool { return s.Failed }) != nil {
+				t.Errorf("broker %v: a step has failed:\n%s", asBroker, tree.Tree(spantest.Span.Details))
+			}
+		}
+	}
 }

@@ -137,9 +137,7 @@ func TestTraceOfEachChangeReachesTheSlaves(t *testing.T) {
 	for _, outline := range outlines {
 		spans.AwaitTree(t, outline)
 	}
-	if all := spans.Spans().Tree(spantest.Span.Details); strings.Contains(all, "First") {
-		t.Errorf("a change that was not sampled has spans:\n%s", all)
-	}
+	spans.AwaitTree(t, replicated("CreateTopic", entry.Topics, "First", "*")) // Its caller has no trace.
 }
 
 func TestTraceOfACommitStreamIsBounded(t *testing.T) {

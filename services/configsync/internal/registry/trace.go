@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -69,6 +68,9 @@ func firstChanged(before, after *table.Table) string {
 // remembered at once, because slaves fetch the version as soon as it is published.
 func (s *store) startSpans(ctx context.Context, batch []*change, began time.Time, version entry.Version) {
 	for _, c := range batch {
+		if c.err != nil { // A refused change has no save to show.
+			c.sampled = nil
+		}
 		for i, caller := range c.sampled {
 			ctx, span := s.r.o.Tracer.StepSince(trace.ContextWithSpanContext(ctx, caller.parent), began,
 				tabletrace.SaveSpan, tabletrace.Table(s.kind), tabletrace.Version(version))
@@ -78,9 +80,7 @@ func (s *store) startSpans(ctx context.Context, batch []*change, began time.Time
 			if name != "" {
 				span.SetAttributes(tabletrace.EntryKey.String(name))
 			}
-			if c.err == nil {
-				s.recent.Add(tabletrace.Change{Parent: tracing.Parent(ctx), Version: version, Entry: name})
-			}
+			s.recent.Add(tabletrace.Change{Parent: tracing.Parent(ctx), Version: version, Entry: name})
 		}
 	}
 }
@@ -92,7 +92,7 @@ func (s *store) endSpans(batch []*change, err error) {
 	}
 	for _, c := range batch {
 		for _, caller := range c.sampled {
-			tracing.End(caller.save, cmp.Or(c.err, err))
+			tracing.End(caller.save, err)
 		}
 	}
 }

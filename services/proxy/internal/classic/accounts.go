@@ -172,6 +172,8 @@ func (s *Server) changeAccounts(ctx context.Context, r *request, changes ...*con
 	}
 	var resp *configsyncv1.ChangeRightsResponse
 	var err error
+	ctx, span := s.startChange(ctx, r.kind)
+	defer func() { endRequestSpan(span, answer{}, err) }()
 	for _, b := range s.reachable() { // each passes it on to the home of the accounts
 		resp, err = b.Tables().Rights().Change(ctx, req)
 		if !core.Outage(err) && !errors.Is(err, config.ErrRightsOff) || ctx.Err() != nil {

@@ -48,7 +48,7 @@ type Options struct {
 	MaxMemory      int64 // bytes that all connections may hold
 	// SendTimeout is the time that producers give a send.
 	SendTimeout time.Duration
-	// Tracer makes the spans of sends; nil: no spans are exported.
+	// Tracer makes the spans of sends and changes; nil: no spans are exported.
 	Tracer trace.Tracer
 	// OldClient is called before a route goes to a client that uses the VIP channel by default; may be nil.
 	OldClient func()
@@ -273,11 +273,13 @@ func (s *Server) carryOut(ctx context.Context, k *kind, r *request) (a answer, _
 		err = k.notSupported(r.Code)
 	case k.changes && !s.mayChange():
 		err = errNoAdmin(k.instead)
+	case k.changes:
+		ctx, span := s.startChange(ctx, k)
+		a, err = k.handle(s, ctx, r)
+		endRequestSpan(span, a, err)
+		r.audit(err)
 	default:
 		a, err = k.handle(s, ctx, r)
-		if k.changes {
-			r.audit(err)
-		}
 	}
 	return a, err
 }

@@ -42,11 +42,21 @@ func (x *sending) endSpan(a answer, err error) {
 	if span == nil {
 		return
 	}
-	defer span.End()
 	span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
 		attribute.String("messaging.operation.name", "send"), attribute.String("messaging.operation.type", "send"),
 		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendNames().topic))),
-		attribute.String("messaging.message.id", fmt.Sprintf("%.128s", r.uniqueKey())),
+		attribute.String("messaging.message.id", fmt.Sprintf("%.128s", r.uniqueKey())))
+	endRequestSpan(span, a, err)
+}
+
+// startChange begins the trace of an operator's change, such as mqadmin's updateTopic.
+func (s *Server) startChange(ctx context.Context, k *kind) (context.Context, trace.Span) {
+	return tracing.StartEvent(ctx, s.o.Tracer, k.name, serverSpan...)
+}
+
+func endRequestSpan(span trace.Span, a answer, err error) {
+	defer span.End()
+	span.SetAttributes(attribute.String("rpc.system.name", "remoting"),
 		attribute.String("network.protocol.name", "remoting"))
 	switch {
 	case err != nil:
