@@ -130,6 +130,7 @@ func (g *group) checkSends() {
 		  put orders
 		    Put
 		      Put
+		        write
 		        wait for slaves | tandem.slaves.confirmed=*
 		    slave append | node_id=%d
 		      receive
@@ -137,7 +138,7 @@ func (g *group) checkSends() {
 		    slave append | node_id=%d
 		      receive
 		      write`, (master+1)%3, (master+2)%3)
-	g.spans.AwaitTree(g.t, "SendMessage | messaging.message.id="+g.send()+stored)
+	g.spans.AwaitTree(g.t, "SendMessage | rpc.system.name=grpc messaging.message.id="+g.send()+stored)
 	_, err := g.classicProducer().Place()
 	must(g.t, err)
 	g.spans.AwaitTree(g.t, "SendMessage | network.protocol.name=remoting"+stored)

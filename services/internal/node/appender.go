@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
@@ -152,6 +153,7 @@ func (a *Appender) begin(ctx context.Context, p *Put) (_ context.Context, span t
 	}
 	if trace.SpanFromContext(ctx).IsRecording() {
 		ctx, span = a.storages.StartSpan(ctx, p.Messages[0].Topic, len(p.Messages))
+		span.SetAttributes(attribute.String("messaging.system", "rocketmq")) // as in the other spans of a proxy
 		p.addTrace(ctx)
 	}
 	return ctx, span

@@ -23,8 +23,8 @@ func TestAClassicSendIsFoundByItsIDInTheApplicationsTrace(t *testing.T) {
 	order.End()
 	spans.AwaitTree(t, `
 		order | @shop
-		  SendMessage | @proxy network.protocol.name=remoting messaging.message.id=`+id+`
-		    put `+r.name.GetName()+` | messaging.message.id=`+id)
+		  SendMessage | @proxy rpc.system.name=remoting network.protocol.name=remoting messaging.message.id=`+id+`
+		    put `+r.name.GetName()+` | messaging.system=rocketmq messaging.message.id=`+id)
 }
 
 func TestAClassicSendThatTheProxyRefusesHasAnErrorSpan(t *testing.T) {

@@ -65,12 +65,13 @@ func TestASyncPutIsOneTrace(t *testing.T) {
 		put TopicTrace | @client messaging.message.id=%[1]s
 		  Put | @client
 		    Put | @n0 messaging.message.id=%[1]s
-		      wait for slaves | acks=1 tandem.slaves.confirmed=[1] tandem.slaves.behind=[]
-		  slave append | @n1 offset=%d topic=TopicTrace node_id=1 tandem.bytes=%d
+		      write | messaging.destination.name=TopicTrace tandem.offset=*
+		      wait for slaves | acks=1 tandem.acks=1 tandem.slaves.confirmed=[1] tandem.slaves.behind=[]
+		  slave append | @n1 offset=%d topic=TopicTrace node_id=1 tandem.node.id=1 tandem.offset=* tandem.bytes=%d
 		    receive
 		    write`, r.GetMessageId(), r.GetOffset(), r.GetSize()))
 	text := tree.Tree(spantest.Span.Details)
-	if len(tree) != 7 || tree[0].Trace != r.GetTraceId() || !strings.Contains(text, "[appended]") ||
+	if len(tree) != 8 || tree[0].Trace != r.GetTraceId() || !strings.Contains(text, "[appended]") ||
 		strings.Contains(text, "private") {
 		t.Errorf("the result is %v, and the trace:\n%s", r, text)
 	}
@@ -123,6 +124,27 @@ func TestATraceTellsASlowLinkFromASlowDisk(t *testing.T) {
 	})
 	slowIn("flush")
 	disk.SetHook(nil)
+}
+
+func TestASlowWriteOfTheMasterHasItsSpan(t *testing.T) {
+	t.Parallel()
+	const delay = 200 * time.Millisecond
+	spans, disk := &spantest.Recorder{}, memfs.New()
+	g := group(t, syncMaster, 1, tracedBy(spans))
+	g[0].fs = disk
+	startInSync(g)
+	disk.SetHook(func(op memfs.Op) memfs.Action {
+		if (op.Kind == memfs.KindWrite || op.Kind == memfs.KindWritev) && strings.Contains(op.Name, "commitlog") {
+			backoff.Sleep(t.Context(), delay)
+		}
+		return memfs.Proceed
+	})
+	tracedPut(g[0], nil, nil)
+	disk.SetHook(nil)
+	tree := spans.AwaitTree(t, "Put\n write | @n0")
+	if tree.Named("write").Where(func(s spantest.Span) bool { return s.Process == "n0" })[0].Duration() < delay {
+		t.Errorf("the delay is not in the master's write:\n%s", tree.Tree(spantest.Span.Details))
+	}
 }
 
 func TestAFailedPutHasErrorSpans(t *testing.T) {

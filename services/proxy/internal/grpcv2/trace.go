@@ -33,7 +33,8 @@ func (s *Server) startCall(ctx context.Context, method string) (context.Context,
 	if !span.IsRecording() {
 		return ctx, nil
 	}
-	span.SetAttributes(attribute.String("rpc.method", name), attribute.String("messaging.client.id", clientID(ctx)))
+	span.SetAttributes(attribute.String("rpc.system.name", "grpc"), attribute.String("rpc.method", name),
+		attribute.String("messaging.client.id", clientID(ctx)))
 	return ctx, span
 }
 

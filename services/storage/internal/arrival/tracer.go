@@ -86,10 +86,12 @@ func (t *Tracer) Observe(offset int64, v *record.View) {
 	if !ok {
 		return
 	}
-	began := earlier(stored, at.received)
+	began, topic := earlier(stored, at.received), string(v.Topic)
 	ctx, span := t.tracer.Start(ctx, "slave append", trace.WithTimestamp(began), trace.WithAttributes(
-		attribute.Int64("offset", offset), attribute.String("topic", string(v.Topic)),
-		attribute.Int64("node_id", t.node), attribute.Int("tandem.bytes", int(v.Size))))
+		attribute.Int64("tandem.offset", offset), attribute.String("messaging.destination.name", topic),
+		attribute.Int64("tandem.node.id", t.node), attribute.Int("tandem.bytes", int(v.Size)),
+		// Queries may still use these released names.
+		attribute.Int64("offset", offset), attribute.String("topic", topic), attribute.Int64("node_id", t.node)))
 	receiving := t.step(ctx, "receive", began, at.received)
 	if connected := t.connected(); connected.After(began) && !connected.After(at.received) {
 		t.step(receiving, "wait for connection", began, connected)

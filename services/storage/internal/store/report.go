@@ -1,7 +1,6 @@
 package store
 
 import (
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
@@ -11,6 +10,7 @@ import (
 // report completes the results of the group's puts, and counts them. No lock is held any more.
 func (g *group) report() {
 	var stored traffic.Count // of adjacent puts to one topic
+	var traced trace.Span    // The messages of a stream have the same span, and share one for their write.
 	topic, ids := "", string(g.ids)
 	for i := range g.entries {
 		e := &g.entries[i]
@@ -23,7 +23,8 @@ func (g *group) report() {
 			stored.Messages += int64(len(e.batch.Records))
 			stored.Bytes += at.Next - at.Offset
 			if span := trace.SpanFromContext(e.Context); span.IsRecording() {
-				span.AddEvent("appended", trace.WithAttributes(attribute.Int64("offset", at.Offset)))
+				g.s.traceAppend(e, span != traced)
+				traced = span
 			}
 		}
 		if e.Err == nil && len(e.Messages) > 0 { // The record of a Writer has no message.
