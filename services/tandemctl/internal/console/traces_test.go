@@ -10,6 +10,7 @@ import (
 	"time"
 
 	collectorv1 "go.opentelemetry.io/proto/otlp/collector/trace/v1"
+	commonv1 "go.opentelemetry.io/proto/otlp/common/v1"
 	tracev1 "go.opentelemetry.io/proto/otlp/trace/v1"
 
 	authzv1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
@@ -100,6 +101,37 @@ func TestBothPagesOfTracesNeedAnAdministrator(t *testing.T) {
 	}
 	if asked != 2 && time.Since(began) < adminCheckPause {
 		t.Errorf("the node was asked %d times about two accounts", asked)
+	}
+}
+
+func TestRowsNameTheirTopicAndTable(t *testing.T) {
+	for want, attributes := range map[string]map[string]string{
+		"orders":         {"messaging.destination.name": "orders"},
+		"topics: orders": {"tandem.config.table": "topics", "tandem.config.entry": "orders"},
+	} {
+		store, id := traces.NewStore(), []byte("0123456789abcdef")
+		spans := []*tracev1.Span{
+			{TraceId: id, SpanId: id[:8], Name: "call", StartTimeUnixNano: 1},
+			{TraceId: id, SpanId: id[8:], ParentSpanId: id[:8], Name: "step", StartTimeUnixNano: 2},
+		}
+		for key, text := range attributes {
+			value := &commonv1.AnyValue{Value: &commonv1.AnyValue_StringValue{StringValue: text}}
+			spans[1].Attributes = append(spans[1].Attributes, &commonv1.KeyValue{Key: key, Value: value})
+		}
+		store.Receive(&collectorv1.ExportTraceServiceRequest{
+			ResourceSpans: []*tracev1.ResourceSpans{{ScopeSpans: []*tracev1.ScopeSpans{{Spans: spans}}}},
+		}, time.Now())
+		cluster := &accounts{secrets: map[string]string{"ann": "secret"}}
+		h := newServer(Options{Traces: store}, cluster.start).handler()
+		cookie := logIn(t, h, "ann", "secret")
+		for _, v := range cluster.views {
+			v.traceAccess.observe(statusWith("off"))
+		}
+		for _, path := range []string{"/traces?q=orders", fmt.Sprintf("/trace?id=%x", id)} {
+			if w := call(h, "GET", path, "", "Cookie", cookie); !strings.Contains(w.Body.String(), "<small>"+want+"<") {
+				t.Errorf("%s does not name %s: %s", path, want, w.Body)
+			}
+		}
 	}
 }
 

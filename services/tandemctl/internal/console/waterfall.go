@@ -48,11 +48,12 @@ type waterfallRow struct {
 }
 
 // Peer returns the other node of a span, if it names one. A leader's spans for its followers differ only in that.
-func (row *waterfallRow) Peer() string {
-	for _, a := range row.Attributes {
-		if a.Key == "tandem.peer.id" {
-			return a.Value
-		}
+func (row *waterfallRow) Peer() string { return row.Value("tandem.peer.id") }
+
+// About returns the subject of a span, unless its name has that already.
+func (row *waterfallRow) About() string {
+	if subject := row.Subject(); !strings.HasSuffix(row.Name, " "+subject) {
+		return subject
 	}
 	return ""
 }

@@ -65,6 +65,24 @@ type Span struct {
 // Duration returns how long the span lasted.
 func (s *Span) Duration() time.Duration { return s.End.Sub(s.Start) }
 
+// Value returns the value of an attribute, or "".
+func (s *Span) Value(key string) string {
+	for _, a := range s.Attributes {
+		if a.Key == key {
+			return a.Value
+		}
+	}
+	return ""
+}
+
+// Subject returns the topic of a message's span, or the table and the entry of a change's span, or "".
+func (s *Span) Subject() string {
+	if table := s.Value("tandem.config.table"); table != "" {
+		return strings.TrimSuffix(table+": "+s.Value("tandem.config.entry"), ": ")
+	}
+	return cmp.Or(s.Value("messaging.destination.name"), s.Value("topic"))
+}
+
 func processOf(resource []*commonv1.KeyValue) Process {
 	return Process{
 		Service:  cmp.Or(shortened(valueOf(resource, "service.name").GetStringValue(), maxNameBytes), "unknown service"),

@@ -23,12 +23,26 @@ type Trace struct {
 	Arrived, Updated time.Time // They say when the first and the latest span arrived.
 }
 
-// Matches reports whether query is the id of the trace, the id of one of its messages, or a part of a span's name.
-// Case does not matter.
+// Subject returns the subject of the earliest span that has one. An election and its like touch all tables, so a table
+// counts only with an entry.
+func (t Trace) Subject() (subject string) {
+	var earliest time.Time
+	for _, s := range t.Spans {
+		about := s.Subject()
+		if about != s.Value("tandem.config.table") && (subject == "" || s.Start.Before(earliest)) {
+			subject, earliest = about, s.Start
+		}
+	}
+	return subject
+}
+
+// Matches reports whether query is the id of the trace, the id of one of its messages, or a part of a span's name
+// or of the trace's subject. Case does not matter.
 func (t Trace) Matches(query string) bool {
 	query = strings.ToLower(query)
 	isMessage := func(a Attribute) bool { return a.Key == "messaging.message.id" && strings.EqualFold(a.Value, query) }
-	return t.ID == query || slices.ContainsFunc(t.Spans, func(s *Span) bool {
+	named := t.ID == query || strings.Contains(strings.ToLower(t.Subject()), query)
+	return named || slices.ContainsFunc(t.Spans, func(s *Span) bool {
 		return strings.Contains(strings.ToLower(s.Name), query) || slices.ContainsFunc(s.Attributes, isMessage) ||
 			slices.ContainsFunc(s.Events, func(e Event) bool { return slices.ContainsFunc(e.Attributes, isMessage) })
 	})
