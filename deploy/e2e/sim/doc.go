@@ -65,6 +65,8 @@
 //   - lite changes, by seed: resets; resent dead letters; changed queues and attributes; a deleted lite group or
 //     parent.
 //
+// Every seventh seed (6, 13, 20) limits the rate at which slaves and standbys catch up.
+//
 // Every third seed (2, 5, 8 and so on) enforces rights, and every fourth (4, 8, 12) has retention. With retention the
 // masters' logs are transcribed during the run, so that the judge still knows each message that was stored, and one
 // consumer is so slow that it reads where files are removed.

@@ -138,7 +138,7 @@ func newRun(ctx context.Context, o Options) (_ *run, err error) {
 	}
 	cluster := world.Options{
 		Layout: o.Layout, Form: o.Form, SyncFlush: r.dice.IntN(4) == 0, DiskSync: diskSync, Log: r.log,
-		Truncating: r.seeLogs, AddsGroup: r.cases.adds, LocalRoutes: o.Seed%5 == 0,
+		Truncating: r.seeLogs, AddsGroup: r.cases.adds, LocalRoutes: o.Seed%5 == 0, Quota: o.Seed%7 == 6,
 		Rights:    o.Seed%3 == 2 || o.Layout.Standby && o.Seed%3 == 1,
 		Retention: o.Seed%4 == 0 || o.Layout.Standby && o.Seed%4 == 1,
 		AgeLimit:  o.Layout.Standby || o.Seed%2 == 1, Spans: chooseSpans(o.Seed, stream.Sum64()),
@@ -175,7 +175,8 @@ func (r *run) logSettings() {
 	w := r.world
 	r.logFault("run", "seed %d, layout %s, form %s, SYNC_FLUSH %t, rights %t, retention %t, archive %t, expiry %t",
 		r.Seed, w.Layout.Name, w.Form, w.SyncFlush, w.Rights, w.Retention, w.Archive, w.Expiry)
-	r.logFault("run", "a sync of a separate witness takes %v; routes are local: %t", w.WitnessSync, w.LocalRoutes)
+	r.logFault("run", "a sync of a separate witness takes %v; routes are local: %t; catch-ups have a quota: %t",
+		w.WitnessSync, w.LocalRoutes, w.Quota)
 	r.logf("run", "the topics' own retentions in hours: %v", r.ownHours)
 	for _, m := range w.Machines {
 		r.logf("run", "%s is %s", m.Name, m.Host.Addr)

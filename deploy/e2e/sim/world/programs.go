@@ -170,6 +170,10 @@ func (w *World) storageKeys(m *Machine) []string {
 	if w.Retention {
 		keys = append(keys, key("maxLogSize", MaxLogSize))
 	}
+	if w.Quota {
+		keys = append(keys, "haFlowControlEnable=true", key("maxHaTransferByteInSecond", LogFileSize),
+			key("haSlaveFallbehindMax", LogFileSize))
+	}
 	if w.AgeLimit {
 		keys = append(keys, key("fileReservedTime", MaxLogAge.Hours()))
 	}
