@@ -43,6 +43,8 @@ type impact struct {
 	down []*world.Group
 	// The machines had a master, a proxy, and a proxy that the routes of classic clients may name.
 	master, proxy, routed bool
+	// misnamed says that the nodes of a pair run and cannot find each other, so the slave serves beside its master.
+	misnamed bool
 	// membersChange says that consumers have started.
 	membersChange bool
 }

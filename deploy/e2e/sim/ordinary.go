@@ -115,7 +115,7 @@ func (r *run) allow(step string, cost impact) (over time.Time) {
 	for _, s := range apps.Streams() {
 		a := judge.Allowance{
 			Step: step, Topic: s.Topic, At: cost.at, Sends: cost.sends(s), Waits: cost.waits(s), Repeats: cost.repeats(s),
-			StandIn: cost.master && cost.how == fallsSilent,
+			StandIn: cost.master && (cost.how == fallsSilent || cost.misnamed),
 		}
 		r.history.Allow(a)
 		over = latest(over, a.At.Add(max(a.Sends, a.Waits)))
@@ -184,6 +184,7 @@ func (e *episode) swapAddresses(_ context.Context, g *world.Group) impact {
 	a := pick(e.dice, candidates)
 	b := pick(e.dice, without(candidates, a))
 	cost := e.impactOf(stops, a, b)
+	cost.misnamed = !e.Layout.Failover
 	h := e.stopAll(a.Name+" and "+b.Name+" swap their addresses behind outdated names", a, b)
 	start, ofA, ofB := h.heal, a.Host, b.Host
 	h.heal = inTurn(a.MoveTo(ofB), b.MoveTo(ofA))
