@@ -46,6 +46,9 @@ func (h *History) mustKnowAck(first, again *Delivery) bool {
 	if reset || !again.received.After(acked) || h.atRisk(broker, m.sent, acked.Add(saveTime)) {
 		return false
 	}
+	if expiry := h.expiryOf(first.record()); expiry != nil && expiry.forfeited && expiry.Stored.Before(again.received) {
+		return false // The promoted log has the lite topic again, and the expiry has removed its offsets.
+	}
 	return ackKept(h.states[broker], acked, again.received) ||
 		again.received.Sub(acked) > saveTime && h.calm(broker, period{acked, acked.Add(saveTime)}) && h.movesOffset(first)
 }

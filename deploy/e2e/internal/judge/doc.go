@@ -132,8 +132,8 @@
 //     no fault. Reason: the safeguard lasts 36 s.
 //   - a message that was sent before its deleted topic was created again. Reason: the operator has asked for that.
 //   - a resent dead letter whose copy retention has removed. Reason: its group may have been away.
-//   - that a running group omits the backlog of a topic that was deleted and created again. Reason: the group keeps
-//     its offsets.
+//   - that a running group omits the backlog of a topic that was deleted and created again. Reason: a crash can
+//     interrupt the deletion, and the judge does not tell that case apart.
 //   - a single copy across broker groups, or after retention has removed the first copy. Reason: each broker group
 //     finds repeats in its own log.
 //   - that an acknowledgement behind an unfinished message outlasts a forced promotion, a restore or an emptied disk.
@@ -151,6 +151,8 @@
 //   - that a process survives a failure of its disk. Reason: it ends on purpose.
 //   - an unread lite message that has expired while its group had no certain offset or subscriber there. Reason: the
 //     manual says so.
+//   - an acknowledgement in a lite topic whose expiry a promotion has lost. Reason: a known limit
+//     (deploy/docs/concepts/known-limits.md#delays-and-duplicates).
 //   - the count of removed messages in a lite topic that has expired. Reason: the count expires too.
 //   - that count in a lite topic without an offset, unless one leader has seen the removal while the group
 //     subscribed, or has then served the lite topic's only group, which subscribes by name. Reason: the messages may
