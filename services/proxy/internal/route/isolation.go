@@ -24,7 +24,7 @@ const (
 // isolation decides when an isolated proxy makes its clients reconnect. The zero value is a proxy that is not isolated.
 type isolation struct {
 	since, lastRound, lastDelivery time.Time
-	delivered                      int64
+	delivered, rounds              int64
 }
 
 // observe takes whether the proxy is isolated now, and the count of the messages that it has delivered.
@@ -49,9 +49,18 @@ func (i *isolation) beginRound(now time.Time) bool {
 	pause := now.Sub(i.lastRound)
 	due := i.lasts(now) && (pause >= longestRoundPause || min(pause, now.Sub(i.lastDelivery)) >= roundPause)
 	if due {
-		i.lastRound = now
+		i.lastRound, i.rounds = now, i.rounds+1
 	}
 	return due
+}
+
+// refusalTime returns how long the present round lasts. An application that pauses for some seconds after an error
+// would miss every round of reconnectTime. Only the second round is longer, because the proxy may be the last one.
+func (i *isolation) refusalTime() time.Duration {
+	if i.rounds == 2 {
+		return 2 * reconnectTime
+	}
+	return reconnectTime
 }
 
 // hearsTooFew reports whether this proxy reaches no master, while a silent proxy might reach one among silent nodes.

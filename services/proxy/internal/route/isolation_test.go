@@ -34,6 +34,21 @@ func TestWhenAnIsolatedProxyMakesItsClientsReconnect(t *testing.T) {
 	}
 }
 
+func TestOneRoundOutlastsAnApplicationsPauseAfterAnError(t *testing.T) {
+	const pause = 5 * time.Second
+	var i isolation
+	var outlasts []bool
+	for second := range int64(100) {
+		now := time.Unix(second, 0)
+		if i.observe(true, 0, now); i.beginRound(now) {
+			outlasts = append(outlasts, i.refusalTime() > pause)
+		}
+	}
+	if want := []bool{false, true, false, false}; !slices.Equal(outlasts, want) {
+		t.Errorf("the rounds outlast the pause: %v, want %v", outlasts, want)
+	}
+}
+
 func TestRefusalsAroundAnElectedMasterMayBeAPartition(t *testing.T) {
 	refused := client.ErrUnreachable.WithMsg("dial tcp 10.0.0.1:10911: connect: connection refused")
 	for role, want := range map[storagev1.Role]bool{

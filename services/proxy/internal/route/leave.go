@@ -86,7 +86,7 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, le
 		a.Cluster.alone.Store(l.Isolated && !slices.ContainsFunc(reports, runs))
 		if alone.beginRound(time.Now()) {
 			leave(Leave{Reconnect: true})
-			backoff.Sleep(ctx, reconnectTime)
+			backoff.Sleep(ctx, alone.refusalTime())
 		}
 		leave(l)
 	}
