@@ -122,6 +122,9 @@ func (s accountService) ExplainRight(
 		said, err := r.Explain(ctx, &configsyncv1.ExplainRightRequest{
 			Account: name, Action: req.GetAction(), Resource: req.GetResource(), SourceIp: req.GetSourceIp(),
 		})
-		return &response{Allowed: said.GetAllowed(), Rule: said.GetRule(), Explanation: said.GetExplanation()}, err
+		return &response{
+			Allowed: said.GetAllowed(), Rule: said.GetRule(), Explanation: said.GetExplanation(),
+			Name: said.GetAccount(), Remedy: said.GetRemedy(),
+		}, err
 	})
 }

@@ -26,6 +26,7 @@ func messageOf(m admin.Message) *adminv1.Message {
 		Properties: sent.GetProperties(), Flag: sent.GetFlag(), BornHost: m.GetBornHost(),
 		StoreTime: timestamppb.New(time.UnixMilli(m.GetStoreTimestamp())), ReconsumeTimes: m.GetReconsumeTimes(),
 		Body: bytes.Clone(body[:min(len(body), bodyPiece)]), BodySize: int64(len(body)),
+		StoredSize: m.GetSize(), StoreHost: m.GetStoreHost(),
 	}
 	if born := timestamppb.New(time.UnixMilli(sent.GetBornTimestamp())); born.IsValid() {
 		out.BornTime = born
@@ -42,7 +43,12 @@ func deadLetterOf(d admin.DeadLetter) *adminv1.DeadLetter {
 
 // DeadLetterFrom returns the dead letter that a response describes, with as much of the body as the response has.
 func DeadLetterFrom(d *adminv1.DeadLetter) admin.DeadLetter {
-	m, at := d.GetMessage(), d.GetMessage().GetPosition()
+	return admin.DeadLetter{Message: MessageFrom(d.GetMessage()), Resent: d.GetResent()}
+}
+
+// MessageFrom returns the message that a response describes, with as much of the body as the response has.
+func MessageFrom(m *adminv1.Message) admin.Message {
+	at := m.GetPosition()
 	var born time.Time
 	if m.GetBornTime() != nil {
 		born = m.GetBornTime().AsTime()
@@ -55,8 +61,9 @@ func DeadLetterFrom(d *adminv1.DeadLetter) admin.DeadLetter {
 		},
 		Offset: at.GetLogOffset(), QueueOffset: at.GetQueueOffset(), StoreTimestamp: m.GetStoreTime().AsTime().UnixMilli(),
 		BornHost: m.GetBornHost(), ReconsumeTimes: m.GetReconsumeTimes(), OffsetMessageId: m.GetOffsetMessageId(),
+		Size: m.GetStoredSize(), StoreHost: m.GetStoreHost(),
 	}
-	return admin.DeadLetter{Message: admin.Message{Broker: at.GetBroker(), StoredMessage: stored}, Resent: d.GetResent()}
+	return admin.Message{Broker: at.GetBroker(), StoredMessage: stored}
 }
 
 var outcomeStates = map[admin.State]adminv1.MessageOutcome_State{
@@ -74,8 +81,25 @@ var outcomeStates = map[admin.State]adminv1.MessageOutcome_State{
 func messageOutcomeOf(s admin.GroupState) *adminv1.MessageOutcome {
 	return &adminv1.MessageOutcome{
 		Group: s.Group, State: outcomeStates[s.State], Attempts: s.Attempts, Holder: s.Holder, Resent: s.Resent,
-		NextDeliveryTime: stampUnlessZero(s.Next),
+		NextDeliveryTime: stampUnlessZero(s.Next), Failures: s.Failures, MaxAttempts: s.MaxAttempts, Renewed: s.Renewed,
 	}
+}
+
+// GroupStateFrom returns the state that an outcome describes.
+func GroupStateFrom(o *adminv1.MessageOutcome) admin.GroupState {
+	p := admin.Progress{
+		Attempts: o.GetAttempts(), Failures: o.GetFailures(), MaxAttempts: o.GetMaxAttempts(),
+		Holder: o.GetHolder(), Renewed: o.GetRenewed(),
+	}
+	for state, number := range outcomeStates {
+		if number == o.GetState() {
+			p.State = state
+		}
+	}
+	if next := o.GetNextDeliveryTime(); next != nil {
+		p.Next = next.AsTime()
+	}
+	return admin.GroupState{Group: o.GetGroup(), Progress: p, Resent: o.GetResent()}
 }
 
 func resendResponseOf(result admin.ResendResult) *adminv1.ResendDeadLettersResponse {

@@ -1081,7 +1081,11 @@ type ExplainRightResponse struct {
 	// The rule that decides. It is not set if no rule does.
 	Rule *v1.Rule `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
 	// The reason, as a sentence.
-	Explanation   string `protobuf:"bytes,3,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	Explanation string `protobuf:"bytes,3,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	// The name of the account that the answer is about.
+	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	// What would allow the action, if it is denied.
+	Remedy        string `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1133,6 +1137,20 @@ func (x *ExplainRightResponse) GetRule() *v1.Rule {
 func (x *ExplainRightResponse) GetExplanation() string {
 	if x != nil {
 		return x.Explanation
+	}
+	return ""
+}
+
+func (x *ExplainRightResponse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ExplainRightResponse) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
 	}
 	return ""
 }
@@ -1202,11 +1220,13 @@ const file_tandem_admin_v1_account_service_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe2A\x01\x01R\x04name\x12\x1c\n" +
 	"\x06action\x18\x02 \x01(\tB\x04\xe2A\x01\x02R\x06action\x12 \n" +
 	"\bresource\x18\x03 \x01(\tB\x04\xe2A\x01\x02R\bresource\x12!\n" +
-	"\tsource_ip\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\bsourceIp\"\x82\x01\n" +
+	"\tsource_ip\x18\x04 \x01(\tB\x04\xe2A\x01\x01R\bsourceIp\"\xae\x01\n" +
 	"\x14ExplainRightResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12.\n" +
 	"\x04rule\x18\x02 \x01(\v2\x1a.tandem.configsync.v1.RuleR\x04rule\x12 \n" +
-	"\vexplanation\x18\x03 \x01(\tR\vexplanation2\x90\t\n" +
+	"\vexplanation\x18\x03 \x01(\tR\vexplanation\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x16\n" +
+	"\x06remedy\x18\x05 \x01(\tR\x06remedy2\x90\t\n" +
 	"\x0eAccountService\x12^\n" +
 	"\x06WhoAmI\x12\x1e.tandem.admin.v1.WhoAmIRequest\x1a\x1f.tandem.admin.v1.WhoAmIResponse\"\x13\x92\xf5\x18\x0faccount; strict\x12q\n" +
 	"\rCreateAccount\x12%.tandem.admin.v1.CreateAccountRequest\x1a&.tandem.admin.v1.CreateAccountResponse\"\x11\x92\xf5\x18\rsuper; strict\x12h\n" +

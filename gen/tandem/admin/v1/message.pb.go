@@ -136,7 +136,11 @@ type Message struct {
 	// RocketMQ's system flag, which names the compression, if the body could not be decompressed. Otherwise it is 0.
 	CompressionFlag int32 `protobuf:"varint,14,opt,name=compression_flag,json=compressionFlag,proto3" json:"compression_flag,omitempty"`
 	// What has become of the message in each consumer group of its topic, if the request has `include_outcomes`.
-	Outcomes      []*MessageOutcome `protobuf:"bytes,15,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
+	Outcomes []*MessageOutcome `protobuf:"bytes,15,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
+	// The size of the message's record in the commit log, in bytes.
+	StoredSize int32 `protobuf:"varint,16,opt,name=stored_size,json=storedSize,proto3" json:"stored_size,omitempty"`
+	// The address of the storage that has stored the message.
+	StoreHost     string `protobuf:"bytes,17,opt,name=store_host,json=storeHost,proto3" json:"store_host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -276,6 +280,20 @@ func (x *Message) GetOutcomes() []*MessageOutcome {
 	return nil
 }
 
+func (x *Message) GetStoredSize() int32 {
+	if x != nil {
+		return x.StoredSize
+	}
+	return 0
+}
+
+func (x *Message) GetStoreHost() string {
+	if x != nil {
+		return x.StoreHost
+	}
+	return ""
+}
+
 // MessagePosition is the place of a message in the cluster.
 type MessagePosition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -372,7 +390,13 @@ type MessageOutcome struct {
 	// When the message is delivered again unless it is acknowledged. It is unset if no time is known.
 	NextDeliveryTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=next_delivery_time,json=nextDeliveryTime,proto3" json:"next_delivery_time,omitempty"`
 	// Whether the message was a dead letter before. The state then describes the resent copy.
-	Resent        bool `protobuf:"varint,6,opt,name=resent,proto3" json:"resent,omitempty"`
+	Resent bool `protobuf:"varint,6,opt,name=resent,proto3" json:"resent,omitempty"`
+	// How many deliveries have failed.
+	Failures int32 `protobuf:"varint,7,opt,name=failures,proto3" json:"failures,omitempty"`
+	// After how many failures the message becomes a dead letter. It is 0 if that is not known.
+	MaxAttempts int32 `protobuf:"varint,8,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	// Whether the holder's heartbeats postpone `next_delivery_time`.
+	Renewed       bool `protobuf:"varint,9,opt,name=renewed,proto3" json:"renewed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -445,6 +469,27 @@ func (x *MessageOutcome) GetNextDeliveryTime() *timestamppb.Timestamp {
 func (x *MessageOutcome) GetResent() bool {
 	if x != nil {
 		return x.Resent
+	}
+	return false
+}
+
+func (x *MessageOutcome) GetFailures() int32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *MessageOutcome) GetMaxAttempts() int32 {
+	if x != nil {
+		return x.MaxAttempts
+	}
+	return 0
+}
+
+func (x *MessageOutcome) GetRenewed() bool {
+	if x != nil {
+		return x.Renewed
 	}
 	return false
 }
@@ -590,7 +635,7 @@ var File_tandem_admin_v1_message_proto protoreflect.FileDescriptor
 
 const file_tandem_admin_v1_message_proto_rawDesc = "" +
 	"\n" +
-	"\x1dtandem/admin/v1/message.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x05\n" +
+	"\x1dtandem/admin/v1/message.proto\x12\x0ftandem.admin.v1\x1a\x1fgoogle/api/field_behavior.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\x05\n" +
 	"\aMessage\x12<\n" +
 	"\bposition\x18\x01 \x01(\v2 .tandem.admin.v1.MessagePositionR\bposition\x12\x1d\n" +
 	"\n" +
@@ -611,7 +656,11 @@ const file_tandem_admin_v1_message_proto_rawDesc = "" +
 	"\x04body\x18\f \x01(\fR\x04body\x12\x1b\n" +
 	"\tbody_size\x18\r \x01(\x03R\bbodySize\x12)\n" +
 	"\x10compression_flag\x18\x0e \x01(\x05R\x0fcompressionFlag\x12;\n" +
-	"\boutcomes\x18\x0f \x03(\v2\x1f.tandem.admin.v1.MessageOutcomeR\boutcomes\x1a=\n" +
+	"\boutcomes\x18\x0f \x03(\v2\x1f.tandem.admin.v1.MessageOutcomeR\boutcomes\x12\x1f\n" +
+	"\vstored_size\x18\x10 \x01(\x05R\n" +
+	"storedSize\x12\x1d\n" +
+	"\n" +
+	"store_host\x18\x11 \x01(\tR\tstoreHost\x1a=\n" +
 	"\x0fPropertiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x01\n" +
@@ -621,14 +670,17 @@ const file_tandem_admin_v1_message_proto_rawDesc = "" +
 	"\bqueue_id\x18\x03 \x01(\x05B\x04\xe2A\x01\x01R\aqueueId\x12'\n" +
 	"\fqueue_offset\x18\x04 \x01(\x03B\x04\xe2A\x01\x01R\vqueueOffset\x12#\n" +
 	"\n" +
-	"log_offset\x18\x05 \x01(\x03B\x04\xe2A\x01\x01R\tlogOffset\"\xcb\x03\n" +
+	"log_offset\x18\x05 \x01(\x03B\x04\xe2A\x01\x01R\tlogOffset\"\xa4\x04\n" +
 	"\x0eMessageOutcome\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12;\n" +
 	"\x05state\x18\x02 \x01(\x0e2%.tandem.admin.v1.MessageOutcome.StateR\x05state\x12\x1a\n" +
 	"\battempts\x18\x03 \x01(\x05R\battempts\x12\x16\n" +
 	"\x06holder\x18\x04 \x01(\tR\x06holder\x12H\n" +
 	"\x12next_delivery_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x10nextDeliveryTime\x12\x16\n" +
-	"\x06resent\x18\x06 \x01(\bR\x06resent\"\xcf\x01\n" +
+	"\x06resent\x18\x06 \x01(\bR\x06resent\x12\x1a\n" +
+	"\bfailures\x18\a \x01(\x05R\bfailures\x12!\n" +
+	"\fmax_attempts\x18\b \x01(\x05R\vmaxAttempts\x12\x18\n" +
+	"\arenewed\x18\t \x01(\bR\arenewed\"\xcf\x01\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTATE_WAITING\x10\x01\x12\x13\n" +
