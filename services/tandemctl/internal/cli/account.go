@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -36,20 +37,30 @@ func (a *app) accountCommand() *cobra.Command {
 		a.accountRotateCommand(), a.accountDeleteCommand(), a.whoAmICommand(), a.accountHeaderCommand())
 }
 
-// withRights calls f with the accounts of the cluster.
+// withRights calls f with the accounts as the nodes serve them, for the tasks that the admin API lacks.
 func (a *app) withRights(ctx context.Context, f func(*config.Rights) error) error {
-	return a.withCluster(ctx, func(c *admin.Cluster) error {
+	return a.withCluster(ctx, usingRights(ctx, f))
+}
+
+// withAccountStore calls f with the accounts, also where this machine reaches only a proxy.
+func (a *app) withAccountStore(ctx context.Context, f func(accountStore) error) error {
+	return a.withNodesOrAPI(ctx, usingRights(ctx, func(r *config.Rights) error { return f(r) }),
+		func(api *adminAPI) error { return wrapUsage(f(proxiedAccounts{adminv1.NewAccountServiceClient(api)})) })
+}
+
+func usingRights(ctx context.Context, f func(*config.Rights) error) func(*admin.Cluster) error {
+	return func(c *admin.Cluster) error {
 		r, err := c.Rights(ctx)
 		if err == nil {
 			err = f(r)
 		}
 		return wrapUsage(err)
-	})
+	}
 }
 
 // changeRights makes one change, and says whether it made a difference.
 func (a *app) changeRights(ctx context.Context, c *config.RightsChange, done, same string) error {
-	return a.withRights(ctx, func(r *config.Rights) error {
+	return a.withAccountStore(ctx, func(r accountStore) error {
 		resp, err := r.Change(ctx, &configsyncv1.ChangeRightsRequest{Changes: []*config.RightsChange{c}})
 		switch {
 		case err != nil:
@@ -63,7 +74,7 @@ func (a *app) changeRights(ctx context.Context, c *config.RightsChange, done, sa
 
 // changeSecret makes a change that has a new secret, and shows that. Only the secret goes to stdout.
 func (a *app) changeSecret(ctx context.Context, c *config.RightsChange, secret, done string) error {
-	return a.withRights(ctx, func(r *config.Rights) error {
+	return a.withAccountStore(ctx, func(r accountStore) error {
 		_, err := r.Change(ctx, &configsyncv1.ChangeRightsRequest{Changes: []*config.RightsChange{c}})
 		switch class := errdefs.ClassOf(err); {
 		case errors.Is(err, config.ErrNotConfirmed) && errdefs.As(err).Meta["refusal"] != "":
@@ -268,7 +279,7 @@ func (a *app) accountDeleteCommand() *cobra.Command {
 
 // withAccounts calls f with the account that args name, or with all.
 func (a *app) withAccounts(ctx context.Context, args []string, f func([]*config.Account) error) error {
-	return a.withRights(ctx, func(r *config.Rights) error {
+	return a.withAccountStore(ctx, func(r accountStore) error {
 		name := strings.Join(args, "")
 		all, err := r.List(ctx, name)
 		if err == nil && name != "" && len(all) == 0 {
@@ -296,7 +307,7 @@ func (a *app) whoAmICommand() *cobra.Command {
 		Use: "whoami", Short: "Show the account that the credentials select, with its rules", Args: noArgs,
 		Example: "  tandemctl account whoami",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withRights(cmd.Context(), func(r *config.Rights) error {
+			return a.withAccountStore(cmd.Context(), func(r accountStore) error {
 				me, err := r.WhoAmI(cmd.Context())
 				if err != nil {
 					return err

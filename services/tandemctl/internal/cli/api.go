@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -43,19 +44,52 @@ func (a *app) withAPI(ctx context.Context, f func(*adminAPI) error) error {
 	return a.withCluster(ctx, func(c *admin.Cluster) error { return withOwnAPI(c, f) })
 }
 
+// withNodesOrAPI is for a command that gets more details from the nodes than from the admin API. It calls viaProxy
+// only if this machine reaches no node of the command's service.
+func (a *app) withNodesOrAPI(
+	ctx context.Context, direct func(*admin.Cluster) error, viaProxy func(*adminAPI) error,
+) error {
+	service, proxied := storagesOf, false
+	if a.target.tables {
+		service = configSyncsOf
+	}
+	_, err := a.withProxyAPI(ctx, func(api *adminAPI) error {
+		var addresses []string
+		for _, b := range api.brokers {
+			addresses = append(addresses, service(b)...)
+		}
+		if _, err := a.describeAny(ctx, addresses, a.nodePatience()); !isUnanswered(err) {
+			return nil
+		}
+		proxied = true
+		return viaProxy(api)
+	})
+	if proxied {
+		return err
+	}
+	return a.withCluster(ctx, direct)
+}
+
 // withProxyAPI calls f if the addresses are proxies that admit the user, and reports whether they are.
 func (a *app) withProxyAPI(ctx context.Context, f func(*adminAPI) error) (served bool, _ error) {
-	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
-		TLS: a.tls, Credentials: a.credentials, MaxMessage: int(a.maxMessage), Timeout: a.timeout,
-	})
-	if err == nil { // Otherwise withCluster reports the wrong flag.
-		conns := &grpcx.Conns{Dial: dialer.Dial}
+	if conns, err := a.connections(); err == nil { // Otherwise withCluster reports the wrong flag.
 		defer func() { _ = conns.Close() }() // Nothing is under way any more.
 		if api := a.apiOfProxy(ctx, conns); api != nil {
 			return true, a.clusterError(api, f(api))
 		}
 	}
 	return false, nil
+}
+
+// connections returns an empty pool with the user's TLS settings and credentials.
+func (a *app) connections() (*grpcx.Conns, error) {
+	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
+		TLS: a.tls, Credentials: a.credentials, MaxMessage: int(a.maxMessage), Timeout: a.timeout, Network: a.network,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &grpcx.Conns{Dial: dialer.Dial}, nil
 }
 
 // withOwnAPI runs the service for a cluster in this process, and calls f with it.
@@ -72,12 +106,38 @@ func withOwnAPI(c *admin.Cluster, f func(*adminAPI) error) error {
 	return f(api)
 }
 
-// apiOfProxy returns the API at the first address, or nil unless all addresses serve it for the same cluster.
+// apiOfProxy returns the API at the first address that answers. It is nil unless all addresses that answer serve the
+// API for the same cluster.
 func (a *app) apiOfProxy(ctx context.Context, conns *grpcx.Conns) *adminAPI {
-	addresses := a.target.addresses
-	if a.local || len(addresses) == 0 || len(a.target.also) > 0 || !slices.Equal(bare(addresses), addresses) {
+	t := a.target
+	addresses := slices.Concat(t.addresses, t.also)
+	if a.local || !t.named && len(t.also) > 0 || !slices.Equal(bare(addresses), addresses) {
 		return nil
 	}
+	layouts, err := a.askLayouts(ctx, conns, addresses)
+	first := slices.IndexFunc(layouts[:len(t.addresses)], func(l *adminv1.GetLayoutResponse) bool { return l != nil })
+	differs := func(l *adminv1.GetLayoutResponse) bool {
+		return l != nil && !slices.Equal(nodesOfLayout(l), nodesOfLayout(layouts[first]))
+	}
+	if a.apiOff = errors.Is(err, adminapi.ErrOff); err != nil || first < 0 || slices.ContainsFunc(layouts, differs) {
+		return nil
+	}
+	conn, err := conns.Get(addresses[first])
+	if err != nil {
+		return nil
+	}
+	api := &adminAPI{Conn: adminapi.Conn{ClientConnInterface: conn}, clustered: true}
+	for _, b := range layouts[first].GetBrokers() {
+		api.brokers = append(api.brokers,
+			admin.Nodes{Name: b.GetName(), Storages: b.GetStorages(), ConfigSyncs: b.GetConfigSyncs()})
+	}
+	return api
+}
+
+// askLayouts returns the layout at each address, or nil for a dead address. It fails if an address refuses the call.
+func (a *app) askLayouts(
+	ctx context.Context, conns *grpcx.Conns, addresses []string,
+) ([]*adminv1.GetLayoutResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, min(2*a.nodePatience(), a.timeout)) // The proxy may wait for a silent node.
 	defer cancel()
 	layouts := make([]*adminv1.GetLayoutResponse, len(addresses))
@@ -85,26 +145,19 @@ func (a *app) apiOfProxy(ctx context.Context, conns *grpcx.Conns) *adminAPI {
 	for i, address := range addresses {
 		asking.Go(func() error {
 			conn, err := conns.Get(address)
+			if err != nil {
+				return err
+			}
+			layouts[i], err = adminv1.NewClusterServiceClient(conn).GetLayout(ctx, &adminv1.GetLayoutRequest{Broker: a.broker})
 			if err == nil {
-				layouts[i], err = adminv1.NewClusterServiceClient(conn).GetLayout(ctx, &adminv1.GetLayoutRequest{Broker: a.broker})
+				time.AfterFunc(a.nodePatience(), cancel) // As in discovery, one answer shortens the wait for the others.
+			} else if isUnanswered(err) {
+				return nil
 			}
 			return err
 		})
 	}
-	first, err := conns.Get(addresses[0])
-	differs := func(l *adminv1.GetLayoutResponse) bool {
-		return !slices.Equal(nodesOfLayout(l), nodesOfLayout(layouts[0]))
-	}
-	err = errors.Join(err, asking.Wait())
-	if a.apiOff = errors.Is(err, adminapi.ErrOff); err != nil || slices.ContainsFunc(layouts, differs) {
-		return nil
-	}
-	api := &adminAPI{Conn: adminapi.Conn{ClientConnInterface: first}, clustered: true}
-	for _, b := range layouts[0].GetBrokers() {
-		api.brokers = append(api.brokers,
-			admin.Nodes{Name: b.GetName(), Storages: b.GetStorages(), ConfigSyncs: b.GetConfigSyncs()})
-	}
-	return api
+	return layouts, asking.Wait()
 }
 
 // nodesOfLayout lists the nodes as NAME/host:port. It sorts them, because each proxy has its own order.

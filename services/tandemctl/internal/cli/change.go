@@ -56,13 +56,14 @@ func oneNode(cmd *cobra.Command, args []string) error {
 
 // node calls f with a client of the node at addr, and with its admin.
 func (a *app) node(ctx context.Context, addr string, f func(*client.Client, *client.Admin) error) error {
-	return a.withStorages(ctx, []string{addr}, func(c *client.Client) error {
+	err := a.withStorages(ctx, []string{addr}, func(c *client.Client) error {
 		node, err := c.Admin("")
 		if err != nil {
 			return err
 		}
 		return f(c, node)
 	})
+	return a.namedNodeError(ctx, addr, err)
 }
 
 // withServiceOf calls f with a ClusterService that knows the storage at addr. That is the proxy's service if the user
@@ -89,7 +90,8 @@ func (a *app) withServiceOf(ctx context.Context, addr string, f func(adminv1.Clu
 		return wrapUsage(err)
 	}
 	defer func() { _ = c.Close() }() // Nothing is under way any more.
-	return withOwnAPI(c, func(api *adminAPI) error { return f(adminv1.NewClusterServiceClient(api)) })
+	err = withOwnAPI(c, func(api *adminAPI) error { return f(adminv1.NewClusterServiceClient(api)) })
+	return a.namedNodeError(ctx, addr, err)
 }
 
 func onThisMachine(addr string) bool {

@@ -21,7 +21,7 @@ func (a *app) clusterOptions() admin.Options {
 	troubles := map[string]*trouble{}
 	return admin.Options{
 		TLS: a.tls, Timeout: a.timeout, MaxMessage: int(a.maxMessage), Broker: a.broker, Also: a.target.also, Local: a.local,
-		Clustered: a.everyGroup, Credentials: a.credentials, Patience: a.nodePatience(),
+		Clustered: a.everyGroup, Credentials: a.credentials, Patience: a.nodePatience(), Network: a.network,
 		OnRetry: func(broker string, err error) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -45,6 +45,16 @@ func (a *app) nodePatience() time.Duration {
 // withCluster calls f with what the addresses lead to. f prints the rows that it got also where a method of the cluster
 // has failed, and returns that error: a *admin.PartialError is reported by broker group.
 func (a *app) withCluster(ctx context.Context, f func(*admin.Cluster) error) error {
+	return a.withClusterAnywhere(ctx, func(c *admin.Cluster) error {
+		if err := a.checkNodesInReach(ctx, c.Layout()); err != nil {
+			return err
+		}
+		return f(c)
+	})
+}
+
+// withClusterAnywhere is withCluster also where this machine reaches only a proxy.
+func (a *app) withClusterAnywhere(ctx context.Context, f func(*admin.Cluster) error) error {
 	l, err := a.layout(ctx)
 	if err != nil {
 		return err

@@ -52,7 +52,7 @@ func (a *app) configOptions(addrs ...string) config.Options {
 	var t trouble
 	return config.Options{
 		Addresses: trimmed(addrs), TLS: a.tls, Timeout: a.timeout, MaxMessage: int(a.maxMessage), Local: a.local,
-		OnRetry: func(err error, _ time.Duration) { t.tell(a, err) }, Credentials: a.credentials,
+		OnRetry: func(err error, _ time.Duration) { t.tell(a, err) }, Credentials: a.credentials, Network: a.network,
 	}
 }
 
@@ -60,7 +60,7 @@ func (a *app) configOptions(addrs ...string) config.Options {
 // unless the command names its node.
 func (a *app) withConfig(ctx context.Context, node string, f func(*config.Client) error) error {
 	if node != "" {
-		return a.withConfigAt([]string{node}, f)
+		return a.namedNodeError(ctx, node, a.withConfigAt([]string{node}, f))
 	}
 	n, err := a.oneGroup(ctx)
 	if err == nil && len(n.ConfigSyncs) == 0 {

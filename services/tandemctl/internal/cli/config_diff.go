@@ -37,7 +37,7 @@ func (a *app) configDiffCommand() *cobra.Command {
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.configDiff(cmd.Context(), &f, args[0], args[1])
+			return a.namedNodeError(cmd.Context(), args[0], a.configDiff(cmd.Context(), &f, args[0], args[1]))
 		},
 	}
 	kindsFlag(cmd, &f.tables)

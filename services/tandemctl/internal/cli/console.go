@@ -48,7 +48,7 @@ func (a *app) consoleCommand() *cobra.Command {
 			"  topics    create and change topics\n" +
 			"  groups    create and change consumer groups\n\n" +
 			"Each action asks first. With ACL (rights.mode), each visitor logs in with an account, and acts with the\n" +
-			"rights of that account. The credentials of this command are not used.\n\n" +
+			"rights of that account. The credentials of this command are not used for visitors.\n\n" +
 			"With --otlp-listen it also receives OpenTelemetry traces, keeps the latest ones in memory, and draws them.\n" +
 			"With ACL, only administrators see them.",
 		Example: "  tandemctl console --addr 10.0.0.1:8081\n" +
@@ -89,11 +89,8 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 	o := a.clusterOptions()
 	o.Ledger, o.OnRetry, o.Credentials = trimmed(f.ledger), nil, nil
 	f.Open, f.CheckAdmin = consoleOpener(addresses, o), adminCheck(o)
-	// Nodes that are down are for the page to show. A wrong command line is not.
-	if c, err := f.Open(ctx, console.Login{}); err == nil {
-		_ = c.Close() // nothing is lost by a failed goodbye
-	} else if errdefs.ClassOf(err) == errdefs.InvalidArgument {
-		return wrapUsage(err)
+	if err := a.checkConsoleAddresses(ctx, addresses, f.Open); err != nil {
+		return err
 	}
 	l, url, err := f.listener(ctx)
 	if err != nil {
@@ -130,6 +127,25 @@ func (a *app) console(ctx context.Context, addresses []string, f consoleFlags) (
 	servers.Go(func() error { return a.watchConsoleCertificates(ctx, f) })
 	servers.Go(func() error { return console.Serve(ctx, l, f.Options) })
 	return servers.Wait()
+}
+
+// checkConsoleAddresses fails for a wrong command line, and warns of nodes that are out of reach. Nodes that are down
+// are for the page to show.
+func (a *app) checkConsoleAddresses(ctx context.Context, addresses []string, open console.Opener) error {
+	var l admin.Layout
+	switch c, err := open(ctx, console.Login{}); {
+	case err == nil:
+		l = c.Layout()
+		_ = c.Close() // nothing is lost by a failed goodbye
+	case errdefs.ClassOf(err) == errdefs.InvalidArgument:
+		return wrapUsage(err)
+	case a.credentials != nil:
+		l, _ = admin.Discover(ctx, addresses, a.clusterOptions()) // After a failure, the layout has no proxy.
+	}
+	if a.checkNodesInReach(ctx, l) != nil {
+		say(a.errOut, "The console needs the nodes, but this machine reaches only the proxy. Run it in their network.")
+	}
+	return nil
 }
 
 func beyondLoopback(l net.Listener) bool {

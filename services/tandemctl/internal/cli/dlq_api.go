@@ -6,7 +6,6 @@ import (
 	"io"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin"
@@ -28,14 +27,9 @@ func (a *app) withDeadLetters(ctx context.Context, f func(deadLetterAPI) error) 
 }
 
 func deadLetterFilter(q admin.DeadLetterQuery) *adminv1.DeadLetterFilter {
-	f := &adminv1.DeadLetterFilter{MessageIds: q.IDs, WaitingOnly: q.Waiting}
-	if !q.Since.IsZero() {
-		f.Since = timestamppb.New(q.Since)
+	return &adminv1.DeadLetterFilter{
+		MessageIds: q.IDs, WaitingOnly: q.Waiting, Since: stampUnlessZero(q.Since), Until: stampUnlessZero(q.Until),
 	}
-	if !q.Until.IsZero() {
-		f.Until = timestamppb.New(q.Until)
-	}
-	return f
 }
 
 // eachResponse starts a streaming call, and calls f with each response.
@@ -104,15 +98,8 @@ func (api deadLetterAPI) export(ctx context.Context, q admin.DeadLetterQuery, f 
 	})
 }
 
-func (api deadLetterAPI) withWholeBody(ctx context.Context, d *adminv1.DeadLetter) (_ admin.DeadLetter, err error) {
-	if m := d.GetMessage(); int64(len(m.GetBody())) < m.GetBodySize() {
-		m.Body = nil
-		req := &adminv1.ReadMessageBodyRequest{Position: m.GetPosition(), MessageId: m.GetMessageId()}
-		err = eachResponse(ctx, api.service.ReadMessageBody, req, func(resp *adminv1.ReadMessageBodyResponse) error {
-			m.Body = append(m.Body, resp.GetData()...)
-			return nil
-		})
-	}
+func (api deadLetterAPI) withWholeBody(ctx context.Context, d *adminv1.DeadLetter) (admin.DeadLetter, error) {
+	err := completeBody(ctx, api.service, d.GetMessage())
 	return adminapi.DeadLetterFrom(d), err
 }
 

@@ -72,6 +72,10 @@ func (a *app) tell(err error) {
 		a.tellPartial(partial)
 		return
 	}
+	if e, ok := errors.AsType[*needsNodesError](err); ok {
+		a.tellNeedsNodes(e)
+		return
+	}
 	var next []string
 	limit := lineWidth(a.errOut)
 	for i, one := range flatten(err) {
@@ -144,7 +148,11 @@ func explain(err error) (what string, next []string) {
 	if m := unknownService.FindStringSubmatch(e.Msg); m != nil && e.Class == errdefs.Unimplemented {
 		s := tandemServices[m[1]]
 		what = strings.Replace(what, e.Msg, fmt.Sprintf("this is not %s: another service of Tandem answers there", s.name), 1)
-		return what, []string{fmt.Sprintf("name the gRPC port of %s, %s by default", s.name, s.port)}
+		next = []string{fmt.Sprintf("name the gRPC port of %s, %s by default", s.name, s.port)}
+		if m[1] == "ledger" {
+			next = append(next, ledgerNeedsNodes)
+		}
+		return what, next
 	}
 	if m := failedLookup.FindStringSubmatch(e.Msg); m != nil && e.Reason == client.ErrUnreachable.Reason {
 		return fmt.Sprintf("the host name %s cannot be resolved (%s)", m[1], m[2]),

@@ -279,7 +279,7 @@ func namedQueues[Q any](f *readFlags, list func(topic string) ([]Q, error), queu
 		return nil, errdefs.Newf(errdefs.NotFound, "NO_QUEUE", "topic %s has no queue %d with messages", f.topic, f.queue).
 			WithRemedy("leave --queue out for all, or see `tandemctl queues --topic %s`", f.topic)
 	}
-	e := errdefs.Newf(errdefs.NotFound, "NO_TOPIC", "there is no message of topic %q", f.topic)
+	e := emptyTopicError(f.topic)
 	every, err := list("")
 	if err != nil {
 		return nil, err
@@ -292,6 +292,10 @@ func namedQueues[Q any](f *readFlags, list func(topic string) ([]Q, error), queu
 		return nil, e.WithRemedy("did you mean %q? `tandemctl queues` lists all", near)
 	}
 	return nil, e.WithRemedy("`tandemctl queues` lists what there is; `tandemctl put --topic %s hello` begins it", f.topic)
+}
+
+func emptyTopicError(topic string) *errdefs.Error {
+	return errdefs.Newf(errdefs.NotFound, "NO_TOPIC", "there is no message of topic %q", topic)
 }
 
 // messagePrinter writes messages as they come, as the flags say. It is not for concurrent use.

@@ -91,37 +91,57 @@ func (k *keyFlags) search(cmd *cobra.Command, f *readFlags) (s admin.Search, err
 	return s, f.check()
 }
 
+// messageFinder is an *admin.Cluster or a *proxiedSearch.
+type messageFinder interface {
+	reach
+	FindMessages(context.Context, admin.Search) (found []admin.Message, more bool, _ error)
+	MessageStates(context.Context, admin.Message) ([]admin.GroupState, error)
+}
+
 // getFound prints up to --max messages that match.
 func (a *app) getFound(ctx context.Context, f *readFlags, s admin.Search) error {
-	return a.withCluster(ctx, func(c *admin.Cluster) error {
-		found, more, failed := c.FindMessages(ctx, s)
-		if len(found) == 0 && failed == nil && f.topic != "" {
-			if _, err := a.clusterQueues(ctx, c, f); err != nil { // the topic may be mistyped
-				return err
-			}
-		}
-		found, more = found[:min(len(found), f.max)], more || len(found) > f.max
-		if err := a.printFound(ctx, c, f, found, s.ID != ""); err != nil {
+	return a.withNodesOrAPI(ctx, func(c *admin.Cluster) error {
+		return a.search(ctx, c, f, s, func() error {
+			_, err := a.clusterQueues(ctx, c, f)
 			return err
-		}
-		switch {
-		case a.json() || f.raw:
-		case more && s.OldestFirst():
-			say(a.errOut, "later messages match too; raise --max")
-		case more:
-			say(a.errOut, "older messages match too; raise --max")
-		case len(found) == 0 && failed == nil:
-			say(a.errOut, "no message matches")
-			if s.Key+s.ID != "" {
-				a.adviseOnSearch(ctx, c)
-			}
-		}
-		return failed
+		})
+	}, func(api *adminAPI) error {
+		p := &proxiedSearch{adminAPI: api, broker: a.broker}
+		return a.search(ctx, p, f, s, func() error { return p.checkTopic(ctx, f.topic) })
 	})
 }
 
+// search prints what a search finds. If that is nothing, checkTopic says whether the topic is mistyped.
+func (a *app) search(
+	ctx context.Context, c messageFinder, f *readFlags, s admin.Search, checkTopic func() error,
+) error {
+	found, more, failed := c.FindMessages(ctx, s)
+	if len(found) == 0 && failed == nil && f.topic != "" {
+		if err := checkTopic(); err != nil {
+			return err
+		}
+	}
+	found, more = found[:min(len(found), f.max)], more || len(found) > f.max
+	if err := a.printFound(ctx, c, f, found, s.ID != ""); err != nil {
+		return err
+	}
+	switch {
+	case a.json() || f.raw:
+	case more && s.OldestFirst():
+		say(a.errOut, "later messages match too; raise --max")
+	case more:
+		say(a.errOut, "older messages match too; raise --max")
+	case len(found) == 0 && failed == nil:
+		say(a.errOut, "no message matches")
+		if cluster, direct := c.(*admin.Cluster); direct && s.Key+s.ID != "" {
+			a.adviseOnSearch(ctx, cluster)
+		}
+	}
+	return failed
+}
+
 // printFound prints messages, and with states where those that are no copies stand in the consumer groups.
-func (a *app) printFound(ctx context.Context, c *admin.Cluster, f *readFlags, found []admin.Message, states bool) error {
+func (a *app) printFound(ctx context.Context, c messageFinder, f *readFlags, found []admin.Message, states bool) error {
 	p := &foundPrinter{a: a, f: f, brokers: c.Clustered()}
 	all, shown := make([][]admin.GroupState, len(found)), 0
 	var unknown error
@@ -147,7 +167,7 @@ func (a *app) printFound(ctx context.Context, c *admin.Cluster, f *readFlags, fo
 }
 
 // statesOf waits only briefly: the message is found, also while no config sync node leads.
-func (a *app) statesOf(ctx context.Context, c *admin.Cluster, m admin.Message) ([]admin.GroupState, error) {
+func (a *app) statesOf(ctx context.Context, c messageFinder, m admin.Message) ([]admin.GroupState, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout/2)
 	defer cancel()
 	return c.MessageStates(ctx, m)

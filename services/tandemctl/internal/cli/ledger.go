@@ -55,6 +55,10 @@ func (a *app) ledgerOptions(addrs ...string) ledger.Options {
 	}
 }
 
+// ledgerNeedsNodes is for a user who reaches only a proxy, which knows no ledger.
+const ledgerNeedsNodes = "this command needs the nodes of the ledger; in containers, run it with " +
+	"`docker compose -p tandem exec ledger0 tandemctl` or `kubectl exec -i RELEASE-ledger-0 -- tandemctl`"
+
 // ledgerAdvice is what this command line can offer beyond the error's own remedy.
 func ledgerAdvice(e *errdefs.Error) []string {
 	switch e.Reason {
@@ -62,7 +66,10 @@ func ledgerAdvice(e *errdefs.Error) []string {
 		if strings.Contains(e.Msg, "no answer from ") {
 			return nil // something is there
 		}
-		return []string{"is a ledger running there? `tandemctl playground --ledger` starts a group", "name other addresses with --addr or " + ledgerAddrVar}
+		return []string{
+			"is a ledger running there? `tandemctl playground --ledger` starts a group",
+			"name other addresses with --addr or " + ledgerAddrVar, ledgerNeedsNodes,
+		}
 	case ledger.ErrNoLeader.Reason:
 		return []string{
 			"`tandemctl ledger status` shows what each node knows; a majority of them must reach each other",

@@ -100,7 +100,10 @@ func TestLedgerAdvice(t *testing.T) {
 	ledgerCtl(t, g, "", "get", "--timeout", "900ms").want(t, exitFailed, "",
 		"tandemctl: cannot reach the server: dial tcp ADDR: connect: connection refused\n"+
 			"  -> is a ledger running there? `tandemctl playground --ledger` starts a group\n"+
-			"  -> name other addresses with --addr or TANDEMCTL_LEDGER_ADDR\n", g.Nodes[0].Addr())
+			"  -> name other addresses with --addr or TANDEMCTL_LEDGER_ADDR\n"+
+			"  -> this command needs the nodes of the ledger; in containers, run it with\n"+
+			"     `docker compose -p tandem exec ledger0 tandemctl` or\n"+
+			"     `kubectl exec -i RELEASE-ledger-0 -- tandemctl`\n", g.Nodes[0].Addr())
 }
 
 func TestLedgerAddressIsItsOwn(t *testing.T) {

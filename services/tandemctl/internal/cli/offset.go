@@ -233,10 +233,9 @@ func (a *app) offsetResetCommand() *cobra.Command {
 		Use:   "reset --group GROUP --topic TOPIC (--to PLACE | --time TIME)",
 		Short: "Reset the offsets of a consumer group, after showing what changes and asking",
 		Long: "Set the offsets of a consumer group in all queues of a topic, or in one queue. The command first\n" +
-			"shows what would change. Consumers of Tandem's Go client continue at the new offsets within seconds,\n" +
-			"and their commits from before the reset are refused. Stop RocketMQ's consumers before the reset.\n\n" +
-			"A lite group is reset in all lite topics of its parent topic, or with --lite-topic in one. Its\n" +
-			"consumers can keep running.",
+			"shows what would change. Running consumers jump to the new offsets within seconds, and offline\n" +
+			"consumers do so when they reconnect.\n\n" +
+			"A lite group is reset in all lite topics of its parent topic, or with --lite-topic in one.",
 		Example: "  tandemctl offset reset --group billing --topic orders --to first\n" +
 			"  tandemctl offset reset --group billing --topic orders --queue 3 --to 1200 --yes\n" +
 			"  tandemctl offset reset --group sessions --topic chat --lite-topic session-7 --to first\n" +

@@ -257,7 +257,7 @@ func (a *app) explainCommand() *cobra.Command {
 			if req.GetAction() == "" || req.GetResource() == "" {
 				return usagef("%s needs --action and --resource", cmd.CommandPath())
 			}
-			return a.withRights(cmd.Context(), func(r *config.Rights) error {
+			return a.withAccountStore(cmd.Context(), func(r accountStore) error {
 				resp, err := r.Explain(cmd.Context(), req)
 				switch {
 				case err != nil:

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/version"
 )
 
@@ -34,7 +35,9 @@ type app struct {
 	hurry       chan struct{} // closed when the user will not wait for an orderly end
 	self        string        // how this program was started; empty: tandemctl
 	version     string
-	usualPorts  bool // a playground may take the default ports of the services
+	usualPorts  bool             // a playground may take the default ports of the services
+	network     *network.Network // If it is nil, the system makes the connections.
+	args        []string         // the command line
 
 	addr []string
 	// ledgerAddr is --addr of the ledger's commands.
@@ -77,6 +80,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 	if err != nil {
 		return a.report(ctx, err)
 	}
+	a.args = args
 	root.SetArgs(args)
 	root.SetIn(a.in)
 	root.SetOut(a.out)
@@ -193,6 +197,7 @@ func (a *app) dial(ctx context.Context, addrs ...string) (*client.Client, error)
 func (a *app) options(addrs []string) client.Options {
 	return client.Options{
 		Addresses: trimmed(addrs), TLS: a.tls, Credentials: a.credentials, Timeout: a.timeout, MaxMessage: int(a.maxMessage),
+		Network: a.network,
 	}
 }
 

@@ -79,12 +79,13 @@ func (a *app) statusCommand() *cobra.Command {
 // status shows what the addresses lead to, once or again and again.
 func (a *app) status(ctx context.Context, every time.Duration) error {
 	once := func(api *adminAPI) error { return a.clusterStatus(ctx, api) }
-	if every == 0 {
-		if served, err := a.withProxyAPI(ctx, once); served {
-			return err
-		}
+	withCluster := a.withCluster
+	if every > 0 {
+		withCluster = a.withClusterAnywhere // A watch turns to the proxy by itself.
+	} else if served, err := a.withProxyAPI(ctx, once); served {
+		return err
 	}
-	err := a.withCluster(ctx, func(cluster *admin.Cluster) error {
+	err := withCluster(ctx, func(cluster *admin.Cluster) error {
 		l := cluster.Layout()
 		if l.Clustered && len(l.Proxies)+len(a.addressesOf(cluster, configSyncsOf)) > 0 {
 			if every > 0 {

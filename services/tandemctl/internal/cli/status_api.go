@@ -59,6 +59,9 @@ func (a *app) watchCluster(ctx context.Context, c *admin.Cluster, every time.Dur
 		for {
 			served, err := a.withProxyAPI(ctx, func(api *adminAPI) error { return a.showWatch(ctx, api, every, false) })
 			proxyMayReturn = proxyMayReturn || served
+			if errors.Is(err, errWatchBroken) && len(a.target.addresses) > 1 { // Another proxy may still serve.
+				served, err = a.withProxyAPI(ctx, func(api *adminAPI) error { return a.showWatch(ctx, api, every, true) })
+			}
 			if !served || errors.Is(err, errWatchBroken) {
 				err = a.showWatch(ctx, own, every, proxyMayReturn)
 			}

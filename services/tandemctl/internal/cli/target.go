@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -81,7 +82,7 @@ func (a *app) layout(ctx context.Context) (admin.Layout, error) {
 	t := a.target
 	l, err := admin.Discover(ctx, t.addresses, a.clusterOptions())
 	if err != nil {
-		if l, err = a.layoutAsGiven(cmp.Or(ctx.Err(), err)); err != nil {
+		if l, err = a.layoutAsGiven(cmp.Or(ctx.Err(), withoutDeadAddresses(err))); err != nil {
 			return l, mark(wrapUsage(err), deadNodeAdvice)
 		}
 	}
@@ -102,6 +103,15 @@ func (a *app) layout(ctx context.Context) (admin.Layout, error) {
 		a.advise("if it is a node of another broker group, write it as NAME/" + addr + ", or give --cluster")
 	}
 	return l, nil
+}
+
+// withoutDeadAddresses keeps only the refusals of a failed discovery, if an address has refused the credentials.
+func withoutDeadAddresses(err error) error {
+	answers := slices.DeleteFunc(flatten(err), isUnanswered)
+	if len(answers) > 0 && errdefs.ClassOf(answers[0]) == errdefs.Unauthenticated {
+		return errors.Join(answers...)
+	}
+	return err
 }
 
 // layoutAsGiven takes addresses that have not answered for one broker group, as far as that can be meant. Else it

@@ -40,7 +40,9 @@ func (a *app) verifyCommand() *cobra.Command {
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return a.verify(cmd.Context(), &f, args[0], args[1]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.namedNodeError(cmd.Context(), args[0], a.verify(cmd.Context(), &f, args[0], args[1]))
+		},
 	}
 	fs := cmd.Flags()
 	fs.StringVar(&f.Until, "until", "end", "compare up to: end, min or an `offset`")
