@@ -304,7 +304,7 @@ ci-processes:
 	@.ci/stage parity go run ./deploy/e2e/parity -bin $(BIN) -form broker -quick -seed 2 -count 24
 
 .PHONY: images
-images: ## Build the container images (needs a Docker engine).
+images: ## Build the container images from bin/ (needs a Docker engine).
 	@mkdir -p $(BIN)/data
 	@for s in $(SERVICES); do case $$s in storage | ledger) stage=storage ;; broker) stage=$$s ;; *) stage=service ;; esac; \
 	  docker build -q -f deploy/docker/Dockerfile --target $$stage --build-arg SERVICE=$$s -t tandem/$$s:latest $(BIN) >/dev/null; \

@@ -1,40 +1,58 @@
-# A master and two slaves, each with a config sync node beside it, and a proxy, all in separate containers.
-# docs/guides/containers.md explains the ports and the variables. After `make images`:
+# A master and two slaves, each with a config sync node beside it, a proxy and the console, all in separate containers.
+# docs/guides/containers.md explains the ports and the variables.
 #
-#   docker compose -f deploy/compose.yaml up -d                                starts them
-#   docker compose -f deploy/compose.yaml --env-file deploy/traces.env up -d   adds the console, which shows traces
-#   docker compose -f deploy/compose.yaml run --rm bootstrap                   adds a new ledger of three nodes
-#   docker compose -f deploy/compose.yaml --profile '*' down -v                removes everything, with the data
+#   docker compose -f deploy/compose.yaml up --build --wait       builds the images from the source, and starts them
+#   docker compose -f deploy/compose.yaml run --rm bootstrap      adds a new ledger of three nodes
+#   docker compose -f deploy/compose.yaml --profile '*' down -v   removes everything, with the data
 name: tandem
 
+# Of the services that share an image, only the first builds it.
+x-build: &build
+  context: ..
+  dockerfile: deploy/docker/source.Dockerfile
+
 # A variable without a value is passed on if it is set, and otherwise stays unset.
+x-go: &go
+  GO_IMAGE:
+  GOPROXY:
+
 x-telemetry: &telemetry
   OTEL_SDK_DISABLED:
   OTEL_SERVICE_NAME:
   OTEL_RESOURCE_ATTRIBUTES:
-  OTEL_TRACES_EXPORTER:
+  OTEL_PROPAGATORS:
+  OTEL_TRACES_EXPORTER: ${OTEL_TRACES_EXPORTER:-otlp}
   OTEL_TRACES_SAMPLER:
   OTEL_TRACES_SAMPLER_ARG:
   OTEL_METRICS_EXPORTER:
   OTEL_METRIC_EXPORT_INTERVAL:
-  OTEL_BSP_SCHEDULE_DELAY:
-  OTEL_EXPORTER_OTLP_ENDPOINT:
+  OTEL_BSP_SCHEDULE_DELAY: ${OTEL_BSP_SCHEDULE_DELAY:-500}
+  OTEL_BSP_EXPORT_TIMEOUT:
+  OTEL_BSP_MAX_QUEUE_SIZE:
+  OTEL_BSP_MAX_EXPORT_BATCH_SIZE:
+  OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-http://console:4318}
   OTEL_EXPORTER_OTLP_PROTOCOL:
   OTEL_EXPORTER_OTLP_HEADERS:
   OTEL_EXPORTER_OTLP_INSECURE:
   OTEL_EXPORTER_OTLP_COMPRESSION:
+  OTEL_EXPORTER_OTLP_TIMEOUT:
   OTEL_EXPORTER_OTLP_TRACES_ENDPOINT:
   OTEL_EXPORTER_OTLP_TRACES_PROTOCOL:
   OTEL_EXPORTER_OTLP_TRACES_HEADERS:
   OTEL_EXPORTER_OTLP_TRACES_INSECURE:
   OTEL_EXPORTER_OTLP_TRACES_COMPRESSION:
+  OTEL_EXPORTER_OTLP_TRACES_TIMEOUT:
   OTEL_EXPORTER_OTLP_METRICS_ENDPOINT:
   OTEL_EXPORTER_OTLP_METRICS_PROTOCOL:
   OTEL_EXPORTER_OTLP_METRICS_HEADERS:
   OTEL_EXPORTER_OTLP_METRICS_INSECURE:
   OTEL_EXPORTER_OTLP_METRICS_COMPRESSION:
+  OTEL_EXPORTER_OTLP_METRICS_TIMEOUT:
 
 x-node: &node
+  pull_policy: never # No images are published.
+  # The console receives the first spans. Without BuildKit, this order also keeps the images from each compiling anew.
+  depends_on: [console]
   user: "${TANDEM_UID:-65532}:${TANDEM_GID:-65532}"
   command: ["-config", "/etc/tandem.yaml"]
   environment: *telemetry
@@ -74,6 +92,7 @@ x-ledger: &ledger
 services:
   master:
     <<: *storage
+    build: {<<: *build, target: storage, args: {<<: *go, SERVICE: storage}}
     ports: ["127.0.0.1:${TANDEM_MASTER_PORT:-10911}:10911", "127.0.0.1:${TANDEM_MASTER_DEBUG_PORT:-10913}:10913"]
     volumes:
       - ${TANDEM_MASTER_DATA:-master}:/data
@@ -99,6 +118,7 @@ services:
 
   config-master:
     <<: *configsync
+    build: {<<: *build, target: service, args: {<<: *go, SERVICE: configsync}}
     ports: ["127.0.0.1:${TANDEM_CONFIG_MASTER_PORT:-10921}:10921", "127.0.0.1:${TANDEM_CONFIG_MASTER_DEBUG_PORT:-10923}:10923"]
     volumes:
       - ${TANDEM_MASTER_DATA:-master}:/data
@@ -119,6 +139,7 @@ services:
   proxy:
     <<: *node
     image: tandem/proxy:latest
+    build: {<<: *build, target: service, args: {<<: *go, SERVICE: proxy}}
     hostname: proxy
     # The host's clients arrive at externalListen, so that only they get routes to 127.0.0.1.
     ports:
@@ -132,21 +153,23 @@ services:
     volumes:
       - ./config/proxy-compose.yaml:/etc/tandem.yaml:ro
 
-  # The web console with its trace viewer. traces.env makes the other services send their spans here.
+  # The web console with its trace viewer. Its OTLP port takes both gRPC and HTTP.
   console:
     image: tandem/tandemctl:latest
+    pull_policy: never
+    build: {<<: *build, target: service, args: {<<: *go, SERVICE: tandemctl}}
     command: >-
       console --addr proxy:8081,master:10911,slave1:10911,slave2:10911
       --listen 0.0.0.0:10980 --otlp-listen 0.0.0.0:4318
-    ports: ["127.0.0.1:${TANDEM_CONSOLE_PORT:-10980}:10980", "127.0.0.1:${TANDEM_OTLP_PORT:-4318}:4318"]
+    # Unless TANDEM_OTLP_PORT is set, any free port is taken, because a collector on the host may have 4318.
+    ports: ["127.0.0.1:${TANDEM_CONSOLE_PORT:-10980}:10980", "127.0.0.1:${TANDEM_OTLP_PORT:-}:4318"]
     read_only: true
     cap_drop: [ALL]
     restart: unless-stopped
-    profiles: [traces]
-    depends_on: [proxy]
 
   ledger0:
     <<: *ledger
+    build: {<<: *build, target: storage, args: {<<: *go, SERVICE: ledger}}
     ports: ["127.0.0.1:${TANDEM_LEDGER0_PORT:-20911}:20911", "127.0.0.1:${TANDEM_LEDGER0_DEBUG_PORT:-20913}:20913"]
     volumes:
       - ${TANDEM_LEDGER0_DATA:-ledger0}:/data
@@ -167,6 +190,7 @@ services:
   # Makes the three ledgers a group, once; for a brand-new group only.
   bootstrap:
     image: tandem/tandemctl:latest
+    pull_policy: never
     command: ["ledger", "bootstrap", "--addr", "ledger0:20911", "--members", "n0,n1,n2", "--yes"]
     read_only: true
     cap_drop: [ALL]

@@ -1,4 +1,5 @@
 # The images: a static binary and nothing else. Build context: the folder with the binaries. See make images.
+# source.Dockerfile builds the same images from the source.
 FROM scratch AS service
 ARG SERVICE
 COPY ${SERVICE} /tandem

@@ -339,7 +339,7 @@ func impure() (forbidden []string, except string) {
 func topLevel() []string {
 	return []string{
 		"go.mod", "go.sum", "proto", "gen", "services", "pkg", "deploy", "buf.yaml", "buf.gen.yaml", "Makefile", "README.md",
-		"LICENSE", ".ci", ".golangci.yml", ".goreleaser.yaml", ".editorconfig", ".gitignore", ".github",
+		"LICENSE", ".ci", ".golangci.yml", ".goreleaser.yaml", ".editorconfig", ".gitignore", ".dockerignore", ".github",
 	}
 }
 
