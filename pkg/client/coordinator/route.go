@@ -26,6 +26,10 @@ const pollsPerLine = 2048
 // leaderlessTime is how long searches do not wait for a leader after one has waited in vain.
 const leaderlessTime = 10 * time.Second
 
+// idleTrust is how long a leader is not checked again while no consumer waits for it. It is less than a group takes by
+// default to replace a silent master, so the searches are back at their full rate by then.
+const idleTrust = 2 * time.Second
+
 // leaders are the config sync nodes, and the one that leads as far as it is known.
 type leaders struct {
 	*nodes.Set[*node, *config.NodeStatus]
@@ -90,8 +94,16 @@ func newLeaders(o config.Options) (*leaders, error) {
 
 // watched ends the calls to a node when another one leads: a node that hangs closes no connection.
 func (l *leaders) watched(n *node, conn *grpc.ClientConn) *nodes.Watch {
-	return nodes.Watched(standInConn{l.Gate(n.addr, conn), &n.standsIn}, func() bool {
+	var ledAt time.Time
+	return nodes.Watched(standInConn{l.Gate(n.addr, conn), &n.standsIn}, func(idle bool) bool {
+		if idle && time.Since(ledAt) < idleTrust && l.Chosen() == n.addr {
+			return false
+		}
+		began := time.Now()
 		found, err := l.Find(context.Background())
+		if found == n && !n.standsIn.Load() {
+			ledAt = began
+		}
 		return err == nil && found != n
 	})
 }

@@ -31,6 +31,7 @@ type watch struct {
 	answered   atomic.Bool // since the last look, with progress
 	broken     atomic.Bool // since the last check
 	leftBehind atomic.Bool // at the last look
+	idle       atomic.Bool // No one waited for any of the calls at the last look.
 
 	mu    sync.Mutex
 	calls map[context.Context]context.CancelCauseFunc
@@ -59,6 +60,7 @@ func (w *watch) enter(ctx context.Context) (context.Context, func()) {
 func (w *watch) look() {
 	w.mu.Lock()
 	used, answered := w.asked || len(w.calls) > 0, w.answered.Swap(false)
+	w.idle.Store(!w.asked && !w.hasAwaitedCall())
 	w.asked, w.due = false, used
 	w.mu.Unlock()
 	if !used {

@@ -6,17 +6,31 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
+// idleHeader marks a call that no consumer waits for. A proxy without clients keeps such a stream open.
+const idleHeader = "x-tandem-idle"
+
 // Watched returns a connection whose calls end as unreachable when replaced reports that another node has taken the
-// place of this one. replaced is asked about twice a second while the connection is in use.
-func Watched(conn grpc.ClientConnInterface, replaced func() bool) *Watch {
-	return &watch{
-		conn: conn, calls: map[context.Context]context.CancelCauseFunc{},
-		check: func(bool) (bool, time.Duration) { return replaced(), watchEvery },
+// place of this one. replaced is asked about twice a second while the connection is in use. Its argument says
+// that all calls have idleHeader.
+func Watched(conn grpc.ClientConnInterface, replaced func(idle bool) bool) *Watch {
+	w := &watch{conn: conn, calls: map[context.Context]context.CancelCauseFunc{}}
+	w.check = func(bool) (bool, time.Duration) { return replaced(w.idle.Load()), watchEvery }
+	return w
+}
+
+// hasAwaitedCall reports whether a call lacks idleHeader. w.mu is held.
+func (w *watch) hasAwaitedCall() bool {
+	for ctx := range w.calls {
+		if headers, _ := metadata.FromOutgoingContext(ctx); len(headers[idleHeader]) == 0 {
+			return true
+		}
 	}
+	return false
 }
 
 // MasterOf returns the writable master, if its epoch is at least this one, and if its log has no other epoch with this
