@@ -69,7 +69,10 @@ func (a *Admin) WatchStatus(ctx context.Context, interval time.Duration, f func(
 		req.Interval = durationpb.New(interval)
 	}
 	err := watchdog.Receive(ctx, max(interval, time.Second)+a.c.o.Timeout, ErrStalled, a.n.Addr, a.n.Admin.WatchStatus,
-		req, func(resp *storagev1.WatchStatusResponse) error { return f(resp.GetStatus()) })
+		req, func(resp *storagev1.WatchStatusResponse) error {
+			a.c.nodes.Reconsider(a.n.Addr, resp.GetStatus())
+			return f(resp.GetStatus())
+		})
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
@@ -70,8 +69,8 @@ func (a *Announcer) BeginStop(ctx context.Context) {
 	var calls sync.WaitGroup
 	for _, b := range a.Cluster.brokers {
 		for _, addr := range b.nodes.ConfigSyncs {
-			if node, err := b.tables.Admin(addr); err == nil && b.roster.Refusal(addr) == nil {
-				calls.Go(func() { a.learnFrom(ctx, node) })
+			if b.roster.Refusal(addr) == nil {
+				calls.Go(func() { a.learnFrom(ctx, b, addr) })
 			}
 		}
 	}
@@ -163,7 +162,7 @@ func (a *Announcer) reportTo(ctx context.Context, b *Broker, addr string) {
 	}
 	noteAsked, stopBegun := sync.OnceFunc(func() { a.asked.Add(1) }), a.stopBegun
 	// The first reports come sooner, as the polls are just finding the masters.
-	for pause := probeEvery / 16; ; pause = min(2*pause, probeEvery) {
+	for pause := probeEvery / 16; ; pause = min(2*pause, claimEvery) {
 		select {
 		case <-time.After(pause):
 		case <-stopBegun: // The next reports come sooner again, as the other proxies may be stopping too.
@@ -174,22 +173,28 @@ func (a *Announcer) reportTo(ctx context.Context, b *Broker, addr string) {
 		}
 		if b.roster.Refusal(addr) == nil { // else its cluster's operators would be led to this one
 			send(ctx, probeTimeout, false)
-			a.learnFrom(ctx, node)
+			a.learnFrom(ctx, b, addr)
 		}
 		noteAsked()
 	}
 }
 
-// learnFrom takes the reports of the other proxies from a config sync node.
-func (a *Announcer) learnFrom(ctx context.Context, node *config.Admin) {
-	if !a.mayShare() {
+// learnFrom takes the reports of the other proxies from a config sync node, and that node's claim.
+func (a *Announcer) learnFrom(ctx context.Context, b *Broker, addr string) {
+	conn, err := a.Cluster.conns.Get(addr)
+	if err != nil || !a.mayShare() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	asked := time.Now()
-	reports, _ := node.Proxies(ctx) // The polls report a node that is away.
-	for _, p := range reports {
+	resp, err := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{})
+	if err != nil {
+		return // The polls report a node that is away.
+	}
+	node := resp.GetNode()
+	b.found.configSyncs.note(addr, claim{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
+	for _, p := range resp.GetProxies() {
 		if p.GetHost() != a.Host || p.GetListen() != a.Listen {
 			a.directory.note(p, asked)
 		}

@@ -213,6 +213,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		},
 		groups: cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
+	b.found.storages, b.found.configSyncs = newClaims(a.Storages), newClaims(a.ConfigSyncs)
 	b.topics.fetch, b.topics.spawn = b.fetchTopic, c.spawn
 	return b, nil
 }

@@ -13,8 +13,9 @@
 // and a slave that has been away does not shorten it (stale.go). A proxy that cannot reach a master which serves sends
 // its clients to other proxies (leave.go).
 //
-// Polls find the master and the config sync node that leads, storages without the topic table, and listed nodes of
-// another broker group, which are never used.
+// Storages push their status, which also shows those without the topic table. Polls find the master and the config
+// sync node that leads, but make no call while all nodes confirm their roles in time (claims.go). Listed nodes of
+// another broker group are never used.
 //
 // What this package does not do: it knows no client protocol, and saves nothing outside the tables.
 package route

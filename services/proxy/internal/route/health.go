@@ -10,7 +10,9 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/tracing"
@@ -31,12 +33,13 @@ type health struct {
 	leads    atomic.Bool // a config sync node does
 	standsIn atomic.Bool // none does, and a slave serves consumers
 	// These are the opposites of up and leads, but false until the first poll has ended.
-	down, leaderless atomic.Bool
-	upAt             atomic.Pointer[time.Time] // the last poll that found a master, or the start of the polls
-	backAt           atomic.Pointer[time.Time] // see Broker.BackAt
-	servesOthers     atomic.Bool               // another proxy reaches the master that this one lacks
-	served           atomic.Pointer[servedWord]
-	contacts         contacts
+	down, leaderless      atomic.Bool
+	upAt                  atomic.Pointer[time.Time] // the last poll that found a master, or the start of the polls
+	backAt                atomic.Pointer[time.Time] // see Broker.BackAt
+	servesOthers          atomic.Bool               // another proxy reaches the master that this one lacks
+	served                atomic.Pointer[servedWord]
+	contacts              contacts
+	storages, configSyncs *claims
 	// master is nil until a master has answered.
 	master atomic.Pointer[masterFacts]
 	// withoutTable counts the storages that judge puts without the topic table.
@@ -63,7 +66,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 			all.Go(func() { c.keepCensuses(ctx, b, log) })
 		}
 		for _, addr := range b.nodes.Storages {
-			all.Go(func() { b.pollStorage(ctx, addr, log) })
+			all.Go(func() { b.watchStorage(ctx, addr, log) })
 		}
 	}
 	if len(c.brokers) > 1 {
@@ -73,12 +76,20 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return nil
 }
 
-// poll calls find until ctx ends, sooner while it fails, and found with each failure and each new address.
-func (b *Broker) poll(ctx context.Context, find func(context.Context) (string, error), found func(string, error)) {
+// poll looks for a master until ctx ends, sooner while that fails. It calls find unless the nodes' claims confirm the
+// last master, each with every result, and found with each failure and each new address.
+func (b *Broker) poll(
+	ctx context.Context, nodes *claims, find func(context.Context) (string, error),
+	each func(context.Context, string, error), found func(string, error),
+) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: probeEvery}
-	for last := "?"; b.roster.Survey(ctx) == nil; {
+	for last, confirmed := "?", false; b.roster.Survey(ctx) == nil; {
 		probe, cancel := context.WithTimeout(ctx, probeTimeout)
-		addr, err := find(probe)
+		addr, err := last, error(nil)
+		if !confirmed {
+			addr, err = find(probe)
+		}
+		each(probe, addr, err)
 		cancel()
 		if ctx.Err() != nil {
 			return
@@ -92,15 +103,14 @@ func (b *Broker) poll(ctx context.Context, find func(context.Context) (string, e
 			continue
 		}
 		pause.Reset()
-		backoff.Sleep(ctx, probeEvery)
+		confirmed = nodes.confirm(ctx, addr) && b.refused() == 0
 	}
 }
 
 func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 	b.found.upAt.Store(new(time.Now()))
 	isNew := true // other proxies may have found the group Gone before this one started
-	find := func(ctx context.Context) (string, error) {
-		master, err := b.storage.FindMaster(ctx)
+	each := func(ctx context.Context, master string, err error) {
 		if err == nil {
 			if b.Gone() || isNew && b.Down() {
 				b.found.backAt.Store(new(time.Now()))
@@ -109,10 +119,9 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 			isNew = false
 			b.describeMaster(ctx, master)
 		}
-		return master, err
 	}
 	var failure lasting.Failure
-	b.poll(ctx, find, func(master string, err error) {
+	b.poll(ctx, b.found.storages, b.storage.FindMaster, each, func(master string, err error) {
 		b.found.down.Store(err != nil)
 		b.found.up.Store(err == nil)
 		if err != nil {
@@ -127,8 +136,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 }
 
 func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
-	find := func(ctx context.Context) (string, error) {
-		leader, err := b.tables.FindMaster(ctx)
+	each := func(ctx context.Context, _ string, err error) {
 		if err == nil {
 			_ = b.Coordinator.OfferReports(ctx) // The next poll tries again.
 		}
@@ -137,10 +145,9 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 		if standsIn {
 			c.reached.Store(true)
 		}
-		return leader, err
 	}
 	var failure lasting.Failure
-	b.poll(ctx, find, func(leader string, err error) {
+	b.poll(ctx, b.found.configSyncs, b.tables.FindMaster, each, func(leader string, err error) {
 		b.found.leaderless.Store(err != nil)
 		b.found.leads.Store(err == nil)
 		if err != nil {
@@ -154,20 +161,46 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 	})
 }
 
-// pollStorage finds out whether a storage is silent, whether it knows of a master that serves, and whether it has the
-// topic table. For the table, one that does not answer counts as it did last.
-func (b *Broker) pollStorage(ctx context.Context, addr string, log *slog.Logger) {
-	admin, err := b.storage.Admin(addr)
-	// One that has just started gets its table in a moment.
-	const startTime = 10 * time.Second
-	for lacked := false; err == nil && ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
+// followStatus calls take with a storage's status, or with why there is none, about once a second until ctx ends. The
+// storage pushes its status. When one is overdue it is asked, so a late status alone never counts as a failure.
+func followStatus(ctx context.Context, admin *client.Admin, take func(*client.NodeStatus, error)) {
+	for ctx.Err() == nil {
 		probe, cancel := context.WithTimeout(ctx, probeTimeout)
 		st, err := admin.Status(probe)
 		cancel()
+		take(st, err)
+		watch, end := context.WithCancel(ctx)
+		overdue := time.AfterFunc(probeEvery, end)
+		if err == nil {
+			// The next call of Status shows why the stream has ended.
+			_ = admin.WatchStatus(watch, claimEvery, func(st *client.NodeStatus) error {
+				overdue.Reset(probeEvery)
+				take(st, nil)
+				return nil
+			})
+		}
+		<-watch.Done()
+		overdue.Stop()
+	}
+}
+
+// watchStorage finds out whether a storage is silent, whether it knows of a master that serves, and whether it has the
+// topic table. For the table, one that does not answer counts as it did last.
+func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger) {
+	admin, err := b.storage.Admin(addr)
+	if err != nil {
+		return
+	}
+	// One that has just started gets its table in a moment.
+	const startTime = 10 * time.Second
+	lacked := false
+	followStatus(ctx, admin, func(st *client.NodeStatus, err error) {
 		b.found.contacts.note(addr, st, err, time.Now())
 		if err != nil {
-			continue
+			return
 		}
+		isMaster := st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER
+		b.found.storages.note(addr, claim{isMaster && st.GetOpen(), st.GetLogId(), st.GetStartedAt().AsTime()})
 		if f := st.GetFailover(); f.GetMasterServes() && b.roster.Refusal(addr) == nil {
 			b.found.served.Store(&servedWord{time.Now(), f.GetTimeout().AsDuration()})
 		}
@@ -184,7 +217,7 @@ func (b *Broker) pollStorage(ctx context.Context, addr string, log *slog.Logger)
 			b.found.withoutTable.Add(-1)
 		}
 		lacked = lacks
-	}
+	})
 }
 
 // reportRefusals logs each listed node that is not used, as it belongs to another broker group or may.

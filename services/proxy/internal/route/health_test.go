@@ -1,0 +1,159 @@
+package route
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.opentelemetry.io/otel/metric/noop"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/test/bufconn"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/internal/node"
+)
+
+// idleMaster is a storage and a config sync node that count their calls.
+type idleMaster struct {
+	network.Sockets
+	listener        *bufconn.Listener
+	frozen, demoted atomic.Bool
+	calls           atomic.Int64
+	ended           <-chan struct{}
+}
+
+func (m *idleMaster) Dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	return m.listener.DialContext(ctx)
+}
+
+func (m *idleMaster) status() *storagev1.StatusResponse {
+	return &storagev1.StatusResponse{Role: storagev1.Role_ROLE_SYNC_MASTER, Open: !m.demoted.Load()}
+}
+
+func (m *idleMaster) serve(_ any, s grpc.ServerStream) error {
+	m.calls.Add(1)
+	method, _ := grpc.MethodFromServerStream(s)
+	if m.frozen.Load() {
+		method = ""
+	}
+	switch method {
+	case storagev1.StorageAdminService_Status_FullMethodName:
+		return s.SendMsg(m.status())
+	case configsyncv1.ConfigAdminService_Status_FullMethodName:
+		return s.SendMsg(&configsyncv1.StatusResponse{Master: true, Open: !m.demoted.Load()})
+	case clusterv1.DiscoveryService_Describe_FullMethodName:
+		return s.SendMsg(&clusterv1.DescribeResponse{Node: &clusterv1.Node{Master: !m.demoted.Load()}})
+	case clusterv1.ProxyRegistryService_Announce_FullMethodName:
+		return s.SendMsg(&clusterv1.AnnounceResponse{})
+	case storagev1.StorageAdminService_WatchStatus_FullMethodName:
+		var req storagev1.WatchStatusRequest
+		for err := s.RecvMsg(&req); err == nil && !m.frozen.Load(); {
+			err = s.SendMsg(&storagev1.WatchStatusResponse{Status: m.status()})
+			backoff.Sleep(s.Context(), req.GetInterval().AsDuration())
+		}
+	}
+	<-m.ended // An answer at the deadline of the call could arrive before the caller gives up.
+	return nil
+}
+
+func (m *idleMaster) callsWithin(d time.Duration) int64 {
+	before := m.calls.Load()
+	<-time.After(d)
+	return m.calls.Load() - before
+}
+
+// besideIdleMaster calls f in simulated time, when a proxy has run for a while.
+func besideIdleMaster(t *testing.T, f func(*testing.T, *idleMaster, *Broker)) {
+	testkit.Bubble(t, func(t *testing.T) {
+		m := &idleMaster{listener: bufconn.Listen(1 << 16), ended: t.Context().Done()}
+		server := grpc.NewServer(grpc.UnknownServiceHandler(m.serve),
+			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second}))
+		c, err := New(t.Context(), Options{
+			Brokers: []Addresses{{Name: "a", Storages: []string{"127.0.0.1:1"}, ConfigSyncs: []string{"127.0.0.1:2"}}},
+			Network: network.New(m), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a := NewAnnouncer(c)
+		a.Routes, a.Advertises = RoutesShared, func(string) bool { return false }
+		a.Survey = func() *clusterv1.ClassicAccess { return nil }
+		var all sync.WaitGroup
+		all.Go(func() { server.Serve(m.listener) })
+		all.Go(func() { c.Run(t.Context()) })
+		all.Go(func() { a.Run(t.Context()) })
+		t.Cleanup(func() { c.Close(); server.Stop(); all.Wait() })
+		<-time.After(time.Minute)
+		f(t, m, c.brokers[0])
+	})
+}
+
+func TestAnIdleProxyMakesFewCalls(t *testing.T) {
+	besideIdleMaster(t, func(t *testing.T, m *idleMaster, b *Broker) {
+		go b.Coordinator.ServePullers(metadata.AppendToOutgoingContext(t.Context(), node.IdleHeader, "1"), nil)
+		idle := m.callsWithin(time.Minute)
+		if idle > 160 || !b.Up() || !b.found.leads.Load() {
+			t.Errorf("%d calls in a minute; master: %v, leader: %v", idle, b.Up(), b.found.leads.Load())
+		}
+		go b.Coordinator.ServePullers(t.Context(), nil)
+		if more := m.callsWithin(time.Minute) - idle; more < 85 {
+			t.Errorf("a waiting consumer adds %d calls in a minute, so its leader is not checked twice a second", more)
+		}
+	})
+}
+
+func TestALostMasterIsNoticedWithinOnePoll(t *testing.T) {
+	for phase := time.Duration(0); phase < probeEvery; phase += probeEvery / 7 {
+		for frozen, limit := range map[bool]time.Duration{false: probeEvery, true: probeEvery + probeTimeout} {
+			besideIdleMaster(t, func(t *testing.T, m *idleMaster, b *Broker) {
+				<-time.After(phase)
+				m.frozen.Store(frozen)
+				m.demoted.Store(!frozen)
+				<-time.After(limit + time.Millisecond)
+				leaderless, silent := b.found.leaderless.Load(), b.found.contacts.countAbsent() == 1
+				if !b.Down() || b.Gone() || !leaderless || silent != frozen {
+					t.Errorf("frozen %v at %v: down %v, gone %v, leaderless %v, silent %v",
+						frozen, phase, b.Down(), b.Gone(), leaderless, silent)
+				}
+			})
+		}
+	}
+}
+
+func TestOnlyRepeatedClaimsOfAllNodesSpareAPoll(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		cs := newClaims([]string{"master", "slave"})
+		for _, step := range []struct {
+			what  string
+			slave *claim
+			want  bool
+		}{
+			{"the first claims", &claim{}, false},
+			{"repeated claims", &claim{}, true},
+			{"a silent slave", nil, false},
+			{"another log", &claim{logID: 1}, false},
+			{"that log again", &claim{logID: 1}, true},
+			{"a second master", &claim{leads: true}, false},
+			{"the second master again", &claim{leads: true}, false},
+		} {
+			<-time.After(probeEvery)
+			if cs.note("master", claim{leads: true}); step.slave != nil {
+				cs.note("slave", *step.slave)
+			}
+			if got := cs.confirm(t.Context(), "master"); got != step.want {
+				t.Errorf("after %s, confirmed is %v", step.what, got)
+			}
+		}
+	})
+}
