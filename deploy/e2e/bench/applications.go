@@ -192,7 +192,7 @@ func narrow(chosen []row, loadList, serverList string) ([]row, error) {
 		switch {
 		case overRocket:
 			keep = slices.Contains(someServers, server) && slices.Contains(someLoads, l)
-		case r.id == idleID:
+		case r.id == idleID, r.id == restID:
 			keep = slices.Contains(someServers, server)
 		case r.id == dedupID:
 			keep = slices.Contains(someLoads, dedupLoad(l))

@@ -130,6 +130,9 @@
 // With `ROWS=idle`, latency and put rate beside 100,000 idle queues should be within 1.2 times of the figures beside
 // 8. The node should accept writes within 5 s of its start after a kill -9.
 //
+// With `ROWS=rest`, the master of three nodes with three proxies and no clients should answer at most 10 calls a
+// second, and use 0.4 of the CPU that it uses in release 6.
+//
 // With `ROWS=dedup`, sends and puts to a topic with a window should keep 0.9 of their rate. Ten million messages in a
 // window should take at most 32 bytes each, and delay a start or a failover by at most 1 s.
 //

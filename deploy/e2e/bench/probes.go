@@ -136,8 +136,8 @@ func probes() []probe {
 
 		{quarterScale, atScale(25_000, 12), once},
 		{fullScale, atScale(100_000, 60), once},
-	}, diskProbes(), witnessProbes(), idleProbes(), applicationProbes(), productionProbes(), dedupProbes(),
-		traceProbes())
+	}, diskProbes(), witnessProbes(), idleProbes(), restProbes(), applicationProbes(), productionProbes(),
+		dedupProbes(), traceProbes())
 }
 
 // asyncFlush ends the names of appends that are compared with NATS, which confirms without a flush too.

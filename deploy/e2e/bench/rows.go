@@ -77,7 +77,7 @@ func compare(id, of, beside, name string, g goal) row {
 // rows are all lines. The ids group them; more than one line may share one.
 func rows() []row {
 	return slices.Concat(storageRows(), ledgerRows(), diskRows(), witnessRows(), configRows(), idleRows(),
-		applicationRows(), productionRows(), rightsRows(), dedupRows(), traceRows())
+		restRows(), applicationRows(), productionRows(), rightsRows(), dedupRows(), traceRows())
 }
 
 func storageRows() []row {
@@ -162,6 +162,7 @@ func choose(all []row, list string, revisions bool) ([]row, error) {
 	if list == "" {
 		long := []string{
 			"config", "key", idleID, applicationsID, classicID, productionID, rightsID, witnessID, dedupID, tracesID,
+			restID,
 		}
 		return slices.DeleteFunc(all, func(r row) bool { return revisions && slices.Contains(long, r.id) }), nil
 	}

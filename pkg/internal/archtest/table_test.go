@@ -250,7 +250,7 @@ func table() map[string]string {
 		"deploy/e2e/clients":                     "internal/must",
 		"deploy/e2e/clients/run":                 "pkg gen clients cluster faults internal/harness internal/must",
 		"deploy/e2e/demo":                        "pkg gen cluster faults internal/harness internal/must internal/wait internal/judge",
-		"deploy/e2e/bench":                       "pkg gen rocketmq cluster clients faults internal/cgroup internal/light internal/must internal/wait",
+		"deploy/e2e/bench":                       "pkg gen rocketmq cluster clients faults internal/cgroup internal/harness internal/light internal/must internal/wait",
 		"deploy/e2e/tortureproxy":                "pkg gen cluster clients faults internal/harness internal/must internal/judge internal/steady",
 		"deploy/e2e/bench/load":                  "client client/ledger grpcx/authz testkit/worker",
 		"deploy/e2e/interop":                     "pkg gen cluster faults rocketmq internal/harness internal/must internal/wait internal/judge",
