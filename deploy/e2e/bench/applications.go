@@ -27,6 +27,8 @@ const (
 	rareEvery = 1000
 	// firstSends do not count: with them a new server makes its queues and its next log file.
 	firstSends = 5000
+	// widePull is how many messages all servers allow in the answer to a pull. Only the load wide asks for so many.
+	widePull = "256"
 )
 
 // javaClient is one of RocketMQ's, with the class of the program that makes the loads by it.
@@ -59,9 +61,13 @@ var (
 	classicSend1   = load{byClassic, send1.name, sendTopic, 3000, send1.command, 2 * time.Second}
 	classicSend64  = load{byClassic, send64.name, sendTopic, 30_000, send64.command, 2 * time.Second}
 	classicBacklog = load{byClassic, backlog.name, classicTopic, classicSize, backlog.command, 3 * time.Second}
+	classicWide    = load{byClassic, "wide", classicTopic, classicSize, "drain # * 0 " + widePull, 3 * time.Second}
 	classicLive    = load{byClassic, live.name, live.topic, live.count, live.command, 5 * time.Second}
 
-	loads = []load{send1, send64, backlog, tagged, fifo, live, classicSend1, classicSend64, classicBacklog, classicLive}
+	loads = []load{
+		send1, send64, backlog, tagged, fifo, live,
+		classicSend1, classicSend64, classicBacklog, classicWide, classicLive,
+	}
 	// fills make the backlogs that loads read.
 	fills = map[string]load{
 		backlogTopic: {client: byGRPC, topic: backlogTopic, count: backlogSize, command: send64.command},
@@ -129,6 +135,7 @@ func applicationGoals() map[figure]goal {
 
 		{classicSend1.at(toBroker), perSecond}: 1.4, {classicSend64.at(toBroker), perSecond}: 1.4,
 		{classicBacklog.at(toBroker), perSecond}: 1.2, {classicBacklog.at(toServices), perSecond}: 1,
+		{classicWide.at(toBroker), perSecond}: 1.2, {classicWide.at(toServices), perSecond}: 1,
 		{classicLive.at(toBroker), p50}: 0.75, {classicLive.at(toBroker), p99}: 0.75,
 	}
 	for _, l := range loads {

@@ -58,6 +58,7 @@
 //	live            1,000 sends at 200 a second; p50 and p99 are the time from the send to the listener
 //
 // In the rows classic, the classic client 5.3.3 makes send1 (3,000), send64 (30,000), backlog (100,000) and live.
+// Its load wide is the backlog with pulls of 256 messages in place of 32. All servers are set to allow that.
 //
 // The servers have a master that waits for one slave, and asynchronous flush. CPU is that of all their processes.
 //
@@ -83,9 +84,9 @@
 //	fanout            40 sends a second to 100 groups; the CPU is for each delivery
 //	crowd             500 sends a second and their consumer for 5 s, beside 2,000 clients with 8 parked pulls each
 //
-// The classic client's send1, send64 and backlog belong to these rows too, and so do the gRPC client's, as grpc-send1,
-// grpc-send64 and grpc-backlog. Each load has all its rounds before the next load begins. The parts of the logs that
-// no client will read become holes in their files, so that any number of rounds fits on the disk.
+// The classic client's send1, send64, backlog and wide belong to these rows too, and so do the gRPC client's
+// grpc-send1, grpc-send64 and grpc-backlog. Each load has all its rounds before the next load begins. The parts of the
+// logs that no client will read become holes in their files, so that any number of rounds fits on the disk.
 //
 // Topics have 8 queues. RocketMQ has the collector settings of its own start script, and longer limits for its send
 // queue, so that it refuses no send. A measurement of 2 s shows a burst. The CPU time of `fanout` includes what a
@@ -116,7 +117,7 @@
 //   - catch-up: rate of the cold readers: 1.0 or more; 1.0 or more.
 //   - fan-out: server CPU for each delivery: 0.5 or less; 0.7 or less.
 //   - classic client: sends, 1 and 64 callers: 1.4 or more; 1.0 or more.
-//   - classic client: backlog: 1.2 or more; 1.0 or more.
+//   - classic client: backlog and wide: 1.2 or more; 1.0 or more.
 //   - classic client: send to listener, p50 and p99: 0.75 or less (only broker).
 //   - classic client: server CPU per message: 0.5 or less (only broker).
 //   - gRPC client: sends, 1 and 64 callers: 1.2 or more; 0.9 or more.

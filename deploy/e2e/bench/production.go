@@ -93,7 +93,7 @@ func productionRows() (all []row) {
 				compare(productionID, l.at(toServices), l.at(toRocketMQ), g.figure, g.services))
 		}
 	}
-	for _, l := range []load{classicSend1, classicSend64, classicBacklog, send1, send64, backlog} {
+	for _, l := range []load{classicSend1, classicSend64, classicBacklog, classicWide, send1, send64, backlog} {
 		for _, server := range []string{toBroker, toServices} {
 			r := l.over(server, perSecond)
 			r.id = productionID

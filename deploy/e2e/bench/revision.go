@@ -46,9 +46,15 @@ func export(ctx context.Context, ref, dir, tree string) {
 
 // needs fails with absent if the other revision lacks a package. This revision must have all.
 func (v *revision) needs(pkg string) {
-	if _, err := os.Stat(filepath.Join(v.tree, pkg)); err != nil && v != v.revisions[0] {
+	if !v.has(pkg) {
 		must.Do(absent{fmt.Errorf("%s has no %s", v.ref, pkg)})
 	}
+}
+
+// has reports whether the revision has a package or a file. The present one has all.
+func (v *revision) has(pkg string) bool {
+	_, err := os.Stat(filepath.Join(v.tree, pkg))
+	return err == nil || v == v.revisions[0]
 }
 
 // program returns the path of a program, which is built at its first use. With -trimpath the build cache serves both

@@ -198,7 +198,7 @@ func TestNarrow(t *testing.T) {
 		{"applications,6", "live", "slave,rocketmq", putStream512 + "; " + putStreamAsync + "; live, slave; live, rocketmq"},
 		{"classic", "live", "broker,stub", "classic live, broker; classic live, stub"},
 		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
-		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live, ` +
+		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live, wide, ` +
 			"single, batch, connections, sustained, flush1, flush64, catchup, fanout, crowd, indexed, " +
 			"grpc-send1, grpc-send64, grpc-backlog, put, large"},
 		{"production", "grpc-send1,backlog", "broker", "send1, broker; classic backlog, broker"},
@@ -236,6 +236,7 @@ func TestLoadsOnTheStub(t *testing.T) {
 	}
 	for l, want := range map[load]string{
 		send64: perSecond, fifo: perSecond, live: p99, classicBacklog: perSecond, classicLive: p99,
+		classicWide: perSecond,
 	} {
 		l.count = 100
 		var got figures

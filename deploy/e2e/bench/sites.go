@@ -23,7 +23,7 @@ import (
 const (
 	queuesOfLoad = 8
 	// namesInARound is how many loads with a # a site gets in one round, with live at the slave.
-	namesInARound = 8
+	namesInARound = 9
 
 	// withSyncFlush ends the name of a server whose nodes have the setting syncFlush, which both systems spell alike.
 	withSyncFlush, syncFlush = " with sync flush", "flushDiskType=SYNC_FLUSH"
@@ -151,7 +151,7 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 	if server == toWindowed {
 		v.needs(dedupFile)
 	}
-	s := newSite()
+	s, ofProxy := newSite(), v.allowWidePulls(l)
 	s.group = must.Get(l.Start(ctx, 2, append(settings, fmt.Sprint("mappedFileSizeCommitLog=", putFile))...))
 	if server == toGuarded {
 		must.Do(s.addAccount(ctx))
@@ -166,7 +166,7 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 	if server == toWindowed {
 		setWindow(ctx, s.group, "2m")
 	}
-	must.Do(s.group.AddProxy(ctx, s.group.Nodes[0]))
+	must.Do(s.group.AddProxy(ctx, s.group.Nodes[0], ofProxy...))
 	s.endpoint, s.atSlave = s.group.Nodes[0].ProxyAddr, s.group.Nodes[1].ProxyAddr
 	s.broker, s.log, s.store = s.endpoint, s.group.Nodes[0].Dir+"/commitlog", service{s.group.Nodes[0].Storage()}
 	for _, n := range s.group.Nodes {
@@ -180,12 +180,26 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 	return s
 }
 
+// allowWidePulls returns the settings for a separate proxy. Brokers get theirs from l, which spares them a restart.
+func (v *revision) allowWidePulls(l *cluster.Launcher) []string {
+	const setting = "classic.maxPullMessages=" + widePull
+	if !v.has(classicPackage) {
+		return nil
+	}
+	if l.Form == cluster.Broker {
+		l.Common = append(l.Common, "proxy."+setting)
+		return nil
+	}
+	return []string{setting}
+}
+
 // startProxy starts RocketMQ with its proxy, and further settings of its brokers.
 func (r *rig) startProxy(ctx context.Context, client javaClient, settings ...string) *site {
 	must.Do(rocketmq.Installed())
 	q := shared(&r.inRun, proxyVersion, func() *rocketmq.RocketMQ {
 		return rocketmq.ResolveProxy(ctx, r.dir, proxyVersion)
 	})
+	settings = append(settings, "maxTransferCountOnMessageInMemory="+widePull)
 	s := r.startRocketMQ(ctx, q, rocketmq.Recommended, true, settings...)
 	s.awaitSend(ctx)
 	if client != (javaClient{}) {

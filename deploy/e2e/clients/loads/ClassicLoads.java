@@ -75,11 +75,12 @@ public final class ClassicLoads implements Loads.Client {
     }
 
     @Override
-    public Closeable consumer(String endpoint, String topic, String group, String tag, LongConsumer listener)
-        throws MQClientException {
+    public Closeable consumer(String endpoint, String topic, String group, String tag, int pullSize,
+        LongConsumer listener) throws MQClientException {
         var consumer = new DefaultMQPushConsumer(group, account(), new AllocateMessageQueueAveragely());
         consumer.setNamesrvAddr(endpoint);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        consumer.setPullBatchSize(pullSize);
         consumer.subscribe(topic, tag);
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
             messages.forEach(m -> listener.accept(ByteBuffer.wrap(m.getBody()).getLong()));

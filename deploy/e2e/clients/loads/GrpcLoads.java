@@ -52,8 +52,8 @@ public final class GrpcLoads implements Loads.Client {
     }
 
     @Override
-    public Closeable consumer(String endpoint, String topic, String group, String tag, LongConsumer listener)
-        throws ClientException {
+    public Closeable consumer(String endpoint, String topic, String group, String tag, int pullSize,
+        LongConsumer listener) throws ClientException {
         return PROVIDER.newPushConsumerBuilder().setClientConfiguration(config(endpoint)).setConsumerGroup(group)
             .setSubscriptionExpressions(Map.of(topic, new FilterExpression(tag)))
             .setMessageListener(m -> {

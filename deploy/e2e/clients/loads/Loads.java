@@ -20,7 +20,7 @@ import java.util.function.LongConsumer;
  *
  * <pre>
  * ENDPOINT TOPIC COUNT send CALLERS fifo|normal
- * ENDPOINT TOPIC COUNT drain GROUP TAG WORK_MILLIS
+ * ENDPOINT TOPIC COUNT drain GROUP TAG WORK_MILLIS [PULL_SIZE]
  * ENDPOINT TOPIC COUNT live GROUP
  * </pre>
  *
@@ -29,6 +29,7 @@ import java.util.function.LongConsumer;
 final class Loads {
     private static final ExecutorService THREADS = Executors.newCachedThreadPool();
     private static final int BODY_BYTES = 1024;
+    private static final int USUAL_PULL = 32;
     private static final int RARE_EVERY = 1000;
     private static final int MESSAGE_GROUPS = 500;
     private static final long LIVE_PAUSE_NANOS = 5_000_000;
@@ -38,8 +39,11 @@ final class Loads {
     interface Client {
         Sender sender(String endpoint, String topic) throws Exception;
 
-        /** Starts a push consumer. Its listener gets the number with which each body begins. */
-        Closeable consumer(String endpoint, String topic, String group, String tag, LongConsumer listener)
+        /**
+         * Starts a push consumer. Its listener gets the number with which each body begins. Only the classic client
+         * asks for pullSize messages at a time; the gRPC client leaves that to its server.
+         */
+        Closeable consumer(String endpoint, String topic, String group, String tag, int pullSize, LongConsumer listener)
             throws Exception;
     }
 
@@ -72,7 +76,8 @@ final class Loads {
                 var load = new Loads(client, w[0], w[1], Integer.parseInt(w[2]));
                 System.out.println("> ok " + switch (w[3]) {
                     case "send" -> load.send(Integer.parseInt(w[4]), w[5].equals("fifo"));
-                    case "drain" -> load.drain(w[4], w[5], Integer.parseInt(w[6]));
+                    case "drain" -> load.drain(w[4], w[5], Integer.parseInt(w[6]),
+                        w.length > 7 ? Integer.parseInt(w[7]) : USUAL_PULL);
                     case "live" -> load.live(w[4]);
                     default -> throw new IllegalArgumentException("no such command: " + w[3]);
                 });
@@ -107,10 +112,10 @@ final class Loads {
     }
 
     /** Consumes a backlog. The rate is that from the first message to the last one that comes within the patience. */
-    private String drain(String group, String tag, int workMillis) throws Exception {
+    private String drain(String group, String tag, int workMillis, int pullSize) throws Exception {
         var finished = new LinkedBlockingQueue<Long>();
         var all = new CompletableFuture<Void>();
-        Closeable consumer = client.consumer(endpoint, topic, group, tag, stamp -> {
+        Closeable consumer = client.consumer(endpoint, topic, group, tag, pullSize, stamp -> {
             LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(workMillis));
             finished.add(System.nanoTime());
             if (finished.size() >= count) {
@@ -129,7 +134,8 @@ final class Loads {
     /** Sends at a steady rate, and measures the time until the listener has each message. */
     private String live(String group) throws Exception {
         var arrivals = new LinkedBlockingQueue<Long>();
-        Closeable consumer = client.consumer(endpoint, topic, group, "*", sent -> arrivals.add(System.nanoTime() - sent));
+        Closeable consumer = client.consumer(endpoint, topic, group, "*", USUAL_PULL,
+            sent -> arrivals.add(System.nanoTime() - sent));
         try (Sender sender = client.sender(endpoint, topic)) {
             sender.send(body(0), "usual", null);
             take(arrivals); // the consumer has its queues now
