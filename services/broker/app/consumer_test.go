@@ -101,11 +101,11 @@ func TestConsumerReadsRecords(t *testing.T) {
 
 func TestAWideReadHasTheRecordsOfAUsualOne(t *testing.T) {
 	withBothConsumers(t, func(t *testing.T, c consuming) {
-		c.store(40)
+		c.store(pullSize)
 		for _, tags := range []string{"", "BB", "other"} {
-			want, err := c.read(&storagev1.GetRequest{MaxMessages: 511, TagFilter: tags})
+			want, err := c.read(&storagev1.GetRequest{MaxMessages: pullSize, TagFilter: tags})
 			c.must(err)
-			got, err := c.read(&storagev1.GetRequest{MaxMessages: 512, TagFilter: tags})
+			got, err := c.read(&storagev1.GetRequest{MaxMessages: pullSize + 1, TagFilter: tags})
 			if err != nil || !proto.Equal(got.GetResponse, want.GetResponse) {
 				t.Errorf("tags %q: %d records, %v", tags, len(got.GetRecords()), err)
 			}

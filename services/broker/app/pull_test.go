@@ -139,11 +139,13 @@ func (r *readRig) pullClient() *pullClient {
 }
 
 // pullFrame returns a pull of the Java client.
-func pullFrame(offset int64) []byte {
+func pullFrame(offset int64) []byte { return pullFrameFor(offset, pullSize) }
+
+func pullFrameFor(offset int64, messages int) []byte {
 	at := strconv.FormatInt(offset, 10)
 	return frame.Append(nil, &frame.Command{Code: 11, Language: frame.Java, Fields: map[string]string{
 		"consumerGroup": "g", "topic": "orders", "queueId": "0", "queueOffset": at, "commitOffset": at, "sysFlag": "3",
-		"maxMsgNums": strconv.Itoa(pullSize), "maxMsgBytes": "262144", "suspendTimeoutMillis": "15000",
+		"maxMsgNums": strconv.Itoa(messages), "maxMsgBytes": "262144", "suspendTimeoutMillis": "15000",
 		"subVersion": "0", "expressionType": "TAG", "bname": "broker-a",
 	}}, 0)
 }

@@ -18,11 +18,22 @@ import (
 // backlog, one call fetches the messages of many pulls.
 
 const (
-	// aheadMessages and aheadBytes bound one read ahead. Its reply fits a pooled buffer of 256 KiB.
+	// usualPull is the number of messages for which classic clients ask by default.
+	usualPull = 32
+	// aheadMessages and aheadBytes bound a short read ahead. Its reply takes one place: a pooled buffer of 256 KiB.
 	aheadMessages = 512
 	aheadBytes    = 248 << 10
-	// maxAhead is for how many queues of a broker group messages are held at a time. Others are read pull by pull.
+	// longMessages and longBytes bound a long read ahead, which takes longPlaces. A storage allows no more messages.
+	longMessages = 1024
+	longBytes    = 1016 << 10
+	longPlaces   = 4
+	// maxAhead is the number of places for a broker group. Queues that find none are read pull by pull.
 	maxAhead = 64
+	// maxWithLong is up to how many places may be in use with a new long read, so that further queues find a place.
+	maxWithLong = maxAhead * 3 / 4
+	// longPace is the time for each place within which a read must be fetched and pulled for the next to be long. So a
+	// slow disk, network or consumer gets short reads.
+	longPace = 50 * time.Millisecond
 	// aheadPace is how soon a pull must follow the last one to start a read ahead. A slower consumer gains nothing.
 	aheadPace = 100 * time.Millisecond
 	// aheadTime is how long messages wait for their pulls.
@@ -49,13 +60,17 @@ type run struct {
 	wire    *wireReply             // has the records of rest
 	expires time.Time
 	pulled  time.Time // when its last pull was answered
+	places  int       // that it holds while it has a rest or reads one
+	// Its next read may be long until longUntil. With onlyLong, its answers are too large for a short read to have two.
+	longUntil time.Time
+	onlyLong  bool
 }
 
 // readAhead holds the runs of one broker group. The zero value is empty.
 type readAhead struct {
 	mu      sync.Mutex
 	runs    map[aheadKey]*run // a pull removes its run while it uses it
-	holding int               // the runs that have a rest or are reading one
+	holding int               // the places of all runs
 	crowded bool              // since the last sweep, a run has found no place
 	sweeper *time.Timer       // nil while there are no runs
 }
@@ -67,21 +82,42 @@ type fetchWith func(*storagev1.GetRequest, ...grpc.CallOption) (Records, error)
 func (a *readAhead) read(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room, from fetchWith,
 ) (got Records, err error) {
-	r, holds := a.take(keyOf(by, req, req.GetQueueOffset()))
-	if holds {
+	r, began := a.take(keyOf(by, req, req.GetQueueOffset())), time.Now()
+	if r.places > 0 {
 		got, err = r.next(req, room, from)
 	}
-	// A wide read may have failed at a damaged record that lies beyond this request.
-	if !holds || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
-		got, err = from(req)
+	// A read ahead may have failed at a damaged record that lies beyond this request.
+	if r.places == 0 || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
+		var inProcess bool
+		if got, inProcess, err = readExactly(req, room, from); inProcess { // such a read costs no call
+			a.put(nil, r.places)
+			return got, err
+		}
+		if sizeOf(got) > aheadBytes/2 {
+			r.longUntil = began.Add(longPace)
+		}
 	}
-	inProcess := got.Buffer != nil && r.wire == nil // such a read costs no call
-	if err != nil || r.rest == nil && (inProcess || !isWorthReadingAhead(req, got)) {
-		a.put(nil, holds)
+	if err != nil {
+		a.put(nil, r.places)
 		return got, err
 	}
-	a.keep(r, by, req, got, holds)
+	a.keep(r, by, req, got)
 	return got, nil
+}
+
+// readExactly reads no more than a request asks for. Many records pass only pooled buffers, as in a read ahead.
+func readExactly(req *storagev1.GetRequest, room Room, from fetchWith) (got Records, inProcess bool, err error) {
+	if req.GetMaxMessages() <= usualPull {
+		got, err = from(req)
+		return got, got.Buffer != nil, err
+	}
+	wire := newWireReply()
+	defer wire.free()
+	got, err = from(req, grpc.ForceCodecV2(wire))
+	if err != nil || got.Buffer != nil || len(got.GetRecords()) == 0 {
+		return got, got.Buffer != nil, err
+	}
+	return inOneBuffer(got.GetResponse, room), false, nil
 }
 
 // readHeld is read if the records were read ahead. The storage has counted those for one group only.
@@ -92,24 +128,29 @@ func (a *readAhead) readHeld(by *coordinator.Serving, req *storagev1.GetRequest,
 		a.mu.Unlock()
 		return Records{}, false
 	}
-	delete(a.runs, r.key) // it keeps its place among the holding runs
+	delete(a.runs, r.key) // it keeps its places
 	a.mu.Unlock()
 	got, err := r.next(req, room, nil)
-	if err != nil || r.rest == nil && !isWorthReadingAhead(req, got) {
-		a.put(nil, true)
-	} else {
-		a.keep(*r, by, req, got, true)
+	if err != nil {
+		a.put(nil, r.places)
+		return Records{}, false
 	}
-	return got, err == nil
+	a.keep(*r, by, req, got)
+	return got, true
 }
 
-// keep puts a run back for the pull that follows an answer.
-func (a *readAhead) keep(r run, by *coordinator.Serving, req *storagev1.GetRequest, got Records, held bool) {
+// keep puts a run back for the pull that follows an answer, if that pull can gain by it.
+func (a *readAhead) keep(r run, by *coordinator.Serving, req *storagev1.GetRequest, got Records) {
+	held := r.places
+	if r.rest == nil && !isWorthReadingAhead(req, got) {
+		a.put(nil, held)
+		return
+	}
 	r.key, r.pulled = keyOf(by, req, got.GetNextQueueOffset()), time.Now()
 	if r.rest == nil {
-		r.expires = r.pulled.Add(aheadPace)
+		r.expires, r.places, r.onlyLong = r.pulled.Add(aheadPace), 0, sizeOf(got) > aheadBytes/2
 	}
-	a.put(&r, held)
+	a.put(new(r), held)
 }
 
 // next hands out the first part of the rest, which it reads if there is none.
@@ -117,7 +158,10 @@ func (r *run) next(req *storagev1.GetRequest, room Room, from fetchWith) (Record
 	if r.rest == nil {
 		wide := proto.CloneOf(req)
 		wide.MaxMessages, wide.MaxBytes = aheadMessages, aheadBytes
-		r.wire = newWireReply()
+		if r.places == longPlaces {
+			wide.MaxMessages, wide.MaxBytes = longMessages, longBytes
+		}
+		r.wire, r.longUntil = newWireReply(), time.Now().Add(time.Duration(r.places)*longPace)
 		got, err := from(wide, grpc.ForceCodecV2(r.wire))
 		if err != nil {
 			return Records{}, err
@@ -134,36 +178,41 @@ func (r *run) next(req *storagev1.GetRequest, room Room, from fetchWith) (Record
 	return inOneBuffer(first, room), nil
 }
 
-// take removes the run that a pull continues. holds says that the run has a rest, or may read one.
-func (a *readAhead) take(key aheadKey) (_ run, holds bool) {
+// take removes the run that a pull continues. The result has places if it has a rest, or may read one.
+func (a *readAhead) take(key aheadKey) run {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r := a.runs[key]
 	if r == nil {
-		return run{}, false
+		return run{}
 	}
 	a.remove(r)
-	if time.Now().After(r.expires) {
-		return run{}, false
-	}
-	if a.holding >= maxAhead {
+	switch now := time.Now(); {
+	case now.After(r.expires):
+		return run{}
+	case r.rest != nil: // it keeps its places
+	case now.Before(r.longUntil) && a.holding+longPlaces <= maxWithLong:
+		r.places = longPlaces
+	case r.onlyLong:
+		return run{}
+	case a.holding < maxAhead:
+		r.places = 1
+	default:
 		a.crowded = true
-		return run{}, false
+		return run{}
 	}
-	a.holding++
-	return *r, true
+	a.holding += r.places
+	return *r
 }
 
-// put ends what take has begun, and keeps a run for its next pull unless it is nil.
-func (a *readAhead) put(r *run, held bool) {
-	if r == nil && !held {
+// put gives back the places that a pull has held, and keeps a run for its next pull unless it is nil.
+func (a *readAhead) put(r *run, held int) {
+	if r == nil && held == 0 {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if held {
-		a.holding--
-	}
+	a.holding -= held
 	if r == nil || a.runs[r.key] != nil {
 		return
 	}
@@ -171,17 +220,13 @@ func (a *readAhead) put(r *run, held bool) {
 		a.runs, a.sweeper = map[aheadKey]*run{}, time.AfterFunc(aheadPace, a.sweep)
 	}
 	a.runs[r.key] = r
-	if r.rest != nil {
-		a.holding++
-	}
+	a.holding += r.places
 }
 
 // remove forgets a run. The caller holds the lock.
 func (a *readAhead) remove(r *run) {
 	delete(a.runs, r.key)
-	if r.rest != nil {
-		a.holding--
-	}
+	a.holding -= r.places
 }
 
 // sweep frees the runs whose consumers have not gone on. While places are short, a pause is enough for that.
@@ -208,12 +253,16 @@ func isWorthReadingAhead(req *storagev1.GetRequest, got Records) bool {
 	if record.IsLight(req.GetTopic()) || req.GetMaxMessages() > aheadMessages/2 {
 		return false
 	}
-	count, size := len(got.GetRecords()), 0
+	count, left := len(got.GetRecords()), got.GetMaxQueueOffset()-got.GetNextQueueOffset()
+	return count > 0 && left > int64(count) && sizeOf(got) <= min(longBytes/2, int(req.GetMaxBytes()))
+}
+
+// sizeOf returns the bytes of all records.
+func sizeOf(got Records) (size int) {
 	for _, raw := range got.GetRecords() {
 		size += len(raw)
 	}
-	left := got.GetMaxQueueOffset() - got.GetNextQueueOffset()
-	return count > 0 && left > int64(count) && size <= min(aheadBytes/2, int(req.GetMaxBytes()))
+	return size
 }
 
 // split divides an answer into the part that a request has room for, and the rest, which is nil if it has no records.

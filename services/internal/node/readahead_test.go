@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -78,11 +79,64 @@ func (b *backlog) pull(by *coordinator.Serving, offset int64, pulls int) int64 {
 	return offset
 }
 
-func TestABacklogTakesOneCallForSixteenPulls(t *testing.T) {
+func kibibyte() int { return 1 << 10 }
+
+func TestOnlyAQuickRunGetsLongReads(t *testing.T) {
+	const short, long = aheadMessages, longMessages
+	for name, tc := range map[string]struct {
+		pull        int32
+		call, pause time.Duration
+		want        []int32 // the messages for which the first calls ask
+	}{
+		"usual pulls":                  {32, 0, 0, []int32{32, short, long, long}},
+		"usual pulls, a slow storage":  {32, longPace, 0, []int32{32, short, short, short}},
+		"usual pulls, a slow consumer": {32, 0, longPace / 4, []int32{32, short, short, short}},
+		"wide pulls":                   {256, 0, 0, []int32{256, long, long}},
+		"wide pulls, a slow storage":   {256, longPace, 0, []int32{256, 256, 256}},
+		"wide pulls, a slow consumer":  {256, 0, longPace, []int32{256, 256, 256}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b, by, req := newBacklog(3000, kibibyte), new(coordinator.Serving), pullAt(0)
+			var asked []int32
+			get := func(req *storagev1.GetRequest, _ ...grpc.CallOption) (Records, error) {
+				asked = append(asked, req.GetMaxMessages())
+				<-time.After(tc.call)
+				return b.get(req)
+			}
+			for req.MaxMessages = tc.pull; len(asked) < len(tc.want); <-time.After(tc.pause) {
+				got, err := b.read(t.Context(), by, req, Room{}, get)
+				if err != nil || len(got.GetRecords()) > int(tc.pull) || sizeOf(got) > int(req.GetMaxBytes()) {
+					t.Fatalf("%s: %d records of %d bytes, %v", name, len(got.GetRecords()), sizeOf(got), err)
+				}
+				req.QueueOffset = got.GetNextQueueOffset()
+			}
+			if !slices.Equal(asked, tc.want) {
+				t.Errorf("%s: the calls ask for %v, want %v", name, asked, tc.want)
+			}
+		})
+	}
+}
+
+func TestLongReadsKeepTheBoundAndLeavePlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBacklog(32+4*aheadMessages, small)
-		if end := b.pull(new(coordinator.Serving), 0, 65); end != int64(len(b.records)) || b.calls != 5 {
-			t.Errorf("65 pulls have reached offset %d with %d calls", end, b.calls)
+		b := newBacklog(2000, kibibyte)
+		for range maxAhead {
+			b.pull(new(coordinator.Serving), 0, 11) // into its second read ahead
+		}
+		held, byPlaces := 0, map[int]int{}
+		b.mu.Lock()
+		for _, r := range b.runs {
+			held += sizeOf(Records{GetResponse: r.rest})
+			byPlaces[r.places]++
+		}
+		b.mu.Unlock()
+		if held > 16<<20 || byPlaces[longPlaces] != 12 || byPlaces[1] != 16 {
+			t.Errorf("%d bytes are held, and the runs by their places are %v", held, byPlaces)
+		}
+		<-time.After(aheadTime + 2*aheadPace)
+		synctest.Wait()
+		if holding, runs := b.size(); holding != 0 || runs != 0 {
+			t.Errorf("%d places are held, and %d runs are left", holding, runs)
 		}
 	})
 }
@@ -95,6 +149,9 @@ func TestEachAnswerIsTheStoragesOwn(t *testing.T) {
 			for offset := int64(0); offset < 2000; {
 				req := pullAt(offset)
 				req.MaxMessages, req.MaxBytes = 1+random.Int32N(40), 1+random.Int32N(60_000)
+				if seed%2 == 1 {
+					req.MaxMessages, req.MaxBytes = 8*req.GetMaxMessages(), 8*req.GetMaxBytes()
+				}
 				want, _ := b.get(req)
 				got, err := b.read(t.Context(), by, req, Room{}, b.get)
 				if err != nil || !proto.Equal(got.GetResponse, want.GetResponse) && !endsARead(got, want) {
@@ -116,7 +173,7 @@ func endsARead(got, want Records) bool {
 	if n == 0 || n >= len(want.GetRecords()) {
 		return false
 	}
-	short, _, err := split(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: aheadBytes})
+	short, _, err := split(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: longBytes})
 	return err == nil && proto.Equal(got.GetResponse, short)
 }
 

@@ -17,7 +17,10 @@ import (
 // recordsField is the number of GetResponse.records.
 const recordsField = 7
 
-// wireReply is the codec of one read ahead. It leaves the records in the pooled buffers in which they have arrived. An
+// smallestRecord is the size of a record without a body, a topic or properties.
+const smallestRecord = 91
+
+// wireReply is the codec of one wide read. It leaves the records in the pooled buffers in which they have arrived. An
 // allocation for each record would be a fifth of what a backlog costs the proxy.
 type wireReply struct {
 	encoding.CodecV2
@@ -46,7 +49,7 @@ func (w *wireReply) free() {
 // decodeInPlace is proto.Unmarshal, but each record that lies within one frame points into it.
 func decodeInPlace(frames mem.BufferSlice, resp *storagev1.GetResponse) error {
 	var others []byte
-	records := make([][]byte, 0, aheadMessages)
+	records := make([][]byte, 0, min(longMessages, frames.Len()/smallestRecord))
 	for in := (fieldReader{later: frames, left: frames.Len()}); in.left > 0; {
 		field := in.take(in.nextSize())
 		number, kind, tag := protowire.ConsumeTag(field)

@@ -53,7 +53,11 @@ type spoiling struct {
 
 func (p *spoiling) Put(b *[]byte) { clear(*b); p.freed++ }
 
-func TestAnswersOutliveTheBufferOfTheirReadAhead(t *testing.T) {
+func TestAnswersOutliveTheBufferOfTheirReadAhead(t *testing.T) { testAnswersOutlive(t, usualPull) }
+
+func TestAnswersOutliveTheBufferOfTheirWideRead(t *testing.T) { testAnswersOutlive(t, 600) }
+
+func testAnswersOutlive(t *testing.T, pullSize int32) {
 	synctest.Test(t, func(t *testing.T) {
 		b, by, pool := newBacklog(32+2*aheadMessages, small), new(coordinator.Serving), new(spoiling)
 		overGRPC := func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
@@ -68,7 +72,9 @@ func TestAnswersOutliveTheBufferOfTheirReadAhead(t *testing.T) {
 		}
 		var all [][]byte
 		for len(all) < len(b.records) {
-			got, err := b.read(t.Context(), by, pullAt(int64(len(all))), Room{Front: 100, Added: 50}, overGRPC)
+			req := pullAt(int64(len(all)))
+			req.MaxMessages = pullSize
+			got, err := b.read(t.Context(), by, req, Room{Front: 100, Added: 50}, overGRPC)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"math"
-	"sync"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
@@ -11,11 +10,6 @@ import (
 	"github.com/tandemlog/tandem/services/internal/node"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
-
-// usualRead is the number of messages for which classic clients ask.
-const usualRead = 32
-
-var recordLists = sync.Pool{New: func() any { return new([usualRead]store.Record) }}
 
 // inProcessReads is the part of InProcess that implements node.Reader.
 type inProcessReads struct {
@@ -53,9 +47,9 @@ func (s *inProcessReads) GetMany(
 // Read implements node.Reader.
 func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Room) (node.Records, error) {
 	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.Records, err error) {
-		list, _ := recordLists.Get().(*[usualRead]store.Record)
-		defer recordLists.Put(list) // a raw answer keeps only the bytes
-		into := store.Layout{Added: room.Added, Records: list[:], Buffer: func(size int) []byte {
+		list := takeList()
+		defer releaseList(list)
+		into := store.Layout{Added: room.Added, Records: list, Buffer: func(size int) []byte {
 			return got.Allocate(room, size)
 		}}
 		got.GetResponse, err = s.reader.getOne(ctx, nil, rights.Sub, req, math.MaxInt, into)
@@ -66,11 +60,11 @@ func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, ro
 // ReadAtOnce implements node.Reader. It is measured from when its records are known to be in memory, so that a read
 // that is repeated by Read counts as one call.
 func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room node.Room) node.Records {
-	list, _ := recordLists.Get().(*[usualRead]store.Record)
-	defer recordLists.Put(list)
+	list := takeList()
+	defer releaseList(list)
 	var got node.Records
 	var call grpcx.Measurement
-	into := store.Layout{Added: room.Added, Records: list[:], Buffer: func(size int) []byte {
+	into := store.Layout{Added: room.Added, Records: list, Buffer: func(size int) []byte {
 		call = s.get.Measure(ctx)
 		return got.Allocate(room, size)
 	}}

@@ -138,7 +138,7 @@ func (s *Message) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev
 	if err != nil {
 		return nil, err
 	}
-	if req.GetMaxMessages() == wideRead && req.GetRaw() {
+	if req.GetMaxMessages() > usualRead && req.GetRaw() {
 		return readWide(ctx, func(into store.Layout) (*storagev1.GetResponse, error) {
 			return s.getOne(ctx, who, anyOf, req, room, into)
 		})

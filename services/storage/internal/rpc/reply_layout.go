@@ -12,11 +12,23 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-// wideRead is the number of messages for which a proxy asks when it reads ahead.
-const wideRead = 512
+// usualRead is the number of messages for which classic clients ask by default. A read of more is wide.
+const usualRead = 32
 
-// wideLists has memory for the decoded records of a read, which is as large as small messages themselves.
-var wideLists = sync.Pool{New: func() any { return new([wideRead]store.Record) }}
+// recordLists has memory for the decoded records of a read, which is as large as small messages themselves.
+var recordLists = sync.Pool{New: func() any { return new([]store.Record) }}
+
+// takeList returns store.Layout.Records for a raw read, whose answer keeps only the bytes.
+func takeList() *[]store.Record {
+	list, _ := recordLists.Get().(*[]store.Record)
+	return list
+}
+
+func releaseList(list *[]store.Record) {
+	clear(*list) // the pool keeps no buffer alive
+	*list = (*list)[:0]
+	recordLists.Put(list)
+}
 
 // replyLayout lets the reads of a call make little garbage.
 func replyLayout(ctx context.Context) store.Layout {
@@ -31,19 +43,17 @@ const recordPrefix, recordsTag = 6, 7<<3 | byte(protowire.BytesType)
 func readWide(
 	ctx context.Context, read func(store.Layout) (*storagev1.GetResponse, error),
 ) (*storagev1.GetResponse, error) {
-	list, _ := wideLists.Get().(*[wideRead]store.Record)
-	defer wideLists.Put(list)
+	list := takeList()
+	defer releaseList(list)
 	var buffer []byte
-	resp, err := read(store.Layout{Gap: recordPrefix, Records: list[:], Buffer: func(size int) []byte {
+	resp, err := read(store.Layout{Gap: recordPrefix, Records: list, Buffer: func(size int) []byte {
 		buffer = grpcx.ReplyBuffer(ctx, recordPrefix+size)
 		return buffer[recordPrefix:]
 	}})
 	if err != nil {
-		clear(list[:]) // the pool keeps no buffer alive
 		return nil, err
 	}
 	records, at := resp.GetRecords(), 0
-	clear(list[:min(len(records)+1, wideRead)])
 	for _, raw := range records {
 		const more = 0x80
 		n := len(raw)

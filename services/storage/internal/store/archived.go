@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -126,7 +125,7 @@ func takeArchived(g *Get, r *GetResult, records [][]byte) error {
 		return nil
 	}
 	free := g.buffer(used, len(picks))
-	r.Records = slices.Grow(g.Records[:0], len(picks))
+	r.Records = g.list(len(picks))
 	for _, b := range picks {
 		r.Records = append(r.Records, Record{Bytes: free[:copy(free, b):len(b)], archived: true})
 		rec := &r.Records[len(r.Records)-1]

@@ -56,8 +56,9 @@ type Layout struct {
 	Added int
 	// Gap, in place of Added, leaves exactly so many bytes behind each record.
 	Gap int
-	// Records is memory for GetResult.Records, which would be most of what a read allocates; may be nil.
-	Records []Record
+	// Records is memory for GetResult.Records, which would be most of what a read allocates; may be nil. The read
+	// extends it to all entries that it may have written.
+	Records *[]Record
 }
 
 // GetResult is what a read found. Each record is a copy that belongs to the caller.
@@ -209,7 +210,7 @@ func (s *Store) copyRecords(q *queue.Queue, g *Get, r *GetResult, picks []pick, 
 		fill = s.fillAtOnce
 	}
 	free := g.buffer(size, len(picks))
-	r.Records = slices.Grow(g.Records[:0], len(picks))
+	r.Records = g.list(len(picks))
 	for _, p := range picks {
 		r.Records = append(r.Records, Record{Offset: p.Offset, Bytes: free[:p.Size:p.Size]})
 		rec := &r.Records[len(r.Records)-1]
@@ -307,6 +308,15 @@ func (l Layout) buffer(size, n int) []byte {
 		return make([]byte, size)
 	}
 	return l.Buffer(size)
+}
+
+// list returns an empty list with room for n records.
+func (l Layout) list(n int) []Record {
+	if l.Records == nil {
+		return make([]Record, 0, n)
+	}
+	*l.Records = slices.Grow((*l.Records)[:0], n)[:max(n, len(*l.Records))]
+	return (*l.Records)[:0]
 }
 
 // taken returns how much of the buffer a record takes.
