@@ -8,4 +8,5 @@ mappedFileSizeForEntryData: 64MiB
 mappedFileSizeForEntryIndex: 8MiB
 telemetry:
   instance: ledger1
+  maxTracesPerSecond: 100
   debugListen: 0.0.0.0:20913

@@ -8,4 +8,5 @@ classic:
   allowAdmin: true
 telemetry:
   instance: proxy
+  maxTracesPerSecond: 100
   debugListen: 0.0.0.0:8083

@@ -16,4 +16,5 @@ configsync:
   address: config-master:10921
 telemetry:
   instance: master
+  maxTracesPerSecond: 100
   debugListen: 0.0.0.0:10913

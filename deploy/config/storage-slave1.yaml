@@ -16,4 +16,5 @@ configsync:
   address: config-slave1:10921
 telemetry:
   instance: slave1
+  maxTracesPerSecond: 100
   debugListen: 0.0.0.0:10913

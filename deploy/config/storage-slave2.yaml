@@ -16,4 +16,5 @@ configsync:
   address: config-slave2:10921
 telemetry:
   instance: slave2
+  maxTracesPerSecond: 100
   debugListen: 0.0.0.0:10913
