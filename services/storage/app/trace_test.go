@@ -226,6 +226,36 @@ func TestAFormerMasterReturnsInOneTrace(t *testing.T) {
 	}
 }
 
+func TestAPlannedPromotionLeavesNoTraceOfAStaleEpoch(t *testing.T) {
+	t.Parallel()
+	spans := &spantest.Recorder{}
+	g := group(t, syncMaster, 2, tracedBy(spans), func(c *Config) {
+		c.HA.Failover, c.HA.FailoverTimeout = true, 8*time.Second
+	})
+	startInSync(g)
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.Patience)
+	defer cancel()
+	for _, next := range []*node{g[1], g[2], g[0]} {
+		for _, n := range g {
+			n.await("failover", func(s *storagev1.StatusResponse) bool {
+				return s.GetFailover().GetGroupReady() && s.GetFailover().GetObstacle() == ""
+			})
+		}
+		if _, err := next.admin().Promote(ctx, &storagev1.PromoteRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		next.awaitWritable().awaitSlaves(2)
+	}
+	for _, n := range []*node{g[1], g[2], g[0]} {
+		n.halt()
+	}
+	links := spans.Spans().Named("slave connection")
+	stale := links.Where(func(s spantest.Span) bool { return s.Attributes["error.type"] == "STALE_EPOCH" })
+	if len(links) == 0 || len(stale) > 0 {
+		t.Errorf("%d of %d connections have failed for their epoch", len(stale), len(links))
+	}
+}
+
 func TestASlaveThatIsRefusedAgainAndAgainLeavesOneTrace(t *testing.T) {
 	t.Parallel()
 	spans := &spantest.Recorder{}

@@ -79,6 +79,9 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) (err er
 			compared = epoch.NothingEqual
 			continue
 		case p.Refused:
+			if why.master && p.Reason == epoch.ReasonStaleEpoch {
+				steps.discard() // In an ordinary change, a slave that has just promised asks the old master once more.
+			}
 			return refusalOf(p.Reason, p.Remedy)
 		case gone:
 			return ErrNoUpstream

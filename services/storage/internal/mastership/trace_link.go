@@ -106,6 +106,9 @@ func (t *linkTrace) catchUp(args *replication.StreamArgs, target int64) func(con
 	}
 }
 
+// discard ends the trace without spans.
+func (t *linkTrace) discard() { t.ended = true }
+
 // end makes the spans, once. err says why the link has ended before the node caught up.
 func (t *linkTrace) end(ctx context.Context, err error) {
 	m := t.m
