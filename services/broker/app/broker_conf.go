@@ -109,6 +109,7 @@ func (b *brokerConf) translate(m machine) error {
 	}
 	b.refuse()
 	b.refuseFolders()
+	b.dropUnusableQuota()
 	b.translateValues()
 	b.translatePulls()
 	b.translateRetention()
@@ -212,6 +213,24 @@ func sameFolder(a, b string) bool {
 	a, err1 = filepath.Abs(a)
 	b, err2 = filepath.Abs(b)
 	return err1 == nil && err2 == nil && a == b
+}
+
+// dropUnusableQuota lets a file start whose quota cannot be read, as RocketMQ and earlier versions of Tandem do.
+func (b *brokerConf) dropUnusableQuota() {
+	const enable, rate = "haFlowControlEnable", "maxHaTransferByteInSecond"
+	drop := func(key, remedy string) {
+		if b.has(key) {
+			b.d.Note(slog.LevelWarn, "%s: %s is ignored: write %s", b.byKey[key].Source, key, remedy)
+			b.used[key] = true
+			delete(b.byKey, key)
+		}
+	}
+	if !b.is(enable, "true") && !b.is(enable, "false") {
+		drop(enable, "true or false")
+	}
+	if n, err := strconv.ParseInt(b.byKey[rate].Value, 10, 64); err != nil || n < 1 {
+		drop(rate, "a positive number of bytes")
+	}
 }
 
 // translateValues takes the keys that differ in name or unit at most.

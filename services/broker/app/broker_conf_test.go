@@ -52,6 +52,16 @@ func TestBrokerConfSetsTheQuota(t *testing.T) {
 	for _, unused := range []string{"0", "-1", "9223372036854775807"} {
 		load(t, "broker.conf", "maxHaTransferByteInSecond="+unused).has(t, "storage.haFlowControlEnable=false")
 	}
+	for text, want := range map[string]string{
+		"haFlowControlEnable=yes":                               "storage.haFlowControlEnable=false",
+		"maxHaTransferByteInSecond=1024*1024":                   "storage.maxHaTransferByteInSecond=100MiB",
+		"haFlowControlEnable=TRUE\nmaxHaTransferByteInSecond=0": "storage.maxHaTransferByteInSecond=100MiB",
+	} {
+		l := load(t, "broker.conf", text)
+		if l.has(t, want); !strings.Contains(l.notes, "is ignored: write") {
+			t.Errorf("%q has the notes:\n%s", text, l.notes)
+		}
+	}
 }
 
 func TestBrokerConfAsPeopleWriteIt(t *testing.T) {
