@@ -83,7 +83,7 @@ func (c *Config) Traced() bool { return c.exporterOf(signalSpans) != None }
 
 // serviceName returns the name of the service, unless OTEL_SERVICE_NAME or OTEL_RESOURCE_ATTRIBUTES give another.
 func serviceName(service string) attribute.KeyValue {
-	return attribute.String("service.name", cmp.Or(environmentAttribute("service.name"), service))
+	return attribute.String("service.name", cleanText(cmp.Or(environmentAttribute("service.name"), service)))
 }
 
 func environmentAttribute(key attribute.Key) string {

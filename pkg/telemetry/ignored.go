@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
 // reportVariables logs each OTEL_* variable that lacks its standard effect, with what to set. None is an error, because
@@ -53,8 +55,11 @@ func (c *Config) objectionTo(name string) string {
 		return c.objectionToOTLP(name, option)
 	}
 	switch name {
-	case "OTEL_SERVICE_NAME", "OTEL_SEMCONV_STABILITY_OPT_IN":
+	case "OTEL_SERVICE_NAME":
 		return ""
+	case "OTEL_SEMCONV_STABILITY_OPT_IN":
+		isKnown := func(option string) bool { return option == "rpc" || option == "rpc/dup" || option == "rpc/old" }
+		return when(!slices.ContainsFunc(words(name), isKnown), "Tandem has only rpc, rpc/dup and rpc/old")
 	case "OTEL_SDK_DISABLED":
 		return oneOf(word(name), "true", "false")
 	case "OTEL_RESOURCE_ATTRIBUTES":
@@ -75,7 +80,10 @@ func (c *Config) objectionTo(name string) string {
 		return cmp.Or(c.offByDefault(signalSpans), c.objectionToSampler(name))
 	case "OTEL_BSP_SCHEDULE_DELAY":
 		return cmp.Or(c.offByDefault(signalSpans), between(name, 1, math.MaxInt32))
-	case "OTEL_BSP_MAX_QUEUE_SIZE", "OTEL_BSP_MAX_EXPORT_BATCH_SIZE":
+	case "OTEL_BSP_MAX_EXPORT_BATCH_SIZE":
+		queue, _ := strconv.Atoi(os.Getenv("OTEL_BSP_MAX_QUEUE_SIZE")) // A wrong one has its own objection.
+		return cmp.Or(c.offByDefault(signalSpans), between(name, 1, cmp.Or(max(queue, 0), sdktrace.DefaultMaxQueueSize)))
+	case "OTEL_BSP_MAX_QUEUE_SIZE":
 		return cmp.Or(c.offByDefault(signalSpans), between(name, 1, maxSpanQueue))
 	case "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT", "OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT":
 		return cmp.Or(c.offByDefault(signalSpans), between(name, 0, maxText))

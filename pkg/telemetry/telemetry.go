@@ -88,8 +88,9 @@ func Open(ctx context.Context, service, version string, c Config) (*Telemetry, e
 	for name, value := range c.Group {
 		attributes = append(attributes, attribute.String("tandem."+name, value))
 	}
-	sdk, _ := resource.New(ctx, resource.WithTelemetrySDK()) // This detector cannot fail.
-	res := resource.NewSchemaless(append(sdk.Attributes(), attributes...)...)
+	// The providers read the variables too, and report what is malformed. One invalid text would fail each export.
+	sdk, _ := resource.New(ctx, resource.WithFromEnv(), resource.WithTelemetrySDK())
+	res := resource.NewSchemaless(cleanAttributes(append(sdk.Attributes(), attributes...))...)
 	c.reportVariables(t.log)
 	if c.Traced() || c.exporterOf(signalMetrics) != None {
 		t.to = &collector{config: &c, log: t.log, dropped: t.DroppedSpans, failing: map[string]bool{}, refusing: map[string]bool{}}
