@@ -88,7 +88,7 @@ func (h *History) Wrong(s Stored) (all []Finding) {
 		}
 		all = append(all, h.undoneAck(m)...)
 	}
-	return slices.Concat(all, h.outOfOrder(s), h.passedOver(s), h.wrongInLiteTopics(), h.wrongInCases())
+	return slices.Concat(all, h.outOfOrder(s), h.passedOver(), h.wrongInLiteTopics(), h.wrongInCases())
 }
 
 func mostInOneGroup(brokers []string) (most int) {

@@ -16,7 +16,7 @@ const (
 
 // passedOver returns each message that has waited while its broker group handed out a less urgent one. It compares
 // first deliveries, as a retry waits for its time.
-func (h *History) passedOver(s Stored) (all []Finding) {
+func (h *History) passedOver() (all []Finding) {
 	var firsts []*Delivery
 	for _, d := range h.handouts {
 		if m := d.message; m.Prioritized && m.handouts[0] == d && m.onlyCopy() != nil && d.handout.Attempt == 1 {
@@ -24,8 +24,7 @@ func (h *History) passedOver(s Stored) (all []Finding) {
 		}
 	}
 	for i, urgent := range firsts {
-		overtakes := func(d *Delivery) bool { return h.mustPrecede(urgent, d) && (!s.Gaps || !h.waitsAtGap(urgent, d)) }
-		if j := slices.IndexFunc(firsts[:i], overtakes); j >= 0 {
+		if j := slices.IndexFunc(firsts[:i], func(d *Delivery) bool { return h.mustPrecede(urgent, d) }); j >= 0 {
 			all = append(all, Findingf(PassedOver, "%s, confirmed at %s, has come at %s, after the less urgent %s at %s",
 				urgent.message.ID, h.clock(urgent.message.confirmed), h.clock(urgent.received),
 				firsts[j].message.ID, h.clock(firsts[j].received)))
@@ -86,12 +85,5 @@ func (h *History) waitsForArchive(record *seenRecord, receive period) bool {
 	return slices.ContainsFunc(h.handouts, func(d *Delivery) bool {
 		return d.message.Topic == record.Topic && d.received.After(receive.from) &&
 			slices.ContainsFunc(d.message.queued(), inQueue) && h.removedBy(d.message, receive.to)
-	})
-}
-
-// waitsAtGap is waitsForArchive for messages that never come, because the archive turns out to lack them.
-func (h *History) waitsAtGap(urgent, earlier *Delivery) bool {
-	return slices.ContainsFunc(h.removedAhead(urgent.message.Topic, earlier.received), func(r *seenRecord) bool {
-		return r.precedes(urgent.message.onlyCopy())
 	})
 }
