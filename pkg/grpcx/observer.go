@@ -24,7 +24,7 @@ const maxLabelled = 1024
 type observer struct {
 	stats.Handler
 	providers Providers
-	service   *sampling.Provider // nil unless the provider is that of Tandem's services
+	service   *sampling.Provider // It is nil unless one of Tandem's services has made the provider.
 	noSpans   bool
 	// Without a span, the handler makes the same labels for every call of a method, so they are made once.
 	labelled sync.Map // destination -> *labels
