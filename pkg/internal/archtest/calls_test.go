@@ -22,7 +22,7 @@ func TestOneWayWithinAProcess(t *testing.T) {
 		},
 		{
 			[]string{".Nodes().At(", ".Nodes().Add("},
-			[]string{"services/internal/node/", "pkg/grpcx/local.go", "pkg/grpcx/deprecated.go"},
+			[]string{"services/internal/datapath/node/", "pkg/grpcx/local.go", "pkg/grpcx/deprecated.go"},
 			"find a node of the process through package node",
 		},
 		{[]string{"runtime.Goexit(", "runtime.FuncForPC(", ".WriteStatus("}, []string{suspend}, "use package suspend"},
@@ -52,7 +52,7 @@ func TestOneWayWithinAProcess(t *testing.T) {
 // TestTheProxyHasOneWayToTheLog holds that every send travels in a group. The only exception is the fallback for
 // storages that take no groups.
 func TestTheProxyHasOneWayToTheLog(t *testing.T) {
-	const node = "services/internal/node/"
+	const node = "services/internal/datapath/node/"
 	owners := map[*regexp.Regexp]string{
 		regexp.MustCompile(`\.Put(Batch|Stream|Half)\b|storagev1\.Put\w*Request|MessageService_Put`): "",
 		regexp.MustCompile(`[pP]roducer(\(.*\))?\.(Put|Stream|Sender)\b|client\.Sender\b`):           "",

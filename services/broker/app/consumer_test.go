@@ -22,7 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // consuming is a node.Consumer with the services behind it.

@@ -36,7 +36,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
 	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
 	"github.com/tandemlog/tandem/services/internal/certwatch"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // app is one config sync node: the parts in the order in which they are built and started.

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/sendgroup"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/turn"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // batchesInLine begins puts of one to three messages in one line. It returns their bodies, and what waits until all are

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"

@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	groupnode "github.com/tandemlog/tandem/services/internal/node"
+	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // startedPut is a put whose first try a test starts together with others.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // The calls in this file are Go calls if the storage runs in this process, and else gRPC calls.

@@ -3,7 +3,7 @@ package classic
 import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
-	"github.com/tandemlog/tandem/services/internal/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
 // One message wakes the pulls of all groups that wait at its queue, and most of them ask for the same records. So one
