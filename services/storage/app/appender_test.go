@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
 // appenderRig is a proxy's Appender before a broker group.

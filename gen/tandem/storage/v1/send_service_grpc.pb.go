@@ -29,7 +29,7 @@ const (
 // SendService takes the sends of a proxy's clients. Applications use MessageService.
 type SendServiceClient interface {
 	// SendGroups appends groups of sends. The storage speaks first, with max_group_bytes. Each send is answered once, as
-	// soon as its outcome is known. services/internal/sendgroup/FORMAT.md describes the bytes.
+	// soon as its outcome is known. services/internal/datapath/sendgroup/FORMAT.md describes the bytes.
 	SendGroups(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SendGroupsRequest, SendGroupsResponse], error)
 }
 
@@ -61,7 +61,7 @@ type SendService_SendGroupsClient = grpc.BidiStreamingClient[SendGroupsRequest, 
 // SendService takes the sends of a proxy's clients. Applications use MessageService.
 type SendServiceServer interface {
 	// SendGroups appends groups of sends. The storage speaks first, with max_group_bytes. Each send is answered once, as
-	// soon as its outcome is known. services/internal/sendgroup/FORMAT.md describes the bytes.
+	// soon as its outcome is known. services/internal/datapath/sendgroup/FORMAT.md describes the bytes.
 	SendGroups(grpc.BidiStreamingServer[SendGroupsRequest, SendGroupsResponse]) error
 	mustEmbedUnimplementedSendServiceServer()
 }

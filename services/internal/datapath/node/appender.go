@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/packedbatch"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
 // ErrReplaced says that another master was found while the storage of this process had a put.

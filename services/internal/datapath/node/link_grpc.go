@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
 type groupStream = storagev1.SendService_SendGroupsClient

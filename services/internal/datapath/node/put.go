@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/turn"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
 // Put is messages of one topic that are stored side by side, all or none. A storage that hangs may read them after

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 )
 
 // maxNote is the largest frame that goes to another proxy, bytes. With its recipient's id it fits into a message that

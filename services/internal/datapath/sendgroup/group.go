@@ -78,7 +78,7 @@ func (s *Send) StartSpan(
 	if s.Batch {
 		method = storagev1.MessageService_PutBatch_FullMethodName[1:]
 	}
-	return tracing.StartStep(ctx, from.Tracer("github.com/tandemlog/tandem/services/internal/sendgroup"), method,
+	return tracing.StartStep(ctx, from.Tracer("github.com/tandemlog/tandem/services/internal/datapath/sendgroup"), method,
 		trace.WithSpanKind(side),
 		trace.WithAttributes(attribute.String("rpc.system.name", "grpc"), attribute.String("rpc.method", method)))
 }
