@@ -30,8 +30,8 @@ type world struct {
 	t       *testing.T
 	net     *simNet
 	nodes   [3]*simNode
-	epoch   int64        // the last one that was given out
-	lineage lineage.List // of that epoch
+	epoch   int64           // the last one that was given out
+	lineage lineage.History // of that epoch
 	log     servicetest.Record
 }
 

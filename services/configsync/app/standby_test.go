@@ -83,7 +83,7 @@ func TestAForcedStandbyIsNotPastAMessageWhoseRetryItLacks(t *testing.T) {
 				home.nodes[0].awaitOffset("T", "G", 2)
 				remote.awaitTransfer(2)
 
-				f, epoch := remote.storages[0], generation.Floor(1)+1
+				f, epoch := remote.storages[0], generation.GenerationFloor(1)+1
 				f.locked(func() {
 					f.site = &storagev1.SiteStatus{Standby: true, Generation: 1}
 					f.lineage = append(f.lineage, &storagev1.Epoch{Epoch: epoch, StartOffset: 2, Id: 8})

@@ -20,7 +20,7 @@ type Branch struct {
 
 // Abandoned returns the branches with messages that a history has left behind, at most one for each generation. It
 // leaves out the generations whose points have all expired, and what a failover within one site has truncated.
-func (c Contents) Abandoned(h lineage.List) (branches []Branch) {
+func (c Contents) Abandoned(h lineage.History) (branches []Branch) {
 	last, hasPoint := map[int64]lineage.Key{}, map[int64]bool{}
 	for _, n := range c.Names {
 		if g := n.Epoch.Generation(); n.Kind == KindPoint {
@@ -63,7 +63,7 @@ func (c Contents) restorableAs(e lineage.Key) lineage.Key {
 }
 
 // abandons reports whether the history has gone on in a higher generation without some bytes of a tail or an index.
-func abandons(h lineage.List, n Name) bool {
+func abandons(h lineage.History, n Name) bool {
 	next := slices.IndexFunc(h, func(e lineage.Entry) bool { return e.Epoch > n.Epoch.Number })
 	span, _ := spanOf(h, n.Epoch)
 	return next >= 0 && h[next].Key().Generation() > n.Epoch.Generation() && n.To > span.To

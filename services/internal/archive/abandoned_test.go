@@ -9,8 +9,8 @@ import (
 
 func TestAnAbandonedBranchIsNamedByAnEpochThatHasAHistory(t *testing.T) {
 	shared, brief, uploader := lineage.Key{Number: 1, ID: 1}, lineage.Key{Number: 2, ID: 2}, lineage.Key{Number: 3, ID: 3}
-	standby := lineage.Key{Number: generation.Floor(1) + 1, ID: 4}
-	h := lineage.List{shared.At(0), standby.At(100)}
+	standby := lineage.Key{Number: generation.GenerationFloor(1) + 1, ID: 4}
+	h := lineage.History{shared.At(0), standby.At(100)}
 	c := Contents{Names: []Name{
 		{Kind: KindEpoch, Epoch: shared},
 		{Kind: KindPoint, Epoch: shared, Range: Range{0, 100}},

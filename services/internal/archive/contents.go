@@ -12,7 +12,7 @@ import (
 type Contents struct {
 	Names []Name
 	// Histories, Packs and Marked hold what the epoch objects, the indexes and the marks among the names contain.
-	Histories map[Name]lineage.List
+	Histories map[Name]lineage.History
 	Packs     map[Name][]Pack
 	Marked    map[Name][]Name
 	// Beside has the packs and indexes that a listing for expiry leaves out, and that share a file of the log with
@@ -92,7 +92,7 @@ func (c Contents) all(kind Kind) []Name {
 
 // Points returns the points of a history, newest first. The epoch counts before the time, because a deposed master
 // goes on taking points of its outdated tables.
-func (c Contents) Points(h lineage.List) []Name {
+func (c Contents) Points(h lineage.History) []Name {
 	points := slices.DeleteFunc(c.all(KindPoint), func(p Name) bool { return !p.IsPointOf(h) })
 	slices.SortStableFunc(points, func(a, b Name) int {
 		return cmp.Or(cmp.Compare(b.Epoch.Number, a.Epoch.Number), cmp.Compare(b.Time, a.Time), cmp.Compare(b.To, a.To))

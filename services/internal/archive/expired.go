@@ -39,7 +39,7 @@ func (e *Expired) IsZero() bool {
 }
 
 // Cover returns the ranges of a history whose indexes have expired.
-func (e *Expired) Cover(h lineage.List) Cover { return CoverOf(h, e.Segments, KindExpired) }
+func (e *Expired) Cover(h lineage.History) Cover { return CoverOf(h, e.Segments, KindExpired) }
 
 // Explains reports whether expiry may have deleted a pack.
 func (e *Expired) Explains(p Pack) bool {
@@ -98,7 +98,7 @@ func (e *Expired) AddDeleted(names []Name) {
 }
 
 // AddUnrecorded takes each range of a history that lies below u.Below and in none of the indexes for an expired one.
-func (e *Expired) AddUnrecorded(u Unrecorded, h lineage.List, indexes []Name) {
+func (e *Expired) AddUnrecorded(u Unrecorded, h lineage.History, indexes []Name) {
 	e.Unrecorded = u
 	for _, hole := range CoverOf(h, indexes, KindIndex).Holes(Range{0, u.Below}) {
 		e.Segments = append(e.Segments, PartsOf(h, KindExpired, hole, 0)...)

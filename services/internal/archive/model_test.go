@@ -28,7 +28,7 @@ type record struct {
 
 // object is the content of any kind of object.
 type object struct {
-	history lineage.List
+	history lineage.History
 	records []record
 	packs   []Pack
 	marked  []Name
@@ -41,7 +41,7 @@ type object struct {
 type progress struct{ time, readable int64 }
 
 type node struct {
-	history         lineage.List
+	history         lineage.History
 	log             []record // from offset 0; the node has only those from first on
 	first, readable int64
 	master, sync    bool
@@ -70,9 +70,9 @@ type rules struct {
 	takePoint  func(lineage.Key, Source) Name
 	mayWrite   func(Contents, Log, Name) bool
 	mayRemove  func(Contents, Log, int64) bool
-	restore    func(Contents, lineage.List, int64) (Plan, error)
+	restore    func(Contents, lineage.History, int64) (Plan, error)
 	endsBefore func(Plan, int64, int64) bool
-	expire     func(Contents, lineage.List, Policy, int64) (mark, remove []Name)
+	expire     func(Contents, lineage.History, Policy, int64) (mark, remove []Name)
 	lasting    func(Contents) []Name
 }
 
@@ -330,7 +330,7 @@ func (c *Contents) add(name Name, o object) {
 }
 
 func emptyContents() Contents {
-	return Contents{Histories: map[Name]lineage.List{}, Packs: map[Name][]Pack{}, Marked: map[Name][]Name{}}
+	return Contents{Histories: map[Name]lineage.History{}, Packs: map[Name][]Pack{}, Marked: map[Name][]Name{}}
 }
 
 func (w *world) list() Contents {

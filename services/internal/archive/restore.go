@@ -35,7 +35,7 @@ var (
 
 // Plan is a restore. The caller writes the records of the pieces in their order, until [Plan.EndsBefore] one of them.
 type Plan struct {
-	History lineage.List
+	History lineage.History
 	Point   Name
 	Time    int64
 	// Pieces are parts of tails and segments. They follow each other from the point's first offset on.
@@ -52,7 +52,7 @@ func (p Plan) EndsBefore(offset, storeTime int64) bool {
 
 // History returns the history of the epoch with an id. The id 0 stands for the newest epoch. It returns
 // [ErrMissing] if other objects show a newest epoch whose own object is lost or unread.
-func (c Contents) History(id uint64) (lineage.List, error) {
+func (c Contents) History(id uint64) (lineage.History, error) {
 	if newest := c.Newest(); id == 0 && len(newest) > 0 {
 		if len(newest) > 1 {
 			return nil, ErrAmbiguous.With("epochs", newest)
@@ -72,7 +72,7 @@ func (c Contents) History(id uint64) (lineage.List, error) {
 
 // Restore plans the restore of a history to a time, or to the [End]. A caller that finds an object damaged takes it out
 // of the names and asks again, as other objects may have the same bytes.
-func (c Contents) Restore(h lineage.List, time int64) (Plan, error) {
+func (c Contents) Restore(h lineage.History, time int64) (Plan, error) {
 	points := c.Points(h)
 	point, ok := pointAt(points, time)
 	if !ok {
@@ -99,7 +99,7 @@ func (c Contents) Restore(h lineage.List, time int64) (Plan, error) {
 }
 
 // breakAt returns why the archive does not continue at an offset, or nil if nothing shows that the log went on.
-func (c Contents) breakAt(h lineage.List, points []Name, offset int64) *errdefs.Error {
+func (c Contents) breakAt(h lineage.History, points []Name, offset int64) *errdefs.Error {
 	switch {
 	case CoverOf(h, c.Names, KindGap).has(Range{offset, offset + 1}):
 		return ErrGap.With("offset", offset)

@@ -16,7 +16,7 @@ const copyMargin = 1000
 // A lower generation is a rival if it has written something that h lacks after a higher generation began. Within one
 // generation, a deposed master often uploads its last bytes late. It is a rival only if it has written such bytes after
 // the last write of all higher epochs. A history whose points have all expired is no rival.
-func (c Contents) Rivals(h lineage.List) []lineage.Key {
+func (c Contents) Rivals(h lineage.History) []lineage.Key {
 	writes, rivals := c.writesByEpoch(), map[int64]lineage.Key{}
 	above := map[lineage.Key]successors{}
 	for _, n := range c.Names {
@@ -88,7 +88,7 @@ type successors struct {
 	restorable bool
 }
 
-func successorsOf(e lineage.Key, h lineage.List, writes map[lineage.Key]writeTimes) successors {
+func successorsOf(e lineage.Key, h lineage.History, writes map[lineage.Key]writeTimes) successors {
 	s := successors{writeTimes: writeTimes{first: End, firstPoint: End}}
 	s.start = h[slices.IndexFunc(h, func(x lineage.Entry) bool { return x.Epoch > e.Number })].Start
 	for other, w := range writes {
@@ -110,7 +110,7 @@ func successorsOf(e lineage.Key, h lineage.List, writes map[lineage.Key]writeTim
 }
 
 // contradict reports whether an object of the epoch shows that it has gone on beside its successors.
-func (s successors) contradict(n Name, h lineage.List) bool {
+func (s successors) contradict(n Name, h lineage.History) bool {
 	_, inHistory := spanOf(h, n.Epoch)
 	switch {
 	case !s.restorable:

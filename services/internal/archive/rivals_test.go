@@ -8,14 +8,14 @@ import (
 	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
-var promoted = lineage.Key{Number: generation.Floor(1) + 1, ID: 33}
+var promoted = lineage.Key{Number: generation.GenerationFloor(1) + 1, ID: 33}
 
 // takenOver is an archive in which an epoch begins at offset 15 and time 100, and has points at 110 and 200.
-func takenOver(by lineage.Key, more ...Name) (Contents, lineage.List) {
+func takenOver(by lineage.Key, more ...Name) (Contents, lineage.History) {
 	return Contents{Names: append([]Name{
 		named(KindEpoch, one, 0, 0, 1), named(KindTail, one, 0, 20, 50), named(KindPoint, one, 0, 10, 50),
 		named(KindEpoch, by, 0, 0, 100), named(KindPoint, by, 0, 15, 110), named(KindPoint, by, 0, 15, 200),
-	}, more...)}, lineage.List{one.At(0), by.At(15)}
+	}, more...)}, lineage.History{one.At(0), by.At(15)}
 }
 
 func TestRivals(t *testing.T) {

@@ -7,7 +7,7 @@ const segmentAge = hour
 
 // Log is the state of a node's local log.
 type Log struct {
-	History lineage.List
+	History lineage.History
 	// First is its first offset, and Readable the offset up to which consumers see messages.
 	First, Readable int64
 	// FileSize is the size of its files, and is positive.
@@ -58,7 +58,7 @@ func (c Contents) Uploads(l Log, now int64) []Name {
 }
 
 // accounted returns the bytes that need no new gap when they have left the disk.
-func (c Contents) accounted(h lineage.List, lasting []Name) Cover {
+func (c Contents) accounted(h lineage.History, lasting []Name) Cover {
 	return CoverOf(h, append(PartsOf(h, KindGap, c.Had, 0), lasting...), KindIndex, KindGap)
 }
 

@@ -7,11 +7,11 @@ const (
 	mark     = 0x5ade06
 )
 
-// File is the empty file, below a restored folder, which says that the group of the backup had the mark.
-const File = "tandem/shared-routes"
+// SharedRoutesFile is the empty file, below a restored folder, which says that the group of the backup had the mark.
+const SharedRoutesFile = "tandem/shared-routes"
 
-// Mark returns a random id of an epoch with the mark.
-func Mark(id uint64) uint64 { return id&^markBits | mark }
+// WithSharedRoutes returns a random id of an epoch with the mark.
+func WithSharedRoutes(id uint64) uint64 { return id&^markBits | mark }
 
-// IsMarked reports whether the id of an epoch has the mark.
-func IsMarked(id uint64) bool { return id&markBits == mark }
+// HasSharedRoutes reports whether the id of an epoch has the mark.
+func HasSharedRoutes(id uint64) bool { return id&markBits == mark }

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// Part returns the offset at which two logs part, and the number of leading entries that their lists share. Without a
+// Divergence returns the offset at which two logs part, and the number of leading entries that their lists share. Without a
 // common entry, the offset only bounds what the logs can share: up to there both have bytes from before their first
 // epochs, and such bytes have no identity.
-func Part(a List, aEnd int64, b List, bEnd int64) (offset int64, common int) {
+func Divergence(a History, aEnd int64, b History, bEnd int64) (offset int64, common int) {
 	for common < len(a) && common < len(b) && a[common] == b[common] {
 		common++
 	}
@@ -20,7 +20,7 @@ func Part(a List, aEnd int64, b List, bEnd int64) (offset int64, common int) {
 //
 // The known lists may include that epoch's list, or its tail. Otherwise the epoch is taken to have ended where the next
 // higher epoch of l began. That is exact for an epoch of l, and for an epoch that was dropped from l as empty.
-func (l List) Shared(epoch int64, known []List) int64 {
+func (l History) Shared(epoch int64, known []History) int64 {
 	other := Find(known, epoch)
 	if other == nil {
 		return l.start(slices.IndexFunc(l, func(e Entry) bool { return e.Epoch > epoch }))
@@ -34,7 +34,7 @@ func (l List) Shared(epoch int64, known []List) int64 {
 }
 
 // start returns the offset at which entry i begins. An epoch that is not in the list has not begun.
-func (l List) start(i int) int64 {
+func (l History) start(i int) int64 {
 	if i < 0 || i >= len(l) {
 		return math.MaxInt64
 	}
@@ -43,7 +43,7 @@ func (l List) start(i int) int64 {
 
 // Conflicts reports whether the list of an epoch is known, and l has another epoch with that number. Two masters that
 // do not reach each other can choose the same number. Two first epochs do not conflict, as their logs' ids differ.
-func (l List) Conflicts(epoch int64, known []List) bool {
+func (l History) Conflicts(epoch int64, known []History) bool {
 	other := Find(known, epoch)
 	return len(other) > 1 && slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == epoch && e != other.Last() })
 }
@@ -51,7 +51,7 @@ func (l List) Conflicts(epoch int64, known []List) bool {
 // Excludes reports whether a log that ends at end has something to lose to a log with this first epoch, which is
 // another broker group's. A node that is promoted before it has all that RocketMQ wrote, or that a backup had, drops
 // the first epoch. So different numbers prove nothing if both logs began with such bytes, and checksums compare them.
-func (l List) Excludes(end int64, first Entry) bool {
+func (l History) Excludes(end int64, first Entry) bool {
 	own := l.First()
 	if end == 0 || own == first || own.ID == 0 || first.ID == 0 {
 		return false

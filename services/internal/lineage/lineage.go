@@ -23,7 +23,7 @@ func (k Key) Compare(other Key) int {
 }
 
 // Generation returns the generation to which the epoch belongs.
-func (k Key) Generation() int64 { return generation.Of(k.Number) }
+func (k Key) Generation() int64 { return generation.GenerationOf(k.Number) }
 
 // At returns the entry of the epoch in a log in which it begins at an offset.
 func (k Key) At(start int64) Entry { return Entry{Epoch: k.Number, Start: start, ID: k.ID} }
@@ -43,11 +43,11 @@ func (e Entry) MayFollow(previous Entry) bool {
 	return e.ID != 0 && e.Epoch > previous.Epoch && e.Start >= previous.Start
 }
 
-// List is the epochs that wrote a log, the oldest first. A list is shared freely, so its entries are never changed.
-type List []Entry
+// History is the epochs that wrote a log, the oldest first. A list is shared freely, so its entries are never changed.
+type History []Entry
 
 // First returns the oldest epoch, which identifies the log of a broker group. An empty list gives the zero value.
-func (l List) First() Entry {
+func (l History) First() Entry {
 	if len(l) == 0 {
 		return Entry{}
 	}
@@ -55,7 +55,7 @@ func (l List) First() Entry {
 }
 
 // Last returns the newest epoch. An empty list gives the zero value.
-func (l List) Last() Entry {
+func (l History) Last() Entry {
 	if len(l) == 0 {
 		return Entry{}
 	}
@@ -63,15 +63,15 @@ func (l List) Last() Entry {
 }
 
 // Has reports whether an epoch is in the list.
-func (l List) Has(k Key) bool {
+func (l History) Has(k Key) bool {
 	return slices.ContainsFunc(l, func(e Entry) bool { return e.Key() == k })
 }
 
 // Tail returns the newest epochs, as many as config sync saves and sends.
-func (l List) Tail() List { return l[max(0, len(l)-MaxTail):] }
+func (l History) Tail() History { return l[max(0, len(l)-MaxTail):] }
 
 // Below returns the epochs that began below an offset.
-func (l List) Below(offset int64) List {
+func (l History) Below(offset int64) History {
 	n := len(l)
 	for n > 0 && l[n-1].Start >= offset {
 		n--
@@ -80,7 +80,7 @@ func (l List) Below(offset int64) List {
 }
 
 // LogID returns what identifies a log for clients and config sync nodes. It is 0 if the log has never had a message.
-func (l List) LogID(end int64) uint64 {
+func (l History) LogID(end int64) uint64 {
 	if end == 0 {
 		return 0
 	}
@@ -88,7 +88,7 @@ func (l List) LogID(end int64) uint64 {
 }
 
 // Find returns the list that ends with an epoch, or nil.
-func Find(lists []List, epoch int64) List {
+func Find(lists []History, epoch int64) History {
 	for _, l := range lists {
 		if len(l) > 0 && l.Last().Epoch == epoch {
 			return l

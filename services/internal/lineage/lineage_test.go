@@ -6,10 +6,10 @@ import (
 )
 
 func TestShared(t *testing.T) {
-	l := List{{1, 50, 7}, {3, 200, 7}, {6, 300, 7}}
+	l := History{{1, 50, 7}, {3, 200, 7}, {6, 300, 7}}
 	for name, c := range map[string]struct {
 		epoch int64
-		known List
+		known History
 		want  int64
 	}{
 		"the present epoch":      {6, l, math.MaxInt64},
@@ -17,14 +17,14 @@ func TestShared(t *testing.T) {
 		"an earlier epoch":       {1, l[:1], 200},
 		"earlier, by number":     {1, nil, 200},
 		"RocketMQ's":             {0, nil, 50},
-		"an empty epoch":         {4, List{l[1], {4, 300, 7}}, 300},
+		"an empty epoch":         {4, History{l[1], {4, 300, 7}}, 300},
 		"empty, by number":       {4, nil, 300},
-		"a branch":               {5, List{l[0], {2, 100, 7}, {5, 400, 7}}, 100},
-		"a longer branch":        {5, List{l[0], {5, 400, 7}}, 200},
-		"the number, another id": {6, List{l[1], {6, 300, 8}}, 300},
-		"no common epoch":        {2, List{{2, 30, 7}}, 30},
+		"a branch":               {5, History{l[0], {2, 100, 7}, {5, 400, 7}}, 100},
+		"a longer branch":        {5, History{l[0], {5, 400, 7}}, 200},
+		"the number, another id": {6, History{l[1], {6, 300, 8}}, 300},
+		"no common epoch":        {2, History{{2, 30, 7}}, 30},
 	} {
-		if got := l.Shared(c.epoch, []List{c.known}); got != c.want {
+		if got := l.Shared(c.epoch, []History{c.known}); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}

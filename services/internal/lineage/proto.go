@@ -13,7 +13,7 @@ func EntryFromProto(e ProtoEntry) Entry {
 }
 
 // FromProto returns the list that a message describes, or nil if that is empty. It does not check the list.
-func FromProto[E ProtoEntry](entries []E) (l List) {
+func FromProto[E ProtoEntry](entries []E) (l History) {
 	for _, e := range entries {
 		l = append(l, EntryFromProto(e))
 	}

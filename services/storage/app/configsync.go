@@ -35,7 +35,7 @@ func (a *app) askConfigSync(ctx context.Context) (*configsyncv1.StatusResponse, 
 
 func (a *app) linkRole() configlink.Role {
 	st := a.role.State()
-	r := configlink.Role{LogID: a.shownLogID(st), Generation: generation.Of(st.Lineage.HighestEpoch().Number)}
+	r := configlink.Role{LogID: a.shownLogID(st), Generation: generation.GenerationOf(st.Lineage.HighestEpoch().Number)}
 	if st.Writable {
 		r.Epoch = st.Lineage.Epochs.Last().Epoch
 	} else {

@@ -83,11 +83,11 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 	}
 	out := &storagev1.SiteStatus{
 		Standby: site.Standby || site.Unlisted, Undeclared: site.Unlisted, Drill: site.Drill, Replaced: replaced,
-		Generation: max(site.Generation, generation.Of(epochs.Last().Epoch)),
+		Generation: max(site.Generation, generation.GenerationOf(epochs.Last().Epoch)),
 		Passive:    site.Elsewhere, Fenced: site.Fences(epochs), Copies: site.Copies(epochs, site.Standby),
 	}
 	if s := st.Succession; st.Writable && s != nil {
-		out.Switched = site.Joined && s.Complete && !s.SameNode && generation.Of(s.Previous) == site.Generation-1
+		out.Switched = site.Joined && s.Complete && !s.SameNode && generation.GenerationOf(s.Previous) == site.Generation-1
 	}
 	if (site.Elsewhere || out.GetStandby()) && !st.Role.Master() && !site.CurrentAt.IsZero() {
 		out.CopyAge = durationpb.New(max(0, time.Since(site.CurrentAt)))

@@ -66,7 +66,7 @@ func (s *session) generationsSince(from *snapshot.Snapshot) int64 {
 	if s.takeover.keptSite {
 		return 0
 	}
-	return generation.Of(s.lineage.Last().Epoch) - generation.Of(from.Epoch())
+	return generation.GenerationOf(s.lineage.Last().Epoch) - generation.GenerationOf(from.Epoch())
 }
 
 // resumeLite gives the members of the resumed lite groups their subscriptions back.

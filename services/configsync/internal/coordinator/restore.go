@@ -150,7 +150,7 @@ func (s *session) joinPullers(standIn *snapshot.State) {
 
 // sharedWith returns the offset below which the log of a snapshot is the present one.
 func (s *session) sharedWith(other *snapshot.Snapshot) int64 {
-	return s.lineage.Shared(other.Epoch(), []lineage.List{other.Lineage})
+	return s.lineage.Shared(other.Epoch(), []lineage.History{other.Lineage})
 }
 
 // keepTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins. That

@@ -18,7 +18,7 @@ func (r *rig) restorePeer() []byte {
 	r.stop()
 	r.must(r.tables.Flush(r.t.Context()))
 	r.must(r.fs.Remove("/inflight"))
-	r.lineage = lineage.List{{Epoch: 1, ID: 77, Start: r.log.Readable}}
+	r.lineage = lineage.History{{Epoch: 1, ID: 77, Start: r.log.Readable}}
 	r.firstRecent, r.silent = 3, []string{"peer"}
 	return left.Encode()
 }

@@ -22,7 +22,7 @@ func (r *rig) restoreFolder(progress []byte) {
 	r.must(r.fs.Remove("/inflight"))
 	left := newfolder.Consumers{Time: time.Now().UnixMilli(), Progress: progress}
 	r.must(durable.WriteFile(r.fs, "/"+newfolder.ConsumersName, left.Encode()))
-	r.lineage = lineage.List{{Epoch: 1, ID: 77, Start: r.log.Readable}}
+	r.lineage = lineage.History{{Epoch: 1, ID: 77, Start: r.log.Readable}}
 	r.start()
 }
 

@@ -49,7 +49,7 @@ func (s *session) endRivals(all []*snapshot.Snapshot) {
 }
 
 // joinRewinds adds the rewinds of broadcasting pullers from the snapshots that are not of the last epoch of a log.
-func (s *session) joinRewinds(all []*snapshot.Snapshot, log lineage.List) {
+func (s *session) joinRewinds(all []*snapshot.Snapshot, log lineage.History) {
 	for _, other := range all {
 		if other.Data != nil && other.Lineage.Last() != log.Last() {
 			s.notes.Broadcasters.JoinRewinds(&s.stateOf(other).Notes.Broadcasters)

@@ -18,7 +18,7 @@ func (r *rig) split(rival lineage.Entry) (own, rivals []byte) {
 	r.commit(15)
 	r.verdict(stay, broadcasterAt("a", 10))
 	own, log := r.lastSnapshot(), r.lineage
-	r.lineage = lineage.List{log[0], rival}
+	r.lineage = lineage.History{log[0], rival}
 	r.restart(own)
 	rivals = r.lastSnapshot()
 	r.lineage, r.silent = log, []string{"rival"}
@@ -102,7 +102,7 @@ func TestNoStandInServesTheOffsetsOfARivalWithItsNumber(t *testing.T) {
 		r.loseMaster(r.snapshot())
 		r.check(r.c.StandIn() != nil, "the slave does not stand in")
 		r.stop()
-		r.followed = lineage.List{r.lineage[0], {Epoch: 2, Start: 20, ID: 7}}
+		r.followed = lineage.History{r.lineage[0], {Epoch: 2, Start: 20, ID: 7}}
 		r.start()
 		pass(standInAfter)
 		r.check(r.c.StandIn() == nil, "the slave stands in with offsets of another log")

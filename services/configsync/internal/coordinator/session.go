@@ -38,7 +38,7 @@ type session struct {
 	done     <-chan struct{} // closed after that, and at a stop
 	began    time.Time
 	identity *configsyncv1.Serving
-	lineage  lineage.List
+	lineage  lineage.History
 
 	// Each of these parts guards its own state.
 	takeover    takeover

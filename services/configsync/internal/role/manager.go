@@ -81,8 +81,8 @@ type EpochStore interface {
 
 // LineageStore keeps the lineages of the epochs that the node's offsets belong to, over restarts.
 type LineageStore interface {
-	All() []lineage.List
-	Save(l lineage.List) error
+	All() []lineage.History
+	Save(l lineage.History) error
 }
 
 // Options of a Manager.

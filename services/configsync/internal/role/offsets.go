@@ -26,7 +26,7 @@ func offsetKinds() []entry.Kind { return []entry.Kind{entry.ConsumerOffsets, ent
 // peerOffsets is a peer's table of offsets, with the lineages that the peer has saved.
 type peerOffsets struct {
 	table    *table.Table
-	lineages []lineage.List
+	lineages []lineage.History
 }
 
 // stoodIn reports whether what the peer has ahead was committed there in place of the master, in the present log. A
@@ -37,7 +37,7 @@ func (p peerOffsets) stoodIn(r storage.Role) bool {
 }
 
 // lacksRetries reports whether the present log may lack retries that were on no slave in the epoch of t.
-func lacksRetries(r storage.Role, t *table.Table, known []lineage.List) bool {
+func lacksRetries(r storage.Role, t *table.Table, known []lineage.History) bool {
 	epoch := t.Version().State
 	return r.Lineage.Conflicts(epoch, known) ||
 		!r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
@@ -89,7 +89,7 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 }
 
 // shared returns the offset below which the log that the offsets of t count in is the present one.
-func shared(r storage.Role, t *table.Table, known []lineage.List) int64 {
+func shared(r storage.Role, t *table.Table, known []lineage.History) int64 {
 	epoch := t.Version().State
 	below := r.Lineage.Shared(epoch, known)
 	if epoch == 0 && below == 0 { // RocketMQ wrote nothing of this log, so an operator brought the table
@@ -123,4 +123,4 @@ func (m *Manager) limit(ctx context.Context, t *table.Table, below int64) (table
 }
 
 // Lineages returns the lineages of the epochs that this node's offsets belong to.
-func (m *Manager) Lineages() []lineage.List { return m.o.Lineages.All() }
+func (m *Manager) Lineages() []lineage.History { return m.o.Lineages.All() }

@@ -118,7 +118,7 @@ func (m *Manager) takeAnswer(
 // has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
 func isOfOldSite(a syncer.Answer, r storage.Role) bool {
 	omitsThisNode := !a.PollsCaller && len(a.Lineages) > 0 && len(r.Lineage) > 0
-	return omitsThisNode && !r.Failover && (generation.Of(a.Epoch) < generation.Of(r.Epoch) || a.Epoch > r.Epoch)
+	return omitsThisNode && !r.Failover && (generation.GenerationOf(a.Epoch) < generation.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
 }
 
 // checkAnswer returns an error where a peer leads, or has tables of a higher epoch.

@@ -14,13 +14,13 @@ func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {
 		own, peers     int64
 		listed, ignore bool
 	}{
-		"an earlier generation":           {generation.Floor(1) + 1, 5, false, true},
+		"an earlier generation":           {generation.GenerationFloor(1) + 1, 5, false, true},
 		"a standby promoted by release 5": {3, 5, false, true},
-		"a peer that lists this node":     {generation.Floor(1) + 1, 5, true, false},
+		"a peer that lists this node":     {generation.GenerationFloor(1) + 1, 5, true, false},
 		"a peer that has yet to restart":  {5, 4, false, false},
 	} {
-		log := make(lineage.List, 1)
-		a := syncer.Answer{Epoch: tc.peers, PollsCaller: tc.listed, Lineages: []lineage.List{log}}
+		log := make(lineage.History, 1)
+		a := syncer.Answer{Epoch: tc.peers, PollsCaller: tc.listed, Lineages: []lineage.History{log}}
 		if got := isOfOldSite(a, storage.Role{Master: true, Epoch: tc.own, Lineage: log}); got != tc.ignore {
 			t.Errorf("%s: ignored: %t", name, got)
 		}

@@ -112,8 +112,8 @@ func (fakeFollower) Epoch() int64   { return 0 }
 // noLineages is the LineageStore of a node without a storage.
 type noLineages struct{}
 
-func (noLineages) All() []lineage.List     { return nil }
-func (noLineages) Save(lineage.List) error { return nil }
+func (noLineages) All() []lineage.History     { return nil }
+func (noLineages) Save(lineage.History) error { return nil }
 
 // fakeEpochStore is an EpochStore in memory.
 type fakeEpochStore struct {

@@ -42,7 +42,7 @@ type Succession interface {
 	// IsPeer reports whether Promise and PollSoon heed a caller.
 	IsPeer(addr string) bool
 	// Lineages returns the lineages of the epochs that the node's offsets belong to.
-	Lineages() []lineage.List
+	Lineages() []lineage.History
 }
 
 // SyncTables are the node's tables as others follow them.

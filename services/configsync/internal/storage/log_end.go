@@ -15,8 +15,8 @@ func (q *Queues) LogEnd(ctx context.Context) (int64, error) {
 }
 
 // HasLog reports whether the storage responds, and has the log of a master with this lineage up to an end.
-func (q *Queues) HasLog(ctx context.Context, master lineage.List, end int64) bool {
+func (q *Queues) HasLog(ctx context.Context, master lineage.History, end int64) bool {
 	st, err := q.admin.Status(tracing.Untraced(ctx), &storagev1.StatusRequest{})
-	shared := lineage.FromProto(st.GetEpochs()).Shared(master.Last().Epoch, []lineage.List{master})
+	shared := lineage.FromProto(st.GetEpochs()).Shared(master.Last().Epoch, []lineage.History{master})
 	return err == nil && min(shared, st.GetWatermarks().GetWrittenOffset()) >= end
 }

@@ -42,12 +42,12 @@ type Role struct {
 	Master bool  // accepts writes
 	Epoch  int64 // its epoch where it is one, else the highest epoch that it knows of
 	// Lineage lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
-	Lineage lineage.List
+	Lineage lineage.History
 	Err     error // why it is no master; nil for an ordinary slave
 	// Upstream is the address of the storage that a slave has a link to.
 	Upstream string
 	// Log is the lineage of the storage's log in any role, and Readable how far readers see that log, bytes.
-	Log      lineage.List
+	Log      lineage.History
 	Readable int64
 	First    int64  // where the local log begins, bytes
 	LogID    uint64 // 0: the log has never had a message, or the storage is of release 3

@@ -27,7 +27,7 @@ type session struct {
 	again  chan struct{} // a round is wanted soon
 	end    context.CancelCauseFunc
 	// lineage belongs to the master's epoch; nil where the master has no storage.
-	lineage lineage.List
+	lineage lineage.History
 	// polled says that the master has this node among its peers, and takes the offsets that are ahead here.
 	polled bool
 	// awaitsLog says that a transfer of consumer offsets is waiting for the storage.

@@ -51,11 +51,11 @@ type Options struct {
 	// CopiedSite returns the nodes of the other site while one of them may be followed. It may be nil.
 	CopiedSite func() []string
 	// HasLog reports whether the node's storage has a master's log up to an end. It is nil without a storage.
-	HasLog func(ctx context.Context, master lineage.List, end int64) bool
+	HasLog func(ctx context.Context, master lineage.History, end int64) bool
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
 	// SaveLineage saves the lineage of a master's epoch. After lineagefile.ErrConflict that master is not followed.
-	SaveLineage func(lineage.List) error
+	SaveLineage func(lineage.History) error
 	Log         *slog.Logger
 	Meter       metric.Meter
 	Tracer      tabletrace.Tracer
@@ -251,7 +251,7 @@ type Answer struct {
 	Differ map[entry.Kind]entry.Version
 	Broken []entry.Kind
 	// Lineages has the lineages of the epochs that the peer's offsets belong to, as far as it knows them.
-	Lineages    []lineage.List
+	Lineages    []lineage.History
 	PollsCaller bool // this node is among its peers
 }
 

@@ -130,14 +130,14 @@ func TestInSyncEndsWithTheSession(t *testing.T) {
 // leaderOf leads in the last epoch of a log.
 type leaderOf struct {
 	steadyPeer
-	log lineage.List
+	log lineage.History
 }
 
 func (p leaderOf) Check(
 	context.Context, *configsyncv1.CheckRequest, ...grpc.CallOption,
 ) (*configsyncv1.CheckResponse, error) {
 	return &configsyncv1.CheckResponse{
-		Leading: true, Epoch: p.log.Last().Epoch, PollsCaller: true, Lineages: wire.Lineages([]lineage.List{p.log}),
+		Leading: true, Epoch: p.log.Last().Epoch, PollsCaller: true, Lineages: wire.Lineages([]lineage.History{p.log}),
 	}, nil
 }
 
@@ -148,12 +148,12 @@ func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			lineages := lineagefile.Open(memfs.New(), "/", func(int64) bool { return true }, slog.New(slog.DiscardHandler))
-			if err := lineages.Save(lineage.List{first, own}); err != nil {
+			if err := lineages.Save(lineage.History{first, own}); err != nil {
 				t.Fatal(err)
 			}
 			o := Options{Peers: []string{"peer:1"}, SaveLineage: lineages.Follow}
 			s := New(o, new(ownTables), func(string) (configsyncv1.ConfigSyncServiceClient, error) {
-				return leaderOf{log: lineage.List{first, masters}}, nil
+				return leaderOf{log: lineage.History{first, masters}}, nil
 			})
 			go func() { _ = s.Follow(t.Context()) }()
 			<-time.After(time.Second)
@@ -178,7 +178,7 @@ func (t *forcedTables) Follow(_ context.Context, _ *table.Delta, o table.FollowO
 
 func TestOnlyTheGenerationOfAStorageForcesATable(t *testing.T) {
 	const epoch = 1<<20 + 1
-	for want, log := range map[bool]lineage.List{true: {{Epoch: epoch, ID: 1}}, false: nil} {
+	for want, log := range map[bool]lineage.History{true: {{Epoch: epoch, ID: 1}}, false: nil} {
 		var own forcedTables
 		se := &session{s: &Syncer{tables: &own}, lineage: log}
 		_, err := se.merge(t.Context(), &table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{State: epoch}})

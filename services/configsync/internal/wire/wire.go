@@ -59,7 +59,7 @@ func TableVersion(t *table.Table) *configsyncv1.TableVersion {
 }
 
 // Lineages is the wire form of lineages.
-func Lineages(lists []lineage.List) []*configsyncv1.Lineage {
+func Lineages(lists []lineage.History) []*configsyncv1.Lineage {
 	out := make([]*configsyncv1.Lineage, len(lists))
 	for i, l := range lists {
 		epochs := make([]*configsyncv1.Lineage_Epoch, len(l))
@@ -72,8 +72,8 @@ func Lineages(lists []lineage.List) []*configsyncv1.Lineage {
 }
 
 // LineagesOf is the way back.
-func LineagesOf(lists []*configsyncv1.Lineage) []lineage.List {
-	out := make([]lineage.List, len(lists))
+func LineagesOf(lists []*configsyncv1.Lineage) []lineage.History {
+	out := make([]lineage.History, len(lists))
 	for i, l := range lists {
 		out[i] = lineage.FromProto(l.GetEpochs())
 	}

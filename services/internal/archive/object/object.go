@@ -47,7 +47,7 @@ func (o Object) Body() ([]byte, error) {
 }
 
 // EncodeHistory returns the body of an epoch object.
-func EncodeHistory(h lineage.List) []byte {
+func EncodeHistory(h lineage.History) []byte {
 	b := appendNumbers(nil, int64(len(h)))
 	for _, e := range h {
 		b = appendNumbers(binary.BigEndian.AppendUint64(b, e.ID), e.Epoch, e.Start)
@@ -56,9 +56,9 @@ func EncodeHistory(h lineage.List) []byte {
 }
 
 // ParseHistory is the inverse of [EncodeHistory].
-func ParseHistory(body []byte) (lineage.List, error) {
+func ParseHistory(body []byte) (lineage.History, error) {
 	r := packed.NewReader(body, false)
-	var h lineage.List
+	var h lineage.History
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		var e lineage.Entry
 		e.ID, e.Epoch, e.Start = binary.BigEndian.Uint64(fixed(r, 8)), number(r), number(r)

@@ -18,7 +18,7 @@ import (
 
 var (
 	epoch   = lineage.Key{Number: 3, ID: 0xcd}
-	history = lineage.List{{Epoch: 1, ID: 0xab}, epoch.At(4096)}
+	history = lineage.History{{Epoch: 1, ID: 0xab}, epoch.At(4096)}
 	point   = Point{FileSize: 4096, Starts: []Start{{"T", 1, 7}}, Tables: map[string][]byte{"topics.json": []byte("{}")}}
 )
 

@@ -27,7 +27,7 @@ type Parent struct {
 	// URL is the address at which a restore has found the archive. It is empty if that is not known.
 	URL     string
 	Log     remote.Log
-	History lineage.List
+	History lineage.History
 	// Range is the bytes that count. It ends at the start of a file.
 	archive.Range
 	// Time is not before any store time in the range.

@@ -112,7 +112,7 @@ func (o Origin) begins(ctx context.Context, a *remote.Archive, n archive.Name) (
 }
 
 // historyWith returns the newest readable history to which an object belongs, or nil.
-func historyWith(ctx context.Context, a *remote.Archive, member archive.Name) (lineage.List, error) {
+func historyWith(ctx context.Context, a *remote.Archive, member archive.Name) (lineage.History, error) {
 	epochs, err := all(ctx, a, archive.KindEpoch)
 	if err != nil {
 		return nil, err

@@ -30,7 +30,7 @@ var (
 func example() Parent {
 	return Parent{
 		URL: "/mnt/archive", Log: remote.Log{Cluster: "east", Broker: "a", ID: 0xab},
-		History: lineage.List{
+		History: lineage.History{
 			{Epoch: 1, ID: 0xab}, {Epoch: 3, ID: 0xcd, Start: 4096},
 		},
 		Range: archive.Range{To: 8192}, Time: 1700000000000,
@@ -180,7 +180,7 @@ func upload(t *testing.T, b bucket.Bucket, id uint64, kind archive.Kind, o Origi
 	t.Helper()
 	a := remote.New(b, remote.Log{Cluster: child.Cluster, Broker: child.Broker, ID: id})
 	n := archive.Name{Kind: archive.KindEpoch, Epoch: lineage.Key{Number: 1, ID: id}, Time: time}
-	_, _, err := a.Write(t.Context(), n, object.EncodeHistory(lineage.List{n.Epoch.At(0)}))
+	_, _, err := a.Write(t.Context(), n, object.EncodeHistory(lineage.History{n.Epoch.At(0)}))
 	must(t, err)
 	data := record.Append(nil, &record.Draft{Topic: "T"}, false)
 	record.Stamp(data, 0, o.Offset, o.StoreTime)

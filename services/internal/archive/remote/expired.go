@@ -15,7 +15,7 @@ import (
 
 // Expired returns what expiry has given up. It explains each deletion before the call, so a caller lists its objects
 // first. The result includes what masters of release 5 may have deleted of the history.
-func (a *Archive) Expired(ctx context.Context, h lineage.List) (e archive.Expired, err error) {
+func (a *Archive) Expired(ctx context.Context, h lineage.History) (e archive.Expired, err error) {
 	// The points go first, because a master deletes the points of release 5 only after it has written a record.
 	points, err := a.newestFirst(ctx, archive.KindPoint)
 	if err != nil {
@@ -72,7 +72,7 @@ func readOnePerEpoch[T any](
 
 // addUnrecorded allows for the last master of release 5, unless the record already does. Its points have no notes.
 func (a *Archive) addUnrecorded(
-	ctx context.Context, e *archive.Expired, h lineage.List, points []archive.Name,
+	ctx context.Context, e *archive.Expired, h lineage.History, points []archive.Name,
 ) error {
 	u := archive.Unrecorded{Time: time.Now().UnixMilli(), Below: archive.End, Topics: map[string]int64{}}
 	for _, n := range points {

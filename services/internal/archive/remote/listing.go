@@ -38,7 +38,7 @@ type lister struct {
 func (a *Archive) lister() *lister {
 	return &lister{archive: a, Listing: Listing{
 		Contents: archive.Contents{
-			Histories: map[archive.Name]lineage.List{},
+			Histories: map[archive.Name]lineage.History{},
 			Packs:     map[archive.Name][]archive.Pack{},
 			Marked:    map[archive.Name][]archive.Name{},
 		},

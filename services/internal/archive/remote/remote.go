@@ -144,7 +144,7 @@ func (a *Archive) ReadPoint(ctx context.Context, n archive.Name) (object.Point, 
 }
 
 // ReadHistory reads an epoch object.
-func (a *Archive) ReadHistory(ctx context.Context, n archive.Name) (lineage.List, error) {
+func (a *Archive) ReadHistory(ctx context.Context, n archive.Name) (lineage.History, error) {
 	return read(ctx, a, n, object.ParseHistory)
 }
 

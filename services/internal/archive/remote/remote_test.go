@@ -19,7 +19,7 @@ import (
 
 var (
 	epoch   = lineage.Key{Number: 1, ID: 7}
-	history = lineage.List{epoch.At(0)}
+	history = lineage.History{epoch.At(0)}
 )
 
 type rig struct {

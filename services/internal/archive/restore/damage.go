@@ -39,7 +39,7 @@ func (r *run) admitDamage(damage []archive.Range, end int64) error {
 
 // damagedRecords returns a problem for each damaged range of a history that has no lasting sound copy. A tail makes up
 // for no segment, as it will expire and no consumer reads it.
-func (v *verifier) damagedRecords(h lineage.List) (problems []error) {
+func (v *verifier) damagedRecords(h lineage.History) (problems []error) {
 	all, noted := archive.CoverOf(h, v.listing.Names, archive.KindIndex, archive.KindTail), map[int64]bool{}
 	for _, p := range all {
 		for _, d := range v.damage[p.Object] {

@@ -198,7 +198,7 @@ func (s *Summary) describe(l remote.Listing, epoch uint64) {
 
 // hasGivenUpPacks reports whether an object is a readable index whose missing packs an operator has given up, or
 // some of whose damaged blocks. The summary shows the gaps instead.
-func hasGivenUpPacks(l remote.Listing, h lineage.List, n archive.Name) bool {
+func hasGivenUpPacks(l remote.Listing, h lineage.History, n archive.Name) bool {
 	r, inHistory := n.Clip(h)
 	if !inHistory || len(l.Packs[n]) == 0 || l.IsCold(n) {
 		return false
@@ -212,7 +212,7 @@ func hasGivenUpPacks(l remote.Listing, h lineage.List, n archive.Name) bool {
 }
 
 // findHoles notes the ranges of the window for which no object is listed, not even a damaged one.
-func (s *Summary) findHoles(l remote.Listing, h lineage.List, window archive.Range) {
+func (s *Summary) findHoles(l remote.Listing, h lineage.History, window archive.Range) {
 	c := l.Contents
 	c.Names = slices.DeleteFunc(slices.Clone(c.Names), func(n archive.Name) bool { return n.Kind == archive.KindMark })
 	names := c.Lasting()
@@ -230,7 +230,7 @@ var errLostIndex = archive.ErrMissing.
 	WithRemedy("put the index back, or give its messages up with `tandemctl archive give-up`")
 
 // findLostIndexes notes the packs before the window that have no index.
-func (s *Summary) findLostIndexes(l remote.Listing, h lineage.List, window int64) {
+func (s *Summary) findLostIndexes(l remote.Listing, h lineage.History, window int64) {
 	noted := map[archive.Name]bool{}
 	for _, n := range l.Lost(h) {
 		if r, _ := n.Clip(h); r.To <= window && !noted[n.Upload()] {

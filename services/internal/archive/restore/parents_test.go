@@ -34,7 +34,7 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 	parent := func(id uint64, url string, from, to int) parents.Parent {
 		return parents.Parent{
 			URL: url, Log: remote.Log{Cluster: "c", Broker: "a", ID: id}, Time: 120,
-			History: lineage.List{{Epoch: 1, ID: id}},
+			History: lineage.History{{Epoch: 1, ID: id}},
 			Range:   archive.Range{From: offsetOf(from), To: offsetOf(to)},
 		}
 	}

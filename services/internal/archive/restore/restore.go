@@ -69,7 +69,7 @@ type run struct {
 	log     remote.Log
 	archive *remote.Archive
 	listing remote.Listing
-	history lineage.List
+	history lineage.History
 	time    int64
 	// bad has the objects that could not be read, and cause is the error of the last one.
 	bad   map[archive.Name]error
@@ -153,8 +153,8 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 		r.bad[plan.Point] = err
 		return Result{}, err
 	}
-	if log, err := strconv.ParseUint(id.Log, 16, 64); err == nil && founding.IsMarked(log) {
-		files[founding.File] = nil
+	if log, err := strconv.ParseUint(id.Log, 16, 64); err == nil && founding.HasSharedRoutes(log) {
+		files[founding.SharedRoutesFile] = nil
 	}
 	older, err := r.parentsOf(ctx, plan.Point)
 	if err != nil {
@@ -384,7 +384,7 @@ func damagedAt(l remote.Listing, offset string) error {
 }
 
 func withLastGood(
-	e *errdefs.Error, c archive.Contents, h lineage.List, at int64, bad map[archive.Name]error,
+	e *errdefs.Error, c archive.Contents, h lineage.History, at int64, bad map[archive.Name]error,
 ) *errdefs.Error {
 	good, ok := lastGood(c, h, at, bad)
 	switch {

@@ -55,7 +55,7 @@ func newMaster(t *testing.T, b *buckettest.Bucket, broker string, id uint64) *ma
 			m.log = append(record.AppendBlank(m.log, 20), make([]byte, 12)...)
 		}
 	}
-	m.announce(lineage.List{{Epoch: 1, ID: id}})
+	m.announce(lineage.History{{Epoch: 1, ID: id}})
 	return m
 }
 
@@ -91,7 +91,7 @@ func (m *master) write(n archive.Name, body []byte) {
 	must(m.t, err)
 }
 
-func (m *master) announce(h lineage.List) {
+func (m *master) announce(h lineage.History) {
 	m.epoch = h.Last().Key()
 	m.write(archive.Name{Kind: archive.KindEpoch, Epoch: m.epoch, Time: m.began}, object.EncodeHistory(h))
 }

@@ -46,7 +46,7 @@ func checkOneHistory(l remote.Listing) error {
 }
 
 // checkNotAbandoned returns [archive.ErrAmbiguous] for a time at which the log may have had messages that h lacks.
-func checkNotAbandoned(l remote.Listing, h lineage.List, time int64) error {
+func checkNotAbandoned(l remote.Listing, h lineage.History, time int64) error {
 	for _, b := range l.Abandoned(h) {
 		if !b.Dismissed && b.After < time && time < b.Before {
 			old, present := fmt.Sprintf("%016x", b.Epoch.ID), fmt.Sprintf("%016x", h.Last().ID)

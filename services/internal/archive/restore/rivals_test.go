@@ -16,7 +16,7 @@ import (
 func continued(t *testing.T, number int64, from int) *master {
 	m := usual(t)
 	m.began = 145
-	m.announce(lineage.List{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(from)}})
+	m.announce(lineage.History{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(from)}})
 	m.tail(from, 15)
 	m.point(4, 15)
 	return m
@@ -38,7 +38,7 @@ func TestAnEarlierEpochOfAHistoryIsNoChoice(t *testing.T) {
 }
 
 func TestAnAbandonedBranchIsNamed(t *testing.T) {
-	promoted := generation.Floor(1) + 1
+	promoted := generation.GenerationFloor(1) + 1
 	forced, switched, failedOver := continued(t, promoted, 12), continued(t, promoted, 14), continued(t, 2, 12)
 	for m, want := range map[*master][]string{forced: {"0000000000000001"}, switched: nil, failedOver: nil} {
 		all, err := List(t.Context(), Source{Bucket: m.bucket})

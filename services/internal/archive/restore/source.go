@@ -95,7 +95,7 @@ func distrust(c *archive.Contents, n archive.Name) {
 }
 
 // historyOf is [archive.Contents.History] with errors for an operator.
-func historyOf(l remote.Listing, epoch uint64) (lineage.List, error) {
+func historyOf(l remote.Listing, epoch uint64) (lineage.History, error) {
 	if epoch == 0 {
 		if err := checkOneHistory(l); err != nil {
 			return nil, err
@@ -147,7 +147,7 @@ func oldestFirst(c archive.Contents) int64 {
 const lastGoodKey = "last_good_time"
 
 // lastGood returns the time of the newest point that can be restored, is not later than a time, and is not bad.
-func lastGood(c archive.Contents, h lineage.List, at int64, bad map[archive.Name]error) (int64, bool) {
+func lastGood(c archive.Contents, h lineage.History, at int64, bad map[archive.Name]error) (int64, bool) {
 	for {
 		plan, err := c.Restore(h, at)
 		switch {

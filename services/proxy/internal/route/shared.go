@@ -44,7 +44,7 @@ func (b *Broker) describeMaster(ctx context.Context, addr string) {
 	if st, err := admin.Status(ctx); err == nil {
 		b.found.master.Store(&masterFacts{
 			address: addr, brokerName: st.GetBrokerName(), nodeID: st.GetNodeId(),
-			foundedShared: len(st.GetEpochs()) > 0 && founding.IsMarked(st.GetEpochs()[0].GetId()),
+			foundedShared: len(st.GetEpochs()) > 0 && founding.HasSharedRoutes(st.GetEpochs()[0].GetId()),
 		})
 	}
 }

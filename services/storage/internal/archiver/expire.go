@@ -28,7 +28,7 @@ const (
 // keeps and that do not rest, and those that replace tails.
 type pass struct {
 	*session
-	history  lineage.List
+	history  lineage.History
 	fileSize int64
 	topics   windowRetentions
 	shortest int64

@@ -113,7 +113,7 @@ func (p *pass) noteLocked() {
 // cold objects. Copies have earlier times than their originals, so the newest copy is tried first.
 func (s *session) readEpoch(
 	ctx context.Context, epochs []archive.Name, e lineage.Key,
-) (_ lineage.List, cold tally, _ error) {
+) (_ lineage.History, cold tally, _ error) {
 	for _, n := range epochs {
 		if n.Epoch != e {
 			continue
@@ -145,7 +145,7 @@ func (e *epochKeeper) step(ctx context.Context) error {
 		return nil
 	}
 	var own []archive.Name
-	var history lineage.List
+	var history lineage.History
 	err := e.look(func(k *knowledge, l archive.Log) {
 		history = l.History
 		for _, n := range k.Names {

@@ -68,7 +68,7 @@ func (p *pinner) longestRetention(ctx context.Context) int64 {
 	if err != nil {
 		return archive.End
 	}
-	var history lineage.List
+	var history lineage.History
 	points, err := p.names(ctx, archive.KindPoint)
 	if cmp.Or(err, p.look(func(_ *knowledge, l archive.Log) { history = l.History })) != nil {
 		return archive.End

@@ -18,7 +18,7 @@ import (
 // restoredMaster returns a master whose first file is in another log's archive, and that archive.
 func (w *world) restoredMaster() (*node, *remote.Archive) {
 	p := parents.Parent{
-		Log: remote.Log{Cluster: "c", Broker: "b", ID: 7}, History: lineage.List{{Epoch: 1, ID: 7}},
+		Log: remote.Log{Cluster: "c", Broker: "b", ID: 7}, History: lineage.History{{Epoch: 1, ID: 7}},
 		Range: archive.Range{To: fileSize}, Time: now(),
 	}
 	parent, fsys := remote.New(w.bucket, p.Log), memfs.New()

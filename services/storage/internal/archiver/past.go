@@ -38,7 +38,7 @@ func (a *Archiver) GiveUp(ctx context.Context, missing []archive.Range) error {
 	if s == nil || !s.master() {
 		return errNotBegun
 	}
-	var history lineage.List
+	var history lineage.History
 	var began int64
 	err := s.look(func(k *knowledge, l archive.Log) { history, began = l.History, k.began() })
 	if err != nil || began == 0 {

@@ -16,7 +16,7 @@ import (
 // watchRivals keeps a note in the status while another site's history makes restores demand an epoch. It makes no
 // request unless a standby has been promoted. It leaves the failures of the bucket to the tasks.
 func (s *session) watchRivals(ctx context.Context) {
-	if generation.Of(s.epoch.Number) == 0 {
+	if generation.GenerationOf(s.epoch.Number) == 0 {
 		return
 	}
 	var next time.Time
@@ -64,7 +64,7 @@ func (s *session) listForRivals(ctx context.Context, epochs []archive.Name) (arc
 }
 
 func (s *session) noteRivals(c archive.Contents) {
-	var history lineage.List
+	var history lineage.History
 	if s.look(func(_ *knowledge, l archive.Log) { history = l.History }) != nil {
 		return
 	}

@@ -147,7 +147,7 @@ func (u *uploader) upload(ctx context.Context, n archive.Name, backlog int64) er
 }
 
 func (u *uploader) announce(ctx context.Context, n archive.Name) error {
-	var history lineage.List
+	var history lineage.History
 	var emptied, ahead bool
 	seen := n
 	if err := u.look(func(k *knowledge, l archive.Log) {

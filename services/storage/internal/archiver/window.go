@@ -81,7 +81,7 @@ func (s *session) oldestTime() int64 {
 // withWindow adds the retentions of the window's points, which are among the contents, to the present ones.
 // After an error, the result keeps everything.
 func (s *session) withWindow(
-	ctx context.Context, present *retentions, c archive.Contents, h lineage.List,
+	ctx context.Context, present *retentions, c archive.Contents, h lineage.History,
 ) (windowRetentions, error) {
 	w, result := &s.window, windowRetentions{present, map[string]int64{}}
 	everything := windowRetentions{present, map[string]int64{allTopics: archive.End}}

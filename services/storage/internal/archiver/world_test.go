@@ -74,7 +74,7 @@ type node struct {
 	data            []byte // the log from offset 0 on, also what is removed
 	first           int64
 	unreadable      int64 // bytes at the end
-	history         lineage.List
+	history         lineage.History
 	written         *watermark.Mark
 	master, stale   bool
 	topics, offsets uint64

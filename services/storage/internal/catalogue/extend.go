@@ -173,7 +173,7 @@ func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (ch
 // withLost adds the segments in a range that have packs, but neither an index nor a gap. Expiry deletes an index only
 // after its packs, so the bucket has lost it. The name of such an index has no sum.
 func withLost(
-	ctx context.Context, objects *remote.Archive, h lineage.List, r archive.Range,
+	ctx context.Context, objects *remote.Archive, h lineage.History, r archive.Range,
 	chosen []segment, gaps archive.Cover,
 ) ([]segment, error) {
 	known := coverOf(chosen, gaps)

@@ -24,7 +24,7 @@ const sweptFile = "swept"
 type keeper struct {
 	*Catalogue
 	v       *view // the published one
-	history lineage.List
+	history lineage.History
 	serial  uint64
 	// marks has what the marks in the sources say about segments.
 	marks map[archive.Name][]marked

@@ -42,7 +42,7 @@ func covers(c archive.Cover, r archive.Range) bool {
 	return !lacks
 }
 
-func (k *keeper) historyOf(source Source) lineage.List {
+func (k *keeper) historyOf(source Source) lineage.History {
 	if source.History == nil {
 		return k.history
 	}

@@ -127,7 +127,7 @@ func (o Own) heldAfter(a FollowAnswer, p Plan) int64 {
 	}
 	// Bytes that the upstream's epochs have replaced are not missing, and would pass for bytes of those epochs. The
 	// node may have truncated them itself, and have crashed before it could save that.
-	if at, common := lineage.Part(o.Lineage.Epochs, held, a.Epochs, held); common > 0 {
+	if at, common := lineage.Divergence(o.Lineage.Epochs, held, a.Epochs, held); common > 0 {
 		return at
 	}
 	return held

@@ -9,12 +9,12 @@ import (
 )
 
 func TestPart(t *testing.T) {
-	a := lineage.List{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
+	a := lineage.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
 	for _, tc := range []struct {
 		name       string
-		a          lineage.List
+		a          lineage.History
 		aEnd       int64
-		b          lineage.List
+		b          lineage.History
 		bEnd       int64
 		at         int64
 		common     int
@@ -23,16 +23,16 @@ func TestPart(t *testing.T) {
 		{"equal", a, 1000, a, 1000, 1000, 3, false},
 		{"behind", a, 1000, a, 950, 950, 3, false},
 		{"behind an epoch", a, 1000, a, 650, 650, 3, false},
-		{"other last epoch", a, 1000, lineage.List{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 800, 3)}, 990, 800, 2, false},
-		{"other id", a, 1000, lineage.List{entryOf(1, 0, 1), entryOf(2, 700, 9)}, 990, 700, 1, false},
-		{"other start", a, 1000, lineage.List{entryOf(1, 0, 1), entryOf(2, 600, 2)}, 990, 600, 1, false},
-		{"nothing common", a, 1000, lineage.List{entryOf(1, 0, 9)}, 990, 0, 0, false},
-		{"RocketMQ's history", lineage.List{entryOf(1, 500, 1)}, 800, nil, 300, 300, 0, false},
+		{"other last epoch", a, 1000, lineage.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 800, 3)}, 990, 800, 2, false},
+		{"other id", a, 1000, lineage.History{entryOf(1, 0, 1), entryOf(2, 700, 9)}, 990, 700, 1, false},
+		{"other start", a, 1000, lineage.History{entryOf(1, 0, 1), entryOf(2, 600, 2)}, 990, 600, 1, false},
+		{"nothing common", a, 1000, lineage.History{entryOf(1, 0, 9)}, 990, 0, 0, false},
+		{"RocketMQ's history", lineage.History{entryOf(1, 500, 1)}, 800, nil, 300, 300, 0, false},
 		{"both RocketMQ's", nil, 800, nil, 300, 300, 0, false},
-		{"one forked off", lineage.List{entryOf(1, 500, 1)}, 800, lineage.List{entryOf(1, 200, 2)}, 400, 200, 0, false},
+		{"one forked off", lineage.History{entryOf(1, 500, 1)}, 800, lineage.History{entryOf(1, 200, 2)}, 400, 200, 0, false},
 	} {
 		for range 2 {
-			if at, common := lineage.Part(tc.a, tc.aEnd, tc.b, tc.bEnd); at != tc.at || common != tc.common {
+			if at, common := lineage.Divergence(tc.a, tc.aEnd, tc.b, tc.bEnd); at != tc.at || common != tc.common {
 				t.Errorf("%s: %d, %d, want %d, %d", tc.name, at, common, tc.at, tc.common)
 			}
 			tc.a, tc.aEnd, tc.b, tc.bEnd = tc.b, tc.bEnd, tc.a, tc.aEnd // it is the same from both sides
@@ -41,7 +41,7 @@ func TestPart(t *testing.T) {
 }
 
 func TestRank(t *testing.T) {
-	l := lineage.List{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
+	l := lineage.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
 	for end, want := range map[int64]Rank{0: {1, 0}, 699: {1, 699}, 700: {2, 700}, 899: {2, 899}, 900: {4, 900}, 5000: {4, 5000}} {
 		if got := disabledRules(0).rank(l, end); got != want {
 			t.Errorf("end %d: %v, want %v", end, got, want)
@@ -53,9 +53,9 @@ func TestRank(t *testing.T) {
 }
 
 func TestAppendEpoch(t *testing.T) {
-	l := lineage.List{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 900, 3)}
+	l := lineage.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 900, 3)}
 	p := keyOf(5, 5)
-	for end, want := range map[int64]lineage.List{
+	for end, want := range map[int64]lineage.History{
 		0:    {entryOf(1, 0, 1), entryOf(5, 0, 5)},
 		700:  {entryOf(1, 0, 1), entryOf(5, 700, 5)},
 		701:  {entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(5, 701, 5)},
@@ -71,9 +71,9 @@ func TestAppendEpoch(t *testing.T) {
 }
 
 func TestDecidePromise(t *testing.T) {
-	slave := Lineage{Role: RoleSlave, Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
-	master := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Writable: true}
-	starting := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Candidate: keyOf(5, 50)}
+	slave := Lineage{Role: RoleSlave, Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
+	master := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Writable: true}
+	starting := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Candidate: keyOf(5, 50)}
 	for _, tc := range []struct {
 		name           string
 		l              Lineage
@@ -106,7 +106,7 @@ func TestDecidePromise(t *testing.T) {
 }
 
 func TestDecideLead(t *testing.T) {
-	list := lineage.List{entryOf(1, 0, 1)}
+	list := lineage.History{entryOf(1, 0, 1)}
 	peer := func(id int64, end int64, f func(h *PeerState)) PeerState {
 		h := PeerState{NodeID: id, Epochs: list, Promised: list.Last().Key(), End: end, Complete: true}
 		if f != nil {
@@ -171,7 +171,7 @@ func TestDecideLead(t *testing.T) {
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(4, 5) })}
 		}, LeadAsk, "", keyOf(6, 5)},
 		{"another epoch of the number", func(s *LeadState) {
-			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised.ID, h.Epochs = 9, lineage.List{entryOf(1, 0, 9)} })}
+			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised.ID, h.Epochs = 9, lineage.History{entryOf(1, 0, 9)} })}
 		}, LeadWait, ReasonEpochConflict, lineage.Key{}},
 		{"a longer log", func(s *LeadState) { s.Peers = []PeerState{peer(1, 101, nil)} }, LeadCopy, "", lineage.Key{}},
 		{"a longer log, tried", func(s *LeadState) { s.Peers, s.Diverged = []PeerState{peer(1, 101, nil)}, true }, LeadWait, ReasonLogDiverges, lineage.Key{}},
@@ -181,7 +181,7 @@ func TestDecideLead(t *testing.T) {
 		{"a better log that parts", func(s *LeadState) {
 			s.Lineage.Promised = keyOf(2, 2)
 			s.Peers = []PeerState{peer(1, 50, func(h *PeerState) {
-				h.Epochs = lineage.List{entryOf(1, 0, 1), entryOf(2, 40, 2)}
+				h.Epochs = lineage.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}
 				h.Promised = keyOf(2, 2)
 			})}
 		}, LeadWait, ReasonLogDiverges, lineage.Key{}},
@@ -193,7 +193,7 @@ func TestDecideLead(t *testing.T) {
 			s.Promote, s.Asked, s.Peers = true, keyOf(2, 20), []PeerState{peer(1, 101, promised)}
 		}, LeadCopy, "", lineage.Key{}},
 		{"promotion that has begun, a better log that parts", func(s *LeadState) {
-			s.Promote, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = lineage.List{entryOf(1, 0, 1), entryOf(2, 40, 2)} })}
+			s.Promote, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = lineage.History{entryOf(1, 0, 1), entryOf(2, 40, 2)} })}
 		}, LeadWait, ReasonLogDiverges, lineage.Key{}},
 		{"promotion after a clean stop", func(s *LeadState) {
 			s.Promote, s.Clean, s.Lineage.Writable, s.Peers = true, true, true, []PeerState{peer(1, 100, nil)}
@@ -230,7 +230,7 @@ func TestDecideLead(t *testing.T) {
 }
 
 func TestDecideEmptyFollow(t *testing.T) {
-	peers := []PeerState{{Promised: keyOf(3, 3)}, {Promised: keyOf(2, 2), Epochs: lineage.List{entryOf(5, 0, 5)}}}
+	peers := []PeerState{{Promised: keyOf(3, 3)}, {Promised: keyOf(2, 2), Epochs: lineage.History{entryOf(5, 0, 5)}}}
 	for _, tc := range []struct {
 		promise     lineage.Key
 		peers       []PeerState
@@ -278,7 +278,7 @@ func TestReadable(t *testing.T) {
 }
 
 func TestBooted(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, Boot: "x", Held: 50}
+	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, Boot: "x", Held: 50}
 	for _, tc := range []struct {
 		name              string
 		b                 Boot
@@ -323,7 +323,7 @@ func TestBooted(t *testing.T) {
 }
 
 func TestOutrankedAndContested(t *testing.T) {
-	l := Lineage{Epochs: lineage.List{entryOf(3, 0, 3)}, Promised: keyOf(3, 3)}
+	l := Lineage{Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3)}
 	same, newer, twin := PeerState{Promised: keyOf(3, 3)}, PeerState{Promised: keyOf(4, 4)}, PeerState{Promised: keyOf(3, 9)}
 	writable := twin
 	writable.WritableMaster = true
@@ -336,7 +336,7 @@ func TestOutrankedAndContested(t *testing.T) {
 }
 
 func TestDecideDrain(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.List{entryOf(1, 0, 1), entryOf(3, 70, 3)}}
+	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(1, 0, 1), entryOf(3, 70, 3)}}
 	slave := l
 	slave.Role = RoleSlave
 	for name, tc := range map[string]struct {

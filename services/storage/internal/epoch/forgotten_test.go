@@ -9,8 +9,8 @@ import (
 // The nodes 1, 2 and 4 have elected a master in epoch 2, unknown to the old master 0 and its slave 3. Then 1 and 2 lose
 // their folders. If they followed node 0, it would confirm puts again beside the only copy of epoch 2.
 func TestEmptiedNodesDoNotVouchForEachOther(t *testing.T) {
-	stale := PeerState{Epochs: lineage.List{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Complete: true}
-	current := PeerState{Epochs: lineage.List{entryOf(1, 0, 1), entryOf(2, 50, 2)}, Promised: keyOf(2, 2), Complete: true}
+	stale := PeerState{Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Complete: true}
+	current := PeerState{Epochs: lineage.History{entryOf(1, 0, 1), entryOf(2, 50, 2)}, Promised: keyOf(2, 2), Complete: true}
 	emptied, restored := PeerState{Empty: true}, PeerState{Empty: true, Epochs: stale.Epochs}
 	informed := PeerState{Empty: true, Promised: current.Promised}
 	for name, tc := range map[string]struct {

@@ -237,7 +237,7 @@ func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 			Remedy: fmt.Sprintf("promote node %d, whose log has reached epoch %d and offset %d, or force it", h.NodeID, best.Epoch, best.End),
 		}, true
 	}
-	at, _ := lineage.Part(h.Epochs, h.End, s.Lineage.Epochs, s.End)
+	at, _ := lineage.Divergence(h.Epochs, h.End, s.Lineage.Epochs, s.End)
 	if !s.Diverged && (at == s.End || s.End <= s.First) {
 		return LeadDecision{Action: LeadCopy, From: from}, true
 	}

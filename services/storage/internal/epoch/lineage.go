@@ -37,7 +37,7 @@ func (r Role) Master() bool { return r == RoleAsyncMaster || r == RoleSyncMaster
 // shared: the list of a Lineage in use is never changed.
 type Lineage struct {
 	Role   Role
-	Epochs lineage.List
+	Epochs lineage.History
 	// Promised is the newest epoch that the node has promised to a candidate, followed, or been master of. The node follows
 	// no lower epoch, and none of the same number with another id.
 	Promised lineage.Key

@@ -22,7 +22,7 @@ func higher(a, b lineage.Key) lineage.Key {
 }
 
 // CheckList returns ErrBadList when numbers do not grow or are beyond all bounds, starts fall or an id is missing.
-func CheckList(l lineage.List) error {
+func CheckList(l lineage.History) error {
 	if len(l) > maxEntries {
 		return ErrBadList.WithMsg("the epoch list has %d entries, at most %d are legal", len(l), maxEntries)
 	}
@@ -40,7 +40,7 @@ func CheckList(l lineage.List) error {
 type Rank struct{ Epoch, End int64 }
 
 // rank returns the rank of a log.
-func (w disabledRules) rank(l lineage.List, end int64) Rank {
+func (w disabledRules) rank(l lineage.History, end int64) Rank {
 	r := Rank{End: end}
 	for _, e := range l {
 		if e.Start <= end || !w.enabled(ruleReached) {
@@ -61,7 +61,7 @@ func Less(a, b Rank) bool {
 // appendEpoch returns the list of a log that a new epoch begins on at end: entries that start at or past it have no bytes
 // and would make older epochs seem to end there, so they go. The first one stays if it starts at end, as it
 // identifies the log.
-func (w disabledRules) appendEpoch(l lineage.List, end int64, p lineage.Key) lineage.List {
+func (w disabledRules) appendEpoch(l lineage.History, end int64, p lineage.Key) lineage.History {
 	n := len(l)
 	for n > 1 && l[n-1].Start >= end || n == 1 && l[0].Start > end {
 		n--

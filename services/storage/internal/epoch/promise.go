@@ -48,7 +48,7 @@ type PromiseRequest struct {
 // PeerState is what a peer reports about itself.
 type PeerState struct {
 	NodeID   int64
-	Epochs   lineage.List
+	Epochs   lineage.History
 	Promised lineage.Key
 	// End and First of its log, bytes.
 	End, First int64

@@ -42,7 +42,7 @@ func (s *simState) truncateTo(i, u int, p Plan) bool {
 }
 
 // epochAt returns the epoch that wrote the byte at off, by a list.
-func epochAt(l lineage.List, off int64) (id uint64) {
+func epochAt(l lineage.History, off int64) (id uint64) {
 	for _, e := range l {
 		if e.Start <= off {
 			id = e.ID

@@ -127,7 +127,7 @@ func newSim(w disabledRules, c simConfig) *simState {
 		c.nodes = 3
 	}
 	s := &simState{w: w, c: c, n: make([]simNode, c.nodes), ids: 1, begun: []lineage.Key{keyOf(1, 1)}, stop: -1}
-	list := lineage.List{entryOf(1, 0, 1)}
+	list := lineage.History{entryOf(1, 0, 1)}
 	for i := range s.n {
 		n := &s.n[i]
 		n.sync, n.required = c.syncMask&(1<<i) != 0, c.required
@@ -595,7 +595,7 @@ func (s *simState) check() {
 	for a := range s.n {
 		for b := a + 1; b < s.c.nodes; b++ {
 			x, y := &s.n[a], &s.n[b]
-			at, common := lineage.Part(x.lin.Epochs, x.end, y.lin.Epochs, y.end)
+			at, common := lineage.Divergence(x.lin.Epochs, x.end, y.lin.Epochs, y.end)
 			for k := max(x.first, y.first); common > 0 && k < at; k++ {
 				if x.log[k] != y.log[k] {
 					s.viol = fmt.Sprintf("P1: nodes %d and %d differ at %d below the common offset", a, b, k)

@@ -39,17 +39,19 @@ type SiteNote struct {
 }
 
 // Floor returns the number that each new epoch must exceed.
-func (s Site) Floor() int64 { return generation.Floor(s.Generation) }
+func (s Site) Floor() int64 { return generation.GenerationFloor(s.Generation) }
 
 // Outdates reports whether a log has no epoch of this generation.
-func (s Site) Outdates(l lineage.List) bool { return generation.Of(l.Last().Epoch) < s.Generation }
+func (s Site) Outdates(l lineage.History) bool {
+	return generation.GenerationOf(l.Last().Epoch) < s.Generation
+}
 
 // Fences reports whether a node with this log must not serve consumers.
-func (s Site) Fences(l lineage.List) bool { return s.Elsewhere && s.Outdates(l) }
+func (s Site) Fences(l lineage.History) bool { return s.Elsewhere && s.Outdates(l) }
 
 // Copies reports whether a node follows the other site. An empty node among fenced ones does not: if their fence were
 // lifted, its copy would outrank their logs.
-func (s Site) Copies(l lineage.List, standby bool) bool {
+func (s Site) Copies(l lineage.History, standby bool) bool {
 	return s.Elsewhere && (s.Joined || !s.Outdates(l) || standby && len(l) == 0)
 }
 
@@ -60,7 +62,7 @@ func (s Site) Unused(l Lineage) bool {
 
 // Moved returns the next generation, which belongs to the site that lacks this one.
 func (s Site) Moved(l Lineage, joined bool) Site {
-	last := max(s.Generation, generation.Of(l.HighestEpoch().Number))
+	last := max(s.Generation, generation.GenerationOf(l.HighestEpoch().Number))
 	return Site{Generation: last + 1, Elsewhere: !s.Elsewhere, Joined: joined}
 }
 
@@ -71,7 +73,7 @@ func (s Site) Learn(l Lineage, end int64, n SiteNote, listed bool) Site {
 	said.Elsewhere = n.Elsewhere != n.Crosses
 	sameLog := !blank && n.LogID == l.Epochs.First().ID
 	switch {
-	case said.Generation >= generation.Of(maxEpoch), said.Generation < generation.Of(l.HighestEpoch().Number):
+	case said.Generation >= generation.GenerationOf(maxEpoch), said.Generation < generation.GenerationOf(l.HighestEpoch().Number):
 	case !sameLog && (!listed || !blank && end > 0):
 	case !sameLog && n.Crosses && !said.Elsewhere: // The generation belongs to a log that this node does not have.
 	case said.Generation > s.Generation:

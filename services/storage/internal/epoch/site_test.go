@@ -7,7 +7,7 @@ import (
 )
 
 func TestWhoseNoteOfTheSitesCounts(t *testing.T) {
-	own, fenced := Lineage{Epochs: lineage.List{{Epoch: 1, ID: 7}}}, Site{Generation: 1, Elsewhere: true}
+	own, fenced := Lineage{Epochs: lineage.History{{Epoch: 1, ID: 7}}}, Site{Generation: 1, Elsewhere: true}
 	taken := Site{Generation: 1}
 	for name, c := range map[string]struct {
 		lineage    Lineage

@@ -8,7 +8,7 @@ import (
 
 func TestSucceeds(t *testing.T) {
 	last := lineage.Key{Number: 3, ID: 33}
-	intact := Lineage{Epochs: lineage.List{{Epoch: 3, ID: 33}}}
+	intact := Lineage{Epochs: lineage.History{{Epoch: 3, ID: 33}}}
 	unclean, wiped := intact, intact
 	unclean.Unclean, wiped.Empty = true, true
 	for name, c := range map[string]struct {

@@ -15,7 +15,7 @@ import (
 
 func sampleLineage() epoch.Lineage {
 	return epoch.Lineage{
-		Role: epoch.RoleSyncMaster, Epochs: lineage.List{{Epoch: 1, Start: 0, ID: 1}}, Promised: lineage.Key{Number: 1, ID: 1}, Writable: true, Boot: "a", Held: 100,
+		Role: epoch.RoleSyncMaster, Epochs: lineage.History{{Epoch: 1, Start: 0, ID: 1}}, Promised: lineage.Key{Number: 1, ID: 1}, Writable: true, Boot: "a", Held: 100,
 	}
 }
 

@@ -320,7 +320,7 @@ func TestRefusals(t *testing.T) {
 		c := opened(t, 3)
 		list := c.nodes[0].m.State().Lineage.Epochs
 		newer := append(slices.Clone(list), lineage.Entry{Epoch: 9, Start: 5, ID: 9})
-		twin := lineage.List{{Epoch: 1, Start: 0, ID: 4711}}
+		twin := lineage.History{{Epoch: 1, Start: 0, ID: 4711}}
 		for _, tc := range []struct {
 			reason string
 			at     int
@@ -486,7 +486,7 @@ func TestLegacyMaster(t *testing.T) {
 		}
 		n.cleanStop()
 		l := lineageOf(t, n.fs)
-		l.Epochs = lineage.List{{Epoch: 1, Start: 0, ID: 1}}
+		l.Epochs = lineage.History{{Epoch: 1, Start: 0, ID: 1}}
 		n.write(l)
 		n.start()
 		wait(time.Second)

@@ -226,7 +226,7 @@ func (m *Manager) askRemote(ctx context.Context, r *remote) (epoch.PeerState, bo
 	st, req, sent := m.State(), m.set.Self, time.Now()
 	last := st.Lineage.Epochs.Last().Key()
 	if req.First = st.Lineage.Epochs.First(); st.leads && slices.Contains(st.site.Replaced, r.address) {
-		promotion := generation.Floor(generation.Of(last.Number))
+		promotion := generation.GenerationFloor(generation.GenerationOf(last.Number))
 		req.Claim = epoch.MasterClaim(st.Lineage, m.claimedEnd(st), promotion, m.o.Address, true)
 	}
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)

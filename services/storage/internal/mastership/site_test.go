@@ -297,7 +297,7 @@ func TestAStandbyWithoutTheKeyKeepsItsGenerationToItself(t *testing.T) {
 			standby.refusedPromote(true, "MASTER_SERVES")
 		}
 		p, err := standby.m.Depose(t.Context())
-		if err != nil || p.Planned || generation.Of(p.Epoch) != 1 {
+		if err != nil || p.Planned || generation.GenerationOf(p.Epoch) != 1 {
 			t.Fatalf("%+v, %v", p, err)
 		}
 		c.until("the old master stops before the standby's first put", func() bool {
@@ -310,7 +310,7 @@ func TestAStandbyWithoutTheKeyKeepsItsGenerationToItself(t *testing.T) {
 		standby.start()
 		wait(10 * timeout)
 		m, reason := c.groupMaster()
-		if reason != epoch.ReasonOtherMaster || generation.Of(m.m.State().Lineage.Promised.Number) != 0 {
+		if reason != epoch.ReasonOtherMaster || generation.GenerationOf(m.m.State().Lineage.Promised.Number) != 0 {
 			t.Fatalf("the group's master says %q", reason)
 		}
 		if r, _ := m.m.Readiness(); r.MasterServes {

@@ -21,15 +21,15 @@ import (
 
 type testLog struct {
 	first   int64
-	history lineage.List
+	history lineage.History
 }
 
-func (l *testLog) First() int64          { return l.first }
-func (l *testLog) History() lineage.List { return slices.Clone(l.history) }
-func (l *testLog) EpochID() uint64       { return l.history.Last().ID }
+func (l *testLog) First() int64             { return l.first }
+func (l *testLog) History() lineage.History { return slices.Clone(l.history) }
+func (l *testLog) EpochID() uint64          { return l.history.Last().ID }
 
 func newLog() *testLog {
-	return &testLog{first: 1024, history: lineage.List{{Epoch: 3, ID: 0xab}}}
+	return &testLog{first: 1024, history: lineage.History{{Epoch: 3, ID: 0xab}}}
 }
 
 func must(t *testing.T, err error) {

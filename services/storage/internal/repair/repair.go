@@ -95,7 +95,7 @@ func (j *job) ask(ctx context.Context) error {
 	if size := j.log.FileSize(); j.peer.FileSize != size {
 		return ErrDiffers.With("file_size", size).With("source_file_size", j.peer.FileSize)
 	}
-	j.parted, j.common = lineage.Part(j.o.Epochs(), j.log.Written().Load(), j.peer.Epochs, j.peer.End)
+	j.parted, j.common = lineage.Divergence(j.o.Epochs(), j.log.Written().Load(), j.peer.Epochs, j.peer.End)
 	return nil
 }
 

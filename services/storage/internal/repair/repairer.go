@@ -71,9 +71,9 @@ type Registry interface {
 
 // Options of a Repairer.
 type Options struct {
-	Self     epoch.PromiseRequest // identifies this node to the source
-	Epochs   func() lineage.List  // of this node
-	Keep     int64                // bytes of all that was replaced that may be kept
+	Self     epoch.PromiseRequest   // identifies this node to the source
+	Epochs   func() lineage.History // of this node
+	Keep     int64                  // bytes of all that was replaced that may be kept
 	Log      *slog.Logger
 	Meter    metric.Meter
 	Scrubs   *check.Scrubber

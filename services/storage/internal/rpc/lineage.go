@@ -10,7 +10,7 @@ import (
 )
 
 // Epochs is the wire form of an epoch list.
-func Epochs(l lineage.List) []*storagev1.Epoch {
+func Epochs(l lineage.History) []*storagev1.Epoch {
 	out := make([]*storagev1.Epoch, len(l))
 	for i, e := range l {
 		out[i] = &storagev1.Epoch{Epoch: e.Epoch, StartOffset: e.Start, Id: e.ID}
@@ -19,7 +19,7 @@ func Epochs(l lineage.List) []*storagev1.Epoch {
 }
 
 // epochsFromWire returns ErrBadList for a list that no storage can have.
-func epochsFromWire(es []*storagev1.Epoch) (lineage.List, error) {
+func epochsFromWire(es []*storagev1.Epoch) (lineage.History, error) {
 	l := lineage.FromProto(es)
 	return l, epoch.CheckList(l)
 }
@@ -92,7 +92,7 @@ func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 		Required: int32(p.Required), ProcessId: p.Process, Address: p.Address, Identify: p.Identify,
 		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
 		SiteNote: siteNoteToWire(p.Site),
-		Members:  p.Members, FirstEpoch: Epochs(lineage.List{p.First})[0], Stopping: p.Stopping,
+		Members:  p.Members, FirstEpoch: Epochs(lineage.History{p.First})[0], Stopping: p.Stopping,
 		Claim: claimToWire(p.Claim),
 	}
 }

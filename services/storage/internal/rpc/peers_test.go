@@ -19,7 +19,7 @@ import (
 
 // TestPeersLoseNothing sends every message of the conversation between storages over a wire, with every field set.
 func TestPeersLoseNothing(t *testing.T) {
-	list := lineage.List{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
+	list := lineage.History{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
 	site := epoch.SiteNote{
 		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, Crosses: true,
 		Obstacle: "O", Archives: true, SwitchEpoch: 3, SwitchEnd: 4,

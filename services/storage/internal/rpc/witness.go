@@ -66,7 +66,7 @@ func (p *Peers) WitnessCertificates() []*clusterv1.ExpiringCertificate {
 
 func recordToWire(r epoch.Record) *storagev1.WitnessRecord {
 	return &storagev1.WitnessRecord{
-		Id: r.ID, FirstEpoch: Epochs(lineage.List{r.First})[0], Epoch: r.Epoch.Number, EpochId: r.Epoch.ID,
+		Id: r.ID, FirstEpoch: Epochs(lineage.History{r.First})[0], Epoch: r.Epoch.Number, EpochId: r.Epoch.ID,
 		Number: r.Number, Nodes: r.Nodes, SharedOffset: r.Shared,
 	}
 }

@@ -69,7 +69,7 @@ func Restore(r io.Reader, dir string, skipOlder bool) (m *Manifest, err error) {
 		return nil, err
 	}
 	if m.SharedRoutes {
-		if err := durable.WriteFile(disk, filepath.Join(stage, founding.File), nil); err != nil {
+		if err := durable.WriteFile(disk, filepath.Join(stage, founding.SharedRoutesFile), nil); err != nil {
 			return nil, err
 		}
 	}

@@ -39,7 +39,7 @@ func archiveFolder(t *testing.T) (dir, tail string) {
 	}
 	log := record.Append(nil, &record.Draft{Topic: "T"}, false)
 	record.Stamp(log, 0, 0, 2000)
-	write(archive.KindEpoch, 0, 0, object.EncodeHistory(lineage.List{epoch.At(0)}))
+	write(archive.KindEpoch, 0, 0, object.EncodeHistory(lineage.History{epoch.At(0)}))
 	write(archive.KindPoint, 0, 1000, point.Encode())
 	return dir, write(archive.KindTail, len(log), 3000, log)
 }
@@ -71,7 +71,7 @@ func addObject(t *testing.T, dir string, n archive.Name, body []byte) {
 func TestArchiveChooseSettlesTwoHistories(t *testing.T) {
 	dir, _ := archiveFolder(t)
 	check := checker(t)
-	other := lineage.List{{Epoch: 1, ID: 0xab}, {Epoch: 2, ID: 0xcd}}
+	other := lineage.History{{Epoch: 1, ID: 0xab}, {Epoch: 2, ID: 0xcd}}
 	addObject(t, dir, archive.Name{Kind: archive.KindEpoch, Epoch: other.Last().Key(), Time: 1500}, object.EncodeHistory(other))
 	check(exitUsage, "needs --epoch", "archive", "choose", "--archive", dir)
 	check(exitFailed, "no such epoch", "archive", "choose", "--archive", dir, "--epoch", "ef", "-y")
