@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // followTime is a second less the interval at which a node learns its storage's role.
@@ -125,7 +125,7 @@ func TestSlaveAwaitsThePoll(t *testing.T) {
 		}
 		w.net.deaf[0].Store(true)
 		w.nodes[0].role.set(storage.Role{Epoch: 2})
-		l := lineage.History{w.lineage.Last(), {Epoch: 2, Start: 150, ID: 7}}
+		l := epochs.History{w.lineage.Last(), {Epoch: 2, Start: 150, ID: 7}}
 		w.nodes[1].role.set(storage.Role{Master: true, Epoch: 2, Lineage: l})
 		w.nodes[1].start()
 		<-time.After(5 * time.Second)

@@ -22,7 +22,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // world is three nodes on virtual time, without sockets and storages, for scenes that depend on exact times.
@@ -30,8 +30,8 @@ type world struct {
 	t       *testing.T
 	net     *simNet
 	nodes   [3]*simNode
-	epoch   int64           // the last one that was given out
-	lineage lineage.History // of that epoch
+	epoch   int64          // the last one that was given out
+	lineage epochs.History // of that epoch
 	log     servicetest.Record
 }
 
@@ -72,7 +72,7 @@ func (w *world) createOnMaster(name string) {
 // promote gives the next epoch to a node. With dark, a former master does not learn of it.
 func (w *world) promote(to int, dark bool) {
 	w.epoch++
-	w.lineage = append(slices.Clone(w.lineage), lineage.Entry{Epoch: w.epoch, Start: 100 * (w.epoch - 1), ID: 7})
+	w.lineage = append(slices.Clone(w.lineage), epochs.Entry{Epoch: w.epoch, Start: 100 * (w.epoch - 1), ID: 7})
 	for i, n := range w.nodes {
 		if i != to && (!dark || !n.role.Role().Master) {
 			n.role.set(storage.Role{Epoch: w.epoch})

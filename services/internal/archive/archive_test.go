@@ -7,21 +7,21 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var (
-	one, two = lineage.Key{Number: 1, ID: 11}, lineage.Key{Number: 2, ID: 22}
-	alone    = lineage.History{one.At(0)}
-	changed  = lineage.History{one.At(0), two.At(15)}
+	one, two = epochs.Key{Number: 1, ID: 11}, epochs.Key{Number: 2, ID: 22}
+	alone    = epochs.History{one.At(0)}
+	changed  = epochs.History{one.At(0), two.At(15)}
 )
 
-func named(kind Kind, e lineage.Key, from, to, time int64) Name {
+func named(kind Kind, e epochs.Key, from, to, time int64) Name {
 	return Name{Kind: kind, Range: Range{from, to}, Epoch: e, Time: time}
 }
 
 // bucket announces a history, and gives each index one pack of the topic "a", which is kept for ten days.
-func bucket(h lineage.History, names ...Name) Contents {
+func bucket(h epochs.History, names ...Name) Contents {
 	c := emptyContents()
 	c.add(named(KindEpoch, h.Last().Key(), 0, 0, 0), object{history: h})
 	for _, n := range names {
@@ -136,7 +136,7 @@ func TestRestoreIgnoresTheLaterPointOfADeposedMaster(t *testing.T) {
 }
 
 func TestHistoryAsks(t *testing.T) {
-	c, rival := bucket(changed), lineage.History{one.At(0), lineage.Key{Number: 2, ID: 33}.At(10)}
+	c, rival := bucket(changed), epochs.History{one.At(0), epochs.Key{Number: 2, ID: 33}.At(10)}
 	if h, err := c.History(0); err != nil || !slices.Equal(h, changed) {
 		t.Errorf("one master: got %v, %v", h, err)
 	}
@@ -189,7 +189,7 @@ func TestAPackWithoutAnIndexStaysUnlessItIsReplaced(t *testing.T) {
 	first, second := named(KindIndex, one, 0, 15, 2), named(KindIndex, one, 15, 100, 2)
 	for _, c := range []struct {
 		name         string
-		h            lineage.History
+		h            epochs.History
 		more, beside []Name
 		goes         bool
 	}{
@@ -202,7 +202,7 @@ func TestAPackWithoutAnIndexStaysUnlessItIsReplaced(t *testing.T) {
 		{name: "a gap", h: alone, more: []Name{named(KindGap, one, 0, 100, 2)}, goes: true},
 		{name: "its beginning is in the history", h: changed},
 		{name: "the rest is truncated", h: changed, more: []Name{first}, goes: true},
-		{name: "another history", h: lineage.History{two.At(0)}, goes: true},
+		{name: "another history", h: epochs.History{two.At(0)}, goes: true},
 		{name: "it came after a later point", h: alone, more: []Name{named(KindPoint, one, 100, 100, -day)}, goes: true},
 	} {
 		b := bucket(c.h, append(c.more, pack, named(KindPoint, c.h.Last().Key(), 100, 100, 0))...)

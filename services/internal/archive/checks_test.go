@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // checkGap fails unless a full disk has caused a gap. A history that has lost all its points also takes expired
@@ -61,7 +61,7 @@ func (w *world) check() {
 }
 
 // checkNoLeak fails if an unfinished upload looks like a lost index, and so would stay for ever.
-func (w *world) checkNoLeak(c Contents, h lineage.History) {
+func (w *world) checkNoLeak(c Contents, h epochs.History) {
 	for _, n := range c.Lost(h) {
 		r, _ := n.Clip(h)
 		if point, _ := pointAt(c.Points(h), End); r.To <= point.From {
@@ -71,7 +71,7 @@ func (w *world) checkNoLeak(c Contents, h lineage.History) {
 }
 
 // checkNoHole fails unless each record before the newest point has been in a segment, or lies in a recorded gap.
-func (w *world) checkNoHole(c Contents, h lineage.History) {
+func (w *world) checkNoHole(c Contents, h epochs.History) {
 	point, _ := pointAt(c.Points(h), End)
 	log, gaps := w.masters[h.Last().Key()][0].log, CoverOf(h, c.Names, KindGap)
 	for at := range min(point.From, int64(len(log))) {
@@ -102,7 +102,7 @@ func (w *world) read(p Plan) ([]record, error) {
 	return log, p.Short
 }
 
-func (w *world) checkRestore(c Contents, h lineage.History, time int64) {
+func (w *world) checkRestore(c Contents, h epochs.History, time int64) {
 	plan, err := w.restore(c, h, time)
 	var log []record
 	if err == nil {
@@ -145,7 +145,7 @@ func (n *node) hadRecord(offset, time int64) bool {
 }
 
 // checkNoPoint fails if a master has deleted the last of its own points that a time within the window needs.
-func (w *world) checkNoPoint(h lineage.History, time int64) {
+func (w *world) checkNoPoint(h epochs.History, time int64) {
 	if first, ok := w.firstPoint[h.Last().Key()]; ok && first <= time {
 		w.fail("deleted: no point is left for a time within the window")
 	}

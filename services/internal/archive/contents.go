@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Contents is what a caller knows of the archive of one log: what it has listed, and what the bucket has confirmed to
@@ -12,7 +12,7 @@ import (
 type Contents struct {
 	Names []Name
 	// Histories, Packs and Marked hold what the epoch objects, the indexes and the marks among the names contain.
-	Histories map[Name]lineage.History
+	Histories map[Name]epochs.History
 	Packs     map[Name][]Pack
 	Marked    map[Name][]Name
 	// Beside has the packs and indexes that a listing for expiry leaves out, and that share a file of the log with
@@ -92,7 +92,7 @@ func (c Contents) all(kind Kind) []Name {
 
 // Points returns the points of a history, newest first. The epoch counts before the time, because a deposed master
 // goes on taking points of its outdated tables.
-func (c Contents) Points(h lineage.History) []Name {
+func (c Contents) Points(h epochs.History) []Name {
 	points := slices.DeleteFunc(c.all(KindPoint), func(p Name) bool { return !p.IsPointOf(h) })
 	slices.SortStableFunc(points, func(a, b Name) int {
 		return cmp.Or(cmp.Compare(b.Epoch.Number, a.Epoch.Number), cmp.Compare(b.Time, a.Time), cmp.Compare(b.To, a.To))
@@ -111,15 +111,15 @@ func pointAt(points []Name, time int64) (Name, bool) {
 
 // Newest returns the epochs that have the highest number. Several are the sign of a copied folder. Every name counts,
 // so that the loss of an epoch object does not make an earlier master the newest. A dismissed epoch does not count.
-func (c Contents) Newest() []lineage.Key {
-	var newest []lineage.Key
+func (c Contents) Newest() []epochs.Key {
+	var newest []epochs.Key
 	dismissed := c.dismissed()
 	for _, n := range c.Names {
 		switch {
 		case dismissed[n.Epoch] > 0:
 		case n.Kind == KindPin, n.Kind == KindParents: // They have a restored log's first epoch, whoever wrote them.
 		case len(newest) == 0 || n.Epoch.Number > newest[0].Number:
-			newest = []lineage.Key{n.Epoch}
+			newest = []epochs.Key{n.Epoch}
 		case n.Epoch.Number == newest[0].Number && !slices.Contains(newest, n.Epoch):
 			newest = append(newest, n.Epoch)
 		}
@@ -128,10 +128,10 @@ func (c Contents) Newest() []lineage.Key {
 }
 
 // Leads reports whether an epoch is announced, and no other has the same number or a higher one.
-func (c Contents) Leads(e lineage.Key) bool {
-	return c.announced(e) && slices.Equal(c.Newest(), []lineage.Key{e})
+func (c Contents) Leads(e epochs.Key) bool {
+	return c.announced(e) && slices.Equal(c.Newest(), []epochs.Key{e})
 }
 
-func (c Contents) announced(e lineage.Key) bool {
+func (c Contents) announced(e epochs.Key) bool {
 	return slices.ContainsFunc(c.Names, func(n Name) bool { return n.Kind == KindEpoch && n.Epoch == e })
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 const (
@@ -52,7 +52,7 @@ func (p Policy) expired(pack Pack, now int64) bool {
 // Expire returns the names that a master writes into a new mark, and the names that it deletes, in any order. The
 // contents must come from a fresh listing. It may leave out the packs and indexes that end outside a chosen range,
 // except for [Contents.Beside].
-func (c Contents) Expire(h lineage.History, p Policy, now int64) (mark, remove []Name) {
+func (c Contents) Expire(h epochs.History, p Policy, now int64) (mark, remove []Name) {
 	if p.Topics == nil || !c.Leads(h.Last().Key()) {
 		return nil, nil
 	}
@@ -80,7 +80,7 @@ func (c Contents) Expire(h lineage.History, p Policy, now int64) (mark, remove [
 
 // unneeded returns the objects that no restore, topic or pin needs. It returns none before the history has a point, or
 // while an index is unread, as its packs would seem to belong to no segment.
-func (c Contents) unneeded(h lineage.History, p Policy, now int64) []Name {
+func (c Contents) unneeded(h epochs.History, p Policy, now int64) []Name {
 	points := c.Points(h)
 	inUse, kept, ok := c.segmentsInUse(p, now)
 	if !ok || len(points) == 0 {
@@ -122,14 +122,14 @@ func (c Contents) unneeded(h lineage.History, p Policy, now int64) []Name {
 
 // PointsSince returns the points that a restore to a time from start on may take. These are the points of all histories
 // since then, and the newest earlier point of the given history.
-func (c Contents) PointsSince(h lineage.History, start int64) []Name {
+func (c Contents) PointsSince(h epochs.History, start int64) []Name {
 	oldest, _ := pointAt(c.Points(h), start)
 	return slices.DeleteFunc(c.all(KindPoint), func(n Name) bool { return n.Time < start && n != oldest })
 }
 
 // Lost returns the packs that have no index, and bytes of a history that nothing else accounts for. Below the first
 // offset of a point, the bucket has lost their index. Beyond it, their upload may be unfinished.
-func (c Contents) Lost(h lineage.History) []Name { return c.unreplaced(h, c.unindexed()) }
+func (c Contents) Lost(h epochs.History) []Name { return c.unreplaced(h, c.unindexed()) }
 
 // unindexed returns the packs that no index names. An index that is not read counts for all packs of its upload.
 func (c Contents) unindexed() []Name {
@@ -147,7 +147,7 @@ func (c Contents) unindexed() []Name {
 
 // unreplaced returns the packs with bytes of a history that lie in no segment and no gap. A pack that is younger than a
 // point beyond it is replaced too: a deposed master has repeated a segment, which may have expired by now.
-func (c Contents) unreplaced(h lineage.History, packs []Name) []Name {
+func (c Contents) unreplaced(h epochs.History, packs []Name) []Name {
 	if len(packs) == 0 {
 		return nil
 	}
@@ -177,16 +177,16 @@ func (c Contents) segmentsInUse(p Policy, now int64) (inUse, kept map[Name]bool,
 }
 
 // packedByEpoch returns the lasting segments of each epoch, unclipped. They replace a tail in every history.
-func (c Contents) packedByEpoch() map[lineage.Key]stretches {
-	indexes := map[lineage.Key][]Name{}
+func (c Contents) packedByEpoch() map[epochs.Key]stretches {
+	indexes := map[epochs.Key][]Name{}
 	for _, n := range c.Lasting() {
 		if n.Kind == KindIndex {
 			indexes[n.Epoch] = append(indexes[n.Epoch], n)
 		}
 	}
-	packed := map[lineage.Key]stretches{}
+	packed := map[epochs.Key]stretches{}
 	for e, names := range indexes {
-		packed[e] = CoverOf(lineage.History{e.At(0)}, names, KindIndex).merged()
+		packed[e] = CoverOf(epochs.History{e.At(0)}, names, KindIndex).merged()
 	}
 	return packed
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Expired is the record of all that expiry has given up since the archive began. A master writes it before it deletes,
@@ -39,7 +39,7 @@ func (e *Expired) IsZero() bool {
 }
 
 // Cover returns the ranges of a history whose indexes have expired.
-func (e *Expired) Cover(h lineage.History) Cover { return CoverOf(h, e.Segments, KindExpired) }
+func (e *Expired) Cover(h epochs.History) Cover { return CoverOf(h, e.Segments, KindExpired) }
 
 // Explains reports whether expiry may have deleted a pack.
 func (e *Expired) Explains(p Pack) bool {
@@ -98,7 +98,7 @@ func (e *Expired) AddDeleted(names []Name) {
 }
 
 // AddUnrecorded takes each range of a history that lies below u.Below and in none of the indexes for an expired one.
-func (e *Expired) AddUnrecorded(u Unrecorded, h lineage.History, indexes []Name) {
+func (e *Expired) AddUnrecorded(u Unrecorded, h epochs.History, indexes []Name) {
 	e.Unrecorded = u
 	for _, hole := range CoverOf(h, indexes, KindIndex).Holes(Range{0, u.Below}) {
 		e.Segments = append(e.Segments, PartsOf(h, KindExpired, hole, 0)...)

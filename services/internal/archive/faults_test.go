@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestModel(t *testing.T) {
@@ -43,9 +43,9 @@ func edited(c Contents, edit func(*Name) bool) Contents {
 }
 
 // expireWithout lets expiry overlook some objects.
-func expireWithout(hidden func(n Name, h lineage.History) bool) func(*rules) {
+func expireWithout(hidden func(n Name, h epochs.History) bool) func(*rules) {
 	return func(r *rules) {
-		r.expire = func(c Contents, h lineage.History, p Policy, now int64) (mark, remove []Name) {
+		r.expire = func(c Contents, h epochs.History, p Policy, now int64) (mark, remove []Name) {
 			return edited(c, func(n *Name) bool { return !hidden(*n, h) }).Expire(h, p, now)
 		}
 	}
@@ -54,7 +54,7 @@ func expireWithout(hidden func(n Name, h lineage.History) bool) func(*rules) {
 // pointInOrder takes a point in another order: first offset, offsets, end, tables.
 func pointInOrder(order string) func(*rules) {
 	return func(r *rules) {
-		r.takePoint = func(e lineage.Key, s Source) Name {
+		r.takePoint = func(e epochs.Key, s Source) Name {
 			n := Name{Kind: KindPoint, Epoch: e, Time: s.Now()}
 			steps := map[rune]func(){
 				'f': func() { n.From = s.First() }, 'o': s.SaveOffsets,
@@ -85,11 +85,11 @@ var faults = []struct {
 		}
 	}},
 	{"2 a restore does not clip", "prefix", 0, func(r *rules) {
-		r.restore = func(c Contents, h lineage.History, time int64) (Plan, error) {
+		r.restore = func(c Contents, h epochs.History, time int64) (Plan, error) {
 			p, err := c.Restore(h, time)
 			var all Cover
 			for _, e := range h {
-				all = append(all, CoverOf(lineage.History{e}, c.committed(c.Names), KindTail, KindIndex)...)
+				all = append(all, CoverOf(epochs.History{e}, c.committed(c.Names), KindTail, KindIndex)...)
 			}
 			slices.SortStableFunc(all, func(a, b Piece) int { return int(a.From - b.From) })
 			p.Pieces, _ = all.chain(p.Point.From)
@@ -128,11 +128,11 @@ var faults = []struct {
 		r.uploads = func(c Contents, l Log, now int64) []Name { return silent(c, l).Uploads(l, now) }
 		r.mayWrite = func(c Contents, l Log, p Name) bool { return silent(c, l).MayWrite(l, p) }
 	}},
-	{"7 a deposed master deletes", "deleted", 12, expireWithout(func(n Name, h lineage.History) bool {
+	{"7 a deposed master deletes", "deleted", 12, expireWithout(func(n Name, h epochs.History) bool {
 		return n.Kind != KindPin && n.Epoch != h.Last().Key() && n.Epoch.Number >= h.Last().Epoch
 	})},
 	{"7 expiry ignores the window", "deleted", 0, func(r *rules) {
-		r.expire = func(c Contents, h lineage.History, p Policy, now int64) (mark, remove []Name) {
+		r.expire = func(c Contents, h epochs.History, p Policy, now int64) (mark, remove []Name) {
 			mark, remove = c.Expire(h, p, now)
 			if points := c.Points(h); len(points) > 1 {
 				remove = append(remove, points[1:]...)
@@ -141,13 +141,13 @@ var faults = []struct {
 		}
 	}},
 	{"7 expiry does not mark first", "deleted", 27, func(r *rules) {
-		r.expire = func(c Contents, h lineage.History, p Policy, now int64) (mark, remove []Name) {
+		r.expire = func(c Contents, h epochs.History, p Policy, now int64) (mark, remove []Name) {
 			mark, remove = c.Expire(h, p, now)
 			return nil, append(remove, mark...)
 		}
 	}},
 	{"8 a restore takes a truncated point", "skip", 0, func(r *rules) {
-		r.restore = func(c Contents, h lineage.History, time int64) (Plan, error) {
+		r.restore = func(c Contents, h epochs.History, time int64) (Plan, error) {
 			p, err := c.Restore(h, time)
 			for _, n := range c.all(KindPoint) {
 				if n.Time > p.Point.Time && n.Time <= time && n.From == p.Point.From {
@@ -161,13 +161,13 @@ var faults = []struct {
 		r.endsBefore = func(p Plan, _, storeTime int64) bool { return storeTime > p.Time }
 	}},
 	{"8 a restore succeeds although the archive ends too early", "short", 0, func(r *rules) {
-		r.restore = func(c Contents, h lineage.History, time int64) (Plan, error) {
+		r.restore = func(c Contents, h epochs.History, time int64) (Plan, error) {
 			p, err := c.Restore(h, time)
 			p.Short = nil
 			return p, err
 		}
 	}},
-	{"9 expiry ignores pins", "deleted", 7, expireWithout(func(n Name, _ lineage.History) bool { return n.Kind == KindPin })},
+	{"9 expiry ignores pins", "deleted", 7, expireWithout(func(n Name, _ epochs.History) bool { return n.Kind == KindPin })},
 	{"9 a restored group relies on marked objects", "deleted", 4, func(r *rules) {
 		r.lasting = func(c Contents) []Name { return c.Names }
 	}},

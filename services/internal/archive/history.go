@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Range is the bytes of a log from the offset From up to, and without, the offset To.
@@ -30,7 +30,7 @@ func (r Range) IsBlockGap() bool { return r == BlockGap(r.From) }
 
 // spanAt returns the bytes of a history's entry i. Bytes before the first start count as the first epoch's, and the
 // last epoch has no end.
-func spanAt(h lineage.History, i int) Range {
+func spanAt(h epochs.History, i int) Range {
 	r := Range{0, math.MaxInt64}
 	if i > 0 {
 		r.From = h[i].Start
@@ -41,8 +41,8 @@ func spanAt(h lineage.History, i int) Range {
 	return r
 }
 
-func spanOf(h lineage.History, e lineage.Key) (Range, bool) {
-	i, ok := slices.BinarySearchFunc(h, e.Number, func(x lineage.Entry, n int64) int { return cmp.Compare(x.Epoch, n) })
+func spanOf(h epochs.History, e epochs.Key) (Range, bool) {
+	i, ok := slices.BinarySearchFunc(h, e.Number, func(x epochs.Entry, n int64) int { return cmp.Compare(x.Epoch, n) })
 	if !ok || h[i].Key() != e {
 		return Range{}, false
 	}
@@ -50,20 +50,20 @@ func spanOf(h lineage.History, e lineage.Key) (Range, bool) {
 }
 
 // Clip returns the bytes of a tail, pack, index or gap that belong to a history, and whether there are any.
-func (n Name) Clip(h lineage.History) (Range, bool) {
+func (n Name) Clip(h epochs.History) (Range, bool) {
 	span, _ := spanOf(h, n.Epoch)
 	r := n.within(span)
 	return r, !r.empty()
 }
 
 // IsPointOf reports whether a point describes a state that a log with this history has had.
-func (n Name) IsPointOf(h lineage.History) bool {
+func (n Name) IsPointOf(h epochs.History) bool {
 	span, ok := spanOf(h, n.Epoch)
 	return ok && n.To <= span.To
 }
 
 // firstPart returns a name for the beginning of r, as far as one epoch has written it. The history is not empty.
-func firstPart(h lineage.History, kind Kind, r Range, now int64) Name {
+func firstPart(h epochs.History, kind Kind, r Range, now int64) Name {
 	i := len(h) - 1
 	for i > 0 && h[i].Start > r.From {
 		i--
@@ -72,7 +72,7 @@ func firstPart(h lineage.History, kind Kind, r Range, now int64) Name {
 }
 
 // PartsOf returns a name for the bytes that each epoch has written of r.
-func PartsOf(h lineage.History, kind Kind, r Range, now int64) (parts []Name) {
+func PartsOf(h epochs.History, kind Kind, r Range, now int64) (parts []Name) {
 	for i, e := range h {
 		if part := r.within(spanAt(h, i)); !part.empty() {
 			parts = append(parts, Name{Kind: kind, Range: part, Epoch: e.Key(), Time: now})
@@ -91,7 +91,7 @@ type Piece struct {
 type Cover []Piece
 
 // CoverOf clips the objects of the given kinds to a history.
-func CoverOf(h lineage.History, names []Name, of ...Kind) Cover {
+func CoverOf(h epochs.History, names []Name, of ...Kind) Cover {
 	var c Cover
 	for _, n := range names {
 		if !slices.Contains(of, n.Kind) {

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // In the model a record is one byte long.
@@ -28,7 +28,7 @@ type record struct {
 
 // object is the content of any kind of object.
 type object struct {
-	history lineage.History
+	history epochs.History
 	records []record
 	packs   []Pack
 	marked  []Name
@@ -41,7 +41,7 @@ type object struct {
 type progress struct{ time, readable int64 }
 
 type node struct {
-	history         lineage.History
+	history         epochs.History
 	log             []record // from offset 0; the node has only those from first on
 	first, readable int64
 	master, sync    bool
@@ -67,12 +67,12 @@ type rules struct {
 	epochID    func(w *world, number int64) uint64
 	startCopy  func(w *world, n *node)
 	uploads    func(Contents, Log, int64) []Name
-	takePoint  func(lineage.Key, Source) Name
+	takePoint  func(epochs.Key, Source) Name
 	mayWrite   func(Contents, Log, Name) bool
 	mayRemove  func(Contents, Log, int64) bool
-	restore    func(Contents, lineage.History, int64) (Plan, error)
+	restore    func(Contents, epochs.History, int64) (Plan, error)
 	endsBefore func(Plan, int64, int64) bool
-	expire     func(Contents, lineage.History, Policy, int64) (mark, remove []Name)
+	expire     func(Contents, epochs.History, Policy, int64) (mark, remove []Name)
 	lasting    func(Contents) []Name
 }
 
@@ -104,11 +104,11 @@ type world struct {
 	objects map[Name]object
 	late    []call
 
-	masters    map[lineage.Key][]*node // each master, as it is or as it ended
-	indexed    map[int]bool            // the records that have been in a segment
-	forced     map[int]bool            // the records that a full disk has removed
-	pinned     map[Name][]Name         // what each restored group relies on
-	firstPoint map[lineage.Key]int64   // the time of the first point that each epoch has written
+	masters    map[epochs.Key][]*node // each master, as it is or as it ended
+	indexed    map[int]bool           // the records that have been in a segment
+	forced     map[int]bool           // the records that a full disk has removed
+	pinned     map[Name][]Name        // what each restored group relies on
+	firstPoint map[epochs.Key]int64   // the time of the first point that each epoch has written
 	seen       map[string]int
 	violated   error
 }
@@ -126,8 +126,8 @@ func (w *world) fail(format string, args ...any) {
 func play(seed uint64, r rules, seen map[string]int) error {
 	w := &world{
 		rules: r, rnd: rand.New(rand.NewPCG(seed, 1)), now: 100 * day, fullDisks: seed%2 == 0, number: 1, seen: seen,
-		objects: map[Name]object{}, masters: map[lineage.Key][]*node{}, indexed: map[int]bool{}, forced: map[int]bool{},
-		copies: seed%3 == 0, pinned: map[Name][]Name{}, firstPoint: map[lineage.Key]int64{},
+		objects: map[Name]object{}, masters: map[epochs.Key][]*node{}, indexed: map[int]bool{}, forced: map[int]bool{},
+		copies: seed%3 == 0, pinned: map[Name][]Name{}, firstPoint: map[epochs.Key]int64{},
 	}
 	m := &node{log: []record{{id: w.unique(), time: w.now, topic: "a", waiting: true}}, readable: 1}
 	m.keep = map[string]int64{"a": hour, "b": 3 * day}
@@ -212,7 +212,7 @@ func (w *world) beginEpoch(n *node, number int64) {
 	for len(h) > 1 && h[len(h)-1].Start >= n.end() {
 		h = h[:len(h)-1]
 	}
-	e := lineage.Key{Number: number, ID: w.epochID(w, number)}
+	e := epochs.Key{Number: number, ID: w.epochID(w, number)}
 	n.history = append(h, e.At(n.end()))
 	n.master, n.sync, n.point, n.uploaded, n.progress = true, w.chance(2), nil, 0, nil
 	w.masters[e] = append(w.masters[e], n)
@@ -265,7 +265,7 @@ func (w *world) follow(n *node) {
 		n.first, end = m.first, m.end()
 	}
 	n.log, n.keep = slices.Clone(m.log[:end]), m.keep
-	n.history = slices.DeleteFunc(slices.Clone(m.history), func(e lineage.Entry) bool { return e.Start > end })
+	n.history = slices.DeleteFunc(slices.Clone(m.history), func(e epochs.Entry) bool { return e.Start > end })
 	m.readable = max(m.readable, end)
 	n.readable, n.consumed = end, min(m.consumed, end)
 }
@@ -330,7 +330,7 @@ func (c *Contents) add(name Name, o object) {
 }
 
 func emptyContents() Contents {
-	return Contents{Histories: map[Name]lineage.History{}, Packs: map[Name][]Pack{}, Marked: map[Name][]Name{}}
+	return Contents{Histories: map[Name]epochs.History{}, Packs: map[Name][]Pack{}, Marked: map[Name][]Name{}}
 }
 
 func (w *world) list() Contents {
@@ -480,7 +480,7 @@ func (w *world) restoreChild() {
 		clear(w.pinned)
 		return
 	}
-	pin := Pin(lineage.Key{Number: 1, ID: uint64(w.unique())}, w.nodes[0].readable, w.now)
+	pin := Pin(epochs.Key{Number: 1, ID: uint64(w.unique())}, w.nodes[0].readable, w.now)
 	w.names, w.objects[pin], w.pinned[pin] = append(w.names, pin), object{}, nil
 	for _, name := range w.lasting(w.list()) {
 		if (name.Kind == KindPack || name.Kind == KindIndex) && name.From < pin.To {

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // version is a part of each key, so a program never lists the objects of a format that it does not know.
@@ -44,7 +44,7 @@ type Name struct {
 	Kind Kind
 	Range
 	// Epoch wrote the bytes of a tail, pack, index or gap. For the other kinds it is the epoch of the object's writer.
-	Epoch lineage.Key
+	Epoch epochs.Key
 	// Time is when the object was made.
 	Time int64
 	// Sum is the XXH3-128 of the object's content.
@@ -109,7 +109,7 @@ func Parse(key string) (Name, error) {
 	}
 	id, _ := strconv.ParseUint(fields[4], 16, 64)
 	sum, _ := hex.DecodeString(fields[5])
-	n := Name{Kind: Kind(kind), Range: Range{From: v[2], To: v[0]}, Epoch: lineage.Key{Number: v[3], ID: id}, Time: v[1]}
+	n := Name{Kind: Kind(kind), Range: Range{From: v[2], To: v[0]}, Epoch: epochs.Key{Number: v[3], ID: id}, Time: v[1]}
 	if n.Kind == KindPoint {
 		n.Time, n.To = math.MaxInt64-v[0], v[1]
 	}

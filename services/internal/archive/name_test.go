@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var sample = Name{
-	Kind: KindTail, Range: Range{4096, 8192}, Epoch: lineage.Key{Number: 3, ID: 0xcd}, Time: 1700000000000, Sum: [16]byte{0xef},
+	Kind: KindTail, Range: Range{4096, 8192}, Epoch: epochs.Key{Number: 3, ID: 0xcd}, Time: 1700000000000, Sum: [16]byte{0xef},
 }
 
 func TestKeysOfTheFormatPage(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // End is the time that stands for the end of the archive.
@@ -35,7 +35,7 @@ var (
 
 // Plan is a restore. The caller writes the records of the pieces in their order, until [Plan.EndsBefore] one of them.
 type Plan struct {
-	History lineage.History
+	History epochs.History
 	Point   Name
 	Time    int64
 	// Pieces are parts of tails and segments. They follow each other from the point's first offset on.
@@ -52,7 +52,7 @@ func (p Plan) EndsBefore(offset, storeTime int64) bool {
 
 // History returns the history of the epoch with an id. The id 0 stands for the newest epoch. It returns
 // [ErrMissing] if other objects show a newest epoch whose own object is lost or unread.
-func (c Contents) History(id uint64) (lineage.History, error) {
+func (c Contents) History(id uint64) (epochs.History, error) {
 	if newest := c.Newest(); id == 0 && len(newest) > 0 {
 		if len(newest) > 1 {
 			return nil, ErrAmbiguous.With("epochs", newest)
@@ -64,7 +64,7 @@ func (c Contents) History(id uint64) (lineage.History, error) {
 			return h, nil
 		}
 	}
-	if slices.ContainsFunc(c.Newest(), func(e lineage.Key) bool { return e.ID == id }) {
+	if slices.ContainsFunc(c.Newest(), func(e epochs.Key) bool { return e.ID == id }) {
 		return nil, ErrMissing.With("epoch", id).WithRemedy("put the epoch's object back, or choose an earlier epoch")
 	}
 	return nil, ErrNoEpoch.With("id", id)
@@ -72,7 +72,7 @@ func (c Contents) History(id uint64) (lineage.History, error) {
 
 // Restore plans the restore of a history to a time, or to the [End]. A caller that finds an object damaged takes it out
 // of the names and asks again, as other objects may have the same bytes.
-func (c Contents) Restore(h lineage.History, time int64) (Plan, error) {
+func (c Contents) Restore(h epochs.History, time int64) (Plan, error) {
 	points := c.Points(h)
 	point, ok := pointAt(points, time)
 	if !ok {
@@ -99,7 +99,7 @@ func (c Contents) Restore(h lineage.History, time int64) (Plan, error) {
 }
 
 // breakAt returns why the archive does not continue at an offset, or nil if nothing shows that the log went on.
-func (c Contents) breakAt(h lineage.History, points []Name, offset int64) *errdefs.Error {
+func (c Contents) breakAt(h epochs.History, points []Name, offset int64) *errdefs.Error {
 	switch {
 	case CoverOf(h, c.Names, KindGap).has(Range{offset, offset + 1}):
 		return ErrGap.With("offset", offset)
@@ -134,6 +134,6 @@ func Holds(n Name, now int64) bool { return n.Kind == KindPin && now-n.Time < Pi
 
 // Pin returns the pin, without its sum, by which a restored group keeps its parent's objects below an offset. The
 // epoch is the first one of the restored group, so its id is that group's log id.
-func Pin(child lineage.Key, offset, now int64) Name {
+func Pin(child epochs.Key, offset, now int64) Name {
 	return Name{Kind: KindPin, Range: Range{0, offset}, Epoch: child, Time: now}
 }

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // copyMargin is room for the copies of an epoch object, each of which has an earlier time than the one before.
@@ -16,9 +16,9 @@ const copyMargin = 1000
 // A lower generation is a rival if it has written something that h lacks after a higher generation began. Within one
 // generation, a deposed master often uploads its last bytes late. It is a rival only if it has written such bytes after
 // the last write of all higher epochs. A history whose points have all expired is no rival.
-func (c Contents) Rivals(h lineage.History) []lineage.Key {
-	writes, rivals := c.writesByEpoch(), map[int64]lineage.Key{}
-	above := map[lineage.Key]successors{}
+func (c Contents) Rivals(h epochs.History) []epochs.Key {
+	writes, rivals := c.writesByEpoch(), map[int64]epochs.Key{}
+	above := map[epochs.Key]successors{}
 	for _, n := range c.Names {
 		if _, counts := writes[n.Epoch]; !counts || !n.isOfLog() || n.Epoch.Number >= h.Last().Epoch {
 			continue
@@ -32,7 +32,7 @@ func (c Contents) Rivals(h lineage.History) []lineage.Key {
 			rivals[g] = n.Epoch
 		}
 	}
-	return slices.SortedFunc(maps.Values(rivals), lineage.Key.Compare)
+	return slices.SortedFunc(maps.Values(rivals), epochs.Key.Compare)
 }
 
 // isOfLog reports whether an object has bytes or tables of a log.
@@ -54,8 +54,8 @@ func (w writeTimes) newest() int64 {
 }
 
 // writesByEpoch leaves out the epochs that are dismissed.
-func (c Contents) writesByEpoch() map[lineage.Key]writeTimes {
-	all, dismissed := map[lineage.Key]writeTimes{}, c.dismissed()
+func (c Contents) writesByEpoch() map[epochs.Key]writeTimes {
+	all, dismissed := map[epochs.Key]writeTimes{}, c.dismissed()
 	for _, n := range c.Names {
 		if _, out := dismissed[n.Epoch]; out || !n.isOfLog() && n.Kind != KindEpoch {
 			continue
@@ -88,9 +88,9 @@ type successors struct {
 	restorable bool
 }
 
-func successorsOf(e lineage.Key, h lineage.History, writes map[lineage.Key]writeTimes) successors {
+func successorsOf(e epochs.Key, h epochs.History, writes map[epochs.Key]writeTimes) successors {
 	s := successors{writeTimes: writeTimes{first: End, firstPoint: End}}
-	s.start = h[slices.IndexFunc(h, func(x lineage.Entry) bool { return x.Epoch > e.Number })].Start
+	s.start = h[slices.IndexFunc(h, func(x epochs.Entry) bool { return x.Epoch > e.Number })].Start
 	for other, w := range writes {
 		if other.Number <= e.Number {
 			s.restorable = s.restorable || w.firstPoint != End
@@ -110,7 +110,7 @@ func successorsOf(e lineage.Key, h lineage.History, writes map[lineage.Key]write
 }
 
 // contradict reports whether an object of the epoch shows that it has gone on beside its successors.
-func (s successors) contradict(n Name, h lineage.History) bool {
+func (s successors) contradict(n Name, h epochs.History) bool {
 	_, inHistory := spanOf(h, n.Epoch)
 	switch {
 	case !s.restorable:
@@ -125,7 +125,7 @@ func (s successors) contradict(n Name, h lineage.History) bool {
 // Beginning returns the time for the object of an epoch whose master began at the time began. The first epoch of a
 // generation is dated just after the newest object that its master has seen. So [Contents.Rivals] finds the further
 // writes of the other site even if that site's clock is behind.
-func (c Contents) Beginning(e lineage.Key, began, now int64) int64 {
+func (c Contents) Beginning(e epochs.Key, began, now int64) int64 {
 	var seen int64
 	for other, w := range c.writesByEpoch() {
 		if other.Generation() >= e.Generation() {
@@ -142,7 +142,7 @@ func (c Contents) Beginning(e lineage.Key, began, now int64) int64 {
 // SeenAhead returns the time of the previous generation's newest point, and whether that time lies in the future. The
 // first master of a generation then writes a copy of its epoch object with that time, so that [Contents.Rivals] does
 // not take the points that it has seen for later ones.
-func (c Contents) SeenAhead(e lineage.Key, now int64) (seen int64, ahead bool) {
+func (c Contents) SeenAhead(e epochs.Key, now int64) (seen int64, ahead bool) {
 	var previous int64
 	for _, n := range c.all(KindEpoch) {
 		previous = max(previous, n.Epoch.Generation())
@@ -175,8 +175,8 @@ func (c Contents) Dismissal(epoch Name) Name {
 }
 
 // dismissed returns the epochs that have a valid dismissal, with the time up to which it holds.
-func (c Contents) dismissed() map[lineage.Key]int64 {
-	until := map[lineage.Key]int64{}
+func (c Contents) dismissed() map[epochs.Key]int64 {
+	until := map[epochs.Key]int64{}
 	for _, n := range c.Names {
 		if n.IsDismissal() {
 			until[n.Epoch] = max(until[n.Epoch], n.To)

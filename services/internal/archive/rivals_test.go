@@ -4,35 +4,35 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
-var promoted = lineage.Key{Number: generation.GenerationFloor(1) + 1, ID: 33}
+var promoted = epochs.Key{Number: generation.GenerationFloor(1) + 1, ID: 33}
 
 // takenOver is an archive in which an epoch begins at offset 15 and time 100, and has points at 110 and 200.
-func takenOver(by lineage.Key, more ...Name) (Contents, lineage.History) {
+func takenOver(by epochs.Key, more ...Name) (Contents, epochs.History) {
 	return Contents{Names: append([]Name{
 		named(KindEpoch, one, 0, 0, 1), named(KindTail, one, 0, 20, 50), named(KindPoint, one, 0, 10, 50),
 		named(KindEpoch, by, 0, 0, 100), named(KindPoint, by, 0, 15, 110), named(KindPoint, by, 0, 15, 200),
-	}, more...)}, lineage.History{one.At(0), by.At(15)}
+	}, more...)}, epochs.History{one.At(0), by.At(15)}
 }
 
 func TestRivals(t *testing.T) {
 	for name, tc := range map[string]struct {
-		by   lineage.Key
+		by   epochs.Key
 		late Name
-		want []lineage.Key
+		want []epochs.Key
 	}{
 		"the old site was lost before":         {promoted, named(KindTail, one, 20, 30, 99), nil},
-		"it takes messages afterwards":         {promoted, named(KindTail, one, 20, 30, 101), []lineage.Key{one}},
-		"it changes only its tables":           {promoted, named(KindPoint, one, 0, 15, 150), []lineage.Key{one}},
-		"it returns and elects a master":       {promoted, named(KindPoint, two, 0, 20, 150), []lineage.Key{two}},
+		"it takes messages afterwards":         {promoted, named(KindTail, one, 20, 30, 101), []epochs.Key{one}},
+		"it changes only its tables":           {promoted, named(KindPoint, one, 0, 15, 150), []epochs.Key{one}},
+		"it returns and elects a master":       {promoted, named(KindPoint, two, 0, 20, 150), []epochs.Key{two}},
 		"a planned switch leaves a last point": {promoted, named(KindPoint, one, 0, 15, 105), nil},
 		"the standby packs the shared bytes":   {promoted, named(KindIndex, one, 0, 15, 300), nil},
 		"a deposed master uploads late":        {two, named(KindTail, one, 20, 30, 150), nil},
 		"a deposed master takes a point":       {two, named(KindPoint, one, 0, 15, 300), nil},
-		"the master outlives a copy":           {two, named(KindTail, one, 20, 30, 300), []lineage.Key{one}},
+		"the master outlives a copy":           {two, named(KindTail, one, 20, 30, 300), []epochs.Key{one}},
 	} {
 		c, h := takenOver(tc.by, tc.late)
 		if got := c.Rivals(h); !slices.Equal(got, tc.want) {

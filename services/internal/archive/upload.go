@@ -1,13 +1,13 @@
 package archive
 
-import "github.com/tandemlog/tandem/services/internal/lineage"
+import "github.com/tandemlog/tandem/services/internal/epochs"
 
 // segmentAge is the time after which the tails of an unfinished file are packed.
 const segmentAge = hour
 
 // Log is the state of a node's local log.
 type Log struct {
-	History lineage.History
+	History epochs.History
 	// First is its first offset, and Readable the offset up to which consumers see messages.
 	First, Readable int64
 	// FileSize is the size of its files, and is positive.
@@ -58,7 +58,7 @@ func (c Contents) Uploads(l Log, now int64) []Name {
 }
 
 // accounted returns the bytes that need no new gap when they have left the disk.
-func (c Contents) accounted(h lineage.History, lasting []Name) Cover {
+func (c Contents) accounted(h epochs.History, lasting []Name) Cover {
 	return CoverOf(h, append(PartsOf(h, KindGap, c.Had, 0), lasting...), KindIndex, KindGap)
 }
 
@@ -102,7 +102,7 @@ type Source interface {
 
 // TakePoint reads a master in the order of rule 4, and returns the point's name without its sum. The caller drops the
 // point if the epoch has ended meanwhile.
-func TakePoint(e lineage.Key, s Source) Name {
+func TakePoint(e epochs.Key, s Source) Name {
 	first := s.First()
 	s.SaveOffsets()
 	end := s.Readable()

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/catalogue"
 )
 
@@ -66,9 +66,9 @@ func (n readingNode) First() int64 {
 	return n.log.FirstOffset()
 }
 
-func (n readingNode) FileSize() int64          { return n.log.FileSize() }
-func (n readingNode) History() lineage.History { return archivedNode(n).State().Log.History }
-func (n readingNode) EpochID() uint64          { return n.role.EpochID() }
+func (n readingNode) FileSize() int64         { return n.log.FileSize() }
+func (n readingNode) History() epochs.History { return archivedNode(n).State().Log.History }
+func (n readingNode) EpochID() uint64         { return n.role.EpochID() }
 
 func (n readingNode) QueueFirst(topic string, queueID int32, offset int64) (int64, error) {
 	if q := n.queues.Lookup(topic, queueID); q != nil {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -15,7 +15,7 @@ import (
 func (a *app) newRepairer() (*repair.Repairer, error) {
 	return repair.New(repair.Options{
 		Self:   epoch.PromiseRequest{Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID},
-		Epochs: func() lineage.History { return a.role.State().Lineage.Epochs },
+		Epochs: func() epochs.History { return a.role.State().Lineage.Epochs },
 		Keep:   int64(a.cfg.HA.RollbackKeep),
 		Scrubs: a.scrubs, Queues: mender{a}, Sources: a.peers, Registry: a.damage, Replaced: a.archiveRepair,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "repair"),

@@ -27,7 +27,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Role says whether this node leads.
@@ -86,12 +86,12 @@ type Options struct {
 	Storage             Storage         // nil: none, and every call is refused
 	Expiry              *expiry.Expirer // nil: no lite topic expires
 	StorageRole         func() storage.Role
-	Lineages            func() []lineage.History // of the epochs that the offsets belong to
-	Peers               []string                 // the other nodes
-	OtherSite           []string                 // the nodes of the other site
-	Master              func() string            // whose offsets this node follows and has, or ""
-	MasterLost          func() time.Time         // when a master last responded to it; zero: none has
-	Unpolled            func() []string          // the peers that did not respond when this node began to lead
+	Lineages            func() []epochs.History // of the epochs that the offsets belong to
+	Peers               []string                // the other nodes
+	OtherSite           []string                // the nodes of the other site
+	Master              func() string           // whose offsets this node follows and has, or ""
+	MasterLost          func() time.Time        // when a master last responded to it; zero: none has
+	Unpolled            func() []string         // the peers that did not respond when this node began to lead
 	Dial                func(addr string) (*grpc.ClientConn, error)
 	StartWait           time.Duration // longest wait for the last messages of the log to become readable
 	Log                 *slog.Logger

@@ -34,8 +34,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 const (
@@ -70,12 +70,12 @@ type rig struct {
 	stop     func()
 	slow     time.Duration // how long Below takes
 	over     chan struct{}
-	standby  []string        // the other site
-	peerUp   time.Time       // when the peer begins to answer
-	silent   []string        // peers that do not respond
-	failover bool            // The broker group has automatic failover, and a send needs one slave.
-	followed lineage.History // the lineage that is saved for the offsets
-	storage  Storage         // nil: the rig
+	standby  []string       // the other site
+	peerUp   time.Time      // when the peer begins to answer
+	silent   []string       // peers that do not respond
+	failover bool           // The broker group has automatic failover, and a send needs one slave.
+	followed epochs.History // the lineage that is saved for the offsets
+	storage  Storage        // nil: the rig
 	// These count from the next start on.
 	slave      bool
 	wasEmpty   bool
@@ -90,7 +90,7 @@ type rig struct {
 	firstRecent int64
 
 	mu        sync.Mutex
-	lineage   lineage.History
+	lineage   epochs.History
 	log       storage.Log
 	positions map[place][]int64
 	begins    map[place]int64
@@ -109,7 +109,7 @@ func simulate(t *testing.T, f func(*rig)) {
 	t.Helper()
 	testkit.Bubble(t, func(t *testing.T) {
 		r := &rig{
-			t: t, fs: memfs.New(), lineage: lineage.History{{Epoch: 1, ID: 101}}, over: make(chan struct{}),
+			t: t, fs: memfs.New(), lineage: epochs.History{{Epoch: 1, ID: 101}}, over: make(chan struct{}),
 			positions: map[place][]int64{}, begins: map[place]int64{},
 		}
 		var err error
@@ -149,7 +149,7 @@ func (r *rig) start() {
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r), Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
 		StorageRole: r.role, Master: func() string { return r.master }, MasterLost: func() time.Time { return r.masterLost },
-		Lineages: func() []lineage.History { return []lineage.History{r.followed} },
+		Lineages: func() []epochs.History { return []epochs.History{r.followed} },
 		Expiry:   r.expiry, Peers: r.silent, OtherSite: r.standby, Unpolled: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
 			if peer := r.peer.Load(); peer != nil && !time.Now().Before(r.peerUp) {
@@ -186,8 +186,8 @@ func (r *rig) handOver(pause time.Duration) {
 
 func (r *rig) newEpoch(start int64) {
 	epoch := max(r.lineage.Last().Epoch, generation.GenerationFloor(r.site.GetGeneration())) + 1
-	older := slices.DeleteFunc(slices.Clone(r.lineage), func(e lineage.Entry) bool { return e.Start >= start })
-	r.lineage = slices.Concat(older, lineage.History{{Epoch: epoch, Start: start, ID: uint64(100 + epoch)}})
+	older := slices.DeleteFunc(slices.Clone(r.lineage), func(e epochs.Entry) bool { return e.Start >= start })
+	r.lineage = slices.Concat(older, epochs.History{{Epoch: epoch, Start: start, ID: uint64(100 + epoch)}})
 	r.log.Readable = start
 	ends := r.ends(start)
 	for at, all := range r.positions {

@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // savedTopic is the topic of the subscription without queues by which a snapshot keeps the parent and the callers.
@@ -84,7 +84,7 @@ func (s *session) resumeLite(from *lite.Saved) {
 func (s *session) liteOriginOf(found inheritance) lite.Origin {
 	from := found.newest
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
-	wasAlone := slices.ContainsFunc(s.lineage, func(e lineage.Entry) bool { return e.Epoch == from.Epoch() })
+	wasAlone := slices.ContainsFunc(s.lineage, func(e epochs.Entry) bool { return e.Epoch == from.Epoch() })
 	return lite.Origin{
 		HasCrashed: s.takeover.crashed, WasAlone: wasAlone, LacksHistory: s.hasMissedOtherSite(from),
 		LacksPeers: len(found.silent) > max(1, len(s.o.Peers)/2), IsStandIn: !s.server.keepsOrder(),

@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -150,7 +150,7 @@ func (s *session) joinPullers(standIn *snapshot.State) {
 
 // sharedWith returns the offset below which the log of a snapshot is the present one.
 func (s *session) sharedWith(other *snapshot.Snapshot) int64 {
-	return s.lineage.Shared(other.Epoch(), []lineage.History{other.Lineage})
+	return s.lineage.Shared(other.Epoch(), []epochs.History{other.Lineage})
 }
 
 // keepTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins. That
@@ -255,7 +255,7 @@ func (s *session) resume(x snapshot.Subscription, members map[string]*inflight.M
 }
 
 // keyOf derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do not.
-func (s *session) keyOf(e lineage.Entry) uint64 {
+func (s *session) keyOf(e epochs.Entry) uint64 {
 	return xxhash.Sum64(fmt.Appendln(nil, s.o.Cluster, s.o.BrokerName, e.Epoch, e.ID))
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // restorePeer leaves the node stopped and without a snapshot, and returns the file of a restored peer. By that file,
@@ -18,7 +18,7 @@ func (r *rig) restorePeer() []byte {
 	r.stop()
 	r.must(r.tables.Flush(r.t.Context()))
 	r.must(r.fs.Remove("/inflight"))
-	r.lineage = lineage.History{{Epoch: 1, ID: 77, Start: r.log.Readable}}
+	r.lineage = epochs.History{{Epoch: 1, ID: 77, Start: r.log.Readable}}
 	r.firstRecent, r.silent = 3, []string{"peer"}
 	return left.Encode()
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // restoreFolder starts a new log with the same messages and offsets, and with the file that a restore leaves.
@@ -22,7 +22,7 @@ func (r *rig) restoreFolder(progress []byte) {
 	r.must(r.fs.Remove("/inflight"))
 	left := newfolder.Consumers{Time: time.Now().UnixMilli(), Progress: progress}
 	r.must(durable.WriteFile(r.fs, "/"+newfolder.ConsumersName, left.Encode()))
-	r.lineage = lineage.History{{Epoch: 1, ID: 77, Start: r.log.Readable}}
+	r.lineage = epochs.History{{Epoch: 1, ID: 77, Start: r.log.Readable}}
 	r.start()
 }
 

@@ -9,7 +9,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -49,7 +49,7 @@ func (s *session) endRivals(all []*snapshot.Snapshot) {
 }
 
 // joinRewinds adds the rewinds of broadcasting pullers from the snapshots that are not of the last epoch of a log.
-func (s *session) joinRewinds(all []*snapshot.Snapshot, log lineage.History) {
+func (s *session) joinRewinds(all []*snapshot.Snapshot, log epochs.History) {
 	for _, other := range all {
 		if other.Data != nil && other.Lineage.Last() != log.Last() {
 			s.notes.Broadcasters.JoinRewinds(&s.stateOf(other).Notes.Broadcasters)

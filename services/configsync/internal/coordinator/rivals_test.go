@@ -7,18 +7,18 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
 // split plays a master that has 70 messages, and a rival that is promoted with some of them in an epoch. It returns
 // their last snapshots, and leaves the rig stopped with the master's log.
-func (r *rig) split(rival lineage.Entry) (own, rivals []byte) {
+func (r *rig) split(rival epochs.Entry) (own, rivals []byte) {
 	r.put("T", 0, 70)
 	r.commit(15)
 	r.verdict(stay, broadcasterAt("a", 10))
 	own, log := r.lastSnapshot(), r.lineage
-	r.lineage = lineage.History{log[0], rival}
+	r.lineage = epochs.History{log[0], rival}
 	r.restart(own)
 	rivals = r.lastSnapshot()
 	r.lineage, r.silent = log, []string{"rival"}
@@ -35,7 +35,7 @@ func (r *rig) startAgain(own []byte) []byte {
 
 func TestAGroupDoubtsNewConnectionsWhileAPeerIsSilent(t *testing.T) {
 	simulate(t, func(r *rig) {
-		own, _ := r.split(lineage.Entry{Epoch: 2, Start: 20, ID: 7})
+		own, _ := r.split(epochs.Entry{Epoch: 2, Start: 20, ID: 7})
 		r.startAgain(r.startAgain(own))
 		r.verdict(move, &claim{Committed: 60, Next: 60})
 		connected := r.verdict(stay, &claim{Committed: 15, Next: 15})
@@ -55,7 +55,7 @@ func TestAGroupDoubtsNewConnectionsWhileAPeerIsSilent(t *testing.T) {
 
 func TestARivalThatRespondsLateMovesItsReadersBack(t *testing.T) {
 	simulate(t, func(r *rig) {
-		own, rivals := r.split(lineage.Entry{Epoch: 2, Start: 20, ID: 7})
+		own, rivals := r.split(epochs.Entry{Epoch: 2, Start: 20, ID: 7})
 		r.startAgain(r.startAgain(own))
 		r.commit(30)
 		pass(2 * position.AwayTime)
@@ -83,7 +83,7 @@ func TestARivalWithTheNumberOfTheLastEpochIsNotContinued(t *testing.T) {
 	for name, start := range map[string]int64{"it lacked messages": 20, "it had all": 70} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(r *rig) {
-				_, rivals := r.split(lineage.Entry{Epoch: 2, Start: start, ID: 7})
+				_, rivals := r.split(epochs.Entry{Epoch: 2, Start: start, ID: 7})
 				r.newEpoch(70)
 				r.silent = nil
 				r.startAgain(rivals)
@@ -102,7 +102,7 @@ func TestNoStandInServesTheOffsetsOfARivalWithItsNumber(t *testing.T) {
 		r.loseMaster(r.snapshot())
 		r.check(r.c.StandIn() != nil, "the slave does not stand in")
 		r.stop()
-		r.followed = lineage.History{r.lineage[0], {Epoch: 2, Start: 20, ID: 7}}
+		r.followed = epochs.History{r.lineage[0], {Epoch: 2, Start: 20, ID: 7}}
 		r.start()
 		pass(standInAfter)
 		r.check(r.c.StandIn() == nil, "the slave stands in with offsets of another log")

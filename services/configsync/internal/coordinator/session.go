@@ -20,7 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 const saveInterval = time.Second
@@ -38,7 +38,7 @@ type session struct {
 	done     <-chan struct{} // closed after that, and at a stop
 	began    time.Time
 	identity *configsyncv1.Serving
-	lineage  lineage.History
+	lineage  epochs.History
 
 	// Each of these parts guards its own state.
 	takeover    takeover

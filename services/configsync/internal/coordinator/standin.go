@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/liteexpiry"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
@@ -99,7 +99,7 @@ func (c *Coordinator) canUseOffsets(role storage.Role) bool {
 	case role.Upstream != "" && c.timeApartIn(epoch) < offsetsWait:
 		return false
 	}
-	return lineage.Find(c.o.Lineages(), saved) != nil
+	return epochs.Find(c.o.Lineages(), saved) != nil
 }
 
 // apart says since when a slave has a log of an epoch, and offsets of another one.

@@ -5,13 +5,13 @@ import (
 
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // takeOnlyOffsets leaves the node with the offsets of an epoch that began at start, and that its log lacks.
 func (r *rig) takeOnlyOffsets(start int64) {
 	r.stop()
-	r.followed = lineage.History{r.lineage[0], {Epoch: 2, Start: start, ID: 102}}
+	r.followed = epochs.History{r.lineage[0], {Epoch: 2, Start: start, ID: 102}}
 	_, err := r.tables.Adopt(r.t.Context(), entry.ConsumerOffsets, 2, table.Source{}, nil)
 	r.must(err)
 }
@@ -19,7 +19,7 @@ func (r *rig) takeOnlyOffsets(start int64) {
 // takeOnlyLog leaves the node with the log of an epoch that began at start, and with the offsets from before it.
 func (r *rig) takeOnlyLog(start int64) {
 	r.stop()
-	r.followed, r.lineage = r.lineage, lineage.History{r.lineage[0], {Epoch: 2, Start: start, ID: 102}}
+	r.followed, r.lineage = r.lineage, epochs.History{r.lineage[0], {Epoch: 2, Start: start, ID: 102}}
 }
 
 func TestAStandInServesWithTheOffsetsOfAnotherEpoch(t *testing.T) {

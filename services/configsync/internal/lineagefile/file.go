@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // File keeps the lineages of the epochs that a node's offsets belong to. Safe for concurrent use.
@@ -24,14 +24,14 @@ type File struct {
 	used func(epoch int64) bool
 
 	saving sync.Mutex
-	lists  atomic.Pointer[[]lineage.History]
+	lists  atomic.Pointer[[]epochs.History]
 }
 
 // Open reads the file in dir, which exists and is locked by this process. used reports whether a table of offsets has a
 // version of an epoch. A file that cannot be read is logged and counts as empty, see lineage.List.Shared.
 func Open(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger) *File {
 	f := &File{fsys: fsys, path: filepath.Join(dir, "lineage"), used: used}
-	var lists []lineage.History
+	var lists []epochs.History
 	data, _, err := durable.ReadChecked(fsys, f.path)
 	if err == nil {
 		lists, err = decode(data)
@@ -45,7 +45,7 @@ func Open(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger
 }
 
 // All returns the saved lineages. The caller must not change them.
-func (f *File) All() []lineage.History { return *f.lists.Load() }
+func (f *File) All() []epochs.History { return *f.lists.Load() }
 
 // ErrConflict says that the node's offsets count in the log of another epoch with the same number.
 var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
@@ -55,7 +55,7 @@ var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
 
 // Follow is Save for the lineage of another node. It fails with ErrConflict, and saves nothing, where that would make
 // the local offsets pass for offsets of that node's log.
-func (f *File) Follow(l lineage.History) error {
+func (f *File) Follow(l epochs.History) error {
 	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.used(epoch) {
 		return ErrConflict.With("epoch", epoch)
 	}
@@ -63,14 +63,14 @@ func (f *File) Follow(l lineage.History) error {
 }
 
 // Save returns nil once the tail of l is saved. It drops the other lineages that are not used.
-func (f *File) Save(l lineage.History) error {
+func (f *File) Save(l epochs.History) error {
 	f.saving.Lock()
 	defer f.saving.Unlock()
 	epoch := l.Last().Epoch
-	if slices.Equal(lineage.Find(f.All(), epoch), l.Tail()) {
+	if slices.Equal(epochs.Find(f.All(), epoch), l.Tail()) {
 		return nil
 	}
-	lists := slices.DeleteFunc(slices.Clone(f.All()), func(old lineage.History) bool {
+	lists := slices.DeleteFunc(slices.Clone(f.All()), func(old epochs.History) bool {
 		return old.Last().Epoch == epoch || !f.used(old.Last().Epoch)
 	})
 	lists = append(lists, l.Tail())
@@ -92,7 +92,7 @@ type entryJSON struct {
 	ID    uint64 `json:"id"`
 }
 
-func encode(lists []lineage.History) ([]byte, error) {
+func encode(lists []epochs.History) ([]byte, error) {
 	stored := make([][]entryJSON, len(lists))
 	for i, l := range lists {
 		for _, e := range l {
@@ -102,15 +102,15 @@ func encode(lists []lineage.History) ([]byte, error) {
 	return json.Marshal(stored)
 }
 
-func decode(data []byte) ([]lineage.History, error) {
+func decode(data []byte) ([]epochs.History, error) {
 	var stored [][]entryJSON
 	if err := json.Unmarshal(data, &stored); err != nil {
 		return nil, err
 	}
-	lists := make([]lineage.History, len(stored))
+	lists := make([]epochs.History, len(stored))
 	for i, entries := range stored {
 		for _, e := range entries {
-			lists[i] = append(lists[i], lineage.Entry(e))
+			lists[i] = append(lists[i], epochs.Entry(e))
 		}
 	}
 	return lists, nil

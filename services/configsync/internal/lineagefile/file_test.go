@@ -13,7 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
@@ -28,13 +28,13 @@ func must(t *testing.T, err error) {
 func TestFileKeepsWhatIsUsed(t *testing.T) {
 	fsys := memfs.New()
 	f := Open(fsys, "/", func(epoch int64) bool { return epoch == 2 }, quiet)
-	var l lineage.History
-	for epoch := range int64(lineage.MaxTail + 3) {
-		l = append(l, lineage.Entry{Epoch: epoch + 1, Start: 10 * epoch, ID: math.MaxUint64})
+	var l epochs.History
+	for epoch := range int64(epochs.MaxTail + 3) {
+		l = append(l, epochs.Entry{Epoch: epoch + 1, Start: 10 * epoch, ID: math.MaxUint64})
 		must(t, f.Save(l))
 	}
 	got := Open(fsys.CrashClone(memfs.OnlySynced), "/", nil, quiet).All()
-	if want := []lineage.History{l[:2], l[3:]}; !reflect.DeepEqual(got, want) {
+	if want := []epochs.History{l[:2], l[3:]}; !reflect.DeepEqual(got, want) {
 		t.Errorf("after a crash: %v, want %v", got, want)
 	}
 }
@@ -52,7 +52,7 @@ func TestFormatExample(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
 	must(t, err)
 	fsys := memfs.New()
-	must(t, Open(fsys, "/", nil, quiet).Save(lineage.History{{Epoch: 1, ID: 7}}))
+	must(t, Open(fsys, "/", nil, quiet).Save(epochs.History{{Epoch: 1, ID: 7}}))
 	got, err := durable.ReadFile(fsys, "/lineage")
 	must(t, err)
 	block := regexp.MustCompile("(?s)```hex\n(.*?)```").FindSubmatch(doc)[1]

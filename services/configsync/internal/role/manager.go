@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/tablenote"
 )
 
@@ -81,8 +81,8 @@ type EpochStore interface {
 
 // LineageStore keeps the lineages of the epochs that the node's offsets belong to, over restarts.
 type LineageStore interface {
-	All() []lineage.History
-	Save(l lineage.History) error
+	All() []epochs.History
+	Save(l epochs.History) error
 }
 
 // Options of a Manager.

@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 const (
@@ -26,18 +26,18 @@ func offsetKinds() []entry.Kind { return []entry.Kind{entry.ConsumerOffsets, ent
 // peerOffsets is a peer's table of offsets, with the lineages that the peer has saved.
 type peerOffsets struct {
 	table    *table.Table
-	lineages []lineage.History
+	lineages []epochs.History
 }
 
 // stoodIn reports whether what the peer has ahead was committed there in place of the master, in the present log. A
 // peer that saves lineages takes the version of an epoch only when it has nothing ahead.
 func (p peerOffsets) stoodIn(r storage.Role) bool {
 	return p.table.Version().State == r.Epoch && len(r.Lineage) > 0 &&
-		lineage.Find(p.lineages, r.Epoch).Last() == r.Lineage.Last()
+		epochs.Find(p.lineages, r.Epoch).Last() == r.Lineage.Last()
 }
 
 // lacksRetries reports whether the present log may lack retries that were on no slave in the epoch of t.
-func lacksRetries(r storage.Role, t *table.Table, known []lineage.History) bool {
+func lacksRetries(r storage.Role, t *table.Table, known []epochs.History) bool {
 	epoch := t.Version().State
 	return r.Lineage.Conflicts(epoch, known) ||
 		!r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
@@ -89,7 +89,7 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 }
 
 // shared returns the offset below which the log that the offsets of t count in is the present one.
-func shared(r storage.Role, t *table.Table, known []lineage.History) int64 {
+func shared(r storage.Role, t *table.Table, known []epochs.History) int64 {
 	epoch := t.Version().State
 	below := r.Lineage.Shared(epoch, known)
 	if epoch == 0 && below == 0 { // RocketMQ wrote nothing of this log, so an operator brought the table
@@ -123,4 +123,4 @@ func (m *Manager) limit(ctx context.Context, t *table.Table, below int64) (table
 }
 
 // Lineages returns the lineages of the epochs that this node's offsets belong to.
-func (m *Manager) Lineages() []lineage.History { return m.o.Lineages.All() }
+func (m *Manager) Lineages() []epochs.History { return m.o.Lineages.All() }

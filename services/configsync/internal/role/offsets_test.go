@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // adopting has one table of consumer offsets.
@@ -59,7 +59,7 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 			o:      Options{Lineages: noLineages{}, Log: slog.New(slog.DiscardHandler)},
 			tables: tables, queues: fixedQueues{ends: storage.Ends{topic: {0: {Max: 5}}}},
 		}
-		role := storage.Role{Epoch: 4, Lineage: lineage.History{{Epoch: 4, Start: 100, ID: 1}}}
+		role := storage.Role{Epoch: 4, Lineage: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
 		err := m.adopt(t.Context(), role, entry.ConsumerOffsets, nil, false)
 		if at, _ := tables.offsets.Offset(topic, "g", 0); at.Offset != want || err != nil {
 			t.Errorf("inherited %v: the offset is %d, %v", inherited, at.Offset, err)
@@ -82,7 +82,7 @@ func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
 	tables.offsets, _ = e.Done()
 	o := Options{Lineages: noLineages{}, Log: slog.New(slog.DiscardHandler)}
 	m := &Manager{o: o, tables: tables, queues: oneQueue{}}
-	role := storage.Role{Epoch: 1, Lineage: lineage.History{{Epoch: 1, Start: 100, ID: 1}}}
+	role := storage.Role{Epoch: 1, Lineage: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
 	err := m.adopt(t.Context(), role, entry.ConsumerOffsets, nil, false)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 7 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)
@@ -94,18 +94,18 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 	e.Commit(table.Commit{Topic: "t", Group: "g", Offset: 90})
 	tables, log := new(adopting), slog.New(slog.DiscardHandler)
 	tables.offsets, _ = e.Done()
-	first := lineage.Entry{Epoch: 1, ID: 1}
+	first := epochs.Entry{Epoch: 1, ID: 1}
 	lineages := lineagefile.Open(memfs.New(), "/", func(int64) bool { return true }, log)
-	if err := lineages.Save(lineage.History{first, {Epoch: 3, Start: 20, ID: 2}}); err != nil {
+	if err := lineages.Save(epochs.History{first, {Epoch: 3, Start: 20, ID: 2}}); err != nil {
 		t.Fatal(err)
 	}
 	m := &Manager{o: Options{Lineages: lineages, Log: log}, tables: tables, queues: oneQueue{}, poll: replica.NewPoll(nil)}
-	role := storage.Role{Epoch: 3, Lineage: lineage.History{first, {Epoch: 3, Start: 70, ID: 3}}}
+	role := storage.Role{Epoch: 3, Lineage: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
 	err := m.takeOver(t.Context(), role, nil, nil)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 20 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)
 	}
-	if saved := lineage.Find(m.Lineages(), 3); saved.Last() != role.Lineage.Last() {
+	if saved := epochs.Find(m.Lineages(), 3); saved.Last() != role.Lineage.Last() {
 		t.Errorf("the saved lineage is %v", saved)
 	}
 }

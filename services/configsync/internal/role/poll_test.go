@@ -5,8 +5,8 @@ import (
 
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {
@@ -19,8 +19,8 @@ func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {
 		"a peer that lists this node":     {generation.GenerationFloor(1) + 1, 5, true, false},
 		"a peer that has yet to restart":  {5, 4, false, false},
 	} {
-		log := make(lineage.History, 1)
-		a := syncer.Answer{Epoch: tc.peers, PollsCaller: tc.listed, Lineages: []lineage.History{log}}
+		log := make(epochs.History, 1)
+		a := syncer.Answer{Epoch: tc.peers, PollsCaller: tc.listed, Lineages: []epochs.History{log}}
 		if got := isOfOldSite(a, storage.Role{Master: true, Epoch: tc.own, Lineage: log}); got != tc.ignore {
 			t.Errorf("%s: ignored: %t", name, got)
 		}

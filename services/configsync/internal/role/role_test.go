@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 const peer = "peer:1"
@@ -112,8 +112,8 @@ func (fakeFollower) Epoch() int64   { return 0 }
 // noLineages is the LineageStore of a node without a storage.
 type noLineages struct{}
 
-func (noLineages) All() []lineage.History     { return nil }
-func (noLineages) Save(lineage.History) error { return nil }
+func (noLineages) All() []epochs.History     { return nil }
+func (noLineages) Save(epochs.History) error { return nil }
 
 // fakeEpochStore is an EpochStore in memory.
 type fakeEpochStore struct {

@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Role says what this node may do.
@@ -42,7 +42,7 @@ type Succession interface {
 	// IsPeer reports whether Promise and PollSoon heed a caller.
 	IsPeer(addr string) bool
 	// Lineages returns the lineages of the epochs that the node's offsets belong to.
-	Lineages() []lineage.History
+	Lineages() []epochs.History
 }
 
 // SyncTables are the node's tables as others follow them.

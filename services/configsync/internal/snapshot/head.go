@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/packed"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -63,7 +63,7 @@ func readHead(r *packed.Reader, format byte) *Snapshot {
 	s := &Snapshot{Version: r.Varint(), Taken: r.Varint(), Clock: 1}
 	for range r.Count() {
 		s.Lineage = append(s.Lineage,
-			lineage.Entry{Epoch: r.Varint(), Start: r.Varint(), ID: r.Uvarint(math.MaxUint64)})
+			epochs.Entry{Epoch: r.Varint(), Start: r.Varint(), ID: r.Uvarint(math.MaxUint64)})
 	}
 	if format > 1 {
 		s.Delivery, s.Unlisted = r.Uvarint(math.MaxUint64), map[int64]Issuer{}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -17,7 +17,7 @@ type Snapshot struct {
 	// Taken is the time of the snapshot in ms since 1970. In a stand-in's snapshot it is above the version.
 	Taken int64
 	// Lineage ends with the epoch in which the snapshot was taken.
-	Lineage lineage.History
+	Lineage epochs.History
 	// Last says that the coordinator changed nothing after this snapshot.
 	Last bool
 	// Delivery is the last delivery number that the coordinator had used.
@@ -89,7 +89,7 @@ func (s *Snapshot) Stamp() int64 { return max(s.Version, s.Taken) }
 
 // Precedes reports whether the snapshot is from an earlier epoch of a log, and not from a rival's epoch with the same
 // number. A lineage drops an epoch without messages. Such an epoch looks like a rival's if it has begun a history.
-func (s *Snapshot) Precedes(log lineage.History) bool {
+func (s *Snapshot) Precedes(log epochs.History) bool {
 	own, last := s.Lineage.Last(), log.Last()
 	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.History.ID)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/notes"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
@@ -29,7 +29,7 @@ func example(version int64) (base, changed *Snapshot) {
 	q.Sent(1, 10, 9, true)
 	q.Acknowledge(1, 11, 9)
 	base = &Snapshot{
-		Version: version, Taken: 1000, Delivery: 9, Lineage: lineage.History{{Epoch: 2, Start: 0, ID: 7}}, Clock: 1,
+		Version: version, Taken: 1000, Delivery: 9, Lineage: epochs.History{{Epoch: 2, Start: 0, ID: 7}}, Clock: 1,
 		History: position.History{ID: 7, At: 0, Time: 900}, Chain: position.Chain{{From: 0, At: 0}},
 	}
 	// No names are known that have the short hashes of the example, so the notes are read from their bytes.

@@ -5,7 +5,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // LogEnd returns the end of the log, in bytes.
@@ -15,8 +15,8 @@ func (q *Queues) LogEnd(ctx context.Context) (int64, error) {
 }
 
 // HasLog reports whether the storage responds, and has the log of a master with this lineage up to an end.
-func (q *Queues) HasLog(ctx context.Context, master lineage.History, end int64) bool {
+func (q *Queues) HasLog(ctx context.Context, master epochs.History, end int64) bool {
 	st, err := q.admin.Status(tracing.Untraced(ctx), &storagev1.StatusRequest{})
-	shared := lineage.FromProto(st.GetEpochs()).Shared(master.Last().Epoch, []lineage.History{master})
+	shared := epochs.FromProto(st.GetEpochs()).Shared(master.Last().Epoch, []epochs.History{master})
 	return err == nil && min(shared, st.GetWatermarks().GetWrittenOffset()) >= end
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/lasting"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/internal/standby"
 )
 
@@ -42,12 +42,12 @@ type Role struct {
 	Master bool  // accepts writes
 	Epoch  int64 // its epoch where it is one, else the highest epoch that it knows of
 	// Lineage lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
-	Lineage lineage.History
+	Lineage epochs.History
 	Err     error // why it is no master; nil for an ordinary slave
 	// Upstream is the address of the storage that a slave has a link to.
 	Upstream string
 	// Log is the lineage of the storage's log in any role, and Readable how far readers see that log, bytes.
-	Log      lineage.History
+	Log      epochs.History
 	Readable int64
 	First    int64  // where the local log begins, bytes
 	LogID    uint64 // 0: the log has never had a message, or the storage is of release 3
@@ -220,7 +220,7 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
 		r.Upstream = up.GetAddress()
 	}
-	r.Log = lineage.FromProto(st.GetEpochs())
+	r.Log = epochs.FromProto(st.GetEpochs())
 	r.Epoch, r.First = max(r.Epoch, r.Log.Last().Epoch), st.GetWatermarks().GetFirstOffset()
 	isMaster := st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER
 	switch {

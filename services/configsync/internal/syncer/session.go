@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // session is the time with one master.
@@ -27,7 +27,7 @@ type session struct {
 	again  chan struct{} // a round is wanted soon
 	end    context.CancelCauseFunc
 	// lineage belongs to the master's epoch; nil where the master has no storage.
-	lineage lineage.History
+	lineage epochs.History
 	// polled says that the master has this node among its peers, and takes the offsets that are ahead here.
 	polled bool
 	// awaitsLog says that a transfer of consumer offsets is waiting for the storage.

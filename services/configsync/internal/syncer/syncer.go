@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Tables are the node's own, as a slave changes them.
@@ -51,11 +51,11 @@ type Options struct {
 	// CopiedSite returns the nodes of the other site while one of them may be followed. It may be nil.
 	CopiedSite func() []string
 	// HasLog reports whether the node's storage has a master's log up to an end. It is nil without a storage.
-	HasLog func(ctx context.Context, master lineage.History, end int64) bool
+	HasLog func(ctx context.Context, master epochs.History, end int64) bool
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
 	// SaveLineage saves the lineage of a master's epoch. After lineagefile.ErrConflict that master is not followed.
-	SaveLineage func(lineage.History) error
+	SaveLineage func(epochs.History) error
 	Log         *slog.Logger
 	Meter       metric.Meter
 	Tracer      tabletrace.Tracer
@@ -138,7 +138,7 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 		return err
 	}
 	se := newSession(s, addr, client)
-	se.lineage, se.polled = lineage.Find(a.Lineages, a.Epoch), a.PollsCaller
+	se.lineage, se.polled = epochs.Find(a.Lineages, a.Epoch), a.PollsCaller
 	if se.polled {
 		if err := s.o.SaveLineage(se.lineage); errors.Is(err, lineagefile.ErrConflict) {
 			return err
@@ -251,7 +251,7 @@ type Answer struct {
 	Differ map[entry.Kind]entry.Version
 	Broken []entry.Kind
 	// Lineages has the lineages of the epochs that the peer's offsets belong to, as far as it knows them.
-	Lineages    []lineage.History
+	Lineages    []epochs.History
 	PollsCaller bool // this node is among its peers
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var errFaulted = errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more")
@@ -130,34 +130,34 @@ func TestInSyncEndsWithTheSession(t *testing.T) {
 // leaderOf leads in the last epoch of a log.
 type leaderOf struct {
 	steadyPeer
-	log lineage.History
+	log epochs.History
 }
 
 func (p leaderOf) Check(
 	context.Context, *configsyncv1.CheckRequest, ...grpc.CallOption,
 ) (*configsyncv1.CheckResponse, error) {
 	return &configsyncv1.CheckResponse{
-		Leading: true, Epoch: p.log.Last().Epoch, PollsCaller: true, Lineages: wire.Lineages([]lineage.History{p.log}),
+		Leading: true, Epoch: p.log.Last().Epoch, PollsCaller: true, Lineages: wire.Lineages([]epochs.History{p.log}),
 	}, nil
 }
 
 func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
-	first, own := lineage.Entry{Epoch: 1, ID: 1}, lineage.Entry{Epoch: 3, Start: 20, ID: 2}
-	for masters, follows := range map[lineage.Entry]bool{
+	first, own := epochs.Entry{Epoch: 1, ID: 1}, epochs.Entry{Epoch: 3, Start: 20, ID: 2}
+	for masters, follows := range map[epochs.Entry]bool{
 		own: true, {Epoch: 3, Start: 70, ID: 3}: false, {Epoch: 4, Start: 70, ID: 3}: true,
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			lineages := lineagefile.Open(memfs.New(), "/", func(int64) bool { return true }, slog.New(slog.DiscardHandler))
-			if err := lineages.Save(lineage.History{first, own}); err != nil {
+			if err := lineages.Save(epochs.History{first, own}); err != nil {
 				t.Fatal(err)
 			}
 			o := Options{Peers: []string{"peer:1"}, SaveLineage: lineages.Follow}
 			s := New(o, new(ownTables), func(string) (configsyncv1.ConfigSyncServiceClient, error) {
-				return leaderOf{log: lineage.History{first, masters}}, nil
+				return leaderOf{log: epochs.History{first, masters}}, nil
 			})
 			go func() { _ = s.Follow(t.Context()) }()
 			<-time.After(time.Second)
-			if saved := lineage.Find(lineages.All(), 3); (s.Master() != "") != follows || saved.Last() != own {
+			if saved := epochs.Find(lineages.All(), 3); (s.Master() != "") != follows || saved.Last() != own {
 				t.Errorf("at the master of %v it follows %q, and its offsets count in %v", masters, s.Master(), saved)
 			}
 		})
@@ -178,7 +178,7 @@ func (t *forcedTables) Follow(_ context.Context, _ *table.Delta, o table.FollowO
 
 func TestOnlyTheGenerationOfAStorageForcesATable(t *testing.T) {
 	const epoch = 1<<20 + 1
-	for want, log := range map[bool]lineage.History{true: {{Epoch: epoch, ID: 1}}, false: nil} {
+	for want, log := range map[bool]epochs.History{true: {{Epoch: epoch, ID: 1}}, false: nil} {
 		var own forcedTables
 		se := &session{s: &Syncer{tables: &own}, lineage: log}
 		_, err := se.merge(t.Context(), &table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{State: epoch}})

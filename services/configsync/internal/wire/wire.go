@@ -5,7 +5,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Kind is the wire form of a kind; the numbers are the same.
@@ -59,7 +59,7 @@ func TableVersion(t *table.Table) *configsyncv1.TableVersion {
 }
 
 // Lineages is the wire form of lineages.
-func Lineages(lists []lineage.History) []*configsyncv1.Lineage {
+func Lineages(lists []epochs.History) []*configsyncv1.Lineage {
 	out := make([]*configsyncv1.Lineage, len(lists))
 	for i, l := range lists {
 		epochs := make([]*configsyncv1.Lineage_Epoch, len(l))
@@ -72,10 +72,10 @@ func Lineages(lists []lineage.History) []*configsyncv1.Lineage {
 }
 
 // LineagesOf is the way back.
-func LineagesOf(lists []*configsyncv1.Lineage) []lineage.History {
-	out := make([]lineage.History, len(lists))
+func LineagesOf(lists []*configsyncv1.Lineage) []epochs.History {
+	out := make([]epochs.History, len(lists))
 	for i, l := range lists {
-		out[i] = lineage.FromProto(l.GetEpochs())
+		out[i] = epochs.FromProto(l.GetEpochs())
 	}
 	return out
 }

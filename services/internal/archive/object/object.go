@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/internal/archive"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // ErrDamaged is an object that is not what was written.
@@ -47,7 +47,7 @@ func (o Object) Body() ([]byte, error) {
 }
 
 // EncodeHistory returns the body of an epoch object.
-func EncodeHistory(h lineage.History) []byte {
+func EncodeHistory(h epochs.History) []byte {
 	b := appendNumbers(nil, int64(len(h)))
 	for _, e := range h {
 		b = appendNumbers(binary.BigEndian.AppendUint64(b, e.ID), e.Epoch, e.Start)
@@ -56,11 +56,11 @@ func EncodeHistory(h lineage.History) []byte {
 }
 
 // ParseHistory is the inverse of [EncodeHistory].
-func ParseHistory(body []byte) (lineage.History, error) {
+func ParseHistory(body []byte) (epochs.History, error) {
 	r := packed.NewReader(body, false)
-	var h lineage.History
+	var h epochs.History
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		var e lineage.Entry
+		var e epochs.Entry
 		e.ID, e.Epoch, e.Start = binary.BigEndian.Uint64(fixed(r, 8)), number(r), number(r)
 		if !e.MayFollow(h.Last()) {
 			r.Failf("the epochs are not in order")

@@ -13,12 +13,12 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/archive"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var (
-	epoch   = lineage.Key{Number: 3, ID: 0xcd}
-	history = lineage.History{{Epoch: 1, ID: 0xab}, epoch.At(4096)}
+	epoch   = epochs.Key{Number: 3, ID: 0xcd}
+	history = epochs.History{{Epoch: 1, ID: 0xab}, epoch.At(4096)}
 	point   = Point{FileSize: 4096, Starts: []Start{{"T", 1, 7}}, Tables: map[string][]byte{"topics.json": []byte("{}")}}
 )
 

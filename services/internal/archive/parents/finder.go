@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // renewAfter is the age in milliseconds from which a pin is replaced.
@@ -180,7 +180,7 @@ func (f *Finder) open(ctx context.Context, p Parent) (*remote.Archive, error) {
 
 // Publish copies the node's list into the archive of its log, unless that has one. For a folder with an [Origin],
 // it first searches the bucket for the parents. With neither, it makes no request. The epoch is the log's first.
-func (f *Finder) Publish(ctx context.Context, own remote.Log, first lineage.Key, now int64) error {
+func (f *Finder) Publish(ctx context.Context, own remote.Log, first epochs.Key, now int64) error {
 	list, unread := f.local(own)
 	var origin Origin
 	if givenUp := list == nil && f.remembers(); unread == nil && !givenUp {
@@ -228,7 +228,7 @@ func (f *Finder) GiveUp(ctx context.Context, own remote.Log, missing []archive.R
 
 // Pin makes sure that a parent has a recent pin of the log with a first epoch, and removes that log's older pins. A
 // parent whose objects have been deleted gets none. It returns [ErrFails] or [ErrReadOnly].
-func (p Found) Pin(ctx context.Context, first lineage.Key, now int64) error {
+func (p Found) Pin(ctx context.Context, first epochs.Key, now int64) error {
 	if exists, err := Exists(ctx, p.Archive); err != nil || !exists {
 		return p.failure(err)
 	}

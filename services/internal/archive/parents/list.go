@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // File has the list in a restored folder.
@@ -27,7 +27,7 @@ type Parent struct {
 	// URL is the address at which a restore has found the archive. It is empty if that is not known.
 	URL     string
 	Log     remote.Log
-	History lineage.History
+	History epochs.History
 	// Range is the bytes that count. It ends at the start of a file.
 	archive.Range
 	// Time is not before any store time in the range.
@@ -119,7 +119,7 @@ func Parse(data []byte) ([]Parent, error) {
 		}
 		sound := j.Log != 0 && len(j.History) > 0 && j.From == end && j.From < j.To
 		for _, e := range j.History {
-			next := lineage.Entry{Epoch: e.Number, Start: e.Start, ID: uint64(e.ID)}
+			next := epochs.Entry{Epoch: e.Number, Start: e.Start, ID: uint64(e.ID)}
 			sound = sound && next.MayFollow(p.History.Last())
 			p.History = append(p.History, next)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // OriginFile has the [Origin] in a folder that was restored from a backup.
@@ -112,7 +112,7 @@ func (o Origin) begins(ctx context.Context, a *remote.Archive, n archive.Name) (
 }
 
 // historyWith returns the newest readable history to which an object belongs, or nil.
-func historyWith(ctx context.Context, a *remote.Archive, member archive.Name) (lineage.History, error) {
+func historyWith(ctx context.Context, a *remote.Archive, member archive.Name) (epochs.History, error) {
 	epochs, err := all(ctx, a, archive.KindEpoch)
 	if err != nil {
 		return nil, err

@@ -19,18 +19,18 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var (
 	child      = remote.Log{Cluster: "east", Broker: "a", ID: 7}
-	childEpoch = lineage.Key{Number: 1, ID: 7}
+	childEpoch = epochs.Key{Number: 1, ID: 7}
 )
 
 func example() Parent {
 	return Parent{
 		URL: "/mnt/archive", Log: remote.Log{Cluster: "east", Broker: "a", ID: 0xab},
-		History: lineage.History{
+		History: epochs.History{
 			{Epoch: 1, ID: 0xab}, {Epoch: 3, ID: 0xcd, Start: 4096},
 		},
 		Range: archive.Range{To: 8192}, Time: 1700000000000,
@@ -81,7 +81,7 @@ func TestExtend(t *testing.T) {
 
 func announce(t *testing.T, b bucket.Bucket, l remote.Log) {
 	t.Helper()
-	n := archive.Name{Kind: archive.KindEpoch, Epoch: lineage.Key{Number: 1, ID: l.ID}}
+	n := archive.Name{Kind: archive.KindEpoch, Epoch: epochs.Key{Number: 1, ID: l.ID}}
 	_, _, err := remote.New(b, l).Write(t.Context(), n, nil)
 	must(t, err)
 }
@@ -127,7 +127,7 @@ func TestAGroupLearnsOfItsParentPinsItAndGivesItUp(t *testing.T) {
 			t.Fatalf("at %d the pins are %v", step[0], pins)
 		}
 	}
-	must(t, found.Pin(ctx, lineage.Key{Number: 1, ID: 8}, 0))
+	must(t, found.Pin(ctx, epochs.Key{Number: 1, ID: 8}, 0))
 	if u, err := Unpin(ctx, b, child.ID, 0); err != nil || !u.Detached || len(u.From) != 1 {
 		t.Fatalf("%+v, %v", u, err)
 	}
@@ -179,8 +179,8 @@ func TestANodeGoesByItsOwnListIfTheArchivesIsCold(t *testing.T) {
 func upload(t *testing.T, b bucket.Bucket, id uint64, kind archive.Kind, o Origin, time int64) {
 	t.Helper()
 	a := remote.New(b, remote.Log{Cluster: child.Cluster, Broker: child.Broker, ID: id})
-	n := archive.Name{Kind: archive.KindEpoch, Epoch: lineage.Key{Number: 1, ID: id}, Time: time}
-	_, _, err := a.Write(t.Context(), n, object.EncodeHistory(lineage.History{n.Epoch.At(0)}))
+	n := archive.Name{Kind: archive.KindEpoch, Epoch: epochs.Key{Number: 1, ID: id}, Time: time}
+	_, _, err := a.Write(t.Context(), n, object.EncodeHistory(epochs.History{n.Epoch.At(0)}))
 	must(t, err)
 	data := record.Append(nil, &record.Draft{Topic: "T"}, false)
 	record.Stamp(data, 0, o.Offset, o.StoreTime)

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Unreadable reports whether the error of a read concerns only that object, which is damaged, missing or cold.
@@ -44,7 +44,7 @@ func (l *Listing) TrustColdIndexes() {
 // dropColdMarks takes the cold marks out of a node's listing if its history has a point. No mark names the only
 // object with bytes beyond the first offset of a point, and a node decides only about those bytes.
 // Without a point, it takes out the marks that are too old to permit a deletion.
-func (l *Listing) dropColdMarks(h lineage.History) {
+func (l *Listing) dropColdMarks(h epochs.History) {
 	hasPoint, now := len(l.Points(h)) > 0, time.Now().UnixMilli()
 	l.Names = slices.DeleteFunc(l.Names, func(n archive.Name) bool {
 		return n.Kind == archive.KindMark && l.IsCold(n) && (hasPoint || archive.IsSpent(n, now))

@@ -10,12 +10,12 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Expired returns what expiry has given up. It explains each deletion before the call, so a caller lists its objects
 // first. The result includes what masters of release 5 may have deleted of the history.
-func (a *Archive) Expired(ctx context.Context, h lineage.History) (e archive.Expired, err error) {
+func (a *Archive) Expired(ctx context.Context, h epochs.History) (e archive.Expired, err error) {
 	// The points go first, because a master deletes the points of release 5 only after it has written a record.
 	points, err := a.newestFirst(ctx, archive.KindPoint)
 	if err != nil {
@@ -53,7 +53,7 @@ func (a *Archive) newestFirst(ctx context.Context, kind archive.Kind) (names []a
 func readOnePerEpoch[T any](
 	ctx context.Context, a *Archive, names []archive.Name, parse func([]byte) (T, error), use func(archive.Name, T) bool,
 ) (cold bool, _ error) {
-	done := map[lineage.Key]bool{}
+	done := map[epochs.Key]bool{}
 	for _, n := range names {
 		if done[n.Epoch] {
 			continue
@@ -72,7 +72,7 @@ func readOnePerEpoch[T any](
 
 // addUnrecorded allows for the last master of release 5, unless the record already does. Its points have no notes.
 func (a *Archive) addUnrecorded(
-	ctx context.Context, e *archive.Expired, h lineage.History, points []archive.Name,
+	ctx context.Context, e *archive.Expired, h epochs.History, points []archive.Name,
 ) error {
 	u := archive.Unrecorded{Time: time.Now().UnixMilli(), Below: archive.End, Topics: map[string]int64{}}
 	for _, n := range points {

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // readers is how many objects a listing reads at a time.
@@ -38,7 +38,7 @@ type lister struct {
 func (a *Archive) lister() *lister {
 	return &lister{archive: a, Listing: Listing{
 		Contents: archive.Contents{
-			Histories: map[archive.Name]lineage.History{},
+			Histories: map[archive.Name]epochs.History{},
 			Packs:     map[archive.Name][]archive.Pack{},
 			Marked:    map[archive.Name][]archive.Name{},
 		},

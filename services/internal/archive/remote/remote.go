@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Log names the log of a broker group.
@@ -144,7 +144,7 @@ func (a *Archive) ReadPoint(ctx context.Context, n archive.Name) (object.Point, 
 }
 
 // ReadHistory reads an epoch object.
-func (a *Archive) ReadHistory(ctx context.Context, n archive.Name) (lineage.History, error) {
+func (a *Archive) ReadHistory(ctx context.Context, n archive.Name) (epochs.History, error) {
 	return read(ctx, a, n, object.ParseHistory)
 }
 

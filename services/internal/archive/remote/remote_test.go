@@ -14,12 +14,12 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var (
-	epoch   = lineage.Key{Number: 1, ID: 7}
-	history = lineage.History{epoch.At(0)}
+	epoch   = epochs.Key{Number: 1, ID: 7}
+	history = epochs.History{epoch.At(0)}
 )
 
 type rig struct {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // coldEpoch returns the cold object of the epoch with an id, or of the only newest epoch for 0.
@@ -29,7 +29,7 @@ func (r *run) bypassColdEpoch() {
 	if isFirst := n.Epoch.ID == r.log.ID; !cold || !isFirst && !r.SkipOlder {
 		return
 	}
-	alone := lineage.History{n.Epoch.At(0)}
+	alone := epochs.History{n.Epoch.At(0)}
 	if _, err := r.listing.Restore(alone, r.time); err == nil {
 		r.listing.Histories[n] = alone
 	}

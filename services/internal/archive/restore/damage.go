@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // ErrLogDamaged is a record that was already damaged when a master uploaded it.
@@ -39,7 +39,7 @@ func (r *run) admitDamage(damage []archive.Range, end int64) error {
 
 // damagedRecords returns a problem for each damaged range of a history that has no lasting sound copy. A tail makes up
 // for no segment, as it will expire and no consumer reads it.
-func (v *verifier) damagedRecords(h lineage.History) (problems []error) {
+func (v *verifier) damagedRecords(h epochs.History) (problems []error) {
 	all, noted := archive.CoverOf(h, v.listing.Names, archive.KindIndex, archive.KindTail), map[int64]bool{}
 	for _, p := range all {
 		for _, d := range v.damage[p.Object] {

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Summary says what can be restored of a history.
@@ -108,26 +108,26 @@ func (s Source) eachLog(ctx context.Context, summarize func(remote.Log) ([]Summa
 
 // summarize returns a summary for each history of a log. The verifier is nil unless it has read the objects.
 func (s Source) summarize(ctx context.Context, log remote.Log, l remote.Listing, v *verifier) (all []Summary, _ error) {
-	a, epochs := s.open(log), choices(l)
-	if s.Epoch != 0 || len(epochs) == 0 {
-		epochs = []lineage.Key{{ID: s.Epoch}}
+	a, candidates := s.open(log), choices(l)
+	if s.Epoch != 0 || len(candidates) == 0 {
+		candidates = []epochs.Key{{ID: s.Epoch}}
 	}
 	size, err := a.Size(ctx)
 	if err == nil {
-		err = readHistories(ctx, a, l, epochs)
+		err = readHistories(ctx, a, l, candidates)
 	}
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range epochs {
-		summary := Summary{Identity: identityOf(log, e.ID), Size: size, Gaps: []Gap{}, NeedsEpoch: len(epochs) > 1}
+	for _, e := range candidates {
+		summary := Summary{Identity: identityOf(log, e.ID), Size: size, Gaps: []Gap{}, NeedsEpoch: len(candidates) > 1}
 		summary.describe(l, e.ID)
 		if err := summary.relatives(ctx, a); err != nil {
 			return nil, err
 		}
 		h, _ := l.History(e.ID)
 		for _, b := range l.Abandoned(h) {
-			if !slices.Contains(epochs, b.Epoch) {
+			if !slices.Contains(candidates, b.Epoch) {
 				summary.AbandonedEpochs = append(summary.AbandonedEpochs, fmt.Sprintf("%016x", b.Epoch.ID))
 			}
 		}
@@ -198,7 +198,7 @@ func (s *Summary) describe(l remote.Listing, epoch uint64) {
 
 // hasGivenUpPacks reports whether an object is a readable index whose missing packs an operator has given up, or
 // some of whose damaged blocks. The summary shows the gaps instead.
-func hasGivenUpPacks(l remote.Listing, h lineage.History, n archive.Name) bool {
+func hasGivenUpPacks(l remote.Listing, h epochs.History, n archive.Name) bool {
 	r, inHistory := n.Clip(h)
 	if !inHistory || len(l.Packs[n]) == 0 || l.IsCold(n) {
 		return false
@@ -212,7 +212,7 @@ func hasGivenUpPacks(l remote.Listing, h lineage.History, n archive.Name) bool {
 }
 
 // findHoles notes the ranges of the window for which no object is listed, not even a damaged one.
-func (s *Summary) findHoles(l remote.Listing, h lineage.History, window archive.Range) {
+func (s *Summary) findHoles(l remote.Listing, h epochs.History, window archive.Range) {
 	c := l.Contents
 	c.Names = slices.DeleteFunc(slices.Clone(c.Names), func(n archive.Name) bool { return n.Kind == archive.KindMark })
 	names := c.Lasting()
@@ -230,7 +230,7 @@ var errLostIndex = archive.ErrMissing.
 	WithRemedy("put the index back, or give its messages up with `tandemctl archive give-up`")
 
 // findLostIndexes notes the packs before the window that have no index.
-func (s *Summary) findLostIndexes(l remote.Listing, h lineage.History, window int64) {
+func (s *Summary) findLostIndexes(l remote.Listing, h epochs.History, window int64) {
 	noted := map[archive.Name]bool{}
 	for _, n := range l.Lost(h) {
 		if r, _ := n.Clip(h); r.To <= window && !noted[n.Upload()] {

@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 const giveUpRemedy = "put the objects back, and remove any lifecycle rule of the bucket that deletes them; " +
@@ -31,7 +31,7 @@ var (
 )
 
 // problems returns what is wrong with a history, besides what [List] finds.
-func (v *verifier) problems(ctx context.Context, s Source, h lineage.History) ([]error, error) {
+func (v *verifier) problems(ctx context.Context, s Source, h epochs.History) ([]error, error) {
 	expired, err := v.archive.Expired(ctx, h)
 	if err != nil || expired.Partial { // The summary already names a cold record.
 		return nil, err
@@ -45,7 +45,7 @@ func (v *verifier) problems(ctx context.Context, s Source, h lineage.History) ([
 }
 
 // lostMessages returns a problem for each pack and each range before the window that is missing without an explanation.
-func (v *verifier) lostMessages(h lineage.History, expired archive.Expired) (problems []error) {
+func (v *verifier) lostMessages(h epochs.History, expired archive.Expired) (problems []error) {
 	l, older := v.listing, archive.Range{}
 	for i, p := range l.Points(h) {
 		if i == 0 || p.From < older.To {
@@ -78,7 +78,7 @@ func (v *verifier) lostMessages(h lineage.History, expired archive.Expired) (pro
 
 // lostBehindTails returns a problem for each range of the window that has left the disk, and that only tails have.
 // A restore can use tails, but consumers cannot. No point is written before all earlier bytes are packed.
-func (v *verifier) lostBehindTails(h lineage.History, expired archive.Expired) (problems []error) {
+func (v *verifier) lostBehindTails(h epochs.History, expired archive.Expired) (problems []error) {
 	names := slices.Concat(v.listing.Names, expired.Segments)
 	points := v.listing.Points(h)
 	if len(points) == 0 {
@@ -99,7 +99,7 @@ func (v *verifier) lostBehindTails(h lineage.History, expired archive.Expired) (
 }
 
 // lostPoints returns a problem for each missing point that the next point names.
-func (v *verifier) lostPoints(h lineage.History, expired archive.Expired) (problems []error) {
+func (v *verifier) lostPoints(h epochs.History, expired archive.Expired) (problems []error) {
 	points, exists := v.listing.Points(h), map[int64]bool{}
 	began := archive.End // The window of a bucket that was emptied begins anew.
 	for _, n := range v.listing.Names {
@@ -120,7 +120,7 @@ func (v *verifier) lostPoints(h lineage.History, expired archive.Expired) (probl
 
 // lostParents returns a problem for each parent that the nodes would not find. An operator may delete a parent that
 // is older than every retention, and the nodes then have nothing to give up.
-func (v *verifier) lostParents(ctx context.Context, s Source, h lineage.History) (problems []error, _ error) {
+func (v *verifier) lostParents(ctx context.Context, s Source, h epochs.History) (problems []error, _ error) {
 	list, _, _ := parents.Read(ctx, v.archive) // The summary has the failure to read the list.
 	v.elsewhere = nil
 	for _, p := range list {
@@ -166,7 +166,7 @@ func (s Source) existsElsewhere(ctx context.Context, p parents.Parent) (bool, er
 }
 
 // longestRetention returns the longest retention in the newest point of a history. In doubt that is for ever.
-func (v *verifier) longestRetention(ctx context.Context, h lineage.History) int64 {
+func (v *verifier) longestRetention(ctx context.Context, h epochs.History) int64 {
 	points := v.listing.Points(h)
 	if len(points) == 0 {
 		return archive.End

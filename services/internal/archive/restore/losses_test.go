@@ -14,8 +14,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // verifies checks that verify finds a problem with a text, or none if the text is empty.
@@ -124,7 +124,7 @@ func TestADeletedParentIsALossOnlyWithinTheRetention(t *testing.T) {
 		m := withOldSegment(t, object.Notes{Keep: keep})
 		m.write(m.name(archive.KindParents, 0, 0), parents.Encode([]parents.Parent{{
 			Log: remote.Log{Cluster: "c", Broker: "a", ID: 7}, Range: archive.Range{To: offsetOf(4)}, Time: 40,
-			History: lineage.History{{Epoch: 1, ID: 7}},
+			History: epochs.History{{Epoch: 1, ID: 7}},
 		}}))
 		m.verifies(want)
 	}
@@ -158,7 +158,7 @@ func TestARecordThatWasDamagedBeforeItsUpload(t *testing.T) {
 func TestTwoHistoriesDemandAChoice(t *testing.T) {
 	for _, number := range []int64{2, generation.GenerationFloor(1) + 1} {
 		m := usual(t)
-		m.announce(lineage.History{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(6)}})
+		m.announce(epochs.History{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(6)}})
 		m.tail(6, 7)
 		m.point(0, 7)
 		o := m.options(memfs.New(), 0)
@@ -192,7 +192,7 @@ func TestVerifyLooksForAParentAtItsOwnAddress(t *testing.T) {
 	m, other := withOldSegment(t, object.Notes{Keep: archive.End}), buckettest.New()
 	m.write(m.name(archive.KindParents, 0, 0), parents.Encode([]parents.Parent{{
 		URL: "/old", Log: remote.Log{Cluster: "c", Broker: "a", ID: 7}, Range: archive.Range{To: offsetOf(4)},
-		History: lineage.History{{Epoch: 1, ID: 7}}, GivenUp: []archive.Range{{To: 1}},
+		History: epochs.History{{Epoch: 1, ID: 7}}, GivenUp: []archive.Range{{To: 1}},
 	}}))
 	source := Source{Bucket: m.bucket, OpenOther: func(string) (bucket.Bucket, error) { return other, nil }}
 	verifies := func(want error, others ...string) {

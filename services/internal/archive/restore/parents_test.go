@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
@@ -34,7 +34,7 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 	parent := func(id uint64, url string, from, to int) parents.Parent {
 		return parents.Parent{
 			URL: url, Log: remote.Log{Cluster: "c", Broker: "a", ID: id}, Time: 120,
-			History: lineage.History{{Epoch: 1, ID: id}},
+			History: epochs.History{{Epoch: 1, ID: id}},
 			Range:   archive.Range{From: offsetOf(from), To: offsetOf(to)},
 		}
 	}
@@ -55,7 +55,7 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 	}
 
 	first.write(archive.Pin(second.epoch, offsetOf(4), time.Now().UnixMilli()), nil)
-	first.write(archive.Pin(lineage.Key{Number: 1, ID: 3}, offsetOf(4), 0), nil)
+	first.write(archive.Pin(epochs.Key{Number: 1, ID: 3}, offsetOf(4), 0), nil)
 	all, err := List(t.Context(), Source{Bucket: first.bucket})
 	if must(t, err); len(all[0].Pins) != 1 || all[0].Pins[0].Log != log || len(all[1].Parents) != 1 {
 		t.Errorf("the list is %+v", all)

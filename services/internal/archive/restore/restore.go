@@ -20,8 +20,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/founding"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // readers is how many parts or tails are in memory at a time.
@@ -69,7 +69,7 @@ type run struct {
 	log     remote.Log
 	archive *remote.Archive
 	listing remote.Listing
-	history lineage.History
+	history epochs.History
 	time    int64
 	// bad has the objects that could not be read, and cause is the error of the last one.
 	bad   map[archive.Name]error
@@ -384,7 +384,7 @@ func damagedAt(l remote.Listing, offset string) error {
 }
 
 func withLastGood(
-	e *errdefs.Error, c archive.Contents, h lineage.History, at int64, bad map[archive.Name]error,
+	e *errdefs.Error, c archive.Contents, h epochs.History, at int64, bad map[archive.Name]error,
 ) *errdefs.Error {
 	good, ok := lastGood(c, h, at, bad)
 	switch {

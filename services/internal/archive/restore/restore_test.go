@@ -21,7 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestARestoreToEachTime(t *testing.T) {
@@ -195,7 +195,7 @@ func TestTheOperatorChooses(t *testing.T) {
 	first := m.epoch.At(0)
 	m.began = 200
 	for _, id := range []uint64{8, 9} {
-		m.announce(lineage.History{first, {Epoch: 2, ID: id, Start: offsetOf(int(id) - 2)}})
+		m.announce(epochs.History{first, {Epoch: 2, ID: id, Start: offsetOf(int(id) - 2)}})
 	}
 	const log = "c/a/0000000000000001"
 	m.fails(choose("", log, 0), archive.ErrAmbiguous, 0)

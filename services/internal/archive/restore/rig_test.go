@@ -21,7 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Each file of the log has four records of 120 bytes, and a blank one.
@@ -40,7 +40,7 @@ type master struct {
 	bucket   *buckettest.Bucket
 	archive  *remote.Archive
 	log      []byte
-	epoch    lineage.Key
+	epoch    epochs.Key
 	accounts []byte
 	began    int64        // the time of the next epoch object
 	notes    object.Notes // zero for a master of release 5
@@ -55,7 +55,7 @@ func newMaster(t *testing.T, b *buckettest.Bucket, broker string, id uint64) *ma
 			m.log = append(record.AppendBlank(m.log, 20), make([]byte, 12)...)
 		}
 	}
-	m.announce(lineage.History{{Epoch: 1, ID: id}})
+	m.announce(epochs.History{{Epoch: 1, ID: id}})
 	return m
 }
 
@@ -91,7 +91,7 @@ func (m *master) write(n archive.Name, body []byte) {
 	must(m.t, err)
 }
 
-func (m *master) announce(h lineage.History) {
+func (m *master) announce(h epochs.History) {
 	m.epoch = h.Last().Key()
 	m.write(archive.Name{Kind: archive.KindEpoch, Epoch: m.epoch, Time: m.began}, object.EncodeHistory(h))
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // choices returns the last epoch of each history among which an operator has to choose. Usually there is only one.
-func choices(l remote.Listing) []lineage.Key {
+func choices(l remote.Listing) []epochs.Key {
 	epochs := l.Newest()
 	if len(epochs) == 0 {
 		return nil
@@ -46,7 +46,7 @@ func checkOneHistory(l remote.Listing) error {
 }
 
 // checkNotAbandoned returns [archive.ErrAmbiguous] for a time at which the log may have had messages that h lacks.
-func checkNotAbandoned(l remote.Listing, h lineage.History, time int64) error {
+func checkNotAbandoned(l remote.Listing, h epochs.History, time int64) error {
 	for _, b := range l.Abandoned(h) {
 		if !b.Dismissed && b.After < time && time < b.Before {
 			old, present := fmt.Sprintf("%016x", b.Epoch.ID), fmt.Sprintf("%016x", h.Last().ID)
@@ -60,7 +60,7 @@ func checkNotAbandoned(l remote.Listing, h lineage.History, time int64) error {
 
 // continuations returns the ids of the last epochs of the histories that have gone on from an epoch, including the
 // dismissed ones. It returns none if a history ends with that epoch.
-func continuations(ctx context.Context, a *remote.Archive, l remote.Listing, e lineage.Key) (ids []string, _ error) {
+func continuations(ctx context.Context, a *remote.Archive, l remote.Listing, e epochs.Key) (ids []string, _ error) {
 	l.Names = slices.DeleteFunc(slices.Clone(l.Names), archive.Name.IsDismissal)
 	if err := readHistories(ctx, a, l, l.Newest()); err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func continuations(ctx context.Context, a *remote.Archive, l remote.Listing, e l
 }
 
 // readHistories adds the histories of epochs to a listing.
-func readHistories(ctx context.Context, a *remote.Archive, l remote.Listing, epochs []lineage.Key) error {
+func readHistories(ctx context.Context, a *remote.Archive, l remote.Listing, epochs []epochs.Key) error {
 	for _, n := range l.Names {
 		isRead := l.Histories[n] != nil || l.Damaged[n] != nil
 		if n.Kind != archive.KindEpoch || isRead || !slices.Contains(epochs, n.Epoch) {
@@ -128,7 +128,7 @@ func Choose(ctx context.Context, s Source) (dismissed []string, _ error) {
 	}
 	l.Names = slices.DeleteFunc(l.Names, isUndone)
 	for dismissed = []string{}; ; { // Each dismissal may uncover an earlier epoch of the other history.
-		others := slices.DeleteFunc(choices(l), func(e lineage.Key) bool { return e == chosen })
+		others := slices.DeleteFunc(choices(l), func(e epochs.Key) bool { return e == chosen })
 		if len(others) == 0 {
 			return dismissed, nil
 		}
@@ -141,7 +141,7 @@ func Choose(ctx context.Context, s Source) (dismissed []string, _ error) {
 }
 
 // findEpoch lists the log that has the chosen epoch.
-func (s Source) findEpoch(ctx context.Context) (a *remote.Archive, l remote.Listing, e lineage.Key, _ error) {
+func (s Source) findEpoch(ctx context.Context) (a *remote.Archive, l remote.Listing, e epochs.Key, _ error) {
 	logs, err := s.logs(ctx)
 	if err != nil {
 		return nil, l, e, err
@@ -160,14 +160,14 @@ func (s Source) findEpoch(ctx context.Context) (a *remote.Archive, l remote.List
 }
 
 // dismiss writes the dismissal of an epoch. It has an empty history if the epoch's own object cannot be read.
-func dismiss(ctx context.Context, a *remote.Archive, l remote.Listing, e lineage.Key) (archive.Name, error) {
+func dismiss(ctx context.Context, a *remote.Archive, l remote.Listing, e epochs.Key) (archive.Name, error) {
 	n := archive.Name{Kind: archive.KindEpoch, Epoch: e}
 	for _, other := range l.Names {
 		if other.Kind == archive.KindEpoch && other.Epoch == e {
 			n.Time = max(n.Time, other.Time)
 		}
 	}
-	if err := readHistories(ctx, a, l, []lineage.Key{e}); err != nil {
+	if err := readHistories(ctx, a, l, []epochs.Key{e}); err != nil {
 		return n, err
 	}
 	h, _ := l.History(e.ID)

@@ -8,15 +8,15 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // continued is the usual archive, in which the epoch with the id 9 has later gone on from a record.
 func continued(t *testing.T, number int64, from int) *master {
 	m := usual(t)
 	m.began = 145
-	m.announce(lineage.History{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(from)}})
+	m.announce(epochs.History{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(from)}})
 	m.tail(from, 15)
 	m.point(4, 15)
 	return m

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // The reasons why no log is chosen.
@@ -95,7 +95,7 @@ func distrust(c *archive.Contents, n archive.Name) {
 }
 
 // historyOf is [archive.Contents.History] with errors for an operator.
-func historyOf(l remote.Listing, epoch uint64) (lineage.History, error) {
+func historyOf(l remote.Listing, epoch uint64) (epochs.History, error) {
 	if epoch == 0 {
 		if err := checkOneHistory(l); err != nil {
 			return nil, err
@@ -112,7 +112,7 @@ func historyOf(l remote.Listing, epoch uint64) (lineage.History, error) {
 	}
 	switch {
 	case errors.Is(err, archive.ErrMissing):
-		var earlier lineage.Key
+		var earlier epochs.Key
 		for _, n := range l.Names {
 			if n.Kind == archive.KindEpoch && n.Epoch.Number > earlier.Number && !slices.Contains(l.Newest(), n.Epoch) {
 				earlier = n.Epoch
@@ -147,7 +147,7 @@ func oldestFirst(c archive.Contents) int64 {
 const lastGoodKey = "last_good_time"
 
 // lastGood returns the time of the newest point that can be restored, is not later than a time, and is not bad.
-func lastGood(c archive.Contents, h lineage.History, at int64, bad map[archive.Name]error) (int64, bool) {
+func lastGood(c archive.Contents, h epochs.History, at int64, bad map[archive.Name]error) (int64, bool) {
 	for {
 		plan, err := c.Restore(h, at)
 		switch {

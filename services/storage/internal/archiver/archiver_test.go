@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestAFailureOfUploadsHidesNoFailureOfReads(t *testing.T) {
@@ -428,9 +428,9 @@ func TestAQuietMasterLetsGoOfItsBuffers(t *testing.T) {
 // notedPast is a Past that counts its doubts.
 type notedPast struct{ to, doubts atomic.Int64 }
 
-func (p *notedPast) Archived() archive.Range               { return archive.Range{To: p.to.Load()} }
-func (p *notedPast) Extend(_ lineage.Key, r archive.Range) { p.to.Store(max(p.to.Load(), r.To)) }
-func (p *notedPast) Doubt()                                { p.doubts.Add(1) }
+func (p *notedPast) Archived() archive.Range              { return archive.Range{To: p.to.Load()} }
+func (p *notedPast) Extend(_ epochs.Key, r archive.Range) { p.to.Store(max(p.to.Load(), r.To)) }
+func (p *notedPast) Doubt()                               { p.doubts.Add(1) }
 
 func TestAnIdleMasterNoticesAnEmptiedBucketAndRecordsNoGap(t *testing.T) {
 	inWorld(t, func(w *world) {

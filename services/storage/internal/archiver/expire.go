@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 // keeps and that do not rest, and those that replace tails.
 type pass struct {
 	*session
-	history  lineage.History
+	history  epochs.History
 	fileSize int64
 	topics   windowRetentions
 	shortest int64

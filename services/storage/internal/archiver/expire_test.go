@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // live writes a file a day in two halves, and keeps the last full one.
@@ -40,10 +40,10 @@ func TestExpiry(t *testing.T) {
 		"by the messages": {7 * day, func(*world, *node) {}, 3, 1, true},
 		"never":           {0, func(*world, *node) {}, 0, 0, true},
 		"pinned": {time.Hour, func(w *world, _ *node) {
-			_, _, _ = w.objects.Write(w.Context(), archive.Pin(lineage.Key{Number: 1, ID: 7}, fileSize, now()-1), nil)
+			_, _, _ = w.objects.Write(w.Context(), archive.Pin(epochs.Key{Number: 1, ID: 7}, fileSize, now()-1), nil)
 		}, 0, 0, true},
 		"a pin lapses": {time.Hour, func(w *world, _ *node) {
-			pin := archive.Pin(lineage.Key{Number: 1, ID: 7}, fileSize, now()-archive.PinLife+day.Milliseconds())
+			pin := archive.Pin(epochs.Key{Number: 1, ID: 7}, fileSize, now()-archive.PinLife+day.Milliseconds())
 			_, _, _ = w.objects.Write(w.Context(), pin, nil)
 			w.Cleanup(func() {
 				if left := w.all(archive.KindPin); len(left) > 0 {
@@ -139,7 +139,7 @@ func TestAYearOfObjectsCostsAStartLittle(t *testing.T) {
 		m.first = (hours - localFiles) * fileSize
 		point := archive.Name{Kind: archive.KindPoint, Range: archive.Range{From: m.first, To: m.end()}, Epoch: own, Time: now() - 1}
 		_, _, _ = w.objects.Write(ctx, point, object.Point{FileSize: fileSize}.Encode())
-		_, _, _ = w.objects.Write(ctx, archive.Pin(lineage.Key{Number: 1, ID: 7}, 720*fileSize, now()-1), nil)
+		_, _, _ = w.objects.Write(ctx, archive.Pin(epochs.Key{Number: 1, ID: 7}, 720*fileSize, now()-1), nil)
 
 		before := w.bucket.Requests()
 		m.promote().put(1).start().well()

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // listingLife is how long a listing counts. The rules allow six hours.
@@ -22,7 +22,7 @@ type knowledge struct {
 	// life is how long the listing counts.
 	life time.Duration
 	// announced is the history of the newest epoch object that is not beyond the node's own history.
-	announced lineage.History
+	announced epochs.History
 	// meanwhile has the writes that a listing under way may miss, and is nil without one.
 	meanwhile []confirmation
 }
@@ -149,7 +149,7 @@ func (s *session) list(ctx context.Context) (damagedMark, err error) {
 
 // readAnnounced returns the history of an epoch, or else of the highest one before it. It is nil if there is none
 // that can be read, and the tally then has the cold objects.
-func (s *session) readAnnounced(ctx context.Context, own lineage.Key) (lineage.History, tally, error) {
+func (s *session) readAnnounced(ctx context.Context, own epochs.Key) (epochs.History, tally, error) {
 	epochs, err := s.names(ctx, archive.KindEpoch)
 	if err != nil || len(epochs) == 0 {
 		return nil, tally{}, err
@@ -166,8 +166,8 @@ func (s *session) readAnnounced(ctx context.Context, own lineage.Key) (lineage.H
 
 // withEmptyEpochs returns a node's history with the epochs of an earlier history that have no bytes in it. A storage
 // drops such an epoch when the next one begins, but its points have the changes of the tables and the floor.
-func withEmptyEpochs(local, earlier lineage.History) lineage.History {
-	var all lineage.History
+func withEmptyEpochs(local, earlier epochs.History) epochs.History {
+	var all epochs.History
 	for i, e := range local {
 		for len(earlier) > 0 && earlier[0].Epoch < e.Epoch && earlier[0].Start == e.Start {
 			all, earlier = append(all, earlier[0]), earlier[1:]

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // This file deals with objects that a bucket's own rules have made cold or have locked.
@@ -112,8 +112,8 @@ func (p *pass) noteLocked() {
 // readEpoch returns the history in the first object of an epoch that can be read. Without one, it returns nil and the
 // cold objects. Copies have earlier times than their originals, so the newest copy is tried first.
 func (s *session) readEpoch(
-	ctx context.Context, epochs []archive.Name, e lineage.Key,
-) (_ lineage.History, cold tally, _ error) {
+	ctx context.Context, epochs []archive.Name, e epochs.Key,
+) (_ epochs.History, cold tally, _ error) {
 	for _, n := range epochs {
 		if n.Epoch != e {
 			continue
@@ -145,7 +145,7 @@ func (e *epochKeeper) step(ctx context.Context) error {
 		return nil
 	}
 	var own []archive.Name
-	var history lineage.History
+	var history epochs.History
 	err := e.look(func(k *knowledge, l archive.Log) {
 		history = l.History
 		for _, n := range k.Names {

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // pinEvery is the time between two renewals of the pins.
@@ -68,7 +68,7 @@ func (p *pinner) longestRetention(ctx context.Context) int64 {
 	if err != nil {
 		return archive.End
 	}
-	var history lineage.History
+	var history epochs.History
 	points, err := p.names(ctx, archive.KindPoint)
 	if cmp.Or(err, p.look(func(_ *knowledge, l archive.Log) { history = l.History })) != nil {
 		return archive.End

@@ -12,13 +12,13 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // restoredMaster returns a master whose first file is in another log's archive, and that archive.
 func (w *world) restoredMaster() (*node, *remote.Archive) {
 	p := parents.Parent{
-		Log: remote.Log{Cluster: "c", Broker: "b", ID: 7}, History: lineage.History{{Epoch: 1, ID: 7}},
+		Log: remote.Log{Cluster: "c", Broker: "b", ID: 7}, History: epochs.History{{Epoch: 1, ID: 7}},
 		Range: archive.Range{To: fileSize}, Time: now(),
 	}
 	parent, fsys := remote.New(w.bucket, p.Log), memfs.New()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var errNotBegun = errdefs.New(errdefs.Unavailable, "ARCHIVE_NOT_BEGUN", "this node has not written to the archive yet").
@@ -17,7 +17,7 @@ type Past interface {
 	// Archived returns the range of the log that the archive has had.
 	Archived() archive.Range
 	// Extend notes that the master of an epoch has seen a range in the archive.
-	Extend(epoch lineage.Key, seen archive.Range)
+	Extend(epoch epochs.Key, seen archive.Range)
 	// Doubt says that the bucket has none of the earlier epochs, so it may have lost older messages too.
 	Doubt()
 }
@@ -38,7 +38,7 @@ func (a *Archiver) GiveUp(ctx context.Context, missing []archive.Range) error {
 	if s == nil || !s.master() {
 		return errNotBegun
 	}
-	var history lineage.History
+	var history epochs.History
 	var began int64
 	err := s.look(func(k *knowledge, l archive.Log) { history, began = l.History, k.began() })
 	if err != nil || began == 0 {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/internal/archive"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // watchRivals keeps a note in the status while another site's history makes restores demand an epoch. It makes no
@@ -64,7 +64,7 @@ func (s *session) listForRivals(ctx context.Context, epochs []archive.Name) (arc
 }
 
 func (s *session) noteRivals(c archive.Contents) {
-	var history lineage.History
+	var history epochs.History
 	if s.look(func(_ *knowledge, l archive.Log) { history = l.History }) != nil {
 		return
 	}

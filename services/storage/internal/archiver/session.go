@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // longestRetry is the longest pause after a failed request.
@@ -28,8 +28,8 @@ type session struct {
 	*Archiver
 	objects *remote.Archive
 	logID   uint64
-	first   lineage.Key
-	epoch   lineage.Key // zero unless the node is the master
+	first   epochs.Key
+	epoch   epochs.Key // zero unless the node is the master
 	written *watermark.Mark
 	began   time.Time
 
@@ -78,7 +78,7 @@ func newSession(a *Archiver, objects *remote.Archive, st State) *session {
 	return s
 }
 
-func (s *session) master() bool { return s.epoch != lineage.Key{} }
+func (s *session) master() bool { return s.epoch != epochs.Key{} }
 
 // lasts reports whether a state belongs to the session. A master that refuses sends for a while keeps its session.
 func (s *session) lasts(st State) bool {

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // The failures that do not come from the bucket.
@@ -107,7 +107,7 @@ func cause(e *errdefs.Error) string { return e.WithRemedy("").Error() }
 // checkLead reports another master.
 func (s *session) checkLead() {
 	s.mu.Lock()
-	others := slices.DeleteFunc(s.known.Newest(), func(e lineage.Key) bool {
+	others := slices.DeleteFunc(s.known.Newest(), func(e epochs.Key) bool {
 		return e == s.epoch || e.Number < s.epoch.Number
 	})
 	s.progress.leads = s.known.Leads(s.epoch)

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 const (
@@ -147,7 +147,7 @@ func (u *uploader) upload(ctx context.Context, n archive.Name, backlog int64) er
 }
 
 func (u *uploader) announce(ctx context.Context, n archive.Name) error {
-	var history lineage.History
+	var history epochs.History
 	var emptied, ahead bool
 	seen := n
 	if err := u.look(func(k *knowledge, l archive.Log) {

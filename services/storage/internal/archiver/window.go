@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // A restore brings back the topics of its point, with the retentions of that time. So expiry obeys the table of each
@@ -81,7 +81,7 @@ func (s *session) oldestTime() int64 {
 // withWindow adds the retentions of the window's points, which are among the contents, to the present ones.
 // After an error, the result keeps everything.
 func (s *session) withWindow(
-	ctx context.Context, present *retentions, c archive.Contents, h lineage.History,
+	ctx context.Context, present *retentions, c archive.Contents, h epochs.History,
 ) (windowRetentions, error) {
 	w, result := &s.window, windowRetentions{present, map[string]int64{}}
 	everything := windowRetentions{present, map[string]int64{allTopics: archive.End}}
@@ -89,7 +89,7 @@ func (s *session) withWindow(
 		return everything, err
 	}
 	defer w.lock.Release()
-	known, unread, oldest := map[archive.Name]bool{}, map[lineage.Key][]archive.Name{}, archive.End
+	known, unread, oldest := map[archive.Name]bool{}, map[epochs.Key][]archive.Name{}, archive.End
 	for _, n := range c.PointsSince(h, s.oldestTime()) {
 		if oldest = min(oldest, n.Time); w.known[n] {
 			known[n] = true

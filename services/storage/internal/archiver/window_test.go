@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // withOldFile returns a master whose first file only the archive has. The window is three days.
@@ -176,7 +176,7 @@ func TestAnIdleMasterLeadsAgainAfterADismissal(t *testing.T) {
 
 func TestAPinnedPackDoesNotExpireWithTheLaterOnes(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.objects.Write(w.Context(), archive.Pin(lineage.Key{Number: 1, ID: 7}, fileSize, now()), nil)
+		w.objects.Write(w.Context(), archive.Pin(epochs.Key{Number: 1, ID: 7}, fileSize, now()), nil)
 		m := w.withOldFile(time.Hour, 0)
 		var packs []archive.Pack
 		for _, n := range w.all(archive.KindIndex) {

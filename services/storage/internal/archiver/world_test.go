@@ -25,7 +25,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 const (
@@ -74,7 +74,7 @@ type node struct {
 	data            []byte // the log from offset 0 on, also what is removed
 	first           int64
 	unreadable      int64 // bytes at the end
-	history         lineage.History
+	history         epochs.History
 	written         *watermark.Mark
 	master, stale   bool
 	topics, offsets uint64
@@ -112,7 +112,7 @@ func (n *node) change(f func()) *node {
 func (n *node) promote() *node {
 	return n.change(func() {
 		end := int64(len(n.data))
-		e := lineage.Entry{Epoch: n.history.Last().Epoch + 1, ID: n.w.ids, Start: end}
+		e := epochs.Entry{Epoch: n.history.Last().Epoch + 1, ID: n.w.ids, Start: end}
 		if last := len(n.history) - 1; last > 0 && n.history[last].Start >= end {
 			n.history = n.history[:last]
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -27,7 +27,7 @@ type Node interface {
 	// FileSize returns the size of its files.
 	FileSize() int64
 	// History returns the epochs of the log, and EpochID the id of the last one.
-	History() lineage.History
+	History() epochs.History
 	EpochID() uint64
 	// QueueFirst returns the queue offset of the first message that a queue has, or will get, from a log offset on.
 	QueueFirst(topic string, queueID int32, offset int64) (int64, error)
@@ -39,7 +39,7 @@ type Source struct {
 	Log     remote.Log
 	Archive *remote.Archive
 	// History is nil for the group's own archive, whose range has no end.
-	History lineage.History
+	History epochs.History
 	// GivenUp has ranges that count as gaps, although the archive records none.
 	GivenUp []archive.Range
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -413,7 +413,7 @@ func TestARestoredGroupReadsItsParentUntilItGivesItUp(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.stop()
 		parent := Source{Range: archive.Range{To: 6 * w.fileSize}, Archive: w.objects, History: w.history}
-		w.history = lineage.History{{Epoch: 1, ID: 7}}
+		w.history = epochs.History{{Epoch: 1, ID: 7}}
 		w.objects, w.parents = remote.New(w.bucket, remote.Log{ID: 7}), []Source{parent}
 		w.write(archive.PartsOf(w.history, archive.KindGap, parent.Range, 1)[0], nil)
 		w.pack(parent.To, w.end())

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 const (
@@ -173,7 +173,7 @@ func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (ch
 // withLost adds the segments in a range that have packs, but neither an index nor a gap. Expiry deletes an index only
 // after its packs, so the bucket has lost it. The name of such an index has no sum.
 func withLost(
-	ctx context.Context, objects *remote.Archive, h lineage.History, r archive.Range,
+	ctx context.Context, objects *remote.Archive, h epochs.History, r archive.Range,
 	chosen []segment, gaps archive.Cover,
 ) ([]segment, error) {
 	known := coverOf(chosen, gaps)

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // sweptFile has the time of the last sweep, in Unix milliseconds.
@@ -24,7 +24,7 @@ const sweptFile = "swept"
 type keeper struct {
 	*Catalogue
 	v       *view // the published one
-	history lineage.History
+	history epochs.History
 	serial  uint64
 	// marks has what the marks in the sources say about segments.
 	marks map[archive.Name][]marked

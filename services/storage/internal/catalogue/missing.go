@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/services/internal/archive"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // This file deals with parts of the log that the archive has had, and lacks without an explanation. Each such part is a
@@ -42,7 +42,7 @@ func covers(c archive.Cover, r archive.Range) bool {
 	return !lacks
 }
 
-func (k *keeper) historyOf(source Source) lineage.History {
+func (k *keeper) historyOf(source Source) epochs.History {
 	if source.History == nil {
 		return k.history
 	}

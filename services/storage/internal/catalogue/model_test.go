@@ -13,7 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/internal/archive"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -107,8 +107,8 @@ func (p *play) force() {
 	at := p.recordWithin(max(p.first-p.Int64N(2)*2*p.fileSize, 0), p.end())
 	p.epochs++
 	p.change(func() {
-		kept := slices.DeleteFunc(slices.Clone(p.history), func(e lineage.Entry) bool { return e.Start > at })
-		p.history = append(kept, lineage.Entry{Epoch: p.epochs, ID: uint64(p.epochs), Start: at})
+		kept := slices.DeleteFunc(slices.Clone(p.history), func(e epochs.Entry) bool { return e.Start > at })
+		p.history = append(kept, epochs.Entry{Epoch: p.epochs, ID: uint64(p.epochs), Start: at})
 		for q, all := range p.messages {
 			p.messages[q] = slices.DeleteFunc(all, func(m *message) bool { return m.at >= at })
 		}

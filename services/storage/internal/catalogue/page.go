@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // pageSize is the bytes from which a page is full.
@@ -69,7 +69,7 @@ type row struct {
 func idOf(n archive.Name) uint64 { return binary.BigEndian.Uint64(n.Sum[:]) }
 
 // fingerprint stands for the address of an archive, and the epochs that have written the bytes below an offset.
-func fingerprint(url string, h lineage.History, below int64) uint64 {
+func fingerprint(url string, h epochs.History, below int64) uint64 {
 	sum := fnv.New64a()
 	b := []byte(url)
 	for i, e := range h {

@@ -24,7 +24,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -79,7 +79,7 @@ type world struct {
 	packed     int64
 	mu         sync.Mutex
 	first      int64
-	history    lineage.History
+	history    epochs.History
 	messages   map[queueKey][]*message // includes the messages of deleted topics
 	had        archive.Range
 	record     archive.Expired
@@ -89,7 +89,7 @@ type world struct {
 func newWorld(t testing.TB, fileSize int64, partSize int) *world {
 	w := &world{
 		t: t, bucket: &slow{Bucket: buckettest.New()}, fs: memfs.New(), fileSize: fileSize, partSize: partSize,
-		folder: folder, pageSize: 600, stop: func() {}, history: lineage.History{{Epoch: 1, ID: 1}},
+		folder: folder, pageSize: 600, stop: func() {}, history: epochs.History{{Epoch: 1, ID: 1}},
 		messages: map[queueKey][]*message{}, url: "here",
 	}
 	w.objects = remote.New(w.bucket, remote.Log{ID: 1})
@@ -113,10 +113,10 @@ func (w *world) change(f func()) {
 // node is the world as a Node.
 type node struct{ w *world }
 
-func (n node) FileSize() int64              { return n.w.fileSize }
-func (n node) EpochID() uint64              { return n.History().Last().ID }
-func (n node) First() (first int64)         { n.w.change(func() { first = n.w.first }); return first }
-func (n node) History() (h lineage.History) { n.w.change(func() { h = n.w.history }); return h }
+func (n node) FileSize() int64             { return n.w.fileSize }
+func (n node) EpochID() uint64             { return n.History().Last().ID }
+func (n node) First() (first int64)        { n.w.change(func() { first = n.w.first }); return first }
+func (n node) History() (h epochs.History) { n.w.change(func() { h = n.w.history }); return h }
 
 func (n node) QueueFirst(topic string, id int32, offset int64) (first int64, _ error) {
 	n.w.change(func() {

@@ -3,7 +3,7 @@ package epoch
 import (
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Own is what a slave asked with.
@@ -59,7 +59,7 @@ type Plan struct {
 // and its own promises, do not bind a copy that only extends its log.
 func CopyLineage(l Lineage, end int64) Lineage {
 	l.Epochs = l.Epochs.Below(end)
-	l.Promised, l.Candidate = lineage.Key{}, lineage.Key{}
+	l.Promised, l.Candidate = epochs.Key{}, epochs.Key{}
 	return l
 }
 
@@ -127,7 +127,7 @@ func (o Own) heldAfter(a FollowAnswer, p Plan) int64 {
 	}
 	// Bytes that the upstream's epochs have replaced are not missing, and would pass for bytes of those epochs. The
 	// node may have truncated them itself, and have crashed before it could save that.
-	if at, common := lineage.Divergence(o.Lineage.Epochs, held, a.Epochs, held); common > 0 {
+	if at, common := epochs.Divergence(o.Lineage.Epochs, held, a.Epochs, held); common > 0 {
 		return at
 	}
 	return held

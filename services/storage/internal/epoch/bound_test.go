@@ -6,12 +6,12 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestAnEpochTooFar(t *testing.T) {
-	slave := Lineage{Role: RoleSlave, Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
-	starting := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Candidate: keyOf(5, 50)}
+	slave := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
+	starting := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Candidate: keyOf(5, 50)}
 	knows := []PeerState{{NodeID: 1, Promised: keyOf(4+MaxEpochJump, 9)}}
 	for _, tc := range []struct {
 		name  string
@@ -52,13 +52,13 @@ func TestNoNumberIsTheLast(t *testing.T) {
 	for _, h := range []PeerState{
 		{Promised: keyOf(math.MaxInt64, 1)},
 		{Promised: keyOf(-1, 1)},
-		{Epochs: lineage.History{entryOf(math.MaxInt64, 0, 1)}},
+		{Epochs: epochs.History{entryOf(math.MaxInt64, 0, 1)}},
 	} {
 		if err := h.Check(); !errors.Is(err, ErrBadList) {
 			t.Errorf("%+v: %v", h, err)
 		}
 	}
-	h := PeerState{NodeID: 1, Epochs: lineage.History{entryOf(maxEpoch, 0, 1)}, Promised: keyOf(maxEpoch, 1), Complete: true}
+	h := PeerState{NodeID: 1, Epochs: epochs.History{entryOf(maxEpoch, 0, 1)}, Promised: keyOf(maxEpoch, 1), Complete: true}
 	if err := h.Check(); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func TestThePromotionAfterAJump(t *testing.T) {
 			return hs
 		}
 		for i := range nodes {
-			nodes[i] = Lineage{Role: RoleSlave, Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1)}
+			nodes[i] = Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1)}
 		}
 		for range rng.IntN(20) {
 			i := rng.IntN(len(nodes))

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // settledAfter plays a trace and settles; the logs and lists of all nodes must be equal then.
@@ -63,9 +63,9 @@ func TestANewEpochOnTheSameMaster(t *testing.T) {
 // TestACopiedEpochIsNotContinued: a master that had stopped cleanly copies the log of another one and takes over its list. That it
 // was writable itself must not make it go on with the other's epoch.
 func TestACopiedEpochIsNotContinued(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true}
+	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true}
 	p := DecideAnswer(Own{Lineage: l, End: 10, FileSize: 1 << 20, Copying: true}, FollowAnswer{
-		Action: ActionStream, Offset: 10, Epochs: lineage.History{entryOf(1, 0, 1), entryOf(2, 10, 2)}, FileSize: 1 << 20, End: 20, WritableMaster: true,
+		Action: ActionStream, Offset: 10, Epochs: epochs.History{entryOf(1, 0, 1), entryOf(2, 10, 2)}, FileSize: 1 << 20, End: 20, WritableMaster: true,
 	})
 	if p.Refused || p.Next.Promised != p.Next.Epochs.Last().Key() {
 		t.Fatalf("plan %+v", p)

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // ErrBadLineage is a lineage file that this version did not write.
@@ -93,7 +93,7 @@ func (p *parser) line(s string) error {
 		p.done = true
 		return nil
 	case key == "epoch":
-		var e lineage.Entry
+		var e epochs.Entry
 		if err := scan(rest, &e.Epoch, &e.Start, &e.ID); err != nil {
 			return err
 		}

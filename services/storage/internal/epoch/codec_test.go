@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func golden() Lineage {
 	return Lineage{
-		Role: RoleSyncMaster, Epochs: lineage.History{entryOf(1, 0, 0xa1), entryOf(4, 900, 0xc4)}, Promised: keyOf(4, 0xc4), Candidate: keyOf(5, 0xd5),
+		Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 0xa1), entryOf(4, 900, 0xc4)}, Promised: keyOf(4, 0xc4), Candidate: keyOf(5, 0xd5),
 		Unclean: true, Writable: true, SyncFlush: true, Boot: `9f2c-"1"`, Held: 4096,
 		Cluster: "c", BrokerName: "broker-a", FileSize: 1024, Required: Required{1, 2, 0}, Elected: true,
 		Group: Group{0xe6, []int64{0, 1, 2}},

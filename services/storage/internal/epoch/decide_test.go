@@ -5,16 +5,16 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestPart(t *testing.T) {
-	a := lineage.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
+	a := epochs.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
 	for _, tc := range []struct {
 		name       string
-		a          lineage.History
+		a          epochs.History
 		aEnd       int64
-		b          lineage.History
+		b          epochs.History
 		bEnd       int64
 		at         int64
 		common     int
@@ -23,16 +23,16 @@ func TestPart(t *testing.T) {
 		{"equal", a, 1000, a, 1000, 1000, 3, false},
 		{"behind", a, 1000, a, 950, 950, 3, false},
 		{"behind an epoch", a, 1000, a, 650, 650, 3, false},
-		{"other last epoch", a, 1000, lineage.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 800, 3)}, 990, 800, 2, false},
-		{"other id", a, 1000, lineage.History{entryOf(1, 0, 1), entryOf(2, 700, 9)}, 990, 700, 1, false},
-		{"other start", a, 1000, lineage.History{entryOf(1, 0, 1), entryOf(2, 600, 2)}, 990, 600, 1, false},
-		{"nothing common", a, 1000, lineage.History{entryOf(1, 0, 9)}, 990, 0, 0, false},
-		{"RocketMQ's history", lineage.History{entryOf(1, 500, 1)}, 800, nil, 300, 300, 0, false},
+		{"other last epoch", a, 1000, epochs.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 800, 3)}, 990, 800, 2, false},
+		{"other id", a, 1000, epochs.History{entryOf(1, 0, 1), entryOf(2, 700, 9)}, 990, 700, 1, false},
+		{"other start", a, 1000, epochs.History{entryOf(1, 0, 1), entryOf(2, 600, 2)}, 990, 600, 1, false},
+		{"nothing common", a, 1000, epochs.History{entryOf(1, 0, 9)}, 990, 0, 0, false},
+		{"RocketMQ's history", epochs.History{entryOf(1, 500, 1)}, 800, nil, 300, 300, 0, false},
 		{"both RocketMQ's", nil, 800, nil, 300, 300, 0, false},
-		{"one forked off", lineage.History{entryOf(1, 500, 1)}, 800, lineage.History{entryOf(1, 200, 2)}, 400, 200, 0, false},
+		{"one forked off", epochs.History{entryOf(1, 500, 1)}, 800, epochs.History{entryOf(1, 200, 2)}, 400, 200, 0, false},
 	} {
 		for range 2 {
-			if at, common := lineage.Divergence(tc.a, tc.aEnd, tc.b, tc.bEnd); at != tc.at || common != tc.common {
+			if at, common := epochs.Divergence(tc.a, tc.aEnd, tc.b, tc.bEnd); at != tc.at || common != tc.common {
 				t.Errorf("%s: %d, %d, want %d, %d", tc.name, at, common, tc.at, tc.common)
 			}
 			tc.a, tc.aEnd, tc.b, tc.bEnd = tc.b, tc.bEnd, tc.a, tc.aEnd // it is the same from both sides
@@ -41,7 +41,7 @@ func TestPart(t *testing.T) {
 }
 
 func TestRank(t *testing.T) {
-	l := lineage.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
+	l := epochs.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(4, 900, 4)}
 	for end, want := range map[int64]Rank{0: {1, 0}, 699: {1, 699}, 700: {2, 700}, 899: {2, 899}, 900: {4, 900}, 5000: {4, 5000}} {
 		if got := disabledRules(0).rank(l, end); got != want {
 			t.Errorf("end %d: %v, want %v", end, got, want)
@@ -53,9 +53,9 @@ func TestRank(t *testing.T) {
 }
 
 func TestAppendEpoch(t *testing.T) {
-	l := lineage.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 900, 3)}
+	l := epochs.History{entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 900, 3)}
 	p := keyOf(5, 5)
-	for end, want := range map[int64]lineage.History{
+	for end, want := range map[int64]epochs.History{
 		0:    {entryOf(1, 0, 1), entryOf(5, 0, 5)},
 		700:  {entryOf(1, 0, 1), entryOf(5, 700, 5)},
 		701:  {entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(5, 701, 5)},
@@ -71,17 +71,17 @@ func TestAppendEpoch(t *testing.T) {
 }
 
 func TestDecidePromise(t *testing.T) {
-	slave := Lineage{Role: RoleSlave, Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
-	master := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Writable: true}
-	starting := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Candidate: keyOf(5, 50)}
+	slave := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(4, 4)}
+	master := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Writable: true}
+	starting := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3), Candidate: keyOf(5, 50)}
 	for _, tc := range []struct {
 		name           string
 		l              Lineage
-		p              lineage.Key
+		p              epochs.Key
 		promised, down bool
 		links, changed bool
 	}{
-		{"only asks", slave, lineage.Key{}, false, false, false, false},
+		{"only asks", slave, epochs.Key{}, false, false, false, false},
 		{"newer", slave, keyOf(5, 5), true, false, true, true},
 		{"the same again", slave, keyOf(4, 4), true, false, true, false},
 		{"equal, other id", slave, keyOf(4, 9), false, false, false, false},
@@ -97,7 +97,7 @@ func TestDecidePromise(t *testing.T) {
 			t.Errorf("%s: %+v", tc.name, d)
 		}
 		switch {
-		case d.Changed && (d.Next.Promised != tc.p || d.Next.Role != RoleSlave || d.Next.Writable || d.Next.Candidate != lineage.Key{}):
+		case d.Changed && (d.Next.Promised != tc.p || d.Next.Role != RoleSlave || d.Next.Writable || d.Next.Candidate != epochs.Key{}):
 			t.Errorf("%s: saves %+v", tc.name, d.Next)
 		case !d.Changed && !reflect.DeepEqual(d.Next, tc.l):
 			t.Errorf("%s: changed to %+v", tc.name, d.Next)
@@ -106,7 +106,7 @@ func TestDecidePromise(t *testing.T) {
 }
 
 func TestDecideLead(t *testing.T) {
-	list := lineage.History{entryOf(1, 0, 1)}
+	list := epochs.History{entryOf(1, 0, 1)}
 	peer := func(id int64, end int64, f func(h *PeerState)) PeerState {
 		h := PeerState{NodeID: id, Epochs: list, Promised: list.Last().Key(), End: end, Complete: true}
 		if f != nil {
@@ -123,13 +123,13 @@ func TestDecideLead(t *testing.T) {
 		change func(s *LeadState)
 		want   LeadAction
 		reason string
-		key    lineage.Key
+		key    epochs.Key
 	}{
-		{"no response", func(*LeadState) {}, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"no response", func(*LeadState) {}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"one complete peer", func(s *LeadState) { s.Peers = []PeerState{peer(1, 100, nil)} }, LeadAsk, "", keyOf(2, 0)},
 		{"one peer, incomplete", func(s *LeadState) {
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Complete = false })}
-		}, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"all, none complete", func(s *LeadState) {
 			s.Lineage.Unclean = true
 			f := func(h *PeerState) { h.Complete = false }
@@ -144,25 +144,25 @@ func TestDecideLead(t *testing.T) {
 			s.Sync, s.Waited, s.Asked = false, true, keyOf(2, 20)
 			s.Lineage.Candidate = s.Asked
 			s.Peers = []PeerState{peer(1, 100, promised), peer(2, 100, nil)}
-		}, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
-		{"incomplete itself", func(s *LeadState) { s.Lineage.Unclean = true; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"incomplete itself", func(s *LeadState) { s.Lineage.Unclean = true; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"alone", func(s *LeadState) { s.N = 1 }, LeadAsk, "", keyOf(2, 0)},
-		{"alone, bytes are gone", func(s *LeadState) { s.N, s.Lineage.Held = 1, 101 }, LeadWait, ReasonLogLost, lineage.Key{}},
+		{"alone, bytes are gone", func(s *LeadState) { s.N, s.Lineage.Held = 1, 101 }, LeadWait, ReasonLogLost, epochs.Key{}},
 		{"alone, bytes are gone, forced", func(s *LeadState) { s.N, s.Lineage.Held, s.Force = 1, 101, true }, LeadAsk, "", keyOf(2, 0)},
 		{"async, bytes are gone, one response", func(s *LeadState) {
 			s.Sync, s.Waited, s.Lineage.Held, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil)}
-		}, LeadWait, ReasonLogLost, lineage.Key{}},
+		}, LeadWait, ReasonLogLost, epochs.Key{}},
 		{"async, bytes are gone, all responses", func(s *LeadState) {
 			s.Sync, s.Waited, s.Lineage.Held, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil), peer(2, 100, nil)}
 		}, LeadAsk, "", keyOf(2, 0)},
 		{"required 2: itself", func(s *LeadState) { s.Required = 2 }, LeadAsk, "", keyOf(2, 0)},
-		{"required above n", func(s *LeadState) { s.Required = 9; s.Lineage.Empty = true }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"required above n", func(s *LeadState) { s.Required = 9; s.Lineage.Empty = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"clean stop", func(s *LeadState) { s.Clean, s.Lineage.Writable = true, true }, LeadContinue, "", keyOf(1, 1)},
-		{"clean stop, was not writable", func(s *LeadState) { s.Clean = true }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
-		{"clean stop, incomplete", func(s *LeadState) { s.Clean, s.Lineage.Writable, s.Lineage.Unclean = true, true, true }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"clean stop, was not writable", func(s *LeadState) { s.Clean = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"clean stop, incomplete", func(s *LeadState) { s.Clean, s.Lineage.Writable, s.Lineage.Unclean = true, true, true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"clean stop, newer promise", func(s *LeadState) {
 			s.Clean, s.Lineage.Writable, s.Lineage.Promised = true, true, keyOf(7, 7)
-		}, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"a newer epoch", func(s *LeadState) {
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(5, 5) })}
 		}, LeadStepDown, "", keyOf(5, 5)},
@@ -171,34 +171,34 @@ func TestDecideLead(t *testing.T) {
 			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised = keyOf(4, 5) })}
 		}, LeadAsk, "", keyOf(6, 5)},
 		{"another epoch of the number", func(s *LeadState) {
-			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised.ID, h.Epochs = 9, lineage.History{entryOf(1, 0, 9)} })}
-		}, LeadWait, ReasonEpochConflict, lineage.Key{}},
-		{"a longer log", func(s *LeadState) { s.Peers = []PeerState{peer(1, 101, nil)} }, LeadCopy, "", lineage.Key{}},
-		{"a longer log, tried", func(s *LeadState) { s.Peers, s.Diverged = []PeerState{peer(1, 101, nil)}, true }, LeadWait, ReasonLogDiverges, lineage.Key{}},
+			s.Peers = []PeerState{peer(1, 100, func(h *PeerState) { h.Promised.ID, h.Epochs = 9, epochs.History{entryOf(1, 0, 9)} })}
+		}, LeadWait, ReasonEpochConflict, epochs.Key{}},
+		{"a longer log", func(s *LeadState) { s.Peers = []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
+		{"a longer log, tried", func(s *LeadState) { s.Peers, s.Diverged = []PeerState{peer(1, 101, nil)}, true }, LeadWait, ReasonLogDiverges, epochs.Key{}},
 		{"a longer log, tried, forced", func(s *LeadState) {
 			s.Peers, s.Diverged, s.Force = []PeerState{peer(1, 101, nil)}, true, true
 		}, LeadAsk, "", keyOf(2, 0)},
 		{"a better log that parts", func(s *LeadState) {
 			s.Lineage.Promised = keyOf(2, 2)
 			s.Peers = []PeerState{peer(1, 50, func(h *PeerState) {
-				h.Epochs = lineage.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}
+				h.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}
 				h.Promised = keyOf(2, 2)
 			})}
-		}, LeadWait, ReasonLogDiverges, lineage.Key{}},
+		}, LeadWait, ReasonLogDiverges, epochs.Key{}},
 		{"promotion of a worse log", func(s *LeadState) {
 			s.Promote, s.Lineage.Role, s.Peers = true, RoleSlave, []PeerState{peer(1, 101, nil)}
-		}, LeadWait, ReasonNotBest, lineage.Key{}},
-		{"promotion that has begun, a longer log", func(s *LeadState) { s.Promote, s.Peers = true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", lineage.Key{}},
+		}, LeadWait, ReasonNotBest, epochs.Key{}},
+		{"promotion that has begun, a longer log", func(s *LeadState) { s.Promote, s.Peers = true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
 		{"promotion that has asked, a longer log", func(s *LeadState) {
 			s.Promote, s.Asked, s.Peers = true, keyOf(2, 20), []PeerState{peer(1, 101, promised)}
-		}, LeadCopy, "", lineage.Key{}},
+		}, LeadCopy, "", epochs.Key{}},
 		{"promotion that has begun, a better log that parts", func(s *LeadState) {
-			s.Promote, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = lineage.History{entryOf(1, 0, 1), entryOf(2, 40, 2)} })}
-		}, LeadWait, ReasonLogDiverges, lineage.Key{}},
+			s.Promote, s.Peers = true, []PeerState{peer(1, 50, func(h *PeerState) { h.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)} })}
+		}, LeadWait, ReasonLogDiverges, epochs.Key{}},
 		{"promotion after a clean stop", func(s *LeadState) {
 			s.Promote, s.Clean, s.Lineage.Writable, s.Peers = true, true, true, []PeerState{peer(1, 100, nil)}
 		}, LeadAsk, "", keyOf(2, 0)},
-		{"promotion with too few", func(s *LeadState) { s.Promote, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		{"promotion with too few", func(s *LeadState) { s.Promote, s.Lineage.Role = true, RoleSlave }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"forced promotion with too few", func(s *LeadState) { s.Promote, s.Force, s.Lineage.Role = true, true, RoleSlave }, LeadAsk, "", keyOf(2, 0)},
 		{"forced promotion that no node promises", func(s *LeadState) {
 			s.Promote, s.Force, s.Asked, s.Peers = true, true, keyOf(2, 20), []PeerState{peer(1, 100, nil)}
@@ -214,10 +214,10 @@ func TestDecideLead(t *testing.T) {
 		{"not promised", func(s *LeadState) {
 			s.Asked, s.Peers = keyOf(2, 20), []PeerState{peer(1, 100, nil)}
 			s.Lineage.Candidate = s.Asked
-		}, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
-		{"async, early", func(s *LeadState) { s.Sync = false; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, lineage.Key{}},
+		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
+		{"async, early", func(s *LeadState) { s.Sync = false; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"async, waited", func(s *LeadState) { s.Sync, s.Waited = false, true }, LeadAsk, "", keyOf(2, 0)},
-		{"async, a longer log", func(s *LeadState) { s.Sync, s.Waited, s.Peers = false, true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", lineage.Key{}},
+		{"async, a longer log", func(s *LeadState) { s.Sync, s.Waited, s.Peers = false, true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
 	} {
 		s := base
 		s.Lineage = base.Lineage.Clone()
@@ -230,20 +230,20 @@ func TestDecideLead(t *testing.T) {
 }
 
 func TestDecideEmptyFollow(t *testing.T) {
-	peers := []PeerState{{Promised: keyOf(3, 3)}, {Promised: keyOf(2, 2), Epochs: lineage.History{entryOf(5, 0, 5)}}}
+	peers := []PeerState{{Promised: keyOf(3, 3)}, {Promised: keyOf(2, 2), Epochs: epochs.History{entryOf(5, 0, 5)}}}
 	for _, tc := range []struct {
-		promise     lineage.Key
+		promise     epochs.Key
 		peers       []PeerState
 		n, required int
 		follow      bool
-		want        lineage.Key
+		want        epochs.Key
 	}{
-		{lineage.Key{}, peers[:1], 3, 1, false, lineage.Key{}},
-		{lineage.Key{}, peers, 3, 1, true, keyOf(5, 5)},
+		{epochs.Key{}, peers[:1], 3, 1, false, epochs.Key{}},
+		{epochs.Key{}, peers, 3, 1, true, keyOf(5, 5)},
 		{keyOf(1, 1), nil, 3, 1, true, keyOf(1, 1)},
-		{lineage.Key{}, peers[:1], 2, 1, true, keyOf(3, 3)},
-		{lineage.Key{}, nil, 1, 0, true, lineage.Key{}},
-		{lineage.Key{}, peers[:1], 5, 0, true, keyOf(3, 3)},
+		{epochs.Key{}, peers[:1], 2, 1, true, keyOf(3, 3)},
+		{epochs.Key{}, nil, 1, 0, true, epochs.Key{}},
+		{epochs.Key{}, peers[:1], 5, 0, true, keyOf(3, 3)},
 	} {
 		d := DecideEmptyFollow(Lineage{Role: RoleSlave, Promised: tc.promise}, tc.peers, tc.n, tc.required)
 		if d.Follow != tc.follow || d.Next.Promised != tc.want || d.Follow != (d.Missing == 0) || d.Changed != (tc.want != tc.promise) {
@@ -278,7 +278,7 @@ func TestReadable(t *testing.T) {
 }
 
 func TestBooted(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, Boot: "x", Held: 50}
+	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, Boot: "x", Held: 50}
 	for _, tc := range []struct {
 		name              string
 		b                 Boot
@@ -300,7 +300,7 @@ func TestBooted(t *testing.T) {
 		l.SyncFlush = tc.sync
 		got := Booted(l, tc.b)
 		if got.Unclean != tc.unclean || got.Writable != tc.writable || got.Role != tc.wantRole || got.Boot != tc.b.ID || got.Empty != tc.wantForgetting ||
-			(got.Promised == lineage.Key{}) != tc.wantForgetting {
+			(got.Promised == epochs.Key{}) != tc.wantForgetting {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 	}
@@ -323,7 +323,7 @@ func TestBooted(t *testing.T) {
 }
 
 func TestOutrankedAndContested(t *testing.T) {
-	l := Lineage{Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3)}
+	l := Lineage{Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: keyOf(3, 3)}
 	same, newer, twin := PeerState{Promised: keyOf(3, 3)}, PeerState{Promised: keyOf(4, 4)}, PeerState{Promised: keyOf(3, 9)}
 	writable := twin
 	writable.WritableMaster = true
@@ -336,13 +336,13 @@ func TestOutrankedAndContested(t *testing.T) {
 }
 
 func TestDecideDrain(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(1, 0, 1), entryOf(3, 70, 3)}}
+	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1), entryOf(3, 70, 3)}}
 	slave := l
 	slave.Role = RoleSlave
 	for name, tc := range map[string]struct {
 		l        Lineage
 		writable bool
-		key      lineage.Key
+		key      epochs.Key
 		want     string
 	}{
 		"its slave":          {l, true, keyOf(3, 3), ""},
@@ -359,6 +359,6 @@ func TestDecideDrain(t *testing.T) {
 }
 
 // keyOf and entryOf keep the rows of tables short.
-func keyOf(number int64, id uint64) lineage.Key { return lineage.Key{Number: number, ID: id} }
+func keyOf(number int64, id uint64) epochs.Key { return epochs.Key{Number: number, ID: id} }
 
-func entryOf(number, start int64, id uint64) lineage.Entry { return keyOf(number, id).At(start) }
+func entryOf(number, start int64, id uint64) epochs.Entry { return keyOf(number, id).At(start) }

@@ -1,6 +1,6 @@
 package epoch
 
-import "github.com/tandemlog/tandem/services/internal/lineage"
+import "github.com/tandemlog/tandem/services/internal/epochs"
 
 // Reasons why a master does not drain.
 const (
@@ -13,7 +13,7 @@ type DrainRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	// Epoch is the last one of the caller's list.
-	Epoch lineage.Key
+	Epoch epochs.Key
 }
 
 // DecideDrain says whether a node drains for the caller: it has to be the writable master of the epoch that the caller follows. A

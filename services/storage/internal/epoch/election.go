@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // ReasonSourceChanged ends a candidacy: the node with the best log no longer has what it promised with.
@@ -190,7 +190,7 @@ func (e *Elector) quorum(s Self, voters []PeerState) bool {
 // Stand is the decision to be a candidate: end all links, save the epoch as Lineage.Candidate, with a new id where it
 // has none, call Elector.Stands, and ask the peers for promises. Votes and Place are for the log.
 type Stand struct {
-	Epoch        lineage.Key
+	Epoch        epochs.Key
 	Votes, Place int
 }
 
@@ -223,7 +223,7 @@ func (e *Elector) DecideStand(s Self) (Stand, bool) {
 	}
 	voters := slices.DeleteFunc(e.Current(s), func(h PeerState) bool { return !h.Ballot.Votes })
 	stand := Stand{Epoch: e.nextKey(s), Votes: len(voters) + 1, Place: place}
-	return stand, e.quorum(s, voters) || e.witnessElects(s, lineage.Key{}) || !e.rules.enabled(rulePrevote)
+	return stand, e.quorum(s, voters) || e.witnessElects(s, epochs.Key{}) || !e.rules.enabled(rulePrevote)
 }
 
 // awaitsRestoredPeer reports whether this node is empty, while a peer has a log that no epoch has begun yet. That peer
@@ -239,10 +239,10 @@ func (e *Elector) top(s Self) int64 {
 }
 
 // DecideTakeOver decides whether a slave becomes a candidate at the request of the master of epoch. It needs no votes.
-func (e *Elector) DecideTakeOver(s Self, epoch lineage.Key) (Stand, bool) {
+func (e *Elector) DecideTakeOver(s Self, epoch epochs.Key) (Stand, bool) {
 	peers := e.Current(s)
 	follows := s.Lineage.Epochs.Last().Key() == epoch && s.Lineage.Promised == epoch
-	return Stand{Epoch: lineage.Key{Number: e.top(s) + 1}},
+	return Stand{Epoch: epochs.Key{Number: e.top(s) + 1}},
 		follows && !e.standing && e.priority(s) > 0 && e.quorum(s, peers)
 }
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // view is slave 1 of the nodes 0, 1 and 2, whose members are agreed. A tick takes a second, the timeout eight.
@@ -21,7 +21,7 @@ const viewEnd = 10 * nearBest
 
 func agreedPeer(id int64) *PeerState {
 	return &PeerState{
-		NodeID: id, Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: viewEnd, Complete: true,
+		NodeID: id, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: viewEnd, Complete: true,
 		Ballot: Ballot{On: true, Members: []int64{0, 1, 2}, Agreed: true, Votes: true, Priority: 1},
 	}
 }
@@ -98,7 +98,7 @@ func TestANewMasterGetsTheTimeToFindItsSlaves(t *testing.T) {
 	v.master = agreedPeer(0)
 	v.master.Ballot.Priority = 0
 	v.slave.WritableMaster, v.slave.Ballot.CannotServe, v.slave.Ballot.Priority = true, ReasonTooFewSlaves, 0
-	v.slave.Epochs, v.slave.Promised = lineage.History{entryOf(1, 0, 1), entryOf(3, viewEnd, 3)}, keyOf(3, 3)
+	v.slave.Epochs, v.slave.Promised = epochs.History{entryOf(1, 0, 1), entryOf(3, viewEnd, 3)}, keyOf(3, 3)
 	v.Lineage.Epochs, v.Lineage.Promised = v.slave.Epochs, v.slave.Promised
 	for tick := range 10 {
 		v.pass(1)
@@ -111,9 +111,9 @@ func TestANewMasterGetsTheTimeToFindItsSlaves(t *testing.T) {
 func TestAnEmptyNodeLetsARestoredPeerBeTheFirstMaster(t *testing.T) {
 	for priority, wantStands := range []bool{true, false} {
 		v := newView()
-		v.master, v.End, v.Lineage.Epochs, v.Lineage.Promised = agreedPeer(0), 0, nil, lineage.Key{}
-		v.master.Epochs, v.master.Promised, v.master.Ballot.Priority = nil, lineage.Key{}, priority
-		v.slave.Epochs, v.slave.Promised, v.slave.End = nil, lineage.Key{}, 0
+		v.master, v.End, v.Lineage.Epochs, v.Lineage.Promised = agreedPeer(0), 0, nil, epochs.Key{}
+		v.master.Epochs, v.master.Promised, v.master.Ballot.Priority = nil, epochs.Key{}, priority
+		v.slave.Epochs, v.slave.Promised, v.slave.End = nil, epochs.Key{}, 0
 		v.pass(30)
 		if _, stands := v.e.DecideStand(v.Self); stands != wantStands {
 			t.Errorf("beside a restored peer with the priority %d, the node stands: %t", priority, stands)
@@ -174,7 +174,7 @@ func TestWhenASlaveIsACandidate(t *testing.T) {
 		"a lower priority":         {func(v *view) { v.End++; v.slave.Ballot.Priority = 2 }, second},
 		"priority, near the best":  {func(v *view) { v.End -= nearBest; v.e.Priority = 2 }, first},
 		"priority, far behind":     {func(v *view) { v.End -= nearBest + 1; v.e.Priority = 2 }, second},
-		"priority, an older epoch": {func(v *view) { v.slave.Epochs = lineage.History{entryOf(2, 0, 2)}; v.e.Priority = 2 }, second},
+		"priority, an older epoch": {func(v *view) { v.slave.Epochs = epochs.History{entryOf(2, 0, 2)}; v.e.Priority = 2 }, second},
 		"the best has priority 0":  {func(v *view) { v.End, v.slave.Ballot.Priority = 0, 0 }, first},
 		"priority 0":               {func(v *view) { v.e.Priority = 0 }, not},
 		"a full disk":              {func(v *view) { v.disk.Full = true }, not},
@@ -207,8 +207,8 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 	}{
 		"its own":           {func(a, _ *PeerState) { a.End-- }, None},
 		"the longest":       {func(a, b *PeerState) { a.End++; b.End += 2 }, 1},
-		"the newest epoch":  {func(a, b *PeerState) { a.Epochs, a.End = lineage.History{entryOf(2, 5, 2)}, 5; b.End++ }, 0},
-		"which it reached":  {func(a, _ *PeerState) { a.Epochs, a.End = lineage.History{entryOf(2, 5, 2)}, 4 }, None},
+		"the newest epoch":  {func(a, b *PeerState) { a.Epochs, a.End = epochs.History{entryOf(2, 5, 2)}, 5; b.End++ }, 0},
+		"which it reached":  {func(a, _ *PeerState) { a.Epochs, a.End = epochs.History{entryOf(2, 5, 2)}, 4 }, None},
 		"an incomplete one": {func(a, _ *PeerState) { a.End++; a.Complete = false }, 0},
 		"without a promise": {func(a, _ *PeerState) { a.End++; a.Accepted = false }, None},
 	} {
@@ -228,7 +228,7 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 }
 
 func TestACandidateTruncatesOnlyForThePromisedLog(t *testing.T) {
-	list := lineage.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}
+	list := epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}
 	a := FollowAnswer{Action: ActionTruncate, Offset: 40, Epochs: list, End: 50, FileSize: 1000}
 	for name, tc := range map[string]struct {
 		source *PeerState

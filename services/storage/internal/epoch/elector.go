@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Reasons why a master cannot serve. The reasons about the disk also keep a slave from being a candidate.
@@ -143,9 +143,9 @@ type Elector struct {
 	promisedTo int64
 	promised   time.Time // also when it stepped down: silence counts from then
 	wasMaster  bool
-	standing   bool        // it is an automatic candidate
-	losses     int         // of elections in a row
-	tried      lineage.Key // the epoch of its last candidacy
+	standing   bool       // it is an automatic candidate
+	losses     int        // of elections in a row
+	tried      epochs.Key // the epoch of its last candidacy
 	slowest    slowSave
 	notBefore  time.Time
 	jitter     time.Duration

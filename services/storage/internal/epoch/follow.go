@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Action says what a FollowAnswer asks for. The numbers match the numbers on the wire.
@@ -55,8 +55,8 @@ type FollowRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Address             string // gRPC, host:port
-	Epochs              lineage.History
-	Promised            lineage.Key
+	Epochs              epochs.History
+	Promised            epochs.Key
 	End, First          int64
 	FileSize            int64 // 0: it has no files
 	TailChecksum        uint32
@@ -72,14 +72,14 @@ type FollowRequest struct {
 }
 
 // HighestEpoch returns the newest epoch that the slave has in its log or has promised.
-func (r FollowRequest) HighestEpoch() lineage.Key { return higher(r.Epochs.Last().Key(), r.Promised) }
+func (r FollowRequest) HighestEpoch() epochs.Key { return higher(r.Epochs.Last().Key(), r.Promised) }
 
 // FollowAnswer is sent by the upstream. The first one decides what the slave does; later ones report progress or the end of the link.
 type FollowAnswer struct {
 	Action         Action
 	Offset         int64
 	Reason, Remedy string
-	Epochs         lineage.History
+	Epochs         epochs.History
 	FileSize       int64
 	FrameSize      int32
 	Token          [16]byte
@@ -188,7 +188,7 @@ func (w disabledRules) checkEpochs(u Upstream, r FollowRequest) (a FollowAnswer,
 
 // outvoted reports whether a node with the epochs theirs, which knows another epoch of the number of the last one of list, has only promised it,
 // while most nodes have promised this one: the other one's candidate can confirm nothing.
-func (w disabledRules) outvoted(elected bool, list, theirs lineage.History) bool {
+func (w disabledRules) outvoted(elected bool, list, theirs epochs.History) bool {
 	return elected && theirs.Last().Epoch < list.Last().Epoch && w.enabled(ruleElected)
 }
 
@@ -212,7 +212,7 @@ func (w disabledRules) place(u Upstream, r FollowRequest) FollowAnswer {
 }
 
 // merelyAhead reports whether a slave's log extends the log of its upstream, which has not reached a newer epoch.
-func (w disabledRules) merelyAhead(m meeting, up lineage.History, upEnd int64, own lineage.History, end int64) bool {
+func (w disabledRules) merelyAhead(m meeting, up epochs.History, upEnd int64, own epochs.History, end int64) bool {
 	return m.at < end && m.at == upEnd && !Less(w.rank(own, end), w.rank(up, upEnd))
 }
 
@@ -224,9 +224,9 @@ type meeting struct {
 
 // meet finds where a slave's log parts from its upstream's.
 func meet(
-	up lineage.History, upFirst, upEnd int64, own lineage.History, first, end int64, tail Tail, compared int64,
+	up epochs.History, upFirst, upEnd int64, own epochs.History, first, end int64, tail Tail, compared int64,
 ) meeting {
-	at, common := lineage.Divergence(up, upEnd, own, end)
+	at, common := epochs.Divergence(up, upEnd, own, end)
 	known := common > 0 && (at != end || tail != TailDiffers)
 	switch {
 	case compared == NothingEqual:

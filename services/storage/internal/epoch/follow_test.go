@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 const testSize = 100
 
 // testUpstream is a writable master with (1, 0, #1)(2, 500, #2), its log [200, 1000).
 func testUpstream() Upstream {
-	l := lineage.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
+	l := epochs.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
 	return Upstream{
 		NodeID: 1, Lineage: Lineage{Role: RoleSyncMaster, Epochs: l, Promised: l.Last().Key(), Writable: true}, Writable: true,
 		First: 200, End: 1000, FileSize: testSize, MaxFrame: 64, Path: []int64{1},
@@ -20,7 +20,7 @@ func testUpstream() Upstream {
 }
 
 func testRequest() FollowRequest {
-	l := lineage.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
+	l := epochs.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
 	return FollowRequest{NodeID: 2, Epochs: l, Promised: l.Last().Key(), First: 200, End: 800, FileSize: testSize, MaxFrame: 32, Downstream: []int64{2}}
 }
 
@@ -53,33 +53,33 @@ func TestDecideFollow(t *testing.T) {
 		}, ActionStream, 0, "", false},
 		{"before the first", func(_ *Upstream, r *FollowRequest) { r.First, r.End = 0, 150 }, ActionReset, 200, "", false},
 		{"parted before the first", func(u *Upstream, r *FollowRequest) {
-			u.First, u.Lineage.Epochs = 600, lineage.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
+			u.First, u.Lineage.Epochs = 600, epochs.History{entryOf(1, 0, 1), entryOf(2, 500, 2)}
 			r.Epochs, r.Promised, r.End = r.Epochs[:1], keyOf(1, 1), 900
 		}, ActionReset, 600, "", false},
 		{"parted before the slave's first", func(_ *Upstream, r *FollowRequest) {
 			r.Epochs, r.Promised, r.First = r.Epochs[:1], keyOf(1, 1), 600
 		}, ActionReset, 200, "", false},
 		{"nothing common", func(_ *Upstream, r *FollowRequest) {
-			r.Epochs, r.Promised = lineage.History{entryOf(1, 0, 9)}, keyOf(1, 9)
+			r.Epochs, r.Promised = epochs.History{entryOf(1, 0, 9)}, keyOf(1, 9)
 		}, ActionRefuse, 0, ReasonUnrelated, false},
 		{"tail differs", func(u *Upstream, _ *FollowRequest) { u.Tail = TailDiffers }, ActionCompare, 800, "", false},
 		{"tail differs, compared", func(u *Upstream, r *FollowRequest) { u.Tail, r.ComparedTo = TailDiffers, 650 }, ActionTruncate, 650, "", false},
 		{"tail differs, nothing equal", func(u *Upstream, r *FollowRequest) { u.Tail, r.ComparedTo = TailDiffers, NothingEqual }, ActionReset, 200, "", false},
 		{"tail equal", func(u *Upstream, _ *FollowRequest) { u.Tail = TailEqual }, ActionStream, 800, "", false},
 		{"RocketMQ's history", func(u *Upstream, r *FollowRequest) {
-			u.Lineage.Epochs = lineage.History{entryOf(1, 700, 1)}
-			r.Epochs, r.Promised = nil, lineage.Key{}
+			u.Lineage.Epochs = epochs.History{entryOf(1, 700, 1)}
+			r.Epochs, r.Promised = nil, epochs.Key{}
 		}, ActionCompare, 700, "", false},
 		{"RocketMQ's, compared", func(u *Upstream, r *FollowRequest) {
-			u.Lineage.Epochs = lineage.History{entryOf(1, 900, 1)}
-			r.Epochs, r.Promised, r.ComparedTo = nil, lineage.Key{}, 800
+			u.Lineage.Epochs = epochs.History{entryOf(1, 900, 1)}
+			r.Epochs, r.Promised, r.ComparedTo = nil, epochs.Key{}, 800
 		}, ActionStream, 800, "", false},
 		{"RocketMQ's, parted", func(u *Upstream, r *FollowRequest) {
-			u.Lineage.Epochs = lineage.History{entryOf(1, 700, 1)}
-			r.Epochs, r.Promised, r.ComparedTo = nil, lineage.Key{}, 700
+			u.Lineage.Epochs = epochs.History{entryOf(1, 700, 1)}
+			r.Epochs, r.Promised, r.ComparedTo = nil, epochs.Key{}, 700
 		}, ActionTruncate, 700, "", false},
 		{"RocketMQ's, no bytes in both", func(u *Upstream, r *FollowRequest) {
-			u.Lineage.Epochs = lineage.History{entryOf(1, 700, 1)}
+			u.Lineage.Epochs = epochs.History{entryOf(1, 700, 1)}
 			*r = FollowRequest{NodeID: 2, End: 150, FileSize: testSize}
 		}, ActionReset, 200, "", false},
 		{"other file size", func(_ *Upstream, r *FollowRequest) { r.FileSize = 1 }, ActionRefuse, 0, ReasonFileSize, false},
@@ -87,7 +87,7 @@ func TestDecideFollow(t *testing.T) {
 		{"own id", func(_ *Upstream, r *FollowRequest) { r.NodeID = 1 }, ActionRefuse, 0, ReasonSameNode, false},
 		{"cycle below", func(_ *Upstream, r *FollowRequest) { r.Downstream = []int64{1, 2} }, ActionRefuse, 0, ReasonCycle, false},
 		{"cycle above", func(u *Upstream, _ *FollowRequest) { u.Path = []int64{1, 2, 5} }, ActionRefuse, 0, ReasonCycle, false},
-		{"bad list", func(_ *Upstream, r *FollowRequest) { r.Epochs = lineage.History{entryOf(2, 0, 1), entryOf(1, 0, 1)} }, ActionRefuse, 0, ReasonBadRequest, false},
+		{"bad list", func(_ *Upstream, r *FollowRequest) { r.Epochs = epochs.History{entryOf(2, 0, 1), entryOf(1, 0, 1)} }, ActionRefuse, 0, ReasonBadRequest, false},
 		{"not writable", func(u *Upstream, _ *FollowRequest) { u.Writable = false }, ActionRefuse, 0, ReasonNotWritable, false},
 		{"the slave knows of a newer one", func(_ *Upstream, r *FollowRequest) { r.Promised = keyOf(3, 3) }, ActionRefuse, 0, ReasonStaleEpoch, true},
 		{"the slave knows of its candidacy", func(u *Upstream, r *FollowRequest) {
@@ -155,7 +155,7 @@ func TestDecideAnswer(t *testing.T) {
 		{"a reset for nothing", func(_ *Own, a *FollowAnswer) { a.Action, a.Offset = ActionReset, 200 }, ReasonBadAnswer},
 		{"from elsewhere", func(_ *Own, a *FollowAnswer) { a.Offset = 799 }, ReasonBadAnswer},
 		{"no decision", func(_ *Own, a *FollowAnswer) { a.Action = ActionProgress }, ReasonBadAnswer},
-		{"bad list", func(_ *Own, a *FollowAnswer) { a.Epochs = lineage.History{entryOf(0, 0, 1)} }, ReasonBadAnswer},
+		{"bad list", func(_ *Own, a *FollowAnswer) { a.Epochs = epochs.History{entryOf(0, 0, 1)} }, ReasonBadAnswer},
 		{"no file size", func(_ *Own, a *FollowAnswer) { a.FileSize = 0 }, ReasonFileSize},
 		{"below the promise", func(o *Own, _ *FollowAnswer) { o.Lineage.Promised = keyOf(9, 9) }, ReasonStaleEpoch},
 		{"equal to the promise, other id", func(o *Own, _ *FollowAnswer) {

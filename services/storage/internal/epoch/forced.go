@@ -3,14 +3,14 @@ package epoch
 import (
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Forced is what a master remembers of its forced promotion. The operator has given up the nodes that were silent then,
 // and all that they had promised to each other. The zero value says that no node is given up.
 type Forced struct {
 	// Epoch is the epoch that the promotion began. The record has no meaning in any other epoch.
-	Epoch lineage.Key
+	Epoch epochs.Key
 	// Survivors are the ids of the master and of each node that has promised or followed that epoch.
 	Survivors []int64
 }

@@ -3,7 +3,7 @@ package epoch
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestWhoMayReplaceANodeThatWasGivenUp(t *testing.T) {
@@ -14,20 +14,20 @@ func TestWhoMayReplaceANodeThatWasGivenUp(t *testing.T) {
 	candidate := PeerState{NodeID: 1, Promised: forced, Ballot: Ballot{Candidate: 3}}
 	for name, tc := range map[string]struct {
 		peers []PeerState
-		want  lineage.Key // The zero value means that node 4 waits.
+		want  epochs.Key // The zero value means that node 4 waits.
 	}{
 		"the only survivor responds":     {[]PeerState{master(0)}, forced},
 		"both survivors respond":         {[]PeerState{master(0, 1), {NodeID: 1, Promised: forced}}, forced},
 		"another replacement responds":   {[]PeerState{master(0), {NodeID: 3, Empty: true}}, forced},
 		"a survivor knows a later epoch": {[]PeerState{master(0, 1), {NodeID: 1, Promised: later}}, later},
-		"the master was not forced":      {[]PeerState{master()}, lineage.Key{}},
-		"the node has joined before":     {[]PeerState{master(0, 4)}, lineage.Key{}},
-		"a survivor is silent":           {[]PeerState{master(0, 1)}, lineage.Key{}},
-		"a survivor is empty":            {[]PeerState{master(0, 1), {NodeID: 1, Empty: true}}, lineage.Key{}},
-		"a survivor is a candidate":      {[]PeerState{master(0, 1), candidate}, lineage.Key{}},
+		"the master was not forced":      {[]PeerState{master()}, epochs.Key{}},
+		"the node has joined before":     {[]PeerState{master(0, 4)}, epochs.Key{}},
+		"a survivor is silent":           {[]PeerState{master(0, 1)}, epochs.Key{}},
+		"a survivor is empty":            {[]PeerState{master(0, 1), {NodeID: 1, Empty: true}}, epochs.Key{}},
+		"a survivor is a candidate":      {[]PeerState{master(0, 1), candidate}, epochs.Key{}},
 	} {
 		d := DecideReplacement(Lineage{Role: RoleSlave, Empty: true}, 4, tc.peers)
-		if d.Follow != (tc.want != lineage.Key{}) || d.Next.Promised != tc.want {
+		if d.Follow != (tc.want != epochs.Key{}) || d.Next.Promised != tc.want {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}

@@ -3,31 +3,31 @@ package epoch
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // The nodes 1, 2 and 4 have elected a master in epoch 2, unknown to the old master 0 and its slave 3. Then 1 and 2 lose
 // their folders. If they followed node 0, it would confirm puts again beside the only copy of epoch 2.
 func TestEmptiedNodesDoNotVouchForEachOther(t *testing.T) {
-	stale := PeerState{Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Complete: true}
-	current := PeerState{Epochs: lineage.History{entryOf(1, 0, 1), entryOf(2, 50, 2)}, Promised: keyOf(2, 2), Complete: true}
+	stale := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Complete: true}
+	current := PeerState{Epochs: epochs.History{entryOf(1, 0, 1), entryOf(2, 50, 2)}, Promised: keyOf(2, 2), Complete: true}
 	emptied, restored := PeerState{Empty: true}, PeerState{Empty: true, Epochs: stale.Epochs}
 	informed := PeerState{Empty: true, Promised: current.Promised}
 	for name, tc := range map[string]struct {
 		peers []PeerState
-		want  lineage.Key // zero: it waits for one more peer
+		want  epochs.Key // zero: it waits for one more peer
 	}{
-		"the current node is away":              {[]PeerState{stale, emptied, stale}, lineage.Key{}},
-		"a peer has an older copy of its file":  {[]PeerState{stale, restored, stale}, lineage.Key{}},
-		"a stale node is away":                  {[]PeerState{stale, emptied, current}, lineage.Key{}},
+		"the current node is away":              {[]PeerState{stale, emptied, stale}, epochs.Key{}},
+		"a peer has an older copy of its file":  {[]PeerState{stale, restored, stale}, epochs.Key{}},
+		"a stale node is away":                  {[]PeerState{stale, emptied, current}, epochs.Key{}},
 		"the other empty node is away":          {[]PeerState{stale, stale, current}, current.Promised},
 		"the other empty node has learned it":   {[]PeerState{stale, informed, stale}, current.Promised},
 		"all respond":                           {[]PeerState{stale, emptied, stale, current}, current.Promised},
 		"all respond, and all but one are new":  {[]PeerState{emptied, emptied, emptied, current}, current.Promised},
-		"all but one respond, and most are new": {[]PeerState{emptied, emptied, current}, lineage.Key{}},
+		"all but one respond, and most are new": {[]PeerState{emptied, emptied, current}, epochs.Key{}},
 	} {
 		d := DecideEmptyFollow(Lineage{Role: RoleSlave, Empty: true}, tc.peers, 5, 2)
-		waits := tc.want == lineage.Key{}
+		waits := tc.want == epochs.Key{}
 		if d.Follow == waits || d.Next.Promised != tc.want || waits && d.Missing != 1 {
 			t.Errorf("%s: %+v", name, d)
 		}

@@ -3,7 +3,7 @@ package epoch
 import (
 	"fmt"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Reasons why a node does not accept writes. They appear in Status and in the errors of puts.
@@ -35,7 +35,7 @@ type LeadState struct {
 	// Floor is the number that a new epoch must exceed to be of the right generation, and for a standby to follow it.
 	Floor int64
 	// Asked is the epoch that Peers have been asked to promise; the zero value before that.
-	Asked lineage.Key
+	Asked epochs.Key
 	Peers []PeerState
 	// Diverged: a copy was tried, and the best-ranked log does not extend this one.
 	Diverged bool
@@ -76,9 +76,9 @@ const (
 type LeadDecision struct {
 	Action         LeadAction
 	From           int
-	Epoch          lineage.Key // of LeadAsk, LeadNow and LeadContinue; of LeadStepDown a peer's newer epoch
-	Required       Required    // of LeadNow, for the lineage
-	Elected        bool        // of LeadNow: most nodes have promised Epoch
+	Epoch          epochs.Key // of LeadAsk, LeadNow and LeadContinue; of LeadStepDown a peer's newer epoch
+	Required       Required   // of LeadNow, for the lineage
+	Elected        bool       // of LeadNow: most nodes have promised Epoch
 	Reason, Remedy string
 	// Of LeadNow. Complete: the log surely has every confirmed message. Alone: the witness has elected the node.
 	Complete, Alone bool
@@ -237,7 +237,7 @@ func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 			Remedy: fmt.Sprintf("promote node %d, whose log has reached epoch %d and offset %d, or force it", h.NodeID, best.Epoch, best.End),
 		}, true
 	}
-	at, _ := lineage.Divergence(h.Epochs, h.End, s.Lineage.Epochs, s.End)
+	at, _ := epochs.Divergence(h.Epochs, h.End, s.Lineage.Epochs, s.End)
 	if !s.Diverged && (at == s.End || s.End <= s.First) {
 		return LeadDecision{Action: LeadCopy, From: from}, true
 	}
@@ -335,7 +335,7 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 
 // nextEpoch returns a number above all that the peers know of and that the node has tried. The id of a candidacy stays, so that the
 // node recognises the promises made to it; 0 means that it needs one.
-func (w disabledRules) nextEpoch(s LeadState) lineage.Key {
+func (w disabledRules) nextEpoch(s LeadState) epochs.Key {
 	c := s.Lineage.Candidate
 	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch, s.Floor)
 	for _, h := range s.Peers {
@@ -343,5 +343,5 @@ func (w disabledRules) nextEpoch(s LeadState) lineage.Key {
 			top = max(top, h.HighestEpoch().Number)
 		}
 	}
-	return lineage.Key{Number: top + 1, ID: c.ID}
+	return epochs.Key{Number: top + 1, ID: c.ID}
 }

@@ -3,12 +3,12 @@ package epoch
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // startingMaster is node 0 of three, which was master of epoch 1.
 func startingMaster(peers ...PeerState) LeadState {
-	l := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: Required{1, 1, 0}}
+	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: Required{1, 1, 0}}
 	return LeadState{Lineage: l, End: 100, Sync: true, N: 3, Required: 1, Peers: peers}
 }
 
@@ -24,7 +24,7 @@ func TestAPromotionByMostNodesIsElected(t *testing.T) {
 
 func TestWithFailoverADivergedMasterStepsDown(t *testing.T) {
 	for failover, want := range map[bool]LeadAction{false: LeadWait, true: LeadStepDown} {
-		s := startingMaster(PeerState{Epochs: lineage.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}, End: 50, Complete: true})
+		s := startingMaster(PeerState{Epochs: epochs.History{entryOf(1, 0, 1), entryOf(2, 40, 2)}, End: 50, Complete: true})
 		s.Promote, s.Failover = true, failover
 		if d := DecideLead(s); d.Action != want {
 			t.Errorf("failover %t: %+v", failover, d)
@@ -52,7 +52,7 @@ func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
 }
 
 func TestAnElectionOvertakesAPromotion(t *testing.T) {
-	list := lineage.History{entryOf(1, 0, 1), entryOf(3, 50, 3)}
+	list := epochs.History{entryOf(1, 0, 1), entryOf(3, 50, 3)}
 	for _, tc := range []struct {
 		candidate, masterEnd int64
 		want                 LeadAction
@@ -66,7 +66,7 @@ func TestAnElectionOvertakesAPromotion(t *testing.T) {
 }
 
 func TestResumes(t *testing.T) {
-	same := PeerState{Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, Complete: true}
+	same := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, Complete: true}
 	peer := func(h PeerState) func(*LeadState) { return func(s *LeadState) { s.Peers = []PeerState{same, h} } }
 	for name, tc := range map[string]struct {
 		change func(*LeadState)
@@ -77,7 +77,7 @@ func TestResumes(t *testing.T) {
 		"an empty peer":          {peer(PeerState{Empty: true}), LeadContinue},
 		"a promise to a loser":   {peer(PeerState{Promised: keyOf(1, 9)}), LeadContinue},
 		"a newer promise":        {peer(PeerState{Promised: keyOf(2, 2)}), LeadStepDown},
-		"a master of its number": {peer(PeerState{Epochs: lineage.History{entryOf(1, 0, 9)}, WritableMaster: true}), LeadWait},
+		"a master of its number": {peer(PeerState{Epochs: epochs.History{entryOf(1, 0, 9)}, WritableMaster: true}), LeadWait},
 		"a crash":                {func(s *LeadState) { s.Clean = false }, LeadAsk},
 		"a lower ha.required":    {func(s *LeadState) { s.Lineage.Required = Required{2, 2, 0} }, LeadWait},
 		"failover is new":        {func(s *LeadState) { s.Failover = true }, LeadWait},
@@ -95,7 +95,7 @@ func TestResumes(t *testing.T) {
 }
 
 func TestAMasterThatNeverResumesNeedsOnlyTheSlavesThatConfirm(t *testing.T) {
-	unclean := PeerState{Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, Accepted: true}
+	unclean := PeerState{Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: 100, Accepted: true}
 	for name, tc := range map[string]struct {
 		change func(*LeadState)
 		leads  bool

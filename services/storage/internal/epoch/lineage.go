@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/identity"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Role of a storage. Sync and async masters differ in what a put waits for and in what a new epoch needs.
@@ -37,12 +37,12 @@ func (r Role) Master() bool { return r == RoleAsyncMaster || r == RoleSyncMaster
 // shared: the list of a Lineage in use is never changed.
 type Lineage struct {
 	Role   Role
-	Epochs lineage.History
+	Epochs epochs.History
 	// Promised is the newest epoch that the node has promised to a candidate, followed, or been master of. The node follows
 	// no lower epoch, and none of the same number with another id.
-	Promised lineage.Key
+	Promised epochs.Key
 	// Candidate is the epoch that the node has asked others to promise and has not begun yet.
-	Candidate lineage.Key
+	Candidate epochs.Key
 	// Empty and Unclean say why the node may lack something that it once confirmed. Empty: it has no history yet or has lost its
 	// lineage. Unclean: its machine went down under an async flush, or it has emptied its log.
 	// Both end when it has caught up with a master that accepts writes.
@@ -69,7 +69,7 @@ type Lineage struct {
 }
 
 // HighestEpoch returns the newest epoch that the node has in its log or has promised.
-func (l Lineage) HighestEpoch() lineage.Key { return higher(l.Epochs.Last().Key(), l.Promised) }
+func (l Lineage) HighestEpoch() epochs.Key { return higher(l.Epochs.Last().Key(), l.Promised) }
 
 // Complete reports whether the node still has everything that it ever confirmed.
 func (l Lineage) Complete() bool { return disabledRules(0).complete(l) }
@@ -143,7 +143,7 @@ func Booted(l Lineage, b Boot) Lineage {
 	}
 	if b.Restored {
 		l.Empty, l.Writable = true, false
-		l.Promised, l.Candidate, l.Required = lineage.Key{}, lineage.Key{}, Required{}
+		l.Promised, l.Candidate, l.Required = epochs.Key{}, epochs.Key{}, Required{}
 	}
 	if b.Witness && l.Required.Witness != 0 && len(l.Group.Members) == 2 {
 		l.Group.Peers = b.Peers // the witness's record names nodes by id, so a new address is no more than a new disk
@@ -189,7 +189,7 @@ func (w disabledRules) opened(l Lineage, end int64, d LeadDecision, r Role) Line
 	l.Required, l.Elected = d.Required, d.Elected
 	l.Role, l.Writable = r, true
 	l.Epochs = w.appendEpoch(l.Epochs, end, p)
-	l.Promised, l.Candidate = p, lineage.Key{}
+	l.Promised, l.Candidate = p, epochs.Key{}
 	l.Empty, l.Unclean = false, false
 	l.Held = end
 	return l
@@ -198,7 +198,7 @@ func (w disabledRules) opened(l Lineage, end int64, d LeadDecision, r Role) Line
 // SteppedDown returns the lineage of a node that is a slave from now on. It ends a candidacy: no other node could have
 // begun that epoch.
 func SteppedDown(l Lineage) Lineage {
-	l.Role, l.Writable, l.Candidate = RoleSlave, false, lineage.Key{}
+	l.Role, l.Writable, l.Candidate = RoleSlave, false, epochs.Key{}
 	return l
 }
 

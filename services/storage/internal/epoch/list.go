@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // ErrBadList is an epoch list that no storage can have written.
@@ -14,7 +14,7 @@ var ErrBadList = errdefs.New(errdefs.InvalidArgument, "BAD_EPOCH_LIST", "the epo
 const maxEntries = 1 << 16
 
 // higher returns the one with the higher number, a where they are equal.
-func higher(a, b lineage.Key) lineage.Key {
+func higher(a, b epochs.Key) epochs.Key {
 	if b.Number > a.Number {
 		return b
 	}
@@ -22,11 +22,11 @@ func higher(a, b lineage.Key) lineage.Key {
 }
 
 // CheckList returns ErrBadList when numbers do not grow or are beyond all bounds, starts fall or an id is missing.
-func CheckList(l lineage.History) error {
+func CheckList(l epochs.History) error {
 	if len(l) > maxEntries {
 		return ErrBadList.WithMsg("the epoch list has %d entries, at most %d are legal", len(l), maxEntries)
 	}
-	prev := lineage.Entry{}
+	prev := epochs.Entry{}
 	for i, e := range l {
 		if !e.MayFollow(prev) || e.Epoch > maxEpoch {
 			return ErrBadList.With("entry", i).With("epoch", e.Epoch).With("start", e.Start)
@@ -40,7 +40,7 @@ func CheckList(l lineage.History) error {
 type Rank struct{ Epoch, End int64 }
 
 // rank returns the rank of a log.
-func (w disabledRules) rank(l lineage.History, end int64) Rank {
+func (w disabledRules) rank(l epochs.History, end int64) Rank {
 	r := Rank{End: end}
 	for _, e := range l {
 		if e.Start <= end || !w.enabled(ruleReached) {
@@ -61,7 +61,7 @@ func Less(a, b Rank) bool {
 // appendEpoch returns the list of a log that a new epoch begins on at end: entries that start at or past it have no bytes
 // and would make older epochs seem to end there, so they go. The first one stays if it starts at end, as it
 // identifies the log.
-func (w disabledRules) appendEpoch(l lineage.History, end int64, p lineage.Key) lineage.History {
+func (w disabledRules) appendEpoch(l epochs.History, end int64, p epochs.Key) epochs.History {
 	n := len(l)
 	for n > 1 && l[n-1].Start >= end || n == 1 && l[0].Start > end {
 		n--

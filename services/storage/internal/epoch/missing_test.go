@@ -3,7 +3,7 @@ package epoch
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Node 0 of a pair without ha.failover returns with an empty log, which was durable up to 100.
@@ -17,16 +17,16 @@ func TestAMasterWaitsForTheLogThatOnlyItHad(t *testing.T) {
 		"and has lost its log too": {func(s *LeadState) { s.Peers[0] = PeerState{NodeID: 1, Empty: true} }, LeadWait},
 		"it is forced":             {func(s *LeadState) { s.Peers[0].End, s.Promote, s.Force = 99, true, true }, LeadAsk},
 		"its last epoch is empty": {
-			func(s *LeadState) { s.Lineage.Epochs = lineage.History{entryOf(1, 0, 1), entryOf(2, 100, 2)} }, LeadCopy,
+			func(s *LeadState) { s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 100, 2)} }, LeadCopy,
 		},
 		"its slave has another tail": {
-			func(s *LeadState) { s.Lineage.Epochs = lineage.History{entryOf(1, 0, 1), entryOf(2, 50, 2)} }, LeadWait,
+			func(s *LeadState) { s.Lineage.Epochs = epochs.History{entryOf(1, 0, 1), entryOf(2, 50, 2)} }, LeadWait,
 		},
 		"async, its slave has all":   {func(s *LeadState) { s.Sync, s.Clean = false, true }, LeadCopy},
 		"async, its slave is behind": {func(s *LeadState) { s.Sync, s.Clean, s.Peers[0].End = false, true, 99 }, LeadWait},
 		"async, killed":              {func(s *LeadState) { s.Sync = false }, LeadWait},
 	} {
-		s := startingMaster(PeerState{NodeID: 1, Epochs: lineage.History{entryOf(1, 0, 1)}, End: 100, Complete: true})
+		s := startingMaster(PeerState{NodeID: 1, Epochs: epochs.History{entryOf(1, 0, 1)}, End: 100, Complete: true})
 		s.N, s.End, s.Waited, s.Lineage.Held, s.Lineage.Unclean = 2, 0, true, 100, true
 		tc.change(&s)
 		if d := DecideLead(s); d.Action != tc.want || (d.Action == LeadWait) != (d.Reason == ReasonLogLost) {
@@ -37,7 +37,7 @@ func TestAMasterWaitsForTheLogThatOnlyItHad(t *testing.T) {
 
 func TestOnlyAnUnfinishedRecordIsNotMissed(t *testing.T) {
 	for held, missed := range map[int64]bool{100: false, 149: false, 150: true} {
-		l := Booted(Lineage{Epochs: lineage.History{entryOf(1, 0, 1)}, Held: held}, Boot{Clean: true, End: 100, Unfinished: 150})
+		l := Booted(Lineage{Epochs: epochs.History{entryOf(1, 0, 1)}, Held: held}, Boot{Clean: true, End: 100, Unfinished: 150})
 		if l.state(100).short() != missed || l.Complete() != (held == 100) {
 			t.Errorf("a log that was durable up to %d: %+v", held, l)
 		}

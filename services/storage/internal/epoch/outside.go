@@ -3,7 +3,7 @@ package epoch
 import (
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Reasons about a master outside of a group's ha.peers. The group's nodes never call it, so they neither follow it nor
@@ -20,7 +20,7 @@ type Claim struct {
 	// Address is the caller's; "": it claims nothing.
 	Address string
 	// Epoch is the one that the caller would lose by giving way; zero for a node that is about to be promoted.
-	Epoch lineage.Key
+	Epoch epochs.Key
 	// Confirms: the caller confirms puts in Epoch.
 	Confirms bool
 }
@@ -31,7 +31,7 @@ type Claim struct {
 // have begun since.
 func MasterClaim(l Lineage, end, promotion int64, address string, confirms bool) Claim {
 	l.Epochs = l.Epochs.Below(end)
-	i := slices.IndexFunc(l.Epochs, func(e lineage.Entry) bool { return e.Epoch >= promotion })
+	i := slices.IndexFunc(l.Epochs, func(e epochs.Entry) bool { return e.Epoch >= promotion })
 	if i >= 0 && promotion > 0 {
 		l.Epochs = l.Epochs[:i+1]
 	}

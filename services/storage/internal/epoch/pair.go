@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Reasons why a pair with a witness would not survive the loss of a node.
@@ -76,7 +76,7 @@ func (e *Elector) usesWitness(s Self) bool {
 }
 
 // witnessElects reports whether the witness has elected this node for the epoch asked, or would now for the zero key.
-func (e *Elector) witnessElects(s Self, asked lineage.Key) bool {
+func (e *Elector) witnessElects(s Self, asked epochs.Key) bool {
 	r := e.record(s)
 	switch {
 	case !e.usesWitness(s), !e.rules.complete(s.Lineage):
@@ -101,10 +101,10 @@ func (e *Elector) Witnessed(s Self, state LeadState) LeadState {
 
 // ElectRequest returns what a candidate for an epoch asks the witness when its peer has not promised; false: the
 // witness would not elect it, or it could not serve alone.
-func (e *Elector) ElectRequest(s Self, candidate lineage.Key) (WitnessRequest, bool) {
+func (e *Elector) ElectRequest(s Self, candidate epochs.Key) (WitnessRequest, bool) {
 	r := e.look(s)
 	r.Action, r.Record.Epoch, r.Record.Shared = WitnessElect, candidate, e.sharedBefore(s)
-	return r, e.witnessElects(s, lineage.Key{}) && e.couldServeAlone(s)
+	return r, e.witnessElects(s, epochs.Key{}) && e.couldServeAlone(s)
 }
 
 // look returns a request that changes nothing. A master that gets no answers could not go on alone, and does not

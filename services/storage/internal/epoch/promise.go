@@ -3,7 +3,7 @@ package epoch
 import (
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // PromiseRequest asks a peer to promise Epoch: to follow no older one from then on. With number 0 it only asks for the
@@ -11,7 +11,7 @@ import (
 type PromiseRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	Epoch               lineage.Key
+	Epoch               epochs.Key
 	// Required is the caller's ha.required; 0: it is to be no sync master, or of release 1.
 	Required int
 	// Process is the random number of the caller's process; 0: it is of release 5. Address is the gRPC address that it
@@ -23,7 +23,7 @@ type PromiseRequest struct {
 	// SaveNote has the peer save the note of the tables, which travels with the call, before it answers.
 	SaveNote bool
 	// First is the first epoch of the caller's log; zero: it has none, or is of release 3.
-	First lineage.Entry
+	First epochs.Entry
 	// Claim is zero unless the caller is a master, or about to be promoted.
 	Claim Claim
 	// Site is zero unless the caller knows of a standby.
@@ -48,8 +48,8 @@ type PromiseRequest struct {
 // PeerState is what a peer reports about itself.
 type PeerState struct {
 	NodeID   int64
-	Epochs   lineage.History
-	Promised lineage.Key
+	Epochs   epochs.History
+	Promised epochs.Key
 	// End and First of its log, bytes.
 	End, First int64
 	Complete   bool
@@ -82,7 +82,7 @@ type PeerState struct {
 }
 
 // HighestEpoch returns the newest epoch that the peer has in its log or has promised.
-func (h PeerState) HighestEpoch() lineage.Key { return higher(h.Epochs.Last().Key(), h.Promised) }
+func (h PeerState) HighestEpoch() epochs.Key { return higher(h.Epochs.Last().Key(), h.Promised) }
 
 // Check returns ErrBadList when the epochs contradict themselves or are beyond all bounds.
 func (h PeerState) Check() error {
@@ -139,7 +139,7 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 		d.Next = SteppedDown(d.Next)
 	}
 	if w.enabled(rulePromise) {
-		d.Next.Promised, d.Next.Candidate = p, lineage.Key{}
+		d.Next.Promised, d.Next.Candidate = p, epochs.Key{}
 		d.Next.Required = l.Required.lowered(r.Required)
 		d.DropLinks = true
 	}

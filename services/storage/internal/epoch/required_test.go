@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // TestLeadingWithAnotherRequired: N is 5, the group goes by 2, and each peer that answers is complete.
 func TestLeadingWithAnotherRequired(t *testing.T) {
-	list := lineage.History{entryOf(1, 0, 1)}
+	list := epochs.History{entryOf(1, 0, 1)}
 	for _, tc := range []struct {
 		name     string
 		required int // of the node
@@ -103,7 +103,7 @@ func TestWatched(t *testing.T) {
 		{"lowered: it holds", 1, Required{1, 2, 0}, Required{1, 2, 0}, Required{1, 2, 0}, false, Required{1, 1, 0}},
 		{"one is of release 1", 2, Required{1, 2, 0}, Required{1, 2, 0}, Required{}, true, Required{1, 2, 0}},
 	} {
-		l := Lineage{Role: RoleSyncMaster, Epochs: lineage.History{entryOf(3, 0, 3)}, Promised: last, Required: tc.own}
+		l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: last, Required: tc.own}
 		peers := []PeerState{
 			{NodeID: 1, Epochs: l.Epochs, Promised: last, InForce: tc.a}, {NodeID: 2, Epochs: l.Epochs, Promised: last, InForce: tc.b},
 		}
@@ -138,7 +138,7 @@ func TestWhatASlaveLearns(t *testing.T) {
 			t.Errorf("%+v: %v", tc, got)
 		}
 	}
-	l := Lineage{Role: RoleSlave, Epochs: lineage.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: Required{3, 3, 0}}
+	l := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: Required{3, 3, 0}}
 	for required, want := range map[int]Required{0: {3, 3, 0}, 2: {2, 3, 0}, 4: {3, 3, 0}} {
 		if d := DecidePromise(l, PromiseRequest{Epoch: keyOf(2, 2), Required: required}, nil); d.Next.Required != want {
 			t.Errorf("promised a master that requires %d: %v", required, d.Next.Required)
@@ -148,7 +148,7 @@ func TestWhatASlaveLearns(t *testing.T) {
 
 // TestRequiredOfAnOlderLineage is what the config says, from the first start on.
 func TestRequiredOfAnOlderLineage(t *testing.T) {
-	old := Lineage{Role: RoleSlave, Epochs: lineage.History{entryOf(1, 0, 1)}}
+	old := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(1, 0, 1)}}
 	l := Booted(old, Boot{Clean: true, Required: 1})
 	if l = Booted(l, Boot{Clean: true, Required: 2}); l.Required != (Required{1, 1, 0}) {
 		t.Errorf("after a change: %v", l.Required)

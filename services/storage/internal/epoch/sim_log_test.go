@@ -3,7 +3,7 @@ package epoch
 import (
 	"fmt"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // truncateTo is the log's Truncate or Reset after Rollback, in favour of what node u serves; false: what goes does not fit.
@@ -42,7 +42,7 @@ func (s *simState) truncateTo(i, u int, p Plan) bool {
 }
 
 // epochAt returns the epoch that wrote the byte at off, by a list.
-func epochAt(l lineage.History, off int64) (id uint64) {
+func epochAt(l epochs.History, off int64) (id uint64) {
 	for _, e := range l {
 		if e.Start <= off {
 			id = e.ID
@@ -74,7 +74,7 @@ func (x *simRecord) promised() bool {
 }
 
 // giveUp notes what node m gives up when it begins an epoch by force.
-func (s *simState) giveUp(m int, epoch lineage.Key) {
+func (s *simState) giveUp(m int, epoch epochs.Key) {
 	if epoch.Number >= s.forced {
 		s.forced, s.forcedID = epoch.Number, epoch.ID
 	}
@@ -124,7 +124,7 @@ func (s *simState) epochBegins(m int) {
 }
 
 // rivalled reports whether another epoch has begun that is not below p.
-func (s *simState) rivalled(p lineage.Key) bool {
+func (s *simState) rivalled(p epochs.Key) bool {
 	for _, o := range s.begun {
 		if o.Number >= p.Number && o.ID != p.ID {
 			return true

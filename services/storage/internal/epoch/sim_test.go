@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/acks"
 )
 
@@ -100,7 +100,7 @@ type simRecord struct {
 	expired, outvoted bool
 	// givenUp: by a forced promotion, or by an operator who keeps another log. log is the first epoch of its log.
 	givenUp bool
-	log     lineage.Entry
+	log     epochs.Entry
 }
 
 type simState struct {
@@ -111,9 +111,9 @@ type simState struct {
 	recs        int8
 	ids         uint64
 	rec         [simRecords]simRecord
-	begun       []lineage.Key // all epochs
-	stop        int           // records after which a copy is interrupted, -1: never
-	forced      int64         // the highest epoch that was begun by force
+	begun       []epochs.Key // all epochs
+	stop        int          // records after which a copy is interrupted, -1: never
+	forced      int64        // the highest epoch that was begun by force
 	forcedID    uint64
 	newLog      bool // an epoch has begun on a node that had none
 	truncations uint64
@@ -126,8 +126,8 @@ func newSim(w disabledRules, c simConfig) *simState {
 	if c.nodes == 0 {
 		c.nodes = 3
 	}
-	s := &simState{w: w, c: c, n: make([]simNode, c.nodes), ids: 1, begun: []lineage.Key{keyOf(1, 1)}, stop: -1}
-	list := lineage.History{entryOf(1, 0, 1)}
+	s := &simState{w: w, c: c, n: make([]simNode, c.nodes), ids: 1, begun: []epochs.Key{keyOf(1, 1)}, stop: -1}
+	list := epochs.History{entryOf(1, 0, 1)}
 	for i := range s.n {
 		n := &s.n[i]
 		n.sync, n.required = c.syncMask&(1<<i) != 0, c.required
@@ -276,7 +276,7 @@ func (s *simState) tryLead(m, half int) bool {
 }
 
 // round saves the candidacy, has the peers in mask promise and decides again; done: the round was stopped half-way.
-func (s *simState) round(m int, st LeadState, p lineage.Key, mask, half int) (LeadDecision, bool) {
+func (s *simState) round(m int, st LeadState, p epochs.Key, mask, half int) (LeadDecision, bool) {
 	if p.ID == 0 {
 		s.ids++
 		p.ID = s.ids
@@ -595,7 +595,7 @@ func (s *simState) check() {
 	for a := range s.n {
 		for b := a + 1; b < s.c.nodes; b++ {
 			x, y := &s.n[a], &s.n[b]
-			at, common := lineage.Divergence(x.lin.Epochs, x.end, y.lin.Epochs, y.end)
+			at, common := epochs.Divergence(x.lin.Epochs, x.end, y.lin.Epochs, y.end)
 			for k := max(x.first, y.first); common > 0 && k < at; k++ {
 				if x.log[k] != y.log[k] {
 					s.viol = fmt.Sprintf("P1: nodes %d and %d differ at %d below the common offset", a, b, k)

@@ -1,8 +1,8 @@
 package epoch
 
 import (
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/generation"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 )
 
 // A group with a standby has two sites: its nodes, and the standby. Each generation belongs to one of them, and only
@@ -42,16 +42,16 @@ type SiteNote struct {
 func (s Site) Floor() int64 { return generation.GenerationFloor(s.Generation) }
 
 // Outdates reports whether a log has no epoch of this generation.
-func (s Site) Outdates(l lineage.History) bool {
+func (s Site) Outdates(l epochs.History) bool {
 	return generation.GenerationOf(l.Last().Epoch) < s.Generation
 }
 
 // Fences reports whether a node with this log must not serve consumers.
-func (s Site) Fences(l lineage.History) bool { return s.Elsewhere && s.Outdates(l) }
+func (s Site) Fences(l epochs.History) bool { return s.Elsewhere && s.Outdates(l) }
 
 // Copies reports whether a node follows the other site. An empty node among fenced ones does not: if their fence were
 // lifted, its copy would outrank their logs.
-func (s Site) Copies(l lineage.History, standby bool) bool {
+func (s Site) Copies(l epochs.History, standby bool) bool {
 	return s.Elsewhere && (s.Joined || !s.Outdates(l) || standby && len(l) == 0)
 }
 
@@ -104,5 +104,5 @@ func CopiesNeeded(n, confirmedBy int) int {
 // GenerationChanged makes the node count a master's silence anew, so that the node which an operator has chosen can
 // become the master before an election begins.
 func (e *Elector) GenerationChanged(s Self) {
-	e.awake, e.wasMaster, e.tried = s.Now, false, lineage.Key{}
+	e.awake, e.wasMaster, e.tried = s.Now, false, epochs.Key{}
 }

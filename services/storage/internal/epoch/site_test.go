@@ -3,11 +3,11 @@ package epoch
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestWhoseNoteOfTheSitesCounts(t *testing.T) {
-	own, fenced := Lineage{Epochs: lineage.History{{Epoch: 1, ID: 7}}}, Site{Generation: 1, Elsewhere: true}
+	own, fenced := Lineage{Epochs: epochs.History{{Epoch: 1, ID: 7}}}, Site{Generation: 1, Elsewhere: true}
 	taken := Site{Generation: 1}
 	for name, c := range map[string]struct {
 		lineage    Lineage

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Each step of an election waits for a disk. A healthy disk changes none of the times; these rules keep a slow one from
@@ -59,13 +59,13 @@ func (e *Elector) promiseDue(s Self) time.Time {
 // nextKey returns the epoch of a new candidacy; its id is 0 where it needs one. A candidate that has lost asks for the
 // same epoch again unless another one stands in its way. A peer or the witness may have saved it too late for the last
 // attempt, and then answers at once. To them this is no more than a candidate that has paused.
-func (e *Elector) nextKey(s Self) lineage.Key {
-	other := func(k lineage.Key) bool { return k.Number >= e.tried.Number && k != e.tried }
+func (e *Elector) nextKey(s Self) epochs.Key {
+	other := func(k epochs.Key) bool { return k.Number >= e.tried.Number && k != e.tried }
 	contested := slices.ContainsFunc(e.Current(s), func(h PeerState) bool {
 		return other(h.HighestEpoch()) || h.Ballot.Candidate >= e.tried.Number
 	})
 	if e.tried.Number > max(s.Lineage.HighestEpoch().Number, s.OutsideEpoch) && !contested && !other(e.record(s).Epoch) {
 		return e.tried
 	}
-	return lineage.Key{Number: e.top(s) + 1}
+	return epochs.Key{Number: e.top(s) + 1}
 }

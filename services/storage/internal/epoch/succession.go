@@ -1,6 +1,6 @@
 package epoch
 
-import "github.com/tandemlog/tandem/services/internal/lineage"
+import "github.com/tandemlog/tandem/services/internal/epochs"
 
 // Succession says how the log of a new epoch relates to the log before it. Consumers that have read messages which
 // the new log lacks must be moved back, and only a doubt justifies that.
@@ -12,8 +12,8 @@ type Succession struct {
 
 // Takeover is how a node comes to begin an epoch.
 type Takeover struct {
-	Lineage Lineage     // before the epoch begins
-	Led     lineage.Key // the last epoch of which the node is known to have been master
+	Lineage Lineage    // before the epoch begins
+	Led     epochs.Key // the last epoch of which the node is known to have been master
 	// Forced: no rule has checked its log. HandedOver: it has the end of the old master's log. Failover: ha.failover,
 	// under which only confirmed messages are readable. AllComplete: see the function.
 	Forced, HandedOver, Failover, AllComplete bool

@@ -3,12 +3,12 @@ package epoch
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestSucceeds(t *testing.T) {
-	last := lineage.Key{Number: 3, ID: 33}
-	intact := Lineage{Epochs: lineage.History{{Epoch: 3, ID: 33}}}
+	last := epochs.Key{Number: 3, ID: 33}
+	intact := Lineage{Epochs: epochs.History{{Epoch: 3, ID: 33}}}
 	unclean, wiped := intact, intact
 	unclean.Unclean, wiped.Empty = true, true
 	for name, c := range map[string]struct {
@@ -18,7 +18,7 @@ func TestSucceeds(t *testing.T) {
 		"the master was killed":       {Takeover{Lineage: intact, Led: last}, true, true},
 		"its machine went down":       {Takeover{Lineage: unclean, Led: last}, false, true},
 		"it has copied a slave's log": {Takeover{Lineage: wiped, Led: last}, false, false},
-		"it led an earlier epoch":     {Takeover{Lineage: intact, Led: lineage.Key{Number: 2, ID: 22}}, false, false},
+		"it led an earlier epoch":     {Takeover{Lineage: intact, Led: epochs.Key{Number: 2, ID: 22}}, false, false},
 		"a slave without its master":  {Takeover{Lineage: intact}, false, false},
 		"a slave that all have seen":  {Takeover{Lineage: intact, AllComplete: true}, true, false},
 		"a planned change":            {Takeover{Lineage: intact, HandedOver: true}, true, false},

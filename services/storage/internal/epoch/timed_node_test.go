@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // phase is how far a node has come on its way to be master.
@@ -239,7 +239,7 @@ func (n *timedNode) promise(r PromiseRequest) bool {
 	}
 	if d.DropLinks {
 		n.dropLinks()
-		n.phase, d.Next.Candidate = idle, lineage.Key{}
+		n.phase, d.Next.Candidate = idle, epochs.Key{}
 		n.e.Promised(n.self(), r.NodeID)
 	}
 	n.lin = d.Next
@@ -283,7 +283,7 @@ func (n *timedNode) decide(tick bool) {
 	case n.phase != idle:
 	case n.lin.Role.Master():
 		if tick {
-			n.lead(lineage.Key{}, n.poll())
+			n.lead(epochs.Key{}, n.poll())
 		}
 	default:
 		if d, ok := n.e.DecideStand(s); ok && n.failover {
@@ -303,7 +303,7 @@ func (n *timedNode) poll() (peers []PeerState) {
 	return peers
 }
 
-func (n *timedNode) leadState(asked lineage.Key, peers []PeerState) LeadState {
+func (n *timedNode) leadState(asked epochs.Key, peers []PeerState) LeadState {
 	s := n.e.LeadState(n.self())
 	s.Asked, s.Peers, s.FileSize = asked, peers, timedFile
 	s.Failover, s.Clean, s.Promote = n.failover, n.clean, n.promoted
@@ -311,7 +311,7 @@ func (n *timedNode) leadState(asked lineage.Key, peers []PeerState) LeadState {
 }
 
 // lead is one attempt of a master that starts, or that an operator promotes.
-func (n *timedNode) lead(asked lineage.Key, peers []PeerState) {
+func (n *timedNode) lead(asked epochs.Key, peers []PeerState) {
 	n.phase, n.automatic = idle, false
 	switch d := n.w.rules.decideLead(n.leadState(asked, peers)); d.Action {
 	case LeadContinue:
@@ -328,14 +328,14 @@ func (n *timedNode) lead(asked lineage.Key, peers []PeerState) {
 	}
 }
 
-func (n *timedNode) stand(epoch lineage.Key, automatic bool) {
+func (n *timedNode) stand(epoch epochs.Key, automatic bool) {
 	n.dropLinks()
 	n.automatic = automatic
 	n.ask(epoch)
 	n.e.Stands(n.self())
 }
 
-func (n *timedNode) ask(epoch lineage.Key) {
+func (n *timedNode) ask(epoch epochs.Key) {
 	w := n.w
 	if epoch.ID == 0 {
 		w.ids++
@@ -400,11 +400,11 @@ func (n *timedNode) lose() {
 	switch n.phase = idle; {
 	case n.lin.Role.Master():
 	case n.w.rules.enabled(ruleRelease):
-		n.lin.Candidate = lineage.Key{}
+		n.lin.Candidate = epochs.Key{}
 		n.e.Lost(n.self())
 		n.note("loses")
 	default:
-		n.stand(lineage.Key{Number: n.lin.Candidate.Number + 1}, n.automatic)
+		n.stand(epochs.Key{Number: n.lin.Candidate.Number + 1}, n.automatic)
 	}
 }
 
@@ -463,7 +463,7 @@ func (n *timedNode) promote() {
 	if !n.runs() || n.writable || n.promoted || !n.appends() {
 		return
 	}
-	s := n.leadState(lineage.Key{}, n.poll())
+	s := n.leadState(epochs.Key{}, n.poll())
 	s.Promote = true
 	if n.w.rules.decideLead(s).Action != LeadWait {
 		n.unlink()
@@ -472,6 +472,6 @@ func (n *timedNode) promote() {
 		}
 		n.lin.Role, n.lin.Writable, n.promoted, n.clean = RoleSyncMaster, false, true, false
 		n.note("promoted")
-		n.lead(lineage.Key{}, s.Peers)
+		n.lead(epochs.Key{}, s.Peers)
 	}
 }

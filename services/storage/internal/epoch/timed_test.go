@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // The timed simulation runs an Elector and the deciding functions on two to five nodes, each with a clock of its
@@ -136,7 +136,7 @@ func newWorld(rules disabledRules, c timedConfig) *world {
 
 // establish makes the node one of a group that has run for long.
 func (n *timedNode) establish() {
-	list := lineage.History{entryOf(1, 0, 1)}
+	list := epochs.History{entryOf(1, 0, 1)}
 	n.lin.Epochs, n.lin.Promised, n.lin.Elected, n.lin.Empty = list, list.Last().Key(), true, false
 	n.lin.Required = Required{n.required, n.required, 0}
 	if n.failover {

@@ -1,6 +1,6 @@
 package epoch
 
-import "github.com/tandemlog/tandem/services/internal/lineage"
+import "github.com/tandemlog/tandem/services/internal/epochs"
 
 // ReasonUnrelated says that two nodes with the same names have the logs of different groups.
 const ReasonUnrelated = "UNRELATED_LOG"
@@ -11,7 +11,7 @@ const RemedyUnrelated = "if it is a node of another cluster, correct DNS, ha.pee
 
 // Unrelated reports whether two nodes must not count for each other: their logs are of different groups, and the one
 // that would give way is not empty.
-func Unrelated(a lineage.History, aEnd int64, b lineage.History, bEnd int64) bool {
+func Unrelated(a epochs.History, aEnd int64, b epochs.History, bEnd int64) bool {
 	if Less(Rank{a.Last().Epoch, aEnd}, Rank{b.Last().Epoch, bEnd}) {
 		return a.Excludes(aEnd, b.First())
 	}
@@ -26,7 +26,7 @@ func (r FollowRequest) unrelated(u Upstream) bool {
 	return Unrelated(u.Lineage.Epochs, u.End, r.Epochs, r.End)
 }
 
-func refuseUnrelated(upstream, slave lineage.History) FollowAnswer {
+func refuseUnrelated(upstream, slave epochs.History) FollowAnswer {
 	return refuse(ReasonUnrelated, "the upstream has the log %016x, the slave %016x: %s",
 		upstream.First().ID, slave.First().ID, RemedyUnrelated)
 }

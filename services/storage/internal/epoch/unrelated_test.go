@@ -3,24 +3,24 @@ package epoch
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestUnrelated(t *testing.T) {
-	one, later := lineage.History{entryOf(1, 0, 1)}, lineage.History{entryOf(1, 0, 7), entryOf(3, 50, 8)}
+	one, later := epochs.History{entryOf(1, 0, 1)}, epochs.History{entryOf(1, 0, 7), entryOf(3, 50, 8)}
 	for name, tc := range map[string]struct {
-		a, b       lineage.History
+		a, b       epochs.History
 		aEnd, bEnd int64
 		want       bool
 	}{
-		"one group":                    {one, lineage.History{entryOf(1, 0, 1), entryOf(2, 0, 2)}, 9, 9, false},
+		"one group":                    {one, epochs.History{entryOf(1, 0, 1), entryOf(2, 0, 2)}, 9, 9, false},
 		"two groups":                   {one, later, 9, 60, true},
 		"the newer one is empty":       {one, later, 9, 0, true},
 		"the older one is empty":       {one, later, 0, 60, false},
 		"no epochs":                    {nil, later, 9, 60, false},
-		"a backup and its group":       {lineage.History{entryOf(1, 40, 2)}, later, 40, 60, true},
-		"two backups":                  {lineage.History{entryOf(1, 40, 2)}, lineage.History{entryOf(1, 30, 3)}, 40, 30, true},
-		"promoted within what it kept": {lineage.History{entryOf(1, 40, 2)}, lineage.History{entryOf(2, 30, 3)}, 45, 35, false},
+		"a backup and its group":       {epochs.History{entryOf(1, 40, 2)}, later, 40, 60, true},
+		"two backups":                  {epochs.History{entryOf(1, 40, 2)}, epochs.History{entryOf(1, 30, 3)}, 40, 30, true},
+		"promoted within what it kept": {epochs.History{entryOf(1, 40, 2)}, epochs.History{entryOf(2, 30, 3)}, 45, 35, false},
 	} {
 		if Unrelated(tc.a, tc.aEnd, tc.b, tc.bEnd) != tc.want || Unrelated(tc.b, tc.bEnd, tc.a, tc.aEnd) != tc.want {
 			t.Errorf("%s: want %t", name, tc.want)
@@ -30,8 +30,8 @@ func TestUnrelated(t *testing.T) {
 
 // A master of release 3 answers every slave with its names.
 func TestASlaveDoesNotTruncateForAnotherGroup(t *testing.T) {
-	own := Own{Lineage: Lineage{Epochs: lineage.History{entryOf(1, 0, 1)}}, End: 9, FileSize: 100}
-	a := FollowAnswer{Action: ActionTruncate, Epochs: lineage.History{entryOf(2, 0, 7)}, End: 60, FileSize: 100, WritableMaster: true}
+	own := Own{Lineage: Lineage{Epochs: epochs.History{entryOf(1, 0, 1)}}, End: 9, FileSize: 100}
+	a := FollowAnswer{Action: ActionTruncate, Epochs: epochs.History{entryOf(2, 0, 7)}, End: 60, FileSize: 100, WritableMaster: true}
 	if p := DecideAnswer(own, a); p.Reason != ReasonUnrelated {
 		t.Errorf("%+v", p)
 	}

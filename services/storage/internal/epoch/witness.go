@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Record is what a witness keeps for a pair. The zero value is none.
@@ -12,9 +12,9 @@ type Record struct {
 	// ID is chosen by the witness, so that no request from before a loss of the file fits a new record.
 	ID uint64
 	// First is the first epoch of the pair's log.
-	First lineage.Entry
+	First epochs.Entry
 	// Epoch and Number order the requests. Number counts those of one master.
-	Epoch  lineage.Key
+	Epoch  epochs.Key
 	Number int64
 	// Nodes have every confirmed message, unless they are not complete. Ascending; empty in a new record.
 	Nodes []int64

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 
 	"github.com/tandemlog/tandem/pkg/durable"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -34,7 +34,7 @@ func (f *File) ReadForced() (epoch.Forced, error) {
 	if err != nil {
 		return epoch.Forced{}, fmt.Errorf("read the record of the forced promotion: %w", err)
 	}
-	return epoch.Forced{Epoch: lineage.Key{Number: saved.Epoch, ID: saved.EpochID}, Survivors: saved.Survivors}, nil
+	return epoch.Forced{Epoch: epochs.Key{Number: saved.Epoch, ID: saved.EpochID}, Survivors: saved.Survivors}, nil
 }
 
 // WriteForced replaces the saved record. If the new one cannot be written, as on a full disk, it is enough that the old

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -24,7 +24,7 @@ func TestANodeWithAFullDiskPromisesAndIsNoCandidate(t *testing.T) {
 			t.Fatalf("promise %d: %v", next.Promised.Number, err)
 		}
 	}
-	next.Candidate = lineage.Key{Number: 13, ID: 13}
+	next.Candidate = epochs.Key{Number: 13, ID: 13}
 	if err := f.Write(next); !vfs.IsScarce(err) {
 		t.Errorf("a candidacy: %v", err)
 	}

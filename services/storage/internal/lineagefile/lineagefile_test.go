@@ -9,13 +9,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
 func sampleLineage() epoch.Lineage {
 	return epoch.Lineage{
-		Role: epoch.RoleSyncMaster, Epochs: lineage.History{{Epoch: 1, Start: 0, ID: 1}}, Promised: lineage.Key{Number: 1, ID: 1}, Writable: true, Boot: "a", Held: 100,
+		Role: epoch.RoleSyncMaster, Epochs: epochs.History{{Epoch: 1, Start: 0, ID: 1}}, Promised: epochs.Key{Number: 1, ID: 1}, Writable: true, Boot: "a", Held: 100,
 	}
 }
 
@@ -92,8 +92,8 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		"sync flush from now on": {func(l *epoch.Lineage) { l.SyncFlush = true }, true},
 		"a lower end":            {func(l *epoch.Lineage) { l.Held = 50 }, false},
 		"a promise":              {func(l *epoch.Lineage) { l.Promised.Number = 2 }, false},
-		"a candidacy":            {func(l *epoch.Lineage) { l.Candidate = lineage.Key{Number: 2, ID: 2} }, false},
-		"an epoch":               {func(l *epoch.Lineage) { l.Epochs = append(l.Epochs, lineage.Entry{Epoch: 2, Start: 50, ID: 2}) }, false},
+		"a candidacy":            {func(l *epoch.Lineage) { l.Candidate = epochs.Key{Number: 2, ID: 2} }, false},
+		"an epoch":               {func(l *epoch.Lineage) { l.Epochs = append(l.Epochs, epochs.Entry{Epoch: 2, Start: 50, ID: 2}) }, false},
 		"incomplete":             {func(l *epoch.Lineage) { l.Unclean = true }, false},
 		"not open":               {func(l *epoch.Lineage) { l.Writable = false }, false},
 		"another name":           {func(l *epoch.Lineage) { l.BrokerName = "b" }, true},

@@ -5,13 +5,13 @@ import (
 	"math"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 )
 
 func strange(e int64) epoch.PromiseRequest {
-	return epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: lineage.Key{Number: e, ID: 77}}
+	return epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: epochs.Key{Number: e, ID: 77}}
 }
 
 // TestAnEnormousEpochIsNotPromised: a caller with a number that no promotion can have led to changes nothing, and takes no number from the group.

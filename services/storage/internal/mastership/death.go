@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -50,5 +50,5 @@ func (m *Manager) announceStop(ctx context.Context) {
 	// A handover that has failed may have used up the time of ctx.
 	ctx, cancel := context.WithTimeout(tracing.Untraced(context.WithoutCancel(ctx)), announceWait)
 	defer cancel()
-	m.set.ask(ctx, m.request(lineage.Key{}), func(round) {})
+	m.set.ask(ctx, m.request(epochs.Key{}), func(round) {})
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -28,7 +28,7 @@ var (
 
 // election is the candidacy of a slave. Unlike a promotion it ends when it fails.
 type election struct {
-	key lineage.Key
+	key epochs.Key
 	// planned: the master has asked for it, so it needs no votes.
 	planned bool
 	begun   time.Time
@@ -40,7 +40,7 @@ type election struct {
 // master is the writable master that the heartbeats have found; the zero value is none.
 type master struct {
 	addr string
-	key  lineage.Key
+	key  epochs.Key
 }
 
 // tick acts on what the heartbeats have found. What cannot be saved is tried again at a later tick.

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 )
@@ -235,7 +235,7 @@ func TestAMasterHandsOver(t *testing.T) {
 		c.nothingLost()
 		c.nothingKept()
 		if _, err := c.nodes[2].m.OnTakeOver(t.Context(), epoch.DrainRequest{
-			Cluster: "c", BrokerName: "b", Epoch: lineage.Key{Number: 1, ID: 1},
+			Cluster: "c", BrokerName: "b", Epoch: epochs.Key{Number: 1, ID: 1},
 		}); !errors.Is(err, mastership.ErrNotTakenOver) {
 			t.Errorf("a request of an old master: %v", err)
 		}

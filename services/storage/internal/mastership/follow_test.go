@@ -13,7 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
@@ -319,8 +319,8 @@ func TestRefusals(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := opened(t, 3)
 		list := c.nodes[0].m.State().Lineage.Epochs
-		newer := append(slices.Clone(list), lineage.Entry{Epoch: 9, Start: 5, ID: 9})
-		twin := lineage.History{{Epoch: 1, Start: 0, ID: 4711}}
+		newer := append(slices.Clone(list), epochs.Entry{Epoch: 9, Start: 5, ID: 9})
+		twin := epochs.History{{Epoch: 1, Start: 0, ID: 4711}}
 		for _, tc := range []struct {
 			reason string
 			at     int
@@ -336,7 +336,7 @@ func TestRefusals(t *testing.T) {
 			{epoch.ReasonUnrelated, 0, epoch.FollowRequest{NodeID: 9, Epochs: twin, End: 5}},
 			{epoch.ReasonAhead, 1, epoch.FollowRequest{NodeID: 9, Epochs: list, End: 50}},
 			{epoch.ReasonStaleEpoch, 1, epoch.FollowRequest{NodeID: 9, Epochs: newer, End: 5}},
-			{epoch.ReasonStaleEpoch, 0, epoch.FollowRequest{NodeID: 9, Epochs: list, End: 5, Promised: lineage.Key{Number: 9, ID: 9}}},
+			{epoch.ReasonStaleEpoch, 0, epoch.FollowRequest{NodeID: 9, Epochs: list, End: 5, Promised: epochs.Key{Number: 9, ID: 9}}},
 		} {
 			a := c.ask(c.nodes[tc.at], tc.r)
 			if a.Action != epoch.ActionRefuse || a.Reason != tc.reason || a.Remedy == "" {
@@ -409,13 +409,13 @@ func TestAMasterWithAnotherLogWaits(t *testing.T) {
 			s.kill()
 			s.log.change(func([]byte) []byte { return []byte("base|theirs|") })
 			l := lineageOf(t, s.fs)
-			l.Epochs = append(l.Epochs, lineage.Entry{Epoch: 2, Start: 5, ID: 22})
-			l.Promised = lineage.Key{Number: 2, ID: 22}
+			l.Epochs = append(l.Epochs, epochs.Entry{Epoch: 2, Start: 5, ID: 22})
+			l.Promised = epochs.Key{Number: 2, ID: 22}
 			s.write(l)
 			s.start()
 		}
 		l := lineageOf(t, m.fs)
-		l.Promised = lineage.Key{Number: 2, ID: 22}
+		l.Promised = epochs.Key{Number: 2, ID: 22}
 		m.write(l)
 		m.start()
 		wait(30 * time.Second)
@@ -486,7 +486,7 @@ func TestLegacyMaster(t *testing.T) {
 		}
 		n.cleanStop()
 		l := lineageOf(t, n.fs)
-		l.Epochs = lineage.History{{Epoch: 1, Start: 0, ID: 1}}
+		l.Epochs = epochs.History{{Epoch: 1, Start: 0, ID: 1}}
 		n.write(l)
 		n.start()
 		wait(time.Second)
@@ -506,7 +506,7 @@ func TestAppendsEndBeforeAStepDown(t *testing.T) {
 		answered := make(chan epoch.PeerState, 1)
 		go func() {
 			h, err := m.m.OnPromise(context.Background(), epoch.PromiseRequest{
-				Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: lineage.Key{Number: 7, ID: 77},
+				Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: epochs.Key{Number: 7, ID: 77},
 			})
 			if err != nil {
 				t.Error(err)

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -163,12 +163,12 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 	}
 }
 
-func (m *Manager) decideTakeOver(from lineage.Key) (d epoch.Stand, ok bool) {
+func (m *Manager) decideTakeOver(from epochs.Key) (d epoch.Stand, ok bool) {
 	m.consult(func(e *epoch.Elector, s epoch.Self) { d, ok = e.DecideTakeOver(s, from) })
 	return d, ok
 }
 
-func (m *Manager) takeOver(from lineage.Key, caller trace.SpanContext) (*election, error) {
+func (m *Manager) takeOver(from epochs.Key, caller trace.SpanContext) (*election, error) {
 	d, ok := m.decideTakeOver(from)
 	if !ok {
 		return nil, ErrNotTakenOver

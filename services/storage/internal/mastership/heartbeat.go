@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/lasting"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -67,7 +67,7 @@ func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
 }
 
 // request asks a peer to promise key, or with the zero key for its state.
-func (m *Manager) request(key lineage.Key) epoch.PromiseRequest {
+func (m *Manager) request(key epochs.Key) epoch.PromiseRequest {
 	r := m.claiming().Self
 	r.Epoch, r.First = key, m.State().Lineage.Epochs.First()
 	m.consult(func(e *epoch.Elector, s epoch.Self) { r = e.Request(s, r) })
@@ -142,7 +142,7 @@ func (m *Manager) beat(ctx context.Context, peer int) {
 		}
 		sent := time.Now()
 		call, cancel := context.WithTimeout(ctx, 2*m.elector.Interval())
-		h, err := m.set.Promise(call, addr, m.request(lineage.Key{}))
+		h, err := m.set.Promise(call, addr, m.request(epochs.Key{}))
 		cancel()
 		if err = cmp.Or(err, m.set.check(h)); err == nil {
 			m.set.Seen.Store(h.NodeID, true)

@@ -3,7 +3,7 @@ package mastership
 import (
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -46,7 +46,7 @@ type (
 	operatorLeft struct{}
 	// takeOverCall makes a slave of the epoch from a candidate.
 	takeOverCall struct {
-		from   lineage.Key
+		from   epochs.Key
 		caller trace.SpanContext
 
 		election *election
@@ -66,7 +66,7 @@ type (
 	// leadQuery asks what a start or a promotion is decided on.
 	leadQuery struct{ state epoch.LeadState }
 	// candidacy is about to ask the peers to promise key. The node itself had promised seen.
-	candidacy struct{ seen, key lineage.Key }
+	candidacy struct{ seen, key epochs.Key }
 	// won may begin, or resume, the epoch of decision on a log that is durable up to end.
 	won struct {
 		decision  epoch.LeadDecision
@@ -95,7 +95,7 @@ type (
 		path       []int64 // of the last upstream
 	}
 	// promiseLearned has found what the node may have promised before it lost its lineage.
-	promiseLearned struct{ key lineage.Key }
+	promiseLearned struct{ key epochs.Key }
 	// historyChanges is about to truncate the log, or to take another list of epochs. With reset it empties the log.
 	historyChanges struct{ reset bool }
 	// linked is about to append what the upstream sends; path is what that named. linkEnded has stopped to.

@@ -11,8 +11,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/lasting"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/callers"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -70,7 +70,7 @@ type Manager struct {
 
 	// Owned by the actor.
 	lin         epoch.Lineage
-	led         lineage.Key // the last epoch of which this node is known to have been master
+	led         epochs.Key // the last epoch of which this node is known to have been master
 	writable    bool
 	begun       int64 // end of the log when this process last began to accept writes
 	clean       bool  // the last stop was clean, and nothing has happened since

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -60,7 +60,7 @@ func (m *Manager) loadPromotion() {
 }
 
 // notePromotion saves with which epoch this node has become master, before it begins the epoch next.
-func (m *Manager) notePromotion(next lineage.Key) error {
+func (m *Manager) notePromotion(next epochs.Key) error {
 	was, number := m.State().promotion, next.Number
 	if restarts := m.order == nil && m.led == m.lin.Epochs.Last().Key(); restarts {
 		number = cmp.Or(was, m.led.Number)

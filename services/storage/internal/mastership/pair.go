@@ -8,8 +8,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/lasting"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
@@ -196,7 +196,7 @@ func (m *Manager) flushFirst(ctx context.Context, confirmed *watermark.Mark) {
 }
 
 // askToBeElected asks the witness for the epoch that the peer has not promised. The Elector gets the answer.
-func (m *Manager) askToBeElected(ctx context.Context, key lineage.Key, most time.Duration) {
+func (m *Manager) askToBeElected(ctx context.Context, key epochs.Key, most time.Duration) {
 	var r epoch.WitnessRequest
 	would := false
 	m.consult(func(e *epoch.Elector, s epoch.Self) { r, would = e.ElectRequest(s, key) })
@@ -216,7 +216,7 @@ func (m *Manager) leave(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaveWait)
 	defer cancel()
 	for !m.State().leads {
-		h, err := m.set.Promise(ctx, m.o.Peers[0], m.request(lineage.Key{}))
+		h, err := m.set.Promise(ctx, m.o.Peers[0], m.request(epochs.Key{}))
 		if err != nil || !h.WritableMaster || h.Ballot.Alone || m.o.neverAlone || !backoff.Sleep(ctx, leavePause) {
 			return
 		}

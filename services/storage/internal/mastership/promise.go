@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -22,7 +22,7 @@ var ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongC
 var ErrUnrelated = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonUnrelated,
 	"the two nodes have the logs of different groups").WithRemedy(epoch.RemedyUnrelated)
 
-func unrelated(a, b lineage.Entry) error {
+func unrelated(a, b epochs.Entry) error {
 	return ErrUnrelated.With("logs", fmt.Sprintf("%016x,%016x", a.ID, b.ID))
 }
 

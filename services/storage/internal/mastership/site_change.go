@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -312,7 +312,7 @@ func (m *Manager) takeOverFrom(ctx context.Context, addr string, source epoch.Pe
 
 // fenceOtherSite has the master at addr give the generation away, and makes sure that its site elects no other master.
 func (m *Manager) fenceOtherSite(
-	ctx context.Context, addr string, source epoch.PeerState, last lineage.Key, end int64,
+	ctx context.Context, addr string, source epoch.PeerState, last epochs.Key, end int64,
 ) (err error) {
 	ctx, span := m.step(ctx, "fence other site", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()

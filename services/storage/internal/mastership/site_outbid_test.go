@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -20,7 +20,7 @@ func TestTheNextEpochExceedsOneThatOnlyTheStandbyKnows(t *testing.T) {
 				master.promote(false)
 				wait(3 * timeout)
 				lost := master.m.State().Lineage.Promised.Number + ahead
-				list = append(list, lineage.Entry{Epoch: lost, Start: 2, ID: 4711})
+				list = append(list, epochs.Entry{Epoch: lost, Start: 2, ID: 4711})
 				request := epoch.FollowRequest{NodeID: 3, Address: "3", Epochs: list, End: 2}
 				if a := c.ask(master, request); a.Action != epoch.ActionRefuse {
 					t.Fatalf("the standby may follow: %+v", a)

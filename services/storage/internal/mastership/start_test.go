@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
@@ -218,7 +218,7 @@ func TestWaitingPutsEndWhenSteppingDown(t *testing.T) {
 			clone := m.fs.CrashClone(0)
 			atShut = lineageOf(t, clone).Role.String()
 		}
-		h, err := m.m.OnPromise(t.Context(), epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: lineage.Key{Number: 7, ID: 77}})
+		h, err := m.m.OnPromise(t.Context(), epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: epochs.Key{Number: 7, ID: 77}})
 		if err != nil || !h.Accepted || h.WritableMaster || h.Promised.Number != 7 || h.End != 5 {
 			t.Fatalf("%+v %v", h, err)
 		}
@@ -243,7 +243,7 @@ func TestWaitingPutsEndWhenSteppingDown(t *testing.T) {
 func TestNoAnswerWithoutTheDisk(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := opened(t, 3)
-		req := epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: lineage.Key{Number: 7, ID: 77}}
+		req := epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: epochs.Key{Number: 7, ID: 77}}
 		for _, n := range c.nodes {
 			breakDisk(n)
 			if h, err := n.m.OnPromise(t.Context(), req); !strings.Contains(fmt.Sprint(err), "disk on fire") {
@@ -262,7 +262,7 @@ func TestNoAnswerWithoutTheDisk(t *testing.T) {
 		if err != nil || !again.Accepted {
 			t.Errorf("the same promise again: %+v %v", again, err)
 		}
-		req.Epoch = lineage.Key{Number: 7, ID: 78}
+		req.Epoch = epochs.Key{Number: 7, ID: 78}
 		if h, err := c.nodes[1].m.OnPromise(t.Context(), req); err != nil || h.Accepted || h.Promised.ID != 77 {
 			t.Errorf("promised epoch 7 twice: %+v %v", h, err)
 		}
@@ -274,7 +274,7 @@ func TestAMasterLooksForANewerOne(t *testing.T) {
 		c := opened(t, 3)
 		c.nodes[0].isolated.Store(true)
 		for _, n := range c.nodes[1:] {
-			if _, err := n.m.OnPromise(t.Context(), epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: lineage.Key{Number: 9, ID: 99}}); err != nil {
+			if _, err := n.m.OnPromise(t.Context(), epoch.PromiseRequest{Cluster: "c", BrokerName: "b", NodeID: 9, Epoch: epochs.Key{Number: 9, ID: 99}}); err != nil {
 				t.Fatal(err)
 			}
 		}

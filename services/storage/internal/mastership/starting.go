@@ -9,8 +9,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/lasting"
-	"github.com/tandemlog/tandem/services/internal/lineage"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -144,7 +144,7 @@ func (m *Manager) openNow(ctx context.Context, w won) (err error) {
 }
 
 // withID gives a new candidacy its id.
-func (m *Manager) withID(key lineage.Key) lineage.Key {
+func (m *Manager) withID(key epochs.Key) epochs.Key {
 	if key.ID == 0 {
 		key.ID = m.o.NewID()
 	}

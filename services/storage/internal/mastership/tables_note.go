@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -68,13 +68,13 @@ func (m *Manager) SpreadNote(ctx context.Context, number int64, onlyAlone bool) 
 
 // saveNoteAt sends the note to a peer's listed address. It reports whether the peer has saved it within an epoch.
 func (m *Manager) saveNoteAt(ctx context.Context, addr string, number int64) (nodeID int64, saved bool) {
-	r := m.request(lineage.Key{})
+	r := m.request(epochs.Key{})
 	r.SaveNote = true
 	if _, err := m.set.Promise(ctx, addr, r); err != nil {
 		return 0, false
 	}
 	// A peer reads its epoch before it takes the note, so only a second answer shows that the note came first.
-	h, err := m.set.Promise(ctx, addr, m.request(lineage.Key{}))
+	h, err := m.set.Promise(ctx, addr, m.request(epochs.Key{}))
 	return h.NodeID, err == nil && m.set.check(h) == nil && h.HighestEpoch().Number <= number
 }
 

@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -60,7 +60,7 @@ func (m *Manager) traceElection(parent trace.SpanContext, el *election) {
 }
 
 // traceLead notes that the node is about to accept writes.
-func (m *Manager) traceLead(key lineage.Key, end int64) {
+func (m *Manager) traceLead(key epochs.Key, end int64) {
 	if m.change == nil { // A master that starts may wait for hours, so its span begins in retrospect.
 		m.beginChange(trace.SpanContext{}, "start", m.task.begun)
 	}

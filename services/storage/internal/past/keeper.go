@@ -9,13 +9,13 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Log is the node's local log.
 type Log interface {
 	First() int64
-	History() lineage.History
+	History() epochs.History
 	// EpochID returns the id of the history's last epoch. It costs less than History.
 	EpochID() uint64
 }
@@ -55,7 +55,7 @@ func (k *Keeper) Note() *storagev1.ArchivedPast {
 }
 
 // describes also accepts the note of a restored log that had no id yet. The next change gives the note that id.
-func describes(note *storagev1.ArchivedPast, h lineage.History) bool {
+func describes(note *storagev1.ArchivedPast, h epochs.History) bool {
 	return note != nil && (note.GetLogId() == 0 || len(h) > 0 && h[0].ID == note.GetLogId())
 }
 
@@ -73,7 +73,7 @@ func (k *Keeper) replace(note *storagev1.ArchivedPast) {
 }
 
 // change lets edit change a copy of the note, or a new note. A log without an epoch gets none.
-func (k *Keeper) change(edit func(note *storagev1.ArchivedPast, h lineage.History)) {
+func (k *Keeper) change(edit func(note *storagev1.ArchivedPast, h epochs.History)) {
 	k.changing.Lock()
 	defer k.changing.Unlock()
 	h := k.o.Log.History()
@@ -92,7 +92,7 @@ func (k *Keeper) change(edit func(note *storagev1.ArchivedPast, h lineage.Histor
 func (k *Keeper) Archived() archive.Range { return rangeWithin(k.Note(), k.o.Log.History()) }
 
 // rangeWithin leaves out the bytes that a later master has truncated.
-func rangeWithin(note *storagev1.ArchivedPast, h lineage.History) archive.Range {
+func rangeWithin(note *storagev1.ArchivedPast, h epochs.History) archive.Range {
 	to := note.GetToOffset()
 	for _, e := range h {
 		if e.Epoch > note.GetEpoch() {
@@ -103,8 +103,8 @@ func rangeWithin(note *storagev1.ArchivedPast, h lineage.History) archive.Range 
 }
 
 // Extend notes that the master of an epoch has seen a range of its log in the node's archive.
-func (k *Keeper) Extend(epoch lineage.Key, seen archive.Range) {
-	k.change(func(note *storagev1.ArchivedPast, h lineage.History) {
+func (k *Keeper) Extend(epoch epochs.Key, seen archive.Range) {
+	k.change(func(note *storagev1.ArchivedPast, h epochs.History) {
 		had := rangeWithin(note, h)
 		if h.Last().Key() != epoch || seen.To < had.To {
 			return
@@ -118,14 +118,14 @@ func (k *Keeper) Extend(epoch lineage.Key, seen archive.Range) {
 
 // Assume notes that an archive has had the log up to an offset. It is for a folder that has no readable note.
 func (k *Keeper) Assume(url string, to int64) {
-	k.change(func(note *storagev1.ArchivedPast, h lineage.History) {
+	k.change(func(note *storagev1.ArchivedPast, h epochs.History) {
 		note.Url, note.Epoch, note.ToOffset = url, h.Last().Epoch, to
 	})
 }
 
 // GiveUp notes that the log has no archive any more. Followers learn that too.
 func (k *Keeper) GiveUp() {
-	k.change(func(note *storagev1.ArchivedPast, _ lineage.History) {
+	k.change(func(note *storagev1.ArchivedPast, _ epochs.History) {
 		note.Url, note.FromOffset, note.ToOffset = "", 0, 0
 		note.Parents = string(parents.Encode(nil))
 	})
@@ -136,7 +136,7 @@ func (k *Keeper) Parents() []byte { return []byte(k.Note().GetParents()) }
 
 // SetParents implements parents.Memory.
 func (k *Keeper) SetParents(logID uint64, list []byte) {
-	k.change(func(note *storagev1.ArchivedPast, _ lineage.History) {
+	k.change(func(note *storagev1.ArchivedPast, _ epochs.History) {
 		if note.GetLogId() != logID {
 			return
 		}

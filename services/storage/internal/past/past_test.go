@@ -15,21 +15,21 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
 type testLog struct {
 	first   int64
-	history lineage.History
+	history epochs.History
 }
 
-func (l *testLog) First() int64             { return l.first }
-func (l *testLog) History() lineage.History { return slices.Clone(l.history) }
-func (l *testLog) EpochID() uint64          { return l.history.Last().ID }
+func (l *testLog) First() int64            { return l.first }
+func (l *testLog) History() epochs.History { return slices.Clone(l.history) }
+func (l *testLog) EpochID() uint64         { return l.history.Last().ID }
 
 func newLog() *testLog {
-	return &testLog{first: 1024, history: lineage.History{{Epoch: 3, ID: 0xab}}}
+	return &testLog{first: 1024, history: epochs.History{{Epoch: 3, ID: 0xab}}}
 }
 
 func must(t *testing.T, err error) {
@@ -100,7 +100,7 @@ func TestOnlyATruncationShortensThePast(t *testing.T) {
 	k.Extend(old, archive.Range{To: 2048})
 	k.Extend(old, archive.Range{From: 1024, To: 4096})
 	wantEnd(4096)
-	log.history = append(log.history, lineage.Entry{Epoch: 4, ID: 1, Start: 3000})
+	log.history = append(log.history, epochs.Entry{Epoch: 4, ID: 1, Start: 3000})
 	k.Extend(old, archive.Range{To: 8192})
 	wantEnd(3000)
 	k.Extend(log.history.Last().Key(), archive.Range{To: 3500})

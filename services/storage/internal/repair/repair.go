@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
@@ -95,7 +95,7 @@ func (j *job) ask(ctx context.Context) error {
 	if size := j.log.FileSize(); j.peer.FileSize != size {
 		return ErrDiffers.With("file_size", size).With("source_file_size", j.peer.FileSize)
 	}
-	j.parted, j.common = lineage.Divergence(j.o.Epochs(), j.log.Written().Load(), j.peer.Epochs, j.peer.End)
+	j.parted, j.common = epochs.Divergence(j.o.Epochs(), j.log.Written().Load(), j.peer.Epochs, j.peer.End)
 	return nil
 }
 

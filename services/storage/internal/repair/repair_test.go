@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
@@ -36,7 +36,7 @@ type store struct {
 	log      *commitlog.Log
 	queues   *queue.Set
 	dispatch *derived.Dispatcher
-	epochs   lineage.History
+	epochs   epochs.History
 	said     bytes.Buffer // what repairs log
 	replaced int          // how many ranges of the log repairs have reported
 }
@@ -44,7 +44,7 @@ type store struct {
 // newStore makes a log of 200 records; ends are those of the records.
 func newStore(t *testing.T) (*store, []int64) {
 	t.Helper()
-	s := &store{t: t, fs: memfs.New(), epochs: lineage.History{{Epoch: 1, ID: 7}}}
+	s := &store{t: t, fs: memfs.New(), epochs: epochs.History{{Epoch: 1, ID: 7}}}
 	s.open()
 	cursors := []*commitlog.Cursor{commitlog.NewCursor(0), commitlog.NewCursor(0)}
 	host := netip.MustParseAddrPort("10.0.0.1:10911")
@@ -169,7 +169,7 @@ func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair
 	must(s.t, err)
 	k, err := repair.New(repair.Options{
 		Self: epoch.PromiseRequest{Cluster: "here", BrokerName: "b", NodeID: 5}, Log: slog.New(slog.NewTextHandler(&s.said, nil)),
-		Epochs: func() lineage.History { return s.epochs }, Keep: 1 << 20, Scrubs: scrubs, Queues: s, Sources: src, Registry: registry,
+		Epochs: func() epochs.History { return s.epochs }, Keep: 1 << 20, Scrubs: scrubs, Queues: s, Sources: src, Registry: registry,
 		Replaced: func(_, _ int64) { s.replaced++ },
 	}, s.log)
 	must(s.t, err)
@@ -214,8 +214,8 @@ func TestRepairRefuses(t *testing.T) {
 		"a field without a sum": {func(s *source) { s.tamper = func(b []byte) []byte { return unsummed(b) } }, "SOURCE_DAMAGED"},
 		"other sound bytes":     {func(s *source) { s.tamper = func([]byte) []byte { return other(at, int(to-at)) } }, "SOURCE_CHANGED"},
 		"too few bytes":         {func(s *source) { s.tamper = func(b []byte) []byte { return b[:50] } }, "SOURCE_CHANGED"},
-		"another epoch":         {func(s *source) { s.epochs = lineage.History{{Epoch: 1, ID: 8}} }, "HISTORY_DIFFERS"},
-		"an epoch that parted":  {func(s *source) { s.epochs = lineage.History{{Epoch: 1, ID: 7}, {Epoch: 2, Start: at, ID: 9}} }, "HISTORY_DIFFERS"},
+		"another epoch":         {func(s *source) { s.epochs = epochs.History{{Epoch: 1, ID: 8}} }, "HISTORY_DIFFERS"},
+		"an epoch that parted":  {func(s *source) { s.epochs = epochs.History{{Epoch: 1, ID: 7}, {Epoch: 2, Start: at, ID: 9}} }, "HISTORY_DIFFERS"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sick := well.rotten(at + 120)

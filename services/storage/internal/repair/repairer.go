@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/overwrite"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -71,9 +71,9 @@ type Registry interface {
 
 // Options of a Repairer.
 type Options struct {
-	Self     epoch.PromiseRequest   // identifies this node to the source
-	Epochs   func() lineage.History // of this node
-	Keep     int64                  // bytes of all that was replaced that may be kept
+	Self     epoch.PromiseRequest  // identifies this node to the source
+	Epochs   func() epochs.History // of this node
+	Keep     int64                 // bytes of all that was replaced that may be kept
 	Log      *slog.Logger
 	Meter    metric.Meter
 	Scrubs   *check.Scrubber

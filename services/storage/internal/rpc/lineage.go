@@ -5,12 +5,12 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
 // Epochs is the wire form of an epoch list.
-func Epochs(l lineage.History) []*storagev1.Epoch {
+func Epochs(l epochs.History) []*storagev1.Epoch {
 	out := make([]*storagev1.Epoch, len(l))
 	for i, e := range l {
 		out[i] = &storagev1.Epoch{Epoch: e.Epoch, StartOffset: e.Start, Id: e.ID}
@@ -19,8 +19,8 @@ func Epochs(l lineage.History) []*storagev1.Epoch {
 }
 
 // epochsFromWire returns ErrBadList for a list that no storage can have.
-func epochsFromWire(es []*storagev1.Epoch) (lineage.History, error) {
-	l := lineage.FromProto(es)
+func epochsFromWire(es []*storagev1.Epoch) (epochs.History, error) {
+	l := epochs.FromProto(es)
 	return l, epoch.CheckList(l)
 }
 
@@ -51,7 +51,7 @@ func requiredFromWire(r *storagev1.RequiredInForce) epoch.Required {
 func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 	l, err := epochsFromWire(r.GetEpochs())
 	return epoch.PeerState{
-		NodeID: r.GetNodeId(), Epochs: l, Promised: lineage.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
+		NodeID: r.GetNodeId(), Epochs: l, Promised: epochs.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
 		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), Accepted: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
 		Required: int(r.GetRequired()), InForce: requiredFromWire(r.GetRequiredInForce()),
@@ -92,7 +92,7 @@ func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 		Required: int32(p.Required), ProcessId: p.Process, Address: p.Address, Identify: p.Identify,
 		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
 		SiteNote: siteNoteToWire(p.Site),
-		Members:  p.Members, FirstEpoch: Epochs(lineage.History{p.First})[0], Stopping: p.Stopping,
+		Members:  p.Members, FirstEpoch: Epochs(epochs.History{p.First})[0], Stopping: p.Stopping,
 		Claim: claimToWire(p.Claim),
 	}
 }
@@ -100,11 +100,11 @@ func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 func keyFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 	return epoch.PromiseRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
-		Epoch: lineage.Key{Number: r.GetEpoch(), ID: r.GetId()}, Required: int(r.GetRequired()),
+		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()}, Required: int(r.GetRequired()),
 		Process: r.GetProcessId(), Address: r.GetAddress(), Identify: r.GetIdentify(),
 		Site:      siteNoteFromWire(r.GetSiteNote()),
 		Automatic: r.GetAutomatic(), Known: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
-		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: lineage.EntryFromProto(r.GetFirstEpoch()),
+		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: epochs.EntryFromProto(r.GetFirstEpoch()),
 		Stopping: r.GetStopping(), Claim: claimFromWire(r.GetClaim()),
 	}
 }
@@ -117,7 +117,7 @@ func claimToWire(c epoch.Claim) *storagev1.Claim {
 }
 
 func claimFromWire(c *storagev1.Claim) epoch.Claim {
-	key := lineage.Key{Number: c.GetEpoch(), ID: c.GetId()}
+	key := epochs.Key{Number: c.GetEpoch(), ID: c.GetId()}
 	return epoch.Claim{Address: c.GetAddress(), Epoch: key, Confirms: c.GetConfirms()}
 }
 
@@ -135,7 +135,7 @@ func followFromWire(r *storagev1.FollowRequest) (epoch.FollowRequest, error) {
 	l, err := epochsFromWire(r.GetEpochs())
 	return epoch.FollowRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(), Address: r.GetAddress(), Epochs: l,
-		Promised: lineage.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
+		Promised: epochs.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
 		End:      r.GetEndOffset(), First: r.GetFirstOffset(), FileSize: r.GetFileSize(), TailChecksum: r.GetTailChecksum(),
 		TailSize: r.GetTailSize(), MaxFrame: r.GetMaxFrameSize(), Flushes: r.GetFlushes(), Identifies: r.GetIdentifies(),
 		Downstream: r.GetDownstream(), ComparedTo: r.GetComparedTo(), Process: r.GetProcessId(), TLS: r.GetTls(),

@@ -12,21 +12,21 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 )
 
 // TestPeersLoseNothing sends every message of the conversation between storages over a wire, with every field set.
 func TestPeersLoseNothing(t *testing.T) {
-	list := lineage.History{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
+	list := epochs.History{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
 	site := epoch.SiteNote{
 		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, Crosses: true,
 		Obstacle: "O", Archives: true, SwitchEpoch: 3, SwitchEnd: 4,
 	}
 	l := &fakeLineage{
 		state: epoch.PeerState{
-			NodeID: 2, Epochs: list, Promised: lineage.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
+			NodeID: 2, Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
 			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, Held: 1100,
 			Required: 2, InForce: epoch.Required{Least: 1, Most: 2, Witness: 8},
 			Unlisted: true, Rival: "r:1", Survivors: []int64{1, 2},
@@ -44,13 +44,13 @@ func TestPeersLoseNothing(t *testing.T) {
 		},
 	}
 	promise := epoch.PromiseRequest{
-		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: lineage.Key{Number: 4, ID: 9}, Required: 2,
+		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epochs.Key{Number: 4, ID: 9}, Required: 2,
 		Automatic: true, Known: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2}, First: list[0],
-		Stopping: true, Claim: epoch.Claim{Address: "a:1", Epoch: lineage.Key{Number: 3, ID: 8}, Confirms: true},
+		Stopping: true, Claim: epoch.Claim{Address: "a:1", Epoch: epochs.Key{Number: 3, ID: 8}, Confirms: true},
 		Process: 5, Address: "a:1", From: "127.0.0.1", Site: site,
 	}
 	follow := epoch.FollowRequest{
-		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: lineage.Key{Number: 4, ID: 9}, End: 10,
+		Cluster: "c", BrokerName: "b", NodeID: 1, Address: "a:1", Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 10,
 		First: 2, FileSize: 4096, TailChecksum: 77, TailSize: 8, MaxFrame: 9, Flushes: true, Downstream: []int64{1, 5}, ComparedTo: -1,
 		Process: 5, From: "127.0.0.1", TLS: true, Identifies: true,
 	}

@@ -7,7 +7,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 )
@@ -112,7 +112,7 @@ func (s *Replication) RangeChecksum(ctx context.Context, req *storagev1.RangeChe
 func (s *Replication) Drain(req *storagev1.DrainRequest, stream grpc.ServerStreamingServer[storagev1.DrainResponse]) error {
 	return s.Lineage.OnDrain(stream.Context(), epoch.DrainRequest{
 		Cluster: req.GetCluster(), BrokerName: req.GetBrokerName(), NodeID: req.GetNodeId(),
-		Epoch: lineage.Key{Number: req.GetEpoch(), ID: req.GetId()},
+		Epoch: epochs.Key{Number: req.GetEpoch(), ID: req.GetId()},
 	}, func(end int64) error { return stream.Send(&storagev1.DrainResponse{EndOffset: end}) })
 }
 
@@ -120,7 +120,7 @@ func (s *Replication) Drain(req *storagev1.DrainRequest, stream grpc.ServerStrea
 func (s *Replication) TakeOver(ctx context.Context, r *storagev1.TakeOverRequest) (*storagev1.TakeOverResponse, error) {
 	number, err := s.Lineage.OnTakeOver(ctx, epoch.DrainRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
-		Epoch: lineage.Key{Number: r.GetEpoch(), ID: r.GetId()},
+		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()},
 	})
 	if err != nil {
 		return nil, err

@@ -7,7 +7,7 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/witness"
 )
@@ -66,15 +66,15 @@ func (p *Peers) WitnessCertificates() []*clusterv1.ExpiringCertificate {
 
 func recordToWire(r epoch.Record) *storagev1.WitnessRecord {
 	return &storagev1.WitnessRecord{
-		Id: r.ID, FirstEpoch: Epochs(lineage.History{r.First})[0], Epoch: r.Epoch.Number, EpochId: r.Epoch.ID,
+		Id: r.ID, FirstEpoch: Epochs(epochs.History{r.First})[0], Epoch: r.Epoch.Number, EpochId: r.Epoch.ID,
 		Number: r.Number, Nodes: r.Nodes, SharedOffset: r.Shared,
 	}
 }
 
 func recordFromWire(r *storagev1.WitnessRecord) epoch.Record {
 	return epoch.Record{
-		ID: r.GetId(), First: lineage.EntryFromProto(r.GetFirstEpoch()),
-		Epoch: lineage.Key{Number: r.GetEpoch(), ID: r.GetEpochId()}, Number: r.GetNumber(), Nodes: r.GetNodes(),
+		ID: r.GetId(), First: epochs.EntryFromProto(r.GetFirstEpoch()),
+		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetEpochId()}, Number: r.GetNumber(), Nodes: r.GetNodes(),
 		Shared: r.GetSharedOffset(),
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -52,8 +52,8 @@ func (k *Keeper) read(broker string) (epoch.Record, error) {
 		return epoch.Record{}, errOtherVersion.With("file", k.path(broker))
 	}
 	return epoch.Record{
-		ID: s.ID, First: lineage.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
-		Epoch: lineage.Key{Number: s.Epoch, ID: s.EpochID}, Number: s.Number, Nodes: s.Nodes, Shared: s.Shared,
+		ID: s.ID, First: epochs.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
+		Epoch: epochs.Key{Number: s.Epoch, ID: s.EpochID}, Number: s.Number, Nodes: s.Nodes, Shared: s.Shared,
 	}, nil
 }
 

@@ -13,13 +13,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
 const file = "/w/tandem/witness/a.record"
 
-var first = lineage.Entry{Epoch: 1, ID: 0xa1}
+var first = epochs.Entry{Epoch: 1, ID: 0xa1}
 
 // rig is a Keeper and the pair "a" that calls it.
 type rig struct {
@@ -45,7 +45,7 @@ func (r rig) must(err error) {
 
 func request(action epoch.WitnessAction, id uint64, number int64, nodes ...int64) epoch.WitnessRequest {
 	return epoch.WitnessRequest{Cluster: "c", BrokerName: "a", Action: action, Record: epoch.Record{
-		ID: id, First: first, Epoch: lineage.Key{Number: 1, ID: first.ID}, Number: number, Nodes: nodes,
+		ID: id, First: first, Epoch: epochs.Key{Number: 1, ID: first.ID}, Number: number, Nodes: nodes,
 	}}
 }
 
@@ -71,7 +71,7 @@ func TestFormatExample(t *testing.T) {
 	r := open(t, memfs.New())
 	r.must(err)
 	want := epoch.Record{
-		ID: 7, First: first, Epoch: lineage.Key{Number: 4, ID: 0xc4}, Number: 2, Nodes: []int64{0, 1}, Shared: 900,
+		ID: 7, First: first, Epoch: epochs.Key{Number: 4, ID: 0xc4}, Number: 2, Nodes: []int64{0, 1}, Shared: 900,
 	}
 	r.must(r.write("a", want))
 	written, _, err := durable.ReadChecked(r.disk, file)

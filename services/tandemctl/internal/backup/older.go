@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // olderOf returns the list of the archives that have the messages before a backup's log, or nil if there are none.
@@ -41,7 +41,7 @@ func olderOf(master *client.NodeStatus, m *Manifest) (json.RawMessage, error) {
 	}
 	own := parents.Parent{
 		URL: url, Log: remote.Log{Cluster: m.Cluster, Broker: m.Broker, ID: master.GetEpochs()[0].GetId()},
-		History: lineage.FromProto(master.GetEpochs()), Range: rules.Range{To: m.First}, Time: time.Now().UnixMilli(),
+		History: epochs.FromProto(master.GetEpochs()), Range: rules.Range{To: m.First}, Time: time.Now().UnixMilli(),
 	}
 	return parents.Encode(parents.Extend(earlier, own)), nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/lineage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // archiveFolder returns an archive with a point at second 1 and a message at second 2, and the file of its tail.
@@ -25,7 +25,7 @@ func archiveFolder(t *testing.T) (dir, tail string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, epoch := remote.New(b, remote.Log{Cluster: "c", Broker: "a", ID: 0xab}), lineage.Key{Number: 1, ID: 0xab}
+	a, epoch := remote.New(b, remote.Log{Cluster: "c", Broker: "a", ID: 0xab}), epochs.Key{Number: 1, ID: 0xab}
 	write := func(kind archive.Kind, to int, time int64, body []byte) string {
 		n := archive.Name{Kind: kind, Range: archive.Range{To: int64(to)}, Epoch: epoch, Time: time}
 		if n, _, err = a.Write(t.Context(), n, body); err != nil {
@@ -39,7 +39,7 @@ func archiveFolder(t *testing.T) (dir, tail string) {
 	}
 	log := record.Append(nil, &record.Draft{Topic: "T"}, false)
 	record.Stamp(log, 0, 0, 2000)
-	write(archive.KindEpoch, 0, 0, object.EncodeHistory(lineage.History{epoch.At(0)}))
+	write(archive.KindEpoch, 0, 0, object.EncodeHistory(epochs.History{epoch.At(0)}))
 	write(archive.KindPoint, 0, 1000, point.Encode())
 	return dir, write(archive.KindTail, len(log), 3000, log)
 }
@@ -71,7 +71,7 @@ func addObject(t *testing.T, dir string, n archive.Name, body []byte) {
 func TestArchiveChooseSettlesTwoHistories(t *testing.T) {
 	dir, _ := archiveFolder(t)
 	check := checker(t)
-	other := lineage.History{{Epoch: 1, ID: 0xab}, {Epoch: 2, ID: 0xcd}}
+	other := epochs.History{{Epoch: 1, ID: 0xab}, {Epoch: 2, ID: 0xcd}}
 	addObject(t, dir, archive.Name{Kind: archive.KindEpoch, Epoch: other.Last().Key(), Time: 1500}, object.EncodeHistory(other))
 	check(exitUsage, "needs --epoch", "archive", "choose", "--archive", dir)
 	check(exitFailed, "no such epoch", "archive", "choose", "--archive", dir, "--epoch", "ef", "-y")
@@ -87,7 +87,7 @@ func TestOnlyAllowDamageGivesAnArchivedRecordUp(t *testing.T) {
 	damaged := record.Append(nil, &record.Draft{Topic: "T"}, false)
 	damaged[5] ^= 1
 	addObject(t, dir, archive.Name{
-		Kind: archive.KindTail, Range: archive.Range{From: 92, To: 184}, Epoch: lineage.Key{Number: 1, ID: 0xab},
+		Kind: archive.KindTail, Range: archive.Range{From: 92, To: 184}, Epoch: epochs.Key{Number: 1, ID: 0xab},
 	}, damaged)
 	check(exitFailed, "--allow-damage", "archive", "verify", dir)
 	check(exitFailed, "--allow-damage", "restore", "--archive", dir, folder)
@@ -111,7 +111,7 @@ func TestArchiveCommands(t *testing.T) {
 	check(exitFailed, "does not exist", "archive", "list", filepath.Join(dir, "none"))
 	check(exitFailed, "has=[c/a/00000000000000ab]", "archive", "list", dir, "--broker", "b")
 
-	addObject(t, dir, archive.Pin(lineage.Key{Number: 1, ID: 0xcd}, 4096, time.Now().UnixMilli()), nil)
+	addObject(t, dir, archive.Pin(epochs.Key{Number: 1, ID: 0xcd}, 4096, time.Now().UnixMilli()), nil)
 	check(exitFailed, "not confirmed", "archive", "unpin", "--archive", dir, "cd")
 	check(exitOK, "pinned below offset 4096 by the restored log 00000000000000cd", "archive", "list", dir)
 	check(exitOK, "its own archive is elsewhere", "archive", "unpin", "--archive", dir, "-y", "cd")

@@ -1,4 +1,4 @@
-// Package lineage defines the list of the epochs that wrote a log. The storage, config sync and the archive all use it.
+// Package epochs defines the list of the epochs that wrote a log. The storage, config sync and the archive all use it.
 //
 // An epoch is the period of one master. It has a number, a random id, and the offset at which it began:
 //
@@ -11,4 +11,4 @@
 //
 // What this package does not do: it chooses no master and begins no epoch. It has no format either, as each file and
 // object that contains a list has its own codec.
-package lineage
+package epochs

@@ -1,4 +1,4 @@
-package lineage
+package epochs
 
 // ProtoEntry is an epoch in a gRPC message of the storage or of config sync.
 type ProtoEntry interface {
