@@ -17,7 +17,7 @@ func TestEpochListsAndMarksHaveOneOwner(t *testing.T) {
 		{
 			regexp.MustCompile(`type (\w*(List|History|Lineage|Epochs) \[\]\w*(Entry|Epoch)\b|` +
 				`\w+ (= )?(\[\])?lineage\.(List|Entry|Key)\b)`),
-			regexp.MustCompile(`^services/(internal/lineage|ledger)/`), "use the types of package lineage",
+			regexp.MustCompile(`^services/(internal/lineage|ledger)/`), "use the types of package epochs",
 		},
 		{
 			regexp.MustCompile(`SYS_TANDEM_("|HELD_|RESET_|HISTORY_|DELETED|GONE|EXPIRED)`),

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/standby"
 )
 
@@ -83,7 +83,7 @@ func TestAForcedStandbyIsNotPastAMessageWhoseRetryItLacks(t *testing.T) {
 				home.nodes[0].awaitOffset("T", "G", 2)
 				remote.awaitTransfer(2)
 
-				f, epoch := remote.storages[0], generation.GenerationFloor(1)+1
+				f, epoch := remote.storages[0], epochs.GenerationFloor(1)+1
 				f.locked(func() {
 					f.site = &storagev1.SiteStatus{Standby: true, Generation: 1}
 					f.lineage = append(f.lineage, &storagev1.Epoch{Epoch: epoch, StartOffset: 2, Id: 8})

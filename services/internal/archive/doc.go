@@ -8,7 +8,7 @@
 //
 // # Terms
 //
-// An epoch is the period of one master, and a history is the list of the epochs of a log (package lineage). After a
+// An epoch is the period of one master, and a history is the list of the epochs of a log (package epochs). After a
 // forced change of the master, two histories can have different bytes at the same offset. Readable is the offset up to
 // which consumers see messages. The tables are the topics, groups and accounts. New bytes are uploaded twice: within
 // seconds as tails, and later as a segment, which is an index with its packs. A range is covered if such objects have

@@ -5,10 +5,9 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
-var promoted = epochs.Key{Number: generation.GenerationFloor(1) + 1, ID: 33}
+var promoted = epochs.Key{Number: epochs.GenerationFloor(1) + 1, ID: 33}
 
 // takenOver is an archive in which an epoch begins at offset 15 and time 100, and has points at 110 and 200.
 func takenOver(by epochs.Key, more ...Name) (Contents, epochs.History) {

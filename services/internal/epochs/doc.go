@@ -6,8 +6,17 @@
 //	log     |---- epoch 1 ------|--- epoch 2 ----|-- epoch 4 --- end
 //	        0                   700              900
 //
-// Two rules say where logs part. [Part] is for storages, which know the complete lists and the ends of both logs.
-// [List.Shared] is for config sync, which knows only the newest epochs of another log, or only the number of one.
+// Two rules say where logs part. [Divergence] is for storages, which know the complete lists and the ends of both logs.
+// [History.Shared] is for config sync, which knows only the newest epochs of another log, or only the number of one.
+//
+// The numbers of epochs are divided into generations. A broker group begins a new generation whenever its master moves
+// between its nodes and its standby. Whatever is ordered by epochs, such as logs, tables and accounts, then prefers the
+// new site, however many elections the old site holds by itself. The storage saves to which site a generation belongs.
+//
+// The id of a log's first epoch records whether the broker group has had shared routes from its beginning. The classic
+// clients of an older group may be able to reach only the proxy that they were given, so routes must not name another
+// one, unless the key classic.routes says so. Every release saves and replicates that id as it is, and an empty node
+// takes it from its master. A restored folder has no epochs, so a file carries the fact to its first one.
 //
 // What this package does not do: it chooses no master and begins no epoch. It has no format either, as each file and
 // object that contains a list has its own codec.

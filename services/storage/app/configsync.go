@@ -5,7 +5,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
@@ -35,7 +35,7 @@ func (a *app) askConfigSync(ctx context.Context) (*configsyncv1.StatusResponse, 
 
 func (a *app) linkRole() configlink.Role {
 	st := a.role.State()
-	r := configlink.Role{LogID: a.shownLogID(st), Generation: generation.GenerationOf(st.Lineage.HighestEpoch().Number)}
+	r := configlink.Role{LogID: a.shownLogID(st), Generation: epochs.GenerationOf(st.Lineage.HighestEpoch().Number)}
 	if st.Writable {
 		r.Epoch = st.Lineage.Epochs.Last().Epoch
 	} else {

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 
-	"github.com/tandemlog/tandem/services/internal/founding"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // rocketMQFile is written only by a RocketMQ broker, and is in no backup.
@@ -15,14 +15,14 @@ const rocketMQFile = "config/consumerFilter.json"
 func (a *app) newEpochID() uint64 {
 	id := max(1, rand.Uint64())
 	if a.hasSharedRoutes() {
-		id = founding.WithSharedRoutes(id)
+		id = epochs.WithSharedRoutes(id)
 	}
 	return id
 }
 
 func (a *app) hasSharedRoutes() bool {
-	if epochs := a.role.State().Lineage.Epochs; len(epochs) > 0 {
-		return founding.HasSharedRoutes(epochs.First().ID)
+	if history := a.role.State().Lineage.Epochs; len(history) > 0 {
+		return epochs.HasSharedRoutes(history.First().ID)
 	}
 	has := func(name string) bool {
 		_, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, name))
@@ -30,5 +30,5 @@ func (a *app) hasSharedRoutes() bool {
 	}
 	// The clients of a RocketMQ cluster have always been sent to the master.
 	comesFromRocketMQ := a.cfg.Master.Legacy || has(rocketMQFile)
-	return a.log.End() == 0 || has(founding.SharedRoutesFile) || comesFromRocketMQ
+	return a.log.End() == 0 || has(epochs.SharedRoutesFile) || comesFromRocketMQ
 }

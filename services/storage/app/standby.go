@@ -9,7 +9,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/standby"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
@@ -60,7 +60,7 @@ func (a *app) shownPeers(st mastership.State) []string {
 	return a.cfg.ownSite()
 }
 
-// drillBits turn the id of a log into the id of its drill. They spare the mark of package founding.
+// drillBits turn the id of a log into the id of its drill. They spare the mark of epochs.WithSharedRoutes.
 const drillBits = 0xd1 << 56
 
 // shownLogID returns the id by which clients and config sync nodes tell this log from others. The lineage of a drill
@@ -74,7 +74,7 @@ func (a *app) shownLogID(st mastership.State) uint64 {
 
 // siteStatus is nil on a node that knows of no standby.
 func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
-	site, epochs := st.Site(), st.Lineage.Epochs
+	site, history := st.Site(), st.Lineage.Epochs
 	replaced := slices.DeleteFunc(slices.Clone(site.Replaced), func(address string) bool {
 		return !site.Unlisted && slices.Contains(a.cfg.ownSite(), address) // It has been added as a node since.
 	})
@@ -83,11 +83,11 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 	}
 	out := &storagev1.SiteStatus{
 		Standby: site.Standby || site.Unlisted, Undeclared: site.Unlisted, Drill: site.Drill, Replaced: replaced,
-		Generation: max(site.Generation, generation.GenerationOf(epochs.Last().Epoch)),
-		Passive:    site.Elsewhere, Fenced: site.Fences(epochs), Copies: site.Copies(epochs, site.Standby),
+		Generation: max(site.Generation, epochs.GenerationOf(history.Last().Epoch)),
+		Passive:    site.Elsewhere, Fenced: site.Fences(history), Copies: site.Copies(history, site.Standby),
 	}
 	if s := st.Succession; st.Writable && s != nil {
-		out.Switched = site.Joined && s.Complete && !s.SameNode && generation.GenerationOf(s.Previous) == site.Generation-1
+		out.Switched = site.Joined && s.Complete && !s.SameNode && epochs.GenerationOf(s.Previous) == site.Generation-1
 	}
 	if (site.Elsewhere || out.GetStandby()) && !st.Role.Master() && !site.CurrentAt.IsZero() {
 		out.CopyAge = durationpb.New(max(0, time.Since(site.CurrentAt)))

@@ -35,7 +35,6 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 const (
@@ -185,7 +184,7 @@ func (r *rig) handOver(pause time.Duration) {
 }
 
 func (r *rig) newEpoch(start int64) {
-	epoch := max(r.lineage.Last().Epoch, generation.GenerationFloor(r.site.GetGeneration())) + 1
+	epoch := max(r.lineage.Last().Epoch, epochs.GenerationFloor(r.site.GetGeneration())) + 1
 	older := slices.DeleteFunc(slices.Clone(r.lineage), func(e epochs.Entry) bool { return e.Start >= start })
 	r.lineage = slices.Concat(older, epochs.History{{Epoch: epoch, Start: start, ID: uint64(100 + epoch)}})
 	r.log.Readable = start

@@ -10,7 +10,6 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 // savedTopic is the topic of the subscription without queues by which a snapshot keeps the parent and the callers.
@@ -66,7 +65,7 @@ func (s *session) generationsSince(from *snapshot.Snapshot) int64 {
 	if s.takeover.keptSite {
 		return 0
 	}
-	return generation.GenerationOf(s.lineage.Last().Epoch) - generation.GenerationOf(from.Epoch())
+	return epochs.GenerationOf(s.lineage.Last().Epoch) - epochs.GenerationOf(from.Epoch())
 }
 
 // resumeLite gives the members of the resumed lite groups their subscriptions back.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 func TestTheHoldersOfAnExclusiveLiteTopicKeepTheirTurns(t *testing.T) {
@@ -36,7 +35,7 @@ func (r *rig) changeSite(to int64, fromLast bool) {
 	if r.stop(); fromLast {
 		from = r.c.file.Latest().Data
 	}
-	r.lineage = append(r.lineage, epochs.Entry{Epoch: generation.GenerationFloor(to), Start: r.log.Readable})
+	r.lineage = append(r.lineage, epochs.Entry{Epoch: epochs.GenerationFloor(to), Start: r.log.Readable})
 	r.restart(from, r.log.Readable)
 }
 
@@ -102,7 +101,7 @@ func TestAnInterruptedSwitchWaitsForAStandbyThatIsStillStarting(t *testing.T) {
 		r.putLite("a", 1)
 		own := r.lastSnapshot()
 		r.standby, r.peerUp = []string{"standby"}, time.Now().Add(time.Second)
-		r.lineage = append(r.lineage, epochs.Entry{Epoch: generation.GenerationFloor(2), Start: r.log.Readable})
+		r.lineage = append(r.lineage, epochs.Entry{Epoch: epochs.GenerationFloor(2), Start: r.log.Readable})
 		r.withPeer(theirs, func() {
 			r.restart(own, r.log.Readable)
 			pass(fetchWait)

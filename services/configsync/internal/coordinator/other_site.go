@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // A standby keeps its offsets behind its copy of the log, so that no group is past a message whose retry it lacks. It
@@ -27,7 +27,7 @@ func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {
 // mayAwaitHandover reports whether the other site may have a last snapshot for this node. A master that has restarted
 // before it led in its generation no longer knows whether that began with a planned switch.
 func mayAwaitHandover(role storage.Role, own *snapshot.Snapshot) bool {
-	hasNotLed := generation.GenerationOf(own.Epoch()) == generation.GenerationOf(role.Lineage.Last().Epoch)-1
+	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.Lineage.Last().Epoch)-1
 	return role.Site.GetSwitched() || hasNotLed && role.Succession.GetSameNode()
 }
 
@@ -45,15 +45,15 @@ func (s *session) isOfLostSite(from *snapshot.Snapshot, role storage.Role) bool 
 // as after an interrupted switch. A leader saves a snapshot before its first call, so an older one there proves that.
 func (ld *leader) hasKeptSite(ctx context.Context, from *snapshot.Snapshot) bool {
 	const thereAndBack = 2
-	before := generation.GenerationOf(from.Epoch())
-	if generation.GenerationOf(ld.epoch) != before+thereAndBack || len(ld.o.OtherSite) != 1 {
+	before := epochs.GenerationOf(from.Epoch())
+	if epochs.GenerationOf(ld.epoch) != before+thereAndBack || len(ld.o.OtherSite) != 1 {
 		return false
 	}
 	// The standby's storage may have given the generation back before its config sync node has started.
 	for giveUp := time.Now().Add(fetchWait); ; {
 		theirs, err := ld.c.fetch(ctx, ld.o.OtherSite[0], 0, 0, pollSilence)
 		if err == nil {
-			return theirs != nil && generation.GenerationOf(theirs.Epoch()) <= before
+			return theirs != nil && epochs.GenerationOf(theirs.Epoch()) <= before
 		}
 		if time.Now().After(giveUp) || !backoff.Sleep(ctx, askAgain) {
 			return false

@@ -15,7 +15,7 @@
 //     a peer that has some, or for all peers. It does the same if it lacks changes that its storage has noted of an
 //     earlier leader (behind.go). Package replica explains why that keeps every confirmed change.
 //  2. It adopts its own offsets and the pulled ones. Each table counts up to where the log of its epoch and the present
-//     log part (package lineage). The messages after that point are other ones now, so consumers must read them.
+//     log part (package epochs). The messages after that point are other ones now, so consumers must read them.
 //  3. It stamps all tables with the epoch. Nodes that followed it then refuse masters of lower epochs.
 //
 // The poll reports the new epoch to the peer. The peer answers when no lower epoch can change anything there any more:

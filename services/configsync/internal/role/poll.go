@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var errOldAnswer = errdefs.New(errdefs.DataLoss, "OLD_ANSWER", "the table is not the one that the peer reported")
@@ -118,7 +118,7 @@ func (m *Manager) takeAnswer(
 // has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
 func isOfOldSite(a syncer.Answer, r storage.Role) bool {
 	omitsThisNode := !a.PollsCaller && len(a.Lineages) > 0 && len(r.Lineage) > 0
-	return omitsThisNode && !r.Failover && (generation.GenerationOf(a.Epoch) < generation.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
+	return omitsThisNode && !r.Failover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
 }
 
 // checkAnswer returns an error where a peer leads, or has tables of a higher epoch.

@@ -6,7 +6,6 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {
@@ -14,9 +13,9 @@ func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {
 		own, peers     int64
 		listed, ignore bool
 	}{
-		"an earlier generation":           {generation.GenerationFloor(1) + 1, 5, false, true},
+		"an earlier generation":           {epochs.GenerationFloor(1) + 1, 5, false, true},
 		"a standby promoted by release 5": {3, 5, false, true},
-		"a peer that lists this node":     {generation.GenerationFloor(1) + 1, 5, true, false},
+		"a peer that lists this node":     {epochs.GenerationFloor(1) + 1, 5, true, false},
 		"a peer that has yet to restart":  {5, 4, false, false},
 	} {
 		log := make(epochs.History, 1)

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // These bound the pause between two questions whether the storage has caught up with a transfer.
@@ -23,7 +23,7 @@ const firstLogPause, longestLogPause = 2 * time.Millisecond, 100 * time.Millisec
 // the storage may be giving up the log in which they count. A node without any offsets does not wait either: after a
 // forced promotion all groups would count as new, and could skip their entire backlog.
 func (se *session) awaitLog(ctx context.Context, ownEpoch int64, h *configsyncv1.TransferHeader) error {
-	isOutdated := ownEpoch <= 0 || generation.GenerationOf(ownEpoch) < generation.GenerationOf(h.GetEpoch())
+	isOutdated := ownEpoch <= 0 || epochs.GenerationOf(ownEpoch) < epochs.GenerationOf(h.GetEpoch())
 	if h.GetLogEnd() == 0 || se.s.o.HasLog == nil || se.lineage == nil || isOutdated {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, err
 	if !d.Kind.Offsets() {
 		// The table of a new generation replaces the local one even if it is empty. Only a storage's epochs have
 		// generations: a master without a storage may take its epoch from the clock.
-		isNewGeneration := se.lineage != nil && generation.GenerationOf(d.To.State) > generation.GenerationOf(own)
+		isNewGeneration := se.lineage != nil && epochs.GenerationOf(d.To.State) > epochs.GenerationOf(own)
 		return tables.Follow(ctx, d, table.FollowOptions{Force: d.Full && isNewGeneration})
 	}
 	if se.lineage == nil || d.To.State <= own {

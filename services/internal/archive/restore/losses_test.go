@@ -15,7 +15,6 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 // verifies checks that verify finds a problem with a text, or none if the text is empty.
@@ -156,7 +155,7 @@ func TestARecordThatWasDamagedBeforeItsUpload(t *testing.T) {
 }
 
 func TestTwoHistoriesDemandAChoice(t *testing.T) {
-	for _, number := range []int64{2, generation.GenerationFloor(1) + 1} {
+	for _, number := range []int64{2, epochs.GenerationFloor(1) + 1} {
 		m := usual(t)
 		m.announce(epochs.History{m.epoch.At(0), {Epoch: number, ID: 9, Start: offsetOf(6)}})
 		m.tail(6, 7)

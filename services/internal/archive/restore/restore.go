@@ -21,7 +21,6 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/founding"
 )
 
 // readers is how many parts or tails are in memory at a time.
@@ -153,8 +152,8 @@ func (r *run) restore(ctx context.Context, id Identity) (_ Result, err error) {
 		r.bad[plan.Point] = err
 		return Result{}, err
 	}
-	if log, err := strconv.ParseUint(id.Log, 16, 64); err == nil && founding.HasSharedRoutes(log) {
-		files[founding.SharedRoutesFile] = nil
+	if log, err := strconv.ParseUint(id.Log, 16, 64); err == nil && epochs.HasSharedRoutes(log) {
+		files[epochs.SharedRoutesFile] = nil
 	}
 	older, err := r.parentsOf(ctx, plan.Point)
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 // continued is the usual archive, in which the epoch with the id 9 has later gone on from a record.
@@ -38,7 +37,7 @@ func TestAnEarlierEpochOfAHistoryIsNoChoice(t *testing.T) {
 }
 
 func TestAnAbandonedBranchIsNamed(t *testing.T) {
-	promoted := generation.GenerationFloor(1) + 1
+	promoted := epochs.GenerationFloor(1) + 1
 	forced, switched, failedOver := continued(t, promoted, 12), continued(t, promoted, 14), continued(t, 2, 12)
 	for m, want := range map[*master][]string{forced: {"0000000000000001"}, switched: nil, failedOver: nil} {
 		all, err := List(t.Context(), Source{Bucket: m.bucket})

@@ -6,7 +6,7 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/services/internal/founding"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/proxy/internal/placement"
 )
 
@@ -44,7 +44,7 @@ func (b *Broker) describeMaster(ctx context.Context, addr string) {
 	if st, err := admin.Status(ctx); err == nil {
 		b.found.master.Store(&masterFacts{
 			address: addr, brokerName: st.GetBrokerName(), nodeID: st.GetNodeId(),
-			foundedShared: len(st.GetEpochs()) > 0 && founding.HasSharedRoutes(st.GetEpochs()[0].GetId()),
+			foundedShared: len(st.GetEpochs()) > 0 && epochs.HasSharedRoutes(st.GetEpochs()[0].GetId()),
 		})
 	}
 }

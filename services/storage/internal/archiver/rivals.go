@@ -10,13 +10,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 // watchRivals keeps a note in the status while another site's history makes restores demand an epoch. It makes no
 // request unless a standby has been promoted. It leaves the failures of the bucket to the tasks.
 func (s *session) watchRivals(ctx context.Context) {
-	if generation.GenerationOf(s.epoch.Number) == 0 {
+	if epochs.GenerationOf(s.epoch.Number) == 0 {
 		return
 	}
 	var next time.Time

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 func TestAPromotedStandbyNotesASecondHistory(t *testing.T) {
@@ -14,7 +14,7 @@ func TestAPromotedStandbyNotesASecondHistory(t *testing.T) {
 		old := w.newMaster().put(1).start()
 		elapse(time.Minute)
 		standby := old.copy(old.end()).promote()
-		standby.history[len(standby.history)-1].Epoch = generation.GenerationFloor(1) + 1
+		standby.history[len(standby.history)-1].Epoch = epochs.GenerationFloor(1) + 1
 		standby.start()
 		elapse(time.Minute)
 		standby.wellWithNotes()
@@ -45,7 +45,7 @@ func TestAClockAheadBeforeASwitchMakesNoSecondHistory(t *testing.T) {
 		}
 		pointAhead()
 		standby := old.copy(old.end()).promote()
-		standby.history[len(standby.history)-1].Epoch = generation.GenerationFloor(1) + 1
+		standby.history[len(standby.history)-1].Epoch = epochs.GenerationFloor(1) + 1
 		standby.start()
 		elapse(3 * time.Minute)
 		standby.wellWithNotes()

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/tablenote"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
@@ -113,7 +113,7 @@ func (n *notes) make(number int64, versions *storagev1.TableVersions, unfollowed
 // learn takes a peer's note, and reports whether it has replaced the local one.
 func (n *notes) learn(note *storagev1.TablesNote) bool {
 	later := cmp.Or(cmp.Compare(note.GetEpoch(), n.note.GetEpoch()), cmp.Compare(note.GetNumber(), n.note.GetNumber()))
-	if later <= 0 || !n.related(note) || generation.GenerationOf(note.GetEpoch()) > n.generation {
+	if later <= 0 || !n.related(note) || epochs.GenerationOf(note.GetEpoch()) > n.generation {
 		return false
 	}
 	n.note = &storagev1.TablesNote{

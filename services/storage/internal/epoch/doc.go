@@ -3,7 +3,7 @@
 // simulation can run the production code.
 //
 // An epoch is the period of one master: a number, a random id, and the offset at which it began. A log's list of epochs
-// says which master wrote which bytes; package lineage defines it.
+// says which master wrote which bytes; package epochs defines it.
 //
 // Two histories agree as far as their entries are equal in all three parts, and part at the nearer end of the last common
 // epoch (lineage.Part).

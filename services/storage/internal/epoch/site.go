@@ -2,7 +2,6 @@ package epoch
 
 import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
 // A group with a standby has two sites: its nodes, and the standby. Each generation belongs to one of them, and only
@@ -39,11 +38,11 @@ type SiteNote struct {
 }
 
 // Floor returns the number that each new epoch must exceed.
-func (s Site) Floor() int64 { return generation.GenerationFloor(s.Generation) }
+func (s Site) Floor() int64 { return epochs.GenerationFloor(s.Generation) }
 
 // Outdates reports whether a log has no epoch of this generation.
 func (s Site) Outdates(l epochs.History) bool {
-	return generation.GenerationOf(l.Last().Epoch) < s.Generation
+	return epochs.GenerationOf(l.Last().Epoch) < s.Generation
 }
 
 // Fences reports whether a node with this log must not serve consumers.
@@ -62,7 +61,7 @@ func (s Site) Unused(l Lineage) bool {
 
 // Moved returns the next generation, which belongs to the site that lacks this one.
 func (s Site) Moved(l Lineage, joined bool) Site {
-	last := max(s.Generation, generation.GenerationOf(l.HighestEpoch().Number))
+	last := max(s.Generation, epochs.GenerationOf(l.HighestEpoch().Number))
 	return Site{Generation: last + 1, Elsewhere: !s.Elsewhere, Joined: joined}
 }
 
@@ -73,7 +72,7 @@ func (s Site) Learn(l Lineage, end int64, n SiteNote, listed bool) Site {
 	said.Elsewhere = n.Elsewhere != n.Crosses
 	sameLog := !blank && n.LogID == l.Epochs.First().ID
 	switch {
-	case said.Generation >= generation.GenerationOf(maxEpoch), said.Generation < generation.GenerationOf(l.HighestEpoch().Number):
+	case said.Generation >= epochs.GenerationOf(maxEpoch), said.Generation < epochs.GenerationOf(l.HighestEpoch().Number):
 	case !sameLog && (!listed || !blank && end > 0):
 	case !sameLog && n.Crosses && !said.Elsewhere: // The generation belongs to a log that this node does not have.
 	case said.Generation > s.Generation:

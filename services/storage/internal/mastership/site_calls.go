@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -226,7 +226,7 @@ func (m *Manager) askRemote(ctx context.Context, r *remote) (epoch.PeerState, bo
 	st, req, sent := m.State(), m.set.Self, time.Now()
 	last := st.Lineage.Epochs.Last().Key()
 	if req.First = st.Lineage.Epochs.First(); st.leads && slices.Contains(st.site.Replaced, r.address) {
-		promotion := generation.GenerationFloor(generation.GenerationOf(last.Number))
+		promotion := epochs.GenerationFloor(epochs.GenerationOf(last.Number))
 		req.Claim = epoch.MasterClaim(st.Lineage, m.claimedEnd(st), promotion, m.o.Address, true)
 	}
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 )
@@ -297,7 +297,7 @@ func TestAStandbyWithoutTheKeyKeepsItsGenerationToItself(t *testing.T) {
 			standby.refusedPromote(true, "MASTER_SERVES")
 		}
 		p, err := standby.m.Depose(t.Context())
-		if err != nil || p.Planned || generation.GenerationOf(p.Epoch) != 1 {
+		if err != nil || p.Planned || epochs.GenerationOf(p.Epoch) != 1 {
 			t.Fatalf("%+v, %v", p, err)
 		}
 		c.until("the old master stops before the standby's first put", func() bool {
@@ -310,7 +310,7 @@ func TestAStandbyWithoutTheKeyKeepsItsGenerationToItself(t *testing.T) {
 		standby.start()
 		wait(10 * timeout)
 		m, reason := c.groupMaster()
-		if reason != epoch.ReasonOtherMaster || generation.GenerationOf(m.m.State().Lineage.Promised.Number) != 0 {
+		if reason != epoch.ReasonOtherMaster || epochs.GenerationOf(m.m.State().Lineage.Promised.Number) != 0 {
 			t.Fatalf("the group's master says %q", reason)
 		}
 		if r, _ := m.m.Readiness(); r.MasterServes {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/generation"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
 )
@@ -86,7 +86,7 @@ func (m *Manager) forceUnlisted(ctx context.Context, s epoch.LeadState, r round,
 	if err := m.send(ctx, siteCall{}); err != nil {
 		return Promoted{}, err
 	}
-	s.Floor = generation.GenerationFloor(generation.GenerationOf(epoch.Top(s.Lineage, r.Peers)) + 1)
+	s.Floor = epochs.GenerationFloor(epochs.GenerationOf(epoch.Top(s.Lineage, r.Peers)) + 1)
 	if err := m.placeOrder(ctx, s, r, false); err != nil {
 		return Promoted{}, err
 	}
@@ -96,7 +96,7 @@ func (m *Manager) forceUnlisted(ctx context.Context, s epoch.LeadState, r round,
 // hasLeftGroup reports whether a slave is a standby that was promoted and then demoted. No election would ever outbid
 // its epoch, so a master that stepped down for it would do so again and again.
 func (m *Manager) hasLeftGroup(f *follower, r epoch.FollowRequest) bool {
-	return f.outside && generation.GenerationOf(r.HighestEpoch().Number) > generation.GenerationOf(m.lin.HighestEpoch().Number)
+	return f.outside && epochs.GenerationOf(r.HighestEpoch().Number) > epochs.GenerationOf(m.lin.HighestEpoch().Number)
 }
 
 // unlistedMemory is how long a node remembers an unlisted slave. No configuration says when that slave is given up.

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
-	"github.com/tandemlog/tandem/services/internal/founding"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Errors of Check and Restore.
@@ -69,7 +69,7 @@ func Restore(r io.Reader, dir string, skipOlder bool) (m *Manifest, err error) {
 		return nil, err
 	}
 	if m.SharedRoutes {
-		if err := durable.WriteFile(disk, filepath.Join(stage, founding.SharedRoutesFile), nil); err != nil {
+		if err := durable.WriteFile(disk, filepath.Join(stage, epochs.SharedRoutesFile), nil); err != nil {
 			return nil, err
 		}
 	}

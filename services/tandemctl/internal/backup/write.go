@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/founding"
+	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 // Errors of Write. The archive is of no use after any error.
@@ -119,7 +119,7 @@ func (s Source) manifest(ctx context.Context, before *client.NodeStatus, began t
 	m := &Manifest{
 		Format: format, Cluster: master.GetCluster(), Broker: master.GetBrokerName(),
 		Time: began.UTC().Truncate(time.Second), FileSize: master.GetFileSize(),
-		SharedRoutes: founding.HasSharedRoutes(master.GetLogId()),
+		SharedRoutes: epochs.HasSharedRoutes(master.GetLogId()),
 	}
 	// A confirmed put may be ahead of the queues, and only their end is sure to be the end of a record.
 	node, err := s.await(ctx, before, max(master.GetWatermarks().GetReadableOffset(),

@@ -1,4 +1,4 @@
-package founding
+package epochs
 
 // The mark is in the lowest 24 bits of an id, which leaves 40 random ones. One of 16 million older groups has it by
 // chance.

@@ -1,4 +1,4 @@
-package generation
+package epochs
 
 // epochBits is how many low bits of an epoch's number count within its generation.
 const epochBits = 20

@@ -3,11 +3,9 @@ package epochs
 import (
 	"cmp"
 	"slices"
-
-	"github.com/tandemlog/tandem/services/internal/generation"
 )
 
-// MaxTail is the number of epochs that [List.Tail] returns at most.
+// MaxTail is the number of epochs that [History.Tail] returns at most.
 const MaxTail = 32
 
 // Key identifies an epoch. The zero value stands for no epoch.
@@ -23,7 +21,7 @@ func (k Key) Compare(other Key) int {
 }
 
 // Generation returns the generation to which the epoch belongs.
-func (k Key) Generation() int64 { return generation.GenerationOf(k.Number) }
+func (k Key) Generation() int64 { return GenerationOf(k.Number) }
 
 // At returns the entry of the epoch in a log in which it begins at an offset.
 func (k Key) At(start int64) Entry { return Entry{Epoch: k.Number, Start: start, ID: k.ID} }
