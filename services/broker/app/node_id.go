@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/internal/standby"
+	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 )
 
 var errOtherNode = errdefs.New(errdefs.FailedPrecondition, "FOLDER_OF_OTHER_NODE", "the folder is that of another node")

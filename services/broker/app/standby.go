@@ -6,7 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/services/internal/standby"
+	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 )
 
 // withStandby returns the nodes, followed by the standby if there is one.

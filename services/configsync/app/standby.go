@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
-	"github.com/tandemlog/tandem/services/internal/standby"
+	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 )
 
 var errFolderOfDrill = errdefs.New(errdefs.FailedPrecondition, "STANDBY_IN_DRILL",

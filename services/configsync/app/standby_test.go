@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/standby"
+	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 )
 
 // withStandby starts a broker group and its standby, whose logs have two messages.

@@ -10,7 +10,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/standby"
+	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )

@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 	"github.com/tandemlog/tandem/services/internal/lasting"
-	"github.com/tandemlog/tandem/services/internal/standby"
 )
 
 // Errors of a Watcher.
