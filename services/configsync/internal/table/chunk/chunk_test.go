@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/tablechunk"
+	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/tablechunk"
+	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
 )
 
 // ErrChunk says that bytes are no chunk. One that a newer version may have made is fastjson.ErrShape.

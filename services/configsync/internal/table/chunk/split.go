@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/tablechunk"
+	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
 )
 
 const (

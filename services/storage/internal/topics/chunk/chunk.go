@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/tablechunk"
+	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
 )
 
 // Errors.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/tablechunk"
+	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
 
