@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/wire"
-	"github.com/tandemlog/tandem/services/internal/tablenote"
+	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 )
 
 // maxMixedGroups bounds the list in Status.
@@ -59,13 +59,13 @@ func (a *app) status() *configsyncv1.StatusResponse {
 }
 
 // lacks returns what this node lacks of the tables that its storage has noted.
-func (a *app) lacks() tablenote.Lacks {
+func (a *app) lacks() tableversion.Lacks {
 	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.Keeps()}
 	for _, k := range entry.Kinds() {
 		own.Kinds = append(own.Kinds,
 			&configsyncv1.KindStatus{Kind: wire.Kind(k), Version: wire.TableVersion(a.registry.Snapshot(k))})
 	}
-	return tablenote.Compare(tablenote.Versions(own), a.source.Role().Noted)
+	return tableversion.Compare(tableversion.Versions(own), a.source.Role().Noted)
 }
 
 // topicSource says how far the node's topics can be trusted. A storage that is linked to a master has the latest note.

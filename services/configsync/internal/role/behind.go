@@ -6,7 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/tablenote"
+	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 )
 
 // ErrBehind says that a leader has had changes that this node lacks, and a silent peer may have them.
@@ -29,7 +29,7 @@ func (m *Manager) checkNotBehind(pulled []peerOffsets) error {
 	}
 	bringsOffsets := func(p peerOffsets) bool {
 		v, noted := p.table.Version(), m.source.Role().Noted
-		return p.table.Kind() == entry.ConsumerOffsets && tablenote.HasConfirmedOffsets(v.State, v.Counter, noted)
+		return p.table.Kind() == entry.ConsumerOffsets && tableversion.HasConfirmedOffsets(v.State, v.Counter, noted)
 	}
 	if lacks.ConfirmedOffsets && !slices.ContainsFunc(pulled, bringsOffsets) {
 		tables = append(tables, "offsets")

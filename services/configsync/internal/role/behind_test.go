@@ -9,26 +9,26 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/tablenote"
+	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 )
 
 func TestWhatKeepsANodeFromLeading(t *testing.T) {
 	for name, tc := range map[string]struct {
-		lacks  tablenote.Lacks
+		lacks  tableversion.Lacks
 		silent []string
 		waits  bool
 	}{
-		"topics":                         {tablenote.Lacks{Topics: true}, []string{"a"}, true},
-		"groups":                         {tablenote.Lacks{Groups: true}, []string{"b"}, true},
-		"accounts":                       {tablenote.Lacks{Accounts: true}, []string{"a", "b"}, true},
-		"accounts, and a peer responds":  {tablenote.Lacks{Accounts: true}, []string{"a"}, false},
-		"accounts, no standby":           {tablenote.Lacks{Accounts: true}, []string{"a", "b", "dr"}, true},
-		"accounts, a peer, no standby":   {tablenote.Lacks{Accounts: true}, []string{"a", "dr"}, false},
-		"offsets":                        {tablenote.Lacks{Offsets: true}, []string{"a", "b"}, false},
-		"topics that no peer has either": {tablenote.Lacks{Topics: true}, nil, false},
+		"topics":                         {tableversion.Lacks{Topics: true}, []string{"a"}, true},
+		"groups":                         {tableversion.Lacks{Groups: true}, []string{"b"}, true},
+		"accounts":                       {tableversion.Lacks{Accounts: true}, []string{"a", "b"}, true},
+		"accounts, and a peer responds":  {tableversion.Lacks{Accounts: true}, []string{"a"}, false},
+		"accounts, no standby":           {tableversion.Lacks{Accounts: true}, []string{"a", "b", "dr"}, true},
+		"accounts, a peer, no standby":   {tableversion.Lacks{Accounts: true}, []string{"a", "dr"}, false},
+		"offsets":                        {tableversion.Lacks{Offsets: true}, []string{"a", "b"}, false},
+		"topics that no peer has either": {tableversion.Lacks{Topics: true}, nil, false},
 	} {
 		m := &Manager{poll: replica.NewPoll(tc.silent)}
-		m.o.Peers, m.o.Lacks = []string{"a", "b"}, func() tablenote.Lacks { return tc.lacks }
+		m.o.Peers, m.o.Lacks = []string{"a", "b"}, func() tableversion.Lacks { return tc.lacks }
 		m.o.OtherSite = []string{"dr"}
 		if err := m.checkNotBehind(nil); errors.Is(err, ErrBehind) != tc.waits {
 			t.Errorf("%s: %v", name, err)
@@ -38,7 +38,7 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 
 func TestAConfirmedResetMustComeFromAPeer(t *testing.T) {
 	m := &Manager{poll: replica.NewPoll([]string{"a"})}
-	m.o.Lacks = func() tablenote.Lacks { return tablenote.Lacks{ConfirmedOffsets: true} }
+	m.o.Lacks = func() tableversion.Lacks { return tableversion.Lacks{ConfirmedOffsets: true} }
 	r := storage.Role{Noted: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}}}
 	m.source = &node{role: r}
 	for counter, waits := range map[int64]bool{6: true, 7: false} {

@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/tablenote"
+	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 )
 
 // Source says what the node is.
@@ -96,7 +96,7 @@ type Options struct {
 	// Probe has the peers probed all the time, so that a new master does not wait StartWait for a dead one.
 	Probe bool
 	// Lacks returns what this node lacks of the tables that its storage has noted; may be nil.
-	Lacks func() tablenote.Lacks
+	Lacks func() tableversion.Lacks
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
 	MinBackoff, MaxBackoff time.Duration
 	Log                    *slog.Logger

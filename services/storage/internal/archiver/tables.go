@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/internal/tablenote"
+	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 )
 
 // Tables is where the topics, groups, offsets and accounts come from.
@@ -64,7 +64,7 @@ func (c ConfigSync) Versions(ctx context.Context, epoch int64) (Versions, error)
 	case !st.GetOpen() || st.GetStorageAddress() != "" && st.GetEpoch() != epoch: // It may have a fixed role.
 		return Versions{}, fmt.Errorf("it does not lead in epoch %d", epoch)
 	}
-	noted := tablenote.Versions(st)
+	noted := tableversion.Versions(st)
 	v := Versions{
 		Names:   [2]uint64{noted.GetTopics().GetSum(), noted.GetGroups().GetSum()},
 		Offsets: noted.GetOffsets().GetSum(), Process: st.GetStartedAt().AsTime().UnixNano(),

@@ -7,7 +7,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/tablenote"
+	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
@@ -51,7 +51,7 @@ func (o Options) judge(role Role, table topics.State, st *configsyncv1.StatusRes
 	tables, follows, broken := tablesOf(st)
 	own := !f.fixed && ours && st.GetNodeId() == o.NodeID // storages may share one, which leads with one of them only
 	if own {
-		f.versions, f.unfollowed = tablenote.Versions(st), st.GetUnfollowed()
+		f.versions, f.unfollowed = tableversion.Versions(st), st.GetUnfollowed()
 	}
 	unfit := ""
 	switch reason := st.GetReason(); {

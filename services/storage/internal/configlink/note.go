@@ -8,7 +8,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/tablenote"
+	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -43,7 +43,7 @@ func (n *notes) observe(now time.Time, role Role, f finding) {
 		n.note = nil
 	}
 	if f.versions != nil {
-		f.versions = tablenote.Later(f.versions, n.raised)
+		f.versions = tableversion.Later(f.versions, n.raised)
 		n.own = f.versions
 	}
 	n.raised = nil
@@ -73,11 +73,11 @@ func (n *notes) raise(number int64, versions *storagev1.TableVersions) bool {
 	if n.note.GetEpoch() > number {
 		return false
 	}
-	n.raised, n.own = tablenote.Later(n.raised, versions), tablenote.Later(n.own, versions)
+	n.raised, n.own = tableversion.Later(n.raised, versions), tableversion.Later(n.own, versions)
 	if n.settling != nil {
-		n.settling = tablenote.Later(n.settling, versions)
+		n.settling = tableversion.Later(n.settling, versions)
 	}
-	n.make(number, tablenote.Later(n.note.GetVersions(), versions), n.note.GetUnfollowed())
+	n.make(number, tableversion.Later(n.note.GetVersions(), versions), n.note.GetUnfollowed())
 	return true
 }
 
@@ -99,7 +99,7 @@ func (n *notes) make(number int64, versions *storagev1.TableVersions, unfollowed
 	old := n.note
 	if versions != nil { // No probe shows which offsets were confirmed, so each note inherits that.
 		inherited := &storagev1.TableVersions{ConfirmedOffsets: old.GetVersions().GetConfirmedOffsets()}
-		versions = tablenote.Later(versions, inherited)
+		versions = tableversion.Later(versions, inherited)
 	}
 	same := old.GetEpoch() == number && old.GetLogId() == n.logID && old.GetUnfollowed() == unfollowed &&
 		proto.Equal(old.GetVersions(), versions)
@@ -128,11 +128,11 @@ func (n *notes) related(note *storagev1.TablesNote) bool {
 }
 
 // behind reports whether the local config sync node lacks changes that a leader has had.
-func (n *notes) behind() bool { return tablenote.Compare(n.own, n.note.GetVersions()).Any() }
+func (n *notes) behind() bool { return tableversion.Compare(n.own, n.note.GetVersions()).Any() }
 
 // waits reports whether the local config sync node has shown that it lacks changes which keep it from leading.
 func (n *notes) waits() bool {
-	lacks := tablenote.Compare(n.own, n.note.GetVersions())
+	lacks := tableversion.Compare(n.own, n.note.GetVersions())
 	return n.own != nil && (lacks.Topics || lacks.Groups || lacks.Accounts || lacks.ConfirmedOffsets)
 }
 

@@ -1,4 +1,4 @@
-package tablenote
+package tableversion
 
 import (
 	"cmp"
