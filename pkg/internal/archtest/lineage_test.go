@@ -21,7 +21,7 @@ func TestEpochListsAndMarksHaveOneOwner(t *testing.T) {
 		},
 		{
 			regexp.MustCompile(`SYS_TANDEM_("|HELD_|RESET_|HISTORY_|DELETED|GONE|EXPIRED)`),
-			regexp.MustCompile(`^services/internal/markname/`), "package markname spells the names of marks",
+			regexp.MustCompile(`^services/internal/metadata/internaloffset/`), "package markname spells the names of marks",
 		},
 		{
 			regexp.MustCompile(`markname\.[A-Z]\w*`),

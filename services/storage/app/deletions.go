@@ -7,7 +7,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/internal/markname"
+	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
 )
 
 const (
@@ -47,7 +47,7 @@ func (d *deletions) deleted(topic string) (deleted, known bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 	defer cancel()
 	// This mark has an offset in a topic from its deletion until the topic is created again.
-	resp, err := d.query(ctx, &configsyncv1.QueryRequest{Topic: topic, Group: markname.TopicGone})
+	resp, err := d.query(ctx, &configsyncv1.QueryRequest{Topic: topic, Group: internaloffset.TopicGone})
 	if errdefs.ClassOf(err) == errdefs.InvalidArgument { // no call can have deleted a topic of this name
 		err = nil
 	}

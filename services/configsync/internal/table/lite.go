@@ -6,12 +6,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/liteexpiry"
-	"github.com/tandemlog/tandem/services/internal/markname"
+	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
 )
 
 // expiriesKey is the mark that counts the records of package liteexpiry whose offsets are removed from the table. It
 // is an offset in their queue, so a truncation of the log lowers it.
-const expiriesKey = liteexpiry.Topic + "@" + markname.LiteExpiries
+const expiriesKey = liteexpiry.Topic + "@" + internaloffset.LiteExpiries
 
 func isLiteKey(key string) bool { return strings.HasPrefix(key, rocketmq.LiteQueuePrefix) }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/markname"
+	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
 )
 
 // Mark names a note that config sync keeps in the table of consumer offsets. A mark has an offset for each queue, as a
@@ -15,26 +15,26 @@ import (
 type Mark struct{ topic, group string }
 
 // Held is where a group goes on if another node becomes master, because a retry of a later message is on no slave yet.
-func Held(topic, group string) Mark { return Mark{topic, markname.Held + group} }
+func Held(topic, group string) Mark { return Mark{topic, internaloffset.Held + group} }
 
 // ResetTo is where the last reset has put a group. It is about that reset if its reset epoch is above the offset's.
-func ResetTo(topic, group string) Mark { return Mark{topic, markname.ResetTo + group} }
+func ResetTo(topic, group string) Mark { return Mark{topic, internaloffset.ResetTo + group} }
 
 // ResetEnd is the end that a queue had at the reset of [ResetTo].
-func ResetEnd(topic, group string) Mark { return Mark{topic, markname.ResetEnd + group} }
+func ResetEnd(topic, group string) Mark { return Mark{topic, internaloffset.ResetEnd + group} }
 
 // History is the end of the messages that a queue had before the group's first commit in the topic, if a new group
 // would have passed over them.
-func History(topic, group string) Mark { return Mark{topic, markname.History + group} }
+func History(topic, group string) Mark { return Mark{topic, internaloffset.History + group} }
 
 // EndsAtDeletion is where the queues of a topic ended at its last deletion.
-func EndsAtDeletion(topic string) Mark { return Mark{topic, markname.EndsAtDeletion} }
+func EndsAtDeletion(topic string) Mark { return Mark{topic, internaloffset.EndsAtDeletion} }
 
 // TopicGone has the offset 0 in queue 0 from the deletion of a topic until the topic is created again.
-func TopicGone(topic string) Mark { return Mark{topic, markname.TopicGone} }
+func TopicGone(topic string) Mark { return Mark{topic, internaloffset.TopicGone} }
 
 // GroupDeleted has the offset 0 in queue 0 from the deletion of a group until the group is used again.
-func GroupDeleted(group string) Mark { return Mark{markname.GroupDeleted, group} }
+func GroupDeleted(group string) Mark { return Mark{internaloffset.GroupDeleted, group} }
 
 // Commit returns the change that raises the mark in a queue.
 func (m Mark) Commit(queue int32, offset int64) Commit {
@@ -60,7 +60,7 @@ func (t *Table) MarkRemovals(m Mark) []Reset {
 
 func isMark(key string) bool {
 	topic, group, _ := entry.SplitOffsetKey(key)
-	return topic == markname.GroupDeleted || strings.HasPrefix(group, markname.Prefix)
+	return topic == internaloffset.GroupDeleted || strings.HasPrefix(group, internaloffset.Prefix)
 }
 
 // GroupOffsets returns the offsets of consumer groups whose keys begin with a prefix, in the order of the keys.
@@ -83,10 +83,10 @@ func GroupOffsetsIn(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
 // no owner.
 func (e Entry) Owner() (group string, ok bool) {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
-	if !strings.HasPrefix(name, markname.Prefix) {
+	if !strings.HasPrefix(name, internaloffset.Prefix) {
 		return name, true
 	}
-	for _, prefix := range [...]string{markname.Held, markname.ResetTo, markname.ResetEnd, markname.History} {
+	for _, prefix := range [...]string{internaloffset.Held, internaloffset.ResetTo, internaloffset.ResetEnd, internaloffset.History} {
 		if group, ok := strings.CutPrefix(name, prefix); ok {
 			return group, true
 		}
@@ -115,7 +115,7 @@ func (t *Table) WithMarksOf(local *Table) (*Table, error) {
 // Holds reports whether an entry is a [Held] mark that has not been released.
 func (e Entry) Holds() bool {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
-	return strings.HasPrefix(name, markname.Held) && asOffsets(e.Value).Any()
+	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).Any()
 }
 
 // HoldRemovals returns the resets that release all [Held] marks.

@@ -1,4 +1,4 @@
-package markname
+package internaloffset
 
 import "github.com/tandemlog/tandem/pkg/rocketmq"
 
