@@ -8,7 +8,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/internal/liteexpiry"
+	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 )
 
 func isAboutLiteTopic(x *configsyncv1.Settlement) bool {

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/liteexpiry"
+	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 )
 
 // node has a table of offsets, and a storage in which the lite topics a, b and c have five messages each.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/liteexpiry"
+	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 

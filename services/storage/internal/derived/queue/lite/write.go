@@ -3,7 +3,7 @@ package lite
 import (
 	"slices"
 
-	"github.com/tandemlog/tandem/services/internal/liteexpiry"
+	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
