@@ -9,7 +9,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/litehome"
+	"github.com/tandemlog/tandem/services/internal/lite/litehome"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 

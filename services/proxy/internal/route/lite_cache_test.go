@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/services/internal/litehome"
+	"github.com/tandemlog/tandem/services/internal/lite/litehome"
 )
 
 func TestTheCacheOfHomesIsBoundedInSizeAndTime(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/litehome"
+	"github.com/tandemlog/tandem/services/internal/lite/litehome"
 )
 
 // This file finds the home of a lite topic, by the rule of the package litehome.

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/litehome"
+	"github.com/tandemlog/tandem/services/internal/lite/litehome"
 )
 
 // A broker group that is down cannot say which lite topics it has. So the proxy takes a census of each broker group

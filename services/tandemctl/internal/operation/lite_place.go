@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/litehome"
+	"github.com/tandemlog/tandem/services/internal/lite/litehome"
 )
 
 // LitePlace is where the proxies store the messages of a lite topic. A message in another place has no order among
