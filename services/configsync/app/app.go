@@ -35,8 +35,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
 	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
-	"github.com/tandemlog/tandem/services/internal/certwatch"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 )
 
 // app is one config sync node: the parts in the order in which they are built and started.

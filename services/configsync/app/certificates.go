@@ -3,7 +3,7 @@ package app
 import (
 	"context"
 
-	"github.com/tandemlog/tandem/services/internal/certwatch"
+	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 )
 
 func (a *app) openCertificates() error {

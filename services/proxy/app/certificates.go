@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/services/internal/certwatch"
+	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/client/admin/diagnosis"
-	"github.com/tandemlog/tandem/services/internal/certwatch"
+	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 )
 
 // certificates shows expiring certificates. Each line begins with owner.
