@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/client"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 func TestCommandsNameWhatOnlyTheArchiveHas(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 // classicConn is a connection of a classic client.

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 func TestOneFileServesTheNodesAndTheStandby(t *testing.T) {

@@ -27,7 +27,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	configsyncapp "github.com/tandemlog/tandem/services/configsync/app"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 	storageapp "github.com/tandemlog/tandem/services/storage/app"
 )
 

@@ -16,7 +16,7 @@ import (
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
 )

@@ -5,7 +5,7 @@ import (
 	"compress/zlib"
 	"testing"
 
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 func TestABodyIsShownAsSentOrMarkedAsCompressed(t *testing.T) {

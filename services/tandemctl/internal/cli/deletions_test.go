@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 func TestDeletions(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 // TestATeamChangesItsTopicAtAProxy has an account without rights on the other team's topic and consumer group.

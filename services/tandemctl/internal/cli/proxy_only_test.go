@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/network"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 // A workstation plays these dead addresses without a socket.

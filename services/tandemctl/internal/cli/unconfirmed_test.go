@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/services/internal/programtest"
+	"github.com/tandemlog/tandem/services/internal/process/programtest"
 )
 
 func TestARepeatOfAnUnconfirmedChangeWaitsAgain(t *testing.T) {
