@@ -8,7 +8,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 )
 
 func TestAPlannedChangeLogsNoWarning(t *testing.T) {
@@ -41,7 +41,7 @@ func TestAPlannedChangeLogsNoWarning(t *testing.T) {
 	for _, b := range all {
 		b.mustSend("after")
 		warnings := regexp.MustCompile(`level=(WARN|ERROR).*`).FindAllString(b.log.String()[logged[b]:], -1)
-		if len(warnings) > 0 && time.Since(began) < lasting.Patience { // A slower change is meant to warn.
+		if len(warnings) > 0 && time.Since(began) < loglevel.Patience { // A slower change is meant to warn.
 			t.Errorf("%s has logged %q", b.endpoint, warnings)
 		}
 	}

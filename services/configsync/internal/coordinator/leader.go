@@ -21,8 +21,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
-	"github.com/tandemlog/tandem/services/internal/lasting"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 )
 
 // leader serves consumers while the node leads in one epoch. Only a leader writes to the log, creates topics and
@@ -47,7 +47,7 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	starting := c.traceStart(ctx)
-	var failure lasting.Failure
+	var failure loglevel.Failure
 	for pause := retries(); ; {
 		ld := &leader{c: c, marks: marks{lock: ctxlock.New()}, expiring: ctxlock.New(), expiries: watermark.New(0)}
 		ld.held.added = make(chan struct{}, 1)

@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/epochs/standby"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 )
 
 // Errors of a Watcher.
@@ -92,7 +92,7 @@ type Options struct {
 type Watcher struct {
 	o       Options
 	client  storagev1.StorageAdminServiceClient
-	failure lasting.Failure
+	failure loglevel.Failure
 
 	mu      sync.Mutex // guards role, refusal and failed
 	refusal error      // see Refuse

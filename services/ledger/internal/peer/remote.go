@@ -14,7 +14,7 @@ import (
 
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
@@ -39,7 +39,7 @@ type remote struct {
 	dropped atomic.Int64
 	failure atomic.Pointer[failure]
 	down    atomic.Bool // the last thing tried has failed
-	absence lasting.Failure
+	absence loglevel.Failure
 }
 
 // failure is the last thing that went wrong with a peer.

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 )
 
 const (
@@ -120,7 +120,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 			b.describeMaster(ctx, master)
 		}
 	}
-	var failure lasting.Failure
+	var failure loglevel.Failure
 	b.poll(ctx, b.found.storages, b.storage.FindMaster, each, func(master string, err error) {
 		b.found.down.Store(err != nil)
 		b.found.up.Store(err == nil)
@@ -146,7 +146,7 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 			c.reached.Store(true)
 		}
 	}
-	var failure lasting.Failure
+	var failure loglevel.Failure
 	b.poll(ctx, b.found.configSyncs, b.tables.FindMaster, each, func(leader string, err error) {
 		b.found.leaderless.Store(err != nil)
 		b.found.leads.Store(err == nil)

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 )
 
 // The queue of a key follows from all queues of its topic, so an outage must not shorten the route of an ordered topic.
@@ -124,7 +124,7 @@ func (c *Cluster) keepNotes(ctx context.Context) {
 	// Large tables that change all the time are read during a tenth of it at most.
 	const idleShare = 10
 	var noted []*config.Version
-	var failure lasting.Failure
+	var failure loglevel.Failure
 	for pause := probeEvery / 16; backoff.Sleep(ctx, pause); {
 		versions := c.versions(ctx)
 		began := time.Now()

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/ctxlock"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
@@ -69,7 +69,7 @@ type Link struct {
 	o   Options
 	due chan struct{} // a probe is due now
 
-	failure lasting.Failure
+	failure loglevel.Failure
 
 	saving ctxlock.Lock // guards file
 	file   *noteFile    // It is nil without an Address.
@@ -223,7 +223,7 @@ func (l *Link) publish(r Report) {
 	}
 	var patience time.Duration // The other reasons have had their grace, or do not pass.
 	if r.Reason == ReasonDown {
-		patience = lasting.Patience
+		patience = loglevel.Patience
 	}
 	l.o.Log.Log(context.Background(), l.failure.FailedWithin(patience, r.Reason),
 		"something is wrong with the config sync node", "address", r.Address, "reason", r.Reason, "remedy", r.Remedy)

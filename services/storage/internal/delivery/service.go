@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
@@ -96,7 +96,7 @@ func (s *Service) Run(ctx context.Context) error {
 
 // loop runs a round whenever a record is due. Unless it is behind, it lets records gather for that long.
 func (s *Service) loop(ctx context.Context, task waiting.Task, gather time.Duration, round roundFunc) {
-	var failure lasting.Failure
+	var failure loglevel.Failure
 	for ctx.Err() == nil {
 		now := time.Now().UnixMilli()
 		if next := s.index.Table().Next(task); next > now {

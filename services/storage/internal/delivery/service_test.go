@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
 func TestDueMessagesCauseAWarningOnlyIfTheyWaitLong(t *testing.T) {
-	for refusedFor, want := range map[time.Duration]int{2 * time.Second: 0, 3 * lasting.Patience: 1} {
+	for refusedFor, want := range map[time.Duration]int{2 * time.Second: 0, 3 * loglevel.Patience: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
 			due := record.AppendProperty(nil, "TIMER_DELIVER_MS", fmt.Sprint(time.Now().Add(time.Second).UnixMilli()))

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -133,7 +133,7 @@ func (m *Manager) beatNow() {
 // beat sends the heartbeats to one peer.
 func (m *Manager) beat(ctx context.Context, peer int) {
 	addr := m.o.Peers[peer]
-	var failure lasting.Failure
+	var failure loglevel.Failure
 	for {
 		select {
 		case <-m.beats[peer]:
@@ -170,7 +170,7 @@ func (m *Manager) warnAfter(peer int) time.Duration {
 	if m.consult(func(e *epoch.Elector, _ epoch.Self) { planned = e.HasAnnouncedStop(peer) }); planned {
 		return restartTime
 	}
-	return lasting.Patience
+	return loglevel.Patience
 }
 
 // onHeartbeat answers a heartbeat. One from a master that is new here is returned at once, so that the master has its

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/callers"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
@@ -64,7 +64,7 @@ type Manager struct {
 	nextRole chan struct{}  // nil while no one waits; see NextRole
 	elector  *epoch.Elector // nil without ha.failover
 
-	opening       lasting.Failure // of a master that does not accept writes yet
+	opening       loglevel.Failure // of a master that does not accept writes yet
 	tracedPromise atomic.Pointer[promiseTrace]
 	linkFailures  map[string]bool // owned by the task; see isNewLinkOutcome
 
@@ -87,7 +87,7 @@ type Manager struct {
 	siteRole    siteRole                // at the last reviewSite
 	source      master                  // the last master that was found at the other site
 	refusedVote logOnce
-	oneCopy     lasting.Failure
+	oneCopy     loglevel.Failure
 	copies      epoch.PairStatus // at the last tick
 }
 

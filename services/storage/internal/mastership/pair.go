@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
@@ -47,7 +47,7 @@ func (m *Manager) PairStatus() (p epoch.PairStatus, on bool) {
 
 // beatWitness sends the heartbeats to the witness, which carry a master's requests.
 func (m *Manager) beatWitness(ctx context.Context) {
-	var failure lasting.Failure
+	var failure loglevel.Failure
 	for {
 		select {
 		case <-m.witnessBeat:

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
@@ -23,7 +23,7 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 	m.update(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send to the master" })
 	pause := m.o.backoff()
 	last := ""
-	var failure lasting.Failure
+	var failure loglevel.Failure
 	for {
 		begun, connects := time.Now(), m.State().Upstream.Connects
 		err := m.followOnce(ctx, master)

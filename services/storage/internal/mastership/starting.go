@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 )
 
@@ -42,7 +42,7 @@ func (m *Manager) runStart(ctx context.Context) {
 			return
 		case err != nil:
 			_ = m.send(ctx, blocked{reasonOf(err), remedyOf(err)}) // fails only when the task ends
-			if time.Since(begun) >= lasting.Patience && once.ShouldLog(err.Error(), time.Now()) {
+			if time.Since(begun) >= loglevel.Patience && once.ShouldLog(err.Error(), time.Now()) {
 				m.slog.Warn("this master cannot accept writes yet", "error", err)
 			}
 		case again:

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
@@ -68,7 +68,7 @@ type View struct {
 	published *watermark.Mark
 	unknown   sync.Once // the warning that there is no table yet
 
-	failure   lasting.Failure
+	failure   loglevel.Failure
 	creations creations
 	ahead     chan struct{} // has an element for each creation that Prepare began
 

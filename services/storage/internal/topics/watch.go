@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/internal/lasting"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
 )
 
@@ -171,7 +171,7 @@ func (v *View) broken(err error) {
 	v.mu.Unlock()
 	var patience time.Duration // A restart explains only that the node is away.
 	if reason == grpcx.ReasonUnreachable || reason == grpcx.ErrDraining.Reason {
-		patience = lasting.Patience
+		patience = loglevel.Patience
 	}
 	v.o.Log.Log(context.Background(), v.failure.FailedWithin(patience, reason), "the topic table is not followed",
 		slog.String("configsync", v.o.Address), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))

@@ -1,4 +1,4 @@
-package lasting
+package loglevel
 
 import (
 	"log/slog"
