@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Times, milliseconds.
@@ -26,8 +26,8 @@ const (
 type group struct {
 	s        *session
 	name     string
-	starting ctxlock.Lock // serializes the choice of start offsets, and the forwarding of retries
-	awaited  []string     // the last topics that it asked for before they existed; starting guards it
+	starting syncx.Lock // serializes the choice of start offsets, and the forwarding of retries
+	awaited  []string   // the last topics that it asked for before they existed; starting guards it
 
 	mu         sync.Mutex // guards the following, with all members and subscriptions
 	members    map[string]*member
@@ -54,7 +54,7 @@ type member struct {
 func (s *session) ensureGroup(name string) *group {
 	if s.groups[name] == nil {
 		s.groups[name] = &group{
-			s: s, name: name, starting: ctxlock.New(), topics: map[string]*subscription{}, used: s.now(),
+			s: s, name: name, starting: syncx.NewLock(), topics: map[string]*subscription{}, used: s.now(),
 		}
 	}
 	return s.groups[name]

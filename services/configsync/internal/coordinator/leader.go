@@ -20,9 +20,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // leader serves consumers while the node leads in one epoch. Only a leader writes to the log, creates topics and
@@ -36,7 +36,7 @@ type leader struct {
 	poll      *replica.Poll // It knows which peers have not shown their snapshots yet.
 	inherited []int64       // the versions of the snapshots with which the session began
 
-	expiring ctxlock.Lock    // held while lite topics are chosen for an expiry
+	expiring syncx.Lock      // held while lite topics are chosen for an expiry
 	expiries *watermark.Mark // how many expiries the watch has brought
 	held     heldBack
 }
@@ -49,7 +49,7 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	starting := c.traceStart(ctx)
 	var failure loglevel.Failure
 	for pause := retries(); ; {
-		ld := &leader{c: c, marks: marks{lock: ctxlock.New()}, expiring: ctxlock.New(), expiries: watermark.New(0)}
+		ld := &leader{c: c, marks: marks{lock: syncx.NewLock()}, expiring: syncx.NewLock(), expiries: watermark.New(0)}
 		ld.held.added = make(chan struct{}, 1)
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)

@@ -10,8 +10,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // This file keeps what the coordinator notes about resets; holds.go has the other kind of table.Mark.
@@ -21,7 +21,7 @@ const rescanTime = 30 * time.Second
 
 // marks is the state behind the marks of a leader.
 type marks struct {
-	lock ctxlock.Lock // held while marks are written; it guards heldUntil
+	lock syncx.Lock // held while marks are written; it guards heldUntil
 	// heldUntil is how far a slave must have the log before the Held marks go, bytes; 0: there are none.
 	heldUntil int64
 }

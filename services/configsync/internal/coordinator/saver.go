@@ -5,14 +5,14 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // saver knows whether a session has changed since its last snapshot, and writes the next one.
 type saver struct {
 	file *snapshot.File
 	// committing is held by a sweep, so that its commits cannot follow the removal of an expired lite topic.
-	committing ctxlock.Lock
+	committing syncx.Lock
 	previous   *snapshot.Snapshot // the session's latest snapshot; only the session's own goroutine uses it
 
 	dirty   atomic.Bool   // something has changed since the latest snapshot was begun
@@ -27,7 +27,7 @@ type saver struct {
 
 func newSaver(file *snapshot.File) *saver {
 	return &saver{
-		file: file, committing: ctxlock.New(), previous: new(snapshot.Snapshot),
+		file: file, committing: syncx.NewLock(), previous: new(snapshot.Snapshot),
 		urgent: make(chan struct{}, 1), ended: newSignal(), awaited: make(chan struct{}, 1), written: watermark.New(0),
 	}
 }

@@ -10,7 +10,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Which dead letters were resent is kept in the storage's log, with the dead letters and their copies. So a change of
@@ -66,8 +66,8 @@ type deadQueue struct {
 type Log struct {
 	storage Storage
 
-	lock  ctxlock.Lock // guards the following fields, also during I/O
-	next  int64        // the queue offset of the first unread note
+	lock  syncx.Lock // guards the following fields, also during I/O
+	next  int64      // the queue offset of the first unread note
 	sent  map[deadQueue]offsetSet
 	begun map[string]*note // the begins without an end, by id; the search goes on at their Begin
 }
@@ -79,7 +79,7 @@ type Storage interface {
 
 // NewLog returns a Log that has read nothing yet.
 func NewLog(storage Storage) *Log {
-	return &Log{storage: storage, lock: ctxlock.New(), sent: map[deadQueue]offsetSet{}, begun: map[string]*note{}}
+	return &Log{storage: storage, lock: syncx.NewLock(), sent: map[deadQueue]offsetSet{}, begun: map[string]*note{}}
 }
 
 // Describe adds to each queue how many of its dead letters were not resent. If the queues are of only one group, and

@@ -15,8 +15,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -36,14 +36,14 @@ var errUnchecked = errors.New("the positions have changed")
 type commits struct {
 	broker   *broker
 	due      chan struct{} // capacity 1
-	flushing ctxlock.Lock  // held during a flush
+	flushing syncx.Lock    // held during a flush
 
 	mu      sync.Mutex
 	pending map[*cursor]bool
 }
 
 func newCommits(b *broker) *commits {
-	return &commits{broker: b, due: make(chan struct{}, 1), flushing: ctxlock.New(), pending: map[*cursor]bool{}}
+	return &commits{broker: b, due: make(chan struct{}, 1), flushing: syncx.NewLock(), pending: map[*cursor]bool{}}
 }
 
 // add has cursors checked soon, and their last commits made. An unchanged one is made too: a crash may have lost it.

@@ -11,8 +11,8 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -43,7 +43,7 @@ type cursor struct {
 	notifying atomic.Bool
 	unpacks   atomic.Bool  // its last read had bodies to unpack
 	pulls     atomic.Int32 // that have not been answered yet
-	checking  ctxlock.Lock // held during a check, and while a commit lowers the offset
+	checking  syncx.Lock   // held during a check, and while a commit lowers the offset
 
 	mu        sync.Mutex // guards the following fields; no other lock is taken under it
 	position  position.Position
@@ -80,7 +80,7 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	}
 	switch {
 	case c.cursors[q] == nil:
-		c.cursors[q] = &cursor{groupQueue: q, conn: c, checking: ctxlock.New(), position: position.New()}
+		c.cursors[q] = &cursor{groupQueue: q, conn: c, checking: syncx.NewLock(), position: position.New()}
 	case waiting:
 		c.waiting -= cursorCost
 		c.s.core.Waiting.Give(cursorCost)

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -59,7 +59,7 @@ type LiteMember struct {
 	clientID string
 	copyID   uint64
 	notify   func(lost []string)
-	calls    ctxlock.Lock // keeps the calls of SyncLite in order
+	calls    syncx.Lock // keeps the calls of SyncLite in order
 
 	mu sync.Mutex
 	// names is true for the member's lite topics. Until the member has listed them all, the copy is not complete, and
@@ -78,7 +78,7 @@ type LiteMember struct {
 // NewLiteMember returns an empty copy. notify tells the consumer of lite topics that other members have taken from it.
 func NewLiteMember(sub Subscription, clientID string, notify func(lost []string)) *LiteMember {
 	return &LiteMember{
-		Subscription: sub, clientID: clientID, copyID: rand.Uint64(), notify: notify, calls: ctxlock.New(),
+		Subscription: sub, clientID: clientID, copyID: rand.Uint64(), notify: notify, calls: syncx.NewLock(),
 		names: map[string]bool{}, links: map[*route.Broker]*liteLink{},
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // longestRetry is the longest pause after a failed request.
@@ -68,7 +68,7 @@ func newSession(a *Archiver, objects *remote.Archive, st State) *session {
 		first:      st.Log.History[0].Key(),
 		wakeUpload: make(signal, 1), wakePack: make(signal, 1), wakePoint: make(signal, 1),
 		pacer:  pacer{rate: a.o.BacklogRate, readable: st.Log.Readable},
-		window: windowTables{lock: ctxlock.New(), lastSeen: map[topicRetention]int64{}},
+		window: windowTables{lock: syncx.NewLock(), lastSeen: map[topicRetention]int64{}},
 	}
 	s.size.since = s.began.UnixMilli()
 	s.shown.Store(&facts{})

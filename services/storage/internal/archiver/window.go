@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // A restore brings back the topics of its point, with the retentions of that time. So expiry obeys the table of each
@@ -26,7 +26,7 @@ const unlistedTopics, allTopics = "", "*"
 
 // windowTables is what a master has read of the points in the restore window.
 type windowTables struct {
-	lock ctxlock.Lock // is held during the requests
+	lock syncx.Lock // is held during the requests
 	// known has the points whose retentions are noted.
 	known map[archive.Name]bool
 	// lastSeen has for each retention of each topic the time of the newest point with it.

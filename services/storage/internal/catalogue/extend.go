@@ -14,8 +14,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
@@ -215,7 +215,7 @@ type check struct {
 
 // fetchOnce is like sync.OnceValues for a request. Its callers wait for each other only until the context ends.
 func fetchOnce[T any](ctx context.Context, request func() (T, error)) func() (T, error) {
-	lock, once := ctxlock.New(), sync.OnceValues(request)
+	lock, once := syncx.NewLock(), sync.OnceValues(request)
 	return func() (none T, _ error) {
 		if err := lock.Acquire(ctx); err != nil {
 			return none, err

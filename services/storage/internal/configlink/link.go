@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
@@ -71,8 +71,8 @@ type Link struct {
 
 	failure loglevel.Failure
 
-	saving ctxlock.Lock // guards file
-	file   *noteFile    // It is nil without an Address.
+	saving syncx.Lock // guards file
+	file   *noteFile  // It is nil without an Address.
 
 	mu       sync.Mutex // guards the following
 	watch    *epoch.SyncWatch
@@ -88,7 +88,7 @@ type Link struct {
 // New makes a link.
 func New(o Options) (*Link, error) {
 	o.Log = o.Log.With("component", "configsync")
-	l := &Link{o: o, due: make(chan struct{}, 1), saving: ctxlock.New(), watch: epoch.NewSyncWatch(o.Timeout)}
+	l := &Link{o: o, due: make(chan struct{}, 1), saving: syncx.NewLock(), watch: epoch.NewSyncWatch(o.Timeout)}
 	l.report.Address = o.Address
 	if o.Address == "" {
 		return l, nil

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // File has the note in a node's folder.
@@ -37,13 +37,13 @@ type Options struct {
 // file is the saved note.
 type file struct {
 	path  string
-	lock  ctxlock.Lock // guards saved, also during a write
+	lock  syncx.Lock // guards saved, also during a write
 	saved *storagev1.ArchivedPast
 }
 
 // Open reads the note in a node's folder, if there is one.
 func Open(o Options) (*Keeper, error) {
-	k := &Keeper{o: o, file: file{path: filepath.Join(o.Root, File), lock: ctxlock.New()}}
+	k := &Keeper{o: o, file: file{path: filepath.Join(o.Root, File), lock: syncx.NewLock()}}
 	k.current.Store(newVersion(nil))
 	note := &storagev1.ArchivedPast{}
 	switch data, _, err := durable.ReadChecked(o.FS, k.file.path); {

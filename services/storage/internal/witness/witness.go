@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/callers"
 	"github.com/tandemlog/tandem/services/storage/internal/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/saveprobe"
@@ -74,7 +74,7 @@ type Keeper struct {
 	mu    sync.Mutex // guards pairs and each Pair in it; never held while waiting for the disk
 	pairs map[string]*pair
 
-	probing  ctxlock.Lock // guards the time and the result of the last probe
+	probing  syncx.Lock // guards the time and the result of the last probe
 	probed   time.Time
 	probeErr error
 }
@@ -89,7 +89,7 @@ type Pair struct {
 type pair struct {
 	Pair
 	callers *callers.Register
-	lock    ctxlock.Lock   // held while a call uses rules and the file
+	lock    syncx.Lock     // held while a call uses rules and the file
 	rules   *epoch.Witness // nil until the file is read
 	located time.Time      // when locateMaster has last asked; Keeper.mu guards it
 }
@@ -98,7 +98,7 @@ type pair struct {
 func Open(o Options) (*Keeper, error) {
 	k := &Keeper{
 		o: o, dir: filepath.Join(o.Root, "tandem", "witness"), started: time.Now(),
-		pairs: map[string]*pair{}, probing: ctxlock.New(), process: rand.Uint64() | 1,
+		pairs: map[string]*pair{}, probing: syncx.NewLock(), process: rand.Uint64() | 1,
 	}
 	files, err := o.FS.ReadDir(k.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -118,7 +118,7 @@ func (k *Keeper) pair(name string, add bool) *pair {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if add && k.pairs[name] == nil && len(k.pairs) < maxPairs {
-		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, callers: k.newRegister(name), lock: ctxlock.New()}
+		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, callers: k.newRegister(name), lock: syncx.NewLock()}
 	}
 	return k.pairs[name]
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // This file adds lite groups to the lag. The offsets of such a group in all lite topics become one row of the parent.
@@ -32,7 +32,7 @@ const (
 
 // liteCounts keeps the expensive counts. Its lock is held during a count, so that callers who come together share one.
 type liteCounts struct {
-	lock     ctxlock.Lock
+	lock     syncx.Lock
 	byParent map[string]*liteCount
 	resets   atomic.Int64 // the calls that have reset lite topics
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/internal/ctxlock"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Role says what this node may do.
@@ -131,7 +131,7 @@ type Service struct {
 func New(t Consumers, d Delays, deletions Deletions, r Role, q Queues) *Service {
 	return &Service{
 		tables: t, delays: d, deletions: deletions, role: r, queues: q,
-		lite: liteCounts{lock: ctxlock.New(), byParent: map[string]*liteCount{}},
+		lite: liteCounts{lock: syncx.NewLock(), byParent: map[string]*liteCount{}},
 	}
 }
 

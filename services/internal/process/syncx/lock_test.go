@@ -1,4 +1,4 @@
-package ctxlock
+package syncx
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 
 func TestACallerWaitsUntilTheLockIsFreeOrItsContextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, calls := New(), 0
+		l, calls := NewLock(), 0
 		work := func() error { calls++; return io.EOF }
 		if err := l.Acquire(t.Context()); err != nil {
 			t.Fatal(err)

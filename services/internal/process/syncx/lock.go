@@ -1,12 +1,12 @@
-package ctxlock
+package syncx
 
 import "context"
 
 // Lock is held by one caller at a time. It must be made by New; its copies are the same lock.
 type Lock struct{ held chan struct{} }
 
-// New returns a lock that is free.
-func New() Lock { return Lock{held: make(chan struct{}, 1)} }
+// NewLock returns a lock that is free.
+func NewLock() Lock { return Lock{held: make(chan struct{}, 1)} }
 
 // Acquire takes the lock, or returns the context's error if the context ends first.
 func (l Lock) Acquire(ctx context.Context) error {
