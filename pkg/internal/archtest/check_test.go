@@ -168,7 +168,7 @@ func refuse(from, target, rule string, test bool) string {
 	if test || target == from || target == "pkg/errdefs" && !under(from, "pkg/errdefs") {
 		return ""
 	}
-	if (target == "pkg/instrument" || target == "pkg/tracing") && !slices.Contains(pure(), from) {
+	if slices.Contains(freeUnlessPure(), target) && !slices.Contains(pure(), from) {
 		return ""
 	}
 	for _, word := range strings.Fields(rule) {

@@ -15,9 +15,13 @@ func testOnly() []string {
 	return []string{"pkg/testkit", "pkg/testkit/release", "pkg/testkit/rightstest", "pkg/testkit/testmark", "pkg/vfs/memfs", "pkg/service/servicetest", "pkg/client/clienttest", "pkg/client/clienttest/configtest", "services/storage/internal/topics/topicstest", "pkg/internal/archtest", "services/internal/process/programtest", "services/internal/archive/bucket/buckettest", "services/storage/internal/derived/overlaptest"}
 }
 
+// freeUnlessPure packages may be imported by all that are not pure.
+func freeUnlessPure() []string {
+	return []string{"pkg/instrument", "pkg/tracing", "services/internal/process/syncx"}
+}
+
 // table says for each package what it may import of this module. A short name is a package of the same service, for one
-// under deploy/e2e one beside it, or else one under pkg/. errdefs is free for all, instrument and tracing for all that
-// are not pure.
+// under deploy/e2e one beside it, or else one under pkg/. All may import errdefs.
 func table() map[string]string {
 	return map[string]string{
 		"pkg/watermark":                         "",
@@ -102,10 +106,10 @@ func table() map[string]string {
 		"services/storage/internal/repair":                  "rocketmq/record commitlog/overwrite epoch check services/internal/epochs",
 		"services/storage/internal/epoch":                   "services/internal/epochs durable vfs identity",
 		"services/storage/internal/mastership":              "services/internal/process/loglevel services/internal/epochs epoch vfs watermark controlstream lineagefile rangehash replication backoff saveprobe callers",
-		"services/storage/internal/configlink":              "services/internal/process/loglevel services/internal/epochs epoch topics gen backoff durable vfs services/internal/metadata/tableversion services/internal/process/syncx",
+		"services/storage/internal/configlink":              "services/internal/process/loglevel services/internal/epochs epoch topics gen backoff durable vfs services/internal/metadata/tableversion",
 		"services/storage/internal/controlstream":           "epoch watermark",
 		"services/storage/internal/lineagefile":             "epoch durable vfs services/internal/epochs",
-		"services/storage/internal/witness":                 "epoch durable vfs identity services/internal/process/syncx saveprobe callers services/internal/epochs",
+		"services/storage/internal/witness":                 "epoch durable vfs identity saveprobe callers services/internal/epochs",
 		"services/storage/internal/callers":                 "epoch",
 		"services/storage/internal/saveprobe":               "vfs",
 		"services/storage/internal/rangehash":               "epoch",
@@ -130,9 +134,9 @@ func table() map[string]string {
 		"services/storage/internal/dedup":                   "rocketmq rocketmq/record derived derived/waiting packed durable vfs backoff",
 		"services/storage/internal/traffic":                 "",
 		"services/storage/internal/retention":               "backoff watermark",
-		"services/storage/internal/archiver":                "services/internal/epochs backoff durable rocketmq vfs watermark gen services/internal/metadata/tableversion services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/archive/parents services/internal/process/syncx",
-		"services/storage/internal/past":                    "store backoff durable vfs gen services/internal/archive services/internal/archive/parents services/internal/process/syncx services/internal/epochs",
-		"services/storage/internal/catalogue":               "store backoff durable packed rocketmq/record vfs gen services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/process/syncx services/internal/epochs",
+		"services/storage/internal/archiver":                "services/internal/epochs backoff durable rocketmq vfs watermark gen services/internal/metadata/tableversion services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/archive/parents",
+		"services/storage/internal/past":                    "store backoff durable vfs gen services/internal/archive services/internal/archive/parents services/internal/epochs",
+		"services/storage/internal/catalogue":               "store backoff durable packed rocketmq/record vfs gen services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/epochs",
 		"services/storage/internal/rollback":                "rocketmq/record commitlog mappedfile vfs",
 		"services/storage/internal/topics":                  "services/internal/process/loglevel grpcx/authz rights topics/chunk watermark grpcx gen backoff dedup rocketmq rocketmq/record",
 		"services/storage/internal/topics/chunk":            "packed rocketmq services/internal/metadata/tablechunk",
@@ -155,13 +159,13 @@ func table() map[string]string {
 		"services/configsync/internal/expiry":            "table table/entry rocketmq gen services/internal/lite/liteexpiry",
 		"services/configsync/internal/api":               "",
 		"services/configsync/internal/pullers":           "api notes snapshot table table/entry rocketmq gen",
-		"services/configsync/internal/resend":            "api inflight table table/entry grpcx/authz rights receipt rocketmq rocketmq/record backoff gen services/internal/process/syncx",
+		"services/configsync/internal/resend":            "api inflight table table/entry grpcx/authz rights receipt rocketmq rocketmq/record backoff gen",
 		"services/configsync/internal/notes":             "packed gen services/internal/position",
 		"services/configsync/internal/snapshot":          "lite inflight notes services/internal/epochs table/entry receipt rocketmq packed durable vfs watermark gen services/internal/position services/internal/archive/newfolder",
 		"services/configsync/internal/lite":              "shrink packed rocketmq",
 		"services/configsync/internal/shrink":            "",
 		"services/configsync/internal/inflight":          "packed",
-		"services/configsync/internal/coordinator":       "services/internal/process/loglevel replica lite shrink services/internal/epochs tabletrace grpcx grpcx/authz rights inflight registry storage table table/entry receipt rocketmq api resend pullers snapshot notes vfs watermark backoff gen services/internal/position services/internal/archive/newfolder services/internal/process/syncx expiry services/internal/lite/liteexpiry services/internal/datapath/node lineagefile",
+		"services/configsync/internal/coordinator":       "services/internal/process/loglevel replica lite shrink services/internal/epochs tabletrace grpcx grpcx/authz rights inflight registry storage table table/entry receipt rocketmq api resend pullers snapshot notes vfs watermark backoff gen services/internal/position services/internal/archive/newfolder expiry services/internal/lite/liteexpiry services/internal/datapath/node lineagefile",
 		"services/configsync/internal/wire":              "tabletrace table table/entry gen services/internal/epochs",
 		"services/configsync/internal/storage":           "services/internal/process/loglevel services/internal/epochs/standby watermark grpcx gen rocketmq services/internal/datapath/node services/internal/lite/liteexpiry lineagefile services/internal/epochs",
 		"services/configsync/internal/role":              "replica services/internal/epochs tabletrace storage syncer table table/entry watermark backoff grpcx services/internal/metadata/tableversion",
@@ -176,7 +180,7 @@ func table() map[string]string {
 		"services/configsync/internal/remoting/serve":    "rocketmq/remoting rocketmq/remoting/frame table table/entry table/jsonfile backoff",
 		"services/configsync/internal/remoting/register": "rocketmq rocketmq/remoting rocketmq/remoting/frame table table/entry rocketmq/fastjson watermark backoff ieeecrc",
 		"services/configsync/internal/rpc":               "grpcx/authz rights own nearest rocketmq rocketmq/fastjson grpcx gen watermark identity services/internal/epochs",
-		"services/configsync/internal/rpc/offset":        "replica grpcx/authz rights registry storage table table/entry rpc/paging gen rocketmq backoff services/internal/process/syncx",
+		"services/configsync/internal/rpc/offset":        "replica grpcx/authz rights registry storage table table/entry rpc/paging gen rocketmq backoff",
 		"services/configsync/internal/rpc/paging":        "",
 		"services/ledger":                                "own grpcx service",
 		"services/ledger/app":                            "own pkg gen services/internal/process/certwatch",
@@ -229,8 +233,8 @@ func table() map[string]string {
 		"services/proxy/internal/admission":      "grpcx",
 		"services/proxy/internal/access":         "rocketmq rocketmq/remoting/frame signature rights grpcx grpcx/authz",
 		"services/proxy/internal/signature":      "rocketmq/remoting/frame",
-		"services/proxy/internal/core":           "route filter client client/config client/coordinator backoff rocketmq access rights grpcx services/internal/datapath/node services/internal/process/syncx services/internal/lite/litehome gen",
-		"services/proxy/internal/classic":        "suspend turn core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen access rights grpcx/authz rocketmq/fastjson services/internal/datapath/node services/internal/position services/internal/process/syncx placement services/internal/datapath/sendgroup",
+		"services/proxy/internal/core":           "route filter client client/config client/coordinator backoff rocketmq access rights grpcx services/internal/datapath/node services/internal/lite/litehome gen",
+		"services/proxy/internal/classic":        "suspend turn core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen access rights grpcx/authz rocketmq/fastjson services/internal/datapath/node services/internal/position placement services/internal/datapath/sendgroup",
 		"services/proxy/internal/grpcv2":         "core route rocketmq/compression rocketmq/record client client/config client/coordinator backoff grpcx rocketmq gen access rights grpcx/authz services/internal/datapath/node",
 		"services/proxy/internal/route":          "services/internal/process/loglevel network turn client/roster client client/config client/coordinator backoff grpcx rocketmq gen access services/internal/datapath/node placement services/internal/epochs services/internal/lite/litehome",
 		"services/tandemctl":                     "cli",

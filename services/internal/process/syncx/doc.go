@@ -1,5 +1,11 @@
-// Package syncx has a lock for which a caller waits only until its context ends. Unlike a sync.Mutex it may be held
-// over I/O: a disk or a peer that hangs holds up no caller beyond its deadline.
+// Package syncx has the locks and signals that package sync lacks: those for which a goroutine can wait in a select,
+// beside its context.
 //
-// What this package does not do: it does not interrupt the holder, and it promises no order among those who wait.
+//	Lock        a lock for which a caller waits only until its context ends
+//	Wakeup      tells one goroutine to look again; several calls count as one
+//	Event       happens once, for any number of goroutines
+//	Broadcast   wakes all goroutines that wait for the next change
+//
+// What this package does not do: it does not interrupt the holder of a lock, and it promises no order among those who
+// wait. A number that only grows is a watermark, which has its own package.
 package syncx

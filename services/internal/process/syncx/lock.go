@@ -2,7 +2,8 @@ package syncx
 
 import "context"
 
-// Lock is held by one caller at a time. It must be made by New; its copies are the same lock.
+// Lock is held by one caller at a time. Unlike a sync.Mutex it may be held over I/O: a disk or a peer that hangs holds
+// up no caller beyond its deadline. It must be made by NewLock; its copies are the same lock.
 type Lock struct{ held chan struct{} }
 
 // NewLock returns a lock that is free.
