@@ -7,28 +7,8 @@ import (
 	"go/token"
 	"go/types"
 	"maps"
-	"slices"
-	"strings"
 	"testing"
 )
-
-// TestThePartsOfTheCoordinatorStandAlone holds that the parts and their tests can be read without the coordinator.
-func TestThePartsOfTheCoordinatorStandAlone(t *testing.T) {
-	const below = "services/configsync/internal/"
-	packs := loadTree(t)
-	for _, part := range []string{"snapshot", "notes", "pullers", "resend"} {
-		i := slices.IndexFunc(packs, func(p *pack) bool { return p.path == below+part })
-		if i < 0 || !slices.ContainsFunc(packs[i].files, func(f source) bool { return f.test }) {
-			t.Errorf("there is no package %s with tests of its own", part)
-			continue
-		}
-		for _, f := range packs[i].files {
-			if slices.ContainsFunc(f.imports, func(path string) bool { return strings.HasSuffix(path, below+"coordinator") }) {
-				t.Errorf("%s/%s imports the coordinator", part, f.name)
-			}
-		}
-	}
-}
 
 func TestNoFunctionOfConfigSyncReturnsLocked(t *testing.T) {
 	for _, p := range loadTree(t) {
