@@ -7,7 +7,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/inflight"
-	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
+	"github.com/tandemlog/tandem/services/configsync/internal/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/snapshot"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
@@ -32,7 +32,7 @@ type group struct {
 	mu         sync.Mutex // guards the following, with all members and subscriptions
 	members    map[string]*member
 	topics     map[string]*subscription
-	peak       int        // of len(topics), see shrink.Fit
+	peak       int        // of len(topics), see lite.ShrinkMap
 	lite       *liteGroup // nil: no member reads lite topics
 	ended      []string   // the topics whose subscriptions were dropped since the last snapshot
 	used       int64
@@ -102,7 +102,7 @@ func (g *group) sweep(now int64, out *swept) {
 	if g.lite != nil {
 		g.lite.sweep(now)
 	}
-	g.topics = shrink.Fit(g.topics, &g.peak)
+	g.topics = lite.ShrinkMap(g.topics, &g.peak)
 	now = g.sweepTopics(now, out)
 	if out.saving {
 		g.save(now, out)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/lite"
-	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
 )
@@ -39,8 +38,8 @@ func (x *liteIndex) hasWaveEnded() (ended bool) {
 
 // liteParent is what the session knows of the lite topics in a parent topic.
 type liteParent struct {
-	ends   shrink.Map[storage.Bounds] // by lite topic
-	groups []*group                   // that are bound to it; the slice is not changed in place
+	ends   lite.ShrinkingMap[storage.Bounds] // by lite topic
+	groups []*group                          // that are bound to it; the slice is not changed in place
 }
 
 // changeParent calls change with the index locked. A parent topic is known while it has a lite topic or a group.

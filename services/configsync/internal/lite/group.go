@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
 )
 
 // MemberTimeout is how long a member keeps its lite topics after its last call, and how long a loss is remembered.
@@ -48,9 +47,9 @@ type Group struct {
 	o     Options
 	terms rocketmq.LiteGroup
 
-	members shrink.Map[*Member]
+	members ShrinkingMap[*Member]
 	// subscribers are listed by lite topic. In an exclusive group the first one is Holding, and the others are Waiting.
-	subscribers shrink.Map[[]*Member]
+	subscribers ShrinkingMap[[]*Member]
 
 	offers offers
 	log    changeLog

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-
-	"github.com/tandemlog/tandem/services/configsync/internal/shrink"
 )
 
 // Member is a coordinator's record of one consumer in a lite group.
@@ -18,13 +16,13 @@ type Member struct {
 	isIntact bool   // see IsIntact
 	seen     int64  // the time of its last call
 
-	names     shrink.Map[subscription] // the lite topics in which it is Holding or Waiting
-	ready     []string                 // the oldest first; it may have names that the member has given up
-	isOffered bool                     // it is among offers.members
+	names     ShrinkingMap[subscription] // the lite topics in which it is Holding or Waiting
+	ready     []string                   // the oldest first; it may have names that the member has given up
+	isOffered bool                       // it is among offers.members
 
-	lost       shrink.Map[loss] // the lite topics in which it is Lost
-	unanswered []string         // the losses that no answer to its own calls has named yet
-	notices    uint32           // the number of its last notice
+	lost       ShrinkingMap[loss] // the lite topics in which it is Lost
+	unanswered []string           // the losses that no answer to its own calls has named yet
+	notices    uint32             // the number of its last notice
 
 	changingSince  int64  // when it last gave a lite topic up; 0: not within QuietTime
 	trusted        uint64 // the only copy that knows all its removals, or anyCopy or noCopy
