@@ -62,7 +62,7 @@ func mutantsOfDisasters() []mutant {
 	}, {
 		name: "disaster: no offset is held for a retry", run: run{1, "async", "services", "lost-retries", time.Second},
 		checks: []judge.Check{judge.Skipped},
-		file:   "services/configsync/internal/coordinator/holds.go", after: ") (held bool, _ error) {",
+		file:   "services/configsync/internal/groups/coordinator/holds.go", after: ") (held bool, _ error) {",
 		code: "return false, nil",
 	}, {
 		name: "disaster: the address is not checked", run: playing("clone"), checks: []judge.Check{judge.Lost},

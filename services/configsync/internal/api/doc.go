@@ -1,3 +1,0 @@
-// Package api has the checks, bounds and conversions that all parts of the coordinator apply to the requests and
-// responses of CoordinatorService. It serves no call itself.
-package api

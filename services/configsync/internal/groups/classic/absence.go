@@ -1,0 +1,99 @@
+package classic
+
+import (
+	"maps"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+)
+
+// This file has the pullers that no proxy reports at the moment, and that may be on their way to another proxy.
+
+// Times, milliseconds.
+const (
+	// lingerTime is how long the pullers of a lost proxy stay. A client asks for its routes every 30 s, its first
+	// question may go to the lost proxy, and its heartbeat follows the answer.
+	lingerTime = 70_000
+	// returnTime is how long a puller whose connection has ended may consume on another one before its next heartbeat.
+	returnTime = 35_000
+)
+
+// lingerer is a puller of a lost proxy. It still counts as a member.
+type lingerer struct {
+	*configsyncv1.Puller
+	topics    []*pulledTopic // the topics of all pullers at that proxy
+	until     int64
+	inherited bool // the puller is from the roster of an earlier coordinator
+}
+
+// departure is the end of a membership. It is remembered for returnTime.
+type departure struct {
+	until        int64
+	unregistered bool // the client has said that it leaves; otherwise it may only have lost its connection
+}
+
+// linger keeps a puller in its group, unless a later connection of the same process is kept already.
+func (g *group) linger(l lingerer) {
+	if other, known := g.lingering[l.GetClientId()]; !known || !hasMoved(l.Puller, other.Puller) {
+		g.lingering[l.GetClientId()] = l
+	}
+}
+
+// noteGone notes that a client is no longer in the list of members.
+func (g *group) noteGone(id string, now int64) {
+	if _, known := g.gone[id]; !known && len(g.gone) < maxCount {
+		g.gone[id] = departure{until: now + returnTime}
+	}
+}
+
+// noteDepartures compares the members of a group with its last view.
+func (g *group) noteDepartures(members map[string]*configsyncv1.Puller, now int64) {
+	listed := map[string]bool{}
+	for _, id := range g.view.GetClientIds() {
+		if listed[id] = true; members[id] == nil {
+			g.noteGone(id, now)
+		}
+	}
+	// An unregistered client stays listed until all its proxies have reported.
+	maps.DeleteFunc(g.gone, func(id string, d departure) bool {
+		return members[id] != nil && (!d.unregistered || !listed[id])
+	})
+}
+
+// unregister notes that a client has left a group on purpose.
+func (ps *Registry) unregister(name, id string, now int64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	if g == nil {
+		return
+	}
+	if _, isGone := g.gone[id]; isGone || g.all()[id] != nil {
+		g.gone[id] = departure{until: now + returnTime, unregistered: true}
+		delete(g.lingering, id)
+		ps.update(g, now)
+	}
+}
+
+// knowsAllMembers reports whether every running consumer of a group must be in its list. A client that consumes before
+// its heartbeat is then a listed member that has moved.
+func (ps *Registry) knowsAllMembers(g *group, now int64) bool {
+	return !g.expectsReturn() && (g.hasRoster || ps.isFirst || now >= lingerTime)
+}
+
+// expectsReturn reports whether a member has lost its connection, and may consume on a new one without being listed.
+func (g *group) expectsReturn() bool {
+	for _, d := range g.gone {
+		if !d.unregistered {
+			return true
+		}
+	}
+	return false
+}
+
+// expireAbsent forgets the pullers that have not returned, and reports whether the list of members may have changed.
+func (g *group) expireAbsent(now int64) bool {
+	lingered := len(g.lingering)
+	maps.DeleteFunc(g.lingering, func(_ string, l lingerer) bool { return now >= l.until })
+	maps.DeleteFunc(g.gone, func(_ string, d departure) bool { return now >= d.until })
+	return len(g.lingering) < lingered
+}

@@ -1,0 +1,68 @@
+package classic
+
+import (
+	"cmp"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// maxCount bounds the groups, and the pullers of all groups.
+const maxCount = 100_000
+
+// shortID is the longest client id that counts only once, in bytes.
+const shortID = 255
+
+// weight is how often a classic client counts against the bounds of members, locks and marks. A long id counts several
+// times, so that these bounds also hold for memory.
+func weight(id string) int { return 1 + len(id)/(shortID+1) }
+
+func weightOf(report *configsyncv1.PullerReport) (n int) {
+	for _, p := range report.GetPullers() {
+		n += weight(p.GetClientId())
+	}
+	return n
+}
+
+// CheckClientID checks the length of a classic client's id.
+func CheckClientID(id string, required bool) error {
+	if len(id) > rocketmq.MaxClassicClientID || required && id == "" {
+		return errdefs.Invalid("client_id", "has %d bytes, not 1 to %d", len(id), rocketmq.MaxClassicClientID)
+	}
+	return nil
+}
+
+// CheckQueue checks the topic and the id of a queue.
+func CheckQueue(q *configsyncv1.TopicQueue) error {
+	return cmp.Or(entry.ValidateTopicName(q.GetTopic()), limits.Within("queue_id", q.GetQueueId(), 0, entry.MaxQueues-1))
+}
+
+// checkReport checks a proxy's report, and shortens the texts that are only shown to operators.
+func checkReport(report *configsyncv1.PullerReport) error {
+	err := entry.ValidateGroupName(report.GetGroup())
+	for _, p := range report.GetPullers() {
+		err = cmp.Or(err, CheckClientID(p.GetClientId(), true),
+			limits.Within("pullers.subscriptions", len(p.GetSubscriptions()), 0, limits.MaxKept))
+		p.Address, p.Language = limits.Shown(p.GetAddress()), limits.Shown(p.GetLanguage())
+		p.ConsumeType, p.ConsumeFrom = limits.Shown(p.GetConsumeType()), limits.Shown(p.GetConsumeFrom())
+		for _, sub := range p.GetSubscriptions() {
+			sub.Topic, sub.Expression = limits.Shown(sub.GetTopic()), limits.Shown(sub.GetExpression())
+		}
+	}
+	for _, l := range report.GetLocks() {
+		err = cmp.Or(err, CheckClientID(l.GetClientId(), true), CheckQueue(l.GetQueue()))
+		l.Address = limits.Shown(l.GetAddress())
+	}
+	return err
+}
+
+func checkRoster(roster *configsyncv1.PullerRoster) error {
+	report := &configsyncv1.PullerReport{Group: roster.GetGroup(), Locks: roster.GetLocks()}
+	for _, m := range roster.GetMembers() {
+		report.Pullers = append(report.Pullers, cmp.Or(m.GetPuller(), &configsyncv1.Puller{}))
+	}
+	return checkReport(report)
+}

@@ -1,0 +1,83 @@
+package classic
+
+import (
+	"sync"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
+)
+
+// Followers lists the broadcasting pullers that have followed the last reset of a queue, so that the reset can end, and
+// so that they can return under new client ids. The zero value is empty.
+type Followers struct {
+	mu     sync.Mutex
+	queues map[groupmeta.Queue]*followedReset
+	weight int // the weight of all client ids
+}
+
+// followedReset is a reset that broadcasting pullers have followed.
+type followedReset struct {
+	resets  uint32 // the number of the reset
+	since   int64  // when the first puller followed it
+	clients map[string]bool
+}
+
+// Add notes that a client has followed a reset, unless too many clients are noted already.
+func (fs *Followers) Add(q groupmeta.Queue, resets uint32, client string, now int64) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if fs.queues == nil {
+		fs.queues = map[groupmeta.Queue]*followedReset{}
+	}
+	reset := fs.queues[q]
+	if reset == nil || reset.resets != resets {
+		fs.drop(q)
+		reset = &followedReset{resets: resets, since: now, clients: map[string]bool{}}
+	}
+	if !reset.clients[client] && fs.weight < maxLocks {
+		fs.queues[q], reset.clients[client] = reset, true
+		fs.weight += weight(client)
+	}
+}
+
+// drop forgets the followers in a queue. The caller holds the lock.
+func (fs *Followers) drop(q groupmeta.Queue) {
+	if reset := fs.queues[q]; reset != nil {
+		for client := range reset.clients {
+			fs.weight -= weight(client)
+		}
+		delete(fs.queues, q)
+	}
+}
+
+// TakePlace reports whether a client is among the followers of a reset. It may take the place of one that it succeeds,
+// so each follower vouches for one new id only.
+func (fs *Followers) TakePlace(q groupmeta.Queue, resets uint32, client string, succeeds func(string) bool) bool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	reset := fs.queues[q]
+	if reset == nil || reset.resets != resets {
+		return false
+	}
+	for earlier := range reset.clients {
+		if !reset.clients[client] && succeeds(earlier) {
+			delete(reset.clients, earlier)
+			reset.clients[client] = true
+			fs.weight += weight(client) - weight(earlier)
+		}
+	}
+	return reset.clients[client]
+}
+
+// Expire forgets the resets whose first follower came at or before a time, and returns their numbers.
+func (fs *Followers) Expire(before int64) map[groupmeta.Queue]uint32 {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	old := map[groupmeta.Queue]uint32{}
+	for q, reset := range fs.queues {
+		if reset.since <= before {
+			old[q] = reset.resets
+			fs.drop(q)
+		}
+	}
+	return old
+}

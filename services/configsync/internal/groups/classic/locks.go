@@ -1,0 +1,249 @@
+package classic
+
+import (
+	"maps"
+	"slices"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+)
+
+// An orderly puller works on a queue while it has its lock. The last snapshot of a coordinator has all locks. After a
+// crash the proxies name the locks that they know. Any other queue goes only to the client that is working on it, until
+// every lock that a client may hold has run out.
+
+// Times, milliseconds.
+const (
+	// lockTime is how long a lock lasts, as in RocketMQ. A client renews it every 20 s, and trusts it for 30 s.
+	lockTime = snapshot.MaxLockAge
+	// doubtTime covers those 30 s, and the time for an old coordinator to notice that it no longer leads.
+	doubtTime = snapshot.MaxDoubt
+)
+
+// maxLocks bounds the locks of all groups.
+const maxLocks = 1_000_000
+
+// ErrLocksUnknown refuses a lock while another client may hold it without this coordinator's knowledge.
+var ErrLocksUnknown = errdefs.New(errdefs.FailedPrecondition, "LOCKS_UNKNOWN",
+	"the coordinator has just started, and a client of the one before may hold the lock").WithRemedy("try again")
+
+type lockKey struct {
+	topic string
+	id    int32
+}
+
+func keyOf(q *configsyncv1.TopicQueue) lockKey { return lockKey{q.GetTopic(), q.GetQueueId()} }
+
+type queueLock struct {
+	owner   string // empty: the queue is known to be free
+	address string // the address of the owner's connection
+	until   int64
+	wanted  bool         // another puller has asked for the queue
+	stall   limits.Stall // watches the group's offset
+}
+
+// ownedBy reports whether the sender of a request has the lock. Two processes can have one client id, and one process
+// can connect anew, or move to another proxy and keep its old connection.
+func (l *queueLock) ownedBy(req *configsyncv1.LockQueuesRequest, g *group) bool {
+	if l.owner != req.GetClientId() {
+		return false
+	}
+	if l.address == req.GetAddress() || req.GetRenewal() || req.GetMoved() && !g.isSharedID(l.owner) {
+		return true
+	}
+	for _, report := range g.reports {
+		if slices.ContainsFunc(report.GetPullers(), func(p *configsyncv1.Puller) bool {
+			return p.GetClientId() == l.owner && p.GetAddress() == l.address &&
+				!sameProcess(p.GetHeartbeats(), req.GetHeartbeats())
+		}) {
+			return false
+		}
+	}
+	return true
+}
+
+// LockQueues locks, renews or unlocks the queues of a request. It returns the queues that the client now holds.
+func (ps *Registry) LockQueues(
+	req *configsyncv1.LockQueuesRequest, now int64,
+) (held []*configsyncv1.TopicQueue, _ error) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g, err := ps.group(req.GetGroup())
+	if err != nil {
+		return nil, err
+	}
+	// An answer without a queue makes its owner stop. After an error it goes on for as long as it trusts its lock.
+	unknown := false
+	for _, q := range req.GetQueues() {
+		key := keyOf(q)
+		l := g.locks[key]
+		known := l != nil && now < l.until
+		if l != nil && !known {
+			g.reserve(key, l.owner)
+		}
+		switch {
+		case known && l.owner != "" && !l.ownedBy(req, g):
+			l.wanted = l.wanted || !req.GetUnlock()
+		case req.GetUnlock():
+			g.endReservation(key, req.GetClientId())
+			ps.unlock(g, key)
+			if now < ps.doubtUntil && (known || req.GetRenewal()) {
+				ps.setLock(g, key, "", "", ps.doubtUntil)
+			}
+		case !known && now < ps.doubtUntil && (now < GatherTime || !req.GetRenewal()):
+			unknown, g.awaitsLock = true, true
+		case !known && g.isReserved(key) && g.reserved[key] != req.GetClientId() && !req.GetRenewal():
+		case ps.setLock(g, key, req.GetClientId(), req.GetAddress(), now+lockTime):
+			held = append(held, q)
+		}
+	}
+	if unknown {
+		return nil, ErrLocksUnknown
+	}
+	return held, nil
+}
+
+// inheritLock takes over a lock that an earlier coordinator has given.
+func (ps *Registry) inheritLock(g *group, l *configsyncv1.QueueLock, now int64) {
+	key, until := keyOf(l.GetQueue()), now+lockTime-max(0, limits.Millis(l.GetAge()))
+	if held := g.locks[key]; until > now && (held == nil || held.until < until) {
+		ps.setLock(g, key, l.GetClientId(), l.GetAddress(), until)
+	}
+}
+
+// setLock gives a queue to an owner, and reports whether there was room for the lock.
+func (ps *Registry) setLock(g *group, key lockKey, owner, address string, until int64) bool {
+	l, count := g.locks[key], ps.locks+weight(owner)
+	if l != nil {
+		count -= weight(l.owner)
+	}
+	if count > maxLocks {
+		return false
+	}
+	if ps.locks = count; l == nil {
+		l = &queueLock{}
+		g.locks[key] = l
+	}
+	delete(g.reserved, key)
+	g.ownersChanged = g.ownersChanged || l.owner != owner
+	l.owner, l.address, l.until = owner, address, until
+	return true
+}
+
+// unlock frees a queue. It notifies the group if a puller was refused, because that puller would otherwise ask again
+// only after 20 s.
+func (ps *Registry) unlock(g *group, key lockKey) {
+	l := g.locks[key]
+	if l != nil {
+		ps.locks -= weight(l.owner)
+		delete(g.locks, key)
+		g.ownersChanged = true
+	}
+	if l != nil && l.wanted || g.awaitsLock {
+		g.announce()
+	}
+}
+
+func (ps *Registry) expireLocks(g *group, now int64) {
+	for key, l := range g.locks {
+		if now >= l.until {
+			g.reserve(key, l.owner)
+			ps.unlock(g, key)
+		}
+	}
+	reserved := len(g.reserved)
+	maps.DeleteFunc(g.reserved, func(key lockKey, _ string) bool { return !g.isReserved(key) })
+	if len(g.reserved) < reserved {
+		g.ownersChanged = true
+		g.announce()
+	}
+	if g.awaitsLock && now >= ps.doubtUntil {
+		g.awaitsLock = false
+		g.announce()
+	}
+}
+
+// reserve keeps a queue from other pullers while its last owner waits for a new route. Unlike a lock, a reservation
+// gives the owner no right, so it does no harm if it comes from an outdated roster.
+func (g *group) reserve(key lockKey, owner string) {
+	if _, lingers := g.lingering[owner]; lingers {
+		g.reserved[key] = owner
+	}
+}
+
+// endReservation frees a reserved queue that its owner gives up before its next heartbeat.
+func (g *group) endReservation(key lockKey, owner string) {
+	if g.reserved[key] == owner {
+		delete(g.reserved, key)
+		g.ownersChanged = true
+		g.announce()
+	}
+}
+
+func (g *group) isReserved(key lockKey) bool {
+	_, lingers := g.lingering[g.reserved[key]]
+	return lingers
+}
+
+// owners returns the locked and the reserved queues, as a roster has them.
+func (g *group) owners() (list []*configsyncv1.QueueLock) {
+	owners := maps.Clone(g.reserved)
+	for key, l := range g.locks {
+		owners[key] = l.owner
+	}
+	for key, owner := range owners {
+		if owner != "" {
+			queue := &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.id}
+			list = append(list, &configsyncv1.QueueLock{ClientId: owner, Queue: queue})
+		}
+	}
+	return list
+}
+
+// SaveLocks returns all locks, for the last snapshot of a coordinator.
+func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	saved := &snapshot.Locks{Doubt: min(max(0, ps.doubtUntil-now), snapshot.MaxDoubt)}
+	for name, g := range ps.groups {
+		for key, l := range g.locks {
+			if now < l.until { // A queue that is known to be free is saved too, or it would wait for the doubt to end.
+				saved.Held = append(saved.Held, snapshot.Lock{
+					Group: name, Topic: key.topic, QueueID: key.id,
+					ClientID: l.owner, Address: l.address, Age: now + lockTime - l.until,
+				})
+			}
+		}
+	}
+	return saved
+}
+
+// ProlongDoubt adds milliseconds to the doubt after a crash.
+func (ps *Registry) ProlongDoubt(by int64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.doubtUntil += by
+}
+
+// RestoreLocks begins with the locks of a snapshot that was taken age ms ago. With exact, no other locks can exist.
+func (ps *Registry) RestoreLocks(saved *snapshot.Locks, exact bool, age int64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.isFirst = exact && saved == nil
+	switch {
+	case !exact:
+		ps.doubtUntil = doubtTime
+	case saved != nil && age < lockTime:
+		ps.doubtUntil = saved.Doubt
+		for _, l := range saved.Held {
+			if g, err := ps.group(l.Group); err == nil {
+				ps.inheritLock(g, &configsyncv1.QueueLock{
+					ClientId: l.ClientID, Address: l.Address, Age: limits.Duration(l.Age + max(0, age)),
+					Queue: &configsyncv1.TopicQueue{Topic: l.Topic, QueueId: l.QueueID},
+				}, 1)
+			}
+		}
+	}
+}

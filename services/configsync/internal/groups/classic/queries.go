@@ -1,0 +1,227 @@
+package classic
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+)
+
+// maxLockedQueues bounds the locks in the description of a group.
+const maxLockedQueues = 10_000
+
+// Describe adds the pullers of a group to the group's description.
+func (ps *Registry) Describe(name string, resp *configsyncv1.DescribeGroupResponse) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	if g == nil {
+		return
+	}
+	size := proto.Size(resp)
+	for _, p := range g.processes() {
+		resp.MemberCount++
+		if len(resp.GetMembers()) >= limits.MaxListed || size >= limits.MaxListedBytes {
+			continue
+		}
+		m := &configsyncv1.GroupMember{
+			ClientId: p.GetClientId(), Address: p.GetAddress(), Silence: durationpb.New(0),
+			Protocol: configsyncv1.MemberProtocol_MEMBER_PROTOCOL_CLASSIC,
+		}
+		for _, sub := range p.GetSubscriptions() {
+			m.Subscriptions = append(m.Subscriptions,
+				&configsyncv1.Subscription{Topic: sub.GetTopic(), Filter: cmp.Or(sub.GetExpression(), "*")})
+		}
+		resp.Members, resp.Pullers, size = append(resp.Members, m), append(resp.Pullers, p), size+2*proto.Size(p)
+	}
+}
+
+// Count returns how many pullers a group has.
+func (ps *Registry) Count(name string) int {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if g := ps.groups[name]; g != nil {
+		return len(g.view.GetClientIds())
+	}
+	return 0
+}
+
+// Filter returns the expression with which a puller of a group reads a topic, or "".
+func (ps *Registry) Filter(name, topic string) string {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if g := ps.groups[name]; g != nil {
+		for _, p := range g.all() {
+			for _, sub := range p.GetSubscriptions() {
+				if sub.GetTopic() == topic {
+					return sub.GetExpression()
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// WatchOffsets notes a group's offsets in the queues that a puller has just locked. A puller renews its locks every 20
+// s, so this shows where it has stalled.
+func (ps *Registry) WatchOffsets(name string, queues []*configsyncv1.TopicQueue, offsets *table.Table, now int64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	if g == nil {
+		return
+	}
+	for _, q := range queues {
+		if l := g.locks[keyOf(q)]; l != nil {
+			at, _ := offsets.Offset(q.GetTopic(), name, q.GetQueueId())
+			l.stall.Watch(at.Offset, now)
+		}
+	}
+}
+
+// LockedQueues describes the locks of a group, sorted by queue.
+func (ps *Registry) LockedQueues(name string, offsets *table.Table, now int64) (all []*configsyncv1.LockedQueue) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	if g == nil {
+		return nil
+	}
+	keys := slices.SortedFunc(maps.Keys(g.locks), func(a, b lockKey) int {
+		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
+	})
+	keys = slices.DeleteFunc(keys, func(key lockKey) bool { return g.locks[key].owner == "" })
+	for _, key := range keys[:min(len(keys), maxLockedQueues)] {
+		at, _ := offsets.Offset(key.topic, name, key.id)
+		all = append(all, &configsyncv1.LockedQueue{
+			Queue:    &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.id},
+			ClientId: g.locks[key].owner, Stalled: g.locks[key].stall.Length(at.Offset, now),
+		})
+	}
+	return all
+}
+
+// MayRead reports whether a puller of a group has subscribed to a topic, or has not named all its topics.
+func (ps *Registry) MayRead(name, topic string) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	if g == nil {
+		return false
+	}
+	isOfTopic := func(sub *configsyncv1.PullerSubscription) bool { return sub.GetTopic() == topic }
+	for _, p := range g.all() {
+		if all := p.GetSubscriptions(); len(all) == 0 || len(all) >= limits.MaxKept || slices.ContainsFunc(all, isOfTopic) {
+			return true
+		}
+	}
+	return false
+}
+
+// MaySubscribe reports whether a group has pullers, and whether one of them may subscribe to a topic.
+func (ps *Registry) MaySubscribe(name, topic string) (some, may bool) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	if g == nil {
+		return false, false
+	}
+	fits := func(t *pulledTopic) bool { return t.GetTopic() == topic || t.GetTopic() == "" }
+	for _, topics := range g.topicLists() {
+		some, may = true, may || slices.ContainsFunc(topics, fits)
+	}
+	return some, may
+}
+
+// Topics returns the topics that pullers are known to subscribe to, by group. A list may name a topic several times.
+// It leaves out the groups whose pullers all broadcast, as they will never commit an offset.
+func (ps *Registry) Topics() map[string][]string {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	all := map[string][]string{}
+	for name, g := range ps.groups {
+		if !someCommit(g.all()) {
+			continue
+		}
+		for _, t := range slices.Concat(g.topicLists()...) {
+			if t.GetTopic() != "" {
+				all[name] = append(all[name], t.GetTopic())
+			}
+		}
+	}
+	return all
+}
+
+// Kinds reports whether a group has pullers, and whether one of them reads the group's retry topic.
+func (ps *Registry) Kinds(name string) (some, retrying bool) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	if g == nil {
+		return false, false
+	}
+	for _, p := range g.all() {
+		some = true
+		for _, sub := range p.GetSubscriptions() {
+			retrying = retrying || sub.GetTopic() == rocketmq.RetryPrefix+name && !p.GetBroadcasting()
+		}
+	}
+	return some, retrying
+}
+
+// Retrying returns the subscribed topics of each group for which ReadRetries is true.
+func (ps *Registry) Retrying() map[string][]string {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	all := map[string][]string{}
+	for name, g := range ps.groups {
+		if topics := g.retriedTopics(); len(topics) > 0 && ps.AreServed(name) {
+			all[name] = topics
+		}
+	}
+	return all
+}
+
+// ReadRetries reports whether the pullers of a group are served, and read the group's retry topic.
+func (ps *Registry) ReadRetries(name string) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	g := ps.groups[name]
+	return g != nil && ps.AreServed(name) && len(g.retriedTopics()) > 0
+}
+
+// retriedTopics returns the other topics of a puller that reads the retry topic. Only push consumers read that topic.
+func (g *group) retriedTopics() (topics []string) {
+	retry := rocketmq.RetryPrefix + g.name
+	for _, report := range g.reports {
+		for _, p := range report.GetPullers() {
+			topics = topics[:0]
+			for _, sub := range p.GetSubscriptions() {
+				topics = append(topics, sub.GetTopic())
+			}
+			if i := slices.Index(topics, retry); i >= 0 && !p.GetBroadcasting() {
+				return slices.Delete(topics, i, i+1)
+			}
+		}
+	}
+	return nil
+}
+
+// ConnectedProxies returns the numbers of the proxies that have a stream.
+func (ps *Registry) ConnectedProxies() map[uint64]bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	all := map[uint64]bool{}
+	for r := range ps.relays {
+		all[r.proxy] = r.proxy != 0
+	}
+	return all
+}

@@ -1,0 +1,215 @@
+package classic
+
+import (
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+)
+
+// Every proxy gets the roster of every group. When a coordinator is lost together with the proxy of a group's members,
+// the other proxies give the roster to the next coordinator, which keeps those members until they have a new route.
+
+// maxRosterPart bounds each of the members, the topics and the locks in a roster, bytes.
+const maxRosterPart = 1 << 20
+
+type pulledTopic = configsyncv1.PulledTopic
+
+// introduce notes which proxy a stream belongs to. The proxy has reported all its members by now, so the members that
+// only an inherited roster places there have left.
+func (ps *Registry) introduce(r *relay, proxy uint64, now int64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	r.proxy = proxy
+	for _, g := range ps.groups {
+		lingered := len(g.lingering)
+		maps.DeleteFunc(g.lingering, func(_ string, l lingerer) bool {
+			return l.inherited && l.GetHeartbeats().GetProxy() == proxy
+		})
+		if len(g.lingering) < lingered || g.reports[r] != nil {
+			ps.update(g, now)
+		}
+		r.sendRoster(g.name)
+	}
+}
+
+// isConnected reports whether a proxy has introduced itself, and still has its stream.
+func (ps *Registry) isConnected(proxy uint64) bool {
+	for r := range ps.relays {
+		if r.proxy == proxy {
+			return true
+		}
+	}
+	return false
+}
+
+// IgnoreRosters is called before any proxy connects, after a forced change of the site. The earlier members have been
+// lost with their site, or are restarted with other addresses, so they would only keep queues from their successors.
+// The doubt about locks still protects a member that is working on an ordered queue.
+func (ps *Registry) IgnoreRosters() {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.ignoresRosters = true
+}
+
+// inheritRoster keeps the members that an earlier coordinator had, unless their proxies speak for them.
+func (ps *Registry) inheritRoster(from *relay, roster *configsyncv1.PullerRoster, now int64) error {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if len(from.dueRosters) < maxCount {
+		from.sendRoster(roster.GetGroup()) // the proxy's copy is replaced in any case
+	}
+	if now >= GatherTime || ps.ignoresRosters {
+		return nil
+	}
+	g, err := ps.group(roster.GetGroup())
+	if err != nil {
+		return err
+	}
+	for _, m := range roster.GetMembers() {
+		p, until := m.GetPuller(), now+lingerTime-max(0, limits.Millis(m.GetAbsence()))
+		if until <= now || g.gone[p.GetClientId()].unregistered {
+			continue
+		}
+		if ps.isConnected(p.GetHeartbeats().GetProxy()) {
+			g.noteGone(p.GetClientId(), now) // update takes that back if the proxy has reported the member
+		} else {
+			g.linger(lingerer{Puller: p, topics: roster.GetTopics(), until: until, inherited: true})
+		}
+	}
+	for _, l := range roster.GetLocks() {
+		g.reserve(keyOf(l.GetQueue()), l.GetClientId())
+	}
+	if roster.GetServed() {
+		ps.served.Store(g.name, true)
+	}
+	g.hasRoster = g.hasRoster || roster.GetComplete()
+	ps.update(g, now)
+	return nil
+}
+
+// publish has the roster of a group sent to all proxies.
+func (ps *Registry) publish(g *group) {
+	g.roster, g.ownersChanged = nil, false
+	for r := range ps.relays {
+		r.sendRoster(g.name)
+	}
+}
+
+func (r *relay) sendRoster(group string) {
+	if r.proxy != 0 { // a proxy of release 5 has no use for rosters
+		r.dueRosters[group] = true
+		r.wake()
+	}
+}
+
+// takeRosters returns the rosters that are due at a proxy.
+func (ps *Registry) takeRosters(r *relay, now int64) (due []*configsyncv1.PullerRoster) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	defer clear(r.dueRosters)
+	for name := range r.dueRosters {
+		g := ps.groups[name]
+		if g == nil {
+			due = append(due, &configsyncv1.PullerRoster{Group: name})
+			continue
+		}
+		if g.roster == nil || len(g.lingering) > 0 { // The absences have grown since.
+			g.roster = ps.rosterOf(g, now)
+		}
+		due = append(due, g.roster)
+	}
+	return due
+}
+
+func (ps *Registry) rosterOf(g *group, now int64) *configsyncv1.PullerRoster {
+	roster := &configsyncv1.PullerRoster{Group: g.name, Served: ps.AreServed(g.name)}
+	var members []*configsyncv1.RosterMember
+	for r, report := range g.reports {
+		if r.proxy != 0 {
+			roster.Proxies = append(roster.Proxies, r.proxy)
+		}
+		for _, p := range report.GetPullers() {
+			members = append(members, &configsyncv1.RosterMember{Puller: p})
+		}
+	}
+	for _, l := range g.lingering {
+		absence := limits.Duration(now + lingerTime - l.until)
+		members = append(members, &configsyncv1.RosterMember{Puller: l.Puller, Absence: absence})
+	}
+	count := len(members)
+	// A proxy of release 5 could not tell the next coordinator that such a member has left meanwhile.
+	roster.Members = fitting(slices.DeleteFunc(members, func(m *configsyncv1.RosterMember) bool {
+		return m.GetPuller().GetHeartbeats() == nil
+	}))
+	roster.Complete = g.complete && len(roster.GetMembers()) == count
+	topics := g.topics()
+	if roster.Topics = fitting(topics); len(roster.GetTopics()) < len(topics) {
+		roster.Topics = append(roster.Topics, &pulledTopic{})
+	}
+	roster.Locks = fitting(g.owners())
+	return roster
+}
+
+// fitting returns as many of the first elements as fit into a part of a roster.
+func fitting[M proto.Message](all []M) []M {
+	size := 0
+	for i, m := range all {
+		if size += proto.Size(m); size > maxRosterPart {
+			return all[:i]
+		}
+	}
+	return all
+}
+
+// topics returns the different subscriptions of a group's pullers.
+func (g *group) topics() []*pulledTopic {
+	type key struct {
+		topic, expression string
+		sql               bool
+	}
+	all := map[key]*pulledTopic{}
+	for _, topics := range g.topicLists() {
+		for _, t := range topics {
+			all[key{t.GetTopic(), t.GetExpression(), t.GetSql()}] = t
+		}
+	}
+	return slices.Collect(maps.Values(all))
+}
+
+// topicLists returns the topics of each proxy that has any. The pullers of a lost proxy share one list.
+func (g *group) topicLists() (lists [][]*pulledTopic) {
+	add := func(topics []*pulledTopic) {
+		if len(topics) > 0 && !slices.ContainsFunc(lists, func(l []*pulledTopic) bool { return &l[0] == &topics[0] }) {
+			lists = append(lists, topics)
+		}
+	}
+	for _, report := range g.reports {
+		add(report.GetTopics())
+	}
+	for _, l := range g.lingering {
+		add(l.topics)
+	}
+	return lists
+}
+
+// shownTopics returns the topics of pullers as far as their shown subscriptions have them. A proxy of release 5 reports
+// no others.
+func shownTopics(pullers []*configsyncv1.Puller) (topics []*pulledTopic) {
+	for _, p := range pullers {
+		if n := len(p.GetSubscriptions()); n == 0 || n >= limits.MaxKept {
+			topics = append(topics, &pulledTopic{})
+		}
+		for _, sub := range p.GetSubscriptions() {
+			t := &pulledTopic{Topic: sub.GetTopic(), Sql: sub.GetSql()}
+			if sub.GetSql() && len(sub.GetExpression()) < limits.MaxShown {
+				t.Expression = sub.GetExpression()
+			}
+			topics = append(topics, t)
+		}
+	}
+	return topics
+}

@@ -1,0 +1,59 @@
+package coordinator
+
+import (
+	"cmp"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// Limits of requests.
+const (
+	maxBatch       = 1024
+	maxSettlements = 4096
+	maxID          = 255 // bytes
+	maxInvisible   = 7 * 24 * time.Hour
+)
+
+func checkClient(id string, required bool) error {
+	if len(id) > maxID || required && id == "" {
+		return errdefs.Invalid("client_id", "has %d bytes, not 1 to %d", len(id), maxID)
+	}
+	return nil
+}
+
+func checkLease(req *configsyncv1.LeaseRequest) error {
+	return cmp.Or(
+		entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic()),
+		checkClient(req.GetClientId(), req.GetRenew() || req.GetLite()),
+		limits.Within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
+		limits.Within("max_messages", req.GetMaxMessages(), 0, maxBatch),
+		limits.Within("invisible", req.GetInvisible().AsDuration(), 0, maxInvisible),
+		limits.Within("min_consume_timeout", req.GetMinConsumeTimeout().AsDuration(), 0, maxInvisible),
+		limits.Within("wait", min(req.GetWait().AsDuration(), maxWait), 0, maxWait),
+		limits.Within("start", req.GetStart(), 0, latest),
+	)
+}
+
+func checkSettle(req *configsyncv1.SettleRequest) error {
+	least := 1
+	if req.GetReplay() != 0 || req.GetCaller() != 0 { // An idle caller asks in this way whether a replay is due.
+		least = 0
+	}
+	err := cmp.Or(limits.Within("settlements", len(req.GetSettlements()), least, maxSettlements),
+		limits.Within("replay", req.GetReplay(), 0, configsyncv1.Replay_REPLAY_INCOMPLETE))
+	for _, x := range req.GetSettlements() {
+		err = cmp.Or(err, limits.Within("settlements.invisible", x.GetInvisible().AsDuration(), 0, maxInvisible),
+			limits.Within("settlements.outcome", x.GetOutcome(),
+				configsyncv1.Outcome_OUTCOME_SENT, configsyncv1.Outcome_OUTCOME_POSTPONED))
+		if t := x.GetTerms(); t != nil {
+			err = cmp.Or(err, checkClient(t.GetClientId(), t.GetRenew()),
+				limits.Within("settlements.terms.invisible", t.GetInvisible().AsDuration(), 0, maxInvisible),
+				limits.Within("settlements.terms.min_consume_timeout", t.GetMinConsumeTimeout().AsDuration(), 0, maxInvisible))
+		}
+	}
+	return err
+}

@@ -1,0 +1,185 @@
+package coordinator
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite/expiry"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+)
+
+// Role says whether this node leads.
+type Role interface {
+	// LeadingEpoch returns the epoch and a channel that is closed at its end, or why the node does not lead.
+	LeadingEpoch() (int64, <-chan struct{}, error)
+	LeadCount() *watermark.Mark
+	// Enter returns nil when the node takes changes; until Leave its epoch does not end.
+	Enter() error
+	Leave()
+}
+
+// Tables are the node's tables.
+type Tables interface {
+	Snapshot(k entry.Kind) *table.Table
+	Offsets(topic, group string) []entry.QueueOffset
+	AllOffsets(from string) iter.Seq2[string, *entry.Offsets]
+	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
+	CommitAhead(ctx context.Context, epoch, expiries int64, cs []table.Commit) error
+	ResetOffsets(ctx context.Context, rs []table.Reset) (uint32, error)
+	CheckComplete(k entry.Kind) error
+	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
+}
+
+// Deletions say what calls have deleted, see package deletion.
+type Deletions interface {
+	// Starts returns the ends that the queues of a topic had when it was last deleted.
+	Starts(topic string) []entry.QueueOffset
+	// Deleted reports whether a group was deleted, and neither created nor used since.
+	Deleted(group string) bool
+	// Use notes that a group is used.
+	Use(ctx context.Context, group string) error
+}
+
+// Storage is the node's storage, see storage.Queues.
+type Storage interface {
+	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
+	Below(ctx context.Context, offset int64) (ends storage.Ends, final bool, err error)
+	Watch(ctx context.Context, epoch int64, changed func(ends storage.Ends, more bool)) error
+	Log(ctx context.Context) (storage.Log, error)
+	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
+	SearchLocal(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
+	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
+	Put(ctx context.Context, m *storagev1.Message, acks int32) error
+}
+
+// Options of a Coordinator.
+type Options struct {
+	Cluster, BrokerName string
+	NodeID              int64
+	LogID               *lineagefile.LogID
+	Role                Role
+	Replica             *replica.Replica
+	Tables              Tables
+	Deletions           Deletions
+	Storage             Storage         // nil: none, and every call is refused
+	Expiry              *expiry.Expirer // nil: no lite topic expires
+	StorageRole         func() storage.Role
+	Lineages            func() []epochs.History // of the epochs that the offsets belong to
+	Peers               []string                // the other nodes
+	OtherSite           []string                // the nodes of the other site
+	Master              func() string           // whose offsets this node follows and has, or ""
+	MasterLost          func() time.Time        // when a master last responded to it; zero: none has
+	Unpolled            func() []string         // the peers that did not respond when this node began to lead
+	Dial                func(addr string) (*grpc.ClientConn, error)
+	StartWait           time.Duration // longest wait for the last messages of the log to become readable
+	Log                 *slog.Logger
+	Meter               metric.Meter
+	Tracer              tabletrace.Tracer
+	TakeoverSpan        func() string // returns the parent for the span of the start; may be nil
+	// StartedEmpty says that the process has started without tables, and that only a node of Tandem can give it any.
+	StartedEmpty bool
+}
+
+var (
+	errNoStorage = errdefs.New(errdefs.FailedPrecondition, "NO_STORAGE", "the coordinator needs a storage").
+			WithRemedy("set storage.address")
+	errChanging = errdefs.New(errdefs.Unavailable, "COORDINATOR_CHANGING", "the coordinator is starting or stopping").
+			WithRemedy("try again")
+)
+
+// Coordinator implements CoordinatorService. All methods may be called concurrently, Run once.
+type Coordinator struct {
+	configsyncv1.UnimplementedCoordinatorServiceServer
+
+	o       Options
+	file    *snapshot.File
+	session atomic.Pointer[session] // nil while the node neither leads nor stands in
+	events  [eventKinds]atomic.Int64
+	// savedCopy is the last snapshot that this node has saved as a follower, or nil.
+	savedCopy atomic.Pointer[snapshotVersion]
+	// olderAskedAt is when a peer that knows no marks last fetched a snapshot, in milliseconds since 1970.
+	olderAskedAt atomic.Int64
+
+	// obeying is held entirely while expiries are obeyed, and in part by each caller of BetweenExpiries. It is taken
+	// before the role is entered, and before a group is locked.
+	obeying *semaphore.Weighted
+
+	slaveSince atomic.Pointer[time.Time] // nil while the node leads
+	apart      atomic.Pointer[apart]
+	hasLed     atomic.Bool   // since the start of the process
+	called     chan struct{} // capacity 1: a consumer wants the node to stand in
+}
+
+// Open reads the snapshot in dir, which exists and is locked by this process.
+func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
+	c := &Coordinator{
+		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), called: make(chan struct{}, 1),
+		obeying: semaphore.NewWeighted(entirely),
+	}
+	o.Replica.Supply(replica.Snapshots, replica.Source{Own: c.ownVersion, SavedAt: c.savedAt})
+	return c, c.measure()
+}
+
+// Run coordinates or follows, as the role says, until ctx ends. An error is a failure of the disk.
+func (c *Coordinator) Run(ctx context.Context) error {
+	if c.o.Storage == nil {
+		<-ctx.Done()
+	}
+	for ctx.Err() == nil {
+		if err := c.runRole(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Coordinator) runRole(ctx context.Context) error {
+	var children sync.WaitGroup
+	defer children.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	led := c.o.Role.LeadCount().Load()
+	epoch, over, err := c.o.Role.LeadingEpoch()
+	if err != nil {
+		children.Go(func() {
+			_ = c.o.Role.LeadCount().Wait(ctx, led+1) // or ctx has ended
+			cancel()
+		})
+		c.slaveSince.Store(new(time.Now()))
+		defer c.slaveSince.Store(nil)
+		return c.follow(ctx)
+	}
+	children.Go(func() {
+		select {
+		case <-over:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	c.hasLed.Store(true)
+	return c.lead(ctx, epoch, over)
+}
+
+func retries() backoff.Backoff { return backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second} }

@@ -1,0 +1,64 @@
+package coordinator
+
+import (
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+)
+
+// This file drops the state of deleted topics and groups, see package deletion.
+
+// Times, milliseconds.
+const (
+	// readingTime is for how long after a request for messages a group counts as reading.
+	readingTime = 5000
+	// deletedTimeout is how long the subscription of a deleted group stays unused before it is dropped. A request for
+	// messages ends the deletion.
+	deletedTimeout = 30_000
+)
+
+// Reads reports whether a group may have a running consumer of a stored topic. Any may while no coordinator serves.
+func (c *Coordinator) Reads(name, stored string) (reads bool) {
+	s := c.session.Load()
+	if s == nil || s.pullers.MayRead(name, stored) {
+		return true
+	}
+	s.withGroup(name, func(g *group) {
+		for source := range receipt.Sources {
+			topic, fits := strings.CutPrefix(stored, source.Topic(name, ""))
+			if sub := g.topics[topic]; fits && sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.used < readingTime) {
+				reads = true
+			}
+		}
+	})
+	return reads
+}
+
+// Removed drops what the coordinator knows of the places whose offsets these resets remove: the notes, and the
+// subscriptions in which no member waits.
+func (c *Coordinator) Removed(resets []table.Reset) {
+	s := c.session.Load()
+	if s == nil || len(resets) == 0 {
+		return
+	}
+	for _, r := range resets {
+		s.withGroup(r.Group, func(g *group) {
+			if sub := g.topics[r.Topic]; sub != nil && sub.waiters.Len() == 0 {
+				sub.drop()
+			}
+		})
+		s.notes.Forget(groupmeta.Queue{Group: r.Group, Topic: r.Topic, ID: r.Queue})
+	}
+	s.saver.noteChange()
+}
+
+// isOver reports whether a subscription whose floors are committed is to be dropped.
+func (in *intake) isOver(now int64, open int) bool {
+	idle := now - in.used
+	if idle > idleTimeout && open == 0 || idle > abandonTimeout {
+		return true
+	}
+	return idle > deletedTimeout && in.waiters.Len() == 0 && in.g.s.o.Deletions.Deleted(in.g.name)
+}

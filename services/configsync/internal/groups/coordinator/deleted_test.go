@@ -1,0 +1,229 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/deletion"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+func (r *rig) marks() *deletion.Marks {
+	waits := func(_ context.Context, group string) (bool, error) { return group == "waiting", nil }
+	return &deletion.Marks{Tables: r.tables, Role: r, List: r.List, HasWaitingRetries: waits, Moved: r.c.Moved}
+}
+
+// clean runs a new cleaner for a while.
+func (r *rig) clean(d time.Duration) {
+	ctx, cancel := context.WithTimeout(r.t.Context(), d)
+	defer cancel()
+	r.must((&deletion.Cleaner{Marks: r.marks(), Consumers: r.c, Log: slog.New(slog.DiscardHandler)}).Run(ctx))
+}
+
+func (r *rig) deleteTopic(name string) {
+	r.must(r.marks().DeleteTopic(r.t.Context(), name, registry.Condition{}))
+}
+
+func (r *rig) commitOffset(topic, group string, offset int64) {
+	_, err := r.tables.CommitOffsets(r.t.Context(), []table.Commit{{Topic: topic, Group: group, Offset: offset}}, false)
+	r.must(err)
+}
+
+// expectOffsets compares the keys under which the table has an offset.
+func (r *rig) expectOffsets(want ...string) {
+	r.t.Helper()
+	var got []string
+	r.must(r.tables.Flush(r.ctx()))
+	for e := range r.tables.Snapshot(entry.ConsumerOffsets).Ascend("") {
+		if e.Value.(*entry.Offsets).Any() {
+			got = append(got, e.Key)
+		}
+	}
+	r.check(slices.Equal(got, want), "offsets under %v, want %v", got, want)
+}
+
+// expectNoState checks what a slave or a restart would get.
+func (r *rig) expectNoState() {
+	r.t.Helper()
+	st, err := r.c.file.Latest().Rebuild(inflight.Reader{})
+	r.must(err)
+	r.check(len(st.Subscriptions)+st.Notes.Losses.Len()+st.Notes.Tallies.Len()+st.Notes.StartTimes.Len() == 0, "%+v", st)
+}
+
+const topicMark, goneMark = "@CID_RMQ_SYS_TANDEM_DELETED", "@CID_RMQ_SYS_TANDEM_GONE"
+
+func TestADeletedTopicLeavesNoOffsetAndNoState(t *testing.T) {
+	simulate(t, func(r *rig) {
+		_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic("%RETRY%G_T"), registry.Condition{})
+		r.must(err)
+		r.put("T", 0, 6)
+		r.put("%RETRY%G_T", 0, 2)
+		r.settle(later, time.Hour, r.lease(&request{})...)
+		r.retain(1)
+		r.commitOffset("T", "plain", 3)
+		r.commitOffset("T", storedName(table.ResetTo("T", "plain")), 2)
+		r.commitOffset("T2", "plain", 3)
+		r.deleteTopic("T")
+		r.restart(r.snapshot())
+		r.clean(time.Minute)
+		r.expectOffsets("%RETRY%G_T"+topicMark, "%RETRY%G_T"+goneMark, "T2@plain", "T"+topicMark, "T"+goneMark)
+		r.expectNoState()
+
+		r.setTopic(func(*entry.TopicConfig) {})
+		r.put("T", 0, 1)
+		r.expect(&request{}, 6) // neither the old messages nor their retries
+	})
+}
+
+func TestAnOlderSnapshotDoesNotBringADeletedTopicBack(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 2)
+		r.ack(r.expect(&request{}, 0, 1)...)
+		older := r.snapshot()
+		r.deleteTopic("T")
+		r.clean(time.Minute)
+		r.setTopic(func(*entry.TopicConfig) {})
+		r.put("T", 0, 1)
+		r.restart(older)
+		r.expect(&request{}, 2)
+	})
+}
+
+func TestAGroupThatStillReadsADeletedTopicKeepsItsOffsets(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 1)
+		r.ack(r.expect(&request{}, 0)...)
+		r.commitOffset("T", "beyond", 2)
+		r.commitOffset("T", "stopped", 1)
+		r.deleteTopic("T")
+		go r.clean(time.Minute)
+		r.expect(&request{Wait: seconds(61)})
+		r.expectOffsets("T"+topicMark, "T"+goneMark, "T@G", "T@beyond")
+	})
+}
+
+func TestATopicThatIsCreatedAgainAtOnceKeepsItsOffsets(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 2)
+		r.commitOffset("T", "G", 1)
+		r.deleteTopic("T")
+		time.AfterFunc(9*time.Second, func() { r.setTopic(func(*entry.TopicConfig) {}) })
+		r.clean(time.Minute)
+		r.expectOffsets("T"+topicMark, "T@G")
+	})
+}
+
+func TestAnEarlierDeletionRemovesNoOffsetsWhenTheTableLacksTheTopic(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 2)
+		r.deleteTopic("T")
+		time.AfterFunc(30*time.Second, func() { r.setTopic(func(*entry.TopicConfig) {}) })
+		r.clean(time.Minute)
+		r.commitOffset("T", "stopped", 2)
+		r.put("T", 0, 1)
+		r.must(r.tables.DeleteTopic(r.t.Context(), "T", registry.Condition{})) // as an import does
+		r.clean(time.Minute)
+		r.expectOffsets("T"+topicMark, "T@stopped")
+	})
+}
+
+func TestARetryTopicThatAnotherGroupReadsIsNotDeleted(t *testing.T) {
+	simulate(t, func(r *rig) {
+		_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic("%RETRY%G_T"), registry.Condition{})
+		r.must(err)
+		r.commitOffset("T", "G", 0)
+		r.commitOffset("%RETRY%G_T", "G_T", 0)
+		r.deleteTopic("T")
+		r.clean(time.Minute)
+		r.expectOffsets("%RETRY%G_T@G_T")
+		r.check(r.tables.Snapshot(entry.Topics).Topic("%RETRY%G_T") != nil, "the retry topic of group G_T is gone")
+	})
+}
+
+func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.setGroup(func(*entry.GroupConfig) {})
+		r.put("T", 0, 2)
+		r.settle(later, time.Hour, r.expect(&request{}, 0, 1)...)
+		marks := r.marks()
+		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Condition{}))
+		pass(time.Minute)
+		r.check(r.c.session.Load().load.subscribed.Load() == 0, "the subscription stays")
+		r.expectOffsets("T@G", "rmq_sys_TANDEM_DELETED@G")
+
+		r.commitOffset("T", storedName(table.History("T", "G")), 1)
+		resets, err := marks.Removals(r.t.Context(), "G")
+		r.must(err)
+		_, err = r.tables.ResetOffsets(r.t.Context(), resets)
+		r.must(err)
+		r.c.Removed(resets)
+		r.setGroup(func(*entry.GroupConfig) {})
+		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Condition{}))
+		pass(saveInterval)
+		r.expectOffsets()
+		r.expectNoState()
+	})
+}
+
+func TestADroppedBacklogDoesNotComeBack(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.put("T", 0, 3)
+		r.expect(&request{MaxMessages: 1}, 0)
+		r.put("T", 1, 2)
+		r.commitOffset("T", "deleted", 1)
+		r.must(r.marks().DeleteGroup(r.t.Context(), "deleted", registry.Condition{}))
+		r.deleteTopic("T")
+		r.setTopic(func(*entry.TopicConfig) {}) // A producer is faster.
+		r.put("T", 0, 1)
+		r.must(r.marks().DropBacklog(r.t.Context(), "T"))
+		pass(2 * time.Minute)
+		r.expect(&request{}, 3)
+		r.check(r.marks().Deleted("deleted"), "a deleted group is back")
+	})
+}
+
+func TestOnlyTheDrainedRetryTopicsOfDeletedGroupsGo(t *testing.T) {
+	simulate(t, func(r *rig) {
+		cases := []struct {
+			topic, group string
+			offset       int64
+			stays        bool
+		}{
+			{"%RETRY%a", "a", 2, false},
+			{"%RETRY%a_T", "a", 2, false},
+			{"%DLQ%a", "a", 2, true},
+			{"%RETRY%a_b", "a_b", 2, true},
+			{"%RETRY%behind", "behind", 1, true},
+			{"%RETRY%waiting", "waiting", 2, true},
+			{"%RETRY%dropped", "dropped", 1, false},
+		}
+		for _, c := range cases {
+			_, err := r.tables.PutTopic(r.t.Context(), entry.NewTopic(c.topic), registry.Condition{})
+			r.must(err)
+			r.put(c.topic, 0, 2)
+			r.commitOffset(c.topic, c.group, c.offset)
+		}
+		for _, group := range []string{"a", "behind", "waiting", "dropped"} {
+			r.must(r.marks().DeleteGroup(r.t.Context(), group, registry.Condition{}))
+		}
+		r.must(r.marks().DropRetries(r.t.Context(), "dropped"))
+		r.must(r.marks().DropRetries(r.t.Context(), "a_b")) // It is not deleted.
+		r.clean(time.Minute)
+		for _, c := range cases {
+			stays := r.tables.Snapshot(entry.Topics).Topic(c.topic) != nil
+			r.check(stays == c.stays, "%s stays: %t", c.topic, stays)
+		}
+	})
+}
+
+// storedName returns the name that a mark has in the place of a group.
+func storedName(m table.Mark) string {
+	_, name := m.Place()
+	return name
+}

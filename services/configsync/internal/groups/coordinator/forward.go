@@ -1,0 +1,165 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// Bounds of the copies between two commits.
+const (
+	maxCopies    = 64
+	maxCopyBytes = 1 << 20 // the last read may add as much again, or one message
+	copyTime     = 10 * time.Second
+)
+
+// retryCopy is a message for another topic, and the queue offset of its original.
+type retryCopy struct {
+	*storagev1.Message
+	offset int64
+}
+
+// forward copies a leftover, and commits the offset after it. A message is lag in one of the two topics at any time;
+// after a crash it can be in both.
+func (ld *leader) forward(ctx context.Context, l leftover) (err error) {
+	// A backlog in a retry topic goes on in the next round, so that other groups need not wait for it.
+	for began := time.Now(); err == nil && len(l.spans) > 0 && (l.first || time.Since(began) < saveInterval); {
+		if ld.saver.closed.Load() {
+			return errChanging
+		}
+		err = ld.forwardSome(ctx, &l)
+	}
+	return err
+}
+
+func (ld *leader) forwardSome(ctx context.Context, l *leftover) error {
+	ctx, cancel := context.WithTimeout(ctx, copyTime)
+	defer cancel()
+	copies, err := ld.readCopies(ctx, l)
+	if err != nil && len(copies) == 0 { // else the next round meets it again
+		return err
+	}
+	at := l.at
+	if len(l.spans) > 0 {
+		at.Offset = l.spans[0].From
+	}
+	stored, err := ld.putCopies(ctx, at.Group, copies)
+	if stored < len(copies) {
+		at.Offset = copies[stored].offset
+	}
+	return cmp.Or(err, ld.commit(ctx, []table.Commit{at}, true))
+}
+
+// readCopies takes the next messages out of a leftover.
+func (ld *leader) readCopies(ctx context.Context, l *leftover) (copies []retryCopy, _ error) {
+	for count, bytes := 0, 0; len(l.spans) > 0 && count < maxCopies && bytes < maxCopyBytes; {
+		span := &l.spans[0]
+		resp, err := ld.o.Storage.Get(ctx, &storagev1.GetRequest{
+			Topic: l.at.Topic, QueueId: l.at.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
+			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))),
+		})
+		if err == nil && resp.GetNextQueueOffset() <= span.From {
+			err = limits.ErrNotShown.With("queue_offset", span.From)
+		}
+		if err != nil {
+			return copies, err
+		}
+		if first := resp.GetMinQueueOffset(); span.From < first { // the commit would hide what retention has just taken
+			if len(copies) > 0 { // they are no loss once they are put
+				return copies, nil
+			}
+			at := entry.QueueOffset{Queue: l.at.Queue, Offset: span.From, Resets: l.at.Resets}
+			ld.c.Account(l.at.Group, l.at.Topic, at, storage.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
+		}
+		for _, m := range resp.GetMessages() {
+			count, bytes = count+1, bytes+int(m.GetSize())
+			if c := l.copyOf(m, span.Failures); c.GetTopic() != "" && m.GetQueueOffset() < span.To {
+				copies = append(copies, retryCopy{c, m.GetQueueOffset()})
+			}
+		}
+		if span.From = resp.GetNextQueueOffset(); span.From >= span.To {
+			l.spans = l.spans[1:]
+		}
+	}
+	return copies, nil
+}
+
+// copyOf returns a retry that is due at once.
+func (l *leftover) copyOf(stored *storagev1.StoredMessage, failures int32) *storagev1.Message {
+	const most = 1 << 20
+	origin := l.origin
+	failures = min(failures, most)
+	if !l.first {
+		origin = cmp.Or(stored.GetMessage().GetProperties()[rocketmq.PropertyRetryTopic], origin)
+		failures += min(max(stored.GetReconsumeTimes(), 0), most)
+	}
+	return resend.RetryOf(stored, origin, l.target(origin), failures)
+}
+
+// putCopies returns how many of the first copies are stored. The very first goes alone: if it fails each time, the
+// others are not repeated with it.
+func (ld *leader) putCopies(ctx context.Context, group string, copies []retryCopy) (stored int, _ error) {
+	if len(copies) == 0 {
+		return 0, nil
+	}
+	acks, err := ld.copyAcks(ctx, true)
+	for i, c := range copies {
+		if err == nil && (i == 0 || c.GetTopic() != copies[i-1].GetTopic()) {
+			err = ld.prepareTarget(ctx, group, c.GetTopic())
+		}
+	}
+	if err == nil {
+		err = ld.put(ctx, copies[0].Message, acks)
+	}
+	if err != nil {
+		return 0, err
+	}
+	errs := make([]error, len(copies))
+	var puts sync.WaitGroup
+	for i := 1; i < len(copies); i++ {
+		puts.Go(func() { errs[i] = ld.put(ctx, copies[i].Message, acks) })
+	}
+	puts.Wait()
+	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
+		return i, errs[i]
+	}
+	return len(copies), nil
+}
+
+// prepareTarget creates a topic, and gives the group an offset in a retry topic: only then its messages count as lag.
+func (ld *leader) prepareTarget(ctx context.Context, group, topic string) error {
+	err := ld.ensureTopic(ctx, topic)
+	if err != nil || !strings.HasPrefix(topic, rocketmq.RetryPrefix) || ld.hasOffsets(group, topic) {
+		return err
+	}
+	ends, err := ld.o.Storage.List(ctx, topic, 0)
+	if err != nil {
+		return unreachable(err)
+	}
+	first := max(ends[topic][0].Min, ld.deletedUpTo(topic, 0))
+	return ld.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: first}}, true)
+}
+
+// put waits until the storage knows a topic, or a further queue, that was just created.
+func (ld *leader) put(ctx context.Context, m *storagev1.Message, acks int32) error {
+	for pause := retries(); ; {
+		err := ld.o.Storage.Put(ctx, m, acks)
+		e := errdefs.As(err)
+		lacksQueue := e != nil && m.GetQueueId() > 0 && strings.HasSuffix(e.Field, "queue_id")
+		if errdefs.ReasonOf(err) != errNoTopic.Reason && !lacksQueue || !pause.Wait(ctx) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,198 @@
+package coordinator
+
+import (
+	"log/slog"
+	"runtime"
+	"sync"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+)
+
+// Times, milliseconds.
+const (
+	minute        = 60_000
+	memberTimeout = 2 * minute
+	// An unused subscription is dropped after idleTimeout, one with unfinished messages after abandonTimeout. The group
+	// then goes on from its committed offsets.
+	idleTimeout    = 10 * minute
+	abandonTimeout = 8 * 24 * 60 * minute
+)
+
+// group is a consumer group.
+type group struct {
+	s        *session
+	name     string
+	starting syncx.Lock // serializes the choice of start offsets, and the forwarding of retries
+	awaited  []string   // the last topics that it asked for before they existed; starting guards it
+
+	mu         sync.Mutex // guards the following, with all members and subscriptions
+	members    map[string]*member
+	topics     map[string]*subscription
+	peak       int        // of len(topics), see lite.ShrinkMap
+	lite       *liteGroup // nil: no member reads lite topics
+	ended      []string   // the topics whose subscriptions were dropped since the last snapshot
+	used       int64
+	plainUntil int64 // up to then it has a consumer that commits offsets itself
+	dropped    bool
+	// Deliveries after the first, and messages that filters have dropped, since the session knows the group.
+	retries, filtered int64
+}
+
+type member struct {
+	*inflight.Member
+	address       string
+	protocol      configsyncv1.MemberProtocol
+	subscriptions []*configsyncv1.Subscription
+	waits         int
+}
+
+// ensureGroup returns a group, a new one if need be. The caller holds the session's lock.
+func (s *session) ensureGroup(name string) *group {
+	if s.groups[name] == nil {
+		s.groups[name] = &group{
+			s: s, name: name, starting: syncx.NewLock(), topics: map[string]*subscription{}, used: s.now(),
+		}
+	}
+	return s.groups[name]
+}
+
+// touch notes a call of a member.
+func (g *group) touch(id string, now int64) (*member, error) {
+	m := g.members[id]
+	if m == nil {
+		if err := g.s.load.members.take("members"); err != nil {
+			return nil, err
+		}
+		m = (&member{Member: &inflight.Member{ID: id}})
+		if g.members == nil {
+			g.members = map[string]*member{}
+		}
+		g.members[id] = m
+	}
+	m.Seen = now
+	return m, nil
+}
+
+func (g *group) forget(m *member) {
+	g.s.load.members.Add(-1)
+	delete(g.members, m.ID)
+	if len(g.members) == 0 {
+		g.members = nil // a map does not shrink
+	}
+}
+
+func (g *group) isMixed(now int64) bool { return now < g.plainUntil && len(g.members) > 0 }
+
+// hasMembers reports whether a group has members that share messages.
+func (s *session) hasMembers(name string) (has bool) {
+	s.withGroup(name, func(g *group) { has = len(g.members) > 0 })
+	return has
+}
+
+func (g *group) sweep(now int64, out *swept) {
+	for _, m := range g.members {
+		if m.waits == 0 && now-m.Seen > memberTimeout {
+			g.forget(m)
+		}
+	}
+	if g.lite != nil {
+		g.lite.sweep(now)
+	}
+	g.topics = lite.ShrinkMap(g.topics, &g.peak)
+	now = g.sweepTopics(now, out)
+	if out.saving {
+		g.save(now, out)
+	}
+	if g.isMixed(now) {
+		out.mixed = append(out.mixed, g.name)
+	}
+	unused := len(g.members)+len(g.topics)+len(g.ended) == 0 && g.lite == nil && !g.starting.IsHeld()
+	if g.dropped = unused && now-g.used > memberTimeout; g.dropped {
+		g.s.mu.Lock()
+		defer g.s.mu.Unlock()
+		delete(g.s.groups, g.name)
+	}
+}
+
+// sweptAtOnce is how many subscriptions a sweep visits before it lets the calls of the group in.
+const sweptAtOnce = 128
+
+// sweepTopics sweeps the subscriptions, and returns the time after that. It releases the group's lock in between, as
+// a lite group may have thousands of them.
+func (g *group) sweepTopics(now int64, out *swept) int64 {
+	count := 0
+	for _, sub := range g.topics {
+		sub.sweep(now, out)
+		if count++; count%sweptAtOnce == 0 {
+			g.mu.Unlock()
+			runtime.Gosched()
+			g.mu.Lock()
+			now = g.s.now()
+		}
+	}
+	return now
+}
+
+// save adds to a snapshot what has changed in the group's subscriptions, or all of them.
+func (g *group) save(now int64, out *swept) {
+	if !out.isBase {
+		for _, topic := range g.ended {
+			out.record = snapshot.AppendDropped(out.record, g.name, topic)
+		}
+	}
+	g.ended = nil
+	for _, sub := range g.topics {
+		sub.save(now, out)
+	}
+	if g.lite != nil {
+		g.lite.save(now, out)
+	}
+}
+
+// Committed notes that a consumer commits offsets of a group by itself.
+func (c *Coordinator) Committed(name string) {
+	s := c.session.Load()
+	if s == nil || s.pullers.AreServed(name) { // while pullers are served, sharing members get nothing
+		return
+	}
+	now := s.now()
+	s.committers.note(name, now)
+	s.withGroup(name, func(g *group) {
+		was := g.isMixed(now)
+		g.plainUntil = now + memberTimeout
+		if !was && g.isMixed(now) {
+			c.o.Log.Warn("a group has sharing members and consumers that commit offsets; messages repeat, retries are lost",
+				slog.String("group", name))
+		}
+	})
+}
+
+// Forget drops the subscriptions of a group in which no member waits. They begin again at the committed offsets.
+func (c *Coordinator) Forget(name string) {
+	s := c.session.Load()
+	if s == nil {
+		return
+	}
+	s.withGroup(name, func(g *group) {
+		if g.lite != nil && g.lite.waiters.Len() == 0 {
+			g.lite.close()
+		}
+		for _, sub := range g.topics {
+			if sub.waiters.Len() == 0 {
+				sub.drop()
+			}
+		}
+	})
+}
+
+// Mixed returns the groups that have both members and consumers that commit offsets by themselves, sorted.
+func (c *Coordinator) Mixed() []string {
+	if s := c.session.Load(); s != nil {
+		return s.committers.mixedGroups()
+	}
+	return nil
+}

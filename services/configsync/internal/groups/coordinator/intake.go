@@ -1,0 +1,91 @@
+package coordinator
+
+import (
+	"container/list"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// intake is where calls of Lease arrive and wait. A subscription has one for its topic, and a lite group has one for
+// all its lite topics. The group's lock guards it.
+type intake struct {
+	g       *group
+	used    int64 // the time of the last call
+	callers callers
+
+	waiters  list.List          // of *waiter, the oldest first
+	attempts map[uint64]*waiter // the waiters with an attempt id
+	timer    *time.Timer        // serves the waiters when a message becomes due
+
+	config     *entry.GroupConfig
+	readQueues int32
+	refusal    error // why the group may not read
+
+	writer       *inflight.Writer // nil: no snapshot has the intake
+	savedCallers []uint64
+}
+
+// setConfig takes the group's settings from the table of groups.
+func (in *intake) setConfig(groups *table.Table) {
+	if in.config = groups.Group(in.g.name); in.config == nil {
+		in.config = entry.NewGroup(in.g.name)
+	}
+}
+
+// setRefusal notes why the group may not read a topic with so many read queues, if there is a cause.
+func (in *intake) setRefusal(topic string, queues int32) {
+	name := in.g.name
+	in.readQueues, in.refusal = queues, nil
+	if !in.config.ConsumeEnable {
+		in.refusal = errDisabled.With("group", name).
+			WithRemedy("enable it: `tandemctl group update %s --consume-enable=true`", name)
+	} else if in.readQueues == 0 {
+		in.refusal = errNoPermission.With("topic", topic).
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", topic)
+	}
+}
+
+func (in *intake) wakeAll(which func(*waiter) bool) {
+	for e := in.waiters.Front(); e != nil; {
+		w, _ := e.Value.(*waiter)
+		e = e.Next()
+		if which(w) {
+			w.wake()
+		}
+	}
+}
+
+// saveQueues adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
+func (in *intake) saveQueues(now int64, topic string, queues []*queue, copyEnd int64, out *swept) {
+	x := snapshot.Subscription{Group: in.g.name, Topic: topic, Callers: in.callers.list(), CopyEnd: copyEnd}
+	isBase := out.isBase || in.writer == nil
+	if isBase {
+		in.writer = new(inflight.Writer)
+	}
+	for _, q := range queues {
+		if isBase {
+			q.MarkUnsaved()
+		}
+		if q.Changed() {
+			x.Queues = append(x.Queues, q.saved())
+		}
+	}
+	if isBase || len(x.Queues) > 0 || in.writer.Changed() || !slices.Equal(x.Callers, in.savedCallers) {
+		in.writer.Now, in.savedCallers = now, x.Callers
+		out.record = x.Append(out.record, in.writer)
+	}
+}
+
+// noteEnd has the next snapshot drop a topic.
+func (in *intake) noteEnd(topic string) {
+	if in.writer != nil {
+		in.g.ended = append(in.g.ended, topic)
+	}
+	in.g.s.quotaOf(topic).Add(-1)
+	in.g.s.saver.noteChange()
+}

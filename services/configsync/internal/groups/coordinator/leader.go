@@ -1,0 +1,302 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+)
+
+// leader serves consumers while the node leads in one epoch. Only a leader writes to the log, creates topics and
+// resets offsets: see forward.go, leftovers.go, resend.go, marks.go and holds.go.
+type leader struct {
+	*session
+	c        *Coordinator
+	marks    marks
+	readable int64 // how far the log was readable at the last sweep
+
+	poll      *replica.Poll // It knows which peers have not shown their snapshots yet.
+	inherited []int64       // the versions of the snapshots with which the session began
+
+	expiring syncx.Lock      // held while lite topics are chosen for an expiry
+	expiries *watermark.Mark // how many expiries the watch has brought
+	held     heldBack
+}
+
+// lead serves until ctx ends, which it does after over is closed, or until it finds a rival: the next session begins a
+// new history then. An error is a failure of the disk.
+func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{}) error {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	starting := c.traceStart(ctx)
+	var failure loglevel.Failure
+	for pause := retries(); ; {
+		ld := &leader{c: c, marks: marks{lock: syncx.NewLock()}, expiring: syncx.NewLock(), expiries: watermark.New(0)}
+		ld.held.added = make(chan struct{}, 1)
+		ld.session = newSession(c, ld, epoch, over, ctx.Done())
+		err := ld.takeOver(ctx)
+		if err == nil {
+			return ld.serve(ctx, end, starting)
+		}
+		if !pause.Wait(ctx) {
+			tracing.End(starting, err)
+			return nil
+		}
+		c.o.Log.Log(ctx, failure.Failed(""), "the coordinator cannot start yet", slog.Any("error", err))
+	}
+}
+
+// overlap returns for how much longer the last leader may serve, if it is among the silent peers. A master that was
+// wrongly taken for dead notices that only after the timeout and one heartbeat.
+func (ld *leader) overlap(failoverTimeout time.Duration, silent []string) time.Duration {
+	if len(silent) == 0 {
+		return 0
+	}
+	return max(0, time.Until(ld.o.MasterLost().Add(failoverTimeout*9/8)))
+}
+
+// takeOver starts from the snapshots of all nodes.
+func (ld *leader) takeOver(ctx context.Context) error {
+	role := ld.o.StorageRole()
+	ld.lineage = role.Lineage
+	if ld.lineage.Last().Epoch != ld.epoch {
+		return errChanging
+	}
+	found := ld.c.gatherSnapshots(ctx)
+	ld.takeover.keptSite = ld.hasKeptSite(ctx, found.newest)
+	ld.takeover.overlap = ld.overlap(role.FailoverTimeout, found.silent).Milliseconds()
+	ld.poll = replica.NewPoll(found.silent)
+	for _, s := range found.all {
+		ld.inherited = append(ld.inherited, s.Version)
+	}
+	if err := ld.restore(ctx, role, found); err != nil {
+		return err
+	}
+	return ld.adoptRestore(ctx, found.newest)
+}
+
+// joinStandIns adds what slaves have done in this leader's place while it hung, or while they could not reach it.
+func (ld *leader) joinStandIns(ctx context.Context) {
+	found := ld.c.gatherSnapshots(ctx)
+	for _, other := range append(found.others, found.newest) {
+		if !other.IsOfStandIn() || other.Lineage.Last() != ld.lineage.Last() {
+			continue
+		}
+		st, err := other.Decode(ld.now(), time.Now().UnixMilli(), false)
+		if err != nil {
+			ld.saver.file.WarnUnreadable(err)
+		}
+		ld.notes.StartTimes.Join(&st.Notes.StartTimes)
+		ld.joinPullers(st)
+		for _, x := range slices.DeleteFunc(st.Subscriptions, isOfLiteTopic) {
+			ld.joinSubscription(x)
+		}
+	}
+	ld.saver.sweepSoon()
+}
+
+func (ld *leader) joinSubscription(x snapshot.Subscription) {
+	ld.withSubscription(x.Group, x.Topic, ld.hasOffsets(x.Group, x.Topic), func(sub *subscription) {
+		sub.copyEnd = max(sub.copyEnd, x.CopyEnd)
+		for _, other := range x.Queues {
+			sub.queue(other.Source, other.ID).Join(ld.now(), other.Queue)
+		}
+		clear(sub.tables[:]) // so that the queues follow the group's offsets again
+		sub.serve(ld.now())
+	})
+}
+
+// serve runs the session and the leader's own tasks until ctx ends, which end brings about. It ends the span
+// starting when consumers can be served.
+func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting trace.Span) error {
+	var children sync.WaitGroup
+	defer children.Wait()
+	defer end()
+	children.Go(func() { ld.findRival(ctx, end) })
+	children.Go(func() { ld.watch(ctx) })
+	children.Go(func() { ld.forwardRetries(ctx) })
+	children.Go(func() { ld.indexResent(ctx) })
+	children.Go(func() { ld.tend(ctx) })
+	children.Go(func() { ld.expireLite(ctx) })
+	children.Go(func() { ld.followExpiries(ctx) })
+	err := ld.sweep(ctx)
+	tracing.End(starting, err)
+	if err != nil {
+		return err
+	}
+	ld.c.session.Store(ld.session)
+	defer ld.c.session.Store(nil)
+	if err := ld.run(ctx); err != nil {
+		return err
+	}
+	// The process may be ending. If no peer gets the last snapshot, the change of the master is like a crash.
+	_ = ld.o.Replica.Await(context.WithoutCancel(ctx), replica.Handover)
+	return nil
+}
+
+func (*leader) keepsOrder() bool     { return true }
+func (*leader) knowsRetention() bool { return true }
+func (*leader) lacksLog(int64) bool  { return false }
+
+// change runs f while the node leads in this epoch.
+func (ld *leader) change(f func() error) error {
+	if err := ld.o.Role.Enter(); err != nil {
+		return err
+	}
+	defer ld.o.Role.Leave()
+	select {
+	case <-ld.over:
+		return errChanging
+	default:
+		return f()
+	}
+}
+
+func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) error {
+	return ld.change(func() error {
+		result, err := ld.o.Tables.CommitOffsets(ctx, cs, wait)
+		if err == nil && result.Staled > 0 {
+			return errChanging.WithMsg("an offset has just been reset")
+		}
+		return err
+	})
+}
+
+// beginSnapshot takes the time as the version, which keeps versions growing where a restart has lost the file.
+func (ld *leader) beginSnapshot(next, previous *snapshot.Snapshot) {
+	next.Taken = time.Now().UnixMilli()
+	next.Version = max(previous.Version+1, ld.takeover.restored+1, next.Taken)
+	next.Last = ld.saver.closed.Load()
+	// The version tells a stand-in which messages are older than every group that it does not know.
+	if readable := ld.o.StorageRole().Readable; readable != ld.readable && len(ld.o.Peers) > 0 {
+		ld.readable = readable
+		ld.saver.noteChange()
+	}
+}
+
+// adaptBeginning allows for a start that a restore or a forced change of the site has lost.
+func (ld *leader) adaptBeginning(_ context.Context, group, topic string, asked beginning) (beginning, error) {
+	if since, ok := ld.lostStartSince(group, topic); ok {
+		return asked.notAfter(since), nil
+	}
+	return asked, nil
+}
+
+func (*leader) startNeedsMaster(string, map[int32]int64, map[int32]int64) bool { return false }
+
+func (ld *leader) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
+	if since, ok := ld.lostStartSince(q.group, q.topic); ok {
+		return ld.firstSince(ctx, q, since)
+	}
+	return math.MaxInt64, nil
+}
+
+// saveStart also waits a moment for the peers: a master without these offsets would choose later ones.
+func (ld *leader) saveStart(ctx context.Context, cs []table.Commit) error {
+	if err := ld.commit(ctx, cs, true); err != nil {
+		return err
+	}
+	_ = ld.o.Replica.Await(ctx, replica.GroupStart) // A slow peer must not stop the group.
+	return nil
+}
+
+// preparePuller forwards the failed messages of sharing members, and holds offsets back for an unconfirmed retry.
+func (ld *leader) preparePuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error {
+	if claim == nil {
+		ld.handToPullers(ctx, q.group, q.topic, q.id)
+		return ctx.Err()
+	}
+	if claim.GetCopyEnd() > 0 { // its proxy may not have reached ConfirmCopy
+		if _, err := ld.holdUnlessConfirmed(ctx, q.group, q.topic, claim.GetCopyEnd(), 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lastReset writes the marks if they are missing.
+func (ld *leader) lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetMark {
+	if mark := ld.resetMark(q, resets); mark != nil {
+		return mark
+	}
+	ld.markResets(ctx, q.group, q.topic)
+	return ld.resetMark(q, resets)
+}
+
+func (*leader) describeQueue(context.Context, groupQueue) (*position.StandIn, error) { return nil, nil }
+
+// prepareCopy creates the topic. Without enough slaves, a caller that can confirm its copy afterwards may store it.
+func (ld *leader) prepareCopy(
+	ctx context.Context, topic string, mayConfirm bool,
+) (*configsyncv1.PrepareCopyResponse, error) {
+	acks, err := ld.copyAcks(ctx, mayConfirm)
+	confirm := errors.Is(err, errNoSlaves) && mayConfirm && ld.marksCount()
+	if err == nil || confirm {
+		err = ld.ensureTopic(ctx, topic)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &configsyncv1.PrepareCopyResponse{
+		Topic: topic, Acks: acks, Epoch: ld.epoch, EpochId: ld.identity.GetEpochId(), Confirm: confirm,
+	}, nil
+}
+
+// copyAcks returns how many slaves must confirm a copy. That is at least one wherever another node may become master:
+// its log could lack the copy while its snapshot has the message as finished.
+//
+// A pair with a witness can change between one and two copies until the put, so only its storage knows what to wait
+// for. A caller that can leave this to the storage (mayDefault) gets storage.DefaultAcks. Clients up to release 3
+// always name a number, and need the slave.
+func (ld *leader) copyAcks(ctx context.Context, mayDefault bool) (int32, error) {
+	log, err := ld.o.Storage.Log(ctx)
+	if err != nil {
+		return 0, unreachable(err)
+	}
+	if mayDefault && log.Witnessed && (log.Alone || log.InSync > 0) {
+		return storage.DefaultAcks, nil
+	}
+	acks := log.Required
+	if len(ld.o.Peers) > 0 || log.InSync > 0 {
+		acks = max(acks, 1)
+	} else if log.Async { // a master by itself, which reports ha.required all the same
+		acks = 0
+	}
+	if log.InSync < acks {
+		return 0, errNoSlaves.With("in_sync", log.InSync).With("required", acks)
+	}
+	return acks, nil
+}
+
+func (ld *leader) ensureTopic(ctx context.Context, name string) error {
+	if ld.o.Tables.Snapshot(entry.Topics).Topic(name) != nil {
+		return nil
+	}
+	t := entry.NewTopic(name)
+	t.ReadQueues, t.WriteQueues = 1, 1
+	return ld.change(func() error {
+		_, err := ld.o.Tables.PutTopic(ctx, t, registry.Condition{Create: true})
+		if !errors.Is(err, registry.ErrExists) {
+			return err
+		}
+		return nil
+	})
+}

@@ -1,0 +1,386 @@
+package coordinator
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+)
+
+const (
+	defaultBatch = 32
+	maxWait      = 5 * time.Minute // less than idleTimeout
+)
+
+// waiter is a call of Lease. The lock of its group guards it.
+type waiter struct {
+	at     *intake
+	sub    *subscription // nil in a request for lite topics
+	req    *configsyncv1.LeaseRequest
+	member *member // may be nil
+	lease  *inflight.Lease
+	lite   liteCall // set in a request for lite topics, whose lease is only a pattern
+	runs   []*configsyncv1.LeasedRun
+	repeat bool          // the runs repeat the answer to an earlier request
+	got    time.Time     // when it got the runs
+	place  *list.Element // nil: it does not wait
+	woken  chan struct{}
+}
+
+// Lease implements CoordinatorService.
+func (c *Coordinator) Lease(
+	req *configsyncv1.LeaseRequest, stream grpc.ServerStreamingServer[configsyncv1.LeaseResponse],
+) error {
+	return c.lease(stream.Context(), req, stream.Send)
+}
+
+// lease gives the messages back if send fails.
+func (c *Coordinator) lease(
+	ctx context.Context, req *configsyncv1.LeaseRequest, send func(*configsyncv1.LeaseResponse) error,
+) error {
+	began := time.Now()
+	if err := checkLease(req); err != nil {
+		return err
+	}
+	s, err := c.serving(ctx)
+	if err == nil {
+		err = cmp.Or(s.admit(req.GetCaller()), s.o.Deletions.Use(ctx, req.GetGroup()))
+	}
+	if err == nil {
+		err = s.awaitEnds(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	w, err := s.enter(ctx, req)
+	if err != nil {
+		return err
+	}
+	if w.woken != nil {
+		err = w.wait(ctx, min(req.GetWait().AsDuration(), maxWait)-time.Since(began))
+	}
+	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
+		err = send(&configsyncv1.LeaseResponse{
+			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.receipts.issuers[s.epoch].Key,
+			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
+			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
+			Lite: req.GetLite(), LostLiteTopics: w.lite.lost,
+		})
+	}
+	if err != nil {
+		w.giveBack()
+	}
+	return err
+}
+
+// enter leases what there is, or lines the call up.
+func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (w *waiter, err error) {
+	if req.GetLite() {
+		return s.enterLite(req)
+	}
+	start := startOf(req.GetStart(), req.GetStartLocal())
+	err = s.useSubscription(ctx, req.GetGroup(), req.GetTopic(), start, func(sub *subscription) (err error) {
+		w, err = sub.enter(s.now(), req)
+		return err
+	})
+	return w, err
+}
+
+func (sub *subscription) enter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
+	w, err := sub.newWaiter(now, req)
+	if err != nil {
+		return nil, err
+	}
+	w.sub = sub
+	defer sub.serve(now)
+	sub.noteFilter(now, req.GetFilter())
+	if w.lease.Ordered {
+		sub.noteCaller(now, req.GetCaller())
+	}
+	// An earlier copy of the request must not get what this one waits for.
+	if other := sub.attempts[w.lease.Attempt]; other != nil {
+		other.wake()
+	}
+	if w.lease.MayRepeat() {
+		for _, q := range sub.queues {
+			if w.reads(q) {
+				w.add(q, q.Repeat(now, w.lease))
+			}
+		}
+	}
+	if w.repeat = len(w.runs) > 0; w.repeat || w.take(now) || req.GetWait().AsDuration() == 0 {
+		return w, nil
+	}
+	return w, w.lineUp()
+}
+
+// lineUp makes a call wait. wake undoes it.
+func (w *waiter) lineUp() error {
+	in := w.at
+	if err := in.g.s.load.waiting.take("waiting_calls"); err != nil {
+		return err
+	}
+	w.woken, w.place = make(chan struct{}), in.waiters.PushBack(w)
+	if w.member != nil {
+		w.member.waits++
+	}
+	if w.lease.Attempt != 0 {
+		if in.attempts == nil {
+			in.attempts = map[uint64]*waiter{}
+		}
+		in.attempts[w.lease.Attempt] = w
+	}
+	if lg := w.lite.group; lg != nil {
+		lg.calls[w.lite.member] = append(lg.calls[w.lite.member], w)
+	}
+	return nil
+}
+
+func (in *intake) newWaiter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
+	if in.refusal != nil {
+		return nil, in.refusal
+	}
+	if req.GetQueueId() >= in.readQueues {
+		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues", req.GetQueueId(), in.readQueues)
+	}
+	l, m, err := in.newLease(now, req.GetTopic(), req)
+	return &waiter{at: in, req: req, lease: l, member: m}, err
+}
+
+// newLease returns the terms of a request, and its member if it names one.
+func (in *intake) newLease(
+	now int64, topic string, req *configsyncv1.LeaseRequest,
+) (*inflight.Lease, *member, error) {
+	l := &inflight.Lease{
+		Invisible:   cmp.Or(limits.Millis(req.GetInvisible()), minute),
+		MaxAttempts: max(0, cmp.Or(req.GetMaxAttempts(), in.config.RetryMax+1)),
+		Ordered:     req.GetOrdered() || in.config.ConsumeMessageOrderly,
+	}
+	dead, fits := deadLetterTopic(in.g.name)
+	if !fits || dead == topic { // there is no other place for them
+		l.MaxAttempts = 0
+	}
+	if id := req.GetAttemptId(); id != "" {
+		l.Attempt = xxhash.Sum64String(req.GetClientId()+" "+id) | 1
+	}
+	if req.GetClientId() == "" {
+		return l, nil, nil
+	}
+	m, err := in.g.touch(req.GetClientId(), now)
+	if err != nil {
+		return nil, nil, err
+	}
+	l.Member = m.Member
+	if req.GetRenew() {
+		l.Timeout = max(int64(max(in.config.ConsumeTimeoutMinutes, 1))*minute, limits.Millis(req.GetMinConsumeTimeout()))
+	}
+	return l, m, nil
+}
+
+func deadLetterTopic(group string) (topic string, fits bool) {
+	topic = rocketmq.DeadLetterPrefix + group
+	return topic, len(topic) <= rocketmq.MaxTopic
+}
+
+func (sub *subscription) noteFilter(now int64, filter string) {
+	filter = limits.Shown(cmp.Or(filter, "*"))
+	if sub.filtered && filter != sub.filter && now >= sub.quietUntil {
+		sub.quietUntil = now + 10*minute
+		sub.g.s.o.Log.Warn("a group uses another filter than before; what one filter skips is finished for all members",
+			slog.String("group", sub.g.name), slog.String("topic", sub.topic()),
+			slog.String("before", sub.filter), slog.String("filter", filter))
+	}
+	sub.filter, sub.filtered, sub.matched = filter, true, sub.matched && filter == sub.filter
+}
+
+func (w *waiter) reads(q *queue) bool {
+	return q.readable && (w.req.QueueId == nil || q.id == w.req.GetQueueId() || q.source != receipt.Original)
+}
+
+// take leases a message in doubt or a batch of others, and reports whether it got anything.
+func (w *waiter) take(now int64) bool {
+	sub, s := w.sub, w.sub.g.s
+	if s.saver.closed.Load() || w.lease.Blocked(now) || s.pullers.AreServed(sub.g.name) {
+		return false
+	}
+	if w.lease.Ordered && !s.server.keepsOrder() {
+		return false
+	}
+	w.lease.Delivery, w.lease.MaxOpen = s.receipts.nextDelivery(), s.load.openLimit()
+	for _, alone := range [...]bool{sub.aloneFirst, !sub.aloneFirst} {
+		w.takeInTurn(now, alone)
+		if len(w.runs) > 0 {
+			sub.aloneFirst = !alone
+			return true
+		}
+	}
+	return false
+}
+
+func (w *waiter) takeInTurn(now int64, alone bool) {
+	sub, room := w.sub, int(cmp.Or(w.req.GetMaxMessages(), defaultBatch))
+	if alone {
+		room = 1
+	}
+	queues, turn := sub.queues, &sub.turn
+	if urgentFirst := w.byPriority(); urgentFirst != nil {
+		queues, turn = urgentFirst, new(int)
+	}
+	for i, first := 0, *turn; i < len(queues) && room > 0; i++ {
+		at := (first + i) % len(queues)
+		var runs []inflight.Run
+		switch q := queues[at]; {
+		case !w.reads(q):
+		case alone:
+			runs = q.TakeAlone(now, w.lease)
+		default:
+			runs = q.Take(now, w.lease, room, sub.spill && q.source == receipt.Original)
+		}
+		if n := w.add(queues[at], runs); n > 0 {
+			room, *turn = room-n, at+1
+		}
+	}
+}
+
+func (w *waiter) add(q *queue, runs []inflight.Run) (count int) {
+	for _, r := range runs {
+		count, w.got = count+int(r.Count), time.Now()
+		w.at.g.s.saver.noteChange()
+		w.at.g.leased(r)
+		w.runs = append(w.runs, &configsyncv1.LeasedRun{
+			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.Attempts,
+			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(),
+			Delivery: r.Delivery, ScanEnd: r.ScanEnd, Excused: r.Excused,
+		})
+	}
+	return count
+}
+
+func (w *waiter) wait(ctx context.Context, d time.Duration) (err error) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-w.woken:
+	case <-timer.C:
+	case <-ctx.Done():
+	case <-w.at.g.s.done:
+		err = errChanging
+	}
+	w.at.g.mu.Lock()
+	defer w.at.g.mu.Unlock()
+	w.wake()
+	if len(w.runs) > 0 {
+		err = nil // the last snapshot has them
+	}
+	return cmp.Or(err, w.at.refusal)
+}
+
+func (w *waiter) wake() {
+	if w.place == nil {
+		return
+	}
+	in := w.at
+	in.waiters.Remove(w.place)
+	if in.waiters.Len() == 0 && in.timer != nil {
+		in.timer.Stop()
+	}
+	w.place = nil
+	if w.member != nil {
+		w.member.waits--
+		w.member.Seen = max(w.member.Seen, in.g.s.now()-memberTimeout/2) // it stays until its next call
+	}
+	if lg := w.lite.group; lg != nil {
+		lg.endCall(w)
+	}
+	delete(in.attempts, w.lease.Attempt)
+	in.g.s.load.waiting.Add(-1)
+	close(w.woken)
+}
+
+// giveBack ends the leases of an answer that was not sent.
+func (w *waiter) giveBack() {
+	sub := w.sub
+	w.at.g.mu.Lock()
+	defer w.at.g.mu.Unlock()
+	if sub == nil {
+		w.giveBackLite()
+		return
+	}
+	for _, r := range w.runs {
+		at, _ := sub.search(receipt.Source(r.GetSource()), r.GetQueueId())
+		for i := range int64(r.GetCount()) {
+			sub.queues[at].Return(r.GetQueueOffset()+i, r.GetDelivery(), false)
+		}
+	}
+	sub.serve(sub.g.s.now())
+}
+
+// serve leases for waiting calls while there is anything to lease, and sets the timer for what is due later. It follows
+// each change of the queues. Only calls that get messages are woken.
+func (sub *subscription) serve(now int64) {
+	if sub.isLite() {
+		sub.serveLite(now)
+		return
+	}
+	if sub.waiters.Len() == 0 {
+		return
+	}
+	sub.refresh()
+	if sub.refusal != nil {
+		sub.wakeAll(func(*waiter) bool { return true })
+	}
+	ready, later := sub.due(now, make([]*queue, 0, defaultBatch))
+	for e := sub.waiters.Front(); e != nil && len(ready) > 0; {
+		w, _ := e.Value.(*waiter)
+		e = e.Next()
+		if !slices.ContainsFunc(ready, w.reads) {
+			continue
+		}
+		if w.take(now) {
+			w.wake()
+		}
+		ready, later = sub.due(now, ready[:0])
+	}
+	if later != inflight.Never && sub.waiters.Len() > 0 {
+		sub.serveAfter(time.Duration(later-now) * time.Millisecond)
+	}
+}
+
+func (sub *subscription) serveAfter(d time.Duration) {
+	if sub.timer != nil {
+		sub.timer.Reset(d)
+		return
+	}
+	sub.timer = time.AfterFunc(d, func() {
+		sub.g.mu.Lock()
+		defer sub.g.mu.Unlock()
+		sub.serve(sub.g.s.now())
+	})
+}
+
+// due appends the queues that may give something now, and returns the first time at which another one may.
+func (sub *subscription) due(now int64, ready []*queue) (_ []*queue, later int64) {
+	later = inflight.Never
+	limit := sub.g.s.load.openLimit()
+	for _, q := range sub.queues {
+		if at := q.Due(limit); at > now {
+			later = min(later, at)
+		} else if q.readable {
+			ready = append(ready, q)
+		}
+	}
+	return ready, later
+}

@@ -1,0 +1,188 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/classic"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// The two kinds of consumers keep retries in different places. This file finds those that the kind which has a group
+// now would not read; forward.go copies them.
+//
+//	%RETRY%group                                          ─▶ sharing members: %RETRY%group_topic
+//	%RETRY%group_topic, and the failed messages of topic  ─▶ pullers:         %RETRY%group
+
+// leftover is such retries in one queue.
+type leftover struct {
+	at    table.Commit // of the offset after them
+	spans []inflight.Span
+	// target returns the topic for the copy of a message that is a retry of origin; "": it belongs to another group.
+	target func(origin string) string
+	origin string // of a message that names none
+	first  bool   // the queue is one of origin itself
+}
+
+// failurePause is the time after which a group's retries are tried again.
+const failurePause = 10 * time.Second
+
+// forwardRetries runs until ctx ends: a retry with a delay can reach its queue hours after the group has moved.
+func (ld *leader) forwardRetries(ctx context.Context) {
+	failed := map[string]time.Time{}
+	for backoff.Sleep(ctx, saveInterval) {
+		maps.DeleteFunc(failed, func(_ string, at time.Time) bool { return time.Since(at) >= failurePause })
+		try := func(name string, find func() []leftover) {
+			if _, paused := failed[name]; !paused && len(find()) > 0 && ld.forwardAll(ctx, name, find) != nil {
+				failed[name] = time.Now()
+			}
+		}
+		for name, topics := range ld.pullers.Retrying() {
+			try(name, func() []leftover { return ld.leftBySharers(name, topics) })
+		}
+		for _, g := range ld.allGroups() {
+			try(g.name, func() []leftover { return ld.leftByPullers(g.name) })
+		}
+	}
+}
+
+// forwardAll forwards what find returns once no other call does so for the group. It logs a failure.
+func (ld *leader) forwardAll(ctx context.Context, name string, find func() []leftover) error {
+	return ld.whileStarting(ctx, name, func(*group) (failure error) {
+		for _, l := range find() {
+			// A copy whose offset is not committed comes twice, so a caller that gives up does not end the work.
+			if err := ld.forward(context.WithoutCancel(ctx), l); err != nil {
+				failure = err
+				ld.o.Log.Warn("retries cannot follow their group to the other protocol yet", slog.String("group", name),
+					slog.String("topic", l.at.Topic), slog.Int("queue_id", int(l.at.Queue)), slog.Any("error", err))
+			}
+		}
+		return failure
+	})
+}
+
+// handToPullers forwards the failed messages of a queue that a puller is about to take up. If that fails, it begins at
+// the first of them. So it does in an ordered queue.
+func (ld *leader) handToPullers(ctx context.Context, name, topic string, id int32) {
+	find := func() (failed []leftover) {
+		ld.withGroup(name, func(g *group) { failed = g.failedIn(topic, id) })
+		return failed
+	}
+	if len(find()) > 0 && ld.pullers.ReadRetries(name) {
+		_ = ld.forwardAll(ctx, name, find) // logged
+	}
+}
+
+// failedIn returns the failed messages that sharing members have left in an unordered queue of a topic.
+func (g *group) failedIn(topic string, id int32) []leftover {
+	sub, q := g.reader(topic, id)
+	if q == nil || q.source != receipt.Original {
+		return nil
+	}
+	sub.refresh()
+	spans, next := q.Failed()
+	if q.Ordered() || len(spans) == 0 {
+		return nil
+	}
+	return []leftover{{
+		at:    table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, Guard: true, Resets: q.ResetEpoch()},
+		spans: spans, origin: topic, first: true, target: func(string) string { return rocketmq.RetryPrefix + g.name },
+	}}
+}
+
+// leftBySharers returns what the retry topics of these topics have for a group.
+func (ld *leader) leftBySharers(name string, topics []string) (all []leftover) {
+	for _, topic := range topics {
+		for _, source := range [...]receipt.Source{receipt.Retry, receipt.RetryV2} {
+			stored := source.Topic(name, topic)
+			if ld.o.Tables.Snapshot(entry.Topics).Topic(stored) == nil {
+				continue
+			}
+			// The pullers of group a_b have the same retry topic as the sharing members of group a in topic b.
+			namesake := ld.o.Tables.Snapshot(entry.Groups).Group(name + "_" + topic)
+			if namesake != nil && len(ld.o.Tables.Offsets(stored, name)) == 0 {
+				continue
+			}
+			ld.watcher.wanted.fire()
+			all = append(all, ld.unread(name, stored, topic, func(origin string) string {
+				if origin != topic {
+					return ""
+				}
+				return rocketmq.RetryPrefix + name
+			})...)
+		}
+	}
+	return all
+}
+
+// leftByPullers returns what %RETRY%group has, if the group now belongs to its sharing members.
+func (ld *leader) leftByPullers(name string) []leftover {
+	stored := rocketmq.RetryPrefix + name
+	if ld.now() < classic.GatherTime || ld.pullers.AreServed(name) || !ld.hasMembers(name) {
+		return nil
+	}
+	return ld.unread(name, stored, "", func(origin string) string {
+		to, reads := receipt.Retry.Topic(name, origin), len(ld.o.Tables.Offsets(origin, name)) > 0
+		switch {
+		case !reads && strings.HasSuffix(name, "_"+origin): // see leftBySharers
+			return ""
+		case entry.ValidateTopicName(origin) != nil || len(to) > rocketmq.MaxRetryTopic, // no member could get it
+			// A client chooses the origin, and must not reach the pullers of another group by it.
+			!reads && ld.o.Tables.Snapshot(entry.Groups).Group(name+"_"+origin) != nil:
+			to, _ = deadLetterTopic(name)
+		}
+		return to
+	})
+}
+
+// unread returns what a group has not finished in the queues of a retry topic.
+func (ld *leader) unread(name, stored, origin string, target func(string) string) (all []leftover) {
+	ld.mu.RLock()
+	queues := maps.Clone(ld.ends[stored])
+	ld.mu.RUnlock()
+	for id, b := range queues {
+		at, offsets := entry.QueueOffset{Queue: id, Offset: entry.NoOffset}, ld.o.Tables.Offsets(stored, name)
+		if i := slices.IndexFunc(offsets, func(q entry.QueueOffset) bool { return q.Queue == id }); i >= 0 {
+			at = offsets[i]
+		}
+		if at.Offset == entry.NoOffset {
+			b.Min = max(b.Min, ld.deletedUpTo(stored, id))
+		}
+		if id < 0 || id >= entry.MaxQueues || max(at.Offset, b.Min) >= b.Max {
+			continue
+		}
+		ld.c.Account(name, stored, at, b) // the commit would hide what retention has taken
+		if spans := ld.unfinished(name, stored, at, b); len(spans) > 0 {
+			all = append(all, leftover{
+				at:    table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, Guard: true, Resets: at.Resets},
+				spans: spans, origin: origin, target: target,
+			})
+		}
+	}
+	return all
+}
+
+func (ld *leader) unfinished(name, stored string, at entry.QueueOffset, b storage.Bounds) []inflight.Span {
+	spans := []inflight.Span{{From: max(at.Offset, b.Min), To: b.Max}}
+	ld.withGroup(name, func(g *group) {
+		switch sub, q := g.reader(stored, at.Queue); {
+		case q == nil:
+		case q.source == receipt.Original: // its members subscribe to the retry topic by its name
+			spans = nil
+		default:
+			sub.refresh()
+			spans = q.Rest(b.Max)
+		}
+	})
+	return spans
+}

@@ -1,0 +1,195 @@
+package coordinator
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// Package lite decides which member gets which lite topic. The files lite*.go connect it to calls, queues and
+// snapshots. A lite topic is an ordered subscription to a light queue, but only while messages are in flight there.
+
+var (
+	errNoLiteGroup = errdefs.New(errdefs.FailedPrecondition, "NO_LITE_GROUP", "the group is not a lite group")
+	errOtherParent = errdefs.New(errdefs.FailedPrecondition, "OTHER_PARENT_TOPIC", "the group is bound to another topic").
+			WithRemedy("bind the consumer to that topic, or use another group")
+)
+
+// liteGroup serves a group that is bound to a parent topic. The group's lock guards it.
+type liteGroup struct {
+	intake
+
+	parent  string
+	state   *lite.Group
+	resent  *resend.LiteIndex          // nil: the group has no resent dead letters
+	calls   map[*lite.Member][]*waiter // the waiters by member, the oldest first
+	watches map[*lite.Member]lossWatch
+	tables  [2]*table.Table // that the settings are from
+	warned  int64           // no warning about a limit is logged before
+
+	changes uint64 // the last value of state.Changes
+	// changedAt is the stamp of the last snapshot that may lack a change for which calls wait; 0: there was none.
+	changedAt int64
+}
+
+// isSoundLite reports whether a receipt is of an ordinary topic, or of the one queue that a lite topic has.
+func isSoundLite(r *receipt.Receipt) bool {
+	return !strings.HasPrefix(r.Topic, rocketmq.LiteQueuePrefix) ||
+		r.Source == receipt.Original && r.QueueID == 0 && entry.ValidateConsumedTopic(r.Topic) == nil
+}
+
+// liteParentOf returns the topic that a group is bound to, or "" for an ordinary group.
+func (s *session) liteParentOf(name string) string {
+	if config := s.o.Tables.Snapshot(entry.Groups).Group(name); config != nil {
+		return config.Attributes[rocketmq.AttributeLiteParent]
+	}
+	return ""
+}
+
+// checkBinding returns why a group cannot read the lite topics of a parent topic, or nil.
+func (s *session) checkBinding(name, parent string) error {
+	switch bound := s.liteParentOf(name); {
+	case bound == "":
+		return errNoLiteGroup.With("group", name).
+			WithRemedy("bind it: `tandemctl group update %s --create --lite-parent %s`", name, parent)
+	case bound != parent:
+		return errOtherParent.With("group", name).With("bound_topic", bound)
+	case s.o.Tables.Snapshot(entry.Topics).Topic(parent) == nil:
+		return errNoTopic.With("topic", parent).
+			WithRemedy("create it: `tandemctl topic create %s --type LITE`", parent)
+	}
+	return nil
+}
+
+// liteOf returns the group's lite state if that is for this parent topic, and otherwise nil.
+func (g *group) liteOf(parent string) *liteGroup {
+	if g.lite == nil || g.lite.parent != parent {
+		return nil
+	}
+	return g.lite
+}
+
+// withLiteGroup calls f with a lite group, refreshed and locked. It binds the group to the parent topic if necessary.
+func (s *session) withLiteGroup(name, parent string, f func(*liteGroup) error) error {
+	if err := s.checkBinding(name, parent); err != nil {
+		return err
+	}
+	return s.useGroup(name, func(g *group) error {
+		if g.liteOf(parent) == nil {
+			if err := s.load.subscribed.take("subscriptions"); err != nil {
+				return err
+			}
+			g.bindLite(parent, nil)
+		}
+		g.lite.used = g.used
+		g.lite.refresh()
+		return f(g.lite)
+	})
+}
+
+// bindLite gives the group an empty lite state, with the callers that a snapshot names. The quota of subscriptions
+// counts it already. The state for an earlier parent topic ends.
+func (g *group) bindLite(parent string, callers []uint64) {
+	s := g.s
+	if g.lite != nil {
+		g.lite.close()
+	}
+	g.lite = &liteGroup{
+		intake: intake{g: g, used: s.now()}, parent: parent,
+		calls: map[*lite.Member][]*waiter{}, watches: map[*lite.Member]lossWatch{},
+	}
+	g.lite.state = lite.NewGroup(lite.Options{
+		Name: g.name, Origin: s.lite.origin, Total: &s.lite.subscriptions, Random: rand.Uint32,
+		HasMessages: func(name string) bool { return s.lite.bounds(parent, name).Max > 0 },
+	})
+	for _, id := range callers {
+		g.lite.addCaller(s.now(), id)
+	}
+	if s.takeover.crashed {
+		g.lite.callers.awaited = callers
+	}
+	s.saver.noteChange()
+	s.lite.changeParent(parent, func(p *liteParent) { p.groups = append(slices.Clip(p.groups), g) })
+}
+
+// close ends the lite state. Members that still run subscribe again, as their tokens no longer count.
+func (lg *liteGroup) close() {
+	g := lg.g
+	lg.refresh()
+	lg.wakeAll(func(*waiter) bool { return true })
+	lg.endWatches(func(*lite.Member, lossWatch) bool { return true })
+	lg.state.Close()
+	lg.noteEnd(lg.savedTopic())
+	g.lite = nil
+	g.s.lite.changeParent(lg.parent, func(p *liteParent) {
+		p.groups = slices.DeleteFunc(slices.Clone(p.groups), func(other *group) bool { return other == g })
+	})
+}
+
+// refresh takes the settings of the group and of the parent topic.
+func (lg *liteGroup) refresh() {
+	s := lg.g.s
+	topics, groups := s.o.Tables.Snapshot(entry.Topics), s.o.Tables.Snapshot(entry.Groups)
+	if lg.tables == [...]*table.Table{topics, groups} {
+		return
+	}
+	lg.tables = [...]*table.Table{topics, groups}
+	lg.setConfig(groups)
+	lg.setRefusal(lg.parent, readQueues(topics.Topic(lg.parent)))
+	if err := s.checkBinding(lg.g.name, lg.parent); err != nil {
+		lg.refusal = err
+	}
+	if lg.state.Configure(rocketmq.LiteGroupOf(lg.config.Attributes)) {
+		lg.offerAll()
+	}
+}
+
+// sweep forgets silent members, and serves the calls that a limit has kept waiting.
+func (lg *liteGroup) sweep(now int64) {
+	if lg.g.s.checkBinding(lg.g.name, lg.parent) != nil || lg.isOver(now, 0) {
+		lg.close()
+		return
+	}
+	lg.refresh()
+	for m := range lg.calls {
+		m.Touch(now)
+	}
+	lg.state.Expire(now)
+	lg.endWatches(func(m *lite.Member, w lossWatch) bool { return lg.state.Find(w.clientID) != m })
+	lg.noteChanges()
+	lg.serve(now)
+	for m := range lg.calls {
+		lg.serveMember(now, m)
+	}
+	lg.sweepCallers(now)
+}
+
+// leave forgets a member that has left its group, and ends its calls.
+func (lg *liteGroup) leave(id string, now int64) {
+	if m := lg.state.Find(id); m != nil {
+		for len(lg.calls[m]) > 0 {
+			lg.calls[m][0].wake()
+		}
+		lg.state.Leave(m)
+		lg.noteChanges()
+		lg.serve(now)
+	}
+}
+
+// offerAll offers every lite topic that has messages. The leases then find out which of them have unread ones.
+func (lg *liteGroup) offerAll() {
+	x := &lg.g.s.lite
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for name := range x.parents[lg.parent].ends.All {
+		lg.state.Offer(name)
+	}
+}

@@ -1,0 +1,211 @@
+package coordinator
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// liteIndex is what the lite groups of a session have in common.
+type liteIndex struct {
+	origin        lite.Origin  // set before the session serves
+	open          quota        // counts the lite topics that have messages in flight
+	subscriptions atomic.Int64 // counts the pairs of member and lite topic
+	peaks         [2]int64     // of these two counts, see hasWaveEnded
+	safe          atomic.Int64 // a snapshot after this stamp is known to be safe
+
+	mu      sync.RWMutex // guards parents, and is taken after a group's lock
+	parents map[string]*liteParent
+}
+
+// liteWave is the least number of lite topics whose end is worth a new base.
+const liteWave = 256
+
+// hasWaveEnded reports whether most of many lite topics in flight, or of many subscriptions, have just gone. Without a
+// new base, an idle coordinator would keep their records for ever. Only the session's own goroutine calls it.
+func (x *liteIndex) hasWaveEnded() (ended bool) {
+	for i, count := range [...]int64{x.open.Load(), x.subscriptions.Load()} {
+		if x.peaks[i] = max(x.peaks[i], count); x.peaks[i] >= max(liteWave, 4*count) {
+			x.peaks[i], ended = count, true
+		}
+	}
+	return ended
+}
+
+// liteParent is what the session knows of the lite topics in a parent topic.
+type liteParent struct {
+	ends   lite.ShrinkingMap[storage.Bounds] // by lite topic
+	groups []*group                          // that are bound to it; the slice is not changed in place
+}
+
+// changeParent calls change with the index locked. A parent topic is known while it has a lite topic or a group.
+func (x *liteIndex) changeParent(parent string, change func(*liteParent)) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.parents == nil {
+		x.parents = map[string]*liteParent{}
+	}
+	p := x.parents[parent]
+	if p == nil {
+		p = &liteParent{}
+		x.parents[parent] = p
+	}
+	if change(p); len(p.ends.All)+len(p.groups) == 0 {
+		delete(x.parents, parent)
+	}
+}
+
+// bounds returns the bounds of a lite topic, which are zero if it has never had a message.
+func (x *liteIndex) bounds(parent, name string) storage.Bounds {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if p := x.parents[parent]; p != nil {
+		return p.ends.All[name]
+	}
+	return storage.Bounds{}
+}
+
+// eachGroup calls f for each lite group of a parent topic, with the group locked.
+func (x *liteIndex) eachGroup(parent string, f func(*liteGroup)) {
+	var groups []*group
+	x.mu.RLock()
+	if p := x.parents[parent]; p != nil {
+		groups = p.groups
+	}
+	x.mu.RUnlock()
+	for _, g := range groups {
+		g.mu.Lock()
+		if lg := g.liteOf(parent); lg != nil {
+			f(lg)
+		}
+		g.mu.Unlock()
+	}
+}
+
+// liteReaders returns the groups in which a member has subscribed to a lite topic.
+func (s *session) liteReaders(parent, name string) (groups []string) {
+	s.lite.eachGroup(parent, func(lg *liteGroup) {
+		if lg.state.IsSubscribed(name) {
+			groups = append(groups, lg.g.name)
+		}
+	})
+	return groups
+}
+
+// liteNews is a change in the bounds of a lite topic.
+type liteNews struct {
+	topic, name string // of the light queue, and of the lite topic
+	storage.Bounds
+	// firstBefore is the first offset that the session knew before, or else Min.
+	firstBefore int64
+}
+
+// arrivedLite takes the lite topics out of what a watch has reported, and serves their members.
+func (s *session) arrivedLite(ends storage.Ends) {
+	var byParent map[string][]liteNews
+	var gone []string
+	for topic, queues := range ends {
+		parent, name, isLite := lite.Split(topic)
+		if !isLite {
+			continue
+		}
+		delete(ends, topic)
+		switch b, known := queues[0]; {
+		case !known || rocketmq.CheckLiteTopic(name) != nil: // no offset can be committed for it
+		case b.Max == 0:
+			gone = append(gone, topic)
+		case byParent == nil:
+			byParent = map[string][]liteNews{parent: {{topic, name, b, b.Min}}}
+		default:
+			byParent[parent] = append(byParent[parent], liteNews{topic, name, b, b.Min})
+		}
+	}
+	s.forgetLite(gone...)
+	for parent, all := range byParent {
+		s.lite.changeParent(parent, func(p *liteParent) {
+			for i, news := range all {
+				if before, known := p.ends.All[news.name]; known {
+					all[i].firstBefore = before.Min
+				}
+				p.ends.Put(news.name, news.Bounds)
+			}
+		})
+		s.lite.eachGroup(parent, func(lg *liteGroup) { lg.arrived(s.now(), all) })
+	}
+}
+
+func (lg *liteGroup) arrived(now int64, all []liteNews) {
+	for _, news := range all {
+		if news.Min > news.firstBefore {
+			lg.countRemovedUnread(news)
+		}
+		if sub := lg.g.topics[news.topic]; sub != nil {
+			if sub.setLiteBounds(news.Bounds); !sub.schedule(now) {
+				continue
+			}
+		}
+		lg.state.Offer(news.name)
+	}
+	lg.serve(now)
+}
+
+// countRemovedUnread counts what retention has just taken from a lite topic to which the group subscribes, but of which
+// it has got nothing yet. Later, these messages would look as if they were from before the group's time.
+func (lg *liteGroup) countRemovedUnread(news liteNews) {
+	s, q := lg.g.s, groupQueue{lg.g.name, news.topic, 0}
+	at, _ := s.offsetIn(q)
+	sub := lg.g.topics[news.topic]
+	hasBegun := at.Offset != entry.NoOffset || sub != nil && sub.queues[0].Next() > 0
+	if hasBegun || !lg.state.IsOwed(news.name) {
+		return
+	}
+	if s.isOwedInFull(q.group, q.topic) {
+		news.firstBefore = 0
+	}
+	if s.server.knowsRetention() {
+		s.countRemoved(q, at.Resets, news.Min, func(from, to int64) int64 { return max(0, to-max(from, news.firstBefore)) })
+	}
+}
+
+// forgetLite drops all that the session knows of the light queues of lite topics that are deleted. It comes before the
+// removal of their offsets, which a subscription would commit again. Members keep the names that they subscribe to.
+func (s *session) forgetLite(topics ...string) {
+	gone := make(map[string]bool, len(topics))
+	for _, topic := range topics {
+		if parent, name, isLite := rocketmq.SplitLiteQueue(topic); isLite && s.lite.bounds(parent, name).Max > 0 {
+			s.lite.changeParent(parent, func(p *liteParent) { p.ends.Remove(name) })
+		}
+		gone[topic] = true
+	}
+	if len(gone) == 0 {
+		return
+	}
+	for _, g := range s.allGroups() {
+		g.mu.Lock()
+		for topic, sub := range g.topics {
+			if sub.isLite() && gone[topic] {
+				sub.drop()
+			}
+		}
+		g.mu.Unlock()
+	}
+	s.notes.Losses.ForgetTopics(gone)
+}
+
+// liteMoved offers a lite topic in which a group's offset was reset or removed.
+func (s *session) liteMoved(name, topic string) {
+	parent, liteTopic, isLite := rocketmq.SplitLiteQueue(topic)
+	if !isLite || s.lite.bounds(parent, liteTopic).Max == 0 {
+		return
+	}
+	s.withGroup(name, func(g *group) {
+		if lg := g.liteOf(parent); lg != nil {
+			lg.state.Offer(liteTopic)
+			lg.serve(s.now())
+		}
+	})
+}

@@ -1,0 +1,223 @@
+package coordinator
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// The last liteReserve places for lite topics in flight are left to groups that have at most liteShare.
+const liteReserve, liteShare = 10_000, 1000
+
+var errRepeatLite = errdefs.New(errdefs.FailedPrecondition, "REPEAT_LITE_TOPICS",
+	"the coordinator may not know the lite topics of the member").WithRemedy("repeat them with SyncLite")
+
+// liteCall is the part of a waiter that asks for lite topics.
+type liteCall struct {
+	group  *liteGroup
+	member *lite.Member
+	lost   []string // the lite topics that other members have taken
+}
+
+// enterLite is enter for a request for lite topics.
+func (s *session) enterLite(req *configsyncv1.LeaseRequest) (w *waiter, err error) {
+	err = s.withLiteGroup(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) (err error) {
+		w, err = lg.enter(s.now(), req)
+		return err
+	})
+	return w, err
+}
+
+func (lg *liteGroup) enter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
+	w, err := lg.newWaiter(now, req)
+	if err != nil {
+		return nil, err
+	}
+	w.lite, w.lease.Ordered = liteCall{group: lg, member: lg.state.Join(req.GetClientId(), now)}, true
+	if !w.lite.member.Accepts(req.GetLiteToken(), now) {
+		return nil, errRepeatLite
+	}
+	lg.addCaller(now, req.GetCaller())
+	if other := lg.attempts[w.lease.Attempt]; other != nil { // as in enter
+		other.wake()
+	}
+	lg.repeat(now, w)
+	if w.repeat = len(w.runs) > 0; w.repeat || lg.take(now, w) || req.GetWait().AsDuration() == 0 {
+		return w, nil
+	}
+	return w, w.lineUp()
+}
+
+// repeat gives a call what an earlier request with its attempt id still holds. That needs a search, which most calls
+// are spared. The attempt ids of the members are not in a snapshot, so a new session searches once for each.
+func (lg *liteGroup) repeat(now int64, w *waiter) {
+	m := w.lite.member
+	if !w.lease.MayRepeat() || !w.req.GetRenew() && !m.MayHaveAttempt(w.lease.Attempt, now) {
+		return
+	}
+	m.NoteSearch()
+	lg.repeatResent(now, w)
+	for _, sub := range lg.g.topics {
+		if of, name := sub.liteTopic(); of == lg && lg.state.Gets(m, name) {
+			sub.refresh()
+			w.addLite(sub, sub.queues[0].Repeat(now, w.lease))
+		}
+	}
+}
+
+// endCall follows the end of a call's wait.
+func (lg *liteGroup) endCall(w *waiter) {
+	m := w.lite.member
+	m.Touch(lg.g.s.now())
+	lg.calls[m] = slices.DeleteFunc(lg.calls[m], func(other *waiter) bool { return other == w })
+	if len(lg.calls[m]) == 0 {
+		delete(lg.calls, m)
+	}
+}
+
+// take leases from the ready lite topics of a member, and reports whether the call has got anything to answer with.
+func (lg *liteGroup) take(now int64, w *waiter) bool {
+	s, m := lg.g.s, w.lite.member
+	w.lite.lost = m.TakeLosses()
+	if s.saver.closed.Load() || !s.server.keepsOrder() || w.lease.Blocked(now) || s.pullers.AreServed(lg.g.name) {
+		return len(w.lite.lost) > 0
+	}
+	var refused []string // they wait behind the others, which may be in flight already
+	room := int(cmp.Or(w.req.GetMaxMessages(), defaultBatch))
+	for ; room > 0 && len(refused) < maxBatch; lg.state.DropFirst(m) {
+		name, found := lg.state.FirstReady(m)
+		if !found {
+			break
+		}
+		if room = lg.takeResent(now, w, name, room); room == 0 {
+			break
+		}
+		sub, err := lg.open(name)
+		if err != nil {
+			refused = append(refused, name)
+		}
+		if sub == nil {
+			continue
+		}
+		var isLeft bool
+		if room, isLeft = w.takeLite(now, sub, room); isLeft {
+			break
+		}
+	}
+	lg.putBack(now, m, refused)
+	if len(w.runs) > 0 && w.lease.Attempt != 0 {
+		m.NoteAttempt(w.lease.Attempt)
+	}
+	return len(w.runs)+len(w.lite.lost) > 0
+}
+
+// putBack returns lite topics to a ready list, as too many are in flight. The sweeps try them again.
+func (lg *liteGroup) putBack(now int64, m *lite.Member, names []string) {
+	for _, name := range names {
+		lg.state.PutBack(m, name)
+	}
+	if len(names) > 0 && now >= lg.warned {
+		lg.warned = now + 10*minute
+		lg.g.s.o.Log.Warn("too many lite topics are in flight, and further ones wait",
+			slog.String("group", lg.g.name), slog.Int("lite_topics", len(lg.g.topics)))
+	}
+}
+
+// takeLite leases from a lite topic, and returns the room that the answer has left. isLeft says that the lite topic has
+// a message which needs an answer of its own.
+func (w *waiter) takeLite(now int64, sub *subscription, room int) (_ int, isLeft bool) {
+	s, q := sub.g.s, sub.queues[0]
+	l := *w.lease // a lease is saved with its subscription, so each lite topic gets its own
+	l.Delivery, l.MaxOpen = s.receipts.nextDelivery(), s.load.openLimit()
+	isFirst := len(w.runs) == 0
+	taken := w.addLite(sub, q.Take(now, &l, room, false))
+	if taken == 0 && isFirst && w.addLite(sub, q.TakeAlone(now, &l)) > 0 {
+		taken = room
+	}
+	if taken > 0 {
+		sub.used = now
+	}
+	isDue := sub.schedule(now)
+	return room - taken, taken == 0 && isDue && !isFirst
+}
+
+func (w *waiter) addLite(sub *subscription, runs []inflight.Run) (count int) {
+	first := len(w.runs)
+	count = w.add(sub.queues[0], runs)
+	for _, r := range w.runs[first:] {
+		_, r.LiteTopic = sub.liteTopic()
+	}
+	return count
+}
+
+// open returns the subscription of a lite topic, refreshed. It is nil if nothing is unread or in flight there.
+func (lg *liteGroup) open(name string) (_ *subscription, err error) {
+	g, topic := lg.g, rocketmq.LiteQueue(lg.parent, name)
+	sub, b := g.topics[topic], g.s.lite.bounds(lg.parent, name)
+	if sub != nil {
+		sub.setLiteBounds(b)
+	} else if max(g.s.savedLiteOffset(g.name, topic), b.Min) >= b.Max {
+		return nil, nil
+	} else if len(g.topics) >= liteShare && g.s.lite.open.Load() >= maxCount-liteReserve {
+		return nil, limits.ErrFull
+	} else if sub, err = g.subscribe(snapshot.Subscription{Topic: topic}); err != nil {
+		return nil, err
+	}
+	sub.refresh()
+	return sub, nil
+}
+
+// savedLiteOffset returns a group's offset in a light queue. Without one, the group begins at the first message.
+func (s *session) savedLiteOffset(group, topic string) int64 {
+	at, _ := s.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, group, 0)
+	return max(at.Offset, 0)
+}
+
+// serve leases for the waiting calls of the members that were offered a lite topic.
+func (lg *liteGroup) serve(now int64) {
+	lg.refresh()
+	if lg.refusal != nil {
+		lg.wakeAll(func(*waiter) bool { return true })
+	}
+	for m := lg.state.NextOffered(); m != nil; m = lg.state.NextOffered() {
+		lg.serveWatch(m)
+		lg.serveMember(now, m)
+	}
+	for e := lg.waiters.Front(); e != nil && lg.state.HasNewsForAll(); {
+		w, _ := e.Value.(*waiter)
+		if e = e.Next(); lg.take(now, w) {
+			w.wake()
+		}
+	}
+}
+
+func (lg *liteGroup) serveMember(now int64, m *lite.Member) {
+	for len(lg.calls[m]) > 0 && m.HasNews() && lg.take(now, lg.calls[m][0]) {
+		lg.calls[m][0].wake()
+	}
+}
+
+// giveBackLite ends the leases of an answer that was not sent. A loss is reported again when the member
+// repeats its lite topics.
+func (w *waiter) giveBackLite() {
+	g := w.at.g
+	for _, r := range w.runs {
+		if r.GetLiteTopic() == "" {
+			w.lite.group.giveBackResent(r)
+		} else if sub := g.topics[rocketmq.LiteQueue(w.lite.group.parent, r.GetLiteTopic())]; sub != nil {
+			for i := range int64(r.GetCount()) {
+				sub.queues[0].Return(r.GetQueueOffset()+i, r.GetDelivery(), false)
+			}
+			sub.serve(g.s.now())
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package coordinator
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+)
+
+// liteLinger is how long the subscription of a lite topic stays after its last use, milliseconds. The slaves must have
+// its offset before they get a snapshot without it.
+const liteLinger = 5000
+
+// isLite reports whether the subscription is to the light queue of a lite topic. That has no retry topics.
+func (sub *subscription) isLite() bool {
+	_, _, isLite := lite.Split(sub.topic())
+	return isLite
+}
+
+// liteTopic returns the name of the subscription's lite topic, and the lite group that reads it, which may be nil.
+func (sub *subscription) liteTopic() (_ *liteGroup, name string) {
+	parent, name, _ := lite.Split(sub.topic())
+	return sub.g.liteOf(parent), name
+}
+
+// startLite completes a new subscription to a lite topic. After a crash, a member may hold a batch of any lite topic,
+// so each of them waits for the callers of the whole group.
+func (sub *subscription) startLite(callers []uint64) {
+	s := sub.g.s
+	parent, name, _ := lite.Split(sub.topic())
+	sub.queue(receipt.Original, 0).KeepOrder()
+	sub.queues = sub.queues[:1]
+	sub.queues[0].ExpectBriefWork(s.lite.origin.TakenAt - briefWork)
+	if lg := sub.g.liteOf(parent); lg != nil && s.recovering() {
+		callers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(callers, lg.callers.awaited))))
+	}
+	sub.awaitCallers(callers)
+	sub.setLiteBounds(s.lite.bounds(parent, name))
+}
+
+// endLite completes the end of the subscription of a lite topic.
+func (sub *subscription) endLite() {
+	if lg, name := sub.liteTopic(); lg != nil && sub.queues[0].Floor() < sub.queues[0].End() {
+		lg.state.Offer(name)
+	}
+	if sub.timer != nil {
+		sub.timer.Stop()
+	}
+}
+
+func (sub *subscription) setLiteBounds(b storage.Bounds) {
+	sub.setBounds(sub.topic(), map[int32]storage.Bounds{0: b})
+}
+
+// serveLite is serve for a lite topic.
+func (sub *subscription) serveLite(now int64) {
+	lg, name := sub.liteTopic()
+	if lg == nil || sub.g.topics[sub.topic()] != sub {
+		return
+	}
+	if sub.refresh(); sub.schedule(now) {
+		lg.state.Offer(name)
+		lg.serve(now)
+	}
+}
+
+// schedule reports whether a lite topic may give something now. Otherwise it sets the timer for the time when it may.
+func (sub *subscription) schedule(now int64) (isDue bool) {
+	at := sub.queues[0].Due(sub.g.s.load.openLimit())
+	if at > now && at != inflight.Never {
+		sub.serveAfter(time.Duration(at-now) * time.Millisecond)
+	} else if sub.timer != nil {
+		sub.timer.Stop()
+	}
+	return at <= now
+}
+
+// rests reports whether a lite topic has nothing in flight, and its offset is saved.
+func (sub *subscription) rests() bool {
+	if !sub.isLite() {
+		return false
+	}
+	q := sub.queues[0]
+	return q.Open() == 0 && q.Floor() <= q.committed
+}
+
+// isLiteOver reports whether the subscription of a lite topic is to be dropped. That loses only the attempts of
+// messages which no member has asked for in a long time.
+func (sub *subscription) isLiteOver(now int64) bool {
+	if !sub.isLite() {
+		return false
+	}
+	idle, q := now-sub.used, sub.queues[0]
+	if sub.rests() {
+		due := q.Due(sub.g.s.load.openLimit())
+		return idle > liteLinger && (due <= now || due == inflight.Never)
+	}
+	lg, name := sub.liteTopic()
+	return idle > idleTimeout && (lg == nil || lg.state.Readers(name) == 0) && q.Floor() <= q.committed &&
+		q.Summarize(now, map[string]int32{}).Invisible == 0
+}

@@ -1,0 +1,177 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// The resent dead letters of a lite group lie in the retry topic of its parent topic, see resend.LiteIndex. The group's
+// subscription to the parent topic holds them, so they are settled and saved like any retries. A member that gets a
+// lite topic gets its copies in order, one at a time.
+
+// indexResent reads the new copies of all lite groups once a second, until ctx ends.
+func (ld *leader) indexResent(ctx context.Context) {
+	var warned time.Time
+	for backoff.Sleep(ctx, saveInterval) {
+		for _, g := range ld.allGroups() {
+			if err := ld.indexResentOf(ctx, g); err != nil && ctx.Err() == nil && time.Since(warned) > time.Minute {
+				warned = time.Now()
+				ld.o.Log.Warn("the resent dead letters of a lite group cannot be read yet",
+					slog.String("group", g.name), slog.Any("error", err))
+			}
+		}
+	}
+}
+
+// indexResentOf leaves the rest of a large backlog to the next round, so that other groups need not wait for it.
+func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
+	var index *resend.LiteIndex
+	var next *storagev1.GetRequest
+	g.unlessDropped(func(g *group) {
+		if g.lite != nil && g.lite.openResent() {
+			index, next = g.lite.resent, g.lite.resent.NextRead()
+		}
+	})
+	if index == nil {
+		return nil
+	}
+	defer g.unlessDropped((*group).offerResent)
+	ctx, cancel := context.WithTimeout(ctx, copyTime)
+	defer cancel()
+	for began := time.Now(); next != nil && time.Since(began) < saveInterval; {
+		resp, err := ld.o.Storage.Get(ctx, next)
+		if err != nil || resp.GetNextQueueOffset() <= next.GetQueueOffset() {
+			return err
+		}
+		g.mu.Lock()
+		index.Add(resp)
+		next = index.NextRead()
+		g.mu.Unlock()
+	}
+	return nil
+}
+
+// openResent reports whether the group has unfinished copies. If so, it provides their subscription and their index.
+func (lg *liteGroup) openResent() bool {
+	g, topic := lg.g, receipt.Retry.Topic(lg.g.name, lg.parent)
+	g.s.mu.RLock()
+	end := g.s.ends.Max(topic, 0)
+	g.s.mu.RUnlock()
+	// A resend gives the group an offset before it stores the first copy.
+	at, found := g.s.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, g.name, 0)
+	if !found || at.Offset == entry.NoOffset || at.Offset >= end {
+		lg.resent = nil
+		return false
+	}
+	if g.topics[lg.parent] == nil {
+		if _, err := g.subscribe(snapshot.Subscription{Topic: lg.parent}); err != nil {
+			return false // At a limit, the copies wait.
+		}
+	}
+	sub := g.topics[lg.parent]
+	sub.used = max(sub.used, lg.used)
+	q := sub.queue(receipt.Retry, 0)
+	if sub.refresh(); !lg.resent.Covers(&q.Queue) {
+		lg.resent = resend.NewLiteIndex(g.name, lg.parent, &q.Queue)
+	}
+	return true
+}
+
+// resentQueue returns the queue of the copies, refreshed. It is nil unless the queue can be read and has a valid index.
+func (lg *liteGroup) resentQueue() *queue {
+	if lg == nil || lg.resent == nil || lg.g.topics[lg.parent] == nil {
+		return nil
+	}
+	sub := lg.g.topics[lg.parent]
+	q := sub.queue(receipt.Retry, 0)
+	if sub.refresh(); !q.readable || !lg.resent.Covers(&q.Queue) {
+		return nil
+	}
+	return q
+}
+
+// offerResent serves the copies that are new, are due again, or have got a subscriber.
+func (g *group) offerResent() {
+	if lg := g.lite; lg.resentQueue() != nil {
+		lg.resent.OfferDue(g.s.now(), lg.state.Offer)
+		lg.serve(g.s.now())
+	}
+}
+
+// offerAfter offers the lite topic of a copy that a member has reported about, as its next copy may be due.
+func (lg *liteGroup) offerAfter(offset int64) {
+	if lg.resent != nil && lg.resent.NameAt(offset) != "" {
+		lg.state.Offer(lg.resent.NameAt(offset))
+	}
+}
+
+// takeResent leases the first copy for the member's first ready lite topic if that copy is due. It returns the room
+// that the answer has left.
+func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int {
+	q := lg.resentQueue()
+	if q == nil {
+		return room
+	}
+	offset, found := lg.resent.First(name)
+	isDue, goesAlone := q.Peek(now, offset)
+	if !found || !isDue {
+		return room
+	}
+	if goesAlone && len(w.runs) > 0 {
+		return 0 // The next answer begins with this lite topic.
+	}
+	l := *w.lease
+	l.Delivery, l.Ordered = lg.g.s.receipts.nextDelivery(), false
+	taken := w.add(q, q.TakeOffset(now, &l, offset))
+	if taken > 0 && (goesAlone || taken == room) {
+		// The lite topic may have more to give, but a backlog of copies must not keep the other lite topics waiting.
+		lg.state.DropFirst(w.lite.member)
+		lg.state.PutBack(w.lite.member, name)
+		return 0
+	}
+	return room - taken
+}
+
+// repeatResent gives a call the copies that an earlier request with its attempt id still holds.
+func (lg *liteGroup) repeatResent(now int64, w *waiter) {
+	if q := lg.resentQueue(); q != nil {
+		w.add(q, slices.DeleteFunc(q.Repeat(now, w.lease), func(r inflight.Run) bool {
+			return !lg.state.Gets(w.lite.member, lg.resent.NameAt(r.Offset))
+		}))
+	}
+}
+
+// giveBackResent ends the lease of a copy whose answer was not sent.
+func (lg *liteGroup) giveBackResent(r *configsyncv1.LeasedRun) {
+	if q := lg.resentQueue(); q != nil {
+		q.Return(r.GetQueueOffset(), r.GetDelivery(), false)
+	}
+}
+
+// needsOnlyRetries reports whether a new subscription is there only for resent dead letters. The group may have lost
+// its binding since a snapshot has saved such a subscription.
+func (g *group) needsOnlyRetries(x snapshot.Subscription) bool {
+	hadOnlyRetries := len(x.Queues) > 0 && x.Queues[0].Source != receipt.Original
+	return (hadOnlyRetries || g.s.liteParentOf(g.name) == x.Topic) &&
+		!g.s.o.Tables.Snapshot(entry.ConsumerOffsets).Offsets(x.Topic, g.name).Any()
+}
+
+// includeTopic adds the queues of the topic itself to a subscription that had only retries.
+func (sub *subscription) includeTopic() {
+	s := sub.g.s
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	sub.onlyRetries = false
+	sub.setBounds(sub.topic(), s.ends[sub.topic()])
+}

@@ -1,0 +1,92 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+)
+
+// savedTopic is the topic of the subscription without queues by which a snapshot keeps the parent and the callers.
+func (lg *liteGroup) savedTopic() string { return rocketmq.LiteQueue(lg.parent, "") }
+
+// save adds to a snapshot what has changed in the lite group, or all of it.
+func (lg *liteGroup) save(now int64, out *swept) {
+	lg.saveQueues(now, lg.savedTopic(), nil, 0, out)
+	out.lite = lg.state.AppendRows(out.lite, out.isBase)
+}
+
+// noteChanges asks for a snapshot if subscriptions have changed. It returns the stamp for awaitSafe.
+func (lg *liteGroup) noteChanges() (changedAt int64) {
+	if s := lg.g.s; lg.changes != lg.state.Changes() {
+		lg.changes, lg.changedAt = lg.state.Changes(), s.saver.version.Load()
+		s.saver.saveSoon()
+	}
+	return lg.changedAt
+}
+
+// writeWait is how long a change of subscriptions waits for the node's own disk.
+const writeWait = time.Second
+
+// awaitSafe waits until this node, and as many peers as a send needs, have a snapshot after a stamp. It returns false
+// if that does not happen soon.
+func (s *session) awaitSafe(ctx context.Context, after int64) bool {
+	if !s.server.keepsOrder() {
+		return false
+	}
+	if after <= s.lite.safe.Load() {
+		return true
+	}
+	wait := writeWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	if s.saver.written.WaitUntil(ctx, after+1, time.Now().Add(wait)) != nil || s.saver.file.IsUnsaved() ||
+		s.o.Replica.Await(ctx, replica.LiteSubscription) != nil {
+		return false
+	}
+	s.lite.safe.Store(after) // If concurrent calls lower it, the next one only asks the peers again.
+	return true
+}
+
+// hasMissedOtherSite reports whether the other site may have served members since a snapshot. Their changes
+// do not reach a site that is cut off, so only a planned switch to the next generation hands all of them over.
+func (s *session) hasMissedOtherSite(from *snapshot.Snapshot) bool {
+	return s.generationsSince(from) > 0 && s.takeover.crashed
+}
+
+// generationsSince returns how often the serving site may have changed since a snapshot.
+func (s *session) generationsSince(from *snapshot.Snapshot) int64 {
+	if s.takeover.keptSite {
+		return 0
+	}
+	return epochs.GenerationOf(s.lineage.Last().Epoch) - epochs.GenerationOf(from.Epoch())
+}
+
+// resumeLite gives the members of the resumed lite groups their subscriptions back.
+func (s *session) resumeLite(from *lite.Saved) {
+	for _, g := range s.allGroups() {
+		g.mu.Lock()
+		if lg := g.lite; lg != nil {
+			lg.refresh()
+			lg.state.Resume(from, s.now())
+		}
+		g.mu.Unlock()
+	}
+}
+
+func (s *session) liteOriginOf(found inheritance) lite.Origin {
+	from := found.newest
+	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
+	wasAlone := slices.ContainsFunc(s.lineage, func(e epochs.Entry) bool { return e.Epoch == from.Epoch() })
+	return lite.Origin{
+		HasCrashed: s.takeover.crashed, WasAlone: wasAlone, LacksHistory: s.hasMissedOtherSite(from),
+		LacksPeers: len(found.silent) > max(1, len(s.o.Peers)/2), IsStandIn: !s.server.keepsOrder(),
+		TakenAt: min(0, min(from.Taken, from.Version)-s.began.UnixMilli()),
+	}
+}

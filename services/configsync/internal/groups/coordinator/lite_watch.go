@@ -1,0 +1,118 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// liteWatchWait is how long a call of WatchLite waits for a loss.
+const liteWatchWait = 20 * time.Second
+
+// lossWatch wakes the calls of WatchLite for one member.
+type lossWatch struct {
+	clientID string
+	cursor   uint64
+	ended    chan struct{}
+}
+
+// WatchLite implements CoordinatorService.
+func (c *Coordinator) WatchLite(
+	req *configsyncv1.WatchLiteRequest, stream grpc.ServerStreamingServer[configsyncv1.WatchLiteResponse],
+) error {
+	resp, err := c.liteLosses(stream.Context(), req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(resp)
+}
+
+func (c *Coordinator) liteLosses(
+	ctx context.Context, req *configsyncv1.WatchLiteRequest,
+) (*configsyncv1.WatchLiteResponse, error) {
+	s, err := c.serving(ctx)
+	err = cmp.Or(entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic()),
+		checkClient(req.GetClientId(), true), err)
+	if err == nil && req.GetWait() {
+		err = s.awaitLoss(ctx, req)
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp, changedAt := &configsyncv1.WatchLiteResponse{}, int64(0)
+	err = s.withWatchedMember(req, func(lg *liteGroup, m *lite.Member) {
+		resp.Lost, resp.Cursor, changedAt = m.LostSince(req.GetCursor()), m.Cursor(), lg.changedAt
+	})
+	if req.GetWait() && len(resp.GetLost()) > 0 {
+		s.awaitSafe(ctx, changedAt) // A crash should not give back a lite topic that the client has dropped.
+	}
+	return resp, err
+}
+
+// withWatchedMember calls f with the group locked. A watch is the proxy's call, so it keeps no silent member alive.
+func (s *session) withWatchedMember(req *configsyncv1.WatchLiteRequest, f func(*liteGroup, *lite.Member)) error {
+	return s.withLiteGroup(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) error {
+		m := lg.state.Find(req.GetClientId())
+		if m == nil {
+			if lg.state.Members() >= maxCount {
+				return limits.ErrFull.With("members", maxCount)
+			}
+			m = lg.state.Join(req.GetClientId(), s.now())
+		}
+		f(lg, m)
+		return nil
+	})
+}
+
+// awaitLoss waits while the request has the member's latest cursor.
+func (s *session) awaitLoss(ctx context.Context, req *configsyncv1.WatchLiteRequest) error {
+	var ended chan struct{}
+	err := s.withWatchedMember(req, func(lg *liteGroup, m *lite.Member) {
+		if m.Cursor() != req.GetCursor() {
+			return
+		}
+		if ended = lg.watches[m].ended; ended == nil {
+			ended = make(chan struct{})
+			lg.watches[m] = lossWatch{req.GetClientId(), m.Cursor(), ended}
+		}
+	})
+	if ended == nil {
+		return err
+	}
+	if err := s.load.waiting.take("waiting_calls"); err != nil {
+		return err
+	}
+	defer s.load.waiting.Add(-1)
+	select {
+	case <-ended:
+	case <-time.After(liteWatchWait):
+	case <-ctx.Done():
+	case <-s.done:
+		return errChanging
+	}
+	return context.Cause(ctx)
+}
+
+// serveWatch ends the wait of a member's watch if there is a new notice.
+func (lg *liteGroup) serveWatch(m *lite.Member) {
+	if w, isWatched := lg.watches[m]; isWatched && w.cursor != m.Cursor() {
+		close(w.ended)
+		delete(lg.watches, m)
+	}
+}
+
+func (lg *liteGroup) endWatches(which func(*lite.Member, lossWatch) bool) {
+	for m, w := range lg.watches {
+		if which(m, w) {
+			close(w.ended)
+			delete(lg.watches, m)
+		}
+	}
+}

@@ -1,0 +1,186 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// Heartbeat implements CoordinatorService.
+func (c *Coordinator) Heartbeat(
+	ctx context.Context, req *configsyncv1.HeartbeatRequest,
+) (*configsyncv1.HeartbeatResponse, error) {
+	s, err := c.serving(ctx)
+	err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true),
+		limits.Within("subscriptions", len(req.GetSubscriptions()), 0, maxBatch))
+	var kept []*configsyncv1.Subscription
+	for _, x := range req.GetSubscriptions() {
+		if err == nil {
+			err = cmp.Or(entry.ValidateTopicName(x.GetTopic()), limits.Within("subscriptions.start", x.GetStart(), 0, latest))
+			kept = append(kept, &configsyncv1.Subscription{
+				Topic: x.GetTopic(), Filter: limits.Shown(x.GetFilter()), Start: x.GetStart(), StartLocal: x.GetStartLocal(),
+			})
+		}
+	}
+	if err == nil {
+		err = s.admit(req.GetCaller())
+	}
+	if err == nil {
+		err = s.useGroup(req.GetGroup(), func(g *group) error { return g.join(req, kept) })
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, x := range kept {
+		if x.GetTopic() == s.liteParentOf(req.GetGroup()) { // a lite group has no offsets in its parent topic
+			continue
+		}
+		start := startOf(x.GetStart(), x.GetStartLocal())
+		err := s.useSubscription(ctx, req.GetGroup(), x.GetTopic(), start, func(*subscription) error { return nil })
+		if err != nil && !errors.Is(err, errNoTopic) { // another broker may have the topic
+			return nil, err
+		}
+	}
+	return &configsyncv1.HeartbeatResponse{}, nil
+}
+
+func (g *group) join(req *configsyncv1.HeartbeatRequest, subscriptions []*configsyncv1.Subscription) error {
+	m, err := g.touch(req.GetClientId(), g.s.now())
+	if err != nil {
+		return err
+	}
+	m.protocol = cmp.Or(req.GetProtocol(), m.protocol)
+	m.address = cmp.Or(limits.Shown(req.GetAddress()), m.address)
+	if len(subscriptions) > 0 {
+		m.subscriptions = slices.Clone(subscriptions[:min(len(subscriptions), limits.MaxKept)])
+	}
+	return nil
+}
+
+// Leave implements CoordinatorService.
+func (c *Coordinator) Leave(ctx context.Context, req *configsyncv1.LeaveRequest) (*configsyncv1.LeaveResponse, error) {
+	s, err := c.serving(ctx)
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), checkClient(req.GetClientId(), true)); err != nil {
+		return nil, err
+	}
+	s.withGroup(req.GetGroup(), func(g *group) {
+		if g.lite != nil {
+			g.lite.leave(req.GetClientId(), s.now())
+		}
+		if m := g.members[req.GetClientId()]; m != nil {
+			g.leave(m, s.now())
+		}
+	})
+	return &configsyncv1.LeaveResponse{}, s.saver.kept()
+}
+
+func (g *group) leave(m *member, now int64) {
+	m.Seen, m.Left = now, true
+	g.forget(m)
+	g.s.saver.noteChange()
+	for _, sub := range g.topics {
+		sub.wakeAll(func(w *waiter) bool { return w.member == m })
+		for _, q := range sub.queues {
+			q.Recheck()
+		}
+		sub.serve(now)
+	}
+}
+
+// DescribeGroup implements CoordinatorService.
+func (c *Coordinator) DescribeGroup(
+	ctx context.Context, req *configsyncv1.DescribeGroupRequest,
+) (*configsyncv1.DescribeGroupResponse, error) {
+	s, err := c.serving(ctx)
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup())); err == nil && s.load.subscribed.Load() > 0 {
+		err = s.awaitEnds(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp := &configsyncv1.DescribeGroupResponse{}
+	s.withGroup(req.GetGroup(), func(g *group) {
+		resp = g.describe(s.now(), req, g.showsLite(authz.From(ctx)))
+	})
+	s.pullers.Describe(req.GetGroup(), resp)
+	resp.LockedQueues = s.pullers.LockedQueues(req.GetGroup(), s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
+	if _, standsIn := s.server.(*standIn); standsIn {
+		resp.StandIn = c.StandIn()
+	}
+	resp.Tallies, resp.PullersServed = s.notes.Tallies.Describe(req.GetGroup()), s.pullers.AreServed(req.GetGroup())
+	if at := s.committers.last(req.GetGroup()); at > 0 {
+		resp.SinceCommit = limits.Duration(s.now() - at)
+	}
+	if who := authz.From(ctx); !who.MayWatch() {
+		resp = withoutTopics(resp, func(topic string) bool { return !who.SeesIn(req.GetGroup(), topic) })
+	}
+	return resp, nil
+}
+
+// withoutTopics returns a description without all that names a hidden topic.
+func withoutTopics(
+	d *configsyncv1.DescribeGroupResponse, hidden func(string) bool,
+) *configsyncv1.DescribeGroupResponse {
+	d = proto.CloneOf(d) // it shares subscriptions with the members
+	d.Queues, d.Tallies = dropTopics(d.GetQueues(), hidden), dropTopics(d.GetTallies(), hidden)
+	d.LockedQueues = slices.DeleteFunc(d.GetLockedQueues(), func(l *configsyncv1.LockedQueue) bool {
+		return hidden(l.GetQueue().GetTopic())
+	})
+	for _, m := range d.GetMembers() {
+		m.Subscriptions = dropTopics(m.GetSubscriptions(), hidden)
+	}
+	for _, p := range d.GetPullers() {
+		p.Subscriptions = dropTopics(p.GetSubscriptions(), hidden)
+	}
+	return d
+}
+
+func dropTopics[T interface{ GetTopic() string }](all []T, hidden func(string) bool) []T {
+	return slices.DeleteFunc(all, func(x T) bool { return hidden(x.GetTopic()) })
+}
+
+func (g *group) describe(
+	now int64, req *configsyncv1.DescribeGroupRequest, withLite bool,
+) *configsyncv1.DescribeGroupResponse {
+	resp := &configsyncv1.DescribeGroupResponse{Mixed: g.isMixed(now)}
+	held := map[string]int32{}
+	for _, topic := range slices.Sorted(maps.Keys(g.topics)) {
+		sub := g.topics[topic]
+		sub.refresh()
+		for _, q := range sub.queues {
+			sum := q.Summarize(now, held)
+			if sub.isLite() { // there may be very many
+				continue
+			}
+			resp.Queues = append(resp.Queues, q.withProgress(now, &configsyncv1.GroupQueue{
+				Topic: sub.stored[q.source], QueueId: q.id, Floor: q.Floor(), Next: q.Next(), End: q.End(),
+				InFlight: sum.Invisible, Due: sum.Due, MaxAttempts: sum.MaxAttempts, LockedBy: sum.LockedBy,
+			}))
+		}
+	}
+	size := 0
+	for i, id := range g.membersFor(req, withLite) {
+		resp.MemberCount++
+		if i < limits.MaxListed && size < limits.MaxListedBytes {
+			m := g.members[id]
+			resp.Members = append(resp.Members, &configsyncv1.GroupMember{
+				ClientId: id, Address: m.address, Subscriptions: m.subscriptions, InFlight: held[id],
+				Silence: limits.Duration(now - m.Seen), Protocol: m.protocol,
+			})
+			if withLite {
+				g.lite.describeMember(resp.GetMembers()[i], req.GetClientId() != "")
+			}
+			size += proto.Size(resp.GetMembers()[i])
+		}
+	}
+	return resp
+}

@@ -1,0 +1,71 @@
+package coordinator
+
+import (
+	"go.opentelemetry.io/otel/attribute"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+)
+
+// event is something that happens to a message.
+type event int
+
+const (
+	eventSent event = iota
+	eventReturned
+	eventAcknowledged
+	eventPostponed
+	eventRefused
+	eventFiltered
+	eventRedelivered
+	eventExhausted
+	eventSpilled
+	eventKinds
+)
+
+func (g *group) leased(r inflight.Run) {
+	switch c := g.s; {
+	case r.Action == inflight.DeadLetter:
+		c.events[eventExhausted].Add(int64(r.Count))
+	case r.Action == inflight.Retry:
+		c.events[eventSpilled].Add(int64(r.Count))
+	case r.Attempts > 0:
+		c.events[eventRedelivered].Add(int64(r.Count))
+		g.retries += int64(r.Count)
+	}
+}
+
+func (c *Coordinator) measure() error {
+	set := instrument.New(c.o.Meter)
+	set.Totals("configsync.coordinator.messages", "{message}", "Messages, by event", func(o instrument.Observe) {
+		for e, name := range [eventKinds]string{
+			"sent", "returned", "acknowledged", "postponed", "refused", "filtered",
+			"redelivered", "exhausted", "spilled",
+		} {
+			o(c.events[e].Load(), attribute.String("event", name))
+		}
+	})
+	gauge := func(name, unit, about string, read func(*session) int64) {
+		set.Gauge(name, unit, about, func() int64 {
+			if s := c.session.Load(); s != nil {
+				return read(s)
+			}
+			return 0
+		})
+	}
+	gauge("configsync.coordinator.members", "{member}", "Members of groups",
+		func(s *session) int64 { return s.load.members.Load() })
+	gauge("configsync.coordinator.subscriptions", "{subscription}", "Pairs of group and topic",
+		func(s *session) int64 { return s.load.subscribed.Load() })
+	gauge("configsync.coordinator.waiting", "{call}", "Calls that wait for messages",
+		func(s *session) int64 { return s.load.waiting.Load() })
+	gauge("configsync.coordinator.unfinished", "{message}", "Messages that were handed out and are not acknowledged",
+		func(s *session) int64 { return s.load.open.Load() })
+	set.Gauge("configsync.coordinator.mixed", "{group}", "Groups with sharing members and committing consumers",
+		func() int64 { return int64(len(c.Mixed())) })
+	set.Gauge("configsync.coordinator.snapshot.size", "By", "Size of this node's newest snapshot",
+		func() int64 { return int64(len(c.file.Latest().Data)) })
+	set.Gauge("configsync.coordinator.snapshot.unsaved", "{snapshot}", "1 while the disk has no room for it",
+		func() int64 { return instrument.OneIf(c.file.IsUnsaved()) })
+	return set.Err()
+}

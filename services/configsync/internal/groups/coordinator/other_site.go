@@ -1,0 +1,103 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+)
+
+// A standby keeps its offsets behind its copy of the log, so that no group is past a message whose retry it lacks. It
+// takes snapshots at once, as they have the leases and the subscriptions. This file is about a session that begins with
+// such a snapshot, which can be far ahead of the offsets.
+
+// otherSiteLostAt is kept among the start times. It is the time of the last snapshot from a site that was lost.
+const otherSiteLostAt = "#site"
+
+// hasMissedGeneration reports whether the other site may have served since a snapshot, as it has before a lifted fence.
+func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {
+	return s.generationsSince(from) > 1
+}
+
+// mayAwaitHandover reports whether the other site may have a last snapshot for this node. A master that has restarted
+// before it led in its generation no longer knows whether that began with a planned switch.
+func mayAwaitHandover(role storage.Role, own *snapshot.Snapshot) bool {
+	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.Lineage.Last().Epoch)-1
+	return role.Site.GetSwitched() || hasNotLed && role.Succession.GetSameNode()
+}
+
+// copiesOtherSite reports whether the node is a slave for which no retry waits, as its master is at the other site.
+func copiesOtherSite(role storage.Role) bool {
+	return !role.Master && (role.Site.GetPassive() || role.Site.GetUndeclared())
+}
+
+// isOfLostSite reports whether a snapshot comes from the other site, and that site has not handed over.
+func (s *session) isOfLostSite(from *snapshot.Snapshot, role storage.Role) bool {
+	return copiesOtherSite(role) || s.generationsSince(from) > 0 && !role.Site.GetSwitched()
+}
+
+// hasKeptSite reports whether the standby has not led in the generation that lies between a snapshot and this session,
+// as after an interrupted switch. A leader saves a snapshot before its first call, so an older one there proves that.
+func (ld *leader) hasKeptSite(ctx context.Context, from *snapshot.Snapshot) bool {
+	const thereAndBack = 2
+	before := epochs.GenerationOf(from.Epoch())
+	if epochs.GenerationOf(ld.epoch) != before+thereAndBack || len(ld.o.OtherSite) != 1 {
+		return false
+	}
+	// The standby's storage may have given the generation back before its config sync node has started.
+	for giveUp := time.Now().Add(fetchWait); ; {
+		theirs, err := ld.c.fetch(ctx, ld.o.OtherSite[0], 0, 0, pollSilence)
+		if err == nil {
+			return theirs != nil && epochs.GenerationOf(theirs.Epoch()) <= before
+		}
+		if time.Now().After(giveUp) || !backoff.Sleep(ctx, askAgain) {
+			return false
+		}
+	}
+}
+
+// returnToOffsets takes back the queues that begin beyond their saved offsets. A subscription knows only its own
+// retries, and the messages in between may have been passed by an earlier subscription or by a puller. A group whose
+// start is not among the offsets starts again, by startAtLostSite.
+func (s *session) returnToOffsets(st *snapshot.State, taken int64) {
+	st.Notes.StartTimes.Keep("", otherSiteLostAt, taken)
+	if now := time.Now(); taken > now.UnixMilli() { // This site's clock is behind, and dates the new messages.
+		st.Notes.StartTimes.Limit(now.Add(-startMargin).UnixMilli())
+	}
+	st.Subscriptions = slices.DeleteFunc(st.Subscriptions, func(x snapshot.Subscription) bool {
+		_, _, isLite := lite.Split(x.Topic)
+		return !isLite && !s.hasOffsets(x.Group, x.Topic) && st.Notes.StartTimes.Get(x.Group, x.Topic) > 0
+	})
+	for _, x := range st.Subscriptions {
+		for _, q := range x.Queues {
+			if saved := s.savedOffset(x, q); q.Floor() > saved {
+				q.Reopen(saved)
+			}
+		}
+	}
+}
+
+// noteUntimedStart lets a standby know that a group is not new in a topic, before the offsets get there. Lite topics
+// are too many for such notes.
+func (s *session) noteUntimedStart(group, topic string) {
+	if _, _, isLite := lite.Split(topic); !isLite {
+		s.notes.StartTimes.SetUntimed(group, topic, time.Now().UnixMilli())
+		s.saver.sweepSoon()
+	}
+}
+
+// startAtLostSite returns when a group has started in a topic, if that was at a site which has been lost since.
+// It returns the time 0 if the group may have begun at any message.
+func (s *session) startAtLostSite(group, topic string) (_ int64, found bool) {
+	lostAt, wasLost := s.notes.StartTimes.Kept("", otherSiteLostAt)
+	if wasLost && s.notes.StartTimes.IsUntimed(group, topic) && !s.hasOffsets(group, topic) {
+		return 0, true
+	}
+	started := s.notes.StartTimes.Get(group, topic)
+	return started, wasLost && started > 0 && started <= lostAt
+}

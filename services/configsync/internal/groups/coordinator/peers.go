@@ -1,0 +1,276 @@
+package coordinator
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+)
+
+const (
+	maxSnapshot = 1 << 30 // bytes
+
+	// fetchWait is how long a fetch waits for a newer snapshot, and fetchSilence is when its caller gives up.
+	fetchWait    = fetchSilence - time.Second
+	fetchSilence = replica.FollowerSilence
+	// pollSilence is how long a new leader waits for the snapshot of a peer that has not shown its tables.
+	pollSilence = 300 * time.Millisecond
+)
+
+// FetchSnapshot implements CoordinatorService.
+func (c *Coordinator) FetchSnapshot(
+	req *configsyncv1.FetchSnapshotRequest, stream grpc.ServerStreamingServer[configsyncv1.FetchSnapshotResponse],
+) error {
+	if req.GetCluster() != c.o.Cluster || req.GetBrokerName() != c.o.BrokerName {
+		return errdefs.Invalid("broker_name", "this node is of broker %s in cluster %s", c.o.BrokerName, c.o.Cluster)
+	}
+	if err := c.o.LogID.Admit(req.GetLogId()); err != nil {
+		return err
+	}
+	// A follower saves the file before it asks again, as this node may be lost before its first snapshot.
+	if hasSent, err := c.file.SendRestored(req, stream.Send); err != nil || hasSent && req.GetWait() {
+		return err
+	}
+	if req.GetWait() {
+		if err := c.admitFollower(stream.Context(), req); err != nil {
+			return err
+		}
+	}
+	if s := c.session.Load(); s != nil {
+		if st, standsIn := s.server.(*standIn); standsIn && !req.GetWait() { // the caller leads, or is about to
+			c.slaveSince.Store(new(time.Now()))
+			st.dismiss()
+		}
+		s.awaitEnd(stream.Context())
+	}
+	if req.GetStoodIn() {
+		if ld, err := c.leading(); err == nil && ld.epoch == req.GetEpoch() {
+			ld.joinStandIns(stream.Context())
+		}
+	}
+	c.o.Replica.NoteFetch(0)
+	if req.GetFormat() < snapshot.MarksFormat {
+		c.olderAskedAt.Store(time.Now().UnixMilli())
+	}
+	if own := c.file.Latest(); !own.After(req.GetEpoch(), req.GetVersion()) {
+		c.o.Replica.NoteFetch(own.Version)
+	}
+	seen := c.file.Changes().Load()
+	if req.GetWait() && !c.file.Latest().After(req.GetEpoch(), req.GetVersion()) {
+		_ = c.file.Changes().WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or there is none
+	}
+	if s := c.file.Latest(); s.After(req.GetEpoch(), req.GetVersion()) {
+		if err := s.Send(req, stream.Send); err != nil {
+			return err
+		}
+		if !req.GetWait() { // the caller is the next coordinator
+			c.o.Replica.NoteFetch(s.Version)
+		}
+	}
+	return context.Cause(stream.Context())
+}
+
+// awaitEnd waits for the last snapshot of a session whose node no longer leads.
+func (s *session) awaitEnd(ctx context.Context) {
+	select {
+	case <-s.over:
+	default:
+		return
+	}
+	select {
+	case <-s.saver.ended.done:
+	case <-ctx.Done():
+	}
+}
+
+// IsEstablished reports whether this node coordinates as the leader, and a peer, if there is one, has a snapshot of
+// that session. Until then the next coordinator could not tell a planned change of the master from a crash.
+func (c *Coordinator) IsEstablished() bool {
+	ld, err := c.leading()
+	return err == nil && (len(c.o.Peers) == 0 || c.o.Replica.FetchedSnapshot() > ld.takeover.restored)
+}
+
+// fetch returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up after a silence.
+// It also takes the file of a restore from the peer.
+func (c *Coordinator) fetch(
+	ctx context.Context, addr string, epoch, version int64, silence time.Duration,
+) (*snapshot.Snapshot, error) {
+	conn, err := c.o.Dial(addr)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silent := time.AfterFunc(silence, cancel)
+	defer silent.Stop()
+	follows, own := silence > fetchWait, new(snapshot.Snapshot)
+	if follows { // else several peers are asked at once, and only one may extend a snapshot
+		own = c.file.Latest()
+	}
+	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
+		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: epoch, Version: version,
+		Wait: follows, StoodIn: own.IsOfStandIn(), Format: snapshot.Format, LogId: c.o.LogID.Get(),
+		Size: int64(len(own.Data)), Checksum: own.Checksum(), WantsRestored: c.file.WantsRestored(),
+	})
+	var data, restored []byte
+	previous := new(snapshot.Snapshot)
+	for err == nil && len(data)+len(restored) <= maxSnapshot {
+		var resp *configsyncv1.FetchSnapshotResponse
+		resp, err = stream.Recv()
+		if data == nil && resp.GetContinues() {
+			previous, data = own, own.Data
+		}
+		data = append(data, resp.GetPiece()...)
+		restored = append(restored, resp.GetRestoredPiece()...)
+		silent.Reset(silence)
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	c.file.OfferRestored(restored)
+	if len(data) == 0 {
+		return nil, nil
+	}
+	s, err := previous.Extend(data)
+	if err != nil || !s.After(epoch, version) {
+		return nil, err
+	}
+	return s, nil
+}
+
+// follow copies the master's snapshots until ctx ends, and stands in for a master that is lost.
+func (c *Coordinator) follow(ctx context.Context) error {
+	for {
+		if err := c.copyUntilCalled(ctx); err != nil || ctx.Err() != nil {
+			return err
+		}
+		if err := c.standIn(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// copyUntilCalled copies snapshots until a consumer wants the node to stand in. That ends a fetch too, which a master
+// that hangs would hold up.
+func (c *Coordinator) copyUntilCalled(ctx context.Context) error {
+	var children sync.WaitGroup
+	defer children.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	children.Go(func() {
+		select {
+		case <-c.called:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	return c.copySnapshots(ctx)
+}
+
+// copySnapshots saves the master's snapshots until ctx ends. A master of release 1 has none.
+func (c *Coordinator) copySnapshots(ctx context.Context) error {
+	// After a new snapshot the next fetch follows at once, because a subscription may wait for its copy.
+	for pause, gotNew := retries(), false; gotNew || pause.Wait(ctx); {
+		gotNew = false
+		addr := c.o.Master()
+		if addr == "" {
+			continue
+		}
+		own := c.file.Latest()
+		s, err := c.fetch(ctx, addr, own.Epoch(), own.Version, fetchSilence)
+		if err != nil {
+			c.o.Log.Debug("no snapshot from the master", slog.String("master", addr), slog.Any("error", err))
+			continue
+		}
+		pause.Reset()
+		c.file.SaveRestored()
+		if s != nil || c.file.IsUnsaved() {
+			if err := c.file.Keep(cmp.Or(s, own)); err != nil {
+				return err
+			}
+		}
+		c.noteSavedCopy()
+		gotNew = s != nil
+	}
+	return nil
+}
+
+// gatherSnapshots returns the snapshots of this node and of the peers that respond.
+func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
+	own := c.file.Latest()
+	peers := c.o.Peers
+	if mayAwaitHandover(c.o.StorageRole(), own) {
+		peers = slices.Concat(peers, c.o.OtherSite)
+	}
+	poll := replica.NewPoll(peers)
+	var all []*snapshot.Snapshot
+	for _, answer := range replica.Gather(ctx, poll, c.fetchAny) {
+		if answer.Value != nil {
+			all = append(all, answer.Value)
+		}
+	}
+	all = append(all, own)
+	newest := slices.MaxFunc(all, (*snapshot.Snapshot).Compare)
+	others := slices.DeleteFunc(slices.Clone(all), func(s *snapshot.Snapshot) bool {
+		return s.Lineage.Last() != newest.Lineage.Last() || bytes.HasPrefix(newest.Data, s.Data)
+	})
+	return inheritance{newest: newest, others: others, all: all, silent: poll.Silent()}
+}
+
+// fetchAny returns a peer's snapshot of whichever epoch, or nil if the peer has none.
+func (c *Coordinator) fetchAny(ctx context.Context, peer string) (*snapshot.Snapshot, error) {
+	silence := fetchWait // The peer has just responded, and may be taking its last snapshot.
+	if slices.Contains(c.o.Unpolled(), peer) {
+		silence = pollSilence
+	}
+	return c.fetch(ctx, peer, 0, 0, silence)
+}
+
+// Moved lets the members and the pullers of a group follow a reset.
+func (c *Coordinator) Moved(name string, resetEpoch uint32) {
+	s := c.session.Load()
+	if s == nil {
+		return
+	}
+	s.clearLosses(name, resetEpoch)
+	s.pullers.NoteReset(name, resetEpoch, s.now())
+	s.withGroup(name, func(g *group) {
+		for _, sub := range g.topics {
+			sub.serve(s.now())
+		}
+		if g.lite != nil {
+			g.lite.offerAll()
+			g.lite.serve(s.now())
+		}
+	})
+}
+
+// WasReset is Moved that waits for the peers to save the reset. It returns those that have not.
+func (c *Coordinator) WasReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
+	if c.o.Storage == nil {
+		return nil
+	}
+	c.Moved(r.Group, resetEpoch)
+	if s := c.session.Load(); s != nil {
+		s.noteUntimedStart(r.Group, r.Topic)
+	}
+	missing := replica.Lacking(c.o.Replica.Await(ctx, replica.Reset))
+	if len(missing) > 0 {
+		c.o.Log.Warn("peers have not saved a reset yet; if one of them becomes master first, reset again",
+			slog.String("group", r.Group), slog.String("topic", r.Topic), slog.Any("peers", missing))
+	}
+	return missing
+}

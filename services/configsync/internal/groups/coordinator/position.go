@@ -1,0 +1,374 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"math"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/classic"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// Package position has the rules by which a puller's position is judged. This file gathers the facts for them, and
+// says where a group without an offset begins.
+
+type positionResponse = configsyncv1.QueryPositionResponse
+
+// truncations is what a session knows of other logs in which its pullers may have read.
+type truncations struct {
+	// These fields do not change once the session serves.
+	history      position.History // the last truncation
+	chain        position.Chain   // the truncations that have led to it
+	hasTruncated bool             // the session has begun with a truncation
+
+	ends atomic.Pointer[storage.Ends] // the queues at history.At; nil: they are not known yet
+
+	peerReturned atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
+}
+
+// QueryPosition implements CoordinatorService.
+func (c *Coordinator) QueryPosition(
+	ctx context.Context, req *configsyncv1.QueryPositionRequest,
+) (*positionResponse, error) {
+	s, err := c.serving(ctx)
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), classic.CheckQueue(req.GetQueue()),
+		classic.CheckClientID(req.GetClaim().GetBroadcaster(), false)); err != nil {
+		return nil, err
+	}
+	q, claim := groupQueue{req.GetGroup(), req.GetQueue().GetTopic(), req.GetQueue().GetQueueId()}, req.GetClaim()
+	if gap := req.GetGap(); gap != nil {
+		return &positionResponse{}, s.passGap(q, gap)
+	}
+	if err := s.server.preparePuller(ctx, q, claim); err != nil {
+		return nil, err
+	}
+	if claim != nil {
+		if err := s.startPuller(ctx, q, claim); err != nil {
+			return nil, err
+		}
+	}
+	at, started := s.offsetIn(q)
+	resp := &positionResponse{ResetEpoch: at.Resets, Serving: s.identity, History: s.truncations.history.ID}
+	if at.Offset != entry.NoOffset {
+		resp.Offset = &at.Offset
+	}
+	group := s.groupAt(ctx, q, at) // also for a query, so that a reset is marked before a commit follows it
+	switch {
+	case claim != nil:
+		err = s.judge(ctx, q, group, position.ClaimOf(claim), resp)
+		if err == nil && resp.GetVerdict() == position.Stay.Proto() {
+			s.noteTakeUp(ctx, q, at, position.ClaimOf(claim))
+		}
+	case resp.Offset == nil:
+		err = s.findStart(ctx, q, started, resp)
+	}
+	return resp, err
+}
+
+// startPuller fixes the start of a group that is new to a topic, by the place that its first puller has chosen.
+func (s *session) startPuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error {
+	if _, started := s.offsetIn(q); started || isRetry(q.topic) || claim.GetBroadcaster() != "" {
+		return nil
+	}
+	if claim.GetStart() == nil {
+		s.markHistory(ctx, q.group, q.topic)
+		return nil
+	}
+	from := beginning{since: claim.GetStart().Timestamp, chosen: map[int32]int64{q.id: max(claim.GetCommitted(), 0)}}
+	if from.since != nil {
+		from.position = latest
+	}
+	return s.whileStarting(ctx, q.group, func(g *group) error { return g.fixStart(ctx, q.topic, from) })
+}
+
+// markHistory notes the queues that a new group would not read from their start. Its puller has chosen a place in one
+// queue only, and the pullers of the others may come after its first commit. After a failure they read everything.
+func (s *session) markHistory(ctx context.Context, group, topic string) {
+	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
+	var marks []table.Commit
+	for id, start := range starts {
+		mark := table.History(topic, group).Commit(id, start)
+		if start > firsts[id] && !s.hasHistory(groupQueue{group, topic, id}, firsts[id]) && mark.Validate() == nil {
+			marks = append(marks, mark)
+		}
+	}
+	if len(marks) > 0 {
+		err = s.server.commit(ctx, marks, false) // the group's first commit is saved with them, or later
+	}
+	if err != nil {
+		s.o.Log.Debug("the history of a new group is not marked", slog.String("group", group), slog.Any("error", err))
+	}
+}
+
+// hasHistory reports whether a queue that begins at first still has messages from before the group has started.
+func (s *session) hasHistory(q groupQueue, first int64) bool {
+	q.topic, q.group = table.History(q.topic, q.group).Place()
+	mark, _ := s.offsetIn(q)
+	return mark.Offset > first
+}
+
+// firstsAndStarts returns the first offsets of a topic's queues, and the offsets at which a new group would start.
+func (s *session) firstsAndStarts(
+	ctx context.Context, group, topic string,
+) (firsts, starts map[int32]int64, err error) {
+	if firsts, err = s.starts(ctx, topic, earliest); err != nil || isRetry(topic) { // no retry may be passed over
+		return firsts, firsts, err
+	}
+	starts, err = s.starts(ctx, topic, s.startPosition(group, 0))
+	return firsts, starts, err
+}
+
+func isRetry(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }
+
+// offsetIn returns a group's offset in a queue, and whether it has one in any queue of the topic.
+func (s *session) offsetIn(q groupQueue) (at entry.QueueOffset, started bool) {
+	at = entry.QueueOffset{Queue: q.id, Offset: entry.NoOffset}
+	for _, other := range s.o.Tables.Offsets(q.topic, q.group) {
+		started = started || other.Offset != entry.NoOffset
+		if other.Queue == q.id {
+			at = other
+		}
+	}
+	return at, started
+}
+
+// findStart completes the position of a group that has no offset in the queue. started: it has one in another queue.
+func (s *session) findStart(ctx context.Context, q groupQueue, started bool, resp *positionResponse) error {
+	firsts, starts, err := s.firstsAndStarts(ctx, q.group, q.topic)
+	if err != nil && !errors.Is(err, errNoTopic) {
+		return err
+	}
+	resp.FirstOffset = firsts[q.id]
+	if resp.FirstOffsetUnknown, err = s.firstUnknown(ctx, q.topic, map[int32]int64{q.id: firsts[q.id]}); err != nil {
+		return err
+	}
+	resp.Started = started && !s.hasHistory(q, firsts[q.id])
+	resp.BeginsAtFirst = resp.GetStarted() || starts[q.id] <= firsts[q.id]
+	resp.StartNeedsMaster = !started && !isRetry(q.topic) && s.server.startNeedsMaster(q.group, firsts, starts)
+	if resp.GetBeginsAtFirst() {
+		return nil
+	}
+	safe, err := s.server.latestSafeStart(ctx, q)
+	if err == nil && safe < starts[q.id] {
+		resp.BeginsAtFirst, resp.InsteadOfEnd = safe <= firsts[q.id], new(max(safe, firsts[q.id]))
+	}
+	return err
+}
+
+// newStart returns the offset at which a group without one would begin in a queue; math.MaxInt64 stands for the end.
+func (s *session) newStart(ctx context.Context, q groupQueue) (int64, error) {
+	_, started := s.offsetIn(q)
+	var at positionResponse
+	switch err := s.findStart(ctx, q, started, &at); {
+	case at.GetBeginsAtFirst():
+		return at.GetFirstOffset(), err
+	case at.InsteadOfEnd != nil:
+		return at.GetInsteadOfEnd(), err
+	default:
+		return math.MaxInt64, err
+	}
+}
+
+// judge completes a response with the verdict on a claim.
+func (s *session) judge(
+	ctx context.Context, q groupQueue, group position.Group, claim position.Claim, resp *positionResponse,
+) (err error) {
+	now := position.Situation{Group: group, AllBroadcast: s.pullers.AllBroadcast(q.group), OtherLog: s.otherLog(q.group)}
+	role := s.o.StorageRole()
+	now.AllCopiesFollow = !role.SlaveAway && !role.OtherSiteAway
+	_, now.StartMayBeLost = s.lostStartSince(q.group, q.topic)
+	if now.StandIn, err = s.server.describeQueue(ctx, q); err != nil {
+		return err
+	}
+	if now.Truncation, err = s.describeTruncation(ctx, q, group, claim); err != nil {
+		return err
+	}
+	if err := s.recall(ctx, q, claim, &now); err != nil {
+		return err
+	}
+	s.recallReset(q, claim, &now)
+	if now.BeginsAnew(claim) {
+		if now.NewStart, err = s.newStart(ctx, q); err != nil {
+			return err
+		}
+	}
+	if offset, needed := now.FirstOffset(claim); needed {
+		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, Guard: true, Resets: group.Resets}
+		if err := s.server.commit(ctx, []table.Commit{first}, true); err != nil {
+			return err
+		}
+		now.Group.Offset, resp.Offset = offset, &offset
+	}
+	verdict := now.Judge(claim)
+	s.remember(q, now, claim, verdict)
+	s.noteReach(q, now, claim, verdict)
+	resp.Verdict, resp.RewindTo = verdict.Proto(), now.RewindTo(claim)
+	return nil
+}
+
+// remember notes which truncations and which reset a verdict shows a puller to have followed.
+func (s *session) remember(q groupQueue, now position.Situation, claim position.Claim, verdict position.Verdict) {
+	readers, reset := &s.notes.Broadcasters, now.Group.ResetID()
+	changed := readers.Set(q.key(), claim.Broadcaster, now.Remember(claim, verdict))
+	if verdict == position.Rewind && claim.Broadcaster != "" {
+		changed = readers.AddRewind(q.key(), claim.SharedName(), claim.Next, now.RewindTo(claim)) || changed
+	}
+	if now.FollowsReset(claim, verdict) {
+		changed = readers.SetFollowed(q.key(), claim.Broadcaster, reset) || changed
+		if claim.Broadcaster != "" {
+			changed = readers.SetFollowed(q.key(), position.AllBroadcasters, reset) || changed
+			s.pullers.Followers.Add(q.key(), now.Group.Resets, claim.Broadcaster, s.now())
+		}
+	}
+	if changed {
+		s.saver.noteChange()
+	}
+}
+
+// recallReset completes a situation with who has followed the group's last reset.
+func (s *session) recallReset(q groupQueue, claim position.Claim, now *position.Situation) {
+	if !now.Group.WasReset() {
+		return
+	}
+	followed := func(client string) bool {
+		return s.notes.Broadcasters.HasFollowed(q.key(), client, now.Group.ResetID())
+	}
+	succeeds := func(client string) bool { return now.Succeeds(claim, s.notes.Reaches.Get(q.key(), client)) }
+	now.HasFollowed = followed(claim.Broadcaster) || !claim.Basis.Known &&
+		s.pullers.Followers.TakePlace(q.key(), now.Group.Resets, claim.Broadcaster, succeeds)
+	// After a restart of the servers, no heartbeat has shown yet that the group broadcasts.
+	now.AllBroadcast = now.AllBroadcast || claim.Newcomer && followed(position.AllBroadcasters)
+}
+
+// recall completes a situation with what the session remembers of truncations, and of the claim's puller.
+func (s *session) recall(ctx context.Context, q groupQueue, claim position.Claim, now *position.Situation) error {
+	now.Memory = position.Memory{
+		Chain: s.truncations.chain, Ends: map[int64]int64{},
+		Reader: s.notes.Broadcasters.Get(q.key(), claim.Broadcaster), Unnamed: s.notes.Broadcasters.Get(q.key(), ""),
+		Reach: s.notes.Reaches.Get(q.key(), claim.Broadcaster), UnnamedReach: s.notes.Reaches.Get(q.key(), ""),
+		Shared:      s.notes.Broadcasters.Get(q.key(), claim.SharedName()),
+		SharedReach: s.notes.Reaches.Get(q.key(), claim.SharedName()),
+	}
+	for _, point := range now.ReachPoints(claim) {
+		end, err := s.endAtLoss(ctx, q, point, claim.Next)
+		if err != nil {
+			return unreachable(err)
+		}
+		now.Memory.Ends[point] = end
+	}
+	for _, point := range now.Points(claim) {
+		ends, err := s.endsAt(ctx, q.topic, point)
+		if err != nil {
+			return err
+		}
+		if now.Memory.Ends[point], err = ends.KnownMax(q.topic, q.id); err != nil {
+			return unreachable(err)
+		}
+	}
+	return nil
+}
+
+// endsAt returns the queues of a topic as they were at an offset of the log.
+func (s *session) endsAt(ctx context.Context, topic string, point int64) (storage.Ends, error) {
+	switch point {
+	case 0: // To List, 0 means the complete log.
+		return storage.Ends{}, nil
+	case s.truncations.history.At:
+		return s.truncatedEnds(ctx)
+	}
+	ends, err := s.o.Storage.List(ctx, topic, point)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	return ends, nil
+}
+
+// describeTruncation says what the last truncation has done to a queue. It asks the storage only where the verdict on
+// the claim can depend on the answer.
+func (s *session) describeTruncation(
+	ctx context.Context, q groupQueue, group position.Group, claim position.Claim,
+) (position.Truncation, error) {
+	t := position.Truncation{History: s.truncations.history.ID}
+	if !t.Concerns(claim) {
+		return t, nil
+	}
+	ends, err := s.truncatedEnds(ctx)
+	if err != nil {
+		return t, err
+	}
+	// While the archive cannot say where the queue ended, the highest possible end only sends more pullers to their
+	// group's offset. So only a puller that may be rewound to that end waits.
+	bounds := ends[q.topic][q.id]
+	var unknownEnd error
+	if t.End, unknownEnd = ends.KnownMax(q.topic, q.id); unknownEnd != nil {
+		t.End = bounds.Max + bounds.Beyond
+	}
+	since := time.Now().Add(-position.AwayTime).UnixMilli()
+	if s.truncations.history.Time < since {
+		return t, nil
+	}
+	firstRecent, err := s.o.Storage.SearchLocal(ctx, q.topic, q.id, since)
+	if err != nil && !errors.Is(err, storage.ErrNoQueue) {
+		return t, unreachable(err)
+	}
+	// Archived messages count as recent if all local ones are.
+	t.Recent = firstRecent <= bounds.Max+bounds.Beyond
+	if unknownEnd != nil && t.Recent && (group.Offset == position.NoOffset || claim.Broadcaster != "") {
+		return t, unreachable(unknownEnd)
+	}
+	return t, nil
+}
+
+// nextHistory returns the history with which the session starts from a snapshot. To the pullers of the other site, a
+// lifted fence is a truncation even if this log has lost nothing.
+func (s *session) nextHistory(from *snapshot.Snapshot, role storage.Role, hasOffsets bool) position.History {
+	last := s.lineage.Last()
+	t := position.Takeover{
+		EpochID: last.ID, EpochStart: last.Start,
+		Complete: role.Succession.GetComplete(), EpochIsOld: role.Succession == nil, HasOffsets: hasOffsets,
+	}
+	if from.Data != nil {
+		t.Saved = &from.History
+		t.ContinuesSnapshot = from.Lineage.Last() == last ||
+			role.Continues(from.Epoch()) && from.Precedes(s.lineage) && !s.hasMissedGeneration(from)
+	}
+	return t.History(time.Now())
+}
+
+// truncatedEnds returns the queues as they were at the point of the history. Ends that are too low only repeat
+// messages.
+func (s *session) truncatedEnds(ctx context.Context) (storage.Ends, error) {
+	if ends := s.truncations.ends.Load(); ends != nil {
+		return *ends, nil
+	}
+	ends, final, err := s.o.Storage.Below(ctx, s.truncations.history.At)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	if final {
+		ends = withoutLite(ends)
+		s.truncations.ends.Store(&ends)
+	}
+	return ends, nil
+}
+
+// groupAt returns a group's offset in a queue with the marks of its last reset.
+func (s *session) groupAt(ctx context.Context, q groupQueue, at entry.QueueOffset) position.Group {
+	group := position.Group{Offset: at.Offset, Resets: at.Resets}
+	if !group.WasReset() {
+		return group
+	}
+	group.LastReset = s.server.lastReset(ctx, q, group.Resets)
+	return group
+}

@@ -1,0 +1,150 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// This file shows operators how far groups have got. Nothing in it changes what a member gets.
+
+// maxProgresses bounds the groups in an answer.
+const maxProgresses = 4096
+
+func (q *queue) watchFloor(now int64) {
+	if q.Open() == 0 {
+		q.stall = limits.Stall{}
+		return
+	}
+	q.stall.Watch(q.Floor(), now)
+}
+
+func (q *queue) progress(now, offset int64) *configsyncv1.MessageProgress {
+	p := q.Progress(now, offset)
+	return &configsyncv1.MessageProgress{
+		QueueOffset: offset, State: configsyncv1.MessageState(p.State), Attempts: p.Attempts, Failures: p.Failures,
+		MaxAttempts: p.MaxAttempts, Holder: p.Holder, DueIn: limits.Duration(p.DueIn), Renewed: p.Renewed,
+	}
+}
+
+// withProgress completes the description of a queue.
+func (q *queue) withProgress(now int64, d *configsyncv1.GroupQueue) *configsyncv1.GroupQueue {
+	d.Ordered = q.Ordered()
+	if q.Open() > 0 {
+		d.Oldest, d.Stalled = q.progress(now, q.Floor()), q.stall.Length(q.Floor(), now)
+	}
+	if offset, ok := q.MostFailed(now); ok && offset != q.Floor() {
+		d.MostFailed = q.progress(now, offset)
+	}
+	return d
+}
+
+// GetProgress implements CoordinatorService.
+func (c *Coordinator) GetProgress(
+	ctx context.Context, req *configsyncv1.GetProgressRequest,
+) (*configsyncv1.GetProgressResponse, error) {
+	s, err := c.serving(ctx)
+	err = cmp.Or(err, table.ValidateOffsetTopic(req.GetTopic(), req.GetGroup()),
+		limits.Within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
+		limits.Within("queue_offset", req.GetQueueOffset(), 0, math.MaxInt64))
+	if err != nil {
+		return nil, err
+	}
+	resp, only := &configsyncv1.GetProgressResponse{}, req.GetGroup()
+	for key, offsets := range s.o.Tables.AllOffsets(entry.OffsetKey(req.GetTopic(), only)) {
+		topic, name, _ := entry.SplitOffsetKey(key)
+		if topic != req.GetTopic() || only != "" && name != only {
+			break
+		}
+		if s.o.Deletions.Deleted(name) || !offsets.Any() {
+			continue
+		}
+		resp.More = len(resp.GetGroups()) == maxProgresses
+		if resp.GetMore() {
+			break
+		}
+		at, _ := offsets.Get(req.GetQueueId())
+		resp.Groups = append(resp.Groups, s.progress(name, req, at.Offset))
+	}
+	return resp, nil
+}
+
+func (s *session) progress(
+	name string, req *configsyncv1.GetProgressRequest, committed int64,
+) *configsyncv1.GroupProgress {
+	offset, state := req.GetQueueOffset(), inflight.Waiting
+	if offset < committed {
+		state = inflight.Finished
+	}
+	p := &configsyncv1.GroupProgress{
+		Group: name, Progress: &configsyncv1.MessageProgress{QueueOffset: offset, State: configsyncv1.MessageState(state)},
+		Filter: cmp.Or(s.pullers.Filter(name, req.GetTopic()), s.notes.Tallies.Filter(name, req.GetTopic())),
+	}
+	s.withGroup(name, func(g *group) {
+		if sub, q := g.reader(req.GetTopic(), req.GetQueueId()); q != nil && state == inflight.Waiting {
+			sub.refresh()
+			p.Progress = q.progress(s.now(), offset)
+		}
+	})
+	return p
+}
+
+// committers has when consumers that are no members have last committed an offset, by group. Its lock is taken last.
+type committers struct {
+	mu    sync.Mutex
+	all   map[string]int64
+	mixed []string // the groups that also had sharing members at the last sweep, sorted
+}
+
+func (c *committers) note(name string, now int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.all == nil {
+		c.all = map[string]int64{}
+	}
+	if len(c.all) < maxCount || c.all[name] > 0 {
+		c.all[name] = now
+	}
+}
+
+// last returns 0 for a group without such a commit.
+func (c *committers) last(name string) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.all[name]
+}
+
+func (c *committers) mixedGroups() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mixed
+}
+
+func (c *committers) sweep(now int64, mixed []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mixed = slices.Sorted(slices.Values(mixed))
+	maps.DeleteFunc(c.all, func(_ string, at int64) bool { return now-at > idleTimeout })
+}
+
+// Activity returns how many members of all protocols a group has. It also returns the deliveries after the first and
+// the filtered messages of its sharing members; these two start at 0 with each coordinator, and after an idle time.
+func (c *Coordinator) Activity(name string) (members, retries, filtered int64) {
+	s := c.session.Load()
+	if s == nil {
+		return 0, 0, 0
+	}
+	s.withGroup(name, func(g *group) {
+		members, retries, filtered = int64(len(g.members)), g.retries, g.filtered
+	})
+	return members + int64(s.pullers.Count(name)), retries, filtered
+}

@@ -1,0 +1,42 @@
+package coordinator
+
+import (
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+)
+
+// receipts numbers the deliveries of a session, and knows which receipt handles count in it.
+type receipts struct {
+	// The maps are by epoch, and do not change once the session serves.
+	issuers  map[int64]snapshot.Issuer
+	unlisted map[int64]snapshot.Issuer // the issuers that the lineage lacks
+
+	deliveries atomic.Uint64 // the number of the last delivery
+}
+
+func (rs *receipts) nextDelivery() uint64 { return rs.deliveries.Add(1) }
+
+// verify parses a handle, and checks that it was made in an epoch of this broker.
+func (rs *receipts) verify(handle string) (receipt.Receipt, error) {
+	r, err := receipt.Parse(handle)
+	switch by, known := rs.issuers[r.Epoch]; {
+	case err != nil:
+		return r, err
+	case !known:
+		return r, errLostEpoch
+	case !r.SealedBy(by.Key) || !isSoundLite(&r):
+		return r, errForeign
+	}
+	return r, nil
+}
+
+// locate is verify that also checks that the log still has the message.
+func (rs *receipts) locate(handle string) (receipt.Receipt, error) {
+	r, err := rs.verify(handle)
+	if err == nil && r.Position >= rs.issuers[r.Epoch].Shared {
+		return r, errTruncated
+	}
+	return r, err
+}

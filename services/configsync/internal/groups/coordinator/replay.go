@@ -1,0 +1,192 @@
+package coordinator
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+)
+
+// A crash loses the reports since the last snapshot. Ordered queues cannot do without them, so callers (proxies and Go
+// clients) keep their latest ones and make them again at the next coordinator. Until all callers of a subscription
+// have done so, its ordered queues hand out nothing, and its leases may be of messages that are finished.
+
+// Times, milliseconds.
+const (
+	// callerTimeout is how long a caller counts among a subscription's callers after its last call.
+	callerTimeout = 30_000
+	// replayWait is how long ordered queues wait for a caller that may have crashed too. Its members report by
+	// themselves meanwhile, and each report about an unknown delivery begins the wait anew.
+	replayWait = 15_000
+	// briefWork is how long a member may have held a batch before a crash without counting as slow.
+	briefWork = 5000
+	// recovery is how long after a crash callers are asked for their reports.
+	recovery = 2 * minute
+)
+
+// unknownCaller stands for all callers that keep no reports.
+const unknownCaller = snapshot.UnknownCaller
+
+// otherSiteCaller stands for the callers of a generation that a snapshot has missed. It never repeats its reports.
+const otherSiteCaller = math.MaxUint64
+
+// maxCallers bounds the callers of a subscription; further ones count as unknown.
+const maxCallers = 1024
+
+var errReplay = errdefs.New(errdefs.Unavailable, "REPLAY_REPORTS", "the coordinator has started after a crash").
+	WithRemedy("send the latest reports about ordered queues again, then repeat the call")
+
+// callers are those that serve the ordered queues of a subscription.
+type callers struct {
+	seen    map[uint64]int64 // the last call of each
+	awaited []uint64         // those that have yet to repeat their reports
+	hold    int64            // before this time its ordered queues give nothing
+}
+
+func (c *callers) list() []uint64 { return slices.Sorted(maps.Keys(c.seen)) }
+
+// wait is how long the members of the awaited callers get for their next report.
+func (c *callers) wait() int64 {
+	if slices.ContainsFunc(c.awaited, func(id uint64) bool { return id != unknownCaller }) {
+		return replayWait
+	}
+	return inflight.Grace
+}
+
+// stopAwaiting notes that a caller has repeated its reports, and returns true if it was the last awaited one.
+func (c *callers) stopAwaiting(caller uint64) (wasLast bool) {
+	i := slices.Index(c.awaited, caller)
+	if i >= 0 {
+		c.awaited = slices.Delete(c.awaited, i, i+1)
+	}
+	return i >= 0 && len(c.awaited) == 0
+}
+
+func (s *session) recovering() bool { return s.takeover.crashed && s.now() < recovery }
+
+// admit refuses a caller that has yet to repeat its reports.
+func (s *session) admit(caller uint64) error {
+	if caller == unknownCaller || !s.recovering() {
+		return nil
+	}
+	if _, done := s.takeover.replayed.Load(caller); !done {
+		return errReplay.With("version", s.takeover.lacksFrom)
+	}
+	return nil
+}
+
+// noteCaller notes a call. The callers of a lite topic count for its whole group.
+func (sub *subscription) noteCaller(now int64, id uint64) {
+	if lg, _ := sub.liteTopic(); lg != nil {
+		lg.addCaller(now, id)
+	} else {
+		sub.addCaller(now, id)
+	}
+}
+
+func (in *intake) addCaller(now int64, id uint64) {
+	c := &in.callers
+	if _, known := c.seen[id]; !known {
+		in.g.s.saver.noteChange()
+		if c.seen == nil {
+			c.seen = map[uint64]int64{}
+		} else if len(c.seen) >= maxCallers {
+			id = unknownCaller
+		}
+	}
+	c.seen[id] = now
+}
+
+// sweepCallers forgets the silent ones. A stand-in lets no ordered lease run out, so it keeps those that are awaited:
+// the next master must not trust leases whose reports they have taken with them.
+func (in *intake) sweepCallers(now int64) {
+	maps.DeleteFunc(in.callers.seen, func(id uint64, at int64) bool {
+		kept := !in.g.s.server.keepsOrder() && slices.Contains(in.callers.awaited, id)
+		gone := now-at > callerTimeout && !kept
+		if gone {
+			in.g.s.saver.noteChange()
+		}
+		return gone
+	})
+}
+
+// awaitCallers begins a subscription with the callers that its snapshot names.
+func (sub *subscription) awaitCallers(ids []uint64) {
+	s, c := sub.g.s, &sub.callers
+	for _, id := range ids {
+		sub.noteCaller(s.now(), id)
+	}
+	if !s.takeover.crashed {
+		return
+	}
+	c.awaited = ids
+	c.hold = 1 + c.wait() + s.takeover.overlap
+	for _, q := range sub.queues {
+		q.Hold(c.hold)
+		// While nothing changes no snapshot is taken, so an old one can show a slow listener as just begun.
+		q.ExpectBriefLastMessage(max(s.lite.origin.TakenAt, -briefWork) - saveInterval.Milliseconds())
+		if len(ids) == 0 && q.Ordered() {
+			q.Trust(c.hold)
+		}
+	}
+}
+
+// endReplay notes that a caller has repeated the reports that it has.
+func (s *session) endReplay(caller uint64, complete bool) {
+	if caller == unknownCaller || !s.recovering() {
+		return
+	}
+	if _, again := s.takeover.replayed.Swap(caller, true); again || !complete {
+		return
+	}
+	for _, g := range s.allGroups() {
+		g.mu.Lock()
+		if g.lite != nil {
+			g.lite.callers.stopAwaiting(caller)
+		}
+		for _, sub := range g.topics {
+			sub.endReplay(caller)
+		}
+		g.mu.Unlock()
+	}
+}
+
+func (sub *subscription) endReplay(caller uint64) {
+	c := &sub.callers
+	if !c.stopAwaiting(caller) {
+		return
+	}
+	c.hold = 1 + inflight.Grace + sub.g.s.takeover.overlap // for a caller that came after the snapshot
+	for _, q := range sub.queues {
+		if q.Ordered() {
+			q.Trust(c.hold)
+		}
+	}
+	sub.g.s.saver.noteChange()
+	sub.serve(sub.g.s.now())
+}
+
+// recover takes what a report says about a delivery that the snapshot lacks.
+func (sub *subscription) recover(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, replay bool) {
+	now, c := sub.g.s.now(), &sub.callers
+	switch x.GetOutcome() {
+	case configsyncv1.Outcome_OUTCOME_SENT:
+		if x.GetTerms() == nil {
+			return
+		}
+		if l, _, err := sub.newLease(now, sub.topic(), x.GetTerms()); err == nil {
+			l.Delivery, l.Ordered = r.Delivery, true
+			q.Adopt(now, l, r.QueueOffset, len(c.awaited) == 0)
+		}
+	case configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
+		if q.AcknowledgeLost(r.QueueOffset, r.Delivery) && !replay {
+			q.Hold(now + c.wait())
+		}
+	default:
+	}
+}

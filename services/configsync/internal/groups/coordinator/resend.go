@@ -1,0 +1,97 @@
+package coordinator
+
+import (
+	"context"
+	"strings"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// ResendDeadLetters implements CoordinatorService.
+func (c *Coordinator) ResendDeadLetters(
+	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest,
+) (*configsyncv1.ResendDeadLettersResponse, error) {
+	ld, err := c.leading()
+	if err != nil {
+		return nil, err
+	}
+	return ld.resent.Resend(ctx, resender{ld}, req)
+}
+
+// resender implements resend.Master.
+type resender struct{ *leader }
+
+func (ld resender) DeletedUpTo(topic string, queue int32) int64 { return ld.deletedUpTo(topic, queue) }
+
+func (ld resender) EnsureTopic(ctx context.Context, topic string) error {
+	return ld.ensureTopic(ctx, topic)
+}
+
+func (ld resender) Acks(ctx context.Context) (int32, error) { return ld.copyAcks(ctx, true) }
+
+func (ld resender) Put(ctx context.Context, m *storagev1.Message, acks int32) error {
+	return ld.put(ctx, m, acks)
+}
+
+func (ld resender) CheckLeading() error {
+	select {
+	case <-ld.over:
+		return errChanging
+	default:
+		return nil
+	}
+}
+
+func (ld resender) PrepareQueue(ctx context.Context, group string, m *storagev1.Message, queues int32) (int64, error) {
+	ends, err := ld.o.Storage.List(ctx, m.GetTopic(), 0)
+	if err != nil {
+		return 0, unreachable(err)
+	}
+	if queues > 0 {
+		if err := ld.ensureQueues(ctx, m.GetTopic(), queues); err != nil {
+			return 0, err
+		}
+	}
+	return ends.Max(m.GetTopic(), m.GetQueueId()), ld.prepareTarget(ctx, group, m.GetTopic())
+}
+
+// Consumers goes by the group's members, or by its last members if it has none. If the group returns with the other
+// kind of members, the copies follow it like any retries (leftovers.go).
+func (ld resender) Consumers(name string) *resend.Consumers {
+	r := &resend.Consumers{
+		Group: name, Offsets: map[string]bool{}, LiteParent: ld.liteParentOf(name),
+		TopicTable: ld.o.Tables.Snapshot(entry.Topics), OffsetTable: ld.o.Tables.Snapshot(entry.ConsumerOffsets),
+	}
+	for key, offsets := range ld.o.Tables.AllOffsets("") {
+		if topic, group, _ := entry.SplitOffsetKey(key); group == name && offsets.Any() {
+			r.Offsets[topic] = true
+			if !strings.HasPrefix(topic, "%") && !rocketmq.IsInternalTopic(topic) {
+				r.Topics = append(r.Topics, topic)
+			}
+		}
+	}
+	var members bool
+	var shared int64 // when a sharing member has last called
+	ld.withGroup(name, func(g *group) {
+		members = len(g.members) > 0
+		for _, sub := range g.topics {
+			shared = max(shared, sub.used)
+		}
+	})
+	switch pullers, pushed := ld.pullers.Kinds(name); {
+	case pullers && (!members || ld.pullers.AreServed(name)):
+		r.Classic = pushed
+		if !pushed {
+			r.Refusal = "its classic consumers are pull or broadcasting consumers"
+		}
+	case members || r.LiteParent != "" || shared > ld.committers.last(name):
+		r.Sharing = true
+	case r.Offsets[rocketmq.RetryPrefix+name]:
+		r.Classic = true
+	}
+	return r
+}

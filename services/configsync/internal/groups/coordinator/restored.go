@@ -1,0 +1,185 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// This file carries consumer groups over a restore from an archive or a backup. The restored offsets lack what a
+// group had finished beyond its lowest unfinished message, the groups that started after they were read, the earlier
+// truncations that a broadcasting consumer has yet to follow, and how many messages retention has taken from a group.
+
+const (
+	// startMargin allows for a start that was chosen before the offsets were read, and was saved afterwards.
+	startMargin = time.Second
+	// These notes are kept among the start times, so each later coordinator has them. A group without a name has the
+	// time at which the restored offsets were read, and the end of the restored log.
+	offsetsReadAt, restoredEnd = "#read", "#end"
+	// restoredAsLatest marks each group that was restored with the attribute consume.from=latest.
+	restoredAsLatest = "#latest"
+	// unknownTime is noted as offsetsReadAt by a leader that lacks the restore's file. It is before every message.
+	unknownTime = 0
+)
+
+// ProgressVersions returns two numbers. The first changes when a group gets its first offset in a topic or is reset,
+// and the second with the result of ExportProgress. Lite topics come and go too often to count.
+func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
+	for key, offsets := range c.o.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets("") {
+		if topic, _, _ := entry.SplitOffsetKey(key); !table.IsLiteTopic(topic) && offsets.Any() {
+			starts += (xxhash.Sum64String(key) | 1) * (uint64(offsets.Resets()) + 1)
+		}
+	}
+	if s := c.session.Load(); s != nil && s.load.open.Load() > 0 {
+		progress = s.saver.version.Load()
+	}
+	return starts, progress
+}
+
+// ExportProgress returns a snapshot.Progress with the queues in which groups are ahead of their saved offsets.
+// It returns nil if there is no such queue, no truncation and no loss to retention, or if the node does not lead.
+func (c *Coordinator) ExportProgress() []byte {
+	ld, leads := c.currentServer().(*leader)
+	if !leads {
+		return nil
+	}
+	var b []byte
+	now := ld.now()
+	for _, g := range ld.allGroups() {
+		g.mu.Lock()
+		for _, sub := range g.topics {
+			if !sub.isLite() { // A lite topic is read in order, so its offset says all.
+				b = sub.appendProgress(b, now)
+			}
+		}
+		g.mu.Unlock()
+	}
+	return snapshot.EncodeProgress(ld.truncations.chain, ld.truncations.history.ID, &ld.notes, b)
+}
+
+func (sub *subscription) appendProgress(b []byte, now int64) []byte {
+	sub.refresh() // A reset may have ended the progress.
+	x := snapshot.Subscription{Group: sub.g.name, Topic: sub.topic(), CopyEnd: sub.copyEnd}
+	for _, q := range sub.queues {
+		if q.Next() > max(q.committed, 0) {
+			x.Queues = append(x.Queues, q.saved())
+		}
+	}
+	return x.AppendProgress(b, now)
+}
+
+// adoptRestore adds what a restore has left for the first leader, unless the snapshot with which the session begins
+// already has that.
+func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) error {
+	if readAt, isNoted := ld.notes.StartTimes.Kept("", offsetsReadAt); isNoted && readAt != unknownTime {
+		return nil
+	}
+	data, found, err := ld.saver.file.ReadRestored()
+	end := ld.lineage[0].Start // The restored log ends where the first epoch begins.
+	if !found {
+		if ld.mayMissRestore(from) {
+			ld.o.Log.Warn("a silent peer may have the notes of a restore; " +
+				"consumer groups without offsets start at the first message on the disk")
+			ld.noteRestore(unknownTime, end)
+		}
+		return err
+	}
+	before := new(snapshot.Progress)
+	left, err := newfolder.ParseConsumers(data)
+	if err == nil {
+		before, err = snapshot.ParseProgress(left.Progress, ld.now(), ld.resetEpochOf)
+	}
+	if err != nil {
+		ld.o.Log.Warn("the restored progress of the groups cannot be read; they may get messages again",
+			slog.Any("error", err))
+	}
+	ld.noteRestore(max(left.Time-startMargin.Milliseconds(), unknownTime), end)
+	ld.adoptTruncations(before, end)
+	ld.lite.origin.LacksHistory = true
+	if from.FollowsLeader() { // That leader lacked the file, and may have reset groups since.
+		return nil
+	}
+	ld.notes.Losses.Adopt(&before.Losses, ld.resetEpochOf)
+	if err := ld.truncate(ctx, before.Subscriptions, end); err != nil {
+		return err
+	}
+	for _, x := range before.Subscriptions {
+		if x.CopyEnd <= end { // Otherwise the log lacks a retry or a dead letter that has finished a message.
+			ld.joinSubscription(x)
+		}
+	}
+	return nil
+}
+
+// mayMissRestore reports whether this node may have copied the tables of a restored peer, and has lost that peer before
+// it got the restore's file or a snapshot. Only a restored or adopted log has messages before its first epoch.
+func (ld *leader) mayMissRestore(from *snapshot.Snapshot) bool {
+	return ld.o.StartedEmpty && ld.lineage[0].Start > 0 && !from.FollowsLeader() && ld.hasSilentPeers()
+}
+
+// adoptTruncations puts the truncations of the restored log, which ends at logEnd, before the session's own.
+func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
+	if len(before.Chain) == 0 {
+		return
+	}
+	chain := before.Chain.Extend(position.Link{From: before.History, At: logEnd})
+	for _, link := range ld.truncations.chain {
+		chain = chain.Extend(link)
+	}
+	ld.truncations.chain = chain
+	ld.notes.Broadcasters.JoinUnknown(&before.Broadcasters)
+}
+
+// noteRestore keeps what lostStartSince needs.
+func (ld *leader) noteRestore(readAt, logEnd int64) {
+	ld.notes.StartTimes.Keep("", offsetsReadAt, readAt)
+	ld.notes.StartTimes.Keep("", restoredEnd, logEnd)
+	for group := range ld.o.Tables.Snapshot(entry.Groups).Ascend("") {
+		if ld.startPosition(group.Key, 0) == latest {
+			ld.notes.StartTimes.Keep(group.Key, restoredAsLatest, 0)
+		}
+	}
+}
+
+// lostStartSince returns the time since which a group may have had a start that a restore has lost. The group's entry
+// proves nothing, as that may have been lost and created again. So the doubt ends only if an operator has chosen the
+// end of the queues since the restore, or when retention has removed messages that such a group would have been owed.
+// A start that was lost with the other site is known from that site's snapshot.
+func (s *session) lostStartSince(group, topic string) (_ int64, mayBeLost bool) {
+	if started, found := s.startAtLostSite(group, topic); found {
+		return started, true
+	}
+	since, wasRestored := s.notes.StartTimes.Kept("", offsetsReadAt)
+	if !wasRestored {
+		return 0, false
+	}
+	logEnd, _ := s.notes.StartTimes.Kept("", restoredEnd)
+	_, wasLatest := s.notes.StartTimes.Kept(group, restoredAsLatest)
+	isChosen := !wasLatest && s.startPosition(group, 0) == latest
+	return since, !isChosen && s.o.StorageRole().First <= logEnd
+}
+
+// notAfter returns a beginning that also has the local messages since a time.
+func (b beginning) notAfter(since int64) beginning {
+	if b.since == nil || since < *b.since {
+		b.since, b.local = &since, true
+	}
+	return b
+}
+
+// firstSince returns the offset of the first local message that a queue has stored since a time.
+func (s *session) firstSince(ctx context.Context, q groupQueue, since int64) (int64, error) {
+	offset, err := s.o.Storage.SearchLocal(ctx, q.topic, q.id, since)
+	if err != nil {
+		return 0, unreachable(err)
+	}
+	return offset, nil
+}

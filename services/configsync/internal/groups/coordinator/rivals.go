@@ -1,0 +1,119 @@
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// A rival is a master that has served from a log which the present one does not continue, as after a forced promotion
+// that has not prevailed. The present log was never truncated, but to the rival's consumers it is as if it had been.
+// Only the rival's snapshot shows that there was one.
+
+// isRival reports whether a snapshot is of a history that the session neither has nor has ended, and whose epochs the
+// log lacks.
+func (s *session) isRival(other *snapshot.Snapshot) bool {
+	id := other.History.ID
+	if id == 0 || id == s.truncations.history.ID || other.Epoch() > s.epoch {
+		return false
+	}
+	for _, e := range s.lineage {
+		if e.ID == id || e == other.Lineage.Last() {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(s.truncations.chain, func(link position.Link) bool { return link.From == id })
+}
+
+// endRivals begins a new history for each rival among the snapshots, at the point where the logs part.
+func (s *session) endRivals(all []*snapshot.Snapshot) {
+	for _, other := range all {
+		if !s.isRival(other) {
+			continue
+		}
+		at := s.sharedWith(other)
+		s.o.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
+			slog.Int64("epoch", other.Epoch()), slog.Int64("offset", at))
+		s.truncations.chain = s.truncations.chain.Extend(position.Link{From: s.truncations.history.ID, At: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.Link{From: other.History.ID, At: at})
+		// The id of the epoch may name the history that ends here.
+		s.truncations.history = position.History{ID: rand.Uint64() | 1, At: at, Time: time.Now().UnixMilli()}
+	}
+}
+
+// joinRewinds adds the rewinds of broadcasting pullers from the snapshots that are not of the last epoch of a log.
+func (s *session) joinRewinds(all []*snapshot.Snapshot, log epochs.History) {
+	for _, other := range all {
+		if other.Data != nil && other.Lineage.Last() != log.Last() {
+			s.notes.Broadcasters.JoinRewinds(&s.stateOf(other).Notes.Broadcasters)
+			s.saver.noteChange()
+		}
+	}
+}
+
+// otherLog says whether the pullers of a group may lately have read in another log. A master that this session has
+// replaced can serve for as long as it is silent, and its pullers come over afterwards. Where masters are elected, a
+// peer is silent after every election, and cannot serve.
+func (s *session) otherLog(group string) position.OtherLog {
+	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.AwayTime }
+	byHand, silent := !s.o.StorageRole().Failover, s.server.hasSilentPeers()
+	switch t := &s.truncations; {
+	case isRecent(t.history.Time), byHand && t.hasTruncated && (silent || isRecent(t.peerReturned.Load())):
+		return position.DeposedLog
+	case s.notes.Reaches.IsReturning(group), byHand && silent && isRecent(s.began.UnixMilli()):
+		return position.SuspectedLog
+	}
+	return position.NoOtherLog
+}
+
+func (ld *leader) hasSilentPeers() bool { return !ld.poll.IsComplete() }
+
+// findRival fetches the snapshots of the silent peers until ctx ends. If a peer is a rival, it calls end, and that peer
+// stays silent for the rest of this session.
+func (ld *leader) findRival(ctx context.Context, end context.CancelFunc) {
+	ld.poll.Pursue(ctx, ld.poll.Silent(), retries(), func(ctx context.Context, peer string) bool {
+		other, err := ld.c.fetchAny(ctx, peer)
+		switch {
+		case err != nil:
+			return false
+		case other == nil:
+		case ld.isRival(other):
+			end()
+			return false
+		default:
+			ld.joinRewinds([]*snapshot.Snapshot{other}, ld.lineage)
+		}
+		ld.truncations.peerReturned.Store(time.Now().UnixMilli())
+		return true
+	})
+}
+
+// admitFollower keeps a rival from replacing its snapshot before the leader has seen it. The wait is bounded, as the
+// caller may be a node that the leader does not reach, or another peer may stay silent.
+func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.FetchSnapshotRequest) error {
+	ld, leads := c.currentServer().(*leader)
+	if !leads {
+		if _, _, err := c.o.Role.LeadingEpoch(); err == nil {
+			return errChanging // the next session has yet to see the snapshots
+		}
+		return nil
+	}
+	isKnown := req.GetVersion() == 0 || slices.Contains(ld.inherited, req.GetVersion())
+	if req.GetEpoch() >= ld.epoch || isKnown || !ld.hasSilentPeers() {
+		return nil
+	}
+	ld.poll.Wait(ctx, fetchWait, ld.done)
+	select {
+	case <-ld.done:
+		return errChanging
+	default:
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,74 @@
+package coordinator
+
+import (
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+)
+
+// saver knows whether a session has changed since its last snapshot, and writes the next one.
+type saver struct {
+	file *snapshot.File
+	// committing is held by a sweep, so that its commits cannot follow the removal of an expired lite topic.
+	committing syncx.Lock
+	previous   *snapshot.Snapshot // the session's latest snapshot; only the session's own goroutine uses it
+
+	dirty   atomic.Bool   // something has changed since the latest snapshot was begun
+	version atomic.Int64  // the stamp of that snapshot
+	urgent  chan struct{} // asks for a snapshot before the next tick
+	closed  atomic.Bool   // the session's last snapshot was begun, so a change may be lost
+	ended   *signal       // that snapshot is complete
+
+	awaited chan struct{}   // asks for a snapshot without a sweep, as calls wait for it
+	written *watermark.Mark // the stamp of the latest snapshot whose writing has ended
+}
+
+func newSaver(file *snapshot.File) *saver {
+	return &saver{
+		file: file, committing: syncx.NewLock(), previous: new(snapshot.Snapshot),
+		urgent: make(chan struct{}, 1), ended: newSignal(), awaited: make(chan struct{}, 1), written: watermark.New(0),
+	}
+}
+
+// noteChange makes the next sweep take a snapshot.
+func (s *saver) noteChange() { s.dirty.Store(true) }
+
+// sweepSoon asks for a snapshot without waiting for the next tick.
+func (s *saver) sweepSoon() {
+	s.dirty.Store(true)
+	select {
+	case s.urgent <- struct{}{}:
+	default:
+	}
+}
+
+// saveSoon is sweepSoon for frequent changes. It spares the session all other work of a sweep.
+func (s *saver) saveSoon() {
+	s.dirty.Store(true)
+	select {
+	case s.awaited <- struct{}{}:
+	default:
+	}
+}
+
+// kept returns nil when the changes that a call has made are in the last snapshot, if the session should end now.
+// Otherwise the caller makes them again at the next coordinator.
+func (s *saver) kept() error {
+	if s.closed.Load() {
+		return errChanging
+	}
+	return nil
+}
+
+// save completes a snapshot with the record that a sweep has collected, and writes it to the file.
+func (s *saver) save(next *snapshot.Snapshot, record snapshot.Record) error {
+	next.Write(s.previous, record)
+	s.previous = next
+	if err := s.file.Keep(next); err != nil {
+		return err
+	}
+	s.written.Advance(next.Stamp())
+	return nil
+}

@@ -1,0 +1,127 @@
+package coordinator
+
+import (
+	"context"
+
+	"google.golang.org/grpc/metadata"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+// server is the *leader or the *standIn that runs a session. Its methods are all that the two do differently in the
+// calls that both serve. What a stand-in never does is a method of leader alone.
+type server interface {
+	// keepsOrder reports whether the node is the only one that serves, so that it may give ordered messages and locks.
+	keepsOrder() bool
+	// knowsRetention reports whether a message that the node's storage has removed is gone for the broker group.
+	knowsRetention() bool
+	// lacksLog reports whether the node lacks a part of its epoch's log before this offset.
+	lacksLog(end int64) bool
+
+	// holdBack takes out of an answer of the watch what has to wait for an expiry of lite topics.
+	holdBack(ends storage.Ends)
+
+	// commit commits offsets. With wait, they are saved when it returns.
+	commit(ctx context.Context, cs []table.Commit, wait bool) error
+	// beginSnapshot gives the next snapshot its version and its time, and says whether it is the last state.
+	beginSnapshot(next, previous *snapshot.Snapshot)
+
+	// adaptBeginning returns where a group without offsets starts, or why it cannot start at this node.
+	adaptBeginning(ctx context.Context, group, topic string, asked beginning) (beginning, error)
+	// startNeedsMaster reports whether a new group's start may depend on settings that the node lacks. By the node's own
+	// table the group would begin at starts, in queues that begin at firsts.
+	startNeedsMaster(group string, firsts, starts map[int32]int64) bool
+	// latestSafeStart returns the highest offset at which a group without offsets can start in a queue, and not skip
+	// what it would get by a start that another node has given it.
+	latestSafeStart(ctx context.Context, q groupQueue) (int64, error)
+	// saveStart saves the first offsets of a group.
+	saveStart(ctx context.Context, cs []table.Commit) error
+	// prepareCopy says how a member stores a retry or a dead letter in a topic, or why it cannot.
+	prepareCopy(ctx context.Context, topic string, mayConfirm bool) (*configsyncv1.PrepareCopyResponse, error)
+
+	// preparePuller makes the changes that come before a puller reads or commits in a queue. A query has no claim.
+	preparePuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error
+	// lastReset returns the marks of a group's last reset, which has this number, or nil if they are missing.
+	lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetMark
+	// hasSilentPeers reports whether a leader has yet to see the snapshot of a peer.
+	hasSilentPeers() bool
+	// describeQueue says how much a stand-in has of a queue. A leader returns nil.
+	describeQueue(ctx context.Context, q groupQueue) (*position.StandIn, error)
+}
+
+// ErrOtherSession refuses the commits of pullers whose positions another coordinator has checked.
+var ErrOtherSession = errdefs.New(errdefs.Aborted, "COORDINATOR_CHANGED",
+	"another coordinator has checked the positions").WithRemedy("have them checked again by QueryPosition")
+
+// leading returns the leader, or why there is none. The calls that a stand-in does not serve begin with it.
+func (c *Coordinator) leading() (*leader, error) {
+	_, over, err := c.o.Role.LeadingEpoch()
+	switch ld, leads := c.currentServer().(*leader); {
+	case c.o.Storage == nil:
+		return nil, errNoStorage
+	case err != nil:
+		return nil, err
+	case !leads || ld.over != over || ld.saver.closed.Load():
+		return nil, errChanging
+	default:
+		return ld, nil
+	}
+}
+
+// serving returns the session of the leader, or a stand-in's session if the caller has chosen this node as one. The
+// calls that both serve begin with it. The first such call at a slave without a master makes the slave stand in.
+func (c *Coordinator) serving(ctx context.Context) (*session, error) {
+	ld, err := c.leading()
+	if err == nil {
+		return ld.session, nil
+	}
+	if len(metadata.ValueFromIncomingContext(ctx, grpcx.StandInHeader)) == 0 {
+		return nil, err
+	}
+	if st, standsIn := c.currentServer().(*standIn); standsIn && !st.saver.closed.Load() {
+		return st.session, nil
+	}
+	if c.StandIn() == nil || isIdle(ctx) {
+		return nil, err
+	}
+	select {
+	case c.called <- struct{}{}:
+	default:
+	}
+	return nil, errChanging
+}
+
+// isIdle reports whether no consumer waits for a call.
+func isIdle(ctx context.Context) bool {
+	return len(metadata.ValueFromIncomingContext(ctx, node.IdleHeader)) > 0
+}
+
+// currentServer returns nil while the node neither leads nor stands in.
+func (c *Coordinator) currentServer() server {
+	if s := c.session.Load(); s != nil {
+		return s.server
+	}
+	return nil
+}
+
+// Session returns nil if the coordinator with this number serves, and whether it stands in.
+func (c *Coordinator) Session(id uint64) (standsIn bool, _ error) {
+	s := c.session.Load()
+	if s == nil || s.identity.GetSession() != id {
+		return false, ErrOtherSession
+	}
+	select {
+	case <-s.over:
+		return false, ErrOtherSession
+	default:
+		_, standsIn = s.server.(*standIn)
+		return standsIn, nil
+	}
+}

@@ -1,0 +1,280 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/classic"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+)
+
+const saveInterval = time.Second
+
+// session is the state of all groups while the node leads in one epoch, or stands in for its master. It has what a
+// leader and a stand-in do alike.
+type session struct {
+	o      *Options
+	events *[eventKinds]atomic.Int64
+	server server // the leader or the stand-in that runs this session
+
+	// These fields do not change once the session serves.
+	epoch    int64
+	over     <-chan struct{} // closed when the node no longer leads
+	done     <-chan struct{} // closed after that, and at a stop
+	began    time.Time
+	identity *configsyncv1.Serving
+	lineage  epochs.History
+
+	// Each of these parts guards its own state.
+	takeover    takeover
+	truncations truncations
+	receipts    receipts
+	saver       *saver
+	watcher     watcher
+	load        load
+	notes       groupmeta.All
+	pullers     *classic.Registry
+	committers  committers
+	resent      *resend.Log
+	lite        liteIndex
+
+	mu      sync.RWMutex // guards the following
+	groups  map[string]*group
+	ends    storage.Ends
+	readers map[string][]*subscription // by stored topic; the slices are not changed in place
+}
+
+// signal is something that happens once.
+type signal struct {
+	done chan struct{}
+	fire func()
+}
+
+func newSignal() *signal {
+	done := make(chan struct{})
+	return &signal{done, sync.OnceFunc(func() { close(done) })}
+}
+
+func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct{}) *session {
+	s := &session{
+		o: &c.o, events: &c.events, server: by, epoch: epoch, over: over, done: done, began: time.Now(),
+		receipts: receipts{issuers: map[int64]snapshot.Issuer{}},
+		saver:    newSaver(c.file),
+		watcher:  watcher{wanted: newSignal(), tried: newSignal()},
+		resent:   resend.NewLog(c.o.Storage),
+
+		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
+	}
+	s.receipts.deliveries.Store(rand.Uint64()>>2 + 1)
+	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
+	s.pullers = classic.New(s.hasMembers, c.o.Log)
+	return s
+}
+
+// now is the time of package inflight, by the monotonic clock.
+func (s *session) now() int64 { return time.Since(s.began).Milliseconds() + 1 }
+
+// run serves until ctx ends, and leaves a last snapshot for the next coordinator. The caller sweeps once before it shows
+// the session to consumers: after a crash, the snapshot that the session began with must not pass for the last state.
+func (s *session) run(ctx context.Context) error {
+	tick := time.NewTicker(saveInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-s.saver.urgent:
+		case <-s.saver.awaited:
+			if err := s.saveForCalls(ctx); err != nil {
+				return err
+			}
+			continue
+		case <-ctx.Done():
+			return s.close(context.WithoutCancel(ctx))
+		}
+		if err := s.sweep(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *session) close(ctx context.Context) error {
+	s.saver.closed.Store(true)
+	s.saver.noteChange()
+	defer s.saver.ended.fire()
+	return s.sweep(ctx)
+}
+
+// sweep forgets what has expired, saves what has changed, and commits the floors.
+func (s *session) sweep(ctx context.Context) error {
+	if err := s.saver.committing.Acquire(context.WithoutCancel(ctx)); err != nil {
+		return err
+	}
+	defer s.saver.committing.Release()
+	s.sweepReaches()
+	out, err := s.takeSnapshot((*group).sweep)
+	s.load.open.Store(out.open)
+	s.notes.Losses.Report(s.o.Log)
+	s.committers.sweep(s.now(), out.mixed)
+	if err == nil && len(out.floors) > 0 {
+		if err := s.server.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
+			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
+		}
+	}
+	s.pullers.Sweep(s.now()) // after the floors, at which pullers take a group over
+	return err
+}
+
+// takeSnapshot visits each group while it is locked, and writes a snapshot if anything has changed.
+func (s *session) takeSnapshot(visit func(g *group, now int64, out *swept)) (*swept, error) {
+	out := &swept{}
+	next := &snapshot.Snapshot{
+		Lineage: s.lineage.Tail(), Unlisted: s.receipts.unlisted, Delivery: s.receipts.deliveries.Load(),
+		History: s.truncations.history, Chain: s.truncations.chain,
+	}
+	s.server.beginSnapshot(next, s.saver.file.Latest())
+	if next.Last {
+		next.Locks = s.pullers.SaveLocks(s.now())
+	}
+	if s.saver.dirty.Swap(false) {
+		s.saver.version.Store(next.Stamp())
+		out.saving, out.isBase = true, s.lite.hasWaveEnded() || s.saver.previous.NeedsBase()
+	}
+	for _, g := range s.allGroups() {
+		g.mu.Lock()
+		visit(g, s.now(), out)
+		g.mu.Unlock()
+	}
+	if !out.saving {
+		return out, s.saver.file.Retry()
+	}
+	next.Clock = s.now()
+	return out, s.saver.save(next, snapshot.Record{
+		IsBase: out.isBase, Subscriptions: out.record, Lite: out.lite, Notes: &s.notes,
+	})
+}
+
+// saveForCalls takes a snapshot for which calls wait. Then it rests for as long as that has taken, so that a steady
+// stream of changes shares snapshots, and leaves the groups' locks and the disk to others.
+func (s *session) saveForCalls(ctx context.Context) error {
+	// Each snapshot raises the version by a millisecond at least, and the version must not run ahead of the clock.
+	const shortestRest, longestRest = time.Millisecond, 100 * time.Millisecond
+	began := time.Now()
+	_, err := s.takeSnapshot(func(g *group, now int64, out *swept) {
+		if out.saving {
+			g.save(now, out)
+		}
+	})
+	backoff.Sleep(ctx, min(max(time.Since(began), shortestRest), longestRest))
+	return err
+}
+
+func (s *session) allGroups() []*group {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.AppendSeq(make([]*group, 0, len(s.groups)), maps.Values(s.groups))
+}
+
+// swept is what a sweep collects.
+type swept struct {
+	saving bool   // a snapshot is taken
+	isBase bool   // its record is a new base
+	record []byte // its subscriptions
+	lite   []byte // its rows about the lite topics of members
+	floors []table.Commit
+	mixed  []string
+	open   int64
+}
+
+// watcher is the state of the stream by which a session follows the ends of the storage's queues.
+type watcher struct {
+	wanted  *signal // a caller needs the ends
+	tried   *signal // the ends have come, or failure says why they have not
+	failure atomic.Pointer[errdefs.Error]
+}
+
+// watch follows the ends of the storage's queues, from the first call that needs them.
+func (s *session) watch(ctx context.Context) {
+	select {
+	case <-s.watcher.wanted.done:
+	case <-ctx.Done():
+		return
+	}
+	for pause := retries(); ; {
+		err := s.o.Storage.Watch(ctx, s.epoch, func(ends storage.Ends, more bool) {
+			s.server.holdBack(ends)
+			s.arrived(ends)
+			if !more {
+				pause.Reset()
+				s.watcher.failure.Store(nil)
+				s.watcher.tried.fire()
+			}
+		})
+		s.watcher.failure.Store(unreachable(err))
+		s.watcher.tried.fire()
+		if !pause.Wait(ctx) {
+			return
+		}
+	}
+}
+
+// unreachable keeps a failure of the storage from looking like one of this node.
+func unreachable(err error) *errdefs.Error {
+	if errors.Is(err, storage.ErrArchiveUnavailable) { // the storage is there
+		return errdefs.As(err)
+	}
+	e := storage.ErrUnreachable.WithMsg("%s: %v", storage.ErrUnreachable.Msg, err)
+	if errdefs.ClassOf(err) == errdefs.Unimplemented {
+		return e.WithRemedy("upgrade the storage")
+	}
+	return e
+}
+
+// awaitEnds returns nil when the ends of the queues are being followed.
+func (s *session) awaitEnds(ctx context.Context) error {
+	s.watcher.wanted.fire()
+	select {
+	case <-s.watcher.tried.done:
+	case <-s.done:
+		return errChanging
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if e := s.watcher.failure.Load(); e != nil {
+		return e
+	}
+	return nil
+}
+
+func (s *session) arrived(ends storage.Ends) {
+	s.arrivedLite(ends)
+	for topic, queues := range ends {
+		s.mu.Lock()
+		if s.ends[topic] == nil {
+			s.ends[topic] = map[int32]storage.Bounds{}
+		}
+		maps.Copy(s.ends[topic], queues)
+		readers := s.readers[topic]
+		s.mu.Unlock()
+		for _, sub := range readers {
+			sub.g.mu.Lock()
+			sub.setBounds(topic, queues)
+			sub.serve(s.now())
+			sub.g.mu.Unlock()
+		}
+	}
+}

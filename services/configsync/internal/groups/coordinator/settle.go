@@ -1,0 +1,402 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+var (
+	errForeign    = receipt.ErrInvalid.WithMsg("the receipt handle was not made by this broker")
+	errLostEpoch  = receipt.ErrInvalid.WithMsg("the receipt handle is of an epoch that this broker's log does not have")
+	errTruncated  = receipt.ErrInvalid.WithMsg("the message of the receipt handle was truncated in a change of master")
+	errReset      = receipt.ErrInvalid.WithMsg("the group's offset was reset after this delivery")
+	errSuperseded = receipt.ErrInvalid.WithMsg("the message was handed out again after this delivery")
+	errNoSlaves   = errdefs.New(errdefs.Unavailable, "COPY_NOT_CONFIRMED",
+		"too few slaves are in sync to confirm a copy").
+		WithRemedy("start the slaves; until then failed messages stay in their queue")
+)
+
+// cancelled reports whether a handle was refused because a reset, or the loss of a part of the log, has ended its
+// delivery. These errors share their reason with the others, so errors.Is cannot tell them apart.
+func cancelled(err error) bool {
+	e := errdefs.As(err)
+	return e == errReset || e == errTruncated || e == errLostEpoch
+}
+
+// cursor finds the queues of receipts in one subscription. It is valid only within withCursor.
+type cursor struct {
+	s   *session
+	sub *subscription // nil: the session does not have the subscription
+}
+
+// withCursor calls f while the group of a receipt is locked, and then serves the calls that wait.
+func (s *session) withCursor(r receipt.Receipt, create bool, f func(cursor)) {
+	found := s.withSubscription(r.Group, r.Topic, create, func(sub *subscription) {
+		f(cursor{s, sub})
+		s.saver.noteChange()
+		if sub.isLite() {
+			sub.used = s.now()
+		}
+		sub.serve(s.now())
+		if lg := sub.g.liteOf(r.Topic); lg != nil {
+			lg.serve(s.now())
+		}
+	})
+	if !found {
+		f(cursor{s: s})
+	}
+}
+
+func (c *cursor) covers(r receipt.Receipt) bool {
+	return c.sub != nil && c.sub.g.name == r.Group && c.sub.topic() == r.Topic
+}
+
+// resentTo returns the lite group if a receipt is for one of its resent dead letters, and otherwise nil.
+func (c *cursor) resentTo(r receipt.Receipt) *liteGroup {
+	if c.sub == nil || r.Source != receipt.Retry {
+		return nil
+	}
+	return c.sub.g.liteOf(r.Topic)
+}
+
+// seek returns the queue of a receipt. An unknown queue has nothing in flight, and is added only with create.
+func (c *cursor) seek(r receipt.Receipt, create bool) (*inflight.Queue, error) {
+	if c.sub == nil {
+		return &inflight.Queue{}, nil
+	}
+	if _, known := c.sub.search(r.Source, r.QueueID); !known && !create {
+		return &inflight.Queue{}, nil
+	}
+	q := c.sub.queue(r.Source, r.QueueID)
+	c.sub.refresh()
+	if q.ResetEpoch() != r.ResetEpoch {
+		return &q.Queue, errReset
+	}
+	return &q.Queue, nil
+}
+
+// withQueue calls f with the queue of a handle, unless a reset or a truncation has ended the delivery.
+func (s *session) withQueue(handle string, f func(cursor, *inflight.Queue)) {
+	if r, err := s.receipts.locate(handle); err == nil {
+		s.withCursor(r, false, func(at cursor) {
+			if q, err := at.seek(r, false); err == nil {
+				f(at, q)
+			}
+		})
+	}
+}
+
+// Settle implements CoordinatorService.
+func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
+	s, err := c.serving(ctx)
+	if err = cmp.Or(err, checkSettle(req)); err == nil && req.GetReplay() == 0 {
+		err = s.admit(req.GetCaller())
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp, err := denySettlements(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if s.recovering() && slices.ContainsFunc(req.GetSettlements(), isAboutLiteTopic) {
+		err = c.BetweenExpiries(ctx, func() error {
+			s.settleAll(req, resp, s.outlivedReports(ctx, req.GetSettlements()))
+			return nil
+		})
+	} else {
+		s.settleAll(req, resp, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if req.GetReplay() > configsyncv1.Replay_REPLAY_MORE {
+		s.endReplay(req.GetCaller(), req.GetReplay() == configsyncv1.Replay_REPLAY_COMPLETE)
+	}
+	resp.Version = s.saver.version.Load()
+	return resp, s.saver.kept()
+}
+
+// settleAll applies the reports that resp does not refuse yet. The outlived ones restore no lost delivery.
+func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, outlived map[int]bool) {
+	all := reports{s: s, req: req, resp: resp, outlived: outlived, index: -1}
+	for more := all.next(); more; {
+		if all.invalid != nil {
+			s.stray(all.receipt)
+			all.refuse(all.invalid)
+			more = all.next()
+			continue
+		}
+		// Neighbouring reports about one subscription are applied together, before any waiting call is served.
+		s.withCursor(all.receipt, all.recovering && provesDelivery(all.settlement), func(at cursor) {
+			all.settle(at)
+			for more = all.next(); more && all.invalid == nil && at.covers(all.receipt); more = all.next() {
+				all.settle(at)
+			}
+		})
+	}
+}
+
+// reports walks through the reports of a call of Settle.
+type reports struct {
+	s        *session
+	req      *configsyncv1.SettleRequest
+	resp     *configsyncv1.SettleResponse
+	outlived map[int]bool
+
+	// The following fields describe the current report.
+	index      int32
+	settlement *configsyncv1.Settlement
+	receipt    receipt.Receipt
+	invalid    error // why its handle does not count
+	recovering bool  // it may be about a delivery that a crash has lost
+}
+
+// next moves to the next report that is not refused yet, if there is one.
+func (rs *reports) next() bool {
+	for rs.index++; int(rs.index) < len(rs.req.GetSettlements()); rs.index++ {
+		if _, denied := rs.resp.GetRefused()[rs.index]; !denied {
+			rs.settlement = rs.req.GetSettlements()[rs.index]
+			rs.receipt, rs.invalid = rs.s.receipts.locate(rs.settlement.GetHandle())
+			rs.recovering = rs.s.recovering() && !rs.outlived[int(rs.index)]
+			return true
+		}
+	}
+	return false
+}
+
+func (rs *reports) settle(at cursor) {
+	switch ordered, err := at.settle(rs.receipt, rs.settlement, rs.req.GetReplay() != 0, rs.recovering); {
+	case err != nil:
+		rs.refuse(err)
+	case ordered:
+		at.sub.noteCaller(rs.s.now(), rs.req.GetCaller())
+		rs.resp.Ordered = append(rs.resp.Ordered, rs.index)
+	}
+}
+
+func (rs *reports) refuse(err error) {
+	rs.s.events[eventRefused].Add(1)
+	rs.resp.Refused[rs.index] = errdefs.As(err).Msg
+	if cancelled(err) {
+		rs.resp.Cancelled = append(rs.resp.Cancelled, rs.index)
+	}
+}
+
+// provesDelivery reports whether a report says enough to restore a queue that the snapshot lacks.
+func provesDelivery(x *configsyncv1.Settlement) bool {
+	return x.GetTerms() != nil || acknowledgesLite(x)
+}
+
+// settle applies a report, and says whether its queue is ordered. With recovering, it may be about a lost delivery.
+func (c *cursor) settle(
+	r receipt.Receipt, x *configsyncv1.Settlement, replay, recovering bool,
+) (ordered bool, err error) {
+	q, err := c.seek(r, recovering && provesDelivery(x))
+	if errors.Is(err, errReset) {
+		c.voided(q, r, x, recovering)
+	}
+	if err != nil {
+		return false, err
+	}
+	if c.s.lacksCopy(x) {
+		x = &configsyncv1.Settlement{Outcome: configsyncv1.Outcome_OUTCOME_POSTPONED}
+	}
+	if c.sub != nil {
+		c.sub.copyEnd = max(c.sub.copyEnd, x.GetCopyEnd())
+	}
+	resentTo := c.resentTo(r)
+	if resentTo != nil {
+		resentTo.offerAfter(r.QueueOffset)
+	} else if recovering && c.sub != nil {
+		c.sub.recover(q, r, x, replay)
+	}
+	result, counted := apply(q, c.s.now(), r, x, resentTo != nil || table.IsLiteTopic(r.Topic))
+	if result == inflight.Superseded {
+		return false, errSuperseded
+	}
+	if result == inflight.Applied {
+		c.s.events[counted].Add(1)
+		if !c.sub.matched && counted != eventReturned {
+			c.sub.noteMatch()
+		}
+	}
+	return q.Ordered(), nil
+}
+
+// voided takes a report about a delivery from before a reset.
+func (c *cursor) voided(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, recovering bool) {
+	if x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
+		q.Voided(c.s.now(), r.QueueOffset, r.Delivery)
+	}
+	if recovering {
+		q.VoidedLost(c.s.now(), r.Delivery)
+		q.Hold(c.sub.callers.hold) // The end of a known batch says nothing about a later one that the crash has lost.
+	}
+}
+
+// lacksCopy reports whether a report finishes a message whose copy is not in this node's log. Marks do not cover that:
+// a caller repeats its reports at a slave that has never got the marks.
+func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
+	end := x.GetCopyEnd()
+	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].Shared || s.server.lacksLog(end))
+}
+
+// stray takes a report about a message that a truncation or a restore has removed. A restored node cannot check its
+// seal, but the caller has the right to hold the group's queue anyway.
+func (s *session) stray(r receipt.Receipt) {
+	if r.Group == "" || s.now() >= recovery { // A malformed handle has no group.
+		return
+	}
+	t := s.o.Tables.Snapshot(entry.Topics).Topic(rocketmq.ParentOrSelf(r.Topic))
+	if t == nil || r.QueueID >= t.ReadQueues || !isSoundLite(&r) {
+		return
+	}
+	if _, started := s.offsetIn(groupQueue{r.Group, r.Topic, r.QueueID}); !started {
+		return
+	}
+	s.withCursor(r, true, func(at cursor) {
+		if at.sub != nil {
+			at.sub.queue(r.Source, r.QueueID).Stray(s.now())
+		}
+	})
+}
+
+func apply(
+	q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Settlement, maySuspend bool,
+) (inflight.Result, event) {
+	switch outcome, transit := x.GetOutcome(), x.GetTransit(); {
+	case outcome == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
+		return q.Acknowledge(now, r.QueueOffset, r.Delivery), eventAcknowledged
+	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED && x.GetSuspend() && maySuspend:
+		return q.Suspend(now, r.QueueOffset, r.Delivery, now+limits.Millis(x.GetInvisible())), eventPostponed
+	case outcome == configsyncv1.Outcome_OUTCOME_POSTPONED:
+		return q.Postpone(now, r.QueueOffset, r.Delivery, now+limits.Millis(x.GetInvisible())), eventPostponed
+	case outcome == configsyncv1.Outcome_OUTCOME_RETURNED:
+		if x.GetArchivePending() {
+			q.Pause(now)
+		}
+		return q.Return(r.QueueOffset, r.Delivery, transit == configsyncv1.Transit_TRANSIT_LEFT_OUT), eventReturned
+	case transit == configsyncv1.Transit_TRANSIT_UNDER_WAY:
+		q.Prolong(now, r.QueueOffset, r.Delivery)
+	case transit == configsyncv1.Transit_TRANSIT_ARRIVED:
+		q.Arrived(r.QueueOffset, r.Delivery)
+	default:
+		return q.Sent(now, r.QueueOffset, r.Delivery, transit != configsyncv1.Transit_TRANSIT_WRITTEN), eventSent
+	}
+	return inflight.Unchanged, eventSent
+}
+
+// Skip implements CoordinatorService.
+func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (*configsyncv1.SkipResponse, error) {
+	s, err := c.serving(ctx)
+	if err = cmp.Or(checkHandle(authz.From(ctx), req.GetHandle()), err); err != nil {
+		return nil, err
+	}
+	r, err := receipt.Parse(req.GetHandle())
+	from := r.QueueOffset
+	err = cmp.Or(err, limits.Within("matches", len(req.GetMatches()), 0, maxBatch),
+		limits.Within("end", req.GetEnd(), from, math.MaxInt64))
+	for _, offset := range req.GetMatches() {
+		if err == nil {
+			err, from = limits.Within("matches", offset, from, req.GetEnd()-1), offset+1
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp := &configsyncv1.SkipResponse{}
+	s.withQueue(req.GetHandle(), func(at cursor, q *inflight.Queue) { at.skip(q, r, req, resp) })
+	return resp, s.saver.kept()
+}
+
+func (c *cursor) skip(
+	q *inflight.Queue, r receipt.Receipt, req *configsyncv1.SkipRequest, resp *configsyncv1.SkipResponse,
+) {
+	switch s := c.s; {
+	case r.Epoch != s.epoch, // it may have read other messages
+		!s.server.knowsRetention() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
+		for offset := r.QueueOffset; offset < min(req.GetEnd(), r.QueueOffset+maxBatch); offset++ {
+			q.Return(offset, r.Delivery, false)
+		}
+	default:
+		if first := min(req.GetMinQueueOffset(), q.End()); first > q.Floor() { // the watch has yet to show it
+			c.sub.setBounds(c.sub.stored[r.Source], map[int32]storage.Bounds{r.QueueID: {Min: first, Max: q.End()}})
+		}
+		finished := q.Next() - int64(q.Open())
+		begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.End())
+		inGap := q.Unfinished(begin, end)
+		resp.Held = q.Skip(s.now(), r.Delivery, r.QueueOffset, req.GetEnd(), req.GetMatches())
+		finished += c.countGap(r, inGap-q.Unfinished(begin, end), end)
+		if n := q.Next() - int64(q.Open()) - finished; n > 0 {
+			c.sub.noteFiltered(n, r.Source)
+		}
+	}
+}
+
+// countGap counts as removed the n offsets that a Skip has finished in a gap of the archive, and returns n. The count
+// stays open from the queue's floor on, as earlier messages may be unfinished, and may be removed later.
+func (c *cursor) countGap(r receipt.Receipt, n, end int64) int64 {
+	if c.sub == nil || n == 0 {
+		return 0
+	}
+	i, known := c.sub.search(r.Source, r.QueueID)
+	if !known {
+		return 0
+	}
+	q := c.sub.queues[i]
+	c.s.countRemoved(groupQueue{r.Group, c.sub.stored[r.Source], q.id}, q.ResetEpoch(), min(end, q.Floor()),
+		func(counted, _ int64) int64 { return min(n, max(end-counted, 0)) })
+	return n
+}
+
+// PrepareCopy implements CoordinatorService.
+func (c *Coordinator) PrepareCopy(
+	ctx context.Context, req *configsyncv1.PrepareCopyRequest,
+) (*configsyncv1.PrepareCopyResponse, error) {
+	s, err := c.serving(ctx)
+	if err = cmp.Or(checkHandle(authz.From(ctx), req.GetHandle()), err); err != nil {
+		return nil, err
+	}
+	r, err := s.receipts.verify(req.GetHandle())
+	if err != nil {
+		return nil, err
+	}
+	held := false
+	s.withQueue(req.GetHandle(), func(_ cursor, q *inflight.Queue) {
+		held = q.MayFinish(r.QueueOffset, r.Delivery) == inflight.Applied
+		if held && q.IsRemoved(r.QueueOffset) { // It cannot be copied, and is counted as removed.
+			q.Acknowledge(s.now(), r.QueueOffset, r.Delivery)
+			held = false
+		}
+	})
+	topic, fits := deadLetterTopic(r.Group)
+	if req.GetRetry() {
+		topic = receipt.Retry.Topic(r.Group, r.Topic)
+		fits = len(topic) <= rocketmq.MaxRetryTopic
+	}
+	switch {
+	case !held: // no error, as RocketMQ's clients repeat the call until it succeeds
+		return &configsyncv1.PrepareCopyResponse{Finished: true}, nil
+	case !fits:
+		return nil, errdefs.Invalid("handle", "the name of the topic %s would be too long for a record", topic).
+			WithRemedy("use a group with a shorter name")
+	case req.GetRetry():
+		return s.prepareRetry(ctx, r, req.GetMayConfirm())
+	}
+	return s.server.prepareCopy(ctx, topic, req.GetMayConfirm())
+}

@@ -1,0 +1,255 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+const (
+	earliest = configsyncv1.StartPosition_START_POSITION_EARLIEST
+	latest   = configsyncv1.StartPosition_START_POSITION_LATEST
+	// localFirst is the first message in the storage's log. Only earliest reaches into the archive.
+	localFirst = configsyncv1.StartPosition(-1)
+	// recentBytes of the log stand for what RocketMQ takes to be in memory.
+	recentBytes = 4 << 30
+)
+
+var errNoTopic = errdefs.New(errdefs.NotFound, "TOPIC_NOT_FOUND", "there is no such topic")
+
+// startOf joins the two fields by which a request says where a group starts.
+func startOf(start configsyncv1.StartPosition, local bool) configsyncv1.StartPosition {
+	if local && start == earliest {
+		return localFirst
+	}
+	return start
+}
+
+// useSubscription calls f with a group's state in a topic, refreshed and while the group is locked. Before it adds a
+// subscription, it saves where the group starts.
+func (s *session) useSubscription(
+	ctx context.Context, name, topic string, start configsyncv1.StartPosition, f func(*subscription) error,
+) error {
+	var hasStart, found bool
+	use := func(g *group) (err error) {
+		sub := g.topics[topic]
+		if sub == nil && hasStart {
+			sub, err = g.subscribe(snapshot.Subscription{Topic: topic})
+		}
+		if found = sub != nil && (hasStart || !sub.onlyRetries); !found {
+			return err
+		}
+		if sub.onlyRetries {
+			sub.includeTopic()
+		}
+		sub.used = g.used
+		sub.refresh()
+		return f(sub)
+	}
+	if err := s.useGroup(name, use); err != nil || found {
+		return err
+	}
+	err := s.whileStarting(ctx, name, func(g *group) error { return g.fixStart(ctx, topic, beginning{position: start}) })
+	if err != nil {
+		return err
+	}
+	hasStart = true
+	return s.useGroup(name, use)
+}
+
+// AlignStart implements CoordinatorService.
+func (c *Coordinator) AlignStart(
+	ctx context.Context, req *configsyncv1.AlignStartRequest,
+) (*configsyncv1.AlignStartResponse, error) {
+	topic, resp := req.GetTopic(), &configsyncv1.AlignStartResponse{}
+	s, err := c.serving(ctx)
+	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(topic)); err != nil {
+		return nil, err
+	}
+	return resp, s.whileStarting(ctx, req.GetGroup(), func(g *group) (err error) {
+		if req.StartTimestamp != nil {
+			err = g.fixStart(ctx, topic, beginning{since: req.StartTimestamp, keepsHistory: req.GetStartTimestamp() == 0})
+		}
+		for _, q := range s.o.Tables.Offsets(topic, g.name) {
+			if q.Offset != entry.NoOffset {
+				resp.StartTimestamp = new(s.notes.StartTimes.Get(g.name, topic))
+				break
+			}
+		}
+		return err
+	})
+}
+
+// beginning is where a new group starts.
+type beginning struct {
+	position configsyncv1.StartPosition
+	// since is a time from which it gets all messages, as when it has started in another broker group; may be nil.
+	since *int64
+	// local says that since is a precaution and no wish of the group, so it does not reach into the archive.
+	local bool
+	// chosen has the offsets at which a puller has begun already, by queue.
+	chosen map[int32]int64
+	// keepsHistory leaves the group new to the queues that markHistory has noted, as their pullers choose a place.
+	keepsHistory bool
+}
+
+// fixStart saves where the group begins in the queues of a topic, in one write, unless it has an offset there.
+func (g *group) fixStart(ctx context.Context, topic string, from beginning) error {
+	s, epochs := g.s, map[int32]uint32{}
+	for _, q := range s.o.Tables.Offsets(topic, g.name) {
+		epochs[q.Queue] = q.Resets
+		if q.Offset != entry.NoOffset {
+			return s.server.commit(ctx, nil, true) // subscriptions see only saved offsets
+		}
+	}
+	since, start := time.Now().UnixMilli(), s.startPosition(g.name, from.position)
+	awaited := slices.Contains(g.awaited, topic) // the group was there before every message
+	if awaited {
+		start, since = earliest, 0
+	}
+	from, err := s.server.adaptBeginning(ctx, g.name, topic, from)
+	if err != nil {
+		return err
+	}
+	starts, err := s.certainStarts(ctx, topic, start)
+	if err == nil && from.since != nil {
+		since = min(since, max(*from.since, 0))
+		err = s.goBack(ctx, topic, starts, since, from.local || since == 0) // 0 stands for a time that is not known
+	}
+	if errors.Is(err, errNoTopic) && !awaited {
+		g.awaited = append(g.awaited[max(0, len(g.awaited)-limits.MaxKept+1):], topic)
+	}
+	if err != nil {
+		return err
+	}
+	for id, offset := range from.chosen {
+		starts[id] = min(starts[id], offset)
+	}
+	var all []table.Commit
+	for id, offset := range starts {
+		if !from.keepsHistory || !s.hasHistory(groupQueue{g.name, topic, id}, offset) {
+			all = append(all,
+				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Resets: epochs[id]})
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	s.notes.StartTimes.Set(g.name, topic, since)
+	if since == 0 {
+		s.noteUntimedStart(g.name, topic)
+	}
+	s.saver.sweepSoon() // so that the slaves get the time
+	return s.server.saveStart(ctx, all)
+}
+
+func (s *session) startPosition(group string, asked configsyncv1.StartPosition) configsyncv1.StartPosition {
+	if config := s.o.Tables.Snapshot(entry.Groups).Group(group); config != nil && asked == 0 {
+		switch config.Attributes["consume.from"] {
+		case "earliest":
+			return earliest
+		case "latest":
+			return latest
+		}
+	}
+	return asked
+}
+
+// starts returns the first offsets of a new group, by queue; queue 0 is always among them.
+func (s *session) starts(ctx context.Context, topic string, start configsyncv1.StartPosition) (map[int32]int64, error) {
+	ends, err := s.o.Storage.List(ctx, topic, 0)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	if len(ends[topic]) == 0 && s.o.Tables.Snapshot(entry.Topics).Topic(topic) == nil {
+		return nil, errNoTopic.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`", topic)
+	}
+	var old storage.Ends
+	log, err := s.o.Storage.Log(ctx)
+	if err == nil && log.Readable > recentBytes {
+		old, err = s.o.Storage.List(ctx, topic, log.Readable-recentBytes)
+	}
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	starts := map[int32]int64{0: 0}
+	for _, deleted := range s.o.Deletions.Starts(topic) {
+		starts[deleted.Queue] = deleted.Offset
+	}
+	for id, b := range ends[topic] {
+		first := starts[id] // of the topic as it was last created
+		young := b.Local() <= first && old.Max(topic, id) <= first
+		switch {
+		case start == earliest:
+			starts[id] = max(first, b.Min)
+		case start == localFirst, start != latest && young:
+			starts[id] = max(first, b.Local())
+		default:
+			starts[id] = max(first, b.Max)
+		}
+	}
+	maps.DeleteFunc(starts, func(id int32, _ int64) bool { return id < 0 || id >= entry.MaxQueues })
+	return starts, nil
+}
+
+// certainStarts is starts for offsets that are saved. One that is too low would count expired messages as lost.
+func (s *session) certainStarts(
+	ctx context.Context, topic string, start configsyncv1.StartPosition,
+) (map[int32]int64, error) {
+	starts, err := s.starts(ctx, topic, start)
+	if err != nil || start != earliest {
+		return starts, err
+	}
+	unknown, err := s.firstUnknown(ctx, topic, starts)
+	if unknown {
+		return nil, storage.ErrArchiveUnavailable.With("topic", topic)
+	}
+	return starts, err
+}
+
+// firstUnknown reports whether one of these first offsets may lie before the first message of the archive.
+func (s *session) firstUnknown(ctx context.Context, topic string, firsts map[int32]int64) (bool, error) {
+	ends, err := s.o.Storage.List(ctx, topic, 0)
+	if err != nil {
+		return false, unreachable(err)
+	}
+	for id, first := range firsts {
+		if b := ends[topic][id]; b.MinUnknown && first < b.Local() {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// goBack lowers starts to the first messages that were stored since a time, but not to a deleted topic's messages.
+func (s *session) goBack(ctx context.Context, topic string, starts map[int32]int64, since int64, local bool) error {
+	limit, search := earliest, s.o.Storage.Search
+	if local {
+		limit, search = localFirst, s.o.Storage.SearchLocal
+	}
+	firsts, err := s.starts(ctx, topic, limit)
+	if err != nil {
+		return err
+	}
+	for id, start := range starts {
+		if start > firsts[id] {
+			found, err := search(ctx, topic, id, since)
+			if err != nil {
+				return unreachable(err)
+			}
+			starts[id] = max(firsts[id], min(start, found))
+		}
+	}
+	return nil
+}

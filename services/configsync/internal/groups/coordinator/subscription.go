@@ -1,0 +1,286 @@
+package coordinator
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+var (
+	errDisabled     = errdefs.New(errdefs.PermissionDenied, "GROUP_DISABLED", "the group may not consume")
+	errNoPermission = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic may not be read")
+)
+
+// subscription is a group's state in a topic and its retry topics. The group's lock guards it.
+type subscription struct {
+	intake
+
+	stored [receipt.Sources]string // names of the topics
+	queues []*queue                // by source and id
+	turn   int                     // index of the queue that the next lease begins with
+	// aloneFirst alternates, so that messages in doubt and all others do not keep each other out.
+	aloneFirst bool
+	// onlyRetries leaves out the queues of the topic itself, in which the group has not started.
+	onlyRetries bool
+
+	filter     string
+	filtered   bool  // filter is set
+	matched    bool  // it has passed a message
+	quietUntil int64 // no other filter is logged before
+
+	warned int64 // no warning about its queues is logged before
+
+	// copyEnd is where the last retry or dead letter that has finished a message ends in the log, bytes.
+	copyEnd int64
+
+	tables [3]*table.Table // that the settings are from
+	spill  bool
+}
+
+type queue struct {
+	inflight.Queue
+	source    receipt.Source
+	id        int32
+	readable  bool
+	committed int64        // in the saved table
+	first     int64        // at a stand-in: the first offset that its storage has
+	stall     limits.Stall // of its floor
+}
+
+// saved returns the queue as a snapshot lists it.
+func (q *queue) saved() snapshot.Queue {
+	return snapshot.Queue{Queue: &q.Queue, Source: q.source, ID: q.id}
+}
+
+// queuesOf takes over the queues of a decoded subscription.
+func queuesOf(x snapshot.Subscription) (queues []*queue) {
+	for _, q := range x.Queues {
+		queues = append(queues, &queue{Queue: *q.Queue, source: q.Source, id: q.ID})
+	}
+	return queues
+}
+
+func (sub *subscription) topic() string { return sub.stored[receipt.Original] }
+
+// subscribe adds a topic to the group, with the queues that a snapshot has of it.
+func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
+	if err := g.s.quotaOf(x.Topic).take("subscriptions"); err != nil {
+		return nil, err
+	}
+	return g.addSubscription(x), nil
+}
+
+// addSubscription is subscribe for a subscription that its quota counts already.
+func (g *group) addSubscription(x snapshot.Subscription) *subscription {
+	s, topic := g.s, x.Topic
+	sub := &subscription{intake: intake{g: g, used: s.now()}, queues: queuesOf(x), copyEnd: x.CopyEnd}
+	g.topics[topic], sub.stored[receipt.Original] = sub, topic
+	if sub.isLite() {
+		sub.startLite(x.Callers)
+		return sub
+	}
+	sub.awaitCallers(x.Callers)
+	sub.onlyRetries = g.needsOnlyRetries(x)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for source := range receipt.Sources {
+		name := source.Topic(g.name, topic)
+		sub.stored[source], s.readers[name] = name, append(s.readers[name], sub)
+		sub.setBounds(name, s.ends[name])
+	}
+	return sub
+}
+
+// quotaOf keeps lite topics from using up the subscriptions of other groups.
+func (s *session) quotaOf(topic string) *quota {
+	if _, liteTopic, _ := lite.Split(topic); liteTopic != "" {
+		return &s.lite.open
+	}
+	return &s.load.subscribed
+}
+
+func (sub *subscription) drop() {
+	s := sub.g.s
+	delete(sub.g.topics, sub.topic())
+	sub.noteEnd(sub.topic())
+	if sub.isLite() {
+		sub.endLite()
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, name := range sub.stored {
+		rest := slices.DeleteFunc(slices.Clone(s.readers[name]), func(other *subscription) bool { return other == sub })
+		s.readers[name] = rest
+		if len(rest) == 0 {
+			delete(s.readers, name)
+		}
+	}
+}
+
+func (q *queue) compare(source receipt.Source, id int32) int {
+	return cmp.Or(cmp.Compare(q.source, source), cmp.Compare(q.id, id))
+}
+
+func (sub *subscription) search(source receipt.Source, id int32) (int, bool) {
+	return slices.BinarySearchFunc(sub.queues, id, func(q *queue, id int32) int { return q.compare(source, id) })
+}
+
+// queue returns a queue. One that is new to the group starts at its committed offset, or at 0.
+func (sub *subscription) queue(source receipt.Source, id int32) *queue {
+	i, known := sub.search(source, id)
+	if !known {
+		q := &queue{source: source, id: id}
+		q.Hold(sub.callers.hold)
+		sub.queues = slices.Insert(sub.queues, i, q)
+		clear(sub.tables[:])
+	}
+	return sub.queues[i]
+}
+
+// setBounds takes news of a stored topic.
+func (sub *subscription) setBounds(topic string, bounds map[int32]storage.Bounds) {
+	source := receipt.Source(slices.Index(sub.stored[:], topic))
+	if source == receipt.Original && sub.onlyRetries {
+		return
+	}
+	for id, b := range bounds {
+		if id < 0 || id >= entry.MaxQueues {
+			continue // no offset can be committed for it
+		}
+		q := sub.queue(source, id)
+		if !sub.g.s.server.knowsRetention() { // the master may have what this slave has removed: see refresh
+			if q.first != b.Min {
+				clear(sub.tables[:])
+			}
+			q.first, b.Min = b.Min, 0
+		}
+		if b.Min > q.Floor() {
+			sub.countRemoved(q, b.Min)
+		}
+		q.SetBounds(b.Min, b.Max)
+	}
+}
+
+// refresh takes changes of the tables: settings, permissions and resets. It comes before each use of the queues.
+func (sub *subscription) refresh() {
+	s, name := sub.g.s, sub.g.name
+	topics, groups := s.o.Tables.Snapshot(entry.Topics), s.o.Tables.Snapshot(entry.Groups)
+	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
+	if sub.tables == [...]*table.Table{topics, groups, offsets} {
+		return
+	}
+	sub.tables = [...]*table.Table{topics, groups, offsets}
+	sub.setConfig(groups)
+	var readable [receipt.Sources]int32
+	var committed [receipt.Sources]*entry.Offsets
+	for source, topic := range sub.stored {
+		if topic != "" {
+			readable[source], committed[source] = readQueues(topics.Topic(topic)), offsets.Offsets(topic, name)
+		}
+	}
+	for _, q := range sub.queues {
+		q.readable, q.committed = q.id < readable[q.source], entry.NoOffset
+		at, ok := committed[q.source].Get(q.id)
+		if ok {
+			q.committed = at.Offset
+		}
+		if at.Resets != q.ResetEpoch() {
+			s.saver.noteChange()
+		}
+		if q.committed == entry.NoOffset { // the messages of a deleted topic of this name are not for the group
+			at.Offset = s.deletedUpTo(sub.stored[q.source], q.id)
+		}
+		q.Follow(s.now(), at.Resets, at.Offset)
+		q.readable = q.readable && q.Floor() >= q.first
+	}
+	sub.spill = readable[receipt.Retry] > 0 && len(sub.stored[receipt.Retry]) <= rocketmq.MaxRetryTopic
+	sub.setRefusal(sub.topic(), readable[receipt.Original])
+}
+
+// readQueues is the number of queues that the storage lets consumers read.
+func readQueues(t *entry.TopicConfig) int32 {
+	switch {
+	case t == nil:
+		return entry.MaxQueues
+	case t.Perm&entry.PermRead == 0:
+		return 0
+	}
+	return t.ReadQueues
+}
+
+// warn logs why messages stay away from members that are asking for them.
+func (sub *subscription) warn(now int64) {
+	if now < sub.warned || now-sub.used > minute || sub.refusal != nil {
+		return
+	}
+	for _, q := range sub.queues {
+		attrs := func() []any {
+			return []any{
+				slog.String("group", sub.g.name), slog.String("topic", sub.stored[q.source]),
+				slog.Int("queue_id", int(q.id)), slog.Int64("lag", q.Unfinished(0, q.End())),
+			}
+		}
+		switch log := sub.g.s.o.Log; {
+		case q.Floor() < q.first:
+			log.Warn("unread messages are older than the log of this slave, and wait for a master", attrs()...)
+		case !q.readable && q.Floor() < q.End():
+			log.Warn("unread messages lie in a queue that the topic hides; raise its read queues", attrs()...)
+		case q.Open() >= int(sub.g.s.load.openLimit()) && q.Next() < q.End():
+			log.Warn("a queue has too many unfinished messages, and hands out no new ones", attrs()...)
+		default:
+			continue
+		}
+		sub.warned = now + 10*minute
+		return
+	}
+}
+
+func (sub *subscription) sweep(now int64, out *swept) {
+	if sub.isLiteOver(now) {
+		sub.drop()
+		return
+	}
+	if sub.rests() {
+		return
+	}
+	sub.refresh()
+	sub.serve(now)
+	sub.warn(now)
+	sub.sweepCallers(now)
+	open, floors := 0, len(out.floors)
+	for _, q := range sub.queues {
+		q.watchFloor(now)
+		open += q.Open()
+		if q.Floor() > q.committed {
+			out.floors = append(out.floors, table.Commit{
+				Topic: sub.stored[q.source], Group: sub.g.name, Queue: q.id, Offset: q.Floor(),
+				Guard: true, Resets: q.ResetEpoch(),
+			})
+		}
+	}
+	if len(out.floors) == floors && sub.isOver(now, open) {
+		sub.drop()
+		return
+	}
+	out.open += int64(open)
+}
+
+// save adds to a snapshot what has changed in the subscription, or all of it.
+func (sub *subscription) save(now int64, out *swept) {
+	if sub.rests() && sub.writer != nil && !out.isBase && !sub.queues[0].Changed() {
+		return
+	}
+	sub.saveQueues(now, sub.topic(), sub.queues, sub.copyEnd, out)
+}

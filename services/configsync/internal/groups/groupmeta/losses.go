@@ -1,0 +1,132 @@
+package groupmeta
+
+import (
+	"encoding/binary"
+	"log/slog"
+	"math"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+)
+
+// loss is what retention has taken from a group in a queue since the last reset.
+type loss struct {
+	resetEpoch uint32 // the reset epoch of the group's offset when the count began
+	upTo       int64  // the offsets below it have been looked at
+	count      int64
+}
+
+// MaxCounted bounds saved counts and offsets, so that nothing overflows.
+const MaxCounted = 1 << 61
+
+func (x loss) append(b []byte) []byte {
+	for _, n := range [...]int64{int64(x.resetEpoch), x.upTo, x.count} {
+		b = binary.AppendUvarint(b, uint64(max(n, 0)))
+	}
+	return b
+}
+
+func (loss) read(r *packed.Reader) loss {
+	return loss{uint32(r.Uvarint(math.MaxUint32)), int64(r.Uvarint(MaxCounted)), int64(r.Uvarint(MaxCounted))}
+}
+
+// Losses counts the messages that retention has removed before a group finished them. It also covers the groups that
+// commit offsets by themselves.
+type Losses struct {
+	tracked[Queue, loss]
+
+	unlogged map[[2]string]int64 // the messages that Report has not logged yet, by group and topic
+}
+
+// Count adds the unfinished messages below the offset begin that were not counted yet. It returns the queue's total,
+// and whether that total has changed.
+func (l *Losses) Count(
+	at Queue, resetEpoch uint32, begin int64, unfinished func(from, to int64) int64,
+) (total int64, changed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	x, known := l.all[at]
+	if !known {
+		x.resetEpoch = resetEpoch
+	}
+	n := unfinished(x.upTo, begin)
+	if n == 0 {
+		return x.count, false
+	}
+	if l.unlogged == nil {
+		l.unlogged = map[[2]string]int64{}
+	}
+	l.put(at, loss{x.resetEpoch, max(begin, x.upTo), x.count + n})
+	l.unlogged[[2]string{at.Group, at.Topic}] += n
+	return x.count + n, true
+}
+
+// IsCounted reports whether it is known from which offset on a group is meant to get the messages of a queue. It drops
+// the note of Begin once the group has an offset.
+func (l *Losses) IsCounted(q Queue, hasOffset bool) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	x, known := l.all[q]
+	if known && x.count == 0 && hasOffset {
+		l.remove(q)
+	}
+	return known || hasOffset
+}
+
+// Report logs the messages that were counted since its last call.
+func (l *Losses) Report(log *slog.Logger) {
+	l.mu.Lock()
+	news := l.unlogged
+	l.unlogged = nil
+	l.mu.Unlock()
+	for at, n := range news {
+		log.Warn("retention has removed messages before a group finished them",
+			slog.String("group", at[0]), slog.String("topic", at[1]), slog.Int64("messages", n))
+	}
+}
+
+// Begin notes the offset from which a group is meant to get the messages of a queue, unless the queue has a count.
+func (l *Losses) Begin(q Queue, resetEpoch uint32, offset int64) (changed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, known := l.all[q]
+	if !known {
+		l.put(q, loss{resetEpoch: resetEpoch, upTo: min(offset, MaxCounted)})
+	}
+	return !known
+}
+
+// Clear drops a group's counts in the queues that a reset has moved. A higher reset epoch alone clears no count,
+// because a master also raises that epoch when it lowers an offset after a truncation.
+func (l *Losses) Clear(group string, resetEpoch uint32, resetEpochOf func(Queue) uint32) (changed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for q, x := range l.all {
+		if q.Group == group && x.resetEpoch < resetEpoch && resetEpochOf(q) == resetEpoch {
+			l.remove(q)
+			changed = true
+		}
+	}
+	return changed
+}
+
+// ForgetTopics drops the counts of all groups in these topics.
+func (l *Losses) ForgetTopics(topics map[string]bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for q := range l.all {
+		if topics[q.Topic] {
+			l.remove(q)
+		}
+	}
+}
+
+// Adopt takes over the counts from before a restore. Each count gets the reset epoch of its restored offset, so that
+// the next reset clears it.
+func (l *Losses) Adopt(before *Losses, resetEpochOf func(Queue) uint32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for q, x := range before.all {
+		x.resetEpoch = resetEpochOf(q)
+		l.put(q, x)
+	}
+}

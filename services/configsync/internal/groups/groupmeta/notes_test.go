@@ -1,0 +1,68 @@
+package groupmeta
+
+import (
+	"bytes"
+	"maps"
+	"strconv"
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+func TestReadersAreBounded(t *testing.T) {
+	accepted, q := position.Reader{Accepted: true}, Queue{"G", "T", 0}
+	rs := new(Broadcasters)
+	for key := range hash(maxReaders - 1) {
+		rs.put(key, reader{accepted, 1})
+	}
+	rs.Set(q, "a", accepted)
+	rs.Set(q, "b", accepted)
+	if len(rs.all) > maxReaders || rs.Get(q, "a") != accepted || rs.Get(q, "b") != accepted {
+		t.Fatalf("%d readers, of which the newest are %v and %v", len(rs.all), rs.Get(q, "a"), rs.Get(q, "b"))
+	}
+}
+
+func TestStartTimesAreBounded(t *testing.T) {
+	var ts StartTimes
+	for i := range int64(MaxStartTimes + 1) {
+		ts.Set(strconv.FormatInt(i, 10), "T", i+1)
+	}
+	if newest := ts.Get(strconv.Itoa(MaxStartTimes), "T"); len(ts.all) > MaxStartTimes || newest == 0 {
+		t.Fatalf("%d times, of which the newest is %d", len(ts.all), newest)
+	}
+}
+
+func FuzzReaches(f *testing.F) {
+	f.Add("AQYCAwcAKDwA")
+	f.Fuzz(func(t *testing.T, text string) {
+		var read Reaches
+		if read.ReadText(text) != nil {
+			return
+		}
+		var again Reaches
+		if saved := read.SaveText(true); saved != "" && again.ReadText(saved) != nil {
+			t.Fatalf("%q cannot be read", saved)
+		}
+		if !maps.Equal(read.all, again.all) {
+			t.Errorf("%v was saved as %v", read.all, again.all)
+		}
+	})
+}
+
+// The bytes are the notes of the second record in ../snapshot/FORMAT.md.
+func TestARecordHasOnlyTheChangedNotes(t *testing.T) {
+	var written, read All
+	written.StartTimes.put(3, 50)
+	written.Tallies.Add("G", "T", "tag", 2, false)
+	read.Read(packed.NewReader(written.Save(nil, true), false))
+	written.StartTimes.forget(3)
+	change := written.Save(nil, false)
+	if want := []byte{0, 0, 0, 0, 0, 0, 0, 1, 3}; !bytes.Equal(change, want) {
+		t.Fatalf("the change is %x, want %x", change, want)
+	}
+	read.Read(packed.NewReader(change, false))
+	if read.StartTimes.Len() != 0 || read.Tallies.Filter("G", "T") != "tag" {
+		t.Errorf("the reader has the times %v and the tallies %v", read.StartTimes.all, read.Tallies.all)
+	}
+}

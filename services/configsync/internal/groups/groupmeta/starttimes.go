@@ -1,0 +1,89 @@
+package groupmeta
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+)
+
+// MaxStartTimes bounds the start times of all groups. Beyond it, the oldest tenth is forgotten.
+const MaxStartTimes = 10_000
+
+// StartTimes remembers when consumer groups have started in topics, in ms since 1970. A broker group that a consumer
+// group reaches later starts it at the same time. Without that time it would deliver all old messages. The zero value
+// is empty.
+type StartTimes struct{ tracked[hash, startedAt] }
+
+type startedAt int64
+
+func (at startedAt) append(b []byte) []byte { return binary.AppendVarint(b, int64(at)) }
+
+func (startedAt) read(r *packed.Reader) startedAt { return startedAt(r.Varint()) }
+
+// Get returns when a group has started in a topic, or 0 if that is not known.
+func (ts *StartTimes) Get(group, topic string) int64 { return int64(ts.load(startKey(group, topic))) }
+
+// Set notes when a group has started in a topic.
+func (ts *StartTimes) Set(group, topic string, at int64) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	ts.add(startKey(group, topic), startedAt(at))
+}
+
+// untimedPrefix stands before the topic in the key of an untimed start. No topic has such a name.
+const untimedPrefix = "#untimed "
+
+// SetUntimed notes that a group has got offsets in a topic which no start time describes, as by a reset. The time now
+// only decides when the note is forgotten.
+func (ts *StartTimes) SetUntimed(group, topic string, now int64) {
+	ts.Set(group, untimedPrefix+topic, now)
+}
+
+// IsUntimed reports whether SetUntimed has noted a group and a topic.
+func (ts *StartTimes) IsUntimed(group, topic string) bool {
+	return ts.Get(group, untimedPrefix+topic) > 0
+}
+
+// Keep notes a number that is not negative, and that is forgotten only after all start times. It is stored as its
+// complement.
+func (ts *StartTimes) Keep(group, name string, number int64) { ts.Set(group, name, ^number) }
+
+// Kept returns the number that Keep has noted.
+func (ts *StartTimes) Kept(group, name string) (_ int64, found bool) {
+	stored := ts.Get(group, name)
+	return ^stored, stored < 0
+}
+
+// add notes a time. The caller holds the lock.
+func (ts *StartTimes) add(key hash, at startedAt) {
+	ts.makeRoom(MaxStartTimes, func(at startedAt) int64 {
+		if at < 0 {
+			return math.MaxInt64
+		}
+		return int64(at)
+	})
+	ts.put(key, at)
+}
+
+// Limit lowers the start times that are later than a time to that time.
+func (ts *StartTimes) Limit(latest int64) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	for key, at := range ts.all {
+		if at > startedAt(latest) {
+			ts.put(key, startedAt(latest))
+		}
+	}
+}
+
+// Join adds the times of a snapshot. Of two times for one group and topic, the earlier time counts.
+func (ts *StartTimes) Join(other *StartTimes) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	for key, at := range other.all {
+		if own, known := ts.all[key]; !known || at < own {
+			ts.add(key, at)
+		}
+	}
+}

@@ -1,0 +1,73 @@
+package limits
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+)
+
+// Bounds of what is kept for operators, and shown to them.
+const (
+	// MaxKept bounds the subscriptions that are kept of a member, and the topics that a group awaits.
+	MaxKept = 32
+	// MaxShown bounds a text, in bytes.
+	MaxShown = 256
+	// MaxListed and MaxListedBytes bound the members in the description of a group.
+	MaxListed      = 1000
+	MaxListedBytes = 2 << 20
+)
+
+// ErrFull refuses a call that would exceed one of the coordinator's limits.
+var ErrFull = errdefs.New(errdefs.ResourceExhausted, "COORDINATOR_FULL", "the coordinator is at a limit").
+	WithRemedy("try again later, or spread the groups over more brokers").WithRetry(time.Second)
+
+// Within returns an error that names a field if its value is outside a range.
+func Within[N cmp.Ordered](field string, n, least, most N) error {
+	if n < least || n > most {
+		return errdefs.Invalid(field, "%v is not within %v and %v", n, least, most)
+	}
+	return nil
+}
+
+// Shown shortens a text that is only kept for operators.
+func Shown(s string) string {
+	if len(s) <= MaxShown {
+		return s
+	}
+	return strings.Clone(strings.ToValidUTF8(s[:MaxShown], ""))
+}
+
+// Millis converts a duration to milliseconds, and rounds up.
+func Millis(d *durationpb.Duration) int64 {
+	return (d.AsDuration() + time.Millisecond - 1).Milliseconds()
+}
+
+// Duration converts milliseconds to a duration.
+func Duration(ms int64) *durationpb.Duration {
+	return durationpb.New(time.Duration(ms) * time.Millisecond)
+}
+
+// Stall measures for how long an offset has not moved. Its times are milliseconds above 0.
+type Stall struct{ offset, since int64 }
+
+// Watch notes the offset at a time.
+func (s *Stall) Watch(offset, now int64) {
+	if s.since == 0 || s.offset != offset {
+		*s = Stall{offset, now}
+	}
+}
+
+// Length returns for how long Watch has seen this offset.
+func (s *Stall) Length(offset, now int64) *durationpb.Duration {
+	if s.since == 0 || s.offset != offset {
+		return Duration(0)
+	}
+	return Duration(now - s.since)
+}
+
+// ErrNotShown says that a message which the log must have cannot be read yet.
+var ErrNotShown = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage does not show a message")

@@ -1,0 +1,95 @@
+package resend
+
+import (
+	"strings"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+)
+
+// A copy in a lite topic would reach every group that reads there, and would expire with the lite topic. So the copies
+// for a lite group share one retry queue, and each of them names its lite topic in a property.
+
+// maxIndexed bounds the unfinished messages that a LiteIndex covers. Later copies wait for room.
+const maxIndexed = 100_000
+
+// LiteIndex knows the lite topic of each unfinished copy in a lite group's retry queue. It is not saved, because the
+// next coordinator reads the queue again. The lock that guards the queue also guards the index.
+type LiteIndex struct {
+	group, parent string
+	queue         *inflight.Queue
+	resetEpoch    uint32
+
+	next    int64              // the first offset that was not read
+	offsets map[string][]int64 // by lite topic, ascending
+	names   map[int64]string   // by offset
+}
+
+// NewLiteIndex returns an empty index for a group's state in the retry queue of a parent topic.
+func NewLiteIndex(group, parent string, queue *inflight.Queue) *LiteIndex {
+	return &LiteIndex{
+		group: group, parent: parent, queue: queue, resetEpoch: queue.ResetEpoch(),
+		offsets: map[string][]int64{}, names: map[int64]string{},
+	}
+}
+
+// Covers reports whether the index is valid for a queue. A reset can bring back copies that the index has forgotten.
+func (x *LiteIndex) Covers(queue *inflight.Queue) bool {
+	return x != nil && x.queue == queue && x.resetEpoch == queue.ResetEpoch()
+}
+
+// NextRead returns the read whose response Add needs next, or nil if the index is complete or full.
+func (x *LiteIndex) NextRead() *storagev1.GetRequest {
+	x.next = max(x.next, x.queue.Floor())
+	count := min(x.queue.End()-x.next, maxIndexed-x.queue.Unfinished(0, x.next), readMessages)
+	if count <= 0 {
+		return nil
+	}
+	return &storagev1.GetRequest{
+		Topic: receipt.Retry.Topic(x.group, x.parent), QueueOffset: x.next, MaxMessages: int32(count), MaxBytes: readBytes,
+	}
+}
+
+// Add enters the copies of a response. It leaves out the retries of another group whose retry topic has the same name.
+func (x *LiteIndex) Add(resp *storagev1.GetResponse) {
+	for _, m := range resp.GetMessages() {
+		offset, props := m.GetQueueOffset(), m.GetMessage().GetProperties()
+		name := props[rocketmq.PropertyLiteTopic]
+		if name != "" && props[rocketmq.PropertyRetryTopic] == x.parent && x.isUnfinished(offset) {
+			name = strings.Clone(name) // The text may share its memory with the whole message.
+			x.offsets[name], x.names[offset] = append(x.offsets[name], offset), name
+		}
+	}
+	x.next = max(x.next, resp.GetNextQueueOffset())
+}
+
+func (x *LiteIndex) isUnfinished(offset int64) bool { return x.queue.Unfinished(offset, offset+1) > 0 }
+
+// First returns the offset of the first unfinished copy for a lite topic. It forgets the copies before that one.
+func (x *LiteIndex) First(name string) (offset int64, found bool) {
+	for i, offset := range x.offsets[name] {
+		if x.isUnfinished(offset) {
+			x.offsets[name] = x.offsets[name][i:]
+			return offset, true
+		}
+		delete(x.names, offset)
+	}
+	delete(x.offsets, name)
+	return 0, false
+}
+
+// NameAt returns the lite topic of the copy at an offset, or "" if the index lacks it.
+func (x *LiteIndex) NameAt(offset int64) string { return x.names[offset] }
+
+// OfferDue calls offer with each lite topic whose first copy can be handed out.
+func (x *LiteIndex) OfferDue(now int64, offer func(name string)) {
+	for name := range x.offsets {
+		if offset, found := x.First(name); found {
+			if isDue, _ := x.queue.Peek(now, offset); isDue {
+				offer(name)
+			}
+		}
+	}
+}

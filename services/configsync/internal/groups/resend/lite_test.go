@@ -1,0 +1,37 @@
+package resend
+
+import (
+	"testing"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+)
+
+func TestTheIndexOfLiteCopies(t *testing.T) {
+	var q inflight.Queue
+	q.SetBounds(0, 2*maxIndexed)
+	x, resp := NewLiteIndex("G", "T", &q), &storagev1.GetResponse{NextQueueOffset: maxIndexed}
+	for i, origin := range []string{"other", "T", "T"} {
+		props := map[string]string{rocketmq.PropertyRetryTopic: origin, rocketmq.PropertyLiteTopic: "a"}
+		resp.Messages = append(resp.Messages,
+			&storagev1.StoredMessage{QueueOffset: int64(i), Message: &storagev1.Message{Properties: props}})
+	}
+	if x.Add(resp); x.NextRead() != nil {
+		t.Error("a full index reads on")
+	}
+	for _, want := range []int64{1, 2} {
+		if offset, _ := x.First("a"); offset != want {
+			t.Fatalf("the first copy is at %d, want %d", offset, want)
+		}
+		q.TakeOffset(1, &inflight.Lease{Delivery: 1}, want)
+		x.OfferDue(1, func(string) { t.Errorf("a copy is offered while offset %d is in flight", want) })
+		q.Acknowledge(1, want, 1)
+	}
+	if _, found := x.First("a"); found || len(x.names)+len(x.offsets) > 0 || x.NextRead().GetMaxMessages() != 2 {
+		t.Errorf("the finished copies have left %v and %v, and the next read is %v", x.names, x.offsets, x.NextRead())
+	}
+	if q.Follow(1, 1, 0); x.Covers(&q) {
+		t.Error("the index outlasts a reset")
+	}
+}

@@ -1,0 +1,227 @@
+package resend
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+const (
+	maxResends     = 256
+	maxResendBytes = 4 << 20 // the last message may add to it
+
+	// copyTime bounds the time in which a call stores its copies.
+	copyTime = 10 * time.Second
+
+	resent       = configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT
+	resentBefore = configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT_BEFORE
+	notResent    = configsyncv1.ResendOutcome_RESEND_OUTCOME_REFUSED
+)
+
+// letter is one dead letter of a call.
+type letter struct {
+	*configsyncv1.ResendResult
+	offset int64
+	copy   *storagev1.Message // nil: there is nothing to send
+	levels int32              // how many queues the retry topic needs for the priorities; 0: the copy has no priority
+}
+
+func (r *letter) refuse(format string, args ...any) {
+	r.Outcome, r.Topic, r.Reason, r.copy = notResent, "", fmt.Sprintf(format, args...), nil
+}
+
+// Master is the coordinator that leads.
+type Master interface {
+	// Consumers says which retry topic a group reads.
+	Consumers(group string) *Consumers
+	// DeletedUpTo returns the end that a queue had when its topic was last deleted.
+	DeletedUpTo(topic string, queue int32) int64
+	// EnsureTopic creates a topic with one queue, unless the topic exists.
+	EnsureTopic(ctx context.Context, topic string) error
+	// PrepareQueue makes a group's retry topic ready for a copy, with at least so many queues. It returns the present end
+	// of the copy's queue.
+	PrepareQueue(ctx context.Context, group string, m *storagev1.Message, queues int32) (end int64, _ error)
+	// Acks returns how many slaves must confirm a copy.
+	Acks(ctx context.Context) (int32, error)
+	// Put stores a message.
+	Put(ctx context.Context, m *storagev1.Message, acks int32) error
+	// CheckLeading returns an error once the coordinator's epoch has ended.
+	CheckLeading() error
+}
+
+// sender carries out one call while it holds the lock of the log.
+type sender struct {
+	log    *Log
+	master Master
+}
+
+// Resend copies dead letters to the retry topic that their group reads. It may stop before the last offset of the
+// request if the messages are large.
+func (l *Log) Resend(
+	ctx context.Context, master Master, req *configsyncv1.ResendDeadLettersRequest,
+) (*configsyncv1.ResendDeadLettersResponse, error) {
+	s := &sender{l, master}
+	err := cmp.Or(entry.ValidateGroupName(req.GetGroup()), limits.Within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
+		limits.Within("queue_offsets", len(req.GetQueueOffsets()), 1, maxResends))
+	least := int64(0)
+	for _, offset := range req.GetQueueOffsets() {
+		err, least = cmp.Or(err, limits.Within("queue_offsets", offset, least, math.MaxInt64-1)), offset+1
+	}
+	if err != nil {
+		return nil, err
+	}
+	var all []*letter
+	err = l.lock.Do(ctx, func() (err error) {
+		if all, err = s.plan(ctx, req); err != nil || req.GetDryRun() {
+			return err
+		}
+		// A caller that gives up does not end the work, so that only a crash leaves a begin without its end.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), copyTime)
+		defer cancel()
+		return s.putCopies(ctx, req, all)
+	})
+	resp := &configsyncv1.ResendDeadLettersResponse{}
+	for _, r := range all {
+		resp.Results = append(resp.Results, r.ResendResult)
+	}
+	return resp, err
+}
+
+// plan reads the first dead letters of a request, and makes their copies.
+func (s *sender) plan(
+	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest,
+) (all []*letter, _ error) {
+	if err := s.log.update(ctx, req.GetGroup()); err != nil {
+		return nil, err
+	}
+	topic := rocketmq.DeadLetterPrefix + req.GetGroup()
+	readers, bytes, deleted := s.master.Consumers(req.GetGroup()), 0, s.master.DeletedUpTo(topic, req.GetQueueId())
+	for _, offset := range req.GetQueueOffsets() {
+		if bytes >= maxResendBytes {
+			break
+		}
+		r := &letter{ResendResult: &configsyncv1.ResendResult{Outcome: resent}, offset: offset}
+		all = append(all, r)
+		if s.passOver(req, r) {
+			continue
+		}
+		resp, err := s.log.storage.Get(ctx, &storagev1.GetRequest{
+			Topic: topic, QueueId: req.GetQueueId(), QueueOffset: offset, MaxMessages: 1,
+		})
+		switch found := resp.GetMessages(); {
+		case errdefs.ClassOf(err) == errdefs.DataLoss:
+			r.refuse("its record is damaged: %v", err)
+		case err != nil:
+			return nil, err
+		case len(found) == 0 || found[0].GetQueueOffset() != offset || offset < deleted:
+			r.refuse("the topic %s no longer has it", topic)
+		default:
+			bytes += int(found[0].GetSize())
+			if err := readers.plan(authz.From(ctx), r, found[0], req.GetQueueId()); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return all, nil
+}
+
+// passOver reports whether a dead letter is left out because it was resent before.
+func (s *sender) passOver(req *configsyncv1.ResendDeadLettersRequest, r *letter) bool {
+	if req.GetAgain() || !s.log.sent[deadQueue{req.GetGroup(), req.GetQueueId()}].has(r.offset) {
+		return false
+	}
+	r.Outcome, r.Topic, r.copy = resentBefore, "", nil
+	return true
+}
+
+// putCopies stores the copies in order. Slaves confirm only the notes, which also confirms all earlier messages.
+func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*letter) error {
+	n := &note{ID: rand.Text(), Group: req.GetGroup(), Queue: req.GetQueueId(), Begin: map[string]int64{}}
+	if !slices.ContainsFunc(all, func(r *letter) bool { return r.copy != nil }) {
+		return nil
+	}
+	acks, err := s.master.Acks(ctx)
+	if err != nil {
+		return err
+	}
+	for _, r := range all {
+		if err := s.prepareQueue(ctx, n, r); err != nil {
+			return err
+		}
+	}
+	if err := s.begin(ctx, n, acks); err != nil {
+		return err
+	}
+	n.Begin = nil
+	for _, r := range all {
+		if r.copy == nil || s.passOver(req, r) {
+			continue
+		}
+		switch err := s.master.Put(ctx, r.copy, 0); {
+		case errdefs.ClassOf(err) == errdefs.InvalidArgument:
+			r.refuse("the storage does not take its copy: %v", err)
+		case err != nil:
+			return err
+		default:
+			n.Sent = n.Sent.add(r.offset, r.offset+1)
+		}
+	}
+	if err := s.putNote(ctx, n, acks); err != nil {
+		return err
+	}
+	s.log.apply(n)
+	return nil
+}
+
+// prepareQueue makes the queue of a copy ready, and enters the end of that queue in the begin.
+func (s *sender) prepareQueue(ctx context.Context, n *note, r *letter) (err error) {
+	key := beginKey(r.GetTopic(), r.copy.GetQueueId())
+	if _, prepared := n.Begin[key]; !prepared && r.copy != nil {
+		n.Begin[key], err = s.master.PrepareQueue(ctx, n.Group, r.copy, r.levels)
+	}
+	return err
+}
+
+func (s *sender) putNote(ctx context.Context, n *note, acks int32) error {
+	body, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	if err := s.master.CheckLeading(); err != nil { // The log may have lost the copies that the note is about.
+		return err
+	}
+	return s.master.Put(ctx, &storagev1.Message{Topic: Topic, QueueId: new(int32(0)), Body: body}, acks)
+}
+
+// begin stores a begin, and reads the notes up to it. After that, all earlier copies are known, including the copies
+// that slaves had not confirmed or that were not in their queue yet.
+func (s *sender) begin(ctx context.Context, n *note, acks int32) error {
+	err := s.master.EnsureTopic(ctx, Topic)
+	if err == nil {
+		err = s.putNote(ctx, n, acks)
+	}
+	for pause := (backoff.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}); err == nil; {
+		err = s.log.update(ctx, n.Group)
+		if s.log.begun[n.ID] != nil {
+			break
+		}
+		if !pause.Wait(ctx) {
+			return limits.ErrNotShown.With("topic", Topic)
+		}
+	}
+	return err
+}

@@ -1,0 +1,31 @@
+package snapshot
+
+import (
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// readLite applies the rows that end a record.
+func (st *State) readLite(r *packed.Reader) {
+	st.Lite.Read(r, func(text string) bool {
+		reaches, isForeign := strings.CutPrefix(text, reachesPrefix)
+		if isForeign {
+			if err := st.Notes.Reaches.ReadText(reaches); err != nil {
+				r.Fail(err)
+			}
+		}
+		return isForeign
+	})
+}
+
+// checkStored checks the topic of a subscription. A lite group saves its callers under the name of a light queue whose
+// lite topic is empty.
+func checkStored(topic string) error {
+	if parent, name, isLite := lite.Split(topic); isLite && name == "" {
+		return entry.ValidateTopicName(parent)
+	}
+	return entry.ValidateConsumedTopic(topic)
+}

@@ -1,0 +1,77 @@
+package snapshot
+
+import (
+	"encoding/binary"
+	"math"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/internal/position"
+)
+
+const progressFormat = 1
+
+// Progress is what an archive or a backup keeps of the consumer groups besides their offsets.
+type Progress struct {
+	Chain        position.Chain
+	History      uint64
+	Broadcasters groupmeta.Broadcasters
+	Losses       groupmeta.Losses
+	// Subscriptions have one queue each.
+	Subscriptions []Subscription
+}
+
+// EncodeProgress returns the bytes of a Progress, or nil if it would be empty. The queues come from AppendProgress.
+func EncodeProgress(chain position.Chain, history uint64, n *groupmeta.All, queues []byte) []byte {
+	if len(queues) == 0 && len(chain) == 0 && n.Losses.Len() == 0 {
+		return nil
+	}
+	b := appendChain(binary.AppendUvarint([]byte{progressFormat}, uint64(time.Now().UnixMilli())), chain)
+	if len(chain) > 0 { // Without these notes, each broadcasting consumer would go back to the oldest truncation.
+		b = n.Broadcasters.AppendAll(binary.AppendUvarint(b, history))
+	}
+	return append(n.Losses.AppendAll(b), queues...)
+}
+
+// AppendProgress appends the listed queues without their leases. The coordinator's clock shows now.
+func (s Subscription) AppendProgress(b []byte, now int64) []byte {
+	for _, q := range s.Queues {
+		b = binary.AppendUvarint(appendNames(b, s.Group, s.Topic), uint64(max(s.CopyEnd, 0)))
+		b = q.AppendProgress(binary.AppendUvarint(binary.AppendUvarint(b, uint64(q.Source)), uint64(q.ID)), now)
+	}
+	return b
+}
+
+// ParseProgress reads the result of EncodeProgress, or returns an empty Progress and an error. The coordinator's clock
+// shows now, and resets returns the reset epoch of a restored offset.
+func ParseProgress(data []byte, now int64, resets func(groupmeta.Queue) uint32) (*Progress, error) {
+	e := new(Progress)
+	if len(data) == 0 {
+		return e, nil
+	}
+	r := packed.NewReader(data, false)
+	if format := r.Byte(); format != progressFormat {
+		r.Failf("the progress of the groups has format %d", format)
+	}
+	written := now - max(time.Now().UnixMilli()-int64(r.Uvarint(maxClock)), 0)
+	if e.Chain = readChain(r); len(e.Chain) > 0 {
+		e.History = r.Uvarint(math.MaxUint64)
+		e.Broadcasters.ReadAll(r)
+	}
+	e.Losses.ReadAll(r)
+	for r.Left() > 0 && r.Err() == nil {
+		x := Subscription{Group: r.Text(), Topic: r.Text(), CopyEnd: int64(r.Uvarint(math.MaxInt64))}
+		q := x.queue(receipt.Source(r.Uvarint(uint64(receipt.Sources-1))), int32(r.Uvarint(entry.MaxQueues-1)))
+		at := groupmeta.Queue{Group: x.Group, Topic: q.Source.Topic(x.Group, x.Topic), ID: q.ID}
+		*q.Queue = inflight.ReadProgress(r, written, resets(at))
+		e.Subscriptions = append(e.Subscriptions, x)
+	}
+	if r.Err() != nil {
+		return new(Progress), r.Err()
+	}
+	return e, nil
+}

@@ -1,0 +1,160 @@
+package snapshot
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"hash/crc32"
+	"slices"
+
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+)
+
+// magic begins every snapshot. The next byte is the format.
+const magic = "TDIF"
+
+// Format is the format that this release writes. The releases 2, 3 and 4 write the formats 1, 2 and 3.
+const Format = 4
+
+// MarksFormat is the format of the first release that knows the marks among the offsets.
+const MarksFormat = 3
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// format returns the format of the data, or 0 if there is no snapshot.
+func (s *Snapshot) format() byte {
+	if s.Data == nil {
+		return 0
+	}
+	return s.Data[len(magic)]
+}
+
+const (
+	firstRecord = len(magic) + 1 // the position of the first record
+	lengthSize  = 4              // the size of a record's length field
+	// A new base is taken when the changes are larger than twice the old base plus spareBytes. So the bases add at most
+	// half to the bytes that are written.
+	changesPerBase, spareBytes = 2, 64 << 10
+)
+
+// NeedsBase reports whether the next snapshot should be a new base.
+func (s *Snapshot) NeedsBase() bool {
+	return s.Data == nil || len(s.Data)-s.base > changesPerBase*s.base+spareBytes
+}
+
+// checksum returns the last checksum in the first size bytes of a snapshot, or 0 if there is none.
+func checksum(data []byte, size int) uint32 {
+	if size < crc32.Size {
+		return 0
+	}
+	return binary.BigEndian.Uint32(data[size-crc32.Size:])
+}
+
+// Checksum returns the checksum of the last record, which covers all records.
+func (s *Snapshot) Checksum() uint32 { return checksum(s.Data, len(s.Data)) }
+
+// Continues reports whether s begins with the snapshot that has this size and this checksum.
+func (s *Snapshot) Continues(size int64, sum uint32) bool {
+	return s.format() == Format && size >= int64(s.base) && size <= int64(len(s.Data)) &&
+		checksum(s.Data, int(size)) == sum
+}
+
+// Record is what has changed since the previous snapshot, or the complete state if it is a base.
+type Record struct {
+	IsBase        bool
+	Subscriptions []byte // from Subscription.Append and AppendDropped
+	Lite          []byte // from lite.Group.AppendRows
+	Notes         *groupmeta.All
+}
+
+// reachesPrefix begins the row that has the reaches. No group's name begins with it. Release 5 takes that row for a
+// lite group without members, and drops it. That is right, because it would not keep the reaches up to date.
+const reachesPrefix = "#"
+
+// Write completes a snapshot whose head is set. Its data is the previous snapshot with one more record, or a new base.
+func (s *Snapshot) Write(previous *Snapshot, r Record) {
+	if r.IsBase {
+		previous = new(Snapshot)
+	}
+	body := append(r.Notes.Save(packed.AppendText(r.Subscriptions, ""), r.IsBase), r.Lite...)
+	if text := r.Notes.Reaches.SaveText(r.IsBase); text != "" {
+		body = lite.AppendForeignRow(body, reachesPrefix+text)
+	}
+	s.write(previous, body)
+}
+
+// write frames the head and a body as the record that follows the previous snapshot.
+func (s *Snapshot) write(previous *Snapshot, body []byte) {
+	b, head := previous.Data, s.appendHead(nil, Format)
+	if b == nil {
+		b = append([]byte(magic), Format)
+	}
+	b = append(append(binary.BigEndian.AppendUint32(b, uint32(len(head)+len(body))), head...), body...)
+	s.Data = binary.BigEndian.AppendUint32(b, crc32.Update(previous.Checksum(), castagnoli, b[len(previous.Data):]))
+	s.base = cmp.Or(previous.base, len(s.Data))
+}
+
+// nextRecord returns the record that follows the first size bytes of data, and where it ends. The end is 0 if no
+// complete record follows. An older format counts as one record.
+func nextRecord(data []byte, size int) (record []byte, end int) {
+	from, to := max(size, firstRecord), len(data)-crc32.Size
+	if data[len(magic)] == Format {
+		if from += lengthSize; from > to || int64(binary.BigEndian.Uint32(data[from-lengthSize:])) > int64(to-from) {
+			return nil, 0
+		}
+		to = from + int(binary.BigEndian.Uint32(data[from-lengthSize:]))
+	}
+	if from > to || crc32.Update(checksum(data, size), castagnoli, data[size:to]) != binary.BigEndian.Uint32(data[to:]) {
+		return nil, 0
+	}
+	return data[from:to], to + crc32.Size
+}
+
+var errDamaged = durable.ErrCorrupt.WithMsg("the snapshot has a wrong magic, format or checksum")
+
+// Parse checks the records in data, and reads the last head. It stops at the first damaged record, which may be the
+// rest of an interrupted write.
+func Parse(data []byte) (*Snapshot, error) { return new(Snapshot).Extend(data) }
+
+// Extend is Parse for data that begins with the data of s. At least one further record must follow.
+func (s *Snapshot) Extend(data []byte) (*Snapshot, error) {
+	if len(data) < firstRecord || !bytes.HasPrefix(data, []byte(magic)) || data[len(magic)]-1 >= Format {
+		return nil, errDamaged
+	}
+	var last []byte
+	size, base := len(s.Data), s.base
+	for record, end := nextRecord(data, size); end > 0; record, end = nextRecord(data, size) {
+		last, size, base = record, end, cmp.Or(base, end)
+	}
+	if size == len(s.Data) {
+		return nil, errDamaged
+	}
+	r := packed.NewReader(last, false)
+	next := readHead(r, data[len(magic)])
+	next.Data, next.base = data[:size], base
+	return next, r.Err()
+}
+
+// pieceBytes bounds one response of FetchSnapshot.
+const pieceBytes = 1 << 20
+
+// Send answers a peer's request with the bytes that the peer lacks, in a format that it reads.
+func (s *Snapshot) Send(
+	req *configsyncv1.FetchSnapshotRequest, send func(*configsyncv1.FetchSnapshotResponse) error,
+) error {
+	data := s.InFormat(req.GetFormat())
+	continues := req.GetFormat() >= Format && s.Continues(req.GetSize(), req.GetChecksum())
+	if continues {
+		data = data[req.GetSize():]
+	}
+	for piece := range slices.Chunk(data, pieceBytes) {
+		if err := send(&configsyncv1.FetchSnapshotResponse{Piece: piece, Continues: continues}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,141 @@
+package snapshot
+
+import (
+	"cmp"
+	"encoding/binary"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// State is the decoded content of a snapshot.
+type State struct {
+	Subscriptions []Subscription                         // sorted by group and topic
+	Members       map[string]map[string]*inflight.Member // by group and client id
+	Lite          lite.Saved
+	Notes         groupmeta.All
+}
+
+type groupTopic struct{ group, topic string }
+
+// Rebuild applies the changes of a snapshot to its base. It returns the state with the times of the old coordinator's
+// clock, or an empty state and an error. Each subscription gets a copy of the reader.
+func (s *Snapshot) Rebuild(reader inflight.Reader) (*State, error) {
+	st, all := &State{}, map[groupTopic]*Subscription{}
+	reader.Older = s.format() < Format
+	for record, end := nextRecord(s.Data, 0); end > 0; record, end = nextRecord(s.Data, end) {
+		reader.Reader = packed.NewReader(record, false)
+		if st.apply(all, reader, s.format()); reader.Err() != nil {
+			return &State{}, reader.Err()
+		}
+	}
+	for _, x := range slices.SortedFunc(maps.Values(all), func(a, b *Subscription) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
+	}) {
+		if err := cmp.Or(entry.ValidateGroupName(x.Group), checkStored(x.Topic)); err != nil {
+			return &State{}, err
+		}
+		x.reader.Written = s.Clock
+		x.reader.Finish()
+		st.Subscriptions = append(st.Subscriptions, *x)
+	}
+	return st, nil
+}
+
+// apply reads a record.
+func (st *State) apply(all map[groupTopic]*Subscription, r inflight.Reader, format byte) {
+	head := readHead(r.Reader, format)
+	for r.Left() > 0 && r.Err() == nil {
+		at := groupTopic{group: r.Text()}
+		if at.group == "" && format > 1 {
+			if format > 3 {
+				st.Notes.Read(r.Reader)
+			} else {
+				st.Notes.ReadOlder(r.Reader)
+			}
+			st.readLite(r.Reader)
+			return
+		}
+		written := head.Clock
+		if at.topic = r.Text(); format > 3 {
+			written = int64(r.Uvarint(uint64(head.Clock)))
+		}
+		if written == 0 {
+			delete(all, at)
+			continue
+		}
+		x := all[at]
+		if x == nil {
+			x = &Subscription{Group: at.group, Topic: at.topic, reader: new(r)}
+			all[at] = x
+		}
+		x.reader.Reader, x.reader.Written = r.Reader, written
+		x.read(format)
+	}
+}
+
+// Decode returns the state for a new coordinator, or an empty state and an error. The new coordinator's clock shows
+// now, and wall is the same moment in ms since 1970. With crashed, reports after the snapshot may be lost.
+func (s *Snapshot) Decode(now, wall int64, crashed bool) (*State, error) {
+	st, err := s.Rebuild(inflight.Reader{Now: now, Age: wall - s.Taken, Crashed: crashed})
+	st.Members = map[string]map[string]*inflight.Member{}
+	for _, x := range st.Subscriptions {
+		if st.Members[x.Group] == nil {
+			st.Members[x.Group] = map[string]*inflight.Member{}
+		}
+		x.reader.Members = st.Members[x.Group]
+		x.reader.Resume()
+	}
+	return st, err
+}
+
+// Join adds the progress from another state of the same epoch. A subscription that only the other state has may have
+// been deleted since, so it is added only if known reports that its group still has offsets in its topic.
+func (st *State) Join(other *State, known func(group, topic string) bool) {
+	index := make(map[groupTopic]int, len(st.Subscriptions))
+	for i, x := range st.Subscriptions {
+		index[groupTopic{x.Group, x.Topic}] = i
+	}
+	for _, x := range other.Subscriptions {
+		i, found := index[groupTopic{x.Group, x.Topic}]
+		if !found && !known(x.Group, x.Topic) {
+			continue
+		}
+		if !found {
+			i = len(st.Subscriptions)
+			st.Subscriptions = append(st.Subscriptions, Subscription{Group: x.Group, Topic: x.Topic})
+		}
+		st.Subscriptions[i].join(x)
+	}
+}
+
+// InFormat returns the bytes of the snapshot for a node that reads the formats up to highest.
+func (s *Snapshot) InFormat(highest int32) []byte {
+	if highest = max(highest, 1); int32(s.format()) <= highest {
+		return s.Data
+	}
+	st, _ := s.Rebuild(inflight.Reader{}) // After an error, the groups go on from their committed offsets.
+	return st.InOlderFormat(s, byte(highest))
+}
+
+// InOlderFormat encodes the state in one of the formats 1 to 3. Its times must be by the clock of head.
+func (st *State) InOlderFormat(head *Snapshot, format byte) []byte {
+	b := head.appendHead(append([]byte(magic), format), format)
+	for _, x := range st.Subscriptions {
+		if !strings.HasPrefix(x.Topic, rocketmq.LiteQueuePrefix) { // Older releases refuse a snapshot with such a name.
+			b = x.append(b, &inflight.Writer{Now: head.Clock, Older: true}, format)
+		}
+	}
+	if format > 1 {
+		b = st.Notes.AppendOlder(packed.AppendText(b, ""))
+	}
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}

@@ -1,0 +1,115 @@
+package snapshot
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/pkg/receipt"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
+	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+)
+
+// UnknownCaller stands for all callers that cannot repeat their reports after a crash.
+const UnknownCaller = 0
+
+// Subscription is a group's state in a topic and its retry topics.
+type Subscription struct {
+	Group, Topic string
+	// Callers are the proxies and Go clients that serve its ordered queues.
+	Callers []uint64
+	// CopyEnd is where the last retry or dead letter that has finished one of its messages ends in the log.
+	CopyEnd int64
+	// Queues are sorted by source and id.
+	Queues []Queue
+
+	reader *inflight.Reader // has read the queues, and knows their leases
+}
+
+// Queue is a queue of a subscription.
+type Queue struct {
+	*inflight.Queue
+	Source receipt.Source
+	ID     int32
+}
+
+// queue returns a queue, which it adds if necessary.
+func (s *Subscription) queue(source receipt.Source, id int32) Queue {
+	i, found := slices.BinarySearchFunc(s.Queues, id, func(q Queue, id int32) int {
+		return cmp.Or(cmp.Compare(q.Source, source), cmp.Compare(q.ID, id))
+	})
+	if !found {
+		s.Queues = slices.Insert(s.Queues, i, Queue{new(inflight.Queue), source, id})
+	}
+	return s.Queues[i]
+}
+
+func appendNames(b []byte, group, topic string) []byte {
+	return packed.AppendText(packed.AppendText(b, group), topic)
+}
+
+// AppendDropped appends to a record that a subscription has ended.
+func AppendDropped(b []byte, group, topic string) []byte {
+	return append(appendNames(b, group, topic), 0)
+}
+
+// Append appends to a record what has changed in the listed queues since the writer last wrote them.
+func (s Subscription) Append(b []byte, w *inflight.Writer) []byte { return s.append(b, w, Format) }
+
+// append is Append for any format.
+func (s Subscription) append(b []byte, w *inflight.Writer, format byte) []byte {
+	appendQueue := w.AppendFormat1
+	b = appendNames(b, s.Group, s.Topic)
+	if format > 3 {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(w.Now)), uint64(max(s.CopyEnd, 0)))
+	}
+	if format > 1 {
+		b, appendQueue = binary.AppendUvarint(b, uint64(len(s.Callers))), w.Append
+		for _, id := range s.Callers {
+			b = binary.AppendUvarint(b, id)
+		}
+	}
+	b = binary.AppendUvarint(b, uint64(len(s.Queues)))
+	for _, q := range s.Queues {
+		b = appendQueue(binary.AppendUvarint(binary.AppendUvarint(b, uint64(q.Source)), uint64(max(q.ID, 0))), q.Queue)
+	}
+	if format > 3 {
+		b = w.AppendRest(b)
+	}
+	return b
+}
+
+// read applies what append wrote after the clock.
+func (s *Subscription) read(format byte) {
+	r := s.reader
+	if format > 3 {
+		s.CopyEnd = int64(r.Uvarint(math.MaxInt64))
+	}
+	s.Callers = []uint64{UnknownCaller}
+	if format > 1 {
+		s.Callers = make([]uint64, r.Count())
+		for i := range s.Callers {
+			s.Callers[i] = r.Uvarint(math.MaxUint64)
+		}
+	}
+	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
+		q := s.queue(receipt.Source(r.Uvarint(uint64(receipt.Sources-1))), int32(r.Uvarint(entry.MaxQueues-1)))
+		if format > 1 {
+			r.Read(q.Queue)
+		} else {
+			*q.Queue = r.ReadFormat1()
+		}
+	}
+	if format > 3 {
+		r.ReadRest()
+	}
+}
+
+func (s *Subscription) join(other Subscription) {
+	s.CopyEnd = max(s.CopyEnd, other.CopyEnd)
+	for _, q := range other.Queues {
+		s.queue(q.Source, q.ID).Join(1, q.Queue)
+	}
+}
