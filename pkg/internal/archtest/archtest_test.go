@@ -80,7 +80,7 @@ func TestRulesBite(t *testing.T) {
 	in := func(p string) string { return module + "/" + p }
 	const (
 		message = "pkg/rocketmq/record"
-		epoch   = "services/storage/internal/epoch"
+		epoch   = "services/storage/internal/failover/epoch"
 	)
 	for _, tc := range []struct {
 		name, file, text string

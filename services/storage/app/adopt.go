@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
 // adoptCommand is `storage adopt`. It is no key of the configuration: one that stays there would let every wrong folder pass.
@@ -32,12 +32,12 @@ func runAdopt(fsys vfs.FS, c *Config, args []string, out io.Writer) error {
 	if len(args) > 0 {
 		return errdefs.Invalid("adopt", "takes no arguments; usage: storage [-config FILE] adopt")
 	}
-	dir, now := c.StorePathRootDir, lineagefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
-	was, err := lineagefile.Adopt(fsys, dir, now)
+	dir, now := c.StorePathRootDir, statefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
+	was, err := statefile.Adopt(fsys, dir, now)
 	switch {
 	case err != nil:
 		return fmt.Errorf("storePathRootDir %s: %w", dir, err)
-	case was == lineagefile.Broker{}:
+	case was == statefile.Broker{}:
 		passed, err := adoptForm(fsys, dir)
 		if err != nil {
 			return fmt.Errorf("storePathRootDir %s: %w", dir, err)

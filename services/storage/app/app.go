@@ -40,10 +40,11 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/delivery"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/witness"
 	"github.com/tandemlog/tandem/services/storage/internal/guard"
-	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/past"
 	"github.com/tandemlog/tandem/services/storage/internal/repair"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
@@ -52,7 +53,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
-	"github.com/tandemlog/tandem/services/storage/internal/witness"
 )
 
 // app is one storage: the parts in the order in which they are built and started.
@@ -184,8 +184,8 @@ func (a *app) openLog() error {
 	if err != nil {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
-	owner := lineagefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
-	if err := errors.Join(lineagefile.New(a.fs, c.StorePathRootDir).CheckOwner(owner), folder.CheckSizes(a.fs, c.StorePathRootDir)); err != nil { // before the recovery, which changes the folder
+	owner := statefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
+	if err := errors.Join(statefile.New(a.fs, c.StorePathRootDir).CheckOwner(owner), folder.CheckSizes(a.fs, c.StorePathRootDir)); err != nil { // before the recovery, which changes the folder
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	if err := telemetry.MeasureDisk(a.env.MeterProvider, a.fs, c.StorePathRootDir); err != nil {

@@ -21,7 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
-	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
 // checkCommand is `storage check`.
@@ -55,7 +55,7 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 	if err := checkFolder(fsys, "check", dir); err != nil {
 		return err
 	}
-	form, err := checkForm(fsys, dir, lineagefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}, out, asJSON)
+	form, err := checkForm(fsys, dir, statefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}, out, asJSON)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 }
 
 // checkForm says whether a start opens the folder, and returns why not.
-func checkForm(fsys vfs.FS, dir string, owner lineagefile.Broker, out io.Writer, asJSON bool) (shape.Form, error) {
+func checkForm(fsys vfs.FS, dir string, owner statefile.Broker, out io.Writer, asJSON bool) (shape.Form, error) {
 	found, err := shape.Store(fsys, dir)
 	if err != nil {
 		return shape.Form{}, err
@@ -89,7 +89,7 @@ func checkForm(fsys vfs.FS, dir string, owner lineagefile.Broker, out io.Writer,
 		found.NoteBack(fsys, dir)
 		found.WarnOfConfig(fsys, dir)
 	}
-	if err := lineagefile.New(fsys, dir).CheckOwner(owner); errors.Is(err, lineagefile.ErrOtherBroker) {
+	if err := statefile.New(fsys, dir).CheckOwner(owner); errors.Is(err, statefile.ErrOtherBroker) {
 		found.Notes = append(found.Notes, fmt.Sprintf("a start with this configuration is refused: %v", err))
 	}
 	return found.Form(), errors.Join(found.Write(out, dir, asJSON), found.Err())

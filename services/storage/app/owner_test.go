@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
 // TestAFolderOfAnotherBroker is refused with both names and the remedy, also after a crash, and not a byte of it changes; after
@@ -39,7 +39,7 @@ func TestAFolderOfAnotherBroker(t *testing.T) {
 		n.change(change)
 		err := n.tryStart()
 		e := errdefs.As(err)
-		if !errors.Is(err, lineagefile.ErrOtherBroker) || e.Meta["broker"] != was.BrokerName || e.Meta["cluster"] != was.BrokerClusterName ||
+		if !errors.Is(err, statefile.ErrOtherBroker) || e.Meta["broker"] != was.BrokerName || e.Meta["cluster"] != was.BrokerClusterName ||
 			e.Meta["configured_broker"] != n.cfg.BrokerName || e.Meta["configured_cluster"] != n.cfg.BrokerClusterName || !strings.Contains(e.Remedy, "storage adopt") {
 			t.Errorf("%s: %v", name, err)
 		}

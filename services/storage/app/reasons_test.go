@@ -12,13 +12,13 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 )
 
 // shown are the packages whose errors Status may show as a reason.
 var shown = []string{
-	"services/storage/internal/lineagefile", "services/storage/internal/rangehash", "services/storage/internal/controlstream",
-	"services/storage/internal/mastership", "services/storage/internal/replication", "services/storage/internal/epoch",
+	"services/storage/internal/failover/statefile", "services/storage/internal/failover/rangehash", "services/storage/internal/failover/controlstream",
+	"services/storage/internal/failover/mastership", "services/storage/internal/replication", "services/storage/internal/failover/epoch",
 	"services/storage/internal/commitlog", "pkg/vfs", "pkg/mappedfile", "pkg/durable",
 	"pkg/errdefs", // for the reasons that it names
 }

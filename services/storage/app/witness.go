@@ -16,10 +16,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/telemetry"
-	"github.com/tandemlog/tandem/services/storage/internal/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/witness"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
-	"github.com/tandemlog/tandem/services/storage/internal/witness"
 )
 
 // WitnessOnly reports whether the process is a witness without a log.

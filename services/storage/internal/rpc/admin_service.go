@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/identity"
-	"github.com/tandemlog/tandem/services/storage/internal/rangehash"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/rangehash"
 )
 
 // RawLog is the log as bytes. View's bytes belong to the log until release is called.

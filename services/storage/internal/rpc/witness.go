@@ -8,8 +8,8 @@ import (
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/witness"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/witness"
 )
 
 // Witness implements WitnessService.

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
-	"github.com/tandemlog/tandem/services/storage/internal/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
 // Files of a storage beside log and queues.

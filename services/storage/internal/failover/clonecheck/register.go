@@ -1,0 +1,220 @@
+package clonecheck
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+const (
+	// maxEntries bounds both the callers and the addresses of a Register. The oldest entry makes room.
+	maxEntries = 256
+	// reportAfter is the number of refusals that show a running duplicate. A single one may concern the late call of a
+	// process that has ended.
+	reportAfter = 2
+)
+
+// Options of a Register.
+type Options struct {
+	// Identify asks the process at an address for its state.
+	Identify func(ctx context.Context, address string) (epoch.PeerState, error)
+	// MustAnswer says that no caller counts before it has answered at its address.
+	MustAnswer bool
+	// Lasts is for how long after its last call a process is taken to be running.
+	Lasts time.Duration
+	Log   *slog.Logger
+}
+
+// Register remembers who has called, and who has answered at which address. It is safe for concurrent use.
+type Register struct {
+	o Options
+
+	mu      sync.Mutex // guards the following fields and each history; never held during a call
+	ticket  Ticket
+	answers map[string]answer
+	calls   map[Caller]*history
+}
+
+// history is what is known of the calls of one process.
+type history struct {
+	first    Ticket
+	last     time.Time
+	asked    bool // its address has been asked for its sake
+	refusals int  // since it last counted
+	remedy   string
+}
+
+// Report describes a duplicate that is running.
+type Report struct {
+	Caller
+	Remedy string
+}
+
+// New makes an empty Register.
+func New(o Options) *Register {
+	return &Register{o: o, answers: map[string]answer{}, calls: map[Caller]*history{}}
+}
+
+// Ticket is called before a question to an address. Observe needs the result.
+func (r *Register) Ticket() Ticket {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ticket++
+	return r.ticket
+}
+
+// Observe takes the outcome of a question to an address.
+func (r *Register) Observe(address string, asked Ticket, h epoch.PeerState, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last, known := r.answers[address]
+	switch class := errdefs.ClassOf(err); {
+	case asked < last.asked:
+	case err == nil:
+		if !known {
+			makeRoom(r.answers, func(a, b answer) int { return cmp.Compare(a.asked, b.asked) })
+		}
+		r.answers[address] = answer{asked, h.NodeID, h.Process}
+	case !r.o.MustAnswer && (class == errdefs.Unauthenticated || class == errdefs.PermissionDenied):
+		delete(r.answers, address) // While ACLs are being turned on, calls may pass in one direction only.
+	}
+}
+
+// makeRoom removes the oldest entry of a map that is full.
+func makeRoom[K comparable, V any](all map[K]V, byAge func(a, b V) int) {
+	if len(all) >= maxEntries {
+		delete(all, slices.MinFunc(slices.Collect(maps.Keys(all)), func(a, b K) int { return byAge(all[a], all[b]) }))
+	}
+}
+
+// AddressOf returns the one of these addresses at which a node has last answered, or "".
+func (r *Register) AddressOf(nodeID int64, among []string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, address := range among {
+		if last, known := r.answers[address]; known && last.nodeID == nodeID {
+			return address
+		}
+	}
+	return ""
+}
+
+// noteCall returns the history of a caller. r.mu is held.
+func (r *Register) noteCall(c Caller) *history {
+	h := r.calls[c]
+	if h == nil {
+		makeRoom(r.calls, func(a, b *history) int { return a.last.Compare(b.last) })
+		r.ticket++
+		h = &history{first: r.ticket}
+		r.calls[c] = h
+	}
+	h.last = time.Now()
+	return h
+}
+
+// Known notes a call, and judges it by the answers so far.
+func (r *Register) Known(c Caller) Verdict {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return judge(c, r.noteCall(c).first, r.answers[c.Address], r.o.MustAnswer)
+}
+
+// Check is Known after a question to the caller's address, if the caller is new or would not count.
+func (r *Register) Check(ctx context.Context, c Caller, patience time.Duration) Verdict {
+	return r.checkIf(ctx, c, patience, Absent, Duplicate)
+}
+
+// Screen is Check for a call that is served even if the caller is Absent. A silent address delays only its first call.
+func (r *Register) Screen(ctx context.Context, c Caller, patience time.Duration) Verdict {
+	return r.checkIf(ctx, c, patience, Duplicate)
+}
+
+func (r *Register) checkIf(ctx context.Context, c Caller, patience time.Duration, doubtful ...Verdict) Verdict {
+	verdict := r.Known(c)
+	if verdict == Listed || c.Process == 0 || !slices.Contains(doubtful, verdict) && !r.needsFirstQuestion(c) {
+		return verdict
+	}
+	call, cancel := context.WithTimeout(tracing.Untraced(ctx), patience)
+	defer cancel()
+	asked := r.Ticket()
+	h, err := r.o.Identify(call, c.Address)
+	r.Observe(c.Address, asked, h, err)
+	r.mu.Lock()
+	r.noteCall(c).asked = ctx.Err() == nil
+	r.mu.Unlock()
+	return r.Known(c)
+}
+
+// needsFirstQuestion reports whether the address of a caller has yet to be asked. An address that is in no list is
+// asked only to decide between two processes.
+func (r *Register) needsFirstQuestion(c Caller) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.noteCall(c).asked {
+		return false
+	}
+	for other, h := range r.calls {
+		if other.NodeID == c.NodeID && other.Address == c.Address && other.Process != c.Process && r.isRunning(h) {
+			return true
+		}
+	}
+	return !c.Outside
+}
+
+func (r *Register) isRunning(h *history) bool { return time.Since(h.last) <= r.o.Lasts }
+
+// NoteRefusal notes that a caller was refused as a duplicate.
+func (r *Register) NoteRefusal(c Caller, remedy string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := r.noteCall(c)
+	h.remedy = remedy
+	if h.refusals++; h.refusals == reportAfter {
+		r.o.Log.Warn("two processes call as one node", "reason", epoch.ReasonSameNode, "node", c.NodeID, "remedy", remedy)
+	}
+}
+
+// NoteAdmission notes that a caller is no longer refused.
+func (r *Register) NoteAdmission(c Caller) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.noteCall(c).refusals = 0
+}
+
+// Admit returns why a call is refused, or nil. A decisive call, such as a candidacy, needs a caller that counts.
+func (r *Register) Admit(c Caller, verdict Verdict, decisive bool) error {
+	switch {
+	case verdict == Duplicate:
+		refusal := verdict.Refusal(c)
+		r.NoteRefusal(c, refusal.Remedy)
+		return refusal
+	case verdict == Absent && decisive:
+		return verdict.Refusal(c)
+	case verdict == Listed && !c.Outside:
+		r.NoteAdmission(c)
+	}
+	return nil
+}
+
+// Duplicates returns the refused processes that still call, by node id.
+func (r *Register) Duplicates() (all []Report) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for c, h := range r.calls {
+		if h.refusals >= reportAfter && r.isRunning(h) {
+			all = append(all, Report{c, h.remedy})
+		}
+	}
+	slices.SortFunc(all, func(a, b Report) int {
+		return cmp.Or(cmp.Compare(a.NodeID, b.NodeID), cmp.Compare(a.Remedy, b.Remedy))
+	})
+	return all
+}

@@ -1,0 +1,246 @@
+package mastership
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// envelope is an input on its way to the actor.
+type envelope struct {
+	in   input
+	done chan error
+}
+
+// task does what takes long or waits for the network. One runs at a time.
+type task struct {
+	cancel context.CancelCauseFunc
+	done   chan struct{}
+	begun  time.Time
+}
+
+// Run is the actor. It works until ctx ends, and is called once.
+func (m *Manager) Run(ctx context.Context) error {
+	defer close(m.ended)
+	var heartbeats sync.WaitGroup
+	defer heartbeats.Wait()
+	heartbeats.Go(func() { m.runOutside(ctx) })
+	heartbeats.Go(func() { m.runSites(ctx) })
+	if m.o.Failover {
+		heartbeats.Go(func() { m.runHeartbeats(ctx) })
+		heartbeats.Go(func() { m.runRelief(ctx) })
+	}
+	if m.o.Failover || m.o.Sites.declared() {
+		heartbeats.Go(func() { m.probeSaves(ctx) })
+	}
+	for ctx.Err() == nil {
+		if m.task == nil {
+			m.startTask(ctx)
+		}
+		select {
+		case e := <-m.inbox:
+			e.done <- m.handle(e.in)
+		case <-m.ticks:
+			m.tick()
+		case <-m.siteNews:
+			_ = m.reviewSite() // What is not saved holds in memory, and is tried again.
+		case <-m.task.done:
+			m.stopTask(nil)
+		case <-ctx.Done():
+		}
+	}
+	m.stopTask(ErrStopping)
+	return m.finish()
+}
+
+// send returns when the actor has handled in. An error of ctx means that it has not.
+func (m *Manager) send(ctx context.Context, in input) error {
+	e := envelope{in: in, done: make(chan error, 1)}
+	select {
+	case m.inbox <- e:
+		return <-e.done
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-m.ended:
+		return ErrStopping
+	}
+}
+
+// notify sends an input that cannot fail, also after ctx has ended. Tasks do not use it: the actor may wait for them.
+func (m *Manager) notify(ctx context.Context, in input) {
+	_ = m.send(context.WithoutCancel(ctx), in) // an actor that has ended has undone everything
+}
+
+// handle carries out the calls of peers and operators, which may stop the task, and passes on the rest.
+func (m *Manager) handle(in input) (err error) {
+	switch in := in.(type) {
+	case *promiseCall:
+		in.state, err = m.promise(in.request, in.peers)
+	case *followCall:
+		in.answer, err = m.admit(in.request, in.tail, in.follower)
+	case followerLeft:
+		m.release(in.follower)
+	case *holdCall:
+		in.hold, err = m.holdPuts(in.request)
+	case holdEnded:
+		m.endHold(in.hold)
+	case promoteCall:
+		err = m.claim(in)
+	case operatorLeft:
+		if m.order != nil {
+			m.order.force = false
+			m.abandonChange(ErrHalfWay)
+		}
+	case *takeOverCall:
+		in.election, err = m.takeOver(in.from, in.caller)
+	case siteCall:
+		err = m.handleSite(in)
+	case *demoteCall:
+		in.result, err = m.demote()
+	default:
+		err = m.handleReport(in)
+	}
+	return err
+}
+
+// handleReport carries out what the task reports. It never stops the task, which waits for the answer.
+func (m *Manager) handleReport(in input) error {
+	next := m.lin
+	switch in := in.(type) {
+	case *leadQuery:
+		in.state = m.leadState()
+	case candidacy:
+		if m.lin.Promised != in.seen || !m.lin.Role.Master() {
+			return errCandidacy
+		}
+		next.Candidate = in.key // a restart recognises the promises made to it
+		return m.save(next)
+	case won:
+		return m.lead(in)
+	case blocked:
+		m.showBlocked(in.reason, in.remedy)
+	case yielded:
+		return m.yield()
+	case polled:
+		m.reached(in.round.From...)
+		m.update(func(s *State) { s.peersOmit = in.round.omitting })
+		return m.watch(in.round.Peers)
+	case flushesFirst:
+		next.SyncFlush = m.o.SyncFlush || in.on
+		return m.save(next)
+	case *linkQuery:
+		*in = linkQuery{lineage: m.lin, downstream: m.downstream(), path: m.lastPath}
+	case promiseLearned:
+		next.Promised = in.key
+		return m.save(next)
+	case historyChanges:
+		m.dropFollowers(ErrHistoryChanged)
+		if in.reset {
+			return m.save(epoch.Emptied(next))
+		}
+	case linked:
+		m.clean, m.lastPath = false, in.path
+		m.setPath(in.path)
+		in.next.Group = m.lin.Group // a tick may have changed it since the task asked
+		in.next.SyncFlush = m.o.SyncFlush
+		return m.save(in.next)
+	case linkEnded:
+		m.setPath(nil)
+	case caughtUp:
+		return m.save(epoch.CaughtUp(m.lin, in.flushed, m.o.Required))
+	case requiredLearned:
+		next.Required = next.Required.Follows(in.answer.Required, in.answer.WritableMaster)
+		return m.save(next)
+	default:
+		return fmt.Errorf("unknown input %T", in)
+	}
+	return nil
+}
+
+// startTask starts the task of the current role.
+func (m *Manager) startTask(ctx context.Context) {
+	m.setPath(nil)
+	el, master, begun := m.election, m.master.addr, m.begun
+	run := func(ctx context.Context) { m.runSlave(ctx, master) }
+	switch {
+	case m.writable:
+		run = func(ctx context.Context) { m.runMaster(ctx, begun) }
+	case m.State().site.Elsewhere && el == nil:
+	case m.lin.Role.Master():
+		run = m.runStart
+	case el != nil:
+		run = func(ctx context.Context) { el.failure = m.runElection(ctx, el) }
+	}
+	ctx, cancel := context.WithCancelCause(m.withChange(ctx))
+	t := &task{cancel: cancel, done: make(chan struct{}), begun: time.Now()}
+	m.task = t
+	go func() {
+		defer close(t.done)
+		run(ctx)
+	}()
+}
+
+// stopTask ends the task and waits for it, so that no append or truncation of an old role comes after the input that
+// ends the role. What the task was about to report is not carried out.
+func (m *Manager) stopTask(reason error) {
+	if m.task != nil {
+		m.task.cancel(reason)
+		<-m.task.done
+		m.task = nil
+	}
+	if m.election != nil {
+		m.conclude(cmp.Or(reason, m.election.failure))
+	}
+}
+
+// setPath records the node ids from the upstream to the master; nil: there is no upstream.
+func (m *Manager) setPath(above []int64) {
+	m.path = append([]int64{m.o.NodeID}, above...)
+	m.update(func(s *State) {
+		s.upstreamID = epoch.None
+		if len(above) > 0 {
+			s.upstreamID = above[0]
+		}
+	})
+}
+
+// finish ends all puts and links at the end of the process; the role stays.
+func (m *Manager) finish() error {
+	m.settle(ErrStopping)
+	m.abandonChange(ErrStopping)
+	m.setWritable(false, ErrStopping.Reason, "start the storage again")
+	m.dropFollowers(ErrStopping)
+	m.log.SetAhead(false)
+	_ = m.saveSite(m.State().site, 0) // On a full disk, the next start learns the generation from the other nodes.
+	return m.save(m.lin)
+}
+
+// stepDown makes the node a slave: durably first, then puts and links end. Unless the task asked for it, the caller
+// stops that too before it answers.
+func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
+	if err := m.save(next); err != nil {
+		return err
+	}
+	m.clean = false
+	m.settle(reason)
+	m.abandonChange(reason)
+	m.setWritable(false, errdefs.ReasonOf(reason), "send to the master")
+	m.log.SetAhead(false)
+	m.dropFollowers(reason)
+	m.metrics.roles.add(next.Role.String())
+	m.slog.Info("stepped down", "promise_epoch", next.Promised.Number, "reason", errdefs.ReasonOf(reason))
+	return nil
+}
+
+// yield steps down without a promise: a peer knows of a newer epoch, or the node has to be elected again.
+func (m *Manager) yield() error {
+	if m.writable {
+		m.consult((*epoch.Elector).Outranked)
+	}
+	return m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown)
+}

@@ -1,0 +1,100 @@
+package mastership
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// reasonHeld is shown while a master hands over.
+const reasonHeld = "HANDING_OVER"
+
+var (
+	// ErrNotDrained says that this node holds no puts back for the caller.
+	ErrNotDrained = errdefs.New(errdefs.FailedPrecondition, "NOT_DRAINED", "this node does not hand over to the caller")
+	// ErrHeldTooLong ends a Drain whose caller did not make use of it.
+	ErrHeldTooLong = errdefs.New(errdefs.DeadlineExceeded, "HELD_TOO_LONG",
+		"sends were held back too long and are taken again")
+)
+
+// hold keeps puts out of a writable master. The epoch goes on: links, acks and Readable stay.
+type hold struct {
+	over chan struct{} // closed when the node is not held any more
+}
+
+// holdPuts returns when no put is on its way into the log any more; nil where a demotion finds no puts to hold.
+func (m *Manager) holdPuts(r *epoch.DrainRequest) (*hold, error) {
+	remedy := "this node is being demoted: promote another one"
+	switch {
+	case r != nil:
+		if reason, remedy := epoch.DecideDrain(m.lin, m.writable, *r); reason != "" {
+			return nil, ErrNotDrained.With("reason", reason).WithRemedy("%s", remedy)
+		}
+		if absent := m.State().Absent[r.NodeID]; absent != "" {
+			return nil, ErrNotDrained.With("reason", epoch.ReasonNotAtAddress).WithRemedy("%s", absent)
+		}
+		remedy = fmt.Sprintf("send again in a moment: node %d takes over", r.NodeID)
+	case !m.writable:
+		return nil, nil
+	}
+	if m.hold != nil {
+		return nil, ErrNotDrained.With("reason", reasonHeld).WithRemedy("another change of the master is under way: look at Status, then try again")
+	}
+	m.gate.Lock()
+	defer m.gate.Unlock()
+	m.hold = &hold{over: make(chan struct{})}
+	m.update(func(s *State) { s.Writable, s.Reason, s.Remedy = false, reasonHeld, remedy })
+	return m.hold, nil
+}
+
+// endHold takes puts again, unless the epoch has ended.
+func (m *Manager) endHold(h *hold) {
+	if m.hold == h {
+		m.setWritable(true, "", "")
+		m.slog.Info("takes puts again")
+	}
+}
+
+// quiet waits, for a while, until what was put has been confirmed, and returns the end of a log that is held.
+func (m *Manager) quiet(ctx context.Context) int64 {
+	end := m.log.End()
+	if k := m.o.Required; m.o.MasterRole == epoch.RoleSyncMaster && k > 0 && m.acks.InSync() >= k {
+		// Puts that still wait then end with the epoch.
+		_ = m.acks.Acked(k).WaitUntil(ctx, end, time.Now().Add(drainWait))
+	}
+	return end
+}
+
+// OnDrain holds puts back for a node that is about to be promoted: send gets the end of the log when the waiting puts
+// have ended. It returns when ctx ends, which lets puts in again, or when the epoch has ended.
+func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(end int64) error) error {
+	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
+		return err
+	}
+	if !m.State().stopping { // Retire has waited for as long as its deadline allows.
+		m.awaitCoordinator(ctx)
+	}
+	call := &holdCall{request: &r}
+	if err := m.send(ctx, call); err != nil {
+		return err
+	}
+	defer m.notify(ctx, holdEnded{call.hold})
+	m.slog.Info("holds puts back", "for_node", r.NodeID)
+	if err := send(m.quiet(ctx)); err != nil {
+		return err
+	}
+	most := m.holdMost(r.NodeID)
+	late := time.NewTimer(most)
+	defer late.Stop()
+	select {
+	case <-call.hold.over:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-late.C:
+		return ErrHeldTooLong.With("after", most)
+	}
+}

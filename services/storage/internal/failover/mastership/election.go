@@ -1,0 +1,244 @@
+package mastership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// Why a link or a candidacy ends with ha.failover.
+var (
+	errMasterChanged = errdefs.New(errdefs.Aborted, "MASTER_CHANGED", "the upstream is silent or no longer the master").
+				WithRemedy("none is needed: this node follows the next master")
+	errCandidate = errdefs.New(errdefs.Aborted, "CANDIDATE", "this node is a candidate for master").
+			WithRemedy("wait: a master is being elected")
+	errTooFewPromises = errdefs.New(errdefs.Unavailable, "TOO_FEW_PROMISES", "too few peers have promised the epoch").
+				WithRemedy("none is needed: the group elects again")
+)
+
+// election is the candidacy of a slave. Unlike a promotion it ends when it fails.
+type election struct {
+	key epochs.Key
+	// planned: the master has asked for it, so it needs no votes.
+	planned bool
+	begun   time.Time
+	silence time.Duration // of the master, then
+	failure error         // set by the task before it returns
+	done    chan error    // gets the outcome
+}
+
+// master is the writable master that the heartbeats have found; the zero value is none.
+type master struct {
+	addr string
+	key  epochs.Key
+}
+
+// tick acts on what the heartbeats have found. What cannot be saved is tried again at a later tick.
+func (m *Manager) tick() {
+	m.agree()
+	if m.o.Pair != nil {
+		m.takeUpRecord()
+		m.reportCopies()
+	}
+	var (
+		peers  []epoch.PeerState
+		stand  epoch.Stand
+		stands bool
+		found  master
+	)
+	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		peers = e.Current(s)
+		stand, stands = e.DecideStand(s)
+		if peer, h := e.Master(s); peer != epoch.None {
+			found = master{m.o.Peers[peer], h.Epochs.Last().Key()}
+		} else if s.Upstream != epoch.None && s.Now.Sub(m.st.Upstream.LastReceive) < e.Round() {
+			found = m.master // only its heartbeats are late
+		}
+	})
+	was := m.master
+	m.master = found
+	if found.addr == "" && was.addr != "" && m.lin.Promised == was.key && !m.State().site.Elsewhere {
+		r, _ := m.Readiness()
+		m.slog.Warn("master lost", "master", was.addr, "silence", r.Silence, "last_epoch", was.key.Number)
+	}
+	switch {
+	case m.writable:
+		if m.watch(peers) == nil && !m.writable {
+			m.stopTask(ErrSteppedDown)
+		}
+	case m.election != nil && found.key.Number >= m.election.key.Number:
+		m.stopTask(errMasterChanged)
+	case m.lin.Role.Master(), m.election != nil, m.State().site.Elsewhere:
+	case stands && m.hasAskedOtherSite():
+		m.stand(stand, false, trace.SpanContext{})
+	case found != was:
+		m.stopTask(errMasterChanged)
+	}
+}
+
+// agree saves a change of the agreed members.
+func (m *Manager) agree() {
+	next, changed, everywhere := m.lin, false, m.writable && m.everywhere()
+	m.consult(func(e *epoch.Elector, s epoch.Self) { next.Group, changed = e.DecideGroup(s, everywhere) })
+	if changed && m.save(next) == nil {
+		m.slog.Info("agreed members changed", "members", next.Group.Members)
+	}
+}
+
+// stand makes the slave a candidate. caller is the span of the master that has asked for a planned change.
+func (m *Manager) stand(d epoch.Stand, planned bool, caller trace.SpanContext) *election {
+	m.stopTask(errCandidate)
+	m.dropFollowers(errCandidate)
+	r, _ := m.Readiness()
+	el := &election{
+		key: m.withID(d.Epoch), planned: planned,
+		begun: time.Now(), silence: r.Silence, done: make(chan error, 1),
+	}
+	m.election = el
+	m.traceElection(caller, el)
+	next := m.lin
+	next.Candidate = el.key
+	if err := m.save(next); err != nil {
+		m.conclude(err)
+		return el
+	}
+	m.consult((*epoch.Elector).Stands)
+	m.update(func(s *State) { s.Reason, s.Remedy, s.Master = errCandidate.Reason, errCandidate.Remedy, "" })
+	m.slog.Info("candidate for master", "epoch", el.key.Number, "planned", planned, "votes", d.Votes, "place", d.Place)
+	return el
+}
+
+// conclude ends the election; err is nil when the node accepts writes.
+func (m *Manager) conclude(err error) {
+	el := m.election
+	m.election = nil
+	el.done <- err
+	if err != nil {
+		m.abandonChange(err)
+	}
+	switch {
+	case err == nil:
+		m.metrics.elections.add("elected")
+		m.slog.Info("elected", "epoch", el.key.Number, "silence", el.silence, "took", time.Since(el.begun))
+	case errors.Is(err, ErrPromised):
+		m.metrics.elections.add("yielded")
+		m.slog.Info("yielded to another candidate", "epoch", el.key.Number)
+	default:
+		var pause time.Duration
+		m.consult(func(e *epoch.Elector, s epoch.Self) { pause = e.Lost(s) })
+		m.metrics.elections.add("lost")
+		m.slog.Warn("election lost", "epoch", el.key.Number, "error", err, "next_try", pause)
+	}
+	if m.lin.Candidate == el.key {
+		_ = m.save(epoch.SteppedDown(m.lin)) // a candidacy that stays on the disk of a slave binds no node
+	}
+}
+
+// runElection is the task of a candidate: it collects promises, takes the best log among them, and begins the epoch.
+func (m *Manager) runElection(ctx context.Context, el *election) error {
+	// A node that rebuilds its queues gives up before it binds a peer, and leaves the turn to the next one.
+	ready, cancel := context.WithTimeout(ctx, m.elector.Round())
+	defer cancel()
+	if err := m.links.Prepare(ready); err != nil {
+		return fmt.Errorf("build queues: %w", err)
+	}
+	req := m.request(el.key)
+	req.Automatic = !el.planned
+	var deadline time.Duration
+	m.consult(func(e *epoch.Elector, s epoch.Self) { deadline = e.Deadline(s) })
+	r := m.collectPromises(ctx, req, deadline, func(r round) epoch.LeadDecision { return m.decideElected(el, r) })
+	for {
+		d := m.decideElected(el, r)
+		switch d.Action {
+		case epoch.LeadNow:
+			return m.openNow(ctx, won{decision: d, end: m.log.End()})
+		case epoch.LeadCopy:
+			if err := m.takeLog(ctx, r.From[d.From], r.Peers[d.From]); err != nil {
+				return err
+			}
+		default:
+			return errTooFewPromises.WithMsg("%s%s", errTooFewPromises.Msg, r.Absent())
+		}
+	}
+}
+
+func (m *Manager) decideElected(el *election, r round) epoch.LeadDecision {
+	var state epoch.LeadState
+	m.consult(func(e *epoch.Elector, s epoch.Self) { state = e.LeadState(s) })
+	state.Asked, state.Peers = el.key, r.Peers
+	return epoch.DecideElected(m.witnessed(state))
+}
+
+// collectPromises asks all peers. With ha.failover, as those that have promised do not wait long, it does not wait for
+// peers that answer no heartbeats, and only briefly for the others once decide has enough. Where the peer of a
+// pair has not promised, it asks the witness.
+func (m *Manager) collectPromises(
+	ctx context.Context, req epoch.PromiseRequest, deadline time.Duration, decide func(round) epoch.LeadDecision,
+) round {
+	ctx, span := m.step(ctx, "collect promises", trace.WithAttributes(epochKey.Int64(req.Epoch.Number)))
+	defer span.End()
+	var alive []string
+	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		for peer, addr := range m.o.Peers {
+			if e.Responds(s, peer) {
+				alive = append(alive, addr)
+			}
+		}
+	})
+	forPeers := deadline
+	if m.o.Pair != nil && len(alive) == 0 {
+		forPeers = m.elector.Interval() / 2
+	}
+	asking, cancel := context.WithTimeout(ctx, forPeers)
+	defer cancel()
+	r := m.set.ask(asking, req, func(r round) {
+		if !m.o.Failover {
+			return
+		}
+		enough := decide(r).Action != epoch.LeadWait
+		switch {
+		case len(without(alive, r.From...)) == 0 && (enough || req.Automatic):
+			cancel()
+		case enough:
+			time.AfterFunc(m.elector.Interval(), cancel)
+		}
+	})
+	if m.o.Pair != nil && decide(r).Action == epoch.LeadWait {
+		m.askToBeElected(ctx, req.Epoch, deadline)
+	}
+	span.SetAttributes(attribute.StringSlice("tandem.peers.responded", r.From),
+		attribute.StringSlice("tandem.peers.silent", without(m.o.Peers, r.From...)))
+	return r
+}
+
+// takeLog makes this log equal to the log of a peer that has promised. It gives up when the log stands still for as
+// long as the peers wait for the copy.
+func (m *Manager) takeLog(ctx context.Context, addr string, source epoch.PeerState) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel(nil)
+	wg.Go(func() {
+		for end := m.log.End(); backoff.Sleep(ctx, m.o.FailoverTimeout); end = m.log.End() {
+			if m.log.End() == end {
+				cancel(ErrSilent.With("upstream", addr).With("after", m.o.FailoverTimeout))
+			}
+		}
+	})
+	err := m.session(ctx, addr, purpose{copying: true, source: &source})
+	m.linkDown(err)
+	if errors.Is(err, errCopied) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,36 @@
+package mastership
+
+import (
+	"slices"
+
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// loadForced reads what saveForced has saved. Without the record, empty nodes wait for the usual number of peers.
+func (m *Manager) loadForced() {
+	forced, err := m.saved.ReadForced()
+	if err != nil {
+		m.slog.Warn("the survivors of the forced promotion are not known", "error", err)
+	}
+	m.update(func(s *State) { s.forced = forced })
+}
+
+// saveForced makes the record of a forced promotion durable, and then current.
+func (m *Manager) saveForced(next epoch.Forced) error {
+	if old := m.State().forced; old.Epoch == next.Epoch && slices.Equal(old.Survivors, next.Survivors) {
+		return nil
+	}
+	if err := m.saved.WriteForced(next); err != nil {
+		return err
+	}
+	m.update(func(s *State) { s.forced = next })
+	return nil
+}
+
+// noteSurvivor is called before a slave may follow, after which its promises count again.
+func (m *Manager) noteSurvivor(f *follower) error {
+	if !f.counts() {
+		return nil
+	}
+	return m.saveForced(m.State().forced.With(f.id, m.set.N()))
+}

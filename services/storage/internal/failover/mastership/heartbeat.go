@@ -1,0 +1,213 @@
+package mastership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// Heartbeats are sent, taken and answered beside the actor, which may wait for the disk. They only fill the Elector's
+// table; whatever follows from it is the actor's to do, at its next tick.
+
+// signal is a wake-up call that does not pile up.
+type signal chan struct{}
+
+func newSignal() signal { return make(signal, 1) }
+
+func (s signal) raise() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// self returns the node as it is now. m.mu is held.
+func (m *Manager) self() epoch.Self {
+	s := &m.st
+	self := epoch.Self{
+		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), Upstream: s.upstreamID,
+		Stopping:   s.stopping || m.o.Stopping(),
+		Writable:   s.leads && s.Lineage.Writable, // a step-down is saved before puts end
+		FewInSync:  s.leads && m.links.InSync() < m.o.Required,
+		ConfigSync: m.o.ConfigSync(), UpstreamReadable: s.Upstream.Readable, Site: s.site.Site,
+		OutsideEpoch: s.outsideEpoch, Readable: m.log.Readable().Load(),
+	}
+	if s.leads && m.o.Pair != nil {
+		self.Acked, self.Flushed = m.o.Pair.Acks.Reported(), m.log.Flushed().Load()
+	}
+	return self
+}
+
+// consult calls f, which must not wait, with the Elector. Without ha.failover it does nothing.
+func (m *Manager) consult(f func(e *epoch.Elector, s epoch.Self)) {
+	if m.elector != nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		f(m.elector, m.self())
+	}
+}
+
+// Readiness says whether the group would survive the loss of its master. It returns false without ha.failover, and
+// while the standby has the generation.
+func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
+	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		if on = !s.Site.Elsewhere; on {
+			r = e.Readiness(s)
+			r.MasterServes = r.MasterServes && m.st.rival.address == "" // Otherwise all proxies would send their clients away.
+		}
+	})
+	return r, on
+}
+
+// request asks a peer to promise key, or with the zero key for its state.
+func (m *Manager) request(key epochs.Key) epoch.PromiseRequest {
+	r := m.claiming().Self
+	r.Epoch, r.First = key, m.State().Lineage.Epochs.First()
+	m.consult(func(e *epoch.Elector, s epoch.Self) { r = e.Request(s, r) })
+	return r
+}
+
+// runHeartbeats is the clock of the Elector, until ctx ends.
+func (m *Manager) runHeartbeats(ctx context.Context) {
+	// A trace of each heartbeat would bury the traces of puts.
+	ctx = tracing.Untraced(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for peer := range m.beats {
+		wg.Go(func() { m.beat(ctx, peer) })
+		if m.o.Lookout != nil {
+			wg.Go(func() { m.watchForDeath(ctx, peer) })
+		}
+	}
+	if m.o.Pair != nil {
+		wg.Go(func() { m.beatWitness(ctx) })
+	}
+	t := time.NewTicker(m.elector.Interval())
+	defer t.Stop()
+	for ctx.Err() == nil {
+		d := m.disk()
+		m.consult(func(e *epoch.Elector, s epoch.Self) { e.Tick(s, d) })
+		m.beatNow()
+		m.review()
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// lineageRoom is the free space that a save of the lineage is sure to find enough, bytes.
+const lineageRoom = 64 << 10
+
+// disk says how the disk fares. A log goes on in its reserved file when the disk is full, and a master serves with
+// that; a slave could save no promise.
+func (m *Manager) disk() (d epoch.Disk) {
+	if d.Full, d.Busy, d.Done = m.log.Health(); !d.Full && !m.State().leads {
+		free, err := m.o.FS.FreeSpace(m.o.Root)
+		d.Full = err == nil && free < lineageRoom
+		d.NearlyFull = m.o.NearlyFull != nil && m.o.NearlyFull()
+	}
+	p, _ := m.PairStatus()
+	if st := m.State(); p.Alone || st.leads && st.Lineage.SyncFlush { // its puts wait for the flush
+		d.Done = m.log.Flushed().Load()
+		d.Busy = d.Busy || d.Done < m.log.End()
+	}
+	return d
+}
+
+// beatNow has a heartbeat sent to each peer and to the witness, after the one that is under way.
+func (m *Manager) beatNow() {
+	m.witnessBeat.raise()
+	for _, b := range m.beats {
+		b.raise()
+	}
+}
+
+// beat sends the heartbeats to one peer.
+func (m *Manager) beat(ctx context.Context, peer int) {
+	addr := m.o.Peers[peer]
+	var failure loglevel.Failure
+	for {
+		select {
+		case <-m.beats[peer]:
+		case <-ctx.Done():
+			return
+		}
+		sent := time.Now()
+		call, cancel := context.WithTimeout(ctx, 2*m.elector.Interval())
+		h, err := m.set.Promise(call, addr, m.request(epochs.Key{}))
+		cancel()
+		if err = cmp.Or(err, m.set.check(h)); err == nil {
+			m.set.Seen.Store(h.NodeID, true)
+			m.consult(func(e *epoch.Elector, s epoch.Self) { e.Observe(s, peer, sent, h) })
+			m.review()
+		} else {
+			m.consult(func(e *epoch.Elector, _ epoch.Self) { e.Missed(peer, errors.Is(err, ErrUnrelated)) })
+		}
+		switch {
+		case err == nil && failure.Worked():
+			m.slog.Info("peer responds", "peer", addr, "node", h.NodeID)
+		case err != nil && ctx.Err() == nil:
+			level := failure.FailedWithin(m.warnAfter(peer), "")
+			m.slog.Log(ctx, level, "peer does not respond", "peer", addr, "error", brief(err))
+		}
+	}
+}
+
+// restartTime is how long a planned restart may take. A broker serves its classic clients for most of that time.
+const restartTime = time.Minute
+
+// warnAfter returns for how long a peer may be away without a warning.
+func (m *Manager) warnAfter(peer int) time.Duration {
+	planned := false
+	if m.consult(func(e *epoch.Elector, _ epoch.Self) { planned = e.HasAnnouncedStop(peer) }); planned {
+		return restartTime
+	}
+	return loglevel.Patience
+}
+
+// onHeartbeat answers a heartbeat. One from a master that is new here is returned at once, so that the master has its
+// slaves without waiting for their next ones.
+func (m *Manager) onHeartbeat(r epoch.PromiseRequest) epoch.PeerState {
+	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		if _, h := e.Master(s); r.WritableMaster && !s.Writable && r.Known > h.HighestEpoch().Number {
+			m.beatNow()
+		}
+		e.ObserveCall(s, r)
+	})
+	if r.Stopping {
+		m.review()
+	}
+	return m.ownState(r)
+}
+
+// review publishes whether a master can serve, and has the actor look at the Elector.
+func (m *Manager) review() {
+	var was, is string
+	leads := false
+	m.consult(func(e *epoch.Elector, s epoch.Self) {
+		if m.o.Pair != nil {
+			m.steer(e, s)
+		}
+		was, is, leads = m.st.cannotServe, e.CannotServe(s), s.Writable
+		if was != is {
+			m.st.cannotServe = is
+			m.publish()
+		}
+	})
+	switch {
+	case was == is || !leads:
+	case is != "":
+		m.slog.Warn("cannot serve", "reason", is, "remedy", Remedy(is))
+	default:
+		m.slog.Info("serves again", "reason", was)
+	}
+	m.ticks.raise()
+}

@@ -1,0 +1,111 @@
+package mastership
+
+import (
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// input is what the actor is asked to do. Fields after a blank line are its answer, set when send returns.
+type input any
+
+// Calls of peers and operators.
+type (
+	// promiseCall asks for a promise. peers may vouch for an epoch far above this node's epochs.
+	promiseCall struct {
+		request epoch.PromiseRequest
+		peers   []epoch.PeerState
+
+		state epoch.PeerState
+	}
+	// followCall asks for a link, followerLeft ends it.
+	followCall struct {
+		request  epoch.FollowRequest
+		tail     epoch.Tail
+		follower *follower
+
+		answer epoch.FollowAnswer
+	}
+	followerLeft struct{ follower *follower }
+	// holdCall has a master hold its puts back, for a Drain or, without a request, for a demotion. holdEnded undoes it.
+	holdCall struct {
+		request *epoch.DrainRequest
+
+		hold *hold
+	}
+	holdEnded struct{ hold *hold }
+	// promoteCall makes the node a master that does not accept writes yet, unless its lineage has changed since seen.
+	promoteCall struct {
+		seen     epoch.Lineage
+		decision epoch.LeadDecision
+		order    *order
+		caller   trace.SpanContext
+	}
+	// operatorLeft takes the force from a promotion that is waited for no longer.
+	operatorLeft struct{}
+	// takeOverCall makes a slave of the epoch from a candidate.
+	takeOverCall struct {
+		from   epochs.Key
+		caller trace.SpanContext
+
+		election *election
+	}
+	// siteCall has the actor act on the generation. With seize this site takes the next generation, with join it copies
+	// the other site, and the note of a node there may ask for the next generation.
+	siteCall struct {
+		seize, join bool
+		note        epoch.SiteNote
+	}
+	// demoteCall makes the node a slave.
+	demoteCall struct{ result Demoted }
+)
+
+// Reports of the task of a master.
+type (
+	// leadQuery asks what a start or a promotion is decided on.
+	leadQuery struct{ state epoch.LeadState }
+	// candidacy is about to ask the peers to promise key. The node itself had promised seen.
+	candidacy struct{ seen, key epochs.Key }
+	// won may begin, or resume, the epoch of decision on a log that is durable up to end.
+	won struct {
+		decision  epoch.LeadDecision
+		end       int64
+		unreached []string // peers that a master has not asked before it resumes
+		// See epoch.Takeover.
+		forced, allComplete bool
+		survivors           epoch.Forced
+	}
+	// blocked cannot accept writes yet.
+	blocked struct{ reason, remedy string }
+	// yielded does not become master by its start.
+	yielded struct{}
+	// polled has the states of a writable master's peers.
+	polled struct{ round round }
+	// flushesFirst confirms only what it has flushed from now on, or is about to end that.
+	flushesFirst struct{ on bool }
+)
+
+// Reports of a task that follows or copies.
+type (
+	// linkQuery asks what a new link starts with.
+	linkQuery struct {
+		lineage    epoch.Lineage
+		downstream []int64 // node ids below this node, itself included
+		path       []int64 // of the last upstream
+	}
+	// promiseLearned has found what the node may have promised before it lost its lineage.
+	promiseLearned struct{ key epochs.Key }
+	// historyChanges is about to truncate the log, or to take another list of epochs. With reset it empties the log.
+	historyChanges struct{ reset bool }
+	// linked is about to append what the upstream sends; path is what that named. linkEnded has stopped to.
+	linked struct {
+		next epoch.Lineage
+		path []int64
+	}
+	linkEnded struct{}
+	// caughtUp has on its disk all that the master had when the link began.
+	caughtUp struct{ flushed int64 }
+	// requiredLearned has a new answer of the upstream on ha.required.
+	requiredLearned struct{ answer epoch.FollowAnswer }
+)

@@ -1,0 +1,224 @@
+package mastership
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/controlstream"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/rangehash"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
+)
+
+// Manager makes a storage master or slave.
+type Manager struct {
+	o          Options
+	log        Log
+	links      Links
+	acks       controlstream.Acks // what confirms a put: links, or in a pair also a master that is alone
+	set        peerSet
+	replicator Replicator
+	saved      *statefile.File
+	sums       rangehash.Sums
+	slog       *slog.Logger
+	metrics    instruments
+
+	// process is a random number. It distinguishes this node from one started on a copy of its folder and settings.
+	process   uint64
+	callers   *clonecheck.Register
+	identity  identity
+	witnesses witnesses
+	clocks    clocks
+	promoting atomic.Bool
+
+	inbox chan envelope
+	ticks signal        // the Elector knows something new
+	beats []signal      // by peer: a heartbeat is due
+	ended chan struct{} // closed when Run has returned
+
+	remotes        []*remote     // The list does not change after Open.
+	siteNews       signal        // The node has learned something about the other site.
+	askedOtherSite chan struct{} // It is closed when the first calls to the other site have ended.
+
+	witnessBeat signal // a heartbeat to the witness is due
+	goesAlone   signal // the master is alone
+
+	gate    sync.RWMutex // held for reading during an append
+	refusal atomic.Pointer[errdefs.Error]
+	epochID atomic.Uint64
+	// handedOver is when this node last became the master in a planned change. It is nil if it never has.
+	handedOver atomic.Pointer[time.Time]
+
+	mu       sync.Mutex // guards the following three; never held while waiting
+	st       State
+	nextRole chan struct{}  // nil while no one waits; see NextRole
+	elector  *epoch.Elector // nil without ha.failover
+
+	opening       loglevel.Failure // of a master that does not accept writes yet
+	tracedPromise atomic.Pointer[promiseTrace]
+	linkFailures  map[string]bool // owned by the task; see isNewLinkOutcome
+
+	// Owned by the actor.
+	lin         epoch.Lineage
+	led         epochs.Key // the last epoch of which this node is known to have been master
+	writable    bool
+	begun       int64 // end of the log when this process last began to accept writes
+	clean       bool  // the last stop was clean, and nothing has happened since
+	task        *task
+	path        []int64 // node ids from this node to the master, while there is a link
+	lastPath    []int64 // of the last upstream
+	followers   map[int64]*follower
+	hold        *hold  // puts are held back though the node is a writable master
+	order       *order // a promotion that is under way
+	election    *election
+	change      trace.Span // of the election or the promotion; nil: there is none
+	master      master
+	savedSite   *statefile.SiteRecord // It is nil while the content of the file is not known.
+	siteRole    siteRole              // at the last reviewSite
+	source      master                // the last master that was found at the other site
+	refusedVote logOnce
+	oneCopy     loglevel.Failure
+	copies      epoch.PairStatus // at the last tick
+}
+
+// Open reads the lineage, takes stock of how the last run ended, and saves that: afterwards a second crash cannot hide
+// the first. The log has been recovered and is not in use yet.
+func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (*Manager, error) {
+	o = o.withDefaults()
+	if err := o.validate(); err != nil {
+		return nil, err
+	}
+	m := &Manager{
+		o: o, log: log, links: links, set: o.set(calls), sums: rangehash.New(log), saved: statefile.New(o.FS, o.Root),
+		slog:  o.Log.With("component", "role"),
+		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
+		replicator: replicator, process: randomID(), ticks: newSignal(), st: State{upstreamID: epoch.None},
+		acks: links, witnessBeat: newSignal(), goesAlone: newSignal(), linkFailures: map[string]bool{},
+		siteNews: newSignal(), askedOtherSite: make(chan struct{}),
+	}
+	if o.Pair != nil {
+		m.acks = o.Pair.Acks
+	}
+	m.set.Related = m.checkRelated
+	m.identifyCalls(calls)
+	m.set.Peers = sitePeers{m.set.Peers, m}
+	next, err := m.load()
+	if err != nil {
+		return nil, err
+	}
+	if err := m.saveStart(next); err != nil {
+		return nil, err
+	}
+	if err := m.loadSite(); err != nil {
+		return nil, err
+	}
+	m.loadForced()
+	if o.mayBeStandby() {
+		m.loadPromotion()
+	}
+	if next.Role.Master() && next.Candidate.Number == 0 { // else a promotion was under way
+		m.led = next.Epochs.Last().Key()
+	}
+	m.update(func(s *State) { s.Reason, s.Remedy = reasonStarting, "wait, or look at Status again" })
+	if o.Failover {
+		m.elector = epoch.NewElector(o.failover(), m.self())
+		for range o.Peers {
+			m.beats = append(m.beats, newSignal())
+		}
+	}
+	m.metrics, err = newInstruments(o.Meter, m)
+	return m, err
+}
+
+// load reads the lineage as it is after this start.
+func (m *Manager) load() (epoch.Lineage, error) {
+	boot := epoch.Boot{
+		Role: m.o.Role, Clean: m.o.Recovery.Clean, ID: m.o.BootID, SyncFlush: m.o.SyncFlush,
+		First: m.log.FirstOffset(), End: m.log.End(), Lost: m.o.Recovery.Lost > 0, Required: m.o.Required,
+		Unfinished: m.o.Recovery.Unfinished,
+	}
+	if m.o.Failover {
+		boot.Peers, boot.Witness = epoch.PeersHash(m.o.Peers), m.o.Pair != nil
+	}
+	l, found, backup, err := m.saved.Read()
+	if err != nil {
+		return l, err
+	}
+	if !found {
+		return epoch.NewLineage(boot), nil
+	}
+	boot.Restored = backup
+	if backup {
+		m.slog.Warn("lineage restored from its backup", "promise_epoch", l.Promised.Number)
+	}
+	if m.o.SyncFlush && !l.SyncFlush {
+		// What was reported under the async flush has to be as durable as what follows.
+		if _, err := m.log.FlushNow(context.Background()); err != nil {
+			return l, fmt.Errorf("flush log: %w", err)
+		}
+	}
+	if lost := m.o.Recovery.Lost; lost > 0 {
+		l.Held = max(l.Held, boot.End+lost)
+	}
+	l = epoch.Booted(l, boot)
+	if l.Role.Master() != m.o.Role.Master() && !m.o.Failover {
+		m.slog.Info("the saved role holds, not the configured one; promote or demote to change it",
+			"role", l.Role.String(), "configured", m.o.Role.String())
+	}
+	if l.Role.Master() {
+		l.Role = m.o.MasterRole
+	}
+	return l, nil
+}
+
+// saveStart saves the lineage that a start has computed. After a crash the node also starts on a full disk: the abort
+// file stays until the lineage is saved, so that the next start computes the same, and before that the node promises
+// nothing, accepts no writes and follows no node.
+func (m *Manager) saveStart(next epoch.Lineage) error {
+	err := m.save(next)
+	if err == nil || m.o.Recovery.Clean || m.o.Recovery.Lost > 0 || !m.saved.SaveOptional(err) {
+		return err
+	}
+	m.slog.Warn("the disk is full: until there is space this node neither accepts writes nor follows", "error", err)
+	m.takes(next)
+	return nil
+}
+
+// save makes next durable, then current. After an error the file may hold either, and the old one stays current:
+// everything that next was to allow is left undone and tried again.
+func (m *Manager) save(next epoch.Lineage) error {
+	next.Held = max(next.Held, m.log.Flushed().Load())
+	next.Cluster, next.BrokerName, next.FileSize = m.o.Cluster, m.o.BrokerName, m.log.FileSize()
+	begun := time.Now()
+	if err := m.saved.Write(next); err != nil {
+		return err
+	}
+	m.consult(func(e *epoch.Elector, s epoch.Self) { e.SavedIn(s, s.Now.Sub(begun)) })
+	m.takes(next)
+	return nil
+}
+
+// takes makes next current. A master that becomes a slave refuses puts from the same moment on: setWritable comes only
+// after the appends that are under way.
+func (m *Manager) takes(next epoch.Lineage) {
+	if m.lin.Role != next.Role && m.lin.Role != epoch.RoleUnset {
+		m.slog.Info("role saved", "role", next.Role.String(), "was", m.lin.Role.String())
+	}
+	m.lin = next
+	m.update(func(s *State) {
+		s.Role, s.Lineage = next.Role, next
+		if s.Writable && !s.Role.Master() {
+			s.Writable, s.Reason, s.Remedy, s.Master = false, ErrSteppedDown.Reason, "send to the master", ""
+		}
+	})
+}

@@ -1,0 +1,199 @@
+package mastership
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+const (
+	callTimeout = 3 * time.Second  // of a call to a peer
+	promiseMost = 24 * time.Second // that a master which starts or is promoted waits for promises
+	sumTimeout  = 30 * time.Second // of a RangeChecksum call
+	watchEvery  = 5 * time.Second  // between a writable master's polls of its peers
+	catchUpWait = 5 * time.Second  // for a node to be promoted to get close to the writable master
+	drainWait   = 2 * time.Second  // for waiting puts to end, and for the promoted node to have the rest
+	promoteWait = 10 * time.Second // for a promoted node to accept writes
+	stallAfter  = 30 * time.Second // without progress a link is called stalled
+)
+
+// Recovery is what the recovery of the log found.
+type Recovery struct {
+	Clean bool  // there was no abort file
+	Lost  int64 // durable bytes that are gone
+	// Unfinished is epoch.Boot.Unfinished.
+	Unfinished int64
+}
+
+// Options of a Manager; zero values get the defaults that are named.
+type Options struct {
+	FS   vfs.FS
+	Root string // folder of the storage
+
+	Cluster, BrokerName string
+	NodeID              int64
+	Address             string // gRPC, as peers reach it
+	HAAddress           string // raw listener, as slaves reach it
+
+	// Role that the config names. Whether a node is slave or master now, the lineage says; which kind of master,
+	// MasterRole.
+	Role epoch.Role
+	// MasterRole is the kind of master that the group has. It is Role where that is a master's role; else it is a sync
+	// master, or an async master where there are no Peers.
+	MasterRole epoch.Role
+	// Peers are the gRPC addresses of the other nodes of the set.
+	Peers []string
+	// Required acks of a put on a sync master; RefuseWithoutReplicas: no puts and no Readable with fewer slaves in sync.
+	Required              int
+	RefuseWithoutReplicas bool
+	SyncFlush             bool
+	TLS                   bool // raw links are encrypted where the other end can do that too
+	AllowDataLoss         bool
+	NeverResume           bool          // a master begins a new epoch also after a clean stop
+	StartWait             time.Duration // 3 s
+	RollbackKeep          int64         // bytes of all kept ranges
+	MaxFrame              int32         // largest frame granted and taken, bytes
+	FileSize              int64         // of the log's files, bytes; 0: an empty log takes its upstream's size
+
+	// MasterAddress is followed first; empty: the writable master among the peers. Legacy: it is the raw address of a
+	// RocketMQ broker, whose log begins at LegacyFirst where that is known.
+	MasterAddress string
+	Legacy        bool
+	LegacyFirst   int64
+
+	// Failover: the nodes elect a master after FailoverTimeout (3 s) without one. It implies RefuseWithoutReplicas.
+	// Priority 0 is never elected. A disk that ends no write for FlushTimeout (5 s) counts as stalled.
+	Failover                      bool
+	Priority                      int
+	FailoverTimeout, FlushTimeout time.Duration
+	// Lookout shows the death of a peer. If it is nil, only silence does.
+	Lookout Lookout
+	// Sites is zero unless the group knows its standby.
+	Sites Sites
+	// Pair is nil unless the group is a pair with a witness. It needs Failover.
+	Pair *Pair
+	// ConfigSync returns the state of the config sync node beside this one, without waiting; nil: there is none.
+	ConfigSync func() epoch.ConfigSync
+	// AwaitCoordinator waits until that node coordinates consumers in an epoch, or until ctx ends. It may be nil.
+	AwaitCoordinator func(ctx context.Context, epoch int64)
+	// Stopping reports, without waiting, whether the process is about to end; nil: only Retire says so.
+	Stopping func() bool
+	// NearlyFull reports whether the log is about to need a file for which there is no space. It may be nil.
+	NearlyFull func() bool
+
+	Recovery  Recovery
+	BootID    string
+	Seeder    Seeder    // may be nil
+	Retention Retention // may be nil
+
+	HoldMost time.Duration // that a master holds puts back, 30 s
+
+	NewID  func() uint64
+	Log    *slog.Logger
+	Meter  metric.Meter
+	Tracer trace.Tracer // nil: no spans
+
+	neverAlone bool // RefuseWithoutReplicas as it was configured
+}
+
+func (o Options) withDefaults() Options {
+	o.StartWait = cmp.Or(o.StartWait, 3*time.Second)
+	o.HoldMost = cmp.Or(o.HoldMost, 30*time.Second)
+	o.MaxFrame = cmp.Or(o.MaxFrame, 256<<10)
+	o.FailoverTimeout = cmp.Or(o.FailoverTimeout, 3*time.Second)
+	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
+	o.neverAlone, o.RefuseWithoutReplicas = o.RefuseWithoutReplicas, o.RefuseWithoutReplicas || o.Failover
+	if o.MasterRole == epoch.RoleUnset {
+		o.MasterRole = o.defaultMasterRole()
+	}
+	if o.ConfigSync == nil {
+		o.ConfigSync = func() epoch.ConfigSync { return epoch.ConfigSync{State: epoch.SyncNotConfigured} }
+	}
+	if o.Stopping == nil {
+		o.Stopping = func() bool { return false }
+	}
+	if o.NewID == nil {
+		o.NewID = randomID
+	}
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	return o
+}
+
+func (o Options) defaultMasterRole() epoch.Role {
+	switch {
+	case o.Role.Master():
+		return o.Role
+	case len(o.Peers) > 0:
+		return epoch.RoleSyncMaster
+	}
+	return epoch.RoleAsyncMaster
+}
+
+func (o Options) validate() error {
+	switch {
+	case !o.MasterRole.Master(), o.Role.Master() && o.MasterRole != o.Role:
+		return errdefs.Invalid("ha.masterRole", "is %s, brokerRole is %s", o.MasterRole, o.Role)
+	case o.Role == epoch.RoleUnset:
+		return errdefs.Invalid("brokerRole", "is not set")
+	case o.Role == epoch.RoleSyncMaster && o.Required < 0, o.Required > 0 && len(o.Peers) > 0 && o.Required > len(o.Peers):
+		return errdefs.Invalid("ha.required", "%d slaves are required, ha.peers has %d", o.Required, len(o.Peers))
+	case slices.Contains(o.Peers, o.Address):
+		return errdefs.Invalid("ha.peers", "%q is this node itself", o.Address)
+	case o.Legacy && (o.MasterAddress == "" || o.Role.Master()):
+		return errdefs.Invalid("master.legacy", "needs brokerRole SLAVE and master.address")
+	}
+	return nil
+}
+
+func (o Options) set(p Peers) peerSet {
+	timeout := callTimeout
+	if o.Failover { // a silent peer must not hold up a slave for as long as its master waits for it
+		timeout = min(timeout, o.failover().Round())
+	}
+	return peerSet{
+		Peers: p, Others: o.Peers, Timeout: timeout, Seen: new(sync.Map),
+		Self: epoch.PromiseRequest{Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.confirmedBy()},
+	}
+}
+
+// confirmedBy returns how many slaves confirm a put of this node as master; 0: it promises none.
+func (o Options) confirmedBy() int {
+	if o.MasterRole == epoch.RoleSyncMaster {
+		return o.Required
+	}
+	return 0
+}
+
+func (o Options) backoff() backoff.Backoff {
+	b := backoff.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
+	if o.Failover { // a master waits for its slaves for FailoverTimeout only
+		b.Max = min(b.Max, 2*o.failover().Interval())
+	}
+	return b
+}
+
+func (o Options) failover() epoch.Failover {
+	f := epoch.Failover{
+		NodeID: o.NodeID, Peers: o.Peers, Required: o.Required, Priority: o.Priority,
+		Timeout: o.FailoverTimeout, StallTimeout: o.FlushTimeout, Jitter: rand.N[time.Duration],
+	}
+	if o.Pair != nil {
+		f.Witness, f.NeverAlone = o.Pair.Address, o.neverAlone
+	}
+	return f
+}
+
+// randomID returns a random id, never 0.
+func randomID() uint64 { return max(1, rand.Uint64()) }

@@ -1,0 +1,197 @@
+package mastership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// A slave may follow a group that does not list it, by its own ha.peers or by master.address. The group never calls
+// such a node. So it is promoted by force only, and as master it tells the group of its epoch: the operator has given
+// the group up, and the group's own master refuses puts for as long as these calls come.
+
+const (
+	// rivalLasts is how long a rival counts after its last call. One call may be lost.
+	rivalLasts = 2*watchEvery + callTimeout
+	// outsideEvery is the time between two calls to master.address.
+	outsideEvery = time.Second
+)
+
+var errNotListed = errors.New("its ha.peers lack this node")
+
+// rival is a master outside of ha.peers that confirms puts on this group's log. The zero value is none.
+type rival struct {
+	address string
+	// learned is when this node last learned of it, called when the rival itself last called. A node passes on only the
+	// latter, so that two nodes cannot keep a report alive between them.
+	learned, called time.Time
+}
+
+func (r rival) remedy() string {
+	return r.address + ", which is not among this node's ha.peers, was forced to be master and confirms sends. To keep " +
+		"its messages, stop this group or let it follow that node. To keep this group's messages, stop that node and " +
+		"move its folder away: sends go on here within a minute"
+}
+
+func notListedRemedy(nodes []string) string {
+	return "the nodes " + strings.Join(nodes, ", ") + " have this log, and their ha.peers lack this master. Stop them, " +
+		"or let them follow it; or stop this node and move its folder away, which gives up what only it has"
+}
+
+// mayBeStandby is false with ha.failover, where a master confirms nothing without its peers. It is also false for a
+// node that is configured as a master: if a group does not list that node, the group has dropped it.
+func (o Options) mayBeStandby() bool { return !o.Failover && !o.Role.Master() }
+
+// loadPromotion reads what notePromotion has saved. Without it the node claims its last epoch.
+func (m *Manager) loadPromotion() {
+	number, err := m.saved.ReadPromotion()
+	if err != nil {
+		m.slog.Warn("the epoch of the last promotion is not known", "error", err)
+	}
+	m.update(func(s *State) { s.promotion = number })
+}
+
+// notePromotion saves with which epoch this node has become master, before it begins the epoch next.
+func (m *Manager) notePromotion(next epochs.Key) error {
+	was, number := m.State().promotion, next.Number
+	if restarts := m.order == nil && m.led == m.lin.Epochs.Last().Key(); restarts {
+		number = cmp.Or(was, m.led.Number)
+	}
+	if number == was || !m.o.mayBeStandby() {
+		return nil
+	}
+	if err := m.saved.WritePromotion(number); err != nil {
+		return err
+	}
+	m.update(func(s *State) { s.promotion = number })
+	return nil
+}
+
+// claiming returns the set as a master calls it.
+func (m *Manager) claiming() peerSet {
+	set := m.set
+	if st := m.State(); m.o.mayBeStandby() && st.Role.Master() {
+		confirms := st.leads && m.links.InSync() >= m.o.confirmedBy()
+		set.Self.Claim = epoch.MasterClaim(st.Lineage, m.claimedEnd(st), st.promotion, m.o.Address, confirms)
+		set.Self.First = st.Lineage.Epochs.First()
+	}
+	return set
+}
+
+// claimedEnd is the end of the log for a claim. A standby that has replaced its group also claims an epoch without
+// bytes. Otherwise its proxy would keep sending to the old master, which would then never stop.
+func (m *Manager) claimedEnd(st State) int64 {
+	if len(st.site.Replaced) > 0 {
+		return math.MaxInt64
+	}
+	return m.log.End()
+}
+
+// hearClaim reports whether r has a claim of a node that this one does not list, and notes a rival.
+func (m *Manager) hearClaim(ctx context.Context, r epoch.PromiseRequest) (unlisted bool) {
+	own, c := m.State().Lineage, r.Claim
+	switch {
+	case c.Address == "" || !epoch.Concerns(own, r):
+	case m.set.N() == 1: // a slave without peers is of no other group, and a master is replaced by a promise
+		unlisted = own.Role.Master() && c.Epoch.Number > 0
+	case own.Role.Master() || c.Address != m.o.MasterAddress:
+		unlisted = !m.set.Has(ctx, c.Address, r.NodeID)
+	}
+	if unlisted && c.Confirms {
+		m.noteRival(c.Address, true)
+	}
+	return unlisted
+}
+
+func (m *Manager) noteRival(address string, called bool) {
+	m.update(func(s *State) {
+		if s.rival.address == "" {
+			m.slog.Warn("a master outside of ha.peers confirms puts", "address", address)
+		}
+		if s.rival.address, s.rival.learned = address, time.Now(); called {
+			s.rival.called = s.rival.learned
+		}
+	})
+}
+
+// learnRivals takes what the peers of a master have learned: a rival may know only one of them.
+func (m *Manager) learnRivals(states []epoch.PeerState) {
+	for _, h := range states {
+		if h.Rival != "" && h.Rival != m.o.Address {
+			m.noteRival(h.Rival, false)
+		}
+	}
+}
+
+// runOutside forgets a rival that is gone, and calls the group that this master has left, until ctx ends.
+func (m *Manager) runOutside(ctx context.Context) {
+	for {
+		m.update(func(s *State) {
+			if s.rival.address != "" && time.Since(s.rival.learned) > rivalLasts {
+				m.slog.Info("the master outside of ha.peers is gone", "address", s.rival.address)
+				s.rival = rival{}
+			}
+		})
+		m.callSource(ctx)
+		if !backoff.Sleep(ctx, outsideEvery) {
+			return
+		}
+	}
+}
+
+// callSource makes the claim of a promoted slave to the node that it has followed.
+func (m *Manager) callSource(ctx context.Context) {
+	var omits []string
+	if st := m.State(); st.leads && !m.o.Role.Master() {
+		switch h, ok := m.askSource(ctx, m.claiming()); {
+		case !ok:
+		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // it was forced in place of this one
+			m.noteRival(m.o.MasterAddress, false)
+		case h.WritableMaster, h.Unlisted:
+			omits = []string{m.o.MasterAddress}
+		}
+	}
+	m.update(func(s *State) { s.sourceOmits = omits })
+}
+
+// askSource returns the state of the node at master.address, if that responds, has this log and is none of ha.peers.
+func (m *Manager) askSource(ctx context.Context, set peerSet) (h epoch.PeerState, ok bool) {
+	addr := m.o.MasterAddress
+	if addr == "" || m.o.Legacy || slices.Contains(m.o.Peers, addr) {
+		return h, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, set.Timeout)
+	defer cancel()
+	h, err := set.Promise(ctx, addr, set.Self)
+	_, peer := set.Seen.Load(h.NodeID)
+	return h, err == nil && !peer && h.Epochs.First() == m.State().Lineage.Epochs.First()
+}
+
+// checkListed refuses the promotion of a node that the group would not follow. r is its poll of the peers.
+func (m *Manager) checkListed(ctx context.Context, r round) error {
+	const orForce = ". Only where the group is lost for good: stop what is left of it, and force this"
+	for i, h := range r.Peers {
+		if h.Omits(m.o.NodeID) {
+			return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers of %s lack this node, so "+
+				"the group would not follow it: add %s to ha.peers of all nodes, and restart them. If they list it "+
+				"by another address, it has not responded there in time: make it reachable, and promote again%s",
+				r.From[i], m.o.Address, orForce)
+		}
+	}
+	if r.Master() != "" {
+		return nil
+	}
+	if h, ok := m.askSource(ctx, m.set); ok && (h.WritableMaster || m.State().upstreamID == h.NodeID) {
+		return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers lack %s, which this node "+
+			"follows, so its master cannot hand over: give the nodes of both the same ha.peers%s", m.o.MasterAddress, orForce)
+	}
+	return nil
+}

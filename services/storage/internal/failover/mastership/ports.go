@@ -1,0 +1,99 @@
+package mastership
+
+import (
+	"context"
+
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/rangehash"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
+)
+
+// Log is the commit log. A truncation closes its marks with watermark.ErrTruncated and makes new ones.
+type Log interface {
+	rangehash.Log
+	Written() *watermark.Mark
+	Flushed() *watermark.Mark
+	Readable() *watermark.Mark
+	FileSize() int64
+	// RecordStart returns the last log offset at or below offset at which a record begins or the last one ends.
+	RecordStart(offset int64) (int64, error)
+	SetReadable(n int64)
+	// Ready returns an error while something is left to do of a truncation: nothing may be appended before.
+	Ready() error
+	FlushNow(ctx context.Context) (int64, error)
+	// MarkComplete: the node has again what a crash of the machine took.
+	MarkComplete() error
+	// CompleteEnd returns the end of the last complete record.
+	CompleteEnd() (int64, error)
+	SetAhead(on bool)
+	// Health returns the fields of epoch.Disk without waiting for the disk.
+	Health() (full, busy bool, done int64)
+
+	// The others take bytes away, durably on return.
+
+	// Rollback keeps [to, End) for the Truncate or Reset that follows; an error of reason ROLLBACK_FULL when more than
+	// keep bytes would be kept.
+	Rollback(to, epoch, keep int64) error
+	Truncate(to int64) error
+	Reset(start int64) error
+	// Adopt gives an empty log another file size, bytes.
+	Adopt(fileSize int64) error
+}
+
+// Links are the links to slaves, and what they confirm. Shut and Revoke return when no ended link uses the log any
+// more.
+type Links interface {
+	// Prepare does what Open needs and what may take long; an error of ctx means that it was not done.
+	Prepare(ctx context.Context) error
+	// Open begins an epoch: reports below ownStart confirm nothing. Shut ends it, all links and all waiting puts.
+	Open(ownStart int64)
+	Shut(reason error)
+	Grant(g replication.Grant) (token Token, gone <-chan struct{}, err error)
+	Revoke(nodeID int64, reason error)
+	// Acked returns the mark of what k slaves have confirmed in this epoch.
+	Acked(k int) *watermark.Mark
+	InSync() int
+	// InSyncChanged counts the changes of InSync.
+	InSyncChanged() *watermark.Mark
+}
+
+// Seeder fetches what a node has to know of the bytes before its log.
+type Seeder interface {
+	// Seed is called before an empty log that begins at first, above 0, gets bytes from the upstream at addr. What it
+	// fetches is durable on return.
+	Seed(ctx context.Context, addr string, first int64) error
+}
+
+// Retention removes old files of the log, once later records have moved or delivered the messages that waited in them.
+type Retention interface {
+	// Pause keeps all files until resume is called.
+	Pause() (resume func())
+	// ReopensRemoved reports whether a truncation to an offset would take such a record for a file that is removed.
+	ReopensRemoved(to int64) (bool, error)
+}
+
+// Token opens one raw connection.
+type Token = [16]byte
+
+// Replicator receives a raw stream into the log until it ends; never nil.
+type Replicator interface {
+	Pull(ctx context.Context, a replication.StreamArgs) error
+}
+
+// FollowStream is a control stream. Recv ends when ctx of Follow does, or after Close.
+type FollowStream interface {
+	Recv() (epoch.FollowAnswer, error)
+	Close()
+}
+
+// Peers asks other storages.
+type Peers interface {
+	Promise(ctx context.Context, addr string, p epoch.PromiseRequest) (epoch.PeerState, error)
+	Follow(ctx context.Context, addr string, r epoch.FollowRequest) (FollowStream, error)
+	RangeChecksum(ctx context.Context, addr string, from, to, stretch int64) (sums []uint32, upTo int64, err error)
+	// Drain returns the end of the master's log, which holds its puts back until release is called or ctx ends.
+	Drain(ctx context.Context, addr string, r epoch.DrainRequest) (end int64, release func(), err error)
+	// TakeOver returns the number of the epoch that the slave has begun in place of r's epoch.
+	TakeOver(ctx context.Context, addr string, r epoch.DrainRequest) (int64, error)
+}

@@ -1,0 +1,32 @@
+package mastership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/saveprobe"
+)
+
+// probeSaves lets the Elector and the other site know whether this node could save a promise, until ctx ends.
+func (m *Manager) probeSaves(ctx context.Context) {
+	for failed := false; backoff.Sleep(ctx, saveprobe.Every); {
+		err, failure := saveprobe.Try(m.o.FS, m.saved.Dir()), ""
+		m.mu.Lock()
+		m.st.cannotSave = err != nil
+		m.mu.Unlock()
+		// A slave reports a full disk as such, and a master saves its promise in place of the old one.
+		full := errors.Is(err, vfs.ErrNoSpace) && (m.State().leads || m.disk().Full)
+		if err != nil && !full {
+			failure = fmt.Sprintf("%s cannot save its vote (%v)", m.o.Address, err)
+			if !failed {
+				m.slog.Warn("this node could not save a vote", "error", err)
+			}
+		}
+		failed = failure != ""
+		m.consult(func(e *epoch.Elector, _ epoch.Self) { e.Probed(failure) })
+	}
+}

@@ -1,0 +1,180 @@
+package mastership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// ErrWrongCluster says that the caller is not of this node's set.
+var ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongCluster,
+	"the caller belongs to another cluster or broker").
+	WithRemedy("check cluster, brokerName and ha.peers")
+
+// ErrUnrelated says that a node has the names of this group, and another log. Metadata: logs, the ids of both.
+var ErrUnrelated = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonUnrelated,
+	"the two nodes have the logs of different groups").WithRemedy(epoch.RemedyUnrelated)
+
+func unrelated(a, b epochs.Entry) error {
+	return ErrUnrelated.With("logs", fmt.Sprintf("%016x,%016x", a.ID, b.ID))
+}
+
+// checkRelated refuses the answer of a peer with the log of another group. A slave with allowDataLoss may follow it.
+func (m *Manager) checkRelated(h epoch.PeerState) error {
+	own := m.State().Lineage
+	yields := m.o.AllowDataLoss && !own.Role.Master() && h.WritableMaster
+	if !yields && epoch.Unrelated(own.Epochs, m.log.End(), h.Epochs, h.End) {
+		return unrelated(own.Epochs.First(), h.Epochs.First())
+	}
+	return nil
+}
+
+// ErrTooFar says that no promotion can have led to the epoch that a caller wants promised. Metadata: epoch, known.
+var ErrTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar,
+	"the epoch lies too far above every one that this node and its peers know of").
+	WithRemedy("find out who asks: a node of this group asks for one more than its peers know of. Then promote the node that is to be master")
+
+// checkCaller refuses a node of another group, and during a drill every node.
+func (m *Manager) checkCaller(cluster, broker string) error {
+	if cluster != m.o.Cluster || broker != m.o.BrokerName {
+		return ErrWrongCluster.With("cluster", m.o.Cluster).With("broker_name", m.o.BrokerName)
+	}
+	if m.o.Sites.Drill {
+		return errDrill
+	}
+	return nil
+}
+
+// OnPromise answers a peer. Before it accepts an epoch, it saves the promise and closes all links; a master also
+// becomes a slave and its waiting puts end. An error means that nothing was promised, or that the disk may hold the
+// promise.
+func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoch.PeerState, err error) {
+	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
+		return h, err
+	}
+	if r.Site.Crosses && r.Process == m.process {
+		return h, errdefs.Invalid("address", "leads to the caller itself").WithRemedy("correct DNS, or the address")
+	}
+	if err := m.hearSite(ctx, r); err != nil {
+		return h, err
+	}
+	if r.Site.Crosses {
+		return m.answerOtherSite(ctx, r), nil
+	}
+	if r.Identify {
+		return epoch.PeerState{NodeID: m.o.NodeID, Process: m.process}, nil
+	}
+	if r.NodeID == m.o.NodeID {
+		return h, errdefs.Invalid("node_id", "%d is this node's too", r.NodeID)
+	}
+	if err := m.checkProcess(ctx, r); err != nil {
+		return h, err
+	}
+	unlisted := m.hearClaim(ctx, r)
+	if m.o.Failover && r.Epoch.Number == 0 {
+		h = m.onHeartbeat(r)
+		h.Unlisted = unlisted
+		return h, nil
+	}
+	if span := trace.SpanContextFromContext(ctx); span.IsSampled() {
+		m.tracedPromise.Store(&promiseTrace{epoch: r.Epoch.Number, span: span})
+	}
+	call := &promiseCall{request: r}
+	if err = m.send(ctx, call); errors.Is(err, ErrTooFar) && m.set.N() > 1 {
+		set := m.set
+		set.Timeout /= 3 // of what the caller gives this node to answer
+		call.peers = set.Poll(ctx).Peers
+		err = m.send(ctx, call)
+	}
+	call.state.Unlisted = unlisted
+	return call.state, err
+}
+
+// promise promises the epoch of r if the lineage and the peers' states allow it.
+func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h epoch.PeerState, err error) {
+	if r.Epoch.Number > 0 && m.lin.Epochs.Excludes(m.log.End(), r.First) {
+		return h, unrelated(r.First, m.lin.Epochs.First())
+	}
+	refused := ""
+	if r.Automatic {
+		refused = "ha.failover is off"
+		m.consult(func(e *epoch.Elector, s epoch.Self) { refused = e.Refuses(s, r) })
+	}
+	if site := m.State().site; r.Epoch.Number > 0 && (site.Elsewhere || r.Epoch.Number < site.Floor()) {
+		refused = "the candidate's site does not have the newest generation"
+	}
+	if refused != "" {
+		if m.refusedVote.ShouldLog(fmt.Sprint(r.NodeID, r.Epoch.Number), time.Now()) {
+			m.slog.Info("vote refused", "candidate", r.NodeID, "epoch", r.Epoch.Number, "reason", refused)
+		}
+		return m.ownState(r), nil
+	}
+	d := epoch.DecidePromise(m.lin, r, peers)
+	if d.TooFar {
+		return h, ErrTooFar.With("epoch", r.Epoch.Number).With("known", epoch.Top(m.lin, peers))
+	}
+	if err := m.applyPromise(d); err != nil {
+		return h, err
+	}
+	if d.DropLinks {
+		m.consult(func(e *epoch.Elector, s epoch.Self) { e.Promised(s, r.NodeID) })
+	}
+	h = m.ownState(r)
+	h.Accepted = d.Accepted
+	return h, nil
+}
+
+// applyPromise carries out d: it saves the promise, then ends what belongs to an older epoch.
+func (m *Manager) applyPromise(d epoch.PromiseDecision) error {
+	switch {
+	case d.StepDown:
+		if err := m.stepDown(d.Next, ErrSteppedDown); err != nil {
+			return err
+		}
+	case d.Changed:
+		if err := m.save(d.Next); err != nil {
+			return err
+		}
+	}
+	if d.DropLinks {
+		m.dropFollowers(ErrPromised)
+	}
+	if d.StepDown || d.DropLinks {
+		m.stopTask(ErrPromised)
+	}
+	return nil
+}
+
+// ownState returns what this node says of itself to the caller of r. It does not wait for the actor.
+func (m *Manager) ownState(r epoch.PromiseRequest) epoch.PeerState {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.self()
+	l := s.Lineage
+	h := epoch.PeerState{
+		NodeID: m.o.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
+		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.o.HAAddress, FileSize: m.log.FileSize(),
+		Empty: l.Empty, Required: m.o.Required, InForce: l.Required, Held: l.Held,
+		Process: m.process, WitnessProcess: m.witnesses.own(), Clock: s.Now.UnixMilli(),
+	}
+	if h.WithoutPeers = m.set.N() == 1; m.agreesOnSites(r.Site) {
+		h.Site = m.siteNote(r.Site.Address)
+	}
+	if r := m.st.rival; s.Now.Sub(r.called) <= rivalLasts {
+		h.Rival = r.address
+	}
+	if m.st.forced.Epoch == l.HighestEpoch() {
+		h.Survivors = m.st.forced.Survivors
+	}
+	if m.elector != nil {
+		h.Ballot = m.elector.Ballot(s, r)
+	}
+	return h
+}

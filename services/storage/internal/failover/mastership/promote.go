@@ -1,0 +1,266 @@
+package mastership
+
+import (
+	"context"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// HalfWay is the reason that a promoted node shows while it has asked its peers and does not accept writes yet.
+const HalfWay = "PROMOTION_HALF_WAY"
+
+// Errors of Promote.
+var (
+	// ErrNotPromoted: nothing has changed. Metadata: reason.
+	ErrNotPromoted = errdefs.New(errdefs.FailedPrecondition, "NOT_PROMOTED",
+		"this node was not promoted, nothing has changed")
+	// ErrHalfWay: the node is a master that does not accept writes yet and goes on trying by itself. Metadata: reason.
+	ErrHalfWay = errdefs.New(errdefs.Unavailable, HalfWay,
+		"the promotion has begun and this node does not accept writes yet: sends are refused")
+	// ErrOvertaken: another order or another master came in between.
+	ErrOvertaken = errdefs.New(errdefs.Aborted, "PROMOTION_OVERTAKEN",
+		"the promotion ended before this node could accept writes").
+		WithRemedy("look at the Status of all nodes before promoting again")
+	// ErrBehind: the node is too far behind the writable master to take over from it.
+	ErrBehind = errdefs.New(errdefs.FailedPrecondition, "BEHIND_MASTER",
+		"this node was not promoted: it is behind the writable master").
+		WithRemedy("promote it when Status shows it in sync, or force it and lose what only the master has")
+)
+
+// order is a Promote from the moment at which the node is a master that does not accept writes yet.
+type order struct {
+	// force: begin the epoch with the local log and with the peers that respond.
+	force bool
+	// planned: the old master has handed over.
+	planned bool
+	done    chan error
+}
+
+// Promoted is what came of a Promote.
+type Promoted struct {
+	Epoch, Start int64 // of the epoch; Start in bytes
+	Role         epoch.Role
+	// AlreadyMaster: there was nothing to do. Planned: the old master has handed over.
+	AlreadyMaster, Planned bool
+}
+
+// Promote makes this node the writable master by the rule of epoch.DecideLead; force is allowDataLoss for this call.
+// After ErrHalfWay the node goes on as a starting master does, also after a restart, but no longer by force.
+func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
+	return m.promote(ctx, force, false)
+}
+
+// Depose is a forced Promote that a standby carries out although it reaches a master that serves.
+func (m *Manager) Depose(ctx context.Context) (Promoted, error) { return m.promote(ctx, true, true) }
+
+func (m *Manager) promote(ctx context.Context, force, depose bool) (_ Promoted, err error) {
+	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "promotion",
+		trace.WithAttributes(m.nodeAttribute(), attribute.Bool("tandem.change.forced", force)))
+	defer func() { tracing.End(span, err) }()
+	if !m.promoting.CompareAndSwap(false, true) {
+		return Promoted{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
+	}
+	defer m.promoting.Store(false)
+	if st := m.State(); st.leads {
+		at := st.promoted()
+		at.AlreadyMaster = true
+		return at, nil
+	}
+	if m.set.N() == 1 && m.o.MasterAddress != "" && !force {
+		return Promoted{}, ErrNotPromoted.With("reason", "NO_PEERS").
+			WithRemedy("set ha.peers, so that the master at %s can hand over; or stop that one for good and force this", m.o.MasterAddress)
+	}
+	if err := m.admitPromotion(ctx, force, depose); err != nil {
+		return Promoted{}, err
+	}
+	s, r, err := m.assess(ctx, force)
+	if err != nil {
+		return Promoted{}, err
+	}
+	if !force {
+		if err := m.checkListed(ctx, r); err != nil {
+			return Promoted{}, err
+		}
+	} else if m.isUnlisted(r) {
+		return m.forceUnlisted(ctx, s, r, depose)
+	}
+	planned := false
+	if addr := r.Master(); addr != "" && !s.Lineage.Role.Master() {
+		release, err := m.fetchRest(ctx, addr, r.MasterEnd())
+		switch {
+		case err == nil:
+			planned = true
+			defer release()
+			if s, r, err = m.assess(ctx, force); err != nil {
+				return Promoted{}, err
+			}
+		case !force:
+			return Promoted{}, err
+		default:
+			m.slog.Warn("the writable master does not hand over, forced", "master", addr, "error", err)
+		}
+	}
+	if err := m.placeOrder(ctx, s, r, planned); err != nil {
+		return Promoted{}, err
+	}
+	at := m.State().promoted()
+	at.Planned = planned
+	return at, nil
+}
+
+// assess polls the peers and returns what a promotion is decided on.
+func (m *Manager) assess(ctx context.Context, force bool) (epoch.LeadState, round, error) {
+	set := m.set
+	set.Self.Claim.Address = m.o.Address
+	if force {
+		m.identity.forgetRefusals()
+	}
+	r := set.Poll(ctx)
+	if refusal := m.identity.refusal(); refusal != nil {
+		return epoch.LeadState{}, r, ErrNotPromoted.With("reason", refusal.Reason).WithRemedy("%s", refusal.Remedy)
+	}
+	q := &leadQuery{}
+	err := m.send(ctx, q)
+	s := q.state
+	s.Promote, s.Force, s.Waited, s.Peers = true, force, true, r.Peers
+	return s, r, err
+}
+
+// fetchRest has the writable master at addr hold its puts back and waits until this node has all of its log.
+func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (release func(), err error) {
+	_, span := m.step(ctx, "drain old master", trace.WithAttributes(tracing.Server(addr)...))
+	defer func() { tracing.End(span, err) }()
+	ctx = tracing.Untraced(ctx) // The call Drain ends by its cancellation, which would look like a failure.
+	if err := m.waitCaughtUp(ctx, end, catchUpWait); err != nil {
+		return nil, err
+	}
+	if _, err := m.log.FlushNow(ctx); err != nil { // leaves less to flush while puts are held
+		return nil, err
+	}
+	end, release, err = m.drain(ctx, addr)
+	if err != nil {
+		return nil, drainRefused(addr, err)
+	}
+	if err := m.waitCaughtUp(ctx, end, drainWait); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// drain asks the writable master. A node that does not follow its epoch yet, as after a change just now, gets a while
+// to do so.
+func (m *Manager) drain(ctx context.Context, addr string) (end int64, release func(), err error) {
+	pause := m.o.backoff()
+	until := time.Now().Add(catchUpWait)
+	for {
+		end, release, err = m.set.Drain(ctx, addr, m.drainRequest())
+		if e := errdefs.As(err); e == nil || e.Meta["reason"] != epoch.ReasonOtherEpoch || time.Now().After(until) || !pause.Wait(ctx) {
+			return end, release, err
+		}
+	}
+}
+
+// drainRequest names this node and the last epoch of its list.
+func (m *Manager) drainRequest() epoch.DrainRequest {
+	return epoch.DrainRequest{
+		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID,
+		Epoch: m.State().Lineage.Epochs.Last().Key(),
+	}
+}
+
+// drainRefused says why the writable master did not drain.
+func drainRefused(addr string, err error) error {
+	out := ErrNotPromoted.With("master", addr)
+	e := errdefs.As(err)
+	switch {
+	case e == nil:
+		return out.With("reason", "MASTER_UNREACHABLE").Wrap(err).WithRemedy("look at the Status of the writable master")
+	case e.Meta["reason"] != "": // it says all there is to say
+		return out.With("reason", e.Meta["reason"]).WithRemedy("%s", e.Remedy)
+	}
+	return out.With("reason", e.Reason).Wrap(err).WithRemedy("look at the Status of the writable master")
+}
+
+// waitCaughtUp waits until the log reaches end.
+func (m *Manager) waitCaughtUp(ctx context.Context, end int64, most time.Duration) error {
+	written := m.log.Written()
+	if err := written.WaitUntil(ctx, end, time.Now().Add(most)); err != nil {
+		return ErrBehind.With("bytes", end-written.Load()).Wrap(err)
+	}
+	return nil
+}
+
+// placeOrder claims the role, if that was decided, and waits for the rest.
+func (m *Manager) placeOrder(ctx context.Context, s epoch.LeadState, r round, planned bool) error {
+	d := epoch.DecideLead(s)
+	if d.Action == epoch.LeadWait {
+		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.Absent())
+	}
+	o := &order{force: s.Force, planned: planned, done: make(chan error, 1)}
+	call := promoteCall{seen: s.Lineage, decision: d, order: o, caller: trace.SpanContextFromContext(ctx)}
+	if err := m.send(ctx, call); err != nil {
+		return err
+	}
+	most := promoteWait
+	if d, ok := ctx.Deadline(); ok { // leave time for the answer
+		most = min(most, time.Until(d)*9/10)
+	}
+	late := time.NewTimer(most)
+	defer late.Stop()
+	select {
+	case err := <-o.done:
+		if err != nil {
+			return ErrOvertaken.With("reason", errdefs.ReasonOf(err)).Wrap(err)
+		}
+		return nil
+	case <-late.C:
+	case <-ctx.Done():
+	}
+	m.notify(ctx, operatorLeft{})
+	if st := m.State(); !st.leads {
+		return ErrHalfWay.With("reason", st.Reason).WithRemedy("%s", st.Remedy)
+	}
+	return nil
+}
+
+// claim saves the role of a master. From then on the node goes on as a master that starts.
+func (m *Manager) claim(c promoteCall) error {
+	if m.writable || m.lin.Promised != c.seen.Promised || m.lin.Epochs.Last().Key() != c.seen.Epochs.Last().Key() {
+		return ErrNotPromoted.With("reason", errCandidacy.Reason).WithRemedy("look at Status, then promote again")
+	}
+	next := m.lin
+	next.Role, next.Writable = m.o.MasterRole, false
+	if c.decision.Action == epoch.LeadAsk {
+		next.Candidate = m.withID(c.decision.Epoch)
+	}
+	if err := m.save(next); err != nil {
+		return err
+	}
+	m.slog.Info("promotion begins", "force", c.order.force, "candidate_epoch", next.Candidate.Number)
+	m.clean, m.order = false, c.order
+	m.stopTask(ErrPromoting)
+	m.beginChange(c.caller, "operator", time.Now())
+	m.setWritable(false, ErrPromoting.Reason, "wait: this node is about to accept writes")
+	return nil
+}
+
+// settle ends the promotion that is under way, if any; err is nil when the node accepts writes.
+func (m *Manager) settle(err error) {
+	if m.order != nil {
+		m.order.done <- err
+		m.order = nil
+	}
+}
+
+// promoted describes the last epoch of a node that has become master.
+func (s State) promoted() Promoted {
+	last := s.Lineage.Epochs[len(s.Lineage.Epochs)-1]
+	return Promoted{Epoch: last.Epoch, Start: last.Start, Role: s.Role}
+}

@@ -1,0 +1,394 @@
+package mastership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/controlstream"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
+)
+
+// reasonRollbackFull is the reason of the log's error when a range does not fit into the rollback folder.
+const reasonRollbackFull = epoch.ReasonRollbackFull
+
+// errStartAnew makes a session ask again, for the entire log of its upstream.
+var errStartAnew = errors.New("a truncation would lose waiting messages")
+
+// refusal is an upstream's REFUSE or REVOKE, or a slave's own word against an answer.
+type refusal struct{ err *errdefs.Error }
+
+func (r *refusal) Error() string { return r.err.Error() }
+func (r *refusal) Unwrap() error { return r.err }
+
+func refusalOf(reason, remedy string) error {
+	return &refusal{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
+}
+
+// purpose is why a node is followed. The zero value: the config names it, master or not.
+type purpose struct {
+	// master: it was the writable master when it was polled; a slave below it would confirm nothing to the next one.
+	master bool
+	// copying: a node that is about to be master fetches what it has more. source is epoch.Own.Source.
+	copying bool
+	source  *epoch.PeerState
+}
+
+// session is one Follow to its end: ask, compare where the histories have no epochs in common, do what the answer asks
+// for, and stream.
+func (m *Manager) session(ctx context.Context, addr string, why purpose) (err error) {
+	ctx, steps := m.traceLink(ctx, addr)
+	defer func() { steps.end(ctx, err) }()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if err := m.log.Ready(); err != nil {
+		return err
+	}
+	compared, startAnew := int64(0), false
+	for {
+		st := &linkQuery{}
+		if err := m.send(ctx, st); err != nil {
+			return err
+		}
+		own := epoch.Own{
+			Lineage: st.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.fileSize(), ComparedTo: compared,
+			Copying: why.copying, Source: why.source, Path: st.path, StartAnew: startAnew,
+		}
+		steps.begin("handshake")
+		fs, a, err := m.ask(ctx, addr, own, st.downstream)
+		if err != nil {
+			return err
+		}
+		steps.answered(own, a)
+		p := epoch.DecideAnswer(own, a)
+		if want := m.o.FileSize; !p.Refused && own.FileSize == 0 && want != 0 && a.FileSize != want {
+			p = epoch.Plan{Refused: true, Reason: epoch.ReasonFileSize, Remedy: fmt.Sprintf(
+				"mappedFileSizeCommitLog is %d here, and the upstream's files have %d bytes: set it to that, or leave it out to take that", want, a.FileSize)}
+		}
+		gone := why.master && !a.WritableMaster
+		if p.Refused || p.Compare || gone {
+			fs.Close()
+		}
+		switch {
+		case p.Reason == epoch.ReasonUnrelated && m.o.AllowDataLoss && !why.copying && compared == 0:
+			compared = epoch.NothingEqual
+			continue
+		case p.Refused:
+			if why.master && p.Reason == epoch.ReasonStaleEpoch {
+				steps.discard() // In an ordinary change, a slave that has just promised asks the old master once more.
+			}
+			return refusalOf(p.Reason, p.Remedy)
+		case gone:
+			return ErrNoUpstream
+		case p.Compare:
+			steps.begin("compare", logRange(p.CompareFrom, p.CompareTo)...)
+			if compared, err = m.compare(ctx, addr, p); err != nil {
+				return err
+			}
+			continue
+		}
+		if err = m.replicate(ctx, addr, fs, own, a, p, steps); !errors.Is(err, errStartAnew) {
+			return err
+		}
+		startAnew = true
+	}
+}
+
+// replicate carries out the plan and streams. A node that empties its log is incomplete until it has caught up.
+func (m *Manager) replicate(
+	ctx context.Context, addr string, fs FollowStream, own epoch.Own, a epoch.FollowAnswer, p epoch.Plan, steps *linkTrace,
+) error {
+	if p.Reset {
+		p.Next = epoch.Emptied(p.Next)
+	}
+	steps.beginPlan(own, p)
+	err := m.carryOut(ctx, own, a, p)
+	if first := m.log.FirstOffset(); err == nil && first > 0 && first == m.log.End() && m.o.Seeder != nil {
+		err = m.o.Seeder.Seed(ctx, addr, first)
+	}
+	if err != nil {
+		fs.Close()
+		return err
+	}
+	err = m.stream(ctx, addr, fs, a, p, own.Copying, steps)
+	if errors.Is(err, errCopied) && own.Lineage.Complete() { // it has exchanged its log for a better-ranked one
+		m.becomeComplete(ctx, p.Next, a.End)
+	}
+	return err
+}
+
+// fileSize is 0 for a log without files.
+func (m *Manager) fileSize() int64 {
+	if m.log.End() <= m.log.FirstOffset() {
+		return 0
+	}
+	return m.log.FileSize()
+}
+
+// ask sends the Follow and takes the first answer.
+func (m *Manager) ask(ctx context.Context, addr string, own epoch.Own, below []int64) (FollowStream, epoch.FollowAnswer, error) {
+	l := own.Lineage
+	if own.Copying {
+		l = epoch.CopyLineage(l, own.End)
+	}
+	self := m.set.Self
+	req := epoch.FollowRequest{
+		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.o.Address, Downstream: below,
+		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.OfferedFirst(), FileSize: own.FileSize,
+		Identifies: true,
+		MaxFrame:   m.o.MaxFrame, Flushes: m.o.SyncFlush, ComparedTo: own.ComparedTo, Process: m.process, TLS: m.o.TLS,
+	}
+	var err error
+	if req.TailChecksum, req.TailSize, err = m.sums.Last(ctx, req.First, own.End); err != nil {
+		return nil, epoch.FollowAnswer{}, err
+	}
+	m.showLink(func(up *Upstream) { up.Address, up.State = addr, replication.LinkConnecting }, "")
+	fs, err := m.set.Follow(ctx, addr, req)
+	if err != nil {
+		return nil, epoch.FollowAnswer{}, fmt.Errorf("follow: %w", err)
+	}
+	late := time.AfterFunc(m.set.Timeout, fs.Close)
+	a, err := fs.Recv()
+	if !late.Stop() && err != nil {
+		err = ErrSilent.With("upstream", addr).With("after", m.set.Timeout)
+	}
+	if err != nil {
+		fs.Close()
+		return nil, a, fmt.Errorf("follow: %w", err)
+	}
+	return fs, a, nil
+}
+
+// carryOut does what the plan asks for: links below end, what goes is kept and synced, then truncated and synced, then
+// the list is saved. A crash anywhere leaves a state from which the next Follow comes to the same end.
+func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAnswer, p epoch.Plan) error {
+	if p.Truncate && m.o.Retention != nil {
+		resume := m.o.Retention.Pause()
+		defer resume()
+		if err := m.checkWaiting(p.At, a.First); err != nil {
+			return err
+		}
+	}
+	if p.DropLinks {
+		if err := m.send(ctx, historyChanges{}); err != nil {
+			return err
+		}
+	}
+	kept := p.Keep
+	if p.Keep {
+		err := m.log.Rollback(p.KeepFrom, a.Epochs.Last().Epoch, m.o.RollbackKeep)
+		switch full := errdefs.ReasonOf(err) == reasonRollbackFull; {
+		case full && !m.o.AllowDataLoss:
+			return refusalOf(reasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: raise ha.rollbackKeep, or make room in rollback/. Only where these bytes may be lost: allowDataLoss",
+				p.KeepFrom, own.End))
+		case full:
+			kept = false
+		case err != nil:
+			return fmt.Errorf("keep what is truncated: %w", err)
+		}
+	}
+	if p.Reset {
+		if err := m.send(ctx, historyChanges{reset: true}); err != nil {
+			return err
+		}
+	}
+	if err := m.truncate(p); err != nil {
+		return fmt.Errorf("truncate log: %w", err)
+	}
+	if p.Reset && 0 < own.End && own.End < p.At {
+		m.slog.Warn("the upstream has removed what this log lacks: it starts anew", "end", own.End, "first", p.At)
+		m.showLink(func(up *Upstream) { up.Gap = Gap{own.End, p.At, time.Now()} }, "")
+	}
+	if (p.Truncate || p.Reset) && own.End > own.First {
+		dropped := droppedBytes(own, p, kept)
+		m.slog.Warn("log truncated", "from", own.End, "to", p.At, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Epoch)
+		m.showLink(func(up *Upstream) { up.Dropped += dropped }, "")
+	}
+	return m.send(ctx, linked{p.Next, a.Path})
+}
+
+// checkWaiting returns errStartAnew if a truncation would make a message wait again that this node has removed, and
+// that the upstream may still have. As the next master, this node would never deliver that message.
+func (m *Manager) checkWaiting(to, upstreamFirst int64) error {
+	first := m.log.FirstOffset()
+	if first <= upstreamFirst {
+		return nil
+	}
+	if reopens, err := m.o.Retention.ReopensRemoved(to); err != nil || !reopens {
+		return err
+	}
+	m.slog.Warn("this node has removed messages that wait again after the truncation: it copies the upstream's log anew",
+		"first", first, "upstream_first", upstreamFirst)
+	return errStartAnew
+}
+
+// droppedBytes returns how much of the log a truncation or a reset removes for good: all but what was kept.
+func droppedBytes(own epoch.Own, p epoch.Plan, kept bool) int64 {
+	from := own.First
+	if p.Truncate {
+		from = p.At
+	}
+	if kept {
+		return p.KeepFrom - from
+	}
+	return own.End - from
+}
+
+// compare finds by checksums how far this log and the log at addr are equal.
+func (m *Manager) compare(ctx context.Context, addr string, p epoch.Plan) (int64, error) {
+	m.slog.Info("comparing logs", "upstream", addr, "from", p.CompareFrom, "to", p.CompareTo)
+	equal, err := m.sums.Compare(ctx, p.CompareFrom, p.CompareTo, func(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
+		ctx, cancel := context.WithTimeout(ctx, sumTimeout)
+		defer cancel()
+		return m.set.RangeChecksum(ctx, addr, from, to, stretch)
+	})
+	if err != nil {
+		return 0, err
+	}
+	m.slog.Info("logs compared", "upstream", addr, "equal_to", equal)
+	if equal == p.CompareTo {
+		return equal, nil
+	}
+	// Records that differ have leading bytes in common: the logs part where the record begins.
+	if equal, err = m.log.RecordStart(equal); err != nil {
+		return 0, err
+	}
+	if equal > p.CompareFrom {
+		return equal, nil
+	}
+	if !m.o.AllowDataLoss {
+		return 0, refusalOf(epoch.ReasonUnrelated, "not one record is the same: this folder belongs to another log. "+
+			"Start in an empty folder; only where what is here may go, set allowDataLoss")
+	}
+	return epoch.NothingEqual, nil
+}
+
+func (m *Manager) truncate(p epoch.Plan) error {
+	if p.FileSize > 0 {
+		if err := m.log.Adopt(p.FileSize); err != nil {
+			return err
+		}
+	}
+	switch {
+	case p.Truncate:
+		return m.log.Truncate(p.At)
+	case p.Reset:
+		return m.log.Reset(p.At)
+	}
+	return nil
+}
+
+// stream receives until the link ends, by whichever side, and returns why.
+func (m *Manager) stream(
+	ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.Plan, copying bool, steps *linkTrace,
+) error {
+	m.linkUp(addr, a)
+	m.slog.Info("following", "upstream", addr, "action", a.Action.String(), "from", m.log.End(), "upstream_end", a.End)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer fs.Close()
+	learned := watermark.New(a.Readable)
+	progress := func(epoch.FollowAnswer) {}
+	if !copying {
+		progress = m.followRequired(ctx, a.Required)
+	}
+	wg.Go(func() { cancel(m.listen(fs, learned, progress)) })
+	args := replication.StreamArgs{Addr: a.HAAddress, Token: &a.Token, Frame: int(a.FrameSize), TLS: a.TLS}
+	traceCatchUp := steps.catchUp(&args, a.End)
+	if copying {
+		return m.pull(ctx, args, traceCatchUp, func(ctx context.Context) {
+			if m.log.Written().Wait(ctx, a.End) == nil {
+				cancel(errCopied)
+			}
+		})
+	}
+	return m.pull(ctx, args,
+		func(ctx context.Context) { controlstream.Apply(ctx, m.log, learned) },
+		func(ctx context.Context) { m.becomeComplete(ctx, p.Next, p.Want) },
+		m.watchStall, traceCatchUp)
+}
+
+// pull streams beside others until the stream or ctx ends.
+func (m *Manager) pull(ctx context.Context, args replication.StreamArgs, beside ...func(context.Context)) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	for _, f := range beside {
+		wg.Go(func() { f(ctx) })
+	}
+	err := m.replicator.Pull(ctx, args)
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	cancel()
+	wg.Wait()
+	return err
+}
+
+// listen takes the later answers of an upstream, and passes them to progress; it returns why the control stream ended.
+func (m *Manager) listen(fs FollowStream, learned *watermark.Mark, progress func(epoch.FollowAnswer)) error {
+	for {
+		a, err := fs.Recv()
+		if err != nil {
+			return ErrLinkEnded.Wrap(err)
+		}
+		switch a.Action {
+		case epoch.ActionProgress:
+			learned.Advance(a.Readable)
+			m.showLink(func(up *Upstream) {
+				up.End, up.Readable, up.LastReceive = max(up.End, a.End), max(up.Readable, a.Readable), time.Now()
+				up.First = a.First
+			}, "")
+			progress(a)
+		case epoch.ActionRevoke, epoch.ActionRefuse:
+			return refusalOf(a.Reason, a.Remedy)
+		default:
+			return refusalOf(epoch.ReasonBadAnswer, "run the same version on both nodes")
+		}
+	}
+}
+
+// followRequired returns what saves each change of what the upstream says of ha.required; known is what was saved
+// before. On a full disk it tries again every second.
+func (m *Manager) followRequired(ctx context.Context, known epoch.Required) func(epoch.FollowAnswer) {
+	var failed time.Time
+	return func(a epoch.FollowAnswer) {
+		if a.Required == known || time.Since(failed) < time.Second {
+			return
+		}
+		if m.send(ctx, requiredLearned{a}) != nil {
+			failed = time.Now()
+			return
+		}
+		known = a.Required
+	}
+}
+
+// watchStall says so when the link is behind and does not move.
+func (m *Manager) watchStall(ctx context.Context) {
+	t := time.NewTicker(stallAfter)
+	defer t.Stop()
+	last := m.log.End()
+	for {
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+		end := m.log.End()
+		m.showLink(func(up *Upstream) {
+			if end == last && end < up.End {
+				up.State, up.Reason, up.Remedy = replication.LinkStalled, "STALLED", "look at the network and at the upstream's Status; the link begins again by itself when it breaks"
+			} else {
+				up.State, up.Reason, up.Remedy = replication.LinkCatchingUp, "", ""
+			}
+		}, "")
+		last = end
+	}
+}

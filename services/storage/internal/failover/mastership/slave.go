@@ -1,0 +1,213 @@
+package mastership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/controlstream"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
+)
+
+// steadyLink is how long a link has to hold for the next pause to be short again.
+const steadyLink = 10 * time.Second
+
+// runSlave is the task of a slave. It finds an upstream, follows it, and begins again, until ctx ends. With
+// ha.failover it follows master, if there is one: the actor starts it anew for the next.
+func (m *Manager) runSlave(ctx context.Context, master string) {
+	m.update(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send to the master" })
+	pause := m.o.backoff()
+	last := ""
+	var failure loglevel.Failure
+	for {
+		begun, connects := time.Now(), m.State().Upstream.Connects
+		err := m.followOnce(ctx, master)
+		if ctx.Err() != nil {
+			m.linkDown(context.Cause(ctx))
+			return
+		}
+		m.linkDown(err)
+		if m.send(ctx, linkEnded{}) != nil {
+			return
+		}
+		// A link that comes up and ends for the same reason again and again has not worked.
+		reason := cmp.Or(errdefs.ReasonOf(err), err.Error())
+		if m.State().Upstream.Connects > connects && (reason != last || time.Since(begun) > steadyLink) {
+			failure.Worked()
+		}
+		m.slog.Log(ctx, failure.Failed(reason), "no link to the upstream", "error", err)
+		if last = reason; time.Since(begun) > steadyLink {
+			pause.Reset()
+		}
+		if !pause.Wait(ctx) {
+			return
+		}
+	}
+}
+
+// followOnce follows the configured upstream, or the writable master that the peers name when there is none or it does
+// not serve.
+func (m *Manager) followOnce(ctx context.Context, master string) error {
+	switch {
+	case m.State().site.Elsewhere:
+		return m.followOtherSite(ctx)
+	case m.o.Legacy:
+		return m.followLegacy(ctx)
+	case master != "":
+		m.showLink(func(*Upstream) {}, master)
+		return m.follow(ctx, master, purpose{master: true})
+	case m.o.Failover:
+		r, _ := m.Readiness()
+		return ErrNoUpstream.WithRemedy("%s", cmp.Or(r.GroupRemedy, errMasterChanged.Remedy))
+	}
+	err := error(ErrNoUpstream)
+	if addr := m.o.MasterAddress; addr != "" {
+		err = m.follow(ctx, addr, purpose{})
+		if ctx.Err() != nil || m.set.N() == 1 {
+			return err
+		}
+	}
+	r := m.set.within(m.peerPatience()).Poll(ctx)
+	addr := r.Master()
+	switch {
+	case addr != "" && addr != m.o.MasterAddress:
+		m.showLink(func(*Upstream) {}, addr)
+		return m.follow(ctx, addr, purpose{master: true})
+	case m.o.MasterAddress != "":
+		return err
+	}
+	if m.State().site.Unlisted {
+		return ErrNoUpstream.WithRemedy("this node is a standby, and its group may still take sends: run "+
+			"`tandemctl status` at the group's site, and repair the network%s", r.Absent())
+	}
+	if r.AllEmpty() && m.log.End() == 0 {
+		return ErrNoUpstream.WithRemedy("%s%s", neverMaster, r.Absent())
+	}
+	return ErrNoUpstream.WithRemedy("%s%s", ErrNoUpstream.Remedy, r.Absent())
+}
+
+// follow holds one link to addr until it ends; never nil.
+func (m *Manager) follow(ctx context.Context, addr string, why purpose) error {
+	if l := m.State().Lineage; l.Promised.Number == 0 {
+		if err := m.pollFirst(ctx, l); err != nil {
+			return err
+		}
+	}
+	return m.session(ctx, addr, why)
+}
+
+// pollFirst lets a node that has promised nothing, and may have forgotten a promise, learn what binds it.
+func (m *Manager) pollFirst(ctx context.Context, l epoch.Lineage) error {
+	r := m.set.Poll(ctx)
+	d := epoch.DecideEmptyFollow(l, r.Peers, m.set.N(), m.o.Required)
+	missing := d.Missing
+	if !d.Follow {
+		d = epoch.DecideReplacement(l, m.o.NodeID, r.Peers)
+	}
+	if !d.Follow {
+		return ErrForgotten.With("missing", missing).WithRemedy("%s%s", ErrForgotten.Remedy, r.Absent())
+	}
+	if !d.Changed {
+		return nil
+	}
+	return m.send(ctx, promiseLearned{d.Next.Promised})
+}
+
+// copyLog fetches what the better-ranked log of node nodeID has more, as a slave would, up to the end that its node
+// names. Its list comes with it. An error of reason LOG_DIVERGES: that log does not extend this one.
+func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error {
+	err := m.session(ctx, addr, purpose{copying: true})
+	m.linkDown(err)
+	switch errdefs.ReasonOf(err) {
+	case errCopied.Reason:
+		return nil
+	case epoch.ReasonLogDiverges, epoch.ReasonBadAnswer:
+		d := epoch.Diverges(nodeID)
+		return errdefs.New(errdefs.FailedPrecondition, d.Reason,
+			"the best-ranked log does not extend this one").WithRemedy("%s", d.Remedy)
+	}
+	return err
+}
+
+// becomeComplete waits until this node's disk has all that a master that accepts writes had at Follow, and records
+// that.
+func (m *Manager) becomeComplete(ctx context.Context, l epoch.Lineage, want int64) {
+	if want < 0 || l.Complete() || m.log.Written().Wait(ctx, want) != nil {
+		return
+	}
+	var once logOnce
+	for pause := m.o.backoff(); ctx.Err() == nil; pause.Wait(ctx) {
+		flushed, err := m.log.FlushNow(ctx)
+		if err == nil {
+			err = m.log.MarkComplete()
+		}
+		if err == nil {
+			err = m.send(ctx, caughtUp{flushed})
+		}
+		if err == nil {
+			m.slog.Info("node is complete", "end", flushed)
+			return
+		}
+		if once.ShouldLog(err.Error(), time.Now()) {
+			m.slog.Warn("node is not complete yet", "error", err)
+		}
+	}
+}
+
+// followLegacy holds a link to a RocketMQ master: no control stream, no epochs, Readable is the local end.
+func (m *Manager) followLegacy(ctx context.Context) error {
+	l := m.State().Lineage
+	if len(l.Epochs) > 0 || l.Promised.Number > 0 {
+		return ErrLegacyEpochs.With("last_epoch", l.HighestEpoch().Number)
+	}
+	if err := m.log.Ready(); err != nil {
+		return err
+	}
+	if empty := m.log.End() <= m.log.FirstOffset(); empty && m.o.LegacyFirst > 0 && m.log.End() != m.o.LegacyFirst {
+		if err := m.log.Reset(m.o.LegacyFirst); err != nil {
+			return err
+		}
+	}
+	args := replication.StreamArgs{Addr: m.o.MasterAddress, Probe: true}
+	if m.log.End() == 0 {
+		args.EmptyReport = 1
+	}
+	m.linkUp(m.o.MasterAddress, epoch.FollowAnswer{End: m.log.End()})
+	learned := watermark.New(watermark.Max)
+	ctx, steps := m.traceLink(ctx, args.Addr)
+	traceConnect := steps.catchUp(&args, 0) // RocketMQ does not say where its log ends.
+	err := m.pull(ctx, args, traceConnect, func(ctx context.Context) { controlstream.Apply(ctx, m.log, learned) })
+	steps.end(ctx, err)
+	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // it can never be followed as it is
+		return &refusal{e}
+	}
+	return err
+}
+
+func (m *Manager) linkUp(addr string, a epoch.FollowAnswer) {
+	now := time.Now()
+	master := ""
+	if a.WritableMaster {
+		master = addr
+	}
+	m.showLink(func(up *Upstream) {
+		up.Address, up.State, up.End, up.Readable = addr, replication.LinkCatchingUp, a.End, a.Readable
+		up.First, up.LastReceive, up.Reason, up.Remedy = a.First, now, "", ""
+		up.NotReached = a.Reason == epoch.ReasonNotAtAddress
+		up.Connects++
+	}, master)
+}
+
+// linkDown records why the link ended.
+func (m *Manager) linkDown(err error) {
+	state := replication.LinkDisconnected
+	if r := (*refusal)(nil); errors.As(err, &r) {
+		state = replication.LinkRefused
+	}
+	m.showLink(func(up *Upstream) { up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err) }, "")
+}

@@ -1,0 +1,251 @@
+package mastership
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/loglevel"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// errCandidacy: what a decision was made on has changed since.
+var errCandidacy = errdefs.New(errdefs.Aborted, "CANDIDACY_ENDED", "another candidate or a put came in between")
+
+// runStart is the task of a master that does not accept writes yet, after a start or a promotion. It returns when the
+// node accepts writes or has stepped down.
+func (m *Manager) runStart(ctx context.Context) {
+	begun := time.Now()
+	select {
+	case <-m.askedOtherSite:
+	case <-ctx.Done():
+		return
+	}
+	pause := m.o.backoff()
+	diverged := false
+	patience := callTimeout
+	if !m.o.Failover { // Otherwise the heartbeats say which peers are worth waiting for.
+		patience = m.peerPatience()
+	}
+	var once logOnce
+	defer m.opening.Worked()
+	for {
+		done, again, err := m.tryOpen(ctx, time.Since(begun) >= m.o.StartWait, diverged, &patience)
+		diverged = errdefs.ReasonOf(err) == epoch.ReasonLogDiverges
+		switch {
+		case ctx.Err() != nil || done:
+			return
+		case err != nil:
+			_ = m.send(ctx, blocked{reasonOf(err), remedyOf(err)}) // fails only when the task ends
+			if time.Since(begun) >= loglevel.Patience && once.ShouldLog(err.Error(), time.Now()) {
+				m.slog.Warn("this master cannot accept writes yet", "error", err)
+			}
+		case again:
+			pause.Reset()
+			continue
+		}
+		if !pause.Wait(ctx) {
+			return
+		}
+	}
+}
+
+// tryOpen asks epoch what to do and does it. again: something has changed, decide anew at once. patience is how
+// long it waits for promises; each request doubles it, as the next one has to be saved on the same slow disks.
+func (m *Manager) tryOpen(
+	ctx context.Context, waited, diverged bool, patience *time.Duration,
+) (done, again bool, err error) {
+	q := &leadQuery{}
+	if err := m.send(ctx, q); err != nil {
+		return false, false, err
+	}
+	s := q.state
+	var r round
+	if epoch.DecideLead(s).Action != epoch.LeadStepDown { // else a silent peer would only hold up the election
+		r = m.claiming().within(m.peerPatience()).Poll(ctx)
+		if refusal := m.identity.refusal(); refusal != nil {
+			return false, false, refusal
+		}
+	}
+	s.Peers, s.Waited, s.Diverged = r.Peers, waited || s.Promote, diverged
+	d := epoch.DecideLead(s)
+	if d.Action == epoch.LeadAsk {
+		s.Asked = m.withID(d.Epoch)
+		if err := m.send(ctx, candidacy{seen: s.Lineage.Promised, key: s.Asked}); err != nil {
+			return false, false, err
+		}
+		s.Lineage.Candidate = s.Asked
+		decide := func(r round) epoch.LeadDecision {
+			s.Peers = r.Peers
+			return epoch.DecideLead(m.witnessed(s))
+		}
+		r = m.collectPromises(ctx, m.request(s.Asked), *patience, decide)
+		*patience = min(2**patience, promiseMost)
+		d = decide(r)
+	}
+	if ctx.Err() != nil {
+		return false, false, context.Cause(ctx)
+	}
+	switch d.Action {
+	case epoch.LeadContinue:
+		if err = m.links.Prepare(ctx); err == nil {
+			err = m.send(ctx, won{decision: d, end: s.End, unreached: without(m.o.Peers, r.From...)})
+		}
+		return err == nil, false, err
+	case epoch.LeadNow:
+		err := m.openNow(ctx, won{
+			decision: d, end: s.End, forced: s.Force, allComplete: epoch.AllComplete(s), survivors: epoch.ForcedBy(s),
+		})
+		if errors.Is(err, errCandidacy) {
+			return false, true, nil
+		}
+		return err == nil, false, err
+	case epoch.LeadCopy:
+		m.waits("COPYING", "wait: the best-ranked log is being copied from "+r.From[d.From])
+		err := m.copyLog(ctx, r.From[d.From], r.Peers[d.From].NodeID)
+		return false, err == nil, err
+	case epoch.LeadStepDown:
+		err := m.send(ctx, yielded{})
+		return err == nil, false, err
+	default:
+		return false, false, m.send(ctx, blocked{d.Reason, d.Remedy + r.Absent()})
+	}
+}
+
+// openNow begins the epoch of w at the end of the log. It first truncates a record that a slave's stream left
+// incomplete: no other node has more of it, as this log ranks best.
+func (m *Manager) openNow(ctx context.Context, w won) (err error) {
+	_, span := m.step(ctx, "begin epoch", trace.WithAttributes(epochKey.Int64(w.decision.Epoch.Number)))
+	defer func() { tracing.End(span, err) }()
+	complete, err := m.log.CompleteEnd()
+	if err == nil && complete < w.end {
+		m.slog.Info("incomplete record truncated", "end", w.end, "to", complete)
+		err = m.log.Truncate(complete)
+		w.end = complete
+	}
+	if err == nil {
+		_, err = m.log.FlushNow(ctx)
+	}
+	if err == nil {
+		err = m.log.MarkComplete()
+	}
+	if err == nil {
+		err = m.links.Prepare(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return m.send(ctx, w)
+}
+
+// withID gives a new candidacy its id.
+func (m *Manager) withID(key epochs.Key) epochs.Key {
+	if key.ID == 0 {
+		key.ID = m.o.NewID()
+	}
+	return key
+}
+
+// leadState returns what a start or a promotion is decided on, but for what the peers say.
+func (m *Manager) leadState() epoch.LeadState {
+	s := epoch.LeadState{
+		Lineage: m.lin, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
+		Sync: m.o.MasterRole == epoch.RoleSyncMaster, N: m.set.N(), Required: m.o.Required,
+		Clean: m.clean, Force: m.o.AllowDataLoss && !m.o.Failover, NodeID: m.o.NodeID,
+		NeverResume: m.o.NeverResume,
+	}
+	site := m.State().site
+	s.Floor, s.Clean = max(site.Floor(), m.State().outsideEpoch), s.Clean && !site.Outdates(m.lin.Epochs)
+	m.consult(func(e *epoch.Elector, self epoch.Self) { s.Failover, s.Agreed = true, e.Agreed(self) })
+	if m.order != nil {
+		s.Promote, s.Force = true, m.order.force
+	}
+	return m.witnessed(s)
+}
+
+// showBlocked says why a master does not accept writes.
+func (m *Manager) showBlocked(reason, remedy string) {
+	if m.order != nil {
+		reason, remedy = HalfWay, reason+": "+remedy+". It is tried again by itself; demote the node to give it up"
+	}
+	m.waits(reason, remedy)
+}
+
+// lead begins an epoch, or goes on with the last one after a clean stop.
+func (m *Manager) lead(w won) error {
+	d, end, next := w.decision, w.end, m.lin
+	site := m.State().site
+	if site.Elsewhere || d.Epoch.Number < site.Floor() {
+		return errCandidacy
+	}
+	w.forced = w.forced || site.Outdates(m.lin.Epochs) && !site.Joined // The other site may have had more.
+	var succession *epoch.Succession
+	if d.Action == epoch.LeadNow {
+		if m.lin.Candidate != d.Epoch || m.log.End() != end {
+			return errCandidacy
+		}
+		if err := errors.Join(m.notePromotion(d.Epoch), m.saveForced(w.survivors)); err != nil {
+			return err
+		}
+		m.dropFollowers(ErrNewEpoch)
+		next = epoch.Opened(m.lin, end, d, m.o.MasterRole)
+		succession = new(epoch.Succeeds(epoch.Takeover{
+			Lineage: m.lin, Led: m.led, Forced: w.forced, HandedOver: m.order != nil && m.order.planned,
+			Failover: m.o.Failover, AllComplete: w.allComplete, AllConfirmed: d.Complete,
+		}))
+	}
+	next.SyncFlush = m.o.SyncFlush || d.Alone
+	if err := m.save(next); err != nil {
+		return err
+	}
+	if m.o.Pair != nil {
+		m.limitAcks(d.Alone, end)
+	}
+	if d.Action == epoch.LeadNow {
+		m.slog.Info("accepts writes as master", "epoch", d.Epoch.Number, "start", end, "role", next.Role.String())
+	} else {
+		m.slog.Info("accepts writes again as master", "epoch", d.Epoch.Number, "end", end, "role", next.Role.String(),
+			"unreached_peers", w.unreached)
+	}
+	m.traceLead(d.Epoch, end)
+	m.update(func(s *State) { s.Unreached, s.Succession, s.changedAt = w.unreached, succession, time.Now() })
+	m.clean, m.begun, m.led = false, end, next.Epochs.Last().Key()
+	m.setPath(nil)
+	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
+	m.log.SetAhead(true)
+	m.metrics.roles.add(next.Role.String())
+	m.consult((*epoch.Elector).Opened)
+	if m.order != nil && m.order.planned {
+		m.handedOver.Store(new(time.Now()))
+	}
+	m.setWritable(true, "", "")
+	m.beatNow()
+	if m.o.Pair != nil {
+		m.review() // a master that the witness has elected takes puts at once
+	}
+	m.reportLead()
+	return nil
+}
+
+// reportLead counts how the node has become the master, and ends the promotion or the election.
+func (m *Manager) reportLead() {
+	for _, r := range m.remotes {
+		r.due.raise()
+	}
+	switch {
+	case m.order != nil:
+		m.metrics.masters.add("operator")
+		m.settle(nil)
+	case m.election != nil && m.election.planned:
+		m.metrics.masters.add("planned")
+		m.conclude(nil)
+	case m.election != nil:
+		m.metrics.masters.add("failover")
+		m.conclude(nil)
+	}
+}

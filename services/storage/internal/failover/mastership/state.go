@@ -1,0 +1,247 @@
+package mastership
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
+	"github.com/tandemlog/tandem/services/storage/internal/replication"
+)
+
+// Errors.
+var (
+	// ErrNotMaster: this node takes no puts. Metadata: reason, and master where its address is known.
+	ErrNotMaster = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster, "this node takes no sends")
+	// ErrSteppedDown ends the puts and links of a master that has become a slave. ErrNewEpoch ends the links of a node
+	// that begins an epoch, ErrPromised the links of a node that has promised, ErrReplaced a link that is made anew.
+	ErrSteppedDown = errdefs.New(errdefs.Aborted, "STEPPED_DOWN", "this node is a slave from now on")
+	ErrNewEpoch    = errdefs.New(errdefs.Aborted, "NEW_EPOCH", "a new epoch begins")
+	ErrPromised    = errdefs.New(errdefs.Aborted, "PROMISED", "a new master is about to accept writes")
+	ErrReplaced    = errdefs.New(errdefs.Aborted, "REPLACED", "the node follows again")
+	// ErrDemoted ends the puts and links of a master that an operator has made a slave, ErrPromoting the link of a
+	// slave that is about to become master.
+	ErrDemoted   = errdefs.New(errdefs.Aborted, "DEMOTED", "an operator has made this node a slave")
+	ErrPromoting = errdefs.New(errdefs.Aborted, "PROMOTING", "this node is being promoted")
+	// errTooFewSlaves is NOT_MASTER, so that clients try again and look elsewhere: the slaves are about to follow this
+	// master, or have elected another one.
+	errTooFewSlaves = ErrNotMaster.With("reason", epoch.ReasonTooFewSlaves).
+			WithRemedy("%s", Remedy(epoch.ReasonTooFewSlaves))
+	// ErrStopping: the process ends.
+	ErrStopping = errdefs.New(errdefs.Unavailable, "STOPPED", "the storage is stopping")
+)
+
+// reasonStarting is shown until the first decision, ReasonSlave on every slave.
+const (
+	reasonStarting = "STARTING"
+	ReasonSlave    = "SLAVE"
+)
+
+// State is what Status shows.
+type State struct {
+	Role epoch.Role
+	// Writable: puts are taken. Else Reason and Remedy say why not.
+	Writable       bool
+	Reason, Remedy string
+	Lineage        epoch.Lineage
+	Upstream       Upstream
+	// Master is the gRPC address of the writable master where it is known.
+	Master string
+	// OtherRequired is ha.required of the peers that have another one than this node, by brokerId, at the last poll of
+	// a master.
+	OtherRequired map[int64]int
+	// Absent are the remedies for the slaves that follow and do not answer at their addresses, by brokerId.
+	Absent map[int64]string
+	// Unreached are the peers that a master has not reached since it resumed its epoch after a clean stop.
+	Unreached []string
+	// Succession says how the last epoch began, on a writable master whose process has begun it; else nil.
+	Succession *epoch.Succession
+
+	leads         bool   // the node is master of the last epoch, whether or not it holds puts back
+	cannotServe   string // why such a master counts as silent
+	upstreamID    int64  // epoch.None without a link
+	promotion     int64  // the number of the epoch with which a standby has become master; 0: not known
+	outsideEpoch  int64  // see epoch.Self
+	forced        epoch.Forced
+	stopping      bool
+	cannotSave    bool // The last probe of the data directory has failed.
+	rival         rival
+	site          statefile.SiteRecord
+	siteChangedAt time.Time // when the node last learned of a new generation
+	changeParent  string    // see ChangeTrace
+	changedAt     time.Time // when the node last began to accept writes
+	// The peers, and the node at master.address, that do not list this master.
+	peersOmit, sourceOmits []string
+}
+
+// State returns a copy of the current state.
+func (m *Manager) State() State {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.st
+	s.Reason, s.Remedy = s.why()
+	s.Writable = s.takesPuts()
+	if refusal := m.identity.refusal(); refusal != nil && !s.Writable {
+		s.Reason, s.Remedy = refusal.Reason, refusal.Remedy
+	}
+	if up := &s.Upstream; up.State == replication.LinkCatchingUp && m.log.End() >= up.End {
+		up.State = replication.LinkInSync
+	}
+	return s
+}
+
+// EpochID returns the id of the log's last epoch, without a lock.
+func (m *Manager) EpochID() uint64 { return m.epochID.Load() }
+
+// update changes the state and what CheckWritable answers.
+func (m *Manager) update(f func(s *State)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	led, promised := m.st.leads, m.st.Lineage.Promised
+	f(&m.st)
+	m.publish()
+	if m.nextRole != nil && (led != m.st.leads || promised != m.st.Lineage.Promised) {
+		close(m.nextRole)
+		m.nextRole = nil
+	}
+}
+
+// NextRole returns a channel that is closed when the node begins or ceases to be master, or promises another epoch.
+func (m *Manager) NextRole() <-chan struct{} {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.nextRole == nil {
+		m.nextRole = make(chan struct{})
+	}
+	return m.nextRole
+}
+
+// takesPuts: on a full disk puts are tried and answer DISK_FULL, which also shows when there is space again.
+func (s *State) takesPuts() bool {
+	return s.Writable && !s.site.Elsewhere && s.rival.address == "" &&
+		(s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
+}
+
+// publish sets what CheckWritable and EpochID answer. m.mu is held.
+func (m *Manager) publish() {
+	s := &m.st
+	m.epochID.Store(s.Lineage.Epochs.Last().ID)
+	if s.takesPuts() {
+		m.refusal.Store(nil)
+		return
+	}
+	reason, remedy := s.why()
+	e := ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy)
+	if s.Master != "" && s.cannotServe == "" && !s.Writable && reason != ErrNoUpstream.Reason {
+		e = e.With("master", s.Master)
+	}
+	m.refusal.Store(e)
+}
+
+// why says why the node takes no puts, or what is wrong though it does. Of a slave that finds no master the link knows more.
+func (s *State) why() (reason, remedy string) {
+	switch {
+	case !s.Writable:
+	case s.site.Elsewhere:
+		return errSiteChanged.Reason, errSiteChanged.Remedy
+	case s.rival.address != "":
+		return epoch.ReasonOtherMaster, s.rival.remedy()
+	case s.cannotServe != "":
+		return s.cannotServe, Remedy(s.cannotServe)
+	case len(s.peersOmit)+len(s.sourceOmits) > 0:
+		return epoch.ReasonNotListed, notListedRemedy(slices.Concat(s.peersOmit, s.sourceOmits))
+	}
+	if s.Reason == ReasonSlave && (s.Upstream.Reason == ErrNoUpstream.Reason || s.Upstream.Reason == epoch.ReasonFenced) {
+		return s.Upstream.Reason, s.Upstream.Remedy
+	}
+	return s.Reason, s.Remedy
+}
+
+// showLink changes what Status says of the link; master is the address of the writable master where it was learned.
+func (m *Manager) showLink(change func(up *Upstream), master string) {
+	m.update(func(s *State) {
+		change(&s.Upstream)
+		if master != "" {
+			s.Master = master
+		}
+	})
+}
+
+// reached takes peers off the list of those that were not.
+func (m *Manager) reached(peers ...string) {
+	m.update(func(s *State) { s.Unreached = without(s.Unreached, peers...) })
+}
+
+func without(all []string, these ...string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(these, s) })
+}
+
+// waits says why the node does not accept writes.
+func (m *Manager) waits(reason, remedy string) {
+	m.update(func(s *State) { s.Reason, s.Remedy = reason, remedy })
+	m.slog.Log(context.Background(), m.opening.Failed(reason), "puts are refused", "reason", reason, "remedy", remedy)
+}
+
+// CheckWritable returns nil on a writable master, else ErrNotMaster with reason, remedy and, where known, the master's
+// address.
+func (m *Manager) CheckWritable() error {
+	if e := m.refusal.Load(); e != nil {
+		return e
+	}
+	return nil
+}
+
+// Enter is CheckWritable for a caller that is about to append: until Leave, a step-down waits, so that nothing is
+// appended after it. Leave is called only after a nil.
+func (m *Manager) Enter() error {
+	e := m.refusal.Load() // before the gate, which an append on a stalled disk may block
+	if e == nil && m.o.Failover && m.acks.InSync() < m.o.Required {
+		e = errTooFewSlaves
+	}
+	if e == nil {
+		m.gate.RLock()
+		if e = m.refusal.Load(); e == nil {
+			return nil
+		}
+		m.gate.RUnlock()
+	}
+	m.metrics.refused.add(e.Meta["reason"])
+	return e
+}
+
+// followTime is within what the slaves follow their new master after a planned change.
+const followTime = time.Second
+
+// ExpectsSlaves reports whether a planned change has just ended, so that the slaves are about to connect.
+func (m *Manager) ExpectsSlaves() bool {
+	at := m.handedOver.Load()
+	return at != nil && time.Since(*at) < followTime
+}
+
+// Leave ends an Enter.
+func (m *Manager) Leave() { m.gate.RUnlock() }
+
+// setWritable lets puts in or refuses them; before it refuses them it waits for the appends under way.
+func (m *Manager) setWritable(open bool, reason, remedy string) {
+	m.gate.Lock()
+	defer m.gate.Unlock()
+	m.writable = open
+	if m.hold != nil {
+		close(m.hold.over)
+		m.hold = nil
+	}
+	m.update(func(s *State) {
+		s.Writable, s.Reason, s.Remedy = open, reason, remedy
+		s.leads = open
+		if open {
+			s.Master, s.Upstream = m.o.Address, Upstream{}
+			return
+		}
+		s.Unreached, s.peersOmit, s.sourceOmits = nil, nil, nil
+		if s.Master == m.o.Address {
+			s.Master = ""
+		}
+	})
+}

@@ -1,0 +1,144 @@
+package mastership
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// The span "master change" lasts from the old master's last sign of life to the new master's first write. The actor
+// holds it in Manager.change, and gives it to the candidate's task as the parent of its steps. When the epoch has
+// begun, the master's task takes the span over and ends it.
+
+const epochKey = attribute.Key("tandem.epoch")
+
+// nodeAttribute is a text, because the same attribute names the members of a ledger.
+func (m *Manager) nodeAttribute() attribute.KeyValue {
+	return attribute.String("tandem.node.id", strconv.FormatInt(m.o.NodeID, 10))
+}
+
+const (
+	// slavesPatience and writePatience bound how long the trace of a change stays open for slaves, and then for a write.
+	slavesPatience, writePatience = 10 * time.Second, 3 * time.Second
+	// changeJoinable is how long other services may add their spans to the trace of a change.
+	changeJoinable = time.Minute
+)
+
+// promiseTrace is the span in which this node has promised an epoch. Its first link in that epoch refers to the span.
+type promiseTrace struct {
+	epoch int64
+	span  trace.SpanContext
+}
+
+// beginChange starts the span of a change that began at the given time. parent may be the zero value.
+func (m *Manager) beginChange(parent trace.SpanContext, cause string, began time.Time) context.Context {
+	m.abandonChange(ErrOvertaken)
+	ctx, span := tracing.StartEvent(trace.ContextWithSpanContext(context.Background(), parent), m.o.Tracer,
+		"master change", trace.WithTimestamp(began), trace.WithAttributes(
+			m.nodeAttribute(), attribute.String("tandem.change.cause", cause)))
+	m.change = span
+	return ctx
+}
+
+// traceElection starts the span of an election. A master that hands over is its parent.
+func (m *Manager) traceElection(parent trace.SpanContext, el *election) {
+	if el.planned {
+		m.beginChange(parent, "planned", el.begun)
+	} else {
+		lastServed := el.begun.Add(-el.silence)
+		_, span := m.step(m.beginChange(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
+		span.End()
+	}
+	m.change.SetAttributes(epochKey.Int64(el.key.Number))
+}
+
+// traceLead notes that the node is about to accept writes.
+func (m *Manager) traceLead(key epochs.Key, end int64) {
+	if m.change == nil { // A master that starts may wait for hours, so its span begins in retrospect.
+		m.beginChange(trace.SpanContext{}, "start", m.task.begun)
+	}
+	m.change.SetAttributes(epochKey.Int64(key.Number), attribute.Int64("tandem.log.end", end))
+	parent := tracing.Parent(trace.ContextWithSpan(context.Background(), m.change))
+	m.update(func(s *State) { s.changeParent = parent })
+}
+
+// ChangeTrace returns the W3C traceparent of the change that has just made this node master, or "".
+func (s State) ChangeTrace() string {
+	if time.Since(s.changedAt) > changeJoinable {
+		return ""
+	}
+	return s.changeParent
+}
+
+// abandonChange ends the span of a change that has failed, if there is one.
+func (m *Manager) abandonChange(reason error) {
+	if m.change != nil {
+		tracing.End(m.change, reason)
+		m.change = nil
+	}
+}
+
+// withChange returns the context of a task that is about to start, with the span of the change that is under way.
+func (m *Manager) withChange(ctx context.Context) context.Context {
+	if m.change == nil {
+		return ctx
+	}
+	ctx = trace.ContextWithSpan(ctx, m.change)
+	if m.writable {
+		m.change = nil // completeChange ends it.
+	}
+	return ctx
+}
+
+// step starts a span within the change of ctx. A promotion may go on trying after its span has ended, and then neither
+// its steps nor their calls have spans.
+func (m *Manager) step(ctx context.Context, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
+	if !trace.SpanFromContext(ctx).IsRecording() {
+		ctx = tracing.Untraced(ctx)
+	}
+	return tracing.StartStep(ctx, m.o.Tracer, name, options...)
+}
+
+// completeChange ends the span of ctx when the new master has written beyond the offset start. If no write comes, the
+// span ends at the time from which a write would have been accepted.
+func (m *Manager) completeChange(ctx context.Context, start int64) {
+	change := trace.SpanFromContext(ctx)
+	if !change.IsRecording() {
+		return
+	}
+	if err := m.awaitSlaves(ctx); err != nil {
+		tracing.End(change, err)
+		return
+	}
+	ready := time.Now()
+	if m.log.Written().WaitUntil(ctx, start+1, ready.Add(writePatience)) != nil {
+		change.End(tracing.EndTime(change, ready))
+		return
+	}
+	_, span := m.step(ctx, "wait for first write", trace.WithTimestamp(ready))
+	span.End()
+	change.End()
+}
+
+// awaitSlaves waits, in a span, for the slaves without which the master refuses puts.
+func (m *Manager) awaitSlaves(ctx context.Context) (err error) {
+	if !m.o.RefuseWithoutReplicas || m.o.MasterRole != epoch.RoleSyncMaster {
+		return nil
+	}
+	_, span := m.step(ctx, "wait for slaves to connect")
+	defer func() { tracing.End(span, err) }()
+	changes, deadline := m.acks.InSyncChanged(), time.Now().Add(slavesPatience)
+	for seen := changes.Load(); m.acks.InSync() < m.o.Required; seen = changes.Load() {
+		if changes.WaitUntil(ctx, seen+1, deadline) != nil {
+			return errTooFewSlaves
+		}
+	}
+	return nil
+}

@@ -1,0 +1,48 @@
+package statefile
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// forcedSuffix names the file beside the lineage that has the record of a forced promotion.
+const forcedSuffix = "-forced"
+
+// savedForced is the record as the FORMAT.md of package epoch has it.
+type savedForced struct {
+	Epoch     int64   `json:"epoch"`
+	EpochID   uint64  `json:"epochId"`
+	Survivors []int64 `json:"survivors"`
+}
+
+// ReadForced returns what WriteForced has saved, or the zero value.
+func (f *File) ReadForced() (epoch.Forced, error) {
+	data, source, err := durable.ReadChecked(f.fsys, f.path+forcedSuffix)
+	if errors.Is(err, fs.ErrNotExist) || source == durable.Backup { // The backup lacks a survivor.
+		return epoch.Forced{}, nil
+	}
+	var saved savedForced
+	if err == nil {
+		err = json.Unmarshal(data, &saved)
+	}
+	if err != nil {
+		return epoch.Forced{}, fmt.Errorf("read the record of the forced promotion: %w", err)
+	}
+	return epoch.Forced{Epoch: epochs.Key{Number: saved.Epoch, ID: saved.EpochID}, Survivors: saved.Survivors}, nil
+}
+
+// WriteForced replaces the saved record. If the new one cannot be written, as on a full disk, it is enough that the old
+// one is removed: a master without a record makes no exception for any node.
+func (f *File) WriteForced(r epoch.Forced) error {
+	data, err := json.Marshal(savedForced{r.Epoch.Number, r.Epoch.ID, r.Survivors})
+	if err == nil && len(r.Survivors) > 0 && durable.WriteChecked(f.fsys, f.path+forcedSuffix, data) == nil {
+		return nil
+	}
+	return durable.RemoveNote(f.fsys, f.path+forcedSuffix)
+}

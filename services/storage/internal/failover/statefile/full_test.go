@@ -1,0 +1,35 @@
+package statefile
+
+import (
+	"testing"
+
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+func TestANodeWithAFullDiskPromisesAndIsNoCandidate(t *testing.T) {
+	disk := memfs.New()
+	f := opened(t, disk)
+	next := sampleLineage()
+	next.Held = 200
+	if err := f.Write(next); err != nil {
+		t.Fatal(err)
+	}
+	disk.SetQuota(disk.Used())
+	for next = epoch.SteppedDown(next); next.Promised.Number < 12; {
+		next.Promised.Number++
+		if err := f.Write(next); err != nil {
+			t.Fatalf("promise %d: %v", next.Promised.Number, err)
+		}
+	}
+	next.Candidate = epochs.Key{Number: 13, ID: 13}
+	if err := f.Write(next); !vfs.IsScarce(err) {
+		t.Errorf("a candidacy: %v", err)
+	}
+	l, _, backup, err := New(disk.CrashClone(memfs.OnlySynced), "root").Read()
+	if err != nil || backup || l.Role != epoch.RoleSlave || l.Promised.Number != 12 || l.Candidate.Number != 0 {
+		t.Errorf("the disk has %+v, from the backup: %t, %v", l, backup, err)
+	}
+}

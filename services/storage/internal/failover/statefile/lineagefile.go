@@ -1,0 +1,106 @@
+package statefile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// name of the file below the folder of a storage.
+const name = "tandem/lineage"
+
+// File is the lineage file.
+type File struct {
+	fsys vfs.FS
+	path string
+
+	found, backup bool
+	// The last content that is known to be durable, and whether the file still holds it: after a write that failed it may hold
+	// either.
+	last epoch.Lineage
+	data []byte
+	sure bool
+}
+
+// New makes a File of the storage in the folder root.
+func New(fsys vfs.FS, root string) *File {
+	return &File{fsys: fsys, path: filepath.Join(root, filepath.FromSlash(name))}
+}
+
+// Read returns the lineage on the disk, and makes its folder. found: there is one. backup: it is the older copy, as the newest
+// cannot be read.
+func (f *File) Read() (l epoch.Lineage, found, backup bool, err error) {
+	if err := durable.MkdirAll(f.fsys, filepath.Dir(f.path)); err != nil {
+		return l, false, false, fmt.Errorf("make folder of the lineage: %w", err)
+	}
+	return f.read()
+}
+
+func (f *File) read() (l epoch.Lineage, found, backup bool, err error) {
+	data, source, err := durable.ReadChecked(f.fsys, f.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return l, false, false, nil
+	}
+	if err == nil {
+		err = l.UnmarshalText(data)
+	} else if e := errdefs.As(err); e != nil && errors.Is(err, durable.ErrCorrupt) {
+		err = e.WithRemedy("") // the remedy for a lineage is added below
+	}
+	if e := errdefs.As(err); e != nil && e.Remedy != "" { // of another version: the file is what it should be
+		return l, false, false, e.With("file", name)
+	}
+	if err != nil {
+		return l, false, false, epoch.ErrBadLineage.With("file", name).Wrap(err).
+			WithRemedy("restore the file, or start this node as a slave in an empty folder")
+	}
+	f.found, f.backup = true, source == durable.Backup
+	f.last, f.data, f.sure = l, data, !f.backup
+	return l, true, f.backup, nil
+}
+
+// Write makes next durable; it writes nothing when the file has the same content. When the disk is full, Write also succeeds if the old
+// content makes the next start only more careful.
+func (f *File) Write(next epoch.Lineage) error {
+	err := f.write(next)
+	if vfs.IsScarce(err) && f.found && !f.backup && epoch.AsCareful(f.last, next) {
+		return nil
+	}
+	return err
+}
+
+func (f *File) write(next epoch.Lineage) error {
+	data, err := next.MarshalText()
+	if err != nil {
+		return fmt.Errorf("encode lineage: %w", err)
+	}
+	if f.sure && bytes.Equal(data, f.data) {
+		return nil
+	}
+	err = durable.WriteChecked(f.fsys, f.path, data)
+	// A node with a full disk still has to step down and to promise, or its peers could not take its log over. It is no
+	// candidate, as it could not begin an epoch.
+	if f.SaveOptional(err) && next.Candidate.Number == 0 && !epoch.AsCareful(f.last, next) {
+		err = durable.OverwriteChecked(f.fsys, f.path, data)
+	}
+	if err == nil {
+		f.found, f.backup = true, false
+		f.last, f.data, f.sure = next.Clone(), data, true
+		return nil
+	}
+	f.sure = false
+	return fmt.Errorf("save lineage: %w", err)
+}
+
+// SaveOptional reports whether the start may go on though Write has failed with err: the disk is full, the old file is intact, and the
+// next start would compute the same lineage from it.
+func (f *File) SaveOptional(err error) bool { return vfs.IsScarce(err) && f.found && !f.backup }
+
+// Dir returns the folder of the file. It may be called concurrently with the other methods.
+func (f *File) Dir() string { return filepath.Dir(f.path) }

@@ -1,0 +1,61 @@
+package statefile
+
+import (
+	"errors"
+	"path/filepath"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// ErrOtherBroker says that a folder does not belong to the configured broker. Metadata: the names of both.
+var ErrOtherBroker = errdefs.New(errdefs.FailedPrecondition, "OTHER_BROKER", "the folder is that of another broker").
+	WithRemedy("where storePathRootDir, brokerClusterName or brokerName is wrong, set it right; where the broker was renamed, run `storage adopt` with this configuration once, on each of its nodes")
+
+// Broker names a broker, whose nodes have one log. The zero value is none.
+type Broker struct{ Cluster, Name string }
+
+func (b Broker) String() string { return b.Name + " of " + b.Cluster }
+
+// owner returns the broker of the folder: none when it is new, when RocketMQ wrote it, and when the lineage is lost. The backup
+// does not count, as it may be older than an Adopt.
+func (f *File) owner() Broker {
+	l, _, backup, err := f.read()
+	if err != nil || backup {
+		return Broker{}
+	}
+	return Broker{l.Cluster, l.BrokerName}
+}
+
+// CheckOwner refuses a folder that another broker has used last, or whose lineage is not one of this version, and changes nothing.
+func (f *File) CheckOwner(b Broker) error {
+	if _, _, _, err := f.read(); errors.Is(err, epoch.ErrBadLineage) {
+		return err
+	}
+	if was := f.owner(); was != (Broker{}) && was != b {
+		return ErrOtherBroker.With("cluster", was.Cluster).With("broker", was.Name).With("configured_cluster", b.Cluster).With("configured_broker", b.Name)
+	}
+	return nil
+}
+
+// Adopt assigns the folder root to b and returns its broker before. A folder without a broker stays so. It fails while a process uses the
+// folder.
+func Adopt(fsys vfs.FS, root string, b Broker) (was Broker, err error) {
+	if _, err := fsys.Stat(root); err != nil {
+		return was, err
+	}
+	lock, err := durable.Lock(fsys, filepath.Join(root, "lock"))
+	if err != nil {
+		return was, err
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	f := New(fsys, root)
+	if was = f.owner(); was == (Broker{}) || was == b {
+		return was, nil
+	}
+	next := f.last.Clone()
+	next.Cluster, next.BrokerName = b.Cluster, b.Name
+	return was, f.write(next)
+}

@@ -1,0 +1,37 @@
+package statefile
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strconv"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+)
+
+// promotionSuffix names the file beside the lineage. It is no line of the lineage, which older releases could not read.
+const promotionSuffix = "-promotion"
+
+// ReadPromotion returns the number of the epoch with which the node last became master; 0: it is not known.
+func (f *File) ReadPromotion() (int64, error) {
+	data, source, err := durable.ReadChecked(f.fsys, f.path+promotionSuffix)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), err == nil && source == durable.Backup: // the backup has an earlier promotion
+		return 0, nil
+	case err != nil:
+		return 0, fmt.Errorf("read the epoch of the promotion: %w", err)
+	}
+	number, err := strconv.ParseInt(string(data), 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("read the epoch of the promotion: %w", err)
+	}
+	return number, nil
+}
+
+// WritePromotion makes the result of ReadPromotion durable.
+func (f *File) WritePromotion(number int64) error {
+	if err := durable.WriteChecked(f.fsys, f.path+promotionSuffix, strconv.AppendInt(nil, number, 10)); err != nil {
+		return fmt.Errorf("save the epoch of the promotion: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,36 @@
+package statefile
+
+import (
+	"encoding/json"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs/memfs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+func TestTheRecordOfTheSitesIsAsDescribedAndSurvivesDamage(t *testing.T) {
+	want := SiteRecord{
+		Site: epoch.Site{Generation: 1}, Standby: true, Replaced: []string{"mq-0:10911"}, CurrentAt: time.Unix(1e9, 0).UTC(),
+	}
+	text, _ := json.Marshal(want)
+	if page, err := os.ReadFile("../epoch/FORMAT.md"); err != nil || !strings.Contains(string(page), string(text)) {
+		t.Errorf("FORMAT.md lacks %s: %v", text, err)
+	}
+	f := New(memfs.New(), "root")
+	for _, err := range []error{
+		durable.MkdirAll(f.fsys, f.Dir()), f.WriteSite(SiteRecord{}), f.WriteSite(want),
+		durable.WriteFile(f.fsys, f.path+siteSuffix, []byte("damaged")),
+	} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := f.ReadSite(); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

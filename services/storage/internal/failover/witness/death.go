@@ -1,0 +1,49 @@
+package witness
+
+import (
+	"context"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// locateEvery is the pause between two questions of locateMaster.
+const locateEvery = 10 * time.Second
+
+// locateMaster asks again at the address of a master that did not answer there at its first call, as when the name of a
+// new container did not resolve yet. A later look needs the IP address.
+func (k *Keeper) locateMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) {
+	if !r.Serves || r.Action != epoch.WitnessLook || r.Process == 0 || p.callers.Known(callerOf(r)) == clonecheck.Listed {
+		return
+	}
+	k.mu.Lock()
+	due := time.Since(p.located) >= locateEvery
+	if due {
+		p.located = time.Now()
+	}
+	k.mu.Unlock()
+	if due {
+		ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), epoch.Failover{Timeout: r.Timeout}.Interval())
+		defer cancel()
+		_, _ = k.identify(ctx, r.BrokerName, r.Address) // Without an answer, a crash of this master counts as a silence.
+	}
+}
+
+// lookAtMaster checks a caller's word that its master is dead. It returns when the look began that has confirmed this,
+// or the zero time. The pair is not locked during the look, so that a living master can call.
+func (k *Keeper) lookAtMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) time.Time {
+	if !r.MasterDead || p.lock.Acquire(ctx) != nil {
+		return time.Time{}
+	}
+	looked, address := time.Now(), ""
+	if p.rules != nil {
+		address = p.rules.Suspect(looked, r)
+	}
+	p.lock.Release()
+	if address == "" || !k.o.IsGone(ctx, address, epoch.Failover{Timeout: r.Timeout}.Interval()) {
+		return time.Time{}
+	}
+	return looked
+}

@@ -1,0 +1,44 @@
+package witness
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+func TestTheWitnessVotesAtOnceOnlyIfItSeesTheDeath(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, record := withBoth(t)
+		var resolves, located, gone bool
+		r.o.Ask = func(context.Context, string, epoch.PromiseRequest) (epoch.PeerState, error) {
+			if located = resolves; !located {
+				return epoch.PeerState{}, errors.New("no such host")
+			}
+			return epoch.PeerState{Process: 7}, nil
+		}
+		r.o.IsGone = func(_ context.Context, address string, _ time.Duration) bool {
+			return located && gone && address == "master:1"
+		}
+		master, slave := request(epoch.WitnessLook, record.ID, 0), request(epoch.WitnessLook, record.ID, 0)
+		master.Serves, master.Address, master.Process, master.Timeout = true, "master:1", 7, time.Minute
+		slave.NodeID, slave.MasterDead, slave.Timeout = 1, true, time.Minute
+		expectVote := func(want bool, when string) {
+			<-time.After(locateEvery)
+			if a, err := r.Consult(t.Context(), slave); err != nil || a.Votes != want {
+				t.Errorf("%s, the vote is %t; error: %v", when, a.Votes, err)
+			}
+		}
+		r.ask(master)
+		expectVote(false, "on the word of the slave alone")
+		resolves, gone = true, true
+		r.ask(master)
+		expectVote(true, "when a master is gone whose name has resolved late")
+		gone = false
+		r.ask(master)
+		expectVote(false, "after a further call of the master")
+	})
+}

@@ -1,0 +1,73 @@
+package witness
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+const (
+	suffix  = ".record"
+	version = 1
+)
+
+var errOtherVersion = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonNoWitness,
+	"the pair's file is of another version").WithRemedy("run the version that wrote the file, or remove it")
+
+// saved is a record as FORMAT.md has it.
+type saved struct {
+	Version    int     `json:"version"`
+	ID         uint64  `json:"id"`
+	FirstEpoch int64   `json:"firstEpoch"`
+	FirstStart int64   `json:"firstStart"`
+	FirstID    uint64  `json:"firstId"`
+	Epoch      int64   `json:"epoch"`
+	EpochID    uint64  `json:"epochId"`
+	Number     int64   `json:"number"`
+	Nodes      []int64 `json:"nodes"`
+	Shared     int64   `json:"shared"`
+}
+
+func (k *Keeper) path(broker string) string { return filepath.Join(k.dir, broker+suffix) }
+
+// read returns the zero value where the pair has no file that can be trusted.
+func (k *Keeper) read(broker string) (epoch.Record, error) {
+	data, source, err := durable.ReadChecked(k.o.FS, k.path(broker))
+	var s saved
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return epoch.Record{}, nil
+	case err != nil && !errors.Is(err, durable.ErrCorrupt):
+		return epoch.Record{}, err
+	case err != nil, source == durable.Backup, json.Unmarshal(data, &s) != nil:
+		k.o.Log.Warn("the file of a pair is broken or gone: the pair gets a new one", "file", k.path(broker))
+		return epoch.Record{}, nil //nolint:nilerr // a new record is always safe
+	case s.Version != version:
+		return epoch.Record{}, errOtherVersion.With("file", k.path(broker))
+	}
+	return epoch.Record{
+		ID: s.ID, First: epochs.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
+		Epoch: epochs.Key{Number: s.Epoch, ID: s.EpochID}, Number: s.Number, Nodes: s.Nodes, Shared: s.Shared,
+	}, nil
+}
+
+// write makes r durable. After an error the file may hold r all the same, as if its request had come later.
+func (k *Keeper) write(broker string, r epoch.Record) error {
+	data, err := json.Marshal(saved{
+		version, r.ID, r.First.Epoch, r.First.Start, r.First.ID, r.Epoch.Number, r.Epoch.ID, r.Number, r.Nodes,
+		r.Shared,
+	})
+	if err == nil {
+		err = durable.MkdirAll(k.o.FS, k.dir)
+	}
+	if err != nil {
+		return err
+	}
+	return durable.WriteChecked(k.o.FS, k.path(broker), data)
+}

@@ -1,0 +1,279 @@
+package witness
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/identity"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/saveprobe"
+)
+
+const (
+	// maxPairs bounds the names that a witness remembers.
+	maxPairs = 1024
+	// room is the free space that a save is sure to find enough, bytes.
+	room = 64 << 10
+)
+
+// Refusals. A node shows the reason and the remedy in its status.
+var (
+	errWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongCluster,
+		"the witness belongs to another cluster")
+	errOwnGroup = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWitnessTaken,
+		"the witness is a node of the caller's broker group").
+		WithRemedy("it has the pair's own brokerName: name a node of another group, or a witness on a third machine")
+	errTaken = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWitnessTaken,
+		"the witness serves another pair of this name")
+	errTooMany = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWitnessTaken, "the witness serves too many pairs").
+			WithRemedy("it serves %d pairs already: name another witness", maxPairs)
+	errDiskFull = errdefs.New(errdefs.ResourceExhausted, epoch.ReasonWitnessDiskFull, "the disk of the witness is full").
+			WithRemedy("free 64 KiB or more on its disk")
+	errCannotSave = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWitnessCannotSave,
+		"the witness cannot save its records")
+)
+
+// Options of a Keeper.
+type Options struct {
+	FS   vfs.FS
+	Root string // folder of the storage
+	// Cluster is the only one that is served. BrokerName is the group of this node; "": it has no log.
+	Cluster, BrokerName string
+	// Machine identifies this machine; "": not known.
+	Machine string
+	// Ask calls Promise at a node of a pair, to learn which process answers there.
+	Ask func(ctx context.Context, address string, r epoch.PromiseRequest) (epoch.PeerState, error)
+	// IsGone reports whether the IP address at which Ask has reached a node takes no connection any more.
+	IsGone func(ctx context.Context, address string, patience time.Duration) bool
+	Log    *slog.Logger
+}
+
+// Keeper keeps the records of all pairs. All methods may be called concurrently.
+type Keeper struct {
+	o       Options
+	dir     string
+	started time.Time
+	process uint64 // a random number, which a copy of this witness does not have
+
+	mu    sync.Mutex // guards pairs and each Pair in it; never held while waiting for the disk
+	pairs map[string]*pair
+
+	probing  syncx.Lock // guards the time and the result of the last probe
+	probed   time.Time
+	probeErr error
+}
+
+// Pair is what a witness knows of one pair.
+type Pair struct {
+	BrokerName string
+	Record     epoch.Record
+	LastCall   time.Time // zero: none since the start
+}
+
+type pair struct {
+	Pair
+	callers *clonecheck.Register
+	lock    syncx.Lock     // held while a call uses rules and the file
+	rules   *epoch.Witness // nil until the file is read
+	located time.Time      // when locateMaster has last asked; Keeper.mu guards it
+}
+
+// Open reads the records in the folder. It writes nothing.
+func Open(o Options) (*Keeper, error) {
+	k := &Keeper{
+		o: o, dir: filepath.Join(o.Root, "tandem", "witness"), started: time.Now(),
+		pairs: map[string]*pair{}, probing: syncx.NewLock(), process: rand.Uint64() | 1,
+	}
+	files, err := o.FS.ReadDir(k.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("list the witness's records: %w", err)
+	}
+	for _, file := range files {
+		name, isRecord := strings.CutSuffix(file.Name, suffix)
+		if p := k.pair(name, isRecord); p != nil {
+			_ = k.load(p) // tried again at the pair's next call, which gets the error
+		}
+	}
+	return k, nil
+}
+
+// pair returns the pair of a name, with add also a new one; nil where there are too many.
+func (k *Keeper) pair(name string, add bool) *pair {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if add && k.pairs[name] == nil && len(k.pairs) < maxPairs {
+		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, callers: k.newRegister(name), lock: syncx.NewLock()}
+	}
+	return k.pairs[name]
+}
+
+func (k *Keeper) load(p *pair) error {
+	r, err := k.read(p.BrokerName)
+	if err != nil {
+		return err
+	}
+	if p.rules == nil {
+		p.rules = epoch.NewWitness(r, k.started)
+	}
+	k.publish(p, r)
+	return nil
+}
+
+// publish makes a record current that the disk holds.
+func (k *Keeper) publish(p *pair, r epoch.Record) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	p.rules.Record, p.Record = r, r
+}
+
+// Pairs returns the pairs that have a record, by name.
+func (k *Keeper) Pairs() (all []Pair) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(k.pairs)) {
+		if p := k.pairs[name]; p.Record.ID != 0 {
+			all = append(all, p.Pair)
+		}
+	}
+	return all
+}
+
+// Consult answers a node. A change that it asks for and that the rules allow is on the disk before the answer.
+func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.WitnessAnswer, err error) {
+	if err := k.check(r); err != nil {
+		return a, err
+	}
+	p := k.pair(r.BrokerName, true)
+	if p == nil {
+		return a, errTooMany
+	}
+	if err := p.checkProcess(ctx, r); err != nil {
+		return a, err
+	}
+	k.locateMaster(ctx, p, r)
+	died := k.lookAtMaster(ctx, p, r)
+	if p.lock.Acquire(ctx) != nil {
+		return a, context.Cause(ctx)
+	}
+	defer p.lock.Release()
+	if p.rules == nil || p.rules.Taken(r) { // an operator may have removed the other pair's file
+		if err := k.load(p); err != nil {
+			return a, err
+		}
+	}
+	if p.rules.Taken(r) {
+		return a, errTaken.WithRemedy("it serves another pair named %s: give each pair a brokerName of its own. "+
+			"If the other pair is gone, remove %s there", r.BrokerName, k.path(r.BrokerName))
+	}
+	if !died.IsZero() {
+		p.rules.ObserveDeath(died)
+	}
+	if err := k.apply(ctx, p, r); err != nil {
+		return a, err
+	}
+	a = p.rules.Answer(time.Now(), r)
+	a.Machine, a.Process = k.o.Machine, k.process
+	return a, nil
+}
+
+func (k *Keeper) newRegister(brokerName string) *clonecheck.Register {
+	return clonecheck.New(clonecheck.Options{
+		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
+			return k.identify(ctx, brokerName, address)
+		},
+		Log: k.o.Log.With("pair", brokerName),
+	})
+}
+
+func (k *Keeper) identify(ctx context.Context, brokerName, address string) (epoch.PeerState, error) {
+	question := epoch.PromiseRequest{Cluster: k.o.Cluster, BrokerName: brokerName, NodeID: epoch.None, Identify: true}
+	return k.o.Ask(ctx, address, question)
+}
+
+func callerOf(r epoch.WitnessRequest) clonecheck.Caller {
+	return clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Process: r.Process, Source: r.From}
+}
+
+// checkProcess keeps a copy of a node's machine from being elected, and from passing for the serving master.
+func (p *pair) checkProcess(ctx context.Context, r epoch.WitnessRequest) error {
+	c := callerOf(r)
+	if r.Action == epoch.WitnessElect && !r.Reached {
+		return p.callers.Admit(c, p.callers.Check(ctx, c, r.Timeout/4), true)
+	}
+	return p.callers.Admit(c, p.callers.Screen(ctx, c, r.Timeout/8), false)
+}
+
+// check refuses a request whatever the record is.
+func (k *Keeper) check(r epoch.WitnessRequest) error {
+	switch {
+	case r.Cluster != k.o.Cluster:
+		return errWrongCluster.WithRemedy("it has brokerClusterName %s: give it the pair's, or name a witness of "+
+			"the pair's cluster", k.o.Cluster)
+	case r.BrokerName == k.o.BrokerName:
+		return errOwnGroup
+	case !r.Record.Valid():
+		return errdefs.Invalid("record", "no pair can have led to it")
+	}
+	return identity.CheckName("broker_name", r.BrokerName)
+}
+
+// apply saves what r changes. Otherwise it checks that it could, so that the pair warns in time.
+func (k *Keeper) apply(ctx context.Context, p *pair, r epoch.WitnessRequest) error {
+	now := time.Now()
+	k.mu.Lock()
+	p.LastCall = now
+	k.mu.Unlock()
+	next, changed := p.rules.Decide(now, r, cmp.Or(rand.Uint64(), 1))
+	if !changed {
+		return k.probe(ctx)
+	}
+	if err := k.write(p.BrokerName, next); err != nil {
+		return saveRefusal(err)
+	}
+	k.publish(p, next)
+	k.o.Log.Info("record saved", "pair", p.BrokerName, "epoch", next.Epoch.Number, "nodes", next.Nodes)
+	return nil
+}
+
+// probe returns the refusal that a save would meet.
+func (k *Keeper) probe(ctx context.Context) error {
+	if free, err := k.o.FS.FreeSpace(k.o.Root); err == nil && free < room {
+		return errDiskFull
+	}
+	if k.probing.Acquire(ctx) != nil {
+		return context.Cause(ctx)
+	}
+	defer k.probing.Release()
+	if k.probeErr != nil || time.Since(k.probed) >= saveprobe.Every {
+		k.probeErr = cmp.Or(durable.MkdirAll(k.o.FS, k.dir), saveprobe.Try(k.o.FS, k.dir))
+		k.probed = time.Now()
+	}
+	return saveRefusal(k.probeErr)
+}
+
+// saveRefusal words the error of a save for the pair's status.
+func saveRefusal(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, vfs.ErrNoSpace):
+		return errDiskFull
+	}
+	return errCannotSave.Wrap(err).WithRemedy("it cannot save its vote (%v): make its data directory writable", err)
+}
