@@ -7,7 +7,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
 )
 
 func (a *app) openAccounts() error {

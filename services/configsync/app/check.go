@@ -12,9 +12,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/checkargs"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // checkCommand is `configsync check`: exit code 0 when the tables are complete, 1 when not, 2 when the command line is wrong or there is

@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 )
 
 func (f *fakeStorage) NoteTables(context.Context, *storagev1.NoteTablesRequest) (*storagev1.NoteTablesResponse, error) {

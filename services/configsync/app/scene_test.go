@@ -16,12 +16,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/role"
 	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/registry/disk"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
 	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 )
 

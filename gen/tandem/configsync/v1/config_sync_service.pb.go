@@ -542,7 +542,7 @@ type FetchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// First of all.
 	Header *TransferHeader `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	// Up to 1,024 entries, encoded as FORMAT.md of configsync/internal/table/chunk says; 4 MiB at most. The last one of a transfer
+	// Up to 1,024 entries, encoded as FORMAT.md of configsync/internal/tables/table/chunk says; 4 MiB at most. The last one of a transfer
 	// says so itself. None where the caller has what the node has.
 	Chunk         []byte `protobuf:"bytes,2,opt,name=chunk,proto3" json:"chunk,omitempty"`
 	unknownFields protoimpl.UnknownFields

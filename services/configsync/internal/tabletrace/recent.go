@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 const (

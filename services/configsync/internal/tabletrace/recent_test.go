@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 func TestRecentIsBoundedInSizeAndAge(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/follow"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
 	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // Masters are whom a slave may follow: a RocketMQ broker, where one is configured, until the log has had a Tandem

@@ -1,5 +1,5 @@
 // Package tablechunk writes and reads the chunks in which a table of config sync, or a change of one, travels: to
-// other config sync nodes, into the journal, and to the storage. FORMAT.md of services/configsync/internal/table/chunk
+// other config sync nodes, into the journal, and to the storage. FORMAT.md of services/configsync/internal/tables/table/chunk
 // has the bytes.
 //
 // The chunks of one change are called a row. Each has a checksum, its number, and the row's [Head]. A [Row] takes them

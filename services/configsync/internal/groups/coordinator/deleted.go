@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 )
 
 // This file drops the state of deleted topics and groups, see package deletion.

@@ -14,8 +14,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // Bounds of the copies between two commits.

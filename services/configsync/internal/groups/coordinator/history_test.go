@@ -3,7 +3,7 @@ package coordinator
 import (
 	"testing"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 func TestALatePullerIsStillNewToAQueueWithHistory(t *testing.T) {

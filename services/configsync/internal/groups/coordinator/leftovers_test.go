@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/registry"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // The members of G read only U. A retry that names T as its origin must not reach the group G_T.

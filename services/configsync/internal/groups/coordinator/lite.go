@@ -10,8 +10,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // Package lite decides which member gets which lite topic. The files lite*.go connect it to calls, queues and

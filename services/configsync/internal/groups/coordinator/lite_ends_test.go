@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 func TestRemovedLiteMessagesCountBeforeAndAfterTheSubscription(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // The last liteReserve places for lite topics in flight are left to groups that have at most liteShare.

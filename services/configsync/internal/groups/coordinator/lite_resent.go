@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // The resent dead letters of a lite group lie in the retry topic of its parent topic, see resend.LiteIndex. The group's

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 var errUnsafeUnsubscription = errdefs.New(errdefs.Unavailable, "CHANGE_NOT_CONFIRMED",

@@ -10,7 +10,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // liteWatchWait is how long a call of WatchLite waits for a loss.

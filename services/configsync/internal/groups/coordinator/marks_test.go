@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 func TestAScanAfterAResetLooksOnlyAtWhatHasChanged(t *testing.T) {

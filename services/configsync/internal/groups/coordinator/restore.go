@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/position"
 )

@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 

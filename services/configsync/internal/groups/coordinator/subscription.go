@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // readLite applies the rows that end a record.

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // State is the decoded content of a snapshot.

@@ -14,9 +14,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/services/configsync/internal/progress"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/jsonfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 )
 

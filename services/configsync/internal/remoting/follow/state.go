@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/configsync/internal/progress"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 type kindState struct {

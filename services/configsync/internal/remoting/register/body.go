@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/ieeecrc"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // memberTopic is the topic, of a broker's name, by which its slaves know whether they are alone.

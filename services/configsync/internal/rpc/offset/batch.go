@@ -4,7 +4,7 @@ import (
 	"context"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 )
 
 // session checks the coordinator that a batch names, if any.

@@ -16,8 +16,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // liteWorld is a node with the parent topic chat, and the group g that is bound to it.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 )
 
 func inLiteTopic(o *configsyncv1.ConsumerOffset) bool { return table.IsLiteTopic(o.GetTopic()) }

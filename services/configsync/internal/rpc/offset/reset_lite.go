@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // maxLiteSearches bounds the lite topics in which one reset searches for a time. Each search can read from the disk.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // ForImport returns a table of consumer offsets without the offsets that may be of an earlier life of a lite topic, as

@@ -1,0 +1,71 @@
+package deletion
+
+import (
+	"context"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// DropBacklog moves all groups past the messages that a topic had at its last deletion, and past their retries. It is
+// a reset, so that running consumers follow it. The caller has not entered the role.
+func (m *Marks) DropBacklog(ctx context.Context, topic string) error {
+	if m.List == nil {
+		return nil
+	}
+	resets, err := m.backlogResets(ctx, topic)
+	if err != nil || len(resets) == 0 {
+		return err
+	}
+	if err := m.Role.Enter(); err != nil {
+		return err
+	}
+	epoch, err := m.Tables.ResetOffsets(ctx, resets)
+	m.Role.Leave()
+	if err != nil {
+		return err
+	}
+	for i, r := range resets {
+		if i == 0 || r.Group != resets[i-1].Group {
+			m.Moved(r.Group, epoch)
+		}
+	}
+	return nil
+}
+
+func (m *Marks) backlogResets(ctx context.Context, topic string) (all []table.Reset, _ error) {
+	if err := m.Tables.Flush(ctx); err != nil {
+		return nil, err
+	}
+	offsets, starts := m.Tables.Snapshot(entry.ConsumerOffsets), m.Starts(topic)
+	forward := func(r table.Reset) {
+		if at, _ := offsets.Offset(r.Topic, r.Group, r.Queue); max(at.Offset, 0) < r.Offset && r.Validate() == nil {
+			all = append(all, r)
+		}
+	}
+	for key, own := range offsets.GroupOffsets(entry.OffsetKey(topic, "")) {
+		if _, group, _ := entry.SplitOffsetKey(key); own.Any() {
+			for _, start := range starts {
+				forward(table.Reset{Topic: topic, Group: group, Queue: start.Queue, Offset: start.Offset})
+			}
+		}
+	}
+	for e := range m.Tables.Snapshot(entry.Topics).Prefix(rocketmq.RetryPrefix, "") {
+		front, fits := strings.CutSuffix(strings.TrimPrefix(e.Key, rocketmq.RetryPrefix), topic)
+		group := front[:max(len(front)-1, 0)]
+		if !fits || !sharesRetriesIn(offsets, group, e.Key) {
+			continue
+		}
+		ends, err := m.List(ctx, e.Key, 0)
+		if err != nil {
+			return nil, storage.ErrUnreachable.Wrap(err)
+		}
+		for id, b := range ends[e.Key] {
+			forward(table.Reset{Topic: e.Key, Group: group, Queue: id, Offset: b.Max})
+		}
+	}
+	return all, nil
+}

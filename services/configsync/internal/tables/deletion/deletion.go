@@ -1,0 +1,187 @@
+package deletion
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// Tables are the node's tables.
+type Tables interface {
+	Snapshot(k entry.Kind) *table.Table
+	// Flush saves the commits that are gathered, so that Snapshot has them.
+	Flush(ctx context.Context) error
+	DeleteTopic(ctx context.Context, name string, c registry.Condition) error
+	DeleteGroup(ctx context.Context, name string, c registry.Condition) error
+	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
+	ResetOffsets(ctx context.Context, rs []table.Reset) (uint32, error)
+}
+
+// Role says whether the node takes changes.
+type Role interface {
+	// Enter returns nil when it does; until Leave its epoch does not end.
+	Enter() error
+	Leave()
+}
+
+// Marks deletes topics and groups, and reads the marks. Its methods may be called concurrently.
+type Marks struct {
+	Tables Tables
+	Role   Role
+	// List returns the queues of a topic; nil where the node has no storage.
+	List func(ctx context.Context, topic string, below int64) (storage.Ends, error)
+	// HasWaitingRetries reports whether retries of a group still wait for their delay. It is set together with List.
+	HasWaitingRetries func(ctx context.Context, group string) (bool, error)
+	// Moved lets the consumers of a group follow a reset. Only DropBacklog needs it.
+	Moved func(group string, resetEpoch uint32)
+
+	byGroup index
+}
+
+// DeleteTopic deletes a topic and marks where its queues end. The caller has entered the role.
+func (m *Marks) DeleteTopic(ctx context.Context, name string, c registry.Condition) (err error) {
+	var ends storage.Ends
+	// The ends are read first: afterwards they might count messages of a new topic.
+	if m.List != nil && m.Tables.Snapshot(entry.Topics).Topic(name) != nil {
+		if ends, err = m.List(ctx, name, 0); err != nil {
+			return storage.ErrUnreachable.Wrap(err)
+		}
+	}
+	return m.deleteTopicAt(ctx, name, c, ends)
+}
+
+func (m *Marks) deleteTopicAt(ctx context.Context, name string, c registry.Condition, ends storage.Ends) error {
+	var marks []table.Commit
+	if m.List != nil && entry.ValidateTopicName(name) == nil {
+		marks = append(marks, table.TopicGone(name).Commit(0, 0))
+	}
+	for id, b := range ends[name] {
+		if mark := table.EndsAtDeletion(name).Commit(id, b.Max); mark.Validate() == nil {
+			marks = append(marks, mark)
+		}
+	}
+	if err := m.Tables.DeleteTopic(ctx, name, c); err != nil {
+		return err
+	}
+	return m.set(ctx, marks...)
+}
+
+// DeleteGroup deletes a group, and marks it if it has offsets or retry topics. Without an etag, a group that has only
+// offsets is deleted too. The caller has entered the role.
+func (m *Marks) DeleteGroup(ctx context.Context, name string, c registry.Condition) error {
+	err := m.Tables.DeleteGroup(ctx, name, c)
+	if err != nil && !errors.Is(err, registry.ErrNotFound) {
+		return err
+	}
+	if err := m.Tables.Flush(context.WithoutCancel(ctx)); err != nil {
+		return err
+	}
+	own := maps.Collect(table.GroupOffsetsIn(slices.Values(m.byGroup.entries(m.Tables, name))))
+	mark := table.GroupDeleted(name).Commit(0, 0)
+	switch hadEntry := err == nil; {
+	case mark.Validate() != nil, len(own) == 0 && (!hadEntry || len(m.retryTopics(name)) == 0):
+		return err
+	case !hadEntry && m.marked(name):
+		return registry.NotFound(entry.Groups, name).With("key", name).With("offsets", "deleted")
+	case !hadEntry && c.Etag != nil:
+		return registry.NotFound(entry.Groups, name).With("key", name).With("offsets", "used")
+	}
+	return m.set(ctx, mark)
+}
+
+// Removals returns the resets that remove all offsets of a group, and all marks about it.
+func (m *Marks) Removals(ctx context.Context, group string) (all []table.Reset, _ error) {
+	if err := m.Tables.Flush(ctx); err != nil {
+		return nil, err
+	}
+	for _, e := range m.byGroup.entries(m.Tables, group) {
+		all = append(all, e.Removals()...)
+	}
+	return all, nil
+}
+
+// set saves the marks of a deletion that has been made, even if its caller has gone.
+func (m *Marks) set(ctx context.Context, marks ...table.Commit) error {
+	if len(marks) == 0 {
+		return nil
+	}
+	_, err := m.Tables.CommitOffsets(context.WithoutCancel(ctx), marks, true)
+	return err
+}
+
+// Starts returns the ends that the queues of a topic had when it was last deleted, by queue.
+func (m *Marks) Starts(topic string) []entry.QueueOffset {
+	marks := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.EndsAtDeletion(topic))
+	if marks == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Collect(marks.All()), func(q entry.QueueOffset) bool { return q.Offset <= 0 })
+}
+
+// IsGone reports whether a topic was deleted and not created since. A topic that the table merely lacks is not gone.
+func (m *Marks) IsGone(topic string) bool {
+	return m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.TopicGone(topic)).Any() &&
+		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil
+}
+
+// endGone applies the resets that remove the mark of a topic which has been created again.
+func (m *Marks) endGone(ctx context.Context, topic string, resets []table.Reset) error {
+	if err := m.Role.Enter(); err != nil {
+		return err
+	}
+	defer m.Role.Leave()
+	if _, err := m.Tables.ResetOffsets(ctx, resets); err != nil || m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
+		return err
+	}
+	return m.set(ctx, table.TopicGone(topic).Commit(0, 0)) // the resets have crossed another deletion
+}
+
+// Obsolete reports whether a group's offsets are in a deleted topic. They are not if the group has read messages that
+// came after the deletion, as a storage that does not follow the table of topics takes such messages.
+func (m *Marks) Obsolete(topic string, offsets *entry.Offsets) bool {
+	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
+		return false
+	}
+	mark := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.EndsAtDeletion(topic))
+	if !mark.Any() && !m.IsGone(topic) { // release 4 sets only the first of these marks
+		return false
+	}
+	if offsets == nil {
+		return true
+	}
+	for at := range offsets.All() {
+		if end, _ := mark.Get(at.Queue); at.Offset > max(end.Offset, 0) {
+			return false
+		}
+	}
+	return true
+}
+
+func (m *Marks) marked(group string) bool {
+	mark, ok := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.GroupDeleted(group)).Get(0)
+	return ok && mark.Offset != entry.NoOffset
+}
+
+// Deleted reports whether a group was deleted, and neither created nor used since.
+func (m *Marks) Deleted(group string) bool {
+	return m.marked(group) && m.Tables.Snapshot(entry.Groups).Group(group) == nil
+}
+
+// Use notes that a group is used.
+func (m *Marks) Use(ctx context.Context, group string) error {
+	if !m.marked(group) {
+		return nil
+	}
+	if err := m.Role.Enter(); err != nil {
+		return err
+	}
+	defer m.Role.Leave()
+	_, err := m.Tables.ResetOffsets(ctx, []table.Reset{table.GroupDeleted(group).Reset(0, entry.NoOffset)})
+	return err
+}

@@ -1,0 +1,78 @@
+package deletion
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// follower finds what has changed in a leader's table. The zero value has seen nothing.
+type follower struct{ seen entry.Version }
+
+// changes returns the entries that have changed since its last call, and the keys that were deleted. If it cannot tell,
+// it returns all entries, and anew is set.
+func (f *follower) changes(t *table.Table) (changed iter.Seq[table.Entry], deleted []table.Tombstone, anew bool) {
+	seen := f.seen
+	f.seen = t.Version()
+	// Between two epochs the node may have stood in, which changes offsets and keeps their version.
+	if seen.IsZero() || seen.State != t.Version().State {
+		return t.Ascend(""), nil, true
+	}
+	d, known := t.Since(seen)
+	if !known {
+		return t.Ascend(""), nil, true
+	}
+	return slices.Values(d.Entries), d.Deleted, false
+}
+
+// index finds the entries of a group in the table of offsets, which is sorted by topic. Its first use reads the whole
+// table, and each later one only what has changed. The zero value is ready.
+type index struct {
+	mu       sync.Mutex
+	follower follower
+	keys     map[string]map[string]bool // of the entries that have an offset, by their owners
+}
+
+// entries returns the entries with a group's offsets and with the marks about it.
+func (x *index) entries(tables Tables, group string) (all []table.Entry) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	t := tables.Snapshot(entry.ConsumerOffsets)
+	changed, deleted, anew := x.follower.changes(t)
+	if anew {
+		x.keys = map[string]map[string]bool{}
+	}
+	for _, expired := range deleted {
+		x.note(table.Entry{Key: expired.Key})
+	}
+	for e := range changed {
+		x.note(e)
+	}
+	for _, key := range slices.Sorted(maps.Keys(x.keys[group])) {
+		if e, ok := t.Get(key); ok {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+func (x *index) note(e table.Entry) {
+	group, ok := e.Owner()
+	if !ok {
+		return
+	}
+	switch offsets, _ := e.Value.(*entry.Offsets); {
+	case !offsets.Any():
+		if delete(x.keys[group], e.Key); len(x.keys[group]) == 0 {
+			delete(x.keys, group)
+		}
+	case x.keys[group] == nil:
+		x.keys[group] = map[string]bool{e.Key: true}
+	default:
+		x.keys[group][e.Key] = true
+	}
+}

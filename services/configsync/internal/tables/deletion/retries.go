@@ -1,0 +1,109 @@
+package deletion
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// systemGroups begins the names of groups whose retry topics can hold a broker's own records.
+const systemGroups = "CID_RMQ_SYS_"
+
+// retryTopics returns the retry topics that belong only to this group.
+func (m *Marks) retryTopics(group string) (all []string) {
+	if strings.HasPrefix(group, systemGroups) {
+		return nil
+	}
+	offsets, classic := m.Tables.Snapshot(entry.ConsumerOffsets), rocketmq.RetryPrefix+group
+	for e := range m.Tables.Snapshot(entry.Topics).Prefix(classic, "") {
+		if (e.Key == classic || sharesRetriesIn(offsets, group, e.Key)) && !m.mayBeOfAnother(e.Key, group) {
+			all = append(all, e.Key)
+		}
+	}
+	return all
+}
+
+// sharesRetriesIn reports whether the offsets show that a group's sharing members read a retry topic.
+func sharesRetriesIn(offsets *table.Table, group, retryTopic string) bool {
+	rest, fits := strings.CutPrefix(retryTopic, rocketmq.RetryPrefix+group)
+	return fits && strings.IndexAny(rest, "_+") == 0 &&
+		(offsets.Offsets(retryTopic, group).Any() || offsets.Offsets(rest[1:], group).Any())
+}
+
+// mayBeOfAnother reports whether a retry topic may also belong to another group, as names can contain underscores.
+func (m *Marks) mayBeOfAnother(retryTopic, group string) bool {
+	saved := m.Tables.Snapshot(entry.ConsumerOffsets)
+	for key, offsets := range saved.GroupOffsets(entry.OffsetKey(retryTopic, "")) {
+		if _, other, _ := entry.SplitOffsetKey(key); offsets.Any() && other != group {
+			return true
+		}
+	}
+	return m.Tables.Snapshot(entry.Groups).Group(strings.TrimPrefix(retryTopic, rocketmq.RetryPrefix)) != nil
+}
+
+// DropRetries deletes the retry topics of a deleted group whose offsets are about to be removed. Otherwise a new group
+// of that name would get all old retries. The caller has not entered the role.
+func (m *Marks) DropRetries(ctx context.Context, group string) error {
+	if !m.Deleted(group) {
+		return nil
+	}
+	if err := m.Role.Enter(); err != nil {
+		return err
+	}
+	defer m.Role.Leave()
+	for _, topic := range m.retryTopics(group) {
+		if err := m.DeleteTopic(ctx, topic, registry.Condition{}); err != nil && !errors.Is(err, registry.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
+}
+
+// cleanGroups deletes the retry topics that deleted groups have drained.
+func (c *Cleaner) cleanGroups(ctx context.Context) error {
+	marks, _ := table.GroupDeleted("").Place()
+	for e := range c.Marks.Tables.Snapshot(entry.ConsumerOffsets).Prefix(entry.OffsetKey(marks, ""), "") {
+		_, group, _ := entry.SplitOffsetKey(e.Key)
+		if !c.Marks.Deleted(group) {
+			continue
+		}
+		for _, topic := range c.Marks.retryTopics(group) {
+			if c.Consumers.Reads(group, topic) {
+				continue
+			}
+			if err := c.Marks.deleteIfDrained(ctx, group, topic); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// deleteIfDrained asks for the waiting retries before the queues, because a retry moves in that direction.
+func (m *Marks) deleteIfDrained(ctx context.Context, group, topic string) error {
+	if waits, err := m.HasWaitingRetries(ctx, group); err != nil || waits {
+		return err
+	}
+	ends, err := m.List(ctx, topic, 0)
+	if err != nil {
+		return err
+	}
+	offsets := m.Tables.Snapshot(entry.ConsumerOffsets)
+	for id, b := range ends[topic] {
+		at, _ := offsets.Offset(topic, group, id)
+		start, _ := offsets.Mark(table.EndsAtDeletion(topic)).Get(id)
+		if max(at.Offset, start.Offset, b.Min) < b.Max {
+			return nil
+		}
+	}
+	if err := m.Role.Enter(); err != nil {
+		return err
+	}
+	defer m.Role.Leave()
+	return m.deleteTopicAt(ctx, topic, registry.Condition{}, ends) // A retry that comes just now lies after these ends.
+}

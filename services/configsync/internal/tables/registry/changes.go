@@ -1,0 +1,204 @@
+package registry
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// Condition is what a change of an entry expects; the zero value expects nothing.
+type Condition struct {
+	Create  bool           // the entry is not there: else ErrExists
+	Update  bool           // the entry is there: else ErrNotFound
+	Etag    *uint64        // the entry is there with this Etag: else ErrPrecondition
+	Version *entry.Version // the table has this version: else ErrPrecondition
+	// Reinstate lets a topic get the write permission although the broker group is being retired.
+	Reinstate bool
+}
+
+func (c Condition) check(t *table.Table, key string) error {
+	if c.Version != nil && *c.Version != t.Version() {
+		return ErrPrecondition.WithField("version").With("have", t.Version()).With("want", *c.Version)
+	}
+	e, exists := t.Get(key)
+	switch {
+	case c.Create && exists:
+		return ErrExists.WithMsg("the %s %q exists already", nounOf(t.Kind()), key).With("key", key)
+	case (c.Update || c.Etag != nil) && !exists:
+		return NotFound(t.Kind(), key).With("key", key)
+	case c.Etag != nil && *c.Etag != t.Etag(e):
+		return OtherEtag(t.Kind(), key).WithField("etag").With("key", key)
+	}
+	return nil
+}
+
+// PutTopic creates or replaces a topic. The config must not be changed any more.
+func (r *Registry) PutTopic(ctx context.Context, t *entry.TopicConfig, c Condition) (table.Entry, error) {
+	if err := t.Validate(r.o.MaxQueues); err != nil {
+		return table.Entry{}, err
+	}
+	return r.put(ctx, t.Name, t, nil, c)
+}
+
+// withNotes returns v as it takes the place of an entry of t.
+func (r *Registry) withNotes(t *table.Table, key string, v entry.Value) entry.Value {
+	topic, ok := v.(*entry.TopicConfig)
+	if !ok {
+		return v
+	}
+	have, _ := t.Get(key)
+	old, _ := have.Value.(*entry.TopicConfig)
+	return topic.After(old, r.nowMS(), r.o.RouteGrace.Milliseconds())
+}
+
+// NoteElsewhere saves with a topic what other broker groups have of it.
+func (r *Registry) NoteElsewhere(
+	ctx context.Context, name string, notes []entry.Elsewhere, displaced map[string]bool,
+) error {
+	return r.edit(ctx, entry.Topics, func(e *table.Edit) error {
+		have, _ := e.Get(name)
+		old, ok := have.Value.(*entry.TopicConfig)
+		if !ok {
+			return NotFound(entry.Topics, name).With("key", name)
+		}
+		next, err := old.WithElsewhere(notes, displaced)
+		if err != nil {
+			return err
+		}
+		return e.Put(next)
+	})
+}
+
+// DeleteTopic removes a topic. Offsets in it stay, see package deletion.
+func (r *Registry) DeleteTopic(ctx context.Context, name string, c Condition) error {
+	return r.remove(ctx, entry.Topics, name, c)
+}
+
+// PutGroup creates or replaces a group. The config must not be changed any more.
+func (r *Registry) PutGroup(ctx context.Context, g *entry.GroupConfig, c Condition) (table.Entry, error) {
+	if err := g.Validate(); err != nil {
+		return table.Entry{}, err
+	}
+	return r.put(ctx, g.Name, g, nil, c)
+}
+
+// PutGroupForbidding is PutGroup, and in the same change sets all topics that the group may not read.
+func (r *Registry) PutGroupForbidding(ctx context.Context, g *entry.GroupConfig, topics []string, c Condition,
+) (table.Entry, error) {
+	if err := g.Validate(); err != nil {
+		return table.Entry{}, err
+	}
+	have := r.Snapshot(entry.Groups)
+	for _, topic := range topics {
+		if err := table.ValidateOffsetTopic(topic, g.Name); err != nil && !have.Forbids(g.Name, topic) {
+			return table.Entry{}, errdefs.As(err).WithField("forbidden_topics")
+		}
+	}
+	return r.put(ctx, g.Name, g, map[string][]string{g.Name: topics}, c)
+}
+
+// DeleteGroup removes a group with its forbidden topics. Its offsets stay, see ResetOffsets.
+func (r *Registry) DeleteGroup(ctx context.Context, name string, c Condition) error {
+	return r.remove(ctx, entry.Groups, name, c)
+}
+
+// put returns the entry as this change has left it.
+func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid map[string][]string, c Condition,
+) (table.Entry, error) {
+	var made table.Entry
+	err := r.stores[v.Kind()].do(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
+		if err := c.check(t, key); err != nil {
+			return nil, err
+		}
+		e := t.Edit(r.epoch.Load(), r.nowMS())
+		value := v
+		if !c.Reinstate {
+			value = closedIfRetiring(t, v)
+		}
+		if err := cmp.Or(e.Put(r.withNotes(t, key, value)), e.Forbid(forbid)); err != nil {
+			return nil, err
+		}
+		next, _ := e.Done()
+		made, _ = next.Get(key)
+		return next, nil
+	}})
+	return made, err
+}
+
+func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Condition) error {
+	c.Update = true
+	return r.stores[kind].do(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
+		if err := c.check(t, key); err != nil {
+			return nil, err
+		}
+		e := t.Edit(r.epoch.Load(), r.nowMS())
+		e.Delete(key)
+		if err := e.Forbid(map[string][]string{key: nil}); err != nil {
+			return nil, err
+		}
+		next, _ := e.Done()
+		return next, nil
+	}})
+}
+
+// CommitDelays takes the progress of delay levels; lower offsets than those that are there are not taken, and counted.
+func (r *Registry) CommitDelays(ctx context.Context, offsets map[int32]int64) (lower int, err error) {
+	err = r.edit(ctx, entry.DelayOffsets, func(e *table.Edit) error {
+		lower = 0
+		for level, offset := range offsets {
+			outcome, err := e.CommitDelay(level, offset)
+			if err != nil {
+				return err
+			}
+			if outcome == table.Lower {
+				lower++
+			}
+		}
+		return nil
+	})
+	return lower, err
+}
+
+// ResetOffsets sets offsets whatever they were, all with one new epoch, which it returns. Older commits are not taken
+// any more if they are guarded or not saved yet.
+func (r *Registry) ResetOffsets(ctx context.Context, resets []table.Reset) (uint32, error) {
+	for _, reset := range resets {
+		if reset.Queue >= entry.MaxQueues {
+			if _, there := r.Snapshot(entry.ConsumerOffsets).Offset(reset.Topic, reset.Group, reset.Queue); there {
+				reset.Queue = 0 // a RocketMQ master may have reported it
+			}
+		}
+		if err := reset.Validate(); err != nil {
+			return 0, err
+		}
+	}
+	var epoch uint32
+	err := r.edit(ctx, entry.ConsumerOffsets, func(e *table.Edit) (err error) {
+		if epoch, err = e.NewEpoch(); err != nil {
+			return err
+		}
+		e.ResetAll(resets, epoch)
+		return nil
+	})
+	return epoch, err
+}
+
+// ResetDelays sets the offsets of delay levels whatever they were.
+func (r *Registry) ResetDelays(ctx context.Context, offsets map[int32]int64) (uint32, error) {
+	var epoch uint32
+	err := r.edit(ctx, entry.DelayOffsets, func(e *table.Edit) (err error) {
+		if epoch, err = e.NewEpoch(); err != nil {
+			return err
+		}
+		for level, offset := range offsets {
+			if err := e.ResetDelay(level, offset, epoch); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return epoch, err
+}

@@ -1,0 +1,69 @@
+package registry
+
+import (
+	"iter"
+	"sync"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
+)
+
+// chunkCache has the chunks of one version at a time, made once however many slaves ask for them. The zero value is empty.
+type chunkCache struct {
+	mu  sync.Mutex
+	row *chunks
+}
+
+// chunks holds the chunks of one version. They are made on demand: the first is on its way while the next is made.
+type chunks struct {
+	table *table.Table
+
+	mu     sync.Mutex
+	split  *chunk.Splitter
+	chunks [][]byte // so far
+}
+
+// Chunks returns the chunks of t, which must not be changed.
+func (c *chunkCache) Chunks(t *table.Table) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		r := c.get(t)
+		for i := 0; ; i++ {
+			if b := r.at(i); b == nil || !yield(b) {
+				return
+			}
+		}
+	}
+}
+
+func (c *chunkCache) get(t *table.Table) *chunks {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.row == nil || c.row.table != t {
+		c.row = &chunks{table: t, split: chunk.SplitTable(t)}
+	}
+	return c.row
+}
+
+// at returns chunk i, made by the first caller that needs it; nil after the last one.
+func (r *chunks) at(i int) []byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if i == len(r.chunks) {
+		b := r.split.Next()
+		if b == nil {
+			return nil
+		}
+		r.chunks = append(r.chunks, b)
+	}
+	return r.chunks[i]
+}
+
+// DropStale lets go of the chunks unless they belong to t, and reports whether any are left.
+func (c *chunkCache) DropStale(t *table.Table) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.row != nil && c.row.table != t {
+		c.row = nil
+	}
+	return c.row != nil
+}

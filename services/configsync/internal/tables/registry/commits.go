@@ -1,0 +1,260 @@
+package registry
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// queueKey names a group's place in a queue.
+type queueKey struct {
+	topic, group string
+	queue        int32
+}
+
+// commits are offsets that were gathered and are not saved yet.
+type commits struct {
+	mu      sync.Mutex
+	pending map[queueKey]entry.QueueOffset
+	saving  map[queueKey]entry.QueueOffset // the offsets that are being saved; read only
+	round   int64                          // grows when pending becomes saving
+	saved   atomic.Int64                   // rounds that are saved
+	sampled []sampledCaller                // the callers of pending commits whose traces are recorded
+
+	saver chan struct{} // capacity 1: serializes saves
+}
+
+func (c *commits) init() {
+	c.pending = map[queueKey]entry.QueueOffset{}
+	c.saver = make(chan struct{}, 1)
+}
+
+// CommitResult counts what became of commits.
+type CommitResult struct {
+	Taken  int
+	Lower  int // below what is there, which stays
+	Staled int // older than a reset that the consumer does not know: then none is taken
+}
+
+// CommitOffsets takes the progress of consumers. With wait they are saved on return, else gathered: Offset sees them, and
+// Run saves them within commitInterval. An illegal one is an error, and none is taken.
+func (r *Registry) CommitOffsets(ctx context.Context, batch []table.Commit, wait bool) (CommitResult, error) {
+	for i := range batch {
+		if err := batch[i].Validate(); err != nil {
+			return CommitResult{}, err
+		}
+	}
+	if err := r.usable(); err != nil {
+		return CommitResult{}, err
+	}
+	if err := r.CheckComplete(entry.ConsumerOffsets); err != nil {
+		return CommitResult{}, err
+	}
+	if r.pendingCommits() >= r.o.MaxPending {
+		if err := r.saveCommits(ctx); err != nil {
+			return CommitResult{}, err
+		}
+	}
+	result, round := r.gather(ctx, batch)
+	r.metrics.committed(result)
+	if wait {
+		return result, r.saveRound(ctx, round)
+	}
+	return result, nil
+}
+
+func (r *Registry) pendingCommits() int {
+	r.commits.mu.Lock()
+	defer r.commits.mu.Unlock()
+	return len(r.commits.pending)
+}
+
+// gather judges commits against what is known and keeps those that are taken. round is that with which they are saved.
+func (r *Registry) gather(ctx context.Context, batch []table.Commit) (result CommitResult, round int64) {
+	c := &r.commits
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	saved := r.Snapshot(entry.ConsumerOffsets)
+	if len(batch) > 1 { // one alone is taken or not
+		for _, commit := range batch {
+			if !commit.Guard {
+				continue
+			}
+			if _, outcome := commit.Judge(c.offset(saved, keyOf(commit))); outcome == table.Staled {
+				result.Staled++
+			}
+		}
+		if result.Staled > 0 {
+			return result, 0
+		}
+	}
+	firstNew := -1
+	for i, commit := range batch {
+		have, exists := c.offset(saved, keyOf(commit))
+		q, outcome := commit.Judge(have, exists)
+		switch outcome {
+		case table.Taken:
+			result.Taken++
+			if !exists || q != have {
+				c.pending[keyOf(commit)] = q
+				if firstNew < 0 {
+					firstNew = i
+				}
+			}
+		case table.Lower:
+			result.Lower++
+		case table.Staled:
+			result.Staled++
+		}
+	}
+	if firstNew >= 0 {
+		c.noteCaller(ctx, batch[firstNew])
+	}
+	return result, c.round + 1
+}
+
+func keyOf(c table.Commit) queueKey { return queueKey{c.Topic, c.Group, c.Queue} }
+
+// offset returns the newest that is known of a queue. c.mu is held. What was gathered before a reset does not hide it.
+func (c *commits) offset(saved *table.Table, key queueKey) (entry.QueueOffset, bool) {
+	have, exists := saved.Offset(key.topic, key.group, key.queue)
+	for _, m := range []map[queueKey]entry.QueueOffset{c.saving, c.pending} {
+		if q, ok := m[key]; ok {
+			if exists {
+				q = have.Join(q)
+			}
+			have, exists = q, true
+		}
+	}
+	return have, exists
+}
+
+// Offset returns a group's offset in a queue, gathered commits included. One that a reset removed is there as NoOffset.
+func (r *Registry) Offset(topic, group string, queue int32) (entry.QueueOffset, bool) {
+	r.commits.mu.Lock()
+	defer r.commits.mu.Unlock()
+	return r.commits.offset(r.Snapshot(entry.ConsumerOffsets), queueKey{topic, group, queue})
+}
+
+// saveCommits saves all that is gathered now.
+func (r *Registry) saveCommits(ctx context.Context) error {
+	r.commits.mu.Lock()
+	round := r.commits.round
+	if len(r.commits.pending) > 0 {
+		round++
+	}
+	r.commits.mu.Unlock()
+	return r.saveRound(ctx, round)
+}
+
+// saveRound returns when a round is saved: by this caller or an earlier one.
+func (r *Registry) saveRound(ctx context.Context, round int64) error {
+	c := &r.commits
+	if c.saved.Load() >= round {
+		return nil
+	}
+	select {
+	case c.saver <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-c.saver }()
+	if c.saved.Load() >= round {
+		return nil
+	}
+	c.mu.Lock()
+	c.saving, c.pending = c.pending, make(map[queueKey]entry.QueueOffset, len(c.pending))
+	c.round++
+	begun, sampled := c.round, c.sampled
+	c.sampled = nil
+	c.mu.Unlock()
+	var err error
+	if len(c.saving) > 0 {
+		err = r.stores[entry.ConsumerOffsets].submit(ctx, change{apply: r.withSaving, sampled: sampled})
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil {
+		r.takeBack()
+		return err
+	}
+	c.saving = nil
+	c.saved.Store(begun)
+	return nil
+}
+
+// withSaving returns the next table, with what was gathered.
+func (r *Registry) withSaving(own *table.Table) (*table.Table, error) {
+	byGroup := map[queueKey][]entry.QueueOffset{}
+	for key, q := range r.commits.saving {
+		group := queueKey{topic: key.topic, group: key.group}
+		byGroup[group] = append(byGroup[group], q)
+	}
+	if r.resigned.Load() {
+		return withGathered(own, byGroup)
+	}
+	e := own.Edit(r.epoch.Load(), r.nowMS())
+	for key, queues := range byGroup {
+		cs := make([]table.Commit, 0, len(queues))
+		for _, q := range queues { // guarded, as a reset may have come since it was gathered
+			cs = append(cs, table.Commit{Topic: key.topic, Group: key.group, Queue: q.Queue, Offset: q.Offset, Guard: true, Resets: q.Resets})
+		}
+		e.CommitAll(key.topic, key.group, cs)
+	}
+	next, _ := e.Done()
+	return next, nil
+}
+
+// withGathered joins offsets into the local ones as if they had come under the same version: they are ahead of the master's then, and it
+// asks for them.
+func withGathered(own *table.Table, byGroup map[queueKey][]entry.QueueOffset) (*table.Table, error) {
+	b := table.NewBuilder(own.Kind())
+	for key, queues := range byGroup {
+		if err := b.Add(table.Entry{Key: entry.OffsetKey(key.topic, key.group), Value: entry.NewOffsets(queues...)}); err != nil {
+			return nil, err
+		}
+	}
+	next, _, err := table.Follow(own, b.Table(own.Version(), own.Form(), own.Unknown()).Full(), table.FollowOptions{})
+	return next, err
+}
+
+// CommitAhead saves commits that a slave has taken in place of a master, and which count in the log of an epoch. The
+// table keeps its version, so the next master finds them ahead of its own offsets. Commits from before a reset are left
+// out. So are commits in lite topics, unless the table has obeyed exactly as many expiries as the caller knows.
+func (r *Registry) CommitAhead(ctx context.Context, epoch, expiries int64, batch []table.Commit) error {
+	return r.stores[entry.ConsumerOffsets].do(ctx, change{apply: func(own *table.Table) (*table.Table, error) {
+		if own.Version().State != epoch {
+			return nil, ErrPrecondition.WithField("version").With("have", own.Version()).With("epoch", epoch)
+		}
+		byGroup := map[queueKey][]entry.QueueOffset{}
+		for _, c := range batch {
+			if table.IsLiteTopic(c.Topic) && own.LiteExpiries() != expiries {
+				continue
+			}
+			have, exists := own.Offset(c.Topic, c.Group, c.Queue)
+			if q, outcome := c.Judge(have, exists); outcome == table.Taken && (!exists || q != have) {
+				group := queueKey{topic: c.Topic, group: c.Group}
+				byGroup[group] = append(byGroup[group], q)
+			}
+		}
+		if len(byGroup) == 0 {
+			return own, nil
+		}
+		return withGathered(own, byGroup)
+	}})
+}
+
+// takeBack puts what could not be saved back to what is gathered. c.mu is held.
+func (r *Registry) takeBack() {
+	c := &r.commits
+	for key, q := range c.saving {
+		if newer, ok := c.pending[key]; ok {
+			q = q.Join(newer)
+		}
+		c.pending[key] = q
+	}
+	c.saving = nil
+}

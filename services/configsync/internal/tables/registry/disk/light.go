@@ -1,0 +1,161 @@
+package disk
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/journal"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
+)
+
+// Light says what becomes of the consumer offsets that a broker with enableLmq has left in its own file.
+type Light uint8
+
+// What becomes of them.
+const (
+	NoLight      Light = iota // there is no such file, or it is this node's copy
+	LightTaken                // they take the place of the table
+	LightJoined               // an earlier release has passed them over; each higher one counts
+	LightIgnored              // they are of an earlier time
+)
+
+// String says it in a sentence for the operator.
+func (l Light) String() string {
+	return [...]string{
+		"",
+		"the offsets are taken from " + shape.LightOffsetsFile + ", which a broker with enableLmq has written last",
+		"the offsets of " + shape.LightOffsetsFile + " are added on the node with brokerId 0, " +
+			"where they are higher and were not reset since",
+		"the offsets of " + shape.LightOffsetsFile + " are of an earlier time, and do not count",
+	}[l]
+}
+
+// readWithLight is read, and also takes the consumer offsets of a broker with enableLmq. It writes nothing.
+func (d *Disk) readWithLight(segments []journal.Segment) (Loaded, error) {
+	l, err := d.read(segments)
+	if err != nil || d.kind != entry.ConsumerOffsets {
+		return l, err
+	}
+	found := shape.FindLightOffsets(d.fsys, d.dir)
+	d.copies.Store(found.Exists)
+	if found.Foreign {
+		l = d.withLight(l, found, segments)
+	}
+	return l, nil
+}
+
+// withLight decides between l and the offsets that a broker with enableLmq has left.
+func (d *Disk) withLight(l Loaded, found shape.LightOffsets, segments []journal.Segment) Loaded {
+	light, err := d.readLight()
+	own := len(segments) > 0 && !l.Foreign // Tandem was the last to write consumerOffset.json
+	current := found.Current
+	// Tandem's version has the time of its last change, and the broker's version has the time of the broker's start.
+	if own && found.Order == 0 {
+		current = err == nil && light.Version().Timestamp > l.Table.Version().Timestamp
+	}
+	switch {
+	case current && err != nil:
+		l = incomplete(d.kind, err)
+	case current:
+		l = Loaded{Table: inherit(light, segments), Source: FromFile, Light: LightTaken}
+	case l.Broken != nil:
+	case own && err == nil && !found.Abandoned && !d.ofSlave:
+		l.Table, l.Light = l.Table.WithOffsetsOf(light), LightJoined
+	default:
+		l.Light = LightIgnored
+	}
+	return l
+}
+
+func (d *Disk) readLight() (*table.Table, error) {
+	var errs []error
+	for _, name := range []string{shape.LightOffsetsFile, shape.LightOffsetsFile + backupSuffix} {
+		t, err := d.readFile(name)
+		if err == nil {
+			return t, nil
+		}
+		errs = append(errs, err)
+	}
+	return nil, errors.Join(errs...)
+}
+
+// load reads the table. Offsets of a broker with enableLmq are first written into consumerOffset.json, as the journal
+// goes on from that file. The broker's file then becomes a copy, so that they are taken once.
+func (d *Disk) load(segments []journal.Segment) (Loaded, error) {
+	l, err := d.readWithLight(segments)
+	if err != nil || l.Light == NoLight {
+		return l, err
+	}
+	light, loser := l.Light, shape.LightOffsetsFile
+	if light == LightTaken {
+		loser = d.kind.File()
+	}
+	if err := d.keepAside(loser); err != nil {
+		return l, err
+	}
+	if light != LightIgnored {
+		if err := durable.WriteFile(d.fsys, d.path(""), jsonfile.AppendFile(nil, l.Table)); err != nil {
+			return l, fmt.Errorf("take over %s: %w", shape.LightOffsetsFile, err)
+		}
+		if l, err = d.read(segments); err != nil {
+			return l, err
+		}
+		l.Light = light
+	}
+	return l, d.WriteCopy(l.Table)
+}
+
+// keepAside keeps a file that is about to be overwritten, in case the operator knows better.
+func (d *Disk) keepAside(name string) error {
+	data, err := durable.ReadFile(d.fsys, filepath.Join(d.dir, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = durable.WriteFile(d.fsys, filepath.Join(d.dir, OwnDir, name+".aside"), data)
+	}
+	if err != nil {
+		return fmt.Errorf("keep %s: %w", name, err)
+	}
+	return nil
+}
+
+// KeepCopy has consumer offsets also written for a broker with enableLmq, as they are in a folder that has its file.
+func (d *Disk) KeepCopy() {
+	if d.kind == entry.ConsumerOffsets {
+		d.copies.Store(true)
+		d.saved = nil
+	}
+}
+
+// WriteCopy writes t for a broker with enableLmq, if the folder keeps such a copy. It does from the first offset in a
+// lite topic on, as RocketMQ needs enableLmq for lite topics. WriteCopy may run beside other methods.
+func (d *Disk) WriteCopy(t *table.Table) error {
+	if d.kind == entry.ConsumerOffsets && hasLiteOffsets(t) {
+		d.copies.Store(true)
+	}
+	if !d.copies.Load() {
+		return nil
+	}
+	size := d.copySize.Load() // a buffer that grows from nothing would allocate five times the file's size
+	data := jsonfile.AppendLightFile(make([]byte, 0, size+size/8), t)
+	d.copySize.Store(int64(len(data)))
+	if err := durable.WriteFile(d.fsys, filepath.Join(d.dir, shape.LightOffsetsFile), data); err != nil {
+		return fmt.Errorf("write %s: %w", shape.LightOffsetsFile, err)
+	}
+	return nil
+}
+
+func hasLiteOffsets(t *table.Table) bool {
+	for e := range t.Ascend(entry.LiteKeyPrefix) {
+		return strings.HasPrefix(e.Key, entry.LiteKeyPrefix)
+	}
+	return false
+}

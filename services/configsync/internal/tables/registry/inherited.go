@@ -1,0 +1,29 @@
+package registry
+
+import (
+	"context"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+func (s *store) isInherited(t *table.Table) bool {
+	return s.inherited.State > 0 && t.Version() == s.inherited
+}
+
+// Inherited reports whether a table is still that of a file whose state the journal has never had. The state is then
+// an epoch of RocketMQ's controller, or the file is Tandem's and was copied without its journal.
+func (r *Registry) Inherited(kind entry.Kind) bool {
+	return r.stores[kind].isInherited(r.Snapshot(kind))
+}
+
+// LowerState gives an inherited table this state, if it has a higher one. Any other table stays as it is.
+func (r *Registry) LowerState(ctx context.Context, kind entry.Kind, state int64) error {
+	s := r.stores[kind]
+	return s.do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+		if !s.isInherited(t) || t.Version().State <= state {
+			return t, nil
+		}
+		return t.WithState(state), nil
+	}})
+}

@@ -1,0 +1,107 @@
+package registry
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// merge applies what package table makes of the local table and another node's.
+func (r *Registry) merge(ctx context.Context, kind entry.Kind, heals func(own *table.Table) bool, f func(own *table.Table) (*table.Table, table.Report, error)) (table.Report, error) {
+	if !kind.Valid() {
+		return table.Report{}, table.ErrKind.With("kind", kind)
+	}
+	var report table.Report
+	err := r.stores[kind].do(ctx, change{heals: heals, apply: func(own *table.Table) (*table.Table, error) {
+		next, rep, err := f(own)
+		report = rep
+		return next, err
+	}})
+	if err != nil {
+		return table.Report{}, err
+	}
+	return report, nil
+}
+
+// Follow takes a Tandem master's delta, see table.Follow; it is saved on return. A full one repairs a broken table.
+func (r *Registry) Follow(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.Report, error) {
+	if o.NoneAhead && d.Kind == entry.ConsumerOffsets { // gathered commits may be ahead too
+		if err := r.saveCommits(ctx); err != nil {
+			return table.Report{}, err
+		}
+	}
+	return r.merge(ctx, d.Kind, func(*table.Table) bool { return d.Full }, func(own *table.Table) (*table.Table, table.Report, error) {
+		return table.Follow(own, d, o)
+	})
+}
+
+// Join takes the table of a peer before this node leads, see table.Join. It completes a table that was broken, unless the
+// peer has nothing, or less than what is left here.
+func (r *Registry) Join(ctx context.Context, peer *table.Table) (table.Report, error) {
+	heals := func(own *table.Table) bool { return completes(peer, own) }
+	return r.merge(ctx, peer.Kind(), heals, func(own *table.Table) (*table.Table, table.Report, error) {
+		return table.Join(own, peer, r.epoch.Load(), r.nowMS())
+	})
+}
+
+// completes reports whether a peer's table can stand in for the local one that is broken.
+func completes(peer, own *table.Table) bool {
+	return (peer.Len() > 0 || !peer.Version().IsZero()) && peer.Version().Compare(own.Version()) >= 0
+}
+
+// Adopt joins peers' offsets into the local ones, resets the offsets of truncated messages and gives the table a
+// version of the epoch, all in one saved change; see table.Adopt. own has the limits of the local offsets, gathered
+// commits included. It completes a broken table as Join does, and returns the number of offsets that were lowered.
+func (r *Registry) Adopt(
+	ctx context.Context, kind entry.Kind, epoch int64, own table.Source, peers []table.Source,
+) (int, error) {
+	if err := r.saveCommits(ctx); err != nil {
+		return 0, err
+	}
+	heals := func(own *table.Table) bool {
+		return slices.ContainsFunc(peers, func(p table.Source) bool { return completes(p.Table, own) })
+	}
+	report, err := r.merge(ctx, kind, heals, func(t *table.Table) (*table.Table, table.Report, error) {
+		own.Table = t
+		next, lowered, err := table.Adopt(own, peers, epoch, r.nowMS())
+		return next, table.Report{Updated: lowered}, err
+	})
+	return report.Updated, err
+}
+
+// HasOffsetsOf reports whether a table of offsets has a version of an epoch.
+func (r *Registry) HasOffsetsOf(epoch int64) bool {
+	return r.Snapshot(entry.ConsumerOffsets).Version().State == epoch ||
+		r.Snapshot(entry.DelayOffsets).Version().State == epoch
+}
+
+// FollowJava takes a Java master's table, see table.FollowJava. With TakeLower it is what an operator's import does: the
+// table becomes that one, and offsets of it that are lower are resets.
+func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.JavaOptions) (table.Report, error) {
+	return r.merge(ctx, java.Kind(), func(*table.Table) bool { return java.Len() > 0 }, func(own *table.Table) (*table.Table, table.Report, error) {
+		return table.FollowJava(own, java, o, r.nowMS())
+	})
+}
+
+// YieldToMaster makes the tables that a RocketMQ slave has left count only where its master's tables are not known,
+// see table.AsSlaveCopy. The states that a slave in controller mode has written are no epochs.
+func (r *Registry) YieldToMaster(ctx context.Context) error {
+	controlled := r.stores[entry.Topics].disk.LeftInControllerMode()
+	for _, kind := range entry.Kinds() {
+		if r.CheckComplete(kind) != nil {
+			continue
+		}
+		err := r.stores[kind].do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+			if controlled && r.stores[kind].isInherited(t) {
+				t = t.WithState(0)
+			}
+			return t.AsSlaveCopy(), nil
+		}})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

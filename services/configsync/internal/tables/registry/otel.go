@@ -1,0 +1,64 @@
+package registry
+
+import (
+	"context"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// metrics are the instruments of this package.
+type metrics struct {
+	failures metric.Int64Counter
+	commits  metric.Int64Counter
+	outcomes [table.Staled + 1][]metric.AddOption // made once: commits are many
+	*instrument.Set
+}
+
+func newMetrics(m metric.Meter, r *Registry) (*metrics, error) {
+	set := instrument.New(m)
+	out := &metrics{
+		Set:      set,
+		failures: set.Counter("configsync.save.failures", "{write}", "Writes of a JSON file that failed, by kind of table"),
+		commits:  set.Counter("configsync.commits", "{commit}", "Commits of consumer offsets, by outcome"),
+	}
+	for outcome, name := range [...]string{table.Taken: "taken", table.Lower: "lower", table.Staled: "stale"} {
+		set := attribute.NewSet(attribute.String("outcome", name))
+		out.outcomes[outcome] = []metric.AddOption{metric.WithAttributeSet(set)}
+	}
+	values := []struct {
+		name, unit, about string
+		value             func(KindState) int64
+	}{
+		{"configsync.table.entries", "{entry}", "Entries of a table", func(s KindState) int64 { return int64(s.Entries) }},
+		{"configsync.table.counter", "{change}", "Counter of a table's version", func(s KindState) int64 { return s.Version.Counter }},
+		{"configsync.table.whole", "{table}", "1, or 0 for a table that is incomplete and not served", func(s KindState) int64 {
+			return instrument.OneIf(s.Incomplete == nil)
+		}},
+		{"configsync.journal.size", "By", "Size of the journal segment that is written", func(s KindState) int64 { return s.JournalBytes }},
+	}
+	for _, v := range values {
+		set.Gauges(v.name, v.unit, v.about, func(observe instrument.Observe) {
+			for _, kind := range entry.Kinds() {
+				observe(v.value(r.State(kind)), attribute.String("kind", kind.String()))
+			}
+		})
+	}
+	return out, set.Err()
+}
+
+func (m *metrics) saveFailed(kind entry.Kind) {
+	m.failures.Add(context.Background(), 1, metric.WithAttributes(attribute.String("kind", kind.String())))
+}
+
+func (m *metrics) committed(r CommitResult) {
+	for outcome, n := range [...]int{table.Taken: r.Taken, table.Lower: r.Lower, table.Staled: r.Staled} {
+		if n > 0 {
+			m.commits.Add(context.Background(), int64(n), m.outcomes[outcome]...)
+		}
+	}
+}

@@ -1,0 +1,244 @@
+package registry
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
+)
+
+// commitInterval is the longest that a commit stays unsaved while the disk is well.
+const commitInterval = 200 * time.Millisecond
+
+// Options are all optional.
+type Options struct {
+	Logger *slog.Logger
+	Meter  metric.Meter
+	Tracer tabletrace.Tracer
+
+	SaveInterval time.Duration // between two writings of a JSON file, 5 s
+	MaxQueues    int32         // of a topic, 65,535
+	RouteGrace   time.Duration // for which the old write queues of a topic take sends; 0: none
+	MaxPending   int           // queues with unsaved commits before a commit waits for the disk, 100,000
+
+	// LightCopy has the consumer offsets also written for a broker with enableLmq, even if no such broker had the folder.
+	LightCopy bool
+	// OfSlave says that a RocketMQ broker that had the folder was a slave, see disk.OpenOfSlave.
+	OfSlave bool
+}
+
+func (o Options) withDefaults() Options {
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.SaveInterval = cmp.Or(max(o.SaveInterval, 0), 5*time.Second)
+	o.MaxQueues = cmp.Or(max(o.MaxQueues, 0), entry.MaxQueues)
+	o.MaxPending = cmp.Or(max(o.MaxPending, 0), 100_000)
+	return o
+}
+
+// Registry has the four tables. All methods may be called concurrently.
+type Registry struct {
+	fsys vfs.FS
+	dir  string
+	o    Options
+	lock io.Closer
+
+	stores  [entry.Groups + 1]*store // by kind
+	commits commits
+	metrics *metrics
+	epoch   atomic.Int64
+
+	resigned atomic.Bool // no node has led since then
+
+	faultOnce sync.Once
+	fault     atomic.Pointer[error]
+	faulted   chan struct{} // closed at the fault
+	kick      chan struct{} // a journal has grown long
+	closed    atomic.Bool
+}
+
+// Open loads the tables of dir, which it makes if it is not there. It fails where a file is of an unknown shape, where the
+// folder is in use, or where the disk does not say what is there; a table that is broken is no error of Open: see CheckComplete.
+func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
+	r := &Registry{fsys: fsys, dir: dir, o: o.withDefaults(), faulted: make(chan struct{}), kick: make(chan struct{}, 1)}
+	own := filepath.Join(dir, disk.OwnDir)
+	if err := durable.MkdirAll(fsys, own); err != nil {
+		return nil, fmt.Errorf("open registry: %w", err)
+	}
+	lock, err := durable.Lock(fsys, filepath.Join(own, "lock"))
+	if err != nil {
+		return nil, fmt.Errorf("open registry: %w", err)
+	}
+	r.lock = lock
+	r.commits.init()
+	for _, kind := range entry.Kinds() {
+		s, err := r.load(kind)
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("open registry: %w", err), r.Close())
+		}
+		r.stores[kind] = s
+	}
+	if r.metrics, err = newMetrics(r.o.Meter, r); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
+}
+
+// load reads one kind.
+func (r *Registry) load(kind entry.Kind) (*store, error) {
+	open := disk.Open
+	if r.o.OfSlave {
+		open = disk.OpenOfSlave
+	}
+	d, l, err := open(r.fsys, r.dir, kind)
+	if err != nil {
+		return nil, err
+	}
+	if r.o.LightCopy {
+		d.KeepCopy()
+	}
+	s := &store{r: r, kind: kind, revision: watermark.New(1), writer: make(chan struct{}, 1), disk: d}
+	s.table.Store(l.Table)
+	if l.Inherited {
+		s.inherited = l.Table.Version()
+	}
+	if l.Broken != nil {
+		s.broken.Store(&l.Broken)
+	}
+	s.state = KindState{Source: l.Source, Replayed: l.Replayed}
+	log := r.o.Logger.With("kind", kind.String(), "file", kind.File(), "entries", l.Table.Len())
+	switch {
+	case l.Broken != nil:
+		log.Error("table is not complete, this node must not lead", "error", l.Broken)
+	case l.Light != disk.NoLight:
+		log.Warn("the folder has offsets of a broker with enableLmq", "outcome", l.Light.String())
+	case l.Source == disk.FromBackup:
+		log.Warn("table file could not be read, its backup is used", "error", l.Why, "replayed", l.Replayed)
+	case l.Foreign:
+		log.Warn("table file was written by another program, its content counts")
+	}
+	if groups := l.Table.Barred(); len(groups) > 0 {
+		log.Info("some consumer groups are forbidden to read topics; `tandemctl group get` names these",
+			"count", len(groups), "groups", groups[:min(len(groups), 10)])
+	}
+	return s, nil
+}
+
+// Close lets go of the folder. What was gathered and not saved is lost: let Run end first.
+func (r *Registry) Close() error {
+	r.closed.Store(true)
+	var errs []error
+	for _, s := range r.stores {
+		if s != nil {
+			s.revision.Close(nil)
+			errs = append(errs, s.close())
+		}
+	}
+	if r.metrics != nil {
+		errs = append(errs, r.metrics.Close())
+	}
+	return errors.Join(append(errs, r.lock.Close())...)
+}
+
+// Snapshot returns the table as it is saved. It never changes; it is never nil.
+func (r *Registry) Snapshot(kind entry.Kind) *table.Table { return r.stores[kind].table.Load() }
+
+// Changes is a number of this process that grows with each publication of the kind. Read it, then Snapshot, then wait for
+// one more: nothing is missed. It says nothing about versions, whose counter falls when a new master is followed.
+func (r *Registry) Changes(kind entry.Kind) *watermark.Mark { return r.stores[kind].revision }
+
+// SetEpoch makes the storage's epoch the state version of later changes.
+func (r *Registry) SetEpoch(epoch int64) {
+	r.epoch.Store(epoch)
+	r.resigned.Store(false)
+}
+
+// Resign ends what SetEpoch began. Commits that are gathered still, as the disk was full, get no version of the epoch any more: versions
+// are the next master's.
+func (r *Registry) Resign() { r.resigned.Store(true) }
+
+// CheckComplete returns nil, or disk.ErrBroken for a table that must not be served or changed.
+func (r *Registry) CheckComplete(kind entry.Kind) error { return r.stores[kind].checkComplete() }
+
+// Lead begins the history of a new master: every kind gets a version of the epoch, if it has none of it yet. It fails, and the node must not lead,
+// while a kind is not complete.
+func (r *Registry) Lead(ctx context.Context, epoch int64) error {
+	for _, kind := range entry.Kinds() {
+		if err := r.CheckComplete(kind); err != nil {
+			return err
+		}
+	}
+	r.SetEpoch(epoch)
+	for _, kind := range entry.Kinds() {
+		if r.Snapshot(kind).Version().State == epoch {
+			continue // the same epoch goes on after a restart
+		}
+		err := r.edit(ctx, kind, func(e *table.Edit) error {
+			e.Touch()
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("begin to lead: %w", err)
+		}
+	}
+	return nil
+}
+
+// nowMS is the time for versions.
+func (r *Registry) nowMS() int64 { return time.Now().UnixMilli() }
+
+// edit runs f on the next version of a kind and saves it.
+func (r *Registry) edit(ctx context.Context, kind entry.Kind, f func(*table.Edit) error) error {
+	return r.stores[kind].do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+		e := t.Edit(r.epoch.Load(), r.nowMS())
+		if err := f(e); err != nil {
+			return nil, err
+		}
+		next, _ := e.Done()
+		return next, nil
+	}})
+}
+
+// fail notes the first fault and ends Run.
+func (r *Registry) fail(cause error) error {
+	r.faultOnce.Do(func() {
+		err := error(ErrFaulted.Wrap(cause))
+		r.fault.Store(&err)
+		close(r.faulted)
+	})
+	return *r.fault.Load()
+}
+
+// Fault returns ErrFaulted once a sync has failed.
+func (r *Registry) Fault() error {
+	if err := r.fault.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// usable returns why nothing can be saved.
+func (r *Registry) usable() error {
+	if err := r.Fault(); err != nil {
+		return err
+	}
+	if r.closed.Load() {
+		return ErrClosed
+	}
+	return nil
+}

@@ -1,0 +1,93 @@
+package registry
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// Flush saves what was gathered until now.
+func (r *Registry) Flush(ctx context.Context) error { return r.saveCommits(ctx) }
+
+// Unsaved is the number of queues with commits that are gathered and not saved yet.
+func (r *Registry) Unsaved() int {
+	r.commits.mu.Lock()
+	defer r.commits.mu.Unlock()
+	return len(r.commits.pending) + len(r.commits.saving)
+}
+
+// Offsets returns a group's offsets in a topic by queue, gathered commits included; removed ones are there as NoOffset.
+func (r *Registry) Offsets(topic, group string) []entry.QueueOffset {
+	c := &r.commits
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	queues := map[int32]entry.QueueOffset{}
+	saved := r.Snapshot(entry.ConsumerOffsets)
+	if own := saved.Offsets(topic, group); own != nil {
+		for q := range own.All() {
+			queues[q.Queue] = q
+		}
+	}
+	for _, m := range []map[queueKey]entry.QueueOffset{c.saving, c.pending} {
+		for key := range m {
+			if key.topic == topic && key.group == group {
+				queues[key.queue], _ = c.offset(saved, key)
+			}
+		}
+	}
+	out := make([]entry.QueueOffset, 0, len(queues))
+	for _, q := range queues {
+		out = append(out, q)
+	}
+	slices.SortFunc(out, func(a, b entry.QueueOffset) int { return cmp.Compare(a.Queue, b.Queue) })
+	return out
+}
+
+// AllOffsets returns the offsets of groups, sorted by topic@group, from a key on. It includes gathered commits, also of groups that have
+// no saved offset yet. Removed offsets appear as NoOffset, and marks do not appear.
+func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
+	return table.GroupOffsetsIn(func(yield func(table.Entry) bool) {
+		saved, gathered := r.gathered(from)
+		keys := slices.Sorted(maps.Keys(gathered))
+		for e := range saved.Ascend(from) {
+			for ; len(keys) > 0 && keys[0] < e.Key; keys = keys[1:] {
+				if !yield(table.Entry{Key: keys[0], Value: entry.NewOffsets(gathered[keys[0]]...)}) {
+					return
+				}
+			}
+			offsets, _ := e.Value.(*entry.Offsets)
+			if len(keys) > 0 && keys[0] == e.Key {
+				offsets, keys = offsets.JoinAll(gathered[e.Key]), keys[1:]
+			}
+			if !yield(table.Entry{Key: e.Key, Value: offsets}) {
+				return
+			}
+		}
+		for _, key := range keys {
+			if !yield(table.Entry{Key: key, Value: entry.NewOffsets(gathered[key]...)}) {
+				return
+			}
+		}
+	})
+}
+
+// gathered returns the saved offsets and those that were gathered on top of them, from a key on.
+func (r *Registry) gathered(from string) (*table.Table, map[string][]entry.QueueOffset) {
+	c := &r.commits
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	found := map[string][]entry.QueueOffset{}
+	for _, m := range []map[queueKey]entry.QueueOffset{c.saving, c.pending} {
+		for at, q := range m {
+			if key := entry.OffsetKey(at.topic, at.group); key >= from {
+				found[key] = append(found[key], q)
+			}
+		}
+	}
+	return r.Snapshot(entry.ConsumerOffsets), found
+}

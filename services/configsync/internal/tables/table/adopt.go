@@ -1,0 +1,154 @@
+package table
+
+import (
+	"math"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// Limit returns the highest offset of a queue that counts only messages of the present log. Delay level n is queue n-1
+// of rocketmq.TopicSchedule. A nil Limit allows every offset.
+type Limit func(topic string, queue int32) int64
+
+// of returns the limit of a queue of the entry with this key.
+func (l Limit) of(kind entry.Kind, key string, queue int32) int64 {
+	if l == nil {
+		return math.MaxInt64
+	}
+	if kind == entry.DelayOffsets {
+		level, _ := entry.ParseDelayKey(key)
+		return l(rocketmq.TopicSchedule, level-1)
+	}
+	topic, _, _ := entry.SplitOffsetKey(key)
+	return l(topic, queue)
+}
+
+// Source is a node's table of offsets, with the limit of the epoch that it belongs to.
+type Source struct {
+	Table *Table
+	Limit Limit
+	// Held: the present log may lack retries that the master of that epoch has stored, so its Held marks limit too.
+	Held bool
+	// Inherited: the state of its version may be an epoch of RocketMQ's controller.
+	Inherited bool
+}
+
+func (s Source) held(key string, queue int32) (int64, bool) {
+	if !s.Held || s.Table.kind != entry.ConsumerOffsets {
+		return 0, false
+	}
+	return s.Table.held(key, queue)
+}
+
+// Exceeds reports whether an offset lies beyond the limit.
+func (s Source) Exceeds() bool {
+	for e := range s.Table.Ascend("") {
+		for q := range asOffsets(e.Value).All() {
+			if q.Offset > s.Limit.of(s.Table.kind, e.Key, q.Queue) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Capped returns a table of consumer offsets in which no offset exceeds the limit. Unlike Adopt it counts no reset, so
+// the result must not be saved or joined with another node's table.
+func (t *Table) Capped(limit Limit) *Table {
+	e := t.Edit(t.version.State, 0)
+	for in := range t.Ascend("") {
+		if offsets, ok := in.Value.(*entry.Offsets); ok {
+			queues := slices.Collect(offsets.All())
+			for i, q := range queues {
+				queues[i].Offset = min(q.Offset, limit.of(t.kind, in.Key, q.Queue))
+			}
+			e.set(in.Key, entry.NewOffsets(queues...))
+		}
+	}
+	return e.table()
+}
+
+// asOffsets returns the offsets of a value, or nil. A delay level is one queue.
+func asOffsets(v entry.Value) *entry.Offsets {
+	if d, ok := v.(*entry.Delay); ok {
+		return entry.NewOffsets(entry.QueueOffset{Resets: d.Resets, Offset: d.Offset})
+	}
+	o, _ := v.(*entry.Offsets)
+	return o
+}
+
+// Adopt makes a master's table of offsets from its own and its peers' tables, versioned with its epoch. The offsets
+// are joined. One that no source has reached within its limit counts truncated messages: it is reset to the highest
+// offset that a source has reached within its limit. lowered counts these.
+func Adopt(own Source, peers []Source, epoch, nowMS int64) (next *Table, lowered int, err error) {
+	joined := own.Table
+	for _, p := range peers {
+		if joined, _, err = Join(joined, p.Table, epoch, nowMS); err != nil {
+			return own.Table, 0, err
+		}
+	}
+	e := joined.Edit(epoch, nowMS)
+	if lowered, err = e.clamp(append([]Source{own}, peers...)); err != nil {
+		return own.Table, 0, err
+	}
+	if joined != own.Table || joined.version.State < epoch {
+		e.Touch()
+	}
+	next = e.table()
+	if joined != own.Table && joined.version.Counter <= own.Table.version.Counter {
+		next.floor = next.version.Counter // a delta since the local version would lack what was joined
+	}
+	return next, lowered, nil
+}
+
+// clamp resets the offsets that no source has reached within its limit, and returns their number.
+func (e *Edit) clamp(sources []Source) (int, error) {
+	lowered := 0
+	epoch, err := e.NewEpoch()
+	for i := range e.base.tree.Ascend("") {
+		var low []entry.QueueOffset
+		for q := range asOffsets(i.Value).All() {
+			// Sharing members may have finished a message above an offset that has not moved.
+			_, held := sources[0].held(i.Key, q.Queue)
+			if end := reached(sources, i.Key, q); q.Offset > end || held {
+				low = append(low, entry.QueueOffset{Queue: q.Queue, Resets: epoch, Offset: min(q.Offset, end)})
+			}
+		}
+		switch lowered += len(low); {
+		case len(low) == 0:
+		case err != nil:
+			return 0, err
+		case e.base.kind == entry.DelayOffsets:
+			e.set(i.Key, &entry.Delay{Offset: low[0].Offset, Resets: epoch})
+		default:
+			e.join(i.Key, low...)
+		}
+	}
+	return lowered, nil
+}
+
+// reached returns the highest offset of a queue that a source has reached within its limit. It looks no further once
+// one has reached the joined offset.
+func reached(sources []Source, key string, joined entry.QueueOffset) int64 {
+	end, queue := int64(entry.NoOffset), joined.Queue
+	for _, s := range sources {
+		if end >= joined.Offset {
+			break
+		}
+		e, _ := s.Table.Get(key)
+		q, ok := asOffsets(e.Value).Get(queue)
+		if mark, held := s.held(key, queue); held {
+			q.Offset = min(q.Offset, mark)
+		}
+		if ok && q.Offset > end {
+			limit := s.Limit.of(s.Table.kind, key, queue)
+			if q.Offset > limit && (s.Inherited || s.Table.version.State == 0) && isLiteTopicKey(key) {
+				limit = 0 // RocketMQ expires a lite topic without a record, so this may be an earlier life's offset
+			}
+			end = max(end, min(q.Offset, limit))
+		}
+	}
+	return end
+}

@@ -1,0 +1,86 @@
+package chunk
+
+import (
+	"errors"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
+)
+
+// ErrChunk says that bytes are no chunk. One that a newer version may have made is fastjson.ErrShape.
+var ErrChunk = tablechunk.ErrBroken
+
+// Assembly puts the chunks of one delta together.
+type Assembly struct {
+	row     tablechunk.Row
+	content content
+}
+
+// NewAssembly waits for the chunks of a delta of a kind.
+func NewAssembly(kind entry.Kind) *Assembly {
+	return &Assembly{row: tablechunk.Row{KeepsAll: true}, content: content{kind: kind}}
+}
+
+// Add takes the next chunk. After an error the Assembly must be thrown away.
+func (a *Assembly) Add(data []byte) error { return a.nameKind(a.row.Add(data, &a.content)) }
+
+// Done reports whether the last chunk was there.
+func (a *Assembly) Done() bool { return a.row.Done() }
+
+// Delta returns the delta, or table.ErrIncomplete when chunks are missing.
+func (a *Assembly) Delta() (*table.Delta, error) {
+	if err := a.row.CheckDone(); err != nil {
+		return nil, a.nameKind(err)
+	}
+	return a.content.delta, nil
+}
+
+// nameKind says in an error which table is incomplete.
+func (a *Assembly) nameKind(err error) error {
+	if errors.Is(err, tablechunk.ErrIncomplete) {
+		return errdefs.As(err).With("kind", a.content.kind)
+	}
+	return err
+}
+
+// content makes a delta of what the chunks hold. It implements tablechunk.Content.
+type content struct {
+	kind     entry.Kind
+	delta    *table.Delta // nil before the first chunk
+	unpacker entry.Unpacker
+}
+
+func (c *content) Begin(h tablechunk.Head) error {
+	if got := entry.Kind(h.Kind); got != c.kind {
+		return table.ErrKind.With("kind", c.kind).With("got", got)
+	}
+	if c.delta == nil {
+		c.delta = &table.Delta{
+			Kind: c.kind, Full: h.Full, SameUnknown: h.SameUnknown,
+			From: entry.Version(h.From), To: entry.Version(h.To), Sum: h.Sum,
+		}
+	}
+	return nil
+}
+
+func (c *content) ReadUnknown(r *packed.Reader) { c.delta.Unknown = entry.ReadFields(r) }
+
+func (c *content) Delete(key string, change int64) {
+	c.delta.Deleted = append(c.delta.Deleted, table.Tombstone{Key: key, Change: change})
+}
+
+func (c *content) ReadEntry(r *packed.Reader, change int64, absent uint32) error {
+	e, start := table.Entry{Change: change}, r.Mark()
+	e.Key, e.Value = c.unpacker.Read(r, c.kind, absent, c.delta.Full)
+	text := r.Since(start)
+	if len(text) > table.MaxEntry {
+		r.Failf("an entry of %d bytes: %.80q", len(text), e.Key)
+	}
+	if r.Err() != nil {
+		return nil //nolint:nilerr // the row reports the reader's error
+	}
+	return c.delta.Add(e.Hashed(entry.HashPacked(text)))
+}

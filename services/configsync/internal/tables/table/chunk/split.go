@@ -1,0 +1,116 @@
+package chunk
+
+import (
+	"iter"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
+)
+
+const (
+	// MaxEntries bounds the entries and deletions of a chunk.
+	MaxEntries = tablechunk.MaxEntries
+
+	usualEntry = 48 // bytes of a topic; only a guess
+)
+
+// Split returns the chunks of a delta, at least one. They are the caller's.
+func Split(d *table.Delta) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		entries := d.All()
+		s := &Splitter{delta: d, entries: entries, left: len(entries), total: len(entries), deleted: d.Deleted}
+		for b := s.Next(); b != nil && yield(b); b = s.Next() {
+		}
+	}
+}
+
+// Splitter makes the chunks of a delta one after the other. Its entries are in a slice or, of a complete table, in that: so they need not
+// be copied.
+type Splitter struct {
+	delta   *table.Delta // its head
+	total   int          // entries
+	left    int          // entries that come yet
+	entries []table.Entry
+	table   *table.Table
+	last    string            // key of the table's last entry that came
+	deleted []table.Tombstone // that come yet
+	seq     int
+	size    int // of the chunk before
+	done    bool
+}
+
+// SplitTable begins the chunks of a complete table.
+func SplitTable(t *table.Table) *Splitter {
+	d := t.FullHead()
+	return &Splitter{delta: d, table: t, left: t.Len(), total: t.Len(), deleted: d.Deleted}
+}
+
+// Next returns the next chunk, which is the caller's; nil after the last one.
+func (s *Splitter) Next() []byte {
+	if s.done {
+		return nil
+	}
+	if s.size == 0 {
+		s.size = 128 + usualEntry*min(s.left, MaxEntries)
+	}
+	b := s.appendHead(make([]byte, 0, s.size+s.size/32))
+	n := min(len(s.deleted), MaxEntries)
+	b = tablechunk.AppendDeletionCount(b, n)
+	for _, t := range s.deleted[:n] {
+		b = tablechunk.AppendDeletion(b, t.Key, t.Change)
+	}
+	s.deleted = s.deleted[n:]
+	b = s.appendEntries(b, MaxEntries-n)
+	s.done = s.left+len(s.deleted) == 0
+	b = tablechunk.AppendEnd(b, s.done)
+	s.seq, s.size = s.seq+1, len(b)
+	return b
+}
+
+// Last reports whether a chunk that Split made is the last one of its row.
+func Last(chunk []byte) bool { return tablechunk.IsLast(chunk) }
+
+func (s *Splitter) appendHead(b []byte) []byte {
+	d := s.delta
+	h := tablechunk.Head{
+		Kind: tablechunk.Kind(d.Kind), Full: d.Full, SameUnknown: d.SameUnknown,
+		From: tablechunk.Version(d.From), To: tablechunk.Version(d.To), Sum: d.Sum,
+		Entries: s.total, Deletions: len(d.Deleted),
+	}
+	b = tablechunk.AppendHead(b, h, s.seq)
+	if h.HasUnknown(s.seq) {
+		b = entry.AppendFields(b, d.Unknown)
+	}
+	return b
+}
+
+// appendEntries appends as many entries as fit.
+func (s *Splitter) appendEntries(b []byte, most int) []byte {
+	if s.table == nil {
+		for ; len(s.entries) > 0 && most > 0 && len(b) < tablechunk.SoftBytes; most-- {
+			b = appendEntry(b, s.entries[0])
+			s.entries = s.entries[1:]
+			s.left--
+		}
+		return b
+	}
+	for e := range s.table.Ascend(s.last) {
+		if e.Key == s.last { // no entry has the empty key
+			continue
+		}
+		if most == 0 || len(b) >= tablechunk.SoftBytes {
+			break
+		}
+		b = appendEntry(b, e)
+		s.last = e.Key
+		s.left--
+		most--
+	}
+	return b
+}
+
+func appendEntry(b []byte, e table.Entry) []byte {
+	b = tablechunk.AppendEntryStart(b, e.Change, entry.Absent(e.Value))
+	return entry.AppendPacked(b, e.Key, e.Value)
+}

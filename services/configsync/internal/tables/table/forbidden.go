@@ -1,0 +1,128 @@
+package table
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// forbiddenField stands beside the groups: {group: {topic: bits}}, with the bits of a topic's permission. It is kept
+// among the unknown fields, so that nodes of all releases replicate and save it.
+const forbiddenField = "forbiddenTable"
+
+// bars is the content of forbiddenField. It never changes once a table has it.
+type bars map[string]map[string]int64
+
+// readBars reads forbiddenField. What is of another shape forbids nothing.
+func readBars(unknown []entry.Field) bars {
+	raw := entry.GetField(unknown, forbiddenField)
+	if raw == "" {
+		return nil
+	}
+	all := bars{}
+	eachMember(raw, func(group, topics string) {
+		all[group] = map[string]int64{}
+		eachMember(topics, func(topic, value string) {
+			if bits, err := fastjson.NewReader([]byte(value)).Int(1, math.MaxInt32); err == nil {
+				all[group][topic] = bits
+			}
+		})
+	})
+	return all
+}
+
+// eachMember calls visit for the members of a JSON value that is an object.
+func eachMember(raw string, visit func(name, value string)) {
+	r := fastjson.NewReader([]byte(raw))
+	_ = r.Object(func(key []byte) error { // another value has no members
+		name := string(key)
+		value, err := r.Raw()
+		visit(name, value)
+		return err
+	})
+}
+
+func (b bars) field() entry.Field {
+	w := fastjson.NewWriter(nil, false)
+	w.Begin()
+	for _, group := range slices.Sorted(maps.Keys(b)) {
+		w.Key(group)
+		w.Begin()
+		for _, topic := range slices.Sorted(maps.Keys(b[group])) {
+			w.Key(topic)
+			w.Int(b[group][topic])
+		}
+		w.End()
+	}
+	w.End()
+	return entry.Field{Name: forbiddenField, Raw: string(w.Bytes())}
+}
+
+// Forbids reports whether a table of groups forbids a group to read a topic.
+func (t *Table) Forbids(group, topic string) bool {
+	return t.bars[group][topic]&int64(entry.PermRead) != 0
+}
+
+// Forbidden returns the topics that a group may not read, in the order of their names.
+func (t *Table) Forbidden(group string) (topics []string) {
+	for topic := range t.bars[group] {
+		if t.Forbids(group, topic) {
+			topics = append(topics, topic)
+		}
+	}
+	slices.Sort(topics)
+	return topics
+}
+
+// Barred returns the groups that may not read some topic, in the order of their names. They need not have an entry.
+func (t *Table) Barred() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.bars)), func(group string) bool {
+		return len(t.Forbidden(group)) == 0
+	})
+}
+
+// Etag is the Etag of an entry of t. A group's Etag also changes with its forbidden topics.
+func (t *Table) Etag(e Entry) uint64 {
+	topics := t.Forbidden(e.Key)
+	if len(topics) == 0 {
+		return e.Etag()
+	}
+	fields := make([]entry.Field, len(topics))
+	for i, topic := range topics {
+		fields[i].Name = topic
+	}
+	return e.Etag() + entry.HashFields(fields)
+}
+
+// Forbid sets all topics that each of the groups may not read.
+func (e *Edit) Forbid(groups map[string][]string) error {
+	all := bars{}
+	for group, topics := range groups {
+		if slices.Equal(slices.Compact(slices.Sorted(slices.Values(topics))), e.next.Forbidden(group)) {
+			continue
+		}
+		if len(all) == 0 {
+			maps.Copy(all, e.next.bars)
+		}
+		all[group] = map[string]int64{}
+		for _, topic := range topics {
+			all[group][topic] = int64(entry.PermRead)
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	maps.DeleteFunc(all, func(_ string, topics map[string]int64) bool { return len(topics) == 0 })
+	fields, size := entry.SetField(slices.Clone(e.next.unknown), all.field()), 0
+	for _, f := range fields {
+		size += len(f.Name) + len(f.Raw)
+	}
+	if size > MaxEntry {
+		return tooLarge(forbiddenField, size)
+	}
+	e.setUnknown(fields)
+	return nil
+}

@@ -1,0 +1,86 @@
+package jsonfile
+
+import (
+	"math"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// lightField is where a broker with enableLmq keeps the offsets of groups whose names begin with %LMQ%: one number for
+// each topic@group, as a light queue is the only queue of its topic.
+const lightField = "lmqOffsetTable"
+
+// DecodeForeign reads a table that a broker has written or sent. The offsets of its light groups become ordinary ones
+// of queue 0. Decode leaves them an unknown field, as the journals of earlier releases expect of their files.
+func DecodeForeign(kind entry.Kind, data []byte) (*table.Table, error) {
+	if kind != entry.ConsumerOffsets {
+		return Decode(kind, data)
+	}
+	light := table.NewBuilder(kind)
+	t, err := decode(kind, data, light)
+	if err != nil {
+		return nil, err
+	}
+	return t.WithOffsetsOf(light.Table(entry.Version{}, table.FormFull, nil)), nil
+}
+
+func (d *decoder) lightOffsets() error {
+	if d.reader.Null() {
+		return nil
+	}
+	return d.reader.Object(func(key []byte) error {
+		e := table.Entry{Key: string(key), Change: d.version.Counter}
+		offset, err := d.reader.Int(math.MinInt64, math.MaxInt64)
+		if err == nil && offset >= 0 {
+			e.Value = entry.NewOffsets(entry.QueueOffset{Offset: offset})
+			err = d.light.Add(e)
+		}
+		return within(e.Key, err)
+	})
+}
+
+// AppendLightFile appends consumer offsets as the file of a broker with enableLmq has them, marked as a copy.
+func AppendLightFile(b []byte, t *table.Table) []byte {
+	w := fastjson.NewWriter(b, true)
+	w.Begin()
+	w.Key(versionField)
+	writeVersion(w, t.Version(), table.FormFull)
+	w.Key(lightField)
+	w.Begin()
+	for e := range t.Ascend("") {
+		if offset, _ := lightOffset(e); offset >= 0 {
+			w.Key(e.Key)
+			w.Int(offset)
+		}
+	}
+	w.End()
+	w.Key(tableField(t.Kind()))
+	w.Begin()
+	for e := range t.Ascend("") {
+		if offsets, ok := e.Value.(*entry.Offsets); ok && offsets.Visible() {
+			if _, only := lightOffset(e); !only {
+				w.Key(e.Key)
+				offsets.Write(w)
+			}
+		}
+	}
+	w.End()
+	w.Key(rocketmq.FieldOffsetsCopy)
+	w.Bool(true)
+	w.End()
+	return w.Bytes()
+}
+
+// lightOffset returns the offset of a light group in queue 0, or NoOffset, and whether the entry has no other.
+func lightOffset(e table.Entry) (offset int64, only bool) {
+	offsets, _ := e.Value.(*entry.Offsets)
+	q, ok := offsets.Get(0)
+	if !ok || !strings.Contains(e.Key, entry.LightGroupInKey) {
+		return entry.NoOffset, false
+	}
+	return q.Offset, offsets.Len() == 1
+}

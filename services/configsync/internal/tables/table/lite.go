@@ -1,0 +1,56 @@
+package table
+
+import (
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
+	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
+)
+
+// expiriesKey is the mark that counts the records of package liteexpiry whose offsets are removed from the table. It
+// is an offset in their queue, so a truncation of the log lowers it.
+const expiriesKey = liteexpiry.Topic + "@" + internaloffset.LiteExpiries
+
+func isLiteKey(key string) bool { return strings.HasPrefix(key, rocketmq.LiteQueuePrefix) }
+
+// isLiteTopicKey is isLiteKey without the other light queues, which never expire.
+func isLiteTopicKey(key string) bool {
+	queue, _, _ := entry.SplitOffsetKey(key)
+	return IsLiteTopic(queue)
+}
+
+// IsLiteTopic reports whether the topic of an offset is the queue of a lite topic.
+func IsLiteTopic(topic string) bool {
+	_, _, isLite := rocketmq.SplitLiteQueue(topic)
+	return isLite
+}
+
+// LiteExpiries returns how many expiries of lite topics the table of consumer offsets has obeyed.
+func (t *Table) LiteExpiries() int64 {
+	e, _ := t.Get(expiriesKey)
+	at, _ := asOffsets(e.Value).Get(0)
+	return max(at.Offset, 0)
+}
+
+// ExpireLite removes all offsets and marks in the queues of lite topics. These are named by the expiries from
+// LiteExpiries up to count.
+func (e *Edit) ExpireLite(queues []string, count int64) {
+	for _, queue := range queues {
+		for old := range e.base.Prefix(entry.OffsetKey(queue, ""), "") {
+			e.Delete(old.Key)
+		}
+	}
+	// The mark keeps the highest reset epoch, which may have been in a removed entry.
+	e.join(expiriesKey, entry.QueueOffset{Resets: e.base.epoch, Offset: count})
+}
+
+// outdated returns which entries of a table of offsets do not count in its join with another one. An offset from
+// before an expiry would hide the messages of the lite topic's next life. So the newer table's count of expiries holds,
+// and if that is the higher one, so do its offsets in lite topics.
+func (t *Table) outdated(other *Table) func(key string) bool {
+	older := t.kind == entry.ConsumerOffsets && t.version.Compare(other.version) < 0
+	missed := older && t.LiteExpiries() < other.LiteExpiries()
+	return func(key string) bool { return older && key == expiriesKey || missed && isLiteKey(key) }
+}

@@ -1,0 +1,152 @@
+package table
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
+)
+
+// Mark names a note that config sync keeps in the table of consumer offsets. A mark has an offset for each queue, as a
+// consumer group has. So it is saved, replicated and lowered by a truncation together with the offsets that it is
+// about. FORMAT.md lists the marks.
+type Mark struct{ topic, group string }
+
+// Held is where a group goes on if another node becomes master, because a retry of a later message is on no slave yet.
+func Held(topic, group string) Mark { return Mark{topic, internaloffset.Held + group} }
+
+// ResetTo is where the last reset has put a group. It is about that reset if its reset epoch is above the offset's.
+func ResetTo(topic, group string) Mark { return Mark{topic, internaloffset.ResetTo + group} }
+
+// ResetEnd is the end that a queue had at the reset of [ResetTo].
+func ResetEnd(topic, group string) Mark { return Mark{topic, internaloffset.ResetEnd + group} }
+
+// History is the end of the messages that a queue had before the group's first commit in the topic, if a new group
+// would have passed over them.
+func History(topic, group string) Mark { return Mark{topic, internaloffset.History + group} }
+
+// EndsAtDeletion is where the queues of a topic ended at its last deletion.
+func EndsAtDeletion(topic string) Mark { return Mark{topic, internaloffset.EndsAtDeletion} }
+
+// TopicGone has the offset 0 in queue 0 from the deletion of a topic until the topic is created again.
+func TopicGone(topic string) Mark { return Mark{topic, internaloffset.TopicGone} }
+
+// GroupDeleted has the offset 0 in queue 0 from the deletion of a group until the group is used again.
+func GroupDeleted(group string) Mark { return Mark{internaloffset.GroupDeleted, group} }
+
+// Commit returns the change that raises the mark in a queue.
+func (m Mark) Commit(queue int32, offset int64) Commit {
+	return Commit{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
+}
+
+// Reset returns the change that sets the mark in a queue, or removes it with [entry.NoOffset].
+func (m Mark) Reset(queue int32, offset int64) Reset {
+	return Reset{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
+}
+
+// Place returns the names under which the mark is committed, for a reader of commits that are not in a table yet.
+func (m Mark) Place() (topic, group string) { return m.topic, m.group }
+
+// Mark returns the offsets of a mark, or nil.
+func (t *Table) Mark(m Mark) *entry.Offsets { return t.Offsets(m.topic, m.group) }
+
+// MarkRemovals returns the resets that remove a mark from all queues.
+func (t *Table) MarkRemovals(m Mark) []Reset {
+	e, _ := t.Get(entry.OffsetKey(m.topic, m.group))
+	return e.Removals()
+}
+
+func isMark(key string) bool {
+	topic, group, _ := entry.SplitOffsetKey(key)
+	return topic == internaloffset.GroupDeleted || strings.HasPrefix(group, internaloffset.Prefix)
+}
+
+// GroupOffsets returns the offsets of consumer groups whose keys begin with a prefix, in the order of the keys.
+func (t *Table) GroupOffsets(prefix string) iter.Seq2[string, *entry.Offsets] {
+	return GroupOffsetsIn(t.Prefix(prefix, ""))
+}
+
+// GroupOffsetsIn returns the offsets of consumer groups among some entries, by their keys. It leaves out the marks.
+func GroupOffsetsIn(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
+	return func(yield func(string, *entry.Offsets) bool) {
+		for e := range entries {
+			if !isMark(e.Key) && !yield(e.Key, asOffsets(e.Value)) {
+				return
+			}
+		}
+	}
+}
+
+// Owner returns the consumer group whose offsets an entry has, or about which it is a mark. A mark about a topic has
+// no owner.
+func (e Entry) Owner() (group string, ok bool) {
+	_, name, _ := entry.SplitOffsetKey(e.Key)
+	if !strings.HasPrefix(name, internaloffset.Prefix) {
+		return name, true
+	}
+	for _, prefix := range [...]string{internaloffset.Held, internaloffset.ResetTo, internaloffset.ResetEnd, internaloffset.History} {
+		if group, ok := strings.CutPrefix(name, prefix); ok {
+			return group, true
+		}
+	}
+	return "", false
+}
+
+// WithMarksOf returns an imported table of consumer offsets in which each mark is the local one, or is left out. A mark
+// of another broker group, or of an earlier log, would hide the messages of a topic that was never deleted here.
+func (t *Table) WithMarksOf(local *Table) (*Table, error) {
+	b := NewBuilder(entry.ConsumerOffsets)
+	for e := range t.Ascend("") {
+		if isMark(e.Key) {
+			var known bool
+			if e, known = local.Get(e.Key); !known {
+				continue
+			}
+		}
+		if err := b.Add(e); err != nil {
+			return nil, err
+		}
+	}
+	return b.Table(t.Version(), t.Form(), t.Unknown()), nil
+}
+
+// Holds reports whether an entry is a [Held] mark that has not been released.
+func (e Entry) Holds() bool {
+	_, name, _ := entry.SplitOffsetKey(e.Key)
+	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).Any()
+}
+
+// HoldRemovals returns the resets that release all [Held] marks.
+func (t *Table) HoldRemovals() (all []Reset) {
+	for e := range t.Ascend("") {
+		if e.Holds() {
+			all = append(all, e.Removals()...)
+		}
+	}
+	return all
+}
+
+// held returns the Held mark of a queue of the entry with this key.
+func (t *Table) held(key string, queue int32) (int64, bool) {
+	topic, group, _ := entry.SplitOffsetKey(key)
+	mark, ok := t.Mark(Held(topic, group)).Get(queue)
+	return mark.Offset, ok && mark.Offset != entry.NoOffset
+}
+
+// WithoutHolds returns a table of consumer offsets whose Held marks are released. It counts no reset, so the result is
+// only for an export.
+func (t *Table) WithoutHolds() *Table {
+	e := t.Edit(t.version.State, t.version.Timestamp)
+	for in := range t.Ascend("") {
+		if in.Holds() {
+			queues := slices.Collect(asOffsets(in.Value).All())
+			for i := range queues {
+				queues[i].Offset = entry.NoOffset
+			}
+			e.set(in.Key, entry.NewOffsets(queues...))
+		}
+	}
+	return e.table()
+}

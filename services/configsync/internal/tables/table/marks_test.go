@@ -1,0 +1,46 @@
+package table
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
+	for _, c := range []struct {
+		mark       Mark
+		key, owner string
+	}{
+		{Held("T", "G"), "T@CID_RMQ_SYS_TANDEM_HELD_G", "G"},
+		{ResetTo("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_TO_G", "G"},
+		{ResetEnd("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_END_G", "G"},
+		{History("T", "G"), "T@CID_RMQ_SYS_TANDEM_HISTORY_G", "G"},
+		{EndsAtDeletion("T"), "T@CID_RMQ_SYS_TANDEM_DELETED", ""},
+		{TopicGone("T"), "T@CID_RMQ_SYS_TANDEM_GONE", ""},
+		{GroupDeleted("G"), "rmq_sys_TANDEM_DELETED@G", "G"},
+	} {
+		edit := New(entry.ConsumerOffsets).Edit(1, 0)
+		edit.Commit(Commit{Topic: "T", Group: "G", Offset: 9})
+		edit.Commit(c.mark.Commit(1, 5))
+		offsets := edit.table()
+		stored, found := offsets.Get(c.key)
+		if at, _ := offsets.Mark(c.mark).Get(1); !found || at.Offset != 5 {
+			t.Errorf("%s: found %t, at %d", c.key, found, at.Offset)
+		}
+		if owner, ok := stored.Owner(); owner != c.owner || ok != (c.owner != "") {
+			t.Errorf("%s: the owner is %q, %t", c.key, owner, ok)
+		}
+		if groups := maps.Collect(offsets.GroupOffsets("")); len(groups) != 1 || groups["T@G"] == nil {
+			t.Errorf("%s: the offsets of groups are %v", c.key, groups)
+		}
+		removals := []Reset{c.mark.Reset(1, entry.NoOffset)}
+		if got := offsets.MarkRemovals(c.mark); !slices.Equal(got, removals) {
+			t.Errorf("%s: the removals are %v", c.key, got)
+		}
+		if got := offsets.HoldRemovals(); slices.Equal(got, removals) != (c.mark == Held("T", "G")) {
+			t.Errorf("%s: the removals of holds are %v", c.key, got)
+		}
+	}
+}

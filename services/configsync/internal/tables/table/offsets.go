@@ -1,0 +1,220 @@
+package table
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+)
+
+// Commit is a group's progress in a queue.
+type Commit struct {
+	Topic, Group string
+	Queue        int32
+	Offset       int64 // next offset to consume
+	// Guard refuses the commit when the queue was reset since Resets: the consumer does not know of it yet.
+	Guard  bool
+	Resets uint32
+}
+
+// Reset sets a group's offset in a queue whatever it was; NoOffset removes it.
+type Reset struct {
+	Topic, Group string
+	Queue        int32
+	Offset       int64
+}
+
+// Removals returns the resets that remove the offsets of an entry. A removal is a reset to no offset, so that no older
+// copy of the table brings the offsets back.
+func (e Entry) Removals() (all []Reset) {
+	offsets := asOffsets(e.Value)
+	if !offsets.Any() {
+		return nil
+	}
+	topic, group, _ := entry.SplitOffsetKey(e.Key)
+	for at := range offsets.All() {
+		if at.Offset != entry.NoOffset {
+			all = append(all, Reset{Topic: topic, Group: group, Queue: at.Queue, Offset: entry.NoOffset})
+		}
+	}
+	return all
+}
+
+// Outcome says what became of a commit.
+type Outcome uint8
+
+// Outcomes of a commit.
+const (
+	Taken  Outcome = iota // or equal to what is there
+	Lower                 // below what is there, which stays
+	Staled                // older than a reset
+)
+
+// ValidateOffsetTopic checks the name of a topic in which a group has offsets. The group's retry topics may be longer
+// than other names, and RocketMQ's second kind has a plus sign.
+func ValidateOffsetTopic(topic, group string) error {
+	err := entry.ValidateConsumedTopic(topic)
+	if err == nil {
+		return nil
+	}
+	if group == rocketmq.ReviveGroup && strings.HasPrefix(topic, rocketmq.RevivePrefix) {
+		return entry.ValidateTopicName(strings.ReplaceAll(topic, ".", "_")) // a cluster's name may have dots
+	}
+	rest, ok := strings.CutPrefix(topic, rocketmq.RetryPrefix+group)
+	if ok && strings.IndexAny(rest, "+_") == 0 && entry.ValidateTopicName(rest[1:]) == nil {
+		return nil
+	}
+	return err
+}
+
+func validateOffset(topic, group string, queue int32, offset, lowest int64) error {
+	return cmp.Or(ValidateOffsetTopic(topic, group), entry.ValidateGroupName(group),
+		validateQueue(queue, offset, lowest))
+}
+
+func validateQueue(queue int32, offset, lowest int64) error {
+	if queue < 0 || queue >= entry.MaxQueues {
+		return entry.ErrOffset.WithField("queue_id").WithMsg("queue %d", queue).WithRemedy("queues are counted from 0 to %d", entry.MaxQueues-1)
+	}
+	if offset < lowest {
+		return entry.ErrOffset.WithField("offset").WithMsg("offset %d", offset).WithRemedy("use %d or more", lowest)
+	}
+	return nil
+}
+
+// Validate checks names and numbers.
+func (c Commit) Validate() error { return validateOffset(c.Topic, c.Group, c.Queue, c.Offset, 0) }
+
+// Validate checks names and numbers.
+func (r Reset) Validate() error {
+	return validateOffset(r.Topic, r.Group, r.Queue, r.Offset, entry.NoOffset)
+}
+
+// Judge returns the offset that a commit makes of what is there, and what became of it.
+func (c Commit) Judge(have entry.QueueOffset, exists bool) (entry.QueueOffset, Outcome) {
+	switch {
+	case !exists:
+		return entry.QueueOffset{Queue: c.Queue, Offset: c.Offset}, Taken
+	case c.Guard && have.Resets > c.Resets:
+		return have, Staled
+	case c.Offset < have.Offset:
+		return have, Lower
+	}
+	return entry.QueueOffset{Queue: c.Queue, Resets: have.Resets, Offset: c.Offset}, Taken
+}
+
+// Commit takes a commit, which must be valid.
+func (e *Edit) Commit(c Commit) Outcome {
+	have, exists := e.offsets(entry.OffsetKey(c.Topic, c.Group)).Get(c.Queue)
+	q, outcome := c.Judge(have, exists)
+	if outcome == Taken {
+		e.join(entry.OffsetKey(c.Topic, c.Group), q)
+	}
+	return outcome
+}
+
+// CommitAll takes valid commits of one group in one topic, each of another queue, and makes its entry once.
+func (e *Edit) CommitAll(topic, group string, cs []Commit) {
+	key := entry.OffsetKey(topic, group)
+	have := e.offsets(key)
+	taken := make([]entry.QueueOffset, 0, len(cs))
+	for _, c := range cs {
+		own, exists := have.Get(c.Queue)
+		if q, outcome := c.Judge(own, exists); outcome == Taken {
+			taken = append(taken, q)
+		}
+	}
+	if len(taken) > 0 {
+		e.join(key, taken...)
+	}
+}
+
+// CommitDelay takes the progress of a delay level; a lower offset than the one that is there is not taken.
+func (e *Edit) CommitDelay(level int32, offset int64) (Outcome, error) {
+	if err := validateLevel(level, offset, 0); err != nil {
+		return Lower, err
+	}
+	have, exists := e.delay(level)
+	if exists && offset < have.Offset {
+		return Lower, nil
+	}
+	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, Resets: have.Resets})
+	return Taken, nil
+}
+
+func validateLevel(level int32, offset, lowest int64) error {
+	if level < 1 || level > entry.MaxDelayLevel {
+		return entry.ErrOffset.WithField("level").WithMsg("delay level %d", level).WithRemedy("levels are counted from 1")
+	}
+	return validateQueue(0, offset, lowest)
+}
+
+func (e *Edit) offsets(key string) *entry.Offsets {
+	i, _ := e.edit.Get(key)
+	o, _ := i.Value.(*entry.Offsets)
+	return o
+}
+
+func (e *Edit) delay(level int32) (entry.Delay, bool) {
+	i, _ := e.edit.Get(entry.DelayKey(level))
+	if d, ok := i.Value.(*entry.Delay); ok {
+		return *d, true
+	}
+	return entry.Delay{}, false
+}
+
+// join joins queues into the offsets under key.
+func (e *Edit) join(key string, queues ...entry.QueueOffset) {
+	if have := e.offsets(key); have != nil {
+		e.set(key, have.JoinAll(queues))
+		return
+	}
+	e.set(key, entry.NewOffsets(queues...))
+}
+
+// NewEpoch returns the epoch for resets of this edit, higher than all that are known.
+func (e *Edit) NewEpoch() (uint32, error) {
+	if e.base.epoch == entry.MaxEpoch {
+		return 0, ErrEpochs.With("kind", e.base.kind)
+	}
+	return e.base.epoch + 1, nil
+}
+
+// ResetAll takes resets, which must be valid, with the epoch of NewEpoch. Of two for one queue the later one counts, be it lower.
+// Each entry is made once.
+func (e *Edit) ResetAll(resets []Reset, epoch uint32) {
+	type place struct{ topic, group string }
+	last := map[place]map[int32]int64{}
+	for _, r := range resets {
+		at := place{r.Topic, r.Group}
+		if last[at] == nil {
+			last[at] = map[int32]int64{}
+		}
+		last[at][r.Queue] = r.Offset
+	}
+	for at, offsets := range last {
+		key := entry.OffsetKey(at.topic, at.group)
+		var queues []entry.QueueOffset
+		if have := e.offsets(key); have != nil {
+			for q := range have.All() {
+				if _, again := offsets[q.Queue]; !again {
+					queues = append(queues, q)
+				}
+			}
+		}
+		for queue, offset := range offsets {
+			queues = append(queues, entry.QueueOffset{Queue: queue, Resets: epoch, Offset: offset})
+		}
+		e.set(key, entry.NewOffsets(queues...))
+	}
+}
+
+// ResetDelay sets the offset of a delay level whatever it was.
+func (e *Edit) ResetDelay(level int32, offset int64, epoch uint32) error {
+	if err := validateLevel(level, offset, entry.NoOffset); err != nil {
+		return err
+	}
+	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, Resets: epoch})
+	return nil
+}

@@ -1,0 +1,38 @@
+package table
+
+import "github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+
+// lastSlaveCopy is the highest timestamp of a slave's copy. It lies in 1978, before the timestamp of any broker.
+const lastSlaveCopy = 1 << 38
+
+// slaveCopyVersion returns the version for a table that a RocketMQ slave has left with the version v. It is below
+// every version of a broker, and keeps the order of the counters, so that the later of two slaves' tables counts.
+func slaveCopyVersion(v entry.Version) entry.Version {
+	return entry.Version{Timestamp: min(v.Counter, lastSlaveCopy-1) + 1}
+}
+
+// AsSlaveCopy returns t as a table that counts only where its master's table is not known. A RocketMQ slave keeps
+// offsets that its master has deleted, lacks the forbidden topics, and counts its versions further than the master.
+// A table that is empty, or that a master of Tandem has versioned, stays as it is.
+func (t *Table) AsSlaveCopy() *Table {
+	if t.version.State > 0 || t.Len() == 0 || t.isSlaveCopy() {
+		return t
+	}
+	b := NewBuilder(t.kind)
+	for e := range t.Ascend("") {
+		e.Change = 0
+		b.put(e)
+	}
+	return b.Table(slaveCopyVersion(t.version), FormFull, t.unknown)
+}
+
+func (t *Table) isSlaveCopy() bool {
+	v := t.version
+	return v.State == 0 && v.Counter == 0 && v.Timestamp > 0 && v.Timestamp <= lastSlaveCopy
+}
+
+// yieldsTo reports whether t is a slave's copy, and other more than that or than the table of a new folder.
+func (t *Table) yieldsTo(other *Table) bool {
+	isNew := other.Len() == 0 && other.version.IsZero() && other.form == FormFull
+	return t.isSlaveCopy() && !other.isSlaveCopy() && !isNew
+}
