@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/checkargs"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )

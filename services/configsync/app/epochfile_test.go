@@ -8,7 +8,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/role/epochfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 )
 
 // TestPromisedEpochHoldsAfterRestart: a peer that is about to lead has polled the old master. The old master starts again with the same

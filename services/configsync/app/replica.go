@@ -4,7 +4,7 @@ import (
 	"context"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 

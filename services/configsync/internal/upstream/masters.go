@@ -7,8 +7,8 @@ import (
 
 	"github.com/tandemlog/tandem/services/configsync/internal/progress"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/follow"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )

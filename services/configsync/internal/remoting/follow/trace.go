@@ -2,7 +2,7 @@ package follow
 
 import (
 	"github.com/tandemlog/tandem/services/configsync/internal/progress"
-	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 )
 
 // isEvent reports whether the copy of a table is rare enough for a trace, given the table's state before it. RocketMQ

@@ -17,10 +17,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 )
 
 // commitInterval is the longest that a commit stays unsaved while the disk is well.

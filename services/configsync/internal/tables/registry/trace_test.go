@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
-	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 )
 
 func openTraced(t *testing.T, spans *spantest.Recorder) *Registry {

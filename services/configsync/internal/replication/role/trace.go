@@ -8,9 +8,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
-	"github.com/tandemlog/tandem/services/configsync/internal/tabletrace"
 )
 
 // maxTracedTakeover is the time after which a takeover that goes on failing ends its span, so that it is exported.

@@ -3,8 +3,8 @@ package role
 import (
 	"testing"
 
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/storage"
-	"github.com/tandemlog/tandem/services/configsync/internal/syncer"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
