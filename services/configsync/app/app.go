@@ -28,7 +28,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/offset"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
@@ -48,8 +48,8 @@ type app struct {
 	registry *registry.Registry
 	conns    *grpcx.Conns
 	source   source
-	queues   *storage.Queues    // nil: no storage
-	logID    *lineagefile.LogID // the same
+	queues   *storageclient.Queues // nil: no storage
+	logID    *lineagefile.LogID    // the same
 	syncer   *syncer.Syncer
 	role     *role.Manager
 	replica  *replica.Replica
@@ -168,7 +168,7 @@ func (a *app) openConns() error {
 func (a *app) openStorage() error {
 	c := a.cfg
 	if c.Storage.Address == "" {
-		a.source = storage.NewStatic(c.BrokerRole != slave, c.Epoch)
+		a.source = storageclient.NewStatic(c.BrokerRole != slave, c.Epoch)
 		return nil
 	}
 	conn, err := a.conns.Get(c.Storage.Address)
@@ -176,11 +176,11 @@ func (a *app) openStorage() error {
 		return err
 	}
 	a.logID = lineagefile.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
-	a.source = storage.NewWatcher(storage.Options{
+	a.source = storageclient.NewWatcher(storageclient.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
 		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, Drill: c.Drill, LogID: a.logID, Log: a.env.Logger,
 	}, conn)
-	a.queues = storage.NewQueues(conn)
+	a.queues = storageclient.NewQueues(conn)
 	a.queues.InProcess = groupnode.QueuesAt(a.env.Machine.Network, c.Storage.Address)
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 // firstAnswerWait is how long a start waits for an answer from this node's own address.
@@ -23,7 +23,7 @@ var errDuplicate = errdefs.New(errdefs.FailedPrecondition, "DUPLICATE_NODE_ID",
 // watchStorage takes the node's role from its storage, unless another process answers at the node's address. On a copy
 // of a machine, storage.address may lead to the original's storage, so the copy would lead beside the original.
 func (a *app) watchStorage(ctx context.Context) error {
-	watcher, hasStorage := a.source.(*storage.Watcher)
+	watcher, hasStorage := a.source.(*storageclient.Watcher)
 	first, cancel := context.WithTimeout(ctx, firstAnswerWait)
 	defer cancel()
 	var asking sync.WaitGroup
@@ -41,7 +41,7 @@ func (a *app) watchStorage(ctx context.Context) error {
 }
 
 // answersItself asks the advertised address once, and notes who has answered. Silence changes nothing.
-func (a *app) answersItself(ctx context.Context, watcher *storage.Watcher) bool {
+func (a *app) answersItself(ctx context.Context, watcher *storageclient.Watcher) bool {
 	c := a.cfg
 	conn, err := a.conns.Get(c.Advertise)
 	if err != nil {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
@@ -50,13 +50,13 @@ func TestFollowsTheStorageWithinASecond(t *testing.T) {
 	scene(t, "the master's storage restarts while a peer is dead", func(w *world) {
 		w.nodes[0].kill()
 		w.elect()
-		w.nodes[1].role.set(storage.Role{Epoch: w.epoch})
+		w.nodes[1].role.set(storageclient.Role{Epoch: w.epoch})
 		<-time.After(10 * time.Second)
 		w.elect()
 	})
 	scene(t, "a slave that was not polled leaves a silent master", func(w *world) {
 		w.silence(0, 1, 2)
-		w.nodes[2].role.set(storage.Role{Epoch: 2})
+		w.nodes[2].role.set(storageclient.Role{Epoch: 2})
 		<-time.After(followTime)
 		if master := w.nodes[2].parts().syncer.Master(); master != "" {
 			w.t.Errorf("it follows %s", master)
@@ -124,9 +124,9 @@ func TestSlaveAwaitsThePoll(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		w.net.deaf[0].Store(true)
-		w.nodes[0].role.set(storage.Role{Epoch: 2})
+		w.nodes[0].role.set(storageclient.Role{Epoch: 2})
 		l := epochs.History{w.lineage.Last(), {Epoch: 2, Start: 150, ID: 7}}
-		w.nodes[1].role.set(storage.Role{Master: true, Epoch: 2, Lineage: l})
+		w.nodes[1].role.set(storageclient.Role{Master: true, Epoch: 2, Lineage: l})
 		w.nodes[1].start()
 		<-time.After(5 * time.Second)
 		if v := old.registry.Snapshot(entry.ConsumerOffsets).Version(); old.syncer.Following() != 2 || v.State != 1 {

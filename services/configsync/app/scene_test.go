@@ -20,7 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/role"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
@@ -75,10 +75,10 @@ func (w *world) promote(to int, dark bool) {
 	w.lineage = append(slices.Clone(w.lineage), epochs.Entry{Epoch: w.epoch, Start: 100 * (w.epoch - 1), ID: 7})
 	for i, n := range w.nodes {
 		if i != to && (!dark || !n.role.Role().Master) {
-			n.role.set(storage.Role{Epoch: w.epoch})
+			n.role.set(storageclient.Role{Epoch: w.epoch})
 		}
 	}
-	w.nodes[to].role.set(storage.Role{Master: true, Epoch: w.epoch, Lineage: w.lineage, LogID: 7})
+	w.nodes[to].role.set(storageclient.Role{Master: true, Epoch: w.epoch, Lineage: w.lineage, LogID: 7})
 }
 
 // simNode is a node with its disk; its processes come and go.
@@ -159,11 +159,11 @@ func (n *simNode) kill() {
 // simRole is what a node's storage says.
 type simRole struct {
 	mu      sync.Mutex
-	role    storage.Role
+	role    storageclient.Role
 	changed *watermark.Mark
 }
 
-func (r *simRole) Role() storage.Role {
+func (r *simRole) Role() storageclient.Role {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.role
@@ -171,7 +171,7 @@ func (r *simRole) Role() storage.Role {
 
 func (r *simRole) Changed() *watermark.Mark { return r.changed }
 
-func (r *simRole) set(x storage.Role) {
+func (r *simRole) set(x storageclient.Role) {
 	r.mu.Lock()
 	r.role = x
 	r.mu.Unlock()
@@ -183,6 +183,6 @@ type simQueues struct{}
 
 func (simQueues) Forget() {}
 
-func (simQueues) Below(_ context.Context, offset int64) (storage.Ends, bool, error) {
-	return storage.Ends{"Topic0": {0: {Max: offset}}}, true, nil
+func (simQueues) Below(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
+	return storageclient.Ends{"Topic0": {0: {Max: offset}}}, true, nil
 }

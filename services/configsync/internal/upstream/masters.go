@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/progress"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/follow"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -30,7 +30,7 @@ func New(java *follow.Follower, tandem *syncer.Syncer) *Masters {
 
 // Permit lets the tables follow a RocketMQ broker only as long as the storage may: until it knows of an epoch. Before
 // the storage has answered, the node does not know, and the storage's error is returned.
-func Permit(r storage.Role) error {
+func Permit(r storageclient.Role) error {
 	if r.Epoch > 0 {
 		return follow.ErrHasEpochs.With("epoch", r.Epoch)
 	}

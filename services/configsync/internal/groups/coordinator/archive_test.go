@@ -6,7 +6,7 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -61,7 +61,7 @@ func TestNoStartIsFixedBeforeTheArchiveIsKnown(t *testing.T) {
 		r.archive(2, 6, false)
 		r.check(r.position(0, nil).GetFirstOffsetUnknown(), "a puller may start at offset 0")
 		_, err := r.tryLease(r.ctx(), &request{Start: earliest})
-		r.check(errors.Is(err, storage.ErrArchiveUnavailable), "got %v", err)
+		r.check(errors.Is(err, storageclient.ErrArchiveUnavailable), "got %v", err)
 		r.expect(&request{Group: "latest"})
 		r.archive(2, 6, true)
 		r.expect(&request{Start: earliest, MaxMessages: 1}, 2)
@@ -83,7 +83,7 @@ func TestOnlyARewindWaitsForATruncationInAnUnreadArchive(t *testing.T) {
 		_, err := r.c.QueryPosition(r.ctx(), &configsyncv1.QueryPositionRequest{
 			Group: "G", Queue: &configsyncv1.TopicQueue{Topic: "T"}, Claim: broadcasterAt("unknown", 70),
 		})
-		r.check(errors.Is(err, storage.ErrArchiveUnavailable), "a puller that has to go back gets %v", err)
+		r.check(errors.Is(err, storageclient.ErrArchiveUnavailable), "a puller that has to go back gets %v", err)
 	})
 }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -64,10 +64,10 @@ type Deletions interface {
 
 // Storage is the node's storage, see storage.Queues.
 type Storage interface {
-	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
-	Below(ctx context.Context, offset int64) (ends storage.Ends, final bool, err error)
-	Watch(ctx context.Context, epoch int64, changed func(ends storage.Ends, more bool)) error
-	Log(ctx context.Context) (storage.Log, error)
+	List(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
+	Below(ctx context.Context, offset int64) (ends storageclient.Ends, final bool, err error)
+	Watch(ctx context.Context, epoch int64, changed func(ends storageclient.Ends, more bool)) error
+	Log(ctx context.Context) (storageclient.Log, error)
 	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 	SearchLocal(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
 	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
@@ -85,7 +85,7 @@ type Options struct {
 	Deletions           Deletions
 	Storage             Storage         // nil: none, and every call is refused
 	Expiry              *expiry.Expirer // nil: no lite topic expires
-	StorageRole         func() storage.Role
+	StorageRole         func() storageclient.Role
 	Lineages            func() []epochs.History // of the epochs that the offsets belong to
 	Peers               []string                // the other nodes
 	OtherSite           []string                // the nodes of the other site

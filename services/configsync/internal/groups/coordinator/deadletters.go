@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -33,7 +33,7 @@ func (c *Coordinator) ListDeadLetterQueues(
 	if err != nil {
 		return nil, err
 	}
-	queues, err := s.deadLetterQueues(ctx, req.GetGroup(), storage.NewTopicEnds(s.o.Storage))
+	queues, err := s.deadLetterQueues(ctx, req.GetGroup(), storageclient.NewTopicEnds(s.o.Storage))
 	queues = slices.DeleteFunc(queues, func(q *configsyncv1.DeadLetterQueue) bool {
 		return !who.May(authz.See, rights.Group(q.GetGroup()))
 	})
@@ -42,7 +42,7 @@ func (c *Coordinator) ListDeadLetterQueues(
 
 // DeadLetterQueues is ListDeadLetterQueues for all groups, for a caller that has the ends of the queues.
 func (c *Coordinator) DeadLetterQueues(
-	ctx context.Context, ends *storage.TopicEnds,
+	ctx context.Context, ends *storageclient.TopicEnds,
 ) ([]*configsyncv1.DeadLetterQueue, error) {
 	ld, err := c.leading()
 	if err != nil {
@@ -52,7 +52,7 @@ func (c *Coordinator) DeadLetterQueues(
 }
 
 func (s *session) deadLetterQueues(
-	ctx context.Context, only string, ends *storage.TopicEnds,
+	ctx context.Context, only string, ends *storageclient.TopicEnds,
 ) (all []*configsyncv1.DeadLetterQueue, _ error) {
 	for _, group := range s.groupsWithDeadLetters(only) {
 		topic, _ := deadLetterTopic(group)

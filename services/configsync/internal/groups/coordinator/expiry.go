@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
@@ -135,11 +135,11 @@ type heldBack struct {
 // heldNews are the bounds of lite topics after so many expiries.
 type heldNews struct {
 	expiries int64
-	ends     storage.Ends
+	ends     storageclient.Ends
 }
 
 // holdBack takes the lite topics out of an answer of the watch if they have to wait. Other topics never wait.
-func (ld *leader) holdBack(ends storage.Ends) {
+func (ld *leader) holdBack(ends storageclient.Ends) {
 	h, count := &ld.held, ends.Max(liteexpiry.Topic, 0)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -148,7 +148,7 @@ func (ld *leader) holdBack(ends storage.Ends) {
 		return
 	}
 	if n := len(h.news); n == 0 || h.news[n-1].expiries != count {
-		h.news = append(h.news, heldNews{count, storage.Ends{}})
+		h.news = append(h.news, heldNews{count, storageclient.Ends{}})
 	}
 	for topic, queues := range ends {
 		if _, _, isLite := lite.Split(topic); isLite {
@@ -163,7 +163,7 @@ func (ld *leader) holdBack(ends storage.Ends) {
 }
 
 // holdBack has nothing to do, as a stand-in hands out no message of a lite topic.
-func (*standIn) holdBack(storage.Ends) {}
+func (*standIn) holdBack(storageclient.Ends) {}
 
 // next returns the oldest news, after the news before them have been passed on.
 func (h *heldBack) next() (news heldNews, ok bool) {
@@ -245,8 +245,8 @@ func (s *session) obeyedExpiries() int64 {
 }
 
 // withoutLite returns a copy of ends that keeps no memory for lite topics.
-func withoutLite(ends storage.Ends) storage.Ends {
-	others := storage.Ends{}
+func withoutLite(ends storageclient.Ends) storageclient.Ends {
+	others := storageclient.Ends{}
 	for topic, queues := range ends {
 		if _, _, isLite := lite.Split(topic); !isLite {
 			others[topic] = queues

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -81,7 +81,7 @@ func (ld *leader) readCopies(ctx context.Context, l *leftover) (copies []retryCo
 				return copies, nil
 			}
 			at := entry.QueueOffset{Queue: l.at.Queue, Offset: span.From, Resets: l.at.Resets}
-			ld.c.Account(l.at.Group, l.at.Topic, at, storage.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
+			ld.c.Account(l.at.Group, l.at.Topic, at, storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}
 		for _, m := range resp.GetMessages() {
 			count, bytes = count+1, bytes+int(m.GetSize())

@@ -29,7 +29,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/deletion"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
@@ -90,7 +90,7 @@ type rig struct {
 
 	mu        sync.Mutex
 	lineage   epochs.History
-	log       storage.Log
+	log       storageclient.Log
 	positions map[place][]int64
 	begins    map[place]int64
 	archived  int64  // so many messages from the beginning of each queue on are only in the archive
@@ -99,7 +99,7 @@ type rig struct {
 
 	putting  sync.Mutex // put is for one goroutine at a time
 	watching sync.Mutex
-	watcher  func(storage.Ends, bool)
+	watcher  func(storageclient.Ends, bool)
 
 	standbyAway bool
 }
@@ -216,9 +216,9 @@ func (r *rig) ctx() context.Context {
 	return metadata.NewIncomingContext(r.t.Context(), metadata.Pairs(grpcx.StandInHeader, "1"))
 }
 
-func (r *rig) role() storage.Role {
+func (r *rig) role() storageclient.Role {
 	log, _ := r.Log(r.t.Context())
-	role := storage.Role{
+	role := storageclient.Role{
 		Master: !r.slave, Epoch: r.lineage.Last().Epoch, Lineage: r.lineage, Log: r.lineage, Readable: log.Readable,
 		Succession: r.succession, OtherSiteAway: r.standbyAway, First: log.First, Upstream: r.upstream, Site: r.site,
 	}
@@ -229,7 +229,7 @@ func (r *rig) role() storage.Role {
 	return role
 }
 
-func (r *rig) setLog(change func(*storage.Log)) {
+func (r *rig) setLog(change func(*storageclient.Log)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	change(&r.log)
@@ -250,19 +250,19 @@ func (r *rig) Enter() error {
 }
 func (*rig) Leave() {}
 
-func (r *rig) Log(context.Context) (storage.Log, error) {
+func (r *rig) Log(context.Context) (storageclient.Log, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.log, nil
 }
 
-func (r *rig) ends(below int64) storage.Ends {
+func (r *rig) ends(below int64) storageclient.Ends {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	ends := storage.Ends{}
+	ends := storageclient.Ends{}
 	for at, all := range r.positions {
 		if ends[at.topic] == nil {
-			ends[at.topic] = map[int32]storage.Bounds{}
+			ends[at.topic] = map[int32]storageclient.Bounds{}
 		}
 		end, _ := slices.BinarySearch(all, below)
 		ends[at.topic][at.id] = r.bounds(at, int64(end))
@@ -270,22 +270,22 @@ func (r *rig) ends(below int64) storage.Ends {
 	return ends
 }
 
-func (r *rig) bounds(at place, end int64) storage.Bounds {
+func (r *rig) bounds(at place, end int64) storageclient.Bounds {
 	if local := r.begins[at] + r.archived; r.unknown && end < local {
-		return storage.Bounds{Beyond: local, MinUnknown: true}
+		return storageclient.Bounds{Beyond: local, MinUnknown: true}
 	}
 	if r.unknown {
-		return storage.Bounds{Max: end, Archived: r.begins[at] + r.archived, MinUnknown: true}
+		return storageclient.Bounds{Max: end, Archived: r.begins[at] + r.archived, MinUnknown: true}
 	}
 	beyond := min(max(r.begins[at]+r.archived-end, 0), r.archived)
-	return storage.Bounds{Min: r.begins[at], Max: end, Archived: r.archived - beyond, Beyond: beyond}
+	return storageclient.Bounds{Min: r.begins[at], Max: end, Archived: r.archived - beyond, Beyond: beyond}
 }
 
-func (r *rig) List(_ context.Context, _ string, below int64) (storage.Ends, error) {
+func (r *rig) List(_ context.Context, _ string, below int64) (storageclient.Ends, error) {
 	return r.ends(cmp.Or(below, math.MaxInt64)), nil
 }
 
-func (r *rig) Below(_ context.Context, offset int64) (storage.Ends, bool, error) {
+func (r *rig) Below(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
 	if r.slow > 0 {
 		<-time.After(r.slow)
 	}
@@ -347,7 +347,7 @@ func (r *rig) Put(_ context.Context, m *storagev1.Message, _ int32) error {
 	return nil
 }
 
-func (r *rig) Watch(ctx context.Context, _ int64, changed func(storage.Ends, bool)) error {
+func (r *rig) Watch(ctx context.Context, _ int64, changed func(storageclient.Ends, bool)) error {
 	r.watching.Lock()
 	r.watcher = changed
 	changed(r.ends(math.MaxInt64), false)
@@ -370,7 +370,7 @@ func (r *rig) put(topic string, id int32, n int) {
 	r.watching.Lock()
 	defer r.watching.Unlock()
 	if r.watcher != nil {
-		r.watcher(storage.Ends{topic: {id: r.bounds(at, int64(len(r.positions[at])))}}, false)
+		r.watcher(storageclient.Ends{topic: {id: r.bounds(at, int64(len(r.positions[at])))}}, false)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/position"
 )
@@ -98,7 +98,7 @@ func (s *session) isOwedInFull(name, topic string) bool {
 // Account returns how many messages a group has left in a queue with these bounds, and how many retention has removed
 // before the group finished them. It counts such messages when it first sees them. A node that does not lead goes by
 // the committed offset alone.
-func (c *Coordinator) Account(name, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64) {
+func (c *Coordinator) Account(name, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64) {
 	unfinished := func(from, to int64) int64 { return max(0, to-max(from, at.Offset)) }
 	lag, begin := unfinished(b.Min, b.Max), b.Min
 	if at.Offset == entry.NoOffset {

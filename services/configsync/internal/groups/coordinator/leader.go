@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -272,7 +272,7 @@ func (ld *leader) copyAcks(ctx context.Context, mayDefault bool) (int32, error) 
 		return 0, unreachable(err)
 	}
 	if mayDefault && log.Witnessed && (log.Alone || log.InSync > 0) {
-		return storage.DefaultAcks, nil
+		return storageclient.DefaultAcks, nil
 	}
 	acks := log.Required
 	if len(ld.o.Peers) > 0 || log.InSync > 0 {

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/classic"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -172,7 +172,7 @@ func (ld *leader) unread(name, stored, origin string, target func(string) string
 	return all
 }
 
-func (ld *leader) unfinished(name, stored string, at entry.QueueOffset, b storage.Bounds) []inflight.Span {
+func (ld *leader) unfinished(name, stored string, at entry.QueueOffset, b storageclient.Bounds) []inflight.Span {
 	spans := []inflight.Span{{From: max(at.Offset, b.Min), To: b.Max}}
 	ld.withGroup(name, func(g *group) {
 		switch sub, q := g.reader(stored, at.Queue); {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -38,8 +38,8 @@ func (x *liteIndex) hasWaveEnded() (ended bool) {
 
 // liteParent is what the session knows of the lite topics in a parent topic.
 type liteParent struct {
-	ends   lite.ShrinkingMap[storage.Bounds] // by lite topic
-	groups []*group                          // that are bound to it; the slice is not changed in place
+	ends   lite.ShrinkingMap[storageclient.Bounds] // by lite topic
+	groups []*group                                // that are bound to it; the slice is not changed in place
 }
 
 // changeParent calls change with the index locked. A parent topic is known while it has a lite topic or a group.
@@ -60,13 +60,13 @@ func (x *liteIndex) changeParent(parent string, change func(*liteParent)) {
 }
 
 // bounds returns the bounds of a lite topic, which are zero if it has never had a message.
-func (x *liteIndex) bounds(parent, name string) storage.Bounds {
+func (x *liteIndex) bounds(parent, name string) storageclient.Bounds {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	if p := x.parents[parent]; p != nil {
 		return p.ends.All[name]
 	}
-	return storage.Bounds{}
+	return storageclient.Bounds{}
 }
 
 // eachGroup calls f for each lite group of a parent topic, with the group locked.
@@ -99,13 +99,13 @@ func (s *session) liteReaders(parent, name string) (groups []string) {
 // liteNews is a change in the bounds of a lite topic.
 type liteNews struct {
 	topic, name string // of the light queue, and of the lite topic
-	storage.Bounds
+	storageclient.Bounds
 	// firstBefore is the first offset that the session knew before, or else Min.
 	firstBefore int64
 }
 
 // arrivedLite takes the lite topics out of what a watch has reported, and serves their members.
-func (s *session) arrivedLite(ends storage.Ends) {
+func (s *session) arrivedLite(ends storageclient.Ends) {
 	var byParent map[string][]liteNews
 	var gone []string
 	for topic, queues := range ends {

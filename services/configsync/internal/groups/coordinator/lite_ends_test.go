@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -52,7 +52,7 @@ func TestALateSubscriberHasMissedRemovedLiteMessages(t *testing.T) {
 func TestANewLiteGroupHasNotMissedWhatAnotherGroupHasRead(t *testing.T) {
 	for readByOther, want := range map[int64]int64{5: 0, 0: 5} {
 		simulate(t, func(r *rig) {
-			topic, bounds := inT("a"), storage.Bounds{Min: 5, Max: 6}
+			topic, bounds := inT("a"), storageclient.Bounds{Min: 5, Max: 6}
 			r.bind()
 			r.mu.Lock()
 			r.begins[place{topic, 0}] = 5
@@ -74,7 +74,7 @@ func TestALiteTopicThatHasJustExpiredHasLostNothing(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()
 		r.subscribe("m", "a")
-		_, removed := r.c.Account("G", inT("a"), entry.QueueOffset{Offset: entry.NoOffset}, storage.Bounds{Min: 5, Max: 5})
+		_, removed := r.c.Account("G", inT("a"), entry.QueueOffset{Offset: entry.NoOffset}, storageclient.Bounds{Min: 5, Max: 5})
 		r.check(removed == 0, "%d messages count as removed", removed)
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/receipt"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 // liteLinger is how long the subscription of a lite topic stays after its last use, milliseconds. The slaves must have
@@ -51,8 +51,8 @@ func (sub *subscription) endLite() {
 	}
 }
 
-func (sub *subscription) setLiteBounds(b storage.Bounds) {
-	sub.setBounds(sub.topic(), map[int32]storage.Bounds{0: b})
+func (sub *subscription) setLiteBounds(b storageclient.Bounds) {
+	sub.setBounds(sub.topic(), map[int32]storageclient.Bounds{0: b})
 }
 
 // serveLite is serve for a lite topic.

@@ -13,7 +13,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/offset"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/deletion"
 	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 )
@@ -68,7 +68,7 @@ func (m *mortal) expectNextLife() {
 }
 
 // look returns the bounds that a had before afterLook, which runs once.
-func (m *mortal) look() storage.Bounds {
+func (m *mortal) look() storageclient.Bounds {
 	b := m.ends(math.MaxInt64)[inT("a")][0]
 	if after := m.afterLook; after != nil {
 		m.afterLook = nil
@@ -77,23 +77,23 @@ func (m *mortal) look() storage.Bounds {
 	return b
 }
 
-func (m *mortal) List(ctx context.Context, topic string, below int64) (storage.Ends, error) {
+func (m *mortal) List(ctx context.Context, topic string, below int64) (storageclient.Ends, error) {
 	if topic != inT("a") {
 		return m.rig.List(ctx, topic, below)
 	}
-	return storage.Ends{topic: {0: m.look()}}, nil
+	return storageclient.Ends{topic: {0: m.look()}}, nil
 }
 
 func (m *mortal) Allow(_ context.Context, topic string, _ int32, offset int64) error {
 	if topic == inT("a") && offset > m.look().Max {
-		return storage.ErrBeyondEnd
+		return storageclient.ErrBeyondEnd
 	}
 	return nil
 }
 
-func (m *mortal) LiteTopics(context.Context, string, string) (map[string]storage.LiteTopic, error) {
+func (m *mortal) LiteTopics(context.Context, string, string) (map[string]storageclient.LiteTopic, error) {
 	created := m.created
-	return map[string]storage.LiteTopic{"a": {Bounds: m.look(), Created: created}}, nil
+	return map[string]storageclient.LiteTopic{"a": {Bounds: m.look(), Created: created}}, nil
 }
 
 func (m *mortal) LiteQueues(context.Context) (map[string]*storagev1.Queue, error) {
@@ -239,4 +239,6 @@ func TestTheSnapshotOfAStandInHidesNothingOfTheNextLife(t *testing.T) {
 	})
 }
 
-func (*mortal) Bounds(context.Context, string, int32) storage.Bounds { return storage.Bounds{} }
+func (*mortal) Bounds(context.Context, string, int32) storageclient.Bounds {
+	return storageclient.Bounds{}
+}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 // The snapshot shows a message as finished by its dead letter, while the table's offset has not passed it.
@@ -23,7 +23,7 @@ func TestAMessageWhoseDeadLetterIsLostIsDeliveredAgain(t *testing.T) {
 		}, []int64{0, 1}},
 		"a stand-in with it": {(*rig).loseMaster, []int64{0}},
 		"a stand-in without it": {func(r *rig, s []byte) {
-			r.setLog(func(l *storage.Log) { l.Readable = copyEnd - 1 })
+			r.setLog(func(l *storageclient.Log) { l.Readable = copyEnd - 1 })
 			r.loseMaster(s)
 		}, []int64{0, 1}},
 	} {

@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
@@ -26,18 +26,18 @@ func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {
 
 // mayAwaitHandover reports whether the other site may have a last snapshot for this node. A master that has restarted
 // before it led in its generation no longer knows whether that began with a planned switch.
-func mayAwaitHandover(role storage.Role, own *snapshot.Snapshot) bool {
+func mayAwaitHandover(role storageclient.Role, own *snapshot.Snapshot) bool {
 	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.Lineage.Last().Epoch)-1
 	return role.Site.GetSwitched() || hasNotLed && role.Succession.GetSameNode()
 }
 
 // copiesOtherSite reports whether the node is a slave for which no retry waits, as its master is at the other site.
-func copiesOtherSite(role storage.Role) bool {
+func copiesOtherSite(role storageclient.Role) bool {
 	return !role.Master && (role.Site.GetPassive() || role.Site.GetUndeclared())
 }
 
 // isOfLostSite reports whether a snapshot comes from the other site, and that site has not handed over.
-func (s *session) isOfLostSite(from *snapshot.Snapshot, role storage.Role) bool {
+func (s *session) isOfLostSite(from *snapshot.Snapshot, role storageclient.Role) bool {
 	return copiesOtherSite(role) || s.generationsSince(from) > 0 && !role.Site.GetSwitched()
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/classic"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/position"
@@ -32,7 +32,7 @@ type truncations struct {
 	chain        position.Chain   // the truncations that have led to it
 	hasTruncated bool             // the session has begun with a truncation
 
-	ends atomic.Pointer[storage.Ends] // the queues at history.At; nil: they are not known yet
+	ends atomic.Pointer[storageclient.Ends] // the queues at history.At; nil: they are not known yet
 
 	peerReturned atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
 }
@@ -280,10 +280,10 @@ func (s *session) recall(ctx context.Context, q groupQueue, claim position.Claim
 }
 
 // endsAt returns the queues of a topic as they were at an offset of the log.
-func (s *session) endsAt(ctx context.Context, topic string, point int64) (storage.Ends, error) {
+func (s *session) endsAt(ctx context.Context, topic string, point int64) (storageclient.Ends, error) {
 	switch point {
 	case 0: // To List, 0 means the complete log.
-		return storage.Ends{}, nil
+		return storageclient.Ends{}, nil
 	case s.truncations.history.At:
 		return s.truncatedEnds(ctx)
 	}
@@ -319,7 +319,7 @@ func (s *session) describeTruncation(
 		return t, nil
 	}
 	firstRecent, err := s.o.Storage.SearchLocal(ctx, q.topic, q.id, since)
-	if err != nil && !errors.Is(err, storage.ErrNoQueue) {
+	if err != nil && !errors.Is(err, storageclient.ErrNoQueue) {
 		return t, unreachable(err)
 	}
 	// Archived messages count as recent if all local ones are.
@@ -332,7 +332,7 @@ func (s *session) describeTruncation(
 
 // nextHistory returns the history with which the session starts from a snapshot. To the pullers of the other site, a
 // lifted fence is a truncation even if this log has lost nothing.
-func (s *session) nextHistory(from *snapshot.Snapshot, role storage.Role, hasOffsets bool) position.History {
+func (s *session) nextHistory(from *snapshot.Snapshot, role storageclient.Role, hasOffsets bool) position.History {
 	last := s.lineage.Last()
 	t := position.Takeover{
 		EpochID: last.ID, EpochStart: last.Start,
@@ -348,7 +348,7 @@ func (s *session) nextHistory(from *snapshot.Snapshot, role storage.Role, hasOff
 
 // truncatedEnds returns the queues as they were at the point of the history. Ends that are too low only repeat
 // messages.
-func (s *session) truncatedEnds(ctx context.Context) (storage.Ends, error) {
+func (s *session) truncatedEnds(ctx context.Context) (storageclient.Ends, error) {
 	if ends := s.truncations.ends.Load(); ends != nil {
 		return *ends, nil
 	}

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/position"
@@ -189,7 +189,7 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 		r.put("T", 0, 10)
 		r.commit(3)
 		confirm := func(confirmed int64) bool {
-			r.setLog(func(l *storage.Log) { l.Written, l.Confirmed = 20, confirmed })
+			r.setLog(func(l *storageclient.Log) { l.Written, l.Confirmed = 20, confirmed })
 			resp, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})
 			r.must(err)
 			return resp.GetHeld()
@@ -211,11 +211,11 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 			at, _ := next.Offset("T", "G", 0)
 			r.check(err == nil && at.Offset == want, "it lacks the copy: %v; goes on at %v, %v", lacks, at, err)
 		}
-		r.setLog(func(l *storage.Log) { l.Confirmed = 20 })
+		r.setLog(func(l *storageclient.Log) { l.Confirmed = 20 })
 		pass(2 * saveInterval)
 		r.check(r.offset(held) == entry.NoOffset && r.offset("G") == 8, "after the slave's return: %d", r.offset(held))
 
-		r.setLog(func(l *storage.Log) { l.Confirmed = 10 })
+		r.setLog(func(l *storageclient.Log) { l.Confirmed = 10 })
 		older := &configsyncv1.FetchSnapshotRequest{BrokerName: "b", Format: 2, Epoch: math.MaxInt64}
 		r.must(r.c.FetchSnapshot(older, idleStream{ctx: r.ctx()}))
 		_, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})
@@ -235,7 +235,7 @@ func TestRemovalsCountBeforeAPushConsumersFirstCommit(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)
 		removed := func(offset, first int64) int64 {
-			_, n := r.c.Account("G", "T", entry.QueueOffset{Offset: offset}, storage.Bounds{Min: first, Max: 10})
+			_, n := r.c.Account("G", "T", entry.QueueOffset{Offset: offset}, storageclient.Bounds{Min: first, Max: 10})
 			return n
 		}
 		r.check(removed(entry.NoOffset, 2) == 0, "a queue that no consumer has taken up has a loss")

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/position"
@@ -47,7 +47,7 @@ type takeover struct {
 
 // beginWith notes the snapshot of a session. If the last master may have gone on without this node, a stand-in's
 // snapshot lacks the reports that this master has taken meanwhile, however new its stamp is.
-func (t *takeover) beginWith(from *snapshot.Snapshot, role storage.Role) {
+func (t *takeover) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
 	t.restored, t.lacksFrom = from.Stamp(), from.Stamp()
 	if !role.Continues(from.Epoch()) {
 		t.lacksFrom = from.Version
@@ -55,7 +55,7 @@ func (t *takeover) beginWith(from *snapshot.Snapshot, role storage.Role) {
 }
 
 // restore starts the session from snapshots, as far as they count in the present log. s.lineage is set.
-func (s *session) restore(ctx context.Context, role storage.Role, found inheritance) error {
+func (s *session) restore(ctx context.Context, role storageclient.Role, found inheritance) error {
 	from := found.newest
 	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
 	s.identity.EpochId = s.lineage.Last().ID
@@ -129,7 +129,7 @@ func (s *session) resumeAll(from *snapshot.State, missedGeneration bool) {
 }
 
 // joinOthers adds the progress in the other snapshots of an epoch to the state of its newest one.
-func (s *session) joinOthers(newest *snapshot.State, others []*snapshot.Snapshot, shared int64, role storage.Role) {
+func (s *session) joinOthers(newest *snapshot.State, others []*snapshot.Snapshot, shared int64, role storageclient.Role) {
 	for _, from := range others {
 		other := s.stateInLog(from, shared, role)
 		s.notes.StartTimes.Join(&other.Notes.StartTimes)
@@ -173,7 +173,7 @@ func (s *session) stateOf(from *snapshot.Snapshot) *snapshot.State {
 }
 
 // stateInLog decodes a snapshot without the progress that may rely on retries which this node's log lacks.
-func (s *session) stateInLog(from *snapshot.Snapshot, shared int64, role storage.Role) *snapshot.State {
+func (s *session) stateInLog(from *snapshot.Snapshot, shared int64, role storageclient.Role) *snapshot.State {
 	st := s.stateOf(from)
 	if s.isOfLostSite(from, role) {
 		s.returnToOffsets(st, from.Taken)
@@ -184,7 +184,7 @@ func (s *session) stateInLog(from *snapshot.Snapshot, shared int64, role storage
 
 // undoLostCopies takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter that
 // has finished one of their messages. Held marks guard the offsets, but a snapshot can be newer than the table.
-func (s *session) undoLostCopies(st *snapshot.State, shared int64, role storage.Role) {
+func (s *session) undoLostCopies(st *snapshot.State, shared int64, role storageclient.Role) {
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
 		// With elections a quorum has each copy, so the next master has it even if this stand-in does not.
@@ -265,7 +265,7 @@ func (s *session) truncate(ctx context.Context, all []snapshot.Subscription, off
 	if offset == math.MaxInt64 || len(all) == 0 {
 		return nil
 	}
-	var ends storage.Ends
+	var ends storageclient.Ends
 	end := func(x snapshot.Subscription, q snapshot.Queue) int64 {
 		return ends.Max(q.Source.Topic(x.Group, x.Topic), q.ID)
 	}

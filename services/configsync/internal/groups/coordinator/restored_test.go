@@ -8,7 +8,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/archive/newfolder"
@@ -64,7 +64,7 @@ func TestARestoreKeepsTheCountOfRemovedMessages(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(r *rig) {
 				expectRemoved := func(offset, first, want int64) {
-					bounds := storage.Bounds{Min: first, Max: 10}
+					bounds := storageclient.Bounds{Min: first, Max: 10}
 					_, removed := r.c.Account("G", "T", entry.QueueOffset{Offset: offset}, bounds)
 					r.check(removed == want, "%d messages count as removed, want %d", removed, want)
 				}
@@ -122,7 +122,7 @@ func TestAGroupWhoseStartARestoreHasLostSkipsNothing(t *testing.T) {
 		r.check(r.position(0, nil).GetInsteadOfEnd() == 3, "a puller begins at %v", r.position(0, nil))
 		r.verdict(move, &claim{Committed: 5, Next: 5, Chosen: true, Start: &configsyncv1.GroupStart{}})
 		r.expect(&request{Group: "sharing", Start: latest}, 3, 4)
-		r.setLog(func(l *storage.Log) { l.First = l.Readable + 1 })
+		r.setLog(func(l *storageclient.Log) { l.First = l.Readable + 1 })
 		r.expect(&request{Group: "new", Start: latest})
 	})
 }
@@ -182,13 +182,13 @@ func TestARestoreGoesBackOnlyForARetryThatItMayLack(t *testing.T) {
 		r.restart(r.snapshot())
 		r.put("T", 0, 10)
 		r.commit(3)
-		r.setLog(func(l *storage.Log) { l.Written, l.Confirmed = 20, 10 })
+		r.setLog(func(l *storageclient.Log) { l.Written, l.Confirmed = 20, 10 })
 		_, err := r.c.ConfirmCopy(r.ctx(), &configsyncv1.ConfirmCopyRequest{Group: "G", Topic: "T", CopyEnd: 15})
 		r.must(err)
 		r.commit(8)
 		r.must(r.tables.Flush(r.ctx()))
 		for dispatched, want := range map[int64]int64{14: 3, 20: 8} {
-			r.setLog(func(l *storage.Log) { l.Dispatched = dispatched })
+			r.setLog(func(l *storageclient.Log) { l.Dispatched = dispatched })
 			restored, _, err := table.Adopt(table.Source{Table: r.c.OffsetsForRestore(r.ctx()), Held: true}, nil, 2, 0)
 			at, _ := restored.Offset("T", "G", 0)
 			r.check(err == nil && at.Offset == want, "with %d bytes the group goes on at %v, %v", dispatched, at, err)

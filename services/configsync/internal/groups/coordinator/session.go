@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
@@ -55,7 +55,7 @@ type session struct {
 
 	mu      sync.RWMutex // guards the following
 	groups  map[string]*group
-	ends    storage.Ends
+	ends    storageclient.Ends
 	readers map[string][]*subscription // by stored topic; the slices are not changed in place
 }
 
@@ -78,7 +78,7 @@ func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct
 		watcher:  watcher{wanted: newSignal(), tried: newSignal()},
 		resent:   resend.NewLog(c.o.Storage),
 
-		groups: map[string]*group{}, ends: storage.Ends{}, readers: map[string][]*subscription{},
+		groups: map[string]*group{}, ends: storageclient.Ends{}, readers: map[string][]*subscription{},
 	}
 	s.receipts.deliveries.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
@@ -215,7 +215,7 @@ func (s *session) watch(ctx context.Context) {
 		return
 	}
 	for pause := retries(); ; {
-		err := s.o.Storage.Watch(ctx, s.epoch, func(ends storage.Ends, more bool) {
+		err := s.o.Storage.Watch(ctx, s.epoch, func(ends storageclient.Ends, more bool) {
 			s.server.holdBack(ends)
 			s.arrived(ends)
 			if !more {
@@ -234,10 +234,10 @@ func (s *session) watch(ctx context.Context) {
 
 // unreachable keeps a failure of the storage from looking like one of this node.
 func unreachable(err error) *errdefs.Error {
-	if errors.Is(err, storage.ErrArchiveUnavailable) { // the storage is there
+	if errors.Is(err, storageclient.ErrArchiveUnavailable) { // the storage is there
 		return errdefs.As(err)
 	}
-	e := storage.ErrUnreachable.WithMsg("%s: %v", storage.ErrUnreachable.Msg, err)
+	e := storageclient.ErrUnreachable.WithMsg("%s: %v", storageclient.ErrUnreachable.Msg, err)
 	if errdefs.ClassOf(err) == errdefs.Unimplemented {
 		return e.WithRemedy("upgrade the storage")
 	}
@@ -260,12 +260,12 @@ func (s *session) awaitEnds(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) arrived(ends storage.Ends) {
+func (s *session) arrived(ends storageclient.Ends) {
 	s.arrivedLite(ends)
 	for topic, queues := range ends {
 		s.mu.Lock()
 		if s.ends[topic] == nil {
-			s.ends[topic] = map[int32]storage.Bounds{}
+			s.ends[topic] = map[int32]storageclient.Bounds{}
 		}
 		maps.Copy(s.ends[topic], queues)
 		readers := s.readers[topic]

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
@@ -91,7 +91,7 @@ func (c *Coordinator) StandIn() *configsyncv1.StandIn {
 }
 
 // canUseOffsets reports whether a stand-in can tell how far the saved offsets count in the node's log.
-func (c *Coordinator) canUseOffsets(role storage.Role) bool {
+func (c *Coordinator) canUseOffsets(role storageclient.Role) bool {
 	saved, epoch := c.o.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.Log.Last().Epoch
 	switch {
 	case saved == epoch:

@@ -9,7 +9,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -140,7 +140,7 @@ func TestAMessageIsNotFinishedWithoutItsCopy(t *testing.T) {
 		"a slave without it":    {func(r *rig, s []byte) { r.restart(s, copyEnd-1) }, []int64{0}},
 		"a stand-in with it":    {(*rig).loseMaster, nil},
 		"a stand-in without it": {func(r *rig, s []byte) {
-			r.setLog(func(l *storage.Log) { l.Readable = copyEnd - 1 })
+			r.setLog(func(l *storageclient.Log) { l.Readable = copyEnd - 1 })
 			r.loseMaster(s)
 		}, []int64{0}},
 	} {

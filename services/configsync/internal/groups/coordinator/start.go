@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -175,7 +175,7 @@ func (s *session) starts(ctx context.Context, topic string, start configsyncv1.S
 	if len(ends[topic]) == 0 && s.o.Tables.Snapshot(entry.Topics).Topic(topic) == nil {
 		return nil, errNoTopic.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`", topic)
 	}
-	var old storage.Ends
+	var old storageclient.Ends
 	log, err := s.o.Storage.Log(ctx)
 	if err == nil && log.Readable > recentBytes {
 		old, err = s.o.Storage.List(ctx, topic, log.Readable-recentBytes)
@@ -213,7 +213,7 @@ func (s *session) certainStarts(
 	}
 	unknown, err := s.firstUnknown(ctx, topic, starts)
 	if unknown {
-		return nil, storage.ErrArchiveUnavailable.With("topic", topic)
+		return nil, storageclient.ErrArchiveUnavailable.With("topic", topic)
 	}
 	return starts, err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -150,7 +150,7 @@ func (sub *subscription) queue(source receipt.Source, id int32) *queue {
 }
 
 // setBounds takes news of a stored topic.
-func (sub *subscription) setBounds(topic string, bounds map[int32]storage.Bounds) {
+func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.Bounds) {
 	source := receipt.Source(slices.Index(sub.stored[:], topic))
 	if source == receipt.Original && sub.onlyRetries {
 		return

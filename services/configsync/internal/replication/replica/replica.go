@@ -9,7 +9,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 // Subject is something of which each node keeps a copy with a version.
@@ -56,7 +56,7 @@ type Options struct {
 	// LeadingEpoch returns the epoch in which the node leads and a channel that is closed at its end, or an error.
 	LeadingEpoch func() (int64, <-chan struct{}, error)
 	// StorageRole returns what the node's storage has said last.
-	StorageRole func() storage.Role
+	StorageRole func() storageclient.Role
 	// NoteTables returns nil when the node's storage, and as many others as a send needs, have noted the versions.
 	NoteTables func(context.Context, *storagev1.NoteTablesRequest) error
 	Tracer     tabletrace.Tracer

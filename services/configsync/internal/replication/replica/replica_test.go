@@ -14,7 +14,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 var current, older = Version{Epoch: 2, Counter: 7}, Version{Epoch: 2, Counter: 6}
@@ -25,7 +25,7 @@ type group struct {
 	over chan struct{}
 
 	mu      sync.Mutex
-	role    storage.Role
+	role    storageclient.Role
 	peers   map[string]Version
 	notes   []*storagev1.NoteTablesRequest
 	refusal error // of the storage
@@ -33,11 +33,11 @@ type group struct {
 
 func newGroup(failover bool, acks int, peers map[string]Version) *group {
 	g := &group{over: make(chan struct{}), peers: peers}
-	g.role = storage.Role{Master: true, ConfirmsTables: failover, SendAcks: acks}
+	g.role = storageclient.Role{Master: true, ConfirmsTables: failover, SendAcks: acks}
 	g.Replica = New(Options{
 		Peers:        []string{"a", "b"},
 		LeadingEpoch: func() (int64, <-chan struct{}, error) { return 2, g.over, nil },
-		StorageRole: func() storage.Role {
+		StorageRole: func() storageclient.Role {
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			return g.role

@@ -6,7 +6,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
@@ -39,7 +39,7 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 func TestAConfirmedResetMustComeFromAPeer(t *testing.T) {
 	m := &Manager{poll: replica.NewPoll([]string{"a"})}
 	m.o.Lacks = func() tableversion.Lacks { return tableversion.Lacks{ConfirmedOffsets: true} }
-	r := storage.Role{Noted: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}}}
+	r := storageclient.Role{Noted: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}}}
 	m.source = &node{role: r}
 	for counter, waits := range map[int64]bool{6: true, 7: false} {
 		offsets := table.NewBuilder(entry.ConsumerOffsets).Table(entry.Version{State: 2, Counter: counter}, table.FormFull, nil)

@@ -10,12 +10,12 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // lead takes over and accepts writes until ctx ends. An error stops the process.
-func (m *Manager) lead(ctx context.Context, r storage.Role) error {
+func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 	m.mu.Lock()
 	m.takingOver = true
 	m.mu.Unlock()
@@ -80,7 +80,7 @@ func (m *Manager) endTakeOver() {
 
 // checkSuperseded returns ErrSuperseded when a table carries a higher epoch: its master may be using the next versions too.
 // The state of an inherited table counts only with inherited, as it may be that of RocketMQ's controller.
-func (m *Manager) checkSuperseded(r storage.Role, inherited bool) error {
+func (m *Manager) checkSuperseded(r storageclient.Role, inherited bool) error {
 	for _, k := range entry.Kinds() {
 		if later := m.state(k); later > r.Epoch && (inherited || !m.tables.Inherited(k)) {
 			m.supersede(later)
@@ -92,7 +92,7 @@ func (m *Manager) checkSuperseded(r storage.Role, inherited bool) error {
 
 // checkHasTables returns ErrNoTables where this node may have lost its disk, and a silent peer has the only tables.
 // That peer would replace them by the ones that this node begins.
-func (m *Manager) checkHasTables(r storage.Role) error {
+func (m *Manager) checkHasTables(r storageclient.Role) error {
 	silent := m.Silent()
 	if r.LogID == 0 || len(silent) == 0 || !m.tables.Snapshot(entry.Topics).Version().IsZero() {
 		return nil
@@ -105,7 +105,7 @@ func (m *Manager) Silent() []string { return m.poll.Silent() }
 
 // lowerStates gives a state to the tables of these kinds that have inherited one above the epoch. The peers must have
 // been polled: if such a table is Tandem's own, it has then won against their older ones.
-func (m *Manager) lowerStates(ctx context.Context, r storage.Role, state int64, kinds ...entry.Kind) error {
+func (m *Manager) lowerStates(ctx context.Context, r storageclient.Role, state int64, kinds ...entry.Kind) error {
 	for _, k := range kinds {
 		was := m.state(k)
 		if was <= r.Epoch {
@@ -131,7 +131,7 @@ func (m *Manager) supersede(epoch int64) {
 
 // takeOver adopts the local offsets and those pulled from peers, and stamps the tables with this epoch. broken are the
 // kinds of offsets that were not complete when the node began to take over.
-func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOffsets, broken []entry.Kind) error {
+func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind) error {
 	// Without a storage, only the peers can show that the configured epoch is the group's highest.
 	unsure := m.queues == nil && len(m.Silent()) > 0
 	err := cmp.Or(m.tables.CheckComplete(entry.Topics), m.tables.CheckComplete(entry.Groups),
@@ -151,7 +151,7 @@ func (m *Manager) takeOver(ctx context.Context, r storage.Role, pulled []peerOff
 
 // adoptAll makes the offsets count in the log of this epoch, and saves its lineage. That comes first, unless the node
 // has followed another master with this number: its lineage is needed until its offsets have been lowered.
-func (m *Manager) adoptAll(ctx context.Context, r storage.Role, pulled []peerOffsets, broken []entry.Kind) error {
+func (m *Manager) adoptAll(ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind) error {
 	conflicts := r.Lineage.Conflicts(r.Epoch, m.Lineages())
 	if !conflicts {
 		if err := m.o.Lineages.Save(r.Lineage); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
@@ -24,7 +24,7 @@ import (
 
 // Source says what the node is.
 type Source interface {
-	Role() storage.Role
+	Role() storageclient.Role
 	Changed() *watermark.Mark
 }
 
@@ -68,7 +68,7 @@ type Follower interface {
 // Queues gives access to the queues of the node's storage.
 type Queues interface {
 	// Below returns their ends below an offset of the log. Ends that are not final may still grow.
-	Below(ctx context.Context, offset int64) (ends storage.Ends, final bool, err error)
+	Below(ctx context.Context, offset int64) (ends storageclient.Ends, final bool, err error)
 	Forget()
 }
 
@@ -126,7 +126,7 @@ var (
 
 // Reasons of a node that is not writable.
 const (
-	reasonStarting = storage.ReasonStarting
+	reasonStarting = storageclient.ReasonStarting
 	reasonSlave    = "SLAVE"
 	reasonPolling  = "HEARING_PEERS"
 	reasonStopping = "STOPPING"
@@ -171,7 +171,7 @@ type Manager struct {
 
 // leadership is one period in which the node is the master of an epoch, or a slave.
 type leadership struct {
-	role  storage.Role
+	role  storageclient.Role
 	floor int64 // Manager.promised when it began: a slave follows no lower epoch
 	end   context.CancelFunc
 	ended chan struct{} // closed when it can change nothing any more
@@ -236,23 +236,23 @@ func (m *Manager) begin(end context.CancelFunc) *leadership {
 }
 
 // role is what the source says, or slave if a higher epoch was promised.
-func (m *Manager) role() storage.Role {
+func (m *Manager) role() storageclient.Role {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.due()
 }
 
 // due is role, with m.mu held.
-func (m *Manager) due() storage.Role {
+func (m *Manager) due() storageclient.Role {
 	r := m.source.Role()
 	if r.Master && r.Epoch < m.promised {
-		return storage.Role{Epoch: m.promised, Err: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promised)}
+		return storageclient.Role{Epoch: m.promised, Err: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promised)}
 	}
 	return r
 }
 
 // awaitChange returns when the node's role is not r any more, or the epoch that it follows is over.
-func (m *Manager) awaitChange(ctx context.Context, seen int64, r storage.Role) {
+func (m *Manager) awaitChange(ctx context.Context, seen int64, r storageclient.Role) {
 	for m.source.Changed().Wait(ctx, seen+1) == nil {
 		seen = m.source.Changed().Load()
 		now := m.role()
@@ -269,7 +269,7 @@ func (m *Manager) awaitChange(ctx context.Context, seen int64, r storage.Role) {
 }
 
 // runRole works in role r until that ends. An error stops the process.
-func (m *Manager) runRole(ctx context.Context, r storage.Role) error {
+func (m *Manager) runRole(ctx context.Context, r storageclient.Role) error {
 	if m.queues != nil {
 		m.queues.Forget()
 	}
@@ -282,7 +282,7 @@ func (m *Manager) runRole(ctx context.Context, r storage.Role) error {
 	return m.follower.Follow(ctx)
 }
 
-func (m *Manager) refuseSlave(r storage.Role) {
+func (m *Manager) refuseSlave(r storageclient.Role) {
 	if r.Err != nil {
 		m.refuse(reasonOf(r.Err), remedyOf(r.Err))
 		return
@@ -417,7 +417,7 @@ func (m *Manager) refuse(reason, remedy string) {
 	m.st.Reason, m.st.Remedy = reason, remedy
 	m.refusal.Store(ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy))
 	m.mu.Unlock()
-	if changed && reason != reasonPolling && reason != storage.ErrNotOpen.Reason { // Every new master passes these.
+	if changed && reason != reasonPolling && reason != storageclient.ErrNotOpen.Reason { // Every new master passes these.
 		m.o.Log.Info("changes are refused", slog.String("reason", reason), slog.String("remedy", remedy))
 	}
 }

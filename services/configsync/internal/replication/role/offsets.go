@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
@@ -31,13 +31,13 @@ type peerOffsets struct {
 
 // stoodIn reports whether what the peer has ahead was committed there in place of the master, in the present log. A
 // peer that saves lineages takes the version of an epoch only when it has nothing ahead.
-func (p peerOffsets) stoodIn(r storage.Role) bool {
+func (p peerOffsets) stoodIn(r storageclient.Role) bool {
 	return p.table.Version().State == r.Epoch && len(r.Lineage) > 0 &&
 		epochs.Find(p.lineages, r.Epoch).Last() == r.Lineage.Last()
 }
 
 // lacksRetries reports whether the present log may lack retries that were on no slave in the epoch of t.
-func lacksRetries(r storage.Role, t *table.Table, known []epochs.History) bool {
+func lacksRetries(r storageclient.Role, t *table.Table, known []epochs.History) bool {
 	epoch := t.Version().State
 	return r.Lineage.Conflicts(epoch, known) ||
 		!r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
@@ -45,7 +45,7 @@ func lacksRetries(r storage.Role, t *table.Table, known []epochs.History) bool {
 
 // adopt joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table counts as
 // far as the log of its epoch is the present one. imported: an operator has just brought the local table.
-func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
+func (m *Manager) adopt(ctx context.Context, r storageclient.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
 	own, start := m.tables.Snapshot(k), r.Lineage.Last().Start
 	current := own.Version().State == r.Epoch && !r.Lineage.Conflicts(r.Epoch, m.Lineages())
 	var peers []table.Source
@@ -89,7 +89,7 @@ func (m *Manager) adopt(ctx context.Context, r storage.Role, k entry.Kind, pulle
 }
 
 // shared returns the offset below which the log that the offsets of t count in is the present one.
-func shared(r storage.Role, t *table.Table, known []epochs.History) int64 {
+func shared(r storageclient.Role, t *table.Table, known []epochs.History) int64 {
 	epoch := t.Version().State
 	below := r.Lineage.Shared(epoch, known)
 	if epoch == 0 && below == 0 { // RocketMQ wrote nothing of this log, so an operator brought the table

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
@@ -41,10 +41,10 @@ func (a *adopting) Adopt(
 
 type fixedQueues struct {
 	Queues
-	ends storage.Ends
+	ends storageclient.Ends
 }
 
-func (q fixedQueues) Below(context.Context, int64) (storage.Ends, bool, error) {
+func (q fixedQueues) Below(context.Context, int64) (storageclient.Ends, bool, error) {
 	return q.ends, true, nil
 }
 
@@ -57,9 +57,9 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 		tables.offsets, _ = e.Done()
 		m := &Manager{
 			o:      Options{Lineages: noLineages{}, Log: slog.New(slog.DiscardHandler)},
-			tables: tables, queues: fixedQueues{ends: storage.Ends{topic: {0: {Max: 5}}}},
+			tables: tables, queues: fixedQueues{ends: storageclient.Ends{topic: {0: {Max: 5}}}},
 		}
-		role := storage.Role{Epoch: 4, Lineage: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
+		role := storageclient.Role{Epoch: 4, Lineage: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
 		err := m.adopt(t.Context(), role, entry.ConsumerOffsets, nil, false)
 		if at, _ := tables.offsets.Offset(topic, "g", 0); at.Offset != want || err != nil {
 			t.Errorf("inherited %v: the offset is %d, %v", inherited, at.Offset, err)
@@ -70,8 +70,8 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 // oneQueue has a message of the topic t at each offset of the log.
 type oneQueue struct{ Queues }
 
-func (oneQueue) Below(_ context.Context, offset int64) (storage.Ends, bool, error) {
-	return storage.Ends{"t": {0: {Max: offset}}}, true, nil
+func (oneQueue) Below(_ context.Context, offset int64) (storageclient.Ends, bool, error) {
+	return storageclient.Ends{"t": {0: {Max: offset}}}, true, nil
 }
 
 func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
@@ -82,7 +82,7 @@ func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
 	tables.offsets, _ = e.Done()
 	o := Options{Lineages: noLineages{}, Log: slog.New(slog.DiscardHandler)}
 	m := &Manager{o: o, tables: tables, queues: oneQueue{}}
-	role := storage.Role{Epoch: 1, Lineage: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
+	role := storageclient.Role{Epoch: 1, Lineage: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
 	err := m.adopt(t.Context(), role, entry.ConsumerOffsets, nil, false)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 7 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)
@@ -100,7 +100,7 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := &Manager{o: Options{Lineages: lineages, Log: log}, tables: tables, queues: oneQueue{}, poll: replica.NewPoll(nil)}
-	role := storage.Role{Epoch: 3, Lineage: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
+	role := storageclient.Role{Epoch: 3, Lineage: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
 	err := m.takeOver(t.Context(), role, nil, nil)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 20 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
@@ -21,7 +21,7 @@ var errOldAnswer = errdefs.New(errdefs.DataLoss, "OLD_ANSWER", "the table is not
 
 // takePeersTables takes the tables of all peers that have not responded yet, and returns their offsets, also with an
 // error. After an error this node must not lead.
-func (m *Manager) takePeersTables(ctx context.Context, r storage.Role) (pulled []peerOffsets, err error) {
+func (m *Manager) takePeersTables(ctx context.Context, r storageclient.Role) (pulled []peerOffsets, err error) {
 	take := func(ctx context.Context, peer string) ([]peerOffsets, error) { return m.takeTablesOf(ctx, peer, r) }
 	for _, answer := range replica.Gather(ctx, m.poll, take) {
 		pulled = append(pulled, answer.Value...)
@@ -38,7 +38,7 @@ func (m *Manager) forbidsLeading(err error) bool {
 }
 
 // takeTablesOf has a peer promise the epoch, and takes its tables. It gives up on a dead peer, and after StartWait.
-func (m *Manager) takeTablesOf(ctx context.Context, peer string, r storage.Role) (pulled []peerOffsets, err error) {
+func (m *Manager) takeTablesOf(ctx context.Context, peer string, r storageclient.Role) (pulled []peerOffsets, err error) {
 	ctx, span := m.o.Tracer.Step(ctx, "poll peer", tracing.Server(peer)...)
 	attempts, hasAnswered := 0, false
 	m.live.Insist(ctx, peer, m.backoff(), func(ctx context.Context) bool {
@@ -79,7 +79,7 @@ func (m *Manager) probe(ctx context.Context, peer string) replica.Probe {
 // takeAnswer joins a peer's topics and groups into the local ones, and returns its offsets where they differ. If this
 // node is writable already, only the offsets count.
 func (m *Manager) takeAnswer(
-	ctx context.Context, peer string, a syncer.Answer, r storage.Role, writable bool,
+	ctx context.Context, peer string, a syncer.Answer, r storageclient.Role, writable bool,
 ) ([]peerOffsets, error) {
 	if m.IsPeer(peer) && isOfOldSite(a, r) {
 		return nil, nil
@@ -116,13 +116,13 @@ func (m *Manager) takeAnswer(
 // isOfOldSite reports whether a peer is one of the nodes that this node has replaced as a standby which they do not
 // list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that release 5
 // has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
-func isOfOldSite(a syncer.Answer, r storage.Role) bool {
+func isOfOldSite(a syncer.Answer, r storageclient.Role) bool {
 	omitsThisNode := !a.PollsCaller && len(a.Lineages) > 0 && len(r.Lineage) > 0
 	return omitsThisNode && !r.Failover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
 }
 
 // checkAnswer returns an error where a peer leads, or has tables of a higher epoch.
-func (m *Manager) checkAnswer(peer string, a syncer.Answer, r storage.Role) error {
+func (m *Manager) checkAnswer(peer string, a syncer.Answer, r storageclient.Role) error {
 	if a.Leading && a.Epoch > r.Epoch {
 		m.supersede(a.Epoch)
 	}
@@ -139,7 +139,7 @@ func (m *Manager) checkAnswer(peer string, a syncer.Answer, r storage.Role) erro
 }
 
 // takeLateOffsets adopts a peer's offsets while this node accepts writes, and reports whether that has worked.
-func (m *Manager) takeLateOffsets(ctx context.Context, peer string, r storage.Role) bool {
+func (m *Manager) takeLateOffsets(ctx context.Context, peer string, r storageclient.Role) bool {
 	var pulled []peerOffsets
 	a, err := m.peers.Ask(ctx, peer, false)
 	if err == nil {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
@@ -20,7 +20,7 @@ func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {
 	} {
 		log := make(epochs.History, 1)
 		a := syncer.Answer{Epoch: tc.peers, PollsCaller: tc.listed, Lineages: []epochs.History{log}}
-		if got := isOfOldSite(a, storage.Role{Master: true, Epoch: tc.own, Lineage: log}); got != tc.ignore {
+		if got := isOfOldSite(a, storageclient.Role{Master: true, Epoch: tc.own, Lineage: log}); got != tc.ignore {
 			t.Errorf("%s: ignored: %t", name, got)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
@@ -27,7 +27,7 @@ type node struct {
 	*Manager
 
 	mu       sync.Mutex
-	role     storage.Role
+	role     storageclient.Role
 	changed  *watermark.Mark
 	flush    func() error                                 // of the tables
 	ask      func(takingOver bool) (syncer.Answer, error) // the peer
@@ -38,7 +38,7 @@ type node struct {
 	resigned bool
 }
 
-func (n *node) Role() storage.Role {
+func (n *node) Role() storageclient.Role {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.role
@@ -47,7 +47,7 @@ func (n *node) Role() storage.Role {
 func (n *node) Changed() *watermark.Mark { return n.changed }
 
 // become has the node's storage say what it is.
-func (n *node) become(r storage.Role) {
+func (n *node) become(r storageclient.Role) {
 	n.mu.Lock()
 	n.role = r
 	n.mu.Unlock()
@@ -131,7 +131,7 @@ func (f *fakeEpochStore) Save(epoch int64) error {
 }
 
 // run starts the manager; its end is no later than the test's.
-func (n *node) run(t *testing.T, r storage.Role) {
+func (n *node) run(t *testing.T, r storageclient.Role) {
 	t.Helper()
 	n.role, n.changed, n.ended = r, watermark.New(0), make(chan error, 1)
 	o := Options{Address: "own:1", Peers: []string{peer}, StartWait: time.Second, MinBackoff: 10 * time.Millisecond, MaxBackoff: 100 * time.Millisecond}
@@ -176,7 +176,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 				}
 				return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
 			}
-			n.run(t, storage.Role{Master: true, Epoch: 4})
+			n.run(t, storageclient.Role{Master: true, Epoch: 4})
 			if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
 				t.Fatal(err)
 			}
@@ -209,7 +209,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 func TestPromiseAwaitsTheSlavesTransfer(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := node{followed: make(chan struct{})}
-		n.run(t, storage.Role{Epoch: 4})
+		n.run(t, storageclient.Role{Epoch: 4})
 		synctest.Wait()
 		first := n.promise(t, 5)
 		again := n.promise(t, 5)
@@ -231,7 +231,7 @@ func TestPromiseAwaitsTheSlavesTransfer(t *testing.T) {
 func TestPromiseEndsWithItsCaller(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := node{followed: make(chan struct{})}
-		n.run(t, storage.Role{Epoch: 4})
+		n.run(t, storageclient.Role{Epoch: 4})
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -251,7 +251,7 @@ func TestPromiseEndsWithItsCaller(t *testing.T) {
 // the peer cannot be asked.
 func TestPromiseHoldsAfterRestart(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		before := storage.Role{Master: true, Epoch: 4}
+		before := storageclient.Role{Master: true, Epoch: 4}
 		var n node
 		n.run(t, before)
 		<-time.After(2 * time.Second)
@@ -267,7 +267,7 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 		if _, _, err := again.LeadingEpoch(); !errors.Is(err, ErrNotMaster) || errdefs.As(err).Meta["reason"] != "OUTLIVED" || again.Floor() != 5 {
 			t.Errorf("a change after the restart: %v; it follows from epoch %d on", err, again.Floor())
 		}
-		again.become(storage.Role{Master: true, Epoch: 6})
+		again.become(storageclient.Role{Master: true, Epoch: 6})
 		<-time.After(time.Minute)
 		if epoch, _, err := again.LeadingEpoch(); epoch != 6 || err != nil {
 			t.Errorf("leads in %d, %v", epoch, err)
@@ -279,7 +279,7 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 func TestPromiseRefusesEpochOutOfRange(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		var n node
-		n.run(t, storage.Role{Master: true, Epoch: 4})
+		n.run(t, storageclient.Role{Master: true, Epoch: 4})
 		<-time.After(2 * time.Second)
 		for _, epoch := range []int64{math.MaxInt64, 4 + maxEpochJump + 1} {
 			if err := n.Promise(t.Context(), peer, epoch); !errors.Is(err, ErrEpochTooFar) {
@@ -302,7 +302,7 @@ func TestPromiseRefusesEpochOutOfRange(t *testing.T) {
 func TestPromiseOnAFullDisk(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := node{epochs: fakeEpochStore{err: errdefs.New(errdefs.ResourceExhausted, "DISK_FULL", "no room")}}
-		n.run(t, storage.Role{Master: true, Epoch: 4})
+		n.run(t, storageclient.Role{Master: true, Epoch: 4})
 		<-time.After(2 * time.Second)
 		if _, _, err := n.LeadingEpoch(); err != nil {
 			t.Fatal(err)
@@ -324,7 +324,7 @@ func TestPromiseKeepsAHigherEpoch(t *testing.T) {
 			<-time.After(500 * time.Millisecond)
 			return syncer.Answer{}, nil
 		}
-		n.run(t, storage.Role{Master: true, Epoch: 5})
+		n.run(t, storageclient.Role{Master: true, Epoch: 5})
 		synctest.Wait()
 		<-n.promise(t, 4)
 		<-time.After(time.Second)
@@ -341,7 +341,7 @@ func TestAPeersFaultIsNotTheOwn(t *testing.T) {
 		n.ask = func(bool) (syncer.Answer, error) {
 			return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more")
 		}
-		n.run(t, storage.Role{Master: true, Epoch: 5})
+		n.run(t, storageclient.Role{Master: true, Epoch: 5})
 		<-time.After(2 * time.Second)
 		select {
 		case err := <-n.ended:
@@ -358,12 +358,12 @@ func TestAPeersFaultIsNotTheOwn(t *testing.T) {
 func TestAFullDiskAtTheEndOfAnEpoch(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := node{flush: func() error { return errdefs.New(errdefs.ResourceExhausted, "DISK_FULL", "no room") }}
-		n.run(t, storage.Role{Master: true, Epoch: 4})
+		n.run(t, storageclient.Role{Master: true, Epoch: 4})
 		<-time.After(2 * time.Second)
 		if _, _, err := n.LeadingEpoch(); err != nil {
 			t.Fatal(err)
 		}
-		n.become(storage.Role{Epoch: 5})
+		n.become(storageclient.Role{Epoch: 5})
 		synctest.Wait()
 		select {
 		case err := <-n.ended:

@@ -7,25 +7,25 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 // The node learns a moment late that its storage is no master any more. Until then it takes changes, as a master.
 func TestAWritableNodeIsShownAsMaster(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		var n node
-		n.run(t, storage.Role{Master: true, Epoch: 4})
+		n.run(t, storageclient.Role{Master: true, Epoch: 4})
 		if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
 		n.mu.Lock()
-		n.role = storage.Role{Epoch: 5}
+		n.role = storageclient.Role{Epoch: 5}
 		n.mu.Unlock()
 		if st := n.State(); !st.Writable || !st.Master || st.Epoch != 4 {
 			t.Errorf("before the node has learned of it: %+v", st)
 		}
-		n.become(storage.Role{Epoch: 5})
+		n.become(storageclient.Role{Epoch: 5})
 		synctest.Wait()
 		if st := n.State(); st.Writable || st.Master || st.Epoch != 5 {
 			t.Errorf("afterwards: %+v", st)
@@ -36,7 +36,7 @@ func TestAWritableNodeIsShownAsMaster(t *testing.T) {
 // The end of an epoch waits for the changes that are under way, and refuses new ones meanwhile.
 func TestANodeThatRefusesChangesIsNotShownAsWritable(t *testing.T) {
 	var n node
-	n.run(t, storage.Role{Master: true, Epoch: 4})
+	n.run(t, storageclient.Role{Master: true, Epoch: 4})
 	if err := n.LeadCount().Wait(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestANodeThatRefusesChangesIsNotShownAsWritable(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Leave()
-	n.become(storage.Role{Epoch: 5})
+	n.become(storageclient.Role{Epoch: 5})
 	for n.refusal.Load() == nil {
 		<-time.After(time.Millisecond)
 	}
@@ -65,9 +65,9 @@ func TestTheStoragesFirstAnswerIsNotOverwritten(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		goOn := make(chan struct{})
 		n := node{queues: slowQueues{goOn: goOn}}
-		n.run(t, storage.Role{Err: errdefs.New(errdefs.Unavailable, storage.ReasonStarting, "no answer yet")})
+		n.run(t, storageclient.Role{Err: errdefs.New(errdefs.Unavailable, storageclient.ReasonStarting, "no answer yet")})
 		synctest.Wait()
-		n.become(storage.Role{Epoch: 5})
+		n.become(storageclient.Role{Epoch: 5})
 		synctest.Wait()
 		close(goOn)
 		synctest.Wait()

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 // maxTracedTakeover is the time after which a takeover that goes on failing ends its span, so that it is exported.
@@ -26,7 +26,7 @@ type takeoverTrace struct {
 }
 
 // traceTakeover starts the span of a takeover, within the storage's trace of the change of the master if it has one.
-func (m *Manager) traceTakeover(ctx context.Context, r storage.Role) *takeoverTrace {
+func (m *Manager) traceTakeover(ctx context.Context, r storageclient.Role) *takeoverTrace {
 	t := &takeoverTrace{tracer: m.o.Tracer, began: time.Now()}
 	ctx, t.span = t.tracer.EventSince(tracing.WithParent(ctx, r.Succession.GetTraceParent()), t.began,
 		"config sync takeover", attribute.Int64("tandem.epoch", r.Epoch))

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 // storeTimes remembers when the oldest unfinished messages of the last scrape were stored. So a group that stands
@@ -13,7 +13,7 @@ import (
 type storeTimes struct {
 	mu    sync.Mutex
 	epoch int64 // in whose log the positions count
-	known map[storage.Position]int64
+	known map[storageclient.Position]int64
 }
 
 // find sets the store time of the oldest message of each lag. It leaves out what the storage has not answered in time,
@@ -24,8 +24,8 @@ func (t *storeTimes) find(ctx context.Context, queues Queues, epoch int64, lags 
 	if t.epoch != epoch {
 		t.epoch, t.known = epoch, nil
 	}
-	times := map[storage.Position]int64{}
-	var missing []storage.Position
+	times := map[storageclient.Position]int64{}
+	var missing []storageclient.Position
 	for _, l := range lags {
 		for _, at := range l.floors {
 			if _, seen := times[at]; !seen {
@@ -35,7 +35,7 @@ func (t *storeTimes) find(ctx context.Context, queues Queues, epoch int64, lags 
 			}
 		}
 	}
-	for some := range slices.Chunk(missing, storage.MaxPositions) {
+	for some := range slices.Chunk(missing, storageclient.MaxPositions) {
 		found, err := queues.StoreTimes(ctx, some)
 		if err != nil {
 			break // so also with a storage of release 2

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc/paging"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -41,7 +41,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	resp := &configsyncv1.ListLagResponse{}
 	bytes := 0
 	rows := &lagRows{
-		s: s, ends: storage.NewTopicEnds(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
+		s: s, ends: storageclient.NewTopicEnds(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
 		lite: s.newLiteRows(req.GetLiteTopic(), req.GetFresh()), toRead: req.GetIncludeUncommitted(),
 		pulled: s.pulledKeys(req),
 	}
@@ -121,7 +121,7 @@ func checkLagRequest(who *authz.Caller, req *configsyncv1.ListLagRequest) error 
 // lagRows makes the rows of the lag. It serves one call or one scrape.
 type lagRows struct {
 	s       *Service
-	ends    *storage.TopicEnds
+	ends    *storageclient.TopicEnds
 	retries *retryCounts
 	lite    *liteRows
 	toRead  bool            // as in lags
@@ -170,7 +170,7 @@ func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
 // them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of no concern.
 // The retries that wait for the topic, which may be nil, count for its queue 0.
 func (r *lagRows) lags(
-	group, topic string, offsets *entry.Offsets, bounds map[int32]storage.Bounds, waiting *configsyncv1.WaitingRetries,
+	group, topic string, offsets *entry.Offsets, bounds map[int32]storageclient.Bounds, waiting *configsyncv1.WaitingRetries,
 ) (all []*configsyncv1.Lag) {
 	s, toRead := r.s, r.toRead
 	deleted, config := s.isDeleted(group, topic, offsets), s.delays.Snapshot(entry.Topics).Topic(topic)

@@ -11,7 +11,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
@@ -218,7 +218,7 @@ func (s *Service) countLite(ctx context.Context, parent, only string) (*liteCoun
 
 // unclaimedMessages counts the messages of the lite topics that no group reads. read is by group and lite topic.
 // Only the tools of release 5 use this count.
-func unclaimedMessages(topics map[string]storage.LiteTopic, read map[string]map[string]entry.QueueOffset) (n int64) {
+func unclaimedMessages(topics map[string]storageclient.LiteTopic, read map[string]map[string]entry.QueueOffset) (n int64) {
 	claimed := map[string]bool{}
 	for _, names := range read {
 		for name := range names {
@@ -259,7 +259,7 @@ func (s *Service) liteOffsets(parent, only string, groups []string) map[string]m
 
 // liteRow sums up the lite topics that a group reads. It adds the subscribed ones to offsets.
 func (s *Service) liteRow(
-	ctx context.Context, group, parent string, topics map[string]storage.LiteTopic, offsets map[string]entry.QueueOffset,
+	ctx context.Context, group, parent string, topics map[string]storageclient.LiteTopic, offsets map[string]entry.QueueOffset,
 ) *configsyncv1.Lag {
 	none := entry.QueueOffset{Offset: entry.NoOffset}
 	subscribe := func(name string) {
@@ -298,11 +298,11 @@ func (s *Service) liteRow(
 // findLiteTimes reads the store times that the list of the lite topics has not given. They stay unknown if the storage
 // does not answer, as the lag is right without them.
 func (s *Service) findLiteTimes(ctx context.Context, parent string, all []delayedTopic) {
-	var positions []storage.Position
+	var positions []storageclient.Position
 	var asked []*delayedTopic
 	for i := range all {
 		if d := &all[i]; d.oldest == 0 {
-			positions = append(positions, storage.Position{Topic: rocketmq.LiteQueue(parent, d.name), Offset: d.offset})
+			positions = append(positions, storageclient.Position{Topic: rocketmq.LiteQueue(parent, d.name), Offset: d.offset})
 			asked = append(asked, d)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -29,7 +29,7 @@ type liteWorld struct {
 
 	tables     map[entry.Kind]*table.Table
 	offsets    map[string]int64 // by key
-	topics     map[string]storage.LiteTopic
+	topics     map[string]storageclient.LiteTopic
 	subscribed []string
 	inUse      map[string]bool
 	failure    error
@@ -43,7 +43,7 @@ func newLiteWorld(t *testing.T, wildcard bool) (*liteWorld, *Service) {
 		attributes[rocketmq.AttributeLiteWildcard] = "true"
 	}
 	w := &liteWorld{
-		tables: map[entry.Kind]*table.Table{}, offsets: map[string]int64{}, topics: map[string]storage.LiteTopic{},
+		tables: map[entry.Kind]*table.Table{}, offsets: map[string]int64{}, topics: map[string]storageclient.LiteTopic{},
 	}
 	for kind, e := range map[entry.Kind]table.Entry{
 		entry.Topics: {Key: "chat", Value: &entry.TopicConfig{Name: "chat", Perm: entry.PermRead}},
@@ -90,20 +90,20 @@ func (w *liteWorld) ResetOffsets(_ context.Context, rs []table.Reset) (uint32, e
 	return 1, nil
 }
 
-func (w *liteWorld) LiteTopics(context.Context, string, string) (map[string]storage.LiteTopic, error) {
+func (w *liteWorld) LiteTopics(context.Context, string, string) (map[string]storageclient.LiteTopic, error) {
 	w.lists++
 	return maps.Clone(w.topics), w.failure
 }
 
-func (*liteWorld) List(context.Context, string, int64) (storage.Ends, error) { return nil, nil }
+func (*liteWorld) List(context.Context, string, int64) (storageclient.Ends, error) { return nil, nil }
 
 // StoreTimes says that each message which needs a read was stored at 5 ms.
-func (w *liteWorld) StoreTimes(_ context.Context, positions []storage.Position) ([]int64, error) {
+func (w *liteWorld) StoreTimes(_ context.Context, positions []storageclient.Position) ([]int64, error) {
 	w.heads += len(positions)
 	return slices.Repeat([]int64{5}, len(positions)), nil
 }
 
-func (*liteWorld) Account(_, _ string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64) {
+func (*liteWorld) Account(_, _ string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64) {
 	return b.Max - max(at.Offset, b.Min), 0
 }
 
@@ -133,7 +133,7 @@ func listLag(t *testing.T, s *Service, req *configsyncv1.ListLagRequest) (all []
 func TestLiteTopicsAreOneRowOfTheirParent(t *testing.T) {
 	w, s := newLiteWorld(t, false)
 	for i, name := range []string{"left", "subscribed", "waiting", "finished"} {
-		w.topics[name] = storage.LiteTopic{Bounds: storage.Bounds{Max: 3}, Created: int64(10 + i), Last: 20}
+		w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 3}, Created: int64(10 + i), Last: 20}
 	}
 	w.offsets = map[string]int64{liteKey("left"): 1, liteKey("finished"): 3, liteKey("expired"): 1, "a@g": 0, "z@g": 0}
 	w.subscribed = []string{"subscribed", "unused"}
@@ -161,7 +161,7 @@ func TestOnlyTheLiteTopicsThatNoGroupReadsAreUnclaimed(t *testing.T) {
 	}
 	w.tables[entry.Groups] = groups.Table(entry.Version{}, table.New(entry.Groups).Form(), nil)
 	for _, name := range []string{"of-g", "of-h", "subscribed", "waiting"} {
-		w.topics[name] = storage.LiteTopic{Bounds: storage.Bounds{Min: 1, Max: 4}}
+		w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Min: 1, Max: 4}}
 	}
 	w.subscribed = []string{"subscribed"}
 	lite := listLag(t, s, &configsyncv1.ListLagRequest{Group: "h"})[0].GetLite()
@@ -176,10 +176,10 @@ func TestManyLiteTopicsHaveABoundedCost(t *testing.T) {
 		w, s := newLiteWorld(t, true)
 		for i := range int64(n) {
 			name := fmt.Sprint("s", i)
-			w.topics[name], w.offsets[liteKey(name)] = storage.LiteTopic{Bounds: storage.Bounds{Max: 3}, Last: 100 + i}, 1
+			w.topics[name], w.offsets[liteKey(name)] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 3}, Last: 100 + i}, 1
 		}
-		w.topics["s77"] = storage.LiteTopic{Bounds: storage.Bounds{Max: 9}, Last: 2 * n}
-		w.topics["s88"] = storage.LiteTopic{Bounds: storage.Bounds{Max: 2}, Last: 1}
+		w.topics["s77"] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 9}, Last: 2 * n}
+		w.topics["s88"] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 2}, Last: 1}
 		row := listLag(t, s, &configsyncv1.ListLagRequest{})[0]
 		if lite := row.GetLite(); row.GetLag() != 2*n+5 || len(lite.GetMostDelayed()) != shownLite ||
 			lite.GetMostDelayed()[0].GetName() != "s88" || lite.GetLargest()[0].GetName() != "s77" || w.heads > 2*soughtLite {
@@ -202,7 +202,7 @@ func TestManyLiteTopicsHaveABoundedCost(t *testing.T) {
 func TestAResetToATimeLeavesAbandonedLiteTopicsAlone(t *testing.T) {
 	w, s := newLiteWorld(t, false)
 	for _, name := range []string{"subscribed", "abandoned"} {
-		w.topics[name] = storage.LiteTopic{Bounds: storage.Bounds{Max: 2}, Created: 1, Last: 2}
+		w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 2}, Created: 1, Last: 2}
 	}
 	w.subscribed = []string{"subscribed"}
 	to := &configsyncv1.ResetRequest_Time{Time: timestamppb.New(time.UnixMilli(3))}
@@ -216,7 +216,7 @@ func TestAResetReachesALiteTopicBeforeItsFirstCommit(t *testing.T) {
 	for _, wildcard := range []bool{false, true} {
 		w, s := newLiteWorld(t, wildcard)
 		for _, name := range []string{"begun", "unread"} {
-			w.topics[name] = storage.LiteTopic{Bounds: storage.Bounds{Max: 2}}
+			w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 2}}
 		}
 		w.inUse = map[string]bool{"begun": true}
 		to := &configsyncv1.ResetRequest_Earliest{Earliest: true}
@@ -234,7 +234,7 @@ func TestOtherTopicsAreMeasuredWhenLiteTopicsCannotBeCounted(t *testing.T) {
 	if err := lite.countAll(t.Context()); !errors.Is(err, w.failure) {
 		t.Errorf("the count ends with %v", err)
 	}
-	lags, err := s.topicLags(t.Context(), storage.NewTopicEnds(w), lite)
+	lags, err := s.topicLags(t.Context(), storageclient.NewTopicEnds(w), lite)
 	if err != nil || len(lags) != 1 || lags[0].topic != "orders" {
 		t.Errorf("the lags are %v (%v), want only the lag in orders", lags, err)
 	}
@@ -242,7 +242,7 @@ func TestOtherTopicsAreMeasuredWhenLiteTopicsCannotBeCounted(t *testing.T) {
 
 func TestAResetReachesALiteTopicWhoseMessagesAreAllRemoved(t *testing.T) {
 	w, s := newLiteWorld(t, false)
-	w.topics["a"], w.subscribed = storage.LiteTopic{Bounds: storage.Bounds{Min: 2, Max: 2}}, []string{"a"}
+	w.topics["a"], w.subscribed = storageclient.LiteTopic{Bounds: storageclient.Bounds{Min: 2, Max: 2}}, []string{"a"}
 	to := &configsyncv1.ResetRequest_Latest{Latest: true}
 	_, err := s.Reset(t.Context(), &configsyncv1.ResetRequest{Group: "g", Topic: "chat", To: to})
 	if want := map[string]int64{liteKey("a"): 2}; err != nil || !maps.Equal(w.offsets, want) {

@@ -13,7 +13,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -68,16 +68,16 @@ func (s *Service) withRetryTopics(from, group string, keys []string) iter.Seq2[s
 // boundsToRead returns the queues of a topic as its group has them before it. Queue 0 is always among them, and a
 // group without offsets begins after the messages that the topic had when it was deleted.
 func (s *Service) boundsToRead(
-	topic string, offsets *entry.Offsets, stored map[int32]storage.Bounds,
-) map[int32]storage.Bounds {
-	bounds := map[int32]storage.Bounds{0: {}}
+	topic string, offsets *entry.Offsets, stored map[int32]storageclient.Bounds,
+) map[int32]storageclient.Bounds {
+	bounds := map[int32]storageclient.Bounds{0: {}}
 	maps.Copy(bounds, stored)
 	if offsets.Any() {
 		return bounds
 	}
 	for _, start := range s.deletions.Starts(topic) {
 		if b, ok := bounds[start.Queue]; ok {
-			bounds[start.Queue] = storage.Bounds{Min: min(max(b.Min, start.Offset), b.Max), Max: b.Max}
+			bounds[start.Queue] = storageclient.Bounds{Min: min(max(b.Min, start.Offset), b.Max), Max: b.Max}
 		}
 	}
 	return bounds

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
 const (
@@ -39,7 +39,7 @@ func newLiteSum(group, parent string) *liteSum {
 }
 
 // add counts a lite topic. Without an offset, the group begins at its first message.
-func (s *liteSum) add(name string, t storage.LiteTopic, offset, lag, removed int64) {
+func (s *liteSum) add(name string, t storageclient.LiteTopic, offset, lag, removed int64) {
 	offset = min(max(offset, t.Min), t.Max)
 	l := s.lag
 	l.Offset, l.MinOffset, l.MaxOffset = l.GetOffset()+offset, l.GetMinOffset()+t.Min, l.GetMaxOffset()+t.Max

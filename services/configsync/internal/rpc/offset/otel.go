@@ -12,7 +12,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -43,7 +43,7 @@ func (s *Service) Measure(m metric.Meter) error {
 		uncounted := lite.countAll(ctx)
 		ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
-		ends := storage.NewTopicEnds(s.queues)
+		ends := storageclient.NewTopicEnds(s.queues)
 		lags, err := s.topicLags(ctx, ends, lite)
 		if err != nil {
 			return fmt.Errorf("measure consumer lag: %w", err)
@@ -76,9 +76,9 @@ const (
 type topicLag struct {
 	group, topic string
 	messages     [figures]int64
-	ends         int64              // the sum of the queues' end offsets
-	floors       []storage.Position // the oldest unfinished message of each queue with lag
-	oldest       int64              // when the oldest of these or of the waiting retries was stored, ms; 0: unknown
+	ends         int64                    // the sum of the queues' end offsets
+	floors       []storageclient.Position // the oldest unfinished message of each queue with lag
+	oldest       int64                    // when the oldest of these or of the waiting retries was stored, ms; 0: unknown
 }
 
 func (l topicLag) attributes() metric.MeasurementOption {
@@ -86,7 +86,7 @@ func (l topicLag) attributes() metric.MeasurementOption {
 }
 
 // topicLags returns the lags of all groups.
-func (s *Service) topicLags(ctx context.Context, ends *storage.TopicEnds, lite *liteRows) ([]topicLag, error) {
+func (s *Service) topicLags(ctx context.Context, ends *storageclient.TopicEnds, lite *liteRows) ([]topicLag, error) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	var all []topicLag
@@ -122,7 +122,7 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 			}
 		} else if l.GetLag() > l.GetRetries().GetMessages() {
 			sum.floors = append(sum.floors,
-				storage.Position{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
+				storageclient.Position{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
 		}
 		if stored := l.GetRetries().GetOldestStored(); stored != nil {
 			sum.oldest = stored.AsTime().UnixMilli()
@@ -154,6 +154,6 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) lookAtAll(ctx context.Context) error {
 	lite := s.newLiteRows("", true)
 	uncounted := lite.countAll(ctx)
-	_, err := s.topicLags(ctx, storage.NewTopicEnds(s.queues), lite)
+	_, err := s.topicLags(ctx, storageclient.NewTopicEnds(s.queues), lite)
 	return cmp.Or(err, uncounted)
 }

@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -74,7 +74,7 @@ type groupFigures struct {
 
 // observeGroups reports zeros too: a counter's first step shows only where its series was there before.
 func (s *Service) observeGroups(
-	ctx context.Context, o metric.Observer, g *groupMeters, lags []topicLag, ends *storage.TopicEnds,
+	ctx context.Context, o metric.Observer, g *groupMeters, lags []topicLag, ends *storageclient.TopicEnds,
 ) {
 	groups := map[string]*groupFigures{}
 	of := func(name string) *groupFigures {

@@ -8,7 +8,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -61,7 +61,7 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	if err := s.checkLiteReset(req); err != nil {
 		return nil, err
 	}
-	ends := storage.NewTopicEnds(s.queues)
+	ends := storageclient.NewTopicEnds(s.queues)
 	bounds, err := ends.Of(ctx, req.GetTopic())
 	if err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (s *Service) reset(ctx context.Context, rs []table.Reset) (uint32, error) {
 }
 
 // resetQueues are the queues that a request means.
-func (s *Service) resetQueues(req *configsyncv1.ResetRequest, bounds map[int32]storage.Bounds) []int32 {
+func (s *Service) resetQueues(req *configsyncv1.ResetRequest, bounds map[int32]storageclient.Bounds) []int32 {
 	if req.QueueId != nil {
 		return []int32{req.GetQueueId()}
 	}
@@ -118,7 +118,7 @@ func (s *Service) resetQueues(req *configsyncv1.ResetRequest, bounds map[int32]s
 }
 
 // target is the offset that a queue is to get.
-func (s *Service) target(ctx context.Context, req *configsyncv1.ResetRequest, queue int32, bounds map[int32]storage.Bounds) (int64, error) {
+func (s *Service) target(ctx context.Context, req *configsyncv1.ResetRequest, queue int32, bounds map[int32]storageclient.Bounds) (int64, error) {
 	b := bounds[queue]
 	switch to := req.GetTo().(type) {
 	case *configsyncv1.ResetRequest_Offset:
@@ -130,7 +130,7 @@ func (s *Service) target(ctx context.Context, req *configsyncv1.ResetRequest, qu
 		if bounds == nil {
 			return 0, errNoStorage
 		}
-		if b == (storage.Bounds{}) {
+		if b == (storageclient.Bounds{}) {
 			return 0, nil // no such queue: it will begin at 0
 		}
 		return s.queues.Search(ctx, req.GetTopic(), queue, max(to.Time.AsTime().UnixMilli(), 0))
@@ -139,7 +139,7 @@ func (s *Service) target(ctx context.Context, req *configsyncv1.ResetRequest, qu
 			return 0, errNoStorage
 		}
 		if b.MinUnknown {
-			return 0, storage.ErrArchiveUnavailable.With("queue_id", queue)
+			return 0, storageclient.ErrArchiveUnavailable.With("queue_id", queue)
 		}
 		return b.Min, onlyTrue("earliest", to.Earliest)
 	case *configsyncv1.ResetRequest_Latest:
@@ -151,12 +151,12 @@ func (s *Service) target(ctx context.Context, req *configsyncv1.ResetRequest, qu
 	return 0, errdefs.Invalid("to", "is missing").WithRemedy("name an offset, a time, earliest or latest")
 }
 
-func inside(offset int64, queue int32, b storage.Bounds, known bool) error {
+func inside(offset int64, queue int32, b storageclient.Bounds, known bool) error {
 	switch {
 	case offset < 0:
 		return errdefs.Invalid("offset", "%d is negative", offset)
 	case known && offset > b.Max:
-		return storage.ErrBeyondEnd.With("queue_id", queue).With("offset", offset).With("end", b.Max)
+		return storageclient.ErrBeyondEnd.With("queue_id", queue).With("offset", offset).With("end", b.Max)
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -54,7 +54,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 	if s.queues == nil {
 		return nil, errNoStorage
 	}
-	if _, err := s.target(ctx, req, 0, map[int32]storage.Bounds{}); err != nil { // it checks the request
+	if _, err := s.target(ctx, req, 0, map[int32]storageclient.Bounds{}); err != nil { // it checks the request
 		return nil, err
 	}
 	parent, group := req.GetTopic(), req.GetGroup()
@@ -93,9 +93,9 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 
 // onlyRead returns the lite topics in which a group has an offset or a subscriber.
 func onlyRead(
-	topics map[string]storage.LiteTopic, offsets map[string]entry.QueueOffset, subscribed []string,
-) map[string]storage.LiteTopic {
-	read := map[string]storage.LiteTopic{}
+	topics map[string]storageclient.LiteTopic, offsets map[string]entry.QueueOffset, subscribed []string,
+) map[string]storageclient.LiteTopic {
+	read := map[string]storageclient.LiteTopic{}
 	for _, name := range slices.AppendSeq(subscribed, maps.Keys(offsets)) {
 		if t, exists := topics[name]; exists {
 			read[name] = t
@@ -106,7 +106,7 @@ func onlyRead(
 
 // liteTargets returns the offset that each lite topic is to get.
 func (s *Service) liteTargets(
-	ctx context.Context, req *configsyncv1.ResetRequest, topics map[string]storage.LiteTopic,
+	ctx context.Context, req *configsyncv1.ResetRequest, topics map[string]storageclient.LiteTopic,
 ) (map[string]int64, error) {
 	targets, at := make(map[string]int64, len(topics)), max(req.GetTime().AsTime().UnixMilli(), 0)
 	var around []string // the lite topics that may have messages from before and after the time

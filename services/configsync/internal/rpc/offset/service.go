@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -55,12 +55,12 @@ type Delays interface {
 type Queues interface {
 	// Allow refuses an offset after the queue's end.
 	Allow(ctx context.Context, topic string, queue int32, offset int64) error
-	Bounds(ctx context.Context, topic string, queue int32) storage.Bounds
-	Log(ctx context.Context) (storage.Log, error)
-	List(ctx context.Context, topic string, below int64) (storage.Ends, error)
-	LiteTopics(ctx context.Context, parent, name string) (map[string]storage.LiteTopic, error)
+	Bounds(ctx context.Context, topic string, queue int32) storageclient.Bounds
+	Log(ctx context.Context) (storageclient.Log, error)
+	List(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
+	LiteTopics(ctx context.Context, parent, name string) (map[string]storageclient.LiteTopic, error)
 	Search(ctx context.Context, topic string, queue int32, storeTime int64) (int64, error)
-	StoreTimes(ctx context.Context, positions []storage.Position) ([]int64, error)
+	StoreTimes(ctx context.Context, positions []storageclient.Position) ([]int64, error)
 	Retries(ctx context.Context, group string) (map[string]*storagev1.GroupRetries, error)
 }
 
@@ -79,7 +79,7 @@ type Coordinator interface {
 	// BetweenExpiries calls f while the offsets of no lite topic expire. The caller has not entered the role.
 	BetweenExpiries(ctx context.Context, f func() error) error
 	// Account returns the messages that a group has left in a queue, and those that retention has taken from it.
-	Account(group, topic string, at entry.QueueOffset, b storage.Bounds) (lag, removed int64)
+	Account(group, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64)
 	// Unsubscribed reports whether a group has members, and none of them subscribes to a topic.
 	Unsubscribed(group, topic string) bool
 	// PulledTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
@@ -96,7 +96,7 @@ type Coordinator interface {
 	Removed(resets []table.Reset)
 	// Activity returns a group's members, and the retries and filtered messages of those that share queues.
 	Activity(group string) (members, retries, filtered int64)
-	DeadLetterQueues(ctx context.Context, ends *storage.TopicEnds) ([]*configsyncv1.DeadLetterQueue, error)
+	DeadLetterQueues(ctx context.Context, ends *storageclient.TopicEnds) ([]*configsyncv1.DeadLetterQueue, error)
 }
 
 // Deletions say what calls have deleted, see package deletion.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -61,7 +61,7 @@ func (m *Marks) backlogResets(ctx context.Context, topic string) (all []table.Re
 		}
 		ends, err := m.List(ctx, e.Key, 0)
 		if err != nil {
-			return nil, storage.ErrUnreachable.Wrap(err)
+			return nil, storageclient.ErrUnreachable.Wrap(err)
 		}
 		for id, b := range ends[e.Key] {
 			forward(table.Reset{Topic: e.Key, Group: group, Queue: id, Offset: b.Max})

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/storage"
+	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -35,7 +35,7 @@ type Marks struct {
 	Tables Tables
 	Role   Role
 	// List returns the queues of a topic; nil where the node has no storage.
-	List func(ctx context.Context, topic string, below int64) (storage.Ends, error)
+	List func(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
 	// HasWaitingRetries reports whether retries of a group still wait for their delay. It is set together with List.
 	HasWaitingRetries func(ctx context.Context, group string) (bool, error)
 	// Moved lets the consumers of a group follow a reset. Only DropBacklog needs it.
@@ -46,17 +46,17 @@ type Marks struct {
 
 // DeleteTopic deletes a topic and marks where its queues end. The caller has entered the role.
 func (m *Marks) DeleteTopic(ctx context.Context, name string, c registry.Condition) (err error) {
-	var ends storage.Ends
+	var ends storageclient.Ends
 	// The ends are read first: afterwards they might count messages of a new topic.
 	if m.List != nil && m.Tables.Snapshot(entry.Topics).Topic(name) != nil {
 		if ends, err = m.List(ctx, name, 0); err != nil {
-			return storage.ErrUnreachable.Wrap(err)
+			return storageclient.ErrUnreachable.Wrap(err)
 		}
 	}
 	return m.deleteTopicAt(ctx, name, c, ends)
 }
 
-func (m *Marks) deleteTopicAt(ctx context.Context, name string, c registry.Condition, ends storage.Ends) error {
+func (m *Marks) deleteTopicAt(ctx context.Context, name string, c registry.Condition, ends storageclient.Ends) error {
 	var marks []table.Commit
 	if m.List != nil && entry.ValidateTopicName(name) == nil {
 		marks = append(marks, table.TopicGone(name).Commit(0, 0))

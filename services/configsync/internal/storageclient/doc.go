@@ -1,4 +1,4 @@
-// Package storage asks the node's storage whether it is master and in which epoch (Watcher), where its queues begin and
+// Package storageclient asks the node's storage whether it is master and in which epoch (Watcher), where its queues begin and
 // end, and which message of a queue was stored when (Queues). Queues also reads and puts the coordinator's retries.
 //
 // Only the storage is promoted: the tables' master is where the log's master is. The storage's role counts until it has
@@ -14,4 +14,4 @@
 // RocketMQ has broker and config in one process; this is the seam that replaces it.
 //
 // What this package does not do: it decides nothing.
-package storage
+package storageclient
