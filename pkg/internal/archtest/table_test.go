@@ -134,7 +134,7 @@ func table() map[string]string {
 		"services/storage/internal/dedup":                   "rocketmq rocketmq/record derived derived/waiting packed durable vfs backoff",
 		"services/storage/internal/traffic":                 "",
 		"services/storage/internal/retention":               "backoff watermark",
-		"services/storage/internal/archiver":                "services/internal/epochs backoff durable rocketmq vfs watermark gen services/internal/metadata/tableversion services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/archive/parents",
+		"services/storage/internal/tiered/archiver":         "services/internal/epochs backoff durable rocketmq vfs watermark gen services/internal/metadata/tableversion services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/archive/parents",
 		"services/storage/internal/past":                    "store backoff durable vfs gen services/internal/archive services/internal/archive/parents services/internal/epochs",
 		"services/storage/internal/catalogue":               "store backoff durable packed rocketmq/record vfs gen services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/epochs",
 		"services/storage/internal/rollback":                "rocketmq/record commitlog mappedfile vfs",

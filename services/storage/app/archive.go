@@ -17,10 +17,10 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
-	"github.com/tandemlog/tandem/services/storage/internal/archiver"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/past"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/archiver"
 )
 
 // archiveNote has the address at which this node has found its archive. An empty folder there is not mounted.
