@@ -29,7 +29,6 @@ import (
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 	"github.com/tandemlog/tandem/services/storage/internal/arrival"
-	"github.com/tandemlog/tandem/services/storage/internal/catalogue"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -52,6 +51,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/archiver"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/catalogue"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 

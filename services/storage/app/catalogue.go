@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/storage/internal/catalogue"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/catalogue"
 )
 
 // catalogueFolder has what the node has noted of the archive's indexes.

@@ -10,9 +10,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
-	"github.com/tandemlog/tandem/services/storage/internal/catalogue"
 	"github.com/tandemlog/tandem/services/storage/internal/past"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/catalogue"
 )
 
 var errDrillOnlyReads = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_READ_ONLY",
