@@ -135,7 +135,7 @@ func table() map[string]string {
 		"services/storage/internal/traffic":                 "",
 		"services/storage/internal/retention":               "backoff watermark",
 		"services/storage/internal/tiered/archiver":         "services/internal/epochs backoff durable rocketmq vfs watermark gen services/internal/metadata/tableversion services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/archive/parents",
-		"services/storage/internal/past":                    "store backoff durable vfs gen services/internal/archive services/internal/archive/parents services/internal/epochs",
+		"services/storage/internal/tiered/archivedrange":    "store backoff durable vfs gen services/internal/archive services/internal/archive/parents services/internal/epochs",
 		"services/storage/internal/tiered/catalogue":        "store backoff durable packed rocketmq/record vfs gen services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/epochs",
 		"services/storage/internal/rollback":                "rocketmq/record commitlog mappedfile vfs",
 		"services/storage/internal/topics":                  "services/internal/process/loglevel grpcx/authz rights topics/chunk watermark grpcx gen backoff dedup rocketmq rocketmq/record",

@@ -43,13 +43,13 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/witness"
 	"github.com/tandemlog/tandem/services/storage/internal/guard"
-	"github.com/tandemlog/tandem/services/storage/internal/past"
 	"github.com/tandemlog/tandem/services/storage/internal/repair"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/archivedrange"
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/archiver"
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/catalogue"
 	"github.com/tandemlog/tandem/services/storage/internal/topics"
@@ -97,7 +97,7 @@ type app struct {
 	built     bool
 
 	configLink *configlink.Link
-	past       *past.Keeper
+	past       *archivedrange.Keeper
 	catalogue  *catalogue.Catalogue // nil: there is no archive
 
 	unconfirmed  unconfirmed               // of the goroutine of retention

@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/past"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/archivedrange"
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/archiver"
 )
 
@@ -35,7 +35,7 @@ var errArchiveNeeded = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_NEEDED",
 // checkParents refuses a restored folder without the archive that has its older messages. A folder that has a note
 // of its past has been in use, so its node starts, and only the readers of those messages wait.
 func (a *app) checkParents() error {
-	if _, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, past.File)); err == nil || a.cfg.Archive.URL != "" {
+	if _, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, archivedrange.File)); err == nil || a.cfg.Archive.URL != "" {
 		return nil
 	}
 	file := filepath.Join(a.cfg.StorePathRootDir, parents.File)

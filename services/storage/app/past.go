@@ -10,8 +10,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
-	"github.com/tandemlog/tandem/services/storage/internal/past"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/archivedrange"
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/catalogue"
 )
 
@@ -21,11 +21,11 @@ var errDrillOnlyReads = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_READ_ON
 // openPast reads the note of the log's archived past, which every node keeps, with or without archive.url.
 func (a *app) openPast() (err error) {
 	c := a.cfg
-	o := past.Options{FS: a.fs, Root: c.StorePathRootDir, Log: readingNode{a}, Logger: a.env.Logger}
+	o := archivedrange.Options{FS: a.fs, Root: c.StorePathRootDir, Log: readingNode{a}, Logger: a.env.Logger}
 	if c.Archive.URL != "" {
 		o.URL = bucket.Config{URL: c.Archive.URL}.Portable()
 	}
-	if a.past, err = past.Open(o); err != nil {
+	if a.past, err = archivedrange.Open(o); err != nil {
 		return err
 	}
 	if a.past.Note() == nil {
@@ -39,7 +39,7 @@ func (a *app) openPast() (err error) {
 	if c.Archive.URL != "" {
 		return nil
 	}
-	a.store.SetArchive(past.Unreachable{Keeper: a.past})
+	a.store.SetArchive(archivedrange.Unreachable{Keeper: a.past})
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "archive"))
 	set.Gauges("storage.archive.failing", "{node}", "1 while something is wrong with the archive; Status says what.",
 		func(observe instrument.Observe) {
@@ -79,12 +79,12 @@ func (a *app) pastFailure() *storagev1.ArchiveFailure {
 	if a.cfg.Archive.URL != "" {
 		return nil
 	}
-	return past.Unreachable{Keeper: a.past}.Failure()
+	return archivedrange.Unreachable{Keeper: a.past}.Failure()
 }
 
 // doubtedPast is archiver.Past.
 type doubtedPast struct {
-	*past.Keeper
+	*archivedrange.Keeper
 
 	catalogue *catalogue.Catalogue
 }

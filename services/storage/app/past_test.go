@@ -12,7 +12,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/storage/internal/past"
+	"github.com/tandemlog/tandem/services/storage/internal/tiered/archivedrange"
 )
 
 // archiveOldMessage gives laterTopic the message "old", which only the archive has, and then "new".
@@ -81,7 +81,7 @@ func (n *node) giveUpPast(validateOnly bool) int64 {
 func (n *node) makeFolderOfRelease5() {
 	n.t.Helper()
 	n.halt()
-	file := filepath.Join(n.cfg.StorePathRootDir, past.File)
+	file := filepath.Join(n.cfg.StorePathRootDir, archivedrange.File)
 	if err := errors.Join(n.fs.Remove(file), n.fs.RemoveAll(file+".bak")); err != nil {
 		n.t.Fatal(err)
 	}

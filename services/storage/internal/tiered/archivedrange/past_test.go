@@ -1,4 +1,4 @@
-package past
+package archivedrange
 
 import (
 	"encoding/hex"
