@@ -30,7 +30,6 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 	"github.com/tandemlog/tandem/services/storage/internal/arrival"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
@@ -43,6 +42,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/witness"
 	"github.com/tandemlog/tandem/services/storage/internal/guard"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 	"github.com/tandemlog/tandem/services/storage/internal/repair"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
@@ -185,7 +185,7 @@ func (a *app) openLog() error {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	owner := statefile.Broker{Cluster: c.BrokerClusterName, Name: c.BrokerName}
-	if err := errors.Join(statefile.New(a.fs, c.StorePathRootDir).CheckOwner(owner), folder.CheckSizes(a.fs, c.StorePathRootDir)); err != nil { // before the recovery, which changes the folder
+	if err := errors.Join(statefile.New(a.fs, c.StorePathRootDir).CheckOwner(owner), offline.CheckSizes(a.fs, c.StorePathRootDir)); err != nil { // before the recovery, which changes the folder
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
 	if err := telemetry.MeasureDisk(a.env.MeterProvider, a.fs, c.StorePathRootDir); err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -394,13 +394,13 @@ func (l *life) compare() {
 // findings is what the operator's check calls damage.
 func findings(t testingT, fs *memfs.FS) (bad []check.Finding) {
 	t.Helper()
-	_, err := folder.Check(context.Background(), fs, bubbleRoot, folder.Options{Now: time.Now(), Emit: func(f check.Finding) error {
+	_, err := offline.Check(context.Background(), fs, bubbleRoot, offline.Options{Now: time.Now(), Emit: func(f check.Finding) error {
 		if !f.Note {
 			bad = append(bad, f)
 		}
 		return nil
 	}})
-	if err != nil && !errors.Is(err, folder.ErrNoStore) {
+	if err != nil && !errors.Is(err, offline.ErrNoStore) {
 		t.Errorf("check: %v", err)
 	}
 	return bad

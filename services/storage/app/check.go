@@ -20,8 +20,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/checkargs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 )
 
 // checkCommand is `storage check`.
@@ -61,7 +61,7 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 	}
 	p := &printer{out: out, term: term, json: asJSON, form: form}
 	began := time.Now()
-	r, err := folder.Check(ctx, fsys, dir, folder.Options{Levels: c.levels, Run: vfs.Run(dir), Now: began, Emit: p.finding, Progress: p.progress})
+	r, err := offline.Check(ctx, fsys, dir, offline.Options{Levels: c.levels, Run: vfs.Run(dir), Now: began, Emit: p.finding, Progress: p.progress})
 	p.clear()
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func checkForm(fsys vfs.FS, dir string, owner statefile.Broker, out io.Writer, a
 	}
 	if err := found.Err(); errors.Is(err, shape.ErrOtherLevel) {
 		e := errdefs.As(err)
-		return shape.Form{}, folder.ErrNoStore.With("folder", dir).WithRemedy("%s: %s", e.Msg, e.Remedy)
+		return shape.Form{}, offline.ErrNoStore.With("folder", dir).WithRemedy("%s: %s", e.Msg, e.Remedy)
 	}
 	if found.Err() == nil {
 		found.NoteBack(fsys, dir)
@@ -178,12 +178,12 @@ func (p *printer) others() error {
 	return nil
 }
 
-func (p *printer) report(dir string, r folder.Report, took time.Duration) error {
+func (p *printer) report(dir string, r offline.Report, took time.Duration) error {
 	if p.json {
 		return json.NewEncoder(p.out).Encode(struct {
-			Folder string        `json:"folder"`
-			Report folder.Report `json:"report"`
-			Form   shape.Form    `json:"form"`
+			Folder string         `json:"folder"`
+			Report offline.Report `json:"report"`
+			Form   shape.Form     `json:"form"`
 		}{dir, r, p.form})
 	}
 	if err := p.others(); err != nil {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 )
 
 // TestCheckCountsWhatIsAlike: people get some of each kind and the number of others, programs get all.
@@ -20,7 +20,7 @@ func TestCheckCountsWhatIsAlike(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := p.report("/s", folder.Report{}, 0); err != nil {
+		if err := p.report("/s", offline.Report{}, 0); err != nil {
 			t.Fatal(err)
 		}
 		want := 2*(mostAlike+1) + 1

@@ -1,4 +1,4 @@
-package folder_test
+package offline_test
 
 import (
 	"errors"
@@ -9,10 +9,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 )
 
 func must(t *testing.T, err error) {
@@ -80,7 +80,7 @@ func TestAHoleIsWhatTheNextStartMakesOfIt(t *testing.T) {
 		_, err = f.WriteAt(make([]byte, 1000), 2000)
 		must(t, errors.Join(err, f.Close()))
 		var found []check.Finding
-		r, err := folder.Check(t.Context(), left, "/s", folder.Options{
+		r, err := offline.Check(t.Context(), left, "/s", offline.Options{
 			Run: run, Now: time.Now(), Emit: func(f check.Finding) error { found = append(found, f); return nil },
 		})
 		must(t, err)

@@ -1,4 +1,4 @@
-package folder_test
+package offline_test
 
 import (
 	"io/fs"
@@ -11,20 +11,20 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 )
 
 const delayLevels = "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
 
 // inspect checks a folder and returns what was found.
-func inspect(t testing.TB, fsys vfs.FS, root string) (folder.Report, []check.Finding) {
+func inspect(t testing.TB, fsys vfs.FS, root string) (offline.Report, []check.Finding) {
 	t.Helper()
 	levels, err := record.ParseDelayLevels(delayLevels)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var found []check.Finding
-	r, err := folder.Check(t.Context(), fsys, root, folder.Options{
+	r, err := offline.Check(t.Context(), fsys, root, offline.Options{
 		Levels: levels, Now: time.Now(), Emit: func(f check.Finding) error { found = append(found, f); return nil },
 	})
 	if err != nil {

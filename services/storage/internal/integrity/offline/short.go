@@ -1,4 +1,4 @@
-package folder
+package offline
 
 import (
 	"errors"

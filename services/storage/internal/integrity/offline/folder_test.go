@@ -1,4 +1,4 @@
-package folder_test
+package offline_test
 
 import (
 	"bytes"
@@ -14,9 +14,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/check"
-	"github.com/tandemlog/tandem/services/storage/internal/check/folder"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 )
 
 const fileSize = 8 << 10
@@ -81,7 +81,7 @@ func all(total int) int { return total }
 func TestASlavesEndIsSound(t *testing.T) {
 	for _, less := range []int{0, 1, 3, 50, 150, 5000, 9000} {
 		fsys, l := slave(t, func(total int) int { return total - less })
-		if _, err := folder.Check(t.Context(), fsys, "/s", folder.Options{}); !errors.Is(err, vfs.ErrLocked) {
+		if _, err := offline.Check(t.Context(), fsys, "/s", offline.Options{}); !errors.Is(err, vfs.ErrLocked) {
 			t.Errorf("in use: %v", err)
 		}
 		end := l.End()
@@ -165,7 +165,7 @@ func TestBytesThatCannotBeRead(t *testing.T) {
 
 func TestNoStore(t *testing.T) {
 	fsys := memfs.New()
-	if _, err := folder.Check(t.Context(), fsys, "/nothing", folder.Options{Now: time.Now()}); !errors.Is(err, folder.ErrNoStore) || !strings.Contains(err.Error(), "does not exist") {
+	if _, err := offline.Check(t.Context(), fsys, "/nothing", offline.Options{Now: time.Now()}); !errors.Is(err, offline.ErrNoStore) || !strings.Contains(err.Error(), "does not exist") {
 		t.Errorf("%v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package folder_test
+package offline_test
 
 import (
 	"net/netip"

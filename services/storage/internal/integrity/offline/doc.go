@@ -1,4 +1,4 @@
-// Package folder checks a store folder that is not in use, Tandem's or RocketMQ's, and changes nothing in it: `storage check`.
+// Package offline checks a store folder that is not in use, Tandem's or RocketMQ's, and changes nothing in it: `storage check`.
 //
 //	lock, shared ─▶ abort, checkpoint, lineage, summary, notes ─▶ files of log and queues ─▶ check.Records
 //	                       └───────────── held against the end that was found ◀──────────────────┘
@@ -9,4 +9,4 @@
 // are listed as notes.
 //
 // What this package does not do: it looks into neither ConsumeQueueExt, config tables nor the ranges that are kept.
-package folder
+package offline
