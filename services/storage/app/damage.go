@@ -7,8 +7,8 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
 // peerReadTimeout is how long another node may take to read a record that is damaged here.

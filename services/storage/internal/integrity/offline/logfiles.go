@@ -10,7 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
 // logFiles reads the files of a log. What is missing or cannot be read is zeros, and was reported.

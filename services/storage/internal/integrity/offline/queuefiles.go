@@ -11,11 +11,11 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
 // maxOpen bounds the queue files that are open at a time.

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/check"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
 // memLog is a log in memory that begins at 0.
