@@ -103,7 +103,7 @@ func table() map[string]string {
 		"services/storage/internal/arrival":                 "rocketmq/record",
 		"services/storage/internal/guard":                   "vfs",
 		"services/storage/internal/damage":                  "integrity/check derived/queue",
-		"services/storage/internal/repair":                  "rocketmq/record commitlog/overwrite failover/epoch integrity/check services/internal/epochs",
+		"services/storage/internal/integrity/repair":        "rocketmq/record commitlog/overwrite failover/epoch integrity/check services/internal/epochs",
 		"services/storage/internal/failover/epoch":          "services/internal/epochs durable vfs identity",
 		"services/storage/internal/failover/mastership":     "services/internal/process/loglevel services/internal/epochs failover/epoch vfs watermark failover/controlstream failover/statefile failover/rangehash replication backoff failover/saveprobe failover/clonecheck",
 		"services/storage/internal/configlink":              "services/internal/process/loglevel services/internal/epochs failover/epoch topics gen backoff durable vfs services/internal/metadata/tableversion",

@@ -43,7 +43,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/guard"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
-	"github.com/tandemlog/tandem/services/storage/internal/repair"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/repair"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"

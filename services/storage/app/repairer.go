@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/repair"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/repair"
 )
 
 // newRepairer wires scrub and repair.

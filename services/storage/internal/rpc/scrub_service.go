@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
-	"github.com/tandemlog/tandem/services/storage/internal/repair"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/repair"
 )
 
 // Repairer finds damage and repairs it, one call at a time.

@@ -24,7 +24,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
-	"github.com/tandemlog/tandem/services/storage/internal/repair"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/repair"
 )
 
 const fileSize = 16 << 10
