@@ -44,6 +44,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/repair"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"
@@ -52,7 +53,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/archivedrange"
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/archiver"
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/catalogue"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
 // app is one storage: the parts in the order in which they are built and started.

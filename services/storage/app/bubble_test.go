@@ -21,10 +21,10 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/acks"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/release"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/topicstest"
 )
 
 // Every metric says what it is, in its HELP, and all say to which group they belong.

@@ -19,8 +19,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/topicstest"
 )
 
 // withWindow starts a group, the first node as its master, in which laterTopic has a window.

@@ -10,7 +10,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
 // routed marks a put as a proxy does.

@@ -17,9 +17,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "this node neither takes sends nor follows a master")

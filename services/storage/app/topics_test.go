@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/topicstest"
 )
 
 // configsyncAt serves a fake at addr.

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 )
 
 // Reasons of a Report.

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
 // rig is a link of the master of epoch 2, whose config sync node leads.

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
 // evictedLog has none of its bytes in memory.

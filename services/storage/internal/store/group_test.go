@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
 func groupTime() time.Time { return time.UnixMilli(1_700_000_000_000) }

@@ -19,8 +19,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
 )
 
 const fileSize = 64 << 10

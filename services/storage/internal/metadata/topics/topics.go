@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
 // Options of a View. Zero times get the defaults that are named.

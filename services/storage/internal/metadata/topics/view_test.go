@@ -21,9 +21,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/topicstest"
 )
 
 // The tests run in bubbles: what they wait for is that nothing moves any more, and time passes only where they say so.

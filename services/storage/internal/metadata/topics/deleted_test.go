@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
 func TestWhichTopicsAreDeleted(t *testing.T) {

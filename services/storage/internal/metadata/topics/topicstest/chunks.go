@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/packed"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
 // Chunks encodes d as configsync's FORMAT.md of chunks says, with at most size entries and deletions in each.

@@ -13,7 +13,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
 // ErrEnded is what a stream gets that EndStreams ends.

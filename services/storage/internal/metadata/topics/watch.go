@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
 // Run follows the table until ctx ends; it returns nil.

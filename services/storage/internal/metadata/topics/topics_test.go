@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/storage/internal/topics"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 )
 
 func TestStaticView(t *testing.T) {

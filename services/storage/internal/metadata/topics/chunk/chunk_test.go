@@ -16,8 +16,8 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/chunk"
-	"github.com/tandemlog/tandem/services/storage/internal/topics/topicstest"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/topicstest"
 )
 
 // examples are the hex blocks of the format's description.
