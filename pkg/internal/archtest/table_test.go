@@ -106,7 +106,7 @@ func table() map[string]string {
 		"services/storage/internal/integrity/repair":           "rocketmq/record commitlog/overwrite failover/epoch integrity/check services/internal/epochs",
 		"services/storage/internal/failover/epoch":             "services/internal/epochs durable vfs identity",
 		"services/storage/internal/failover/mastership":        "services/internal/process/loglevel services/internal/epochs failover/epoch vfs watermark failover/controlstream failover/statefile failover/rangehash replication backoff failover/saveprobe failover/clonecheck",
-		"services/storage/internal/configlink":                 "services/internal/process/loglevel services/internal/epochs failover/epoch metadata/topics gen backoff durable vfs services/internal/metadata/tableversion",
+		"services/storage/internal/metadata/configlink":        "services/internal/process/loglevel services/internal/epochs failover/epoch metadata/topics gen backoff durable vfs services/internal/metadata/tableversion",
 		"services/storage/internal/failover/controlstream":     "failover/epoch watermark",
 		"services/storage/internal/failover/statefile":         "failover/epoch durable vfs services/internal/epochs",
 		"services/storage/internal/failover/witness":           "failover/epoch durable vfs identity failover/saveprobe failover/clonecheck services/internal/epochs",

@@ -6,7 +6,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/storage/internal/configlink"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/storage/internal/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
