@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/dledger"
+	"github.com/tandemlog/tandem/services/storage/internal/migration/dledger"
 )
 
 const (
