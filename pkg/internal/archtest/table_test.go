@@ -124,7 +124,7 @@ func table() map[string]string {
 		"services/storage/internal/derived/overlaptest":        "vfs/memfs",
 		"services/storage/internal/derived":                    "rocketmq/record watermark vfs derived/queue derived/queue/lite services/internal/lite/liteexpiry",
 		"services/storage/internal/derived/waiting":            "rocketmq/record derived durable vfs rocketmq ieeecrc",
-		"services/storage/internal/revive":                     "rocketmq/record store derived/queue derived/waiting receipt rocketmq backoff",
+		"services/storage/internal/migration/popretry":         "rocketmq/record store derived/queue derived/waiting receipt rocketmq backoff",
 		"services/storage/internal/delivery":                   "services/internal/process/loglevel rocketmq/record store dedup derived derived/waiting durable mappedfile vfs rocketmq backoff watermark",
 		"services/storage/internal/replication":                "replication/wire replication/link replication/acks watermark backoff",
 		"services/storage/internal/replication/wire":           "",

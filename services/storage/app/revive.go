@@ -8,12 +8,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
-	"github.com/tandemlog/tandem/services/storage/internal/revive"
+	"github.com/tandemlog/tandem/services/storage/internal/migration/popretry"
 )
 
 // runReviver delivers again what RocketMQ has handed out by pop.
 func (a *app) runReviver(ctx context.Context) error {
-	r := revive.Reviver{
+	r := popretry.Reviver{
 		Store: a.store, Queues: a.queues, FirstOffset: a.log.FirstOffset, Log: a.env.Logger,
 		Settled: a.settled, Progress: a.popProgress, CreateTopic: a.createRetryTopic,
 	}

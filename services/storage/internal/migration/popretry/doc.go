@@ -1,4 +1,4 @@
-// Package revive delivers again what a RocketMQ broker has handed out by pop and what was never acknowledged. Every
+// Package popretry delivers again what a RocketMQ broker has handed out by pop and what was never acknowledged. Every
 // gRPC consumer of RocketMQ reads by pop, and its retries are such messages too.
 //
 // The broker writes a receipt for each batch and an acknowledgement for each message. Both are timed messages, due
@@ -10,4 +10,4 @@
 //
 // What this package does not do: it reads no receipts that the broker has kept in memory or in RocksDB. It keeps no
 // file from retention: a popped message goes when an unread one would.
-package revive
+package popretry

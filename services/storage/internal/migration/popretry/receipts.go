@@ -1,4 +1,4 @@
-package revive
+package popretry
 
 import (
 	"encoding/json"
