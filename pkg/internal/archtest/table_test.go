@@ -100,7 +100,7 @@ func table() map[string]string {
 		"services/storage/internal/integrity/check":            "rocketmq/record derived/queue watermark",
 		"services/storage/internal/integrity/offline":          "rocketmq/record integrity/check commitlog commitlog/checkpoint commitlog/truncation commitlog/overwrite derived/queue derived/queue/queuefile derived/queue/summary derived derived/keyindex failover/epoch mappedfile durable vfs derived/queue/shelf",
 		"services/storage/internal/migration/dledger":          "rocketmq/record rocketmq/shape derived/queue/queuefile derived/queue/unit mappedfile durable human vfs",
-		"services/storage/internal/arrival":                    "rocketmq/record",
+		"services/storage/internal/replication/slavetrace":     "rocketmq/record",
 		"services/storage/internal/guard":                      "vfs",
 		"services/storage/internal/damage":                     "integrity/check derived/queue",
 		"services/storage/internal/integrity/repair":           "rocketmq/record commitlog/overwrite failover/epoch integrity/check services/internal/epochs",

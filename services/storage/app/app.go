@@ -28,7 +28,6 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/process/certwatch"
-	"github.com/tandemlog/tandem/services/storage/internal/arrival"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
 	"github.com/tandemlog/tandem/services/storage/internal/dedup"
@@ -46,6 +45,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/configlink"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
+	"github.com/tandemlog/tandem/services/storage/internal/replication/slavetrace"
 	"github.com/tandemlog/tandem/services/storage/internal/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/rollback"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
@@ -61,7 +61,7 @@ type app struct {
 	env *service.Env
 	fs  vfs.FS
 
-	arrivals  *arrival.Tracer // nil: no spans are exported
+	arrivals  *slavetrace.Tracer // nil: no spans are exported
 	slaveLogs slaveLogs
 	stalls    stalls
 

@@ -6,8 +6,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/arrival"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
+	"github.com/tandemlog/tandem/services/storage/internal/replication/slavetrace"
 )
 
 // tracer returns the tracer of a part of the service, or nil if no spans are exported.
@@ -22,7 +22,7 @@ func (a *app) tracer(part string) trace.Tracer {
 func (a *app) openArrivals() error {
 	if tracer := a.tracer("store"); tracer != nil {
 		connected := func() time.Time { return a.slave.Status().ConnectedAt }
-		a.arrivals = arrival.New(tracer, a.cfg.BrokerID, a.cfg.FlushDiskType == syncFlush, connected)
+		a.arrivals = slavetrace.New(tracer, a.cfg.BrokerID, a.cfg.FlushDiskType == syncFlush, connected)
 	}
 	return nil
 }
@@ -54,7 +54,7 @@ func (a *app) slaveSink() replication.Sink {
 // timedSink notes the times of a slave's appends.
 type timedSink struct {
 	sink
-	arrivals *arrival.Tracer
+	arrivals *slavetrace.Tracer
 }
 
 // AppendRaw implements replication.Sink.

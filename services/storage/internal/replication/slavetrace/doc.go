@@ -1,4 +1,4 @@
-// Package arrival adds a slave's work to the trace of a message.
+// Package slavetrace adds a slave's work to the trace of a message.
 //
 // The frames of the raw link carry no trace, and a slave appends their bytes without looking at records. So a Tracer
 // only notes when the log reached which offset. When the dispatcher later finds a record with a sampled traceparent,
@@ -14,4 +14,4 @@
 // The start of receive is the record's store time, so it comes from the master's clock. All other times are local.
 //
 // What this package does not do: it traces no message that is older than a minute, or than the times that it keeps.
-package arrival
+package slavetrace
