@@ -133,7 +133,7 @@ func table() map[string]string {
 		"services/storage/internal/store":                      "rocketmq/record watermark commitlog derived/queue derived/keyindex derived/waiting vfs rocketmq traffic dedup derived/queue/lite services/internal/lite/liteexpiry backoff derived",
 		"services/storage/internal/dedup":                      "rocketmq rocketmq/record derived derived/waiting packed durable vfs backoff",
 		"services/storage/internal/traffic":                    "",
-		"services/storage/internal/retention":                  "backoff watermark",
+		"services/storage/internal/commitlog/retention":        "backoff watermark",
 		"services/storage/internal/tiered/archiver":            "services/internal/epochs backoff durable rocketmq vfs watermark gen services/internal/metadata/tableversion services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/archive/parents",
 		"services/storage/internal/tiered/archivedrange":       "store backoff durable vfs gen services/internal/archive services/internal/archive/parents services/internal/epochs",
 		"services/storage/internal/tiered/catalogue":           "store backoff durable packed rocketmq/record vfs gen services/internal/archive services/internal/archive/bucket services/internal/archive/object services/internal/archive/remote services/internal/epochs",

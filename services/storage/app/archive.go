@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/archivedrange"
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/archiver"
 )

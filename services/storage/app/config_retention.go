@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
 )
 
 // minLogFile is the least mappedFileSizeCommitLog.

@@ -9,7 +9,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
 )
 
 // forecastDisk keeps the forecast of the disk current until ctx ends.

@@ -13,13 +13,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/link"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
 )
 
 // upstreamTimeout bounds the calls of this file. The token of a link is valid for twice as long.

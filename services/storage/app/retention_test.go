@@ -17,9 +17,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/testkit"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
-	"github.com/tandemlog/tandem/services/storage/internal/retention"
 )
 
 // keeps has a node keep that many files of the log.
