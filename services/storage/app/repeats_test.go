@@ -18,9 +18,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/topicstest"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
 // withWindow starts a group, the first node as its master, in which laterTopic has a window.

@@ -13,9 +13,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
 	"github.com/tandemlog/tandem/services/storage/internal/damage"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
 // stillStore is log and queues without a goroutine, so that every run has the same steps.

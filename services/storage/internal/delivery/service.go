@@ -16,10 +16,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
 // ErrNotNext says that a put was not stored, because the put that it must follow was not stored.

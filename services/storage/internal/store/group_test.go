@@ -16,10 +16,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
 func groupTime() time.Time { return time.UnixMilli(1_700_000_000_000) }

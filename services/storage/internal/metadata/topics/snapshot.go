@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
 // parts is how many maps a snapshot has, so that a change does not copy all topics.

@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
-	"github.com/tandemlog/tandem/services/storage/internal/dedup"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
+	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
 // Options of a View. Zero times get the defaults that are named.
