@@ -8,7 +8,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/storage/internal/traffic"
+	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
 // GetTraffic implements MessageService.

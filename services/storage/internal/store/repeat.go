@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
-	"github.com/tandemlog/tandem/services/storage/internal/traffic"
+	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
 // notePut gives g.draft the put id of m, and notes in c how repeats are recognised.

@@ -4,7 +4,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/traffic"
+	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
 // report completes the results of the group's puts, and counts them. No lock is held any more.

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
-	"github.com/tandemlog/tandem/services/storage/internal/traffic"
+	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
 // Traffic has a table for each TrafficKind of the proto, and one for the repeats that were not stored.
