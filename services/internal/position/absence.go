@@ -77,7 +77,7 @@ func (p *Position) absenceBeforeCommit(offset int64) Absence {
 // answer, and have got other messages with those offsets. A consumer that may only be slow goes back for that once in
 // each history, because it would otherwise never advance.
 func (p *Position) absenceByPause() Absence {
-	if p.presence.paused && (p.presence.commitsByTimer || p.presence.repeatedIn != p.origin.basis.History) {
+	if p.presence.paused && (p.presence.commitsByTimer || p.presence.repeatedIn != p.origin.basis.TruncationID) {
 		return MaybeAbsent
 	}
 	return NotAbsent
@@ -97,7 +97,7 @@ func (p *Position) noteAbsence(absence Absence, offset int64) {
 	}
 	if offset > p.presence.leftAt {
 		p.presence.absence = max(p.presence.absence, absence)
-		p.Doubt()
+		p.Invalidate()
 	}
 }
 
@@ -117,24 +117,24 @@ func (p *Position) judgeAbsence(verdict Verdict, history uint64) {
 
 // returnsFromOtherLog reports whether an absent consumer has to go back. A peer can also be silent during planned work,
 // so that alone counts only where a new connection of the consumer would be moved too.
-func (s Situation) returnsFromOtherLog(c Claim) bool {
+func (s Situation) returnsFromOtherLog(c Report) bool {
 	return s.OtherLog == DeposedLog && c.Absence != NotAbsent ||
 		s.OtherLog == SuspectedLog && c.Absence == SurelyAbsent && s.tracksProgress(c)
 }
 
 // tracksProgress reports whether the group's offset follows the consumer. An application that commits nothing may read
 // far from that offset.
-func (s Situation) tracksProgress(c Claim) bool {
+func (s Situation) tracksProgress(c Report) bool {
 	return s.returnsToGroup(c) && (c.Commits || c.Kind == Push)
 }
 
 // returnPoint returns the offset to which an absence rewinds a consumer, or c.Next if it does not.
-func (s Situation) returnPoint(c Claim) int64 {
+func (s Situation) returnPoint(c Report) int64 {
 	switch {
 	case !s.returnsFromOtherLog(c) || s.tracksProgress(c):
 		return c.Next
 	case c.keepsOwnOffsets(): // Its last commit may be of any age.
-		return min(max(c.LeftAt, s.Memory.Ends[s.Memory.Chain.last().At]), c.Next)
+		return min(max(c.LeftAt, s.Saved.QueueEnds[s.Saved.Chain.last().LogOffset]), c.Next)
 	}
 	return min(c.LeftAt, c.Next)
 }

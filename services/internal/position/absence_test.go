@@ -19,9 +19,9 @@ func besideDeposedMaster() position.Situation {
 func answeredUpTo75(t *testing.T, client position.Client, s position.Situation) *position.Position {
 	t.Helper()
 	p := position.New()
-	p.NotePull(client, 70, position.Lookup{}, start)
+	p.ObservePull(client, 70, position.Lookup{}, start)
 	expect(t, position.Accepted, s, &p)
-	p.NoteRead(75)
+	p.ObserveRead(75)
 	return &p
 }
 
@@ -31,9 +31,9 @@ func TestAJumpShowsEvenAShortVisitToADeposedMaster(t *testing.T) {
 	} {
 		for _, offset := range []int64{72, 80} {
 			p := answeredUpTo75(t, client, besideDeposedMaster())
-			p.NotePull(client, offset, position.Lookup{}, start)
+			p.ObservePull(client, offset, position.Lookup{}, start)
 			expect(t, want, besideDeposedMaster(), p)
-			if to := p.DeliverOrder(start); to != 70 {
+			if to := p.DeliverCorrection(start); to != 70 {
 				t.Errorf("%+v is sent from %d to %d", client, offset, to)
 			}
 		}
@@ -43,16 +43,16 @@ func TestAJumpShowsEvenAShortVisitToADeposedMaster(t *testing.T) {
 func TestASeekStandsBesideADeposedMaster(t *testing.T) {
 	s := besideDeposedMaster()
 	var seek position.Lookup
-	seek.NoteFirst()
+	seek.ObserveMinOffset()
 	for _, to := range []int64{10, 90} {
 		p := answeredUpTo75(t, lite, s)
-		p.NotePull(lite, to, seek, start.Add(routeTime))
+		p.ObservePull(lite, to, seek, start.Add(routeTime))
 		expect(t, position.Accepted, s, p)
-		p.NoteCommit(lite, 75, start.Add(routeTime)) // from before the seek
+		p.ObserveCommit(lite, 75, start.Add(routeTime)) // from before the seek
 		expect(t, position.Accepted, s, p)
 
 		p = answeredUpTo75(t, plain, s)
-		p.NotePull(plain, to, position.Lookup{}, start)
+		p.ObservePull(plain, to, position.Lookup{}, start)
 		expect(t, position.Accepted, s, p)
 	}
 }
@@ -62,7 +62,7 @@ func TestAPeerThatIsOnlySilentUndoesNoSeekAndMovesNoSlowConsumer(t *testing.T) {
 	s.OtherLog = position.SuspectedLog
 	for client, offset := range map[position.Client]int64{push: 75, lite: 75, broadcaster: 75, plain: 90} {
 		p := answeredUpTo75(t, client, s)
-		p.NotePull(client, offset, position.Lookup{}, start.Add(routeTime))
+		p.ObservePull(client, offset, position.Lookup{}, start.Add(routeTime))
 		expect(t, position.Accepted, s, p)
 	}
 }
@@ -71,13 +71,13 @@ func TestASlowConsumerGoesBackOnlyOnce(t *testing.T) {
 	for _, client := range []position.Client{plain, lite, broadcaster} {
 		s, now := besideDeposedMaster(), start.Add(routeTime)
 		p := answeredUpTo75(t, client, s)
-		p.NotePull(client, 75, position.Lookup{}, now)
+		p.ObservePull(client, 75, position.Lookup{}, now)
 		expect(t, position.Rewinding, s, p)
-		for offset := p.DeliverOrder(now); offset < 90; offset += 5 {
+		for offset := p.DeliverCorrection(now); offset < 90; offset += 5 {
 			now = now.Add(routeTime)
-			p.NotePull(client, offset, position.Lookup{}, now)
+			p.ObservePull(client, offset, position.Lookup{}, now)
 			expect(t, position.Accepted, s, p)
-			p.NoteRead(offset + 5)
+			p.ObserveRead(offset + 5)
 		}
 	}
 }
@@ -86,10 +86,10 @@ func TestATrailExplainsAnAbsence(t *testing.T) {
 	for _, client := range []position.Client{push, lite, plain, broadcaster} {
 		s, now := besideDeposedMaster(), start.Add(routeTime)
 		here, there := answeredUpTo75(t, client, s), answeredUpTo75(t, client, s)
-		there.NoteRead(80)
-		here.NotePull(client, 80, position.Lookup{}, now)
-		claim, ticket := here.Claim()
-		if !here.FollowTrail(there.Trail(now), answerTo(s, claim), ticket) {
+		there.ObserveRead(80)
+		here.ObservePull(client, 80, position.Lookup{}, now)
+		claim, ticket := here.Report()
+		if !here.AdoptHandoff(there.Handoff(now), answerTo(s, claim), ticket) {
 			t.Fatalf("%+v does not follow its trail", client)
 		}
 		expect(t, position.Accepted, s, here)

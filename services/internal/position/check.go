@@ -19,13 +19,13 @@ const (
 	Plain
 )
 
-// Basis is what a coordinator knew when it last accepted a position, or gave the consumer an offset. A later
+// ValidatedEpoch is what a coordinator knew when it last accepted a position, or gave the consumer an offset. A later
 // coordinator sees from it exactly whether a reset or a truncation has happened since.
-type Basis struct {
+type ValidatedEpoch struct {
 	// Known is false if the consumer has brought its position along, as from another connection.
-	Known   bool
-	History uint64 // History.ID
-	Resets  uint32 // Group.Resets
+	Known        bool
+	TruncationID uint64 `json:"History"` // History.ID
+	Resets       uint32 // Group.Resets
 }
 
 // Start says where a consumer has begun that found no offset of its group. If the group is new to the topic, the
@@ -35,36 +35,36 @@ type Start struct {
 	Timestamp *int64
 }
 
-// Claim is the proxy's question: where a consumer is in a queue, and how it got there.
-type Claim struct {
+// Report is the proxy's question: where a consumer is in a queue, and how it got there.
+type Report struct {
 	Unfinished int64 // the lowest offset that the consumer has not finished: what it commits ("committed" on the wire)
 	Next       int64 // the highest offset at which it may read next, or that it has committed
-	Basis      Basis
-	// Chosen says that the consumer has just looked this offset up in the present log, as it does for a seek.
-	Chosen      bool
+	Validated  ValidatedEpoch
+	// LookedUp says that the consumer has just looked this offset up in the present log, as it does for a seek.
+	LookedUp    bool
 	Start       *Start // nil unless a consumer of a group without an offset begins here
 	Kind        Kind
 	Broadcaster string // the client id of a consumer that broadcasts; otherwise empty
 	Commits     bool   // it has sent a commit, which shows even before its heartbeat that it does not broadcast
-	// CopyEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is none.
+	// RetryLogEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is none.
 	// It belongs to the connection, so the caller of Position.Claim fills it in.
-	CopyEnd int64
+	RetryLogEnd int64
 	// Absence says whether the consumer has read elsewhere since this connection last served it. If so, it may lack the
 	// messages of the present log from LeftAt on.
 	Absence Absence
 	LeftAt  int64
-	// Visit belongs to the connection too; see Position.Visit.
-	Visit Visit
+	// Conn belongs to the connection too; see Position.Visit.
+	Conn Connection
 	// Newcomer is Client.Newcomer.
 	Newcomer bool
 }
 
-func (c Claim) broadcasts() bool { return c.Broadcaster != "" }
+func (c Report) broadcasts() bool { return c.Broadcaster != "" }
 
 // keepsOwnOffsets reports whether the group's offset may say nothing about the consumer, because its application can
 // keep offsets elsewhere. One that has stored a retry relies on its group, and so may one that does not pull.
-func (c Claim) keepsOwnOffsets() bool {
-	return !c.broadcasts() && c.CopyEnd == 0 && c.Kind != Push && c.Visit.Reading
+func (c Report) keepsOwnOffsets() bool {
+	return !c.broadcasts() && c.RetryLogEnd == 0 && c.Kind != Push && c.Conn.Reading
 }
 
 // Verdict is what a consumer must do. The numbers are the same as on the wire.
@@ -86,20 +86,20 @@ func (v Verdict) isOrder() bool { return v == Move || v == Rewind }
 
 // Answer is what a coordinator says to a Claim, or to a query for the group's offset.
 type Answer struct {
-	Verdict  Verdict // Stay for a query
-	Offset   int64   // Group.Offset, at which a consumer goes on after Move
-	RewindTo int64   // the offset at which a consumer goes on after Rewind
-	Resets   uint32  // Group.Resets
-	History  uint64  // History.ID
+	Verdict      Verdict // Stay for a query
+	Offset       int64   // Group.Offset, at which a consumer goes on after Move
+	RewindTo     int64   // the offset at which a consumer goes on after Rewind
+	Resets       uint32  // Group.Resets
+	TruncationID uint64  // History.ID
 	// FromRelease3 marks the answer of a coordinator that knows neither claims nor truncations. It has only Offset and
 	// Resets.
 	FromRelease3 bool
 }
 
 // basis returns the basis of a position that this answer accepts or offers.
-func (a Answer) basis() Basis {
+func (a Answer) basis() ValidatedEpoch {
 	if a.FromRelease3 {
-		return Basis{}
+		return ValidatedEpoch{}
 	}
-	return Basis{Known: true, History: a.History, Resets: a.Resets}
+	return ValidatedEpoch{Known: true, TruncationID: a.TruncationID, Resets: a.Resets}
 }

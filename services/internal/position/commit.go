@@ -31,8 +31,8 @@ func (c *commits) noteRewind(from, to int64) {
 	c.rewoundTo, c.rewoundFrom = to, max(from, c.rewoundFrom)
 }
 
-// NoteCommit notes a commit that comes as a request of its own (request 15), and reports whether it counts.
-func (p *Position) NoteCommit(from Client, offset int64, now time.Time) bool {
+// ObserveCommit notes a commit that comes as a request of its own (request 15), and reports whether it counts.
+func (p *Position) ObserveCommit(from Client, offset int64, now time.Time) bool {
 	if p.place.hasPulled {
 		from.Kind = p.client.Kind // a pull shows the kind better than a commit does
 	}
@@ -52,9 +52,9 @@ func (p *Position) NoteCommit(from Client, offset int64, now time.Time) bool {
 	return true
 }
 
-// NoteCommitInPull notes the commit that a pull carries, after NotePull, and reports whether it counts. Pulls can
-// overtake each other and the commits of NoteCommit, so such a commit never lowers an earlier one.
-func (p *Position) NoteCommitInPull(offset int64) bool {
+// ObserveCommitInPull notes the commit that a pull carries, after ObservePull, and reports whether it counts. Pulls can
+// overtake each other and the commits of ObserveCommit, so such a commit never lowers an earlier one.
+func (p *Position) ObserveCommitInPull(offset int64) bool {
 	if p.isFromOldPlace(offset) {
 		return false
 	}
@@ -69,7 +69,7 @@ func (p *Position) isFromOldPlace(offset int64) bool {
 	return p.hasOrder() || rewound || p.commits.mayBeStale && offset > p.place.next
 }
 
-// showsSeekBackwards reports whether a commit for NoteCommit may lower the group's offset. Clients only raise their
+// showsSeekBackwards reports whether a commit for ObserveCommit may lower the group's offset. Clients only raise their
 // offset, unless the application seeks.
 func (p *Position) showsSeekBackwards(offset int64) bool {
 	switch {
@@ -80,7 +80,7 @@ func (p *Position) showsSeekBackwards(offset int64) bool {
 	}
 	// This is the first commit, so a seek may have come before it. The consumer is believed, unless a low commit may
 	// also be a late one: from before an order, or from a queue that another member has taken over.
-	return !p.commits.mayBeStale && p.client.Alone
+	return !p.commits.mayBeStale && p.client.OnlyMember
 }
 
 func (p *Position) takeCommit(offset int64) {
@@ -93,7 +93,7 @@ func (p *Position) takeCommit(offset int64) {
 	}
 	p.place.next = offset
 	if !p.origin.basis.Known { // what the consumer holds beyond this offset is not known, so each commit is checked
-		p.Doubt()
+		p.Invalidate()
 	}
 }
 
@@ -121,9 +121,9 @@ func (p *Position) HasCommit() bool { return p.commits.pending != NoOffset }
 // DropCommit drops the pending commit, as the proxy does if the coordinator refuses to check the position.
 func (p *Position) DropCommit() { p.commits.pending = NoOffset }
 
-// NoteLowered notes that a commit with Lowers has been saved. resets is the new Group.Resets, or 0 if the commit has
+// ObserveLoweredOffset notes that a commit with Lowers has been saved. resets is the new Group.Resets, or 0 if the commit has
 // lowered nothing. The consumer has made this reset itself, so the reset joins its basis and does not move it.
-func (p *Position) NoteLowered(offset int64, resets uint32) {
+func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 	if p.commits.pending >= offset { // otherwise the application has meanwhile sought further back
 		p.commits.lowers = false
 	}
@@ -137,9 +137,9 @@ func (p *Position) NoteLowered(offset int64, resets uint32) {
 	}
 }
 
-// NoteOffsetSet notes that the client has set the group's offset and awaited the result, as tools and connectors do.
-// resets is as for NoteLowered.
-func (p *Position) NoteOffsetSet(offset int64, resets uint32) {
+// ObserveOffsetSet notes that the client has set the group's offset and awaited the result, as tools and connectors do.
+// resets is as for ObserveLoweredOffset.
+func (p *Position) ObserveOffsetSet(offset int64, resets uint32) {
 	p.commits.pending, p.commits.stated = NoOffset, offset
-	p.NoteLowered(offset, resets)
+	p.ObserveLoweredOffset(offset, resets)
 }

@@ -31,7 +31,7 @@
 //
 //	client                proxy                             coordinator
 //	pull, commit  ----->  Position.Claim       ---------->  Situation.Judge
-//	messages, orders <--  Position.TakeAnswer  <----------  Stay, Move, Rewind or Wait
+//	messages, orders <--  Position.ApplyAnswer  <----------  Stay, Move, Rewind or Wait
 //	                      Position.Commit      ---------->  saves it as the group's offset, or refuses it
 //
 // An accepted position gets a [Basis]: the number of the last reset and the id of the last truncation. With a basis,
@@ -88,7 +88,7 @@
 //  1. The group's offset becomes 10, with a higher [Group.Resets]. Commits from before are refused from now on.
 //  2. The position is doubted and checked. Its basis has the older number, so the verdict is Move: Moving.
 //  3. The next pull is answered with "the offset has moved to 10". A push consumer that does not pull, because its
-//     cache is full, gets a notice instead ([Position.NeedsNotice]). Its commits of 100 are ignored meanwhile.
+//     cache is full, gets a notice instead ([Position.NeedsResetNotice]). Its commits of 100 are ignored meanwhile.
 //  4. The consumer drops the messages that it holds, and pulls at 10: Unchecked, and after the check Accepted.
 //  5. Its commits count again, except late ones that lie beyond what it has been given since.
 //
@@ -110,7 +110,7 @@
 // then stays, and a lite one stays as long as no commit has followed the reset.
 //
 // Broadcasting consumers commit nothing, so the group's offset only serves to announce the reset to them. The
-// coordinator removes it [AwayTime] after the first of them has followed. A new client id can take the place of one
+// coordinator removes it [MaxAbsence] after the first of them has followed. A new client id can take the place of one
 // follower that has stopped ([Situation.Succeeds]).
 //
 // # A truncation
@@ -153,14 +153,14 @@
 // inherits the rewinds and the [Reach] of [AllBroadcasters]: what the log has served them since the last truncation.
 //
 // A consumer that pulls before its heartbeat is judged without a name, and again when the heartbeat comes
-// ([Position.NoteClient]). If a name could send it further back, a push consumer that is a [Client.Newcomer] gets Wait.
+// ([Position.ObserveClient]). If a name could send it further back, a push consumer that is a [Client.Newcomer] gets Wait.
 //
 // # A rival
 //
 // A slave is promoted by force and serves consumers, and then the old master prevails with its own log. Nothing was
 // truncated there, but the offsets of those consumers name other messages.
 //
-//  1. For [AwayTime] after a start without elections, a peer that has not responded may be such a rival
+//  1. For [MaxAbsence] after a start without elections, a peer that has not responded may be such a rival
 //     ([SuspectedLog]). A push consumer that is ahead of its group's offset and has no basis is moved there.
 //     If a consumer commits and its group has no offset, it is rewound to where a new group would begin.
 //  2. When the rival responds, the coordinator begins a new [History] at the point where the logs part. That is a
@@ -178,7 +178,7 @@
 //	Lost          up to the end that the queue had at the loss
 //
 // Otherwise the consumer is moved to its group's offset, or is rewound to its reach. The group then has a
-// [SuspectedLog] for [AwayTime] ([Situation.RevealsOtherLog]). A standby's silence alone moves no one. A lifted fence
+// [SuspectedLog] for [MaxAbsence] ([Situation.RevealsOtherLog]). A standby's silence alone moves no one. A lifted fence
 // is a truncation at the end of the log, after which every reach is Left.
 //
 // # A move to another proxy
@@ -188,8 +188,8 @@
 //
 //  1. Before the proxy takes such a verdict, it collects the [Trail] of each other connection that may be the client's.
 //  2. If the pull continues exactly where a trail with the present basis ends, the position takes that basis over
-//     ([Position.FollowTrail]), and is Unchecked. Without such a trail the verdict holds.
-//  3. A connection sends no notice for an order that the consumer has got elsewhere ([Position.HasOrderElsewhere]).
+//     ([Position.AdoptHandoff]), and is Unchecked. Without such a trail the verdict holds.
+//  3. A connection sends no notice for an order that the consumer has got elsewhere ([Position.WasCorrectedElsewhere]).
 //
 // A connection that the consumer has left may get a new basis for the old place. A pull or a commit beyond that place
 // takes this basis back, which is a doubt. If there is none to take back, a push consumer loses the basis that it has,
@@ -214,7 +214,7 @@
 //
 // # Without a master
 //
-// A slave that stands in ([StandIn]) may lack the end of the log, and with it a consumer's retries. It moves such a
+// A slave that stands in ([ActingMaster]) may lack the end of the log, and with it a consumer's retries. It moves such a
 // consumer back to the group's offset. But a consumer that would have to move and has read beyond the slave's end gets
 // Wait, until a master can say whether those messages are lost. For the same reason a master notes a group's offsets
 // before the group goes on past a retry that no slave has. A new master that may lack the retry resets the group to
@@ -228,7 +228,7 @@
 //   - Before its heartbeat, a consumer can be taken for another member at its host that has left the same offset.
 //   - A broadcasting consumer that reads on before its heartbeat, and is then rewound by its name, gets later messages
 //     before earlier ones. That needs a pull consumer, an unlisted copy, or a newcomer that is taken for a member.
-//   - A broadcasting consumer that is not checked within [AwayTime] may miss a reset.
+//   - A broadcasting consumer that is not checked within [MaxAbsence] may miss a reset.
 //   - A consumer from an unknown log is believed if it is a plain one, has no reach, or brings an offset that its reach
 //     allows. A consumer at a proxy of release 5 has no reach.
 //   - Consumers that share notes can be taken for each other, so the second one can miss a truncation or a reset. These
@@ -241,7 +241,7 @@
 //     a pause tells it from one that has consumed them. A plain consumer, or one that commits nothing, may just be
 //     slow, so a pause sends it back only once for each connection and history, and without commits by one pull. On a
 //     new connection, a pull or broadcasting consumer with such an offset looks like one that has restarted.
-//   - A deposed master counts beyond [AwayTime] only at the coordinator that has replaced it.
+//   - A deposed master counts beyond [MaxAbsence] only at the coordinator that has replaced it.
 //   - A truncation may only be assumed ([Takeover.History]). A broadcasting consumer that is known to have missed it
 //     repeats all messages since the end of the last epoch of which the coordinator has a snapshot.
 //   - A pull or broadcasting consumer without a basis can miss a reset back to exactly its place while the order for an

@@ -9,34 +9,34 @@ import (
 
 // checkIn does what the proxy and the coordinator do together in a check.
 func checkIn(s position.Situation, p *position.Position) position.State {
-	claim, ticket := p.Claim()
-	p.TakeAnswer(answerTo(s, claim), ticket)
+	claim, ticket := p.Report()
+	p.ApplyAnswer(answerTo(s, claim), ticket)
 	return p.State()
 }
 
-func answerTo(s position.Situation, claim position.Claim) position.Answer {
+func answerTo(s position.Situation, claim position.Report) position.Answer {
 	return position.Answer{
 		Verdict: s.Judge(claim), Offset: s.Group.Offset, Resets: s.Group.Resets,
-		RewindTo: s.RewindTo(claim), History: s.Truncation.History,
+		RewindTo: s.RewindTo(claim), TruncationID: s.Truncation.ID,
 	}
 }
 
 func Example_reset() {
 	now, client, p := time.Unix(1e9, 0), position.Client{Kind: position.Push}, position.New()
 	s := position.Situation{Group: position.Group{Offset: 90}}
-	p.NotePull(client, 100, position.Lookup{}, now)
+	p.ObservePull(client, 100, position.Lookup{}, now)
 	fmt.Println("at 100:", checkIn(s, &p))
 
 	s.Group = position.Group{Offset: 10, Resets: 1}
-	p.Doubt()
-	fmt.Println("after the reset:", checkIn(s, &p), "to", p.DeliverOrder(now))
-	fmt.Println("its commit of 100 counts:", p.NoteCommit(client, 100, now))
+	p.Invalidate()
+	fmt.Println("after the reset:", checkIn(s, &p), "to", p.DeliverCorrection(now))
+	fmt.Println("its commit of 100 counts:", p.ObserveCommit(client, 100, now))
 
-	p.NotePull(client, 10, position.Lookup{}, now)
+	p.ObservePull(client, 10, position.Lookup{}, now)
 	fmt.Println("at 10:", checkIn(s, &p))
-	p.NoteRead(42)
-	fmt.Println("a late commit of 100 counts:", p.NoteCommit(client, 100, now))
-	fmt.Println("its commit of 42 counts:", p.NoteCommit(client, 42, now))
+	p.ObserveRead(42)
+	fmt.Println("a late commit of 100 counts:", p.ObserveCommit(client, 100, now))
+	fmt.Println("its commit of 42 counts:", p.ObserveCommit(client, 42, now))
 	// Output:
 	// at 100: Accepted
 	// after the reset: Moving to 10
@@ -51,12 +51,12 @@ func Example_truncation() {
 	for _, broadcaster := range []string{"", "a client"} {
 		client, p := position.Client{Kind: position.Push, Broadcaster: broadcaster}, position.New()
 		s := position.Situation{Group: position.Group{Offset: 15}}
-		p.NotePull(client, 70, position.Lookup{}, now)
+		p.ObservePull(client, 70, position.Lookup{}, now)
 		checkIn(s, &p)
 
-		s.Truncation = position.Truncation{History: 7, End: 20, Recent: true}
-		p.Doubt()
-		fmt.Printf("broadcasts: %t, %v to %d\n", broadcaster != "", checkIn(s, &p), p.DeliverOrder(now))
+		s.Truncation = position.QueueTruncation{ID: 7, End: 20, Recent: true}
+		p.Invalidate()
+		fmt.Printf("broadcasts: %t, %v to %d\n", broadcaster != "", checkIn(s, &p), p.DeliverCorrection(now))
 	}
 	// Output:
 	// broadcasts: false, Moving to 15

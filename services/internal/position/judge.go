@@ -1,8 +1,8 @@
 package position
 
-// AwayTime is how long after a reset or a truncation a consumer is expected back, where only the time can show whether
+// MaxAbsence is how long after a reset or a truncation a consumer is expected back, where only the time can show whether
 // it has missed the event.
-const AwayTime = 10 * 60 * second
+const MaxAbsence = 10 * 60 * second
 
 // Group is where a consumer group is in a queue.
 type Group struct {
@@ -12,11 +12,11 @@ type Group struct {
 	Resets uint32
 	// LastReset is nil if the coordinator has not yet been able to note the last reset. The group then counts as not
 	// having moved since.
-	LastReset *ResetMark
+	LastReset *ResetRecord
 }
 
-// ResetMark is what the coordinator notes about a reset, before any commit can follow it.
-type ResetMark struct {
+// ResetRecord is what the coordinator notes about a reset, before any commit can follow it.
+type ResetRecord struct {
 	To  int64 // where the reset put the group
 	End int64 // the end that the queue had then
 }
@@ -43,28 +43,30 @@ func (g Group) isCatchingUp() bool {
 	return g.WasReset() && (g.LastReset == nil || g.Offset < g.LastReset.End)
 }
 
-// Truncation is the last truncation of the log, as it concerns one queue.
-type Truncation struct {
-	History uint64 // History.ID; 0: there has been no truncation
+// QueueTruncation is the last truncation of the log, as it concerns one queue.
+type QueueTruncation struct {
+	ID uint64 // History.ID; 0: there has been no truncation
 	// End is the end that the queue had at the history's point. Offsets from there on may name other messages now.
 	End int64
-	// Recent says that the truncation, and all messages of the queue from End on, are younger than AwayTime.
+	// Recent says that the truncation, and all messages of the queue from End on, are younger than MaxAbsence.
 	// The messages count because a truncation may only be assumed, at the start of an epoch that began long ago (see
 	// Takeover.History). To rewind to there would repeat all that has been sent since.
 	Recent bool
 }
 
-// Concerns reports whether the verdict on a claim can depend on End and Recent. If it cannot, the coordinator need not
+// Affects reports whether the verdict on a claim can depend on End and Recent. If it cannot, the coordinator need not
 // ask the storage for them.
-func (t Truncation) Concerns(c Claim) bool {
-	return t.History != 0 && !c.Chosen && !t.precedesBasis(c)
+func (t QueueTruncation) Affects(c Report) bool {
+	return t.ID != 0 && !c.LookedUp && !t.precedesBasis(c)
 }
 
 // precedesBasis reports whether the claim has a basis, and no truncation has happened since it got that basis.
-func (t Truncation) precedesBasis(c Claim) bool { return c.Basis.Known && c.Basis.History == t.History }
+func (t QueueTruncation) precedesBasis(c Report) bool {
+	return c.Validated.Known && c.Validated.TruncationID == t.ID
+}
 
-// StandIn describes a slave that serves consumers while there is no master. Its log may be shorter than the master's.
-type StandIn struct {
+// ActingMaster describes a slave that serves consumers while there is no master. Its log may be shorter than the master's.
+type ActingMaster struct {
 	End      int64 // of the queue at this slave
 	Readable int64 // the offset of the log up to which this slave has messages, in bytes
 	// AfterCrash says that the last coordinator has not handed over its final state.
@@ -82,17 +84,17 @@ const (
 	NoOtherLog OtherLog = iota
 	// SuspectedLog costs a consumer at most what it has read since its library's last commit.
 	SuspectedLog
-	// DeposedLog is the log from before the last truncation. Its master may still serve, or has within AwayTime.
+	// DeposedLog is the log from before the last truncation. Its master may still serve, or has within MaxAbsence.
 	DeposedLog
 )
 
 // Situation is all that the coordinator judges a claim by.
 type Situation struct {
-	Group      Group
-	Truncation Truncation
-	Memory     Memory
-	OtherLog   OtherLog
-	StandIn    *StandIn // nil at a master
+	Group        Group
+	Truncation   QueueTruncation
+	Saved        SavedState
+	OtherLog     OtherLog
+	ActingMaster *ActingMaster // nil at a master
 
 	// AllBroadcast says that all members of the group broadcast, as far as their heartbeats have shown.
 	AllBroadcast bool
@@ -100,19 +102,19 @@ type Situation struct {
 	AllCopiesFollow bool
 	// StartMayBeLost says that the group may have had an earlier start, which a restore has lost.
 	StartMayBeLost bool
-	// NewStart is where a new group would begin. It counts only if BeginsAnew is true.
+	// NewStart is where a new group would begin. It counts only if RestartsAsNewGroup is true.
 	NewStart int64
-	// HasFollowed says that FollowsReset has been true since the last reset: for the claim's broadcaster, or else for
+	// HasFollowedReset says that FollowsReset has been true since the last reset: for the claim's broadcaster, or else for
 	// its group.
-	HasFollowed bool
+	HasFollowedReset bool
 }
 
 // Judge says what a consumer must do. Most of its conditions only spare consumers that have merely connected anew.
-func (s Situation) Judge(c Claim) Verdict {
+func (s Situation) Judge(c Report) Verdict {
 	switch {
 	case s.startsTooLate(c):
 		return Move
-	case c.Chosen:
+	case c.LookedUp:
 		return Stay
 	case s.missedReset(c), s.mustReturnToGroup(c):
 		if s.awaitsHeartbeat(c) || s.awaitsMaster(c) {
@@ -131,20 +133,20 @@ func (s Situation) Judge(c Claim) Verdict {
 
 // FollowsReset reports whether a verdict shows that a consumer which may never commit has followed the group's last
 // reset. The coordinator remembers that, so that the reset does not move the consumer again on a new connection.
-func (s Situation) FollowsReset(c Claim, verdict Verdict) bool {
+func (s Situation) FollowsReset(c Report, verdict Verdict) bool {
 	return verdict == Stay && (c.broadcasts() && s.Group.IsAtReset() || c.keepsOwnOffsets() && s.Group.WasReset())
 }
 
 // startsTooLate reports whether a consumer has taken its group for new, and has chosen a later start than the one that
 // the coordinator has fixed. A lost master may have started the group before the messages in between.
-func (s Situation) startsTooLate(c Claim) bool {
-	refusedBefore := !c.Chosen // by a stand-in, so the order holds at the next master too
-	inDoubt := s.StandIn != nil || s.StartMayBeLost || refusedBefore
+func (s Situation) startsTooLate(c Report) bool {
+	refusedBefore := !c.LookedUp // by a stand-in, so the order holds at the next master too
+	inDoubt := s.ActingMaster != nil || s.StartMayBeLost || refusedBefore
 	return c.Start != nil && inDoubt && s.goesByGroup(c) && c.Next > s.Group.Offset
 }
 
 // missedReset reports whether the consumer's position is from before the group's last reset.
-func (s Situation) missedReset(c Claim) bool {
+func (s Situation) missedReset(c Report) bool {
 	g := s.Group
 	isAtOffset := c.Unfinished == g.Offset && c.Next == g.Offset // a move would change nothing
 	isOthersOffset := c.broadcasts() && !g.IsAtReset()           // it has advanced, so consumers that commit use it
@@ -153,19 +155,19 @@ func (s Situation) missedReset(c Claim) bool {
 	}
 	// A new master may have lost resets along with messages, so their numbers can be compared only within one history.
 	if s.Truncation.precedesBasis(c) {
-		return c.Basis.Resets < g.Resets
+		return c.Validated.Resets < g.Resets
 	}
 	return s.seemsToHaveMissedReset(c)
 }
 
 // seemsToHaveMissedReset infers the answer for a consumer that has no basis in the present history.
-func (s Situation) seemsToHaveMissedReset(c Claim) bool {
+func (s Situation) seemsToHaveMissedReset(c Report) bool {
 	g := s.Group
 	if c.broadcasts() {
-		return !s.HasFollowed
+		return !s.HasFollowedReset
 	}
 	// Once lite pull consumers commit, a second member from before the reset could undo it.
-	if s.HasFollowed && c.keepsOwnOffsets() && (c.Kind == Plain || g.IsAtReset()) {
+	if s.HasFollowedReset && c.keepsOwnOffsets() && (c.Kind == Plain || g.IsAtReset()) {
 		return false
 	}
 	if c.Unfinished >= g.Offset { // the consumer is ahead; it may have been there since before a reset backwards
@@ -183,46 +185,48 @@ func (s Situation) seemsToHaveMissedReset(c Claim) bool {
 }
 
 // goesByGroup reports whether the group's offset says what the consumer has finished.
-func (s Situation) goesByGroup(c Claim) bool { return s.Group.Offset != NoOffset && !c.broadcasts() }
+func (s Situation) goesByGroup(c Report) bool { return s.Group.Offset != NoOffset && !c.broadcasts() }
 
 // returnsToGroup reports whether another log sends the consumer to its group's offset. All others are rewound.
-func (s Situation) returnsToGroup(c Claim) bool { return s.goesByGroup(c) && !c.keepsOwnOffsets() }
+func (s Situation) returnsToGroup(c Report) bool { return s.goesByGroup(c) && !c.keepsOwnOffsets() }
 
 // mustReturnToGroup reports whether the consumer has read beyond the group's offset in a log that may have lost
 // messages. The end of the truncated queue would not be far enough back: the consumer may have failed on an earlier
 // message and gone on, and the retry of that message may be lost too.
-func (s Situation) mustReturnToGroup(c Claim) bool {
-	fromOtherLog := s.OtherLog != NoOtherLog && !c.Basis.Known ||
+func (s Situation) mustReturnToGroup(c Report) bool {
+	fromOtherLog := s.OtherLog != NoOtherLog && !c.Validated.Known ||
 		(s.returnsFromOtherLog(c) || s.comesFromUnknownLog(c)) && s.tracksProgress(c)
 	return s.returnsToGroup(c) && c.Next > s.Group.Offset &&
 		(s.missedTruncation(c) || fromOtherLog || s.mayLackRetry(c))
 }
 
 // mustRewind reports whether a consumer that does not return to its group's offset may have read in another log.
-func (s Situation) mustRewind(c Claim) bool { return s.RewindTo(c) < c.Next }
+func (s Situation) mustRewind(c Report) bool { return s.RewindTo(c) < c.Next }
 
 // missedTruncation reports whether the consumer's position may be from before the last truncation.
-func (s Situation) missedTruncation(c Claim) bool {
+func (s Situation) missedTruncation(c Report) bool {
 	t := s.Truncation
-	if c.Basis.Known {
-		return c.Basis.History != t.History
+	if c.Validated.Known {
+		return c.Validated.TruncationID != t.ID
 	}
-	return t.History != 0 && (t.Recent || s.Group.Offset <= t.End)
+	return t.ID != 0 && (t.Recent || s.Group.Offset <= t.End)
 }
 
 // mayLackRetry reports whether a stand-in's log may lack a retry that the consumer has stored at the master. Without a
 // basis the consumer comes from another connection, and what it has stored there is not known.
-func (s Situation) mayLackRetry(c Claim) bool {
-	return s.StandIn != nil &&
-		(s.StandIn.AtOtherSite || c.CopyEnd > s.StandIn.Readable || !c.Basis.Known && s.StandIn.AfterCrash)
+func (s Situation) mayLackRetry(c Report) bool {
+	return s.ActingMaster != nil &&
+		(s.ActingMaster.AtOtherSite || c.RetryLogEnd > s.ActingMaster.Readable || !c.Validated.Known && s.ActingMaster.AfterCrash)
 }
 
 // awaitsHeartbeat reports whether the claim may come from a broadcasting consumer that has followed the reset, and has
 // then connected anew. Only its next heartbeat says who it is.
-func (s Situation) awaitsHeartbeat(c Claim) bool {
-	return s.AllBroadcast && s.Group.IsAtReset() && c.Kind == Push && !c.broadcasts() && !c.Basis.Known
+func (s Situation) awaitsHeartbeat(c Report) bool {
+	return s.AllBroadcast && s.Group.IsAtReset() && c.Kind == Push && !c.broadcasts() && !c.Validated.Known
 }
 
 // awaitsMaster reports whether the consumer has read messages that the stand-in lacks. If the master returns with
 // them, the consumer need not move at all.
-func (s Situation) awaitsMaster(c Claim) bool { return s.StandIn != nil && c.Next > s.StandIn.End }
+func (s Situation) awaitsMaster(c Report) bool {
+	return s.ActingMaster != nil && c.Next > s.ActingMaster.End
+}

@@ -8,24 +8,24 @@ import (
 
 func TestJudgeWithoutABasis(t *testing.T) {
 	reset := func(offset int64) Situation { // to 50, when the queue ended at 100
-		return Situation{Group: Group{Offset: offset, Resets: 1, LastReset: &ResetMark{To: 50, End: 100}}}
+		return Situation{Group: Group{Offset: offset, Resets: 1, LastReset: &ResetRecord{To: 50, End: 100}}}
 	}
 	truncated := func(offset int64, recent bool) Situation { // at 20
-		return Situation{Group: Group{Offset: offset}, Truncation: Truncation{History: 7, End: 20, Recent: recent}}
+		return Situation{Group: Group{Offset: offset}, Truncation: QueueTruncation{ID: 7, End: 20, Recent: recent}}
 	}
-	at := func(offset int64, kind Kind) Claim { return Claim{Unfinished: offset, Next: offset, Kind: kind} }
-	broadcaster := func(offset int64) Claim { return Claim{Unfinished: offset, Next: offset, Broadcaster: "a"} }
+	at := func(offset int64, kind Kind) Report { return Report{Unfinished: offset, Next: offset, Kind: kind} }
+	broadcaster := func(offset int64) Report { return Report{Unfinished: offset, Next: offset, Broadcaster: "a"} }
 	followed, unnamed := reset(50), reset(50)
-	followed.HasFollowed, unnamed.AllBroadcast = true, true
-	standIn := Situation{Group: Group{Offset: 5}, StandIn: &StandIn{End: 10, AfterCrash: true}}
+	followed.HasFollowedReset, unnamed.AllBroadcast = true, true
+	standIn := Situation{Group: Group{Offset: 5}, ActingMaster: &ActingMaster{End: 10, AfterCrash: true}}
 
 	for name, tc := range map[string]struct {
 		s    Situation
-		c    Claim
+		c    Report
 		want Verdict
 	}{
 		"at the reset":                      {reset(50), at(50, Push), Stay},
-		"chosen":                            {reset(50), Claim{Unfinished: 90, Next: 90, Chosen: true}, Stay},
+		"chosen":                            {reset(50), Report{Unfinished: 90, Next: 90, LookedUp: true}, Stay},
 		"ahead of a group that catches up":  {reset(99), at(120, Push), Move},
 		"ahead of a group that caught up":   {reset(100), at(120, Push), Stay},
 		"behind, push":                      {reset(60), at(0, Push), Move},
@@ -53,50 +53,50 @@ func TestJudgeWithoutABasis(t *testing.T) {
 }
 
 func TestATakeoverWithoutProofIsATruncation(t *testing.T) {
-	saved, truncated := History{ID: 1, At: 2, Time: 3}, History{ID: 7, At: 500, Time: 900}
+	saved, truncated := LastTruncation{ID: 1, LogOffset: 2, Time: 3}, LastTruncation{ID: 7, LogOffset: 500, Time: 900}
 	for name, tc := range map[string]struct {
 		t    Takeover
-		want History
+		want LastTruncation
 	}{
 		"continues its snapshot":   {Takeover{EpochStart: 500, Saved: &saved, ContinuesSnapshot: true}, saved},
 		"may lack what it covered": {Takeover{EpochStart: 500, Saved: &saved, Complete: true}, truncated},
 		"no snapshot":              {Takeover{EpochStart: 500}, truncated},
-		"no snapshot, complete":    {Takeover{EpochStart: 500, Complete: true}, History{}},
-		"no snapshot, old epoch":   {Takeover{EpochStart: 500, EpochIsOld: true}, History{ID: 7, At: 500}},
-		"a new log":                {Takeover{}, History{}},
-		"an emptied log":           {Takeover{HasOffsets: true}, History{ID: 7, Time: 900}},
+		"no snapshot, complete":    {Takeover{EpochStart: 500, Complete: true}, LastTruncation{}},
+		"no snapshot, old epoch":   {Takeover{EpochStart: 500, EpochIsOld: true}, LastTruncation{ID: 7, LogOffset: 500}},
+		"a new log":                {Takeover{}, LastTruncation{}},
+		"an emptied log":           {Takeover{HasOffsets: true}, LastTruncation{ID: 7, Time: 900}},
 	} {
 		tc.t.EpochID = 7
-		if got := tc.t.History(time.UnixMilli(900)); got != tc.want {
+		if got := tc.t.LastTruncation(time.UnixMilli(900)); got != tc.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tc.want)
 		}
 	}
 }
 
 func TestClaimsAndVerdictsKeepTheirMeaningOnTheWire(t *testing.T) {
-	for _, c := range []Claim{
+	for _, c := range []Report{
 		{},
-		{Basis: Basis{Known: true}, Start: &Start{}},
+		{Validated: ValidatedEpoch{Known: true}, Start: &Start{}},
 		{
 			1, 2,
-			Basis{true, 3, 4},
+			ValidatedEpoch{true, 3, 4},
 			true, &Start{Timestamp: new(int64(5))}, Plain, "a", true, 6, MaybeAbsent, 7,
-			Visit{Visitor{8, 9}, true, 10},
+			Connection{ConnectionID{8, 9}, true, 10},
 			true,
 		},
 	} {
-		if got := ClaimOf(c.Proto()); !reflect.DeepEqual(got, c) {
+		if got := ReportFromProto(c.Proto()); !reflect.DeepEqual(got, c) {
 			t.Errorf("%+v, want %+v", got, c)
 		}
 	}
 	for want, got := range map[string]interface{ String() string }{
 		"VERDICT_UNSPECIFIED": Stay.Proto(), "VERDICT_MOVE": Move.Proto(),
 		"VERDICT_REWIND": Rewind.Proto(), "VERDICT_WAIT": Wait.Proto(),
-		"PULLER_KIND_UNSPECIFIED": Claim{Kind: MaySeek}.Proto().GetKind(),
-		"PULLER_KIND_PUSH":        Claim{Kind: Push}.Proto().GetKind(),
-		"PULLER_KIND_PLAIN":       Claim{Kind: Plain}.Proto().GetKind(),
-		"PULLER_ABSENCE_POSSIBLE": Claim{Absence: MaybeAbsent}.Proto().GetAbsence(),
-		"PULLER_ABSENCE_CERTAIN":  Claim{Absence: SurelyAbsent}.Proto().GetAbsence(),
+		"PULLER_KIND_UNSPECIFIED": Report{Kind: MaySeek}.Proto().GetKind(),
+		"PULLER_KIND_PUSH":        Report{Kind: Push}.Proto().GetKind(),
+		"PULLER_KIND_PLAIN":       Report{Kind: Plain}.Proto().GetKind(),
+		"PULLER_ABSENCE_POSSIBLE": Report{Absence: MaybeAbsent}.Proto().GetAbsence(),
+		"PULLER_ABSENCE_CERTAIN":  Report{Absence: SurelyAbsent}.Proto().GetAbsence(),
 	} {
 		if got.String() != want {
 			t.Errorf("%v, want %s", got, want)

@@ -19,15 +19,15 @@ type message struct {
 type broker struct {
 	log     []*message
 	group   position.Group
-	history position.History
+	history position.LastTruncation
 	// truncatedEnd is the end that the queue had at the last truncation.
 	truncatedEnd int64
-	chain        position.Chain // its offsets of the log are also offsets of the queue
-	readers      map[string]position.Reader
+	chain        position.TruncationChain // its offsets of the log are also offsets of the queue
+	readers      map[string]position.BroadcasterState
 	longest      int // the most messages that the queue has ever had
 	session      int // changes with each coordinator
-	standIn      *position.StandIn
-	reaches      map[string]position.Reach
+	standIn      *position.ActingMaster
+	reaches      map[string]position.DeliveredRange
 	followed     map[string]uint64 // the reset that each client id has followed
 	follower     string            // the last client id that has followed one
 	// floor is where the last reset has put the group. Nothing below it is wanted any more.
@@ -79,9 +79,9 @@ func (w *world) reset() {
 
 // mayMissResetTo reports whether a reset would go back to the place of a consumer without a basis: see Limits.
 func (w *world) mayMissResetTo(offset int64) bool {
-	claim, _ := w.conn.position.Claim()
+	claim, _ := w.conn.position.Report()
 	atPlace := offset == w.next || offset == claim.Next
-	return (w.broadcasts || w.kind != position.Push) && atPlace && !claim.Basis.Known
+	return (w.broadcasts || w.kind != position.Push) && atPlace && !claim.Validated.Known
 }
 
 // waiveReset takes the last reset out of the account.
@@ -93,7 +93,7 @@ func (w *world) waiveReset() {
 }
 
 // beginSession lets another coordinator serve.
-func (w *world) beginSession(standIn *position.StandIn) {
+func (w *world) beginSession(standIn *position.ActingMaster) {
 	w.session++
 	w.standIn, w.conn.unannounced, w.left.unannounced = standIn, true, true
 	if standIn == nil {
@@ -110,7 +110,7 @@ func (w *world) handOver() {
 // loseMaster lets a slave stand in that may lack the last messages.
 func (w *world) loseMaster() {
 	if w.standIn == nil {
-		w.beginSession(&position.StandIn{End: max(0, w.end()-w.rand.Int64N(4)), AfterCrash: w.chance(2)})
+		w.beginSession(&position.ActingMaster{End: max(0, w.end()-w.rand.Int64N(4)), AfterCrash: w.chance(2)})
 		w.note("a stand-in: %+v", *w.standIn)
 	}
 }
@@ -123,8 +123,8 @@ func (w *world) truncate() {
 	}
 	w.note("truncation at %d", end)
 	w.beginSession(nil)
-	w.chain = w.chain.Extend(position.Link{From: w.history.ID, At: end})
-	w.history = position.Takeover{EpochID: uint64(w.session), Saved: &w.history}.History(w.now)
+	w.chain = w.chain.Extend(position.ChainLink{PreviousID: w.history.ID, LogOffset: end})
+	w.history = position.Takeover{EpochID: uint64(w.session), Saved: &w.history}.LastTruncation(w.now)
 	w.log, w.truncatedEnd, w.floor = w.log[:end], end, min(w.floor, end)
 	if w.group.Offset > end {
 		w.setOffset(end)
@@ -134,26 +134,26 @@ func (w *world) truncate() {
 // describe answers a query.
 func (w *world) describe() position.Answer {
 	if w.group.WasReset() && w.group.LastReset == nil && w.standIn == nil {
-		w.group.LastReset = &position.ResetMark{To: w.group.Offset, End: w.end()}
+		w.group.LastReset = &position.ResetRecord{To: w.group.Offset, End: w.end()}
 	}
-	return position.Answer{Offset: w.group.Offset, Resets: w.group.Resets, History: w.history.ID}
+	return position.Answer{Offset: w.group.Offset, Resets: w.group.Resets, TruncationID: w.history.ID}
 }
 
 // judge answers a claim.
-func (w *world) judge(c position.Claim) position.Answer {
+func (w *world) judge(c position.Report) position.Answer {
 	a := w.describe()
 	s := position.Situation{
-		Group: w.group, Truncation: position.Truncation{History: w.history.ID}, StandIn: w.standIn,
-		AllBroadcast: w.broadcasts, HasFollowed: w.hasFollowed(c.Broadcaster),
+		Group: w.group, Truncation: position.QueueTruncation{ID: w.history.ID}, ActingMaster: w.standIn,
+		AllBroadcast: w.broadcasts, HasFollowedReset: w.hasFollowed(c.Broadcaster),
 	}
 	if w.hasDeposed {
 		s.OtherLog = position.DeposedLog
 	}
-	if s.Truncation.Concerns(c) {
+	if s.Truncation.Affects(c) {
 		s.Truncation.End = w.truncatedEnd
-		s.Truncation.Recent = w.now.UnixMilli()-w.history.Time < position.AwayTime.Milliseconds()
+		s.Truncation.Recent = w.now.UnixMilli()-w.history.Time < position.MaxAbsence.Milliseconds()
 	}
-	hasBasis := c.Basis.Known && c.Basis.History == w.history.ID
+	hasBasis := c.Validated.Known && c.Validated.TruncationID == w.history.ID
 	if c.Kind == position.Plain && c.Unfinished < w.group.Offset && !hasBasis {
 		w.waiveReset() // its application may have chosen to be behind the group
 	}

@@ -40,7 +40,7 @@ func (w *world) client(guess position.Kind) position.Client {
 	if !w.conn.named {
 		return position.Client{Kind: guess, Newcomer: w.session%2 == 0}
 	}
-	c := position.Client{Kind: guess, Alone: true}
+	c := position.Client{Kind: guess, OnlyMember: true}
 	if w.kind == position.Push {
 		c.Kind = position.Push
 	}
@@ -92,11 +92,11 @@ func (w *world) restart() {
 	w.hasQueue, w.held, w.movedTo = false, nil, position.NoOffset
 }
 
-// stayAway stops the consumer for longer than AwayTime.
+// stayAway stops the consumer for longer than MaxAbsence.
 func (w *world) stayAway() {
 	w.restart()
 	w.note("stays away")
-	w.now = w.now.Add(position.AwayTime)
+	w.now = w.now.Add(position.MaxAbsence)
 }
 
 // takeQueue begins to work on the queue, as a rebalance does.
@@ -120,7 +120,7 @@ func (w *world) query() int64 {
 	a := w.describe()
 	w.conn.queried = true
 	w.note("queries: %d", a.Offset)
-	w.event(w.conn, "query", func(p *position.Position) { p.NoteQuery(a, a.Offset, w.now) })
+	w.event(w.conn, "query", func(p *position.Position) { p.ObserveQuery(a, a.Offset, w.now) })
 	return a.Offset
 }
 
@@ -132,9 +132,9 @@ func (w *world) pull() {
 	c := w.conn
 	w.note("pulls at %d, with %d stored", w.next, w.stored)
 	w.event(c, "pull", func(p *position.Position) {
-		p.NotePull(w.client(w.kind), w.next, c.lookup, w.now)
+		p.ObservePull(w.client(w.kind), w.next, c.lookup, w.now)
 		if w.kind == position.Push && !w.broadcasts && w.stored > 0 {
-			p.NoteCommitInPull(w.stored)
+			p.ObserveCommitInPull(w.stored)
 		}
 	})
 	c.holdsPull, c.lookup = true, position.Lookup{}
@@ -146,7 +146,7 @@ func (w *world) sendCommit() {
 		return
 	}
 	w.note("commits %d", w.stored)
-	w.event(w.conn, "commit", func(p *position.Position) { p.NoteCommit(w.client(position.MaySeek), w.stored, w.now) })
+	w.event(w.conn, "commit", func(p *position.Position) { p.ObserveCommit(w.client(position.MaySeek), w.stored, w.now) })
 }
 
 // receive takes the messages up to an offset.
@@ -234,7 +234,7 @@ func (w *world) seek() {
 		m.given, m.finished = true, true
 	}
 	w.next, w.stored, w.held, w.storedIsOld, w.floor = to, to, nil, false, 0
-	w.conn.lookup.NoteFirst()
+	w.conn.lookup.ObserveMinOffset()
 	w.pull()
 	w.finishCheck(w.conn)
 }

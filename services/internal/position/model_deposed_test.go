@@ -28,7 +28,7 @@ func (w *world) abandonPull() {
 	if w.conn.position.State() == position.Accepted && w.conn.checkedBy == w.session && w.next < w.end() {
 		next := min(w.next+1+w.rand.Int64N(3), w.end())
 		w.note("misses the messages up to %d", next-1)
-		w.conn.position.NoteRead(next)
+		w.conn.position.ObserveRead(next)
 		for _, m := range w.log[w.next:next] {
 			m.fetched = true
 		}
@@ -65,8 +65,8 @@ func (w *world) visitDeposedMaster() {
 }
 
 // waiveShadowed follows Limits: on a new connection, an offset within the reach looks like an ordinary restart.
-func (w *world) waiveShadowed(c position.Claim) {
-	if c.Basis.Known || w.kind == position.Push && !w.broadcasts {
+func (w *world) waiveShadowed(c position.Report) {
+	if c.Validated.Known || w.kind == position.Push && !w.broadcasts {
 		return
 	}
 	for _, m := range w.log {

@@ -11,20 +11,20 @@ import (
 
 func (w *world) connect() *connection {
 	w.connections++
-	return &connection{position: position.New(), visitor: position.Visitor{Proxy: 1, Connection: w.connections}}
+	return &connection{position: position.New(), visitor: position.ConnectionID{Proxy: 1, Connection: w.connections}}
 }
 
 func (w *world) hangUp(c *connection) {
 	c.isClosed = true
 	if c.check != nil { // See Limits: a late claim of a connection that reads would be a second member's.
-		c.check.claim.Visit.Reading = false
+		c.check.claim.Conn.Reading = false
 	}
 	w.report(c)
 }
 
 func (w *world) report(c *connection) {
 	p, changed := c.position.TakeProgress(c.visitor, !c.isClosed, w.now)
-	if !changed || p.History != w.history.ID {
+	if !changed || p.TruncationID != w.history.ID {
 		return
 	}
 	w.note("reports %+v", p)
@@ -36,7 +36,7 @@ func (w *world) report(c *connection) {
 
 func (w *world) loseReaches() {
 	for name, r := range w.reaches {
-		w.reaches[name] = r.Lose(w.end())
+		w.reaches[name] = r.MarkLost(w.end())
 	}
 }
 
@@ -44,31 +44,31 @@ func (w *world) hasFollowed(client string) bool {
 	return w.group.WasReset() && w.followed[client] == w.group.ResetID()
 }
 
-func (w *world) recall(s *position.Situation, c position.Claim) {
-	s.Memory = position.Memory{
-		Chain: w.chain, Ends: map[int64]int64{},
-		Reader: w.readers[c.Broadcaster], Unnamed: w.readers[""], Shared: w.readers[c.SharedName()],
-		Reach: w.reaches[c.Broadcaster], UnnamedReach: w.reaches[""], SharedReach: w.reaches[c.SharedName()],
+func (w *world) recall(s *position.Situation, c position.Report) {
+	s.Saved = position.SavedState{
+		Chain: w.chain, QueueEnds: map[int64]int64{},
+		Broadcaster: w.readers[c.Broadcaster], Unnamed: w.readers[""], Shared: w.readers[c.SharedName()],
+		Delivered: w.reaches[c.Broadcaster], UnnamedDelivered: w.reaches[""], SharedDelivered: w.reaches[c.SharedName()],
 	}
-	for _, point := range s.ReachPoints(c) {
-		s.Memory.Ends[point] = point
+	for _, point := range s.LostLogOffsets(c) {
+		s.Saved.QueueEnds[point] = point
 	}
-	for _, point := range s.Points(c) {
-		s.Memory.Ends[point] = point
+	for _, point := range s.NeededLogOffsets(c) {
+		s.Saved.QueueEnds[point] = point
 	}
-	s.HasFollowed = s.HasFollowed || w.hasFollowed(w.follower) && s.Succeeds(c, w.reaches[w.follower])
+	s.HasFollowedReset = s.HasFollowedReset || w.hasFollowed(w.follower) && s.ReplacesBroadcaster(c, w.reaches[w.follower])
 }
 
-func (w *world) remember(s position.Situation, c position.Claim, a position.Answer) {
-	w.readers[c.Broadcaster] = s.Remember(c, a.Verdict)
+func (w *world) remember(s position.Situation, c position.Report, a position.Answer) {
+	w.readers[c.Broadcaster] = s.BroadcasterAfter(c, a.Verdict)
 	if a.Verdict == position.Rewind && c.Broadcaster != "" {
-		w.readers[c.SharedName()] = s.Memory.Shared.Rewound(c.Next, a.RewindTo)
+		w.readers[c.SharedName()] = s.Saved.Shared.AfterRewind(c.Next, a.RewindTo)
 	}
 	if s.FollowsReset(c, a.Verdict) {
 		w.followed[c.Broadcaster], w.follower = w.group.ResetID(), c.Broadcaster
 	}
-	w.reaches[c.Broadcaster], w.reaches[c.SharedName()] = s.NextReach(c, a.Verdict), s.NextSharedReach(c, a.Verdict)
-	if c.Broadcaster != "" && a.Verdict == position.Stay && c.Visit.Reading && w.reaches[""].By == c.Visit.By {
+	w.reaches[c.Broadcaster], w.reaches[c.SharedName()] = s.DeliveredAfter(c, a.Verdict), s.SharedDeliveredAfter(c, a.Verdict)
+	if c.Broadcaster != "" && a.Verdict == position.Stay && c.Conn.Reading && w.reaches[""].Reader == c.Conn.ID {
 		delete(w.reaches, "")
 	}
 }

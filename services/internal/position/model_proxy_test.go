@@ -9,7 +9,7 @@ import (
 // connection is the consumer's connection to a proxy.
 type connection struct {
 	position    position.Position
-	visitor     position.Visitor
+	visitor     position.ConnectionID
 	isClosed    bool
 	used        bool // the client has sent a request for the queue; the proxy has no position before that
 	queried     bool // the client has asked for the group's offset
@@ -25,8 +25,8 @@ type connection struct {
 }
 
 type check struct {
-	claim   position.Claim
-	ticket  position.Ticket
+	claim   position.Report
+	ticket  position.CheckID
 	answer  *position.Answer // nil: the coordinator has not got the claim yet
 	session int
 }
@@ -50,7 +50,7 @@ func (w *world) announce() {
 	for _, c := range []*connection{w.conn, w.left} {
 		if c.unannounced {
 			c.unannounced = false
-			w.event(c, "doubt", (*position.Position).Doubt)
+			w.event(c, "doubt", (*position.Position).Invalidate)
 		}
 	}
 }
@@ -61,17 +61,17 @@ func (w *world) stepCheck(c *connection) {
 	case k == nil:
 		if c.used && c.position.NeedsCheck() {
 			c.check = &check{}
-			c.check.claim, c.check.ticket = c.position.Claim()
-			c.check.claim.Visit = c.position.Visit(c.visitor, !c.isClosed, w.now)
+			c.check.claim, c.check.ticket = c.position.Report()
+			c.check.claim.Conn = c.position.Connection(c.visitor, !c.isClosed, w.now)
 		}
 	case k.answer == nil:
 		k.answer, k.session = new(w.judge(k.claim)), w.session
 	default:
 		c.check = nil
 		w.event(c, "answer", func(p *position.Position) {
-			if c == w.conn && c.holdsPull && p.FollowTrail(w.left.position.Trail(w.now), *k.answer, k.ticket) {
+			if c == w.conn && c.holdsPull && p.AdoptHandoff(w.left.position.Handoff(w.now), *k.answer, k.ticket) {
 				w.note("follows its trail")
-			} else if p.TakeAnswer(*k.answer, k.ticket) {
+			} else if p.ApplyAnswer(*k.answer, k.ticket) {
 				c.checkedBy = k.session
 			}
 		})
@@ -100,9 +100,9 @@ func (w *world) stepCommit(c *connection) {
 	resets, refused := w.save(sent.Commit, sent.session)
 	switch {
 	case refused:
-		w.event(c, "doubt", (*position.Position).Doubt)
+		w.event(c, "doubt", (*position.Position).Invalidate)
 	case sent.Lowers && w.standIn == nil:
-		c.position.NoteLowered(sent.Offset, resets)
+		c.position.ObserveLoweredOffset(sent.Offset, resets)
 		if !c.queried { // see Limits: the first commit on a new connection is believed
 			w.floor = min(w.floor, sent.Offset)
 		}
@@ -116,24 +116,24 @@ func (w *world) servePull() {
 	case !c.holdsPull:
 	case state == position.Moving:
 		c.holdsPull = false
-		w.obeyMove(c.position.DeliverOrder(w.now))
+		w.obeyMove(c.position.DeliverCorrection(w.now))
 	case state == position.Rewinding:
 		c.holdsPull = false
-		w.obeyRewind(c.position.DeliverOrder(w.now))
+		w.obeyRewind(c.position.DeliverCorrection(w.now))
 	case state != position.Accepted:
 	case c.checkedBy != w.session: // the storage has the log of another epoch
-		w.event(c, "doubt", (*position.Position).Doubt)
+		w.event(c, "doubt", (*position.Position).Invalidate)
 	case w.next < w.end():
 		c.holdsPull = false
 		w.receive(min(w.next+1+w.rand.Int64N(3), w.end()))
-		c.position.NoteRead(w.next)
+		c.position.ObserveRead(w.next)
 	}
 }
 
 // sendNotice sends request 220 if it is needed. Only push consumers obey it.
 func (w *world) sendNotice() {
-	if p := &w.conn.position; p.NeedsNotice(w.now) && !p.HasOrderElsewhere(w.left.position.Trail(w.now)) {
-		if to := p.DeliverOrder(w.now); w.kind == position.Push {
+	if p := &w.conn.position; p.NeedsResetNotice(w.now) && !p.WasCorrectedElsewhere(w.left.position.Handoff(w.now)) {
+		if to := p.DeliverCorrection(w.now); w.kind == position.Push {
 			w.obeyMove(to)
 		}
 	}

@@ -65,7 +65,7 @@ func (w *world) checkDelivery(offset int64) {
 
 // checkRewind holds for every rewind: it goes back no further than a truncation can have changed the queue.
 func (w *world) checkRewind(to int64) {
-	if w.boundsRewinds() && (len(w.chain) == 0 || to < w.chain[0].At) {
+	if w.boundsRewinds() && (len(w.chain) == 0 || to < w.chain[0].LogOffset) {
 		w.fail("the consumer is rewound to %d after the truncations %v", to, w.chain)
 	}
 }
@@ -167,8 +167,8 @@ func walk(t *testing.T, seed uint64, c consumer, steps []step) *world {
 	t.Helper()
 	w := &world{consumer: c, t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), now: start}
 	w.id, w.conn, w.closed, w.left = "client", w.connect(), w.connect(), w.connect()
-	w.reaches, w.followed = map[string]position.Reach{}, map[string]uint64{}
-	w.movedTo, w.readers = position.NoOffset, map[string]position.Reader{}
+	w.reaches, w.followed = map[string]position.DeliveredRange{}, map[string]uint64{}
+	w.movedTo, w.readers = position.NoOffset, map[string]position.BroadcasterState{}
 	if c.broadcasts {
 		w.group.Offset = position.NoOffset
 	}

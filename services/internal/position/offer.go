@@ -24,14 +24,14 @@ const (
 type offer struct {
 	kind           offerKind
 	offset         int64 // NoOffset if a query has found none
-	basis          Basis
-	deliveredAt    time.Time // when the consumer last got the order; zero: not yet
-	deliveredBasis Basis     // the basis that the order had then
+	basis          ValidatedEpoch
+	deliveredAt    time.Time      // when the consumer last got the order; zero: not yet
+	deliveredBasis ValidatedEpoch // the basis that the order had then
 
 	// seen says that the application of a plain consumer has got the order in the answer to a pull. seenBasis is the
 	// basis that the order had then; it may have been renewed since, for a later reset or truncation.
 	seen      bool
-	seenBasis Basis
+	seenBasis ValidatedEpoch
 }
 
 func (o offer) isOrder() bool { return o.kind == moveOrder || o.kind == rewindOrder }
@@ -44,7 +44,7 @@ func (o offer) isTakenBy(offset int64) bool {
 }
 
 // order takes the verdict Move or Rewind. What the consumer has committed from its old place is dropped.
-func (p *Position) order(kind offerKind, offset int64, basis Basis) {
+func (p *Position) order(kind offerKind, offset int64, basis ValidatedEpoch) {
 	if p.offer.kind != kind { // otherwise the order is only renewed, and keeps what is known of its delivery
 		p.offer = offer{kind: kind}
 	}
@@ -53,9 +53,9 @@ func (p *Position) order(kind offerKind, offset int64, basis Basis) {
 	p.commits.restart(NoOffset)
 }
 
-// DeliverOrder returns the offset at which the consumer must go on, and notes that the caller passes it on: in the
-// answer to a pull if the state is Moving or Rewinding, or in a notice if NeedsNotice says so.
-func (p *Position) DeliverOrder(now time.Time) int64 {
+// DeliverCorrection returns the offset at which the consumer must go on, and notes that the caller passes it on: in the
+// answer to a pull if the state is Moving or Rewinding, or in a notice if NeedsResetNotice says so.
+func (p *Position) DeliverCorrection(now time.Time) int64 {
 	p.offer.deliveredAt, p.offer.deliveredBasis = now, p.offer.basis
 	if p.offer.isOrder() && p.place.hasPulled && p.client.Kind == Plain { // such a consumer gets no notice
 		p.offer.seen, p.offer.seenBasis = true, p.offer.basis
@@ -79,13 +79,13 @@ func (p *Position) noteDeparture(to int64) {
 		}
 	}
 	if p.NeedsCheck() { // a claim that is under way names only the old place
-		p.Doubt()
+		p.Invalidate()
 	}
 }
 
-// NeedsNotice reports whether an order to move must be sent as a notice (request 220), because no pull has fetched it.
+// NeedsResetNotice reports whether an order to move must be sent as a notice (request 220), because no pull has fetched it.
 // A push consumer does not pull while its cache is full. Only push consumers obey a notice.
-func (p *Position) NeedsNotice(now time.Time) bool {
+func (p *Position) NeedsResetNotice(now time.Time) bool {
 	mayBePush := !p.place.hasPulled || p.client.Kind == Push
 	if p.offer.kind != moveOrder || !mayBePush {
 		return false
@@ -96,6 +96,6 @@ func (p *Position) NeedsNotice(now time.Time) bool {
 	return p.activeAt.Sub(p.offer.deliveredAt) > obeyTime // it has got the order, and still goes on as before
 }
 
-// IsDropping reports whether a Go client has yet to forget the queue after an order to move. It must not be given the
+// IsDroppingQueue reports whether a Go client has yet to forget the queue after an order to move. It must not be given the
 // group's offset until then: it would take the queue up a second time, and consume it twice, side by side.
-func (p *Position) IsDropping(now time.Time) bool { return now.Sub(p.orderedOffAt) < dropTime }
+func (p *Position) IsDroppingQueue(now time.Time) bool { return now.Sub(p.orderedOffAt) < dropTime }

@@ -31,8 +31,8 @@ func (s State) String() string {
 type Client struct {
 	Kind        Kind
 	Broadcaster string // its client id if it broadcasts; otherwise empty
-	// Alone says that the group has no other member, so no commit can come from an earlier owner of the queue.
-	Alone bool
+	// OnlyMember says that the group has no other member, so no commit can come from an earlier owner of the queue.
+	OnlyMember bool
 	// Newcomer says that its first heartbeat on this connection is still due, and that it is no member that has just
 	// come from another connection. So it may have been away for any time.
 	Newcomer bool
@@ -66,9 +66,9 @@ type place struct {
 
 // origin is what the next Claim says about how a consumer got to its place.
 type origin struct {
-	basis Basis
+	basis ValidatedEpoch
 	// used is the basis that the position had when the consumer last showed that it was there.
-	used   Basis
+	used   ValidatedEpoch
 	chosen bool
 	start  *Start
 	// brought says that the consumer has come with its position from another connection, and has not been moved since.
@@ -79,7 +79,7 @@ type origin struct {
 type checks struct {
 	// doubts counts the reasons for a check, and answered is the count for which the last answer was given. A count is
 	// needed because a doubt can arise while a check is under way.
-	doubts, answered Ticket
+	doubts, answered CheckID
 	verdict          Verdict
 	// resets is Group.Resets as a coordinator has last reported it. hasResets is false if none has, or if the consumer
 	// has since gone to a place without a basis.
@@ -87,8 +87,8 @@ type checks struct {
 	hasResets bool
 }
 
-// Ticket ties an Answer to the Claim that it answers.
-type Ticket int
+// CheckID ties an Answer to the Claim that it answers.
+type CheckID int
 
 // New returns the position of a consumer of which nothing is known yet. It is Unchecked.
 func New() Position {
@@ -118,11 +118,11 @@ func (p *Position) NeedsCheck() bool { return p.checks.doubts != p.checks.answer
 // hasOrder reports whether the state is Moving, Rewinding or Rechecking.
 func (p *Position) hasOrder() bool { return p.checks.verdict.isOrder() }
 
-// Doubt makes a check due, and voids the answer to a check that is under way.
-func (p *Position) Doubt() { p.checks.doubts++ }
+// Invalidate makes a check due, and voids the answer to a check that is under way.
+func (p *Position) Invalidate() { p.checks.doubts++ }
 
-// Claim returns the question for the coordinator, and the ticket that TakeAnswer needs.
-func (p *Position) Claim() (Claim, Ticket) {
+// Report returns the question for the coordinator, and the ticket that ApplyAnswer needs.
+func (p *Position) Report() (Report, CheckID) {
 	// The claim covers all that the verdict Stay would let through: the pending commit, even if the consumer has gone
 	// back since, and the offset of an order that the consumer may be about to follow.
 	next := max(p.place.unfinished, p.place.next, p.commits.pending, p.place.sentTo)
@@ -130,16 +130,16 @@ func (p *Position) Claim() (Claim, Ticket) {
 	if p.client.Kind == Push && p.commits.pending == 0 { // Its pulls carry every commit except this one.
 		unfinished = 0
 	}
-	return Claim{
+	return Report{
 		Unfinished: unfinished, Next: next,
-		Basis: p.origin.basis, Chosen: p.origin.chosen, Start: p.origin.start,
+		Validated: p.origin.basis, LookedUp: p.origin.chosen, Start: p.origin.start,
 		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, Commits: p.commits.seen,
 		Absence: p.presence.absence, LeftAt: p.presence.leftAt, Newcomer: p.client.Newcomer,
 	}, p.checks.doubts
 }
 
-// TakeAnswer ends a check. It changes nothing and returns false if a doubt has arisen since the claim was made.
-func (p *Position) TakeAnswer(a Answer, ticket Ticket) bool {
+// ApplyAnswer ends a check. It changes nothing and returns false if a doubt has arisen since the claim was made.
+func (p *Position) ApplyAnswer(a Answer, ticket CheckID) bool {
 	if ticket != p.checks.doubts {
 		return false
 	}
@@ -148,7 +148,7 @@ func (p *Position) TakeAnswer(a Answer, ticket Ticket) bool {
 		verdict = Move
 	}
 	p.checks = checks{doubts: ticket, answered: ticket, verdict: verdict, resets: a.Resets, hasResets: true}
-	p.judgeAbsence(verdict, a.History)
+	p.judgeAbsence(verdict, a.TruncationID)
 	switch verdict {
 	case Stay:
 		p.accept(a)
@@ -183,7 +183,7 @@ func (p *Position) accept(a Answer) {
 		p.origin.basis = a.basis()
 	}
 	if p.place.hasPulled {
-		p.noteAccepted(a.History)
+		p.noteAccepted(a.TruncationID)
 	}
 	if !hadBasis {
 		p.origin.used = p.origin.basis
@@ -194,14 +194,14 @@ func (p *Position) accept(a Answer) {
 	}
 }
 
-// IsWorking reports whether the consumer has lately pulled or committed, and has not unlocked the queue since.
-func (p *Position) IsWorking(now time.Time) bool { return now.Sub(p.activeAt) < activeTime }
+// IsActive reports whether the consumer has lately pulled or committed, and has not unlocked the queue since.
+func (p *Position) IsActive(now time.Time) bool { return now.Sub(p.activeAt) < activeTime }
 
 // MayHoldQueue reports whether the consumer may be using the queue, so that a check or an order must not wait for its
 // next request. A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.
 func (p *Position) MayHoldQueue(now time.Time) bool {
-	return p.IsWorking(now) || p.client.Broadcaster != ""
+	return p.IsActive(now) || p.client.Broadcaster != ""
 }
 
-// NoteUnlock notes that an orderly consumer has given the queue up.
-func (p *Position) NoteUnlock() { p.activeAt = time.Time{} }
+// ObserveUnlock notes that an orderly consumer has given the queue up.
+func (p *Position) ObserveUnlock() { p.activeAt = time.Time{} }

@@ -27,7 +27,7 @@ func groupAt(offset int64, resets uint32) position.Situation {
 // expect makes a check, and expects a state after it.
 func expect(t *testing.T, want position.State, s position.Situation, p *position.Position) {
 	t.Helper()
-	claim, _ := p.Claim()
+	claim, _ := p.Report()
 	if got := checkIn(s, p); got != want {
 		t.Fatalf("%+v in %+v: %v, want %v", claim, s, got, want)
 	}
@@ -37,7 +37,7 @@ func expect(t *testing.T, want position.State, s position.Situation, p *position
 func acceptedAt(t *testing.T, client position.Client, offset int64) *position.Position {
 	t.Helper()
 	p := position.New()
-	p.NotePull(client, offset, position.Lookup{}, start)
+	p.ObservePull(client, offset, position.Lookup{}, start)
 	expect(t, position.Accepted, groupAt(offset, 0), &p)
 	return &p
 }
@@ -66,30 +66,30 @@ func anyEvent(r *rand.Rand, p *position.Position) string {
 	offset, client := r.Int64N(3), position.Client{Kind: position.Kind(r.IntN(3)), Broadcaster: "a"[:r.IntN(2)]}
 	switch r.IntN(8) {
 	case 0:
-		p.Doubt()
+		p.Invalidate()
 		return "doubt"
 	case 1:
-		p.NoteQuery(position.Answer{Offset: offset}, offset, start)
+		p.ObserveQuery(position.Answer{Offset: offset}, offset, start)
 		return "query"
 	case 2:
 		var lookup position.Lookup
 		if r.IntN(4) == 0 {
-			lookup.NoteFirst()
+			lookup.ObserveMinOffset()
 		}
-		p.NotePull(client, offset, lookup, start)
-		p.NoteCommitInPull(r.Int64N(3))
+		p.ObservePull(client, offset, lookup, start)
+		p.ObserveCommitInPull(r.Int64N(3))
 		return "pull"
 	case 3:
-		p.NoteCommit(client, offset, start)
+		p.ObserveCommit(client, offset, start)
 		return "commit"
 	case 4:
-		if state := p.State(); state == position.Moving || state == position.Rewinding || p.NeedsNotice(start) {
-			p.DeliverOrder(start)
+		if state := p.State(); state == position.Moving || state == position.Rewinding || p.NeedsResetNotice(start) {
+			p.DeliverCorrection(start)
 		}
 		return "delivery of an order"
 	}
-	if _, ticket := p.Claim(); p.NeedsCheck() {
-		p.TakeAnswer(position.Answer{Verdict: position.Verdict(r.IntN(4)), Offset: offset, RewindTo: offset}, ticket)
+	if _, ticket := p.Report(); p.NeedsCheck() {
+		p.ApplyAnswer(position.Answer{Verdict: position.Verdict(r.IntN(4)), Offset: offset, RewindTo: offset}, ticket)
 	}
 	return "answer"
 }
@@ -119,9 +119,9 @@ func TestTheDocumentationListsAllTransitions(t *testing.T) {
 
 func TestAnAnswerIsIgnoredAfterANewDoubt(t *testing.T) {
 	p := position.New()
-	_, ticket := p.Claim()
-	p.Doubt()
-	if p.TakeAnswer(position.Answer{}, ticket) || p.State() != position.Unchecked {
+	_, ticket := p.Report()
+	p.Invalidate()
+	if p.ApplyAnswer(position.Answer{}, ticket) || p.State() != position.Unchecked {
 		t.Fatalf("the state is %v", p.State())
 	}
 }
@@ -129,8 +129,8 @@ func TestAnAnswerIsIgnoredAfterANewDoubt(t *testing.T) {
 func TestOnlyACommitAfterASeekLowersTheOffset(t *testing.T) {
 	for client, want := range map[position.Client]bool{lite: true, push: false} {
 		p := acceptedAt(t, client, 10)
-		p.NoteCommit(client, 10, start)
-		p.NoteCommit(client, 4, start)
+		p.ObserveCommit(client, 10, start)
+		p.ObserveCommit(client, 4, start)
 		if commit, ok := p.Commit(); !ok || commit != (position.Commit{Offset: 4, Lowers: want}) {
 			t.Fatalf("%+v: %+v, %t", client, commit, ok)
 		}
@@ -139,24 +139,24 @@ func TestOnlyACommitAfterASeekLowersTheOffset(t *testing.T) {
 
 func TestAConsumerIsNotMovedByTheResetThatItHasMade(t *testing.T) {
 	p := acceptedAt(t, lite, 4)
-	p.NoteRead(8)
-	p.NoteLowered(4, 1)
-	p.Doubt()
+	p.ObserveRead(8)
+	p.ObserveLoweredOffset(4, 1)
+	p.Invalidate()
 	expect(t, position.Accepted, groupAt(4, 1), p)
 }
 
 func TestAPushConsumerThatDoesNotPullGetsANotice(t *testing.T) {
 	for client, want := range map[position.Client]bool{push: true, lite: false} {
 		p := acceptedAt(t, client, 100)
-		p.Doubt()
+		p.Invalidate()
 		expect(t, position.Moving, groupAt(10, 1), p)
-		if p.NeedsNotice(start) != want || p.NeedsNotice(start.Add(time.Minute)) {
+		if p.NeedsResetNotice(start) != want || p.NeedsResetNotice(start.Add(time.Minute)) {
 			t.Fatalf("%+v: a notice is wanted while it works on the queue: %t", client, want)
 		}
-		p.DeliverOrder(start)
+		p.DeliverCorrection(start)
 		for after, again := range map[time.Duration]bool{10 * time.Second: false, 20 * time.Second: want} {
-			p.NoteCommit(client, 100, start.Add(after))
-			if p.NeedsNotice(start.Add(after)) != again {
+			p.ObserveCommit(client, 100, start.Add(after))
+			if p.NeedsResetNotice(start.Add(after)) != again {
 				t.Fatalf("%+v: a second notice is wanted after %v: %t", client, after, again)
 			}
 		}
@@ -165,11 +165,11 @@ func TestAPushConsumerThatDoesNotPullGetsANotice(t *testing.T) {
 
 func TestTheProxyFindsAResetAtACoordinatorOfRelease3(t *testing.T) {
 	p := position.New()
-	p.NotePull(push, 100, position.Lookup{}, start)
+	p.ObservePull(push, 100, position.Lookup{}, start)
 	for i, want := range []position.State{position.Accepted, position.Moving} {
-		p.Doubt()
-		_, ticket := p.Claim()
-		p.TakeAnswer(position.Answer{Offset: 10, Resets: uint32(1 + i), FromRelease3: true}, ticket)
+		p.Invalidate()
+		_, ticket := p.Report()
+		p.ApplyAnswer(position.Answer{Offset: 10, Resets: uint32(1 + i), FromRelease3: true}, ticket)
 		if p.State() != want {
 			t.Fatalf("answer %d: %v, want %v", i, p.State(), want)
 		}
@@ -179,10 +179,10 @@ func TestTheProxyFindsAResetAtACoordinatorOfRelease3(t *testing.T) {
 func TestAPullAllocatesNothing(t *testing.T) {
 	p, offset := acceptedAt(t, push, 0), int64(0)
 	allocations := testing.AllocsPerRun(100, func() {
-		p.NotePull(push, offset, position.Lookup{}, start)
-		p.NoteCommitInPull(offset)
+		p.ObservePull(push, offset, position.Lookup{}, start)
+		p.ObserveCommitInPull(offset)
 		offset++
-		p.NoteRead(offset)
+		p.ObserveRead(offset)
 	})
 	if _, ok := p.Commit(); !ok || allocations > 0 {
 		t.Fatalf("%v, with %v allocations", p.State(), allocations)
@@ -191,13 +191,13 @@ func TestAPullAllocatesNothing(t *testing.T) {
 
 func TestAClaimShowsACommitThatAnOrderHasDropped(t *testing.T) {
 	p := position.New()
-	if claim, _ := p.Claim(); claim.Commits {
+	if claim, _ := p.Report(); claim.Commits {
 		t.Errorf("before a commit: %+v", claim)
 	}
-	p.NoteCommit(position.Client{}, 20, time.Time{})
-	_, ticket := p.Claim()
-	p.TakeAnswer(position.Answer{Verdict: position.Rewind}, ticket)
-	if claim, _ := p.Claim(); !claim.Commits || p.HasCommit() {
+	p.ObserveCommit(position.Client{}, 20, time.Time{})
+	_, ticket := p.Report()
+	p.ApplyAnswer(position.Answer{Verdict: position.Rewind}, ticket)
+	if claim, _ := p.Report(); !claim.Commits || p.HasCommit() {
 		t.Errorf("after the order: %+v", claim)
 	}
 }

@@ -16,27 +16,29 @@ type Lookup struct {
 	unused [8]int64
 }
 
-// NoteEnd notes that the client was given the end of the queue.
-func (l *Lookup) NoteEnd(offset int64) {
+// ObserveMaxOffset notes that the client was given the end of the queue.
+func (l *Lookup) ObserveMaxOffset(offset int64) {
 	l.setAside()
 	l.start, l.offset = &Start{}, offset
 }
 
-// NoteTime notes that the client was given the offset for a time, in ms since 1970.
-func (l *Lookup) NoteTime(timestamp, offset int64) {
+// ObserveTimeSearch notes that the client was given the offset for a time, in ms since 1970.
+func (l *Lookup) ObserveTimeSearch(timestamp, offset int64) {
 	l.setAside()
 	l.start, l.offset = &Start{Timestamp: &timestamp}, offset
 }
 
-// NoteFirst notes that the client was given the first offset of the queue.
-func (l *Lookup) NoteFirst() { l.seeks = true }
+// ObserveMinOffset notes that the client was given the first offset of the queue.
+func (l *Lookup) ObserveMinOffset() { l.seeks = true }
 
-// Explains reports whether the lookup accounts for a jump to an offset.
-func (l Lookup) Explains(offset int64) bool { return l.seeks || l.start != nil && l.offset == offset }
+// ExplainsJump reports whether the lookup accounts for a jump to an offset.
+func (l Lookup) ExplainsJump(offset int64) bool {
+	return l.seeks || l.start != nil && l.offset == offset
+}
 
 // ExplainsStart is Explains for the first pull of a broadcasting consumer.
 func (l Lookup) ExplainsStart(offset int64) bool {
-	return l.Explains(offset) || slices.Contains(l.unused[:], offset+1)
+	return l.ExplainsJump(offset) || slices.Contains(l.unused[:], offset+1)
 }
 
 // setAside makes the last answer an unused one.
@@ -47,8 +49,8 @@ func (l *Lookup) setAside() {
 	}
 }
 
-// After returns what is left of the lookup after a jump to an offset.
-func (l Lookup) After(offset int64) Lookup {
+// AfterJump returns what is left of the lookup after a jump to an offset.
+func (l Lookup) AfterJump(offset int64) Lookup {
 	l.setAside()
 	if i := slices.Index(l.unused[:], offset+1); i >= 0 {
 		l.unused[i] = 0
@@ -56,9 +58,9 @@ func (l Lookup) After(offset int64) Lookup {
 	return Lookup{unused: l.unused}
 }
 
-// NoteQuery notes that the consumer has asked for the group's offset (request 14), and was given an offset or NoOffset.
+// ObserveQuery notes that the consumer has asked for the group's offset (request 14), and was given an offset or NoOffset.
 // A consumer that has pulled before may only be looking, so it counts as being there only when it pulls there.
-func (p *Position) NoteQuery(a Answer, given int64, now time.Time) {
+func (p *Position) ObserveQuery(a Answer, given int64, now time.Time) {
 	p.offer = offer{kind: queriedOffset, offset: given, basis: a.basis()}
 	p.commits.restart(given)
 	if p.place.hasPulled {
@@ -69,7 +71,7 @@ func (p *Position) NoteQuery(a Answer, given int64, now time.Time) {
 	p.origin.basis, p.presence.absence = a.basis(), NotAbsent
 	p.presence.requestAt, p.presence.paused = now, false
 	p.checks.verdict, p.checks.resets, p.checks.hasResets = Stay, a.Resets, true
-	p.Doubt()
+	p.Invalidate()
 }
 
 // Jumps reports whether a pull at an offset neither continues nor repeats the pull before it.
@@ -77,13 +79,13 @@ func (p *Position) Jumps(offset int64) bool {
 	return !p.place.hasPulled || offset != p.place.next && offset != p.place.asked
 }
 
-// NotePull notes a pull at an offset. The lookup counts only if the pull Jumps.
+// ObservePull notes a pull at an offset. The lookup counts only if the pull Jumps.
 //
 // The cases below are the ways in which a consumer begins anew for a known reason, the strongest reason first.
-func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.Time) {
+func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now time.Time) {
 	p.presence.noteRequest(now)
 	if p.presence.paused { // The coordinator takes its reach for Left, even after a check during the pause.
-		p.Doubt()
+		p.Invalidate()
 	}
 	if p.Jumps(offset) {
 		p.place.arrivedAt = offset
@@ -93,13 +95,13 @@ func (p *Position) NotePull(from Client, offset int64, lookup Lookup, now time.T
 		p.arrive(offset, p.offer.basis)
 	case p.offer.seen && from.Kind == Plain: // its application knows of the order, and is free to go on elsewhere
 		p.arrive(offset, p.offer.seenBasis)
-	case p.Jumps(offset) && lookup.Explains(offset), // it has sought
+	case p.Jumps(offset) && lookup.ExplainsJump(offset), // it has sought
 		!p.place.hasPulled && from.Broadcaster != "" && lookup.ExplainsStart(offset):
 		p.arriveByChoice(from, offset, lookup)
 	default:
 		p.goOnAt(offset)
 	}
-	p.NoteClient(from)
+	p.ObserveClient(from)
 	p.activeAt, p.origin.used, p.presence.paused = now, p.origin.basis, false
 	p.place.hasPulled, p.place.asked, p.place.next = true, offset, offset
 }
@@ -110,10 +112,10 @@ func (p *Position) goOnAt(offset int64) {
 	p.noteAbsence(p.absenceBeforePull(offset), offset)
 	switch jumps := p.Jumps(offset); {
 	case !p.place.hasPulled: // the consumer brings its position from another connection
-		p.place.unfinished, p.origin.basis, p.origin.brought = offset, Basis{}, true
-		p.Doubt()
+		p.place.unfinished, p.origin.basis, p.origin.brought = offset, ValidatedEpoch{}, true
+		p.Invalidate()
 	case p.hasOrder(): // the order is to be repeated, and the group's offset may have changed since it was given
-		p.Doubt()
+		p.Invalidate()
 	case jumps && offset > p.place.next: // it has returned from another connection, or its application skips messages
 		p.place.unfinished = offset
 		p.noteReadElsewhere()
@@ -122,8 +124,8 @@ func (p *Position) goOnAt(offset int64) {
 	}
 }
 
-// NoteClient notes what has become known of the consumer, also while its pull is held.
-func (p *Position) NoteClient(from Client) {
+// ObserveClient notes what has become known of the consumer, also while its pull is held.
+func (p *Position) ObserveClient(from Client) {
 	if from.Broadcaster != p.client.Broadcaster {
 		p.noteName()
 	}
@@ -133,7 +135,7 @@ func (p *Position) NoteClient(from Client) {
 // setClient ends the wait of a consumer that is no newcomer any more. That verdict may also be still on its way.
 func (p *Position) setClient(from Client) {
 	if p.client.Newcomer && !from.Newcomer && (p.checks.verdict == Wait || p.NeedsCheck()) {
-		p.Doubt()
+		p.Invalidate()
 	}
 	p.client = from
 }
@@ -143,15 +145,15 @@ func (p *Position) setClient(from Client) {
 // position from there does not count.
 func (p *Position) noteName() {
 	if p.origin.brought && p.client.Broadcaster == "" {
-		p.origin.basis, p.origin.used = Basis{}, Basis{}
+		p.origin.basis, p.origin.used = ValidatedEpoch{}, ValidatedEpoch{}
 	}
-	p.Doubt()
+	p.Invalidate()
 }
 
 // arriveByChoice notes that the consumer begins anew at an offset that it has looked up.
 func (p *Position) arriveByChoice(from Client, offset int64, lookup Lookup) {
 	beginsGroup := p.beginsGroup(from, lookup)
-	p.arrive(offset, Basis{})
+	p.arrive(offset, ValidatedEpoch{})
 	p.origin.chosen, p.origin.brought = true, false
 	if beginsGroup {
 		p.origin.start = lookup.start
@@ -170,7 +172,7 @@ func (p *Position) beginsGroup(from Client, lookup Lookup) bool {
 }
 
 // arrive notes that the consumer begins anew at an offset. That ends its order, if it has one.
-func (p *Position) arrive(offset int64, basis Basis) {
+func (p *Position) arrive(offset int64, basis ValidatedEpoch) {
 	if p.hasOrder() {
 		p.commits.mayBeStale, p.origin.start = true, nil
 	}
@@ -189,11 +191,11 @@ func (p *Position) arrive(offset int64, basis Basis) {
 	if !basis.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
 		p.checks.hasResets = false
 	}
-	p.Doubt()
+	p.Invalidate()
 }
 
-// NoteRead notes that the answer to a pull lets the consumer go on at an offset.
-func (p *Position) NoteRead(next int64) {
+// ObserveRead notes that the answer to a pull lets the consumer go on at an offset.
+func (p *Position) ObserveRead(next int64) {
 	p.place.next, p.origin.used = next, p.origin.basis
 	p.progress.next, p.progress.reported = next, p.progress.reported && next == p.progress.next
 	p.presence.highest = max(p.presence.highest, next)

@@ -11,45 +11,45 @@ import (
 // truncatedAt returns the situation after a recent truncation at the group's offset.
 func truncatedAt(offset int64) position.Situation {
 	s := groupAt(offset, 0)
-	s.Truncation = position.Truncation{History: 7, End: offset, Recent: true}
+	s.Truncation = position.QueueTruncation{ID: 7, End: offset, Recent: true}
 	return s
 }
 
 // After a failover a client's first request is often a commit, so the proxy takes it for a push consumer.
 func TestANoticeDoesNotCountForAPlainConsumer(t *testing.T) {
 	p := position.New()
-	p.NoteCommit(lite, 70, start)
+	p.ObserveCommit(lite, 70, start)
 	expect(t, position.Moving, truncatedAt(20), &p)
-	if !p.NeedsNotice(start) {
+	if !p.NeedsResetNotice(start) {
 		t.Fatal("no notice is sent")
 	}
-	p.DeliverOrder(start)
-	p.NotePull(plain, 70, position.Lookup{}, start)
+	p.DeliverCorrection(start)
+	p.ObservePull(plain, 70, position.Lookup{}, start)
 	expect(t, position.Moving, truncatedAt(20), &p)
 
-	p.DeliverOrder(start) // in the answer to that pull
-	p.NotePull(plain, 25, position.Lookup{}, start)
+	p.DeliverCorrection(start) // in the answer to that pull
+	p.ObservePull(plain, 25, position.Lookup{}, start)
 	expect(t, position.Accepted, truncatedAt(20), &p)
 }
 
 func TestAPlainConsumerThatFollowsOneResetGetsTheNextToo(t *testing.T) {
 	p := acceptedAt(t, plain, 100)
-	p.Doubt()
+	p.Invalidate()
 	expect(t, position.Moving, groupAt(50, 1), p)
-	to := p.DeliverOrder(start)
-	p.Doubt()
+	to := p.DeliverCorrection(start)
+	p.Invalidate()
 	expect(t, position.Moving, groupAt(10, 2), p)
-	p.NotePull(plain, to, position.Lookup{}, start)
+	p.ObservePull(plain, to, position.Lookup{}, start)
 	expect(t, position.Moving, groupAt(10, 2), p)
 }
 
 func TestAHeartbeatDuringACheckEndsTheWaitForIt(t *testing.T) {
 	s, p := groupAt(10, 1), position.New()
 	s.AllBroadcast = true
-	p.NotePull(push, 100, position.Lookup{}, start)
-	claim, ticket := p.Claim()
-	p.NotePull(position.Client{Kind: position.Push, Broadcaster: "a"}, 100, position.Lookup{}, start)
-	p.TakeAnswer(answerTo(s, claim), ticket)
+	p.ObservePull(push, 100, position.Lookup{}, start)
+	claim, ticket := p.Report()
+	p.ObservePull(position.Client{Kind: position.Push, Broadcaster: "a"}, 100, position.Lookup{}, start)
+	p.ApplyAnswer(answerTo(s, claim), ticket)
 	if !p.NeedsCheck() {
 		t.Fatalf("the state is %v, and no check is due", p.State())
 	}
@@ -57,23 +57,23 @@ func TestAHeartbeatDuringACheckEndsTheWaitForIt(t *testing.T) {
 
 func TestEachWayToBecomeKnownEndsTheWaitOfANewcomer(t *testing.T) {
 	s := groupAt(position.NoOffset, 0)
-	s.Truncation = position.Truncation{History: 7, End: 200}
-	s.Memory = position.Memory{Chain: position.Chain{{At: 20}}, Ends: map[int64]int64{20: 20}}
+	s.Truncation = position.QueueTruncation{ID: 7, End: 200}
+	s.Saved = position.SavedState{Chain: position.TruncationChain{{LogOffset: 20}}, QueueEnds: map[int64]int64{20: 20}}
 	for name, becomeKnown := range map[string]func(*position.Position){
-		"a heartbeat":          func(p *position.Position) { p.NoteClient(push) },
-		"a commit after one":   func(p *position.Position) { p.NoteCommit(push, 0, start) },
-		"an overdue heartbeat": func(p *position.Position) { p.NotePull(push, 100, position.Lookup{}, start) },
+		"a heartbeat":          func(p *position.Position) { p.ObserveClient(push) },
+		"a commit after one":   func(p *position.Position) { p.ObserveCommit(push, 0, start) },
+		"an overdue heartbeat": func(p *position.Position) { p.ObservePull(push, 100, position.Lookup{}, start) },
 	} {
 		for _, duringCheck := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
 				p := position.New()
-				p.NotePull(position.Client{Kind: position.Push, Newcomer: true}, 100, position.Lookup{}, start)
-				claim, ticket := p.Claim()
+				p.ObservePull(position.Client{Kind: position.Push, Newcomer: true}, 100, position.Lookup{}, start)
+				claim, ticket := p.Report()
 				if !duringCheck {
 					expect(t, position.Waiting, s, &p)
 				}
 				becomeKnown(&p)
-				if p.TakeAnswer(answerTo(s, claim), ticket) {
+				if p.ApplyAnswer(answerTo(s, claim), ticket) {
 					t.Fatal("the verdict on the newcomer still counts")
 				}
 				expect(t, position.Accepted, s, &p)
@@ -84,12 +84,12 @@ func TestEachWayToBecomeKnownEndsTheWaitOfANewcomer(t *testing.T) {
 
 func TestACommitFromBeforeAJumpBackDoesNotCrossATruncation(t *testing.T) {
 	var seek position.Lookup
-	seek.NoteFirst()
+	seek.ObserveMinOffset()
 	for _, lookup := range []position.Lookup{{}, seek} {
 		p := acceptedAt(t, plain, 70)
-		p.NoteCommit(plain, 70, start)
-		p.Doubt()
-		p.NotePull(plain, 5, lookup, start)
+		p.ObserveCommit(plain, 70, start)
+		p.Invalidate()
+		p.ObservePull(plain, 5, lookup, start)
 		checkIn(truncatedAt(20), p)
 		if commit, ok := p.Commit(); ok {
 			t.Fatalf("after the lookup %+v, %+v is saved in the new log", lookup, commit)
@@ -101,12 +101,12 @@ func TestACommitFromBeforeAJumpBackDoesNotCrossATruncation(t *testing.T) {
 func TestAResetBackToTheOldPlaceMovesAConsumerThatHasLeftIt(t *testing.T) {
 	for _, first := range []int64{10, 90} {
 		p := acceptedAt(t, push, 50)
-		p.Doubt()
+		p.Invalidate()
 		expect(t, position.Moving, groupAt(first, 1), p)
-		p.DeliverOrder(start)
-		p.Doubt()
+		p.DeliverCorrection(start)
+		p.Invalidate()
 		expect(t, position.Moving, groupAt(50, 2), p)
-		if p.NoteCommit(push, first, start) {
+		if p.ObserveCommit(push, first, start) {
 			t.Fatalf("its commit of %d counts", first)
 		}
 	}
@@ -114,42 +114,42 @@ func TestAResetBackToTheOldPlaceMovesAConsumerThatHasLeftIt(t *testing.T) {
 
 func TestAStartThatAStandInHasRefusedStaysRefusedAtTheMaster(t *testing.T) {
 	p, standIn := position.New(), groupAt(10, 0)
-	standIn.StandIn = &position.StandIn{End: 100}
-	p.NoteQuery(position.Answer{Offset: position.NoOffset}, position.NoOffset, start)
+	standIn.ActingMaster = &position.ActingMaster{End: 100}
+	p.ObserveQuery(position.Answer{Offset: position.NoOffset}, position.NoOffset, start)
 	var end position.Lookup
-	end.NoteEnd(100)
-	p.NotePull(push, 100, end, start)
+	end.ObserveMaxOffset(100)
+	p.ObservePull(push, 100, end, start)
 	expect(t, position.Moving, standIn, &p)
-	p.Doubt()
+	p.Invalidate()
 	expect(t, position.Moving, groupAt(10, 0), &p)
 
-	p.NotePull(push, p.DeliverOrder(start), position.Lookup{}, start)
-	p.NoteRead(20)
+	p.ObservePull(push, p.DeliverCorrection(start), position.Lookup{}, start)
+	p.ObserveRead(20)
 	expect(t, position.Accepted, groupAt(10, 0), &p)
 }
 
 func TestAnOrderWhoseAnswerIsLostIsRepeated(t *testing.T) {
 	p, s := position.New(), groupAt(10, 1)
-	s.Group.LastReset = &position.ResetMark{To: 10, End: 100}
-	p.NotePull(lite, 100, position.Lookup{}, start)
+	s.Group.LastReset = &position.ResetRecord{To: 10, End: 100}
+	p.ObservePull(lite, 100, position.Lookup{}, start)
 	expect(t, position.Moving, s, &p)
-	p.DeliverOrder(start)
+	p.DeliverCorrection(start)
 	s.Group.Offset = 20 // by another member
-	p.NotePull(lite, 100, position.Lookup{}, start)
+	p.ObservePull(lite, 100, position.Lookup{}, start)
 	expect(t, position.Moving, s, &p)
 }
 
 // The consumer has left a pull behind, which the new master answers. Meanwhile it reads on at the deposed master.
 func TestAConsumerThatReturnsFromADeposedMasterIsMovedBack(t *testing.T) {
 	for name, comeBack := range map[string]func(*position.Position){
-		"pull":   func(p *position.Position) { p.NotePull(push, 77, position.Lookup{}, start) },
-		"commit": func(p *position.Position) { p.NoteCommit(push, 77, start) },
+		"pull":   func(p *position.Position) { p.ObservePull(push, 77, position.Lookup{}, start) },
+		"commit": func(p *position.Position) { p.ObserveCommit(push, 77, start) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := acceptedAt(t, push, 74)
-			p.Doubt()
+			p.Invalidate()
 			expect(t, position.Accepted, truncatedAt(74), p)
-			p.NoteRead(75)
+			p.ObserveRead(75)
 			comeBack(p)
 			if commit, ok := p.Commit(); ok {
 				t.Fatalf("%+v is saved without a check", commit)
@@ -163,13 +163,13 @@ func TestAConsumerThatReturnsFromAnotherProxyOfTheSameMasterStays(t *testing.T) 
 	s := truncatedAt(74)
 	here, there := position.New(), position.New()
 	for _, p := range []*position.Position{&here, &there} {
-		p.NotePull(push, 74, position.Lookup{}, start)
+		p.ObservePull(push, 74, position.Lookup{}, start)
 		expect(t, position.Accepted, s, p)
 	}
-	there.NoteRead(77)
-	here.NotePull(push, 77, position.Lookup{}, start)
-	claim, ticket := here.Claim()
-	if !here.FollowTrail(there.Trail(start), answerTo(s, claim), ticket) {
+	there.ObserveRead(77)
+	here.ObservePull(push, 77, position.Lookup{}, start)
+	claim, ticket := here.Report()
+	if !here.AdoptHandoff(there.Handoff(start), answerTo(s, claim), ticket) {
 		t.Fatal("the trail is not followed")
 	}
 	expect(t, position.Accepted, s, &here)
@@ -178,16 +178,16 @@ func TestAConsumerThatReturnsFromAnotherProxyOfTheSameMasterStays(t *testing.T) 
 // The client's offset only grows, so after a rewind it goes on committing the offset of the lost log.
 func TestARewoundPushConsumerDoesNotCommitItsOldOffset(t *testing.T) {
 	p := acceptedAt(t, push, 6)
-	p.Doubt()
-	_, ticket := p.Claim()
-	p.TakeAnswer(position.Answer{Verdict: position.Rewind, RewindTo: 1, Offset: position.NoOffset}, ticket)
-	p.NotePull(push, p.DeliverOrder(start), position.Lookup{}, start)
+	p.Invalidate()
+	_, ticket := p.Report()
+	p.ApplyAnswer(position.Answer{Verdict: position.Rewind, RewindTo: 1, Offset: position.NoOffset}, ticket)
+	p.ObservePull(push, p.DeliverCorrection(start), position.Lookup{}, start)
 	expect(t, position.Accepted, groupAt(position.NoOffset, 0), p)
-	p.NoteRead(8)
-	if p.NoteCommit(push, 6, start) || p.NoteCommitInPull(6) {
+	p.ObserveRead(8)
+	if p.ObserveCommit(push, 6, start) || p.ObserveCommitInPull(6) {
 		t.Error("the old offset passes messages of the new log that may be unfinished")
 	}
-	if !p.NoteCommit(push, 7, start) {
+	if !p.ObserveCommit(push, 7, start) {
 		t.Error("an offset of the new log does not count")
 	}
 }

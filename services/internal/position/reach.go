@@ -5,12 +5,12 @@ import "time"
 // This file has the rules for an offset from a log that the coordinator does not know, such as the log of a
 // standby that was promoted and then given up. Such an offset lies beyond what the present log has given the consumer.
 
-// Visitor names a connection at a proxy.
-type Visitor struct{ Proxy, Connection uint64 }
+// ConnectionID names a connection at a proxy.
+type ConnectionID struct{ Proxy, Connection uint64 }
 
-// Visit describes the connection on which a consumer uses a queue. It is zero if the proxy reports no Progress.
-type Visit struct {
-	By Visitor
+// Connection describes the connection on which a consumer uses a queue. It is zero if the proxy reports no Progress.
+type Connection struct {
+	ID ConnectionID
 	// Reading says that the connection is open, and that the consumer has pulled there and has not paused since.
 	Reading bool
 	// ArrivedAt is the offset of the last pull that did not continue the pull before it.
@@ -19,10 +19,10 @@ type Visit struct {
 
 // Progress is how far a connection has read in a queue.
 type Progress struct {
-	Visit       Visit
-	Broadcaster string // a client id, or AllPlain; empty for the reach of the group
-	History     uint64
-	Next        int64 // the offset after the messages that the consumer has been given
+	Conn         Connection
+	Broadcaster  string // a client id, or AllPlain; empty for the reach of the group
+	TruncationID uint64
+	Next         int64 // the offset after the messages that the consumer has been given
 }
 
 // progress is what a Position has to report.
@@ -35,10 +35,10 @@ type progress struct {
 	wasReading  bool // Visit.Reading of that report
 }
 
-// Visit returns the Visit of a claim. isOpen says that the connection is.
-func (p *Position) Visit(by Visitor, isOpen bool, now time.Time) Visit {
+// Connection returns the Visit of a claim. isOpen says that the connection is.
+func (p *Position) Connection(by ConnectionID, isOpen bool, now time.Time) Connection {
 	reading := isOpen && p.place.hasPulled && now.Sub(p.activeAt) < pauseTime
-	return Visit{By: by, Reading: reading, ArrivedAt: p.place.arrivedAt}
+	return Connection{ID: by, Reading: reading, ArrivedAt: p.place.arrivedAt}
 }
 
 // noteAccepted notes that a check has accepted the place of a consumer that has pulled.
@@ -50,29 +50,29 @@ func (p *Position) noteAccepted(history uint64) {
 }
 
 // TakeProgress returns what has to be reported to the coordinator, if that has changed since the last call.
-func (p *Position) TakeProgress(by Visitor, isOpen bool, now time.Time) (_ Progress, changed bool) {
-	known, visit := p.progress, p.Visit(by, isOpen, now)
+func (p *Position) TakeProgress(by ConnectionID, isOpen bool, now time.Time) (_ Progress, changed bool) {
+	known, visit := p.progress, p.Connection(by, isOpen, now)
 	inDoubt := visit.Reading && p.State() != Accepted // The report would vouch for the new place.
 	if !known.accepted || inDoubt || known.reported && known.wasReading == visit.Reading {
 		return Progress{}, false
 	}
 	p.progress.reported, p.progress.wasReading = true, visit.Reading
 	if isOpen && !visit.Reading { // The coordinator has to learn of the consumer's return before it reads on.
-		p.Doubt()
+		p.Invalidate()
 	}
 	if p.client.Kind == Plain {
 		known.broadcaster = AllPlain
 	}
-	return Progress{Visit: visit, Broadcaster: known.broadcaster, History: known.history, Next: known.next}, true
+	return Progress{Conn: visit, Broadcaster: known.broadcaster, TruncationID: known.history, Next: known.next}, true
 }
 
-// ReachState says how exact a Reach is. The numbers are saved in snapshots.
-type ReachState uint8
+// RangeState says how exact a Reach is. The numbers are saved in snapshots.
+type RangeState uint8
 
 // The states of a Reach.
 const (
 	// Untracked says that nothing is known.
-	Untracked ReachState = iota
+	Untracked RangeState = iota
 	// Reading says that a connection reads on, so the consumer may be anywhere.
 	Reading
 	// Left says that the connection has reported its last offset.
@@ -81,13 +81,13 @@ const (
 	Lost
 )
 
-// Reach is how far the present log has led a group, or a broadcasting consumer, in a queue.
-type Reach struct {
-	State   ReachState
-	History uint64
+// DeliveredRange is how far the present log has led a group, or a broadcasting consumer, in a queue.
+type DeliveredRange struct {
+	State        RangeState
+	TruncationID uint64
 	// From is where the consumer has begun to read without a gap. Next is the last offset that was reported.
 	From, Next int64
-	By         Visitor // the connection that is Reading; snapshots keep neither it nor Contested
+	Reader     ConnectionID // the connection that is Reading; snapshots keep neither it nor Contested
 	// Contested says that By has not read on since it took over from a connection without a last report.
 	Contested bool
 	// LostAt is the end that the log had when the reports were Lost, in bytes.
@@ -96,77 +96,77 @@ type Reach struct {
 
 // Advance returns the reach after a report, with the log at an offset. A connection that the consumer has left changes
 // little.
-func (r Reach) Advance(p Progress, logEnd int64) Reach {
+func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	switch {
-	case r.State == Untracked || r.History != p.History:
-		r = Reach{History: p.History, From: p.Visit.ArrivedAt, By: p.Visit.By}
-	case r.By != p.Visit.By && p.Visit.Reading && (r.State != Reading || p.Next > r.Next):
-		r.By, r.Contested = p.Visit.By, r.State != Left
-	case r.By == p.Visit.By && p.Next > r.Next:
+	case r.State == Untracked || r.TruncationID != p.TruncationID:
+		r = DeliveredRange{TruncationID: p.TruncationID, From: p.Conn.ArrivedAt, Reader: p.Conn.ID}
+	case r.Reader != p.Conn.ID && p.Conn.Reading && (r.State != Reading || p.Next > r.Next):
+		r.Reader, r.Contested = p.Conn.ID, r.State != Left
+	case r.Reader == p.Conn.ID && p.Next > r.Next:
 		r.Contested = false
 	}
-	r.From, r.Next = min(r.From, p.Visit.ArrivedAt), max(r.Next, p.Next)
+	r.From, r.Next = min(r.From, p.Conn.ArrivedAt), max(r.Next, p.Next)
 	switch {
-	case r.By != p.Visit.By:
-	case p.Visit.Reading:
+	case r.Reader != p.Conn.ID:
+	case p.Conn.Reading:
 		r.State, r.LostAt = Reading, 0
 	case r.Contested: // The connection without a last report may have read further.
-		return r.Lose(logEnd)
+		return r.MarkLost(logEnd)
 	default:
 		r.State, r.LostAt = Left, 0
 	}
 	return r
 }
 
-// Lose returns the reach after its reports have ended, with the log at an offset.
-func (r Reach) Lose(logEnd int64) Reach {
+// MarkLost returns the reach after its reports have ended, with the log at an offset.
+func (r DeliveredRange) MarkLost(logEnd int64) DeliveredRange {
 	if r.State == Reading {
-		r.State, r.By, r.LostAt = Lost, Visitor{}, logEnd
+		r.State, r.Reader, r.LostAt = Lost, ConnectionID{}, logEnd
 	}
 	return r
 }
 
-// Join returns the further one of the reaches that two coordinators have noted.
-func (r Reach) Join(other Reach) Reach {
+// Merge returns the further one of the reaches that two coordinators have noted.
+func (r DeliveredRange) Merge(other DeliveredRange) DeliveredRange {
 	if other.Next > r.Next || other.Next == r.Next && other.State == Reading && r.State != Reading {
 		return other
 	}
 	return r
 }
 
-// NextReach returns the reach of the claim's group or broadcaster after a verdict.
-func (s Situation) NextReach(c Claim, verdict Verdict) Reach {
-	old := s.Memory.Reach
+// DeliveredAfter returns the reach of the claim's group or broadcaster after a verdict.
+func (s Situation) DeliveredAfter(c Report, verdict Verdict) DeliveredRange {
+	old := s.Saved.Delivered
 	switch {
 	case verdict != Stay:
 		return old
-	case c.Visit == Visit{} || c.Kind == Plain: // No report under its name will say how far it reads.
-		return Reach{}
-	case !c.Visit.Reading:
+	case c.Conn == Connection{} || c.Kind == Plain: // No report under its name will say how far it reads.
+		return DeliveredRange{}
+	case !c.Conn.Reading:
 		return old
 	}
-	next := Reach{State: Reading, History: s.Truncation.History, From: s.beganAt(old, c), Next: c.Next, By: c.Visit.By}
-	next.Contested = old.Contested || old.State == Lost || old.State == Reading && old.By != next.By
-	if old.History == next.History {
+	next := DeliveredRange{State: Reading, TruncationID: s.Truncation.ID, From: s.beganAt(old, c), Next: c.Next, Reader: c.Conn.ID}
+	next.Contested = old.Contested || old.State == Lost || old.State == Reading && old.Reader != next.Reader
+	if old.TruncationID == next.TruncationID {
 		next.Next = max(next.Next, old.Next)
 	}
 	return next
 }
 
 // beganAt returns where a consumer has begun to read without a gap, which may be on the connection of a reach.
-func (s Situation) beganAt(r Reach, c Claim) int64 {
-	at := c.Visit.ArrivedAt
-	mayBeUnreported := r.State == Reading || r.State == Lost && at <= s.Memory.Ends[r.LostAt]
-	continues := r.By == c.Visit.By || at <= r.Next || mayBeUnreported && s.OtherLog != DeposedLog
+func (s Situation) beganAt(r DeliveredRange, c Report) int64 {
+	at := c.Conn.ArrivedAt
+	mayBeUnreported := r.State == Reading || r.State == Lost && at <= s.Saved.QueueEnds[r.LostAt]
+	continues := r.Reader == c.Conn.ID || at <= r.Next || mayBeUnreported && s.OtherLog != DeposedLog
 	if r.State != Untracked && continues {
 		return min(at, r.From)
 	}
 	return at
 }
 
-// ReachPoints returns the offsets of the log that Memory.Ends must have beside the results of Points.
-func (s Situation) ReachPoints(c Claim) (points []int64) {
-	for _, r := range [...]Reach{s.Memory.Reach, s.Memory.UnnamedReach, s.Memory.SharedReach} {
+// LostLogOffsets returns the offsets of the log that Memory.Ends must have beside the results of Points.
+func (s Situation) LostLogOffsets(c Report) (points []int64) {
+	for _, r := range [...]DeliveredRange{s.Saved.Delivered, s.Saved.UnnamedDelivered, s.Saved.SharedDelivered} {
 		if r.State == Lost && c.Next > r.Next && s.bringsOffset(c) {
 			points = append(points, r.LostAt)
 		}
@@ -175,64 +175,64 @@ func (s Situation) ReachPoints(c Claim) (points []int64) {
 }
 
 // bringsOffset reports whether a consumer has its offset neither from this connection nor from its application.
-func (s Situation) bringsOffset(c Claim) bool {
-	return c.Visit != Visit{} && !c.Chosen && c.Kind != Plain &&
-		(!c.Basis.Known || c.Absence == SurelyAbsent || s.hasUnknownBasis(c))
+func (s Situation) bringsOffset(c Report) bool {
+	return c.Conn != Connection{} && !c.LookedUp && c.Kind != Plain &&
+		(!c.Validated.Known || c.Absence == SurelyAbsent || s.hasUnknownBasis(c))
 }
 
 // hasUnknownBasis reports whether the claim's basis is of a history that the present log has never had.
-func (s Situation) hasUnknownBasis(c Claim) bool {
+func (s Situation) hasUnknownBasis(c Report) bool {
 	_, found := s.firstMissed(c)
-	return c.Basis.Known && !s.Truncation.precedesBasis(c) && !found
+	return c.Validated.Known && !s.Truncation.precedesBasis(c) && !found
 }
 
 // broughtOffset returns the offset with which a consumer has come to the present log.
-func (s Situation) broughtOffset(c Claim) int64 {
-	unnamed := s.Memory.UnnamedReach
+func (s Situation) broughtOffset(c Report) int64 {
+	unnamed := s.Saved.UnnamedDelivered
 	switch {
-	case !c.broadcasts() || c.Basis.Known && c.Absence != SurelyAbsent:
+	case !c.broadcasts() || c.Validated.Known && c.Absence != SurelyAbsent:
 		return c.Next
-	case unnamed.By != c.Visit.By && unnamed.Next < s.served(c).Next: // That reading is older than its last report.
-		return c.Visit.ArrivedAt
+	case unnamed.Reader != c.Conn.ID && unnamed.Next < s.served(c).Next: // That reading is older than its last report.
+		return c.Conn.ArrivedAt
 	}
 	return s.beganAt(unnamed, c) // It may have read on here before its heartbeat.
 }
 
 // isUnreported reports whether a consumer has brought an offset that lies beyond the last report.
-func (s Situation) isUnreported(c Claim) bool {
+func (s Situation) isUnreported(c Report) bool {
 	r := s.served(c)
 	isJudgedByNameLater := !c.broadcasts() && !c.Commits && (c.Kind == Push || s.AllBroadcast || !s.goesByGroup(c))
 	return r.State != Untracked && s.bringsOffset(c) && !isJudgedByNameLater && s.broughtOffset(c) > r.Next
 }
 
 // comesFromUnknownLog reports whether the present log cannot have led a consumer to its offset.
-func (s Situation) comesFromUnknownLog(c Claim) bool {
+func (s Situation) comesFromUnknownLog(c Report) bool {
 	r := s.served(c)
 	// After a truncation, the rules for that one know better where a consumer with lost reports has to go.
-	exceedsLoss := r.State == Lost && r.History == s.Truncation.History && s.broughtOffset(c) > s.Memory.Ends[r.LostAt]
+	exceedsLoss := r.State == Lost && r.TruncationID == s.Truncation.ID && s.broughtOffset(c) > s.Saved.QueueEnds[r.LostAt]
 	// Another connection to this log would have taken the reach over.
-	jumps := r.By == c.Visit.By && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent && !s.AllCopiesFollow
+	jumps := r.Reader == c.Conn.ID && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent && !s.AllCopiesFollow
 	return s.isUnreported(c) && (r.State == Left || exceedsLoss || jumps)
 }
 
 // RevealsOtherLog reports whether a claim shows that its group has read in an unknown log. The group's other members
 // may follow when this one reads again, and the reach then says nothing about them.
-func (s Situation) RevealsOtherLog(c Claim) bool {
+func (s Situation) RevealsOtherLog(c Report) bool {
 	return s.tracksProgress(c) && c.Next > s.Group.Offset && s.comesFromUnknownLog(c)
 }
 
 // needsMasterForReach reports whether a stand-in lacks the part of the log by which a brought offset is judged.
-func (s Situation) needsMasterForReach(c Claim) bool {
-	return s.StandIn != nil && s.isUnreported(c) && s.broughtOffset(c) > s.StandIn.End
+func (s Situation) needsMasterForReach(c Report) bool {
+	return s.ActingMaster != nil && s.isUnreported(c) && s.broughtOffset(c) > s.ActingMaster.End
 }
 
 // reachPoint returns the offset to which an unknown log rewinds a consumer, or c.Next if it does not.
-func (s Situation) reachPoint(c Claim) int64 {
+func (s Situation) reachPoint(c Report) int64 {
 	switch {
 	case !s.comesFromUnknownLog(c):
 		return c.Next
 	case s.goesByGroup(c):
-		return min(c.Next, max(s.Memory.Reach.Next, s.Group.Offset))
+		return min(c.Next, max(s.Saved.Delivered.Next, s.Group.Offset))
 	}
 	return s.served(c).Next
 }

@@ -5,16 +5,16 @@ import "testing"
 // A consumer has moved to another proxy, has read the message 33 there, and that proxy has crashed before its report.
 func TestAnAbandonedConnectionDoesNotSayHowFarAConsumerHasRead(t *testing.T) {
 	const logEnd, queueEnd = 5000, 34
-	claim := func(connection uint64, offset int64) Claim {
-		visit := Visit{By: Visitor{Proxy: 1, Connection: connection}, Reading: true, ArrivedAt: offset}
-		return Claim{Unfinished: offset, Next: offset, Kind: Push, Broadcaster: "a", Visit: visit}
+	claim := func(connection uint64, offset int64) Report {
+		visit := Connection{ID: ConnectionID{Proxy: 1, Connection: connection}, Reading: true, ArrivedAt: offset}
+		return Report{Unfinished: offset, Next: offset, Kind: Push, Broadcaster: "a", Conn: visit}
 	}
-	s := Situation{Group: Group{Offset: NoOffset}, Memory: Memory{
-		Reader: Reader{Accepted: true}, Reach: Reach{State: Reading, Next: 33}, Ends: map[int64]int64{logEnd: queueEnd},
+	s := Situation{Group: Group{Offset: NoOffset}, Saved: SavedState{
+		Broadcaster: BroadcasterState{Accepted: true}, Delivered: DeliveredRange{State: Reading, Next: 33}, QueueEnds: map[int64]int64{logEnd: queueEnd},
 	}}
 	abandoned := claim(1, 33)
-	paused := Progress{Visit: Visit{By: abandoned.Visit.By}, Next: abandoned.Next}
-	s.Memory.Reach = s.NextReach(abandoned, Stay).Advance(paused, logEnd)
+	paused := Progress{Conn: Connection{ID: abandoned.Conn.ID}, Next: abandoned.Next}
+	s.Saved.Delivered = s.DeliveredAfter(abandoned, Stay).Advance(paused, logEnd)
 
 	for offset, want := range map[int64]Verdict{queueEnd: Stay, queueEnd + 1: Rewind} {
 		if got := s.Judge(claim(2, offset)); got != want {

@@ -5,55 +5,57 @@ import "slices"
 // This file has the rules for a consumer that cannot return to its group's offset after a truncation, because it
 // broadcasts, keeps its own offsets, or its group has none. It goes back to the first truncation that it has missed.
 
-// MaxChain bounds the truncations that a coordinator remembers.
-const MaxChain = 64
+// MaxTruncations bounds the truncations that a coordinator remembers.
+const MaxTruncations = 64
 
-// Link is a truncation that has ended a history.
-type Link struct {
-	From uint64 // the ID of the History that it has ended
-	At   int64  // the offset of the log, in bytes, up to which the present log is the same as in that history
+// ChainLink is a truncation that has ended a history.
+type ChainLink struct {
+	PreviousID uint64 // the ID of the History that it has ended
+	LogOffset  int64  // the offset of the log, in bytes, up to which the present log is the same as in that history
 }
 
-// Chain is the last truncations, the oldest first. A coordinator keeps it in its snapshots. It is never changed.
-type Chain []Link
+// TruncationChain is the last truncations, the oldest first. A coordinator keeps it in its snapshots. It is never changed.
+type TruncationChain []ChainLink
 
 // Extend returns the chain after a further truncation, which may reach back beyond earlier ones. A full chain keeps
 // its oldest link, as a consumer whose link is missing goes back to that one.
-func (c Chain) Extend(last Link) Chain {
+func (c TruncationChain) Extend(last ChainLink) TruncationChain {
 	longer := append(slices.Clone(c), last)
-	if len(longer) > MaxChain {
+	if len(longer) > MaxTruncations {
 		longer = slices.Delete(longer, 1, 2)
 	}
 	for i := range longer {
-		longer[i].At = min(longer[i].At, last.At)
+		longer[i].LogOffset = min(longer[i].LogOffset, last.LogOffset)
 	}
 	return longer
 }
 
 // last returns the newest link, or the zero value.
-func (c Chain) last() Link {
+func (c TruncationChain) last() ChainLink {
 	if len(c) == 0 {
-		return Link{}
+		return ChainLink{}
 	}
 	return c[len(c)-1]
 }
 
-// Reader is what a coordinator remembers of a broadcasting consumer in a queue, so that it outlasts the consumer's
+// BroadcasterState is what a coordinator remembers of a broadcasting consumer in a queue, so that it outlasts the consumer's
 // connection. The zero value says that nothing is known.
-type Reader struct {
+type BroadcasterState struct {
 	// Accepted says that a position of the consumer has been accepted, and History in which history that was last.
-	Accepted bool
-	History  uint64
+	Accepted     bool
+	TruncationID uint64
 	// RewoundFrom and RewoundTo are the offsets of its last rewind. A client never lowers the offset in its file, so it
 	// can return to any offset between them until it has passed RewoundFrom.
 	RewoundFrom, RewoundTo int64
 }
 
 // mayBeOld reports whether an offset may stem from before the last rewind.
-func (r Reader) mayBeOld(offset int64) bool { return r.RewoundTo < offset && offset <= r.RewoundFrom }
+func (r BroadcasterState) mayBeOld(offset int64) bool {
+	return r.RewoundTo < offset && offset <= r.RewoundFrom
+}
 
-// Rewound returns the reader after a further rewind.
-func (r Reader) Rewound(from, to int64) Reader {
+// AfterRewind returns the reader after a further rewind.
+func (r BroadcasterState) AfterRewind(from, to int64) BroadcasterState {
 	if to < r.RewoundFrom { // the consumer may not have passed its earlier place either
 		to = min(to, r.RewoundTo)
 	}
@@ -61,91 +63,91 @@ func (r Reader) Rewound(from, to int64) Reader {
 	return r
 }
 
-// Memory is what a coordinator remembers of truncations and of the consumers that have followed them.
-type Memory struct {
-	Chain Chain
-	// Reader is about the claim's broadcaster. Unnamed has the rewinds of the group's consumers that no heartbeat had
+// SavedState is what a coordinator remembers of truncations and of the consumers that have followed them.
+type SavedState struct {
+	Chain TruncationChain
+	// Broadcaster is about the claim's broadcaster. Unnamed has the rewinds of the group's consumers that no heartbeat had
 	// named yet; it is the Reader of the empty client id.
-	Reader, Unnamed Reader
-	// Reach is about the claim's broadcaster, or else about its group. UnnamedReach is the Reach of the empty client id.
-	Reach, UnnamedReach Reach
-	// Shared has the rewinds, and SharedReach the reach, of all consumers with the claim's SharedName.
-	Shared      Reader
-	SharedReach Reach
-	// Ends has the end that the queue had at each of the offsets that Situation.Points returns.
-	Ends map[int64]int64
+	Broadcaster, Unnamed BroadcasterState
+	// Delivered is about the claim's broadcaster, or else about its group. UnnamedDelivered is the Reach of the empty client id.
+	Delivered, UnnamedDelivered DeliveredRange
+	// Shared has the rewinds, and SharedDelivered the reach, of all consumers with the claim's SharedName.
+	Shared          BroadcasterState
+	SharedDelivered DeliveredRange
+	// QueueEnds has the end that the queue had at each of the offsets that Situation.Points returns.
+	QueueEnds map[int64]int64
 }
 
-// Points returns the offsets of the log to which a consumer may have to go back. Memory.Ends must have them all,
-// and must have the ReachPoints before this call.
-func (s Situation) Points(c Claim) []int64 {
+// NeededLogOffsets returns the offsets of the log to which a consumer may have to go back. Memory.Ends must have them all,
+// and must have the LostLogOffsets before this call.
+func (s Situation) NeededLogOffsets(c Report) []int64 {
 	points := append(s.rewindPoints(c), s.pointsByName(c)...)
 	if c.keepsOwnOffsets() && s.returnsFromOtherLog(c) {
-		points = append(points, s.Memory.Chain.last().At)
+		points = append(points, s.Saved.Chain.last().LogOffset)
 	}
 	return points
 }
 
 // pointsByName returns the points that may count for a newcomer once its heartbeat has shown that it broadcasts.
 // Only a push consumer waits for that, as RocketMQ serves all other consumers without a heartbeat.
-func (s Situation) pointsByName(c Claim) []int64 {
-	if !c.Newcomer || c.Kind != Push || c.Commits || c.Basis.Known || c.Chosen || len(s.Memory.Chain) == 0 {
+func (s Situation) pointsByName(c Report) []int64 {
+	if !c.Newcomer || c.Kind != Push || c.Commits || c.Validated.Known || c.LookedUp || len(s.Saved.Chain) == 0 {
 		return nil
 	}
-	return []int64{s.Memory.Chain[0].At}
+	return []int64{s.Saved.Chain[0].LogOffset}
 }
 
 // awaitsName reports whether a newcomer may have to go further back than can be known before its heartbeat. If it read
 // on until then, it would get later messages before earlier ones.
-func (s Situation) awaitsName(c Claim) bool {
-	return slices.ContainsFunc(s.pointsByName(c), func(point int64) bool { return s.Memory.Ends[point] < s.RewindTo(c) })
+func (s Situation) awaitsName(c Report) bool {
+	return slices.ContainsFunc(s.pointsByName(c), func(point int64) bool { return s.Saved.QueueEnds[point] < s.RewindTo(c) })
 }
 
 // rewindPoints returns the points that count for a consumer as the claim describes it.
-func (s Situation) rewindPoints(c Claim) []int64 {
+func (s Situation) rewindPoints(c Report) []int64 {
 	link, found := s.firstMissed(c)
 	_, isKnown := s.lastHistory(c)
 	switch {
-	case c.Chosen || s.returnsToGroup(c) || len(s.Memory.Chain) == 0:
+	case c.LookedUp || s.returnsToGroup(c) || len(s.Saved.Chain) == 0:
 	case s.knowsPresentLog(c):
 		if s.isRenamed(c) && !s.wasServed(c) { // Only other members of its group know the present log.
-			return []int64{s.Memory.Chain.last().At}
+			return []int64{s.Saved.Chain.last().LogOffset}
 		}
 	case found:
-		return []int64{link.At}
+		return []int64{link.LogOffset}
 	case isKnown, c.broadcasts(), s.beganInLostLog(c), s.goesByGroup(c) && s.missedTruncation(c):
-		return []int64{s.Memory.Chain[0].At} // No later link lies before it.
+		return []int64{s.Saved.Chain[0].LogOffset} // No later link lies before it.
 	}
 	return nil
 }
 
-// BeginsAnew reports whether a consumer may be about to give its group a first offset that counts in another log. Where
+// RestartsAsNewGroup reports whether a consumer may be about to give its group a first offset that counts in another log. Where
 // that log parts from the present one is not known, so the consumer goes back to where a new group would begin.
-func (s Situation) BeginsAnew(c Claim) bool {
+func (s Situation) RestartsAsNewGroup(c Report) bool {
 	_, isCertain := s.firstMissed(c)
 	isFirstCommit := c.Commits && s.Group.Offset == NoOffset && c.Kind != Plain && !c.broadcasts()
 	inDoubt := s.OtherLog != NoOtherLog || s.beganInLostLog(c)
-	return inDoubt && isFirstCommit && !c.Chosen && !isCertain && !s.knowsPresentLog(c)
+	return inDoubt && isFirstCommit && !c.LookedUp && !isCertain && !s.knowsPresentLog(c)
 }
 
 // beganInLostLog reports whether a consumer commits for a group that has read nothing since the last truncation,
 // however long ago that was. If the group has no offset, it may have lost that along with messages.
-func (s Situation) beganInLostLog(c Claim) bool {
-	return c.Commits && s.bringsOffset(c) && s.Truncation.History != 0 && s.Memory.Reach.History != s.Truncation.History
+func (s Situation) beganInLostLog(c Report) bool {
+	return c.Commits && s.bringsOffset(c) && s.Truncation.ID != 0 && s.Saved.Delivered.TruncationID != s.Truncation.ID
 }
 
 // RewindTo returns where a consumer that cannot return to its group's offset reads on. That is c.Next if it has read
 // nothing that a truncation may have removed.
-func (s Situation) RewindTo(c Claim) int64 {
+func (s Situation) RewindTo(c Report) int64 {
 	to := min(s.returnPoint(c), s.reachPoint(c))
 	if s.returnsToGroup(c) {
 		return to
 	}
-	if s.BeginsAnew(c) {
+	if s.RestartsAsNewGroup(c) {
 		to = min(to, s.NewStart)
 	}
 	for _, point := range s.rewindPoints(c) {
-		to = min(to, s.Memory.Ends[point])
+		to = min(to, s.Saved.QueueEnds[point])
 	}
 	if s.Truncation.Recent && s.missedTruncation(c) && !s.wasServed(c) {
 		to = min(to, s.Truncation.End)
@@ -153,8 +155,8 @@ func (s Situation) RewindTo(c Claim) int64 {
 	if s.goesByGroup(c) {
 		return min(c.Next, max(to, s.Group.Offset))
 	}
-	for _, r := range [...]Reader{s.reader(c), s.Memory.Unnamed} {
-		if c.broadcasts() && !c.Basis.Known && r.mayBeOld(c.Unfinished) {
+	for _, r := range [...]BroadcasterState{s.reader(c), s.Saved.Unnamed} {
+		if c.broadcasts() && !c.Validated.Known && r.mayBeOld(c.Unfinished) {
 			to = min(to, r.RewoundTo)
 		}
 	}
@@ -164,48 +166,48 @@ func (s Situation) RewindTo(c Claim) int64 {
 // FirstOffset returns the offset that a group without one has to get before the claim is judged, if there is any. A push
 // consumer is then moved there. After a rewind it would keep its old offset, and its commits would not count until it
 // has passed that, which may be never.
-func (s Situation) FirstOffset(c Claim) (_ int64, needed bool) {
+func (s Situation) FirstOffset(c Report) (_ int64, needed bool) {
 	if s.Group.Offset != NoOffset || c.Kind != Push || !c.Commits || c.broadcasts() || s.Judge(c) != Rewind {
 		return NoOffset, false
 	}
 	return max(0, min(c.Unfinished, s.RewindTo(c))), true
 }
 
-// Remember returns the Reader of the claim's client id after a verdict.
-func (s Situation) Remember(c Claim, verdict Verdict) Reader {
-	r := s.Memory.Reader
+// BroadcasterAfter returns the Reader of the claim's client id after a verdict.
+func (s Situation) BroadcasterAfter(c Report, verdict Verdict) BroadcasterState {
+	r := s.Saved.Broadcaster
 	switch {
 	case verdict == Rewind:
-		r = r.Rewound(c.Next, s.RewindTo(c))
+		r = r.AfterRewind(c.Next, s.RewindTo(c))
 	case verdict == Stay && c.broadcasts():
-		r.Accepted, r.History = true, s.Truncation.History
+		r.Accepted, r.TruncationID = true, s.Truncation.ID
 	}
 	return r
 }
 
 // lastHistory returns the history in which the consumer's position was last accepted, if that is known.
-func (s Situation) lastHistory(c Claim) (_ uint64, known bool) {
-	if c.Basis.Known {
-		return c.Basis.History, true
+func (s Situation) lastHistory(c Report) (_ uint64, known bool) {
+	if c.Validated.Known {
+		return c.Validated.TruncationID, true
 	}
 	if r := s.served(c); s.isRenamed(c) || c.keepsOwnOffsets() {
-		return r.History, r.State != Untracked
+		return r.TruncationID, r.State != Untracked
 	}
-	return s.Memory.Reader.History, s.Memory.Reader.Accepted
+	return s.Saved.Broadcaster.TruncationID, s.Saved.Broadcaster.Accepted
 }
 
 // knowsPresentLog reports whether the consumer's position has been accepted since the last truncation.
-func (s Situation) knowsPresentLog(c Claim) bool {
+func (s Situation) knowsPresentLog(c Report) bool {
 	history, known := s.lastHistory(c)
-	return known && history == s.Truncation.History
+	return known && history == s.Truncation.ID
 }
 
 // firstMissed returns the first truncation after the consumer's position was last accepted, if that is known.
-func (s Situation) firstMissed(c Claim) (_ Link, found bool) {
+func (s Situation) firstMissed(c Report) (_ ChainLink, found bool) {
 	history, known := s.lastHistory(c)
-	i := slices.IndexFunc(s.Memory.Chain, func(link Link) bool { return link.From == history })
+	i := slices.IndexFunc(s.Saved.Chain, func(link ChainLink) bool { return link.PreviousID == history })
 	if !known || i < 0 {
-		return Link{}, false
+		return ChainLink{}, false
 	}
-	return s.Memory.Chain[i], true
+	return s.Saved.Chain[i], true
 }

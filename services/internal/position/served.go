@@ -10,7 +10,7 @@ const (
 )
 
 // SharedName returns the name of the notes that the consumer may share with other members of its group.
-func (c Claim) SharedName() string {
+func (c Report) SharedName() string {
 	if c.Kind == Plain {
 		return AllPlain
 	}
@@ -20,51 +20,51 @@ func (c Claim) SharedName() string {
 // Broadcasts reports whether the progress also counts for AllBroadcasters.
 func (p Progress) Broadcasts() bool { return p.Broadcaster != "" && p.Broadcaster != AllPlain }
 
-// NextSharedReach returns Memory.SharedReach after a verdict.
-func (s Situation) NextSharedReach(c Claim, verdict Verdict) Reach {
-	if verdict != Stay || !c.Visit.Reading || !c.broadcasts() && c.Kind != Plain {
-		return s.Memory.SharedReach
+// SharedDeliveredAfter returns Memory.SharedDelivered after a verdict.
+func (s Situation) SharedDeliveredAfter(c Report, verdict Verdict) DeliveredRange {
+	if verdict != Stay || !c.Conn.Reading || !c.broadcasts() && c.Kind != Plain {
+		return s.Saved.SharedDelivered
 	}
-	c.Visit.ArrivedAt = min(c.Visit.ArrivedAt, s.broughtOffset(c))
+	c.Conn.ArrivedAt = min(c.Conn.ArrivedAt, s.broughtOffset(c))
 	const noLogEnd = 0 // Only a connection that stops reading needs it.
-	return s.Memory.SharedReach.Advance(Progress{Visit: c.Visit, History: s.Truncation.History, Next: c.Next}, noLogEnd)
+	return s.Saved.SharedDelivered.Advance(Progress{Conn: c.Conn, TruncationID: s.Truncation.ID, Next: c.Next}, noLogEnd)
 }
 
-// Succeeds reports whether the claim may come from the broadcasting consumer that has left a reach, under a new id.
-func (s Situation) Succeeds(c Claim, earlier Reach) bool {
+// ReplacesBroadcaster reports whether the claim may come from the broadcasting consumer that has left a reach, under a new id.
+func (s Situation) ReplacesBroadcaster(c Report, earlier DeliveredRange) bool {
 	return s.isRenamed(c) && (earlier.State == Lost || earlier.State == Left && s.broughtOffset(c) <= earlier.Next)
 }
 
 // isRenamed reports whether a broadcasting consumer brings its position under an id that has never been accepted.
-func (s Situation) isRenamed(c Claim) bool {
-	return c.broadcasts() && !c.Basis.Known && !c.Chosen && !s.Memory.Reader.Accepted
+func (s Situation) isRenamed(c Report) bool {
+	return c.broadcasts() && !c.Validated.Known && !c.LookedUp && !s.Saved.Broadcaster.Accepted
 }
 
 // reader returns the Reader whose rewinds may have left an old offset in the consumer's file.
-func (s Situation) reader(c Claim) Reader {
+func (s Situation) reader(c Report) BroadcasterState {
 	if s.isRenamed(c) {
-		return s.Memory.Shared
+		return s.Saved.Shared
 	}
-	return s.Memory.Reader
+	return s.Saved.Broadcaster
 }
 
 // served returns the reach by which a consumer is judged.
-func (s Situation) served(c Claim) Reach {
+func (s Situation) served(c Report) DeliveredRange {
 	mayBroadcast := c.Kind == Push && !c.Commits && !c.broadcasts()
 	if c.Kind == Plain || s.isRenamed(c) || mayBroadcast {
-		return s.Memory.SharedReach
+		return s.Saved.SharedDelivered
 	}
-	return s.Memory.Reach
+	return s.Saved.Delivered
 }
 
 // wasServed reports whether the log can have given a consumer without a basis its offset since the last truncation.
 // While that is recent, and a rewind therefore short, only reports count.
-func (s Situation) wasServed(c Claim) bool {
+func (s Situation) wasServed(c Report) bool {
 	r, offset := s.served(c), s.broughtOffset(c)
 	switch {
-	case c.Basis.Known || c.Visit == Visit{} || r.State == Untracked || r.History != s.Truncation.History:
+	case c.Validated.Known || c.Conn == Connection{} || r.State == Untracked || r.TruncationID != s.Truncation.ID:
 		return false
-	case !c.broadcasts() && s.Memory.Shared.mayBeOld(c.Unfinished): // Its name would show that too late.
+	case !c.broadcasts() && s.Saved.Shared.mayBeOld(c.Unfinished): // Its name would show that too late.
 		return false
 	case offset > r.Next:
 		return !s.Truncation.Recent && !s.comesFromUnknownLog(c)

@@ -4,43 +4,43 @@ import "time"
 
 // This file has the rules for a consumer that goes on at another connection while its old one stays open.
 
-// Trail is what one connection knows of a consumer in a queue, for the other connections that the consumer may use.
+// Handoff is what one connection knows of a consumer in a queue, for the other connections that the consumer may use.
 // Proxies exchange it as JSON.
-type Trail struct {
+type Handoff struct {
 	Unfinished int64 `json:"unfinished"`
 	Next       int64 `json:"next"` // the offset after the messages that the consumer has been given
-	// Basis is the basis of that place. It is not known unless the consumer has pulled there, and has no order.
-	Basis Basis `json:"basis"`
-	// Ordered is the basis of an order that the consumer has just been given, and may still be carrying out.
-	Ordered Basis `json:"ordered"`
+	// Validated is the basis of that place. It is not known unless the consumer has pulled there, and has no order.
+	Validated ValidatedEpoch `json:"basis"`
+	// Corrected is the basis of an order that the consumer has just been given, and may still be carrying out.
+	Corrected ValidatedEpoch `json:"ordered"`
 }
 
-// Trail returns what other connections may learn from this position.
-func (p *Position) Trail(now time.Time) Trail {
-	t := Trail{Unfinished: p.place.unfinished, Next: p.place.next}
+// Handoff returns what other connections may learn from this position.
+func (p *Position) Handoff(now time.Time) Handoff {
+	t := Handoff{Unfinished: p.place.unfinished, Next: p.place.next}
 	switch {
 	case p.offer.isOrder() && now.Sub(p.offer.deliveredAt) < obeyTime:
-		t.Ordered = p.offer.deliveredBasis
+		t.Corrected = p.offer.deliveredBasis
 	case p.place.hasPulled && p.checks.verdict == Stay && p.presence.absence == NotAbsent:
-		t.Basis = p.origin.basis
+		t.Validated = p.origin.basis
 	}
 	return t
 }
 
-// MayFollowTrail reports whether a trail could spare the consumer what an answer demands of it.
-func (p *Position) MayFollowTrail(a Answer) bool {
+// MayAdoptHandoff reports whether a trail could spare the consumer what an answer demands of it.
+func (p *Position) MayAdoptHandoff(a Answer) bool {
 	isUnproven := p.origin.basis != a.basis() || p.presence.absence != NotAbsent
 	return a.Verdict != Stay && p.place.hasPulled && a.basis().Known && isUnproven
 }
 
-// FollowTrail takes the place of TakeAnswer if the consumer's pull continues exactly where a trail ends, and that trail
+// AdoptHandoff takes the place of ApplyAnswer if the consumer's pull continues exactly where a trail ends, and that trail
 // has missed no reset and no truncation. The position then gets the trail's basis, and a check is due again. The caller
 // passes only trails at which no pull waits, as a consumer has one pull for each queue.
-func (p *Position) FollowTrail(t Trail, a Answer, ticket Ticket) bool {
-	if ticket != p.checks.doubts || !p.MayFollowTrail(a) || t.Basis != a.basis() || t.Next != p.place.next {
+func (p *Position) AdoptHandoff(t Handoff, a Answer, ticket CheckID) bool {
+	if ticket != p.checks.doubts || !p.MayAdoptHandoff(a) || t.Validated != a.basis() || t.Next != p.place.next {
 		return false
 	}
-	p.arrive(min(t.Unfinished, t.Next), t.Basis)
+	p.arrive(min(t.Unfinished, t.Next), t.Validated)
 	p.origin.brought = true
 	// What the consumer has committed on this connection may be from before the order that it has followed elsewhere.
 	p.commits.restart(NoOffset)
@@ -48,10 +48,10 @@ func (p *Position) FollowTrail(t Trail, a Answer, ticket Ticket) bool {
 	return true
 }
 
-// HasOrderElsewhere reports whether a trail shows that the consumer has got its present order on another connection. A
+// WasCorrectedElsewhere reports whether a trail shows that the consumer has got its present order on another connection. A
 // notice would stop it a second time.
-func (p *Position) HasOrderElsewhere(t Trail) bool {
-	return p.offer.basis.Known && (t.Basis == p.offer.basis || t.Ordered == p.offer.basis)
+func (p *Position) WasCorrectedElsewhere(t Handoff) bool {
+	return p.offer.basis.Known && (t.Validated == p.offer.basis || t.Corrected == p.offer.basis)
 }
 
 // noteReadElsewhere notes that the consumer is beyond the messages that this connection has given it. The checks since
@@ -63,9 +63,9 @@ func (p *Position) noteReadElsewhere() {
 	switch {
 	case p.client.Kind != Plain && p.origin.basis != p.origin.used:
 		p.origin.basis = p.origin.used
-		p.Doubt()
+		p.Invalidate()
 	case p.client.Kind == Push:
-		p.origin.basis, p.origin.used, p.origin.brought = Basis{}, Basis{}, true
-		p.Doubt()
+		p.origin.basis, p.origin.used, p.origin.brought = ValidatedEpoch{}, ValidatedEpoch{}, true
+		p.Invalidate()
 	}
 }

@@ -202,12 +202,12 @@ func (cs *commits) send(ctx context.Context, all []*pendingCommit, durable bool)
 	resp, err := cs.broker.Coordinator.Commit(ctx, req)
 	switch n, reason := len(all), errdefs.ReasonOf(err); {
 	case err == nil && first.lower:
-		first.with(func(p *position.Position) { p.NoteLowered(first.offset.GetOffset(), resp.GetResetEpoch()) })
+		first.with(func(p *position.Position) { p.ObserveLoweredOffset(first.offset.GetOffset(), resp.GetResetEpoch()) })
 	case err == nil, passing(ctx, err):
 		return err
 	case reason == "COORDINATOR_CHANGED", reason == "OFFSET_WAS_RESET" && n == 1:
 		for _, p := range all {
-			p.with((*position.Position).Doubt)
+			p.with((*position.Position).Invalidate)
 		}
 		return errUnchecked
 	case n > 1:

@@ -148,7 +148,7 @@ func (c *conn) takeLookup(b *broker, q queue, offset int64) position.Lookup {
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
 	lookup, known := c.lookups[key]
-	if rest := lookup.After(offset); rest != (position.Lookup{}) {
+	if rest := lookup.AfterJump(offset); rest != (position.Lookup{}) {
 		c.lookups[key] = rest
 	} else if known {
 		delete(c.lookups, key)
@@ -177,7 +177,7 @@ func (r *request) sender(st standing, guess position.Kind) sender {
 	if st.member.GetBroadcasting() {
 		from.Broadcaster = st.member.GetClientId()
 	}
-	from.Alone = st.alone
+	from.OnlyMember = st.alone
 	return from
 }
 
@@ -195,8 +195,8 @@ func (c *cursor) notePull(from sender, offset, commit int64) {
 		c.mu.Lock()
 	}
 	c.fromCPP, c.pulledAt = from.cpp, now
-	c.position.NotePull(from.Client, offset, lookup, now)
-	counts := commit >= 0 && c.position.NoteCommitInPull(commit)
+	c.position.ObservePull(from.Client, offset, lookup, now)
+	counts := commit >= 0 && c.position.ObserveCommitInPull(commit)
 	c.mu.Unlock()
 	if counts {
 		c.broker.commits.add(c)
@@ -208,8 +208,8 @@ func (c *cursor) noteCommit(from sender, offset int64) {
 	now := time.Now()
 	c.mu.Lock()
 	c.fromCPP = from.cpp
-	counts := c.position.NoteCommit(from.Client, offset, now)
-	needsNotice := c.position.NeedsNotice(now)
+	counts := c.position.ObserveCommit(from.Client, offset, now)
+	needsNotice := c.position.NeedsResetNotice(now)
 	c.mu.Unlock()
 	if counts {
 		c.broker.commits.add(c)
@@ -225,7 +225,7 @@ func (c *cursor) check(ctx context.Context) error {
 		for {
 			c.mu.Lock()
 			due := c.position.NeedsCheck()
-			claim, ticket := c.position.Claim()
+			claim, ticket := c.position.Report()
 			c.mu.Unlock()
 			if !due {
 				return nil
@@ -238,21 +238,21 @@ func (c *cursor) check(ctx context.Context) error {
 }
 
 // ask has the coordinator judge a claim, and gives its answer to the position.
-func (c *cursor) ask(ctx context.Context, claim position.Claim, ticket position.Ticket) error {
+func (c *cursor) ask(ctx context.Context, claim position.Report, ticket position.CheckID) error {
 	if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && claim.Broadcaster == "" {
 		s.logFailure("MarkHistory", c.conn, s.core.MarkHistory(ctx, c.broker.Broker, c.topic, c.group))
 	}
-	claim.CopyEnd, claim.Visit = c.conn.copyEnd(c.broker, c.group), c.visit(claim)
+	claim.RetryLogEnd, claim.Conn = c.conn.copyEnd(c.broker, c.group), c.visit(claim)
 	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, claim.Proto())
 	if err != nil {
 		return err
 	}
-	answer := position.AnswerOf(at)
+	answer := position.AnswerFromProto(at)
 	if c.followTrail(ctx, answer, ticket) {
 		return nil
 	}
 	c.with(func(p *position.Position) {
-		if p.TakeAnswer(answer, ticket) {
+		if p.ApplyAnswer(answer, ticket) {
 			c.checkedBy = c.broker.servingOf(at)
 		}
 	})
@@ -275,7 +275,7 @@ func (c *conn) doubtAll(b *broker, group string) {
 	for _, cursor := range c.cursorsOf(b, group) {
 		urgent := false
 		cursor.with(func(p *position.Position) {
-			p.Doubt()
+			p.Invalidate()
 			urgent = p.MayHoldQueue(now)
 		})
 		if urgent {
@@ -333,9 +333,9 @@ func (c *conn) sendNotices() {
 	now, all := time.Now(), map[subject][]movedQueue{}
 	for _, cursor := range due {
 		cursor.with(func(p *position.Position) {
-			if p.NeedsNotice(now) {
+			if p.NeedsResetNotice(now) {
 				of := subject{cursor.group, cursor.topic, cursor.fromCPP}
-				all[of] = append(all[of], movedQueue{cursor.messageQueue(), p.DeliverOrder(now)})
+				all[of] = append(all[of], movedQueue{cursor.messageQueue(), p.DeliverCorrection(now)})
 			}
 		})
 	}

@@ -113,9 +113,9 @@ func (c *conn) worksOn(b *broker, req *configsyncv1.LockQueuesRequest) bool {
 	for _, q := range req.GetQueues() {
 		if cursor := c.findCursor(groupQueue{b, req.GetGroup(), queue{q.GetTopic(), q.GetQueueId()}}); cursor != nil {
 			cursor.with(func(p *position.Position) {
-				works = works || p.IsWorking(now)
+				works = works || p.IsActive(now)
 				if req.GetUnlock() {
-					p.NoteUnlock()
+					p.ObserveUnlock()
 				}
 			})
 		}

@@ -50,7 +50,7 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 		return answer{}, err
 	}
 	dropping := false
-	cursor.with(func(p *position.Position) { dropping = p.IsDropping(time.Now()) })
+	cursor.with(func(p *position.Position) { dropping = p.IsDroppingQueue(time.Now()) })
 	if dropping && r.fromGo() {
 		return answer{}, errors.Join(errDropping, errQuiet)
 	}
@@ -78,7 +78,7 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	default:
 		offset = position.NoOffset
 	}
-	cursor.with(func(p *position.Position) { p.NoteQuery(position.AnswerOf(at), offset, time.Now()) })
+	cursor.with(func(p *position.Position) { p.ObserveQuery(position.AnswerFromProto(at), offset, time.Now()) })
 	if offset < 0 {
 		return answer{code: queryNotFound, remark: "the group has no offset in this queue"}, nil
 	}
@@ -167,7 +167,7 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 	return cursor.checking.Do(ctx, func() error { // a connector reads the queue too, and knows where it is
 		resp, err := send()
 		if err == nil {
-			cursor.with(func(p *position.Position) { p.NoteOffsetSet(offset, resp.GetResetEpoch()) })
+			cursor.with(func(p *position.Position) { p.ObserveOffsetSet(offset, resp.GetResetEpoch()) })
 		}
 		return err
 	})
@@ -187,7 +187,9 @@ func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
 		resp, err := r.search(ctx, at)
 		if err == nil {
-			r.conn.noteLookup(r.broker(), r.queue(), func(l *position.Lookup) { l.NoteTime(at, resp.GetQueueOffset()) })
+			r.conn.noteLookup(r.broker(), r.queue(), func(l *position.Lookup) {
+				l.ObserveTimeSearch(at, resp.GetQueueOffset())
+			})
 		}
 		return offsetAnswer(resp.GetQueueOffset()), err
 	}
@@ -198,7 +200,9 @@ func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
 func (s *Server) maxOffset(ctx context.Context, r *request) (answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.noteLookup(r.broker(), r.queue(), func(l *position.Lookup) { l.NoteEnd(resp.GetMaxQueueOffset()) })
+		r.conn.noteLookup(r.broker(), r.queue(), func(l *position.Lookup) {
+			l.ObserveMaxOffset(resp.GetMaxQueueOffset())
+		})
 	}
 	return offsetAnswer(resp.GetMaxQueueOffset()), err
 }
@@ -206,7 +210,7 @@ func (s *Server) maxOffset(ctx context.Context, r *request) (answer, error) {
 func (s *Server) minOffset(ctx context.Context, r *request) (answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.noteLookup(r.broker(), r.queue(), (*position.Lookup).NoteFirst)
+		r.conn.noteLookup(r.broker(), r.queue(), (*position.Lookup).ObserveMinOffset)
 	}
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }

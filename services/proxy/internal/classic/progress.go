@@ -110,7 +110,7 @@ func pulledTo(trails []trail) int64 {
 	last := slices.MinFunc(trails, func(a, b trail) int {
 		return cmp.Or(cmp.Compare(a.IdleMs, b.IdleMs), cmp.Compare(b.Next, a.Next))
 	})
-	if !last.Basis.Known { // the consumer is being moved, and drops what it holds
+	if !last.Validated.Known { // the consumer is being moved, and drops what it holds
 		return 0
 	}
 	return last.Next

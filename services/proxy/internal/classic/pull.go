@@ -326,7 +326,7 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 	}
 	if p.unnamed { // A heartbeat or a roster may have woken the pull.
 		p.unnamed = st.member == nil
-		cursor.with(func(at *position.Position) { at.NoteClient(p.r.sender(st, p.kind).Client) })
+		cursor.with(func(at *position.Position) { at.ObserveClient(p.r.sender(st, p.kind).Client) })
 	}
 	by, state, err := p.place(cursor)
 	sub := p.filter(st)
@@ -349,10 +349,10 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 	cursor.with(func(at *position.Position) {
 		// A lite pull consumer abandons its held pull at a seek, so the answer to that pull does not move it.
 		if p.kind != position.MaySeek || !at.Jumps(max(p.asked, 0)) {
-			at.NoteRead(p.next)
+			at.ObserveRead(p.next)
 		}
 		if errors.Is(err, coordinator.ErrOtherLog) {
-			at.Doubt()
+			at.Invalidate()
 		}
 	})
 	if count == 0 {
@@ -374,7 +374,7 @@ func (p *pull) place(cursor *cursor) (by *coordinator.Serving, state position.St
 		by, state = cursor.checkedBy, cursor.position.State()
 		due := cursor.position.NeedsCheck()
 		if state == position.Moving || state == position.Rewinding {
-			p.next = cursor.position.DeliverOrder(time.Now())
+			p.next = cursor.position.DeliverCorrection(time.Now())
 		}
 		cursor.mu.Unlock()
 		if !due {

@@ -42,22 +42,22 @@ func (f *finalReports) take() (all []*configsyncv1.QueueProgress) {
 	return all
 }
 
-func (c *conn) visitor() position.Visitor {
-	return position.Visitor{Proxy: c.s.groups.proxy, Connection: uint64(c.lane)}
+func (c *conn) visitor() position.ConnectionID {
+	return position.ConnectionID{Proxy: c.s.groups.proxy, Connection: uint64(c.lane)}
 }
 
 // visit returns the Visit of a claim. It is zero for a commit after a lookup, as an application may commit an offset
 // that it has looked up without ever pulling there. A plain pull consumer may do that with any offset.
-func (c *cursor) visit(claim position.Claim) (v position.Visit) {
+func (c *cursor) visit(claim position.Report) (v position.Connection) {
 	if c.pulls.Load() == 0 && c.conn.s.groups.membersAt(c.conn)[c.group].namesOffsets(c.topic) {
 		return v
 	}
 	c.conn.mu.Lock()
-	lookedUp := c.conn.lookups[groupQueue{broker: c.broker, queue: c.queue}].Explains(claim.Next)
+	lookedUp := c.conn.lookups[groupQueue{broker: c.broker, queue: c.queue}].ExplainsJump(claim.Next)
 	c.conn.mu.Unlock()
-	isKnownPlace := claim.Basis.Known && claim.Absence == position.NotAbsent
+	isKnownPlace := claim.Validated.Known && claim.Absence == position.NotAbsent
 	if !lookedUp || isKnownPlace || c.pulls.Load() > 0 {
-		c.with(func(p *position.Position) { v = p.Visit(c.conn.visitor(), !isClosed(c.conn.closed), time.Now()) })
+		c.with(func(p *position.Position) { v = p.Connection(c.conn.visitor(), !isClosed(c.conn.closed), time.Now()) })
 	}
 	return v
 }

@@ -21,7 +21,7 @@ const (
 
 // trail is a cursor as other connections and proxies see it.
 type trail struct {
-	position.Trail
+	position.Handoff
 	Queue        messageQueue `json:"queue"`
 	Address      string       `json:"address"` // of the connection
 	Host         string       `json:"host"`
@@ -49,7 +49,7 @@ func (c *cursor) trail(m *member, now time.Time) trail {
 		t.ClientID, t.Broadcasting = m.GetClientId(), m.GetBroadcasting()
 	}
 	c.with(func(p *position.Position) {
-		if t.Trail = p.Trail(now); !c.pulledAt.IsZero() {
+		if t.Handoff = p.Handoff(now); !c.pulledAt.IsZero() {
 			t.IdleMs = max(0, now.Sub(c.pulledAt).Milliseconds())
 		}
 	})
@@ -140,14 +140,14 @@ func (c *cursor) ofClient(all []trail) (found []trail) {
 
 // followTrail reports whether the client has come from another connection, at which it has already done what a
 // coordinator's answer demands. The position then has to be checked again.
-func (c *cursor) followTrail(ctx context.Context, a position.Answer, ticket position.Ticket) (followed bool) {
+func (c *cursor) followTrail(ctx context.Context, a position.Answer, ticket position.CheckID) (followed bool) {
 	worthAsking := false
-	c.with(func(p *position.Position) { worthAsking = p.MayFollowTrail(a) })
+	c.with(func(p *position.Position) { worthAsking = p.MayAdoptHandoff(a) })
 	if !worthAsking || c.pulls.Load() == 0 {
 		return false
 	}
 	for _, t := range c.ofClient(c.conn.s.trails(ctx, trailQuestion{c.group, new(c.messageQueue())})) {
-		c.with(func(p *position.Position) { followed = !t.Pulling && p.FollowTrail(t.Trail, a, ticket) })
+		c.with(func(p *position.Position) { followed = !t.Pulling && p.AdoptHandoff(t.Handoff, a, ticket) })
 		if followed {
 			if t.CopyEnd > 0 {
 				c.conn.noteCopy(c.broker, c.group, t.CopyEnd)
@@ -165,14 +165,14 @@ func (c *conn) cursorsToNotice() (due []*cursor) {
 	byGroup := map[string]map[messageQueue][]trail{}
 	for _, cursor := range c.cursorsOf(nil, "") {
 		needed := false
-		if cursor.with(func(p *position.Position) { needed = p.NeedsNotice(time.Now()) }); !needed {
+		if cursor.with(func(p *position.Position) { needed = p.NeedsResetNotice(time.Now()) }); !needed {
 			continue
 		}
 		if byGroup[cursor.group] == nil {
 			byGroup[cursor.group] = c.s.trailsByQueue(ctx, cursor.group)
 		}
 		for _, t := range cursor.ofClient(byGroup[cursor.group][cursor.messageQueue()]) {
-			cursor.with(func(p *position.Position) { needed = needed && !p.HasOrderElsewhere(t.Trail) })
+			cursor.with(func(p *position.Position) { needed = needed && !p.WasCorrectedElsewhere(t.Handoff) })
 		}
 		if needed {
 			due = append(due, cursor)

@@ -32,7 +32,7 @@ func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
 
 // noteTakeUp notes where a push consumer begins in a queue in which its group has no offset. If that consumer is lost
 // before its first commit, nothing else shows which of the removed messages the group was meant to get.
-func (s *session) noteTakeUp(ctx context.Context, q groupQueue, at entry.QueueOffset, claim position.Claim) {
+func (s *session) noteTakeUp(ctx context.Context, q groupQueue, at entry.QueueOffset, claim position.Report) {
 	if at.Offset != entry.NoOffset || claim.Kind != position.Push || claim.Broadcaster != "" ||
 		!s.server.knowsRetention() || s.notes.Losses.IsCounted(q.key(), at.Offset != entry.NoOffset) {
 		return

@@ -233,7 +233,7 @@ func (ld *leader) preparePuller(ctx context.Context, q groupQueue, claim *config
 }
 
 // lastReset writes the marks if they are missing.
-func (ld *leader) lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetMark {
+func (ld *leader) lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord {
 	if mark := ld.resetMark(q, resets); mark != nil {
 		return mark
 	}
@@ -241,7 +241,9 @@ func (ld *leader) lastReset(ctx context.Context, q groupQueue, resets uint32) *p
 	return ld.resetMark(q, resets)
 }
 
-func (*leader) describeQueue(context.Context, groupQueue) (*position.StandIn, error) { return nil, nil }
+func (*leader) describeQueue(context.Context, groupQueue) (*position.ActingMaster, error) {
+	return nil, nil
+}
 
 // prepareCopy creates the topic. Without enough slaves, a caller that can confirm its copy afterwards may store it.
 func (ld *leader) prepareCopy(

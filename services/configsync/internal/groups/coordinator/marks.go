@@ -39,14 +39,14 @@ func (ld *leader) write(ctx context.Context, all []table.Reset) error {
 
 // resetMark returns the marks of a group's last reset in a queue, or nil if they are missing. Marks are written as
 // resets, so marks that belong to a reset have a higher number than it has.
-func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetMark {
+func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetRecord {
 	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
 	to, _ := offsets.Mark(table.ResetTo(q.topic, q.group)).Get(q.id)
 	if to.Resets <= resets || to.Offset == entry.NoOffset {
 		return nil
 	}
 	end, _ := offsets.Mark(table.ResetEnd(q.topic, q.group)).Get(q.id)
-	return &position.ResetMark{To: to.Offset, End: end.Offset}
+	return &position.ResetRecord{To: to.Offset, End: end.Offset}
 }
 
 // markResets notes the resets of a group in a topic that have no marks yet. That is before the first commit of a puller
@@ -133,7 +133,7 @@ func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 // endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.
 func (ld *leader) endBroadcastResets(ctx context.Context) error {
 	var all []table.Reset
-	for key, resets := range ld.pullers.Followers.Expire(ld.now() - position.AwayTime.Milliseconds()) {
+	for key, resets := range ld.pullers.Followers.Expire(ld.now() - position.MaxAbsence.Milliseconds()) {
 		q := groupQueue{key.Group, key.Topic, key.ID}
 		at, _ := ld.offsetIn(q)
 		group := ld.groupAt(ctx, q, at)

@@ -28,9 +28,9 @@ type positionResponse = configsyncv1.QueryPositionResponse
 // truncations is what a session knows of other logs in which its pullers may have read.
 type truncations struct {
 	// These fields do not change once the session serves.
-	history      position.History // the last truncation
-	chain        position.Chain   // the truncations that have led to it
-	hasTruncated bool             // the session has begun with a truncation
+	history      position.LastTruncation  // the last truncation
+	chain        position.TruncationChain // the truncations that have led to it
+	hasTruncated bool                     // the session has begun with a truncation
 
 	ends atomic.Pointer[storageclient.Ends] // the queues at history.At; nil: they are not known yet
 
@@ -66,9 +66,9 @@ func (c *Coordinator) QueryPosition(
 	group := s.groupAt(ctx, q, at) // also for a query, so that a reset is marked before a commit follows it
 	switch {
 	case claim != nil:
-		err = s.judge(ctx, q, group, position.ClaimOf(claim), resp)
+		err = s.judge(ctx, q, group, position.ReportFromProto(claim), resp)
 		if err == nil && resp.GetVerdict() == position.Stay.Proto() {
-			s.noteTakeUp(ctx, q, at, position.ClaimOf(claim))
+			s.noteTakeUp(ctx, q, at, position.ReportFromProto(claim))
 		}
 	case resp.Offset == nil:
 		err = s.findStart(ctx, q, started, resp)
@@ -182,13 +182,13 @@ func (s *session) newStart(ctx context.Context, q groupQueue) (int64, error) {
 
 // judge completes a response with the verdict on a claim.
 func (s *session) judge(
-	ctx context.Context, q groupQueue, group position.Group, claim position.Claim, resp *positionResponse,
+	ctx context.Context, q groupQueue, group position.Group, claim position.Report, resp *positionResponse,
 ) (err error) {
 	now := position.Situation{Group: group, AllBroadcast: s.pullers.AllBroadcast(q.group), OtherLog: s.otherLog(q.group)}
 	role := s.o.StorageRole()
 	now.AllCopiesFollow = !role.SlaveAway && !role.OtherSiteAway
 	_, now.StartMayBeLost = s.lostStartSince(q.group, q.topic)
-	if now.StandIn, err = s.server.describeQueue(ctx, q); err != nil {
+	if now.ActingMaster, err = s.server.describeQueue(ctx, q); err != nil {
 		return err
 	}
 	if now.Truncation, err = s.describeTruncation(ctx, q, group, claim); err != nil {
@@ -198,7 +198,7 @@ func (s *session) judge(
 		return err
 	}
 	s.recallReset(q, claim, &now)
-	if now.BeginsAnew(claim) {
+	if now.RestartsAsNewGroup(claim) {
 		if now.NewStart, err = s.newStart(ctx, q); err != nil {
 			return err
 		}
@@ -218,9 +218,9 @@ func (s *session) judge(
 }
 
 // remember notes which truncations and which reset a verdict shows a puller to have followed.
-func (s *session) remember(q groupQueue, now position.Situation, claim position.Claim, verdict position.Verdict) {
+func (s *session) remember(q groupQueue, now position.Situation, claim position.Report, verdict position.Verdict) {
 	readers, reset := &s.notes.Broadcasters, now.Group.ResetID()
-	changed := readers.Set(q.key(), claim.Broadcaster, now.Remember(claim, verdict))
+	changed := readers.Set(q.key(), claim.Broadcaster, now.BroadcasterAfter(claim, verdict))
 	if verdict == position.Rewind && claim.Broadcaster != "" {
 		changed = readers.AddRewind(q.key(), claim.SharedName(), claim.Next, now.RewindTo(claim)) || changed
 	}
@@ -237,42 +237,42 @@ func (s *session) remember(q groupQueue, now position.Situation, claim position.
 }
 
 // recallReset completes a situation with who has followed the group's last reset.
-func (s *session) recallReset(q groupQueue, claim position.Claim, now *position.Situation) {
+func (s *session) recallReset(q groupQueue, claim position.Report, now *position.Situation) {
 	if !now.Group.WasReset() {
 		return
 	}
 	followed := func(client string) bool {
 		return s.notes.Broadcasters.HasFollowed(q.key(), client, now.Group.ResetID())
 	}
-	succeeds := func(client string) bool { return now.Succeeds(claim, s.notes.Reaches.Get(q.key(), client)) }
-	now.HasFollowed = followed(claim.Broadcaster) || !claim.Basis.Known &&
+	succeeds := func(client string) bool { return now.ReplacesBroadcaster(claim, s.notes.Reaches.Get(q.key(), client)) }
+	now.HasFollowedReset = followed(claim.Broadcaster) || !claim.Validated.Known &&
 		s.pullers.Followers.TakePlace(q.key(), now.Group.Resets, claim.Broadcaster, succeeds)
 	// After a restart of the servers, no heartbeat has shown yet that the group broadcasts.
 	now.AllBroadcast = now.AllBroadcast || claim.Newcomer && followed(position.AllBroadcasters)
 }
 
 // recall completes a situation with what the session remembers of truncations, and of the claim's puller.
-func (s *session) recall(ctx context.Context, q groupQueue, claim position.Claim, now *position.Situation) error {
-	now.Memory = position.Memory{
-		Chain: s.truncations.chain, Ends: map[int64]int64{},
-		Reader: s.notes.Broadcasters.Get(q.key(), claim.Broadcaster), Unnamed: s.notes.Broadcasters.Get(q.key(), ""),
-		Reach: s.notes.Reaches.Get(q.key(), claim.Broadcaster), UnnamedReach: s.notes.Reaches.Get(q.key(), ""),
-		Shared:      s.notes.Broadcasters.Get(q.key(), claim.SharedName()),
-		SharedReach: s.notes.Reaches.Get(q.key(), claim.SharedName()),
+func (s *session) recall(ctx context.Context, q groupQueue, claim position.Report, now *position.Situation) error {
+	now.Saved = position.SavedState{
+		Chain: s.truncations.chain, QueueEnds: map[int64]int64{},
+		Broadcaster: s.notes.Broadcasters.Get(q.key(), claim.Broadcaster), Unnamed: s.notes.Broadcasters.Get(q.key(), ""),
+		Delivered: s.notes.Reaches.Get(q.key(), claim.Broadcaster), UnnamedDelivered: s.notes.Reaches.Get(q.key(), ""),
+		Shared:          s.notes.Broadcasters.Get(q.key(), claim.SharedName()),
+		SharedDelivered: s.notes.Reaches.Get(q.key(), claim.SharedName()),
 	}
-	for _, point := range now.ReachPoints(claim) {
+	for _, point := range now.LostLogOffsets(claim) {
 		end, err := s.endAtLoss(ctx, q, point, claim.Next)
 		if err != nil {
 			return unreachable(err)
 		}
-		now.Memory.Ends[point] = end
+		now.Saved.QueueEnds[point] = end
 	}
-	for _, point := range now.Points(claim) {
+	for _, point := range now.NeededLogOffsets(claim) {
 		ends, err := s.endsAt(ctx, q.topic, point)
 		if err != nil {
 			return err
 		}
-		if now.Memory.Ends[point], err = ends.KnownMax(q.topic, q.id); err != nil {
+		if now.Saved.QueueEnds[point], err = ends.KnownMax(q.topic, q.id); err != nil {
 			return unreachable(err)
 		}
 	}
@@ -284,7 +284,7 @@ func (s *session) endsAt(ctx context.Context, topic string, point int64) (storag
 	switch point {
 	case 0: // To List, 0 means the complete log.
 		return storageclient.Ends{}, nil
-	case s.truncations.history.At:
+	case s.truncations.history.LogOffset:
 		return s.truncatedEnds(ctx)
 	}
 	ends, err := s.o.Storage.List(ctx, topic, point)
@@ -297,10 +297,10 @@ func (s *session) endsAt(ctx context.Context, topic string, point int64) (storag
 // describeTruncation says what the last truncation has done to a queue. It asks the storage only where the verdict on
 // the claim can depend on the answer.
 func (s *session) describeTruncation(
-	ctx context.Context, q groupQueue, group position.Group, claim position.Claim,
-) (position.Truncation, error) {
-	t := position.Truncation{History: s.truncations.history.ID}
-	if !t.Concerns(claim) {
+	ctx context.Context, q groupQueue, group position.Group, claim position.Report,
+) (position.QueueTruncation, error) {
+	t := position.QueueTruncation{ID: s.truncations.history.ID}
+	if !t.Affects(claim) {
 		return t, nil
 	}
 	ends, err := s.truncatedEnds(ctx)
@@ -314,7 +314,7 @@ func (s *session) describeTruncation(
 	if t.End, unknownEnd = ends.KnownMax(q.topic, q.id); unknownEnd != nil {
 		t.End = bounds.Max + bounds.Beyond
 	}
-	since := time.Now().Add(-position.AwayTime).UnixMilli()
+	since := time.Now().Add(-position.MaxAbsence).UnixMilli()
 	if s.truncations.history.Time < since {
 		return t, nil
 	}
@@ -332,7 +332,7 @@ func (s *session) describeTruncation(
 
 // nextHistory returns the history with which the session starts from a snapshot. To the pullers of the other site, a
 // lifted fence is a truncation even if this log has lost nothing.
-func (s *session) nextHistory(from *snapshot.Snapshot, role storageclient.Role, hasOffsets bool) position.History {
+func (s *session) nextHistory(from *snapshot.Snapshot, role storageclient.Role, hasOffsets bool) position.LastTruncation {
 	last := s.lineage.Last()
 	t := position.Takeover{
 		EpochID: last.ID, EpochStart: last.Start,
@@ -343,7 +343,7 @@ func (s *session) nextHistory(from *snapshot.Snapshot, role storageclient.Role, 
 		t.ContinuesSnapshot = from.Lineage.Last() == last ||
 			role.Continues(from.Epoch()) && from.Precedes(s.lineage) && !s.hasMissedGeneration(from)
 	}
-	return t.History(time.Now())
+	return t.LastTruncation(time.Now())
 }
 
 // truncatedEnds returns the queues as they were at the point of the history. Ends that are too low only repeat
@@ -352,7 +352,7 @@ func (s *session) truncatedEnds(ctx context.Context) (storageclient.Ends, error)
 	if ends := s.truncations.ends.Load(); ends != nil {
 		return *ends, nil
 	}
-	ends, final, err := s.o.Storage.Below(ctx, s.truncations.history.At)
+	ends, final, err := s.o.Storage.Below(ctx, s.truncations.history.LogOffset)
 	if err != nil {
 		return nil, unreachable(err)
 	}

@@ -102,7 +102,7 @@ func TestEachBroadcasterFollowsAResetOnce(t *testing.T) {
 		r.verdict(move, &claim{Committed: 100, Next: 100, Broadcaster: "b"})
 		r.reportPuller(&configsyncv1.Puller{ClientId: "a", Broadcasting: true})
 		r.verdict(await, &claim{Committed: 100, Next: 100, Kind: pushKind}) // a, before its heartbeat
-		pass(position.AwayTime + 2*saveInterval)
+		pass(position.MaxAbsence + 2*saveInterval)
 		r.check(r.offset("G") == entry.NoOffset, "the offset %d stays, as a lag", r.offset("G"))
 		r.verdict(stay, &claim{Committed: 100, Next: 100, Broadcaster: "c"})
 	})

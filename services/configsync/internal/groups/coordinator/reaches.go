@@ -60,7 +60,7 @@ func (s *session) sweepReaches() {
 	}
 }
 
-func (s *session) updateReach(q groupQueue, broadcaster string, next func(position.Reach) position.Reach) {
+func (s *session) updateReach(q groupQueue, broadcaster string, next func(position.DeliveredRange) position.DeliveredRange) {
 	if s.notes.Reaches.Update(q.key(), broadcaster, next) {
 		s.saver.noteChange()
 	}
@@ -70,9 +70,9 @@ func (s *session) updateReach(q groupQueue, broadcaster string, next func(positi
 func (s *session) takeProgress(report *configsyncv1.PullerProgress) {
 	logEnd := s.o.StorageRole().Readable
 	for _, m := range report.GetQueues() {
-		if p := position.ProgressOf(m); p.History == s.truncations.history.ID {
+		if p := position.ProgressFromProto(m); p.TruncationID == s.truncations.history.ID {
 			q := groupQueue{m.GetGroup(), m.GetQueue().GetTopic(), m.GetQueue().GetQueueId()}
-			advance := func(r position.Reach) position.Reach { return r.Advance(p, logEnd) }
+			advance := func(r position.DeliveredRange) position.DeliveredRange { return r.Advance(p, logEnd) }
 			s.updateReach(q, p.Broadcaster, advance)
 			if p.Broadcasts() {
 				s.updateReach(q, position.AllBroadcasters, advance)
@@ -82,26 +82,26 @@ func (s *session) takeProgress(report *configsyncv1.PullerProgress) {
 }
 
 // noteReach notes what a verdict means for the reach of a puller.
-func (s *session) noteReach(q groupQueue, now position.Situation, claim position.Claim, verdict position.Verdict) {
+func (s *session) noteReach(q groupQueue, now position.Situation, claim position.Report, verdict position.Verdict) {
 	if now.RevealsOtherLog(claim) && s.notes.Reaches.NoteReturn(q.group) {
 		s.o.Log.Info("a consumer brings an offset that this log has not given it, and goes back to its group's offset",
 			slog.String("group", q.group), slog.String("topic", q.topic), slog.Int64("offset", claim.Next))
 	}
-	s.updateReach(q, claim.Broadcaster, func(r position.Reach) position.Reach {
-		now.Memory.Reach = r // A report may have come during the check.
-		return now.NextReach(claim, verdict)
+	s.updateReach(q, claim.Broadcaster, func(r position.DeliveredRange) position.DeliveredRange {
+		now.Saved.Delivered = r // A report may have come during the check.
+		return now.DeliveredAfter(claim, verdict)
 	})
-	s.updateReach(q, claim.SharedName(), func(r position.Reach) position.Reach {
-		now.Memory.SharedReach = r
-		return now.NextSharedReach(claim, verdict)
+	s.updateReach(q, claim.SharedName(), func(r position.DeliveredRange) position.DeliveredRange {
+		now.Saved.SharedDelivered = r
+		return now.SharedDeliveredAfter(claim, verdict)
 	})
-	if claim.Broadcaster == "" || verdict != position.Stay || !claim.Visit.Reading {
+	if claim.Broadcaster == "" || verdict != position.Stay || !claim.Conn.Reading {
 		return
 	}
 	// What the puller has read before its heartbeat now counts under its name.
-	s.updateReach(q, "", func(unnamed position.Reach) position.Reach {
-		if unnamed.By == claim.Visit.By {
-			return position.Reach{}
+	s.updateReach(q, "", func(unnamed position.DeliveredRange) position.DeliveredRange {
+		if unnamed.Reader == claim.Conn.ID {
+			return position.DeliveredRange{}
 		}
 		return unnamed
 	})

@@ -21,10 +21,10 @@ func pullAt(connection uint64, name string, offset int64) *claim {
 func (r *rig) readTo(c *claim, next int64, readsOn bool) {
 	r.t.Helper()
 	p := position.Progress{
-		Visit: position.ClaimOf(c).Visit, Broadcaster: c.GetBroadcaster(), Next: next,
-		History: r.verdict(stay, c).GetHistory(),
+		Conn: position.ReportFromProto(c).Conn, Broadcaster: c.GetBroadcaster(), Next: next,
+		TruncationID: r.verdict(stay, c).GetHistory(),
 	}
-	p.Visit.Reading = readsOn
+	p.Conn.Reading = readsOn
 	if c.GetKind() == plainKind {
 		p.Broadcaster = position.AllPlain
 	}
@@ -113,7 +113,7 @@ func TestTheSecondMemberFromAnUnknownLogIsNotBelieved(t *testing.T) {
 		r.verdict(move, pullAt(3, "", 25))
 		r.readTo(pullAt(3, "", 15), 30, true)
 		r.verdict(move, pullAt(4, "", 28))
-		pass(position.AwayTime)
+		pass(position.MaxAbsence)
 		r.verdict(stay, pullAt(5, "", 28))
 	})
 }

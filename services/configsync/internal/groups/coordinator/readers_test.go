@@ -77,7 +77,7 @@ func TestAnUnknownBroadcasterRepeatsHoweverFarBack(t *testing.T) {
 		r.handOverAfter(70 * 24 * time.Hour)
 		r.rewinds(broadcasterAt("late", 70), 20) // retention may keep the messages for longer than that
 		r.verdict(stay, broadcasterAt("near", 72))
-		for range position.MaxChain {
+		for range position.MaxTruncations {
 			r.loseLogFrom(100, 1)
 		}
 		r.rewinds(broadcasterAt("after many truncations", 70), 20)

@@ -69,7 +69,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found in
 		// A group's start is saved before it gets a message, so without offsets no member can hold one.
 		s.takeover.crashed = hasOffsets
 		if s.truncations.history.ID != 0 {
-			s.truncations.chain = position.Chain{{At: s.truncations.history.At}}
+			s.truncations.chain = position.TruncationChain{{LogOffset: s.truncations.history.LogOffset}}
 		}
 		s.restoreLocks(nil, !s.takeover.crashed, 0)
 		return nil
@@ -158,8 +158,8 @@ func (s *session) sharedWith(other *snapshot.Snapshot) int64 {
 func (s *session) keepTruncations(from *snapshot.Snapshot, shared int64) {
 	s.truncations.chain = from.Chain
 	if s.truncations.hasTruncated = s.truncations.history != from.History; s.truncations.hasTruncated {
-		at := min(s.truncations.history.At, shared)
-		s.truncations.chain = s.truncations.chain.Extend(position.Link{From: from.History.ID, At: at})
+		at := min(s.truncations.history.LogOffset, shared)
+		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: from.History.ID, LogOffset: at})
 	}
 }
 

@@ -130,7 +130,7 @@ func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
 	if len(before.Chain) == 0 {
 		return
 	}
-	chain := before.Chain.Extend(position.Link{From: before.History, At: logEnd})
+	chain := before.Chain.Extend(position.ChainLink{PreviousID: before.History, LogOffset: logEnd})
 	for _, link := range ld.truncations.chain {
 		chain = chain.Extend(link)
 	}

@@ -29,7 +29,7 @@ func (s *session) isRival(other *snapshot.Snapshot) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(s.truncations.chain, func(link position.Link) bool { return link.From == id })
+	return !slices.ContainsFunc(s.truncations.chain, func(link position.ChainLink) bool { return link.PreviousID == id })
 }
 
 // endRivals begins a new history for each rival among the snapshots, at the point where the logs part.
@@ -41,10 +41,10 @@ func (s *session) endRivals(all []*snapshot.Snapshot) {
 		at := s.sharedWith(other)
 		s.o.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
 			slog.Int64("epoch", other.Epoch()), slog.Int64("offset", at))
-		s.truncations.chain = s.truncations.chain.Extend(position.Link{From: s.truncations.history.ID, At: at})
-		s.truncations.chain = s.truncations.chain.Extend(position.Link{From: other.History.ID, At: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: s.truncations.history.ID, LogOffset: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: other.History.ID, LogOffset: at})
 		// The id of the epoch may name the history that ends here.
-		s.truncations.history = position.History{ID: rand.Uint64() | 1, At: at, Time: time.Now().UnixMilli()}
+		s.truncations.history = position.LastTruncation{ID: rand.Uint64() | 1, LogOffset: at, Time: time.Now().UnixMilli()}
 	}
 }
 
@@ -62,7 +62,7 @@ func (s *session) joinRewinds(all []*snapshot.Snapshot, log epochs.History) {
 // replaced can serve for as long as it is silent, and its pullers come over afterwards. Where masters are elected, a
 // peer is silent after every election, and cannot serve.
 func (s *session) otherLog(group string) position.OtherLog {
-	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.AwayTime }
+	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.MaxAbsence }
 	byHand, silent := !s.o.StorageRole().Failover, s.server.hasSilentPeers()
 	switch t := &s.truncations; {
 	case isRecent(t.history.Time), byHand && t.hasTruncated && (silent || isRecent(t.peerReturned.Load())):

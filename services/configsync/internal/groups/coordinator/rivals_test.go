@@ -58,7 +58,7 @@ func TestARivalThatRespondsLateMovesItsReadersBack(t *testing.T) {
 		own, rivals := r.split(epochs.Entry{Epoch: 2, Start: 20, ID: 7})
 		r.startAgain(r.startAgain(own))
 		r.commit(30)
-		pass(2 * position.AwayTime)
+		pass(2 * position.MaxAbsence)
 		r.withPeer(rivals, func() {
 			follow := &configsyncv1.FetchSnapshotRequest{
 				BrokerName: "b", Format: snapshot.Format, Epoch: 2, Version: 1, Wait: true,
@@ -72,7 +72,7 @@ func TestARivalThatRespondsLateMovesItsReadersBack(t *testing.T) {
 			connected.Basis = &configsyncv1.PositionBasis{History: 7}
 			r.rewinds(connected, 20)
 
-			r.handOverAfter(2 * position.AwayTime) // the same snapshot counts only once
+			r.handOverAfter(2 * position.MaxAbsence) // the same snapshot counts only once
 			r.verdict(stay, &claim{Committed: 61, Next: 61})
 			r.verdict(stay, broadcasterAt("a", 61))
 		})
@@ -136,14 +136,14 @@ func TestADeposedMasterCountsUntilItsConsumersHaveComeOver(t *testing.T) {
 		connectsAnew, returns := &claim{Committed: 60, Next: 60}, broadcasterAt("a", 60)
 		returns.Basis = r.verdict(stay, broadcasterAt("a", 10))
 		returns.Absence, returns.LeftAt = configsyncv1.PullerAbsence_PULLER_ABSENCE_POSSIBLE, 40
-		pass(2 * position.AwayTime)
+		pass(2 * position.MaxAbsence)
 		r.rewinds(returns, 40)
 
 		r.withPeer(old, func() { pass(5 * time.Second) })
 		r.rewinds(returns, 40)
 		r.verdict(move, connectsAnew)
 
-		pass(position.AwayTime)
+		pass(position.MaxAbsence)
 		r.verdict(stay, returns)
 		r.verdict(stay, connectsAnew)
 	})

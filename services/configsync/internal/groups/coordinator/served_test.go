@@ -187,7 +187,7 @@ func TestTheDoubtAboutASilentSlaveEnds(t *testing.T) {
 		r.readTo20(false)
 		pastEvents["the slave is off"](r)
 		r.verdict(move, pullAt(3, "", 20))
-		pass(position.AwayTime)
+		pass(position.MaxAbsence)
 		r.verdict(stay, pullAt(4, "", 20))
 	})
 }

@@ -49,11 +49,11 @@ type server interface {
 	// preparePuller makes the changes that come before a puller reads or commits in a queue. A query has no claim.
 	preparePuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error
 	// lastReset returns the marks of a group's last reset, which has this number, or nil if they are missing.
-	lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetMark
+	lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord
 	// hasSilentPeers reports whether a leader has yet to see the snapshot of a peer.
 	hasSilentPeers() bool
 	// describeQueue says how much a stand-in has of a queue. A leader returns nil.
-	describeQueue(ctx context.Context, q groupQueue) (*position.StandIn, error)
+	describeQueue(ctx context.Context, q groupQueue) (*position.ActingMaster, error)
 }
 
 // ErrOtherSession refuses the commits of pullers whose positions another coordinator has checked.

@@ -60,7 +60,7 @@ type standIn struct {
 	slaveSince time.Time
 }
 
-// StandIn describes this node if it stands in, or would at the call of a consumer. Otherwise it returns nil.
+// ActingMaster describes this node if it stands in, or would at the call of a consumer. Otherwise it returns nil.
 func (c *Coordinator) StandIn() *configsyncv1.StandIn {
 	since := c.slaveSince.Load()
 	if since == nil || c.o.Storage == nil {
@@ -287,12 +287,12 @@ func (*standIn) preparePuller(context.Context, groupQueue, *configsyncv1.Positio
 	return nil
 }
 
-func (st *standIn) lastReset(_ context.Context, q groupQueue, resets uint32) *position.ResetMark {
+func (st *standIn) lastReset(_ context.Context, q groupQueue, resets uint32) *position.ResetRecord {
 	return st.resetMark(q, resets)
 }
 
 // describeQueue says how much this slave has of a queue and of the log.
-func (st *standIn) describeQueue(ctx context.Context, q groupQueue) (*position.StandIn, error) {
+func (st *standIn) describeQueue(ctx context.Context, q groupQueue) (*position.ActingMaster, error) {
 	if err := st.awaitEnds(ctx); err != nil {
 		return nil, err
 	}
@@ -300,7 +300,7 @@ func (st *standIn) describeQueue(ctx context.Context, q groupQueue) (*position.S
 	end := st.ends.Max(q.topic, q.id)
 	st.mu.RUnlock()
 	role := st.o.StorageRole()
-	return &position.StandIn{
+	return &position.ActingMaster{
 		End: end, Readable: role.Readable, AfterCrash: st.takeover.crashed, AtOtherSite: copiesOtherSite(role),
 	}, nil
 }

@@ -18,30 +18,30 @@ const maxReaders = 200_000
 type Broadcasters struct{ tracked[hash, reader] }
 
 type reader struct {
-	position.Reader
+	position.BroadcasterState
 	checked int64 // the day of its last check, counted from 1970
 }
 
 func today() int64 { return time.Now().Unix() / (24 * 60 * 60) }
 
 func (x reader) append(b []byte) []byte {
-	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.checked), byte(instrument.OneIf(x.Accepted))), x.History)
+	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.checked), byte(instrument.OneIf(x.Accepted))), x.TruncationID)
 	return binary.AppendVarint(binary.AppendVarint(b, x.RewoundFrom), x.RewoundTo)
 }
 
 func (reader) read(r *packed.Reader) reader {
-	return reader{checked: r.Varint(), Reader: position.Reader{
-		Accepted: r.Uvarint(1) == 1, History: r.Uvarint(math.MaxUint64), RewoundFrom: r.Varint(), RewoundTo: r.Varint(),
+	return reader{checked: r.Varint(), BroadcasterState: position.BroadcasterState{
+		Accepted: r.Uvarint(1) == 1, TruncationID: r.Uvarint(math.MaxUint64), RewoundFrom: r.Varint(), RewoundTo: r.Varint(),
 	}}
 }
 
 // Get returns what is known of a consumer in a queue.
-func (rs *Broadcasters) Get(q Queue, client string) position.Reader {
-	return rs.load(readerKey(q, client)).Reader
+func (rs *Broadcasters) Get(q Queue, client string) position.BroadcasterState {
+	return rs.load(readerKey(q, client)).BroadcasterState
 }
 
 // Set notes the result of checking a consumer's position.
-func (rs *Broadcasters) Set(q Queue, client string, r position.Reader) (changed bool) {
+func (rs *Broadcasters) Set(q Queue, client string, r position.BroadcasterState) (changed bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	return rs.set(readerKey(q, client), r)
@@ -52,7 +52,7 @@ func (rs *Broadcasters) AddRewind(q Queue, name string, from, to int64) (changed
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	key := readerKey(q, name)
-	return rs.set(key, rs.all[key].Rewound(from, to))
+	return rs.set(key, rs.all[key].AfterRewind(from, to))
 }
 
 // resetPrefix stands before the client id in the key of a followed reset, whose id takes the place of the history.
@@ -60,18 +60,18 @@ const resetPrefix = "#reset "
 
 // SetFollowed notes that a consumer has followed a reset. The empty client id stands for the group's pull consumers.
 func (rs *Broadcasters) SetFollowed(q Queue, client string, reset uint64) (changed bool) {
-	return rs.Set(q, resetPrefix+client, position.Reader{Accepted: true, History: reset})
+	return rs.Set(q, resetPrefix+client, position.BroadcasterState{Accepted: true, TruncationID: reset})
 }
 
 // HasFollowed reports whether SetFollowed has last noted this reset.
 func (rs *Broadcasters) HasFollowed(q Queue, client string, reset uint64) bool {
-	return rs.Get(q, resetPrefix+client) == position.Reader{Accepted: true, History: reset}
+	return rs.Get(q, resetPrefix+client) == position.BroadcasterState{Accepted: true, TruncationID: reset}
 }
 
 // set replaces a note. The caller holds the lock.
-func (rs *Broadcasters) set(key hash, r position.Reader) (changed bool) {
+func (rs *Broadcasters) set(key hash, r position.BroadcasterState) (changed bool) {
 	next := reader{r, today()}
-	if r == (position.Reader{}) || rs.all[key] == next {
+	if r == (position.BroadcasterState{}) || rs.all[key] == next {
 		return false
 	}
 	rs.makeRoom(maxReaders, func(x reader) int64 { return x.checked })

@@ -11,7 +11,7 @@ import (
 )
 
 func TestReadersAreBounded(t *testing.T) {
-	accepted, q := position.Reader{Accepted: true}, Queue{"G", "T", 0}
+	accepted, q := position.BroadcasterState{Accepted: true}, Queue{"G", "T", 0}
 	rs := new(Broadcasters)
 	for key := range hash(maxReaders - 1) {
 		rs.put(key, reader{accepted, 1})

@@ -22,24 +22,24 @@ type Reaches struct {
 	// proxies has the last sign of life of each proxy at which a reach may be position.Reading. The lock of the notes
 	// guards it.
 	proxies map[uint64]time.Time
-	// returning has the groups of which a member has come from an unknown log within position.AwayTime, and when it did.
+	// returning has the groups of which a member has come from an unknown log within position.MaxAbsence, and when it did.
 	// The same lock guards it. Each of these groups has a reach, which bounds their number.
 	returning map[string]time.Time
 }
 
 type reach struct {
-	position.Reach
+	position.DeliveredRange
 	changed int64 // the day of its last change, counted from 1970
 }
 
 func (x reach) append(b []byte) []byte {
-	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.changed), byte(x.State)), x.History)
+	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.changed), byte(x.State)), x.TruncationID)
 	return binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, x.From), x.Next), x.LostAt)
 }
 
 func (reach) read(r *packed.Reader) reach {
-	return reach{changed: r.Varint(), Reach: position.Reach{
-		State: position.ReachState(r.Uvarint(uint64(position.Lost))), History: r.Uvarint(math.MaxUint64),
+	return reach{changed: r.Varint(), DeliveredRange: position.DeliveredRange{
+		State: position.RangeState(r.Uvarint(uint64(position.Lost))), TruncationID: r.Uvarint(math.MaxUint64),
 		From: r.Varint(), Next: r.Varint(), LostAt: r.Varint(),
 	}}
 }
@@ -66,23 +66,23 @@ func (rs *Reaches) ReadText(text string) error {
 }
 
 // Get returns the reach of a broadcasting consumer. With an empty client id, it returns the reach of the group.
-func (rs *Reaches) Get(q Queue, client string) position.Reach {
-	return rs.load(readerKey(q, client)).Reach
+func (rs *Reaches) Get(q Queue, client string) position.DeliveredRange {
+	return rs.load(readerKey(q, client)).DeliveredRange
 }
 
 // Update replaces the reach that Get returns by the result of next.
-func (rs *Reaches) Update(q Queue, client string, next func(position.Reach) position.Reach) (changed bool) {
+func (rs *Reaches) Update(q Queue, client string, next func(position.DeliveredRange) position.DeliveredRange) (changed bool) {
 	return rs.update(readerKey(q, client), next)
 }
 
 // update replaces a reach by what next returns, and reports whether that has changed it.
-func (rs *Reaches) update(key hash, next func(position.Reach) position.Reach) (changed bool) {
+func (rs *Reaches) update(key hash, next func(position.DeliveredRange) position.DeliveredRange) (changed bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	old, known := rs.all[key]
-	r := next(old.Reach)
+	r := next(old.DeliveredRange)
 	switch {
-	case r == old.Reach:
+	case r == old.DeliveredRange:
 		return false
 	case r.State == position.Untracked:
 		rs.remove(key)
@@ -94,7 +94,7 @@ func (rs *Reaches) update(key hash, next func(position.Reach) position.Reach) (c
 	if rs.proxies == nil {
 		rs.proxies = map[uint64]time.Time{}
 	}
-	rs.proxies[r.By.Proxy] = time.Now()
+	rs.proxies[r.Reader.Proxy] = time.Now()
 	return true
 }
 
@@ -106,7 +106,7 @@ func (rs *Reaches) NoteReturn(group string) (isFirst bool) {
 	if rs.returning == nil {
 		rs.returning = map[string]time.Time{}
 	}
-	maps.DeleteFunc(rs.returning, func(_ string, at time.Time) bool { return time.Since(at) >= position.AwayTime })
+	maps.DeleteFunc(rs.returning, func(_ string, at time.Time) bool { return time.Since(at) >= position.MaxAbsence })
 	isFirst = rs.returning[group].IsZero()
 	rs.returning[group] = time.Now()
 	return isFirst
@@ -116,13 +116,13 @@ func (rs *Reaches) NoteReturn(group string) (isFirst bool) {
 func (rs *Reaches) IsReturning(group string) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	return time.Since(rs.returning[group]) < position.AwayTime
+	return time.Since(rs.returning[group]) < position.MaxAbsence
 }
 
 // Join adds the reaches that a stand-in has noted.
 func (rs *Reaches) Join(others *Reaches) {
 	for key, other := range others.all {
-		rs.update(key, func(r position.Reach) position.Reach { return r.Join(other.Reach) })
+		rs.update(key, func(r position.DeliveredRange) position.DeliveredRange { return r.Merge(other.DeliveredRange) })
 	}
 }
 
@@ -144,8 +144,8 @@ func (rs *Reaches) LoseSilent(connected map[uint64]bool, logEnd int64) (changed 
 func (rs *Reaches) lose(proxy uint64, logEnd int64) (changed bool) {
 	delete(rs.proxies, proxy)
 	for key, x := range rs.all {
-		if x.State == position.Reading && x.By.Proxy == proxy {
-			rs.put(key, reach{x.Lose(logEnd), x.changed})
+		if x.State == position.Reading && x.Reader.Proxy == proxy {
+			rs.put(key, reach{x.MarkLost(logEnd), x.changed})
 			changed = true
 		}
 	}
@@ -164,7 +164,7 @@ func (rs *Reaches) EndAtLastReports() {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for key, x := range rs.all {
-		x.State, x.By, x.LostAt = position.Left, position.Visitor{}, 0
+		x.State, x.Reader, x.LostAt = position.Left, position.ConnectionID{}, 0
 		rs.put(key, x)
 	}
 }

@@ -30,7 +30,7 @@ func (s *Snapshot) appendHead(b []byte, format byte) []byte {
 	if format == 2 {
 		return b
 	}
-	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.History.ID), s.History.At), s.History.Time)
+	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.History.ID), s.History.LogOffset), s.History.Time)
 	if s.Last {
 		b = s.Locks.append(b)
 	}
@@ -40,17 +40,17 @@ func (s *Snapshot) appendHead(b []byte, format byte) []byte {
 	return binary.AppendUvarint(appendChain(b, s.Chain), uint64(s.Clock))
 }
 
-func appendChain(b []byte, chain position.Chain) []byte {
+func appendChain(b []byte, chain position.TruncationChain) []byte {
 	b = binary.AppendUvarint(b, uint64(len(chain)))
 	for _, link := range chain {
-		b = binary.AppendVarint(binary.AppendUvarint(b, link.From), link.At)
+		b = binary.AppendVarint(binary.AppendUvarint(b, link.PreviousID), link.LogOffset)
 	}
 	return b
 }
 
-func readChain(r *packed.Reader) (chain position.Chain) {
-	for range r.Uvarint(position.MaxChain) {
-		chain = append(chain, position.Link{From: r.Uvarint(math.MaxUint64), At: r.Varint()})
+func readChain(r *packed.Reader) (chain position.TruncationChain) {
+	for range r.Uvarint(position.MaxTruncations) {
+		chain = append(chain, position.ChainLink{PreviousID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint()})
 	}
 	return chain
 }
@@ -74,7 +74,7 @@ func readHead(r *packed.Reader, format byte) *Snapshot {
 		s.Last = r.Uvarint(1) == 1
 	}
 	if format > 2 {
-		s.History = position.History{ID: r.Uvarint(math.MaxUint64), At: r.Varint(), Time: r.Varint()}
+		s.History = position.LastTruncation{ID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint(), Time: r.Varint()}
 		if s.Last {
 			s.Locks = readLocks(r)
 		}

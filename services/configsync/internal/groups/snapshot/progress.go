@@ -17,7 +17,7 @@ const progressFormat = 1
 
 // Progress is what an archive or a backup keeps of the consumer groups besides their offsets.
 type Progress struct {
-	Chain        position.Chain
+	Chain        position.TruncationChain
 	History      uint64
 	Broadcasters groupmeta.Broadcasters
 	Losses       groupmeta.Losses
@@ -26,7 +26,7 @@ type Progress struct {
 }
 
 // EncodeProgress returns the bytes of a Progress, or nil if it would be empty. The queues come from AppendProgress.
-func EncodeProgress(chain position.Chain, history uint64, n *groupmeta.All, queues []byte) []byte {
+func EncodeProgress(chain position.TruncationChain, history uint64, n *groupmeta.All, queues []byte) []byte {
 	if len(queues) == 0 && len(chain) == 0 && n.Losses.Len() == 0 {
 		return nil
 	}

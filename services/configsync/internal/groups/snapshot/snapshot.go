@@ -25,8 +25,8 @@ type Snapshot struct {
 	// Unlisted has the epochs whose receipts count although the lineage lacks them, because they wrote no message.
 	Unlisted map[int64]Issuer
 	// History and Chain describe the last truncation of the log, and the earlier truncations.
-	History position.History
-	Chain   position.Chain
+	History position.LastTruncation
+	Chain   position.TruncationChain
 	// Locks has the locks of classic consumers. Only a last snapshot has them.
 	Locks *Locks
 	// Clock is the time since the coordinator's start, in ms.

@@ -30,7 +30,7 @@ func example(version int64) (base, changed *Snapshot) {
 	q.Acknowledge(1, 11, 9)
 	base = &Snapshot{
 		Version: version, Taken: 1000, Delivery: 9, Lineage: epochs.History{{Epoch: 2, Start: 0, ID: 7}}, Clock: 1,
-		History: position.History{ID: 7, At: 0, Time: 900}, Chain: position.Chain{{From: 0, At: 0}},
+		History: position.LastTruncation{ID: 7, LogOffset: 0, Time: 900}, Chain: position.TruncationChain{{PreviousID: 0, LogOffset: 0}},
 	}
 	// No names are known that have the short hashes of the example, so the notes are read from their bytes.
 	var n groupmeta.All
