@@ -19,7 +19,6 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/coordinator"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite/expiry"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/register"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
@@ -33,8 +32,6 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
-	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
 	groupnode "github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 )
@@ -49,16 +46,16 @@ type app struct {
 	conns    *grpcx.Conns
 	source   source
 	queues   *storageclient.Queues // nil: no storage
-	logID    *lineagefile.LogID    // the same
+	logID    *epochfile.LogID      // the same
 	syncer   *syncer.Syncer
 	role     *role.Manager
 	replica  *replica.Replica
-	masters  *upstream.Masters
+	masters  *role.Upstream
 	marks    *deletion.Marks
 	groups   *coordinator.Coordinator
 	offsets  *offset.Service
 	sync     *rpc.Sync
-	gate     *upgrade.Gate
+	gate     *rpc.UpgradeGate
 	rights   *authz.Guard
 	certs    *certwatch.Watcher
 	accounts *accounts.Keeper
@@ -175,7 +172,7 @@ func (a *app) openStorage() error {
 	if err != nil {
 		return err
 	}
-	a.logID = lineagefile.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
+	a.logID = epochfile.OpenLogID(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), a.env.Logger)
 	a.source = storageclient.NewWatcher(storageclient.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
 		Interval: c.Storage.Interval, Timeout: c.Storage.Timeout, Drill: c.Drill, LogID: a.logID, Log: a.env.Logger,
@@ -188,7 +185,7 @@ func (a *app) openStorage() error {
 func (a *app) openRole() error {
 	c := a.cfg
 	dir := filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir) // the registry has it locked
-	lineages := lineagefile.Open(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
+	lineages := epochfile.OpenHistories(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
 	o := syncer.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
@@ -203,7 +200,7 @@ func (a *app) openRole() error {
 	if err := a.newMasters(); err != nil {
 		return err
 	}
-	epochs, err := epochfile.Open(a.fs, dir)
+	epochs, err := epochfile.OpenPromised(a.fs, dir)
 	if err != nil {
 		return err
 	}

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 // TestCheckBringsALittleDelta: only where it is asked for, and is neither large nor the complete table.
@@ -46,7 +46,7 @@ func TestCheckBringsALittleDelta(t *testing.T) {
 	}
 	d, err := a.Delta()
 	if err != nil || d.Full || len(d.Entries) != 1 || d.Entries[0].Key != "TopicB" || d.Sum != c.GetVersion().GetSum() ||
-		d.To != wire.VersionOf(c.GetVersion().GetDataVersion()) || d.From != wire.VersionOf(have.GetVersion().GetDataVersion()) {
+		d.To != syncer.VersionFromProto(c.GetVersion().GetDataVersion()) || d.From != syncer.VersionFromProto(have.GetVersion().GetDataVersion()) {
 		t.Errorf("%v brings %+v, %v", c, d, err)
 	}
 	if c := check(c.GetVersion(), true); c.GetResult() != configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED || len(c.GetDelta()) > 0 {
@@ -69,8 +69,8 @@ func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 	has := func(want *table.Table) func(*configsyncv1.StatusResponse) bool {
 		return func(st *configsyncv1.StatusResponse) bool {
 			return slices.ContainsFunc(st.GetKinds(), func(k *configsyncv1.KindStatus) bool {
-				return k.GetKind() == wire.Kind(want.Kind()) && k.GetVersion().GetSum() == want.Sum() &&
-					wire.VersionOf(k.GetVersion().GetDataVersion()) == want.Version()
+				return k.GetKind() == syncer.KindToProto(want.Kind()) && k.GetVersion().GetSum() == want.Sum() &&
+					syncer.VersionFromProto(k.GetVersion().GetDataVersion()) == want.Version()
 			})
 		}
 	}
@@ -84,7 +84,7 @@ func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		to, d := e.Done()
-		c := &configsyncv1.KindCheck{Kind: configsyncv1.Kind_KIND_TOPICS, Result: configsyncv1.CheckResult_CHECK_RESULT_CHANGED, Version: wire.TableVersion(to)}
+		c := &configsyncv1.KindCheck{Kind: configsyncv1.Kind_KIND_TOPICS, Result: configsyncv1.CheckResult_CHECK_RESULT_CHANGED, Version: syncer.TableVersionToProto(to)}
 		for b := range chunk.Split(d) {
 			c.Delta = b
 		}
@@ -97,7 +97,7 @@ func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 			if k == entry.Topics && deltas {
 				return topics
 			}
-			return &configsyncv1.KindCheck{Kind: wire.Kind(k), Result: configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED}
+			return &configsyncv1.KindCheck{Kind: syncer.KindToProto(k), Result: configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED}
 		}
 	}
 	silent := func(ctx context.Context, _ entry.Kind, _ *table.Table, _ sender) error {

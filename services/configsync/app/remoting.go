@@ -10,13 +10,13 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/follow"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/register"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/serve"
-	"github.com/tandemlog/tandem/services/configsync/internal/upstream"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/role"
 )
 
 func (a *app) newMasters() error {
 	c := a.cfg
 	if !c.Master.Legacy {
-		a.masters = upstream.New(nil, a.syncer)
+		a.masters = role.NewUpstream(nil, a.syncer)
 		return nil
 	}
 	credentials, err := c.Master.credentials()
@@ -33,9 +33,9 @@ func (a *app) newMasters() error {
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "remoting/follow"), Tracer: a.tracer(),
 	}
 	if c.Storage.Address != "" {
-		o.Permit = func() error { return upstream.Permit(a.source.Role()) }
+		o.Permit = func() error { return role.PermitJavaMaster(a.source.Role()) }
 	}
-	a.masters = upstream.New(follow.New(o, a.registry), a.syncer)
+	a.masters = role.NewUpstream(follow.New(o, a.registry), a.syncer)
 	return nil
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/role"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
@@ -114,11 +113,11 @@ func (n *simNode) start() {
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	epochs, err := epochfile.Open(n.fs, "/config/tandem")
+	epochs, err := epochfile.OpenPromised(n.fs, "/config/tandem")
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	lineages := lineagefile.Open(n.fs, "/config/tandem", tables.HasOffsetsOf, log)
+	lineages := epochfile.OpenHistories(n.fs, "/config/tandem", tables.HasOffsetsOf, log)
 	dial := func(addr string) (configsyncv1.ConfigSyncServiceClient, error) {
 		if i := slices.Index(addrs, addr); i >= 0 {
 			return &simClient{n.w.net, n.id, i}, nil

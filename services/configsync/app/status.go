@@ -12,7 +12,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 )
 
@@ -63,7 +62,7 @@ func (a *app) lacks() tableversion.Lacks {
 	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.Keeps()}
 	for _, k := range entry.Kinds() {
 		own.Kinds = append(own.Kinds,
-			&configsyncv1.KindStatus{Kind: wire.Kind(k), Version: wire.TableVersion(a.registry.Snapshot(k))})
+			&configsyncv1.KindStatus{Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k))})
 	}
 	return tableversion.Compare(tableversion.Versions(own), a.source.Role().Noted)
 }
@@ -95,7 +94,7 @@ func (a *app) describe() *clusterv1.Node {
 func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
 	sync, disk := a.masters.State(k), a.registry.State(k)
 	out := &configsyncv1.KindStatus{
-		Kind: wire.Kind(k), Version: wire.TableVersion(a.registry.Snapshot(k)),
+		Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k)),
 		LastSuccess: stamp(sync.LastSuccess), LastFailure: stamp(sync.LastFailure), Refused: sync.Refused, Rounds: sync.Rounds,
 		SavedAt: stamp(disk.LastSave),
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -337,12 +337,12 @@ func TestTracesLeaveOutRoutineWork(t *testing.T) {
 	startInSync(t, nodes)
 	spans.AwaitTree(t, "\nstart coordinator")
 	nodes[2].halt()
-	nodes[1].awaitRounds(progress.Unchanged)
+	nodes[1].awaitRounds(syncer.ResultUnchanged)
 
 	idleSince := time.Now()
 	nodes[0].commit("T", "G", 5)
 	nodes[1].awaitOffset("T", "G", 5)
-	nodes[1].awaitRounds(progress.Unchanged)
+	nodes[1].awaitRounds(syncer.ResultUnchanged)
 	nodes[0].halt()
 	nodes[1].halt()
 	all := spans.Spans()

@@ -6,12 +6,11 @@ import (
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
-	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
 )
 
 // newGate returns what keeps lite topics out until the cluster is upgraded.
-func (a *app) newGate(self *rpc.Discovery) *upgrade.Gate {
-	return &upgrade.Gate{
+func (a *app) newGate(self *rpc.Discovery) *rpc.UpgradeGate {
+	return &rpc.UpgradeGate{
 		Peers: a.cfg.others(), Self: self.Known, Describe: a.describeOther,
 		InUse: func() bool { return rpc.HasLiteEntries(a.registry.Snapshot) },
 	}

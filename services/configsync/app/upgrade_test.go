@@ -9,7 +9,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
-	"github.com/tandemlog/tandem/services/configsync/internal/upgrade"
+	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
 )
 
 func TestLiteEntriesWaitForTheLastProxy(t *testing.T) {
@@ -45,7 +45,7 @@ func TestLiteEntriesWaitForTheLastProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, err := range []error{topic("chat", "LITE"), topic("new", "LITE"), group(), imported()} {
-		if !errors.Is(err, upgrade.ErrOldRelease) || !strings.Contains(err.Error(), "the proxy :8081 on h") {
+		if !errors.Is(err, rpc.ErrOldRelease) || !strings.Contains(err.Error(), "the proxy :8081 on h") {
 			t.Errorf("%v, want a refusal that names the proxy", err)
 		}
 	}

@@ -20,11 +20,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 // fakeMaster answers as scripted.
@@ -127,7 +127,7 @@ func (f *fakeMaster) transfer(ctx context.Context, k entry.Kind, send sender) er
 }
 
 func headerOf(t *table.Table) *configsyncv1.TransferHeader {
-	return &configsyncv1.TransferHeader{Version: wire.TableVersion(t), Full: true, Epoch: 1}
+	return &configsyncv1.TransferHeader{Version: syncer.TableVersionToProto(t), Full: true, Epoch: 1}
 }
 
 // sendAll sends the right answer.
@@ -214,7 +214,7 @@ func TestWrongAnswersOfAMaster(t *testing.T) {
 			d := have.Full()
 			d.Kind, d.To = k, next
 			h := headerOf(have)
-			h.Version.DataVersion = wire.Version(next)
+			h.Version.DataVersion = syncer.VersionToProto(next)
 			for b := range chunk.Split(d) {
 				b = b[:len(b)-4]
 				b[0] = 200 // a format of the future
@@ -227,7 +227,7 @@ func TestWrongAnswersOfAMaster(t *testing.T) {
 		},
 		"WRONG_KIND": func(_ context.Context, k entry.Kind, have *table.Table, send sender) error {
 			h := headerOf(have)
-			h.Version.Kind = wire.Kind(k%4 + 1)
+			h.Version.Kind = syncer.KindToProto(k%4 + 1)
 			return send(h, nil)
 		},
 		"BAD_ANSWER": func(_ context.Context, _ entry.Kind, _ *table.Table, send sender) error {

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 )
 
@@ -35,7 +35,7 @@ type Options struct {
 	Follow follow.Options
 	Peers  []string // the other nodes of this broker group
 	Role   Role
-	LogID  *lineagefile.LogID
+	LogID  *epochfile.LogID
 	// Group has the nodes of both sites. CopiedSite returns the other site's nodes while this node copies that site,
 	// and HandingSite while it leads after a planned switch. Both may be nil.
 	Group                   []string

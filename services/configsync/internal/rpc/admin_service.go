@@ -13,11 +13,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 // AdminTables are the node's tables.
@@ -105,7 +105,7 @@ func (s *Admin) Sync(ctx context.Context, _ *configsyncv1.SyncRequest) (*configs
 
 // Export implements ConfigAdminService.
 func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStreamingServer[configsyncv1.ExportResponse]) error {
-	kinds, err := wire.KindsOf("kinds", req.GetKinds())
+	kinds, err := syncer.KindsFromProto("kinds", req.GetKinds())
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 			exported = s.Progress.OffsetsForRestore(stream.Context())
 		}
 		for data := range slices.Chunk(jsonfile.AppendFile(nil, exported), piece) {
-			if err := stream.Send(&configsyncv1.ExportResponse{Kind: wire.Kind(k), FileName: k.File(), Data: data}); err != nil {
+			if err := stream.Send(&configsyncv1.ExportResponse{Kind: syncer.KindToProto(k), FileName: k.File(), Data: data}); err != nil {
 				return err
 			}
 		}
@@ -191,7 +191,7 @@ func (s *Admin) importAll(
 			return err
 		}
 		resp.Results = append(resp.Results, &configsyncv1.ImportResult{
-			Kind: wire.Kind(t.Kind()), Added: int64(r.Added), Changed: int64(r.Updated), Deleted: int64(r.Removed),
+			Kind: syncer.KindToProto(t.Kind()), Added: int64(r.Added), Changed: int64(r.Updated), Deleted: int64(r.Removed),
 			Unchanged: int64(r.Same), Kept: int64(r.Kept),
 		})
 	}
@@ -238,7 +238,7 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 				return nil, o, err
 			}
 		}
-		k, err := wire.KindOf("kind", req.GetKind())
+		k, err := syncer.KindFromProto("kind", req.GetKind())
 		if err != nil {
 			return nil, o, err
 		}

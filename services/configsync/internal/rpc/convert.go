@@ -11,11 +11,10 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
-	"github.com/tandemlog/tandem/services/configsync/internal/rpc/paging"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 // listRequest asks for a page of topics or groups.
@@ -30,11 +29,11 @@ type listRequest interface {
 func page[M proto.Message](
 	t *table.Table, visible func(name string) bool, req listRequest, of func(table.Entry) M,
 ) ([]M, string, error) {
-	limit, err := paging.Size(req.GetPageSize())
+	limit, err := PageSize(req.GetPageSize())
 	if err != nil {
 		return nil, "", err
 	}
-	after, err := paging.Parse(req.GetPageToken())
+	after, err := ParsePageToken(req.GetPageToken())
 	if err != nil {
 		return nil, "", err
 	}
@@ -44,8 +43,8 @@ func page[M proto.Message](
 		if !visible(e.Key) {
 			continue
 		}
-		if len(out) == limit || bytes >= paging.MaxBytes {
-			return out, paging.Token(after), nil
+		if len(out) == limit || bytes >= MaxPageBytes {
+			return out, PageToken(after), nil
 		}
 		m := of(e)
 		out, bytes, after = append(out, m), bytes+proto.Size(m), e.Key
@@ -69,7 +68,7 @@ func condition(etag uint64, v *configsyncv1.DataVersion) registry.Condition {
 		c.Etag = &etag
 	}
 	if v != nil {
-		version := wire.VersionOf(v)
+		version := syncer.VersionFromProto(v)
 		c.Version = &version
 	}
 	return c

@@ -9,9 +9,9 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 const (
@@ -26,7 +26,7 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 	if err := authz.From(stream.Context()).Strict().CheckSuper(); err != nil {
 		return err
 	}
-	kinds, err := wire.KindsOf("kinds", req.GetKinds())
+	kinds, err := syncer.KindsFromProto("kinds", req.GetKinds())
 	switch {
 	case err != nil:
 		return err
@@ -69,7 +69,7 @@ type differ struct {
 }
 
 func (d *differ) kind(here, there *table.Table) (*configsyncv1.DiffSummary, error) {
-	sum := &configsyncv1.DiffSummary{Kind: wire.Kind(here.Kind()), Here: wire.TableVersion(here), There: wire.TableVersion(there)}
+	sum := &configsyncv1.DiffSummary{Kind: syncer.KindToProto(here.Kind()), Here: syncer.TableVersionToProto(here), There: syncer.TableVersionToProto(there)}
 	differing := map[string]bool{}
 	for x := range table.Diff(here, there) {
 		if !differing[x.Key] {
@@ -103,7 +103,7 @@ func (d *differ) kind(here, there *table.Table) (*configsyncv1.DiffSummary, erro
 }
 
 func differenceOf(x table.Difference) *configsyncv1.Difference {
-	out := &configsyncv1.Difference{Kind: wire.Kind(x.Kind), Key: x.Key, Field: x.Field, Here: x.Left, There: x.Right, QueueId: -1}
+	out := &configsyncv1.Difference{Kind: syncer.KindToProto(x.Kind), Key: x.Key, Field: x.Field, Here: x.Left, There: x.Right, QueueId: -1}
 	if n, err := strconv.ParseInt(strings.TrimPrefix(x.Field, "queue "), 10, 32); err == nil && x.Kind == entry.ConsumerOffsets {
 		out.QueueId = int32(n)
 	}

@@ -15,10 +15,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 // errNotCopied keeps a slave on an empty folder from denying an entry: proxies would take the broker group out of
@@ -94,7 +94,7 @@ type entries[C interface{ Clone() C }, M message] struct {
 }
 
 func (s *entries[C, M]) version() *configsyncv1.DataVersion {
-	return wire.Version(s.snapshot(s.kind).Version())
+	return syncer.VersionToProto(s.snapshot(s.kind).Version())
 }
 
 func (s *entries[C, M]) create(
@@ -173,7 +173,7 @@ func (s *entries[C, M]) get(ctx context.Context, name string) (table.Entry, *con
 	if !ok {
 		return e, nil, registry.NotFound(s.kind, name).With(s.what, name).WithField("name")
 	}
-	return e, wire.Version(t.Version()), nil
+	return e, syncer.VersionToProto(t.Version()), nil
 }
 
 // visible returns what says whether the caller may see an entry.

@@ -9,10 +9,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 // Groups are the table of subscription groups. What is answered with nil is saved and published.
@@ -150,5 +150,5 @@ func (s *Group) ListSubscriptionGroups(ctx context.Context, req *configsyncv1.Li
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.ListSubscriptionGroupsResponse{Groups: groups, NextPageToken: next, TableVersion: wire.Version(t.Version())}, nil
+	return &configsyncv1.ListSubscriptionGroupsResponse{Groups: groups, NextPageToken: next, TableVersion: syncer.VersionToProto(t.Version())}, nil
 }

@@ -11,13 +11,13 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
@@ -59,7 +59,7 @@ type Self struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Address             string
-	LogID               *lineagefile.LogID
+	LogID               *epochfile.LogID
 }
 
 // watchGap is the shortest time between two transfers of a watch stream: changes in between go together. A slave
@@ -138,7 +138,7 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 	}
 	offsets := false
 	for i, v := range req.GetVersions() {
-		k, err := wire.KindOf("versions.kind", v.GetKind())
+		k, err := syncer.KindFromProto("versions.kind", v.GetKind())
 		if err != nil {
 			return nil, errdefs.As(err).With("index", i)
 		}
@@ -154,7 +154,7 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 		offsets = offsets || k.Offsets()
 	}
 	if offsets && c.GetAnyRole() { // after the versions, as a lineage is saved before a table gets its epoch
-		resp.Lineages, resp.PollsCaller = wire.Lineages(s.next.Lineages()), s.next.IsPeer(c.GetAddress())
+		resp.Lineages, resp.PollsCaller = syncer.HistoriesToProto(s.next.Lineages()), s.next.IsPeer(c.GetAddress())
 	}
 	if req.GetOffsetsAhead() && resp.GetLeading() {
 		s.next.PollSoon(c.GetAddress())
@@ -169,7 +169,7 @@ func (s *Sync) check(k entry.Kind, v *configsyncv1.TableVersion) *configsyncv1.K
 		return out
 	}
 	t := s.tables.Snapshot(k)
-	same := t.Version().Equal(wire.VersionOf(v.GetDataVersion()))
+	same := t.Version().Equal(syncer.VersionFromProto(v.GetDataVersion()))
 	switch {
 	case same && t.Sum() == v.GetSum():
 		out.Result = configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED
@@ -179,7 +179,7 @@ func (s *Sync) check(k entry.Kind, v *configsyncv1.TableVersion) *configsyncv1.K
 	default:
 		out.Result = configsyncv1.CheckResult_CHECK_RESULT_CHANGED
 	}
-	out.Version = wire.TableVersion(t)
+	out.Version = syncer.TableVersionToProto(t)
 	return out
 }
 
@@ -188,15 +188,15 @@ const maxLittle = 64 << 10
 
 // addDelta puts what changed after version v into an answer, where that is little.
 func (s *Sync) addDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configsyncv1.KindCheck) {
-	have := wire.VersionOf(v.GetDataVersion())
+	have := syncer.VersionFromProto(v.GetDataVersion())
 	r, err := s.tables.Fetch(k, have, v.GetSum())
 	if err != nil || r.Unchanged || r.Full {
 		return // Fetch will report it
 	}
 	for b := range r.Chunks {
 		if chunk.Last(b) && len(b) <= maxLittle {
-			out.Delta, out.Trace = b, wire.Trace(s.tables.SampledChanges(k, have, r.Version), time.Now())
-			out.Version = &configsyncv1.TableVersion{Kind: v.GetKind(), DataVersion: wire.Version(r.Version), Sum: r.Sum}
+			out.Delta, out.Trace = b, syncer.ChangesToProto(s.tables.SampledChanges(k, have, r.Version), time.Now())
+			out.Version = &configsyncv1.TableVersion{Kind: v.GetKind(), DataVersion: syncer.VersionToProto(r.Version), Sum: r.Sum}
 		}
 		return
 	}
@@ -204,7 +204,7 @@ func (s *Sync) addDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configs
 
 // Fetch implements ConfigSyncService.
 func (s *Sync) Fetch(req *configsyncv1.FetchRequest, stream grpc.ServerStreamingServer[configsyncv1.FetchResponse]) error {
-	k, err := wire.KindOf("kind", req.GetKind())
+	k, err := syncer.KindFromProto("kind", req.GetKind())
 	if err != nil {
 		return err
 	}
@@ -242,7 +242,7 @@ func (s *Sync) addLogEnd(
 
 // transfer returns the chunks that turn the caller's table into the node's.
 func (s *Sync) transfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int64) (*configsyncv1.TransferHeader, iter.Seq[[]byte], error) {
-	version, sum := wire.VersionOf(have.GetDataVersion()), have.GetSum()
+	version, sum := syncer.VersionFromProto(have.GetDataVersion()), have.GetSum()
 	if t := s.tables.Snapshot(k); k.Offsets() && have != nil && t.Version().Equal(version) {
 		// The caller's offsets may be higher. Check finds that out; sending the complete table again would not help.
 		sum = t.Sum()
@@ -255,9 +255,9 @@ func (s *Sync) transfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int
 		r.Unchanged, r.Full, r.Chunks = false, true, chunk.Split(s.tables.Snapshot(k).Full())
 	}
 	h := &configsyncv1.TransferHeader{
-		Version: &configsyncv1.TableVersion{Kind: wire.Kind(k), DataVersion: wire.Version(r.Version), Sum: r.Sum},
+		Version: &configsyncv1.TableVersion{Kind: syncer.KindToProto(k), DataVersion: syncer.VersionToProto(r.Version), Sum: r.Sum},
 		Full:    r.Full, Unchanged: r.Unchanged, Epoch: epoch,
-		Trace: wire.Trace(s.tables.SampledChanges(k, version, r.Version), time.Now()),
+		Trace: syncer.ChangesToProto(s.tables.SampledChanges(k, version, r.Version), time.Now()),
 	}
 	return h, r.Chunks, nil
 }
@@ -286,7 +286,7 @@ func (s *Sync) send(over <-chan struct{}, h *configsyncv1.TransferHeader, chunks
 
 // Watch implements ConfigSyncService.
 func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreamingServer[configsyncv1.WatchResponse]) error {
-	k, err := wire.KindOf("kind", req.GetKind())
+	k, err := syncer.KindFromProto("kind", req.GetKind())
 	if err != nil {
 		return err
 	}

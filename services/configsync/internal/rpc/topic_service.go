@@ -12,10 +12,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 // Topics are the table of topics. What is answered with nil is saved and published.
@@ -164,7 +164,7 @@ func (s *Topic) ListTopics(ctx context.Context, req *configsyncv1.ListTopicsRequ
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.ListTopicsResponse{Topics: topics, NextPageToken: next, TableVersion: wire.Version(t.Version())}, nil
+	return &configsyncv1.ListTopicsResponse{Topics: topics, NextPageToken: next, TableVersion: syncer.VersionToProto(t.Version())}, nil
 }
 
 // NoteElsewhere implements TopicService.

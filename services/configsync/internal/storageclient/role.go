@@ -16,7 +16,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/epochs/standby"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
@@ -80,11 +80,11 @@ func (r Role) Continues(epoch int64) bool {
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string             // of this node, which the storage is given
-	Interval            time.Duration      // between two answers of the storage (250 ms)
-	Timeout             time.Duration      // silence after which the role is gone (3 s)
-	LogID               *lineagefile.LogID // gets what the storage reports
-	Drill               bool               // This node runs a drill, so its storage must too.
+	Address             string           // of this node, which the storage is given
+	Interval            time.Duration    // between two answers of the storage (250 ms)
+	Timeout             time.Duration    // silence after which the role is gone (3 s)
+	LogID               *epochfile.LogID // gets what the storage reports
+	Drill               bool             // This node runs a drill, so its storage must too.
 	Log                 *slog.Logger
 }
 

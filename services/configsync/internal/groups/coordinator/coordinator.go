@@ -20,7 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite/expiry"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
@@ -78,7 +78,7 @@ type Storage interface {
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	LogID               *lineagefile.LogID
+	LogID               *epochfile.LogID
 	Role                Role
 	Replica             *replica.Replica
 	Tables              Tables

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -267,9 +267,9 @@ func (f *Follower) take(ctx context.Context, k entry.Kind, t *table.Table) (chan
 	if f.o.TakeLower {
 		lower = 0
 	}
-	result := progress.Unchanged
+	result := syncer.ResultUnchanged
 	if report.Changed {
-		result = progress.Full
+		result = syncer.ResultFull
 	}
 	state := f.kinds[k]
 	if state.Succeeded(result) {

@@ -7,26 +7,26 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 type kindState struct {
-	progress.Table
+	syncer.ProgressTracker
 	lower atomic.Int64 // offsets of the master that were lower and not taken, in the last round
 }
 
 // State returns how the sync of one kind goes.
-func (f *Follower) State(k entry.Kind) progress.State { return f.kinds[k].State() }
+func (f *Follower) State(k entry.Kind) syncer.Progress { return f.kinds[k].State() }
 
 // Lower returns how many offsets of a kind were lower on the master in the last round, and not taken.
 func (f *Follower) Lower(k entry.Kind) int { return int(f.kinds[k].lower.Load()) }
 
 // instrument registers what State and Lower tell, read when somebody collects.
 func (f *Follower) instrument(meter metric.Meter) {
-	progress.Count(meter, f.o.Log, "tandem.configsync.legacy.rounds", "Answers of the RocketMQ master by result.", "result",
+	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.rounds", "Answers of the RocketMQ master by result.", "result",
 		func(k entry.Kind) map[string]int64 { return f.State(k).Rounds })
-	progress.Count(meter, f.o.Log, "tandem.configsync.legacy.refused", "What was not taken of the RocketMQ master, by reason.", "reason",
+	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.refused", "What was not taken of the RocketMQ master, by reason.", "reason",
 		func(k entry.Kind) map[string]int64 { return f.State(k).Refused })
 	set := instrument.New(meter)
 	set.Gauges("tandem.configsync.legacy.lower", "{offset}",

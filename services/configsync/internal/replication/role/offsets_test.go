@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
@@ -95,7 +95,7 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 	tables, log := new(adopting), slog.New(slog.DiscardHandler)
 	tables.offsets, _ = e.Done()
 	first := epochs.Entry{Epoch: 1, ID: 1}
-	lineages := lineagefile.Open(memfs.New(), "/", func(int64) bool { return true }, log)
+	lineages := epochfile.OpenHistories(memfs.New(), "/", func(int64) bool { return true }, log)
 	if err := lineages.Save(epochs.History{first, {Epoch: 3, Start: 20, ID: 2}}); err != nil {
 		t.Fatal(err)
 	}

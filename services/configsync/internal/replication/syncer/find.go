@@ -13,7 +13,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 const (
@@ -142,8 +141,8 @@ func (s *Syncer) Probe(ctx context.Context, addr string) Probe {
 	s.noteResponse(addr)
 	p := Probe{Responded: true, Leading: resp.GetLeading(), Versions: map[entry.Kind]entry.Version{}}
 	for _, c := range resp.GetKinds() {
-		if k, err := wire.KindOf("kind", c.GetKind()); err == nil {
-			p.Versions[k] = wire.VersionOf(c.GetVersion().GetDataVersion())
+		if k, err := KindFromProto("kind", c.GetKind()); err == nil {
+			p.Versions[k] = VersionFromProto(c.GetVersion().GetDataVersion())
 		}
 	}
 	return p

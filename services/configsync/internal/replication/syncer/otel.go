@@ -8,7 +8,6 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -17,9 +16,9 @@ func (s *Syncer) instrument(meter metric.Meter) {
 	if meter == nil {
 		return
 	}
-	progress.Count(meter, s.o.Log, "tandem.configsync.sync.rounds", "Answers of the master by result.", "result",
+	RegisterCounter(meter, s.o.Log, "tandem.configsync.sync.rounds", "Answers of the master by result.", "result",
 		func(k entry.Kind) map[string]int64 { return s.State(k).Rounds })
-	progress.Count(meter, s.o.Log, "tandem.configsync.sync.refused", "Answers that were not taken, by reason.", "reason",
+	RegisterCounter(meter, s.o.Log, "tandem.configsync.sync.refused", "Answers that were not taken, by reason.", "reason",
 		func(k entry.Kind) map[string]int64 { return s.State(k).Refused })
 	_, err := meter.Float64ObservableGauge("tandem.configsync.sync.age", metric.WithUnit("s"),
 		metric.WithDescription("Time since the last answer that was taken."),

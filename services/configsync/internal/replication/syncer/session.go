@@ -12,10 +12,8 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
@@ -94,7 +92,7 @@ func (se *session) keep(ctx context.Context, k entry.Kind) {
 func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took bool, err error) {
 	ctx, dog := newWatchdog(ctx, se.s.o.Timeout)
 	defer dog.end()
-	req := &configsyncv1.WatchRequest{Caller: se.s.caller(false), Kind: wire.Kind(k)}
+	req := &configsyncv1.WatchRequest{Caller: se.s.caller(false), Kind: KindToProto(k)}
 	if !full {
 		req.Have = se.s.have(k)
 	}
@@ -165,12 +163,12 @@ func (se *session) round(ctx context.Context) error {
 	}
 	var all sync.WaitGroup
 	for _, k := range entry.Kinds() {
-		i := slices.IndexFunc(resp.GetKinds(), func(c *configsyncv1.KindCheck) bool { return c.GetKind() == wire.Kind(k) })
+		i := slices.IndexFunc(resp.GetKinds(), func(c *configsyncv1.KindCheck) bool { return c.GetKind() == KindToProto(k) })
 		switch {
 		case i < 0:
 			se.s.kinds[k].Failed(errBadAnswer.With("kind", k).WithMsg("the master did not answer for this kind"))
 		case resp.GetKinds()[i].GetResult() == configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED:
-			se.s.kinds[k].Succeeded(progress.Unchanged)
+			se.s.kinds[k].Succeeded(ResultUnchanged)
 		case k == entry.ConsumerOffsets && se.leavesToWatch(resp.GetKinds()[i]):
 		default:
 			all.Go(func() {
@@ -204,7 +202,7 @@ func (se *session) fetch(
 		case !k.Offsets():
 			err = table.ErrOtherContent.With("kind", k)
 		case st.differedAt(own.Version(), own.Sum()):
-			st.Succeeded(progress.Unchanged) // the master asks for what is ahead here; there is nothing else
+			st.Succeeded(ResultUnchanged) // the master asks for what is ahead here; there is nothing else
 		default:
 			err = se.transfer(ctx, k, nil)
 		}

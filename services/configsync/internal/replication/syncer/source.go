@@ -6,13 +6,12 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 // Source supplies the versions of a table to package replica. Every node shows only the tables that it has saved.
 func (s *Syncer) Source(k entry.Kind) replica.Source {
 	return replica.Source{
-		Own: func() replica.Version { return replicaVersion(wire.TableVersion(s.tables.Snapshot(k))) },
+		Own: func() replica.Version { return replicaVersion(TableVersionToProto(s.tables.Snapshot(k))) },
 		SavedAt: func(ctx context.Context, peer string, epoch int64) (replica.Version, error) {
 			client, err := s.dial(peer)
 			if err != nil {
@@ -20,7 +19,7 @@ func (s *Syncer) Source(k entry.Kind) replica.Source {
 			}
 			// The request has the zero version, because a peer names its own version only where the two differ.
 			resp, err := client.Check(ctx, &configsyncv1.CheckRequest{
-				Caller: s.caller(true), Versions: []*configsyncv1.TableVersion{{Kind: wire.Kind(k)}},
+				Caller: s.caller(true), Versions: []*configsyncv1.TableVersion{{Kind: KindToProto(k)}},
 			})
 			switch {
 			case err != nil:

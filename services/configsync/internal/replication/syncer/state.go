@@ -3,13 +3,12 @@ package syncer
 import (
 	"sync"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
 // kindState is the state of one kind.
 type kindState struct {
-	progress.Table
+	ProgressTracker
 	apply sync.Mutex // held while an answer is merged
 
 	mu sync.Mutex // guards the following
@@ -28,4 +27,4 @@ func (k *kindState) differedAt(v entry.Version, sum uint64) bool {
 }
 
 // State returns how the sync of one kind goes.
-func (s *Syncer) State(k entry.Kind) progress.State { return s.kinds[k].State() }
+func (s *Syncer) State(k entry.Kind) Progress { return s.kinds[k].State() }

@@ -14,11 +14,10 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
@@ -47,7 +46,7 @@ type Options struct {
 	Peers               []string      // the other nodes
 	Interval            time.Duration // of rounds (60 s)
 	Timeout             time.Duration // longest silence of a node that is asked (10 s)
-	LogID               *lineagefile.LogID
+	LogID               *epochfile.LogID
 	// CopiedSite returns the nodes of the other site while one of them may be followed. It may be nil.
 	CopiedSite func() []string
 	// HasLog reports whether the node's storage has a master's log up to an end. It is nil without a storage.
@@ -140,7 +139,7 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 	se := newSession(s, addr, client)
 	se.lineage, se.polled = epochs.Find(a.Lineages, a.Epoch), a.PollsCaller
 	if se.polled {
-		if err := s.o.SaveLineage(se.lineage); errors.Is(err, lineagefile.ErrConflict) {
+		if err := s.o.SaveLineage(se.lineage); errors.Is(err, epochfile.ErrConflict) {
 			return err
 		} else if err != nil { // merge tries again where it needs it
 			s.o.Log.Debug("the master's lineage is not saved yet", slog.Any("error", err))
@@ -270,14 +269,14 @@ func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, er
 		return Answer{}, err
 	}
 	a := Answer{Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), Differ: map[entry.Kind]entry.Version{}}
-	a.Lineages, a.PollsCaller = wire.LineagesOf(resp.GetLineages()), resp.GetPollsCaller()
+	a.Lineages, a.PollsCaller = historiesFromProto(resp.GetLineages()), resp.GetPollsCaller()
 	for _, c := range resp.GetKinds() {
 		switch k := entry.Kind(c.GetKind()); c.GetResult() {
 		case configsyncv1.CheckResult_CHECK_RESULT_BROKEN:
 			a.Broken = append(a.Broken, k)
 		case configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED, configsyncv1.CheckResult_CHECK_RESULT_UNSPECIFIED:
 		default:
-			a.Differ[k] = wire.VersionOf(c.GetVersion().GetDataVersion())
+			a.Differ[k] = VersionFromProto(c.GetVersion().GetDataVersion())
 		}
 	}
 	return a, nil

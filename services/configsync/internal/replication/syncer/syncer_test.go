@@ -15,10 +15,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/configsync/internal/lineagefile"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
@@ -137,7 +136,7 @@ func (p leaderOf) Check(
 	context.Context, *configsyncv1.CheckRequest, ...grpc.CallOption,
 ) (*configsyncv1.CheckResponse, error) {
 	return &configsyncv1.CheckResponse{
-		Leading: true, Epoch: p.log.Last().Epoch, PollsCaller: true, Lineages: wire.Lineages([]epochs.History{p.log}),
+		Leading: true, Epoch: p.log.Last().Epoch, PollsCaller: true, Lineages: HistoriesToProto([]epochs.History{p.log}),
 	}, nil
 }
 
@@ -147,7 +146,7 @@ func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
 		own: true, {Epoch: 3, Start: 70, ID: 3}: false, {Epoch: 4, Start: 70, ID: 3}: true,
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
-			lineages := lineagefile.Open(memfs.New(), "/", func(int64) bool { return true }, slog.New(slog.DiscardHandler))
+			lineages := epochfile.OpenHistories(memfs.New(), "/", func(int64) bool { return true }, slog.New(slog.DiscardHandler))
 			if err := lineages.Save(epochs.History{first, own}); err != nil {
 				t.Fatal(err)
 			}

@@ -10,7 +10,6 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 // measurement is what this node has seen of one transfer.
@@ -40,7 +39,7 @@ func (m *measurement) observe(recv func() (part, error)) func() (part, error) {
 		}
 		m.Bytes += len(p.GetChunk())
 		if m.header == nil {
-			m.header, m.To = p.GetHeader(), wire.VersionOf(p.GetHeader().GetVersion().GetDataVersion())
+			m.header, m.To = p.GetHeader(), VersionFromProto(p.GetHeader().GetVersion().GetDataVersion())
 			if m.pushed {
 				m.Began = startOfPush(m.header.GetTrace(), m.Began, time.Now())
 			}
@@ -105,7 +104,7 @@ func (t *transferSpans) record(ctx context.Context, m *measurement, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	kind := &t.kinds[m.Kind]
-	for _, c := range wire.ChangesOf(m.header.GetTrace()) {
+	for _, c := range changesFromProto(m.header.GetTrace()) {
 		if c.Version.Compare(m.From) > 0 && (err == nil || c.Version.Compare(kind.failedUpTo) > 0) {
 			t.tracer.RecordChange(ctx, m.Copy, c)
 		}

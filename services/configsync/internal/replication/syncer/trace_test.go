@@ -12,7 +12,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 func TestFetchBeginsWithinTheWaitWhateverTheMastersClockSays(t *testing.T) {
@@ -35,8 +34,8 @@ func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 	spans := &spantest.Recorder{}
 	s := New(Options{Tracer: tabletrace.NewTracer(spans.Provider("slave").Tracer("test"), 1)}, nil, nil)
 	header := &configsyncv1.TransferHeader{
-		Full: true, Version: &configsyncv1.TableVersion{Kind: wire.Kind(entry.Topics)},
-		Trace: wire.Trace([]tabletrace.Change{{Parent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
+		Full: true, Version: &configsyncv1.TableVersion{Kind: KindToProto(entry.Topics)},
+		Trace: ChangesToProto([]tabletrace.Change{{Parent: "malformed", Version: entry.Version{Counter: 1}}}, time.Now()),
 	}
 	ctx, dog := newWatchdog(t.Context(), time.Hour)
 	defer dog.end()

@@ -9,12 +9,10 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/tabletrace"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
-	"github.com/tandemlog/tandem/services/configsync/internal/wire"
 )
 
 // Errors of a transfer.
@@ -50,7 +48,7 @@ func (se *session) take(ctx context.Context, m *measurement, recv func() (part, 
 	own := s.tables.Snapshot(k)
 	m.From = own.Version()
 	if d == nil || s.tables.CheckComplete(k) == nil && own.Version().Equal(d.To) && own.Sum() == d.Sum {
-		st.Succeeded(progress.Unchanged)
+		st.Succeeded(ResultUnchanged)
 		return nil
 	}
 	if err := se.awaitLog(ctx, own.Version().State, h); err != nil {
@@ -61,9 +59,9 @@ func (se *session) take(ctx context.Context, m *measurement, recv func() (part, 
 		return err
 	}
 	if d.Full {
-		st.Succeeded(progress.Full)
+		st.Succeeded(ResultFull)
 	} else {
-		st.Succeeded(progress.Delta)
+		st.Succeeded(ResultDelta)
 	}
 	if report.Ahead > 0 || report.OtherContent {
 		se.want() // offsets here are not the master's, which fetches what is ahead
@@ -82,7 +80,7 @@ func receive(k entry.Kind, recv func() (part, error), dog *watchdog) (*configsyn
 	switch {
 	case h == nil:
 		return nil, nil, errBadAnswer.WithMsg("the answer does not begin with a header")
-	case h.GetVersion().GetKind() != wire.Kind(k):
+	case h.GetVersion().GetKind() != KindToProto(k):
 		return nil, nil, table.ErrKind.With("kind", k).With("got", h.GetVersion().GetKind())
 	case h.GetUnchanged():
 		return h, nil, nil
@@ -109,7 +107,7 @@ func receive(k entry.Kind, recv func() (part, error), dog *watchdog) (*configsyn
 	if err != nil {
 		return nil, nil, err
 	}
-	if v := h.GetVersion(); d.Full != h.GetFull() || !d.To.Equal(wire.VersionOf(v.GetDataVersion())) || d.Sum != v.GetSum() {
+	if v := h.GetVersion(); d.Full != h.GetFull() || !d.To.Equal(VersionFromProto(v.GetDataVersion())) || d.Sum != v.GetSum() {
 		return nil, nil, errBadAnswer.WithMsg("header and content contradict each other")
 	}
 	return h, d, nil
@@ -127,7 +125,7 @@ func (se *session) transfer(ctx context.Context, k entry.Kind, have *configsyncv
 	ctx, dog := newWatchdog(ctx, se.s.o.Timeout)
 	defer dog.end()
 	dog.start()
-	req := &configsyncv1.FetchRequest{Caller: se.s.caller(false), Kind: wire.Kind(k), Have: have}
+	req := &configsyncv1.FetchRequest{Caller: se.s.caller(false), Kind: KindToProto(k), Have: have}
 	m := se.measure(k, have == nil)
 	stream, err := se.client.Fetch(tracing.Untraced(ctx), req)
 	if err != nil {
@@ -170,7 +168,7 @@ func (s *Syncer) pull(ctx context.Context, addr string, k entry.Kind, m *measure
 	ctx, dog := newWatchdog(ctx, s.o.Timeout)
 	defer dog.end()
 	dog.start()
-	stream, err := client.Fetch(ctx, &configsyncv1.FetchRequest{Caller: s.caller(true), Kind: wire.Kind(k)})
+	stream, err := client.Fetch(ctx, &configsyncv1.FetchRequest{Caller: s.caller(true), Kind: KindToProto(k)})
 	if err != nil {
 		return nil, dog.cause(err)
 	}
@@ -190,7 +188,7 @@ func (s *Syncer) have(k entry.Kind) *configsyncv1.TableVersion {
 	if s.tables.CheckComplete(k) != nil {
 		return nil
 	}
-	return wire.TableVersion(s.tables.Snapshot(k))
+	return TableVersionToProto(s.tables.Snapshot(k))
 }
 
 // versions returns the version of each kind; a broken table's version is zero.
@@ -199,7 +197,7 @@ func (s *Syncer) versions(ks []entry.Kind) []*configsyncv1.TableVersion {
 	for _, k := range ks {
 		v := s.have(k)
 		if v == nil {
-			v = &configsyncv1.TableVersion{Kind: wire.Kind(k)}
+			v = &configsyncv1.TableVersion{Kind: KindToProto(k)}
 		}
 		out = append(out, v)
 	}

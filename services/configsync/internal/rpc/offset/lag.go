@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
-	"github.com/tandemlog/tandem/services/configsync/internal/rpc/paging"
+	"github.com/tandemlog/tandem/services/configsync/internal/rpc"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -25,7 +25,7 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	if err := s.role.Serves(ctx); err != nil {
 		return nil, err
 	}
-	limit, err := paging.Size(req.GetPageSize())
+	limit, err := rpc.PageSize(req.GetPageSize())
 	if err != nil {
 		return nil, err
 	}
@@ -64,9 +64,9 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 			if at == key && l.GetQueueId() <= queue {
 				continue
 			}
-			if n := len(resp.GetLags()); n == limit || bytes >= paging.MaxBytes {
+			if n := len(resp.GetLags()); n == limit || bytes >= rpc.MaxPageBytes {
 				last := resp.GetLags()[n-1]
-				resp.NextPageToken = paging.Token(strconv.Itoa(int(last.GetQueueId())) + " " + entry.OffsetKey(last.GetTopic(), last.GetGroup()))
+				resp.NextPageToken = rpc.PageToken(strconv.Itoa(int(last.GetQueueId())) + " " + entry.OffsetKey(last.GetTopic(), last.GetGroup()))
 				return resp, nil
 			}
 			bytes += len(at) + len(l.GetRetries().GetOldestMessageId()) + proto.Size(l.GetLite()) + lagSize
@@ -148,7 +148,7 @@ func (r *lagRows) of(ctx context.Context, topic, group string, offsets *entry.Of
 const lagSize = 150
 
 func parseLagToken(token string) (key string, queue int32, err error) {
-	raw, err := paging.Parse(token)
+	raw, err := rpc.ParsePageToken(token)
 	if err != nil || raw == "" {
 		return "", -1, err
 	}

@@ -1,4 +1,4 @@
-package progress
+package syncer
 
 import (
 	"log/slog"
@@ -16,13 +16,13 @@ import (
 
 // Results of answers that were taken.
 const (
-	Unchanged = "unchanged"
-	Delta     = "delta"
-	Full      = "full"
+	ResultUnchanged = "unchanged"
+	ResultDelta     = "delta"
+	ResultFull      = "full"
 )
 
-// State is how the copy of one table goes.
-type State struct {
+// Progress is how the copy of one table goes.
+type Progress struct {
 	// InSync: the last answer was taken, or there was nothing to take.
 	InSync                   bool
 	LastSuccess, LastFailure time.Time
@@ -31,56 +31,56 @@ type State struct {
 	Refused, Rounds map[string]int64
 }
 
-// Table is the progress of one table. The zero value is ready; it is safe for concurrent use.
-type Table struct {
+// ProgressTracker is the progress of one table. The zero value is ready; it is safe for concurrent use.
+type ProgressTracker struct {
 	mu sync.Mutex // guards st
-	st State
+	st Progress
 }
 
 // Succeeded notes an answer that was taken; true: it ends a failure.
-func (t *Table) Succeeded(result string) bool {
+func (t *ProgressTracker) Succeeded(result string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	failed := t.st.LastError != nil
 	t.st.InSync, t.st.LastError, t.st.LastSuccess = true, nil, time.Now()
-	count(&t.st.Rounds, result)
+	increment(&t.st.Rounds, result)
 	return failed
 }
 
 // Failed notes an answer that was not taken, or did not come; true: the last one was, or failed for another reason.
-func (t *Table) Failed(err error) bool {
+func (t *ProgressTracker) Failed(err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	news := t.st.LastError == nil || reason(t.st.LastError) != reason(err)
+	news := t.st.LastError == nil || reasonLabel(t.st.LastError) != reasonLabel(err)
 	t.st.InSync, t.st.LastError, t.st.LastFailure = false, err, time.Now()
-	count(&t.st.Rounds, "failed")
-	count(&t.st.Refused, reason(err))
+	increment(&t.st.Rounds, "failed")
+	increment(&t.st.Refused, reasonLabel(err))
 	return news
 }
 
 // Detached notes that the master is not followed any more: its answers say nothing of the next one's table.
-func (t *Table) Detached() {
+func (t *ProgressTracker) Detached() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.st.InSync = false
 }
 
 // Waiting notes an answer that has come, and cannot be taken yet. An earlier failure is over.
-func (t *Table) Waiting() {
+func (t *ProgressTracker) Waiting() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.st.InSync, t.st.LastError = false, nil
 }
 
 // Refused notes a part of an answer that was not taken.
-func (t *Table) Refused(reason string) {
+func (t *ProgressTracker) Refused(reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	count(&t.st.Refused, reason)
+	increment(&t.st.Refused, reason)
 }
 
 // State returns how it goes.
-func (t *Table) State() State {
+func (t *ProgressTracker) State() Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	st := t.st
@@ -88,22 +88,22 @@ func (t *Table) State() State {
 	return st
 }
 
-func count(m *map[string]int64, key string) {
+func increment(m *map[string]int64, key string) {
 	if *m == nil {
 		*m = map[string]int64{}
 	}
 	(*m)[key]++
 }
 
-func reason(err error) string {
+func reasonLabel(err error) string {
 	if r := errdefs.ReasonOf(err); r != "" {
 		return r
 	}
 	return "UNKNOWN"
 }
 
-// Count registers a counter of what of returns for each table, by label; it is read when somebody collects.
-func Count(meter metric.Meter, log *slog.Logger, name, text, label string, of func(entry.Kind) map[string]int64) {
+// RegisterCounter registers a counter of what of returns for each table, by label; it is read when somebody collects.
+func RegisterCounter(meter metric.Meter, log *slog.Logger, name, text, label string, of func(entry.Kind) map[string]int64) {
 	set := instrument.New(meter)
 	set.Totals(name, "{answer}", text, func(observe instrument.Observe) {
 		for _, k := range entry.Kinds() {

@@ -1,4 +1,4 @@
-package lineagefile
+package epochfile
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package upgrade
+package rpc
 
 import (
 	"context"
@@ -34,8 +34,8 @@ func upgradedCluster() cluster {
 	return c
 }
 
-func (c cluster) gate() *Gate {
-	return &Gate{
+func (c cluster) gate() *UpgradeGate {
+	return &UpgradeGate{
 		Peers: []string{"c1"}, Self: func() *description { return c["c0"] }, InUse: func() bool { return false },
 		Describe: func(_ context.Context, addr string) (*description, error) {
 			switch d, known := c[addr]; {
@@ -50,7 +50,7 @@ func (c cluster) gate() *Gate {
 	}
 }
 
-func expect(t *testing.T, g *Gate, refusal string) {
+func expect(t *testing.T, g *UpgradeGate, refusal string) {
 	t.Helper()
 	err := g.Check(t.Context())
 	if refusal == "" && err != nil ||

@@ -1,4 +1,4 @@
-package lineagefile
+package epochfile
 
 import (
 	"encoding/json"
@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// File keeps the lineages of the epochs that a node's offsets belong to. Safe for concurrent use.
-type File struct {
+// Histories keeps the lineages of the epochs that a node's offsets belong to. Safe for concurrent use.
+type Histories struct {
 	fsys vfs.FS
 	path string
 	used func(epoch int64) bool
@@ -27,14 +27,14 @@ type File struct {
 	lists  atomic.Pointer[[]epochs.History]
 }
 
-// Open reads the file in dir, which exists and is locked by this process. used reports whether a table of offsets has a
+// OpenHistories reads the file in dir, which exists and is locked by this process. used reports whether a table of offsets has a
 // version of an epoch. A file that cannot be read is logged and counts as empty, see lineage.List.Shared.
-func Open(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger) *File {
-	f := &File{fsys: fsys, path: filepath.Join(dir, "lineage"), used: used}
+func OpenHistories(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger) *Histories {
+	f := &Histories{fsys: fsys, path: filepath.Join(dir, "lineage"), used: used}
 	var lists []epochs.History
 	data, _, err := durable.ReadChecked(fsys, f.path)
 	if err == nil {
-		lists, err = decode(data)
+		lists, err = decodeHistories(data)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("the lineage of the offsets cannot be read, the number of their epoch is used instead",
@@ -45,7 +45,7 @@ func Open(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger
 }
 
 // All returns the saved lineages. The caller must not change them.
-func (f *File) All() []epochs.History { return *f.lists.Load() }
+func (f *Histories) All() []epochs.History { return *f.lists.Load() }
 
 // ErrConflict says that the node's offsets count in the log of another epoch with the same number.
 var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
@@ -55,7 +55,7 @@ var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
 
 // Follow is Save for the lineage of another node. It fails with ErrConflict, and saves nothing, where that would make
 // the local offsets pass for offsets of that node's log.
-func (f *File) Follow(l epochs.History) error {
+func (f *Histories) Follow(l epochs.History) error {
 	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.used(epoch) {
 		return ErrConflict.With("epoch", epoch)
 	}
@@ -63,7 +63,7 @@ func (f *File) Follow(l epochs.History) error {
 }
 
 // Save returns nil once the tail of l is saved. It drops the other lineages that are not used.
-func (f *File) Save(l epochs.History) error {
+func (f *Histories) Save(l epochs.History) error {
 	f.saving.Lock()
 	defer f.saving.Unlock()
 	epoch := l.Last().Epoch
@@ -74,7 +74,7 @@ func (f *File) Save(l epochs.History) error {
 		return old.Last().Epoch == epoch || !f.used(old.Last().Epoch)
 	})
 	lists = append(lists, l.Tail())
-	data, err := encode(lists)
+	data, err := encodeHistories(lists)
 	if err == nil {
 		err = durable.WriteChecked(f.fsys, f.path, append(data, '\n'))
 	}
@@ -92,7 +92,7 @@ type entryJSON struct {
 	ID    uint64 `json:"id"`
 }
 
-func encode(lists []epochs.History) ([]byte, error) {
+func encodeHistories(lists []epochs.History) ([]byte, error) {
 	stored := make([][]entryJSON, len(lists))
 	for i, l := range lists {
 		for _, e := range l {
@@ -102,7 +102,7 @@ func encode(lists []epochs.History) ([]byte, error) {
 	return json.Marshal(stored)
 }
 
-func decode(data []byte) ([]epochs.History, error) {
+func decodeHistories(data []byte) ([]epochs.History, error) {
 	var stored [][]entryJSON
 	if err := json.Unmarshal(data, &stored); err != nil {
 		return nil, err

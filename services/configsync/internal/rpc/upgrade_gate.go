@@ -1,4 +1,4 @@
-package upgrade
+package rpc
 
 import (
 	"context"
@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// askTime bounds the questions of one check. A classic request has 2.5 s in all.
-	askTime = 1500 * time.Millisecond
+	// surveyTimeout bounds the questions of one check. A classic request has 2.5 s in all.
+	surveyTimeout = 1500 * time.Millisecond
 	// maxAsked bounds the addresses of one check, and maxNamed the processes that a refusal names.
 	maxAsked, maxNamed = 256, 16
 )
@@ -25,8 +25,18 @@ var ErrOldRelease = errdefs.New(errdefs.FailedPrecondition, "OLD_RELEASE", "a no
 
 type description = clusterv1.DescribeResponse
 
-// Gate says whether lite topics may be used. Its exported fields must be set before its first use.
-type Gate struct {
+// UpgradeGate keeps lite topics and lite groups out of the tables while a known node or proxy is of release 4 or older,
+// and so could not serve them. It does not keep an old program from joining later.
+//
+// When an entry is to become a lite one, the gate asks the storages and config sync nodes that this node knows, the
+// nodes that they know, and the nodes in the proxies' routes. Proxies are known by their announcements.
+//
+// A peer that does not answer may be an old one. It keeps the gate shut, unless it has answered as an upgraded one
+// since this process started, or the tables have lite entries already. Other silent addresses do not count, as this
+// node may have no way to reach them.
+//
+// The exported fields must be set before the first use.
+type UpgradeGate struct {
 	// Self describes this node and the proxies that it knows.
 	Self func() *description
 	// Describe asks the process at an address.
@@ -41,9 +51,9 @@ type Gate struct {
 }
 
 // Run asks the peers until each has answered as an upgraded one, so that its later outage does not shut the gate.
-func (g *Gate) Run(ctx context.Context) error {
+func (g *UpgradeGate) Run(ctx context.Context) error {
 	for pause := (backoff.Backoff{Min: time.Second, Max: time.Minute}); pause.Wait(ctx); {
-		round, cancel := context.WithTimeout(ctx, askTime)
+		round, cancel := context.WithTimeout(ctx, surveyTimeout)
 		s := g.newSurvey()
 		for _, addr := range g.Peers {
 			if !g.wasUpgraded(addr) {
@@ -59,13 +69,13 @@ func (g *Gate) Run(ctx context.Context) error {
 	return nil
 }
 
-func (g *Gate) wasUpgraded(peer string) bool {
+func (g *UpgradeGate) wasUpgraded(peer string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.upgraded[peer]
 }
 
-func (g *Gate) notePeer(addr string, upgraded bool) {
+func (g *UpgradeGate) notePeer(addr string, upgraded bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.upgraded == nil {
@@ -75,8 +85,8 @@ func (g *Gate) notePeer(addr string, upgraded bool) {
 }
 
 // Check returns ErrOldRelease, which names the processes, unless all known ones are upgraded.
-func (g *Gate) Check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+func (g *UpgradeGate) Check(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	s, self := g.newSurvey(), g.Self()
 	s.asked[self.GetNode().GetAddress()] = true
@@ -89,17 +99,17 @@ func (g *Gate) Check(ctx context.Context) error {
 	}
 	const prefix = "lite topics and lite groups need all nodes and proxies to be newer than release 0.4.0"
 	if len(s.old) > 0 {
-		return ErrOldRelease.WithMsg("%s; not upgraded: %s", prefix, list(slices.Collect(maps.Keys(s.old)))).
+		return ErrOldRelease.WithMsg("%s; not upgraded: %s", prefix, joinNames(slices.Collect(maps.Keys(s.old)))).
 			WithRemedy("upgrade them first")
 	}
 	if silent := slices.DeleteFunc(slices.Clone(g.Peers), g.wasUpgraded); len(silent) > 0 && !g.InUse() {
 		return ErrOldRelease.WithMsg("%s; the config sync at %s does not answer, and may not be upgraded",
-			prefix, list(silent)).WithRemedy("start it with this release, or remove it from the configuration")
+			prefix, joinNames(silent)).WithRemedy("start it with this release, or remove it from the configuration")
 	}
 	return nil
 }
 
-func list(names []string) string {
+func joinNames(names []string) string {
 	slices.Sort(names)
 	if len(names) > maxNamed {
 		names = append(names[:maxNamed], "and more")
@@ -107,9 +117,9 @@ func list(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// survey is one round of questions.
-type survey struct {
-	g      *Gate
+// upgradeSurvey is one round of questions.
+type upgradeSurvey struct {
+	g      *UpgradeGate
 	asking sync.WaitGroup
 
 	mu      sync.Mutex // guards the following
@@ -118,12 +128,12 @@ type survey struct {
 	proxies map[string]*clusterv1.Proxy // the newest report of each
 }
 
-func (g *Gate) newSurvey() *survey {
-	return &survey{g: g, asked: map[string]bool{}, old: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{}}
+func (g *UpgradeGate) newSurvey() *upgradeSurvey {
+	return &upgradeSurvey{g: g, asked: map[string]bool{}, old: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{}}
 }
 
 // follow notes the proxies in a description, and asks the nodes that it names.
-func (s *survey) follow(ctx context.Context, d *description) {
+func (s *upgradeSurvey) follow(ctx context.Context, d *description) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	addrs := append(slices.Clone(d.GetNode().GetPeers()), d.GetNode().GetBeside())
@@ -146,7 +156,7 @@ func (s *survey) follow(ctx context.Context, d *description) {
 }
 
 // ask notes whether the node at an address is upgraded. It returns nil if the node does not describe itself.
-func (s *survey) ask(ctx context.Context, addr string) *description {
+func (s *upgradeSurvey) ask(ctx context.Context, addr string) *description {
 	d, err := s.g.Describe(ctx, addr)
 	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // releases 1 and 2 lack the call
 		return nil
@@ -158,12 +168,12 @@ func (s *survey) ask(ctx context.Context, addr string) *description {
 	if !upgraded && d.GetKind() != clusterv1.NodeKind_NODE_KIND_PROXY {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.old[kindName(d.GetKind())+addr] = true
+		s.old[nodeKindName(d.GetKind())+addr] = true
 	}
 	return d
 }
 
-func kindName(kind clusterv1.NodeKind) string {
+func nodeKindName(kind clusterv1.NodeKind) string {
 	switch kind {
 	case clusterv1.NodeKind_NODE_KIND_STORAGE:
 		return "the storage "

@@ -14,15 +14,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-// name of the file in the folder of what RocketMQ does not have.
-const name = "reign"
+// promisedFileName of the file in the folder of what RocketMQ does not have.
+const promisedFileName = "reign"
 
 // ErrBroken says that the file cannot be read: a node that does not know what it has promised must not run.
 var ErrBroken = errdefs.New(errdefs.DataLoss, "REIGN_BROKEN", "the file with the highest epoch that a peer reported cannot be read").
 	WithRemedy("while this node's peers run: remove it and its .bak and start, the master reports its epoch again; else restore it")
 
-// File is the file. All methods may be called concurrently.
-type File struct {
+// Promised is the file. All methods may be called concurrently.
+type Promised struct {
 	fsys vfs.FS
 	path string
 
@@ -30,9 +30,9 @@ type File struct {
 	epoch int64      // what it is known to say
 }
 
-// Open reads the file in dir, which exists and is locked by this process. Without a file, no peer has reported an epoch.
-func Open(fsys vfs.FS, dir string) (*File, error) {
-	f := &File{fsys: fsys, path: filepath.Join(dir, name)}
+// OpenPromised reads the file in dir, which exists and is locked by this process. Without a file, no peer has reported an epoch.
+func OpenPromised(fsys vfs.FS, dir string) (*Promised, error) {
+	f := &Promised{fsys: fsys, path: filepath.Join(dir, promisedFileName)}
 	data, source, err := durable.ReadChecked(fsys, f.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -55,14 +55,14 @@ func Open(fsys vfs.FS, dir string) (*File, error) {
 }
 
 // Epoch returns the highest epoch that is saved; 0: none.
-func (f *File) Epoch() int64 {
+func (f *Promised) Epoch() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.epoch
 }
 
 // Save returns nil once this epoch or a higher one is saved. After an error the file holds the old or the new one.
-func (f *File) Save(epoch int64) error {
+func (f *Promised) Save(epoch int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if epoch <= f.epoch {

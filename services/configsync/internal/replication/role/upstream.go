@@ -1,11 +1,10 @@
-package upstream
+package role
 
 import (
 	"context"
 	"errors"
 	"sync/atomic"
 
-	"github.com/tandemlog/tandem/services/configsync/internal/progress"
 	"github.com/tandemlog/tandem/services/configsync/internal/remoting/follow"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/syncer"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
@@ -13,24 +12,24 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Masters are whom a slave may follow: a RocketMQ broker, where one is configured, until the log has had a Tandem
+// Upstream are whom a slave may follow: a RocketMQ broker, where one is configured, until the log has had a Tandem
 // master; then the leading peer.
-type Masters struct {
+type Upstream struct {
 	java   *follow.Follower // nil: none
 	tandem *syncer.Syncer
 	legacy atomic.Bool // java is followed
 }
 
-// New begins with java, unless that is nil.
-func New(java *follow.Follower, tandem *syncer.Syncer) *Masters {
-	m := &Masters{java: java, tandem: tandem}
+// NewUpstream begins with java, unless that is nil.
+func NewUpstream(java *follow.Follower, tandem *syncer.Syncer) *Upstream {
+	m := &Upstream{java: java, tandem: tandem}
 	m.legacy.Store(java != nil)
 	return m
 }
 
-// Permit lets the tables follow a RocketMQ broker only as long as the storage may: until it knows of an epoch. Before
+// PermitJavaMaster lets the tables follow a RocketMQ broker only as long as the storage may: until it knows of an epoch. Before
 // the storage has answered, the node does not know, and the storage's error is returned.
-func Permit(r storageclient.Role) error {
+func PermitJavaMaster(r storageclient.Role) error {
 	if r.Epoch > 0 {
 		return follow.ErrHasEpochs.With("epoch", r.Epoch)
 	}
@@ -38,7 +37,7 @@ func Permit(r storageclient.Role) error {
 }
 
 // Follow keeps the tables of a slave until ctx ends or the registry fails for good.
-func (m *Masters) Follow(ctx context.Context) error {
+func (m *Upstream) Follow(ctx context.Context) error {
 	if m.java != nil {
 		m.legacy.Store(true)
 		if err := m.java.Follow(ctx); !errors.Is(err, follow.ErrHasEpochs) {
@@ -50,7 +49,7 @@ func (m *Masters) Follow(ctx context.Context) error {
 }
 
 // Master is whom the slave follows, or "".
-func (m *Masters) Master() string {
+func (m *Upstream) Master() string {
 	if m.legacy.Load() {
 		return m.java.Master()
 	}
@@ -58,10 +57,10 @@ func (m *Masters) Master() string {
 }
 
 // Epoch is the highest epoch that the node knows of.
-func (m *Masters) Epoch() int64 { return m.tandem.Epoch() }
+func (m *Upstream) Epoch() int64 { return m.tandem.Epoch() }
 
 // Round runs a round of the sync now.
-func (m *Masters) Round(ctx context.Context) error {
+func (m *Upstream) Round(ctx context.Context) error {
 	if m.legacy.Load() {
 		return m.java.Round(ctx)
 	}
@@ -69,7 +68,7 @@ func (m *Masters) Round(ctx context.Context) error {
 }
 
 // Pull returns the table of a peer, or of the RocketMQ master.
-func (m *Masters) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error) {
+func (m *Upstream) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error) {
 	if m.java != nil && addr == m.java.Address() {
 		return m.java.Pull(ctx, k)
 	}
@@ -77,7 +76,7 @@ func (m *Masters) Pull(ctx context.Context, addr string, k entry.Kind) (*table.T
 }
 
 // State is how the sync of one kind goes.
-func (m *Masters) State(k entry.Kind) progress.State {
+func (m *Upstream) State(k entry.Kind) syncer.Progress {
 	if m.legacy.Load() {
 		return m.java.State(k)
 	}

@@ -1,4 +1,4 @@
-package lineagefile
+package epochfile
 
 import (
 	"bytes"
@@ -27,13 +27,13 @@ func must(t *testing.T, err error) {
 
 func TestFileKeepsWhatIsUsed(t *testing.T) {
 	fsys := memfs.New()
-	f := Open(fsys, "/", func(epoch int64) bool { return epoch == 2 }, quiet)
+	f := OpenHistories(fsys, "/", func(epoch int64) bool { return epoch == 2 }, quiet)
 	var l epochs.History
 	for epoch := range int64(epochs.MaxTail + 3) {
 		l = append(l, epochs.Entry{Epoch: epoch + 1, Start: 10 * epoch, ID: math.MaxUint64})
 		must(t, f.Save(l))
 	}
-	got := Open(fsys.CrashClone(memfs.OnlySynced), "/", nil, quiet).All()
+	got := OpenHistories(fsys.CrashClone(memfs.OnlySynced), "/", nil, quiet).All()
 	if want := []epochs.History{l[:2], l[3:]}; !reflect.DeepEqual(got, want) {
 		t.Errorf("after a crash: %v, want %v", got, want)
 	}
@@ -43,19 +43,19 @@ func TestBrokenFileIsLogged(t *testing.T) {
 	fsys := memfs.New()
 	must(t, durable.WriteChecked(fsys, "/lineage", []byte("[[")))
 	var log bytes.Buffer
-	if f := Open(fsys, "/", nil, slog.New(slog.NewTextHandler(&log, nil))); f.All() != nil || log.Len() == 0 {
+	if f := OpenHistories(fsys, "/", nil, slog.New(slog.NewTextHandler(&log, nil))); f.All() != nil || log.Len() == 0 {
 		t.Errorf("read %v, logged %q", f.All(), &log)
 	}
 }
 
-func TestFormatExample(t *testing.T) {
+func TestFormatExampleOfHistories(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
 	must(t, err)
 	fsys := memfs.New()
-	must(t, Open(fsys, "/", nil, quiet).Save(epochs.History{{Epoch: 1, ID: 7}}))
+	must(t, OpenHistories(fsys, "/", nil, quiet).Save(epochs.History{{Epoch: 1, ID: 7}}))
 	got, err := durable.ReadFile(fsys, "/lineage")
 	must(t, err)
-	block := regexp.MustCompile("(?s)```hex\n(.*?)```").FindSubmatch(doc)[1]
+	block := regexp.MustCompile("(?s)```hex\n(.*?)```").FindAllSubmatch(doc, -1)[1][1]
 	if want := strings.Join(strings.Fields(string(block)), ""); hex.EncodeToString(got) != want {
 		t.Errorf("written is %x, FORMAT.md has %s", got, want)
 	}

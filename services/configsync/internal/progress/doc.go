@@ -1,2 +1,0 @@
-// Package progress keeps how the copy of each table of a master goes, for Status and for metrics.
-package progress
