@@ -7,9 +7,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/damage"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
@@ -56,7 +56,7 @@ func (a *app) logIsNearlyFull() bool { return !a.log.HasRoom(int64(a.maxMessage(
 type roleLog struct {
 	commitlog.Intact
 	dispatch *derived.Dispatcher
-	damage   *damage.Registry
+	damage   *check.DamageList
 	repeats  *dedup.Filter
 	queues   *queue.Set
 }

@@ -30,7 +30,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
-	"github.com/tandemlog/tandem/services/storage/internal/damage"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
 	"github.com/tandemlog/tandem/services/storage/internal/delivery"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
@@ -38,7 +38,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/witness"
-	"github.com/tandemlog/tandem/services/storage/internal/guard"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/repair"
@@ -46,7 +45,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/slavetrace"
-	"github.com/tandemlog/tandem/services/storage/internal/rollback"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
@@ -65,10 +63,10 @@ type app struct {
 	slaveLogs slaveLogs
 	stalls    stalls
 
-	folder    *guard.Guard
-	damage    *damage.Registry
+	folder    *check.FolderWatch
+	damage    *check.DamageList
 	scrubs    *check.Scrubber
-	inspector *damage.Inspector
+	inspector *check.Inspector
 	repairer  *repair.Repairer
 	log       *commitlog.Log
 	recovery  *commitlog.Recovery
@@ -112,7 +110,7 @@ func build(_ context.Context, cfg *Config, env *service.Env) ([]service.Actor, e
 
 // build opens the folder and the listeners and wires the parts.
 func (a *app) build() ([]service.Actor, error) {
-	a.folder = guard.New(a.fs, a.cfg.StorePathRootDir)
+	a.folder = check.NewFolderWatch(a.fs, a.cfg.StorePathRootDir)
 	a.fs = a.folder
 	if a.cfg.WitnessOnly() {
 		return a.buildWitness()
@@ -191,14 +189,14 @@ func (a *app) openLog() error {
 	if err := telemetry.MeasureDisk(a.env.MeterProvider, a.fs, c.StorePathRootDir); err != nil {
 		return err
 	}
-	if a.damage, err = damage.NewRegistry(a.env.MeterProvider.Meter(scope + "damage")); err != nil {
+	if a.damage, err = check.NewDamageList(a.env.MeterProvider.Meter(scope + "damage")); err != nil {
 		return err
 	}
 	a.log, a.recovery, err = commitlog.Open(a.fs, c.StorePathRootDir, commitlog.Options{
 		FileSize: int64(c.MappedFileSizeCommitLog), SyncFlush: c.FlushDiskType == syncFlush,
 		FlushInterval: c.FlushIntervalCommitLog, FlushLeastPages: int64(c.FlushCommitLogLeastPages),
 		FlushThoroughInterval: c.FlushCommitLogThoroughInterval, BootID: a.bootID(), Synced: a.synced,
-		Unreadable: func(from, to int64) { a.damage.Record(damage.ByDisk, from, to) },
+		Unreadable: func(from, to int64) { a.damage.Record(check.ByDisk, from, to) },
 		Log:        a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "commitlog"),
 	})
 	if err != nil {
@@ -209,11 +207,11 @@ func (a *app) openLog() error {
 		// A start that fails has written nothing: a folder that was closed cleanly stays so.
 		return a.log.Close(cause == nil && !a.queuesBehind || !a.built && a.recovery.Clean)
 	})
-	if err := a.folder.Hold(); err != nil {
+	if err := a.folder.Start(); err != nil {
 		return err
 	}
 	for _, bad := range a.recovery.Rot {
-		a.damage.Record(damage.ByRecovery, bad.Offset, bad.Next)
+		a.damage.Record(check.ByRecovery, bad.Offset, bad.Next)
 	}
 	return a.checkLog()
 }
@@ -452,7 +450,7 @@ func (a *app) openServer() error {
 	a.repairer = repairer
 	storagev1.RegisterStorageAdminServiceServer(a.server, &rpc.Admin{
 		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Operator: a.role, Repairer: repairer,
-		Rollbacks: rollback.New(a.fs, a.cfg.StorePathRootDir), Compose: a.status, Watched: a.configLink.Watched,
+		Rollbacks: truncation.NewReader(a.fs, a.cfg.StorePathRootDir), Compose: a.status, Watched: a.configLink.Watched,
 		GiveUpTables: a.configLink.GiveUp, GiveUpPast: a.giveUpPast, NextRole: a.role.NextRole,
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
-	"github.com/tandemlog/tandem/services/storage/internal/damage"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
@@ -18,7 +17,7 @@ const peerReadTimeout = 2 * time.Second
 func (a *app) openInspector() (err error) {
 	dispatched := func() int64 { return a.dispatch.Dispatched().Load() }
 	a.scrubs, err = check.NewScrubber(a.log, a.queues, dispatched, a.cfg.levels, a.env.MeterProvider.Meter(scope+"check"))
-	a.inspector = damage.NewInspector(a.damage, a.scrubs, a.env.Logger)
+	a.inspector = check.NewInspector(a.damage, a.scrubs, a.env.Logger)
 	return err
 }
 
@@ -26,7 +25,7 @@ func (a *app) runInspector(ctx context.Context) error { return a.inspector.Run(c
 
 // passedOver notes a damaged stretch that the dispatcher has met, such as one that a slave has just copied.
 func (a *app) passedOver(from, to int64) {
-	a.damage.Record(damage.ByDispatch, from, to)
+	a.damage.Record(check.ByDispatch, from, to)
 	a.inspector.Suspect(from)
 }
 

@@ -12,9 +12,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/retention"
-	"github.com/tandemlog/tandem/services/storage/internal/damage"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
@@ -46,7 +46,7 @@ func openStill(t *testing.T, fsys *memfs.FS) stillStore {
 	s.must(err)
 	s.dispatch, err = derived.New(derived.Options{}, s.log, s.queues)
 	s.must(err)
-	s.damage, err = damage.NewRegistry(nil)
+	s.damage, err = check.NewDamageList(nil)
 	s.must(err)
 	s.repeats, err = dedup.Open(fsys, "/s", s.log, dedup.Options{})
 	s.must(err)

@@ -14,9 +14,9 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/damage"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/rpc"
@@ -221,7 +221,7 @@ func topicTable(st topics.State) *storagev1.TopicTableStatus {
 }
 
 // knownDamage is nil when there is none.
-func knownDamage(k damage.Known) *storagev1.KnownDamage {
+func knownDamage(k check.KnownDamage) *storagev1.KnownDamage {
 	if k.Records+k.Units == 0 {
 		return nil
 	}

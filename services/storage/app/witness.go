@@ -123,7 +123,7 @@ func (a *app) lockFolder() error {
 	if err := telemetry.MeasureDisk(a.env.MeterProvider, a.fs, root); err != nil {
 		return err
 	}
-	return a.folder.Hold()
+	return a.folder.Start()
 }
 
 func (a *app) openWitnessServer() (err error) {

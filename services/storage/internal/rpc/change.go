@@ -8,9 +8,9 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
-	"github.com/tandemlog/tandem/services/storage/internal/rollback"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -27,7 +27,7 @@ type Operator interface {
 // Rollbacks reads what was truncated from the log and kept.
 type Rollbacks interface {
 	List() ([]commitlog.Kept, error)
-	Records(ctx context.Context, name string, to rollback.Visitor) error
+	Records(ctx context.Context, name string, to truncation.Visitor) error
 	Bytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error
 }
 

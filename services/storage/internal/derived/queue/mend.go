@@ -3,7 +3,7 @@ package queue
 import (
 	"fmt"
 
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 // Mend writes u where the unit with queueOffset belongs, unless it is there, and reports whether it did: over another unit, or a
@@ -40,7 +40,7 @@ func (s *Set) Mend(topic []byte, queueID int32, queueOffset int64, u Unit, keep 
 	if there.Valid() && !there.Blank() && keep(there) {
 		return false, nil
 	}
-	if err := q.write(queueOffset, unit.Append(nil, u)); err != nil {
+	if err := q.write(queueOffset, queuefile.AppendUnit(nil, u)); err != nil {
 		return false, fmt.Errorf("mend queue %s/%d: %w", q.topic, q.id, err)
 	}
 	if queueOffset == q.next-1 {

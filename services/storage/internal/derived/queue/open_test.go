@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 // An idle queue costs a start one look at its file, and retention none. What a crash has left behind the end of a
@@ -26,7 +26,7 @@ func TestTheFileOfAnIdleQueueIsOpenedOnce(t *testing.T) {
 	name := filepath.Join(s.dir, "T", "300", "00000000000000000000")
 	f, err := fsys.OpenFile(name, os.O_RDWR, 0)
 	check(t, err)
-	_, err = f.WriteAt(unit.Append(nil, Unit{Offset: end, Size: 100}), UnitSize)
+	_, err = f.WriteAt(queuefile.AppendUnit(nil, Unit{Offset: end, Size: 100}), UnitSize)
 	check(t, err)
 	check(t, f.Close())
 
@@ -50,7 +50,7 @@ func TestTheFileOfAnIdleQueueIsOpenedOnce(t *testing.T) {
 		t.Errorf("the queues start at %d and %d", a, b)
 	}
 	check(t, s.Close())
-	if u := unit.Decode(read(t, fsys, name)[UnitSize:]); u.Valid() {
+	if u := queuefile.DecodeUnit(read(t, fsys, name)[UnitSize:]); u.Valid() {
 		t.Errorf("%+v stays behind the end", u)
 	}
 }

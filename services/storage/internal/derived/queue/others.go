@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 // IsLight reports whether the topic is a light queue of RocketMQ (MixAll.isLmq): its units point to records of other topics.
@@ -122,7 +121,7 @@ func (q *Queue) kept(at int64, b []byte) ([]byte, error) {
 			return nil, err
 		}
 		for ; len(there) > 0; i += UnitSize {
-			old, u := unit.Decode(there), unit.Decode(b[i:])
+			old, u := queuefile.DecodeUnit(there), queuefile.DecodeUnit(b[i:])
 			if old != u && (old.Is(u) || u.Blank() && old.Valid() && IsLight(q.topic)) {
 				if &out[0] == &b[0] {
 					out = append([]byte(nil), b...)

@@ -7,7 +7,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 // Queue is the list of one queue's messages. Its methods may be called concurrently.
@@ -161,7 +160,7 @@ func (q *Queue) loadUnits(at int64, dst []Unit, mayWait bool) error {
 			return err
 		}
 		for i := range dst[:n] {
-			dst[i] = unit.Decode(b[i*UnitSize:])
+			dst[i] = queuefile.DecodeUnit(b[i*UnitSize:])
 		}
 		at += int64(n)
 		dst = dst[n:]
@@ -175,7 +174,7 @@ func (q *Queue) fromTail(at int64, dst []Unit) []Unit {
 	defer q.mu.RUnlock()
 	from := q.max - int64(len(q.tail)/UnitSize)
 	for i := max(at, from); i < min(q.max, at+int64(len(dst))); i++ {
-		dst[i-at] = unit.Decode(q.tail[(i-from)*UnitSize:])
+		dst[i-at] = queuefile.DecodeUnit(q.tail[(i-from)*UnitSize:])
 	}
 	if len(q.tail) == 0 || at+int64(len(dst)) <= from {
 		return dst

@@ -18,9 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 // Defaults of Options.
@@ -94,9 +92,9 @@ type Set struct {
 	scratch  sync.Pool // *[loadUnits * UnitSize]byte
 	spare    sync.Pool // *[chunkSize]byte
 
-	lite   *lite.Table  // the queues of lite topics, which are in no other field
-	shelf  *shelf.Shelf // belongs to Tidy
-	untidy bool         // the last Tidy has failed
+	lite   *lite.Table           // the queues of lite topics, which are in no other field
+	shelf  *queuefile.PackedFile // belongs to Tidy
+	untidy bool                  // the last Tidy has failed
 
 	flushing sync.Mutex // held by Flush, Truncate, Settle and Close, also across fsync; guards saved
 	saved    int64      // dispatched of the summary on disk
@@ -252,7 +250,7 @@ func (s *Set) mend(q *Queue, at int64, u Unit) (int64, error) {
 		slog.Int64("count", missing), slog.Int64("log_from", q.lastEnd), slog.Int64("log_to", u.Offset))
 	s.metrics.blanks(missing)
 	for q.next < at {
-		if err := q.put(unit.Blank()); err != nil {
+		if err := q.put(queuefile.BlankUnit()); err != nil {
 			return None, err
 		}
 	}

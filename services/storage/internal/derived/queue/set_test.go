@@ -20,8 +20,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 func check(t testing.TB, err error) {
@@ -114,12 +114,12 @@ func TestUnitsOfTheSpec(t *testing.T) {
 	for want, u := range map[string]Unit{
 		"000000000000040000000090000000000027a807": {Offset: 1024, Size: 144, TagsCode: 2598919},
 		"000000000000040000000090ffffffff80000000": {Offset: 1024, Size: 144, TagsCode: -2147483648},
-		"00000000000000007fffffff0000000000000000": unit.Blank(),
+		"00000000000000007fffffff0000000000000000": queuefile.BlankUnit(),
 		"00000000000008000000012c0000018bcfe58f8b": {Offset: 2048, Size: 300, TagsCode: 1700000010123},
 	} {
-		b := unit.Append(nil, u)
-		if got := hex.EncodeToString(b); got != want || unit.Decode(b) != u {
-			t.Errorf("%v is %s, want %s; back %v", u, got, want, unit.Decode(b))
+		b := queuefile.AppendUnit(nil, u)
+		if got := hex.EncodeToString(b); got != want || queuefile.DecodeUnit(b) != u {
+			t.Errorf("%v is %s, want %s; back %v", u, got, want, queuefile.DecodeUnit(b))
 		}
 	}
 }
@@ -131,7 +131,7 @@ func TestFirstUnitInTheMiddleOfAFile(t *testing.T) {
 	check(t, s.Flush())
 	name := "/s/consumequeue/T/0/00000000000006000000"
 	b := read(t, fsys, name)
-	want := append(slices.Repeat(unit.Append(nil, unit.Blank()), 3), unit.Append(nil, Unit{Offset: 1024, Size: 144, TagsCode: 7})...)
+	want := append(slices.Repeat(queuefile.AppendUnit(nil, queuefile.BlankUnit()), 3), queuefile.AppendUnit(nil, Unit{Offset: 1024, Size: 144, TagsCode: 7})...)
 	if len(b) != DefaultFileSize || !slices.Equal(b[:80], want) || b[80+11] != 0 {
 		t.Errorf("%d bytes: %x, want %x", len(b), b[:100], want)
 	}
@@ -381,8 +381,8 @@ func TestTruncateAtEveryUnit(t *testing.T) {
 				}
 				check(t, f.Close())
 				for at := range int64(5) {
-					if live := start/UnitSize+at < keep; live != (unit.Decode(b[at*UnitSize:]) != Unit{}) {
-						t.Errorf("truncated at %d: unit %d is %v", keep, start/UnitSize+at, unit.Decode(b[at*UnitSize:]))
+					if live := start/UnitSize+at < keep; live != (queuefile.DecodeUnit(b[at*UnitSize:]) != Unit{}) {
+						t.Errorf("truncated at %d: unit %d is %v", keep, start/UnitSize+at, queuefile.DecodeUnit(b[at*UnitSize:]))
 					}
 				}
 			}

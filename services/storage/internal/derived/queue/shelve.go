@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
@@ -23,12 +23,12 @@ const (
 // openShelf gives the queues that the summary u names, and that have no files, their entries. An entry that does not
 // end where the summary says is out of date: its queue is built from the log.
 func (s *Set) openShelf(u *summary.Summary) (err error) {
-	var entries map[shelf.Key]*shelf.Entry
-	if s.shelf, entries, err = shelf.Open(s.fsys, s.root, os.O_RDWR); err != nil || u == nil {
+	var entries map[queuefile.Key]*queuefile.PackedQueue
+	if s.shelf, entries, err = queuefile.OpenPackedFile(s.fsys, s.root, os.O_RDWR); err != nil || u == nil {
 		return err
 	}
 	for _, x := range u.Queues {
-		if e := entries[shelf.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.topics[x.Topic][x.ID] == nil {
+		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.topics[x.Topic][x.ID] == nil {
 			q := s.add(x.Topic, x.ID)
 			q.old = true
 			q.row.AddShelved(e)
@@ -48,10 +48,10 @@ func (s *Set) Tidy() error {
 		}
 	}
 	switch {
-	case errors.Is(err, shelf.ErrSync), errors.Is(err, ErrSync):
+	case errors.Is(err, queuefile.ErrPackedSync), errors.Is(err, ErrSync):
 		s.writing.Lock()
 		defer s.writing.Unlock()
-		return s.fail(ErrSync.With("file", shelf.File).Wrap(err))
+		return s.fail(ErrSync.With("file", queuefile.PackedFileName).Wrap(err))
 	case err != nil && !s.untidy:
 		s.o.Log.Warn("the files of deleted topics could not be removed", slog.Any("error", err))
 	}
@@ -100,7 +100,7 @@ func (s *Set) sortOut() error {
 }
 
 // planTidy returns the queues that go to the shelf with their items, and the ones that come back. s.flushing is held.
-func (s *Set) planTidy(verdicts map[string]verdict) (gone []*Queue, items []shelf.Item, back []*Queue) {
+func (s *Set) planTidy(verdicts map[string]verdict) (gone []*Queue, items []queuefile.QueueToPack, back []*Queue) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if s.err != nil || !s.settled || s.dropped {
@@ -118,7 +118,7 @@ func (s *Set) planTidy(verdicts map[string]verdict) (gone []*Queue, items []shel
 		case shelved != nil && !deleted:
 			back, work = append(back, q), work+shelved.Size()+queueCost
 		case shelved == nil && deleted && idle && q.resting():
-			item := shelf.Item{Extent: q.extent(q.row.Files.Lo / UnitSize), Read: q.readBytes}
+			item := queuefile.QueueToPack{Extent: q.extent(q.row.Files.Lo / UnitSize), Read: q.readBytes}
 			gone, items, work = append(gone, q), append(items, item), work+item.Size()+queueCost
 		}
 	}
@@ -141,8 +141,8 @@ func (q *Queue) rebuildable() bool {
 
 // extent returns what the shelf needs of the units from lo on. The one in front of Min says where an empty queue has
 // ended in the log.
-func (q *Queue) extent(lo int64) shelf.Extent {
-	return shelf.Extent{Key: shelf.Key{Topic: q.topic, ID: q.id}, From: max(q.min-1, lo), To: q.max}
+func (q *Queue) extent(lo int64) queuefile.Extent {
+	return queuefile.Extent{Key: queuefile.Key{Topic: q.topic, ID: q.id}, From: max(q.min-1, lo), To: q.max}
 }
 
 // readBytes reads units of any files of the queue.
@@ -167,12 +167,12 @@ func (s *Set) shrinkShelf() error {
 	if needed < 0 || needed > 0 && s.shelf.Size() <= 2*needed+shelfSlack {
 		return nil
 	}
-	return s.shelf.Rewrite(items, func(i int, e *shelf.Entry) { queues[i].row.Moved(old[i], e) })
+	return s.shelf.Rewrite(items, func(i int, e *queuefile.PackedQueue) { queues[i].row.Moved(old[i], e) })
 }
 
 // onShelf returns the shelved queues, their entries, what is needed of these, and its size. The size is -1 while the
 // shelf must stay as it is, because what has replaced a part of it is not durable yet.
-func (s *Set) onShelf() (queues []*Queue, entries []*shelf.Entry, items []shelf.Item, size int64) {
+func (s *Set) onShelf() (queues []*Queue, entries []*queuefile.PackedQueue, items []queuefile.QueueToPack, size int64) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	for _, q := range s.all() {
@@ -180,7 +180,7 @@ func (s *Set) onShelf() (queues []*Queue, entries []*shelf.Entry, items []shelf.
 			return nil, nil, nil, -1
 		}
 		if e := q.row.Shelved(); e != nil {
-			item := shelf.Item{Extent: e.Extent, Read: e.ReadAt}
+			item := queuefile.QueueToPack{Extent: e.Extent, Read: e.ReadAt}
 			item.From = min(q.extent(e.From).From, e.To-1)
 			queues, entries, items, size = append(queues, q), append(entries, e), append(items, item), size+item.Size()
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
@@ -39,7 +39,7 @@ func TestAFailedMoveToTheShelfKeepsNoSpace(t *testing.T) {
 		return memfs.Proceed
 	})
 	check(t, r.Tidy())
-	if left := read(t, r.fs, "/s/"+shelf.File); len(left) > 0 {
+	if left := read(t, r.fs, "/s/"+queuefile.PackedFileName); len(left) > 0 {
 		t.Errorf("the shelf has %d bytes", len(left))
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
@@ -49,8 +49,8 @@ func (r *shelfRig) has(name string) bool {
 
 func (r *shelfRig) expect(when string, files bool, units int64) {
 	r.t.Helper()
-	if got := r.has("consumequeue/T"); got != files || r.has(shelf.File) == files {
-		r.t.Errorf("%s: the topic has a folder: %t; there is a shelf: %t", when, got, r.has(shelf.File))
+	if got := r.has("consumequeue/T"); got != files || r.has(queuefile.PackedFileName) == files {
+		r.t.Errorf("%s: the topic has a folder: %t; there is a shelf: %t", when, got, r.has(queuefile.PackedFileName))
 	}
 	checkUnits(r.t, r.Lookup("T", 0), units)
 }
@@ -123,7 +123,7 @@ func TestTheShelfShrinksWithTheLog(t *testing.T) {
 	check(t, s.DropBefore(func() int64 { return 100 * (n - 2) }))
 	r.tick(1)
 	want := []Unit{{Offset: 100 * (n - 2), Size: 100}, {Offset: 100 * (n - 1), Size: 100}}
-	if size, got := len(read(t, fsys, "/s/"+shelf.File)), all(t, s.Lookup("T", 0)); size > 100 || !slices.Equal(got, want) {
+	if size, got := len(read(t, fsys, "/s/"+queuefile.PackedFileName)), all(t, s.Lookup("T", 0)); size > 100 || !slices.Equal(got, want) {
 		t.Errorf("%d bytes for %v", size, got)
 	}
 }

@@ -3,12 +3,11 @@ package queue
 import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 // Sizes in bytes.
 const (
-	UnitSize        = unit.Size
+	UnitSize        = queuefile.UnitSize
 	DefaultFileSize = 300_000 * UnitSize
 	maxTopic        = 255 // longest file name
 )
@@ -23,14 +22,14 @@ var (
 	ErrNotQueued = errdefs.New(errdefs.InvalidArgument, "NOT_QUEUED", "the message fits into no queue")
 	// ErrFileSize: a queue file is longer than all are, or its name is no multiple of their length.
 	ErrFileSize = queuefile.ErrSize
-	// ErrSync: the disk refused to make a queue durable. Do not try again, restart.
+	// ErrPackedSync: the disk refused to make a queue durable. Do not try again, restart.
 	ErrSync = queuefile.ErrSync
 	// ErrClosed: the set was closed.
 	ErrClosed = queuefile.ErrClosed
 )
 
 // Unit is one entry of a queue.
-type Unit = unit.Unit
+type Unit = queuefile.Unit
 
 // DecodeUnit decodes the unit that b, of UnitSize bytes at least, begins with.
-func DecodeUnit(b []byte) Unit { return unit.Decode(b) }
+func DecodeUnit(b []byte) Unit { return queuefile.DecodeUnit(b) }

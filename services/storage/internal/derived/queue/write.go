@@ -2,7 +2,7 @@ package queue
 
 import (
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 // All methods in this file belong to the writer: set.writing is held.
@@ -17,7 +17,7 @@ func (q *Queue) put(u Unit) error {
 		q.chunk = q.set.takeChunk()
 		q.set.held = append(q.set.held, q)
 	}
-	q.chunk = unit.Append(q.chunk, u)
+	q.chunk = queuefile.AppendUnit(q.chunk, u)
 	q.next++
 	if !u.Blank() {
 		q.lastEnd = u.End()
@@ -150,9 +150,9 @@ func (q *Queue) fillFront(start, at int64) error {
 		holes := false
 		for _, u := range units[:n] {
 			if !u.Valid() {
-				u, holes = unit.Blank(), true
+				u, holes = queuefile.BlankUnit(), true
 			}
-			b = unit.Append(b, u)
+			b = queuefile.AppendUnit(b, u)
 		}
 		if holes {
 			if err := q.write(from, b); err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
@@ -31,7 +30,7 @@ type queueFiles struct {
 	open []*queueFile // in the order in which they were opened
 
 	batched map[string]bool // topics of type BatchCQ
-	shelf   *shelf.Shelf
+	shelf   *queuefile.PackedFile
 }
 
 // queueFile reads one queue. Where there is no file the units are zeros.
@@ -41,8 +40,8 @@ type queueFile struct {
 	id     int32
 	starts []int64 // of the files, bytes
 
-	recreated int64        // log offset
-	shelved   *shelf.Entry // stands for the files; nil: they are there
+	recreated int64                  // log offset
+	shelved   *queuefile.PackedQueue // stands for the files; nil: they are there
 
 	file  vfs.File // the one read last
 	start int64
@@ -118,12 +117,12 @@ func (s *queueFiles) add(q *queueFile) {
 
 // addShelved adds the queues that a start would take from the shelf.
 func (s *queueFiles) addShelved(root string, u *summary.Summary) (err error) {
-	var entries map[shelf.Key]*shelf.Entry
-	if s.shelf, entries, err = shelf.Open(s.fsys, root, os.O_RDONLY); err != nil || u == nil {
+	var entries map[queuefile.Key]*queuefile.PackedQueue
+	if s.shelf, entries, err = queuefile.OpenPackedFile(s.fsys, root, os.O_RDONLY); err != nil || u == nil {
 		return err
 	}
 	for _, x := range u.Queues {
-		if e := entries[shelf.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.by[x.Topic][x.ID] == nil {
+		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.by[x.Topic][x.ID] == nil {
 			s.add(&queueFile{set: s, topic: x.Topic, id: x.ID, starts: []int64{e.From * queue.UnitSize}, shelved: e})
 		}
 	}

@@ -19,7 +19,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
-	"github.com/tandemlog/tandem/services/storage/internal/damage"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
@@ -165,7 +164,7 @@ func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair
 	s.t.Helper()
 	scrubs, err := check.NewScrubber(s.log, s.queues, func() int64 { return s.dispatch.Dispatched().Load() }, record.DelayLevels{}, nil)
 	must(s.t, err)
-	registry, err := damage.NewRegistry(nil)
+	registry, err := check.NewDamageList(nil)
 	must(s.t, err)
 	k, err := repair.New(repair.Options{
 		Self: epoch.PromiseRequest{Cluster: "here", BrokerName: "b", NodeID: 5}, Log: slog.New(slog.NewTextHandler(&s.said, nil)),

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 func check(t testing.TB, err error) {
@@ -94,9 +94,9 @@ func (b *broker) put(topic string, size int) {
 	}
 	rec := record.Append(nil, &d, b.dice.IntN(2) == 0)
 	at := b.reserve(len(rec))
-	record.Stamp(rec, int64(len(b.queues[topic])/unit.Size), int64(at), 1)
+	record.Stamp(rec, int64(len(b.queues[topic])/queuefile.UnitSize), int64(at), 1)
 	b.log, b.records = append(b.log, rec...), append(b.records, at)
-	b.queues[topic] = unit.Append(b.queues[topic], unit.Unit{Offset: int64(at), Size: int32(len(rec))})
+	b.queues[topic] = queuefile.AppendUnit(b.queues[topic], queuefile.Unit{Offset: int64(at), Size: int32(len(rec))})
 }
 
 // fill stores so many small messages, and now and then an entry without a body.
@@ -135,7 +135,7 @@ func (b *broker) save(t testing.TB, fsys vfs.FS, root string) {
 	write("lock", nil, 0)
 }
 
-const queueFileSize = 10 * unit.Size
+const queueFileSize = 10 * queuefile.UnitSize
 
 // importFrom imports the best of these folders into /new.
 func importFrom(t testing.TB, fsys vfs.FS, roots ...string) (r Report, why string, err error) {

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/human"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 // Plan is an import that has been checked as far as that goes without reading the entire log.
@@ -49,7 +49,7 @@ func Prepare(ctx context.Context, c Choice, to string) (p *Plan, err error) {
 		return nil, err
 	}
 	for _, q := range p.queues.all {
-		p.Need += max(q.max*unit.Size-q.Files[0].Start, 0)
+		p.Need += max(q.max*queuefile.UnitSize-q.Files[0].Start, 0)
 	}
 	disk := to
 	for p.Free, err = from.fsys.FreeSpace(disk); errors.Is(err, fs.ErrNotExist) && disk != filepath.Dir(disk); {

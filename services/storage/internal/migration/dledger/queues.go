@@ -18,7 +18,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 // tally sums up messages of a queue, with the place of each in queue and log.
@@ -72,7 +71,7 @@ func (m *Member) readQueues(ctx context.Context) (*queues, error) {
 		byTopic: map[string]map[int32]*queue{}, seed: maphash.MakeSeed(),
 		replaced: map[string]int64{}, unqueued: map[string]int64{},
 	}
-	in := bufio.NewReaderSize(nil, unit.Size<<10)
+	in := bufio.NewReaderSize(nil, queuefile.UnitSize<<10)
 	for _, folder := range found {
 		q := &queue{Folder: folder}
 		for _, f := range folder.Files {
@@ -95,12 +94,12 @@ func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.F
 	}
 	defer file.Close() //nolint:errcheck // nothing was written
 	in.Reset(io.NewSectionReader(file, 0, f.Size))
-	b := make([]byte, unit.Size)
-	for n := f.Start / unit.Size; n < (f.Start+f.Size)/unit.Size; n++ {
+	b := make([]byte, queuefile.UnitSize)
+	for n := f.Start / queuefile.UnitSize; n < (f.Start+f.Size)/queuefile.UnitSize; n++ {
 		if _, err := io.ReadFull(in, b); err != nil {
 			return fmt.Errorf("read %s: %w", q.dir(), err)
 		}
-		switch u := unit.Decode(b); {
+		switch u := queuefile.DecodeUnit(b); {
 		case !u.Valid():
 			return nil
 		case u.Blank(), u.Offset < m.First:
@@ -198,7 +197,7 @@ func (qs *queues) keepExpired(fsys vfs.FS, from, to string) error {
 			return nil
 		}
 		name := filepath.Join(q.dir(), mappedfile.Name(q.last.Start))
-		units, err := logFile{path: filepath.Join(from, name)}.read(fsys, 0, q.max*unit.Size-q.last.Start)
+		units, err := logFile{path: filepath.Join(from, name)}.read(fsys, 0, q.max*queuefile.UnitSize-q.last.Start)
 		if err != nil {
 			return err
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 // This file deals with RocketMQ's form of the queues: consumequeue/<name>/0/<file>.
@@ -94,7 +93,7 @@ func (t *Table) settle(name string, next int64) {
 }
 
 // folderEnd returns the next queue offset and the last unit in a queue's folder; 0 if it has no unit.
-func (t *Table) folderEnd(name string) (next int64, last unit.Unit, err error) {
+func (t *Table) folderEnd(name string) (next int64, last queuefile.Unit, err error) {
 	infos, err := t.fsys.ReadDir(t.folder(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, last, nil
@@ -106,30 +105,30 @@ func (t *Table) folderEnd(name string) (next int64, last unit.Unit, err error) {
 		}
 		var n int
 		if n, last, err = t.fileEnd(filepath.Join(t.folder(name), info.Name), info.Size); n > 0 && err == nil {
-			return start/unit.Size + int64(n), last, nil
+			return start/queuefile.UnitSize + int64(n), last, nil
 		}
 	}
 	if err != nil {
 		err = fmt.Errorf("read queue %s: %w", name, err)
 	}
-	return 0, unit.Unit{}, err
+	return 0, queuefile.Unit{}, err
 }
 
 // fileEnd returns the number of units in a file of size bytes, and the last one.
-func (t *Table) fileEnd(name string, size int64) (n int, last unit.Unit, err error) {
+func (t *Table) fileEnd(name string, size int64) (n int, last queuefile.Unit, err error) {
 	f, err := t.fsys.OpenFile(name, os.O_RDONLY|vfs.Brief, 0)
 	if err != nil {
 		return 0, last, err
 	}
-	var b [unit.Size]byte
-	at := func(i int) unit.Unit {
-		if _, failure := f.ReadAt(b[:], int64(i)*unit.Size); failure != nil && !errors.Is(failure, io.EOF) {
+	var b [queuefile.UnitSize]byte
+	at := func(i int) queuefile.Unit {
+		if _, failure := f.ReadAt(b[:], int64(i)*queuefile.UnitSize); failure != nil && !errors.Is(failure, io.EOF) {
 			err = failure
 		}
-		return unit.Decode(b[:])
+		return queuefile.DecodeUnit(b[:])
 	}
 	// Most queues are short, and a read in the middle of the file would fill memory with its zeros.
-	count, limit := int(size/unit.Size), 1
+	count, limit := int(size/queuefile.UnitSize), 1
 	for limit < count && at(limit).Valid() {
 		limit *= 2
 	}
@@ -202,7 +201,7 @@ func (t *Table) Export(ctx context.Context, fileSize int64) (err error) {
 func (t *Table) export(s *state, fileSize int64) error {
 	emptied := s.Min == s.Max
 	if emptied { // RocketMQ takes the next offset from the last unit, which points before the log
-		s.Min, s.tail = s.Max-1, []unit.Unit{{Offset: max(s.End-1, 0), Size: 1}}
+		s.Min, s.tail = s.Max-1, []queuefile.Unit{{Offset: max(s.End-1, 0), Size: 1}}
 	}
 	want, err := s.unit(s.Max - 1)
 	if err != nil {
@@ -221,7 +220,7 @@ func (t *Table) export(s *state, fileSize int64) error {
 	if err := t.fsys.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	perFile := fileSize / unit.Size
+	perFile := fileSize / queuefile.UnitSize
 	for from := s.Min - s.Min%perFile; from < s.Max; from += perFile {
 		if err := t.exportFile(s, from, perFile); err != nil {
 			return err
@@ -233,22 +232,22 @@ func (t *Table) export(s *state, fileSize int64) error {
 // hasGap reports whether a queue's folder lacks a unit before its last one, or cannot be read. A power loss leaves such
 // gaps in the files of an Export that has ended before its sync.
 func (t *Table) hasGap(s *state, fileSize int64) bool {
-	if t.exported || s.Max*unit.Size <= min(sectorSize, fileSize) {
+	if t.exported || s.Max*queuefile.UnitSize <= min(sectorSize, fileSize) {
 		return false
 	}
-	perFile := fileSize / unit.Size
+	perFile := fileSize / queuefile.UnitSize
 	for from := s.Min - s.Min%perFile; from < s.Max; from += perFile {
-		name := filepath.Join(t.folder(s.Name), mappedfile.Name(from*unit.Size))
+		name := filepath.Join(t.folder(s.Name), mappedfile.Name(from*queuefile.UnitSize))
 		f, err := t.fsys.OpenFile(name, os.O_RDONLY|vfs.Brief, 0)
 		if err != nil {
 			return true
 		}
-		b := make([]byte, min(perFile, s.Max-from)*unit.Size)
+		b := make([]byte, min(perFile, s.Max-from)*queuefile.UnitSize)
 		if _, err = f.ReadAt(b, 0); errors.Join(err, f.Close()) != nil {
 			return true
 		}
-		for u := range slices.Chunk(b, unit.Size) {
-			if !unit.Decode(u).Valid() {
+		for u := range slices.Chunk(b, queuefile.UnitSize) {
+			if !queuefile.DecodeUnit(u).Valid() {
 				return true
 			}
 		}
@@ -258,18 +257,18 @@ func (t *Table) hasGap(s *state, fileSize int64) bool {
 
 // exportFile writes the file that begins at the queue offset from.
 func (t *Table) exportFile(s *state, from, perFile int64) error {
-	name := filepath.Join(t.folder(s.Name), mappedfile.Name(from*unit.Size))
+	name := filepath.Join(t.folder(s.Name), mappedfile.Name(from*queuefile.UnitSize))
 	f, err := t.fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC|vfs.Brief, 0o644)
 	if err != nil {
 		return err
 	}
 	write := func(at int64, b []byte) error {
-		_, err := f.WriteAt(b, (at-from)*unit.Size)
+		_, err := f.WriteAt(b, (at-from)*queuefile.UnitSize)
 		return err
 	}
-	err = f.Truncate(perFile * unit.Size)
+	err = f.Truncate(perFile * queuefile.UnitSize)
 	if err == nil && from < s.Min {
-		err = write(from, bytes.Repeat(unit.Append(nil, unit.Blank()), int(s.Min-from)))
+		err = write(from, bytes.Repeat(queuefile.AppendUnit(nil, queuefile.BlankUnit()), int(s.Min-from)))
 	}
 	if err == nil {
 		err = s.bytes(max(from, s.Min), min(from+perFile, s.Max), write)

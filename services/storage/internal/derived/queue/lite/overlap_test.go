@@ -6,7 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/overlaptest"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 func TestTruncatedUnitsAreNotWrittenWhileTheyAreRead(t *testing.T) {
@@ -18,7 +18,7 @@ func TestTruncatedUnitsAreNotWrittenWhileTheyAreRead(t *testing.T) {
 		check(t, table.Save())
 		q, _ := table.Lookup(name)
 		overlaptest.WriterWaits(t, fsys, func() error {
-			_, err := table.Read(q, 0, make([]unit.Unit, len(log)))
+			_, err := table.Read(q, 0, make([]queuefile.Unit, len(log)))
 			return err
 		}, func() error {
 			if err := table.Truncate(unitOf(2).Offset); err != nil {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 // ErrOutside says that a queue has no such queue offset, or that its life has ended.
@@ -21,7 +21,7 @@ func (t *Table) stateOf(q *Queue) state {
 func (t *Table) Info(q *Queue) Info { return t.stateOf(q).Info }
 
 // Read fills dst with the units from a queue offset on, and returns how many there were.
-func (t *Table) Read(q *Queue, from int64, dst []unit.Unit) (int, error) {
+func (t *Table) Read(q *Queue, from int64, dst []queuefile.Unit) (int, error) {
 	for {
 		t.mu.RLock()
 		s, rewrites := q.state, t.rewrites
@@ -55,11 +55,11 @@ func (t *Table) MinFrom(q *Queue, first int64) (int64, error) {
 		if info.Min == info.Max || info.Front >= first {
 			return info.Min, nil
 		}
-		at, err := search(info.Min, info.Max, func(at int64) (unit.Unit, error) {
-			var u [1]unit.Unit
+		at, err := search(info.Min, info.Max, func(at int64) (queuefile.Unit, error) {
+			var u [1]queuefile.Unit
 			_, err := t.Read(q, at, u[:])
 			return u[0], err
-		}, func(u unit.Unit) bool { return u.Offset >= first })
+		}, func(u queuefile.Unit) bool { return u.Offset >= first })
 		if !errors.Is(err, ErrOutside) {
 			return at, err
 		}
@@ -69,7 +69,7 @@ func (t *Table) MinFrom(q *Queue, first int64) (int64, error) {
 // The methods of a state are for who holds Table.saving: meanwhile no file is closed, and no unit is replaced.
 
 // fromTail copies what the tail has of the units from a queue offset on, and returns the part of dst before them.
-func (s *state) fromTail(from int64, dst []unit.Unit) []unit.Unit {
+func (s *state) fromTail(from int64, dst []queuefile.Unit) []queuefile.Unit {
 	before := min(max(s.stored()-from, 0), int64(len(dst)))
 	if before < int64(len(dst)) {
 		copy(dst[before:], s.tail[from+before-s.stored():])
@@ -77,12 +77,12 @@ func (s *state) fromTail(from int64, dst []unit.Unit) []unit.Unit {
 	return dst[:before]
 }
 
-func (s *state) read(from int64, dst []unit.Unit) error {
+func (s *state) read(from int64, dst []queuefile.Unit) error {
 	return s.extent.read(from, s.fromTail(from, dst))
 }
 
-func (s *state) unit(at int64) (unit.Unit, error) {
-	var u [1]unit.Unit
+func (s *state) unit(at int64) (queuefile.Unit, error) {
+	var u [1]queuefile.Unit
 	err := s.read(at, u[:])
 	return u[0], err
 }
@@ -90,8 +90,8 @@ func (s *state) unit(at int64) (unit.Unit, error) {
 // bytes passes the units [from, to) to use, in pieces.
 func (s *state) bytes(from, to int64, use func(at int64, b []byte) error) error {
 	const piece = 4096
-	units := make([]unit.Unit, min(to-from, piece))
-	b := make([]byte, 0, len(units)*unit.Size)
+	units := make([]queuefile.Unit, min(to-from, piece))
+	b := make([]byte, 0, len(units)*queuefile.UnitSize)
 	for ; from < to; from += piece {
 		units = units[:min(to-from, piece)]
 		if err := s.read(from, units); err != nil {
@@ -99,7 +99,7 @@ func (s *state) bytes(from, to int64, use func(at int64, b []byte) error) error 
 		}
 		b = b[:0]
 		for _, u := range units {
-			b = unit.Append(b, u)
+			b = queuefile.AppendUnit(b, u)
 		}
 		if err := use(from, b); err != nil {
 			return err
@@ -108,7 +108,7 @@ func (s *state) bytes(from, to int64, use func(at int64, b []byte) error) error 
 	return nil
 }
 
-func (s *state) search(reached func(unit.Unit) bool) (int64, error) {
+func (s *state) search(reached func(queuefile.Unit) bool) (int64, error) {
 	return search(s.Min, s.Max, s.unit, reached)
 }
 
@@ -117,9 +117,9 @@ func (s *state) firstFrom(first int64) (at, front int64, err error) {
 	if s.End <= first {
 		return s.Max, 0, nil
 	}
-	at, err = s.search(func(u unit.Unit) bool { return u.Offset >= first })
+	at, err = s.search(func(u queuefile.Unit) bool { return u.Offset >= first })
 	for ; err == nil && at < s.Max; at++ {
-		var u unit.Unit
+		var u queuefile.Unit
 		if u, err = s.unit(at); err == nil && !u.Blank() {
 			return at, u.Offset, nil
 		}
@@ -129,7 +129,7 @@ func (s *state) firstFrom(first int64) (at, front int64, err error) {
 
 // search returns the first queue offset in [lo, hi) whose message is reached, or hi. A blank unit counts as the
 // message after it.
-func search(lo, hi int64, get func(int64) (unit.Unit, error), reached func(unit.Unit) bool) (int64, error) {
+func search(lo, hi int64, get func(int64) (queuefile.Unit, error), reached func(queuefile.Unit) bool) (int64, error) {
 	for lo < hi {
 		mid := lo + (hi-lo)/2
 		at := mid
@@ -156,20 +156,20 @@ type extent struct {
 	pos, base, room int64
 }
 
-func (x extent) size() int64 { return x.room * unit.Size }
+func (x extent) size() int64 { return x.room * queuefile.UnitSize }
 
 // posOf returns the byte offset of a unit in the file.
-func (x extent) posOf(at int64) int64 { return x.pos + (at-x.base)*unit.Size }
+func (x extent) posOf(at int64) int64 { return x.pos + (at-x.base)*queuefile.UnitSize }
 
-func (x extent) read(from int64, dst []unit.Unit) error {
+func (x extent) read(from int64, dst []queuefile.Unit) error {
 	const piece = 1024
-	b := make([]byte, min(len(dst), piece)*unit.Size)
+	b := make([]byte, min(len(dst), piece)*queuefile.UnitSize)
 	for units := range slices.Chunk(dst, piece) {
-		if _, err := x.file.f.ReadAt(b[:len(units)*unit.Size], x.posOf(from)); err != nil {
+		if _, err := x.file.f.ReadAt(b[:len(units)*queuefile.UnitSize], x.posOf(from)); err != nil {
 			return fmt.Errorf("read the units of a lite topic: %w", err)
 		}
 		for i := range units {
-			units[i] = unit.Decode(b[i*unit.Size:])
+			units[i] = queuefile.DecodeUnit(b[i*queuefile.UnitSize:])
 		}
 		from += int64(len(units))
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/rangelock"
 )
 
@@ -163,7 +162,7 @@ func (t *Table) saveQueues(queues []*Queue, rows []byte) ([]byte, error) {
 	for i, q := range queues {
 		if s := &states[i]; !q.ended.Load() && s.Min < s.Max {
 			t.unsaved, t.needed = t.unsaved-len(s.tail), t.needed+s.size()-q.size()
-			q.extent, q.tail = s.extent, append([]unit.Unit(nil), q.tail[len(s.tail):]...)
+			q.extent, q.tail = s.extent, append([]queuefile.Unit(nil), q.tail[len(s.tail):]...)
 		}
 	}
 	t.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 // countedFS counts syncs, and its files claim to have descriptors.
@@ -67,7 +67,7 @@ func TestAnExportOfManyQueuesSyncsOnceAndKeepsItsDeadline(t *testing.T) {
 		<-t.Context().Done()
 		return nil
 	}
-	if err := table.Export(ctx, 10*unit.Size); !errors.Is(err, context.Canceled) || isComplete() {
+	if err := table.Export(ctx, 10*queuefile.UnitSize); !errors.Is(err, context.Canceled) || isComplete() {
 		t.Fatalf("with a sync that hangs: %v, complete: %v", err, isComplete())
 	}
 
@@ -76,7 +76,7 @@ func TestAnExportOfManyQueuesSyncsOnceAndKeepsItsDeadline(t *testing.T) {
 		calls++
 		return nil
 	}
-	check(t, table.Export(t.Context(), 10*unit.Size))
+	check(t, table.Export(t.Context(), 10*queuefile.UnitSize))
 	if calls != 1 || fsys.syncs.Load() > 10 || !isComplete() {
 		t.Errorf("%d syncs of the file system and %d others, complete: %v", calls, fsys.syncs.Load(), isComplete())
 	}
@@ -91,7 +91,7 @@ func TestAnExportRewritesWhatAPowerLossHasLeftOut(t *testing.T) {
 			log = append(log, entry{rocketmq.LiteQueue("p", "a"), i})
 		}
 		readLog(table, log, 0)
-		check(t, table.Export(t.Context(), perFile*unit.Size))
+		check(t, table.Export(t.Context(), perFile*queuefile.UnitSize))
 		name := filepath.Join(table.folder(log[0].name), mappedfile.Name(0))
 		want, err := durable.ReadFile(disk, name)
 		check(t, err)
@@ -103,7 +103,7 @@ func TestAnExportRewritesWhatAPowerLossHasLeftOut(t *testing.T) {
 			_, err = f.WriteAt(make([]byte, 512), 512)
 			check(t, errors.Join(err, f.Close()))
 		}
-		check(t, table.Export(t.Context(), perFile*unit.Size))
+		check(t, table.Export(t.Context(), perFile*queuefile.UnitSize))
 		if got, err := durable.ReadFile(disk, name); !bytes.Equal(got, want) {
 			t.Errorf("the lost %s did not come back: %v", lost, err)
 		}

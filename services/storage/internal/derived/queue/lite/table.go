@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 // none stands for no log offset.
@@ -43,7 +43,7 @@ type Info struct {
 type state struct {
 	Info
 	extent
-	tail []unit.Unit // the last units, which are in no file yet
+	tail []queuefile.Unit // the last units, which are in no file yet
 }
 
 // stored returns the queue offset up to which the units are in the extent.

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 const recordSize = 100
@@ -44,7 +44,9 @@ type entry struct {
 	at   int64 // or expires
 }
 
-func unitOf(i int) unit.Unit { return unit.Unit{Offset: int64(i) * recordSize, Size: recordSize} }
+func unitOf(i int) queuefile.Unit {
+	return queuefile.Unit{Offset: int64(i) * recordSize, Size: recordSize}
+}
 
 // readLog has the table read the log from a record on.
 func readLog(table *Table, log []entry, from int) {
@@ -59,8 +61,8 @@ func readLog(table *Table, log []entry, from int) {
 }
 
 // queuesOf returns the units that each queue should have.
-func queuesOf(log []entry) map[string][]unit.Unit {
-	all := map[string][]unit.Unit{}
+func queuesOf(log []entry) map[string][]queuefile.Unit {
+	all := map[string][]queuefile.Unit{}
 	for i, e := range log {
 		if e.at <= 0 {
 			delete(all, e.name)
@@ -72,12 +74,12 @@ func queuesOf(log []entry) map[string][]unit.Unit {
 	return all
 }
 
-func contents(t testing.TB, table *Table) map[string][]unit.Unit {
+func contents(t testing.TB, table *Table) map[string][]queuefile.Unit {
 	t.Helper()
-	all := map[string][]unit.Unit{}
+	all := map[string][]queuefile.Unit{}
 	table.Each("", "", func(info Info) bool {
 		q, _ := table.Lookup(info.Name)
-		all[info.Name] = make([]unit.Unit, info.Max-info.Min)
+		all[info.Name] = make([]queuefile.Unit, info.Max-info.Min)
 		_, err := table.Read(q, info.Min, all[info.Name])
 		check(t, err)
 		return true
@@ -152,12 +154,12 @@ func TestRetentionKeepsTheNextOffset(t *testing.T) {
 		t.Errorf("before the table follows, b begins at %d, %v", at, err)
 	}
 	check(t, table.DropBefore(unitOf(3).Offset))
-	want := map[string][]unit.Unit{a: {}, b: {unitOf(3), unitOf(4)}}
+	want := map[string][]queuefile.Unit{a: {}, b: {unitOf(3), unitOf(4)}}
 	if _, info := table.Lookup(a); info.Max != 2 || !reflect.DeepEqual(contents(t, table), want) {
 		t.Errorf("a ends at %d, and the table has %v", info.Max, contents(t, table))
 	}
 	// Only RocketMQ's files know where a ends once the table is lost.
-	check(t, table.Export(t.Context(), 10*unit.Size))
+	check(t, table.Export(t.Context(), 10*queuefile.UnitSize))
 	again := New(table.fsys, "/s", []string{a, b})
 	check(t, again.Rebuild(0))
 	readLog(again, []entry{3: {b, 1}, 4: {b, 2}}, 3)
@@ -180,7 +182,7 @@ func TestMendFillsWhatDamageHasLeftOut(t *testing.T) {
 		table.Commit(unitOf(len(log)).Offset)
 		check(t, table.Save())
 		for i, e := range log {
-			keep := func(unit.Unit) bool { return true }
+			keep := func(queuefile.Unit) bool { return true }
 			if did, err := table.Mend([]byte(name), e.at, unitOf(i), 1, 0, keep); did != (i == damaged) || err != nil {
 				t.Errorf("record %d, with %d damaged: %v, %v", i, damaged, did, err)
 			}
@@ -227,7 +229,7 @@ func TestAWaveLeavesNothingBehind(t *testing.T) {
 
 func TestFormatExample(t *testing.T) {
 	table, fsys := newTable(t)
-	table.Gather([]byte("%LMQ%$p$a"), 0, unit.Unit{Offset: 16, Size: 100}, 7)
+	table.Gather([]byte("%LMQ%$p$a"), 0, queuefile.Unit{Offset: 16, Size: 100}, 7)
 	table.Commit(116)
 	check(t, table.Save())
 	got, err := durable.ReadFile(fsys, "/s/tandem/lite/table")

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
+	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
 const (
@@ -24,12 +24,12 @@ const (
 type event struct {
 	from, to  int // the name in Table.names
 	at        int64
-	unit      unit.Unit
+	unit      queuefile.Unit
 	storeTime int64
 }
 
 // Gather takes the unit of a message, which counts after Commit. It keeps no reference to name.
-func (t *Table) Gather(name []byte, at int64, u unit.Unit, storeTime int64) {
+func (t *Table) Gather(name []byte, at int64, u queuefile.Unit, storeTime int64) {
 	from := len(t.names)
 	t.names = append(t.names, name...)
 	t.events = append(t.events, event{from, len(t.names), at, u, storeTime})
@@ -38,7 +38,7 @@ func (t *Table) Gather(name []byte, at int64, u unit.Unit, storeTime int64) {
 // GatherExpiry takes the body of a record of package liteexpiry, which is at a log offset.
 func (t *Table) GatherExpiry(offset int64, body []byte) {
 	for name := range liteexpiry.Names(body) {
-		t.Gather(name, expires, unit.Unit{Offset: offset}, 0)
+		t.Gather(name, expires, queuefile.Unit{Offset: offset}, 0)
 	}
 }
 
@@ -100,7 +100,7 @@ func (t *Table) apply(name []byte, e event) {
 	}
 	t.unsaved += int(e.at + 1 - q.Max)
 	for ; q.Max < e.at; q.Max++ {
-		q.tail = append(q.tail, unit.Blank())
+		q.tail = append(q.tail, queuefile.BlankUnit())
 	}
 	q.tail, q.Max, q.End, q.Last = append(q.tail, e.unit), e.at+1, e.unit.End(), e.storeTime
 	t.touch(q)
@@ -123,7 +123,7 @@ func (t *Table) Seed(name string, next int64) {
 // Mend gives a repaired record its unit, and reports whether it lacked one. The record is in the log, which begins at
 // first, and nothing is gathered. keep says whether another unit in that place has to stay.
 func (t *Table) Mend(
-	name []byte, at int64, u unit.Unit, storeTime, first int64, keep func(unit.Unit) bool,
+	name []byte, at int64, u queuefile.Unit, storeTime, first int64, keep func(queuefile.Unit) bool,
 ) (bool, error) {
 	defer t.lockFiles()()
 	t.mu.Lock()
@@ -145,7 +145,7 @@ func (t *Table) Mend(
 			return false, err
 		}
 	}
-	units := slices.Repeat([]unit.Unit{unit.Blank()}, int(s.Max-lo))
+	units := slices.Repeat([]queuefile.Unit{queuefile.BlankUnit()}, int(s.Max-lo))
 	if err := s.read(s.Min, units[s.Min-lo:]); err != nil {
 		return false, err
 	}
@@ -164,7 +164,7 @@ func (t *Table) MendExpiry(offset int64, body []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name := range liteexpiry.Names(body) {
-		t.apply(name, event{at: expires, unit: unit.Unit{Offset: offset}})
+		t.apply(name, event{at: expires, unit: queuefile.Unit{Offset: offset}})
 	}
 }
 
@@ -194,8 +194,8 @@ func (t *Table) truncate(q *Queue, offset int64) error {
 	if s.End <= offset && offset > 0 || q.ended.Load() {
 		return nil
 	}
-	at, err := s.search(func(u unit.Unit) bool { return u.End() > offset })
-	var last unit.Unit
+	at, err := s.search(func(u queuefile.Unit) bool { return u.End() > offset })
+	var last queuefile.Unit
 	if err == nil && at > s.Min {
 		last, err = s.unit(at - 1)
 	}

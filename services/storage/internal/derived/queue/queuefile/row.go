@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 // Run is a row of files without a gap: the byte offset of the first and the one behind the last. Lo == Hi: none.
@@ -34,7 +32,7 @@ type Row struct {
 	// Unshelved says that the files were written anew since the caller cleared it.
 	Unshelved bool
 
-	shelved atomic.Pointer[shelf.Entry]
+	shelved atomic.Pointer[PackedQueue]
 	moves   atomic.Int64 // counts the calls of Shelve
 
 	short []int64 // starts of found files that a crash has left without their length
@@ -221,7 +219,7 @@ func (r *Row) Zeros() (bool, error) {
 // EndsAt reports whether pos lies in the last file of the row, and only zeros follow.
 func (r *Row) EndsAt(pos int64) (bool, error) {
 	if e := r.Shelved(); e != nil {
-		return pos == e.To*unit.Size, nil
+		return pos == e.To*UnitSize, nil
 	}
 	start := r.Start(pos)
 	if !r.Holds(pos) || start+r.size != r.Files.Hi || pos == start {

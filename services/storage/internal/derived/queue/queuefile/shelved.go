@@ -3,33 +3,30 @@ package queuefile
 import (
 	"errors"
 	"fmt"
-
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/shelf"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 // unshelvePiece is how much is copied from the shelf at a time, bytes.
-const unshelvePiece = 4096 * unit.Size
+const unshelvePiece = 4096 * UnitSize
 
 // Shelved returns the entry that stands for the row's files; nil while they are on the disk.
-func (r *Row) Shelved() *shelf.Entry { return r.shelved.Load() }
+func (r *Row) Shelved() *PackedQueue { return r.shelved.Load() }
 
 // AddShelved counts the files that an entry stands for as found. The row has no others.
-func (r *Row) AddShelved(e *shelf.Entry) {
-	r.Found = []Run{{r.Start(e.From * unit.Size), r.Start(e.To*unit.Size-1) + r.size}}
+func (r *Row) AddShelved(e *PackedQueue) {
+	r.Found = []Run{{r.Start(e.From * UnitSize), r.Start(e.To*UnitSize-1) + r.size}}
 	r.shelved.Store(e)
 	r.removeFolders() // a crash may have left them
 }
 
 // Shelve removes the row's files and folders. e has all that counts of them, and is read in their place.
-func (r *Row) Shelve(e *shelf.Entry) error {
+func (r *Row) Shelve(e *PackedQueue) error {
 	r.shelved.Store(e)
 	r.moves.Add(1)
 	return r.removeAll()
 }
 
 // Moved replaces the entry old, if the row still has it. Anybody may call it.
-func (r *Row) Moved(old, e *shelf.Entry) { r.shelved.CompareAndSwap(old, e) }
+func (r *Row) Moved(old, e *PackedQueue) { r.shelved.CompareAndSwap(old, e) }
 
 // Unshelve makes the files of a shelved row again; after an error it is still shelved. Each change of a row does so
 // first.
@@ -60,7 +57,7 @@ func (r *Row) copyBack(start int64, buf []byte) error {
 	if err != nil {
 		return err
 	}
-	end := r.Shelved().To * unit.Size
+	end := r.Shelved().To * UnitSize
 	for pos, to := start, min(start+r.size, end); pos < to && err == nil; pos += unshelvePiece {
 		b := buf[:min(unshelvePiece, to-pos)]
 		if err = r.ReadAt(b, pos); err == nil {

@@ -1,11 +1,10 @@
-package damage
+package check
 
 import (
 	"context"
 	"log/slog"
 
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
-	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
 const (
@@ -15,18 +14,18 @@ const (
 	maxWaiting = 256
 )
 
-// Inspector examines the places at which reads have failed, and enters those that are damaged. All methods may be
-// called concurrently.
+// Inspector examines the places at which reads have failed, and lists those that are damaged. So a wrong offset or a
+// race with retention is not taken for damage. All methods may be called concurrently.
 type Inspector struct {
-	registry *Registry
-	checks   *check.Scrubber
+	registry *DamageList
+	checks   *Scrubber
 	log      *slog.Logger
 	running  chan struct{}
 	suspects chan int64
 }
 
 // NewInspector makes an Inspector.
-func NewInspector(registry *Registry, checks *check.Scrubber, log *slog.Logger) *Inspector {
+func NewInspector(registry *DamageList, checks *Scrubber, log *slog.Logger) *Inspector {
 	return &Inspector{
 		registry: registry, checks: checks, log: log,
 		running: make(chan struct{}, maxInspections), suspects: make(chan int64, maxWaiting),
@@ -36,7 +35,7 @@ func NewInspector(registry *Registry, checks *check.Scrubber, log *slog.Logger) 
 // InspectOffset reports whether the log is damaged at an offset. The caller must hold no view of the log.
 func (i *Inspector) InspectOffset(offset int64) bool {
 	return i.registry.covers(offset) ||
-		i.inspect(func(ctx context.Context) (check.Finding, bool) { return i.checks.DamageAt(ctx, offset) })
+		i.inspect(func(ctx context.Context) (Finding, bool) { return i.checks.DamageAt(ctx, offset) })
 }
 
 // InspectMessage examines the unit at a queue offset and its record. The caller must hold no view of the log.
@@ -44,12 +43,12 @@ func (i *Inspector) InspectMessage(q *queue.Queue, queueOffset int64) {
 	if i.registry.covers(logOffsetOf(q, queueOffset)) {
 		return
 	}
-	i.inspect(func(ctx context.Context) (check.Finding, bool) { return i.checks.DamageOf(ctx, q, queueOffset) })
+	i.inspect(func(ctx context.Context) (Finding, bool) { return i.checks.DamageOf(ctx, q, queueOffset) })
 }
 
 // InspectStop is InspectMessage for a message at which a consumer stops. It reports whether damage is the cause.
 func (i *Inspector) InspectStop(q *queue.Queue, queueOffset int64) bool {
-	unit := check.Finding{Kind: check.UnitWrong, Topic: q.Topic(), QueueID: q.ID(), QueueOffset: queueOffset}
+	unit := Finding{Kind: UnitWrong, Topic: q.Topic(), QueueID: q.ID(), QueueOffset: queueOffset}
 	offset := logOffsetOf(q, queueOffset)
 	if i.registry.noteStop(unit.Place(), offset) { // A consumer asks for a damaged message again and again.
 		return true
@@ -67,7 +66,7 @@ func logOffsetOf(q *queue.Queue, queueOffset int64) int64 {
 	return units[0].Offset
 }
 
-func (i *Inspector) inspect(examine func(context.Context) (check.Finding, bool)) bool {
+func (i *Inspector) inspect(examine func(context.Context) (Finding, bool)) bool {
 	i.running <- struct{}{}
 	defer func() { <-i.running }()
 	version := i.registry.version()
@@ -75,7 +74,7 @@ func (i *Inspector) inspect(examine func(context.Context) (check.Finding, bool))
 	if damaged && i.registry.enterInspected(placeOf(f, ByRead), version) {
 		i.log.Error("a read has met damage; `tandemctl status` names the command that repairs it",
 			slog.String("kind", f.Kind.String()), slog.String("place", f.Place()), slog.String("detail", f.Detail))
-		if f.Kind == check.BadRecord {
+		if f.Kind == BadRecord {
 			i.Suspect(f.Offset)
 		}
 	}

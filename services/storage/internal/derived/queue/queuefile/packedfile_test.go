@@ -1,4 +1,4 @@
-package shelf
+package queuefile
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
 var example = Extent{Key{"T", 1}, 4, 5}
@@ -24,10 +23,10 @@ func TestShelfExample(t *testing.T) {
 	}
 	fsys := memfs.New()
 	check(durable.MkdirAll(fsys, "/s/tandem"))
-	s, _, err := Open(fsys, "/s", os.O_RDWR)
+	s, _, err := OpenPackedFile(fsys, "/s", os.O_RDWR)
 	check(err)
-	_, err = s.Add([]Item{{example, func(b []byte, _ int64) error {
-		unit.Append(b[:0], unit.Unit{Offset: 1024, Size: 144})
+	_, err = s.Add([]QueueToPack{{example, func(b []byte, _ int64) error {
+		AppendUnit(b[:0], Unit{Offset: 1024, Size: 144})
 		return nil
 	}}})
 	check(err)
@@ -37,17 +36,17 @@ func TestShelfExample(t *testing.T) {
 	dump := regexp.MustCompile(`(?m)^    54534831 .*\n.*`).Find(text)
 	want, err := hex.DecodeString(strings.Join(strings.Fields(string(dump)), ""))
 	check(err)
-	if got, err := durable.ReadFile(fsys, "/s/"+File); err != nil || !bytes.Equal(got, want) {
+	if got, err := durable.ReadFile(fsys, "/s/"+PackedFileName); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the file has %x, want %x: %v", got, want, err)
 	}
 }
 
 func FuzzHeader(f *testing.F) {
 	f.Add(example.header())
-	f.Add(example.header()[:fixedSize])
+	f.Add(example.header()[:packedHeaderSize])
 	f.Add(Extent{Key{"T", 1}, 5, 4}.header())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if e, ok := parseHeader(b); ok && (!bytes.HasPrefix(b, e.header()) || e.Size() <= fixedSize) {
+		if e, ok := parseHeader(b); ok && (!bytes.HasPrefix(b, e.header()) || e.Size() <= packedHeaderSize) {
 			t.Errorf("%x was read as %+v", b, e)
 		}
 	})

@@ -1,4 +1,4 @@
-package shelf
+package queuefile
 
 import (
 	"bufio"
@@ -13,22 +13,21 @@ import (
 	"path/filepath"
 
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/unit"
 )
 
-// File is the name of the shelf in a store's folder.
-const File = "tandem/shelf"
+// PackedFileName is the name of the shelf in a store's folder.
+const PackedFileName = "tandem/shelf"
 
 const (
-	magic     = 0x54534831 // TSH1
-	fixedSize = 29         // of a header without its topic, bytes
-	piece     = 4096 * unit.Size
+	packedMagic      = 0x54534831 // TSH1
+	packedHeaderSize = 29         // of a header without its topic, bytes
+	packChunkSize    = 4096 * UnitSize
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrSync says that the disk has failed to make the shelf durable.
-var ErrSync = errors.New("sync shelf")
+// ErrPackedSync says that the disk has failed to make the shelf durable.
+var ErrPackedSync = errors.New("sync shelf")
 
 // Key names a queue.
 type Key struct {
@@ -43,10 +42,12 @@ type Extent struct {
 }
 
 // Size returns the bytes that the extent takes in the file.
-func (e Extent) Size() int64 { return fixedSize + int64(len(e.Topic)) + (e.To-e.From)*unit.Size }
+func (e Extent) Size() int64 {
+	return packedHeaderSize + int64(len(e.Topic)) + (e.To-e.From)*UnitSize
+}
 
 func (e Extent) header() []byte {
-	b := binary.BigEndian.AppendUint32(nil, magic)
+	b := binary.BigEndian.AppendUint32(nil, packedMagic)
 	b = binary.BigEndian.AppendUint32(b, 0)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.From))
 	b = binary.BigEndian.AppendUint64(b, uint64(e.To))
@@ -58,20 +59,20 @@ func (e Extent) header() []byte {
 
 // parseHeader reads the header that b begins with; false when there is none.
 func parseHeader(b []byte) (Extent, bool) {
-	if len(b) < fixedSize || len(b) < fixedSize+int(b[fixedSize-1]) || binary.BigEndian.Uint32(b) != magic {
+	if len(b) < packedHeaderSize || len(b) < packedHeaderSize+int(b[packedHeaderSize-1]) || binary.BigEndian.Uint32(b) != packedMagic {
 		return Extent{}, false
 	}
-	b = b[:fixedSize+int(b[fixedSize-1])]
+	b = b[:packedHeaderSize+int(b[packedHeaderSize-1])]
 	e := Extent{
-		Key:  Key{Topic: string(b[fixedSize:]), ID: int32(binary.BigEndian.Uint32(b[24:]))},
+		Key:  Key{Topic: string(b[packedHeaderSize:]), ID: int32(binary.BigEndian.Uint32(b[24:]))},
 		From: int64(binary.BigEndian.Uint64(b[8:])), To: int64(binary.BigEndian.Uint64(b[16:])),
 	}
 	sound := crc32.Checksum(b[8:], castagnoli) == binary.BigEndian.Uint32(b[4:])
-	return e, sound && e.From >= 0 && e.From < e.To && e.To <= math.MaxInt64/(2*unit.Size)
+	return e, sound && e.From >= 0 && e.From < e.To && e.To <= math.MaxInt64/(2*UnitSize)
 }
 
-// Entry is an extent in the file.
-type Entry struct {
+// PackedQueue is an extent in the file.
+type PackedQueue struct {
 	Extent
 
 	file vfs.File
@@ -80,39 +81,44 @@ type Entry struct {
 
 // ReadAt reads whole units from byte pos of the queue on. They are blank in front of the extent and zeros behind it. It
 // fails after the Rewrite that has replaced the entry.
-func (e *Entry) ReadAt(b []byte, pos int64) error {
-	for ; len(b) > 0 && pos < e.From*unit.Size; b, pos = b[unit.Size:], pos+unit.Size {
-		unit.Append(b[:0], unit.Blank())
+func (e *PackedQueue) ReadAt(b []byte, pos int64) error {
+	for ; len(b) > 0 && pos < e.From*UnitSize; b, pos = b[UnitSize:], pos+UnitSize {
+		AppendUnit(b[:0], BlankUnit())
 	}
-	n := max(0, min(int64(len(b)), e.To*unit.Size-pos))
+	n := max(0, min(int64(len(b)), e.To*UnitSize-pos))
 	clear(b[n:])
 	if n == 0 {
 		return nil
 	}
-	if _, err := e.file.ReadAt(b[:n], e.at+pos-e.From*unit.Size); err != nil {
+	if _, err := e.file.ReadAt(b[:n], e.at+pos-e.From*UnitSize); err != nil {
 		return fmt.Errorf("read shelf: %w", err)
 	}
 	return nil
 }
 
-// Item is an extent to be written, and the function that reads its units by their byte position in the queue.
-type Item struct {
+// QueueToPack is an extent to be written, and the function that reads its units by their byte position in the queue.
+type QueueToPack struct {
 	Extent
 	Read func(b []byte, pos int64) error
 }
 
-// Shelf is the file.
-type Shelf struct {
+// PackedFile keeps the units of many queues in one file, so that an idle queue needs no files and folders of its own.
+//
+// Entries are appended and never changed; a later entry replaces an earlier one of its queue. Rewrite leaves out the
+// entries that are no longer needed. The file can be rebuilt from the log, so unreadable entries are skipped.
+//
+// One owner calls its methods. Any goroutine may read a PackedQueue.
+type PackedFile struct {
 	fsys vfs.FS
 	name string
 	file vfs.File // nil: there is none
 	end  int64    // behind the last entry
 }
 
-// Open opens the shelf of a store's folder, which need not have one, with os.O_RDONLY or os.O_RDWR. It returns the
+// OpenPackedFile opens the shelf of a store's folder, which need not have one, with os.O_RDONLY or os.O_RDWR. It returns the
 // last entry of each queue.
-func Open(fsys vfs.FS, root string, flag int) (*Shelf, map[Key]*Entry, error) {
-	s := &Shelf{fsys: fsys, name: filepath.Join(root, File)}
+func OpenPackedFile(fsys vfs.FS, root string, flag int) (*PackedFile, map[Key]*PackedQueue, error) {
+	s := &PackedFile{fsys: fsys, name: filepath.Join(root, PackedFileName)}
 	f, err := fsys.OpenFile(s.name, flag, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil, nil
@@ -128,12 +134,12 @@ func Open(fsys vfs.FS, root string, flag int) (*Shelf, map[Key]*Entry, error) {
 	return s, entries, nil
 }
 
-func (s *Shelf) scan() (map[Key]*Entry, error) {
+func (s *PackedFile) scan() (map[Key]*PackedQueue, error) {
 	size, err := s.file.Size()
 	if err != nil {
 		return nil, err
 	}
-	entries, b := map[Key]*Entry{}, make([]byte, fixedSize+math.MaxUint8)
+	entries, b := map[Key]*PackedQueue{}, make([]byte, packedHeaderSize+math.MaxUint8)
 	for {
 		n, err := s.file.ReadAt(b, s.end)
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -148,15 +154,15 @@ func (s *Shelf) scan() (map[Key]*Entry, error) {
 	}
 }
 
-func entryAt(f vfs.File, at int64, e Extent) *Entry {
-	return &Entry{Extent: e, file: f, at: at + fixedSize + int64(len(e.Topic))}
+func entryAt(f vfs.File, at int64, e Extent) *PackedQueue {
+	return &PackedQueue{Extent: e, file: f, at: at + packedHeaderSize + int64(len(e.Topic))}
 }
 
 // Size returns the bytes of all entries, also the replaced ones.
-func (s *Shelf) Size() int64 { return s.end }
+func (s *PackedFile) Size() int64 { return s.end }
 
 // Add appends the items durably, and returns their entries.
-func (s *Shelf) Add(items []Item) ([]*Entry, error) {
+func (s *PackedFile) Add(items []QueueToPack) ([]*PackedQueue, error) {
 	if s.file == nil {
 		f, err := s.fsys.OpenFile(s.name, os.O_RDWR|os.O_CREATE, 0o644)
 		if err != nil {
@@ -164,7 +170,7 @@ func (s *Shelf) Add(items []Item) ([]*Entry, error) {
 		}
 		s.file = f
 	}
-	entries, end, err := write(s.file, s.end, items)
+	entries, end, err := writePacked(s.file, s.end, items)
 	if err == nil {
 		err = s.syncDir()
 	}
@@ -175,16 +181,16 @@ func (s *Shelf) Add(items []Item) ([]*Entry, error) {
 	return entries, nil
 }
 
-// write makes the items the end of f from at on, durably.
-func write(f vfs.File, at int64, items []Item) (entries []*Entry, end int64, err error) {
+// writePacked makes the items the end of f from at on, durably.
+func writePacked(f vfs.File, at int64, items []QueueToPack) (entries []*PackedQueue, end int64, err error) {
 	if err := f.Truncate(at); err != nil { // a write that has failed may have left entries there
 		return nil, 0, fmt.Errorf("write shelf: %w", err)
 	}
-	w, buf := bufio.NewWriterSize(io.NewOffsetWriter(f, at), piece), make([]byte, piece)
+	w, buf := bufio.NewWriterSize(io.NewOffsetWriter(f, at), packChunkSize), make([]byte, packChunkSize)
 	for _, item := range items {
 		_, err = w.Write(item.header())
-		for pos := item.From * unit.Size; pos < item.To*unit.Size && err == nil; pos += piece {
-			b := buf[:min(piece, item.To*unit.Size-pos)]
+		for pos := item.From * UnitSize; pos < item.To*UnitSize && err == nil; pos += packChunkSize {
+			b := buf[:min(packChunkSize, item.To*UnitSize-pos)]
 			if err = item.Read(b, pos); err == nil {
 				_, err = w.Write(b)
 			}
@@ -201,20 +207,20 @@ func write(f vfs.File, at int64, items []Item) (entries []*Entry, end int64, err
 		return nil, 0, fmt.Errorf("write shelf: %w", err)
 	}
 	if err := f.Sync(); err != nil {
-		return nil, 0, fmt.Errorf("%w: %w", ErrSync, err)
+		return nil, 0, fmt.Errorf("%w: %w", ErrPackedSync, err)
 	}
 	return entries, at, nil
 }
 
 // Rewrite replaces the file by one that has just the items, or by none. It calls moved with each new entry while the
 // old ones can still be read.
-func (s *Shelf) Rewrite(items []Item, moved func(i int, e *Entry)) error {
+func (s *PackedFile) Rewrite(items []QueueToPack, moved func(i int, e *PackedQueue)) error {
 	temp := s.name + ".tmp"
 	f, err := s.fsys.OpenFile(temp, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return fmt.Errorf("make shelf: %w", err)
 	}
-	entries, end, err := write(f, 0, items)
+	entries, end, err := writePacked(f, 0, items)
 	if err == nil {
 		err = s.fsys.Rename(temp, s.name)
 	}
@@ -232,16 +238,16 @@ func (s *Shelf) Rewrite(items []Item, moved func(i int, e *Entry)) error {
 	return errors.Join(err, s.syncDir())
 }
 
-func (s *Shelf) syncDir() error {
+func (s *PackedFile) syncDir() error {
 	err := s.fsys.SyncDir(filepath.Dir(s.name))
 	if err != nil && !errors.Is(err, vfs.ErrNoDescriptor) {
-		return fmt.Errorf("%w: %w", ErrSync, err)
+		return fmt.Errorf("%w: %w", ErrPackedSync, err)
 	}
 	return err
 }
 
 // Close closes the file.
-func (s *Shelf) Close() error {
+func (s *PackedFile) Close() error {
 	f := s.file
 	if s.file = nil; f == nil {
 		return nil

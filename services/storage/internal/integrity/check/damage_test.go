@@ -1,4 +1,4 @@
-package damage
+package check
 
 import (
 	"context"
@@ -9,13 +9,11 @@ import (
 
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
-
-	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
-func open(t *testing.T) *Registry {
+func open(t *testing.T) *DamageList {
 	t.Helper()
-	b, err := NewRegistry(nil)
+	b, err := NewDamageList(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +22,7 @@ func open(t *testing.T) *Registry {
 	return b
 }
 
-func (b *Registry) text() string {
+func (b *DamageList) text() string {
 	k := b.Known()
 	s := fmt.Sprintf("%d %d", k.Records, k.Units)
 	for _, p := range k.Places {
@@ -35,7 +33,7 @@ func (b *Registry) text() string {
 
 func TestRegistryMergesRanges(t *testing.T) {
 	b := open(t)
-	unit := check.Finding{Kind: check.UnitWrong, Offset: 300, End: 400, Topic: "t", QueueID: 1, QueueOffset: 7}
+	unit := Finding{Kind: UnitWrong, Offset: 300, End: 400, Topic: "t", QueueID: 1, QueueOffset: 7}
 	want := func(s string) {
 		t.Helper()
 		if got := b.text(); got != s {
@@ -45,7 +43,7 @@ func TestRegistryMergesRanges(t *testing.T) {
 	want("0 0")
 	b.Record(ByRecovery, 500, 600)
 	b.Record(ByDispatch, 100, 200)
-	b.Found(check.Finding{Kind: check.BadRecord, Offset: 300, End: 400})
+	b.Found(Finding{Kind: BadRecord, Offset: 300, End: 400})
 	b.Found(unit)
 	want("3 1 100-200(dispatch) 300-400(scrub) 300-400t/1 unit 7(scrub) 500-600(recovery)")
 	since := b.now()
@@ -61,15 +59,15 @@ func TestRegistryMergesRanges(t *testing.T) {
 
 func TestRegistryIsBounded(t *testing.T) {
 	b := open(t)
-	for i := range int64(2 * most) {
+	for i := range int64(2 * maxPlaces) {
 		b.Record(ByDispatch, 10*i, 10*i+10)
 	}
 	b.Record(ByDispatch, 0, 10) // again
 	k := b.Known()
-	if k.Records != 2*most || len(b.places) != most || len(k.Places) != 2*ends || k.Places[0].From != 0 || k.Places[2*ends-1].From != 10*(most-1) {
+	if k.Records != 2*maxPlaces || len(b.places) != maxPlaces || len(k.Places) != 2*listedAtEachEnd || k.Places[0].From != 0 || k.Places[2*listedAtEachEnd-1].From != 10*(maxPlaces-1) {
 		t.Errorf("%d, %d in the registry, shows %v", k.Records, len(b.places), k.Places)
 	}
-	b.Repaired(0, 10*most)
+	b.Repaired(0, 10*maxPlaces)
 	if k := b.Known(); k.Records != 0 {
 		t.Errorf("%d left", k.Records)
 	}
@@ -77,7 +75,7 @@ func TestRegistryIsBounded(t *testing.T) {
 
 func TestTheMetric(t *testing.T) {
 	reader := metric.NewManualReader()
-	b, err := NewRegistry(metric.NewMeterProvider(metric.WithReader(reader)).Meter("x"))
+	b, err := NewDamageList(metric.NewMeterProvider(metric.WithReader(reader)).Meter("x"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +106,7 @@ func TestAStoppedConsumerShowsForAMinute(t *testing.T) {
 	if got := b.text(); !strings.Contains(got, "1500-1550(consumer)") {
 		t.Errorf("the stop is not shown: %s", got)
 	}
-	later := b.now().Add(stopLasts)
+	later := b.now().Add(consumerStopTTL)
 	b.now = func() time.Time { return later }
 	if got := b.text(); strings.Contains(got, ByConsumer) {
 		t.Errorf("the stop is still shown: %s", got)

@@ -1,12 +1,12 @@
-package unit
+package queuefile
 
 import (
 	"encoding/binary"
 	"math"
 )
 
-// Size of a unit in a file, bytes.
-const Size = 20
+// UnitSize of a unit in a file, bytes.
+const UnitSize = 20
 
 // Unit is one entry of a queue.
 type Unit struct {
@@ -15,8 +15,8 @@ type Unit struct {
 	TagsCode int64 // hash of the tags, or when a delayed message is due, ms
 }
 
-// Blank returns the unit that fills the place of a message that is not in the log (RocketMQ: fillPreBlank).
-func Blank() Unit { return Unit{Size: math.MaxInt32} }
+// BlankUnit returns the unit that fills the place of a message that is not in the log (RocketMQ: fillPreBlank).
+func BlankUnit() Unit { return Unit{Size: math.MaxInt32} }
 
 // Blank reports whether there is no message in the unit's place: readers pass it over.
 func (u Unit) Blank() bool { return u.Offset == 0 && u.Size == math.MaxInt32 }
@@ -35,15 +35,15 @@ func (u Unit) Is(w Unit) bool {
 	return u.Offset == w.Offset && u.Size == w.Size && (u.TagsCode == w.TagsCode || u.Extended())
 }
 
-// Append appends the unit's bytes.
-func Append(dst []byte, u Unit) []byte {
+// AppendUnit appends the unit's bytes.
+func AppendUnit(dst []byte, u Unit) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(u.Offset))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(u.Size))
 	return binary.BigEndian.AppendUint64(dst, uint64(u.TagsCode))
 }
 
-// Decode decodes the unit that b, of Size bytes at least, begins with.
-func Decode(b []byte) Unit {
+// DecodeUnit decodes the unit that b, of Size bytes at least, begins with.
+func DecodeUnit(b []byte) Unit {
 	return Unit{
 		Offset:   int64(binary.BigEndian.Uint64(b)),
 		Size:     int32(binary.BigEndian.Uint32(b[8:])),

@@ -1,4 +1,4 @@
-package rollback
+package truncation
 
 import (
 	"context"
@@ -10,25 +10,28 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 )
 
 // ErrNoRange says that nothing of that name is kept.
 var ErrNoRange = errdefs.New(errdefs.NotFound, "NO_SUCH_ROLLBACK", "no range of this name is kept").
 	WithRemedy("list the kept ranges for their names")
 
-// Ranges are the kept ranges of one storage. All methods may be called concurrently.
-type Ranges struct {
+// Reader reads the ranges below rollback/, as raw bytes or record by record, so that an operator can send their
+// messages again. All methods may be called concurrently.
+//
+// A range may begin within a record, where checksums showed the logs to differ, and end within one, where a stream had
+// stopped. Reading starts at the next valid record and reports the gaps.
+type Reader struct {
 	fs   vfs.FS
 	root string
 }
 
-// New makes the Ranges below the folder of a storage.
-func New(fsys vfs.FS, root string) *Ranges { return &Ranges{fs: fsys, root: root} }
+// NewReader makes the Ranges below the folder of a storage.
+func NewReader(fsys vfs.FS, root string) *Reader { return &Reader{fs: fsys, root: root} }
 
 // List lists them by name.
-func (r *Ranges) List() ([]commitlog.Kept, error) {
-	return commitlog.ListRollbacks(r.fs, r.root)
+func (r *Reader) List() ([]Kept, error) {
+	return List(r.fs, r.root)
 }
 
 // Visitor takes what is in a range, in the order of the log. Bytes and views are valid until it returns.
@@ -39,13 +42,13 @@ type Visitor interface {
 }
 
 // Records walks the records of a range.
-func (r *Ranges) Records(ctx context.Context, name string, to Visitor) error {
-	return r.each(name, func(start int64, b []byte) error { return records(ctx, start, b, to) })
+func (r *Reader) Records(ctx context.Context, name string, to Visitor) error {
+	return r.readRange(name, func(start int64, b []byte) error { return visitRecords(ctx, start, b, to) })
 }
 
 // Bytes walks the bytes of a range in pieces of at most that size.
-func (r *Ranges) Bytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error {
-	return r.each(name, func(start int64, b []byte) error {
+func (r *Reader) Bytes(ctx context.Context, name string, piece int, to func(offset int64, b []byte) error) error {
+	return r.readRange(name, func(start int64, b []byte) error {
 		for part := range slices.Chunk(b, piece) {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -59,22 +62,22 @@ func (r *Ranges) Bytes(ctx context.Context, name string, piece int, to func(offs
 	})
 }
 
-// each calls f with the bytes of each file of a range, cut to the range.
-func (r *Ranges) each(name string, f func(start int64, b []byte) error) error {
+// readRange calls f with the bytes of each file of a range, cut to the range.
+func (r *Reader) readRange(name string, f func(start int64, b []byte) error) error {
 	all, err := r.List()
 	if err != nil {
 		return err
 	}
 	for _, k := range all {
 		if k.Name == name {
-			return r.files(k, f)
+			return r.readFiles(k, f)
 		}
 	}
 	return ErrNoRange.With("name", name)
 }
 
-func (r *Ranges) files(k commitlog.Kept, f func(start int64, b []byte) error) error {
-	dir := filepath.Join(r.root, commitlog.RollbackDir, k.Name)
+func (r *Reader) readFiles(k Kept, f func(start int64, b []byte) error) error {
+	dir := filepath.Join(r.root, Dir, k.Name)
 	infos, err := r.fs.ReadDir(dir)
 	if err != nil {
 		return fmt.Errorf("read kept range: %w", err)
@@ -84,22 +87,22 @@ func (r *Ranges) files(k commitlog.Kept, f func(start int64, b []byte) error) er
 		if !ok || info.Size == 0 || start >= k.To {
 			continue
 		}
-		if err := r.file(filepath.Join(dir, info.Name), min(info.Size, k.To-start), func(b []byte) error { return f(start, b) }); err != nil {
+		if err := r.readFile(filepath.Join(dir, info.Name), min(info.Size, k.To-start), func(b []byte) error { return f(start, b) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *Ranges) file(name string, size int64, f func(b []byte) error) error {
+func (r *Reader) readFile(name string, size int64, f func(b []byte) error) error {
 	if err := mappedfile.Read(r.fs, name, size, f); err != nil {
 		return fmt.Errorf("read kept file: %w", err)
 	}
 	return nil
 }
 
-// records walks b, which lies at offset start of the log.
-func records(ctx context.Context, start int64, b []byte, to Visitor) error {
+// visitRecords walks b, which lies at offset start of the log.
+func visitRecords(ctx context.Context, start int64, b []byte, to Visitor) error {
 	var v record.View
 	for done := 0; done < len(b); {
 		if ctx.Err() != nil {
@@ -122,7 +125,7 @@ func records(ctx context.Context, start int64, b []byte, to Visitor) error {
 			if bad == nil && !ok {
 				return nil // nothing but zeros was written behind here
 			}
-			if err := to.Gap(at, at+int64(skip), reason(bad)); err != nil {
+			if err := to.Gap(at, at+int64(skip), gapReason(bad)); err != nil {
 				return err
 			}
 		}
@@ -131,7 +134,7 @@ func records(ctx context.Context, start int64, b []byte, to Visitor) error {
 	return nil
 }
 
-func reason(bad error) string {
+func gapReason(bad error) string {
 	if bad == nil {
 		return "no record begins here"
 	}

@@ -1,4 +1,4 @@
-package guard_test
+package check_test
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
-	"github.com/tandemlog/tandem/services/storage/internal/guard"
+	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
 func fail(t *testing.T, err error) {
@@ -21,15 +21,15 @@ func fail(t *testing.T, err error) {
 }
 
 // hold makes a folder with a log and a Guard of it.
-func hold(t *testing.T) (*guard.Guard, string) {
+func hold(t *testing.T) (*check.FolderWatch, string) {
 	t.Helper()
 	root := filepath.Join(t.TempDir(), "store")
-	g := guard.New(vfs.OS(), root)
+	g := check.NewFolderWatch(vfs.OS(), root)
 	fail(t, durable.MkdirAll(g, filepath.Join(root, "commitlog")))
 	l, err := durable.Lock(g, filepath.Join(root, "lock"))
 	fail(t, err)
 	t.Cleanup(func() { _ = l.Close() })
-	fail(t, g.Hold())
+	fail(t, g.Start())
 	fail(t, durable.WriteFile(g, filepath.Join(root, "x"), []byte("1")))
 	fail(t, g.MkdirAll(filepath.Join(root, "commitlog"), 0o755)) // a look
 	return g, root
@@ -54,7 +54,7 @@ func TestWhatEndsIt(t *testing.T) {
 			g, root := hold(t)
 			take(t, root)
 			err := g.Run(t.Context())
-			if !errors.Is(err, guard.ErrFolderGone) || errdefs.As(err).Meta["folder"] != root {
+			if !errors.Is(err, check.ErrFolderGone) || errdefs.As(err).Meta["folder"] != root {
 				t.Fatalf("ended with %v", err)
 			}
 			// Nothing is written any more, whatever is there now.
@@ -67,7 +67,7 @@ func TestWhatEndsIt(t *testing.T) {
 				"clear":  g.RemoveAll(root),
 				"sync":   g.SyncDir(root),
 			} {
-				if !errors.Is(err, guard.ErrFolderGone) {
+				if !errors.Is(err, check.ErrFolderGone) {
 					t.Errorf("%s: %v", what, err)
 				}
 			}
@@ -84,7 +84,7 @@ func TestAWriteThatMissesTheFolder(t *testing.T) {
 	g, root := hold(t)
 	fail(t, os.RemoveAll(root))
 	err := durable.WriteFile(g, filepath.Join(root, "x"), []byte("2"))
-	if !errors.Is(err, guard.ErrFolderGone) || !strings.Contains(err.Error(), root) {
+	if !errors.Is(err, check.ErrFolderGone) || !strings.Contains(err.Error(), root) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -92,13 +92,13 @@ func TestAWriteThatMissesTheFolder(t *testing.T) {
 func TestWhatDoesNotEndIt(t *testing.T) {
 	t.Parallel()
 	root := filepath.Join(t.TempDir(), "store")
-	g := guard.New(vfs.OS(), root)
-	if err := g.Remove(filepath.Join(root, "x")); errors.Is(err, guard.ErrFolderGone) {
+	g := check.NewFolderWatch(vfs.OS(), root)
+	if err := g.Remove(filepath.Join(root, "x")); errors.Is(err, check.ErrFolderGone) {
 		t.Error("gone before it was there")
 	}
 	fail(t, durable.MkdirAll(g, root))
 	fail(t, os.WriteFile(filepath.Join(root, "lock"), nil, 0o600))
-	fail(t, g.Hold())
+	fail(t, g.Start())
 	if _, err := g.OpenFile(filepath.Join(root, "none", "x"), os.O_RDWR|os.O_CREATE, 0o600); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a missing folder of its own making: %v", err)
 	}

@@ -1,4 +1,4 @@
-package damage
+package check
 
 import (
 	"cmp"
@@ -11,7 +11,6 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
-	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 )
 
 // What has found a damage.
@@ -26,16 +25,16 @@ const (
 	ByConsumer = "consumer"
 )
 
-// stopLasts is how long after its last failed read a consumer counts as stopped. Clients retry sooner.
-const stopLasts = time.Minute
+// consumerStopTTL is how long after its last failed read a consumer counts as stopped. Clients retry sooner.
+const consumerStopTTL = time.Minute
 
 const (
-	most = 4096 // places in a Registry
-	ends = 8    // places that Known lists from either end
+	maxPlaces       = 4096 // places in a Registry
+	listedAtEachEnd = 8    // places that Known lists from either end
 )
 
-// Place is one damaged place.
-type Place struct {
+// DamagedPlace is one damaged place.
+type DamagedPlace struct {
 	From, To int64  // offsets in the log; for a unit, the range of its record
 	Unit     string // topic/queue unit N; empty: the record is damaged
 	By       string // what has found it first
@@ -44,42 +43,48 @@ type Place struct {
 }
 
 // covers reports whether the place is a stretch of the log that contains an offset.
-func (p Place) covers(offset int64) bool { return p.Unit == "" && p.From <= offset && offset < p.To }
-
-// Known sums up a Registry.
-type Known struct {
-	Records, Units int64
-	// Places by offset: all, or the first ones and the last ones.
-	Places []Place
+func (p DamagedPlace) covers(offset int64) bool {
+	return p.Unit == "" && p.From <= offset && offset < p.To
 }
 
-type key struct {
+// KnownDamage sums up a Registry.
+type KnownDamage struct {
+	Records, Units int64
+	// Places by offset: all, or the first ones and the last ones.
+	Places []DamagedPlace
+}
+
+type placeKey struct {
 	from int64
 	unit string
 }
 
 // key identifies a unit by its name alone, since a read does not know where its record is.
-func (p Place) key() key {
+func (p DamagedPlace) key() placeKey {
 	if p.Unit != "" {
-		return key{unit: p.Unit}
+		return placeKey{unit: p.Unit}
 	}
-	return key{from: p.From}
+	return placeKey{from: p.From}
 }
 
-// Registry holds the known damage. All methods may be called concurrently.
-type Registry struct {
+// DamageList has the known damaged places of this node's log and queues. All methods may be called concurrently.
+//
+// The recovery, the dispatcher, scrubs and the Inspector add places. Complete scrubs, repairs and truncations remove
+// them. The list is in memory, so after a restart a read or a scrub must find older damage again. Places beyond
+// maxPlaces are only counted, and that count may be too high.
+type DamageList struct {
 	now    func() time.Time
 	mu     sync.Mutex // guards what follows
-	places map[key]Place
-	more   Known // counts the places beyond most
+	places map[placeKey]DamagedPlace
+	more   KnownDamage // counts the places beyond most
 	// removals counts the repairs, scrubs and truncations, each of which may outdate an inspection that is under way.
 	removals   int64
 	truncating int // truncations that the queues have not followed yet
 }
 
-// NewRegistry makes an empty Registry. The instrument of this package is storage.damage.known ({place}, kind record or unit), a gauge.
-func NewRegistry(m metric.Meter) (*Registry, error) {
-	b := &Registry{now: time.Now, places: map[key]Place{}}
+// NewDamageList makes an empty Registry. The instrument of this package is storage.damage.known ({place}, kind record or unit), a gauge.
+func NewDamageList(m metric.Meter) (*DamageList, error) {
+	b := &DamageList{now: time.Now, places: map[placeKey]DamagedPlace{}}
 	set := instrument.New(m)
 	set.Gauges("storage.damage.known", "{place}",
 		"Damaged places of log and queues that are known and not repaired, by kind: record, unit.",
@@ -92,21 +97,23 @@ func NewRegistry(m metric.Meter) (*Registry, error) {
 }
 
 // Record enters a stretch of the log that begins with no sound record; a sound one begins at to.
-func (b *Registry) Record(by string, from, to int64) { b.enter(Place{From: from, To: to, By: by}) }
+func (b *DamageList) Record(by string, from, to int64) {
+	b.enter(DamagedPlace{From: from, To: to, By: by})
+}
 
 // Found enters what a scrub has found.
-func (b *Registry) Found(f check.Finding) { b.enter(placeOf(f, ByScrub)) }
+func (b *DamageList) Found(f Finding) { b.enter(placeOf(f, ByScrub)) }
 
-func placeOf(f check.Finding, by string) Place {
-	p := Place{From: f.Offset, To: f.End, By: by}
-	if f.Kind != check.BadRecord {
+func placeOf(f Finding, by string) DamagedPlace {
+	p := DamagedPlace{From: f.Offset, To: f.End, By: by}
+	if f.Kind != BadRecord {
 		p.Unit = f.Place()
 	}
 	return p
 }
 
 // covers reports whether an offset lies in a stretch of the log that is known to be damaged.
-func (b *Registry) covers(offset int64) bool {
+func (b *DamageList) covers(offset int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, p := range b.places {
@@ -118,7 +125,7 @@ func (b *Registry) covers(offset int64) bool {
 }
 
 // noteStop notes that a consumer stops at a unit or at its record, and reports whether one of them is known damage.
-func (b *Registry) noteStop(unit string, offset int64) bool {
+func (b *DamageList) noteStop(unit string, offset int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for k, p := range b.places {
@@ -132,7 +139,7 @@ func (b *Registry) noteStop(unit string, offset int64) bool {
 }
 
 // version is taken before an inspection, for enterInspected.
-func (b *Registry) version() int64 {
+func (b *DamageList) version() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.removals
@@ -140,10 +147,10 @@ func (b *Registry) version() int64 {
 
 // enterInspected reports whether it has entered a place. It leaves out one that is known, and one that may have been
 // repaired or truncated during the inspection: the next read meets that again if it is still there.
-func (b *Registry) enterInspected(p Place, version int64) bool {
+func (b *DamageList) enterInspected(p DamagedPlace, version int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, known := b.places[p.key()]; known || len(b.places) >= most || b.truncating > 0 || b.removals != version {
+	if _, known := b.places[p.key()]; known || len(b.places) >= maxPlaces || b.truncating > 0 || b.removals != version {
 		return false
 	}
 	p.at = b.now()
@@ -152,7 +159,7 @@ func (b *Registry) enterInspected(p Place, version int64) bool {
 }
 
 // BeginTruncation keeps the findings of reads out until end is called, as log and queues disagree meanwhile.
-func (b *Registry) BeginTruncation() (end func()) {
+func (b *DamageList) BeginTruncation() (end func()) {
 	count := func(n int) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -163,11 +170,11 @@ func (b *Registry) BeginTruncation() (end func()) {
 	return func() { count(-1) }
 }
 
-func (b *Registry) enter(p Place) {
+func (b *DamageList) enter(p DamagedPlace) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	k := p.key()
-	if old, known := b.places[k]; known || len(b.places) < most {
+	if old, known := b.places[k]; known || len(b.places) < maxPlaces {
 		p.at = b.now()
 		if known {
 			p.By, p.stopped = old.By, old.stopped
@@ -178,7 +185,7 @@ func (b *Registry) enter(p Place) {
 	b.more.count(p)
 }
 
-func (k *Known) count(p Place) {
+func (k *KnownDamage) count(p DamagedPlace) {
 	if p.Unit == "" {
 		k.Records++
 	} else {
@@ -187,46 +194,48 @@ func (k *Known) count(p Place) {
 }
 
 // Clear removes the places in [from, to) that were not found since then, when a full scan of that range began.
-func (b *Registry) Clear(from, to int64, since time.Time) {
-	b.remove(func(p Place) bool { return p.From >= from && p.From < to && p.at.Before(since) })
+func (b *DamageList) Clear(from, to int64, since time.Time) {
+	b.remove(func(p DamagedPlace) bool { return p.From >= from && p.From < to && p.at.Before(since) })
 }
 
 // Repaired removes the places in [from, to).
-func (b *Registry) Repaired(from, to int64) {
-	b.remove(func(p Place) bool { return p.From >= from && p.From < to })
+func (b *DamageList) Repaired(from, to int64) {
+	b.remove(func(p DamagedPlace) bool { return p.From >= from && p.From < to })
 }
 
 // Truncated removes the places from offset from on, where the log now ends.
-func (b *Registry) Truncated(from int64) { b.remove(func(p Place) bool { return p.From >= from }) }
+func (b *DamageList) Truncated(from int64) {
+	b.remove(func(p DamagedPlace) bool { return p.From >= from })
+}
 
-func (b *Registry) remove(gone func(Place) bool) {
+func (b *DamageList) remove(gone func(DamagedPlace) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.removals++
-	maps.DeleteFunc(b.places, func(_ key, p Place) bool { return gone(p) })
-	if len(b.places) < most/2 {
-		b.more = Known{} // there is room when they are found again
+	maps.DeleteFunc(b.places, func(_ placeKey, p DamagedPlace) bool { return gone(p) })
+	if len(b.places) < maxPlaces/2 {
+		b.more = KnownDamage{} // there is room when they are found again
 	}
 }
 
 // Known returns the known damage.
-func (b *Registry) Known() Known {
+func (b *DamageList) Known() KnownDamage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	k := Known{Records: b.more.Records, Units: b.more.Units}
+	k := KnownDamage{Records: b.more.Records, Units: b.more.Units}
 	for _, p := range b.places {
 		k.count(p)
-		if !p.stopped.IsZero() && b.now().Sub(p.stopped) < stopLasts {
+		if !p.stopped.IsZero() && b.now().Sub(p.stopped) < consumerStopTTL {
 			p.By = ByConsumer
 		}
 		k.Places = append(k.Places, p)
 	}
-	slices.SortFunc(k.Places, func(a, b Place) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Unit, b.Unit)) })
-	if n := len(k.Places); n > 2*ends {
-		if i := slices.IndexFunc(k.Places[:n-ends], func(p Place) bool { return p.By == ByConsumer }); i >= ends {
-			k.Places[ends-1] = k.Places[i] // The status must show that a consumer is stopped.
+	slices.SortFunc(k.Places, func(a, b DamagedPlace) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Unit, b.Unit)) })
+	if n := len(k.Places); n > 2*listedAtEachEnd {
+		if i := slices.IndexFunc(k.Places[:n-listedAtEachEnd], func(p DamagedPlace) bool { return p.By == ByConsumer }); i >= listedAtEachEnd {
+			k.Places[listedAtEachEnd-1] = k.Places[i] // The status must show that a consumer is stopped.
 		}
-		k.Places = slices.Delete(k.Places, ends, n-ends)
+		k.Places = slices.Delete(k.Places, listedAtEachEnd, n-listedAtEachEnd)
 	}
 	return k
 }

@@ -1,4 +1,4 @@
-package rollback_test
+package truncation_test
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
-	"github.com/tandemlog/tandem/services/storage/internal/rollback"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
 )
 
 // logOf is a log of count records that begins at offset, and where each of them begins.
@@ -105,7 +105,7 @@ func TestRecords(t *testing.T) {
 			fs := memfs.New()
 			id := fmt.Sprintf("%d-%d-3", tc.from, tc.to)
 			keep(t, fs, id, tc.parts)
-			r := rollback.New(fs, "root")
+			r := truncation.NewReader(fs, "root")
 			v := &visits{}
 			if err := r.Records(t.Context(), id, v); err != nil {
 				t.Fatal(err)
@@ -129,7 +129,7 @@ func TestTwoFiles(t *testing.T) {
 	fs := memfs.New()
 	id := fmt.Sprintf("%d-%d-7", size-2000, more[2])
 	keep(t, fs, id, map[int64][]byte{size - 2000: first, size: second})
-	r := rollback.New(fs, "root")
+	r := truncation.NewReader(fs, "root")
 	v := &visits{}
 	if err := r.Records(t.Context(), id, v); err != nil || len(v.said) != 5 || v.said[3] != fmt.Sprintf("message 0@%d", size) {
 		t.Errorf("%q, %v", v.said, err)
@@ -168,7 +168,7 @@ func TestTheSameRangeAgain(t *testing.T) {
 	for _, other := range []string{"-0", "-1", "-x", "-2-2", "-"} {
 		keep(t, fs, id+other, nil)
 	}
-	r := rollback.New(fs, "root")
+	r := truncation.NewReader(fs, "root")
 	all, err := r.List()
 	if err != nil || len(all) != 2 || all[0].Name != id || all[1].Name != id+"-2" || all[1].To != at[2] || all[1].Epoch != 7 {
 		t.Errorf("%+v, %v", all, err)
@@ -182,7 +182,7 @@ func TestTheSameRangeAgain(t *testing.T) {
 
 func TestNoRange(t *testing.T) {
 	fs := memfs.New()
-	r := rollback.New(fs, "root")
+	r := truncation.NewReader(fs, "root")
 	if all, err := r.List(); err != nil || len(all) != 0 {
 		t.Errorf("%v, %v", all, err)
 	}
