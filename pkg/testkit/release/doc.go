@@ -4,7 +4,6 @@
 // The lists in testdata/releaseN have the names that release N added, and do not change. Tests compare them with what
 // the code has now: more is fine, a line that is gone is an error.
 //
-//	api        exported API of pkg/client and of the packages below it, and what their callers need of others
 //	chart      values of the Helm chart: defaults, types and choices
 //	metrics    names of all metrics that the sources make, also of rare ones; the test is in deploy/e2e/monitoring
 //	reasons    reasons of errors
