@@ -20,7 +20,7 @@ var (
 	quoted   = regexp.MustCompile("`([^`\n]+)`")
 	ourPath  = regexp.MustCompile(`^(?:services|pkg|deploy|proto|gen|\.github|\.ci)/[\w./{},*-]*$`)
 	testName = regexp.MustCompile(`\bTest[A-Z]\w*[^\W_]\b`)
-	testFunc = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	testFunc = regexp.MustCompile(`\nfunc (Test\w+)\(`)
 	makeCall = regexp.MustCompile("(?m)(?:^|`)make ([a-z][a-z-]*)")
 	makeRule = regexp.MustCompile(`(?m)^([a-z][a-z-]*):`)
 	heading  = regexp.MustCompile(`(?m)^#+ (.*)$`)
@@ -53,8 +53,12 @@ func checkReadme(tree fs.FS) (bad []string, err error) {
 		}
 		return err
 	})
+	headings := map[string][]string{}
 	for name, text := range docs {
-		bad = append(bad, checkLinks(tree, name, text)...)
+		headings[name] = anchors(fence.ReplaceAllString(text, ""))
+	}
+	for name, text := range docs {
+		bad = append(bad, checkLinks(tree, headings, name, text)...)
 		for _, m := range makeCall.FindAllStringSubmatch(text, -1) {
 			if !rules[m[1]] {
 				bad = append(bad, name+": make has no target "+m[1])
@@ -71,7 +75,7 @@ func checkReadme(tree fs.FS) (bad []string, err error) {
 }
 
 // checkLinks checks the links of a file, and the paths from the top of the module that it quotes.
-func checkLinks(tree fs.FS, name, text string) (bad []string) {
+func checkLinks(tree fs.FS, headings map[string][]string, name, text string) (bad []string) {
 	prose := fence.ReplaceAllString(text, "")
 	for _, m := range link.FindAllStringSubmatch(quoted.ReplaceAllString(prose, ""), -1) {
 		file, anchor, _ := strings.Cut(m[1], "#")
@@ -83,11 +87,8 @@ func checkLinks(tree fs.FS, name, text string) (bad []string) {
 		case strings.Contains(m[1], "://"):
 		case !exists(tree, at):
 			bad = append(bad, fmt.Sprintf("%s: there is no %s", name, at))
-		case anchor != "":
-			there, err := fs.ReadFile(tree, at)
-			if err != nil || !slices.Contains(anchors(fence.ReplaceAllString(string(there), "")), anchor) {
-				bad = append(bad, fmt.Sprintf("%s: no heading is %s", name, m[1]))
-			}
+		case anchor != "" && !slices.Contains(headings[at], anchor):
+			bad = append(bad, fmt.Sprintf("%s: no heading is %s", name, m[1]))
 		}
 	}
 	for _, m := range quoted.FindAllStringSubmatch(prose, -1) {
