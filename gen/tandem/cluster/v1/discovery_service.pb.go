@@ -248,7 +248,7 @@ type Node struct {
 	Master bool   `protobuf:"varint,8,opt,name=master,proto3" json:"master,omitempty"`
 	// As in its status.
 	LogId uint64 `protobuf:"fixed64,9,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
-	// Unset: the node is of release 4 or older.
+	// Unset: the node is of version 0.4.0 or older.
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
 	// The node is a standby that was started for a drill.
 	Drill         bool `protobuf:"varint,11,opt,name=drill,proto3" json:"drill,omitempty"`
@@ -381,11 +381,11 @@ type Proxy struct {
 	Draining bool `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
 	// The limits at which it has slowed or refused clients in the last 15 seconds.
 	Limits []*Limit `protobuf:"bytes,9,rep,name=limits,proto3" json:"limits,omitempty"`
-	// Unset: the proxy is of release 4 or older.
+	// Unset: the proxy is of version 0.4.0 or older.
 	KnowsLiteTopics bool `protobuf:"varint,10,opt,name=knows_lite_topics,json=knowsLiteTopics,proto3" json:"knows_lite_topics,omitempty"`
 	// The certificates of the proxy that expire within 30 days.
 	ExpiringCertificates []*ExpiringCertificate `protobuf:"bytes,20,rep,name=expiring_certificates,json=expiringCertificates,proto3" json:"expiring_certificates,omitempty"`
-	// Unset: the proxy is of release 5 or older.
+	// Unset: the proxy is of version 0.5.0 or older.
 	Classic *ClassicAccess `protobuf:"bytes,22,opt,name=classic,proto3" json:"classic,omitempty"`
 	// The storage in the same process, with its broker group, id, address, peers and role. Unset: the proxy is separate.
 	Node          *Node `protobuf:"bytes,21,opt,name=node,proto3" json:"node,omitempty"`

@@ -706,11 +706,11 @@ type LeaseResponse struct {
 	Waited *durationpb.Duration `protobuf:"bytes,7,opt,name=waited,proto3" json:"waited,omitempty"`
 	// The runs are those of an earlier request with the same attempt id.
 	Repeated bool `protobuf:"varint,8,opt,name=repeated,proto3" json:"repeated,omitempty"`
-	// The coordinator knows Transit; release 2 ignores it.
+	// The coordinator knows Transit; version 0.2.0 ignores it.
 	KnowsTransit bool `protobuf:"varint,9,opt,name=knows_transit,json=knowsTransit,proto3" json:"knows_transit,omitempty"`
 	// See Serving.
 	StandIn *int64 `protobuf:"varint,10,opt,name=stand_in,json=standIn,proto3,oneof" json:"stand_in,omitempty"`
-	// The request was served as one for lite topics; release 4 ignores that field.
+	// The request was served as one for lite topics; version 0.4.0 ignores that field.
 	Lite bool `protobuf:"varint,11,opt,name=lite,proto3" json:"lite,omitempty"`
 	// As SyncLiteResponse.lost. They end the wait.
 	LostLiteTopics []string `protobuf:"bytes,12,rep,name=lost_lite_topics,json=lostLiteTopics,proto3" json:"lost_lite_topics,omitempty"`

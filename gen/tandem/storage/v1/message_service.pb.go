@@ -755,7 +755,7 @@ type PutBatchRequest struct {
 	Acks        *int32               `protobuf:"varint,2,opt,name=acks,proto3,oneof" json:"acks,omitempty"`
 	Timeout     *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	EarlyHeader bool                 `protobuf:"varint,4,opt,name=early_header,json=earlyHeader,proto3" json:"early_header,omitempty"`
-	// In place of `messages`, for a batch that is too long or too large as a list. Release 4 does not know it.
+	// In place of `messages`, for a batch that is too long or too large as a list. Version 0.4.0 does not know it.
 	Packed        *PackedMessages `protobuf:"bytes,5,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1085,7 +1085,7 @@ type PutStreamResponse struct {
 	Closing bool `protobuf:"varint,6,opt,name=closing,proto3" json:"closing,omitempty"`
 	// As slave_timeout, for the flush; unset: puts do not wait for it.
 	FlushTimeout *durationpb.Duration `protobuf:"bytes,7,opt,name=flush_timeout,json=flushTimeout,proto3" json:"flush_timeout,omitempty"`
-	// Of a shared stream, in the first answer: a message may stand for a batch. Release 4 does not say so.
+	// Of a shared stream, in the first answer: a message may stand for a batch. Version 0.4.0 does not say so.
 	TakesBatches  bool `protobuf:"varint,8,opt,name=takes_batches,json=takesBatches,proto3" json:"takes_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -347,7 +347,7 @@ type PromiseRequest struct {
 	Address   string `protobuf:"bytes,81,opt,name=address,proto3" json:"address,omitempty"`
 	// The caller only asks which process answers here. The peer answers at once, and changes nothing.
 	Identify bool `protobuf:"varint,82,opt,name=identify,proto3" json:"identify,omitempty"`
-	// The peer answers only when it has saved `tables_note`. Release 5 ignores this, and saves within half a second.
+	// The peer answers only when it has saved `tables_note`. Version 0.5.0 ignores this, and saves within half a second.
 	SaveNote bool `protobuf:"varint,21,opt,name=save_note,json=saveNote,proto3" json:"save_note,omitempty"`
 	// The caller is a candidate by itself, not by an operator's order: the peer promises only if it votes for it.
 	Automatic bool `protobuf:"varint,6,opt,name=automatic,proto3" json:"automatic,omitempty"`

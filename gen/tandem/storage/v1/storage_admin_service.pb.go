@@ -862,11 +862,11 @@ type StatusResponse struct {
 	LogId uint64 `protobuf:"fixed64,40,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
 	// The pairs for which this process is the witness, by broker name.
 	WitnessedPairs []*WitnessedPair `protobuf:"bytes,41,rep,name=witnessed_pairs,json=witnessedPairs,proto3" json:"witnessed_pairs,omitempty"`
-	// Unset: the node is of release 3 or older, and stores every repeat.
+	// Unset: the node is of version 0.3.0 or older, and stores every repeat.
 	Dedup *DedupStatus `protobuf:"bytes,42,opt,name=dedup,proto3" json:"dedup,omitempty"`
 	// Unset: no config sync node is known to have led, or the version does not say.
 	TablesNote *TablesNote `protobuf:"bytes,45,opt,name=tables_note,json=tablesNote,proto3" json:"tables_note,omitempty"`
-	// The storage has ha.failover, and serves ReplicationService.NoteTables. Release 5 and older releases do not set it.
+	// The storage has ha.failover, and serves ReplicationService.NoteTables. Version 0.5.0 and older ones do not set it.
 	ConfirmsTables bool `protobuf:"varint,81,opt,name=confirms_tables,json=confirmsTables,proto3" json:"confirms_tables,omitempty"`
 	// Unset: the disk will not be full within the hour, or the version does not say.
 	DiskForecast *DiskForecast `protobuf:"bytes,46,opt,name=disk_forecast,json=diskForecast,proto3" json:"disk_forecast,omitempty"`
@@ -874,10 +874,10 @@ type StatusResponse struct {
 	InBroker bool `protobuf:"varint,47,opt,name=in_broker,json=inBroker,proto3" json:"in_broker,omitempty"`
 	// Unset: the node knows of no standby, or its version does not say.
 	Site *SiteStatus `protobuf:"bytes,90,opt,name=site,proto3" json:"site,omitempty"`
-	// Unset: the node has no archive.url, or is of release 4 or older. It then uploads nothing as a master, and removes
+	// Unset: the node has no archive.url, or is of version 0.4.0 or older. It then uploads nothing as a master, and removes
 	// files of its log whether an archive has them or not.
 	Archive *ArchiveStatus `protobuf:"bytes,48,opt,name=archive,proto3" json:"archive,omitempty"`
-	// Unset: the log is not known to have been archived, or the node is of release 5 or older.
+	// Unset: the log is not known to have been archived, or the node is of version 0.5.0 or older.
 	ArchivedPast *ArchivedPast `protobuf:"bytes,70,opt,name=archived_past,json=archivedPast,proto3" json:"archived_past,omitempty"`
 	// Set on a node without archive.url whose log has older messages in an archive. Their consumers wait at this node.
 	PastFailure *ArchiveFailure `protobuf:"bytes,71,opt,name=past_failure,json=pastFailure,proto3" json:"past_failure,omitempty"`
