@@ -284,7 +284,7 @@ func (l load) run(ctx context.Context, j javaProgram, endpoint, fresh string) (w
 }
 
 // java returns the one JVM that is this client of all servers of the part.
-func (r *rig) java(ctx context.Context, client javaClient) javaProgram {
+func (r *testbed) java(ctx context.Context, client javaClient) javaProgram {
 	return shared(&r.inPart, fmt.Sprint(client), func() javaProgram {
 		if err := rocketmq.Installed(); err != nil {
 			must.Do(absent{err})

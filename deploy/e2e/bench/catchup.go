@@ -121,7 +121,7 @@ func plainStream(encrypted bool) measurement {
 }
 
 // connect returns both ends of a connection with the congestion control of the storages, for one measurement.
-func (r *rig) connect(ctx context.Context) (from, to net.Conn) {
+func (r *testbed) connect(ctx context.Context) (from, to net.Conn) {
 	l := listen(ctx, &r.inProbe)
 	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) (set error) {
 		if r.congestion == "" {

@@ -87,12 +87,12 @@ func run(ctx context.Context, s settings) {
 	if s.profile != "" {
 		must.Do(os.MkdirAll(s.profile, 0o755))
 	}
-	r := &rig{settings: s, chosen: chosen, began: time.Now()}
+	r := &testbed{settings: s, chosen: chosen, began: time.Now()}
 	must.Do(errors.Join(must.Try(func() { r.report(ctx) }), r.inRun.close()))
 }
 
 // report measures the rows, and prints their tables, also after the failure of a probe.
-func (r *rig) report(ctx context.Context) {
+func (r *testbed) report(ctx context.Context) {
 	r.open(ctx)
 	got, err := r.measure(ctx, probesOf(r.chosen, r.ref != ""))
 	few := ""

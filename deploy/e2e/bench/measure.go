@@ -29,7 +29,7 @@ type absent struct{ error }
 
 // measure measures each probe once a round. A probe that fails is left out, so that a long run still has its other
 // rows: the results are valid beside an error.
-func (r *rig) measure(ctx context.Context, probes []probe) (*results, error) {
+func (r *testbed) measure(ctx context.Context, probes []probe) (*results, error) {
 	got := &results{probes: probes, missing: map[string]string{}}
 	for range r.revisions {
 		rounds := make([]round, r.rounds)
@@ -52,7 +52,7 @@ func (r *rig) measure(ctx context.Context, probes []probe) (*results, error) {
 }
 
 // preview shows the rows of a stage that has had its rounds.
-func (r *rig) preview(stage []probe, got *results) {
+func (r *testbed) preview(stage []probe, got *results) {
 	known := slices.DeleteFunc(slices.Clone(r.chosen), func(w row) bool {
 		return !slices.ContainsFunc(stage, func(p probe) bool { return p.name == w.of.probe })
 	})
@@ -64,7 +64,7 @@ func (r *rig) preview(stage []probe, got *results) {
 }
 
 // play measures round i, each probe for one revision after the other. Each round another revision comes first.
-func (r *rig) play(ctx context.Context, part []probe, i int, got *results) {
+func (r *testbed) play(ctx context.Context, part []probe, i int, got *results) {
 	r.profiling = i == 0 && r.profile != ""
 	for _, p := range inTurns(part, i) {
 		for k := range r.revisions {

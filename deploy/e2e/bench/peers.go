@@ -22,7 +22,7 @@ type peers []*worker.Process
 
 // buildPeers builds the programs of peers/, a module of its own so that the product's does not need theirs, and returns
 // their folder. It uses copies of go.mod and go.sum, which may follow what the product's need.
-func (r *rig) buildPeers(ctx context.Context) string {
+func (r *testbed) buildPeers(ctx context.Context) string {
 	r.say("building NATS and hashicorp/raft")
 	source, dir := filepath.Join(r.revisions[0].tree, "deploy/e2e/bench/peers"), r.folder(&r.inRun)
 	must.Do(os.CopyFS(dir, os.DirFS(source)))
@@ -31,7 +31,7 @@ func (r *rig) buildPeers(ctx context.Context) string {
 }
 
 // startPeers starts so many processes of a program of peers/, and returns two free addresses for each node.
-func (r *rig) startPeers(ctx context.Context, program string, n int) (all peers, addrs []string) {
+func (r *testbed) startPeers(ctx context.Context, program string, n int) (all peers, addrs []string) {
 	bin := shared(&r.inRun, "peers", func() string { return r.buildPeers(ctx) })
 	for range n {
 		all = append(all, r.startWorker(ctx, filepath.Join(bin, program)))
@@ -44,7 +44,7 @@ func (r *rig) startPeers(ctx context.Context, program string, n int) (all peers,
 }
 
 // startNATS returns a client, and three servers with a stream on all of them.
-func startNATS(ctx context.Context, r *rig) peers {
+func startNATS(ctx context.Context, r *testbed) peers {
 	dir := r.folder(&r.inPart)
 	all, addrs := r.startPeers(ctx, "nats", 1+copies)
 	for i := range copies {
@@ -55,7 +55,7 @@ func startNATS(ctx context.Context, r *rig) peers {
 }
 
 // startRaft returns three nodes, of which the first one leads.
-func startRaft(ctx context.Context, r *rig) peers {
+func startRaft(ctx context.Context, r *testbed) peers {
 	dir := r.folder(&r.inPart)
 	all, addrs := r.startPeers(ctx, "raft", copies)
 	for i, node := range slices.Backward(all) {
@@ -66,9 +66,9 @@ func startRaft(ctx context.Context, r *rig) peers {
 
 // replicated measures a command of "nats" or "raft" with so many entries of 200 bytes under way.
 func replicated(program, command string, under int) measurement {
-	start := map[string]func(context.Context, *rig) peers{"nats": startNATS, "raft": startRaft}[program]
+	start := map[string]func(context.Context, *testbed) peers{"nats": startNATS, "raft": startRaft}[program]
 	return func(ctx context.Context, v *revision, name string) figures {
-		nodes := shared(&v.inPart, program, func() peers { return start(ctx, v.rig) })
+		nodes := shared(&v.inPart, program, func() peers { return start(ctx, v.testbed) })
 		all := processes{}
 		for i, n := range nodes {
 			all[fmt.Sprint(program, i)] = helper{n}

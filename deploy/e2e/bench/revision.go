@@ -23,7 +23,7 @@ const (
 
 // revision is the product as it is built from one source tree.
 type revision struct {
-	*rig
+	*testbed
 
 	name      string
 	tree, bin string // folders

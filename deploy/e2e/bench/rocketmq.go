@@ -27,7 +27,7 @@ type javaProgram struct {
 	program *rocketmq.Program
 }
 
-func (r *rig) startProgram(ctx context.Context, name string, cmd *exec.Cmd) (j javaProgram) {
+func (r *testbed) startProgram(ctx context.Context, name string, cmd *exec.Cmd) (j javaProgram) {
 	j.program = must.Get(rocketmq.Connect(ctx, cmd, func() error {
 		return must.Try(func() { j.process = r.start(name, cmd) })
 	}))
@@ -70,7 +70,7 @@ func (j javaProgram) awaitSlave(ctx context.Context, send func() error) {
 
 // startRocketMQ starts a name server, a sync master and a slave, which finds the master at once only in this order.
 // With proxy, the master has the proxy in its process, and the tables of the loads.
-func (r *rig) startRocketMQ(
+func (r *testbed) startRocketMQ(
 	ctx context.Context, q *rocketmq.RocketMQ, flags []string, proxy bool, settings ...string,
 ) *site {
 	port := must.Get(r.ports.Take(1 + rocketmq.ProxyPorts + rocketmq.BrokerPorts))
@@ -116,7 +116,7 @@ type rocket struct {
 }
 
 // rocket returns this part's RocketMQ.
-func (r *rig) rocket(ctx context.Context) rocket {
+func (r *testbed) rocket(ctx context.Context) rocket {
 	return shared(&r.inPart, "RocketMQ", func() (q rocket) {
 		home := r.folder(&r.inPart)
 		must.Do(errors.Join(rocketmq.Installed(), os.Mkdir(home, 0o755)))

@@ -60,9 +60,9 @@ func TestChoose(t *testing.T) {
 }
 
 // fakeRig has one revision, and neither folders nor processes.
-func fakeRig(s settings) *rig {
-	r := &rig{settings: s, began: time.Now()}
-	r.revisions = []*revision{{rig: r, name: "this"}}
+func fakeRig(s settings) *testbed {
+	r := &testbed{settings: s, began: time.Now()}
+	r.revisions = []*revision{{testbed: r, name: "this"}}
 	return r
 }
 
@@ -228,7 +228,7 @@ func TestLoadsOnTheStub(t *testing.T) {
 	if err := rocketmq.Installed(); err != nil {
 		t.Skip(err)
 	}
-	r := &rig{settings: settings{disk: t.TempDir()}, began: time.Now()}
+	r := &testbed{settings: settings{disk: t.TempDir()}, began: time.Now()}
 	defer r.inRun.close()
 	defer r.inPart.close()
 	if err := must.Try(func() { r.open(t.Context()) }); err != nil {

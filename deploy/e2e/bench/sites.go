@@ -114,7 +114,7 @@ func tables(rounds int) (topics []*config.Topic, groups []*config.Group) {
 	return topics, groups
 }
 
-func (r *rig) startStub(ctx context.Context) *site {
+func (r *testbed) startStub(ctx context.Context) *site {
 	s, modern, classic := newSite(), listen(ctx, &r.inPart), listen(ctx, &r.inPart)
 	s.endpoint, s.nameServer, s.processes[toStub] = modern.Addr().String(), classic.Addr().String(), self
 	for _, fill := range fills {
@@ -194,7 +194,7 @@ func (v *revision) allowWidePulls(l *cluster.Launcher) []string {
 }
 
 // startProxy starts RocketMQ with its proxy, and further settings of its brokers.
-func (r *rig) startProxy(ctx context.Context, client javaClient, settings ...string) *site {
+func (r *testbed) startProxy(ctx context.Context, client javaClient, settings ...string) *site {
 	must.Do(rocketmq.Installed())
 	q := shared(&r.inRun, proxyVersion, func() *rocketmq.RocketMQ {
 		return rocketmq.ResolveProxy(ctx, r.dir, proxyVersion)
@@ -234,7 +234,7 @@ func (s *site) settle(ctx context.Context) {
 }
 
 // writeTables gives a broker of RocketMQ the topics and groups before it starts.
-func (r *rig) writeTables(dir string) {
+func (r *testbed) writeTables(dir string) {
 	topics, groups := tables(max(r.warmUp, mostWarmUps) + r.rounds)
 	writeTable(dir, "topics.json", "topicConfigTable", len(topics), func(i int) string {
 		return fmt.Sprintf(`%q:{"topicName":%[1]q,"readQueueNums":%d,"writeQueueNums":%[2]d,"perm":6,`+

@@ -79,7 +79,7 @@ func warmUpsOf(part []probe) (all []*warmUp) {
 
 // warm repeats each load until it is done. The loads take turns: code that was compiled for one load alone would be
 // compiled again at the next.
-func (r *rig) warm(ctx context.Context, left []*warmUp, got *results) {
+func (r *testbed) warm(ctx context.Context, left []*warmUp, got *results) {
 	defer func(d time.Duration) { r.time, r.warming = d, false }(r.time)
 	r.time, r.warming = warmUpTime, true
 	got.warmUps = append(got.warmUps, left...)

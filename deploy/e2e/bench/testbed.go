@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/testkit/worker"
 )
 
-// rig is what a run has: folders, ports, what is running, and the revisions of the product.
-type rig struct {
+// testbed is what a run has: folders, ports, what is running, and the revisions of the product.
+type testbed struct {
 	settings
 
 	began     time.Time
@@ -65,7 +65,7 @@ func shared[T any](in *scope, name string, start func() T) T {
 }
 
 // open makes the folder and finds the revisions. The scope inRun has to be closed after a failure too.
-func (r *rig) open(ctx context.Context) {
+func (r *testbed) open(ctx context.Context) {
 	r.dir = must.Get(os.MkdirTemp(r.disk, "tandem-bench-"))
 	r.inRun.atEnd(func() error { return os.RemoveAll(r.dir) })
 	tree := must.Get(cluster.Output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}"))
@@ -79,12 +79,12 @@ func (r *rig) open(ctx context.Context) {
 }
 
 // say shows progress.
-func (r *rig) say(format string, args ...any) {
+func (r *testbed) say(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "%7v  %s\n", time.Since(r.began).Round(time.Second), fmt.Sprintf(format, args...))
 }
 
 // folder returns a new folder of this run, which is not made yet.
-func (r *rig) folder(in *scope) string {
+func (r *testbed) folder(in *scope) string {
 	r.folders++
 	dir := filepath.Join(r.dir, fmt.Sprint(r.folders))
 	in.atEnd(func() error { return os.RemoveAll(dir) })
@@ -92,7 +92,7 @@ func (r *rig) folder(in *scope) string {
 }
 
 // start runs a process of another system, with a log of its own, until the end of the part.
-func (r *rig) start(name string, cmd *exec.Cmd) *spawn.Process {
+func (r *testbed) start(name string, cmd *exec.Cmd) *spawn.Process {
 	r.say("starting the JVM %s", name)
 	p := must.Get(spawn.Start(name, r.folder(&r.inPart)+".log", cmd))
 	r.inPart.atEnd(func() error {
@@ -103,7 +103,7 @@ func (r *rig) start(name string, cmd *exec.Cmd) *spawn.Process {
 }
 
 // startWorker runs a program that takes commands, until the end of the part.
-func (r *rig) startWorker(ctx context.Context, bin string) *worker.Process {
+func (r *testbed) startWorker(ctx context.Context, bin string) *worker.Process {
 	w := must.Get(worker.Start(ctx, bin))
 	r.inPart.atEnd(w.End)
 	return w
