@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -100,7 +100,7 @@ func (s *history) put(ctx context.Context, producer *client.Producer, m message,
 		sent.Properties = map[string]string{"__SHARDINGKEY": m.Stream}
 	}
 	result, err := producer.Put(ctx, sent)
-	err = harness.Confirmed(result, err)
+	err = rig.Confirmed(result, err)
 	if err == nil && m.Topic() == "fifo" && result.GetQueueOffset() != int64(m.Number) {
 		return fmt.Errorf("%v is stored at the queue offset %d", m, result.GetQueueOffset())
 	}

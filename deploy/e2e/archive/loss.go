@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -121,7 +121,7 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 	must.Do(c.AddTopic(ctx, doomed, "NORMAL"))
 	for n := range doomedMessages {
 		m := &client.Message{Topic: doomed, Body: []byte(bodyOf(judge.Nth(doomed, n)))}
-		must.Do(harness.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx, m)))
+		must.Do(rig.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx, m)))
 	}
 	s.startApps(ctx, c, s.before)
 	running := s.before.Clients
@@ -129,7 +129,7 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 	if s.short {
 		pause, length = shortOrderPause, shortLoad
 	}
-	var load harness.Load
+	var load rig.Load
 	defer load.Cancel()
 	load.Repeat(ctx, pause, func(context.Context) { s.order(running) })
 	s.Say("the clients send for %v", length)

@@ -14,10 +14,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -27,7 +27,7 @@ var (
 )
 
 type run struct {
-	*harness.Run
+	*rig.Run
 	short    bool
 	duration time.Duration
 	// The sizes of the scenes history, cost and year.
@@ -39,7 +39,7 @@ type run struct {
 }
 
 func main() {
-	r := &run{Run: harness.New("archive").WithForm(), ports: spawn.NewPorts()}
+	r := &run{Run: rig.New("archive").WithForm(), ports: spawn.NewPorts()}
 	program := flag.String("server", "minio", "the program of the S3 server: minio, or SeaweedFS's weed")
 	failing := flag.Float64("failing", 0, "percentage of Tandem's requests to the server that fail")
 	flag.BoolVar(&r.short, "short", false, "play only refused and loss, with a brief load, as CI does")
@@ -48,7 +48,7 @@ func main() {
 	flag.IntVar(&r.rounds, "rounds", 21, "of the scene cost")
 	flag.IntVar(&r.sends, "sends", 100_000, "to each group in a round of the scene cost")
 	flag.IntVar(&r.segments, "segments", 80_000, "in the archive of the scene year")
-	scenes := harness.ScenesFlag("all", allScenes...)
+	scenes := rig.ScenesFlag("all", allScenes...)
 	r.Main(func(ctx context.Context) {
 		must.Hold(r.megabytes >= 100 && min(r.rounds, r.sends, r.segments) >= 1,
 			"-megabytes must be 100 or more, and -rounds, -sends and -segments 1")

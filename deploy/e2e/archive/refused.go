@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -43,7 +43,7 @@ func (r *run) refuse(ctx context.Context, l *cluster.Launcher, x refusal) *clust
 	}))
 	must.Do(c.AddTopic(ctx, "orders", "NORMAL"))
 	message := &client.Message{Topic: "orders", Body: []byte("order")}
-	must.Do(harness.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx, message)))
+	must.Do(rig.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx, message)))
 	for _, command := range [][]string{
 		{"status", "--addr", c.Addrs[0]},
 		r.s3.flags(x.bucket, x.credentials, "restore", filepath.Join(l.Dir, "restored")),

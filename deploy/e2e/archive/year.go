@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -68,7 +68,7 @@ func confirmSend(ctx context.Context, c *cluster.Cluster) {
 	must.Get(patiently(ctx, "a confirmed send", func(ctx context.Context) (*client.Result, error) {
 		m := &client.Message{Topic: yearTopic, Body: []byte("new")}
 		result, err := c.Client.Producer(client.ProducerOptions{}).Put(ctx, m)
-		return result, harness.Confirmed(result, err)
+		return result, rig.Confirmed(result, err)
 	}))
 }
 

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/cgroup"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cgroup"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 )
 
 const (
@@ -64,7 +64,7 @@ func atRest(form cluster.Form, programs ...string) measurement {
 
 func answeredCalls(ctx context.Context, n *cluster.Node) (sum float64) {
 	for _, p := range n.Processes() {
-		for line := range strings.Lines(must.Get(harness.Fetch(ctx, "http://"+p.Debug+"/metrics"))) {
+		for line := range strings.Lines(must.Get(rig.Fetch(ctx, "http://"+p.Debug+"/metrics"))) {
 			if strings.HasPrefix(line, "rpc_server_call_duration_seconds_count") {
 				fields := strings.Fields(line)
 				sum += must.Get(strconv.ParseFloat(fields[len(fields)-1], 64))

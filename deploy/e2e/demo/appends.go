@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 )
 
@@ -18,9 +18,9 @@ import (
 // ones before, and each goes on until it is acknowledged.
 type appends struct {
 	appender *ledger.Appender
-	starter  harness.Load
+	starter  rig.Load
 	underWay errgroup.Group
-	progress harness.Meter
+	progress rig.Meter
 
 	mu    sync.Mutex
 	acked map[int]int64 // index of each acknowledged append, by number

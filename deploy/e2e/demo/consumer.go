@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
@@ -71,7 +71,7 @@ func (c *consumer) queue(ctx context.Context, side string, queue int32, until in
 			if c.at[queue] == until {
 				break
 			}
-			c.read[must.Get(harness.Number(m))]++
+			c.read[must.Get(rig.Number(m))]++
 			c.at[queue]++
 			n++
 		}

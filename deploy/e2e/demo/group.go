@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -207,7 +207,7 @@ func (g *group) showTruncation(ctx context.Context, old string, before []entry) 
 
 // received is what a node's metrics say about messages of a type from other members.
 func (g *group) received(ctx context.Context, node, kind string) string {
-	for line := range strings.Lines(must.Get(harness.Fetch(ctx, "http://"+g.cluster.units[node].Debug+"/metrics"))) {
+	for line := range strings.Lines(must.Get(rig.Fetch(ctx, "http://"+g.cluster.units[node].Debug+"/metrics"))) {
 		if strings.HasPrefix(line, "ledger_messages_received_total{") && strings.Contains(line, `dropped="false"`) && strings.Contains(line, `type="`+kind+`"`) {
 			return line[strings.LastIndex(line, " ")+1 : len(line)-1]
 		}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 )
 
 // topic is where the demo's own messages go.
@@ -17,9 +17,9 @@ const topic = "TandemDemo"
 const workers = 8
 
 // startLoad puts messages from several workers until it is stopped.
-func (s *story) startLoad(ctx context.Context) *harness.Load {
+func (s *story) startLoad(ctx context.Context) *rig.Load {
 	s.sent.TakeStatuses() // left over from the end of the last load
-	load := &harness.Load{}
+	load := &rig.Load{}
 	for range workers {
 		load.Repeat(ctx, 0, func(ctx context.Context) { s.sent.PutNext(ctx, s.writer) })
 	}
@@ -30,7 +30,7 @@ func (s *story) startLoad(ctx context.Context) *harness.Load {
 func (s *story) takeStatuses() string {
 	counts := map[string]int{}
 	for status, n := range s.sent.TakeStatuses() {
-		if status == harness.Unknown || status == harness.NotStored {
+		if status == rig.Unknown || status == rig.NotStored {
 			status = "no answer"
 		}
 		counts[status] += n

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -17,7 +17,7 @@ import (
 const goldenStore = "services/storage/app/testdata/golden/rocketmq-5.3.3-crash.tar.gz"
 
 func main() {
-	r := harness.New("demo")
+	r := rig.New("demo")
 	compose := flag.String("compose", "", "run the nodes as containers of this compose file")
 	r.Main(func(ctx context.Context) {
 		r.Stage("", func(l *cluster.Launcher) { run(ctx, r, l, *compose) })
@@ -25,15 +25,15 @@ func main() {
 }
 
 // run tells the story; every step either holds or ends it.
-func run(ctx context.Context, r *harness.Run, l *cluster.Launcher, compose string) {
+func run(ctx context.Context, r *rig.Run, l *cluster.Launcher, compose string) {
 	golden := filepath.Join(l.Dir, "golden")
 	step("A store that a real RocketMQ wrote")
-	harness.Unpack(ctx, goldenStore, golden, "--strip-components=1")
+	rig.Unpack(ctx, goldenStore, golden, "--strip-components=1")
 	setTraceVariables()
 	c := newSite(ctx, l, compose)
 	defer c.stopAll()
 	s := &story{
-		cluster: c, golden: golden, sent: &harness.Puts{Topic: topic}, leads: "master", reader: newConsumer(c),
+		cluster: c, golden: golden, sent: &rig.Puts{Topic: topic}, leads: "master", reader: newConsumer(c),
 		writer: c.group.Client.Producer(client.ProducerOptions{}),
 	}
 	g := &group{cluster: c}

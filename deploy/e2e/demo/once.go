@@ -3,8 +3,8 @@ package main
 import (
 	"context"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -18,7 +18,7 @@ func (s *story) putOrder(ctx context.Context) *client.Result {
 	result, err := s.writer.Put(ctx, &client.Message{
 		Topic: paymentsTopic, Body: []byte("paid"), Properties: map[string]string{rocketmq.PropertyDedupKey: orderKey},
 	})
-	must.Do(harness.Confirmed(result, err))
+	must.Do(rig.Confirmed(result, err))
 	return result
 }
 

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 )
 
 // pair is the part of the story about a group of two, which elects no master. Its nodes are always processes.
@@ -28,7 +28,7 @@ func (p *pair) say(format string, args ...any) {
 }
 
 // beside plays the pair's part while an act runs, as both mostly wait for timeouts. It is printed after that act.
-func (p *pair) beside(r *harness.Run, act func(context.Context)) func(context.Context) {
+func (p *pair) beside(r *rig.Run, act func(context.Context)) func(context.Context) {
 	return func(ctx context.Context) {
 		played, ctx := errgroup.WithContext(ctx)
 		played.Go(func() error {

@@ -5,8 +5,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 )
 
 // logBytes joins the files of a commitlog folder up to end.
@@ -26,6 +26,6 @@ func beginWith(have, want map[string][]byte) {
 	must.Hold(len(want) > 0, "RocketMQ's slave has no queues to compare with")
 	for k, w := range want {
 		must.Hold(bytes.HasPrefix(have[k], w),
-			"queue %s does not begin with the %d units that RocketMQ's slave built", k, len(w)/harness.UnitSize)
+			"queue %s does not begin with the %d units that RocketMQ's slave built", k, len(w)/rig.UnitSize)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -21,7 +21,7 @@ type story struct {
 	golden  string // what RocketMQ wrote, never changed
 	taken   int64  // end of RocketMQ's part of the log
 	end     int64  // end of the log at the end
-	sent    *harness.Puts
+	sent    *rig.Puts
 	leads   string // the master: a storage's name
 	reader  *consumer
 	writer  *client.Producer
@@ -161,9 +161,9 @@ func (s *story) verify(ctx context.Context) {
 	}
 	must.Hold(bytes.Equal(first[:s.taken], rmq), "the first %d bytes are no longer what RocketMQ wrote", s.taken)
 	say("files of all three logs: the same %d bytes; the first %d are RocketMQ's own", s.end, s.taken)
-	built := harness.QueueUnits(filepath.Join(s.golden, "slave"), 0)
+	built := rig.QueueUnits(filepath.Join(s.golden, "slave"), 0)
 	for _, n := range s.cluster.names[1:] {
-		must.In(n, func() { beginWith(harness.QueueUnits(s.cluster.folder(n), 0), built) })
+		must.In(n, func() { beginWith(rig.QueueUnits(s.cluster.folder(n), 0), built) })
 	}
 	say("%d queues of both slaves begin with what RocketMQ's own slave had built", len(built))
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -35,7 +35,7 @@ func setTraceVariables() {
 func (s *story) traceCommitLog(ctx context.Context) {
 	step("A trace of the commit log: one message reaches both slaves")
 	message := &client.Message{Topic: paymentsTopic, Body: []byte("traced")}
-	must.Do(harness.Confirmed(s.writer.Put(tracing.Request(ctx), message)))
+	must.Do(rig.Confirmed(s.writer.Put(tracing.Request(ctx), message)))
 	s.cluster.showTrace(ctx, "Put", without(s.cluster.names, s.leads), "slave append", "receive", "write")
 }
 

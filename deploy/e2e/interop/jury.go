@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -56,6 +56,6 @@ const folders = "pkg/rocketmq/testdata/folders"
 
 // unpack unpacks one of these folders and returns the store in it.
 func (s *stage) unpack(ctx context.Context, name string) string {
-	harness.Unpack(ctx, filepath.Join(folders, name+".tar.gz"), filepath.Join(s.dir, name))
+	rig.Unpack(ctx, filepath.Join(folders, name+".tar.gz"), filepath.Join(s.dir, name))
 	return filepath.Join(s.dir, name, "store")
 }

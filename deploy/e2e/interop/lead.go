@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -157,7 +157,7 @@ func message(i int, topic string) *client.Message {
 
 // note checks a put's outcome and keeps what RocketMQ should show of it.
 func (l *leading) note(m *client.Message, r *client.Result, err error) {
-	must.Dof(harness.Confirmed(r, err), "put %s", m.GetKeys()[0])
+	must.Dof(rig.Confirmed(r, err), "put %s", m.GetKeys()[0])
 	l.puts = append(l.puts, lineOf(m, r))
 }
 

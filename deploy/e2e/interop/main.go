@@ -12,13 +12,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 )
 
 func main() {
-	r := harness.New("interop")
+	r := rig.New("interop")
 	only := flag.String("run", "", "scenarios to run, as in follow,shapes; empty: all")
 	all := flag.Bool("all", false, "run the optional scenarios too, and each with all of its versions of RocketMQ")
 	jobs := flag.Int("jobs", 2, "scenarios side by side")

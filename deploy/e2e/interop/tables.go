@@ -15,8 +15,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	configclient "github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 )
 
 const (
@@ -97,7 +97,7 @@ func (s *story) checkVoters(ctx context.Context, want int) {
 // startAppends appends until end, which returns the number of series, and the errors of those that failed.
 func (s *story) startAppends(ctx context.Context) (end func() (int, []string)) {
 	var begun atomic.Int32
-	var writers harness.Load
+	var writers rig.Load
 	errs := make([]error, ledgerWriters)
 	for w := range errs {
 		writers.Go(ctx, func(ctx context.Context) {

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 )
 
@@ -21,7 +21,7 @@ done >>"$history"`
 
 // The load is tested here because CI has no cluster of Kubernetes.
 func TestEachClientServesAllTopicsAndGroups(t *testing.T) {
-	s := &story{Run: &harness.Run{}, load: steady.NewLoad(t.TempDir(), "history"), endpoint: "endpoint"}
+	s := &story{Run: &rig.Run{}, load: steady.NewLoad(t.TempDir(), "history"), endpoint: "endpoint"}
 	defer s.load.Stop()
 	s.startClients(t.Context(), map[string][]string{
 		"java": {"sh", "-c", confirmAndConsume, "java"}, "python": {"sh", "-c", confirmAndConsume, "python"},

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 )
@@ -26,7 +26,7 @@ const pair = "c"
 
 // story is one run. One goroutine directs it.
 type story struct {
-	*harness.Run
+	*rig.Run
 	*kube
 	load *steady.Load
 
@@ -36,9 +36,9 @@ type story struct {
 }
 
 func main() {
-	s := &story{Run: &harness.Run{Name: "kubernetes"}, brokerGroups: []string{"a", "b"}}
+	s := &story{Run: &rig.Run{Name: "kubernetes"}, brokerGroups: []string{"a", "b"}}
 	flag.StringVar(&s.form, "form", "broker", "what is installed first: broker or services")
-	chosen := harness.ScenesFlag("all", "brokers", "pair", "ledger")
+	chosen := rig.ScenesFlag("all", "brokers", "pair", "ledger")
 	s.Main(func(ctx context.Context) {
 		must.Hold(s.form == "broker" || s.form == "services", "-form %s: write broker or services", s.form)
 		var programs map[string][]string

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -44,7 +44,7 @@ func (s *story) upgrade(ctx context.Context, groups []string, flags string) {
 	old := s.brokerGroups
 	s.brokerGroups = groups
 	var unready int
-	var watcher harness.Load
+	var watcher rig.Load
 	watcher.Go(ctx, func(ctx context.Context) { unready = s.mostNodesDown(ctx, old) })
 	err := s.helm(ctx, "upgrade", flags)
 	watcher.Cancel()

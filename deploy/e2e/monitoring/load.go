@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -29,7 +29,7 @@ const (
 
 // put stores a message of so many bytes in queue 0.
 func put(ctx context.Context, c *cluster.Cluster, topic string, size int, properties map[string]string) error {
-	return harness.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx,
+	return rig.Confirmed(c.Client.Producer(client.ProducerOptions{}).Put(ctx,
 		&client.Message{Topic: topic, QueueId: new(int32(0)), Body: make([]byte, size), Properties: properties}))
 }
 

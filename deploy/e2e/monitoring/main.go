@@ -13,14 +13,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 )
 
 // run is the flags, and what all sites share.
 type run struct {
-	*harness.Run
+	*rig.Run
 	server     string
 	scenes     []string
 	prometheus *prometheus
@@ -39,10 +39,10 @@ type outcome struct {
 func onCluster() []string { return []string{"healthy", "rolling", "outage"} }
 
 func main() {
-	r := &run{Run: harness.New("monitoring")}
+	r := &run{Run: rig.New("monitoring")}
 	all := append(onCluster(), slices.Sorted(maps.Keys(scenes()))...)
 	flag.StringVar(&r.server, "prometheus", "prometheus", "the Prometheus server")
-	chosen := harness.ScenesFlag("all", all...)
+	chosen := rig.ScenesFlag("all", all...)
 	r.Main(func(ctx context.Context) {
 		r.scenes = chosen()
 		r.Stage("", func(ports *cluster.Launcher) { r.play(ctx, ports, slices.Equal(r.scenes, all)) })

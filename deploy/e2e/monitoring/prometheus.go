@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -64,7 +64,7 @@ func (p *prometheus) setTargets(namespace string, processes []*faults.Process) e
 
 // get calls the HTTP API and decodes its data.
 func (p *prometheus) get(ctx context.Context, path string, data any) error {
-	body, err := harness.Fetch(ctx, "http://"+p.addr+"/api/v1/"+path)
+	body, err := rig.Fetch(ctx, "http://"+p.addr+"/api/v1/"+path)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (p *prometheus) rules(ctx context.Context) (all []rule, err error) {
 
 // failedEvaluations returns how often a rule has failed, as with two series where a join takes one.
 func (p *prometheus) failedEvaluations(ctx context.Context) string {
-	for line := range strings.Lines(must.Get(harness.Fetch(ctx, "http://"+p.addr+"/metrics"))) {
+	for line := range strings.Lines(must.Get(rig.Fetch(ctx, "http://"+p.addr+"/metrics"))) {
 		if strings.HasPrefix(line, "prometheus_rule_evaluation_failures_total") {
 			return strings.TrimSpace(line[strings.LastIndex(line, " "):])
 		}

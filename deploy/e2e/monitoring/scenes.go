@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -274,7 +274,7 @@ func (s *site) dedup(ctx context.Context) []fault {
 				key := map[string]string{rocketmq.PropertyDedupKey: strconv.Itoa(first + i)}
 				batch[i] = &client.Message{Topic: windowed, QueueId: new(int32(0)), Body: []byte("m"), Properties: key}
 			}
-			must.Do(harness.Confirmed(must.Get(producer.PutBatch(ctx, batch))[0], nil))
+			must.Do(rig.Confirmed(must.Get(producer.PutBatch(ctx, batch))[0], nil))
 		}
 	}, []string{"TandemDedupWindowShortened"}}}
 }

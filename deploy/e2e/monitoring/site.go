@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 )
 
 // Small files and disks: a node's disk is in memory, and how full it is does not depend on the machine.
@@ -30,7 +30,7 @@ type site struct {
 	witnesses []*faults.Process
 	members   cluster.Ledger
 	disks     []*faults.Disk // of the nodes, in their order
-	loads     harness.Load
+	loads     rig.Load
 }
 
 func (s *site) launcher(form cluster.Form) *cluster.Launcher {

@@ -16,10 +16,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
@@ -28,7 +28,7 @@ const sample = 24
 
 // parity is one run.
 type parity struct {
-	*harness.Run
+	*rig.Run
 	seed            uint64
 	count, parallel int
 	replays         int
@@ -44,7 +44,7 @@ type parity struct {
 }
 
 func main() {
-	p := &parity{Run: harness.New("parity").WithForm(), facts: map[string]int{}, listed: map[string]int{}}
+	p := &parity{Run: rig.New("parity").WithForm(), facts: map[string]int{}, listed: map[string]int{}}
 	flag.Uint64Var(&p.seed, "seed", 0, "of the scenarios; 0: a new one")
 	flag.IntVar(&p.count, "count", 1000, "number of scenarios")
 	flag.IntVar(&p.parallel, "parallel", 48, "scenarios that are played side by side")

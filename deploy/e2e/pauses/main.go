@@ -16,11 +16,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/machines"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 )
 
 // plan is all that an isolated process needs to play one scene.
@@ -41,8 +41,8 @@ func main() {
 		playIsolated(os.Args[1])
 		return
 	}
-	r := harness.New("pauses")
-	chosen := harness.ScenesFlag("all", rolling, crashes, storageCrash, quickRestart, frozenSlave, silentSlave, silentMaster)
+	r := rig.New("pauses")
+	chosen := rig.ScenesFlag("all", rolling, crashes, storageCrash, quickRestart, frozenSlave, silentSlave, silentMaster)
 	names := flag.String("setups", "broker,services", "some of "+strings.Join(setups, ","))
 	away := flag.Duration("away", time.Minute, "how long each node stays away")
 	parallel := flag.Int("parallel", 2, "scenes that are played side by side")
@@ -79,7 +79,7 @@ func main() {
 }
 
 // prepare installs what a setup needs, and returns the plans of its scenes.
-func prepare(ctx context.Context, r *harness.Run, p plan, setup string, scenes []string) (plans []plan) {
+func prepare(ctx context.Context, r *rig.Run, p plan, setup string, scenes []string) (plans []plan) {
 	must.Hold(slices.Contains(setups, setup), "there is no setup %q; there are %s", setup, strings.Join(setups, ","))
 	r.Say("preparing %s", setup)
 	switch p.Setup = setup; {
@@ -116,5 +116,5 @@ func playIsolated(encoded string) {
 }
 
 func (p plan) say(format string, args ...any) {
-	new(harness.Report).Say("%s, %s: %s", p.Setup, p.Scene, fmt.Sprintf(format, args...))
+	new(rig.Report).Say("%s, %s: %s", p.Setup, p.Scene, fmt.Sprintf(format, args...))
 }

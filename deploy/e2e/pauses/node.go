@@ -5,8 +5,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/machines"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 

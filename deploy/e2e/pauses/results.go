@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 )
 
 // shortPause is the longest pause that counts as unnoticed.
@@ -72,7 +72,7 @@ func (p plan) goal(r row) (promise string, held bool) {
 }
 
 // report adds the results of a scene that was played.
-func report(to *harness.Report, p plan) {
+func report(to *rig.Report, p plan) {
 	var found results
 	must.Do(json.Unmarshal(must.Get(os.ReadFile(p.resultsFile())), &found))
 	for _, r := range found.Rows {

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/machines"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 )
 

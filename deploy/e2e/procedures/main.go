@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/machines"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
 )
 
 const (
@@ -33,7 +33,7 @@ const (
 
 // run is the harness outside the namespaces.
 type run struct {
-	*harness.Run
+	*rig.Run
 	docs                     string
 	release5Bin, release6Bin string
 	omit, idle               bool
@@ -49,7 +49,7 @@ func main() {
 		must.Do(os.WriteFile(filepath.Join(t.Dir, outcomeFile), result, 0o600))
 		return
 	}
-	r := &run{Run: harness.New("procedures")}
+	r := &run{Run: rig.New("procedures")}
 	flag.StringVar(&r.docs, "docs", "deploy/docs", "folder of the manual")
 	flag.StringVar(&r.release5Bin, "release5", "", "folder of the programs of release 5; empty: they are built")
 	flag.StringVar(&r.release6Bin, "release6", "", "folder of the programs of release 6; empty: they are built")
@@ -62,7 +62,7 @@ func main() {
 	for _, p := range allProcedures() {
 		names = append(names, p.name)
 	}
-	chosen := harness.ScenesFlag("all", names...)
+	chosen := rig.ScenesFlag("all", names...)
 	r.Main(func(ctx context.Context) {
 		must.Hold(r.parallel > 0, "-parallel must be at least 1")
 		var procedures []procedure

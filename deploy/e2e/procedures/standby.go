@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -41,7 +41,7 @@ func (s *site) timeSwitch(ctx context.Context, play func()) {
 	missing := map[string]bool{}
 	probe := func(ctx context.Context) error {
 		body := time.Now().Format(time.RFC3339Nano)
-		err := harness.Confirmed(producer.Put(ctx, &client.Message{Topic: "probes", Body: []byte(body)}))
+		err := rig.Confirmed(producer.Put(ctx, &client.Message{Topic: "probes", Body: []byte(body)}))
 		if err == nil {
 			confirmed, missing[body] = append(confirmed, time.Now()), true
 		}

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/machines"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 )
@@ -158,7 +158,7 @@ func (s *site) followSection(ctx context.Context, section section) {
 // playUnderLedgerLoad plays sections under one client, which is given only the addresses of the present members.
 func (s *site) playUnderLedgerLoad(ctx context.Context, sections []section) {
 	client := must.Get(ledger.Dial(ledger.Options{Addresses: withPort(s.running(ledgerUnit), "20911")}))
-	load := harness.LedgerLoad{
+	load := rig.LedgerLoad{
 		Client: client, Await: s.limit.Until, PerStep: 50, Pause: 20 * time.Millisecond, Foreign: greeting,
 	}
 	if slices.ContainsFunc(sections, func(s section) bool { return s.event != nil }) {

@@ -5,9 +5,9 @@ import (
 	"flag"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 )
 
 // deliveryOptions are the flags of the scenes delayed, waiting and transactions.
@@ -26,7 +26,7 @@ func (o *deliveryOptions) defineFlags() {
 // deliveryRun is one of those scenes.
 type deliveryRun struct {
 	*cluster.Cluster
-	*harness.Run
+	*rig.Run
 	deliveryOptions
 	duration time.Duration
 }

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
@@ -43,7 +43,7 @@ func (r *deliveryRun) playWaiting(ctx context.Context) {
 func (r *deliveryRun) fill(ctx context.Context, n int) {
 	plain := &client.Message{Topic: backlogged, Body: make([]byte, 100)}
 	var failed error
-	done := func(o client.Outcome) { failed = cmp.Or(failed, harness.Confirmed(o.Result, o.Err)) }
+	done := func(o client.Outcome) { failed = cmp.Or(failed, rig.Confirmed(o.Result, o.Err)) }
 	p := r.Client.Producer(client.ProducerOptions{})
 	must.Do(p.Stream(ctx, func(s *client.Sender) (err error) {
 		for i := 0; i < n && err == nil; i++ {

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/waiting"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/waiting"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -30,10 +30,10 @@ func (r *deliveryRun) playDelayed(ctx context.Context) {
 	}
 	must.Hold(len(calm) > 0, "no message was due outside of the changes: raise -duration")
 	r.Note("delayed: repeats from the second before a change", "%d", v.Repeats)
-	r.Within("delayed: p99 lateness outside of the changes", harness.Percentile(calm, 99), 200*time.Millisecond+r.slack)
-	r.Note("delayed: p50; greatest; messages", "%v; %v; %d", harness.Percentile(calm, 50), slices.Max(calm), len(calm))
+	r.Within("delayed: p99 lateness outside of the changes", rig.Percentile(calm, 99), 200*time.Millisecond+r.slack)
+	r.Note("delayed: p50; greatest; messages", "%v; %v; %d", rig.Percentile(calm, 50), slices.Max(calm), len(calm))
 	r.Note("delayed: p50; p99 until the master stored it", "%v; %v",
-		harness.Percentile(stored, 50), harness.Percentile(stored, 99))
+		rig.Percentile(stored, 50), rig.Percentile(stored, 99))
 	r.Note("delayed: greatest lateness in a change", "%v", worst)
 }
 
@@ -67,7 +67,7 @@ func (r *deliveryRun) playTransactions(ctx context.Context) {
 	}
 	s, began := &deliveryStory{deliveryRun: r, name: "transactions", total: r.transactions}, time.Now()
 	s.play(ctx, func(ctx context.Context, p *client.Producer) {
-		var callers harness.Load
+		var callers rig.Load
 		var turn atomic.Int64
 		for range 32 {
 			callers.Go(ctx, func(ctx context.Context) {

@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/waiting"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/waiting"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -22,7 +22,7 @@ type deliveryStory struct {
 	total   int
 	book    waiting.Book
 	read    atomic.Int64
-	changes harness.Spans
+	changes rig.Spans
 }
 
 type change struct {
@@ -34,7 +34,7 @@ type change struct {
 func (s *deliveryStory) play(
 	ctx context.Context, load func(context.Context, *client.Producer), changes ...change,
 ) (v waiting.Verdict) {
-	var beside, loading harness.Load
+	var beside, loading rig.Load
 	defer beside.Cancel()
 	defer loading.Cancel()
 	ctx, abort := context.WithCancelCause(ctx)

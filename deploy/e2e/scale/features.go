@@ -12,10 +12,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
 
@@ -130,7 +130,7 @@ func memoryOfAll(ctx context.Context, processes []*faults.Process) (sum memory) 
 }
 
 func liveMemoryOf(ctx context.Context, p *faults.Process) (sum float64) {
-	profile := must.Get(harness.Fetch(ctx, "http://"+p.Debug+"/debug/pprof/heap?gc=1&debug=1"))
+	profile := must.Get(rig.Fetch(ctx, "http://"+p.Debug+"/debug/pprof/heap?gc=1&debug=1"))
 	figures := liveMemory.FindAllStringSubmatch(profile, -1)
 	must.Hold(len(figures) == 2, "the heap profile of %s lacks its statistics", p.Name)
 	for _, figure := range figures {

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
@@ -20,7 +20,7 @@ const (
 )
 
 type run struct {
-	*harness.Run
+	*rig.Run
 	featureSizes
 	duration        time.Duration
 	pulls, receives int
@@ -38,8 +38,8 @@ type run struct {
 }
 
 func main() {
-	r := &run{Run: harness.New("scale").WithForm()}
-	scenes := harness.ScenesFlag("all", "pulls", "receives", "clients", "large", "lite", "waves", "urgent",
+	r := &run{Run: rig.New("scale").WithForm()}
+	scenes := rig.ScenesFlag("all", "pulls", "receives", "clients", "large", "lite", "waves", "urgent",
 		"delayed", "waiting", "transactions", "retention", "quotas")
 	r.defineFlags()
 	r.delivery.defineFlags()

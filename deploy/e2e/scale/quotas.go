@@ -8,9 +8,9 @@ import (
 	"os/exec"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
@@ -35,7 +35,7 @@ const (
 // quotaRun is the scene quotas.
 type quotaRun struct {
 	*cluster.Cluster
-	*harness.Run
+	*rig.Run
 	proxy  string
 	rounds int
 }
@@ -131,5 +131,5 @@ func timeSends(send sender, length time.Duration) (took []time.Duration) {
 }
 
 func p99(all []time.Duration) time.Duration {
-	return harness.Percentile(all, 99).Round(time.Microsecond)
+	return rig.Percentile(all, 99).Round(time.Microsecond)
 }

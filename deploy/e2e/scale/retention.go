@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
@@ -28,12 +28,12 @@ const longestPause = 5 * time.Second
 // retentionRun is the settings and the measurements of the scene retention.
 type retentionRun struct {
 	*cluster.Cluster
-	*harness.Run
+	*rig.Run
 
 	size          int64 // maxLogSize
 	duration      time.Duration
 	rate, reached float64 // MB a second
-	put, read     harness.Meter
+	put, read     rig.Meter
 	peak          int64 // bytes on the fullest disk
 }
 

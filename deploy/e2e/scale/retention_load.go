@@ -7,9 +7,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
@@ -23,7 +23,7 @@ const (
 )
 
 // produceBulk puts rate MB a second until done says so. Any other answer than PUT_OK is an error.
-func produceBulk(ctx context.Context, c *cluster.Cluster, rate float64, put *harness.Meter, done func() bool) error {
+func produceBulk(ctx context.Context, c *cluster.Cluster, rate float64, put *rig.Meter, done func() bool) error {
 	p, body := c.Client.Producer(client.ProducerOptions{}), make([]byte, bulkBody)
 	began, step := time.Now(), time.Duration(bulkBody/(rate*1e6)*float64(time.Second))
 	var turn atomic.Int64
@@ -31,7 +31,7 @@ func produceBulk(ctx context.Context, c *cluster.Cluster, rate float64, put *har
 	for range bulkProducers {
 		g.Go(func() error {
 			for !done() && backoff.Sleep(ctx, time.Until(began.Add(time.Duration(turn.Add(1))*step))) {
-				if err := harness.Confirmed(p.Put(ctx, &client.Message{Topic: bulkTopic, Body: body})); err != nil {
+				if err := rig.Confirmed(p.Put(ctx, &client.Message{Topic: bulkTopic, Body: body})); err != nil {
 					return err
 				}
 				put.Mark()
@@ -43,7 +43,7 @@ func produceBulk(ctx context.Context, c *cluster.Cluster, rate float64, put *har
 }
 
 // consumeBulk reads as a group until ctx ends. A message out of order is an error.
-func consumeBulk(ctx context.Context, c *cluster.Cluster, read *harness.Meter) error {
+func consumeBulk(ctx context.Context, c *cluster.Cluster, read *rig.Meter) error {
 	var next [bulkQueues]judge.Cursor
 	group, err := consumer.New(c.Client.Reader(), c.Config.Offsets(), consumer.Options{
 		Group: "readers", Topic: bulkTopic,

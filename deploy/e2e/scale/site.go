@@ -12,11 +12,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/cgroup"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cgroup"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
@@ -186,7 +186,7 @@ func (s *site) profiled(ctx context.Context, length time.Duration, load func()) 
 }
 
 func (s *site) saveProfile(ctx context.Context, p *faults.Process, kind, page string) {
-	profile, err := harness.Fetch(ctx, "http://"+p.Debug+"/debug/pprof/"+page)
+	profile, err := rig.Fetch(ctx, "http://"+p.Debug+"/debug/pprof/"+page)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(s.run.profile, s.scene+"-"+p.Name+"."+kind), []byte(profile), 0o644)
 	}

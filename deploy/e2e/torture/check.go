@@ -9,20 +9,20 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
 // history is what a checker found.
 type history struct {
-	bad   harness.Violations
+	bad   rig.Violations
 	reads int
 }
 
 // check waits until a healed cluster without writers is in sync, ends the readers and checks the history.
-func (h *history) check(ctx context.Context, c *group, puts *harness.Puts, rd *reading) {
+func (h *history) check(ctx context.Context, c *group, puts *rig.Puts, rd *reading) {
 	end, _ := c.inSync(ctx)
 	var img judge.Image
 	for id, n := range c.Nodes {
@@ -79,7 +79,7 @@ func (h *history) checkBytes(ctx context.Context, c *group, end int64) {
 	var log, units map[string][]byte
 	for id, n := range c.Nodes {
 		l := logFiles(n.Dir, from, end)
-		u := harness.QueueUnits(n.Dir, from)
+		u := rig.QueueUnits(n.Dir, from)
 		if id == 0 {
 			log, units = l, u
 			continue

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
@@ -53,7 +53,7 @@ func TestReaders(t *testing.T) {
 
 // stand is message number as it stands at a queue offset.
 func stand(queueOffset int64, number int) *storagev1.StoredMessage {
-	return &storagev1.StoredMessage{QueueOffset: queueOffset, Message: &storagev1.Message{Body: harness.Body(number)}}
+	return &storagev1.StoredMessage{QueueOffset: queueOffset, Message: &storagev1.Message{Body: rig.Body(number)}}
 }
 
 func TestFiles(t *testing.T) {
@@ -68,15 +68,15 @@ func TestFiles(t *testing.T) {
 		}
 	}
 	read := func(dir string) (log, units map[string][]byte) {
-		return logFiles(dir, 0, 7), harness.QueueUnits(dir, 0)
+		return logFiles(dir, 0, 7), rig.QueueUnits(dir, 0)
 	}
 	const (
 		one  = "commitlog/00000000000000000000"
 		two  = "commitlog/00000000000000000005"
 		tree = "consumequeue/t/0/00000000000000000000"
 	)
-	zeros := strings.Repeat("\x00", harness.UnitSize)
-	entry := strings.Repeat("u", harness.UnitSize)
+	zeros := strings.Repeat("\x00", rig.UnitSize)
+	entry := strings.Repeat("u", rig.UnitSize)
 	a := t.TempDir()
 	write(a, one, "abcde")
 	write(a, two, "fg\x00\x00\x00")
@@ -87,7 +87,7 @@ func TestFiles(t *testing.T) {
 		{"an empty queue", "consumequeue/t/1/00000000000000000000", zeros, ""},
 		{"log", two, "fx\x00\x00\x00", "n1: log file 00000000000000000005 has other bytes"},
 		{"short log", two, "f", "has other bytes"},
-		{"unit", tree, strings.Repeat("v", harness.UnitSize), "n1: queue t/0 has other bytes"},
+		{"unit", tree, strings.Repeat("v", rig.UnitSize), "n1: queue t/0 has other bytes"},
 		{"one unit more", tree, entry + entry, "has other bytes"},
 		{"one queue more", "consumequeue/t/1/00000000000000000000", entry, "queue t/1 is not on n0"},
 	} {

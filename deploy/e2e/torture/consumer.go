@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/consumer"
 )
@@ -66,7 +66,7 @@ func (c *group) runConsumers(ctx context.Context, r *reader, queue int32) error 
 
 // saw reports whether the reader has seen this message at this place before.
 func (r *reader) saw(queue int32, m *consumer.Message) bool {
-	number, err := harness.Number(m)
+	number, err := rig.Number(m)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at, seen := m.GetQueueOffset(), r.seen[queue]

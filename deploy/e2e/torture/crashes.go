@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 )
 
 const (
@@ -34,8 +34,8 @@ func crashes(t *trial) {
 		})
 	}
 	t.classicPauses = pauses
-	t.within("the median pause of sends at a proxy", harness.Percentile(pauses, 50), medianOfCrashes)
-	t.within("the 95th percentile of those pauses", harness.Percentile(pauses, 95), mostCrashes)
+	t.within("the median pause of sends at a proxy", rig.Percentile(pauses, 50), medianOfCrashes)
+	t.within("the 95th percentile of those pauses", rig.Percentile(pauses, 95), mostCrashes)
 }
 
 // crashUnderSends returns the longest time between two confirmed sends. None may fail.
@@ -49,8 +49,8 @@ func (t *trial) crashUnderSends() time.Duration {
 	}
 	t.await("a send at the proxy", func() bool { return p.Send() == nil })
 	var (
-		sends     harness.Load
-		confirmed harness.Meter
+		sends     rig.Load
+		confirmed rig.Meter
 		failure   error
 	)
 	confirmed.Mark()

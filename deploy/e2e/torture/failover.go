@@ -17,10 +17,10 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
@@ -29,7 +29,7 @@ const release1 = "495fd2d"
 
 // failover is a run of scenes.
 type failover struct {
-	*harness.Run
+	*rig.Run
 	scenes, layouts       string
 	parallel              int
 	short, noisy, verbose bool
@@ -81,7 +81,7 @@ func (f *failover) run(ctx context.Context) {
 	}
 	f.began, f.running, f.outcomes = time.Now(), map[string]*trial{}, map[string]*outcome{}
 	fmt.Printf("%d scenes\n", len(scenes))
-	var shown harness.Load
+	var shown rig.Load
 	shown.Go(ctx, f.showProgress)
 	f.playAll(ctx, scenes)
 	shown.Cancel()
@@ -202,11 +202,11 @@ func (f *failover) table(scenes []scene) {
 	for _, s := range scenes {
 		o := f.outcomes[s.title()]
 		fmt.Printf("%-22s %5d %7d %7.2f %7.2f %9.2f %7.2f %8d %8d  %s\n", s.title(), len(o.pauses), o.changes,
-			harness.Percentile(o.pauses, 50).Seconds(), harness.Percentile(o.pauses, 100).Seconds(),
+			rig.Percentile(o.pauses, 50).Seconds(), rig.Percentile(o.pauses, 100).Seconds(),
 			o.producers.Seconds(), o.readers.Seconds(), o.confirmed, o.reads, o.verdict())
 		if p := o.classicPauses; len(p) > 0 {
 			fmt.Printf("  sends at a proxy have paused for %.2f s (p50), %.2f s (p95) and %.2f s (max)\n",
-				harness.Percentile(p, 50).Seconds(), harness.Percentile(p, 95).Seconds(), harness.Percentile(p, 100).Seconds())
+				rig.Percentile(p, 50).Seconds(), rig.Percentile(p, 95).Seconds(), rig.Percentile(p, 100).Seconds())
 		}
 		bad += len(o.bad)
 	}

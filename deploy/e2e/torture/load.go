@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 )
@@ -15,13 +15,13 @@ const pace = 150 * time.Millisecond
 
 // load puts messages until it is stopped.
 type load struct {
-	harness.Load
-	puts    *harness.Puts
+	rig.Load
+	puts    *rig.Puts
 	writers []*timeline // when each was answered PUT_OK
 	full    func() bool // with more messages, retention would remove some before they are checked
 }
 
-func startLoad(ctx context.Context, c *group, puts *harness.Puts) *load {
+func startLoad(ctx context.Context, c *group, puts *rig.Puts) *load {
 	const unary, streams = 2, 1
 	ld, most := &load{puts: puts}, int((c.logSize-4*logFile)/messageSize)
 	ld.full = func() bool {

@@ -3,11 +3,11 @@ package main
 import (
 	"flag"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 )
 
 func main() {
-	f := &failover{Run: harness.New("torture").WithForm()}
+	f := &failover{Run: rig.New("torture").WithForm()}
 	flag.StringVar(&f.scenes, "scenes", "all", "all, or some such as kill,pause/5")
 	flag.StringVar(&f.layouts, "layout", "all", "all, or some of 3,5,witness,mutual")
 	flag.IntVar(&f.parallel, "parallel", 8, "scenes that run side by side")

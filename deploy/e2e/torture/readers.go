@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -40,7 +40,7 @@ func (r *reader) next(queue int32) int64 {
 
 // take adds a message; whatever is not the next one of its queue is a violation.
 func (r *reader) take(queue int32, m *storagev1.StoredMessage) {
-	number, err := harness.Number(m)
+	number, err := rig.Number(m)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next := judge.Cursor(len(r.seen[queue]))
@@ -59,7 +59,7 @@ func (r *reader) take(queue int32, m *storagev1.StoredMessage) {
 
 // reading is the readers of one scene.
 type reading struct {
-	harness.Load
+	rig.Load
 	all []*reader
 }
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 )
 
 // scene is what happens to one cluster with ha.failover.
@@ -154,7 +154,7 @@ func kills(t *trial) {
 		t.wait(rand.N(timeout / 8)) // anywhere between two heartbeats
 		t.replace(replaced, 0, dead)
 	}
-	t.within("the median time without a master", harness.Percentile(t.pauses, 50), medianOfKills)
+	t.within("the median time without a master", rig.Percentile(t.pauses, 50), medianOfKills)
 }
 
 func killTwo(t *trial) {

@@ -9,11 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -43,7 +43,7 @@ type trial struct {
 
 	neighbour *trial // the other pair of the layout mutual
 
-	puts    *harness.Puts
+	puts    *rig.Puts
 	probes  timeline
 	writers []*timeline
 	reader  *timeline
@@ -73,7 +73,7 @@ type outcome struct {
 
 func newTrial(c *group, o *outcome, l *log.Logger) *trial {
 	return &trial{
-		group: c, outcome: o, log: l, puts: &harness.Puts{Topic: topic, Queues: queues},
+		group: c, outcome: o, log: l, puts: &rig.Puts{Topic: topic, Queues: queues},
 		hit: map[int]bool{}, disturbed: map[*faults.Link]int{}, masters: []int{0},
 	}
 }

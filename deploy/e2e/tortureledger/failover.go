@@ -7,19 +7,19 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rounds"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
 // writers append to whichever node takes it, each as fast as it is answered, and note what is acknowledged.
 type writers struct {
-	harness.Load
+	rig.Load
 	c     *group
-	acked harness.Meter
+	acked rig.Meter
 
 	mu     sync.Mutex
 	term   int64     // the latest of any acknowledgement
@@ -68,7 +68,7 @@ func (w *writers) note(term int64) {
 }
 
 // reset returns what happened since the last reset and begins anew.
-func (w *writers) reset() (acked harness.Progress, failed []error) {
+func (w *writers) reset() (acked rig.Progress, failed []error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	failed, w.failed = w.failed, nil

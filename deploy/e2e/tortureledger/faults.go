@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/rounds"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )

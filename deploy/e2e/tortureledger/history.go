@@ -7,8 +7,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 )
 
 // fate is what a client got.
@@ -58,7 +58,7 @@ func (h *history) add(o op) {
 
 // verdict is what a round's check found.
 type verdict struct {
-	bad            harness.Violations
+	bad            rig.Violations
 	checked        int  // operations in the linearization
 	appends, reads int  // done
 	lateOrLost     []op // appends of unknown fate that are not in the log yet

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
@@ -31,7 +31,7 @@ const (
 
 // load is the clients of one round.
 type load struct {
-	harness.Load
+	rig.Load
 	c     *group
 	h     *history
 	count func(string)  // takes the reasons of appends that were not acknowledged

@@ -3,7 +3,7 @@ package main
 import (
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/rounds"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 )
 
 // Kinds of faults.

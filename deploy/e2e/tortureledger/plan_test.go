@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/tandemlog/tandem/deploy/e2e/rounds"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 )
 
 func TestPlanIsReplayable(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 )
 
@@ -81,7 +81,7 @@ func (s *scene) stream(ctx context.Context, entries int) {
 // watchUse looks at nodes until end, which returns the most that one had of files and of memory, MiB.
 func watchUse(ctx context.Context, nodes ...*cluster.Member) (end func() (disk, memory float64)) {
 	var disk, memory float64
-	var watcher harness.Load
+	var watcher rig.Load
 	watcher.Repeat(ctx, 100*time.Millisecond, func(context.Context) {
 		for _, n := range nodes {
 			m, _ := cluster.Memory(n.PID(), "RssAnon") // the end of a node fails the appends

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/rounds"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 )
 
 // torture is a whole run.
@@ -40,7 +40,7 @@ func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, _ int) {
 	t.group = newGroup(ctx, l, shortTimes, true)
 }
 
-func (t *torture) Round(ctx context.Context, round int, p rounds.Plan) (string, harness.Violations) {
+func (t *torture) Round(ctx context.Context, round int, p rounds.Plan) (string, rig.Violations) {
 	v := t.check(ctx, round, p)
 	t.checked, t.appends, t.reads, t.carried = t.checked+v.checked, t.appends+v.appends, t.reads+v.reads, v.lateOrLost
 	return fmt.Sprintf("%4d appends, %4d reads, %2d open", v.appends, v.reads, len(v.lateOrLost)), v.bad

@@ -9,16 +9,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 )
 
 // scene is a group with the default times that goes through one of an operator's tasks.
 type scene struct {
 	*cluster.Launcher
-	*harness.Report
+	*rig.Report
 	nodes  cluster.Ledger // the members
 	client *ledger.Client // was given the founders only
 }
@@ -115,7 +115,7 @@ func (s *scene) upgrade(ctx context.Context, commit string, fixedMembers bool) {
 	old := must.Get(cluster.BuildCommit(ctx, filepath.Join(s.Dir, commit), commit, "ledger"))
 	s.found(ctx, old)
 	extra := s.spare(ctx, "extra")
-	load := harness.LedgerLoad{Client: s.client, Await: s.Await, PerStep: 200}
+	load := rig.LedgerLoad{Client: s.client, Await: s.Await, PerStep: 200}
 	load.During(ctx, copies+1, func(ctx context.Context, i int) {
 		if i == copies {
 			s.awaitID(ctx)

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/rounds"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -117,7 +117,7 @@ func (r *run) truncate(b *broker, end int64, mayLose func(message) bool) (tail [
 
 // retryCopies counts the retries and dead letters of a group, and returns the most of one message too. A copy that a
 // kill follows at once does not count: without the answer, its client has to store it again.
-func retryCopies(g group, log []entry, kills harness.Spans) (all map[message]judge.RetryCopies, most int) {
+func retryCopies(g group, log []entry, kills rig.Spans) (all map[message]judge.RetryCopies, most int) {
 	all = map[message]judge.RetryCopies{}
 	for _, e := range log {
 		copies := all[e.message]

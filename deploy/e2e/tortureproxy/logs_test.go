@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 )
 
 func TestOnlyMessagesWithoutAnotherRecordAreGivenUp(t *testing.T) {
@@ -24,10 +24,10 @@ func TestOnlyMessagesWithoutAnotherRecordAreGivenUp(t *testing.T) {
 
 func TestACopyJustBeforeAKillDoesNotCount(t *testing.T) {
 	dead := entry{message: judge.Nth("normal", 1), goal: "%DLQ%classic", time: time.UnixMilli(5000)}
-	kill := harness.Spans{{From: time.UnixMilli(5100), To: time.UnixMilli(5100)}}
+	kill := rig.Spans{{From: time.UnixMilli(5100), To: time.UnixMilli(5100)}}
 	for i, c := range []struct {
 		log   []entry
-		kills harness.Spans
+		kills rig.Spans
 		want  int
 	}{{[]entry{dead}, nil, 1}, {[]entry{dead, dead}, nil, 2}, {[]entry{dead, dead}, kill, 0}} {
 		if got, _ := retryCopies(classic, c.log, c.kills); got[dead.message].Count != c.want {

@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 )
 
@@ -31,7 +31,7 @@ type options struct {
 type run struct {
 	options
 	*cluster.Cluster // the first broker group
-	*harness.Run
+	*rig.Run
 
 	scene, dir string
 	brokers    []*broker
@@ -45,22 +45,22 @@ type run struct {
 	rate       int              // sends a second of each gRPC client to each topic
 	parker     *parker          // may be nil
 	crashes    atomic.Int64
-	background harness.Load
+	background rig.Load
 
 	history            *steady.History
 	facts              *judge.Inventory
 	commits            commits
 	collected          int64 // up to where facts has the log
 	removedBeforeReset map[group]int64
-	floods, faults     harness.Spans
+	floods, faults     rig.Spans
 	kills              []time.Time // of the master
 	open               []string    // what the last audit has left
 }
 
 func main() {
 	var o options
-	h := harness.New("torture-proxy").WithForm()
-	scenes := harness.ScenesFlag("all",
+	h := rig.New("torture-proxy").WithForm()
+	scenes := rig.ScenesFlag("all",
 		"faults", "once", "rolling", "upgrade", "secure", "pairs", "standin", "slaveread")
 	flag.StringVar(&o.layout, "layout", "3", "3 nodes, or witness: a pair with one, for the scenes faults and rolling")
 	flag.Uint64Var(&o.seed, "seed", 0, "of the steps of the scene pairs; 0: a random one")

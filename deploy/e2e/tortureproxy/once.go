@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
@@ -136,7 +136,7 @@ func (o *once) awaitAnswers(ctx context.Context) {
 func (o *once) play(ctx context.Context) {
 	o.order(ctx)
 	o.awaitAnswers(ctx) // the JVMs have started
-	var load harness.Load
+	var load rig.Load
 	defer load.Stop()
 	load.Repeat(ctx, sendEvery, o.order)
 	kinds := len(o.plan(ctx, 0))
@@ -217,7 +217,7 @@ func (o *once) dropAnswers(ctx context.Context, links []*faults.Link, meanwhile 
 
 // countDropped adds the metric of a storage. It is called once for each process, before its end.
 func (o *once) countDropped(ctx context.Context, n *cluster.Node) {
-	for line := range strings.Lines(must.Get(harness.Fetch(ctx, "http://"+n.Storage().Debug+"/metrics"))) {
+	for line := range strings.Lines(must.Get(rig.Fetch(ctx, "http://"+n.Storage().Debug+"/metrics"))) {
 		for _, topic := range windowAndPlain {
 			if strings.HasPrefix(line, "storage_dedup_dropped_total{") && strings.Contains(line, `topic="`+topic+`"`) {
 				_, value, _ := strings.Cut(strings.TrimSpace(line), "} ")

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
@@ -28,8 +28,8 @@ type pairs struct {
 
 	writable        map[string]int32 // queues, by topic
 	hidden          int32            // queues of the topic normal that are no longer read
-	outages, killed harness.Spans
-	proxiesKilled   harness.Spans
+	outages, killed rig.Spans
+	proxiesKilled   rig.Spans
 	remaps          []time.Time // when the FIFO topic got other queues
 	tails           []entry     // all that was truncated
 	afterRetirement []string    // what a group still had or got when it could be removed

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -46,14 +46,14 @@ func (c choice) of(all []string) (names []string) {
 
 // run is one run of the command.
 type run struct {
-	*harness.Run
+	*rig.Run
 	rights    bool
 	clients   []*clients.Client
 	scenarios []string
 }
 
 func main() {
-	r := &run{Run: harness.New("clients").WithForm()}
+	r := &run{Run: rig.New("clients").WithForm()}
 	who := flag.String("clients", "", "clients or languages, separated by commas; empty: all")
 	only := flag.String("only", "", "scenarios; empty: all")
 	where := flag.String("layouts", "", "one, two, brokers, restarts, failover; empty: all")

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 )
 
@@ -34,7 +34,7 @@ var leftOut = regexp.MustCompile(`\.(PullMessage|UpdateOffset|GetOffset|QueryOff
 
 // compareProtos checks that Tandem's definition of the protocol is the one that the Python client carries: the same
 // messages, enums and calls, with the same names, numbers, types, presence and oneofs.
-func compareProtos(ctx context.Context, python *clients.Client, r *harness.Report) {
+func compareProtos(ctx context.Context, python *clients.Client, r *rig.Report) {
 	cmd := exec.CommandContext(ctx, python.Interpreter(), "-c", printDescriptors)
 	cmd.Env, cmd.Stderr = append(os.Environ(), "HOME="+python.Dir), os.Stderr // the import opens a log there
 	out := must.Get(cmd.Output())

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	authzv1 "github.com/tandemlog/tandem/gen/tandem/authz/v1"
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
@@ -114,7 +114,7 @@ var provoked = regexp.MustCompile(`-producer BAD_CREDENTIALS|-admin-user |-err-r
 
 // judgeDenials checks that the grants have sufficed also for what clients do silently, and that each wrong secret is
 // in the log of a proxy.
-func (s *site) judgeDenials(ctx context.Context, layout string, impostors []string, report *harness.Report) {
+func (s *site) judgeDenials(ctx context.Context, layout string, impostors []string, report *rig.Report) {
 	var unexpected []string
 	for _, g := range must.Get(s.guards(ctx)) {
 		for _, d := range g.GetDenials() {

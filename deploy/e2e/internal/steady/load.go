@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -32,7 +32,7 @@ type Load struct {
 	Paused atomic.Bool
 
 	dir     string
-	feeders harness.Load
+	feeders rig.Load
 }
 
 // NewLoad returns a load without clients, in the folder in which package clients has prepared their programs. That

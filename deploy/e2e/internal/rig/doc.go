@@ -1,4 +1,4 @@
-// Package harness is what a harness needs besides its scenes.
+// Package rig is what a harness needs besides its scenes.
 //
 //	Run     the main function: flags, signals, a scratch folder, the choice of scenes, the exit code
 //	Report  the table of figures and their goals
@@ -21,4 +21,4 @@
 //     held and slowed.
 //   - `internal/light`, `internal/cgroup`: a client that takes little CPU; limits of CPU, memory and disk reads.
 //   - `rounds`, `waiting`: the ledger's seeded rounds of faults; the history of delayed and transactional messages.
-package harness
+package rig

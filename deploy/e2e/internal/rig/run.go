@@ -1,4 +1,4 @@
-package harness
+package rig
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 )
 
 // Run is one run of a harness.

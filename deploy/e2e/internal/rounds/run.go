@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/harness"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 )
 
 // roundsOfLife is how many rounds a cluster lives.
@@ -22,7 +22,7 @@ const roundsOfLife = 5
 
 // Run is a run of a harness that plays rounds.
 type Run struct {
-	*harness.Run
+	*rig.Run
 	Seed    uint64
 	First   int // round
 	Verbose bool
@@ -32,7 +32,7 @@ type Run struct {
 }
 
 // New defines the flags of rounds.
-func New(run *harness.Run) *Run {
+func New(run *rig.Run) *Run {
 	r := &Run{Run: run}
 	flag.IntVar(&r.First, "first", 1, "first round; the life of its cluster begins there")
 	flag.Uint64Var(&r.Seed, "seed", 0, "seed of the plan; 0: a random one")
@@ -58,7 +58,7 @@ type Harness interface {
 	Plan(d Dice) Plan
 	// Round carries out a plan under load, heals the cluster and checks the history. It returns the round's figures for
 	// its line. A failure counts as one more violation.
-	Round(ctx context.Context, round int, p Plan) (string, harness.Violations)
+	Round(ctx context.Context, round int, p Plan) (string, rig.Violations)
 	// End makes the checks at the end of a life. A failure is a violation.
 	End(ctx context.Context)
 	// Summary has the figures of the run.
@@ -102,7 +102,7 @@ func (r *Run) round(ctx context.Context, h Harness, round int) {
 		fmt.Println("   plan of", p)
 	}
 	var figures string
-	var bad harness.Violations
+	var bad rig.Violations
 	bad.Try(func() { figures, bad = h.Round(ctx, round, p) })
 	must.Do(ctx.Err())
 	fmt.Printf("round %3d  %s  %4.1f s  %s\n", round, figures, time.Since(began).Seconds(), bad.Verdict())
