@@ -35,6 +35,20 @@ RELEASER := $(TOOLS)/goreleaser-2.11.2
 # The tests of whole services take longest, so they start first.
 PKGS     := ./services/*/app ./services/... ./pkg/...
 
+comma := ,
+# The items of a list with commas.
+items = $(subst $(comma), ,$(1))
+# Words as the alternatives of a regular expression.
+either = $(subst $() ,|,$(strip $(1)))
+# The -run for a list of scenes. With tests, kill-all means TestKillAll; with subtests,Name it means TestName/kill-all.
+tests    = $(call either,$(foreach s,$(call items,$(1)),$(if $(filter all,$(s)),.,(?i)^Test$(subst -,,$(s))$$)))
+subtests = $(call either,$(foreach s,$(call items,$(2)),^Test$(1)$$$(if $(filter all,$(s)),,/^$(s)$$)))
+
+# $(call play,SUITE,RUN,FLAGS,PREFIX) plays scenes of deploy/e2e/SUITE; PREFIX is put before go test. The scenes are
+# listed first, which fails at once if a name matches none. With DRY=1 they are only listed.
+suite = go test -C deploy/e2e/$(1) -vet=off -count=1 -timeout 0 -run '$(or $(strip $(2)),$(error SCENES is empty))' -bin $(BIN) $(3)
+play  = $(suite) -dry $(if $(filter 1,$(DRY)),,&& $(4) $(suite) -v)
+
 .PHONY: help
 help: ## Show this list.
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -168,7 +182,7 @@ failover: build ## How soon the next leader acknowledges after a kill -9, and wh
 GOTEST := go test -vet=off -shuffle=on
 
 # A regular expression that matches any word of a list.
-any = ($(subst $() ,|,$(1)))
+any = ($(call either,$(1)))
 
 # Tests mark themselves as heavy or as sequential with pkg/testkit/testmark.
 .PHONY: test

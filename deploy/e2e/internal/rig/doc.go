@@ -1,24 +1,43 @@
-// Package rig is what a harness needs besides its scenes.
+// Package rig plays end-to-end scenes as Go tests.
 //
-//	Run     the main function: flags, signals, a scratch folder, the choice of scenes, the exit code
-//	Report  the table of figures and their goals
-//	Load    the goroutines that work beside a scene; Meter counts their progress
-//	Puts    numbered messages, what their producers were answered, and what a node shows of them
+// A suite is a package below deploy/e2e. Its scenes_test.go has a test for each scene, and the suite's own flags:
 //
-// Its functions fail as package must does. Package cluster starts the processes, and package wait waits for them.
+//	func TestMain(m *testing.M) { rig.Main(m) }
 //
-// The harnesses also share these packages below deploy/e2e:
+//	func TestKillMaster(t *testing.T) { // has the subtests services, broker and mixed; rig.Play has none
+//		rig.PlayForms(t, func(ctx context.Context, r *rig.Run) {
+//			rig.Need("java", "mvn")
+//			c := must.Get(r.Launcher().Start(ctx, 3))
+//			r.Say("killing the master")
+//			began := time.Now()
+//			must.Do(c.KillMaster(ctx, 0))
+//			r.Within("the next master", time.Since(began), 6*time.Second+rig.Flags.Slack)
+//		})
+//	}
 //
-//   - `internal/judge`: the rules for lost, skipped, duplicated and reordered messages, and the parser of the
-//     clients' history.
-//   - `internal/steady`: RocketMQ's real clients as a load that lasts through a scene.
-//   - `internal/must`, `internal/wait`: steps that end a scene at their first failure, as `t.Fatal` ends a test; the
-//     wait for a status.
-//   - `internal/machines`, `internal/manual`: machines with their own host names in namespaces; the reader of the
-//     manual's code blocks.
-//   - `cluster`, `rocketmq`: the launchers of Tandem's and of RocketMQ's processes.
-//   - `faults`: processes that are killed and frozen, full disks, and links (`pkg/testkit/tcplink`) that are cut,
-//     held and slowed.
-//   - `internal/light`, `internal/cgroup`: a client that takes little CPU; limits of CPU, memory and disk reads.
-//   - `rounds`, `waiting`: the ledger's seeded rounds of faults; the history of delayed and transactional messages.
+// Like benchmarks, scenes are played only on request, so that go test ./... stays quick:
+//
+//	go test ./deploy/e2e/failover -v -run Kill/broker
+//
+// A make target turns SCENES=kill-master,pause into such a -run. It first lists the scenes with -dry, which fails at a
+// name that matches none. The second line is for scenes that are subtests of one test:
+//
+//	$(call play,failover,$(call tests,$(SCENES)),-form $(FORM))
+//	$(call play,procedures,$(call subtests,Procedure,$(SCENES)),-parallel 3)
+//
+// Rules for a scene:
+//
+//   - All work happens inside Play, because the code around it also runs when scenes are listed or skipped. Plays do
+//     not nest. What several scenes need, such as installed clients or a server, comes from Shared.
+//   - Scenes that may run side by side call t.Parallel before Play.
+//   - The working directory is the root of the repository, also for the suite's other tests.
+//   - The context ends at Ctrl-C, and shortly before the timeout of go test. Then, as after any scene, launchers are
+//     closed and the steps of Run.Cleanup run. If the test process dies, the kernel kills what pkg/spawn has started.
+//   - A failed scene keeps its folder, Run.Root, and names it.
+//   - ErrMissing and exec.ErrNotFound skip a scene. With TANDEM_TEST_STRICT=1, as in make ci, they fail it.
+//   - A suite that runs itself again, as with machines.Again, handles that in TestMain before it calls Main.
+//
+// The rig also has loads (Load, Puts, LedgerLoad), and the table of figures and their goals (Report). Its packages
+// start Tandem's nodes (cluster) and RocketMQ's (rocketmq), cause faults (faults), make machines in namespaces
+// (machines), and limit their resources (cgroup).
 package rig

@@ -13,15 +13,16 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
-// Report is the table of what a harness has found. Only Say may be called concurrently.
+// Report is the table of what a scene has found. Only Say may be called concurrently.
 type Report struct {
+	prefix string // of the lines of progress
 	lines  []string
 	missed int
 }
 
 // Say prints a line of progress, with the time of day that the logs of the services have too.
 func (r *Report) Say(format string, args ...any) {
-	fmt.Println(time.Now().Format("15:04:05.0 "), fmt.Sprintf(format, args...))
+	fmt.Println(time.Now().Format("15:04:05.0 "), r.prefix+fmt.Sprintf(format, args...))
 }
 
 // Note adds a figure without a goal.

@@ -111,3 +111,18 @@ func TestAMissedGoalIsAnError(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestEachAlternativeMustMatchAScene(t *testing.T) {
+	t.Parallel()
+	for pattern, want := range map[string]bool{
+		"Kill/broker":                 true,
+		"(?i)^Testkill$|Pause//(3|5)": true,
+		"Kill|Freeze":                 false,
+		"Kill|Pause//3":               false,
+		"Kill/broker/3/more":          false,
+	} {
+		if err := checkSelection(pattern, []string{"TestKill/broker/3", "TestPause/broker/5"}); (err == nil) != want {
+			t.Errorf("%s: got %v", pattern, err)
+		}
+	}
+}
