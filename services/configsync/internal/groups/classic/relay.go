@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 type (
@@ -33,7 +34,7 @@ type relay struct {
 	proxy      uint64                              // 0: the proxy has not introduced itself
 	dueRosters map[string]bool                     // by group
 	due        map[string]*configsyncv1.PullerView // the views that are still to be sent, by group
-	news       chan struct{}                       // capacity 1
+	news       syncx.Wakeup
 	notes      chan *configsyncv1.ClientNote
 	// noteBytes is the size of the notes that wait.
 	noteBytes atomic.Int64
@@ -120,7 +121,7 @@ func (ps *Registry) takeNews(s *Session, r *relay, req *configsyncv1.RelayPuller
 func (ps *Registry) connect() *relay {
 	const maxNotes = 256
 	r := &relay{
-		due: map[string]*configsyncv1.PullerView{}, news: make(chan struct{}, 1),
+		due: map[string]*configsyncv1.PullerView{}, news: syncx.NewWakeup(),
 		notes: make(chan *configsyncv1.ClientNote, maxNotes), dueRosters: map[string]bool{},
 	}
 	ps.mu.Lock()
@@ -147,14 +148,7 @@ func (ps *Registry) disconnect(r *relay, now int64) {
 
 func (r *relay) send(view *configsyncv1.PullerView) {
 	r.due[view.GetGroup()] = view
-	r.wake()
-}
-
-func (r *relay) wake() {
-	select {
-	case r.news <- struct{}{}:
-	default:
-	}
+	r.news.Send()
 }
 
 // take returns the views that a proxy has yet to get.

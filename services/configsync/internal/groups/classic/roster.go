@@ -102,7 +102,7 @@ func (ps *Registry) publish(g *group) {
 func (r *relay) sendRoster(group string) {
 	if r.proxy != 0 { // a proxy of release 5 has no use for rosters
 		r.dueRosters[group] = true
-		r.wake()
+		r.news.Send()
 	}
 }
 

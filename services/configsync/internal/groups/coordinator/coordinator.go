@@ -28,6 +28,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Role says whether this node leads.
@@ -128,14 +129,14 @@ type Coordinator struct {
 
 	slaveSince atomic.Pointer[time.Time] // nil while the node leads
 	apart      atomic.Pointer[apart]
-	hasLed     atomic.Bool   // since the start of the process
-	called     chan struct{} // capacity 1: a consumer wants the node to stand in
+	hasLed     atomic.Bool  // since the start of the process
+	called     syncx.Wakeup // a consumer wants the node to stand in
 }
 
 // Open reads the snapshot in dir, which exists and is locked by this process.
 func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 	c := &Coordinator{
-		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), called: make(chan struct{}, 1),
+		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), called: syncx.NewWakeup(),
 		obeying: semaphore.NewWeighted(entirely),
 	}
 	o.Replica.Supply(replica.Snapshots, replica.Source{Own: c.ownVersion, SavedAt: c.savedAt})

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // This file joins package expiry to the leader.
@@ -125,7 +126,7 @@ func (ld *leader) AwaitExpiries(ctx context.Context, count int64) error {
 // heldBack has the news of lite topics that wait until the expiries before them are obeyed. Until then, offsets of an
 // earlier life could hide their messages.
 type heldBack struct {
-	added chan struct{} // capacity 1
+	added syncx.Wakeup
 
 	mu   sync.Mutex
 	news []heldNews // the oldest first
@@ -156,10 +157,7 @@ func (ld *leader) holdBack(ends storageclient.Ends) {
 			delete(ends, topic)
 		}
 	}
-	select {
-	case h.added <- struct{}{}:
-	default:
-	}
+	h.added.Send()
 }
 
 // holdBack has nothing to do, as a stand-in hands out no message of a lite topic.

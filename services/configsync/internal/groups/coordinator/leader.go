@@ -50,7 +50,7 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	var failure loglevel.Failure
 	for pause := retries(); ; {
 		ld := &leader{c: c, marks: marks{lock: syncx.NewLock()}, expiring: syncx.NewLock(), expiries: watermark.New(0)}
-		ld.held.added = make(chan struct{}, 1)
+		ld.held.added = syncx.NewWakeup()
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)
 		if err == nil {
@@ -162,12 +162,10 @@ func (ld *leader) change(f func() error) error {
 		return err
 	}
 	defer ld.o.Role.Leave()
-	select {
-	case <-ld.over:
+	if syncx.IsClosed(ld.over) {
 		return errChanging
-	default:
-		return f()
 	}
+	return f()
 }
 
 func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) error {

@@ -113,7 +113,7 @@ func (ld *leader) leftBySharers(name string, topics []string) (all []leftover) {
 			if namesake != nil && len(ld.o.Tables.Offsets(stored, name)) == 0 {
 				continue
 			}
-			ld.watcher.wanted.fire()
+			ld.watcher.wanted.Fire()
 			all = append(all, ld.unread(name, stored, topic, func(origin string) string {
 				if origin != topic {
 					return ""

@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
@@ -85,13 +86,11 @@ func (c *Coordinator) FetchSnapshot(
 
 // awaitEnd waits for the last snapshot of a session whose node no longer leads.
 func (s *session) awaitEnd(ctx context.Context) {
-	select {
-	case <-s.over:
-	default:
+	if !syncx.IsClosed(s.over) {
 		return
 	}
 	select {
-	case <-s.saver.ended.done:
+	case <-s.saver.ended.Done():
 	case <-ctx.Done():
 	}
 }

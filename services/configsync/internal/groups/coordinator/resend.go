@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/resend"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // ResendDeadLetters implements CoordinatorService.
@@ -38,12 +39,10 @@ func (ld resender) Put(ctx context.Context, m *storagev1.Message, acks int32) er
 }
 
 func (ld resender) CheckLeading() error {
-	select {
-	case <-ld.over:
+	if syncx.IsClosed(ld.over) {
 		return errChanging
-	default:
-		return nil
 	}
+	return nil
 }
 
 func (ld resender) PrepareQueue(ctx context.Context, group string, m *storagev1.Message, queues int32) (int64, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // A rival is a master that has served from a log which the present one does not continue, as after a forced promotion
@@ -110,10 +111,8 @@ func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.Fetch
 		return nil
 	}
 	ld.poll.Wait(ctx, fetchWait, ld.done)
-	select {
-	case <-ld.done:
+	if syncx.IsClosed(ld.done) {
 		return errChanging
-	default:
-		return ctx.Err()
 	}
+	return ctx.Err()
 }

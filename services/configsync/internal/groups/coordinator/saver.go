@@ -15,20 +15,20 @@ type saver struct {
 	committing syncx.Lock
 	previous   *snapshot.Snapshot // the session's latest snapshot; only the session's own goroutine uses it
 
-	dirty   atomic.Bool   // something has changed since the latest snapshot was begun
-	version atomic.Int64  // the stamp of that snapshot
-	urgent  chan struct{} // asks for a snapshot before the next tick
-	closed  atomic.Bool   // the session's last snapshot was begun, so a change may be lost
-	ended   *signal       // that snapshot is complete
+	dirty   atomic.Bool  // something has changed since the latest snapshot was begun
+	version atomic.Int64 // the stamp of that snapshot
+	urgent  syncx.Wakeup // asks for a snapshot before the next tick
+	closed  atomic.Bool  // the session's last snapshot was begun, so a change may be lost
+	ended   *syncx.Event // that snapshot is complete
 
-	awaited chan struct{}   // asks for a snapshot without a sweep, as calls wait for it
+	awaited syncx.Wakeup    // asks for a snapshot without a sweep, as calls wait for it
 	written *watermark.Mark // the stamp of the latest snapshot whose writing has ended
 }
 
 func newSaver(file *snapshot.File) *saver {
 	return &saver{
 		file: file, committing: syncx.NewLock(), previous: new(snapshot.Snapshot),
-		urgent: make(chan struct{}, 1), ended: newSignal(), awaited: make(chan struct{}, 1), written: watermark.New(0),
+		urgent: syncx.NewWakeup(), ended: syncx.NewEvent(), awaited: syncx.NewWakeup(), written: watermark.New(0),
 	}
 }
 
@@ -38,19 +38,13 @@ func (s *saver) noteChange() { s.dirty.Store(true) }
 // sweepSoon asks for a snapshot without waiting for the next tick.
 func (s *saver) sweepSoon() {
 	s.dirty.Store(true)
-	select {
-	case s.urgent <- struct{}{}:
-	default:
-	}
+	s.urgent.Send()
 }
 
 // saveSoon is sweepSoon for frequent changes. It spares the session all other work of a sweep.
 func (s *saver) saveSoon() {
 	s.dirty.Store(true)
-	select {
-	case s.awaited <- struct{}{}:
-	default:
-	}
+	s.awaited.Send()
 }
 
 // kept returns nil when the changes that a call has made are in the last snapshot, if the session should end now.

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // server is the *leader or the *standIn that runs a session. Its methods are all that the two do differently in the
@@ -91,10 +92,7 @@ func (c *Coordinator) serving(ctx context.Context) (*session, error) {
 	if c.StandIn() == nil || isIdle(ctx) {
 		return nil, err
 	}
-	select {
-	case c.called <- struct{}{}:
-	default:
-	}
+	c.called.Send()
 	return nil, errChanging
 }
 
@@ -117,11 +115,9 @@ func (c *Coordinator) Session(id uint64) (standsIn bool, _ error) {
 	if s == nil || s.identity.GetSession() != id {
 		return false, ErrOtherSession
 	}
-	select {
-	case <-s.over:
+	if syncx.IsClosed(s.over) {
 		return false, ErrOtherSession
-	default:
-		_, standsIn = s.server.(*standIn)
-		return standsIn, nil
 	}
+	_, standsIn = s.server.(*standIn)
+	return standsIn, nil
 }

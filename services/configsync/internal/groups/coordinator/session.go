@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const saveInterval = time.Second
@@ -59,23 +60,12 @@ type session struct {
 	readers map[string][]*subscription // by stored topic; the slices are not changed in place
 }
 
-// signal is something that happens once.
-type signal struct {
-	done chan struct{}
-	fire func()
-}
-
-func newSignal() *signal {
-	done := make(chan struct{})
-	return &signal{done, sync.OnceFunc(func() { close(done) })}
-}
-
 func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct{}) *session {
 	s := &session{
 		o: &c.o, events: &c.events, server: by, epoch: epoch, over: over, done: done, began: time.Now(),
 		receipts: receipts{issuers: map[int64]snapshot.Issuer{}},
 		saver:    newSaver(c.file),
-		watcher:  watcher{wanted: newSignal(), tried: newSignal()},
+		watcher:  watcher{wanted: syncx.NewEvent(), tried: syncx.NewEvent()},
 		resent:   resend.NewLog(c.o.Storage),
 
 		groups: map[string]*group{}, ends: storageclient.Ends{}, readers: map[string][]*subscription{},
@@ -115,7 +105,7 @@ func (s *session) run(ctx context.Context) error {
 func (s *session) close(ctx context.Context) error {
 	s.saver.closed.Store(true)
 	s.saver.noteChange()
-	defer s.saver.ended.fire()
+	defer s.saver.ended.Fire()
 	return s.sweep(ctx)
 }
 
@@ -202,15 +192,15 @@ type swept struct {
 
 // watcher is the state of the stream by which a session follows the ends of the storage's queues.
 type watcher struct {
-	wanted  *signal // a caller needs the ends
-	tried   *signal // the ends have come, or failure says why they have not
+	wanted  *syncx.Event // a caller needs the ends
+	tried   *syncx.Event // the ends have come, or failure says why they have not
 	failure atomic.Pointer[errdefs.Error]
 }
 
 // watch follows the ends of the storage's queues, from the first call that needs them.
 func (s *session) watch(ctx context.Context) {
 	select {
-	case <-s.watcher.wanted.done:
+	case <-s.watcher.wanted.Done():
 	case <-ctx.Done():
 		return
 	}
@@ -221,11 +211,11 @@ func (s *session) watch(ctx context.Context) {
 			if !more {
 				pause.Reset()
 				s.watcher.failure.Store(nil)
-				s.watcher.tried.fire()
+				s.watcher.tried.Fire()
 			}
 		})
 		s.watcher.failure.Store(unreachable(err))
-		s.watcher.tried.fire()
+		s.watcher.tried.Fire()
 		if !pause.Wait(ctx) {
 			return
 		}
@@ -246,9 +236,9 @@ func unreachable(err error) *errdefs.Error {
 
 // awaitEnds returns nil when the ends of the queues are being followed.
 func (s *session) awaitEnds(ctx context.Context) error {
-	s.watcher.wanted.fire()
+	s.watcher.wanted.Fire()
 	select {
-	case <-s.watcher.tried.done:
+	case <-s.watcher.tried.Done():
 	case <-s.done:
 		return errChanging
 	case <-ctx.Done():
