@@ -16,9 +16,6 @@ import (
 // takes snapshots at once, as they have the leases and the subscriptions. This file is about a session that begins with
 // such a snapshot, which can be far ahead of the offsets.
 
-// otherSiteLostAt is kept among the start times. It is the time of the last snapshot from a site that was lost.
-const otherSiteLostAt = "#site"
-
 // hasMissedGeneration reports whether the other site may have served since a snapshot, as it has before a lifted fence.
 func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {
 	return s.generationsSince(from) > 1
@@ -65,7 +62,7 @@ func (ld *leader) hasKeptSite(ctx context.Context, from *snapshot.Snapshot) bool
 // retries, and the messages in between may have been passed by an earlier subscription or by a puller. A group whose
 // start is not among the offsets starts again, by startAtLostSite.
 func (s *session) returnToOffsets(st *snapshot.State, taken int64) {
-	st.Notes.StartTimes.Keep("", otherSiteLostAt, taken)
+	st.Notes.SetOtherSiteLostAt(taken)
 	if now := time.Now(); taken > now.UnixMilli() { // This site's clock is behind, and dates the new messages.
 		st.Notes.StartTimes.Limit(now.Add(-startMargin).UnixMilli())
 	}
@@ -86,7 +83,7 @@ func (s *session) returnToOffsets(st *snapshot.State, taken int64) {
 // are too many for such notes.
 func (s *session) noteUntimedStart(group, topic string) {
 	if _, _, isLite := lite.Split(topic); !isLite {
-		s.notes.StartTimes.SetUntimed(group, topic, time.Now().UnixMilli())
+		s.notes.SetUntimedStart(group, topic, time.Now().UnixMilli())
 		s.saver.sweepSoon()
 	}
 }
@@ -94,8 +91,8 @@ func (s *session) noteUntimedStart(group, topic string) {
 // startAtLostSite returns when a group has started in a topic, if that was at a site which has been lost since.
 // It returns the time 0 if the group may have begun at any message.
 func (s *session) startAtLostSite(group, topic string) (_ int64, found bool) {
-	lostAt, wasLost := s.notes.StartTimes.Kept("", otherSiteLostAt)
-	if wasLost && s.notes.StartTimes.IsUntimed(group, topic) && !s.hasOffsets(group, topic) {
+	lostAt, wasLost := s.notes.OtherSiteLostAt()
+	if wasLost && s.notes.HasUntimedStart(group, topic) && !s.hasOffsets(group, topic) {
 		return 0, true
 	}
 	started := s.notes.StartTimes.Get(group, topic)

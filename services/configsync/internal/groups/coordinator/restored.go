@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -21,12 +22,7 @@ import (
 const (
 	// startMargin allows for a start that was chosen before the offsets were read, and was saved afterwards.
 	startMargin = time.Second
-	// These notes are kept among the start times, so each later coordinator has them. A group without a name has the
-	// time at which the restored offsets were read, and the end of the restored log.
-	offsetsReadAt, restoredEnd = "#read", "#end"
-	// restoredAsLatest marks each group that was restored with the attribute consume.from=latest.
-	restoredAsLatest = "#latest"
-	// unknownTime is noted as offsetsReadAt by a leader that lacks the restore's file. It is before every message.
+	// unknownTime is Restore.OffsetsReadAt at a leader that lacks the restore's file. It is before every message.
 	unknownTime = 0
 )
 
@@ -79,7 +75,7 @@ func (sub *subscription) appendProgress(b []byte, now int64) []byte {
 // adoptRestore adds what a restore has left for the first leader, unless the snapshot with which the session begins
 // already has that.
 func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) error {
-	if readAt, isNoted := ld.notes.StartTimes.Kept("", offsetsReadAt); isNoted && readAt != unknownTime {
+	if restore, found := ld.notes.Restore(); found && restore.OffsetsReadAt != unknownTime {
 		return nil
 	}
 	data, found, err := ld.saver.file.ReadRestored()
@@ -140,11 +136,10 @@ func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
 
 // noteRestore keeps what lostStartSince needs.
 func (ld *leader) noteRestore(readAt, logEnd int64) {
-	ld.notes.StartTimes.Keep("", offsetsReadAt, readAt)
-	ld.notes.StartTimes.Keep("", restoredEnd, logEnd)
+	ld.notes.SetRestore(groupmeta.Restore{OffsetsReadAt: readAt, LogEnd: logEnd})
 	for group := range ld.o.Tables.Snapshot(entry.Groups).Ascend("") {
 		if ld.startPosition(group.Key, 0) == latest {
-			ld.notes.StartTimes.Keep(group.Key, restoredAsLatest, 0)
+			ld.notes.SetRestoredAsLatest(group.Key)
 		}
 	}
 }
@@ -157,14 +152,12 @@ func (s *session) lostStartSince(group, topic string) (_ int64, mayBeLost bool) 
 	if started, found := s.startAtLostSite(group, topic); found {
 		return started, true
 	}
-	since, wasRestored := s.notes.StartTimes.Kept("", offsetsReadAt)
+	restore, wasRestored := s.notes.Restore()
 	if !wasRestored {
 		return 0, false
 	}
-	logEnd, _ := s.notes.StartTimes.Kept("", restoredEnd)
-	_, wasLatest := s.notes.StartTimes.Kept(group, restoredAsLatest)
-	isChosen := !wasLatest && s.startPosition(group, 0) == latest
-	return since, !isChosen && s.o.StorageRole().First <= logEnd
+	isChosen := !s.notes.WasRestoredAsLatest(group) && s.startPosition(group, 0) == latest
+	return restore.OffsetsReadAt, !isChosen && s.o.StorageRole().First <= restore.LogEnd
 }
 
 // notAfter returns a beginning that also has the local messages since a time.

@@ -55,19 +55,6 @@ func (rs *Broadcasters) AddRewind(q Queue, name string, from, to int64) (changed
 	return rs.set(key, rs.all[key].AfterRewind(from, to))
 }
 
-// resetPrefix stands before the client id in the key of a followed reset, whose id takes the place of the history.
-const resetPrefix = "#reset "
-
-// SetFollowed notes that a consumer has followed a reset. The empty client id stands for the group's pull consumers.
-func (rs *Broadcasters) SetFollowed(q Queue, client string, reset uint64) (changed bool) {
-	return rs.Set(q, resetPrefix+client, position.BroadcasterState{Accepted: true, TruncationID: reset})
-}
-
-// HasFollowed reports whether SetFollowed has last noted this reset.
-func (rs *Broadcasters) HasFollowed(q Queue, client string, reset uint64) bool {
-	return rs.Get(q, resetPrefix+client) == position.BroadcasterState{Accepted: true, TruncationID: reset}
-}
-
 // set replaces a note. The caller holds the lock.
 func (rs *Broadcasters) set(key hash, r position.BroadcasterState) (changed bool) {
 	next := reader{r, today()}

@@ -1,7 +1,6 @@
 package groupmeta
 
 import (
-	"encoding/base64"
 	"encoding/binary"
 	"maps"
 	"math"
@@ -42,27 +41,6 @@ func (reach) read(r *packed.Reader) reach {
 		State: position.RangeState(r.Uvarint(uint64(position.Lost))), TruncationID: r.Uvarint(math.MaxUint64),
 		From: r.Varint(), Next: r.Varint(), LostAt: r.Varint(),
 	}}
-}
-
-// SaveText encodes the changed reaches as text, or all reaches for a base. It returns "" if there are none.
-func (rs *Reaches) SaveText(isBase bool) string {
-	const noChanges = "\x00\x00"
-	changes := rs.save(nil, isBase)
-	if string(changes) == noChanges {
-		return ""
-	}
-	return base64.RawStdEncoding.EncodeToString(changes)
-}
-
-// ReadText applies the changes that SaveText has encoded.
-func (rs *Reaches) ReadText(text string) error {
-	changes, err := base64.RawStdEncoding.DecodeString(text)
-	if err != nil {
-		return err
-	}
-	r := packed.NewReader(changes, false)
-	rs.read(r)
-	return r.Err()
 }
 
 // Get returns the reach of a broadcasting consumer. With an empty client id, it returns the reach of the group.

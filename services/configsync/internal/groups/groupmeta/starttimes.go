@@ -31,30 +31,6 @@ func (ts *StartTimes) Set(group, topic string, at int64) {
 	ts.add(startKey(group, topic), startedAt(at))
 }
 
-// untimedPrefix stands before the topic in the key of an untimed start. No topic has such a name.
-const untimedPrefix = "#untimed "
-
-// SetUntimed notes that a group has got offsets in a topic which no start time describes, as by a reset. The time now
-// only decides when the note is forgotten.
-func (ts *StartTimes) SetUntimed(group, topic string, now int64) {
-	ts.Set(group, untimedPrefix+topic, now)
-}
-
-// IsUntimed reports whether SetUntimed has noted a group and a topic.
-func (ts *StartTimes) IsUntimed(group, topic string) bool {
-	return ts.Get(group, untimedPrefix+topic) > 0
-}
-
-// Keep notes a number that is not negative, and that is forgotten only after all start times. It is stored as its
-// complement.
-func (ts *StartTimes) Keep(group, name string, number int64) { ts.Set(group, name, ^number) }
-
-// Kept returns the number that Keep has noted.
-func (ts *StartTimes) Kept(group, name string) (_ int64, found bool) {
-	stored := ts.Get(group, name)
-	return ^stored, stored < 0
-}
-
 // add notes a time. The caller holds the lock.
 func (ts *StartTimes) add(key hash, at startedAt) {
 	ts.makeRoom(MaxStartTimes, func(at startedAt) int64 {

@@ -1,9 +1,8 @@
 package snapshot
 
 import (
-	"strings"
-
 	"github.com/tandemlog/tandem/pkg/packed"
+	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/lite"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
@@ -11,9 +10,9 @@ import (
 // readLite applies the rows that end a record.
 func (st *State) readLite(r *packed.Reader) {
 	st.Lite.Read(r, func(text string) bool {
-		reaches, isForeign := strings.CutPrefix(text, reachesPrefix)
+		isForeign := groupmeta.IsRangesText(text)
 		if isForeign {
-			if err := st.Notes.Reaches.ReadText(reaches); err != nil {
+			if err := st.Notes.Reaches.ReadText(text); err != nil {
 				r.Fail(err)
 			}
 		}

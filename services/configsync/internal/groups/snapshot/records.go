@@ -71,10 +71,6 @@ type Record struct {
 	Notes         *groupmeta.All
 }
 
-// reachesPrefix begins the row that has the reaches. No group's name begins with it. Release 5 takes that row for a
-// lite group without members, and drops it. That is right, because it would not keep the reaches up to date.
-const reachesPrefix = "#"
-
 // Write completes a snapshot whose head is set. Its data is the previous snapshot with one more record, or a new base.
 func (s *Snapshot) Write(previous *Snapshot, r Record) {
 	if r.IsBase {
@@ -82,7 +78,7 @@ func (s *Snapshot) Write(previous *Snapshot, r Record) {
 	}
 	body := append(r.Notes.Save(packed.AppendText(r.Subscriptions, ""), r.IsBase), r.Lite...)
 	if text := r.Notes.Reaches.SaveText(r.IsBase); text != "" {
-		body = lite.AppendForeignRow(body, reachesPrefix+text)
+		body = lite.AppendForeignRow(body, text)
 	}
 	s.write(previous, body)
 }
