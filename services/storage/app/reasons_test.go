@@ -17,7 +17,7 @@ import (
 
 // shown are the packages whose errors Status may show as a reason.
 var shown = []string{
-	"services/storage/internal/failover/statefile", "services/storage/internal/failover/rangehash", "services/storage/internal/failover/controlstream",
+	"services/storage/internal/failover/statefile",
 	"services/storage/internal/failover/mastership", "services/storage/internal/replication", "services/storage/internal/failover/epoch",
 	"services/storage/internal/commitlog", "pkg/vfs", "pkg/mappedfile", "pkg/durable",
 	"pkg/errdefs", // for the reasons that it names

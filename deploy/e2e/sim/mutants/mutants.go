@@ -52,12 +52,12 @@ func mutantsOfDisasters() []mutant {
 		// The old site returns with a higher epoch, and deposes the promoted standby.
 		name: "disaster: epochs have no generation", run: run{5, "standby", "broker", "site-split", time.Second},
 		checks: []judge.Check{judge.GroupStalls},
-		file:   storage + "epoch/site.go", after: "Floor() int64 {", code: "return 0",
+		file:   storage + "failover/epoch/site.go", after: "Floor() int64 {", code: "return 0",
 		// Otherwise a promoted standby would take its own epoch for outdated, and would never serve.
-		alsoAfter: "Outdates(l lineage.List) bool {", alsoCode: "return false",
+		alsoAfter: "Outdates(l epochs.History) bool {", alsoCode: "return false",
 	}, {
 		name: "disaster: the fence is not saved", run: playing("site-split"), checks: []judge.Check{judge.FenceFails},
-		file: storage + "lineagefile/site.go", after: "WriteSite(r SiteRecord) error {",
+		file: storage + "failover/statefile/site.go", after: "WriteSite(r SiteRecord) error {",
 		code: "if !r.Standby && r.Elsewhere { return nil }",
 	}, {
 		name: "disaster: no offset is held for a retry", run: run{1, "async", "services", "lost-retries", time.Second},
@@ -66,7 +66,7 @@ func mutantsOfDisasters() []mutant {
 		code: "return false, nil",
 	}, {
 		name: "disaster: the address is not checked", run: playing("clone"), checks: []judge.Check{judge.Lost},
-		file: storage + "callers/verdict.go", after: "mustAnswer bool) Verdict {",
+		file: storage + "failover/clonecheck/verdict.go", after: "mustAnswer bool) Verdict {",
 		code: "return Unchecked",
 	}, {
 		name:   "disaster: the archived past is not noted",

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/identity"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/rangehash"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 )
 
 // RawLog is the log as bytes. View's bytes belong to the log until release is called.
@@ -147,7 +147,7 @@ func (s *Admin) Checksum(ctx context.Context, req *storagev1.ChecksumRequest) (*
 		return nil, err
 	}
 	stretch := cmp.Or(req.GetStretchSize(), defaultStretch)
-	all, to, err := rangehash.New(s.Log).Range(ctx, from, to, stretch)
+	all, to, err := mastership.NewChecksums(s.Log).Range(ctx, from, to, stretch)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
@@ -67,7 +66,7 @@ func (m *Manager) downstream() []int64 {
 
 // OnFollow answers a slave and keeps its control stream until the link ends. send is called from this goroutine only.
 func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func(epoch.FollowAnswer) error) error {
-	tail, err := m.sums.Tail(ctx, r)
+	tail, err := m.sums.compareTail(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -103,7 +102,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		}
 	})
 	wg.Go(func() { m.watchVerdict(ctx, f) })
-	err = controlstream.StreamProgress(ctx, m.log, m.required, a, send)
+	err = streamProgress(ctx, m.log, m.required, a, send)
 	cancel(nil)
 	wg.Wait()
 	return err

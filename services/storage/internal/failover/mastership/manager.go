@@ -14,9 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/rangehash"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
@@ -25,11 +23,11 @@ type Manager struct {
 	o          Options
 	log        Log
 	links      Links
-	acks       controlstream.Acks // what confirms a put: links, or in a pair also a master that is alone
+	acks       Acks // what confirms a put: links, or in a pair also a master that is alone
 	set        peerSet
 	replicator Replicator
 	saved      *statefile.File
-	sums       rangehash.Sums
+	sums       Checksums
 	slog       *slog.Logger
 	metrics    instruments
 
@@ -99,7 +97,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		return nil, err
 	}
 	m := &Manager{
-		o: o, log: log, links: links, set: o.set(calls), sums: rangehash.New(log), saved: statefile.New(o.FS, o.Root),
+		o: o, log: log, links: links, set: o.set(calls), sums: NewChecksums(log), saved: statefile.New(o.FS, o.Root),
 		slog:  o.Log.With("component", "role"),
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
 		replicator: replicator, process: randomID(), ticks: newSignal(), st: State{upstreamID: epoch.None},

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/tracing"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
@@ -19,7 +18,7 @@ func (m *Manager) runMaster(ctx context.Context, begun int64) {
 	var wg sync.WaitGroup
 	wg.Go(func() { m.completeChange(traced, begun) })
 	wg.Go(func() {
-		controlstream.Raise(ctx, m.log, m.acks, epoch.Progress{
+		advanceReadable(ctx, m.log, m.acks, epoch.Progress{
 			Required: m.o.Required, OwnStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.o.SyncFlush,
 			Sync: l.Role == epoch.RoleSyncMaster && m.o.Required > 0, Refuse: m.o.RefuseWithoutReplicas,
 		})

@@ -10,7 +10,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
@@ -31,7 +30,7 @@ type Pair struct {
 // PairAcks is what is confirmed by the slave, or by a master that is alone. That master counts as a slave in sync,
 // and raises the mark itself.
 type PairAcks interface {
-	controlstream.Acks
+	Acks
 	SetAlone(alone bool)
 	// Limit keeps the slave from confirming more than the log up to offset; watermark.Max ends that.
 	Limit(offset int64)

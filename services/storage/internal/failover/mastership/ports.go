@@ -5,13 +5,12 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/rangehash"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
 // Log is the commit log. A truncation closes its marks with watermark.ErrTruncated and makes new ones.
 type Log interface {
-	rangehash.Log
+	LogReader
 	Written() *watermark.Mark
 	Flushed() *watermark.Mark
 	Readable() *watermark.Mark

@@ -8,13 +8,13 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/saveprobe"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
 // probeSaves lets the Elector and the other site know whether this node could save a promise, until ctx ends.
 func (m *Manager) probeSaves(ctx context.Context) {
-	for failed := false; backoff.Sleep(ctx, saveprobe.Every); {
-		err, failure := saveprobe.Try(m.o.FS, m.saved.Dir()), ""
+	for failed := false; backoff.Sleep(ctx, statefile.ProbeInterval); {
+		err, failure := statefile.Probe(m.o.FS, m.saved.Dir()), ""
 		m.mu.Lock()
 		m.st.cannotSave = err != nil
 		m.mu.Unlock()

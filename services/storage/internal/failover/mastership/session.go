@@ -9,7 +9,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
@@ -144,7 +143,7 @@ func (m *Manager) ask(ctx context.Context, addr string, own epoch.Own, below []i
 		MaxFrame:   m.o.MaxFrame, Flushes: m.o.SyncFlush, ComparedTo: own.ComparedTo, Process: m.process, TLS: m.o.TLS,
 	}
 	var err error
-	if req.TailChecksum, req.TailSize, err = m.sums.Last(ctx, req.First, own.End); err != nil {
+	if req.TailChecksum, req.TailSize, err = m.sums.ofTail(ctx, req.First, own.End); err != nil {
 		return nil, epoch.FollowAnswer{}, err
 	}
 	m.showLink(func(up *Upstream) { up.Address, up.State = addr, replication.LinkConnecting }, "")
@@ -242,7 +241,7 @@ func droppedBytes(own epoch.Own, p epoch.Plan, kept bool) int64 {
 // compare finds by checksums how far this log and the log at addr are equal.
 func (m *Manager) compare(ctx context.Context, addr string, p epoch.Plan) (int64, error) {
 	m.slog.Info("comparing logs", "upstream", addr, "from", p.CompareFrom, "to", p.CompareTo)
-	equal, err := m.sums.Compare(ctx, p.CompareFrom, p.CompareTo, func(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
+	equal, err := m.sums.findDivergence(ctx, p.CompareFrom, p.CompareTo, func(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
 		ctx, cancel := context.WithTimeout(ctx, sumTimeout)
 		defer cancel()
 		return m.set.RangeChecksum(ctx, addr, from, to, stretch)
@@ -310,7 +309,7 @@ func (m *Manager) stream(
 		})
 	}
 	return m.pull(ctx, args,
-		func(ctx context.Context) { controlstream.Apply(ctx, m.log, learned) },
+		func(ctx context.Context) { followReadable(ctx, m.log, learned) },
 		func(ctx context.Context) { m.becomeComplete(ctx, p.Next, p.Want) },
 		m.watchStall, traceCatchUp)
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/watermark"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/controlstream"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
@@ -181,7 +180,7 @@ func (m *Manager) followLegacy(ctx context.Context) error {
 	learned := watermark.New(watermark.Max)
 	ctx, steps := m.traceLink(ctx, args.Addr)
 	traceConnect := steps.catchUp(&args, 0) // RocketMQ does not say where its log ends.
-	err := m.pull(ctx, args, traceConnect, func(ctx context.Context) { controlstream.Apply(ctx, m.log, learned) })
+	err := m.pull(ctx, args, traceConnect, func(ctx context.Context) { followReadable(ctx, m.log, learned) })
 	steps.end(ctx, err)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // it can never be followed as it is
 		return &refusal{e}

@@ -22,7 +22,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/saveprobe"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
 const (
@@ -260,8 +260,8 @@ func (k *Keeper) probe(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	defer k.probing.Release()
-	if k.probeErr != nil || time.Since(k.probed) >= saveprobe.Every {
-		k.probeErr = cmp.Or(durable.MkdirAll(k.o.FS, k.dir), saveprobe.Try(k.o.FS, k.dir))
+	if k.probeErr != nil || time.Since(k.probed) >= statefile.ProbeInterval {
+		k.probeErr = cmp.Or(durable.MkdirAll(k.o.FS, k.dir), statefile.Probe(k.o.FS, k.dir))
 		k.probed = time.Now()
 	}
 	return saveRefusal(k.probeErr)

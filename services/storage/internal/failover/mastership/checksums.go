@@ -1,4 +1,4 @@
-package rangehash
+package mastership
 
 import (
 	"context"
@@ -11,11 +11,11 @@ import (
 
 // Limits, bytes and stretches.
 const (
-	minStretch = 4 << 10
-	maxStretch = 64 << 20
-	maxSums    = 1 << 16
-	piece      = 1 << 20
-	tailSize   = 64 << 10
+	minBlockSize = 4 << 10
+	maxBlockSize = 64 << 20
+	maxChecksums = 1 << 16
+	maxViewSize  = 1 << 20
+	tailSize     = 64 << 10
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -23,28 +23,28 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // ErrRange is a range that the log does not have.
 var ErrRange = errdefs.New(errdefs.OutOfRange, "RANGE_OUTSIDE_LOG", "the range is not inside the log")
 
-// Log is what is summed. View returns bytes of one file from offset; release is called exactly once.
-type Log interface {
+// LogReader is what is summed. View returns bytes of one file from offset; release is called exactly once.
+type LogReader interface {
 	FirstOffset() int64
 	End() int64
 	View(offset int64, limit int) (b []byte, release func(), err error)
 }
 
-// Sums of one log.
-type Sums struct{ log Log }
+// Checksums of one log.
+type Checksums struct{ log LogReader }
 
-// New makes the sums of log.
-func New(log Log) Sums { return Sums{log} }
+// NewChecksums makes the sums of log.
+func NewChecksums(log LogReader) Checksums { return Checksums{log} }
 
 // Range returns the CRC-32C of each stretch of [from, to), at most 65,536 of them, and how far they go.
-func (s Sums) Range(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
-	if stretch < minStretch || stretch > maxStretch {
-		return nil, 0, errdefs.Invalid("stretch_size", "%d is not within %d and %d", stretch, minStretch, maxStretch)
+func (s Checksums) Range(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
+	if stretch < minBlockSize || stretch > maxBlockSize {
+		return nil, 0, errdefs.Invalid("stretch_size", "%d is not within %d and %d", stretch, minBlockSize, maxBlockSize)
 	}
 	if first, end := s.log.FirstOffset(), s.log.End(); from < first || to > end || from > to {
 		return nil, 0, ErrRange.With("from", from).With("to", to).With("first", first).With("end", end)
 	}
-	to = min(to, from+maxSums*stretch)
+	to = min(to, from+maxChecksums*stretch)
 	sums := make([]uint32, 0, (to-from+stretch-1)/stretch)
 	for at := from; at < to; {
 		next := min(to, at+stretch)
@@ -58,13 +58,13 @@ func (s Sums) Range(ctx context.Context, from, to, stretch int64) ([]uint32, int
 }
 
 // sum returns the CRC-32C of [from, to).
-func (s Sums) sum(ctx context.Context, from, to int64) (uint32, error) {
+func (s Checksums) sum(ctx context.Context, from, to int64) (uint32, error) {
 	sum := uint32(0)
 	for from < to {
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		}
-		b, release, err := s.log.View(from, int(min(to-from, piece)))
+		b, release, err := s.log.View(from, int(min(to-from, maxViewSize)))
 		if err != nil {
 			return 0, fmt.Errorf("sum log: %w", err)
 		}
@@ -79,17 +79,17 @@ func (s Sums) sum(ctx context.Context, from, to int64) (uint32, error) {
 	return sum, nil
 }
 
-// Last returns the checksum of the last stretch of [first, end), and its size, bytes; a Follow carries it.
-func (s Sums) Last(ctx context.Context, first, end int64) (sum uint32, size int64, err error) {
+// ofTail returns the checksum of the last stretch of [first, end), and its size, bytes; a Follow carries it.
+func (s Checksums) ofTail(ctx context.Context, first, end int64) (sum uint32, size int64, err error) {
 	size = min(tailSize, end-first)
 	sum, err = s.sum(ctx, end-size, end)
 	return sum, size, err
 }
 
-// Tail compares the last stretch of a slave with the same bytes here.
-func (s Sums) Tail(ctx context.Context, r epoch.FollowRequest) (epoch.Tail, error) {
+// compareTail compares the last stretch of a slave with the same bytes here.
+func (s Checksums) compareTail(ctx context.Context, r epoch.FollowRequest) (epoch.Tail, error) {
 	from := r.End - r.TailSize
-	if r.TailSize <= 0 || r.TailSize > maxStretch || from < s.log.FirstOffset() || r.End > s.log.End() {
+	if r.TailSize <= 0 || r.TailSize > maxBlockSize || from < s.log.FirstOffset() || r.End > s.log.End() {
 		return epoch.TailUnknown, nil
 	}
 	switch sum, err := s.sum(ctx, from, r.End); {
@@ -101,11 +101,11 @@ func (s Sums) Tail(ctx context.Context, r epoch.FollowRequest) (epoch.Tail, erro
 	return epoch.TailEqual, nil
 }
 
-// Ask returns a peer's checksums of a range and how far they go.
-type Ask func(ctx context.Context, from, to, stretch int64) (sums []uint32, upTo int64, err error)
+// checksumSource returns a peer's checksums of a range and how far they go.
+type checksumSource func(ctx context.Context, from, to, stretch int64) (sums []uint32, upTo int64, err error)
 
-// Compare returns the offset below which [from, to) is the same in both logs.
-func (s Sums) Compare(ctx context.Context, from, to int64, ask Ask) (int64, error) {
+// findDivergence returns the offset below which [from, to) is the same in both logs.
+func (s Checksums) findDivergence(ctx context.Context, from, to int64, ask checksumSource) (int64, error) {
 	c := epoch.NewCompare(from, to)
 	for {
 		from, to, stretch, more := c.Next()

@@ -1,4 +1,4 @@
-package controlstream
+package mastership
 
 import (
 	"context"
@@ -8,12 +8,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// Marks gives the watermarks of a log whose node is master.
-type Marks interface {
-	Follower
-	Flushed() *watermark.Mark
-}
-
 // Acks is what the slaves of an epoch confirm: the mark that k of them have reached, how many are in sync, and the count of changes of that.
 type Acks interface {
 	Acked(k int) *watermark.Mark
@@ -21,11 +15,11 @@ type Acks interface {
 	InSyncChanged() *watermark.Mark
 }
 
-// Raise raises Readable of a writable master as its log, its flushes and its slaves move, until ctx ends. p says by which rule.
-func Raise(ctx context.Context, log Marks, acks Acks, p epoch.Progress) {
+// advanceReadable raises Readable of a writable master as its log, its flushes and its slaves move, until ctx ends. p says by which rule.
+func advanceReadable(ctx context.Context, log Log, acks Acks, p epoch.Progress) {
 	changes := acks.InSyncChanged()
 	for ctx.Err() == nil {
-		// followMarks waits on one mark; a change of the slaves in sync may make it the wrong one.
+		// advanceByWatermarks waits on one mark; a change of the slaves in sync may make it the wrong one.
 		wctx, cancel := context.WithCancel(ctx)
 		seen := changes.Load()
 		var wg sync.WaitGroup
@@ -36,14 +30,14 @@ func Raise(ctx context.Context, log Marks, acks Acks, p epoch.Progress) {
 				}
 			})
 		}
-		followMarks(wctx, log, acks, p)
+		advanceByWatermarks(wctx, log, acks, p)
 		cancel()
 		wg.Wait()
 	}
 }
 
-// followMarks raises Readable until ctx ends. Each pass waits for the one mark that holds Readable back.
-func followMarks(ctx context.Context, log Marks, acks Acks, p epoch.Progress) {
+// advanceByWatermarks raises Readable until ctx ends. Each pass waits for the one mark that holds Readable back.
+func advanceByWatermarks(ctx context.Context, log Log, acks Acks, p epoch.Progress) {
 	written, flushed := log.Written(), log.Flushed()
 	acked := written
 	if p.Sync {

@@ -1,4 +1,4 @@
-package controlstream
+package mastership
 
 import (
 	"context"
@@ -10,24 +10,17 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// Pace of the answers: not closer than gapLeast, and at least every gapMost when something is new. An answer wakes half a dozen
+// Pace of the answers: not closer than minProgressGap, and at least every maxProgressGap when something is new. An answer wakes half a dozen
 // goroutines on both sides and a burst of dispatch on the slave: every 5 ms that was seen in the puts' 99th percentile and took a
 // quarter of the rate with four slaves; every 20 ms the bursts are so long that they are seen.
 const (
-	gapLeast = 10 * time.Millisecond
-	gapMost  = time.Second
+	minProgressGap = 10 * time.Millisecond
+	maxProgressGap = time.Second
 )
 
-// Log is the log that the slave follows. A truncation closes Readable and makes a new one.
-type Log interface {
-	Readable() *watermark.Mark
-	End() int64
-	FirstOffset() int64
-}
-
-// StreamProgress sends Readable and the end of the log as they grow, and what required returns when that is new, until ctx ends; if this
+// streamProgress sends Readable and the end of the log as they grow, and what required returns when that is new, until ctx ends; if this
 // node ended it, the reason is sent last. last is the first answer. send is called from this goroutine only.
-func StreamProgress(ctx context.Context, log Log, required func() epoch.Required, last epoch.FollowAnswer, send func(epoch.FollowAnswer) error) error {
+func streamProgress(ctx context.Context, log Log, required func() epoch.Required, last epoch.FollowAnswer, send func(epoch.FollowAnswer) error) error {
 	gap := time.NewTimer(0)
 	defer gap.Stop()
 	for {
@@ -36,13 +29,13 @@ func StreamProgress(ctx context.Context, log Log, required func() epoch.Required
 		case <-ctx.Done():
 			return sendRevocation(ctx, log, send)
 		}
-		err := log.Readable().WaitUntil(ctx, last.Readable+1, time.Now().Add(gapMost))
+		err := log.Readable().WaitUntil(ctx, last.Readable+1, time.Now().Add(maxProgressGap))
 		if ctx.Err() != nil {
 			return sendRevocation(ctx, log, send)
 		}
-		gap.Reset(gapLeast)
+		gap.Reset(minProgressGap)
 		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-			gap.Reset(gapMost) // the mark was closed: a truncation, which ends this link, or a fault of the log
+			gap.Reset(maxProgressGap) // the mark was closed: a truncation, which ends this link, or a fault of the log
 			continue
 		}
 		now := epoch.FollowAnswer{
@@ -71,15 +64,9 @@ func sendRevocation(ctx context.Context, log Log, send func(epoch.FollowAnswer) 
 	})
 }
 
-// Follower is the log of a slave.
-type Follower interface {
-	Written() *watermark.Mark
-	SetReadable(offset int64)
-}
-
-// Apply raises a slave's Readable to its upstream's Readable, as far as the local log reaches. It returns when ctx
+// followReadable raises a slave's Readable to its upstream's Readable, as far as the local log reaches. It returns when ctx
 // ends, or when learned is at its maximum, which means "all".
-func Apply(ctx context.Context, log Follower, learned *watermark.Mark) {
+func followReadable(ctx context.Context, log Log, learned *watermark.Mark) {
 	written := log.Written()
 	for {
 		l, w := learned.Load(), written.Load()
