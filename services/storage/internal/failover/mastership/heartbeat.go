@@ -16,18 +16,6 @@ import (
 // Heartbeats are sent, taken and answered beside the actor, which may wait for the disk. They only fill the Elector's
 // table; whatever follows from it is the actor's to do, at its next tick.
 
-// signal is a wake-up call that does not pile up.
-type signal chan struct{}
-
-func newSignal() signal { return make(signal, 1) }
-
-func (s signal) raise() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
-
 // self returns the node as it is now. m.mu is held.
 func (m *Manager) self() epoch.Self {
 	s := &m.st
@@ -124,9 +112,9 @@ func (m *Manager) disk() (d epoch.Disk) {
 
 // beatNow has a heartbeat sent to each peer and to the witness, after the one that is under way.
 func (m *Manager) beatNow() {
-	m.witnessBeat.raise()
+	m.witnessBeat.Send()
 	for _, b := range m.beats {
-		b.raise()
+		b.Send()
 	}
 }
 
@@ -209,5 +197,5 @@ func (m *Manager) review() {
 	default:
 		m.slog.Info("serves again", "reason", was)
 	}
-	m.ticks.raise()
+	m.ticks.Send()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/process/loglevel"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
@@ -40,16 +41,16 @@ type Manager struct {
 	promoting atomic.Bool
 
 	inbox chan envelope
-	ticks signal        // the Elector knows something new
-	beats []signal      // by peer: a heartbeat is due
-	ended chan struct{} // closed when Run has returned
+	ticks syncx.Wakeup   // the Elector knows something new
+	beats []syncx.Wakeup // by peer: a heartbeat is due
+	ended chan struct{}  // closed when Run has returned
 
 	remotes        []*remote     // The list does not change after Open.
-	siteNews       signal        // The node has learned something about the other site.
+	siteNews       syncx.Wakeup  // The node has learned something about the other site.
 	askedOtherSite chan struct{} // It is closed when the first calls to the other site have ended.
 
-	witnessBeat signal // a heartbeat to the witness is due
-	goesAlone   signal // the master is alone
+	witnessBeat syncx.Wakeup // a heartbeat to the witness is due
+	goesAlone   syncx.Wakeup // the master is alone
 
 	gate    sync.RWMutex // held for reading during an append
 	refusal atomic.Pointer[errdefs.Error]
@@ -59,8 +60,8 @@ type Manager struct {
 
 	mu       sync.Mutex // guards the following three; never held while waiting
 	st       State
-	nextRole chan struct{}  // nil while no one waits; see NextRole
-	elector  *epoch.Elector // nil without ha.failover
+	nextRole syncx.Broadcast // see NextRole
+	elector  *epoch.Elector  // nil without ha.failover
 
 	opening       loglevel.Failure // of a master that does not accept writes yet
 	tracedPromise atomic.Pointer[promiseTrace]
@@ -100,9 +101,9 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		o: o, log: log, links: links, set: o.set(calls), sums: NewChecksums(log), saved: statefile.New(o.FS, o.Root),
 		slog:  o.Log.With("component", "role"),
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
-		replicator: replicator, process: randomID(), ticks: newSignal(), st: State{upstreamID: epoch.None},
-		acks: links, witnessBeat: newSignal(), goesAlone: newSignal(), linkFailures: map[string]bool{},
-		siteNews: newSignal(), askedOtherSite: make(chan struct{}),
+		replicator: replicator, process: randomID(), ticks: syncx.NewWakeup(), st: State{upstreamID: epoch.None},
+		acks: links, witnessBeat: syncx.NewWakeup(), goesAlone: syncx.NewWakeup(), linkFailures: map[string]bool{},
+		siteNews: syncx.NewWakeup(), askedOtherSite: make(chan struct{}),
 	}
 	if o.Pair != nil {
 		m.acks = o.Pair.Acks
@@ -131,7 +132,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	if o.Failover {
 		m.elector = epoch.NewElector(o.failover(), m.self())
 		for range o.Peers {
-			m.beats = append(m.beats, newSignal())
+			m.beats = append(m.beats, syncx.NewWakeup())
 		}
 	}
 	m.metrics, err = newInstruments(o.Meter, m)

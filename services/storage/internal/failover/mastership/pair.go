@@ -104,12 +104,12 @@ func witnessFailure(err error) (reason, remedy string) {
 // steer lets the Elector move a master between two copies and one. m.mu is held.
 func (m *Manager) steer(e *epoch.Elector, s epoch.Self) {
 	if e.Steer(s) {
-		m.witnessBeat.raise()
+		m.witnessBeat.Send()
 	}
 	alone := e.Alone(s)
 	m.o.Pair.Acks.SetAlone(alone)
 	if alone {
-		m.goesAlone.raise()
+		m.goesAlone.Send()
 	}
 }
 
@@ -149,7 +149,7 @@ func (m *Manager) limitAcks(alone bool, end int64) {
 		return
 	}
 	m.o.Pair.Acks.Limit(end)
-	m.goesAlone.raise()
+	m.goesAlone.Send()
 }
 
 // confirmAlone confirms what is on this master's disk whenever it is alone, until ctx or the epoch ends.

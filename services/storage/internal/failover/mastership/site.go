@@ -122,7 +122,7 @@ func (m *Manager) takeSite(site epoch.Site) {
 	}
 	m.st.site = m.withSite(m.st.site, site)
 	m.publish()
-	m.siteNews.raise()
+	m.siteNews.Send()
 	if site.Generation > was.Generation {
 		m.st.siteChangedAt = time.Now()
 		m.slog.Info("a new generation begins", "generation", site.Generation, "at_this_site", !site.Elsewhere)
@@ -131,7 +131,7 @@ func (m *Manager) takeSite(site epoch.Site) {
 		}
 	}
 	for _, r := range m.remotes {
-		r.due.raise()
+		r.due.Send()
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
@@ -26,7 +27,7 @@ const (
 // remote is a node of the other site.
 type remote struct {
 	address string
-	due     signal
+	due     syncx.Wakeup
 
 	// Manager.mu guards the following.
 	state    epoch.PeerState // its last answer
@@ -61,7 +62,7 @@ func (m *Manager) openRemotes(replaced []string) {
 	known := slices.Concat(m.o.Sites.Other, m.o.Peers, []string{m.o.Address, m.o.MasterAddress})
 	for _, address := range slices.Concat(m.o.Sites.Other, without(replaced, known...)) {
 		if !m.o.Sites.Drill {
-			m.remotes = append(m.remotes, &remote{address: address, due: newSignal()})
+			m.remotes = append(m.remotes, &remote{address: address, due: syncx.NewWakeup()})
 		}
 	}
 	if len(m.o.Sites.Other) == 0 {
@@ -77,14 +78,7 @@ func (m *Manager) crosses(address string) bool {
 }
 
 // hasAskedOtherSite reports whether the first calls to the other site have ended.
-func (m *Manager) hasAskedOtherSite() bool {
-	select {
-	case <-m.askedOtherSite:
-		return true
-	default:
-		return false
-	}
-}
+func (m *Manager) hasAskedOtherSite() bool { return syncx.IsClosed(m.askedOtherSite) }
 
 // sitePeers exchanges a SiteNote in each Promise, so that no node asks for a vote without passing on a fence.
 type sitePeers struct {
@@ -201,7 +195,7 @@ func (m *Manager) runSites(ctx context.Context) {
 	var listing listingWatch
 	for backoff.Sleep(ctx, remoteEvery) {
 		m.watchListing(ctx, &listing)
-		m.siteNews.raise() // The actor tries again what it could not save.
+		m.siteNews.Send() // The actor tries again what it could not save.
 	}
 }
 
@@ -249,7 +243,7 @@ func (m *Manager) askRemote(ctx context.Context, r *remote) (epoch.PeerState, bo
 	case h.WritableMaster:
 		m.st.noteCurrent(r.progress.observe(sent, h.End, m.log.End()))
 	}
-	m.siteNews.raise()
+	m.siteNews.Send()
 	return h, true
 }
 

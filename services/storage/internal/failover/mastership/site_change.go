@@ -124,7 +124,7 @@ func (m *Manager) changeSite(
 	case !m.promoting.CompareAndSwap(false, true):
 		return done, notChanged("PROMOTION_RUNNING", "wait until the change that runs has ended, and repeat the command")
 	}
-	defer m.siteNews.raise() // A generation that has stayed unused goes back.
+	defer m.siteNews.Send() // A generation that has stayed unused goes back.
 	defer m.promoting.Store(false)
 	done, err = change(ctx)
 	st := m.State()

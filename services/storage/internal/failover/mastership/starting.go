@@ -235,7 +235,7 @@ func (m *Manager) lead(w won) error {
 // reportLead counts how the node has become the master, and ends the promotion or the election.
 func (m *Manager) reportLead() {
 	for _, r := range m.remotes {
-		r.due.raise()
+		r.due.Send()
 	}
 	switch {
 	case m.order != nil:

@@ -102,9 +102,8 @@ func (m *Manager) update(f func(s *State)) {
 	led, promised := m.st.leads, m.st.Lineage.Promised
 	f(&m.st)
 	m.publish()
-	if m.nextRole != nil && (led != m.st.leads || promised != m.st.Lineage.Promised) {
-		close(m.nextRole)
-		m.nextRole = nil
+	if led != m.st.leads || promised != m.st.Lineage.Promised {
+		m.nextRole.Fire()
 	}
 }
 
@@ -112,10 +111,7 @@ func (m *Manager) update(f func(s *State)) {
 func (m *Manager) NextRole() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.nextRole == nil {
-		m.nextRole = make(chan struct{})
-	}
-	return m.nextRole
+	return m.nextRole.Next()
 }
 
 // takesPuts: on a full disk puts are tried and answer DISK_FULL, which also shows when there is space again.
