@@ -63,7 +63,7 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 				tb.try(name, grpcv2.Rights()[name], calls[name], true)
 			}
 			requests := classicRows(tb.may("Super").classic())
-			for _, k := range append(classic.Requests(), classic.Request{Code: 9999, Name: "(unknown)", Right: "an account"}) {
+			for _, k := range append(classic.Requests(), classic.RequestInfo{Code: 9999, Name: "(unknown)", Right: "an account"}) {
 				if !k.Supported {
 					requests[k.Code] = classicRow(k.Code, 3, nil, "")
 				}

@@ -61,12 +61,12 @@ func (w twoWords) of(flag bool) string {
 }
 
 // flag reads one of two words; nil for none.
-func (r *request) flag(w twoWords, text string) *bool {
+func (r *Request) flag(w twoWords, text string) *bool {
 	switch text = strings.TrimSpace(text); {
 	case text == "":
 		return nil
 	case !strings.EqualFold(text, w.no) && !strings.EqualFold(text, w.yes):
-		r.fail(errdefs.Invalid(w.field, "%.40q is neither %s nor %s", text, w.no, w.yes))
+		r.Fail(errdefs.Invalid(w.field, "%.40q is neither %s nor %s", text, w.no, w.yes))
 	}
 	return new(strings.EqualFold(text, w.yes))
 }
@@ -76,24 +76,24 @@ func isSet(flag *bool) bool { return flag != nil && *flag }
 const subjectPrefix = "User:"
 
 // subject returns the account of a subject.
-func (r *request) subject(text string) string {
+func (r *Request) subject(text string) string {
 	if len(text) <= len(subjectPrefix) || !strings.EqualFold(text[:len(subjectPrefix)], subjectPrefix) {
-		r.fail(errdefs.Invalid("subject", "%.140q is not User:NAME", text))
+		r.Fail(errdefs.Invalid("subject", "%.140q is not User:NAME", text))
 		return ""
 	}
 	return text[len(subjectPrefix):]
 }
 
-func (s *Server) createUser(ctx context.Context, r *request) (answer, error) {
+func (s *Server) createUser(ctx context.Context, r *Request) (Answer, error) {
 	var u userData
-	r.decode(&u)
+	r.DecodeBody(&u)
 	if strings.TrimSpace(u.Password) == "" {
-		r.fail(errdefs.Invalid("password", "is missing").
+		r.Fail(errdefs.Invalid("password", "is missing").
 			WithRemedy("give one; in place of `copyUser`, use `tandemctl rights export` and `tandemctl rights import`"))
 	}
 	name := cmp.Or(r.Fields["username"], u.Username)
 	if name == rights.Anonymous {
-		r.fail(errdefs.Invalid("username", "callers without credentials would get the rights of %s", name).
+		r.Fail(errdefs.Invalid("username", "callers without credentials would get the rights of %s", name).
 			WithRemedy("choose another name, or create it with tandemctl if you want that"))
 	}
 	account := &config.Account{Super: isSet(r.flag(userType, u.UserType)), Disabled: isSet(r.flag(userStatus, u.UserStatus))}
@@ -104,9 +104,9 @@ func (s *Server) createUser(ctx context.Context, r *request) (answer, error) {
 }
 
 // updateUser keeps what is blank. A new password ends the old one at once, as in RocketMQ.
-func (s *Server) updateUser(ctx context.Context, r *request) (answer, error) {
+func (s *Server) updateUser(ctx context.Context, r *Request) (Answer, error) {
 	var u userData
-	r.decode(&u)
+	r.DecodeBody(&u)
 	name := cmp.Or(r.Fields["username"], u.Username)
 	update := &configsyncv1.UpdateAccount{Super: r.flag(userType, u.UserType), Disabled: r.flag(userStatus, u.UserStatus)}
 	changes := []*config.RightsChange{{Account: name, Change: &configsyncv1.RightsChange_Update{Update: update}}}
@@ -118,22 +118,22 @@ func (s *Server) updateUser(ctx context.Context, r *request) (answer, error) {
 	return s.changeAccounts(ctx, r, changes...)
 }
 
-func (s *Server) deleteUser(ctx context.Context, r *request) (answer, error) {
+func (s *Server) deleteUser(ctx context.Context, r *Request) (Answer, error) {
 	return s.changeAccounts(ctx, r, &config.RightsChange{
-		Account: r.text("username"), Change: &configsyncv1.RightsChange_Delete{Delete: &configsyncv1.DeleteAccount{}},
+		Account: r.Text("username"), Change: &configsyncv1.RightsChange_Delete{Delete: &configsyncv1.DeleteAccount{}},
 	})
 }
 
 // putACL is both createAcl and updateAcl: each entry replaces the earlier entry for its resource.
-func (s *Server) putACL(ctx context.Context, r *request) (answer, error) {
+func (s *Server) putACL(ctx context.Context, r *Request) (Answer, error) {
 	var acl aclData
-	r.decode(&acl)
+	r.DecodeBody(&acl)
 	name, all := r.subject(cmp.Or(r.Fields["subject"], acl.Subject)), &configsyncv1.Rules{}
 	for _, p := range acl.Policies {
 		for _, e := range p.Entries {
 			deny := r.flag(decision, e.Decision)
 			if deny == nil {
-				r.fail(errdefs.Invalid("decision", "is missing").WithRemedy("write Allow or Deny"))
+				r.Fail(errdefs.Invalid("decision", "is missing").WithRemedy("write Allow or Deny"))
 			}
 			all.Rules = append(all.Rules, &config.Rule{
 				Resource: e.Resource, Actions: e.Actions, SourceIps: e.SourceIPs, Deny: isSet(deny),
@@ -142,7 +142,7 @@ func (s *Server) putACL(ctx context.Context, r *request) (answer, error) {
 		}
 	}
 	if len(all.GetRules()) == 0 {
-		r.fail(errdefs.Invalid("policies", "have no entry"))
+		r.Fail(errdefs.Invalid("policies", "have no entry"))
 	}
 	return s.changeAccounts(ctx, r, &config.RightsChange{
 		Account: name, Change: &configsyncv1.RightsChange_PutRules{PutRules: all},
@@ -150,7 +150,7 @@ func (s *Server) putACL(ctx context.Context, r *request) (answer, error) {
 }
 
 // deleteACL removes one entry, whatever it decides, and without a resource all.
-func (s *Server) deleteACL(ctx context.Context, r *request) (answer, error) {
+func (s *Server) deleteACL(ctx context.Context, r *Request) (Answer, error) {
 	rule := &config.Rule{
 		Resource: strings.TrimSpace(r.Fields["resource"]), DefaultPolicy: isSet(r.flag(policyType, r.Fields["policyType"])),
 	}
@@ -163,18 +163,18 @@ func (s *Server) deleteACL(ctx context.Context, r *request) (answer, error) {
 }
 
 // changeAccounts answers when this proxy has the result, so that the tool's next request finds it.
-func (s *Server) changeAccounts(ctx context.Context, r *request, changes ...*config.RightsChange) (answer, error) {
-	if _, err := s.accounts(); cmp.Or(err, r.err) != nil {
-		return answer{}, cmp.Or(err, r.err)
+func (s *Server) changeAccounts(ctx context.Context, r *Request, changes ...*config.RightsChange) (Answer, error) {
+	if _, err := s.accounts(); cmp.Or(err, r.Err) != nil {
+		return Answer{}, cmp.Or(err, r.Err)
 	}
 	req := &configsyncv1.ChangeRightsRequest{
-		Changes: changes, OnBehalfOf: &configsyncv1.Actor{Account: r.who.Name(), Address: r.who.Address().String()},
+		Changes: changes, OnBehalfOf: &configsyncv1.Actor{Account: r.Caller.Name(), Address: r.Caller.Address().String()},
 	}
 	var resp *configsyncv1.ChangeRightsResponse
 	var err error
 	ctx, span := s.startChange(ctx, r.kind)
-	defer func() { endRequestSpan(span, answer{}, err) }()
-	for _, b := range s.reachable() { // each passes it on to the home of the accounts
+	defer func() { EndSpan(span, Answer{}, err) }()
+	for _, b := range s.ReachableBrokers() { // each passes it on to the home of the accounts
 		resp, err = b.Tables().Rights().Change(ctx, req)
 		if !core.Outage(err) && !errors.Is(err, config.ErrRightsOff) || ctx.Err() != nil {
 			break
@@ -182,22 +182,22 @@ func (s *Server) changeAccounts(ctx context.Context, r *request, changes ...*con
 	}
 	switch errdefs.ClassOf(err) { // RocketMQ's code and words, which scripts look for
 	case errdefs.AlreadyExists:
-		err = refuse(noPermission, "The user is existed: %v", err)
+		err = Refuse(NoPermission, "The user is existed: %v", err)
 	case errdefs.NotFound:
-		err = refuse(noPermission, "The user is not exist: %v", err)
+		err = Refuse(NoPermission, "The user is not exist: %v", err)
 	default:
 	}
 	if v := resp.GetVersion(); err == nil {
 		s.core.Gate.AwaitVersion(ctx, rights.Version{Epoch: v.GetEpoch(), Counter: v.GetCounter()})
 	}
-	return answer{}, err
+	return Answer{}, err
 }
 
 // accounts returns this proxy's copy.
 func (s *Server) accounts() ([]rights.Account, error) {
 	switch d := s.core.Gate.Document(); {
 	case !s.core.Gate.On():
-		return nil, refuse(notSupported, "%v", authz.ErrOff)
+		return nil, Refuse(NotSupported, "%v", authz.ErrOff)
 	case d == nil:
 		return nil, rights.ErrNotLoaded
 	default:
@@ -217,32 +217,32 @@ func shown[T any](s *Server, show func(*rights.Account) (T, bool)) ([]T, error) 
 	return found, err
 }
 
-func listAnswer[T any](found []T, err error) (answer, error) {
+func listAnswer[T any](found []T, err error) (Answer, error) {
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	return jsonAnswer(found)
+	return JSONAnswer(found)
 }
 
 // firstAnswer has no body where nothing was found.
-func firstAnswer[T any](found []T, err error) (answer, error) {
+func firstAnswer[T any](found []T, err error) (Answer, error) {
 	if err != nil || len(found) == 0 {
-		return answer{}, err
+		return Answer{}, err
 	}
-	return jsonAnswer(found[0])
+	return JSONAnswer(found[0])
 }
 
 func shownUser(a *rights.Account) userData {
 	return userData{Username: a.Name, UserType: userType.of(a.Super), UserStatus: userStatus.of(a.Disabled)}
 }
 
-func (s *Server) getUser(_ context.Context, r *request) (answer, error) {
-	name := r.text("username")
+func (s *Server) getUser(_ context.Context, r *Request) (Answer, error) {
+	name := r.Text("username")
 	found, err := shown(s, func(a *rights.Account) (userData, bool) { return shownUser(a), a.Name == name })
-	return firstAnswer(found, cmp.Or(err, r.err))
+	return firstAnswer(found, cmp.Or(err, r.Err))
 }
 
-func (s *Server) listUsers(_ context.Context, r *request) (answer, error) {
+func (s *Server) listUsers(_ context.Context, r *Request) (Answer, error) {
 	return listAnswer(shown(s, func(a *rights.Account) (userData, bool) {
 		return shownUser(a), strings.Contains(a.Name, r.Fields["filter"])
 	}))
@@ -274,7 +274,7 @@ func shownACL(a *rights.Account, text string) (acl aclData, some bool) {
 	return acl, len(acl.Policies) > 0
 }
 
-func (s *Server) getACL(_ context.Context, r *request) (answer, error) {
+func (s *Server) getACL(_ context.Context, r *Request) (Answer, error) {
 	name := r.subject(r.Fields["subject"])
 	found, err := shown(s, func(a *rights.Account) (aclData, bool) {
 		if a.Name != name {
@@ -282,10 +282,10 @@ func (s *Server) getACL(_ context.Context, r *request) (answer, error) {
 		}
 		return shownACL(a, "")
 	})
-	return firstAnswer(found, cmp.Or(err, r.err))
+	return firstAnswer(found, cmp.Or(err, r.Err))
 }
 
-func (s *Server) listACLs(_ context.Context, r *request) (answer, error) {
+func (s *Server) listACLs(_ context.Context, r *Request) (Answer, error) {
 	return listAnswer(shown(s, func(a *rights.Account) (aclData, bool) {
 		acl, some := shownACL(a, r.Fields["resourceFilter"])
 		return acl, some && strings.Contains(acl.Subject, r.Fields["subjectFilter"])

@@ -13,7 +13,7 @@ import (
 )
 
 // address returns the host:port at which the client of a connection reaches a broker group.
-func (c *conn) address(b *broker) string {
+func (c *conn) address(b *Broker) string {
 	if b.advertised == "" || c.internal() {
 		return c.storeHost(b).String()
 	}
@@ -40,7 +40,7 @@ func (s *Server) Addresses(listen net.Addr) map[string]string {
 func (s *Server) Advertises(broker string) bool { return s.broker(broker).advertised != "" }
 
 // storeHost is address as records and message ids hold it. Tools connect there to read a message by its id.
-func (c *conn) storeHost(b *broker) netip.AddrPort {
+func (c *conn) storeHost(b *Broker) netip.AddrPort {
 	ip := c.local.Addr()
 	if c.internal() {
 		return netip.AddrPortFrom(ip, cmp.Or(c.s.o.Ports[b.Name], c.local.Port()))
@@ -52,7 +52,7 @@ func (c *conn) storeHost(b *broker) netip.AddrPort {
 }
 
 // locate sets where clients reach the broker group. Its own port comes before the port of the common address.
-func (b *broker) locate(o Options) {
+func (b *Broker) locate(o Options) {
 	addr, own := o.Advertise[b.Name]
 	host, port, _ := net.SplitHostPort(cmp.Or(addr, o.Advertise[""])) // checked, or empty
 	number, _ := strconv.ParseUint(port, 10, 16)
@@ -82,7 +82,7 @@ func (s *Server) resolveHosts(ctx context.Context) {
 }
 
 // broker returns the broker group of a name, or nil.
-func (s *Server) broker(name string) *broker {
+func (s *Server) broker(name string) *Broker {
 	for _, b := range s.brokers {
 		if b.Name == name {
 			return b
@@ -91,27 +91,27 @@ func (s *Server) broker(name string) *broker {
 	return nil
 }
 
-// brokers returns the broker groups that a request can mean: the group that it names, its port's group, or all.
-func (r *request) brokers() []*broker {
+// Brokers returns the broker groups that a request can mean: the group that it names, its port's group, or all.
+func (r *Request) Brokers() []*Broker {
 	s := r.conn.s
 	if len(s.brokers) == 1 {
 		return s.brokers
 	}
 	name := cmp.Or(r.Field("bname"), r.Field("n"), r.Field("brokerName"))
 	if b := cmp.Or(s.broker(name), r.conn.only); b != nil && (name == "" || name == b.Name) {
-		return []*broker{b}
+		return []*Broker{b}
 	}
 	if name != "" {
-		r.fail(refuse(systemError, "this proxy has no broker group %.64q; give all proxies the same", name))
+		r.Fail(Refuse(SystemError, "this proxy has no broker group %.64q; give all proxies the same", name))
 	}
 	return s.brokers
 }
 
-// broker returns the broker group that a request means.
-func (r *request) broker() *broker {
-	brokers := r.brokers()
+// Broker returns the broker group that a request means.
+func (r *Request) Broker() *Broker {
+	brokers := r.Brokers()
 	if len(brokers) > 1 {
-		r.fail(refuse(noPermission, "the request does not name its broker group, and this port serves several; "+
+		r.Fail(Refuse(NoPermission, "the request does not name its broker group, and this port serves several; "+
 			"give each a port of its own in classic.listen of the proxy, as NAME/host:port"))
 	}
 	return brokers[0]

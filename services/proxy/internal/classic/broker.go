@@ -27,7 +27,7 @@ var unmeasured = []string{
 	"remainTransientStoreBufferNumbs", "startAcceptSendRequestTimeStamp", "consumeQueueDiskRatio",
 }
 
-func (b *broker) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
+func (b *Broker) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
 	master, err := b.Storage().FindMaster(ctx)
 	if err != nil {
 		return nil, err
@@ -41,12 +41,12 @@ func (b *broker) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
 
 // runtimeInfo has no figures at a port of several broker groups, and for a group without a master. It is no error:
 // after one, tools show none of the other groups.
-func (s *Server) runtimeInfo(ctx context.Context, r *request) (answer, error) {
-	brokers := r.brokers()
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) runtimeInfo(ctx context.Context, r *Request) (Answer, error) {
+	brokers := r.Brokers()
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	active := !slices.ContainsFunc(brokers, (*broker).Down)
+	active := !slices.ContainsFunc(brokers, (*Broker).Down)
 	table := map[string]string{
 		"brokerVersionDesc": "Tandem", "brokerVersion": itoa(int32(remoting.Version)), "putMessageDistributeTime": "null",
 	}
@@ -65,10 +65,10 @@ func (s *Server) runtimeInfo(ctx context.Context, r *request) (answer, error) {
 		s.logFailure("RuntimeInfo", r.conn, err)
 	}
 	table["brokerActive"] = fmt.Sprint(active)
-	return jsonAnswer(object{"table": table})
+	return JSONAnswer(object{"table": table})
 }
 
-func (b *broker) describeLog(ctx context.Context, table map[string]string) error {
+func (b *Broker) describeLog(ctx context.Context, table map[string]string) error {
 	st, err := b.masterStatus(ctx)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (b *broker) describeLog(ctx context.Context, table map[string]string) error
 		table["commitLogDiskRatio"] = fmt.Sprintf("%.4f", used/(used+free))
 		table["commitLogDirCapacity"] = fmt.Sprintf("Total : %.3f GiB, Free : %.3f GiB.", (used+free)/(1<<30), free/(1<<30))
 	}
-	first, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
+	first, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
 		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: marks.GetFirstOffset()})
 	})
 	if err == nil { // an empty log has none
@@ -94,7 +94,7 @@ func (b *broker) describeLog(ctx context.Context, table map[string]string) error
 	return nil
 }
 
-func (b *broker) describeTraffic(ctx context.Context, table map[string]string) error {
+func (b *Broker) describeTraffic(ctx context.Context, table map[string]string) error {
 	put, err := b.traffic(ctx, storedMessages, "", "")
 	if err != nil {
 		return err
@@ -123,20 +123,20 @@ func (b *broker) describeTraffic(ctx context.Context, table map[string]string) e
 }
 
 // masterStatus returns the broker group that a request means, and the status of its master.
-func (r *request) masterStatus(ctx context.Context) (*broker, *client.NodeStatus, error) {
-	b := r.broker()
-	if r.err != nil {
-		return nil, nil, r.err
+func (r *Request) masterStatus(ctx context.Context) (*Broker, *client.NodeStatus, error) {
+	b := r.Broker()
+	if r.Err != nil {
+		return nil, nil, r.Err
 	}
 	st, err := b.masterStatus(ctx)
 	return b, st, err
 }
 
 // haStatus lists the slaves that are connected to the master.
-func (s *Server) haStatus(ctx context.Context, r *request) (answer, error) {
+func (s *Server) haStatus(ctx context.Context, r *Request) (Answer, error) {
 	_, st, err := r.masterStatus(ctx)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	slaves := []object{}
 	for _, slave := range st.GetSlaves() {
@@ -148,22 +148,22 @@ func (s *Server) haStatus(ctx context.Context, r *request) (answer, error) {
 			})
 		}
 	}
-	return jsonAnswer(object{
+	return JSONAnswer(object{
 		"master": true, "masterCommitLogMaxOffset": st.GetWatermarks().GetWrittenOffset(),
 		"inSyncSlaveNums": st.GetInSyncSlaves(), "haConnectionInfo": slaves,
 	})
 }
 
 // systemTopics lists the names that tools leave out of a user's topics, whether they exist or not.
-func (s *Server) systemTopics(context.Context, *request) (answer, error) {
+func (s *Server) systemTopics(context.Context, *Request) (Answer, error) {
 	names := []string{
 		rocketmq.TopicAutoCreate, rocketmq.TopicSchedule, rocketmq.TopicTransactionHalf, rocketmq.TopicTransactionOp,
 		rocketmq.TopicTransactionCheckMax, rocketmq.TopicSelfTest, rocketmq.TopicOffsetMoved, rocketmq.TopicTimer,
-		traceTopic, "BenchmarkTest", s.o.ClusterName, s.o.ClusterName + replySuffix,
+		TraceTopic, "BenchmarkTest", s.o.ClusterName, s.o.ClusterName + ReplyTopicSuffix,
 	}
 	for _, b := range s.brokers {
 		names = append(names, b.Name)
 	}
 	slices.Sort(names)
-	return jsonAnswer(object{"topicList": slices.Compact(names)})
+	return JSONAnswer(object{"topicList": slices.Compact(names)})
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// broker is a broker group, with what this proxy follows of it.
-type broker struct {
+// Broker is a broker group, with what this proxy follows of it.
+type Broker struct {
 	*route.Broker
 	s          *Server
 	advertised string // host:port; empty: the address that the client has connected to
@@ -55,8 +55,8 @@ func newOnce() once {
 	return once{done, sync.OnceFunc(func() { close(done) })}
 }
 
-func newBroker(s *Server, routed *route.Broker) *broker {
-	b := &broker{
+func newBroker(s *Server, routed *route.Broker) *Broker {
+	b := &Broker{
 		Broker: routed, s: s, used: newOnce(),
 		reports: make(chan struct{}, 1), notes: make(chan *configsyncv1.ClientNote),
 	}
@@ -81,7 +81,7 @@ func nudge(ch chan struct{}) {
 }
 
 // keep calls follow again and again, from the first use until ctx ends.
-func (b *broker) keep(ctx context.Context, used once, what string, follow func() error) {
+func (b *Broker) keep(ctx context.Context, used once, what string, follow func() error) {
 	select {
 	case <-used.done:
 	case <-ctx.Done():
@@ -102,7 +102,7 @@ func (b *broker) keep(ctx context.Context, used once, what string, follow func()
 }
 
 // relay keeps the coordinator up to date with the members at this proxy, and takes its views of their groups.
-func (b *broker) relay(ctx context.Context) {
+func (b *Broker) relay(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	b.awaitUse(ctx)
@@ -148,7 +148,7 @@ func (b *broker) relay(ctx context.Context) {
 
 // awaitUse returns when this proxy has a classic client, or a roster shows that another proxy has a consumer. Until
 // then no consumer needs the coordinator, so failures are not reported, and no slave is made to stand in.
-func (b *broker) awaitUse(ctx context.Context) {
+func (b *Broker) awaitUse(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(ctx, node.IdleHeader, "1"))
@@ -164,7 +164,7 @@ func (b *broker) awaitUse(ctx context.Context) {
 	}
 }
 
-func (b *broker) awaitRoster(stream coordinator.PullerStream, _ *coordinator.Serving) error {
+func (b *Broker) awaitRoster(stream coordinator.PullerStream, _ *coordinator.Serving) error {
 	_ = b.introduce(stream) // Recv says why the stream has ended
 	for {
 		news, err := stream.Recv()
@@ -185,12 +185,12 @@ func refusesID(err error) bool {
 }
 
 // mayName reports whether a report may name a client. One that is left out waits, and the others are served.
-func (b *broker) mayName(id string) bool { return len(id) <= maxID || !b.shortIDs.Load() }
+func (b *Broker) mayName(id string) bool { return len(id) <= maxID || !b.shortIDs.Load() }
 
 type relayRequest = configsyncv1.RelayPullersRequest
 
 // report sends until the stream has ended; its receiver learns why. It begins with all that the proxy knows.
-func (b *broker) report(stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{}) {
+func (b *Broker) report(stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{}) {
 	err := b.sendReports(stream)
 	if err == nil {
 		err = b.introduce(stream)
@@ -216,11 +216,11 @@ func (b *broker) report(stream coordinator.PullerStream, rosters []*configsyncv1
 	}
 }
 
-func (b *broker) introduce(stream coordinator.PullerStream) error {
+func (b *Broker) introduce(stream coordinator.PullerStream) error {
 	return stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Proxy{Proxy: b.s.groups.proxy}})
 }
 
-func (b *broker) sendReports(stream coordinator.PullerStream) error {
+func (b *Broker) sendReports(stream coordinator.PullerStream) error {
 	reports := b.s.groups.take(b)
 	// The last progress of a member comes before the report that lets another member take its queues.
 	final := b.finalReports.take()
@@ -238,8 +238,8 @@ func (b *broker) sendReports(stream coordinator.PullerStream) error {
 	return nil
 }
 
-// read makes a call at the master storage, or at the slave that stands in for it.
-func read[R any](ctx context.Context, b *broker, call func(storagev1.MessageServiceClient) (R, error)) (R, error) {
+// AtStorage makes a call at the master storage, or at the slave that stands in for it.
+func AtStorage[R any](ctx context.Context, b *Broker, call func(storagev1.MessageServiceClient) (R, error)) (R, error) {
 	var resp R
 	err := b.Coordinator.AtStorageOf(ctx, b.serving.Load(), func(m storagev1.MessageServiceClient) (err error) {
 		resp, err = call(m)
@@ -248,6 +248,6 @@ func read[R any](ctx context.Context, b *broker, call func(storagev1.MessageServ
 	return resp, err
 }
 
-func (b *broker) get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	return read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetResponse, error) { return m.Get(ctx, req) })
+func (b *Broker) GetMessages(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+	return AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetResponse, error) { return m.Get(ctx, req) })
 }

@@ -28,10 +28,10 @@ type groupStats struct {
 }
 
 // brokerConsumeStats is consumeStats for all consumer groups of a broker group.
-func (s *Server) brokerConsumeStats(ctx context.Context, r *request) (answer, error) {
-	b := r.broker()
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) brokerConsumeStats(ctx context.Context, r *Request) (Answer, error) {
+	b := r.Broker()
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), brokerStatsTime)
 	defer cancel()
@@ -44,7 +44,7 @@ func (s *Server) brokerConsumeStats(ctx context.Context, r *request) (answer, er
 	}()
 	byGroup, err := b.lagsByGroup(ctx, r.Fields["isOrder"] == "true")
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	all := make([]groupStats, len(byGroup))
 	var work errgroup.Group
@@ -56,7 +56,7 @@ func (s *Server) brokerConsumeStats(ctx context.Context, r *request) (answer, er
 		})
 	}
 	if err := work.Wait(); err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	var texts [][]byte
 	var total groupStats
@@ -64,13 +64,13 @@ func (s *Server) brokerConsumeStats(ctx context.Context, r *request) (answer, er
 		texts, total.lag, total.inFlight = append(texts, g.text), total.lag+g.lag, total.inFlight+g.inFlight
 	}
 	address, _ := json.Marshal(r.conn.address(b)) // a string
-	return answer{body: fmt.Appendf(nil,
+	return Answer{Body: fmt.Appendf(nil,
 		`{"brokerAddr":%s,"consumeStatsList":[%s],"totalDiff":%d,"totalInflightDiff":%d}`,
 		address, bytes.Join(texts, []byte(",")), total.lag, total.inFlight)}, nil
 }
 
 // lagsByGroup returns the lag of all consumer groups in the topics that they have not dropped.
-func (b *broker) lagsByGroup(ctx context.Context, onlyOrdered bool) (map[string]topicLags, error) {
+func (b *Broker) lagsByGroup(ctx context.Context, onlyOrdered bool) (map[string]topicLags, error) {
 	byGroup, ordered := map[string]topicLags{}, map[string]bool{}
 	if onlyOrdered {
 		if err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
@@ -95,7 +95,7 @@ func (b *broker) lagsByGroup(ctx context.Context, onlyOrdered bool) (map[string]
 }
 
 // groupStats describes a group as RocketMQ does, with one ConsumeStats for each topic.
-func (r *request) groupStats(ctx context.Context, b *broker, group string, lags topicLags) (g groupStats, _ error) {
+func (r *Request) groupStats(ctx context.Context, b *Broker, group string, lags topicLags) (g groupStats, _ error) {
 	rows, err := r.progressAt(ctx, b, group, lags, b.s.trailsOnce(ctx, group))
 	if err != nil {
 		return g, err
@@ -107,7 +107,7 @@ func (r *request) groupStats(ctx context.Context, b *broker, group string, lags 
 	}
 	var bodies [][]byte
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
-		tps, err := meanRate(ctx, []*broker{b}, readMessages, topic, group)
+		tps, err := meanRate(ctx, []*Broker{b}, readMessages, topic, group)
 		if err != nil {
 			return g, err
 		}

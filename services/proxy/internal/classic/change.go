@@ -25,13 +25,13 @@ import (
 const filterTypePrefix = "TOPIC_FILTER_TYPE_"
 
 // each calls change with the broker groups of a request, until one fails.
-func (r *request) each(change func(*broker) error) (answer, error) {
-	for _, b := range r.brokers() {
-		if r.err == nil {
-			r.fail(change(b))
+func (r *Request) each(change func(*Broker) error) (Answer, error) {
+	for _, b := range r.Brokers() {
+		if r.Err == nil {
+			r.Fail(change(b))
 		}
 	}
-	return answer{}, r.err
+	return Answer{}, r.Err
 }
 
 func unlessMissing(err error) error {
@@ -42,12 +42,12 @@ func unlessMissing(err error) error {
 }
 
 // createdIfMissing is unlessMissing for a request that then creates or updates the resource, and checks that right.
-func (r *request) createdIfMissing(err error, on rights.Resource) error {
+func (r *Request) createdIfMissing(err error, on rights.Resource) error {
 	if err == nil {
-		return r.who.Check(rights.Update, on)
+		return r.Caller.Check(rights.Update, on)
 	}
 	if errdefs.ClassOf(err) == errdefs.NotFound {
-		return r.who.Check(rights.Create, on)
+		return r.Caller.Check(rights.Create, on)
 	}
 	return err
 }
@@ -83,11 +83,11 @@ func checkAttribute(before map[string]string, name, value string, known rocketmq
 	return known.Check(name, value) // config sync of release 3 does not
 }
 
-func (s *Server) updateTopic(ctx context.Context, r *request) (answer, error) {
-	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.text("topicFilterType")]
+func (s *Server) updateTopic(ctx context.Context, r *Request) (Answer, error) {
+	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.Text("topicFilterType")]
 	t := &config.Topic{
-		Name: r.topic("topic"), ReadQueues: r.int32("readQueueNums"), WriteQueues: r.int32("writeQueueNums"),
-		Perm: new(r.int32("perm")), SysFlag: int32(r.optional("topicSysFlag", 0)), Order: r.Fields["order"] == "true",
+		Name: r.Topic("topic"), ReadQueues: r.Int32("readQueueNums"), WriteQueues: r.Int32("writeQueueNums"),
+		Perm: new(r.Int32("perm")), SysFlag: int32(r.NumberOr("topicSysFlag", 0)), Order: r.Fields["order"] == "true",
 		FilterType: configsyncv1.TopicFilterType(filterType),
 	}
 	changes := map[string]string{}
@@ -97,7 +97,7 @@ func (s *Server) updateTopic(ctx context.Context, r *request) (answer, error) {
 		}
 	}
 	fields := []string{"read_queues", "write_queues", "perm", "filter_type", "sys_flag", "order", "attributes"}
-	return r.each(func(b *broker) error {
+	return r.each(func(b *Broker) error {
 		before, err := b.Tables().Topics().Get(ctx, t.GetName())
 		if err = r.createdIfMissing(err, rights.Topic(t.GetName())); err == nil {
 			t.Attributes, err = changeAttributes(before.GetAttributes(), changes, rocketmq.TopicAttributes())
@@ -109,23 +109,23 @@ func (s *Server) updateTopic(ctx context.Context, r *request) (answer, error) {
 	})
 }
 
-func (s *Server) deleteTopic(ctx context.Context, r *request) (answer, error) {
-	name := r.topic("topic")
-	return r.each(func(b *broker) error {
+func (s *Server) deleteTopic(ctx context.Context, r *Request) (Answer, error) {
+	name := r.Topic("topic")
+	return r.each(func(b *Broker) error {
 		return unlessMissing(b.Tables().DeleteTopicWithBacklog(ctx, name, config.Condition{}))
 	})
 }
 
 // deleteRoute succeeds once no broker group has the topic: routes follow the tables.
-func (s *Server) deleteRoute(ctx context.Context, r *request) (answer, error) {
-	name := r.topic("topic")
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) deleteRoute(ctx context.Context, r *Request) (Answer, error) {
+	name := r.Topic("topic")
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	return answer{}, cmp.Or(route.DoAll(s.brokers, func(b *broker) error {
+	return Answer{}, cmp.Or(route.DoAll(s.brokers, func(b *Broker) error {
 		_, err := b.Tables().Topics().Get(ctx, name)
 		if err == nil {
-			return refuse(systemError, "the topic %s keeps its route while %s has it; delete it there", name, b.Name)
+			return Refuse(SystemError, "the topic %s keeps its route while %s has it; delete it there", name, b.Name)
 		}
 		return unlessMissing(err)
 	})...)
@@ -187,12 +187,12 @@ func changed[T comparable](sent *T, standard, has T, exists bool) bool {
 	return sent != nil && *sent != standard && (!exists || *sent != has)
 }
 
-func (s *Server) updateGroup(ctx context.Context, r *request) (answer, error) {
+func (s *Server) updateGroup(ctx context.Context, r *Request) (Answer, error) {
 	var data groupData
-	r.decode(&data)
-	r.fail(core.CheckGroup(data.GroupName))
+	r.DecodeBody(&data)
+	r.Fail(core.CheckGroup(data.GroupName))
 	g, fields := data.group()
-	return r.each(func(b *broker) error {
+	return r.each(func(b *Broker) error {
 		before, err := b.Tables().Groups().Get(ctx, g.GetName())
 		if err = r.createdIfMissing(err, rights.Group(g.GetName())); err == nil {
 			g.Attributes, err = changeAttributes(before.GetAttributes(), data.Attributes, rocketmq.GroupAttributes())
@@ -204,25 +204,25 @@ func (s *Server) updateGroup(ctx context.Context, r *request) (answer, error) {
 	})
 }
 
-func (s *Server) deleteGroup(ctx context.Context, r *request) (answer, error) {
-	name, withOffsets := r.group("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
-	return r.each(func(b *broker) error {
+func (s *Server) deleteGroup(ctx context.Context, r *Request) (Answer, error) {
+	name, withOffsets := r.Group("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
+	return r.each(func(b *Broker) error {
 		if err := unlessMissing(b.Tables().Groups().Delete(ctx, name, config.Condition{})); err != nil || !withOffsets {
 			return err
 		}
 		err := b.Tables().Offsets().Remove(ctx, name)
 		if errdefs.ClassOf(err) == errdefs.Unimplemented {
-			return refuse(notSupported, "config sync of %s cannot remove offsets; upgrade it, or keep them", b.Name)
+			return Refuse(NotSupported, "config sync of %s cannot remove offsets; upgrade it, or keep them", b.Name)
 		}
 		return err
 	})
 }
 
 // resetOffsets moves a group in a topic. Running members follow: see package position.
-func (s *Server) resetOffsets(ctx context.Context, r *request) (answer, error) {
-	req := &config.ResetRequest{Group: r.group("group"), Topic: r.readTopic("topic")}
-	id, offset := r.optional("queueId", -1), r.optional("offset", -1)
-	switch at := r.number("timestamp", -1, math.MaxInt64); {
+func (s *Server) resetOffsets(ctx context.Context, r *Request) (Answer, error) {
+	req := &config.ResetRequest{Group: r.Group("group"), Topic: r.TopicToRead("topic")}
+	id, offset := r.NumberOr("queueId", -1), r.NumberOr("offset", -1)
+	switch at := r.Number("timestamp", -1, math.MaxInt64); {
 	case id >= 0 && offset >= 0:
 		req.To = &configsyncv1.ResetRequest_Offset{Offset: offset}
 	case at < 0:
@@ -235,27 +235,27 @@ func (s *Server) resetOffsets(ctx context.Context, r *request) (answer, error) {
 	}
 	shares, err := s.shares(ctx, r, req.GetTopic())
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	if req.QueueId != nil && len(shares) > 1 {
-		r.broker() // says what to do
-		return answer{}, r.err
+		r.Broker() // says what to do
+		return Answer{}, r.Err
 	}
-	var table byQueue
+	var table OffsetTable
 	for b := range shares {
 		offsets, err := b.reset(ctx, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
 		if err != nil {
-			return answer{}, err
+			return Answer{}, err
 		}
 		for _, o := range offsets {
-			table.add(messageQueue{b.Name, o.GetQueueId(), req.GetTopic()}, o.GetNewOffset())
+			table.Add(MessageQueue{b.Name, o.GetQueueId(), req.GetTopic()}, o.GetNewOffset())
 		}
 	}
-	return table.answer(""), nil
+	return table.Answer(""), nil
 }
 
 // reset returns the offsets that hold afterwards. Without force, none is moved forward.
-func (b *broker) reset(ctx context.Context, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
+func (b *Broker) reset(ctx context.Context, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
 	req.DryRun = !force
 	offsets, err := b.Tables().Offsets().Reset(ctx, req)
 	if errdefs.ClassOf(err) == errdefs.NotFound { // neither messages nor offsets

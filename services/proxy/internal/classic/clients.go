@@ -55,9 +55,9 @@ func newClients() *clients {
 }
 
 // introduce notes the id of a request's client, and returns the id for its replies. A connection keeps its first.
-func (s *Server) introduce(r *request, id string) (own string) {
+func (s *Server) introduce(r *Request, id string) (own string) {
 	r.speaksForClient()
-	cs, c, own := s.clients, r.conn, r.who.Own(id)
+	cs, c, own := s.clients, r.conn, r.Caller.Own(id)
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if _, known := cs.ids[c]; !known {
@@ -111,12 +111,12 @@ func (cs *clients) all() map[*conn]clientIDs {
 }
 
 func errUnreachable(id string) error {
-	return refuse(systemError, "the client %.255q is not connected, or has not answered", id)
+	return Refuse(SystemError, "the client %.255q is not connected, or has not answered", id)
 }
 
 // askOthers sends a request through a coordinator to all other proxies, with the name for the answers as its remark.
 // It is for a client, or with an empty id for the proxies themselves. The caller calls done in any case.
-func (b *broker) askOthers(ctx context.Context, id string, question parcel) (_ <-chan parcel, done func(), _ error) {
+func (b *Broker) askOthers(ctx context.Context, id string, question parcel) (_ <-chan parcel, done func(), _ error) {
 	cs, answers := b.s.clients, make(chan parcel, 16)
 	question.Remark = rand.Text()
 	cs.mu.Lock()
@@ -134,7 +134,7 @@ func (s *Server) ask(ctx context.Context, id string, question parcel) (parcel, e
 	if c := s.recipient(id, question.Command); c != nil {
 		return c.ask(ctx, id, question)
 	}
-	answers, done, err := s.reachable()[0].askOthers(ctx, id, question)
+	answers, done, err := s.ReachableBrokers()[0].askOthers(ctx, id, question)
 	defer done()
 	if err != nil {
 		return parcel{}, err
@@ -172,7 +172,7 @@ func (c *conn) answered(a parcel) {
 }
 
 // pass sends a frame to the other proxies.
-func (b *broker) pass(ctx context.Context, to string, p parcel) error {
+func (b *Broker) pass(ctx context.Context, to string, p parcel) error {
 	content := append(frame.Append(nil, p.Command, len(p.body)), p.body...)
 	if len(content) > maxNote {
 		return errdefs.Invalid("body", "has %d bytes; %d can go to a client of another proxy", len(content), maxNote)
@@ -187,7 +187,7 @@ func (b *broker) pass(ctx context.Context, to string, p parcel) error {
 }
 
 // noted takes a frame from another proxy. Most are for neither this proxy nor its clients.
-func (b *broker) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
+func (b *Broker) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
 	cs, id, content := b.s.clients, note.GetClientId(), note.GetContent()
 	if len(content) == 0 {
 		b.s.takeDeparture(note)
@@ -223,31 +223,31 @@ func (b *broker) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
 }
 
 // reply passes the reply to a request on to the client that waits for it.
-func (s *Server) reply(ctx context.Context, r *request) (answer, error) {
+func (s *Server) reply(ctx context.Context, r *Request) (Answer, error) {
 	n, now := r.sendNames(), itoa(time.Now().UnixMilli())
-	r.fail(checkProperties(r.Fields[n.properties]))
+	r.Fail(checkProperties(r.Fields[n.properties]))
 	replyTo := sendgroup.DecodeProperties([]byte(r.Fields[n.properties]))[propReplyTo]
-	if checkClientID(replyTo) != nil {
-		r.fail(errdefs.Invalid("properties", "lack %s", propReplyTo).WithRemedy("make the reply from its request"))
+	if CheckClientID(replyTo) != nil {
+		r.Fail(errdefs.Invalid("properties", "lack %s", propReplyTo).WithRemedy("make the reply from its request"))
 	}
-	host := r.conn.storeHost(r.brokers()[0])
+	host := r.conn.storeHost(r.Brokers()[0])
 	fields := map[string]string{
-		"producerGroup": r.text(n.group), "topic": r.text(n.topic), "defaultTopic": "TBW102",
-		"defaultTopicQueueNums": "1", "queueId": "0", "sysFlag": itoa(r.int32(n.sysFlag)), "flag": itoa(r.int32(n.flag)),
-		"bornTimestamp": itoa(r.optional(n.born, 0)), "bornHost": r.conn.remote, "reconsumeTimes": "0",
+		"producerGroup": r.Text(n.group), "topic": r.Text(n.topic), "defaultTopic": "TBW102",
+		"defaultTopicQueueNums": "1", "queueId": "0", "sysFlag": itoa(r.Int32(n.sysFlag)), "flag": itoa(r.Int32(n.flag)),
+		"bornTimestamp": itoa(r.NumberOr(n.born, 0)), "bornHost": r.conn.remote, "reconsumeTimes": "0",
 		"storeTimestamp": now, "storeHost": host.String(), "unitMode": "false", "properties": r.Fields[n.properties],
 	}
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	if err := r.who.Send(ctx, 1, len(r.body)+len(r.Fields[n.properties])); err != nil {
-		return answer{}, err
+	if err := r.Caller.Send(ctx, 1, len(r.Body)+len(r.Fields[n.properties])); err != nil {
+		return Answer{}, err
 	}
-	a, err := s.ask(ctx, replyTo, parcel{&frame.Command{Code: pushReply, Fields: fields}, r.body})
-	if err == nil && code(a.Code) != success {
-		err = refuse(systemError, "the client has refused the reply: %.256s", a.Remark)
+	a, err := s.ask(ctx, replyTo, parcel{&frame.Command{Code: pushReply, Fields: fields}, r.Body})
+	if err == nil && Code(a.Code) != success {
+		err = Refuse(SystemError, "the client has refused the reply: %.256s", a.Remark)
 	}
-	return answer{fields: map[string]string{
+	return Answer{Fields: map[string]string{
 		"msgId": record.OffsetMessageID(host, 0), "queueId": "0", "queueOffset": "0",
 	}}, err
 }

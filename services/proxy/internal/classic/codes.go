@@ -13,47 +13,47 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// code is the result code of an answer (RocketMQ: ResponseCode).
-type code int32
+// Code is the result code of an answer (RocketMQ: ResponseCode).
+type Code int32
 
 const (
-	silence           code = -1 // no answer is sent
-	success           code = 0
-	systemError       code = 1
-	systemBusy        code = 2
-	notSupported      code = 3
-	flushDiskTimeout  code = 10
-	slaveNotAvailable code = 11
-	flushSlaveTimeout code = 12
-	messageIllegal    code = 13
-	notAvailable      code = 14
-	noPermission      code = 16
-	topicNotExist     code = 17
-	pullNotFound      code = 19
-	pullRetry         code = 20
-	pullOffsetMoved   code = 21
-	queryNotFound     code = 22
-	badSubscription   code = 23
-	groupNotExist     code = 26
-	invalidParameter  code = 29
-	consumerNotOnline code = 206
-	goAway            code = 1500
-	tooManyLiteTopics code = 2017
+	silence           Code = -1 // no answer is sent
+	success           Code = 0
+	SystemError       Code = 1
+	systemBusy        Code = 2
+	NotSupported      Code = 3
+	flushDiskTimeout  Code = 10
+	slaveNotAvailable Code = 11
+	flushSlaveTimeout Code = 12
+	messageIllegal    Code = 13
+	notAvailable      Code = 14
+	NoPermission      Code = 16
+	TopicNotExist     Code = 17
+	pullNotFound      Code = 19
+	pullRetry         Code = 20
+	pullOffsetMoved   Code = 21
+	QueryNotFound     Code = 22
+	badSubscription   Code = 23
+	GroupNotExist     Code = 26
+	InvalidParameter  Code = 29
+	ConsumerNotOnline Code = 206
+	goAway            Code = 1500
+	tooManyLiteTopics Code = 2017
 )
 
-var codeNames = map[code]string{
-	silence: "NO_ANSWER", success: "SUCCESS", systemError: "SYSTEM_ERROR", notSupported: "REQUEST_CODE_NOT_SUPPORTED",
+var codeNames = map[Code]string{
+	silence: "NO_ANSWER", success: "SUCCESS", SystemError: "SYSTEM_ERROR", NotSupported: "REQUEST_CODE_NOT_SUPPORTED",
 	flushDiskTimeout: "FLUSH_DISK_TIMEOUT", slaveNotAvailable: "SLAVE_NOT_AVAILABLE",
 	flushSlaveTimeout: "FLUSH_SLAVE_TIMEOUT", messageIllegal: "MESSAGE_ILLEGAL", notAvailable: "SERVICE_NOT_AVAILABLE",
-	noPermission: "NO_PERMISSION", topicNotExist: "TOPIC_NOT_EXIST", pullNotFound: "PULL_NOT_FOUND",
-	pullRetry: "PULL_RETRY_IMMEDIATELY", pullOffsetMoved: "PULL_OFFSET_MOVED", queryNotFound: "QUERY_NOT_FOUND",
-	badSubscription: "SUBSCRIPTION_PARSE_FAILED", groupNotExist: "SUBSCRIPTION_GROUP_NOT_EXIST",
-	consumerNotOnline: "CONSUMER_NOT_ONLINE", systemBusy: "SYSTEM_BUSY", goAway: "GO_AWAY",
-	tooManyLiteTopics: "LMQ_QUOTA_EXCEEDED", invalidParameter: "INVALID_PARAMETER",
+	NoPermission: "NO_PERMISSION", TopicNotExist: "TOPIC_NOT_EXIST", pullNotFound: "PULL_NOT_FOUND",
+	pullRetry: "PULL_RETRY_IMMEDIATELY", pullOffsetMoved: "PULL_OFFSET_MOVED", QueryNotFound: "QUERY_NOT_FOUND",
+	badSubscription: "SUBSCRIPTION_PARSE_FAILED", GroupNotExist: "SUBSCRIPTION_GROUP_NOT_EXIST",
+	ConsumerNotOnline: "CONSUMER_NOT_ONLINE", systemBusy: "SYSTEM_BUSY", goAway: "GO_AWAY",
+	tooManyLiteTopics: "LMQ_QUOTA_EXCEEDED", InvalidParameter: "INVALID_PARAMETER",
 }
 
 // String returns RocketMQ's name.
-func (c code) String() string {
+func (c Code) String() string {
 	if name, known := codeNames[c]; known {
 		return name
 	}
@@ -70,13 +70,13 @@ var (
 
 // refusalError is an error with a code of the protocol.
 type refusalError struct {
-	code code
+	code Code
 	text string
 }
 
 func (e *refusalError) Error() string { return e.text }
 
-func refuse(c code, format string, args ...any) error {
+func Refuse(c Code, format string, args ...any) error {
 	return &refusalError{c, fmt.Sprintf(format, args...)}
 }
 
@@ -84,7 +84,7 @@ func errNoAdmin(instead string) error {
 	if instead != "" {
 		instead = ", or use `tandemctl " + instead + "`"
 	}
-	return refuse(noPermission, "this proxy serves no admin requests that change something; "+
+	return Refuse(NoPermission, "this proxy serves no admin requests that change something; "+
 		"set its classic.allowAdmin%s", instead)
 }
 
@@ -93,39 +93,39 @@ func remarkOf(err error) string {
 }
 
 // codeOf returns the code for an error of this package or of Tandem's services.
-func codeOf(err error) code {
+func codeOf(err error) Code {
 	if r, ok := errors.AsType[*refusalError](err); ok {
 		return r.code
 	}
 	switch errdefs.ReasonOf(err) {
 	case route.ErrNoTopic.Reason:
-		return topicNotExist
+		return TopicNotExist
 	case route.ErrNoGroup.Reason:
-		return groupNotExist
+		return GroupNotExist
 	case core.ErrFilter.Reason:
 		return badSubscription
 	case authz.ErrQuota.Reason:
 		return systemBusy
 	}
 	if errdefs.ClassOf(err) == errdefs.PermissionDenied {
-		return noPermission
+		return NoPermission
 	}
-	return systemError
+	return SystemError
 }
 
 // sendCode is codeOf for a send. All clients try again after SERVICE_NOT_AVAILABLE, and none after MESSAGE_ILLEGAL.
-func sendCode(_ *request, err error) code {
+func sendCode(_ *Request, err error) Code {
 	c := codeOf(err)
 	switch {
 	case errdefs.ReasonOf(err) == core.ErrTopicName.Reason:
-		return noPermission
+		return NoPermission
 	case errdefs.ReasonOf(err) == client.ErrTooManyLiteTopics.Reason:
 		return tooManyLiteTopics
 	case route.OfQueue(err):
 		return notAvailable
 	case errdefs.ClassOf(err) == errdefs.InvalidArgument, errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge:
 		return messageIllegal
-	case c == systemError:
+	case c == SystemError:
 		return notAvailable
 	}
 	return c
@@ -133,7 +133,7 @@ func sendCode(_ *request, err error) code {
 
 // silentToGo gives the Go client no answer in place of an error. It ignores the code, and would drop all its queues
 // or count a failed message as sent back; after a timeout it does neither.
-func silentToGo(r *request, err error) code {
+func silentToGo(r *Request, err error) Code {
 	if r.fromGo() {
 		return silence
 	}
@@ -142,17 +142,17 @@ func silentToGo(r *request, err error) code {
 
 // sendBackCode is silentToGo, but lets the Go client give up a message that retention has removed. If its listener
 // never succeeded, it would else repeat that message for ever, and commit nothing behind it.
-func sendBackCode(r *request, err error) code {
+func sendBackCode(r *Request, err error) Code {
 	if errdefs.ReasonOf(err) == "OFFSET_OUT_OF_RANGE" {
-		return systemError
+		return SystemError
 	}
 	return silentToGo(r, err)
 }
 
 // successWithoutOffset makes clients ask again later. After an error code the Java client 4 would begin at the start
 // or the end of the queue, as if the group were new. A denial says what it is: the client cannot ask for that end either.
-func successWithoutOffset(r *request, err error) code {
-	if r.err != nil || r.denied {
+func successWithoutOffset(r *Request, err error) Code {
+	if r.Err != nil || r.denied {
 		return codeOf(err)
 	}
 	return success

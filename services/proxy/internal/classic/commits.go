@@ -34,7 +34,7 @@ var errUnchecked = errors.New("the positions have changed")
 
 // commits takes offsets to the coordinator of a broker group.
 type commits struct {
-	broker   *broker
+	broker   *Broker
 	due      chan struct{} // capacity 1
 	flushing syncx.Lock    // held during a flush
 
@@ -42,7 +42,7 @@ type commits struct {
 	pending map[*cursor]bool
 }
 
-func newCommits(b *broker) *commits {
+func newCommits(b *Broker) *commits {
 	return &commits{broker: b, due: make(chan struct{}, 1), flushing: syncx.NewLock(), pending: map[*cursor]bool{}}
 }
 

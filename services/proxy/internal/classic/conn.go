@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// idleTime is RocketMQ's; clients call every 30 s.
-	idleTime = 2 * time.Minute
+	// IdleTimeout is RocketMQ's; clients call every 30 s.
+	IdleTimeout = 2 * time.Minute
 	// stallTime is how long a frame may take to arrive, and a piece of the answers to leave.
 	stallTime = 30 * time.Second
 )
@@ -49,7 +49,7 @@ type conn struct {
 	s       *Server
 	nc      net.Conn
 	socket  *socket // nil unless nc is plain TCP
-	only    *broker // the broker group of its port; nil: any
+	only    *Broker // the broker group of its port; nil: any
 	vip     bool    // see Port
 	local   netip.AddrPort
 	from    netip.AddrPort
@@ -152,10 +152,10 @@ func (c *conn) caller() access.Caller {
 }
 
 // speaksForClient records the request's account as the account of the connection's client.
-func (r *request) speaksForClient() {
+func (r *Request) speaksForClient() {
 	r.conn.mu.Lock()
 	defer r.conn.mu.Unlock()
-	r.conn.who = r.who
+	r.conn.who = r.Caller
 }
 
 func addrOf(a net.Addr) netip.AddrPort {
@@ -189,7 +189,7 @@ func (c *conn) count(n int) {
 // run reads requests until the connection ends, and then forgets the client.
 func (c *conn) run() {
 	c.s.memory.Add(connCost)
-	c.source = source{conn: c, watchdog: time.AfterFunc(idleTime, c.close)}
+	c.source = source{conn: c, watchdog: time.AfterFunc(IdleTimeout, c.close)}
 	in := bufio.NewReaderSize(&c.source, readBuffer)
 	var err error
 	for err == nil {
@@ -209,7 +209,7 @@ func (c *conn) run() {
 	c.reportEnd()
 	c.s.forget(c)
 	// The Java client closes its connection when its time for a send is over. That send must not wait for a master.
-	if slices.ContainsFunc(c.s.brokers, func(b *broker) bool { return !b.Up() }) {
+	if slices.ContainsFunc(c.s.brokers, func(b *Broker) bool { return !b.Up() }) {
 		c.abandonSends()
 	}
 	defer c.abandonSends()
@@ -224,7 +224,7 @@ func (c *conn) run() {
 
 // next reads a frame and starts the work on it.
 func (c *conn) next(in *bufio.Reader) error {
-	r := &request{conn: c}
+	r := &Request{conn: c}
 	cost, err := c.read(in, r)
 	if err != nil {
 		r.lane.leave()
@@ -232,7 +232,7 @@ func (c *conn) next(in *bufio.Reader) error {
 	}
 	header := r.Command
 	if header.Response() {
-		c.answered(parcel{header, r.body})
+		c.answered(parcel{header, r.Body})
 		c.take(-cost)
 		return nil
 	}
@@ -285,7 +285,7 @@ func (c *conn) next(in *bufio.Reader) error {
 }
 
 // work carries a request out, and reports whether the caller must see that write runs.
-func (c *conn) work(k *kind, r *request, cost int) (mustWrite bool) {
+func (c *conn) work(k *RequestType, r *Request, cost int) (mustWrite bool) {
 	a := c.s.handle(k, r)
 	if a.parked {
 		c.park(r.pull, cost)
@@ -298,7 +298,7 @@ func (c *conn) work(k *kind, r *request, cost int) (mustWrite bool) {
 }
 
 // release gives back what a request has held beside its frame.
-func (r *request) release() {
+func (r *Request) release() {
 	r.locks.end()
 	release(r.buffer)
 	if r.decoded > 0 {
@@ -322,7 +322,7 @@ func (c *conn) spawn(cost int, work func()) {
 }
 
 // finish ends the work on r, or for nil work that no client waits for.
-func (c *conn) finish(cost int, r *request) {
+func (c *conn) finish(cost int, r *Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r != nil && !r.OneWay() {

@@ -39,7 +39,7 @@ func shownSubscription(topic, expression string, sql bool) object {
 // describe returns the members of a group at the first coordinator that has any. Each has all classic members, and the
 // gRPC members that read a topic of its broker group.
 func (s *Server) describe(ctx context.Context, group string) (d *configsyncv1.DescribeGroupResponse, err error) {
-	for _, b := range s.reachable() {
+	for _, b := range s.ReachableBrokers() {
 		if d, err = b.Coordinator.Describe(ctx, group); err != nil || len(d.GetMembers()) > 0 {
 			break
 		}
@@ -48,22 +48,22 @@ func (s *Server) describe(ctx context.Context, group string) (d *configsyncv1.De
 }
 
 // consumerConnections lists the classic members of a group, and without any its gRPC members.
-func (s *Server) consumerConnections(ctx context.Context, r *request) (answer, error) {
-	group := r.group("consumerGroup")
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) consumerConnections(ctx context.Context, r *Request) (Answer, error) {
+	group := r.Group("consumerGroup")
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	described, err := s.describe(ctx, group)
-	sees := func(topic string) bool { return r.who.SeesIn(group, topic) }
+	sees := func(topic string) bool { return r.Caller.SeesIn(group, topic) }
 	switch {
 	case err != nil:
-		return answer{}, err
+		return Answer{}, err
 	case len(described.GetPullers()) > 0:
-		return jsonAnswer(shownPullers(described.GetPullers(), sees))
+		return JSONAnswer(shownPullers(described.GetPullers(), sees))
 	case len(described.GetMembers()) > 0:
-		return jsonAnswer(shownMembers(described.GetMembers(), sees))
+		return JSONAnswer(shownMembers(described.GetMembers(), sees))
 	}
-	return answer{code: consumerNotOnline, remark: fmt.Sprintf("the consumer group[%s] not online", group)}, nil
+	return Answer{Code: ConsumerNotOnline, Remark: fmt.Sprintf("the consumer group[%s] not online", group)}, nil
 }
 
 func shownPullers(pullers []*configsyncv1.Puller, sees func(topic string) bool) object {
@@ -102,22 +102,22 @@ func shownMembers(members []*configsyncv1.GroupMember, sees func(topic string) b
 }
 
 // askMember passes a request on to the client and group that it names, and its answer back.
-func (s *Server) askMember(ctx context.Context, r *request, fields map[string]string, body []byte) (answer, error) {
-	id, group := r.text("clientId"), r.group("consumerGroup")
-	r.fail(checkClientID(id))
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) askMember(ctx context.Context, r *Request, fields map[string]string, body []byte) (Answer, error) {
+	id, group := r.Text("clientId"), r.Group("consumerGroup")
+	r.Fail(CheckClientID(id))
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	fields["clientId"], fields["consumerGroup"] = id, group
 	question := &frame.Command{Code: r.Code, Fields: fields}
 	if s.recipient(id, question) == nil && s.isGRPCMember(ctx, group, id) { // else the tool would wait for nothing
-		return answer{}, refuse(systemError, "%.255q is a gRPC client; only classic clients answer this request", id)
+		return Answer{}, Refuse(SystemError, "%.255q is a gRPC client; only classic clients answer this request", id)
 	}
 	a, err := s.ask(ctx, id, parcel{question, body})
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	return answer{code: code(a.Code), remark: a.Remark, body: a.body}, nil
+	return Answer{Code: Code(a.Code), Remark: a.Remark, Body: a.body}, nil
 }
 
 func (s *Server) isGRPCMember(ctx context.Context, group, id string) bool {
@@ -129,37 +129,37 @@ func (s *Server) isGRPCMember(ctx context.Context, group, id string) bool {
 }
 
 // checkSeesTopics refuses a caller that may not see all topics of a group's classic members.
-func (s *Server) checkSeesTopics(ctx context.Context, r *request) error {
-	group := r.group("consumerGroup")
-	if r.err != nil || r.who.MayWatch() {
-		return r.err
+func (s *Server) checkSeesTopics(ctx context.Context, r *Request) error {
+	group := r.Group("consumerGroup")
+	if r.Err != nil || r.Caller.MayWatch() {
+		return r.Err
 	}
 	described, err := s.describe(ctx, group)
 	for _, p := range described.GetPullers() {
 		for _, sub := range p.GetSubscriptions() {
 			if topic := rights.Topic(sub.GetTopic()); !r.sees(topic) {
-				return r.who.CheckFound(rights.Get, topic, "a topic of the group")
+				return r.Caller.CheckFound(rights.Get, topic, "a topic of the group")
 			}
 		}
 	}
 	return err
 }
 
-func (s *Server) runningInfo(ctx context.Context, r *request) (answer, error) {
+func (s *Server) runningInfo(ctx context.Context, r *Request) (Answer, error) {
 	if err := s.checkSeesTopics(ctx, r); err != nil { // the member's answer names them, in a form of its own
-		return answer{}, err
+		return Answer{}, err
 	}
 	// It stops the application's threads for a moment.
-	stacks := r.Fields["jstackEnable"] == "true" && s.mayChange() &&
-		r.who.May(rights.Update, rights.Group(r.Fields["consumerGroup"]))
+	stacks := r.Fields["jstackEnable"] == "true" && s.AllowsChanges() &&
+		r.Caller.May(rights.Update, rights.Group(r.Fields["consumerGroup"]))
 	return s.askMember(ctx, r, map[string]string{"jstackEnable": strconv.FormatBool(stacks)}, nil)
 }
 
 // consumeDirectly has one member consume a stored message now. No offset changes.
-func (s *Server) consumeDirectly(ctx context.Context, r *request) (answer, error) {
+func (s *Server) consumeDirectly(ctx context.Context, r *Request) (Answer, error) {
 	b, body, err := s.recordAt(ctx, r, r.offsetOfID("msgId"))
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	return s.askMember(ctx, r, map[string]string{"msgId": r.Fields["msgId"], "brokerName": b.Name}, body)
 }

@@ -29,7 +29,7 @@ const (
 )
 
 type groupQueue struct {
-	broker *broker
+	broker *Broker
 	group  string
 	queue
 }
@@ -98,7 +98,7 @@ func (c *conn) findCursor(q groupQueue) *cursor {
 
 // cursorsOf returns the cursors of a consumer group at a broker group. An empty name stands for all consumer groups,
 // and nil for all broker groups.
-func (c *conn) cursorsOf(b *broker, group string) (all []*cursor) {
+func (c *conn) cursorsOf(b *Broker, group string) (all []*cursor) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for q, cursor := range c.cursors {
@@ -124,7 +124,7 @@ func (c *cursor) with(f func(*position.Position)) {
 
 // noteLookup changes what a connection has looked up in a queue. Without memory for that, the client is checked as if
 // it had looked nothing up.
-func (c *conn) noteLookup(b *broker, q queue, change func(*position.Lookup)) {
+func (c *conn) noteLookup(b *Broker, q queue, change func(*position.Lookup)) {
 	if !c.take(lookupCost) {
 		return
 	}
@@ -143,7 +143,7 @@ func (c *conn) noteLookup(b *broker, q queue, change func(*position.Lookup)) {
 }
 
 // takeLookup returns what a connection has looked up in a queue. Each lookup counts for one pull at its offset.
-func (c *conn) takeLookup(b *broker, q queue, offset int64) position.Lookup {
+func (c *conn) takeLookup(b *Broker, q queue, offset int64) position.Lookup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := groupQueue{broker: b, queue: q}
@@ -164,7 +164,7 @@ type sender struct {
 }
 
 // sender describes the client of a request. guess is its kind as far as the request alone shows it.
-func (r *request) sender(st standing, guess position.Kind) sender {
+func (r *Request) sender(st standing, guess position.Kind) sender {
 	from := sender{Client: position.Client{Kind: guess, Newcomer: st.newcomer}, cpp: r.Language == frame.CPP}
 	switch m := st.member; {
 	case m == nil:
@@ -264,13 +264,13 @@ func (c *cursor) ask(ctx context.Context, claim position.Report, ticket position
 }
 
 // servingOf returns the coordinator that has answered; one of release 3 says that only in its stream.
-func (b *broker) servingOf(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
+func (b *Broker) servingOf(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
 	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.serving.Load().GetEpoch()})
 }
 
 // doubtAll has the positions of a connection checked again: at once where the client is working on the queue, else when
 // it comes back to it. The arguments are as for cursorsOf.
-func (c *conn) doubtAll(b *broker, group string) {
+func (c *conn) doubtAll(b *Broker, group string) {
 	now := time.Now()
 	for _, cursor := range c.cursorsOf(b, group) {
 		urgent := false
@@ -285,14 +285,14 @@ func (c *conn) doubtAll(b *broker, group string) {
 	c.wake()
 }
 
-func (c *conn) copyEnd(b *broker, group string) int64 {
+func (c *conn) copyEnd(b *Broker, group string) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.copyEnds[groupQueue{broker: b, group: group}]
 }
 
 // noteCopy notes the end of a retry that no slave is known to have.
-func (c *conn) noteCopy(b *broker, group string, end int64) {
+func (c *conn) noteCopy(b *Broker, group string, end int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.copyEnds == nil {
@@ -317,7 +317,7 @@ func (c *conn) noticeMoves() {
 
 // movedQueue is a queue with its new offset, as the C++ client reads it.
 type movedQueue struct {
-	messageQueue
+	MessageQueue
 	Offset int64 `json:"offset"`
 }
 
@@ -340,11 +340,11 @@ func (c *conn) sendNotices() {
 		})
 	}
 	for of, queues := range all {
-		var table byQueue
+		var table OffsetTable
 		for _, q := range queues {
-			table.add(q.messageQueue, q.Offset)
+			table.Add(q.MessageQueue, q.Offset)
 		}
-		body := table.answer("").body
+		body := table.Answer("").Body
 		if of.cpp {
 			body, _ = json.Marshal(object{"offsetTable": queues}) // strings and numbers
 		}

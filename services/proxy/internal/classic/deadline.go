@@ -21,7 +21,7 @@ type sendTimes struct {
 }
 
 // deadline returns when a try that has come now must be answered, and when the first try of its message came.
-func (s *sendTimes) deadline(r *request, now time.Time) (deadline, first time.Time) {
+func (s *sendTimes) deadline(r *Request, now time.Time) (deadline, first time.Time) {
 	first = now
 	if s.count.Load() > 0 {
 		s.mu.Lock()
@@ -39,7 +39,7 @@ func (s *sendTimes) reserve() time.Duration { return min(s.timeout/6, 500*time.M
 
 // fail notes a try that was not answered with success. One that took no time to speak of leaves the next all of it, so
 // no more ids are kept than requests have waited.
-func (s *sendTimes) fail(r *request, first time.Time) {
+func (s *sendTimes) fail(r *Request, first time.Time) {
 	id, took := r.sharedID(), time.Since(first)
 	if id == "" || took < s.reserve()/4 {
 		return
@@ -66,7 +66,7 @@ func (s *sendTimes) fail(r *request, first time.Time) {
 }
 
 // sharedID returns the id of a send whose tries share their time, else "". Other clients give each try its own.
-func (r *request) sharedID() string {
+func (r *Request) sharedID() string {
 	if id := r.uniqueKey(); r.Language == frame.Java && len(id) <= maxID {
 		return id
 	}
@@ -74,7 +74,7 @@ func (r *request) sharedID() string {
 }
 
 // boundedFor returns the context of a request that is no send.
-func (s *Server) boundedFor(r *request) (context.Context, context.CancelFunc) {
+func (s *Server) boundedFor(r *Request) (context.Context, context.CancelFunc) {
 	if r.Code == pullMessage || r.Code == litePull {
 		return s.boundedPull(), func() {}
 	}
@@ -82,7 +82,7 @@ func (s *Server) boundedFor(r *request) (context.Context, context.CancelFunc) {
 }
 
 // boundedSend returns the context of a send. One that its client waits for has the client's time.
-func (s *Server) boundedSend(r *request) context.Context {
+func (s *Server) boundedSend(r *Request) context.Context {
 	now := r.began
 	if r.OneWay() {
 		return r.conn.otherSends.within(now, max(requestTime, s.sendTimes.timeout-s.sendTimes.reserve()))

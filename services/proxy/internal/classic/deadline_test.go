@@ -30,7 +30,7 @@ func TestSendsOfAMomentShareAContext(t *testing.T) {
 func TestAllTriesOfASendAreAnsweredWithinItsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		times, began := &sendTimes{timeout: 3 * time.Second}, time.Now()
-		r := &request{Command: &frame.Command{Code: sendWithShortNames, Fields: map[string]string{"i": "UNIQ_KEY\x01id"}}}
+		r := &Request{Command: &frame.Command{Code: sendWithShortNames, Fields: map[string]string{"i": "UNIQ_KEY\x01id"}}}
 		for try := range 3 {
 			deadline, first := times.deadline(r, time.Now())
 			if !deadline.After(time.Now()) || deadline.Sub(began) >= times.timeout {

@@ -30,7 +30,7 @@ func (s *Server) announceDeparture(note *configsyncv1.ClientNote) {
 	s.useCoordinators()
 	ctx, cancel := context.WithTimeout(context.Background(), departureTime)
 	defer cancel()
-	route.DoAll(s.brokers, func(b *broker) error {
+	route.DoAll(s.brokers, func(b *Broker) error {
 		select {
 		case b.notes <- note:
 		case <-s.stopping:
@@ -42,14 +42,14 @@ func (s *Server) announceDeparture(note *configsyncv1.ClientNote) {
 
 // depart calls announceDeparture without delaying the answer to a request.
 func (c *conn) depart(note *configsyncv1.ClientNote) {
-	if id := note.GetClientId(); checkClientID(id) == nil && utf8.ValidString(id) && c.take(requestCost) {
+	if id := note.GetClientId(); CheckClientID(id) == nil && utf8.ValidString(id) && c.take(requestCost) {
 		c.spawn(requestCost, func() { c.s.announceDeparture(note) })
 	}
 }
 
 // leaveEverywhere ends a client's membership at the other proxies, if the caller may be a member of the group.
-func (r *request) leaveEverywhere(id, group string) {
-	if core.CheckGroup(group) == nil && r.who.May(rights.Sub, rights.Group(group)) {
+func (r *Request) leaveEverywhere(id, group string) {
+	if core.CheckGroup(group) == nil && r.Caller.May(rights.Sub, rights.Group(group)) {
 		r.conn.depart(&configsyncv1.ClientNote{ClientId: id, LeftGroup: group})
 	}
 }

@@ -32,7 +32,7 @@ type routing struct {
 
 // noteRequest notes the requests that clients make only at the proxy that their route names. Heartbeats count, as a
 // producer that rarely sends shows its route in no other way.
-func (r *routing) noteRequest(req *request) {
+func (r *routing) noteRequest(req *Request) {
 	switch {
 	case req.sends():
 		r.used, r.hasSent = true, true
@@ -48,12 +48,12 @@ func (r *routing) noteRequest(req *request) {
 func (s *Server) HandOver(addresses map[string]string) { s.successor.Store(&addresses) }
 
 // destination returns the proxy at which the client is to reach a broker group.
-func (c *conn) destination(v *placement.View, b *broker) placement.Choice {
+func (c *conn) destination(v *placement.View, b *Broker) placement.Choice {
 	return v.Choose(c.placementClient(b), b.Name, c.address(b))
 }
 
 // placementClient returns what the choice of a proxy needs to know of the client.
-func (c *conn) placementClient(b *broker) placement.Client {
+func (c *conn) placementClient(b *Broker) placement.Client {
 	_, secured := c.nc.(*tls.Conn)
 	remote := c.nc.RemoteAddr()
 	client := placement.Client{
@@ -70,7 +70,7 @@ func (c *conn) placementClient(b *broker) placement.Client {
 }
 
 // routeAddress returns the address that a route names for a broker group.
-func (r *request) routeAddress(ctx context.Context, b *broker) string {
+func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	c := r.conn
 	c.mu.Lock()
 	c.routing.vip = r.usesVIPChannel()
@@ -130,7 +130,7 @@ func (s *Server) Moving(v *placement.View) (count int) {
 	for _, c := range s.connections() {
 		clear(proxies)
 		c.addNamed(proxies)
-		if proxies[""] && slices.ContainsFunc(s.brokers, func(b *broker) bool {
+		if proxies[""] && slices.ContainsFunc(s.brokers, func(b *Broker) bool {
 			return (c.only == nil || c.only == b) && c.destination(v, b).Other != ""
 		}) {
 			count++

@@ -50,7 +50,7 @@ type leaving struct {
 }
 
 // admit reports whether a request is worked on, and refuses it where a stopping proxy does. It needs the lock.
-func (c *conn) admit(k *kind, r *request) bool {
+func (c *conn) admit(k *RequestType, r *Request) bool {
 	l := &c.leaving
 	l.produces = l.produces || r.sends()
 	if r.Language == frame.Java {
@@ -62,7 +62,7 @@ func (c *conn) admit(k *kind, r *request) bool {
 		return false
 	case l.version >= firstGoAway && !r.OneWay():
 		r.refused, l.sentAway = errGoAway, true
-	case !slices.ContainsFunc(producerRequests(), func(p kind) bool { return p.code == k.code }):
+	case !slices.ContainsFunc(ProducerRequests(), func(p RequestType) bool { return p.Code == k.Code }):
 		r.refused = errStopping
 	}
 	if r.OneWay() {
@@ -76,7 +76,7 @@ func (c *conn) admit(k *kind, r *request) bool {
 
 // mayEnd is called when a client is done with a request: it has written a one-way request, or gets an answer. It needs
 // the lock.
-func (c *conn) mayEnd(r *request) {
+func (c *conn) mayEnd(r *Request) {
 	if l := &c.leaving; l.seeking && l.owed == 0 && r.sends() {
 		l.ending = true
 		c.progress.fire()

@@ -189,7 +189,7 @@ func (f *follower) End() {
 	}
 }
 
-func (b *broker) watchEnds(ctx context.Context) {
+func (b *Broker) watchEnds(ctx context.Context) {
 	b.keep(ctx, b.ends.used, "WatchQueues", func() error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()

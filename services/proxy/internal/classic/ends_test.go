@@ -33,7 +33,7 @@ func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
 
 // A query or a commit of an offset makes a cursor for any name, and an end would outlive its connection.
 func TestACursorWithoutAPullLeavesNoEnd(t *testing.T) {
-	b := &broker{ends: ends{queues: map[queue]*end{}}}
+	b := &Broker{ends: ends{queues: map[queue]*end{}}}
 	c := &conn{s: &Server{core: new(core.Core), o: Options{MaxMemory: 1 << 20}}}
 	if _, err := c.cursor(groupQueue{b, "G", queue{"unknown", 0}}); err != nil || len(b.ends.queues) > 0 {
 		t.Errorf("the broker group keeps %d ends, and the error is %v", len(b.ends.queues), err)

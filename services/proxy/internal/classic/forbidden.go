@@ -17,7 +17,7 @@ func checkForbidden(group *config.Group, p *pull) error {
 	if _, forbidden := slices.BinarySearch(group.GetForbiddenTopics(), p.topic); !forbidden || p.subscription != nil {
 		return nil
 	}
-	return refuse(noPermission, "the group %[1]s is forbidden to read the topic %[2]s; "+
+	return Refuse(NoPermission, "the group %[1]s is forbidden to read the topic %[2]s; "+
 		"see `tandemctl group get %[1]s`, and `tandemctl group update %[1]s --forbidden-topics`", p.group, p.topic)
 }
 
@@ -48,12 +48,12 @@ type groupForbidden struct {
 }
 
 // forbid says whether a group may read a topic, after it has changed that if the request has the field readable.
-func (s *Server) forbid(ctx context.Context, r *request) (answer, error) {
-	state, wish := groupForbidden{r.group("group"), r.readTopic("topic"), true}, r.Fields["readable"]
+func (s *Server) forbid(ctx context.Context, r *Request) (Answer, error) {
+	state, wish := groupForbidden{r.Group("group"), r.TopicToRead("topic"), true}, r.Fields["readable"]
 	if wish != "" && wish != "true" && wish != "false" {
-		r.fail(errdefs.Invalid("readable", "%.64q is neither true nor false", wish))
+		r.Fail(errdefs.Invalid("readable", "%.64q is neither true nor false", wish))
 	}
-	_, err := r.each(func(b *broker) error {
+	_, err := r.each(func(b *Broker) error {
 		before, err := b.Tables().Groups().Get(ctx, state.Group)
 		topics := slices.Clone(before.GetForbiddenTopics())
 		if wish == "" {
@@ -72,8 +72,8 @@ func (s *Server) forbid(ctx context.Context, r *request) (answer, error) {
 		return err
 	})
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	body, err := json.Marshal(state)
-	return answer{body: body}, err
+	return Answer{Body: body}, err
 }

@@ -22,19 +22,19 @@ const (
 
 // groups are the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
 type groups struct {
-	brokers []*broker
+	brokers []*Broker
 	proxy   uint64 // the number by which the coordinators know this proxy
 
 	mu      sync.Mutex // guards the following, with all groups and presences
 	all     map[string]*group
-	dirty   map[*broker]map[string]bool    // the groups to report; nil while the broker group has no stream
-	rosters map[*broker]map[string]*roster // by group, also for the groups without a client here
+	dirty   map[*Broker]map[string]bool    // the groups to report; nil while the broker group has no stream
+	rosters map[*Broker]map[string]*roster // by group, also for the groups without a client here
 }
 
 type group struct {
 	name      string
 	presences map[*conn]*presence
-	views     map[*broker]*view
+	views     map[*Broker]*view
 	locks     map[lockedQueue]heldLock
 	changed   signal // a view has come
 }
@@ -65,10 +65,10 @@ type unnamed struct {
 	hasMoved bool      // it can be a member that has come from another connection
 }
 
-func newGroups(brokers []*broker) *groups {
+func newGroups(brokers []*Broker) *groups {
 	gs := &groups{
 		brokers: brokers, proxy: rand.Uint64() | 1, all: map[string]*group{},
-		dirty: map[*broker]map[string]bool{}, rosters: map[*broker]map[string]*roster{},
+		dirty: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*roster{},
 	}
 	for _, b := range brokers {
 		gs.rosters[b] = map[string]*roster{}
@@ -89,7 +89,7 @@ func (gs *groups) enter(c *conn, name string) (*presence, error) {
 	}
 	g := gs.all[name]
 	if g == nil {
-		g = &group{name: name, presences: map[*conn]*presence{}, views: map[*broker]*view{}}
+		g = &group{name: name, presences: map[*conn]*presence{}, views: map[*Broker]*view{}}
 		gs.all[name] = g
 		gs.touch(name)
 		c.s.useCoordinators()
@@ -240,7 +240,7 @@ type standing struct {
 }
 
 // standing returns the standing of a request's connection in a group. consumes says that the client acts as a member.
-func (gs *groups) standing(r *request, name string, consumes bool) (standing, error) {
+func (gs *groups) standing(r *Request, name string, consumes bool) (standing, error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	p, err := gs.enter(r.conn, name)
@@ -290,7 +290,7 @@ func (g *group) hasOnly(id string) bool {
 }
 
 // isFor reports whether routes name the connection's port for a broker group. A client has a connection for each port.
-func (c *conn) isFor(b *broker) bool {
+func (c *conn) isFor(b *Broker) bool {
 	if c.only != nil {
 		return c.only == b
 	}
@@ -319,7 +319,7 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 	}
 	gs.noteUse(p, time.Now())
 	if p.excluded() {
-		return nil, nil, refuse(noPermission,
+		return nil, nil, Refuse(NoPermission,
 			"the group %s is consumed by gRPC clients; classic ones get messages when the last of these has left", name)
 	}
 	for _, b := range gs.brokers {
@@ -334,7 +334,7 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 }
 
 // viewed takes a coordinator's view of a group, and returns the connections that a reset may have moved.
-func (gs *groups) viewed(b *broker, news *configsyncv1.PullerView) (moved []*conn) {
+func (gs *groups) viewed(b *Broker, news *configsyncv1.PullerView) (moved []*conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g := gs.all[news.GetGroup()]

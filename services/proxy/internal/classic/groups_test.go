@@ -12,8 +12,8 @@ import (
 
 // A coordinator of release 4 ends the stream at a long id, which must not keep it from the proxy's other members.
 func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
-	b, now := new(broker), time.Now()
-	g := &group{presences: map[*conn]*presence{}, views: map[*broker]*view{b: {}}, locks: map[lockedQueue]heldLock{}}
+	b, now := new(Broker), time.Now()
+	g := &group{presences: map[*conn]*presence{}, views: map[*Broker]*view{b: {}}, locks: map[lockedQueue]heldLock{}}
 	for i, id := range []string{"short", strings.Repeat("i", 256)} {
 		g.presences[&conn{only: b}] = &presence{member: &member{Puller: &configsyncv1.Puller{ClientId: id}}}
 		g.locks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{owner: id, at: now}
@@ -27,7 +27,7 @@ func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 }
 
 func TestAConnectionThatAMemberHasLeftDoesNotKeepItForEver(t *testing.T) {
-	b, now := new(broker), time.Now()
+	b, now := new(Broker), time.Now()
 	gs, g := newGroups(nil), &group{name: "G"}
 	p := &presence{group: g, member: &member{Puller: &configsyncv1.Puller{ClientId: "a"}}, usedAt: now}
 	gs.all["G"], g.presences = g, map[*conn]*presence{{only: b}: p}
@@ -57,7 +57,7 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 		"another owner":      {heldLock{"b", "here", now}, &now, false},
 		"another connection": {heldLock{"a", "there", now}, &now, false},
 	} {
-		b, gs := new(broker), newGroups(nil)
+		b, gs := new(Broker), newGroups(nil)
 		b.changingSince.Store(c.changing)
 		gs.all["G"] = &group{locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
 		req := &configsyncv1.LockQueuesRequest{
@@ -71,10 +71,10 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 
 func TestALockThatHasPassedOnElsewhereIsNotReported(t *testing.T) {
 	for owner, want := range map[string]int{"a": 1, "b": 0} {
-		b := new(broker)
-		gs := newGroups([]*broker{b})
+		b := new(Broker)
+		gs := newGroups([]*Broker{b})
 		gs.all["G"] = &group{
-			name: "G", views: map[*broker]*view{b: {}},
+			name: "G", views: map[*Broker]*view{b: {}},
 			locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: {"a", "here", time.Now()}},
 		}
 		lock := &configsyncv1.QueueLock{ClientId: owner, Queue: &configsyncv1.TopicQueue{Topic: "T"}}

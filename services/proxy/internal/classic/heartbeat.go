@@ -62,12 +62,12 @@ type member struct {
 }
 
 // parseHeartbeat returns a heartbeat, and its consumers by group.
-func (r *request) parseHeartbeat() (data heartbeatData, members map[string]*member) {
-	r.decode(&data)
-	r.fail(checkClientID(data.ClientID))
+func (r *Request) parseHeartbeat() (data heartbeatData, members map[string]*member) {
+	r.DecodeBody(&data)
+	r.Fail(CheckClientID(data.ClientID))
 	members = map[string]*member{}
 	for _, c := range data.Consumers {
-		if r.err != nil || core.CheckGroup(c.GroupName) != nil { // its pulls report a wrong name, and others go on
+		if r.Err != nil || core.CheckGroup(c.GroupName) != nil { // its pulls report a wrong name, and others go on
 			continue
 		}
 		if c, ok := r.permitted(c); ok {
@@ -77,8 +77,8 @@ func (r *request) parseHeartbeat() (data heartbeatData, members map[string]*memb
 	return data, members
 }
 
-func (r *request) member(id string, c consumerData) *member {
-	m := &member{who: r.who, topics: map[string]*subscription{}, Puller: &configsyncv1.Puller{
+func (r *Request) member(id string, c consumerData) *member {
+	m := &member{who: r.Caller, topics: map[string]*subscription{}, Puller: &configsyncv1.Puller{
 		ClientId: id, Address: r.conn.remote, Language: r.Language.String(), Version: r.Version,
 		Broadcasting: c.MessageModel == "BROADCASTING" || c.MessageModel == "0",
 		ConsumeType:  "CONSUME_PASSIVELY", ConsumeFrom: fromLast,
@@ -121,15 +121,15 @@ func (m *member) size() (n int) {
 }
 
 // heartbeat replaces the groups of a connection. It is answered from memory: a late answer makes clients connect anew.
-func (s *Server) heartbeat(_ context.Context, r *request) (answer, error) {
+func (s *Server) heartbeat(_ context.Context, r *Request) (Answer, error) {
 	data, members := r.parseHeartbeat()
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	c := r.conn
 	joined, left, err := s.groups.heartbeat(c, r.Opaque, members)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	s.introduce(r, data.ClientID)
 	defer s.review(c) // a change may have come since the check
@@ -139,7 +139,7 @@ func (s *Server) heartbeat(_ context.Context, r *request) (answer, error) {
 	// It adds to the groups: a heartbeat that was made before a producer started can come after its first send.
 	s.changeProducers(c, func(groups []string) []string {
 		for _, p := range data.Producers {
-			if validProducers(p.GroupName) {
+			if IsProducerGroup(p.GroupName) {
 				groups = append(groups, p.GroupName)
 			}
 		}
@@ -151,14 +151,14 @@ func (s *Server) heartbeat(_ context.Context, r *request) (answer, error) {
 	if len(joined) > 0 && c.take(requestCost) {
 		c.spawn(requestCost, func() { s.prepare(c, joined) })
 	}
-	return answer{}, nil
+	return Answer{}, nil
 }
 
 // prepare creates groups and their retry topics, as tools list groups by these.
 func (s *Server) prepare(c *conn, groups []string) {
 	ctx, cancel := bounded()
 	defer cancel()
-	route.DoAll(s.brokers, func(b *broker) error {
+	route.DoAll(s.brokers, func(b *Broker) error {
 		for _, name := range groups {
 			if !b.Leaderless() && name != toolsGroup && ctx.Err() == nil {
 				_, _, err := s.retryTopic(ctx, b, name)
@@ -170,15 +170,15 @@ func (s *Server) prepare(c *conn, groups []string) {
 }
 
 // unregister takes a client out of a group.
-func (s *Server) unregister(ctx context.Context, r *request) (answer, error) {
-	id := r.text("clientID")
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) unregister(ctx context.Context, r *Request) (Answer, error) {
+	id := r.Text("clientID")
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	if group := r.Fields["producerGroup"]; group != "" {
 		s.leaveProducers(r.conn, group)
-		if validProducers(group) {
-			r.conn.depart(&configsyncv1.ClientNote{ClientId: r.who.Own(id), LeftProducerGroup: group})
+		if IsProducerGroup(group) {
+			r.conn.depart(&configsyncv1.ClientNote{ClientId: r.Caller.Own(id), LeftProducerGroup: group})
 		}
 	}
 	if group := r.Fields["consumerGroup"]; group != "" {
@@ -186,7 +186,7 @@ func (s *Server) unregister(ctx context.Context, r *request) (answer, error) {
 		s.groups.leave(r.conn, group)
 		r.leaveEverywhere(id, group)
 	}
-	return answer{}, nil
+	return Answer{}, nil
 }
 
 // forget takes the client of a closed connection out of its groups.
@@ -199,12 +199,12 @@ func (s *Server) forget(c *conn) {
 }
 
 // checkSubscription refuses a filter that cannot be used, which keeps its consumer from starting.
-func (s *Server) checkSubscription(_ context.Context, r *request) (answer, error) {
+func (s *Server) checkSubscription(_ context.Context, r *Request) (Answer, error) {
 	var body struct{ SubscriptionData subscriptionData }
-	r.decode(&body)
-	if r.err != nil {
-		return answer{}, r.err
+	r.DecodeBody(&body)
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	_, err := newSubscription(body.SubscriptionData.SubString, body.SubscriptionData.ExpressionType).selector()
-	return answer{}, err
+	return Answer{}, err
 }

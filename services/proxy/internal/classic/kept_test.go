@@ -25,7 +25,7 @@ func TestEachChangeOfAStandingReachesTheCursor(t *testing.T) {
 		}
 		at.member = &member{Puller: &configsyncv1.Puller{ClientId: "a"}}
 		p := &pull{conn: c, groupQueue: groupQueue{group: "G"}}
-		p.r, p.cursor = &request{Command: new(frame.Command), conn: c, pull: p, began: now}, &cursor{conn: c}
+		p.r, p.cursor = &Request{Command: new(frame.Command), conn: c, pull: p, began: now}, &cursor{conn: c}
 		if _, err := p.standing(true); err != nil {
 			t.Fatal(err)
 		}

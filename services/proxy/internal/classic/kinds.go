@@ -76,7 +76,7 @@ func (s *Server) enterLiteTopics(ctx context.Context, t route.Topic, messages []
 			}
 		}
 		if err := rocketmq.CheckLiteTopic(name); err != nil {
-			return refuse(messageIllegal, "%v", err)
+			return Refuse(messageIllegal, "%v", err)
 		}
 		replaceProperty(m, record.PropertyInnerMultiDispatch, rocketmq.LiteQueue(m.Topic, name))
 	}

@@ -16,66 +16,66 @@ import (
 
 // This file answers mqadmin's commands about lite topics. A figure that Tandem does not measure is -1.
 
-func liteRequests() []kind {
+func liteRequests() []RequestType {
 	const parentField = "parentTopic"
-	onParent := right{"any right on the topic", func(r *request) error {
-		return r.needTopic(authz.See, r.Fields[parentField])
+	onParent := Right{"any right on the topic", func(r *Request) error {
+		return r.RequireTopic(authz.See, r.Fields[parentField])
 	}}
-	onGroupAndParent := right{"any right on the group and on the topic", func(r *request) error {
-		return r.needBoth(authz.See, r.Fields["group"], r.Fields[parentField])
+	onGroupAndParent := Right{"any right on the group and on the topic", func(r *Request) error {
+		return r.RequireBoth(authz.See, r.Fields["group"], r.Fields[parentField])
 	}}
-	return []kind{
+	return []RequestType{
 		{
-			code: 200074, name: "GET_BROKER_LITE_INFO", handle: (*Server).brokerLiteInfo,
-			right: getCluster.and(filtered), about: "`getBrokerLiteInfo`",
+			Code: 200074, Name: "GET_BROKER_LITE_INFO", handle: (*Server).brokerLiteInfo,
+			Right: getCluster.And(filtered), About: "`getBrokerLiteInfo`",
 		},
 		{
-			code: 200075, name: "GET_PARENT_TOPIC_INFO", handle: (*Server).parentTopicInfo,
-			right: onTopic(authz.See).and(filtered), about: "`getParentTopicInfo`",
+			Code: 200075, Name: "GET_PARENT_TOPIC_INFO", handle: (*Server).parentTopicInfo,
+			Right: OnTopic(authz.See).And(filtered), About: "`getParentTopicInfo`",
 		},
 		{
-			code: 200076, name: "GET_LITE_TOPIC_INFO", handle: (*Server).liteTopicInfo,
-			right: onParent.and(filtered), about: "`getLiteTopicInfo`",
+			Code: 200076, Name: "GET_LITE_TOPIC_INFO", handle: (*Server).liteTopicInfo,
+			Right: onParent.And(filtered), About: "`getLiteTopicInfo`",
 		},
 		{
-			code: 200077, name: "GET_LITE_CLIENT_INFO", handle: (*Server).liteClientInfo,
-			right: onGroupAndParent, about: "`getLiteClientInfo`",
+			Code: 200077, Name: "GET_LITE_CLIENT_INFO", handle: (*Server).liteClientInfo,
+			Right: onGroupAndParent, About: "`getLiteClientInfo`",
 		},
 		{
-			code: 200078, name: "GET_LITE_GROUP_INFO", handle: (*Server).liteGroupInfo,
-			right: onGroup(authz.See, "group").and("any right on its parent topic"), about: "`getLiteGroupInfo`",
+			Code: 200078, Name: "GET_LITE_GROUP_INFO", handle: (*Server).liteGroupInfo,
+			Right: OnGroup(authz.See, "group").And("any right on its parent topic"), About: "`getLiteGroupInfo`",
 		},
 	}
 }
 
 // parentTopic returns the entry of a topic of the type LITE.
-func (b *broker) parentTopic(ctx context.Context, name string) (*config.Topic, error) {
+func (b *Broker) parentTopic(ctx context.Context, name string) (*config.Topic, error) {
 	t, err := b.Tables().Topics().Get(ctx, name)
 	switch kind := rocketmq.TopicType(t.GetAttributes()); {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
-		return nil, refuse(topicNotExist, "the topic %s does not exist on %s", name, b.Name)
+		return nil, Refuse(TopicNotExist, "the topic %s does not exist on %s", name, b.Name)
 	case err == nil && kind != rocketmq.TypeLite:
-		return nil, refuse(invalidParameter, "the topic %s has the type %s, so it has no lite topics", name, kind)
+		return nil, Refuse(InvalidParameter, "the topic %s has the type %s, so it has no lite topics", name, kind)
 	}
 	return t, err
 }
 
 // parentOf returns the topic that a lite group is bound to.
-func (b *broker) parentOf(ctx context.Context, group string) (string, error) {
+func (b *Broker) parentOf(ctx context.Context, group string) (string, error) {
 	g, err := b.Tables().Groups().Get(ctx, group)
 	parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
 	switch {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
-		return "", refuse(groupNotExist, "the group %s does not exist on %s", group, b.Name)
+		return "", Refuse(GroupNotExist, "the group %s does not exist on %s", group, b.Name)
 	case err == nil && parent == "":
-		return "", refuse(invalidParameter, "the group %s is no lite group, as it lacks the attribute %s",
+		return "", Refuse(InvalidParameter, "the group %s is no lite group, as it lacks the attribute %s",
 			group, rocketmq.AttributeLiteParent)
 	}
 	return parent, err
 }
 
 // liteGroups returns the lite groups that the caller may see, by parent topic.
-func (r *request) liteGroups(ctx context.Context, b *broker) (map[string][]string, error) {
+func (r *Request) liteGroups(ctx context.Context, b *Broker) (map[string][]string, error) {
 	all := map[string][]string{}
 	return all, b.Tables().Groups().List(ctx, "", func(g *config.Group) error {
 		parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
@@ -87,10 +87,10 @@ func (r *request) liteGroups(ctx context.Context, b *broker) (map[string][]strin
 }
 
 // listQueues asks for one page of the broker group's queues.
-func (b *broker) listQueues(
+func (b *Broker) listQueues(
 	ctx context.Context, req *storagev1.ListQueuesRequest,
 ) (*storagev1.ListQueuesResponse, error) {
-	return read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
+	return AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
 		return m.ListQueues(ctx, req)
 	})
 }
@@ -103,10 +103,10 @@ func expiryMinutes(t *config.Topic) int64 {
 	return -1
 }
 
-func (s *Server) brokerLiteInfo(ctx context.Context, r *request) (answer, error) {
-	b := r.broker()
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) brokerLiteInfo(ctx context.Context, r *Request) (Answer, error) {
+	b := r.Broker()
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	expiries := map[string]int64{}
 	err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
@@ -116,61 +116,61 @@ func (s *Server) brokerLiteInfo(ctx context.Context, r *request) (answer, error)
 		return nil
 	})
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	count, limit := int64(0), int64(-1)
 	for parent := range expiries {
 		resp, err := b.listQueues(ctx, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
 		if err != nil {
-			return answer{}, err
+			return Answer{}, err
 		}
 		count, limit = count+resp.GetLiteCount(), resp.GetLiteLimit()
 	}
 	groups, err := r.liteGroups(ctx, b)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	return jsonAnswer(object{
+	return JSONAnswer(object{
 		"storeType": "default", "maxLmqNum": limit, "currentLmqNum": count, "topicMeta": expiries, "groupMeta": groups,
 		"liteSubscriptionCount": -1, "orderInfoCount": -1, "cqTableSize": -1, "offsetTableSize": -1, "eventMapSize": -1,
 	})
 }
 
-func (s *Server) parentTopicInfo(ctx context.Context, r *request) (answer, error) {
-	b, parent := r.broker(), r.topic("topic")
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) parentTopicInfo(ctx context.Context, r *Request) (Answer, error) {
+	b, parent := r.Broker(), r.Topic("topic")
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	t, err := b.parentTopic(ctx, parent)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	resp, err := b.listQueues(ctx, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	groups, err := r.liteGroups(ctx, b)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	return jsonAnswer(object{
+	return JSONAnswer(object{
 		"topic": parent, "ttl": expiryMinutes(t), "groups": append([]string{}, groups[parent]...), "lmqNum": -1,
 		"liteTopicCount": resp.GetLiteCount(),
 	})
 }
 
 // liteTopicInfo says that a lite topic is sharded to the broker group if it has messages there.
-func (s *Server) liteTopicInfo(ctx context.Context, r *request) (answer, error) {
-	b, parent, name := r.broker(), r.topic("parentTopic"), r.Fields["liteTopic"]
-	if r.fail(rocketmq.CheckLiteTopic(name)); r.err != nil {
-		return answer{}, r.err
+func (s *Server) liteTopicInfo(ctx context.Context, r *Request) (Answer, error) {
+	b, parent, name := r.Broker(), r.Topic("parentTopic"), r.Fields["liteTopic"]
+	if r.Fail(rocketmq.CheckLiteTopic(name)); r.Err != nil {
+		return Answer{}, r.Err
 	}
 	if _, err := b.parentTopic(ctx, parent); err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	resp, err := b.listQueues(ctx, &storagev1.ListQueuesRequest{Topic: rocketmq.LiteQueue(parent, name)})
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	var q *storagev1.Queue
 	if len(resp.GetQueues()) > 0 {
@@ -178,19 +178,19 @@ func (s *Server) liteTopicInfo(ctx context.Context, r *request) (answer, error) 
 	}
 	groups, err := r.liteGroups(ctx, b)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	subscribers := []object{}
 	for _, group := range groups[parent] {
 		d, err := b.Coordinator.DescribeSubscribers(ctx, group, name)
 		if err != nil {
-			return answer{}, err
+			return Answer{}, err
 		}
 		for _, m := range d.GetMembers() {
 			subscribers = append(subscribers, object{"clientId": m.GetClientId(), "group": group})
 		}
 	}
-	return jsonAnswer(object{
+	return JSONAnswer(object{
 		"parentTopic": parent, "liteTopic": name, "subscriber": subscribers, "shardingToBroker": q != nil,
 		"topicOffset": object{
 			"minOffset": q.GetMinQueueOffset(), "maxOffset": q.GetMaxQueueOffset(),
@@ -199,23 +199,23 @@ func (s *Server) liteTopicInfo(ctx context.Context, r *request) (answer, error) 
 	})
 }
 
-func (s *Server) liteClientInfo(ctx context.Context, r *request) (answer, error) {
+func (s *Server) liteClientInfo(ctx context.Context, r *Request) (Answer, error) {
 	const defaultCount = 1000
-	b, parent, group, id := r.broker(), r.topic("parentTopic"), r.group("group"), r.text("clientId")
-	most := max(r.optional("maxCount", defaultCount), 0)
-	if r.err != nil {
-		return answer{}, r.err
+	b, parent, group, id := r.Broker(), r.Topic("parentTopic"), r.Group("group"), r.Text("clientId")
+	most := max(r.NumberOr("maxCount", defaultCount), 0)
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	bound, err := b.parentOf(ctx, group)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	if bound != parent {
-		return answer{}, refuse(invalidParameter, "the group %s is not bound to the topic %s", group, parent)
+		return Answer{}, Refuse(InvalidParameter, "the group %s is not bound to the topic %s", group, parent)
 	}
 	d, err := b.Coordinator.DescribeMember(ctx, group, id)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	info := object{
 		"parentTopic": parent, "group": group, "clientId": id, "liteTopicCount": -1, "lastAccessTime": -1,
@@ -228,20 +228,20 @@ func (s *Server) liteClientInfo(ctx context.Context, r *request) (answer, error)
 		info["liteTopicSet"] = m.GetLiteTopics()[:min(int64(len(m.GetLiteTopics())), most)]
 		info["lastAccessTime"] = time.Now().Add(-m.GetSilence().AsDuration()).UnixMilli()
 	}
-	return jsonAnswer(info)
+	return JSONAnswer(info)
 }
 
-func (s *Server) liteGroupInfo(ctx context.Context, r *request) (answer, error) {
-	b, group, name, most := r.broker(), r.group("group"), r.Fields["liteTopic"], max(r.optional("topK", 0), 0)
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) liteGroupInfo(ctx context.Context, r *Request) (Answer, error) {
+	b, group, name, most := r.Broker(), r.Group("group"), r.Fields["liteTopic"], max(r.NumberOr("topK", 0), 0)
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	parent, err := b.parentOf(ctx, group)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	if err := r.needTopic(authz.See, parent); err != nil {
-		return answer{}, err
+	if err := r.RequireTopic(authz.See, parent); err != nil {
+		return Answer{}, err
 	}
 	var row *config.Lag
 	req := &config.LagRequest{Group: group, TopicPrefix: parent, LiteTopic: name}
@@ -251,7 +251,7 @@ func (s *Server) liteGroupInfo(ctx context.Context, r *request) (answer, error) 
 		}
 		return nil
 	}); err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	info := object{
 		"group": group, "parentTopic": parent, "liteTopic": name, "totalLagCount": row.GetLag(),
@@ -268,7 +268,7 @@ func (s *Server) liteGroupInfo(ctx context.Context, r *request) (answer, error) 
 			"brokerOffset": row.GetMaxOffset(), "consumerOffset": row.GetMaxOffset() - row.GetLag(),
 		}
 	}
-	return jsonAnswer(info)
+	return JSONAnswer(info)
 }
 
 func oldestStored(t *configsyncv1.LiteTopicLag) int64 {

@@ -23,7 +23,7 @@ type lockOrder struct {
 }
 
 // orderLocks is called by the connection's reader for each lock and unlock.
-func (c *conn) orderLocks(r *request) {
+func (c *conn) orderLocks(r *Request) {
 	for len(c.unlocks) > 0 && isClosed(c.unlocks[0].ended) {
 		c.unlocks = c.unlocks[1:]
 	}

@@ -24,7 +24,7 @@ const (
 )
 
 type lockedQueue struct {
-	broker *broker
+	broker *Broker
 	queue
 }
 
@@ -34,31 +34,31 @@ type heldLock struct {
 	at             time.Time
 }
 
-func (s *Server) lock(ctx context.Context, r *request) (answer, error) {
+func (s *Server) lock(ctx context.Context, r *Request) (Answer, error) {
 	held, err := s.changeLocks(ctx, r, false)
 	if err != nil { // after an empty list, clients would stop the queues that they hold
-		return answer{}, err
+		return Answer{}, err
 	}
-	return jsonAnswer(object{"lockOKMQSet": held})
+	return JSONAnswer(object{"lockOKMQSet": held})
 }
 
-func (s *Server) unlock(ctx context.Context, r *request) (answer, error) {
+func (s *Server) unlock(ctx context.Context, r *Request) (Answer, error) {
 	_, err := s.changeLocks(ctx, r, true)
-	return answer{}, err
+	return Answer{}, err
 }
 
 type lockRequest struct {
 	ConsumerGroup, ClientID string
-	MQSet                   []messageQueue
+	MQSet                   []MessageQueue
 }
 
 // changeLocks returns the queues that the client holds afterwards. A request's queues are in one broker group.
-func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]messageQueue, error) {
+func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]MessageQueue, error) {
 	var body lockRequest
-	r.decode(&body)
-	r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID)))
-	if r.err != nil || len(body.MQSet) == 0 {
-		return []messageQueue{}, r.err
+	r.DecodeBody(&body)
+	r.Fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), CheckClientID(body.ClientID)))
+	if r.Err != nil || len(body.MQSet) == 0 {
+		return []MessageQueue{}, r.Err
 	}
 	name := body.MQSet[0].BrokerName
 	req := &configsyncv1.LockQueuesRequest{
@@ -99,16 +99,16 @@ func (s *Server) changeLocks(ctx context.Context, r *request, unlock bool) ([]me
 		return nil, err
 	}
 	s.groups.locked(b, req, queues)
-	held := []messageQueue{}
+	held := []MessageQueue{}
 	for _, q := range queues {
-		held = append(held, messageQueue{name, q.GetQueueId(), q.GetTopic()})
+		held = append(held, MessageQueue{name, q.GetQueueId(), q.GetTopic()})
 	}
 	return held, nil
 }
 
 // worksOn reports whether the client has had the locks of a request before, and notes an unlock. Clients take queues
 // one by one, and before they pull; they renew all at once.
-func (c *conn) worksOn(b *broker, req *configsyncv1.LockQueuesRequest) bool {
+func (c *conn) worksOn(b *Broker, req *configsyncv1.LockQueuesRequest) bool {
 	works, now := len(req.GetQueues()) > 1, time.Now()
 	for _, q := range req.GetQueues() {
 		if cursor := c.findCursor(groupQueue{b, req.GetGroup(), queue{q.GetTopic(), q.GetQueueId()}}); cursor != nil {
@@ -124,7 +124,7 @@ func (c *conn) worksOn(b *broker, req *configsyncv1.LockQueuesRequest) bool {
 }
 
 // locked notes which of the queues that a member has asked about it holds now.
-func (gs *groups) locked(b *broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
+func (gs *groups) locked(b *Broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g, now := gs.all[req.GetGroup()], time.Now()
@@ -161,7 +161,7 @@ func (gs *groups) orderly(name string) bool {
 
 // mayBridge reports whether the proxy may renew locks while one coordinator hands over to the next. After a failed
 // renewal the Go client would stop its queue for 3 s.
-func (gs *groups) mayBridge(b *broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
+func (gs *groups) mayBridge(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g, since := gs.all[req.GetGroup()], b.changingSince.Load()

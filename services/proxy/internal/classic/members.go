@@ -37,65 +37,65 @@ func (s *Server) memberIDs(c *conn, group string) ([]string, error) {
 }
 
 // members answers with the list by which clients divide the queues. After an error they keep those that they have.
-func (s *Server) members(_ context.Context, r *request) (answer, error) {
-	group := r.group("consumerGroup")
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) members(_ context.Context, r *Request) (Answer, error) {
+	group := r.Group("consumerGroup")
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	ids, err := s.memberIDs(r.conn, group)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	return jsonAnswer(object{"consumerIdList": ids})
+	return JSONAnswer(object{"consumerIdList": ids})
 }
 
 type assignmentRequest struct{ Topic, ConsumerGroup, ClientID, StrategyName, MessageModel string }
 
 // assignment divides the queues for a client that does not do it itself, and has it pull them.
-func (s *Server) assignment(ctx context.Context, r *request) (answer, error) {
+func (s *Server) assignment(ctx context.Context, r *Request) (Answer, error) {
 	var body assignmentRequest
-	r.decode(&body)
-	r.fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), checkClientID(body.ClientID)))
-	if r.err != nil {
-		return answer{}, r.err
+	r.DecodeBody(&body)
+	r.Fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), CheckClientID(body.ClientID)))
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	t, fallback, err := s.routed(ctx, body.Topic)
 	if isRetry(body.Topic) && body.Topic != rocketmq.RetryPrefix+body.ConsumerGroup { // no pull would create it
 		fallback = nil
 	}
 	if errors.Is(err, route.ErrNoTopic) || err == nil && fallback == nil && len(t.Shares) == 0 {
-		return jsonAnswer(object{}) // without a list the client keeps what it has
+		return JSONAnswer(object{}) // without a list the client keeps what it has
 	}
 	ids := []string{body.ClientID}
 	if err == nil && body.MessageModel != "BROADCASTING" {
 		ids, err = s.memberIDs(r.conn, body.ConsumerGroup)
 	}
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	var all []messageQueue
+	var all []MessageQueue
 	for _, b := range s.brokers {
 		share, there := t.At(b.Broker)
 		if !there {
 			share = route.Share{Readable: fallback.GetReadQueues()}
 		}
 		for id := range share.Readable {
-			all = append(all, messageQueue{b.Name, id, body.Topic})
+			all = append(all, MessageQueue{b.Name, id, body.Topic})
 		}
 	}
 	mine, err := divide(all, slices.Index(ids, body.ClientID), len(ids), body.StrategyName)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	assignments := []object{}
 	for _, q := range mine {
 		assignments = append(assignments, object{"messageQueue": q, "mode": "PULL"})
 	}
-	return jsonAnswer(object{"messageQueueAssignments": assignments})
+	return JSONAnswer(object{"messageQueueAssignments": assignments})
 }
 
 // divide returns the queues of the i-th of n members, as the clients' strategy of that name does.
-func divide(all []messageQueue, i, n int, strategy string) (mine []messageQueue, _ error) {
+func divide(all []MessageQueue, i, n int, strategy string) (mine []MessageQueue, _ error) {
 	switch {
 	case i < 0:
 		return nil, errMembersUnknown

@@ -27,8 +27,8 @@ const (
 )
 
 const (
-	// bodyFlags are the bits of a system flag that describe the body and the tag.
-	bodyFlags = 0x703
+	// BodyFlags are the bits of a system flag that describe the body and the tag.
+	BodyFlags = 0x703
 	// batchedCost is what a message of a batch takes besides its bytes, with its result and its id, bytes.
 	batchedCost = 512
 )

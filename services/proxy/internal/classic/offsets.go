@@ -16,8 +16,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-func (r *request) groupQueue() groupQueue {
-	return groupQueue{r.broker(), r.group("consumerGroup"), r.queue()}
+func (r *Request) groupQueue() groupQueue {
+	return groupQueue{r.Broker(), r.Group("consumerGroup"), r.queue()}
 }
 
 // unknownToCPP is the offset by which the C++ client learns that it must ask again later. It takes -1 and every error
@@ -36,27 +36,27 @@ var (
 )
 
 // queryOffset says where a client takes a queue up. After QUERY_NOT_FOUND it goes by its consumeFromWhere.
-func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
+func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	q := r.groupQueue()
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	st, err := s.groups.standing(r, q.group, false)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	cursor, err := r.conn.cursor(q)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	dropping := false
 	cursor.with(func(p *position.Position) { dropping = p.IsDroppingQueue(time.Now()) })
 	if dropping && r.fromGo() {
-		return answer{}, errors.Join(errDropping, errQuiet)
+		return Answer{}, errors.Join(errDropping, errQuiet)
 	}
 	at, err := s.groupOffset(ctx, q, st.member != nil)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	from := fromLast
 	if st.member != nil && !isRetry(q.topic) {
@@ -68,9 +68,9 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	case r.Fields["setZeroIfNotFound"] == "false":
 		offset = position.NoOffset
 	case at.GetStartNeedsMaster() && from == fromLast && st.member != nil:
-		return answer{}, errStartNeedsMaster.With("group", q.group)
+		return Answer{}, errStartNeedsMaster.With("group", q.group)
 	case atFirst && at.GetFirstOffsetUnknown():
-		return answer{}, errFirstUnknown.With("topic", q.topic)
+		return Answer{}, errFirstUnknown.With("topic", q.topic)
 	case atFirst:
 		offset = at.GetFirstOffset()
 	case from == fromLast && at.InsteadOfEnd != nil:
@@ -80,7 +80,7 @@ func (s *Server) queryOffset(ctx context.Context, r *request) (answer, error) {
 	}
 	cursor.with(func(p *position.Position) { p.ObserveQuery(position.AnswerFromProto(at), offset, time.Now()) })
 	if offset < 0 {
-		return answer{code: queryNotFound, remark: "the group has no offset in this queue"}, nil
+		return Answer{Code: QueryNotFound, Remark: "the group has no offset in this queue"}, nil
 	}
 	return offsetAnswer(offset), nil
 }
@@ -109,10 +109,10 @@ func (s *Server) groupOffset(
 }
 
 // awaitsCommit reports whether a request is a commit whose sender waits for the result, as tools do.
-func (r *request) awaitsCommit() bool { return r.Code == updateOffset && !r.OneWay() && !r.unmarked() }
+func (r *Request) awaitsCommit() bool { return r.Code == updateOffset && !r.OneWay() && !r.unmarked() }
 
 // commitsForTool reports whether a request is a commit whose sender awaits the answer and is no push consumer.
-func (r *request) commitsForTool() bool {
+func (r *Request) commitsForTool() bool {
 	if !r.awaitsCommit() {
 		return false
 	}
@@ -121,25 +121,25 @@ func (r *request) commitsForTool() bool {
 }
 
 // commit takes an offset. A consumer's commit is carried out in order, so the client's next request comes after it.
-func (s *Server) commit(ctx context.Context, r *request) (answer, error) {
-	q, offset := r.groupQueue(), r.number("commitOffset", unknownToCPP, math.MaxInt64)
-	if r.err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
-		return answer{}, r.err
+func (s *Server) commit(ctx context.Context, r *Request) (Answer, error) {
+	q, offset := r.groupQueue(), r.Number("commitOffset", unknownToCPP, math.MaxInt64)
+	if r.Err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
+		return Answer{}, r.Err
 	}
 	// For 30 s after the loss of a connection, this is all that the Java client 4 and the Go client send. At a VIP
 	// port no heartbeat will ever say whose commits they are.
 	st, err := s.groups.standing(r, q.group, !r.awaitsCommit() && !r.conn.vip)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	if r.byTool {
-		return answer{}, s.commitForTool(ctx, r.conn, q, offset)
+		return Answer{}, s.commitForTool(ctx, r.conn, q, offset)
 	}
 	cursor, err := r.conn.cursor(q)
 	if err == nil {
 		cursor.noteCommit(r.sender(st, position.MaySeek), offset)
 	}
-	return answer{}, err
+	return Answer{}, err
 }
 
 // commitForTool sets an offset whatever it was, and returns when that is saved.
@@ -154,7 +154,7 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 		})
 		// Release 3 names no session, and lowers nothing.
 		if held := resp.GetOffsets(); len(held) == 1 && held[0] > offset && q.broker.serving.Load().GetSession() == 0 {
-			err = refuse(systemError, "the group stays at offset %d: upgrade %s, or use `tandemctl offset reset`",
+			err = Refuse(SystemError, "the group stays at offset %d: upgrade %s, or use `tandemctl offset reset`",
 				held[0], q.broker.Name)
 		}
 		return resp, err
@@ -174,20 +174,20 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 }
 
 // search searches the queue that a request names.
-func (r *request) search(ctx context.Context, from int64) (*storagev1.SearchOffsetResponse, error) {
-	b, q := r.broker(), r.queue()
-	if r.err != nil {
-		return nil, r.err
+func (r *Request) search(ctx context.Context, from int64) (*storagev1.SearchOffsetResponse, error) {
+	b, q := r.Broker(), r.queue()
+	if r.Err != nil {
+		return nil, r.Err
 	}
-	return b.search(ctx, q, from)
+	return b.SearchOffset(ctx, q, from)
 }
 
-func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
-	at := r.number("timestamp", math.MinInt64, math.MaxInt64)
+func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
+	at := r.Number("timestamp", math.MinInt64, math.MaxInt64)
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
 		resp, err := r.search(ctx, at)
 		if err == nil {
-			r.conn.noteLookup(r.broker(), r.queue(), func(l *position.Lookup) {
+			r.conn.noteLookup(r.Broker(), r.queue(), func(l *position.Lookup) {
 				l.ObserveTimeSearch(at, resp.GetQueueOffset())
 			})
 		}
@@ -197,43 +197,43 @@ func (s *Server) searchOffset(ctx context.Context, r *request) (answer, error) {
 	return offsetAnswer(max(resp.GetQueueOffset()-1, resp.GetMinQueueOffset())), err
 }
 
-func (s *Server) maxOffset(ctx context.Context, r *request) (answer, error) {
+func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.noteLookup(r.broker(), r.queue(), func(l *position.Lookup) {
+		r.conn.noteLookup(r.Broker(), r.queue(), func(l *position.Lookup) {
 			l.ObserveMaxOffset(resp.GetMaxQueueOffset())
 		})
 	}
 	return offsetAnswer(resp.GetMaxQueueOffset()), err
 }
 
-func (s *Server) minOffset(ctx context.Context, r *request) (answer, error) {
+func (s *Server) minOffset(ctx context.Context, r *Request) (Answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.noteLookup(r.broker(), r.queue(), (*position.Lookup).ObserveMinOffset)
+		r.conn.noteLookup(r.Broker(), r.queue(), (*position.Lookup).ObserveMinOffset)
 	}
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }
 
-func (s *Server) earliestTime(ctx context.Context, r *request) (answer, error) {
+func (s *Server) earliestTime(ctx context.Context, r *Request) (Answer, error) {
 	resp, err := r.search(ctx, math.MaxInt64)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	at, err := r.broker().storeTime(ctx, r.queue(), resp.GetMinQueueOffset())
+	at, err := r.Broker().StoreTime(ctx, r.queue(), resp.GetMinQueueOffset())
 	if at == 0 {
 		at = -1
 	}
-	return answer{fields: map[string]string{"timestamp": itoa(at)}}, err
+	return Answer{Fields: map[string]string{"timestamp": itoa(at)}}, err
 }
 
-// storeTime returns when a message was stored, or 0 if the queue lacks it, may not be read, or waits for the
+// StoreTime returns when a message was stored, or 0 if the queue lacks it, may not be read, or waits for the
 // archive.
-func (b *broker) storeTime(ctx context.Context, q queue, offset int64) (int64, error) {
+func (b *Broker) StoreTime(ctx context.Context, q queue, offset int64) (int64, error) {
 	if offset < 0 {
 		return 0, nil
 	}
-	resp, err := b.get(ctx, &storagev1.GetRequest{
+	resp, err := b.GetMessages(ctx, &storagev1.GetRequest{
 		Topic: q.topic, QueueId: q.id, QueueOffset: offset, MaxMessages: 1, ArchiveWaitMs: &archiveWaitMs,
 	})
 	if class := errdefs.ClassOf(err); class == errdefs.PermissionDenied || class == errdefs.InvalidArgument {

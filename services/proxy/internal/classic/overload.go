@@ -28,7 +28,7 @@ const (
 	// laneBytes bounds the large bodies that are read and stored at a time for a broker group. More would only wait in
 	// memory.
 	laneBytes = 32 << 20
-	// A body keeps others waiting for arrivalTime while it is read, and then for storeTime. One that takes longer has a
+	// A body keeps others waiting for arrivalTime while it is read, and then for StoreTime. One that takes longer has a
 	// slow link, or waits for a master.
 	arrivalTime, storeTime = 250 * time.Millisecond, time.Second
 	// leastUnderWay is how many sends a broker group may have under way however slow it is.
@@ -113,7 +113,7 @@ func (s *Server) patience() time.Duration { return s.o.SendTimeout * 3 / 5 }
 
 // admitSend decides on a send whose body, of that size, is still unread. It may wait for the lane of large bodies.
 // A send whose client would not learn of a refusal is only slowed.
-func (c *conn) admitSend(r *request, size int) error {
+func (c *conn) admitSend(r *Request, size int) error {
 	s := c.s
 	born, _ := strconv.ParseInt(r.Field(r.sendNames().born), 10, 64) // the send reports a fault
 	now := time.Now()
@@ -142,15 +142,15 @@ func (c *conn) admitSend(r *request, size int) error {
 	return grpcx.ErrOverloaded
 }
 
-var overloaded = answer{code: sendCode(nil, grpcx.ErrOverloaded), remark: remarkOf(grpcx.ErrOverloaded)}
+var overloaded = Answer{Code: sendCode(nil, grpcx.ErrOverloaded), Remark: remarkOf(grpcx.ErrOverloaded)}
 
 var overloadedHeader = frame.NewTemplate(frame.Command{
-	Code: int32(overloaded.code), Remark: overloaded.remark, Flag: frame.FlagResponse,
+	Code: int32(overloaded.Code), Remark: overloaded.Remark, Flag: frame.FlagResponse,
 	Language: frame.Java, Version: remoting.Version,
 })
 
 // answerOverloaded queues the refusal of a send, and reports whether the caller must see that write runs.
-func (c *conn) answerOverloaded(r *request) (mustWrite bool) {
+func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if isClosed(c.closed) || c.leaving.mute {
@@ -165,13 +165,13 @@ func (c *conn) answerOverloaded(r *request) (mustWrite bool) {
 // shed answers a send that admitSend has refused, and reports whether the caller must see that write runs. It has to
 // cost far less than a stored send, or the refusals of an overload would take the CPU from those.
 func (x *sending) shed() (mustWrite bool) {
-	c, outcome := x.conn, core.Outcome{Method: x.kind.name, Code: overloaded.code.String()}
+	c, outcome := x.conn, core.Outcome{Method: x.kind.Name, Code: overloaded.Code.String()}
 	x.startSpan(context.Background())
 	x.endSpan(overloaded, x.refused)
 	c.s.core.Measure(context.Background(), outcome, 0)
 	c.s.log(outcome, c, x.refused, levelOf(x.refused))
-	mustWrite = c.answerOverloaded(x.request)
-	c.finish(x.cost, x.request)
+	mustWrite = c.answerOverloaded(x.Request)
+	c.finish(x.cost, x.Request)
 	x.recycle()
 	return mustWrite
 }
@@ -192,7 +192,7 @@ func (s *Server) longWait() int64 { return int64(s.patience() / 3) }
 
 // leaveQueue takes a send out that has begun at that time. The time of a failure says nothing about the load, and
 // neither does a time in which nothing was stored, as during a failover.
-func (b *broker) leaveQueue(began time.Time, stored bool) {
+func (b *Broker) leaveQueue(began time.Time, stored bool) {
 	q := &b.sends
 	q.length.Add(-1)
 	defer b.offerRoom()
@@ -210,7 +210,7 @@ func (b *broker) leaveQueue(began time.Time, stored bool) {
 
 // queueIsFull reports whether many sends wait although some were stored a moment ago, and either one of those has
 // waited long, or they hold the memory that pulls and heartbeats need.
-func (b *broker) queueIsFull() bool {
+func (b *Broker) queueIsFull() bool {
 	q, long := &b.sends, b.s.longWait()
 	return q.length.Load() > leastUnderWay && time.Now().UnixNano()-q.storedAt.Load() <= long &&
 		(q.took.Load() > long || q.length.Load() > b.s.mostUnderWay())
@@ -220,13 +220,13 @@ func (b *broker) queueIsFull() bool {
 func (s *Server) mostUnderWay() int64 { return s.o.MaxMemory / 2 / requestCost }
 
 // crowdedBroker returns the broker group of a send if that group has a line, else nil.
-func (s *Server) crowdedBroker(r *request) *broker {
-	if !slices.ContainsFunc(s.brokers, (*broker).hasLine) {
+func (s *Server) crowdedBroker(r *Request) *Broker {
+	if !slices.ContainsFunc(s.brokers, (*Broker).hasLine) {
 		return nil
 	}
-	b := r.broker()
-	known := r.err == nil
-	r.err = nil // the send finds the fault again
+	b := r.Broker()
+	known := r.Err == nil
+	r.Err = nil // the send finds the fault again
 	if !known || !b.hasLine() {
 		return nil
 	}
@@ -234,9 +234,9 @@ func (s *Server) crowdedBroker(r *request) *broker {
 }
 
 // sendBroker returns the broker group of a send, or the first one if the send is going to fail for naming none.
-func (r *request) sendBroker() *broker {
-	b := r.broker()
-	r.err = nil // the send finds the fault again
+func (r *Request) sendBroker() *Broker {
+	b := r.Broker()
+	r.Err = nil // the send finds the fault again
 	return b
 }
 
@@ -260,7 +260,7 @@ type lanePlace struct {
 }
 
 // enterLane waits for room for a body, and returns nil if there is none in time.
-func (b *broker) enterLane(size int64, patience time.Duration) *lanePlace {
+func (b *Broker) enterLane(size int64, patience time.Duration) *lanePlace {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	lane := b.sends.lane

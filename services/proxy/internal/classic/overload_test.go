@@ -16,21 +16,21 @@ func overloadServer() *Server {
 	o := Options{MaxMemory: 192 << 20, SendTimeout: 3 * time.Second}
 	s := &Server{o: o, core: &core.Core{}}
 	for _, name := range []string{"a", "b"} {
-		s.brokers = append(s.brokers, &broker{s: s, Broker: &route.Broker{Name: name}})
+		s.brokers = append(s.brokers, &Broker{s: s, Broker: &route.Broker{Name: name}})
 	}
 	s.makeLanes()
 	return s
 }
 
 // largeSend returns a send for a broker group on a new connection, after its wait for the lane.
-func largeSend(s *Server, group string, size int) (*request, error) {
+func largeSend(s *Server, group string, size int) (*Request, error) {
 	r := sendBornAt(time.Now(), 0)
 	r.conn, r.Fields["n"] = &conn{s: s, backlog: newBacklog()}, group
 	return r, r.conn.admitSend(r, size)
 }
 
-func sendBornAt(born time.Time, flag int32) *request {
-	return &request{Command: &frame.Command{
+func sendBornAt(born time.Time, flag int32) *Request {
+	return &Request{Command: &frame.Command{
 		Code: sendWithShortNames, Flag: flag, Fields: map[string]string{"g": itoa(born.UnixMilli())},
 	}}
 }
@@ -147,7 +147,7 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 
 func TestSendsThatPileUpLeaveMemoryToPulls(t *testing.T) {
 	const fitting = 4 * leastUnderWay
-	b := &broker{s: &Server{o: Options{SendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
+	b := &Broker{s: &Server{o: Options{SendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
 	b.sends.storedAt.Store(time.Now().UnixNano())
 	for length, want := range map[int64]bool{fitting / 2: false, fitting/2 + 1: true} {
 		if b.sends.length.Store(length); b.queueIsFull() != want {

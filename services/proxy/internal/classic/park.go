@@ -108,7 +108,7 @@ func (p *pull) pause(d time.Duration) error {
 	if p.subscription != nil {
 		cost += p.subscription.size()
 	}
-	if r.who.Caller != nil {
+	if r.Caller.Caller != nil {
 		cost += signedCost
 	}
 	if !p.conn.takeWaiting(cost) {

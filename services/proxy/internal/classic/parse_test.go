@@ -102,8 +102,8 @@ func TestGzipBecomesZlib(t *testing.T) {
 	}
 }
 
-func heartbeatOf(body string) (*request, map[string]*member) {
-	r := &request{Command: &frame.Command{}, body: []byte(body), conn: &conn{s: &Server{o: Options{MaxMemory: 1 << 30}}}}
+func heartbeatOf(body string) (*Request, map[string]*member) {
+	r := &Request{Command: &frame.Command{}, Body: []byte(body), conn: &conn{s: &Server{o: Options{MaxMemory: 1 << 30}}}}
 	_, members := r.parseHeartbeat()
 	return r, members
 }
@@ -114,9 +114,9 @@ const cppHeartbeat = `{"clientID":"c","consumerDataSet":[{"groupName":"g","consu
 func TestAHeartbeatMayHaveNumbersForNames(t *testing.T) {
 	r, members := heartbeatOf(cppHeartbeat)
 	m := members["g"]
-	if r.err != nil || !m.GetBroadcasting() || m.GetConsumeFrom() != fromFirst || len(m.topics) != 1 ||
+	if r.Err != nil || !m.GetBroadcasting() || m.GetConsumeFrom() != fromFirst || len(m.topics) != 1 ||
 		m.topics["T"].version != 17 || m.topics["T"].tags != "a || b" {
-		t.Errorf("%v, %v", m, r.err)
+		t.Errorf("%v, %v", m, r.Err)
 	}
 }
 
@@ -129,7 +129,7 @@ func FuzzHeartbeat(f *testing.F) {
 		_, members := heartbeatOf(body)
 		for name, m := range members {
 			if _, err := proto.Marshal(m.Puller); err != nil || !utf8.ValidString(name) ||
-				checkClientID(m.GetClientId()) != nil || len(m.GetSubscriptions()) > maxShown {
+				CheckClientID(m.GetClientId()) != nil || len(m.GetSubscriptions()) > maxShown {
 				t.Fatalf("%q: %v, %v", name, m, err)
 			}
 			for _, sub := range m.topics {
@@ -140,9 +140,9 @@ func FuzzHeartbeat(f *testing.F) {
 }
 
 func TestQueuesAreDividedAsClientsDo(t *testing.T) {
-	var all []messageQueue
+	var all []MessageQueue
 	for id := range int32(5) {
-		all = append(all, messageQueue{QueueID: id})
+		all = append(all, MessageQueue{QueueID: id})
 	}
 	for _, tc := range []struct {
 		strategy string

@@ -13,8 +13,8 @@ import (
 // gatherTime is how long the other proxies have to name their producers. No proxy knows how many there are.
 const gatherTime = 300 * time.Millisecond
 
-// shownProducer is a connection in a producer group.
-type shownProducer struct {
+// ProducerInfo is a connection in a producer group.
+type ProducerInfo struct {
 	Group    string `json:"group"`
 	ClientID string `json:"clientId"`
 	Address  string `json:"clientAddr"`
@@ -23,13 +23,13 @@ type shownProducer struct {
 }
 
 // producersHere returns the connections of a producer group at this proxy. An empty name means all groups.
-func (s *Server) producersHere(group string) (found []shownProducer) {
+func (s *Server) producersHere(group string) (found []ProducerInfo) {
 	for c, id := range s.clients.all() {
 		c.mu.Lock()
 		p := c.producer
 		for _, name := range p.groups {
 			if group == "" || name == group {
-				found = append(found, shownProducer{name, id.chosen, c.remote, cmp.Or(p.language, "OTHER"), p.version})
+				found = append(found, ProducerInfo{name, id.chosen, c.remote, cmp.Or(p.language, "OTHER"), p.version})
 			}
 		}
 		c.mu.Unlock()
@@ -37,15 +37,15 @@ func (s *Server) producersHere(group string) (found []shownProducer) {
 	return found
 }
 
-// nameProducers answers the producersAnywhere of another proxy.
-func (b *broker) nameProducers(question *frame.Command) {
+// nameProducers answers the Producers of another proxy.
+func (b *Broker) nameProducers(question *frame.Command) {
 	if found := b.s.producersHere(question.Fields["producerGroup"]); len(found) > 0 {
 		b.answerProxy(question, found)
 	}
 }
 
 // answerProxy sends the answer to a question of another proxy, as JSON.
-func (b *broker) answerProxy(question *frame.Command, found any) {
+func (b *Broker) answerProxy(question *frame.Command, found any) {
 	ctx, cancel := bounded()
 	defer cancel()
 	body, err := json.Marshal(found)
@@ -55,16 +55,16 @@ func (b *broker) answerProxy(question *frame.Command, found any) {
 	b.s.logFailure("Relay", nil, err)
 }
 
-// producersAnywhere is producersHere for all proxies.
-func (s *Server) producersAnywhere(ctx context.Context, r *request, group string) ([]shownProducer, error) {
+// Producers is producersHere for all proxies.
+func (s *Server) Producers(ctx context.Context, r *Request, group string) ([]ProducerInfo, error) {
 	question := &frame.Command{Code: r.Code, Fields: map[string]string{"producerGroup": group}}
-	answers, done, err := s.reachable()[0].askOthers(ctx, "", parcel{Command: question})
+	answers, done, err := s.ReachableBrokers()[0].askOthers(ctx, "", parcel{Command: question})
 	defer done()
 	found := s.producersHere(group)
 	for over := time.After(gatherTime); err == nil; {
 		select {
 		case a := <-answers:
-			var more []shownProducer
+			var more []ProducerInfo
 			err = json.Unmarshal(a.body, &more)
 			found = append(found, more...)
 		case <-over:
@@ -75,36 +75,36 @@ func (s *Server) producersAnywhere(ctx context.Context, r *request, group string
 }
 
 // oncePerClient is needed because a client has a connection for each port.
-func oncePerClient(found []shownProducer) []shownProducer {
-	order := func(a, b shownProducer) int {
+func oncePerClient(found []ProducerInfo) []ProducerInfo {
+	order := func(a, b ProducerInfo) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ClientID, b.ClientID))
 	}
 	slices.SortFunc(found, order)
-	return slices.CompactFunc(found, func(a, b shownProducer) bool { return order(a, b) == 0 })
+	return slices.CompactFunc(found, func(a, b ProducerInfo) bool { return order(a, b) == 0 })
 }
 
-func (s *Server) producerConnections(ctx context.Context, r *request) (answer, error) {
+func (s *Server) producerConnections(ctx context.Context, r *Request) (Answer, error) {
 	group := r.Fields["producerGroup"]
-	if !validProducers(group) {
-		return answer{}, refuse(systemError, "%.255q is not the name of a producer group", group)
+	if !IsProducerGroup(group) {
+		return Answer{}, Refuse(SystemError, "%.255q is not the name of a producer group", group)
 	}
-	found, err := s.producersAnywhere(ctx, r, group)
+	found, err := s.Producers(ctx, r, group)
 	if err != nil || len(found) == 0 {
-		return answer{}, cmp.Or(err,
-			refuse(systemError, "the producer group[%s] not exist, or has sent no heartbeat yet", group))
+		return Answer{}, cmp.Or(err,
+			Refuse(SystemError, "the producer group[%s] not exist, or has sent no heartbeat yet", group))
 	}
-	return jsonAnswer(object{"connectionSet": found})
+	return JSONAnswer(object{"connectionSet": found})
 }
 
-func (s *Server) allProducers(ctx context.Context, r *request) (answer, error) {
-	found, err := s.producersAnywhere(ctx, r, "")
+func (s *Server) allProducers(ctx context.Context, r *Request) (Answer, error) {
+	found, err := s.Producers(ctx, r, "")
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	groups := map[string][]object{}
 	for _, p := range found {
 		groups[p.Group] = append(groups[p.Group],
 			object{"clientId": p.ClientID, "remoteIP": p.Address, "language": p.Language, "version": p.Version})
 	}
-	return jsonAnswer(object{"data": groups})
+	return JSONAnswer(object{"data": groups})
 }

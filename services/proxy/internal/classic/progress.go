@@ -20,7 +20,7 @@ const maxHeads = 1024
 // offsets, so the group's offset is shown as the end less its lag: that is also right for gRPC consumers, and after
 // retention. Waiting retries are shown as if they were in their queue.
 type queueProgress struct {
-	queue messageQueue
+	queue MessageQueue
 
 	End        int64 `json:"brokerOffset"`
 	Consumed   int64 `json:"consumerOffset"`
@@ -30,23 +30,23 @@ type queueProgress struct {
 
 // statsBody returns RocketMQ's ConsumeStats.
 func statsBody(rows []queueProgress, tps float64) []byte {
-	var table byQueue
+	var table OffsetTable
 	for _, row := range rows {
-		table.add(row.queue, row)
+		table.Add(row.queue, row)
 	}
-	return table.answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)).body
+	return table.Answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)).Body
 }
 
 // groupTrails returns the trails of a group. The other proxies are asked only if they are needed, and only once.
-type groupTrails func() map[messageQueue][]trail
+type groupTrails func() map[MessageQueue][]trail
 
 func (s *Server) trailsOnce(ctx context.Context, group string) groupTrails {
-	return sync.OnceValue(func() map[messageQueue][]trail { return s.trailsByQueue(ctx, group) })
+	return sync.OnceValue(func() map[MessageQueue][]trail { return s.trailsByQueue(ctx, group) })
 }
 
 // progressAt returns how far a group has got in all read queues of some topics.
-func (r *request) progressAt(
-	ctx context.Context, b *broker, group string, byTopic topicLags, trails groupTrails,
+func (r *Request) progressAt(
+	ctx context.Context, b *Broker, group string, byTopic topicLags, trails groupTrails,
 ) (rows []queueProgress, _ error) {
 	lags, err := r.lagsAt(ctx, b, group, byTopic)
 	if err != nil {
@@ -54,7 +54,7 @@ func (r *request) progressAt(
 	}
 	leased := sync.OnceValue(func() map[queue]int64 { return b.leased(ctx, group) })
 	for _, lag := range lags {
-		row := queueProgress{queue: messageQueue{b.Name, lag.GetQueueId(), lag.GetTopic()}}
+		row := queueProgress{queue: MessageQueue{b.Name, lag.GetQueueId(), lag.GetTopic()}}
 		row.End = lag.GetMaxOffset() + lag.GetRetries().GetMessages()
 		row.Consumed = row.End - lag.GetLag()
 		row.Pulled = row.Consumed
@@ -83,7 +83,7 @@ var allLiteTopics = queue{id: -1}
 
 // leased returns how many unfinished messages of each queue a group's gRPC members have been given, or nil if the
 // coordinator does not say so in time.
-func (b *broker) leased(ctx context.Context, group string) map[queue]int64 {
+func (b *Broker) leased(ctx context.Context, group string) map[queue]int64 {
 	ctx, cancel := context.WithTimeout(ctx, trailTime)
 	defer cancel()
 	described, err := b.Coordinator.Describe(ctx, group)
@@ -117,7 +117,7 @@ func pulledTo(trails []trail) int64 {
 }
 
 // addStoreTimes sets LastStored. `brokerConsumeStats` prints only the rows that have it.
-func (b *broker) addStoreTimes(ctx context.Context, rows []queueProgress) error {
+func (b *Broker) addStoreTimes(ctx context.Context, rows []queueProgress) error {
 	var timed []*queueProgress
 	for i := range rows {
 		if row := &rows[i]; row.Consumed > 0 && row.queue.QueueID >= 0 {
@@ -130,7 +130,7 @@ func (b *broker) addStoreTimes(ctx context.Context, rows []queueProgress) error 
 			req.Positions = append(req.Positions,
 				&storagev1.QueuePosition{Topic: row.queue.Topic, QueueId: row.queue.QueueID, QueueOffset: row.Consumed - 1})
 		}
-		resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetHeadsResponse, error) {
+		resp, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetHeadsResponse, error) {
 			return m.GetHeads(ctx, req)
 		})
 		if err != nil {

@@ -27,8 +27,8 @@ const (
 
 const (
 	// maxHold is below the 30 s for which clients wait.
-	maxHold   = 25 * time.Second
-	maxPulled = 1024 // messages
+	maxHold     = 25 * time.Second
+	maxMessages = 1024 // messages
 	// briefHold replaces maxHold after ShortenPulls.
 	briefHold = time.Second
 	// leastPullRoom is what a pull that may have more bytes is cut down to while memory is short.
@@ -53,7 +53,7 @@ var errNotYet = fmt.Errorf(
 // returns errMustWait, and a worker then repeats the step.
 type pull struct {
 	groupQueue
-	r            *request
+	r            *Request
 	conn         *conn
 	asked, next  int64 // the client's offset, and the first that has not been looked at
 	most, bytes  int32
@@ -76,7 +76,7 @@ type pull struct {
 func isPull(code int32) bool { return code == pullMessage || code == litePull }
 
 // startPull carries a pull out on the connection's reader, as far as that needs no wait.
-func (c *conn) startPull(k *kind, r *request, cost int) {
+func (c *conn) startPull(k *RequestType, r *Request, cost int) {
 	c.startSends() // the sends before it do not wait for its copies
 	for i, f := range r.List {
 		if f.Name == "AccessKey" { // the caller of a parked pull keeps it, and must not keep the whole header
@@ -88,29 +88,29 @@ func (c *conn) startPull(k *kind, r *request, cost int) {
 	}
 }
 
-func (r *request) parsePull() *pull {
-	p := &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.broker(), r.group("consumerGroup"), r.queue()}}
-	flags := r.int32("sysFlag")
-	p.asked, p.version = r.number("queueOffset", -1, math.MaxInt64), r.optional("subVersion", 0)
-	p.next, p.most = max(p.asked, 0), min(int32(r.number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
+func (r *Request) parsePull() *pull {
+	p := &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.Broker(), r.Group("consumerGroup"), r.queue()}}
+	flags := r.Int32("sysFlag")
+	p.asked, p.version = r.Number("queueOffset", -1, math.MaxInt64), r.NumberOr("subVersion", 0)
+	p.next, p.most = max(p.asked, 0), min(int32(r.Number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
 	p.bytes = r.conn.s.o.MaxPulledBytes
-	if asked := r.optional("maxMsgBytes", 0); asked > 0 {
+	if asked := r.NumberOr("maxMsgBytes", 0); asked > 0 {
 		p.bytes = int32(min(asked, int64(p.bytes)))
 	}
 	if flags&pullMayWait != 0 {
-		p.hold = time.Duration(min(max(r.optional("suspendTimeoutMillis", 0), 0), maxHold.Milliseconds())) * time.Millisecond
+		p.hold = time.Duration(min(max(r.NumberOr("suspendTimeoutMillis", 0), 0), maxHold.Milliseconds())) * time.Millisecond
 	}
 	expressionType := r.Field("expressionType")
 	p.wantsSQL = expressionType != "" && expressionType != "TAG"
 	if flags&pullHasSubscription != 0 {
 		p.subscription = subscriptionOfPull(r.Field("subscription"), expressionType)
 		if p.subscription.sql {
-			r.fail(r.reserve(p.subscription.size()))
+			r.Fail(r.Reserve(p.subscription.size()))
 		}
 	}
 	p.commit = -1
 	if flags&pullCommits != 0 {
-		p.commit = r.optional("commitOffset", -1)
+		p.commit = r.NumberOr("commitOffset", -1)
 	}
 	switch {
 	case r.Code == litePull || flags&pullIsLite != 0:
@@ -125,10 +125,10 @@ func (r *request) parsePull() *pull {
 
 // pull answers with messages, and waits for them if the client lets it. Clients ask again at once after any answer
 // but an error.
-func (s *Server) pull(_ context.Context, r *request) (answer, error) {
+func (s *Server) pull(_ context.Context, r *Request) (Answer, error) {
 	p := r.parsePull()
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	// The names outlive the header, whose strings share their memory.
 	if p.cursor = r.conn.findCursor(p.groupQueue); p.cursor != nil {
@@ -136,19 +136,19 @@ func (s *Server) pull(_ context.Context, r *request) (answer, error) {
 	} else {
 		p.group, p.topic = strings.Clone(p.group), strings.Clone(p.topic)
 	}
-	r.pull, r.Fields, r.List, r.Remark, r.body = p, nil, nil, "", nil
+	r.pull, r.Fields, r.List, r.Remark, r.Body = p, nil, nil, "", nil
 	p.borrowed, p.now = true, r.began
 	return p.ended(s.admitPull(p))
 }
 
 // admitPull checks a new pull against the tables, notes it in its cursor, and takes the first look.
-func (s *Server) admitPull(p *pull) (answer, error) {
+func (s *Server) admitPull(p *pull) (Answer, error) {
 	if !p.isPermitted() {
 		if p.borrowed {
-			return answer{}, errMustWait
+			return Answer{}, errMustWait
 		}
 		if err := s.mayPull(s.boundedPull(), p); err != nil {
-			return answer{}, err
+			return Answer{}, err
 		}
 		p.now = time.Now()
 	}
@@ -157,7 +157,7 @@ func (s *Server) admitPull(p *pull) (answer, error) {
 		p.cursor, err = p.conn.cursor(p.groupQueue)
 	}
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	p.cursor.findEnd()
 	p.cursor.pulls.Add(1)
@@ -170,7 +170,7 @@ func (s *Server) admitPull(p *pull) (answer, error) {
 }
 
 // ended passes the result of a look on, and notes the end of the pull before its client can send the next one.
-func (p *pull) ended(a answer, err error) (answer, error) {
+func (p *pull) ended(a Answer, err error) (Answer, error) {
 	p.goesOn, _ = errors.AsType[continuationError](err)
 	if p.goesOn != errJoins && p.goesOn != errMustUnpack {
 		p.endRead()
@@ -191,7 +191,7 @@ func (s *Server) ShortenPulls() {
 }
 
 // hold looks for messages. It returns errParked if there are none and the client has time left.
-func (s *Server) hold(p *pull) (answer, error) {
+func (s *Server) hold(p *pull) (Answer, error) {
 	if s.holdsBriefly.Load() && p.hold > briefHold {
 		p.until = p.r.began.Add(briefHold)
 	}
@@ -200,15 +200,15 @@ func (s *Server) hold(p *pull) (answer, error) {
 		p.bounds = known
 	}
 	if err := p.r.stillAuthorized(); err != nil { // a change of rights wakes it
-		return answer{}, err
+		return Answer{}, err
 	}
 	idle := live && p.hold > 0 && known.max == p.next
 	if !idle && !p.withinQuota(p.until) {
 		if p.borrowed {
-			return answer{}, errMustWait
+			return Answer{}, errMustWait
 		}
 		if time.Now().Before(p.until) && !isClosed(s.stopping) && !isClosed(p.conn.closed) {
-			return answer{}, p.pause(0)
+			return Answer{}, p.pause(0)
 		}
 		return p.answer(p.cursor, pullNotFound, nil), nil
 	}
@@ -219,22 +219,22 @@ func (s *Server) hold(p *pull) (answer, error) {
 	wait := time.Until(p.until)
 	// After an error clients pause for up to 3 s, although a slave may serve in a moment.
 	if p.hold > requestTime && outage(err) {
-		s.logFailure(p.r.kind.name, p.conn, err)
+		s.logFailure(p.r.kind.Name, p.conn, err)
 		wait = min(wait, outagePause)
 	} else if waits := p.hold > 0 && (c == pullNotFound || errors.Is(err, errNotYet)); !waits {
 		return p.answer(p.cursor, c, body), err
 	}
 	if err := p.interruption(); err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	if p.archivePause > 0 { // nothing pokes the pull when the archive has answered
 		wait = min(wait, p.archivePause)
 	}
-	return answer{}, p.pause(wait)
+	return Answer{}, p.pause(wait)
 }
 
 // holdOn goes on with a pull that was parked, or has changed its goroutine.
-func (s *Server) holdOn(p *pull) (answer, error) {
+func (s *Server) holdOn(p *pull) (Answer, error) {
 	p.now = time.Now()
 	if !p.admitted {
 		return s.admitPull(p)
@@ -243,13 +243,13 @@ func (s *Server) holdOn(p *pull) (answer, error) {
 		return s.hold(p)
 	}
 	if err := p.interruption(); err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	if !p.now.Before(p.until) && p.fetched == nil {
 		return p.answer(p.cursor, pullNotFound, nil), nil
 	}
 	if err := s.forbiddenSince(p); err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	return s.hold(p)
 }
@@ -274,7 +274,7 @@ func (p *pull) withinQuota(until time.Time) bool {
 	if !p.borrowed {
 		patience = min(time.Until(until), quotaStep)
 	}
-	room, _ := p.r.who.AwaitReceive(context.Background(), patience) // only a context fails it
+	room, _ := p.r.Caller.AwaitReceive(context.Background(), patience) // only a context fails it
 	if room > 0 {
 		p.bytes = int32(min(int(p.bytes), room))
 	}
@@ -304,7 +304,7 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 	case err == nil && id >= share.Readable && b.RefusesReads(ctx):
 		err = route.ErrClosed.With("broker", b.Name)
 	case err == nil && id >= share.Readable:
-		err = refuse(noPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
+		err = Refuse(NoPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
 	}
 	return err
 }
@@ -312,17 +312,17 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 // checkGroup checks a pull against the settings of its group, which may be nil.
 func (p *pull) checkGroup(group *config.Group) error {
 	if group != nil && group.ConsumeEnable != nil && !group.GetConsumeEnable() {
-		return refuse(noPermission,
+		return Refuse(NoPermission,
 			"the group may not consume; `tandemctl group update %s --consume-enable=true`", p.group)
 	}
 	return checkForbidden(group, p)
 }
 
 // look reads once, unless the queue is known to have nothing new.
-func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) {
+func (s *Server) look(p *pull, cursor *cursor, idle bool) (Code, []byte, error) {
 	st, err := p.standing(false)
 	if err != nil {
-		return systemError, nil, err
+		return SystemError, nil, err
 	}
 	if p.unnamed { // A heartbeat or a roster may have woken the pull.
 		p.unnamed = st.member == nil
@@ -332,13 +332,13 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 	sub := p.filter(st)
 	switch {
 	case err != nil:
-		return systemError, nil, err
+		return SystemError, nil, err
 	case state == position.Moving:
 		return pullOffsetMoved, nil, nil
 	case state == position.Rewinding: // clients go on at the offset in any answer, and keep what they hold
 		return pullRetry, nil, nil
 	case sub == nil || st.excluded || state == position.Waiting:
-		return systemError, nil, errNotYet
+		return SystemError, nil, errNotYet
 	case idle:
 		return pullNotFound, nil, nil
 	}
@@ -359,7 +359,7 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (code, []byte, error) 
 		return c, nil, err
 	}
 	s.core.Delivered.Add(int64(count))
-	p.r.who.Received(len(body))
+	p.r.Caller.Received(len(body))
 	return c, body, err
 }
 
@@ -421,23 +421,23 @@ func (p *pull) filter(st standing) *subscription {
 	return shared
 }
 
-func (p *pull) answer(cursor *cursor, c code, body []byte) answer {
+func (p *pull) answer(cursor *cursor, c Code, body []byte) Answer {
 	if c == pullOffsetMoved && cursor.notifying.CompareAndSwap(false, true) {
 		time.AfterFunc(movedTime, func() {
 			cursor.notifying.Store(false)
 			cursor.conn.notify(cursor.group)
 		})
 	}
-	return answer{code: c, body: body, pulled: true}
+	return Answer{Code: c, Body: body, pulled: true}
 }
 
 // pullAnswers has the header for each code of an answer that is no failure.
-var pullAnswers = map[code]*frame.Template{
+var pullAnswers = map[Code]*frame.Template{
 	success: pullAnswer(success), pullNotFound: pullAnswer(pullNotFound),
 	pullRetry: pullAnswer(pullRetry), pullOffsetMoved: pullAnswer(pullOffsetMoved),
 }
 
-func pullAnswer(c code) *frame.Template {
+func pullAnswer(c Code) *frame.Template {
 	return frame.NewTemplate(frame.Command{
 		Code: int32(c), Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
 		List: []frame.Field{{Name: "suggestWhichBrokerId", Value: "0"}},
@@ -445,7 +445,7 @@ func pullAnswer(c code) *frame.Template {
 }
 
 // appendHeader appends all of the pull's answer but the body.
-func (p *pull) appendHeader(to []byte, a answer) []byte {
-	return pullAnswers[a.code].Append(to, p.r.Encoding, p.r.Opaque, len(a.body),
+func (p *pull) appendHeader(to []byte, a Answer) []byte {
+	return pullAnswers[a.Code].Append(to, p.r.Encoding, p.r.Opaque, len(a.Body),
 		frame.Number(max(p.bounds.max, p.next)), frame.Number(p.bounds.min), frame.Number(p.next))
 }

@@ -26,20 +26,20 @@ type fetched struct {
 }
 
 // read gets messages from the storage, when the connection has room for them.
-func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []byte, count int, _ error) {
+func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ Code, body []byte, count int, _ error) {
 	e := p.conn.encoder(p.broker)
 	e.onlyIPv4 = p.r.Language == frame.CPP
 	got, err := p.fetch(sub, by, e.room())
 	if err != nil {
-		return systemError, nil, 0, err
+		return SystemError, nil, 0, err
 	}
 	unpacks := mayNeedUnpacking(got.GetResponse)
 	if p.cursor.unpacks.Store(unpacks); unpacks && p.borrowed {
 		if !p.trySlot() {
-			return systemError, nil, 0, errMustWait
+			return SystemError, nil, 0, errMustWait
 		}
 		p.fetched = &fetched{key: p.readKey(sub, by), records: got}
-		return systemError, nil, 0, errMustUnpack
+		return SystemError, nil, 0, errMustUnpack
 	}
 	if by.StandIn != nil && lacks(got.GetResponse, p.next) { // the master may have more messages than its slave
 		return pullNotFound, nil, 0, nil
@@ -47,7 +47,7 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ code, body []
 	body, buffer, count, err := e.body(got)
 	switch {
 	case err != nil:
-		return systemError, nil, 0, err
+		return SystemError, nil, 0, err
 	case count == 0: // a pull that goes on waiting holds no buffer
 		release(buffer)
 		return p.advance(got.GetResponse, 0), nil, 0, nil
@@ -135,7 +135,7 @@ func (p *pull) archiveWait() *int32 {
 }
 
 // advance takes the offsets of a read, and returns the code for it.
-func (p *pull) advance(resp *storagev1.GetResponse, count int) code {
+func (p *pull) advance(resp *storagev1.GetResponse, count int) Code {
 	from := p.next
 	p.next, p.bounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
 	pause := p.archivePause

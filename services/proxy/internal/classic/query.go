@@ -16,50 +16,50 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-func (b *broker) storedAt(ctx context.Context, offset int64) (*client.StoredMessage, error) {
-	resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
+func (b *Broker) storedAt(ctx context.Context, offset int64) (*client.StoredMessage, error) {
+	resp, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
 		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
 	})
 	return resp.GetMessage(), err
 }
 
-// messageAt returns the message at an offset of the log, if the caller has one of the rights on its topic, and that may
+// MessageAt returns the message at an offset of the log, if the caller has one of the rights on its topic, and that may
 // be read. The id of a delayed or a half message leads to the record that waits, and counts for the topic that it was
 // sent to.
-func (r *request) messageAt(
-	ctx context.Context, b *broker, offset int64, anyOf rights.Action,
+func (r *Request) MessageAt(
+	ctx context.Context, b *Broker, offset int64, anyOf rights.Action,
 ) (*client.StoredMessage, error) {
 	stored, err := b.storedAt(ctx, offset)
 	if err != nil {
 		return nil, err
 	}
-	s, topic := r.conn.s, sentTo(stored)
+	s, topic := r.conn.s, RealTopic(stored)
 	if err := cmp.Or(r.needFound(anyOf, topic, offset), checkTopic(topic)); err != nil {
 		return nil, err
 	}
 	if anyOf&rights.Sub != 0 {
-		if err := r.needMessage(anyOf, core.Described(topic, stored.GetMessage()), offset); err != nil {
+		if err := r.RequireMessage(anyOf, core.Described(topic, stored.GetMessage()), offset); err != nil {
 			return nil, err
 		}
 	}
 	_, share, err := s.share(ctx, b, topic, func(_ route.Topic, share route.Share) bool { return share.Searchable > 0 })
 	if err == nil && share.Searchable == 0 {
-		err = refuse(noPermission, "the topic %s may not be read", topic)
+		err = Refuse(NoPermission, "the topic %s may not be read", topic)
 	}
 	return stored, err
 }
 
 // offsetOfID reads a field with an offset message id.
-func (r *request) offsetOfID(name string) int64 {
-	id := r.text(name)
+func (r *Request) offsetOfID(name string) int64 {
+	id := r.Text(name)
 	offset, err := strconv.ParseUint(id[max(0, len(id)-16):], 16, 63)
 	if err != nil || len(id) != 32 && len(id) != 56 { // with an address of IPv4 or IPv6
-		r.fail(errdefs.Invalid(name, "%.64q is no offset message id", id))
+		r.Fail(errdefs.Invalid(name, "%.64q is no offset message id", id))
 	}
 	return int64(offset)
 }
 
-func sentTo(stored *client.StoredMessage) string {
+func RealTopic(stored *client.StoredMessage) string {
 	m := stored.GetMessage()
 	if rocketmq.IsInternalTopic(m.GetTopic()) {
 		return m.GetProperties()["REAL_TOPIC"]
@@ -68,14 +68,14 @@ func sentTo(stored *client.StoredMessage) string {
 }
 
 // recordAt returns the record of an id. The id does not say which broker group of a shared port it is of.
-func (s *Server) recordAt(ctx context.Context, r *request, offset int64) (at *broker, record []byte, _ error) {
-	brokers, topic := r.brokers(), r.Fields["topic"]
-	if r.err != nil {
-		return nil, nil, r.err
+func (s *Server) recordAt(ctx context.Context, r *Request, offset int64) (at *Broker, record []byte, _ error) {
+	brokers, topic := r.Brokers(), r.Fields["topic"]
+	if r.Err != nil {
+		return nil, nil, r.Err
 	}
 	var denial error // of a message in one broker group, while another may have the one that is meant
-	found, errs := route.AskAll(brokers, func(b *broker) (*client.StoredMessage, error) {
-		return r.messageAt(ctx, b, offset, subOrGet)
+	found, errs := route.AskAll(brokers, func(b *Broker) (*client.StoredMessage, error) {
+		return r.MessageAt(ctx, b, offset, SubOrGet)
 	})
 	for i, b := range brokers {
 		m, err := found[i], errs[i]
@@ -85,10 +85,10 @@ func (s *Server) recordAt(ctx context.Context, r *request, offset int64) (at *br
 			denial = err
 		case err != nil:
 			return nil, nil, err
-		case len(brokers) > 1 && topic != "" && topic != sentTo(m):
+		case len(brokers) > 1 && topic != "" && topic != RealTopic(m):
 		case at != nil:
-			r.broker() // says what to do
-			return nil, nil, r.err
+			r.Broker() // says what to do
+			return nil, nil, r.Err
 		default:
 			e := r.conn.encoder(b)
 			e.add(viewOf(m))
@@ -103,16 +103,16 @@ func (s *Server) recordAt(ctx context.Context, r *request, offset int64) (at *br
 
 // awaitQuota waits for the account's quota as a storage does, and returns how many bytes a lookup should take. An
 // account that is still over it gets one message: an empty answer would say that there is none.
-func (r *request) awaitQuota(ctx context.Context) (int, error) {
-	room, err := r.who.AwaitReceive(ctx, authz.Patience(ctx))
+func (r *Request) awaitQuota(ctx context.Context) (int, error) {
+	room, err := r.Caller.AwaitReceive(ctx, authz.Patience(ctx))
 	return max(room, 1), err
 }
 
-func (s *Server) byOffset(ctx context.Context, r *request) (answer, error) {
+func (s *Server) byOffset(ctx context.Context, r *Request) (Answer, error) {
 	if _, err := r.awaitQuota(ctx); err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	_, record, err := s.recordAt(ctx, r, r.offset("offset"))
-	r.who.Received(len(record))
-	return answer{body: record}, err
+	_, record, err := s.recordAt(ctx, r, r.Offset("offset"))
+	r.Caller.Received(len(record))
+	return Answer{Body: record}, err
 }

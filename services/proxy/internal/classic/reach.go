@@ -90,7 +90,7 @@ func (c *conn) reportEnd() {
 }
 
 // takeProgress returns the reports of all connections that have changed at this broker group.
-func (b *broker) takeProgress() (all []*configsyncv1.QueueProgress) {
+func (b *Broker) takeProgress() (all []*configsyncv1.QueueProgress) {
 	now := time.Now()
 	for _, c := range b.s.connections() {
 		for _, cursor := range c.cursorsOf(b, "") {
@@ -114,7 +114,7 @@ func sendProgress(stream coordinator.PullerStream, all []*configsyncv1.QueueProg
 
 // takeVIPLookup is takeLookup for a Java client up to 4.5.0, which looks offsets up on a second connection. Without it,
 // a broadcasting consumer that starts at the end of a queue would seem to come from another log.
-func (c *conn) takeVIPLookup(b *broker, q queue, offset int64) (lookup position.Lookup) {
+func (c *conn) takeVIPLookup(b *Broker, q queue, offset int64) (lookup position.Lookup) {
 	c.mu.Lock()
 	usesVIP := firstWithVIP <= c.leaving.version && c.leaving.version < firstWithoutVIP
 	c.mu.Unlock()

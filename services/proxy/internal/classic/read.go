@@ -18,7 +18,7 @@ import (
 const longestFrame = 256 << 20
 
 // read reads a frame into r, and returns how much memory it has taken.
-func (c *conn) read(in *bufio.Reader, r *request) (cost int, _ error) {
+func (c *conn) read(in *bufio.Reader, r *Request) (cost int, _ error) {
 	maxFrame := max(frame.DefaultMaxFrame, 2*c.s.o.MaxBody)
 	first, err := in.Peek(frame.PrefixSize)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *Server) errBodySize(size int) error {
 }
 
 // parseHeader gives a usual send or pull its fields as a list. Others get a map, whose strings may be kept one by one.
-func (c *conn) parseHeader(r *request, e frame.Encoding, text []byte) (*frame.Command, error) {
+func (c *conn) parseHeader(r *Request, e frame.Encoding, text []byte) (*frame.Command, error) {
 	if len(text) > smallHeader {
 		return frame.Parse(e, text)
 	}
@@ -91,7 +91,7 @@ func (c *conn) parseHeader(r *request, e frame.Encoding, text []byte) (*frame.Co
 }
 
 // readBody takes memory as the bytes arrive, and returns how much. Where there is none, the request is refused.
-func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err error) {
+func (c *conn) readBody(in *bufio.Reader, r *Request, size int) (cost int, err error) {
 	need := requestCost + len(r.Remark)
 	for name, value := range r.Fields {
 		need += fieldCost + len(name) + len(value)
@@ -100,23 +100,23 @@ func (c *conn) readBody(in *bufio.Reader, r *request, size int) (cost int, err e
 		need += fieldCost + len(f.Name) + len(f.Value)
 	}
 	for {
-		n := min(size-len(r.body), max(piece, len(r.body)))
-		if r.lane != nil && len(r.body) > 0 { // growing step by step would copy the body twice
-			n = size - len(r.body)
+		n := min(size-len(r.Body), max(piece, len(r.Body)))
+		if r.lane != nil && len(r.Body) > 0 { // growing step by step would copy the body twice
+			n = size - len(r.Body)
 		}
 		need += n
 		if !c.take(need) {
-			err = c.skip(in, size-len(r.body))
-			r.body, r.refused = nil, errBusy
+			err = c.skip(in, size-len(r.Body))
+			r.Body, r.refused = nil, errBusy
 			return cost, err
 		}
 		if r.sends() && !r.Response() && 0 < size && size <= readerBody {
 			r.pooledBody = takeBody(size)
-			r.body = (*r.pooledBody)[:0:size]
+			r.Body = (*r.pooledBody)[:0:size]
 		}
-		at := len(r.body)
-		cost, need, r.body = cost+need, 0, slices.Grow(r.body, n)[:at+n]
-		if _, err = io.ReadFull(in, r.body[at:]); err != nil || len(r.body) == size {
+		at := len(r.Body)
+		cost, need, r.Body = cost+need, 0, slices.Grow(r.Body, n)[:at+n]
+		if _, err = io.ReadFull(in, r.Body[at:]); err != nil || len(r.Body) == size {
 			return cost, err
 		}
 	}

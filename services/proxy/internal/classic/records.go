@@ -30,7 +30,7 @@ func addedProperties(cluster string) []byte {
 	return record.AppendProperty(record.AppendProperty(nil, propCluster, cluster), propRegion, region)
 }
 
-func (c *conn) encoder(b *broker) *encoder { return &encoder{host: c.storeHost(b), added: b.added} }
+func (c *conn) encoder(b *Broker) *encoder { return &encoder{host: c.storeHost(b), added: b.added} }
 
 // room is what body needs in the buffer of a read.
 func (e *encoder) room() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }

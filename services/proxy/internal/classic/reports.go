@@ -19,7 +19,7 @@ const (
 	maxTopicBytes = 256 << 10
 )
 
-func (gs *groups) connected(b *broker) {
+func (gs *groups) connected(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	gs.dirty[b] = map[string]bool{}
@@ -29,7 +29,7 @@ func (gs *groups) connected(b *broker) {
 	nudge(b.reports)
 }
 
-func (gs *groups) disconnected(b *broker) {
+func (gs *groups) disconnected(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	delete(gs.dirty, b)
@@ -46,7 +46,7 @@ func (gs *groups) disconnected(b *broker) {
 }
 
 // take returns the reports that are due at a coordinator.
-func (gs *groups) take(b *broker) (reports []*configsyncv1.PullerReport) {
+func (gs *groups) take(b *Broker) (reports []*configsyncv1.PullerReport) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	defer clear(gs.dirty[b])
@@ -78,7 +78,7 @@ func withoutPassedLocks(locks []*configsyncv1.QueueLock, r *roster) []*configsyn
 	})
 }
 
-func (g *group) report(b *broker, now time.Time) *configsyncv1.PullerReport {
+func (g *group) report(b *Broker, now time.Time) *configsyncv1.PullerReport {
 	v := g.views[b]
 	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil, Topics: g.topics(), Moved: true}
 	for c, p := range g.presences {

@@ -9,11 +9,11 @@ import (
 func TestABodyCountsWithWhatItDecodesTo(t *testing.T) {
 	for groups, want := range map[int]error{1000: nil, 300_000: errBusy} {
 		c := &conn{s: &Server{o: Options{MaxMemory: 64 << 20}}}
-		r := &request{conn: c, body: []byte(`{"consumerDataSet":[` + strings.Repeat("{},", groups) + "{}]}")}
+		r := &Request{conn: c, Body: []byte(`{"consumerDataSet":[` + strings.Repeat("{},", groups) + "{}]}")}
 		var data heartbeatData
-		r.decode(&data)
-		if !errors.Is(r.err, want) || c.held != int64(r.decoded) || r.decoded < 100*len(data.Consumers) {
-			t.Errorf("%d groups: %v; %d are decoded and count with %d bytes", groups, r.err, len(data.Consumers), c.held)
+		r.DecodeBody(&data)
+		if !errors.Is(r.Err, want) || c.held != int64(r.decoded) || r.decoded < 100*len(data.Consumers) {
+			t.Errorf("%d groups: %v; %d are decoded and count with %d bytes", groups, r.Err, len(data.Consumers), c.held)
 		}
 	}
 }

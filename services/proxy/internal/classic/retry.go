@@ -38,7 +38,7 @@ const (
 )
 
 // retryTopic creates a group and its retry topic where they are missing.
-func (s *Server) retryTopic(ctx context.Context, b *broker, name string) (*config.Group, string, error) {
+func (s *Server) retryTopic(ctx context.Context, b *Broker, name string) (*config.Group, string, error) {
 	if err := core.CheckGroup(name); err != nil {
 		return nil, "", err
 	}
@@ -59,7 +59,7 @@ func retryQueues(group *config.Group) int32 {
 }
 
 // retryQueue chooses one of the queues that the group asks for and that its retry topic has.
-func (s *Server) retryQueue(ctx context.Context, b *broker, topic string, asked int32) int32 {
+func (s *Server) retryQueue(ctx context.Context, b *Broker, topic string, asked int32) int32 {
 	if asked <= 1 {
 		return 0
 	}
@@ -73,7 +73,7 @@ func (s *Server) retryQueue(ctx context.Context, b *broker, topic string, asked 
 // retry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it is
 // exhausted. The limit of retries is the client's, and without one the group's.
 func (s *Server) retry(
-	ctx context.Context, c *conn, b *broker, name string, m *client.Message,
+	ctx context.Context, c *conn, b *Broker, name string, m *client.Message,
 	exhausted func(limit int64) bool, limit int64,
 ) (*client.Result, error) {
 	group, topic, err := s.retryTopic(ctx, b, name)
@@ -113,7 +113,7 @@ func disarm(props map[string]string) {
 // client names them only in its first try to send it, so later tries are judged by the delay level. An orderly
 // consumer sends only what it has given up.
 func (s *Server) retrySent(
-	ctx context.Context, c *conn, b *broker, group string, m *client.Message, limit int64,
+	ctx context.Context, c *conn, b *Broker, group string, m *client.Message, limit int64,
 ) (*client.Result, error) {
 	level, _ := strconv.ParseInt(m.GetProperties()[record.PropertyDelay], 10, 16) // 0 without one
 	failed := m.GetProperties()[rocketmq.PropertyRetryTopic] != ""
@@ -132,19 +132,19 @@ func (s *Server) retrySent(
 // homeOf returns the broker group that has the original of a copy and a master, else the one that the client has chosen
 // at random. Only there does a new master that lacks the copy go back to the original. After an error the client
 // tries again, and nothing is stored yet.
-func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *broker) (*broker, error) {
+func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *Broker) (*Broker, error) {
 	props := m.GetProperties()
 	req := &storagev1.GetByKeyRequest{
 		Topic: props[rocketmq.PropertyRetryTopic], Key: props[record.PropertyUniqueKey], Unique: true, MaxMessages: 1,
 	}
 	ctx, cancel := context.WithTimeout(ctx, homeTime)
 	defer cancel()
-	var home atomic.Pointer[broker]
-	errs := route.DoAll(s.brokers, func(b *broker) error {
+	var home atomic.Pointer[Broker]
+	errs := route.DoAll(s.brokers, func(b *Broker) error {
 		if b == chosen || !b.Up() || req.GetTopic() == "" || req.GetKey() == "" {
 			return nil
 		}
-		found, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+		found, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
 			return m.GetByKey(ctx, req)
 		})
 		if len(found.GetMessages()) > 0 && home.CompareAndSwap(nil, b) {
@@ -166,7 +166,7 @@ func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *broker) 
 
 // putCopy stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
 // stored and readable is a success, also without a slave.
-func (b *broker) putCopy(
+func (b *Broker) putCopy(
 	ctx context.Context, c *conn, group string, queueID int32, m *client.Message,
 ) (*client.Result, error) {
 	origin := m.GetProperties()[rocketmq.PropertyRetryTopic]
@@ -175,7 +175,7 @@ func (b *broker) putCopy(
 	}
 	put, cancel := context.WithTimeout(tracing.Untraced(ctx), copyTime) // The copy keeps its message's trace context.
 	defer cancel()
-	results, err := b.put(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageOf(m)}},
+	results, err := b.StoreBatch(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageOf(m)}},
 		b.serving.Load().StandIn != nil)
 	if err != nil {
 		return nil, err
@@ -200,38 +200,38 @@ func (b *broker) putCopy(
 }
 
 // sendBack copies a message that a consumer has failed on.
-func (s *Server) sendBack(ctx context.Context, r *request) (answer, error) {
-	b, group, offset := r.broker(), r.group("group"), r.offset("offset")
-	level, limit := int64(r.int32("delayLevel")), r.optional("maxReconsumeTimes", -1)
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
+	b, group, offset := r.Broker(), r.Group("group"), r.Offset("offset")
+	level, limit := int64(r.Int32("delayLevel")), r.NumberOr("maxReconsumeTimes", -1)
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	stored, err := r.messageAt(ctx, b, offset, rights.Sub)
+	stored, err := r.MessageAt(ctx, b, offset, rights.Sub)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	m, attempts := stored.GetMessage(), int64(min(max(stored.GetReconsumeTimes(), 0), 1<<30))
 	props := map[string]string{}
 	maps.Copy(props, m.GetProperties())
 	id := record.OffsetMessageID(r.conn.storeHost(b), offset)
 	if !names(r.Fields["originMsgId"], stored) { // a later master has put another message there
-		return answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
+		return Answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
 			offset, cmp.Or(props[record.PropertyUniqueKey], id), r.Fields["originMsgId"])
 	}
-	if props[rocketmq.PropertyRetryTopic] == "" || !rights.IsCopy(sentTo(stored)) { // a producer can set the property too
-		props[rocketmq.PropertyRetryTopic] = sentTo(stored)
+	if props[rocketmq.PropertyRetryTopic] == "" || !rights.IsCopy(RealTopic(stored)) { // a producer can set the property too
+		props[rocketmq.PropertyRetryTopic] = RealTopic(stored)
 	}
 	props[propOriginID] = cmp.Or(props[propOriginID], id)
 	props[record.PropertyDelay] = itoa(cmp.Or(level, firstRetryLevel+attempts))
 	// The caller may read the message, so what is left to check is who else would get the copy.
-	if err := s.core.CheckRetry(ctx, r.who, group); err != nil {
-		return answer{}, err
+	if err := s.core.CheckRetry(ctx, r.Caller, group); err != nil {
+		return Answer{}, err
 	}
 	_, err = s.retry(ctx, r.conn, b, group, &client.Message{
-		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
+		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & BodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(), ReconsumeTimes: int32(attempts + 1),
 	}, func(limit int64) bool { return level < 0 || attempts >= limit }, limit)
-	return answer{}, err
+	return Answer{}, err
 }
 
 // names reports whether an id can belong to a message: it is empty, the message's own, or made of its offset.

@@ -82,7 +82,7 @@ func (r *roster) aged(now time.Time) *configsyncv1.PullerRoster {
 }
 
 // takeRoster keeps a coordinator's roster of a group.
-func (gs *groups) takeRoster(b *broker, news *configsyncv1.PullerRoster) {
+func (gs *groups) takeRoster(b *Broker, news *configsyncv1.PullerRoster) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	name := news.GetGroup()
@@ -102,7 +102,7 @@ func (gs *groups) takeRoster(b *broker, news *configsyncv1.PullerRoster) {
 }
 
 // keptRosters returns the rosters from earlier streams, for a coordinator to which the proxy has just connected.
-func (gs *groups) keptRosters(b *broker) (kept []*configsyncv1.PullerRoster) {
+func (gs *groups) keptRosters(b *Broker) (kept []*configsyncv1.PullerRoster) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	now := time.Now()
@@ -115,7 +115,7 @@ func (gs *groups) keptRosters(b *broker) (kept []*configsyncv1.PullerRoster) {
 
 // rosterOf returns a group's roster, from an open stream if there is one, with its broker group. Without any it returns
 // an empty roster and nil. It needs the lock.
-func (gs *groups) rosterOf(name string) (found *roster, from *broker) {
+func (gs *groups) rosterOf(name string) (found *roster, from *Broker) {
 	found = noRoster
 	for _, b := range gs.brokers {
 		switch r := gs.rosters[b][name]; {
@@ -187,7 +187,7 @@ func (gs *groups) isOutdated(st standing) bool {
 
 // otherProxies returns how many other proxies have a client of a group, and the broker group through which they can be
 // asked.
-func (gs *groups) otherProxies(name string) (n int, through *broker) {
+func (gs *groups) otherProxies(name string) (n int, through *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, through := gs.rosterOf(name)

@@ -10,8 +10,8 @@ import (
 
 // movedPull returns the pull of a Go client whose heartbeat with the filter "n > 1" has gone to another proxy.
 func movedPull() (*pull, *roster) {
-	b := new(broker)
-	gs := newGroups([]*broker{b})
+	b := new(Broker)
+	gs := newGroups([]*Broker{b})
 	puller := &configsyncv1.Puller{
 		ClientId: "a", Address: "there", Heartbeats: &configsyncv1.PullerHeartbeats{Version: 10},
 	}
@@ -21,7 +21,7 @@ func movedPull() (*pull, *roster) {
 	})
 	return &pull{
 		groupQueue: groupQueue{b, "G", queue{"T", 0}}, conn: &conn{s: &Server{groups: gs}},
-		r: &request{Command: &frame.Command{Language: frame.Go}},
+		r: &Request{Command: &frame.Command{Language: frame.Go}},
 	}, gs.rosters[b]["G"]
 }
 

@@ -20,25 +20,25 @@ const (
 	permReadWrite = 6
 )
 
-// replySuffix follows the cluster's name in the topic that replies are sent to.
-const replySuffix = "_REPLY_TOPIC"
+// ReplyTopicSuffix follows the cluster's name in the topic that replies are sent to.
+const ReplyTopicSuffix = "_REPLY_TOPIC"
 
 // route lists the queues of a topic, also in a broker group that is down: clients divide queues and choose
 // them for ordered messages by this list.
-func (s *Server) route(ctx context.Context, r *request) (answer, error) {
-	name := r.text("topic")
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) route(ctx context.Context, r *Request) (Answer, error) {
+	name := r.Text("topic")
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	if r.usesVIPChannel() && s.o.OldClient != nil {
 		s.o.OldClient()
 	}
 	if r.fromGo() && r.conn.goRoutes.withholds(name, r.Opaque, s.isolationNow()) {
-		return answer{}, r.conn.outwaitGoClient()
+		return Answer{}, r.conn.outwaitGoClient()
 	}
 	if r.staysWithNameServer() && r.conn.withholdFromJava(name, s.isolationNow()) {
 		r.conn.routeUnknown.Store(time.Now().UnixNano())
-		return answer{}, errRouteWithheld
+		return Answer{}, errRouteWithheld
 	}
 	t, fallback, err := s.routed(ctx, name)
 	if err == nil {
@@ -46,14 +46,14 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 	}
 	switch template := name == rocketmq.TopicAutoCreate; {
 	case template && recently(&r.conn.routeUnknown):
-		return answer{}, errTemplateWithheld
+		return Answer{}, errTemplateWithheld
 	case template && err != nil && recently(&r.conn.routeDenied):
 		fallback = queuesOf(1, permReadWrite|permInherit)
 	case errors.Is(err, route.ErrNoTopic): // producers ask before each first send to a topic
-		return answer{code: topicNotExist, remark: remarkOf(err)}, nil
+		return Answer{Code: TopicNotExist, Remark: remarkOf(err)}, nil
 	case err != nil:
 		r.conn.routeUnknown.Store(time.Now().UnixNano())
-		return answer{}, err
+		return Answer{}, err
 	}
 	var brokers, queues []object
 	for _, b := range s.brokers {
@@ -71,11 +71,11 @@ func (s *Server) route(ctx context.Context, r *request) (answer, error) {
 			})
 		}
 	}
-	return jsonAnswer(object{"brokerDatas": brokers, "filterServerTable": object{}, "queueDatas": queues})
+	return JSONAnswer(object{"brokerDatas": brokers, "filterServerTable": object{}, "queueDatas": queues})
 }
 
 // usesVIPChannel reports whether the client, with its defaults, connects to the port two below a route's.
-func (r *request) usesVIPChannel() bool {
+func (r *Request) usesVIPChannel() bool {
 	return r.Language == frame.Java && firstWithVIP <= r.Version && r.Version < firstWithoutVIP
 }
 
@@ -103,7 +103,7 @@ func (s *Server) routed(ctx context.Context, name string) (t route.Topic, fallba
 	switch {
 	case name == rocketmq.TopicAutoCreate && s.o.CreateTopics:
 		return s.core.Template(ctx, queuesOf(s.o.Queues, permReadWrite|permInherit)), nil, nil
-	case name == s.o.ClusterName+replySuffix:
+	case name == s.o.ClusterName+ReplyTopicSuffix:
 		return t, queuesOf(1, permReadWrite), nil
 	}
 	if err = checkReadTopic(name); err != nil {
@@ -131,7 +131,7 @@ func queuesOf(n, perm int32) *config.Topic {
 
 // brokerData names one proxy as the master. It lists no others as slaves: the Go client gives up its round of
 // heartbeats at the first address that fails, and the Java client waits there on the thread that also reads its routes.
-func (s *Server) brokerData(ctx context.Context, r *request, b *broker) object {
+func (s *Server) brokerData(ctx context.Context, r *Request, b *Broker) object {
 	return object{
 		"brokerAddrs": object{"0": r.routeAddress(ctx, b)}, "brokerName": b.Name, "cluster": s.o.ClusterName,
 		"enableActingMaster": false, // the Rust client demands the field
@@ -142,7 +142,7 @@ func anyShare(route.Topic, route.Share) bool { return true }
 
 // share returns what a broker group has of a topic. It refuses only by the current table, not by the cache.
 func (s *Server) share(
-	ctx context.Context, b *broker, topic string, fits func(route.Topic, route.Share) bool,
+	ctx context.Context, b *Broker, topic string, fits func(route.Topic, route.Share) bool,
 ) (route.Topic, route.Share, error) {
 	t, err := s.core.TopicAt(ctx, b.Broker, topic)
 	share, there := t.At(b.Broker)

@@ -41,11 +41,11 @@ type query struct {
 	room       int   // bytes that the answer may still take; its first message may have more
 }
 
-func (r *request) parseQuery(room int) *query {
+func (r *Request) parseQuery(room int) *query {
 	q := &query{
-		topic: r.topic("topic"), key: r.text("key"), index: r.Fields["indexType"],
-		from: max(0, r.optional("beginTimestamp", 0)), to: cmp.Or(max(0, r.optional("endTimestamp", 0)), math.MaxInt64),
-		most: int(min(r.number("maxNum", 1, math.MaxInt32), maxPulled)), room: min(room, maxFound),
+		topic: r.Topic("topic"), key: r.Text("key"), index: r.Fields["indexType"],
+		from: max(0, r.NumberOr("beginTimestamp", 0)), to: cmp.Or(max(0, r.NumberOr("endTimestamp", 0)), math.MaxInt64),
+		most: int(min(r.Number("maxNum", 1, math.MaxInt32), maxMessages)), room: min(room, maxFound),
 	}
 	if r.Fields["_UNIQUE_KEY_QUERY"] == "true" {
 		q.index, q.most = indexOfIDs, max(q.most, leastByID)
@@ -54,45 +54,45 @@ func (r *request) parseQuery(room int) *query {
 }
 
 // byKey answers a query.
-func (s *Server) byKey(ctx context.Context, r *request) (answer, error) {
+func (s *Server) byKey(ctx context.Context, r *Request) (Answer, error) {
 	room, err := r.awaitQuota(ctx)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	q, brokers := r.parseQuery(room), r.brokers()
-	if r.err != nil {
-		return answer{}, r.err
+	q, brokers := r.parseQuery(room), r.Brokers()
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	var body []byte
 	for _, b := range brokers {
 		found, err := q.find(ctx, r, b)
 		if err != nil {
-			return answer{}, err
+			return Answer{}, err
 		}
 		e := r.conn.encoder(b)
 		for _, m := range found {
-			if err := r.needMessage(subOrGet, core.Described(sentTo(m), m.GetMessage()), m.GetOffset()); err != nil {
-				return answer{}, err
+			if err := r.RequireMessage(SubOrGet, core.Described(RealTopic(m), m.GetMessage()), m.GetOffset()); err != nil {
+				return Answer{}, err
 			}
 			e.add(viewOf(m))
 		}
 		body, q.room = append(body, e.out...), q.room-len(e.out)
 	}
-	r.who.Received(len(body))
-	a := answer{body: body, fields: map[string]string{"indexLastUpdateTimestamp": "0", "indexLastUpdatePhyoffset": "0"}}
+	r.Caller.Received(len(body))
+	a := Answer{Body: body, Fields: map[string]string{"indexLastUpdateTimestamp": "0", "indexLastUpdatePhyoffset": "0"}}
 	if len(body) == 0 {
-		a.code, a.remark = queryNotFound, "no message has this key in that time"
+		a.Code, a.Remark = QueryNotFound, "no message has this key in that time"
 	}
 	return a, nil
 }
 
 // find returns what a broker group has, the newest first.
-func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
+func (q *query) find(ctx context.Context, r *Request, b *Broker) ([]*client.StoredMessage, error) {
 	_, share, err := b.s.share(ctx, b, q.topic, anyShare)
 	if errors.Is(err, route.ErrNoTopic) || q.to < q.from || q.room <= 0 {
 		return nil, nil
 	}
-	best := &newest{query: q, reserve: r.reserve}
+	best := &newest{query: q, reserve: r.Reserve}
 	if q.index != indexOfTags {
 		err = best.byIndex(ctx, b)
 		return best.messages, err
@@ -101,7 +101,7 @@ func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.Stor
 		err = best.byTag(ctx, b, id)
 	}
 	if err != nil && ctx.Err() != nil {
-		err = refuse(systemError, "tags have no index, and there are too many messages to look at; ask for a shorter time")
+		err = Refuse(SystemError, "tags have no index, and there are too many messages to look at; ask for a shorter time")
 	}
 	return best.messages, err
 }
@@ -133,13 +133,13 @@ func (n *newest) add(found []*client.StoredMessage) error {
 
 func (n *newest) full() bool { return n.dropped || len(n.messages) == n.most }
 
-func (n *newest) byIndex(ctx context.Context, b *broker) error {
+func (n *newest) byIndex(ctx context.Context, b *Broker) error {
 	req := &storagev1.GetByKeyRequest{
 		Topic: n.topic, Key: n.key, Unique: n.index == indexOfIDs, FromTimestamp: n.from, ToTimestamp: n.to,
 		MaxMessages: int32(n.most), MaxBytes: int32(min(n.room, foundPage)),
 	}
 	for {
-		resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+		resp, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
 			return m.GetByKey(ctx, req)
 		})
 		if err == nil {
@@ -152,13 +152,13 @@ func (n *newest) byIndex(ctx context.Context, b *broker) error {
 }
 
 // byTag goes back through a queue in growing steps, until older messages would not be kept.
-func (n *newest) byTag(ctx context.Context, b *broker, id int32) error {
+func (n *newest) byTag(ctx context.Context, b *Broker, id int32) error {
 	q := queue{n.topic, id}
-	first, err := b.search(ctx, q, n.from)
+	first, err := b.SearchOffset(ctx, q, n.from)
 	if err != nil {
 		return err
 	}
-	last, err := b.search(ctx, q, min(n.to, math.MaxInt64-1)+1)
+	last, err := b.SearchOffset(ctx, q, min(n.to, math.MaxInt64-1)+1)
 	for end, step := last.GetQueueOffset(), int64(n.most); err == nil && end > first.GetQueueOffset(); {
 		start := max(end-step, first.GetQueueOffset())
 		var enough bool
@@ -171,12 +171,12 @@ func (n *newest) byTag(ctx context.Context, b *broker, id int32) error {
 }
 
 // addTagged adds the messages with the tag from start up to end, and reports whether the first was too old to be kept.
-func (n *newest) addTagged(ctx context.Context, b *broker, q queue, start, end int64) (enough bool, _ error) {
+func (n *newest) addTagged(ctx context.Context, b *Broker, q queue, start, end int64) (enough bool, _ error) {
 	oldest, tags := int64(math.MaxInt64), newSubscription(n.key, "").tags
 	for start < end {
-		resp, err := b.get(ctx, &storagev1.GetRequest{
+		resp, err := b.GetMessages(ctx, &storagev1.GetRequest{
 			Topic: q.topic, QueueId: q.id, QueueOffset: start, TagFilter: tags,
-			MaxMessages: int32(min(end-start, maxPulled)), MaxBytes: foundPage,
+			MaxMessages: int32(min(end-start, maxMessages)), MaxBytes: foundPage,
 		})
 		found := slices.DeleteFunc(resp.GetMessages(), func(m *client.StoredMessage) bool {
 			return m.GetQueueOffset() >= end || m.GetMessage().GetProperties()[record.PropertyTags] != n.key
@@ -192,10 +192,10 @@ func (n *newest) addTagged(ctx context.Context, b *broker, q queue, start, end i
 	return n.full() && oldest <= n.messages[len(n.messages)-1].GetOffset(), nil
 }
 
-// search returns the first offset from a time on, with the bounds of the queue. A queue without messages has zeros.
-func (b *broker) search(ctx context.Context, q queue, from int64) (*storagev1.SearchOffsetResponse, error) {
+// SearchOffset returns the first offset from a time on, with the bounds of the queue. A queue without messages has zeros.
+func (b *Broker) SearchOffset(ctx context.Context, q queue, from int64) (*storagev1.SearchOffsetResponse, error) {
 	req := &storagev1.SearchOffsetRequest{Topic: q.topic, QueueId: q.id, StoreTimestamp: max(from, 0)}
-	resp, err := read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.SearchOffsetResponse, error) {
+	resp, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.SearchOffsetResponse, error) {
 		return m.SearchOffset(ctx, req)
 	})
 	if errdefs.ReasonOf(err) == "NO_QUEUE" {

@@ -41,7 +41,7 @@ var (
 	}
 )
 
-func (r *request) sendNames() *sendNames {
+func (r *Request) sendNames() *sendNames {
 	if r.Code == sendWithLongNames || r.Code == replyWithLongNames {
 		return longNames
 	}
@@ -49,45 +49,45 @@ func (r *request) sendNames() *sendNames {
 }
 
 // sends reports whether a request stores messages of a producer.
-func (r *request) sends() bool { return isSend(r.Code) }
+func (r *Request) sends() bool { return isSend(r.Code) }
 
 func isSend(code int32) bool {
 	return code == sendWithLongNames || code == sendWithShortNames || code == sendBatch
 }
 
 // takeTurn is called by the connection's reader, so the sends to a queue are stored in their order of arrival.
-func (r *request) takeTurn() {
+func (r *Request) takeTurn() {
 	n := r.sendNames()
 	q := turn.Queue{Broker: cmp.Or(r.Field("n"), r.Field("bname")), Topic: r.Field(n.topic), ID: r.Field(n.queueID)}
 	r.conn.lines.Take(q, &r.turn)
 }
 
 // isBatch reports whether the body of a send is a list of messages.
-func (r *request) isBatch() bool {
+func (r *Request) isBatch() bool {
 	batch := r.Field(r.sendNames().batch)
 	return r.Code == sendBatch || batch == "true" || batch == "1" // the C++ library writes 1
 }
 
 // messages reads the messages of a send. A single one is appended to the empty list.
-func (r *request) messages(messages []node.Message) []node.Message {
+func (r *Request) messages(messages []node.Message) []node.Message {
 	n, err := r.sendNames(), error(nil)
-	if len(r.body) > r.conn.s.o.MaxBody {
-		r.fail(r.conn.s.errBodySize(len(r.body)))
+	if len(r.Body) > r.conn.s.o.MaxBody {
+		r.Fail(r.conn.s.errBodySize(len(r.Body)))
 		return nil
 	}
 	if r.isBatch() {
-		messages, err = parseBatch(r.body, r.reserve)
+		messages, err = parseBatch(r.Body, r.Reserve)
 	} else {
-		messages = append(messages, node.Message{Body: r.body, Flag: r.int32(n.flag)})
+		messages = append(messages, node.Message{Body: r.Body, Flag: r.Int32(n.flag)})
 		messages[0].Properties, err = parseProperties(r.sentProperties())
-		if len(r.body) == 0 && !isRetry(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
+		if len(r.Body) == 0 && !isRetry(r.Field(n.topic)) { // RocketMQ takes an empty body only in a batch
 			err = errdefs.Invalid("body", "is empty")
 		}
 	}
-	r.fail(err)
-	topic := strings.Clone(r.topic(n.topic)) // tables keep the name, and must not keep the whole header
-	sysFlag, born := r.int32(n.sysFlag)&bodyFlags, max(0, r.optional(n.born, 0))
-	attempts := int32(min(max(r.optional(n.attempts, 0), 0), 1<<30))
+	r.Fail(err)
+	topic := strings.Clone(r.Topic(n.topic)) // tables keep the name, and must not keep the whole header
+	sysFlag, born := r.Int32(n.sysFlag)&BodyFlags, max(0, r.NumberOr(n.born, 0))
+	attempts := int32(min(max(r.NumberOr(n.attempts, 0), 0), 1<<30))
 	for i := range messages {
 		m := &messages[i]
 		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.from, attempts
@@ -96,7 +96,7 @@ func (r *request) messages(messages []node.Message) []node.Message {
 }
 
 // sentProperties returns the properties of a send. A consumer's copy of a message may have grown beyond the limit.
-func (r *request) sentProperties() string {
+func (r *Request) sentProperties() string {
 	n := r.sendNames()
 	text := r.Field(n.properties)
 	if len(text) <= record.MaxProperties || len(text) > 2*record.MaxProperties || !isRetry(r.Field(n.topic)) {
@@ -108,7 +108,7 @@ func (r *request) sentProperties() string {
 }
 
 // uniqueKey returns the id that the client has given a send, which for a batch is no message's; "": none.
-func (r *request) uniqueKey() (id string) {
+func (r *Request) uniqueKey() (id string) {
 	for pair := range strings.SplitSeq(r.Field(r.sendNames().properties), "\x02") {
 		if value, ok := strings.CutPrefix(pair, record.PropertyUniqueKey+"\x01"); ok {
 			id = value
@@ -121,12 +121,12 @@ func (r *request) uniqueKey() (id string) {
 // client has chosen, unless its lite topic has another home. The type of the topic is not checked, as a broker of
 // RocketMQ does not check it for these clients.
 type sending struct {
-	*request
+	*Request
 	cost int             // is what its frame has taken of the budget.
 	ctx  context.Context //nolint:containedctx // No goroutine waits for a usual send.
 	span trace.Span      // is nil unless its trace is recorded.
 
-	to                  *broker
+	to                  *Broker
 	messages            []node.Message
 	queueID             int32
 	queues, maxAttempts int64
@@ -157,15 +157,15 @@ func (x *sending) recycle() {
 }
 
 // readSend reads the fields and the messages of a send. It does not wait, and the answer comes later.
-func (*Server) readSend(_ context.Context, r *request) (answer, error) {
+func (*Server) readSend(_ context.Context, r *Request) (Answer, error) {
 	x, n := r.send, r.sendNames()
-	x.to, x.messages, x.queueID = r.broker(), r.messages(x.single[:0]), r.int32(n.queueID)
-	x.queues, x.maxAttempts = r.optional(n.queues, 0), r.optional(n.maxAttempts, -1)
-	if r.err != nil {
-		return answer{}, r.err
+	x.to, x.messages, x.queueID = r.Broker(), r.messages(x.single[:0]), r.Int32(n.queueID)
+	x.queues, x.maxAttempts = r.NumberOr(n.queues, 0), r.NumberOr(n.maxAttempts, -1)
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	dropLiteQueues(x.messages)
-	return answer{}, r.needLightQueues(x.messages)
+	return Answer{}, r.needLightQueues(x.messages)
 }
 
 // isSentBack reports whether the send is the retry of a consumer whose send back has failed.
@@ -174,14 +174,14 @@ func (x *sending) isSentBack() bool { return len(x.messages) == 1 && isRetry(x.m
 // locate waits for the sender's quota, and finds the topic and the queue.
 func (x *sending) locate() error {
 	s := x.conn.s
-	if err := s.core.CheckCopies(x.ctx, x.who, x.messages...); err != nil {
+	if err := s.core.CheckCopies(x.ctx, x.Caller, x.messages...); err != nil {
 		return err
 	}
-	err := x.who.Send(x.ctx, len(x.messages), len(x.body)+len(x.Field(x.sendNames().properties)))
+	err := x.Caller.Send(x.ctx, len(x.messages), len(x.Body)+len(x.Field(x.sendNames().properties)))
 	if err != nil || x.isSentBack() {
 		return err
 	}
-	x.topic, x.queueID, x.refusal = s.destination(x.ctx, x.who, x.to, x.messages[0].Topic, x.queueID, x.queues)
+	x.topic, x.queueID, x.refusal = s.destination(x.ctx, x.Caller, x.to, x.messages[0].Topic, x.queueID, x.queues)
 	if x.refusal == nil || x.OneWay() || x.mayBeOneWay() && outage(x.refusal) {
 		return x.goHome()
 	}
@@ -217,7 +217,7 @@ func (x *sending) prepare() error {
 	}
 	// The client may not have sent a heartbeat yet.
 	if id := asked.replyTo; id != "" && len(id) <= rocketmq.MaxClassicClientID {
-		first.SetProperty(propReplyTo, s.introduce(x.request, id)) // The reply repeats it.
+		first.SetProperty(propReplyTo, s.introduce(x.Request, id)) // The reply repeats it.
 	}
 	return nil
 }
@@ -239,7 +239,7 @@ func (x *sending) store() error {
 	}
 	err := x.refusal
 	if err == nil {
-		x.results, err = b.put(x.ctx, x.queueID, x.batch, b.Down() && x.topic.Spares(b.Broker))
+		x.results, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topic.Spares(b.Broker))
 	}
 	if !route.Final(x.results, err) && x.mayBeOneWay() && !needsItsQueue(x.batch) && x.topic.Spares(b.Broker) {
 		x.results, err = b.divert(x.ctx, x.topic, x.queueID, x.batch)
@@ -253,7 +253,7 @@ func needsItsQueue(batch route.Batch) bool {
 }
 
 // divert stores a batch in another broker group, even if the time of its request is over.
-func (b *broker) divert(
+func (b *Broker) divert(
 	ctx context.Context, t route.Topic, queueID int32, batch route.Batch,
 ) ([]*client.Result, error) {
 	batch.Turn.End()
@@ -271,13 +271,13 @@ const oneWayTries = 3
 
 // putOneWay stores a batch whose client learns of no failure, and so repeats nothing. What b cannot take, or refuses,
 // goes to another broker group where the topic allows that; else it waits for b's next master.
-func (b *broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, batch route.Batch, refusal error) error {
+func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, batch route.Batch, refusal error) error {
 	results, err := []*client.Result(nil), refusal
 	batch.Begin()
 	for try := 1; ; try++ {
 		spared := !batch.Half && t.Spares(b.Broker)
 		if batch.Started.Unclaimed() || refusal == nil && (!spared || !b.Down()) {
-			if results, err = b.put(ctx, queueID, batch, false); route.Final(results, err) {
+			if results, err = b.StoreBatch(ctx, queueID, batch, false); route.Final(results, err) {
 				break
 			}
 			batch.End(results, err)
@@ -295,7 +295,7 @@ func (b *broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 		defer cancel()
 	}
 	if err == nil && !client.Stored(results[0].GetStatus()) {
-		return putError(results[0])
+		return PutError(results[0])
 	}
 	return err
 }
@@ -325,7 +325,7 @@ func wishesOf(m *node.Message) (w wishes) {
 
 // destination returns the topic and the queue of a send. The topic is also returned with a refusal.
 func (s *Server) destination(
-	ctx context.Context, who access.Caller, b *broker, topic string, queueID int32, queues int64,
+	ctx context.Context, who access.Caller, b *Broker, topic string, queueID int32, queues int64,
 ) (route.Topic, int32, error) {
 	fits := func(t route.Topic, share route.Share) bool { return max(queueID, 0) < t.Accepting(share) }
 	t, share, err := s.share(ctx, b, topic, fits)
@@ -339,9 +339,9 @@ func (s *Server) destination(
 	case share.RefusesSends():
 		err = route.ErrClosed.With("broker", b.Name)
 	case t.Accepting(share) == 0:
-		err = refuse(noPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
+		err = Refuse(NoPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
 	case !fits(t, share):
-		err = refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
+		err = Refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
 	case queueID < 0:
 		queueID = rand.Int32N(min(cmp.Or(share.Writable, t.Accepting(share)), max(share.Config.GetReadQueues(), 1)))
 	}
@@ -350,18 +350,18 @@ func (s *Server) destination(
 
 // createTopic creates a topic at b. One that is new to all broker groups is created in the others too, or the client's
 // next route would have only the first.
-func (s *Server) createTopic(ctx context.Context, b *broker, t route.Topic, topic string, asked int64) error {
+func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topic string, asked int64) error {
 	if topic == b.Name { // `clusterRT` and `sendMsgStatus` send there
 		return b.EnsureTopic(ctx, topic, 1)
 	}
 	if s.core.Retiring(ctx, b.Broker) {
-		return refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
+		return Refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
 	}
 	queues := s.o.Queues
 	if asked > 0 {
 		queues = int32(min(asked, int64(queues)))
 	}
-	return cmp.Or(route.DoAll(s.brokers, func(other *broker) error {
+	return cmp.Or(route.DoAll(s.brokers, func(other *Broker) error {
 		if other == b {
 			return b.EnsureTopic(ctx, topic, queues)
 		}
@@ -372,8 +372,8 @@ func (s *Server) createTopic(ctx context.Context, b *broker, t route.Topic, topi
 	})...)
 }
 
-// put stores a batch. Storages before release 5 refuse a delay level that they lack, and then get the nearest one.
-func (b *broker) put(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
+// StoreBatch stores a batch. Storages before release 5 refuse a delay level that they lack, and then get the nearest one.
+func (b *Broker) StoreBatch(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
 	began := batch.Began()
 	if !batch.Started.Unclaimed() { // A send that the reader has started is in the queue already.
 		began = time.Now()
@@ -406,16 +406,16 @@ func (s *Server) countSent(results []*client.Result) {
 }
 
 // recall removes a timed message that still waits.
-func (s *Server) recall(ctx context.Context, r *request) (answer, error) {
-	topic := r.topic("topic")
-	text, err := base64.URLEncoding.DecodeString(r.text("recallHandle"))
+func (s *Server) recall(ctx context.Context, r *Request) (Answer, error) {
+	topic := r.Topic("topic")
+	text, err := base64.URLEncoding.DecodeString(r.Text("recallHandle"))
 	words := strings.Split(string(text), " ")
 	if err != nil || len(words) != 5 || s.broker(words[2]) == nil {
-		r.fail(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").WithRemedy("pass it on unchanged"))
+		r.Fail(errdefs.Invalid("recallHandle", "is of no broker group of this proxy").WithRemedy("pass it on unchanged"))
 	}
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	id, err := s.broker(words[2]).Producer.Recall(ctx, topic, words[4])
-	return answer{fields: map[string]string{"msgId": id}}, err
+	return Answer{Fields: map[string]string{"msgId": id}}, err
 }

@@ -16,44 +16,44 @@ import (
 // maxAnsweredIDs keeps the answer to a batch within a frame. No batch of the default maxMessageSize has more messages.
 const maxAnsweredIDs = 1 << 18
 
-var sendOK = storedTemplate(answer{})
+var sendOK = storedTemplate(Answer{})
 
 // storedTemplate returns the form of the answer to a send that is in the log.
-func storedTemplate(a answer) *frame.Template {
+func storedTemplate(a Answer) *frame.Template {
 	return frame.NewTemplate(frame.Command{
-		Code: int32(a.code), Remark: a.remark, Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
+		Code: int32(a.Code), Remark: a.Remark, Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
 		List: []frame.Field{{Name: propRegion, Value: region}, {Name: "TRACE_ON", Value: "true"}},
 	}, "msgId", "queueId", "queueOffset", "transactionId", "recallHandle")
 }
 
 // statusOf returns the code and the remark for a send that is in the log, and else an error.
-func statusOf(result *client.Result) (answer, error) {
-	a := answer{remark: result.GetReason()}
+func statusOf(result *client.Result) (Answer, error) {
+	a := Answer{Remark: result.GetReason()}
 	switch result.GetStatus() {
 	case client.StatusOK:
 	case client.StatusFlushDiskTimeout:
-		a.code = flushDiskTimeout
+		a.Code = flushDiskTimeout
 	case client.StatusFlushSlaveTimeout:
-		a.code = flushSlaveTimeout
+		a.Code = flushSlaveTimeout
 	case client.StatusSlaveNotAvailable:
-		a.code = slaveNotAvailable
+		a.Code = slaveNotAvailable
 	case client.StatusMessageIllegal:
-		return a, refuse(messageIllegal, "%s", result.GetReason())
+		return a, Refuse(messageIllegal, "%s", result.GetReason())
 	default:
-		return a, putError(result)
+		return a, PutError(result)
 	}
 	return a, nil
 }
 
-func putError(r *client.Result) error {
+func PutError(r *client.Result) error {
 	return errdefs.New(errdefs.Unavailable, client.StatusName(r.GetStatus()), cmp.Or(r.GetReason(), "the send failed")).
 		WithRemedy("see `tandemctl status`")
 }
 
 // answerStored queues the answer to a send that is in the log, and reports whether the caller must see that write runs.
-func (x *sending) answerStored(a answer) (mustWrite bool) {
+func (x *sending) answerStored(a Answer) (mustWrite bool) {
 	c, first, template := x.conn, x.results[0], sendOK
-	if a.code != success {
+	if a.Code != success {
 		template = storedTemplate(a)
 	}
 	host, ids := c.storeHost(x.to), make([]byte, 0, 64) // One id fits on the stack.

@@ -20,7 +20,7 @@ const readerBody = 128 << 10
 
 // sendGroup is the sends that a reader has checked and not started yet. Only that reader uses it.
 type sendGroup struct {
-	to    *broker
+	to    *Broker
 	tries []*node.Try
 	topic route.Topic // is the topic of the last send, so that a group looks it up once.
 	// mustWrite says that the reader has queued refusals, and must see that write runs.
@@ -28,18 +28,18 @@ type sendGroup struct {
 }
 
 // takeSend begins the work on a send, and does not wait.
-func (c *conn) takeSend(k *kind, r *request, cost int) {
+func (c *conn) takeSend(k *RequestType, r *Request, cost int) {
 	if r.send == nil { // Its header is unusually large.
 		r.send = newSending()
 	}
 	x := r.send
-	x.request, x.cost, r.kind, r.began = r, cost, k, time.Now()
+	x.Request, x.cost, r.kind, r.began = r, cost, k, time.Now()
 	if errors.Is(r.refused, grpcx.ErrOverloaded) {
 		c.group.mustWrite = x.shed() || c.group.mustWrite
 		return
 	}
 	r.takeTurn()
-	if len(r.body) > readerBody {
+	if len(r.Body) > readerBody {
 		c.s.workers.run(func() { x.carryOn(x.check, x.locate, x.prepare, x.store) })
 		return
 	}
@@ -68,7 +68,7 @@ func (c *conn) takeSend(k *kind, r *request, cost int) {
 // locateAtOnce takes the place of locate if neither that nor prepare would wait or refuse, and reports that.
 func (c *conn) locateAtOnce(x *sending) bool {
 	g, name := &c.group, x.messages[0].Topic
-	if rights.IsCopy(name) || isRetry(name) || x.who.HasQuota() || x.to.Down() {
+	if rights.IsCopy(name) || isRetry(name) || x.Caller.HasQuota() || x.to.Down() {
 		return false
 	}
 	c.sendTo(x.to)
@@ -91,7 +91,7 @@ func (c *conn) locateAtOnce(x *sending) bool {
 }
 
 // sendTo starts the sends that the reader has checked, unless they are for this broker group too.
-func (c *conn) sendTo(b *broker) {
+func (c *conn) sendTo(b *Broker) {
 	if c.group.to != b {
 		c.startSends()
 		c.group.to = b
@@ -143,19 +143,19 @@ func (x *sending) carryOn(steps ...func() error) {
 // check is the first step of a send. It checks the right, and reads the request by readSend.
 func (x *sending) check() error {
 	s := x.conn.s
-	x.ctx = x.startSpan(s.boundedSend(x.request))
-	_, err := s.carryOut(x.ctx, x.kind, x.request)
+	x.ctx = x.startSpan(s.boundedSend(x.Request))
+	_, err := s.carryOut(x.ctx, x.kind, x.Request)
 	return err
 }
 
 // end measures and answers a send, and reports whether the caller must see that write runs.
 func (x *sending) end(err error) (mustWrite bool) {
-	c, r := x.conn, x.request
-	var a answer
+	c, r := x.conn, x.Request
+	var a Answer
 	if err == nil && !r.OneWay() {
 		a, err = statusOf(x.worstResult())
 	}
-	if (err != nil || a.code != success) && !r.OneWay() {
+	if (err != nil || a.Code != success) && !r.OneWay() {
 		c.s.sendTimes.fail(r, r.firstTry)
 	}
 	x.endSpan(a, err)

@@ -41,7 +41,7 @@ type lineTurn struct {
 }
 
 // passLine reports whether a send may join the queue of a crowded broker group.
-func (c *conn) passLine(b *broker, left time.Duration) bool {
+func (c *conn) passLine(b *Broker, left time.Duration) bool {
 	if c.only == nil && len(c.s.brokers) > 1 { // A wait would hold up the sends to other broker groups.
 		return !b.queueIsFull() && (b.sends.line.length.Load() == 0 || b.hasRoom())
 	}
@@ -61,24 +61,24 @@ func (c *conn) passLine(b *broker, left time.Duration) bool {
 func (s *Server) lineWait() time.Duration { return s.patience() * 2 / 3 }
 
 // hasLine reports whether new sends must go through the line.
-func (b *broker) hasLine() bool {
+func (b *Broker) hasLine() bool {
 	return b.queueIsFull() || (b.sends.line.length.Load() > 0 || !b.hasRoom()) && !b.isStalled()
 }
 
 // isStalled reports whether sends wait for a master or for a disk that hangs, which is no overload.
-func (b *broker) isStalled() bool {
+func (b *Broker) isStalled() bool {
 	return b.Down() || time.Now().UnixNano()-b.sends.storedAt.Load() >= int64(b.s.lineWait())
 }
 
 // hasRoom reports whether the queue has no more sends than were lately stored within longWait. The time that a send has
 // taken would tell too late, when thousands have joined behind it.
-func (b *broker) hasRoom() bool {
+func (b *Broker) hasRoom() bool {
 	length := b.sends.length.Load()
 	return length <= leastUnderWay || length <= min(b.sends.line.stored.sum(), b.s.mostUnderWay())
 }
 
 // awaitRoom waits in the line, and reports whether there was room in time.
-func (b *broker) awaitRoom(patience time.Duration) bool {
+func (b *Broker) awaitRoom(patience time.Duration) bool {
 	line, timer := &b.sends.line, time.NewTimer(patience)
 	defer timer.Stop()
 	line.length.Add(1)
@@ -104,7 +104,7 @@ func (b *broker) awaitRoom(patience time.Duration) bool {
 }
 
 // offerRoom wakes the first reader of the line, if that may go on.
-func (b *broker) offerRoom() {
+func (b *Broker) offerRoom() {
 	if line := &b.sends.line; line.length.Load() > 0 && b.hasRoom() {
 		select {
 		case line.room <- struct{}{}:

@@ -15,7 +15,7 @@ import (
 )
 
 // fullBroker returns a broker group whose queue has one send too many.
-func fullBroker() *broker {
+func fullBroker() *Broker {
 	b := overloadServer().brokers[0]
 	b.sends.length.Store(leastUnderWay + 1)
 	b.sends.took.Store(int64(time.Second))

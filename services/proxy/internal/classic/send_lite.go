@@ -164,7 +164,7 @@ func (x *sending) storeAtHomes() error {
 		if x.OneWay() {
 			return b.putOneWay(x.ctx, x.topic, queueID, p.batch, nil)
 		}
-		results, err := b.put(x.ctx, queueID, p.batch, false)
+		results, err := b.StoreBatch(x.ctx, queueID, p.batch, false)
 		if err != nil {
 			return err
 		}
@@ -195,10 +195,10 @@ func (x *sending) transactionID() string {
 }
 
 // transactionHome is the inverse of transactionID. It returns the broker group that has the half message, and its id.
-func (r *request) transactionHome() (*broker, string) {
+func (r *Request) transactionHome() (*Broker, string) {
 	id, name, isRedirected := strings.Cut(r.Field("transactionId"), homeSeparator)
 	if home := r.conn.s.broker(name); isRedirected && home != nil {
 		return home, id
 	}
-	return r.broker(), r.Field("transactionId")
+	return r.Broker(), r.Field("transactionId")
 }

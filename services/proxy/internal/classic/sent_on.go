@@ -12,7 +12,7 @@ const sentOnRoom = 256
 
 // markSentOn names the producer group in each received message that goes on to a topic with a window. Two applications
 // can receive equal copies, and then nothing else tells their sends from a retry, which keeps its group.
-func (r *request) markSentOn(t route.Topic, b *broker, messages []node.Message) {
+func (r *Request) markSentOn(t route.Topic, b *Broker, messages []node.Message) {
 	if share, _ := t.At(b.Broker); share.Config.GetAttributes()[rocketmq.AttributeDedupWindow] == "" {
 		return
 	}
@@ -20,7 +20,7 @@ func (r *request) markSentOn(t route.Topic, b *broker, messages []node.Message) 
 	for i := range messages {
 		m := &messages[i]
 		received := m.Property(record.PropertyConsumed) != "" || m.Property(propRegion) != ""
-		if received && validProducers(group) && len(m.Properties)+len(group)+sentOnRoom <= record.MaxProperties {
+		if received && IsProducerGroup(group) && len(m.Properties)+len(group)+sentOnRoom <= record.MaxProperties {
 			m.SetProperty(rocketmq.PropertySentOnBy, group)
 		}
 	}

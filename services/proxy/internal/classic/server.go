@@ -72,8 +72,8 @@ type Port struct {
 type Server struct {
 	o        Options
 	core     *core.Core
-	requests map[int32]*kind
-	brokers  []*broker
+	requests map[int32]*RequestType
+	brokers  []*Broker
 	groups   *groups
 	clients  *clients
 	memory   atomic.Int64 // bytes
@@ -223,7 +223,7 @@ func bounded() (context.Context, context.CancelFunc) {
 }
 
 // handle carries out a request that is no send.
-func (s *Server) handle(k *kind, r *request) (a answer) {
+func (s *Server) handle(k *RequestType, r *Request) (a Answer) {
 	var err error
 	if r.pull != nil {
 		a, err = r.pull.ended(s.holdOn(r.pull))
@@ -234,17 +234,17 @@ func (s *Server) handle(k *kind, r *request) (a answer) {
 }
 
 // report measures and logs the outcome of a request, and returns its answer.
-func (s *Server) report(k *kind, r *request, a answer, err error) answer {
+func (s *Server) report(k *RequestType, r *Request, a Answer, err error) Answer {
 	switch {
 	case err == nil:
 	case errors.Is(err, errParked):
-		return answer{parked: true}
+		return Answer{parked: true}
 	case errors.Is(r.refused, errGoAway):
-		a = answer{code: goAway, remark: remarkOf(err)}
+		a = Answer{Code: goAway, Remark: remarkOf(err)}
 	default:
 		a = k.failed(r, err)
 	}
-	outcome := core.Outcome{Method: k.name, Code: a.code.String()}
+	outcome := core.Outcome{Method: k.Name, Code: a.Code.String()}
 	s.core.Measure(context.Background(), outcome, time.Since(r.began))
 	if err != nil && !isClosed(s.stopping) && !errors.Is(err, errQuiet) {
 		s.log(outcome, r.conn, err, levelOf(err))
@@ -253,7 +253,7 @@ func (s *Server) report(k *kind, r *request, a answer, err error) answer {
 }
 
 // begin gives a request its context, and carries it out.
-func (s *Server) begin(k *kind, r *request) (answer, error) {
+func (s *Server) begin(k *RequestType, r *Request) (Answer, error) {
 	r.began = time.Now()
 	ctx, cancel := s.boundedFor(r)
 	defer cancel()
@@ -261,22 +261,22 @@ func (s *Server) begin(k *kind, r *request) (answer, error) {
 }
 
 // carryOut checks the right of a request, and calls its handler.
-func (s *Server) carryOut(ctx context.Context, k *kind, r *request) (a answer, _ error) {
+func (s *Server) carryOut(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
 	err := r.refused
 	if err == nil {
-		r.kind, r.who = k, r.conn.peer.ByFields(k.name, r.Command, r.body)
+		r.kind, r.Caller = k, r.conn.peer.ByFields(k.Name, r.Command, r.Body)
 		err = r.authorize()
 	}
 	switch {
 	case err != nil:
 	case k.handle == nil:
 		err = k.notSupported(r.Code)
-	case k.changes && !s.mayChange():
-		err = errNoAdmin(k.instead)
-	case k.changes:
+	case k.Changes && !s.AllowsChanges():
+		err = errNoAdmin(k.Command)
+	case k.Changes:
 		ctx, span := s.startChange(ctx, k)
 		a, err = k.handle(s, ctx, r)
-		endRequestSpan(span, a, err)
+		EndSpan(span, a, err)
 		r.audit(err)
 	default:
 		a, err = k.handle(s, ctx, r)

@@ -14,10 +14,10 @@ import (
 // This file has the requests that read and change RocketMQ's settings of a broker or a name server.
 
 // brokerConfig answers with the RocketMQ settings whose values the proxy knows.
-func (s *Server) brokerConfig(ctx context.Context, r *request) (answer, error) {
+func (s *Server) brokerConfig(ctx context.Context, r *Request) (Answer, error) {
 	b, st, err := r.masterStatus(ctx)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	return settingsAnswer(object{
 		"brokerClusterName": s.o.ClusterName, "brokerName": b.Name, "brokerId": 0,
@@ -29,32 +29,32 @@ func (s *Server) brokerConfig(ctx context.Context, r *request) (answer, error) {
 
 // nameServerConfig answers with the settings of RocketMQ's name server that describe the proxy. It needs no broker
 // group, as scripts use it as a health check of the name server alone.
-func (s *Server) nameServerConfig(_ context.Context, r *request) (answer, error) {
+func (s *Server) nameServerConfig(_ context.Context, r *Request) (Answer, error) {
 	return settingsAnswer(object{
-		"listenPort": r.conn.local.Port(), "serverChannelMaxIdleTimeSeconds": int(idleTime.Seconds()),
+		"listenPort": r.conn.local.Port(), "serverChannelMaxIdleTimeSeconds": int(IdleTimeout.Seconds()),
 		"clusterTest": false, "enableControllerInNamesrv": false, "supportActingMaster": false,
 		"enableAllTopicList": true, "enableTopicList": true,
 	}), nil
 }
 
-func settingsAnswer(settings object) answer {
-	a := answer{fields: map[string]string{"version": "{}"}}
+func settingsAnswer(settings object) Answer {
+	a := Answer{Fields: map[string]string{"version": "{}"}}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		a.body = fmt.Appendf(a.body, "%s=%v\n", name, settings[name])
+		a.Body = fmt.Appendf(a.Body, "%s=%v\n", name, settings[name])
 	}
 	return a
 }
 
 // updateBrokerConfig sets brokerPermission. At a port of several broker groups it is refused, as the tool means one.
-func (s *Server) updateBrokerConfig(ctx context.Context, r *request) (answer, error) {
-	perm, err := parsePermission(string(r.body))
-	r.fail(err)
-	b := r.broker()
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) updateBrokerConfig(ctx context.Context, r *Request) (Answer, error) {
+	perm, err := parsePermission(string(r.Body))
+	r.Fail(err)
+	b := r.Broker()
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	r.changed = append(r.changed, b.Name, "brokerPermission="+itoa(perm))
-	return answer{}, b.SetPermission(ctx, perm)
+	r.Audited = append(r.Audited, b.Name, "brokerPermission="+itoa(perm))
+	return Answer{}, b.SetPermission(ctx, perm)
 }
 
 // parsePermission reads the lines key=value that tools send, and refuses every key but brokerPermission.
@@ -66,7 +66,7 @@ func parsePermission(text string) (int32, error) {
 		}
 		key, value, _ := strings.Cut(line, "=")
 		if strings.TrimSpace(key) != "brokerPermission" {
-			return 0, refuse(notSupported, "only brokerPermission can be changed at run time, not %.64q; %s", key, editFile)
+			return 0, Refuse(NotSupported, "only brokerPermission can be changed at run time, not %.64q; %s", key, editFile)
 		}
 		n, err := strconv.ParseUint(strings.TrimSpace(value), 10, 3)
 		if err != nil {

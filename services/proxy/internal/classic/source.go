@@ -55,7 +55,7 @@ func (s *source) beforeWait() {
 	s.conn.startSends()
 	switch {
 	case !s.inFrame:
-		s.watchdog.Reset(idleTime)
+		s.watchdog.Reset(IdleTimeout)
 	case !s.hurried:
 		s.hurried = true
 		s.watchdog.Reset(stallTime)

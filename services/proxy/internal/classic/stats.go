@@ -14,10 +14,10 @@ import (
 
 // consumeStats gives a group's offsets in the topics that the request names, or else in those in which it has any.
 // As in RocketMQ, a topic that the running members have dropped is left out, unless topicList names it.
-func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
-	brokers, group, topic := r.brokers(), r.group("consumerGroup"), r.Fields["topic"]
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) consumeStats(ctx context.Context, r *Request) (Answer, error) {
+	brokers, group, topic := r.Brokers(), r.Group("consumerGroup"), r.Fields["topic"]
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	named := strings.FieldsFunc(r.Fields["topicList"], func(c rune) bool { return c == ';' })
 	withDropped := len(named) > 0
@@ -25,7 +25,7 @@ func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
 		named = []string{topic}
 	}
 	trails := s.trailsOnce(ctx, group)
-	rows, errs := route.AskAll(brokers, func(b *broker) ([]queueProgress, error) {
+	rows, errs := route.AskAll(brokers, func(b *Broker) ([]queueProgress, error) {
 		byTopic, err := b.lagsByTopic(ctx, group, named)
 		if err != nil {
 			return nil, err
@@ -36,10 +36,10 @@ func (s *Server) consumeStats(ctx context.Context, r *request) (answer, error) {
 		return r.progressAt(ctx, b, group, byTopic, trails)
 	})
 	if err := cmp.Or(errs...); err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	tps, err := meanRate(ctx, brokers, readMessages, topic, group)
-	return answer{body: statsBody(slices.Concat(rows...), tps)}, err
+	return Answer{Body: statsBody(slices.Concat(rows...), tps)}, err
 }
 
 // topicLags has the rows of a group's lag, by topic.
@@ -50,7 +50,7 @@ func isDropped(_ string, lags []*config.Lag) bool {
 }
 
 // lagsByTopic returns a group's lag in these topics, or without any in the topics in which it has offsets.
-func (b *broker) lagsByTopic(ctx context.Context, group string, topics []string) (topicLags, error) {
+func (b *Broker) lagsByTopic(ctx context.Context, group string, topics []string) (topicLags, error) {
 	byTopic, prefix := topicLags{}, ""
 	for _, topic := range topics {
 		byTopic[topic] = nil
@@ -69,9 +69,9 @@ func (b *broker) lagsByTopic(ctx context.Context, group string, topics []string)
 
 // lagsAt returns where a group stands in every read queue of its topics, as RocketMQ lists them: tools take an empty
 // answer for an error, and connectors begin at these offsets. Tools also fail at a topic that has no route.
-func (r *request) lagsAt(ctx context.Context, b *broker, group string, byTopic topicLags) (all []*config.Lag, _ error) {
+func (r *Request) lagsAt(ctx context.Context, b *Broker, group string, byTopic topicLags) (all []*config.Lag, _ error) {
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
-		if !r.who.SeesIn(group, topic) {
+		if !r.Caller.SeesIn(group, topic) {
 			continue
 		}
 		t, err := r.conn.s.core.Topic(ctx, topic)
@@ -90,7 +90,7 @@ func (r *request) lagsAt(ctx context.Context, b *broker, group string, byTopic t
 }
 
 // withAllQueues adds the read queues of a topic that lags lacks, at the offsets from which the group would read them.
-func (b *broker) withAllQueues(
+func (b *Broker) withAllQueues(
 	ctx context.Context, group string, t *config.Topic, lags []*config.Lag,
 ) (_ []*config.Lag, err error) {
 	if len(lags) == 1 && lags[0].GetLite() != nil { // a lite group reads no queue of its parent topic
@@ -117,7 +117,7 @@ func (b *broker) withAllQueues(
 }
 
 // startOffsets returns the offsets that a deleted group has left behind, or else the ends of a deleted topic.
-func (b *broker) startOffsets(ctx context.Context, group, topic string) (map[int32]int64, error) {
+func (b *Broker) startOffsets(ctx context.Context, group, topic string) (map[int32]int64, error) {
 	held, err := b.Tables().Offsets().Query(ctx, group, topic)
 	if err == nil && len(held) == 0 {
 		held, err = b.Tables().Offsets().Starts(ctx, group, topic)

@@ -15,82 +15,82 @@ import (
 
 // This file has the requests by which tools steer producers. RocketMQ's name servers carry them out.
 
-func orderRequest() kind {
-	return kind{
-		code: 101, name: "GET_KV_CONFIG", handle: (*Server).getOrder,
-		right: onKey(), about: "`updateOrderConf -m get`, `updateTopic -o -b`: get an ordered topic's write queues",
+func orderRequest() RequestType {
+	return RequestType{
+		Code: 101, Name: "GET_KV_CONFIG", handle: (*Server).getOrder,
+		Right: onKey(), About: "`updateOrderConf -m get`, `updateTopic -o -b`: get an ordered topic's write queues",
 	}
 }
 
-func routeRequests() []kind {
-	updateCluster := right{"Update on the cluster", func(r *request) error {
-		return r.need(rights.Update, r.conn.s.core.Gate.Cluster)
+func routeRequests() []RequestType {
+	updateCluster := Right{"Update on the cluster", func(r *Request) error {
+		return r.Require(rights.Update, r.conn.s.core.Gate.Cluster)
 	}}
 	const ifChanged = "Update if it changes the topic"
-	return []kind{
+	return []RequestType{
 		{
-			code: 205, name: "WIPE_WRITE_PERM_OF_BROKER", handle: (*Server).wipeWritePerm, changes: true,
-			right: updateCluster, about: "`wipeWritePerm`: take a broker group out of the producers' routes",
+			Code: 205, Name: "WIPE_WRITE_PERM_OF_BROKER", handle: (*Server).wipeWritePerm, Changes: true,
+			Right: updateCluster, About: "`wipeWritePerm`: take a broker group out of the producers' routes",
 		},
 		{
-			code: 327, name: "ADD_WRITE_PERM_OF_BROKER", handle: (*Server).addWritePerm, changes: true,
-			right: updateCluster, about: "`addWritePerm`: put a broker group back into the producers' routes",
+			Code: 327, Name: "ADD_WRITE_PERM_OF_BROKER", handle: (*Server).addWritePerm, Changes: true,
+			Right: updateCluster, About: "`addWritePerm`: put a broker group back into the producers' routes",
 		},
 		{
-			code: 25, name: "UPDATE_BROKER_CONFIG", handle: (*Server).updateBrokerConfig, changes: true,
-			right: updateCluster, instead: "topic update --perm",
-			about: "`updateBrokerConfig`: set `brokerPermission`; other keys are refused",
+			Code: 25, Name: "UPDATE_BROKER_CONFIG", handle: (*Server).updateBrokerConfig, Changes: true,
+			Right: updateCluster, Command: "topic update --perm",
+			About: "`updateBrokerConfig`: set `brokerPermission`; other keys are refused",
 		},
 		{
-			code: 100, name: "PUT_KV_CONFIG", handle: (*Server).putOrder, changes: true,
-			right: onKey().and(ifChanged), instead: "topic update --order",
-			about: "`updateTopic -o`, `updateOrderConf`: mark a topic as ordered; the value must list its write queues",
+			Code: 100, Name: "PUT_KV_CONFIG", handle: (*Server).putOrder, Changes: true,
+			Right: onKey().And(ifChanged), Command: "topic update --order",
+			About: "`updateTopic -o`, `updateOrderConf`: mark a topic as ordered; the value must list its write queues",
 		},
 		{
-			code: 102, name: "DELETE_KV_CONFIG", handle: (*Server).deleteOrder, changes: true,
-			right: onKey().and(ifChanged), instead: "topic update --order=false",
-			about: "`deleteTopic`, `updateOrderConf -m delete`: mark a topic as not ordered",
+			Code: 102, Name: "DELETE_KV_CONFIG", handle: (*Server).deleteOrder, Changes: true,
+			Right: onKey().And(ifChanged), Command: "topic update --order=false",
+			About: "`deleteTopic`, `updateOrderConf -m delete`: mark a topic as not ordered",
 		},
 	}
 }
 
-func (s *Server) wipeWritePerm(ctx context.Context, r *request) (answer, error) {
+func (s *Server) wipeWritePerm(ctx context.Context, r *Request) (Answer, error) {
 	b := r.namedBroker()
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	n, err := b.Offered(ctx)
 	if err == nil {
 		err = b.Wipe(ctx)
 	}
-	return answer{fields: map[string]string{"wipeTopicCount": itoa(n)}}, err
+	return Answer{Fields: map[string]string{"wipeTopicCount": itoa(n)}}, err
 }
 
 // addWritePerm gives no topic a permission that its entry lacks.
-func (s *Server) addWritePerm(ctx context.Context, r *request) (answer, error) {
+func (s *Server) addWritePerm(ctx context.Context, r *Request) (Answer, error) {
 	b := r.namedBroker()
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	if s.core.Retiring(ctx, b.Broker) {
-		return answer{}, refuse(systemError, "%s is being retired; first use `tandemctl retire %[1]s --undo`", b.Name)
+		return Answer{}, Refuse(SystemError, "%s is being retired; first use `tandemctl retire %[1]s --undo`", b.Name)
 	}
 	n, err := b.Offered(ctx)
 	if err == nil {
 		err = b.Unwipe(ctx)
 	}
-	return answer{fields: map[string]string{"addTopicCount": itoa(n)}}, err
+	return Answer{Fields: map[string]string{"addTopicCount": itoa(n)}}, err
 }
 
 // namedBroker returns the broker group of the field brokerName, whatever the port.
-func (r *request) namedBroker() *broker {
-	name := r.text("brokerName")
+func (r *Request) namedBroker() *Broker {
+	name := r.Text("brokerName")
 	b := r.conn.s.broker(name)
 	if b == nil {
-		r.fail(refuse(systemError, "this proxy has no broker group %.64q; `clusterList` shows them", name))
+		r.Fail(Refuse(SystemError, "this proxy has no broker group %.64q; `clusterList` shows them", name))
 		return nil
 	}
-	r.changed = append(r.changed, name)
+	r.Audited = append(r.Audited, name)
 	return b
 }
 
@@ -98,19 +98,19 @@ func (r *request) namedBroker() *broker {
 // producers go on counting the queues of a broker that is down. Here routes do that for each topic that has `order`.
 const orderNamespace = "ORDER_TOPIC_CONFIG"
 
-func onKey() right {
-	return right{"any right on the topic", func(r *request) error { return r.needTopic(authz.See, r.Fields["key"]) }}
+func onKey() Right {
+	return Right{"any right on the topic", func(r *Request) error { return r.RequireTopic(authz.See, r.Fields["key"]) }}
 }
 
 // orderedTopic returns the topic of a request about orderNamespace, as all broker groups have it.
-func (s *Server) orderedTopic(ctx context.Context, r *request) (route.Topic, error) {
-	if namespace := r.text("namespace"); namespace != orderNamespace {
-		r.fail(refuse(notSupported, "the proxy keeps no entries of the namespace %.64q; keep them in your "+
+func (s *Server) orderedTopic(ctx context.Context, r *Request) (route.Topic, error) {
+	if namespace := r.Text("namespace"); namespace != orderNamespace {
+		r.Fail(Refuse(NotSupported, "the proxy keeps no entries of the namespace %.64q; keep them in your "+
 			"application's configuration, and mark ordered topics with `tandemctl topic update --order`", namespace))
 	}
-	name := r.topic("key")
-	if r.err != nil {
-		return route.Topic{}, r.err
+	name := r.Topic("key")
+	if r.Err != nil {
+		return route.Topic{}, r.Err
 	}
 	t, err := s.core.Current(ctx, name)
 	if err == nil {
@@ -131,46 +131,46 @@ func writeQueues(t route.Topic) (items []string) {
 	return items
 }
 
-func (s *Server) getOrder(ctx context.Context, r *request) (answer, error) {
+func (s *Server) getOrder(ctx context.Context, r *Request) (Answer, error) {
 	t, err := s.orderedTopic(ctx, r)
 	switch {
 	case err != nil && !errors.Is(err, route.ErrNoTopic):
-		return answer{}, err
+		return Answer{}, err
 	case !t.Ordered():
-		return answer{code: queryNotFound, remark: "there is no ordered topic of this name"}, nil
+		return Answer{Code: QueryNotFound, Remark: "there is no ordered topic of this name"}, nil
 	}
-	return answer{fields: map[string]string{"value": strings.Join(writeQueues(t), ";")}}, nil
+	return Answer{Fields: map[string]string{"value": strings.Join(writeQueues(t), ";")}}, nil
 }
 
-func (s *Server) putOrder(ctx context.Context, r *request) (answer, error) {
+func (s *Server) putOrder(ctx context.Context, r *Request) (Answer, error) {
 	t, err := s.orderedTopic(ctx, r)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	asked := slices.Sorted(strings.SplitSeq(strings.Trim(r.Fields["value"], "; "), ";"))
 	if have := writeQueues(t); !slices.Equal(asked, have) {
-		return answer{}, refuse(systemError, "the route of an ordered topic lists its write queues, %s; "+
+		return Answer{}, Refuse(SystemError, "the route of an ordered topic lists its write queues, %s; "+
 			"change them with `updateTopic`", strings.Join(have, ";"))
 	}
 	if t.Ordered() {
-		return answer{}, confirmOrder(ctx, t)
+		return Answer{}, confirmOrder(ctx, t)
 	}
-	return answer{}, r.setOrder(ctx, t, true)
+	return Answer{}, r.setOrder(ctx, t, true)
 }
 
-func (s *Server) deleteOrder(ctx context.Context, r *request) (answer, error) {
+func (s *Server) deleteOrder(ctx context.Context, r *Request) (Answer, error) {
 	t, err := s.orderedTopic(ctx, r)
 	switch {
 	case errors.Is(err, route.ErrNoTopic): // `deleteTopic` has just removed it
-		return answer{}, nil
+		return Answer{}, nil
 	case err != nil:
-		return answer{}, err
+		return Answer{}, err
 	case !t.Ordered():
-		return answer{}, confirmOrder(ctx, t)
+		return Answer{}, confirmOrder(ctx, t)
 	case t.Type == rocketmq.TypeFIFO || t.Type == rocketmq.TypeLite:
-		return answer{}, refuse(systemError, "the topic %s stays ordered, as its type is %s", t.Name, t.Type)
+		return Answer{}, Refuse(SystemError, "the topic %s stays ordered, as its type is %s", t.Name, t.Type)
 	}
-	return answer{}, r.setOrder(ctx, t, false)
+	return Answer{}, r.setOrder(ctx, t, false)
 }
 
 // confirmOrder serves a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It sends
@@ -190,8 +190,8 @@ func confirmOrder(ctx context.Context, t route.Topic) error {
 }
 
 // setOrder sets `order` of a topic in all broker groups that have it.
-func (r *request) setOrder(ctx context.Context, t route.Topic, order bool) error {
-	err := r.who.Check(rights.Update, rights.Topic(t.Name))
+func (r *Request) setOrder(ctx context.Context, t route.Topic, order bool) error {
+	err := r.Caller.Check(rights.Update, rights.Topic(t.Name))
 	for _, share := range t.Shares {
 		if err == nil {
 			e := &config.Topic{Name: t.Name, Order: order}

@@ -35,10 +35,10 @@ func supportPage() string {
 	page.WriteString(pageHead)
 	for _, part := range []struct {
 		title string
-		kinds []kind
+		kinds []RequestType
 	}{
-		{"Name server and producers", producerRequests()},
-		{"Consumers", consumerRequests()},
+		{"Name server and producers", ProducerRequests()},
+		{"Consumers", ConsumerRequests()},
 		{"Tools", slices.Concat(messageRequests(), brokerRequests(), toolRequests(), liteRequests())},
 		{
 			"Tools that change something\n\nIf ACLs are not enforced, the proxy refuses the requests in this table " +
@@ -53,16 +53,16 @@ func supportPage() string {
 		},
 	} {
 		fmt.Fprintf(&page, "\n## %s\n\n| Requests | Needs |\n|---|---|\n", part.title)
-		writeGroups(&page, "| %s | %s |\n", part.kinds, func(k kind) string { return k.right.text })
+		writeGroups(&page, "| %s | %s |\n", part.kinds, func(k RequestType) string { return k.Right.Text })
 	}
 	page.WriteString("\n## Not supported\n\nFor a caller with an account, the proxy answers these requests with the " +
 		"error code 3 (not supported).\nIt gives the same answer to every request that this page does not list.\n\n")
-	writeGroups(&page, "- %s: %s.\n", unsupportedRequests(), func(k kind) string { return k.replacement })
+	writeGroups(&page, "- %s: %s.\n", unsupportedRequests(), func(k RequestType) string { return k.Replacement })
 	return page.String()
 }
 
 // writeGroups writes one line for all requests that have the same text.
-func writeGroups(page *strings.Builder, format string, kinds []kind, textOf func(kind) string) {
+func writeGroups(page *strings.Builder, format string, kinds []RequestType, textOf func(RequestType) string) {
 	var texts []string
 	requests := map[string][]string{}
 	for _, k := range kinds {
@@ -70,7 +70,7 @@ func writeGroups(page *strings.Builder, format string, kinds []kind, textOf func
 		if requests[text] == nil {
 			texts = append(texts, text)
 		}
-		requests[text] = append(requests[text], fmt.Sprintf("%d %s (%s)", k.code, k.name, k.about))
+		requests[text] = append(requests[text], fmt.Sprintf("%d %s (%s)", k.Code, k.Name, k.About))
 	}
 	for _, text := range texts {
 		fmt.Fprintf(page, format, strings.Join(requests[text], ",<br> "), text)
@@ -90,12 +90,12 @@ func TestTheSupportPage(t *testing.T) {
 	}
 	seen := map[int32]bool{}
 	for _, k := range table() {
-		if seen[k.code] {
-			t.Errorf("%d is listed twice", k.code)
+		if seen[k.Code] {
+			t.Errorf("%d is listed twice", k.Code)
 		}
-		seen[k.code] = true
-		if k.handle == nil && !strings.Contains(k.notSupported(k.code).Error(), "`tandemctl ") {
-			t.Errorf("the refusal of %s names no replacement", k.name)
+		seen[k.Code] = true
+		if k.handle == nil && !strings.Contains(k.notSupported(k.Code).Error(), "`tandemctl ") {
+			t.Errorf("the refusal of %s names no replacement", k.Name)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestNoRequestIsServedWithoutARight(t *testing.T) {
 	if _, err := byCode(table()); err != nil {
 		t.Error(err)
 	}
-	if _, err := byCode(append(table(), kind{code: 1, name: "NEW"})); !errors.Is(err, authz.ErrNoRight) {
+	if _, err := byCode(append(table(), RequestType{Code: 1, Name: "NEW"})); !errors.Is(err, authz.ErrNoRight) {
 		t.Errorf("a request without a right: %v", err)
 	}
 }

@@ -37,8 +37,8 @@ func (x *sending) startSpan(ctx context.Context) context.Context {
 }
 
 // endSpan ends the span of a recorded send with its outcome.
-func (x *sending) endSpan(a answer, err error) {
-	r, span := x.request, x.span
+func (x *sending) endSpan(a Answer, err error) {
+	r, span := x.Request, x.span
 	if span == nil {
 		return
 	}
@@ -46,39 +46,39 @@ func (x *sending) endSpan(a answer, err error) {
 		attribute.String("messaging.operation.name", "send"), attribute.String("messaging.operation.type", "send"),
 		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendNames().topic))),
 		attribute.String("messaging.message.id", fmt.Sprintf("%.128s", r.uniqueKey())))
-	endRequestSpan(span, a, err)
+	EndSpan(span, a, err)
 }
 
 // startChange begins the trace of an operator's change, such as mqadmin's updateTopic.
-func (s *Server) startChange(ctx context.Context, k *kind) (context.Context, trace.Span) {
-	return tracing.StartEvent(ctx, s.o.Tracer, k.name, serverSpan...)
+func (s *Server) startChange(ctx context.Context, k *RequestType) (context.Context, trace.Span) {
+	return tracing.StartEvent(ctx, s.o.Tracer, k.Name, serverSpan...)
 }
 
-func endRequestSpan(span trace.Span, a answer, err error) {
+func EndSpan(span trace.Span, a Answer, err error) {
 	defer span.End()
 	span.SetAttributes(attribute.String("rpc.system.name", "remoting"),
 		attribute.String("network.protocol.name", "remoting"))
 	switch {
 	case err != nil:
 		tracing.Fail(span, codeOf(err).String(), remarkOf(err))
-	case a.code != success:
-		tracing.Fail(span, a.code.String(), a.remark)
+	case a.Code != success:
+		tracing.Fail(span, a.Code.String(), a.Remark)
 	}
 }
 
 // firstProperties returns the properties of a send's first message, or "" if they are malformed or too long.
-func (r *request) firstProperties() string {
+func (r *Request) firstProperties() string {
 	if !r.isBatch() {
 		if text := r.Field(r.sendNames().properties); len(text) <= record.MaxProperties {
 			return text
 		}
 		return ""
 	}
-	if len(r.body) < batchedHead {
+	if len(r.Body) < batchedHead {
 		return ""
 	}
-	size := min(int(binary.BigEndian.Uint32(r.body)), len(r.body))
-	first, err := parseBatch(r.body[:size], func(int) error { return nil })
+	size := min(int(binary.BigEndian.Uint32(r.Body)), len(r.Body))
+	first, err := parseBatch(r.Body[:size], func(int) error { return nil })
 	if err != nil || len(first) == 0 {
 		return ""
 	}

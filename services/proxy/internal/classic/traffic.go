@@ -21,10 +21,10 @@ const (
 // unit is one of the getters of a count.
 type unit = func(*storagev1.TrafficCount) int64
 
-func (b *broker) traffic(
+func (b *Broker) traffic(
 	ctx context.Context, kind storagev1.TrafficKind, topic, group string,
 ) (*storagev1.GetTrafficResponse, error) {
-	return read(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
+	return AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
 		return m.GetTraffic(ctx, &storagev1.GetTrafficRequest{Kind: kind, Topic: topic, Group: group})
 	})
 }
@@ -42,8 +42,8 @@ func perSecond(w *storagev1.TrafficWindow, of unit) float64 {
 }
 
 // statistic returns what RocketMQ's name of a statistic and its key ask for.
-func (r *request) statistic() (kind storagev1.TrafficKind, topic, group string, of unit) {
-	name, key := r.text("statsName"), r.text("statsKey")
+func (r *Request) statistic() (kind storagev1.TrafficKind, topic, group string, of unit) {
+	name, key := r.Text("statsName"), r.Text("statsKey")
 	what, bySize := strings.CutSuffix(name, "_SIZE")
 	of = (*storagev1.TrafficCount).GetBytes
 	if !bySize {
@@ -61,30 +61,30 @@ func (r *request) statistic() (kind storagev1.TrafficKind, topic, group string, 
 	case name == "SNDBCK_PUT_NUMS":
 		kind = sentBackMessages
 	default:
-		r.fail(errdefs.Invalid("statsName", "%.64q is not measured", name).
+		r.Fail(errdefs.Invalid("statsName", "%.64q is not measured", name).
 			WithRemedy("use BROKER_PUT, BROKER_GET, TOPIC_PUT or GROUP_GET with _NUMS or _SIZE, or SNDBCK_PUT_NUMS"))
 	}
 	if topic, group, _ = strings.Cut(key, "@"); topic == "" || group == "" {
-		r.fail(errdefs.Invalid("statsKey", "%.64q is not topic@group", key))
+		r.Fail(errdefs.Invalid("statsKey", "%.64q is not topic@group", key))
 	}
 	return kind, topic, group, of
 }
 
-func (s *Server) statsData(ctx context.Context, r *request) (answer, error) {
-	b := r.broker()
+func (s *Server) statsData(ctx context.Context, r *Request) (Answer, error) {
+	b := r.Broker()
 	kind, topic, group, of := r.statistic()
-	if r.err != nil {
-		return answer{}, r.err
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
 	t, err := b.traffic(ctx, kind, topic, group)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	item := func(w *storagev1.TrafficWindow) object {
 		sum := of(w.GetCount())
 		return object{"sum": sum, "tps": perSecond(w, of), "avgpt": float64(sum) / float64(max(w.GetCount().GetCalls(), 1))}
 	}
-	return jsonAnswer(object{
+	return JSONAnswer(object{
 		"statsMinute": item(t.GetMinute()), "statsHour": item(t.GetHour()), "statsDay": item(t.GetDay()),
 	})
 }
@@ -92,9 +92,9 @@ func (s *Server) statsData(ctx context.Context, r *request) (answer, error) {
 // meanRate returns the messages a second of the last minute. At a port of several broker groups it is their mean, as
 // tools ask once for each and add up.
 func meanRate(
-	ctx context.Context, brokers []*broker, kind storagev1.TrafficKind, topic, group string,
+	ctx context.Context, brokers []*Broker, kind storagev1.TrafficKind, topic, group string,
 ) (float64, error) {
-	rates, errs := route.AskAll(brokers, func(b *broker) (float64, error) {
+	rates, errs := route.AskAll(brokers, func(b *Broker) (float64, error) {
 		t, err := b.traffic(ctx, kind, topic, group)
 		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), unlessUncounted(err)
 	})

@@ -22,7 +22,7 @@ const (
 // trail is a cursor as other connections and proxies see it.
 type trail struct {
 	position.Handoff
-	Queue        messageQueue `json:"queue"`
+	Queue        MessageQueue `json:"queue"`
 	Address      string       `json:"address"` // of the connection
 	Host         string       `json:"host"`
 	ClientID     string       `json:"clientId"` // empty before a heartbeat
@@ -36,7 +36,7 @@ type trail struct {
 // trailQuestion asks for the trails of a group, in one queue or in all.
 type trailQuestion struct {
 	Group string        `json:"group"`
-	Queue *messageQueue `json:"queue"`
+	Queue *MessageQueue `json:"queue"`
 }
 
 // trail describes the cursor of a member, which may be nil.
@@ -56,7 +56,7 @@ func (c *cursor) trail(m *member, now time.Time) trail {
 	return t
 }
 
-func (q groupQueue) messageQueue() messageQueue { return messageQueue{q.broker.Name, q.id, q.topic} }
+func (q groupQueue) messageQueue() MessageQueue { return MessageQueue{q.broker.Name, q.id, q.topic} }
 
 // mayBeOfClient reports whether another connection's trail in the same queue can belong to the client of this one.
 // All members of a broadcasting group read the queue, so only their ids tell them apart.
@@ -117,7 +117,7 @@ func (s *Server) trails(ctx context.Context, question trailQuestion) []trail {
 }
 
 // nameTrails answers the question of another proxy, if this proxy has a client of the group.
-func (b *broker) nameTrails(p parcel) {
+func (b *Broker) nameTrails(p parcel) {
 	var question trailQuestion
 	if json.Unmarshal(p.body, &question) != nil {
 		return
@@ -162,7 +162,7 @@ func (c *cursor) followTrail(ctx context.Context, a position.Answer, ticket posi
 func (c *conn) cursorsToNotice() (due []*cursor) {
 	ctx, cancel := bounded()
 	defer cancel()
-	byGroup := map[string]map[messageQueue][]trail{}
+	byGroup := map[string]map[MessageQueue][]trail{}
 	for _, cursor := range c.cursorsOf(nil, "") {
 		needed := false
 		if cursor.with(func(p *position.Position) { needed = p.NeedsResetNotice(time.Now()) }); !needed {
@@ -182,8 +182,8 @@ func (c *conn) cursorsToNotice() (due []*cursor) {
 }
 
 // trailsByQueue returns all trails of a group.
-func (s *Server) trailsByQueue(ctx context.Context, group string) map[messageQueue][]trail {
-	all := map[messageQueue][]trail{}
+func (s *Server) trailsByQueue(ctx context.Context, group string) map[MessageQueue][]trail {
+	all := map[MessageQueue][]trail{}
 	for _, t := range s.trails(ctx, trailQuestion{Group: group}) {
 		all[t.Queue] = append(all[t.Queue], t)
 	}

@@ -59,7 +59,7 @@ func (s *Server) forgetProducer(c *conn) {
 	s.changeProducers(c, func([]string) []string { return nil })
 }
 
-func validProducers(group string) bool {
+func IsProducerGroup(group string) bool {
 	at, _ := rocketmq.Illegal(group)
 	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducers
 }
@@ -68,7 +68,7 @@ func validProducers(group string) bool {
 // is sent on still names the group of its first producer, and only that group can answer for it.
 func (s *Server) beginTransaction(c *conn, m *node.Message, own string) {
 	own = strings.Clone(own) // it is kept, and not the whole header
-	if group := cmp.Or(m.Property(propProducers), own); group == own && validProducers(own) {
+	if group := cmp.Or(m.Property(propProducers), own); group == own && IsProducerGroup(own) {
 		m.SetProperty(propProducers, own)
 		// The Go client keeps the level of a consumed message when it begins a transaction with it.
 		if m.Property(record.PropertyConsumed) != "" && m.Property(record.PropertyDelay) != "" && m.ReconsumeTimes == 0 {
@@ -103,29 +103,29 @@ func (c *conn) check(from *route.Broker, check *client.Check) bool {
 }
 
 // endTransaction commits a transaction or rolls it back. Clients do not wait for it; after a failure they are asked.
-func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error) {
+func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error) {
 	b, first := r.transactionHome()
-	group, offset, id := r.text("producerGroup"), r.offset("commitLogOffset"), r.text("msgId")
+	group, offset, id := r.Text("producerGroup"), r.Offset("commitLogOffset"), r.Text("msgId")
 	decision := client.Undecided
-	switch outcome := r.int32("commitOrRollback"); outcome {
+	switch outcome := r.Int32("commitOrRollback"); outcome {
 	case record.TransactionNone:
 	case record.TransactionCommit:
 		decision = client.Commit
 	case record.TransactionRollback:
 		decision = client.RollBack
 	default:
-		r.fail(errdefs.Invalid("commitOrRollback", "%d is none of 0, 8 and 12", outcome))
+		r.Fail(errdefs.Invalid("commitOrRollback", "%d is none of 0, 8 and 12", outcome))
 	}
-	if r.err != nil || decision == client.Undecided {
-		return answer{}, r.err
+	if r.Err != nil || decision == client.Undecided {
+		return Answer{}, r.Err
 	}
-	if !r.who.Unrestricted() { // older clients name no topic, and newer ones leave out its namespace
+	if !r.Caller.Unrestricted() { // older clients name no topic, and newer ones leave out its namespace
 		half, err := b.storedAt(ctx, offset)
 		if err == nil {
-			err = r.needFound(rights.Pub, sentTo(half), offset)
+			err = r.needFound(rights.Pub, RealTopic(half), offset)
 		}
 		if err != nil {
-			return answer{}, err
+			return Answer{}, err
 		}
 	}
 	checked := r.Field("fromTransactionCheck")
@@ -142,40 +142,40 @@ func (s *Server) endTransaction(ctx context.Context, r *request) (answer, error)
 	if errors.Is(err, client.ErrTransactionShared) { // such a master will ask the producer again
 		err = nil
 	}
-	return answer{}, err
+	return Answer{}, err
 }
 
 // resumeCheck puts a transaction that was given up as a new half message, about which its producer group is asked.
-func (s *Server) resumeCheck(ctx context.Context, r *request) (answer, error) {
-	b, offset := r.broker(), r.offsetOfID("msgId")
-	if r.err != nil {
-		return answer{}, r.err
+func (s *Server) resumeCheck(ctx context.Context, r *Request) (Answer, error) {
+	b, offset := r.Broker(), r.offsetOfID("msgId")
+	if r.Err != nil {
+		return Answer{}, r.Err
 	}
-	stored, err := r.messageAt(ctx, b, offset, rights.Update)
+	stored, err := r.MessageAt(ctx, b, offset, rights.Update)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
-	m, topic := stored.GetMessage(), sentTo(stored)
+	m, topic := stored.GetMessage(), RealTopic(stored)
 	if m.GetTopic() != rocketmq.TopicTransactionCheckMax {
-		return answer{}, errdefs.Invalid("msgId", "names no transaction that was given up").
+		return Answer{}, errdefs.Invalid("msgId", "names no transaction that was given up").
 			WithRemedy("use the offset message id of a message of %s", rocketmq.TopicTransactionCheckMax)
 	}
-	r.changed = append(r.changed, rights.Topic(topic).String())
+	r.Audited = append(r.Audited, rights.Topic(topic).String())
 	props := maps.Clone(m.GetProperties())
 	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // else queue 0
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
 	props[record.PropertyTransactionMessage] = "true"
 	_, share, err := s.share(ctx, b, topic, anyShare)
 	if err != nil {
-		return answer{}, err
+		return Answer{}, err
 	}
 	half := sendgroup.MessageOf(&client.Message{
-		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & bodyFlags,
+		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & BodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
 	})
-	results, err := b.put(ctx, int32(queueID)%max(share.Writable, 1), route.Batch{Messages: []node.Message{half}}, false)
+	results, err := b.StoreBatch(ctx, int32(queueID)%max(share.Writable, 1), route.Batch{Messages: []node.Message{half}}, false)
 	if err == nil && results[0].GetStatus() != client.StatusOK {
-		err = putError(results[0])
+		err = PutError(results[0])
 	}
-	return answer{}, err
+	return Answer{}, err
 }

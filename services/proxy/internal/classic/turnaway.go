@@ -34,7 +34,7 @@ func (s *Server) Reconnect() {
 // ReconnectProducers ends the idle connections that have sent and never pulled, if they may have come through a load
 // balancer. An isolated proxy stays in its balancer, but their next connection may arrive at another proxy.
 func (s *Server) ReconnectProducers() {
-	if !slices.ContainsFunc(s.brokers, func(b *broker) bool { return b.advertised != "" }) {
+	if !slices.ContainsFunc(s.brokers, func(b *Broker) bool { return b.advertised != "" }) {
 		return
 	}
 	for _, c := range s.connections() {

@@ -15,7 +15,7 @@ const firstThatStays = 413
 // nextRound is the time after which a repeated request for a route belongs to another round, and not to a start.
 const nextRound = 20 * time.Second
 
-func (r *request) staysWithNameServer() bool {
+func (r *Request) staysWithNameServer() bool {
 	return r.Language == frame.Java && r.Version >= firstThatStays
 }
 

@@ -76,11 +76,11 @@ func TestOnlyProducersBehindABalancerAreMadeToReconnect(t *testing.T) {
 		{"", []int32{send}, 0, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s, closed := &Server{brokers: []*broker{{advertised: tc.advertised}}}, false
+			s, closed := &Server{brokers: []*Broker{{advertised: tc.advertised}}}, false
 			c := &conn{s: s, running: tc.running, close: func() { closed = true }}
 			s.conns = map[*conn]bool{c: true}
 			for _, code := range tc.codes {
-				c.routing.noteRequest(&request{Command: &frame.Command{Code: code}})
+				c.routing.noteRequest(&Request{Command: &frame.Command{Code: code}})
 			}
 			s.ReconnectProducers()
 			if synctest.Wait(); closed != tc.closed {

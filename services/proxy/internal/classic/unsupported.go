@@ -12,12 +12,12 @@ const (
 		"`tandemctl promote` changes the master, and the key `nodes` lists the members"
 )
 
-func unsupported(code int32, name, about, replacement string) kind {
-	return kind{code: code, name: name, about: about, replacement: replacement, right: anAccount}
+func unsupported(code int32, name, about, replacement string) RequestType {
+	return RequestType{Code: code, Name: name, About: about, Replacement: replacement, Right: AnyAccount}
 }
 
-func unsupportedRequests() []kind {
-	return []kind{
+func unsupportedRequests() []RequestType {
+	return []RequestType{
 		unsupported(18, "UPDATE_AND_CREATE_TOPIC_LIST", "`updateTopicList`",
 			"use `updateTopic` for each topic, or `tandemctl config import`"),
 		unsupported(225, "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST", "`updateSubGroupList`",
@@ -71,8 +71,8 @@ func unsupportedRequests() []kind {
 }
 
 // unknown stands for all codes that the table lacks, so that clients cannot add labels to the metrics.
-var unknown = &kind{name: "UNKNOWN_REQUEST", right: anAccount, replacement: "`tandemctl --help` lists the commands"}
+var unknown = &RequestType{Name: "UNKNOWN_REQUEST", Right: AnyAccount, Replacement: "`tandemctl --help` lists the commands"}
 
-func (k *kind) notSupported(code int32) error {
-	return refuse(notSupported, "request type %d not supported: %s", code, k.replacement)
+func (k *RequestType) notSupported(code int32) error {
+	return Refuse(NotSupported, "request type %d not supported: %s", code, k.Replacement)
 }

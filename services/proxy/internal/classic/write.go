@@ -51,11 +51,11 @@ func release(b *[]byte) {
 }
 
 // answer queues the answer to a request, and reports whether the caller must see that write runs.
-func (c *conn) answer(r *request, a answer) (mustWrite bool) {
-	if r.OneWay() || a.code == silence {
+func (c *conn) answer(r *Request, a Answer) (mustWrite bool) {
+	if r.OneWay() || a.Code == silence {
 		return false
 	}
-	if r.buffer != nil && len(a.body) >= max(largeBody, cap(*r.buffer)/4) { // the budget counts only the body
+	if r.buffer != nil && len(a.Body) >= max(largeBody, cap(*r.buffer)/4) { // the budget counts only the body
 		return c.answerInPlace(r, a)
 	}
 	c.mu.Lock()
@@ -64,15 +64,15 @@ func (c *conn) answer(r *request, a answer) (mustWrite bool) {
 		return c.queuePulled(r, a)
 	}
 	return c.queue(&frame.Command{
-		Encoding: r.Encoding, Code: int32(a.code), Opaque: r.Opaque, Flag: frame.FlagResponse,
-		Remark: a.remark, Fields: a.fields, List: a.list,
-	}, a.body)
+		Encoding: r.Encoding, Code: int32(a.Code), Opaque: r.Opaque, Flag: frame.FlagResponse,
+		Remark: a.Remark, Fields: a.Fields, List: a.list,
+	}, a.Body)
 }
 
 // answerInPlace is answer for a body that lies behind headerRoom in the request's buffer. The writer takes the buffer
 // over.
-func (c *conn) answerInPlace(r *request, a answer) (mustWrite bool) {
-	all := (*r.buffer)[:headerRoom+len(a.body)]
+func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
+	all := (*r.buffer)[:headerRoom+len(a.Body)]
 	header := r.pull.appendHeader(all[:0:headerRoom], a)
 	frames := all[headerRoom-len(header):]
 	copy(frames, header)
@@ -121,13 +121,13 @@ func (c *conn) queue(header *frame.Command, body []byte) (mustWrite bool) {
 }
 
 // queuePulled is queue for the answer to a pull.
-func (c *conn) queuePulled(r *request, a answer) (mustWrite bool) {
+func (c *conn) queuePulled(r *Request, a Answer) (mustWrite bool) {
 	if isClosed(c.closed) || c.leaving.mute {
 		return false
 	}
-	c.out = grown(c.out, headerRoom+len(a.body))
+	c.out = grown(c.out, headerRoom+len(a.Body))
 	before := len(*c.out)
-	*c.out = append(r.pull.appendHeader(*c.out, a), a.body...)
+	*c.out = append(r.pull.appendHeader(*c.out, a), a.Body...)
 	return c.queued(len(*c.out) - before)
 }
 
