@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -169,8 +170,10 @@ func newClassicFront(
 	front.vip = newVIPPorts(c, env, main, front.ports)
 	o.OldClient = front.vip.open
 	var err error
-	front.Server, err = classic.New(o, shared)
-	return front, err
+	if front.Server, err = classic.New(o, shared); err != nil {
+		return nil, err
+	}
+	return front, front.Register(mqadmin.New(o, shared, front.Server).Requests())
 }
 
 // actors stop in reverse: the ports close first.

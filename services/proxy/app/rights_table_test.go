@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 	"github.com/tandemlog/tandem/services/internal/process/programtest"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
 	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
 )
 
@@ -63,11 +64,13 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 				tb.try(name, grpcv2.Rights()[name], calls[name], true)
 			}
 			requests := classicRows(tb.may("Super").classic())
-			for _, k := range append(classic.Requests(), classic.RequestInfo{Code: 9999, Name: "(unknown)", Right: "an account"}) {
-				if !k.Supported {
+			tools := new(mqadmin.Handlers).Requests()
+			unknown := []classic.RequestType{{Code: 9999, Name: "(unknown)", Right: classic.AnyAccount}}
+			for _, k := range slices.Concat(classic.ProducerRequests(), classic.ConsumerRequests(), tools, unknown) {
+				if !k.IsSupported() {
 					requests[k.Code] = classicRow(k.Code, 3, nil, "")
 				}
-				tb.try(fmt.Sprint(k.Code, " ", k.Name), k.Right, requests[k.Code], false)
+				tb.try(fmt.Sprint(k.Code, " ", k.Name), k.Right.Text, requests[k.Code], false)
 			}
 			tb.out.Flush()
 			t.Logf("codes of the answers:\n%s", &page)

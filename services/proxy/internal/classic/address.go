@@ -116,3 +116,20 @@ func (r *Request) Broker() *Broker {
 	}
 	return brokers[0]
 }
+
+// ReachableBrokers returns the broker groups whose config sync has a leader, or all if none has one.
+func (s *Server) ReachableBrokers() []*Broker {
+	if led := slices.DeleteFunc(slices.Clone(s.brokers), (*Broker).Leaderless); len(led) > 0 {
+		return led
+	}
+	return s.brokers
+}
+
+// Brokers returns all broker groups.
+func (s *Server) Brokers() []*Broker { return s.brokers }
+
+// Address returns the host:port at which the request's client reaches a broker group.
+func (r *Request) Address(b *Broker) string { return r.conn.address(b) }
+
+// LocalPort returns the port to which the request's client has connected.
+func (r *Request) LocalPort() uint16 { return r.conn.local.Port() }

@@ -93,7 +93,7 @@ func (b *Broker) keep(ctx context.Context, used once, what string, follow func()
 			err = e.WithRemedy("upgrade the nodes of %s: classic consumers need those of this release", b.Name)
 		}
 		if ctx.Err() == nil {
-			b.s.logFailure(what, nil, err)
+			b.LogFailure(what, err)
 		}
 		if time.Since(began) > time.Minute {
 			pause.Reset()
@@ -248,6 +248,9 @@ func AtStorage[R any](ctx context.Context, b *Broker, call func(storagev1.Messag
 	return resp, err
 }
 
+// GetMessages reads a queue.
 func (b *Broker) GetMessages(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	return AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetResponse, error) { return m.Get(ctx, req) })
+	return AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetResponse, error) {
+		return m.Get(ctx, req)
+	})
 }

@@ -97,6 +97,11 @@ func (s *Server) recipient(id string, question *frame.Command) *conn {
 	return nil
 }
 
+// HasClient reports whether the client that a request is for is connected to this proxy.
+func (s *Server) HasClient(id string, header *frame.Command) bool {
+	return s.recipient(id, header) != nil
+}
+
 // ofOwnID returns the connections of a client, by the id for its replies.
 func (cs *clients) ofOwnID(id string) []*conn {
 	cs.mu.Lock()
@@ -129,7 +134,15 @@ func (b *Broker) askOthers(ctx context.Context, id string, question parcel) (_ <
 	}, b.pass(ctx, id, question)
 }
 
-// ask sends a request to a client at any proxy, and returns its answer.
+// AskClient sends a request to a client at any proxy, and returns its answer.
+func (s *Server) AskClient(ctx context.Context, id string, header *frame.Command, body []byte) (Answer, error) {
+	a, err := s.ask(ctx, id, parcel{header, body})
+	if err != nil {
+		return Answer{}, err
+	}
+	return Answer{Code: Code(a.Code), Remark: a.Remark, Body: a.body}, nil
+}
+
 func (s *Server) ask(ctx context.Context, id string, question parcel) (parcel, error) {
 	if c := s.recipient(id, question.Command); c != nil {
 		return c.ask(ctx, id, question)

@@ -16,6 +16,7 @@ import (
 // Code is the result code of an answer (RocketMQ: ResponseCode).
 type Code int32
 
+// The codes that the proxy uses.
 const (
 	silence           Code = -1 // no answer is sent
 	success           Code = 0
@@ -76,6 +77,7 @@ type refusalError struct {
 
 func (e *refusalError) Error() string { return e.text }
 
+// Refuse returns an error that the client gets with this code.
 func Refuse(c Code, format string, args ...any) error {
 	return &refusalError{c, fmt.Sprintf(format, args...)}
 }
@@ -150,7 +152,8 @@ func sendBackCode(r *Request, err error) Code {
 }
 
 // successWithoutOffset makes clients ask again later. After an error code the Java client 4 would begin at the start
-// or the end of the queue, as if the group were new. A denial says what it is: the client cannot ask for that end either.
+// or the end of the queue, as if the group were new. A denial says what it is: the client cannot ask for that end
+// either.
 func successWithoutOffset(r *Request, err error) Code {
 	if r.Err != nil || r.denied {
 		return codeOf(err)

@@ -65,7 +65,7 @@ func (cs *commits) run(ctx context.Context) {
 		}
 		call, cancel := context.WithTimeout(ctx, requestTime)
 		if err := cs.flush(call); ctx.Err() == nil {
-			cs.broker.s.logFailure("Commit", nil, err)
+			cs.broker.LogFailure("Commit", err)
 		}
 		cancel()
 		backoff.Sleep(ctx, commitPause)

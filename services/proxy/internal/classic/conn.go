@@ -269,7 +269,7 @@ func (c *conn) next(in *bufio.Reader) error {
 		c.orderLocks(r)
 	}
 	r.byTool = r.commitsForTool()
-	if k.inOrder && !r.byTool || k.handle == nil || r.refused != nil {
+	if k.inOrder && !r.byTool || !k.IsSupported() || r.refused != nil {
 		if c.work(k, r, cost) {
 			go c.writeSoon(r.refused != nil)
 		}

@@ -3,6 +3,9 @@ package classic
 import (
 	"slices"
 	"time"
+
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // A cursor keeps what its pulls have looked up in the tables and in the consumer group. With many consumers these
@@ -72,4 +75,33 @@ func (p *presence) dropKept() {
 		c.mu.Unlock()
 	}
 	p.keptBy = p.keptBy[:0]
+}
+
+// checkForbidden refuses a pull of a topic that the group may not read. As in RocketMQ, that holds only for a pull
+// without a subscription of its own, which is that of a push consumer.
+func checkForbidden(group *config.Group, p *pull) error {
+	if _, forbidden := slices.BinarySearch(group.GetForbiddenTopics(), p.topic); !forbidden || p.subscription != nil {
+		return nil
+	}
+	return Refuse(NoPermission, "the group %[1]s is forbidden to read the topic %[2]s; "+
+		"see `tandemctl group get %[1]s`, and `tandemctl group update %[1]s --forbidden-topics`", p.group, p.topic)
+}
+
+// forbiddenSince refuses a pull that was forbidden while it waited. Where the tables do not answer, the pull goes on.
+func (s *Server) forbiddenSince(p *pull) error {
+	if p.isPermitted() {
+		return nil
+	}
+	if p.borrowed {
+		return errMustWait
+	}
+	ctx := s.boundedPull()
+	if p.broker.RefusesReads(ctx) {
+		return route.ErrClosed.With("broker", p.broker.Name)
+	}
+	if p.group == toolsGroup || p.subscription != nil {
+		return nil
+	}
+	group, _ := s.core.GroupAt(ctx, p.broker.Broker, p.group)
+	return checkForbidden(group, p)
 }

@@ -15,7 +15,8 @@ import (
 const (
 	// lockTime is the coordinator's.
 	lockTime = time.Minute
-	// lockRequestTime bounds the work on a lock or an unlock. The Java client waits 1 s, and then closes its connection.
+	// lockRequestTime bounds the work on a lock or an unlock. The Java client waits 1 s, and then closes its
+	// connection.
 	lockRequestTime = 800 * time.Millisecond
 	// For bridgeTime after a coordinator has said that it stops, the proxy itself renews a lock that is younger than
 	// bridgedAge. The client trusts that for 30 s. The next coordinator keeps the lock for lockTime, or if it has not

@@ -179,7 +179,7 @@ func (r *Request) search(ctx context.Context, from int64) (*storagev1.SearchOffs
 	if r.Err != nil {
 		return nil, r.Err
 	}
-	return b.SearchOffset(ctx, q, from)
+	return b.SearchOffset(ctx, q.topic, q.id, from)
 }
 
 func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
@@ -220,7 +220,8 @@ func (s *Server) earliestTime(ctx context.Context, r *Request) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	at, err := r.Broker().StoreTime(ctx, r.queue(), resp.GetMinQueueOffset())
+	q := r.queue()
+	at, err := r.Broker().StoreTime(ctx, q.topic, q.id, resp.GetMinQueueOffset())
 	if at == 0 {
 		at = -1
 	}
@@ -229,12 +230,12 @@ func (s *Server) earliestTime(ctx context.Context, r *Request) (Answer, error) {
 
 // StoreTime returns when a message was stored, or 0 if the queue lacks it, may not be read, or waits for the
 // archive.
-func (b *Broker) StoreTime(ctx context.Context, q queue, offset int64) (int64, error) {
+func (b *Broker) StoreTime(ctx context.Context, topic string, id int32, offset int64) (int64, error) {
 	if offset < 0 {
 		return 0, nil
 	}
 	resp, err := b.GetMessages(ctx, &storagev1.GetRequest{
-		Topic: q.topic, QueueId: q.id, QueueOffset: offset, MaxMessages: 1, ArchiveWaitMs: &archiveWaitMs,
+		Topic: topic, QueueId: id, QueueOffset: offset, MaxMessages: 1, ArchiveWaitMs: &archiveWaitMs,
 	})
 	if class := errdefs.ClassOf(err); class == errdefs.PermissionDenied || class == errdefs.InvalidArgument {
 		return 0, nil
@@ -243,4 +244,18 @@ func (b *Broker) StoreTime(ctx context.Context, q queue, offset int64) (int64, e
 		return 0, err
 	}
 	return resp.GetMessages()[0].GetStoreTimestamp(), nil
+}
+
+// SearchOffset returns the first offset from a time on, with the queue's bounds. An empty queue has zeros.
+func (b *Broker) SearchOffset(
+	ctx context.Context, topic string, id int32, from int64,
+) (*storagev1.SearchOffsetResponse, error) {
+	req := &storagev1.SearchOffsetRequest{Topic: topic, QueueId: id, StoreTimestamp: max(from, 0)}
+	resp, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.SearchOffsetResponse, error) {
+		return m.SearchOffset(ctx, req)
+	})
+	if errdefs.ReasonOf(err) == "NO_QUEUE" {
+		return &storagev1.SearchOffsetResponse{}, nil
+	}
+	return resp, err
 }

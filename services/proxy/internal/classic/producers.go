@@ -52,7 +52,7 @@ func (b *Broker) answerProxy(question *frame.Command, found any) {
 	if err == nil {
 		err = b.pass(ctx, question.Remark, parcel{&frame.Command{Flag: frame.FlagResponse}, body})
 	}
-	b.s.logFailure("Relay", nil, err)
+	b.LogFailure("Relay", err)
 }
 
 // Producers is producersHere for all proxies.
@@ -81,30 +81,4 @@ func oncePerClient(found []ProducerInfo) []ProducerInfo {
 	}
 	slices.SortFunc(found, order)
 	return slices.CompactFunc(found, func(a, b ProducerInfo) bool { return order(a, b) == 0 })
-}
-
-func (s *Server) producerConnections(ctx context.Context, r *Request) (Answer, error) {
-	group := r.Fields["producerGroup"]
-	if !IsProducerGroup(group) {
-		return Answer{}, Refuse(SystemError, "%.255q is not the name of a producer group", group)
-	}
-	found, err := s.Producers(ctx, r, group)
-	if err != nil || len(found) == 0 {
-		return Answer{}, cmp.Or(err,
-			Refuse(SystemError, "the producer group[%s] not exist, or has sent no heartbeat yet", group))
-	}
-	return JSONAnswer(object{"connectionSet": found})
-}
-
-func (s *Server) allProducers(ctx context.Context, r *Request) (Answer, error) {
-	found, err := s.Producers(ctx, r, "")
-	if err != nil {
-		return Answer{}, err
-	}
-	groups := map[string][]object{}
-	for _, p := range found {
-		groups[p.Group] = append(groups[p.Group],
-			object{"clientId": p.ClientID, "remoteIP": p.Address, "language": p.Language, "version": p.Version})
-	}
-	return JSONAnswer(object{"data": groups})
 }

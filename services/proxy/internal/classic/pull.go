@@ -27,8 +27,7 @@ const (
 
 const (
 	// maxHold is below the 30 s for which clients wait.
-	maxHold     = 25 * time.Second
-	maxMessages = 1024 // messages
+	maxHold = 25 * time.Second
 	// briefHold replaces maxHold after ShortenPulls.
 	briefHold = time.Second
 	// leastPullRoom is what a pull that may have more bytes is cut down to while memory is short.
@@ -294,7 +293,7 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 		}
 	}
 	topic, id := p.topic, p.id
-	_, share, err := s.share(ctx, b, topic, func(_ route.Topic, share route.Share) bool { return id < share.Readable })
+	_, share, err := b.QueueData(ctx, topic, func(_ route.Topic, share route.Share) bool { return id < share.Readable })
 	switch {
 	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see routed
 		if b.Leaderless() {

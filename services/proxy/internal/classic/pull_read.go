@@ -212,3 +212,11 @@ func (p *pull) endRead() {
 	}
 	p.reading = reading{}
 }
+
+// countedGroup returns the group for which the messages of a pull count. What tools look at is not consumed.
+func countedGroup(name string) string {
+	if name == toolsGroup {
+		return ""
+	}
+	return name
+}

@@ -130,7 +130,8 @@ func (c *conn) skip(in *bufio.Reader, size int) error {
 	}
 	buffer := grown(nil, piece) // the reader's own buffer would take a system call for each 8 KiB
 	defer release(buffer)
-	// The first read that reaches the connection is an ordinary one, as the parser of the PROXY protocol has a buffer too.
+	// The first read that reaches the connection is an ordinary one, as the parser of the PROXY protocol has a buffer
+	// too.
 	for emptied := false; size > 0; {
 		read, reaches := in.Read, in.Buffered()+len(c.source.ahead) == 0
 		if emptied && reaches && c.socket != nil {

@@ -32,6 +32,15 @@ func addedProperties(cluster string) []byte {
 
 func (c *conn) encoder(b *Broker) *encoder { return &encoder{host: c.storeHost(b), added: b.added} }
 
+// Encode returns stored messages as records for the request's client.
+func (r *Request) Encode(b *Broker, messages ...*client.StoredMessage) []byte {
+	e := r.conn.encoder(b)
+	for _, m := range messages {
+		e.add(viewOf(m))
+	}
+	return e.out
+}
+
 // room is what body needs in the buffer of a read.
 func (e *encoder) room() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }
 

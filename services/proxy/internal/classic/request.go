@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"math"
 	"strconv"
 	"time"
@@ -21,6 +22,7 @@ const (
 	maxQueueID = 1<<16 - 2
 	maxID      = 255 // of a message, and of a client at a coordinator of release 4; bytes
 	valueCost  = 128 // what an object or a further value of JSON may take when it is decoded, bytes
+	// TraceTopic is the topic to which clients write their message traces.
 	TraceTopic = "RMQ_SYS_TRACE_TOPIC"
 )
 
@@ -52,6 +54,7 @@ type Request struct {
 	Audited []string // the resources of a request that changes something
 }
 
+// Answer is the response to a request.
 type Answer struct {
 	Code   Code
 	Remark string
@@ -62,6 +65,7 @@ type Answer struct {
 	parked bool // there is no answer yet
 }
 
+// Fail records an error in Err, unless that has one already.
 func (r *Request) Fail(err error) { r.Err = cmp.Or(r.Err, err) }
 
 // Text reads a field that is required.
@@ -91,17 +95,21 @@ func (r *Request) NumberOr(name string, absent int64) int64 {
 	return r.Number(name, math.MinInt64, math.MaxInt64)
 }
 
+// Int32 reads a required field with a 32-bit number.
 func (r *Request) Int32(name string) int32 {
 	return int32(r.Number(name, math.MinInt32, math.MaxInt32))
 }
 
+// Offset reads a required field with an offset.
 func (r *Request) Offset(name string) int64 { return r.Number(name, 0, math.MaxInt64) }
 
+// Topic reads a required field with the name of a topic.
 func (r *Request) Topic(name string) string {
 	r.Fail(checkTopic(r.Field(name)))
 	return r.Field(name)
 }
 
+// Group reads a required field with the name of a consumer group.
 func (r *Request) Group(name string) string {
 	r.Fail(core.CheckGroup(r.Field(name)))
 	return r.Field(name)
@@ -138,6 +146,9 @@ func (r *Request) DecodeBody(into any) {
 	}
 }
 
+// Disconnected returns a channel that is closed when the request's connection has ended.
+func (r *Request) Disconnected() <-chan struct{} { return r.conn.closed }
+
 // fromGo reports whether the Go client asks, which takes some errors for results.
 func (r *Request) fromGo() bool { return r.Language == frame.Go }
 
@@ -166,6 +177,7 @@ func checkReadTopic(name string) error {
 	return checkTopic(name)
 }
 
+// CheckClientID refuses an id that is empty or too long.
 func CheckClientID(id string) error {
 	if id == "" || len(id) > rocketmq.MaxClassicClientID {
 		return errdefs.Invalid("clientID", "has %d bytes, not 1 to %d", len(id), rocketmq.MaxClassicClientID).
@@ -187,9 +199,13 @@ type MessageQueue struct {
 	Topic      string `json:"topic"`
 }
 
+// Queue returns a queue of the broker group as clients write it.
+func (b *Broker) Queue(topic string, id int32) MessageQueue { return MessageQueue{b.Name, id, topic} }
+
 // object is a JSON object of an answer. Its keys are written in order, without white space, as the Go client needs.
 type object = map[string]any
 
+// JSONAnswer returns a successful answer with v as its body.
 func JSONAnswer(v any) (Answer, error) {
 	body, err := json.Marshal(v)
 	return Answer{Body: body}, err
@@ -199,4 +215,22 @@ func itoa[N int | int32 | int64](n N) string { return strconv.FormatInt(int64(n)
 
 func offsetAnswer(offset int64) Answer {
 	return Answer{Fields: map[string]string{"offset": itoa(offset)}}
+}
+
+// OffsetTable is a map of Java's whose keys are queues. RocketMQ writes these keys as objects, which is no JSON.
+type OffsetTable struct{ text []byte }
+
+// Add appends the entry of a queue.
+func (m *OffsetTable) Add(q MessageQueue, value any) {
+	key, _ := json.Marshal(q)      // strings and a number
+	text, _ := json.Marshal(value) // numbers
+	if m.text != nil {
+		m.text = append(m.text, ',')
+	}
+	m.text = fmt.Appendf(m.text, "%s:%s", key, text)
+}
+
+// Answer has the map as offsetTable, after other members of the object.
+func (m *OffsetTable) Answer(before string) Answer {
+	return Answer{Body: fmt.Appendf(nil, `{%s"offsetTable":{%s}}`, before, m.text)}
 }

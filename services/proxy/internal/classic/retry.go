@@ -63,7 +63,7 @@ func (s *Server) retryQueue(ctx context.Context, b *Broker, topic string, asked 
 	if asked <= 1 {
 		return 0
 	}
-	_, share, err := s.share(ctx, b, topic, anyShare)
+	_, share, err := b.QueueData(ctx, topic, AnyQueues)
 	if err != nil { // the put reports an outage
 		return 0
 	}
@@ -218,7 +218,8 @@ func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
 		return Answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
 			offset, cmp.Or(props[record.PropertyUniqueKey], id), r.Fields["originMsgId"])
 	}
-	if props[rocketmq.PropertyRetryTopic] == "" || !rights.IsCopy(RealTopic(stored)) { // a producer can set the property too
+	// A producer can set the property too.
+	if props[rocketmq.PropertyRetryTopic] == "" || !rights.IsCopy(RealTopic(stored)) {
 		props[rocketmq.PropertyRetryTopic] = RealTopic(stored)
 	}
 	props[propOriginID] = cmp.Or(props[propOriginID], id)
@@ -240,4 +241,47 @@ func names(id string, m *client.StoredMessage) bool {
 	byOffset := m.GetOffsetMessageId()
 	return id == "" || id == m.GetMessage().GetProperties()[record.PropertyUniqueKey] ||
 		strings.HasSuffix(id, byOffset[max(0, len(byOffset)-offsetDigits):])
+}
+
+// StoredAt returns the message at an offset of the log. It checks no right.
+func (b *Broker) StoredAt(ctx context.Context, offset int64) (*client.StoredMessage, error) {
+	resp, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
+		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
+	})
+	return resp.GetMessage(), err
+}
+
+// MessageAt returns the message at an offset of the log, if the caller has one of the rights on its topic, and that may
+// be read. The id of a delayed or a half message leads to the record that waits, and counts for the topic that it was
+// sent to.
+func (r *Request) MessageAt(
+	ctx context.Context, b *Broker, offset int64, anyOf rights.Action,
+) (*client.StoredMessage, error) {
+	stored, err := b.StoredAt(ctx, offset)
+	if err != nil {
+		return nil, err
+	}
+	topic := RealTopic(stored)
+	if err := cmp.Or(r.needFound(anyOf, topic, offset), checkTopic(topic)); err != nil {
+		return nil, err
+	}
+	if anyOf&rights.Sub != 0 {
+		if err := r.RequireMessage(anyOf, core.Described(topic, stored.GetMessage()), offset); err != nil {
+			return nil, err
+		}
+	}
+	_, share, err := b.QueueData(ctx, topic, func(_ route.Topic, share route.Share) bool { return share.Searchable > 0 })
+	if err == nil && share.Searchable == 0 {
+		err = Refuse(NoPermission, "the topic %s may not be read", topic)
+	}
+	return stored, err
+}
+
+// RealTopic returns the topic to which a message was sent, also while the message waits in an internal topic.
+func RealTopic(stored *client.StoredMessage) string {
+	m := stored.GetMessage()
+	if rocketmq.IsInternalTopic(m.GetTopic()) {
+		return m.GetProperties()["REAL_TOPIC"]
+	}
+	return m.GetTopic()
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
-// Right is what a kind of request needs. It is checked before anything is looked up, so a refusal shows no name to exist.
+// Right is what a type of request needs. It is checked before any lookup, so a denial reveals no existing name.
 type Right struct {
 	Text  string // for the page
 	Check func(*Request) error
@@ -26,9 +26,8 @@ type Right struct {
 
 // Sets of actions, of which one suffices.
 const (
-	SubOrGet       = rights.Sub | rights.Get
-	subOrUpdate    = rights.Sub | rights.Update
-	createOrUpdate = rights.Create | rights.Update
+	SubOrGet    = rights.Sub | rights.Get
+	subOrUpdate = rights.Sub | rights.Update
 )
 
 func actionWords(anyOf rights.Action) string {
@@ -41,11 +40,6 @@ func actionWords(anyOf rights.Action) string {
 // Rights that name nothing in the request.
 var (
 	AnyAccount = Right{"an account", func(r *Request) error { return r.Caller.Authenticate() }}
-	// aSuper holds in mode audit too.
-	aSuper     = Right{"Super", func(r *Request) error { return r.Caller.Strict().CheckSuper() }}
-	getCluster = Right{"Get on the cluster", func(r *Request) error {
-		return r.Require(rights.Get, r.conn.s.core.Gate.Cluster)
-	}}
 	// A reply is not stored, so the topic that it names proves nothing.
 	aReplier = Right{"Pub on the topic CLUSTER_REPLY_TOPIC", func(r *Request) error {
 		return r.Require(rights.Pub, rights.Topic(r.conn.s.o.ClusterName+ReplyTopicSuffix))
@@ -58,16 +52,19 @@ var (
 	aSender = Right{"Pub on the topic; also Create if the send creates the topic", func(r *Request) error {
 		return r.RequireTopic(rights.Pub, r.Field(r.sendNames().topic))
 	}}
-	aPuller = Right{"Sub on the group and on the topic; for TOOLS_CONSUMER, Sub or Get on the topic", func(r *Request) error {
-		group, topic := r.Field("consumerGroup"), r.Field("topic")
-		if r.pull != nil { // it has given up its header
-			group, topic = r.pull.group, r.pull.topic
-		}
-		if group == toolsGroup {
-			return r.RequireTopic(SubOrGet, topic)
-		}
-		return r.RequireBoth(rights.Sub, group, topic)
-	}}
+	aPuller = Right{
+		"Sub on the group and on the topic; for TOOLS_CONSUMER, Sub or Get on the topic",
+		func(r *Request) error {
+			group, topic := r.Field("consumerGroup"), r.Field("topic")
+			if r.pull != nil { // it has given up its header
+				group, topic = r.pull.group, r.pull.topic
+			}
+			if group == toolsGroup {
+				return r.RequireTopic(SubOrGet, topic)
+			}
+			return r.RequireBoth(rights.Sub, group, topic)
+		},
+	}
 	aLocker = Right{"Sub on the group and on each topic", func(r *Request) error {
 		var body lockRequest
 		return r.RequireInBody(&body, func() error {
@@ -82,20 +79,30 @@ var (
 		var body assignmentRequest
 		return r.RequireInBody(&body, func() error { return r.RequireBoth(rights.Sub, body.ConsumerGroup, body.Topic) })
 	}}
-	aGroupMaker = Right{"Create on a new group, or Update on an existing group", func(r *Request) error {
-		var body groupData
-		return r.RequireInBody(&body, func() error { return r.RequireGroup(createOrUpdate, body.GroupName) })
-	}}
 )
 
+// OnCluster requires one of the actions on the cluster.
+func OnCluster(anyOf rights.Action) Right {
+	return Right{actionWords(anyOf) + " on the cluster", func(r *Request) error {
+		return r.Require(anyOf, r.conn.s.core.Gate.Cluster)
+	}}
+}
+
+// OnTopic requires one of the actions on the topic in the field "topic".
 func OnTopic(anyOf rights.Action) Right {
-	return Right{actionWords(anyOf) + " on the topic", func(r *Request) error { return r.RequireTopic(anyOf, r.Fields["topic"]) }}
+	return Right{actionWords(anyOf) + " on the topic", func(r *Request) error {
+		return r.RequireTopic(anyOf, r.Fields["topic"])
+	}}
 }
 
+// OnGroup requires one of the actions on the consumer group in a field.
 func OnGroup(anyOf rights.Action, field string) Right {
-	return Right{actionWords(anyOf) + " on the group", func(r *Request) error { return r.RequireGroup(anyOf, r.Fields[field]) }}
+	return Right{actionWords(anyOf) + " on the group", func(r *Request) error {
+		return r.RequireGroup(anyOf, r.Fields[field])
+	}}
 }
 
+// OnGroupAndTopic combines OnGroup and OnTopic. To read, the group of tools needs only Sub or Get on the topic.
 func OnGroupAndTopic(anyOf rights.Action, groupField string) Right {
 	return Right{actionWords(anyOf) + " on the group and on the topic", func(r *Request) error {
 		group, topic := r.Fields[groupField], r.Fields["topic"]
@@ -108,33 +115,6 @@ func OnGroupAndTopic(anyOf rights.Action, groupField string) Right {
 
 // And adds the words for what the handler checks when it knows more.
 func (r Right) And(more string) Right { return Right{r.Text + "; " + more, r.Check} }
-
-// RequestInfo describes a kind of request.
-type RequestInfo struct {
-	Code        int32
-	Name, Right string
-	Supported   bool
-}
-
-// Requests lists the requests that have a name here.
-func Requests() (all []RequestInfo) {
-	for _, k := range table() {
-		all = append(all, RequestInfo{k.Code, k.Name, k.Right.Text, k.handle != nil})
-	}
-	return all
-}
-
-// byCode fails if a kind declares no right.
-func byCode(kinds []RequestType) (map[int32]*RequestType, error) {
-	found := map[int32]*RequestType{}
-	for _, k := range kinds {
-		if k.Right.Check == nil {
-			return nil, authz.ErrNoRight.With("request", k.Name).WithRemedy("give it one in the table of requests")
-		}
-		found[k.Code] = &k
-	}
-	return found, nil
-}
 
 // authorize checks the right of a request.
 func (r *Request) authorize() error {
@@ -157,6 +137,7 @@ func (r *Request) stillAuthorized() error {
 	return r.authorize()
 }
 
+// Require checks that the caller may take one of the actions on a resource.
 func (r *Request) Require(anyOf rights.Action, on rights.Resource) error {
 	if r.kind.Changes {
 		r.Audited = append(r.Audited, fmt.Sprintf("%.200s", on))
@@ -164,6 +145,7 @@ func (r *Request) Require(anyOf rights.Action, on rights.Resource) error {
 	return r.Caller.Check(anyOf, on)
 }
 
+// RequireTopic is Require for a topic.
 func (r *Request) RequireTopic(anyOf rights.Action, name string) error {
 	if err := r.Require(access.OfTopic(anyOf, name)); err != nil {
 		return access.OrInvalid(err, checkReadTopic(name))
@@ -171,6 +153,7 @@ func (r *Request) RequireTopic(anyOf rights.Action, name string) error {
 	return nil
 }
 
+// RequireGroup is Require for a consumer group.
 func (r *Request) RequireGroup(anyOf rights.Action, name string) error {
 	if err := r.Require(anyOf, rights.Group(name)); err != nil {
 		return access.OrInvalid(err, core.CheckGroup(name))
@@ -178,6 +161,7 @@ func (r *Request) RequireGroup(anyOf rights.Action, name string) error {
 	return nil
 }
 
+// RequireBoth is Require for a consumer group and a topic.
 func (r *Request) RequireBoth(anyOf rights.Action, group, topic string) error {
 	if err := r.RequireGroup(anyOf, group); err != nil {
 		return err
@@ -265,13 +249,10 @@ func (r *Request) checkRoute() error {
 	return access.OrInvalid(err, checkReadTopic(name))
 }
 
-// sees reports whether a list shows a name to the caller.
-func (r *Request) sees(on rights.Resource) bool { return r.Caller.May(authz.See, on) }
-
 // audit writes a request that changes something to the audit log.
 func (r *Request) audit(err error) { r.Caller.AuditCall(strings.Join(r.Audited, " "), err) }
 
-// AllowsChanges reports whether requests that change something are served. Where rights are enforced, they alone decide.
+// AllowsChanges reports whether tools may change something. Where rights are enforced, they alone decide.
 func (s *Server) AllowsChanges() bool { return s.o.AllowAdmin || s.core.Gate.Enforces() }
 
 // permitted returns the part of a heartbeat that the caller may register. One denied group must not end the others.

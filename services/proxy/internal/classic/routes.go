@@ -64,7 +64,7 @@ func (s *Server) route(ctx context.Context, r *Request) (Answer, error) {
 			continue
 		}
 		if entry != nil {
-			brokers = append(brokers, s.brokerData(ctx, r, b))
+			brokers = append(brokers, r.BrokerData(ctx, b))
 			queues = append(queues, object{
 				"brokerName": b.Name, "perm": perm, "topicSysFlag": entry.GetSysFlag(),
 				"readQueueNums": entry.GetReadQueues(), "writeQueueNums": entry.GetWriteQueues(),
@@ -129,25 +129,26 @@ func queuesOf(n, perm int32) *config.Topic {
 	return &config.Topic{ReadQueues: n, WriteQueues: n, Perm: &perm}
 }
 
-// brokerData names one proxy as the master. It lists no others as slaves: the Go client gives up its round of
+// BrokerData names one proxy as the master. It lists no others as slaves: the Go client gives up its round of
 // heartbeats at the first address that fails, and the Java client waits there on the thread that also reads its routes.
-func (s *Server) brokerData(ctx context.Context, r *Request, b *Broker) object {
+func (r *Request) BrokerData(ctx context.Context, b *Broker) map[string]any {
 	return object{
-		"brokerAddrs": object{"0": r.routeAddress(ctx, b)}, "brokerName": b.Name, "cluster": s.o.ClusterName,
+		"brokerAddrs": object{"0": r.routeAddress(ctx, b)}, "brokerName": b.Name, "cluster": b.s.o.ClusterName,
 		"enableActingMaster": false, // the Rust client demands the field
 	}
 }
 
-func anyShare(route.Topic, route.Share) bool { return true }
+// AnyQueues lets QueueData accept whatever queues the cache has.
+func AnyQueues(route.Topic, route.Share) bool { return true }
 
-// share returns what a broker group has of a topic. It refuses only by the current table, not by the cache.
-func (s *Server) share(
-	ctx context.Context, b *Broker, topic string, fits func(route.Topic, route.Share) bool,
+// QueueData returns what a broker group has of a topic. It refuses only by the current table, not by the cache.
+func (b *Broker) QueueData(
+	ctx context.Context, topic string, fits func(route.Topic, route.Share) bool,
 ) (route.Topic, route.Share, error) {
-	t, err := s.core.TopicAt(ctx, b.Broker, topic)
+	t, err := b.s.core.TopicAt(ctx, b.Broker, topic)
 	share, there := t.At(b.Broker)
 	if err == nil && (!there || !fits(t, share)) {
-		t, err = s.core.Current(ctx, topic)
+		t, err = b.s.core.Current(ctx, topic)
 		share, there = t.At(b.Broker)
 	}
 	if err == nil && !there {

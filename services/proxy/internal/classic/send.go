@@ -328,10 +328,10 @@ func (s *Server) destination(
 	ctx context.Context, who access.Caller, b *Broker, topic string, queueID int32, queues int64,
 ) (route.Topic, int32, error) {
 	fits := func(t route.Topic, share route.Share) bool { return max(queueID, 0) < t.Accepting(share) }
-	t, share, err := s.share(ctx, b, topic, fits)
+	t, share, err := b.QueueData(ctx, topic, fits)
 	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == b.Name) {
 		if err = who.Creating(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
-			t, share, err = s.share(ctx, b, topic, fits)
+			t, share, err = b.QueueData(ctx, topic, fits)
 		}
 	}
 	switch {
@@ -372,8 +372,10 @@ func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topi
 	})...)
 }
 
-// StoreBatch stores a batch. Storages before release 5 refuse a delay level that they lack, and then get the nearest one.
-func (b *Broker) StoreBatch(ctx context.Context, queueID int32, batch route.Batch, elsewhere bool) ([]*client.Result, error) {
+// StoreBatch stores a batch. Storages before release 5 refuse an unknown delay level, and then get the nearest one.
+func (b *Broker) StoreBatch(
+	ctx context.Context, queueID int32, batch route.Batch, elsewhere bool,
+) ([]*client.Result, error) {
 	began := batch.Began()
 	if !batch.Started.Unclaimed() { // A send that the reader has started is in the queue already.
 		began = time.Now()

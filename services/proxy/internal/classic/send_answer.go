@@ -45,6 +45,7 @@ func statusOf(result *client.Result) (Answer, error) {
 	return a, nil
 }
 
+// PutError returns the error for a put whose status is a failure.
 func PutError(r *client.Result) error {
 	return errdefs.New(errdefs.Unavailable, client.StatusName(r.GetStatus()), cmp.Or(r.GetReason(), "the send failed")).
 		WithRemedy("see `tandemctl status`")

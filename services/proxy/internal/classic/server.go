@@ -97,13 +97,9 @@ type Server struct {
 	readers   sync.WaitGroup
 }
 
-// New makes a server. It fails if a request declares no right.
+// New makes a server for the requests of producers and consumers. It fails if a request declares no right.
 func New(o Options, c *core.Core) (*Server, error) {
-	requests, err := byCode(table())
-	if err != nil {
-		return nil, err
-	}
-	s := &Server{o: o, core: c, requests: requests, stopping: make(chan struct{}), conns: map[*conn]bool{}}
+	s := &Server{o: o, core: c, stopping: make(chan struct{}), conns: map[*conn]bool{}}
 	s.sendTimes.timeout = o.SendTimeout
 	s.wakeups.setUp(s)
 	for _, b := range c.Brokers() {
@@ -120,7 +116,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 	})
 	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold", s.memory.Load)
 	set.LogErr(o.Log)
-	return s, nil
+	return s, s.Register(slices.Concat(ProducerRequests(), ConsumerRequests()))
 }
 
 func (s *Server) connections() []*conn {
@@ -269,12 +265,12 @@ func (s *Server) carryOut(ctx context.Context, k *RequestType, r *Request) (a An
 	}
 	switch {
 	case err != nil:
-	case k.handle == nil:
-		err = k.notSupported(r.Code)
+	case !k.IsSupported():
+		err = k.Refusal(r.Code)
 	case k.Changes && !s.AllowsChanges():
 		err = errNoAdmin(k.Command)
 	case k.Changes:
-		ctx, span := s.startChange(ctx, k)
+		ctx, span := r.StartChangeSpan(ctx)
 		a, err = k.handle(s, ctx, r)
 		EndSpan(span, a, err)
 		r.audit(err)
@@ -296,6 +292,12 @@ func (s *Server) logFailure(what string, c *conn, err error) {
 	}
 	s.log(core.Outcome{Method: what, Code: codeOf(err).String()}, c, err, level)
 }
+
+// LogFailure logs an error that the request's answer does not show, unless it is nil.
+func (r *Request) LogFailure(what string, err error) { r.conn.s.logFailure(what, r.conn, err) }
+
+// LogFailure logs an error that concerns no particular client, unless it is nil.
+func (b *Broker) LogFailure(what string, err error) { b.s.logFailure(what, nil, err) }
 
 // levelOf is Warn for the failures that are not the client's fault.
 func levelOf(err error) slog.Level {

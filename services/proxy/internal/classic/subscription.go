@@ -46,6 +46,9 @@ func newSubscription(expression, kind string) *subscription {
 	return sub
 }
 
+// StorageTagFilter returns the filter that a storage gets for a tag expression. An empty one passes all messages.
+func StorageTagFilter(expression string) string { return newSubscription(expression, "").tags }
+
 // subscriptionOfPull is newSubscription for the strings of a header, which it does not keep.
 func subscriptionOfPull(expression, kind string) *subscription {
 	if expression == "*" && (kind == "" || kind == "TAG") {

@@ -1,4 +1,4 @@
-package classic
+package classic_test
 
 import (
 	"errors"
@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
 )
 
 var update = flag.Bool("update", false, "write the support page")
@@ -30,39 +32,58 @@ names the ACL permissions that the caller needs when [ACLs](../guides/acl.md) ar
 - TOOLS_CONSUMER is the consumer group that mqadmin uses to read messages.
 `
 
+func allRequests() []classic.RequestType {
+	return slices.Concat(classic.ProducerRequests(), classic.ConsumerRequests(), new(mqadmin.Handlers).Requests())
+}
+
 func supportPage() string {
+	var reading, changing, accounts, unsupported []classic.RequestType
+	for _, k := range new(mqadmin.Handlers).Requests() {
+		switch {
+		case k.Handler == nil:
+			unsupported = append(unsupported, k)
+		case k.Changes:
+			changing = append(changing, k)
+		case strings.HasPrefix(k.Name, "AUTH_"):
+			accounts = append(accounts, k)
+		default:
+			reading = append(reading, k)
+		}
+	}
 	var page strings.Builder
 	page.WriteString(pageHead)
 	for _, part := range []struct {
 		title string
-		kinds []RequestType
+		kinds []classic.RequestType
 	}{
-		{"Name server and producers", ProducerRequests()},
-		{"Consumers", ConsumerRequests()},
-		{"Tools", slices.Concat(messageRequests(), brokerRequests(), toolRequests(), liteRequests())},
+		{"Name server and producers", classic.ProducerRequests()},
+		{"Consumers", classic.ConsumerRequests()},
+		{"Tools", reading},
 		{
 			"Tools that change something\n\nIf ACLs are not enforced, the proxy refuses the requests in this table " +
 				"unless you set\n`proxy.classic.allowAdmin: true`.",
-			slices.Concat(changeRequests(), routeRequests()),
+			changing,
 		},
 		{
 			"Users and ACLs\n\nIf ACLs are off, the proxy answers the requests in this table with the error code 3 " +
 				"(not supported).\nIf ACLs are on, these requests need a Super account.\n" +
 				"Tandem enforces this even with `rights.mode: audit`, which otherwise only logs missing permissions.",
-			accountRequests(),
+			accounts,
 		},
 	} {
 		fmt.Fprintf(&page, "\n## %s\n\n| Requests | Needs |\n|---|---|\n", part.title)
-		writeGroups(&page, "| %s | %s |\n", part.kinds, func(k RequestType) string { return k.Right.Text })
+		writeGroups(&page, "| %s | %s |\n", part.kinds, func(k classic.RequestType) string { return k.Right.Text })
 	}
 	page.WriteString("\n## Not supported\n\nFor a caller with an account, the proxy answers these requests with the " +
 		"error code 3 (not supported).\nIt gives the same answer to every request that this page does not list.\n\n")
-	writeGroups(&page, "- %s: %s.\n", unsupportedRequests(), func(k RequestType) string { return k.Replacement })
+	writeGroups(&page, "- %s: %s.\n", unsupported, func(k classic.RequestType) string { return k.Replacement })
 	return page.String()
 }
 
 // writeGroups writes one line for all requests that have the same text.
-func writeGroups(page *strings.Builder, format string, kinds []RequestType, textOf func(RequestType) string) {
+func writeGroups(
+	page *strings.Builder, format string, kinds []classic.RequestType, textOf func(classic.RequestType) string,
+) {
 	var texts []string
 	requests := map[string][]string{}
 	for _, k := range kinds {
@@ -89,22 +110,23 @@ func TestTheSupportPage(t *testing.T) {
 		t.Errorf("%s is out of date (%v): run this test with -update", name, err)
 	}
 	seen := map[int32]bool{}
-	for _, k := range table() {
+	for _, k := range allRequests() {
 		if seen[k.Code] {
 			t.Errorf("%d is listed twice", k.Code)
 		}
 		seen[k.Code] = true
-		if k.handle == nil && !strings.Contains(k.notSupported(k.Code).Error(), "`tandemctl ") {
+		if !k.IsSupported() && !strings.Contains(k.Refusal(k.Code).Error(), "`tandemctl ") {
 			t.Errorf("the refusal of %s names no replacement", k.Name)
 		}
 	}
 }
 
 func TestNoRequestIsServedWithoutARight(t *testing.T) {
-	if _, err := byCode(table()); err != nil {
+	if err := new(classic.Server).Register(allRequests()); err != nil {
 		t.Error(err)
 	}
-	if _, err := byCode(append(table(), RequestType{Code: 1, Name: "NEW"})); !errors.Is(err, authz.ErrNoRight) {
+	withNew := append(allRequests(), classic.RequestType{Code: 1, Name: "NEW"})
+	if err := new(classic.Server).Register(withNew); !errors.Is(err, authz.ErrNoRight) {
 		t.Errorf("a request without a right: %v", err)
 	}
 }

@@ -49,11 +49,12 @@ func (x *sending) endSpan(a Answer, err error) {
 	EndSpan(span, a, err)
 }
 
-// startChange begins the trace of an operator's change, such as mqadmin's updateTopic.
-func (s *Server) startChange(ctx context.Context, k *RequestType) (context.Context, trace.Span) {
-	return tracing.StartEvent(ctx, s.o.Tracer, k.Name, serverSpan...)
+// StartChangeSpan begins the trace of an operator's change, such as mqadmin's updateTopic.
+func (r *Request) StartChangeSpan(ctx context.Context) (context.Context, trace.Span) {
+	return tracing.StartEvent(ctx, r.conn.s.o.Tracer, r.kind.Name, serverSpan...)
 }
 
+// EndSpan ends the span of a request with its outcome.
 func EndSpan(span trace.Span, a Answer, err error) {
 	defer span.End()
 	span.SetAttributes(attribute.String("rpc.system.name", "remoting"),

@@ -1,8 +1,10 @@
 package classic
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
@@ -188,4 +190,28 @@ func (s *Server) trailsByQueue(ctx context.Context, group string) map[MessageQue
 		all[t.Queue] = append(all[t.Queue], t)
 	}
 	return all
+}
+
+// PulledOffsets returns how far the classic consumers of a group, at all proxies, have pulled each queue.
+func (s *Server) PulledOffsets(ctx context.Context, group string) map[MessageQueue]int64 {
+	offsets := map[MessageQueue]int64{}
+	for q, all := range s.trailsByQueue(ctx, group) {
+		offsets[q] = pulledTo(all)
+	}
+	return offsets
+}
+
+// pulledTo returns the offset after the messages that a queue's last classic reader has been given, or 0.
+func pulledTo(trails []trail) int64 {
+	trails = slices.DeleteFunc(slices.Clone(trails), func(t trail) bool { return t.IdleMs < 0 || t.Broadcasting })
+	if len(trails) == 0 {
+		return 0
+	}
+	last := slices.MinFunc(trails, func(a, b trail) int {
+		return cmp.Or(cmp.Compare(a.IdleMs, b.IdleMs), cmp.Compare(b.Next, a.Next))
+	})
+	if !last.Validated.Known { // the consumer is being moved, and drops what it holds
+		return 0
+	}
+	return last.Next
 }

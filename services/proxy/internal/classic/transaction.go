@@ -5,9 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/client"
@@ -17,7 +15,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
-	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -59,6 +56,7 @@ func (s *Server) forgetProducer(c *conn) {
 	s.changeProducers(c, func([]string) []string { return nil })
 }
 
+// IsProducerGroup reports whether a name is a legal producer group of an application.
 func IsProducerGroup(group string) bool {
 	at, _ := rocketmq.Illegal(group)
 	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducers
@@ -120,7 +118,7 @@ func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error)
 		return Answer{}, r.Err
 	}
 	if !r.Caller.Unrestricted() { // older clients name no topic, and newer ones leave out its namespace
-		half, err := b.storedAt(ctx, offset)
+		half, err := b.StoredAt(ctx, offset)
 		if err == nil {
 			err = r.needFound(rights.Pub, RealTopic(half), offset)
 		}
@@ -141,41 +139,6 @@ func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error)
 	}
 	if errors.Is(err, client.ErrTransactionShared) { // such a master will ask the producer again
 		err = nil
-	}
-	return Answer{}, err
-}
-
-// resumeCheck puts a transaction that was given up as a new half message, about which its producer group is asked.
-func (s *Server) resumeCheck(ctx context.Context, r *Request) (Answer, error) {
-	b, offset := r.Broker(), r.offsetOfID("msgId")
-	if r.Err != nil {
-		return Answer{}, r.Err
-	}
-	stored, err := r.MessageAt(ctx, b, offset, rights.Update)
-	if err != nil {
-		return Answer{}, err
-	}
-	m, topic := stored.GetMessage(), RealTopic(stored)
-	if m.GetTopic() != rocketmq.TopicTransactionCheckMax {
-		return Answer{}, errdefs.Invalid("msgId", "names no transaction that was given up").
-			WithRemedy("use the offset message id of a message of %s", rocketmq.TopicTransactionCheckMax)
-	}
-	r.Audited = append(r.Audited, rights.Topic(topic).String())
-	props := maps.Clone(m.GetProperties())
-	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // else queue 0
-	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
-	props[record.PropertyTransactionMessage] = "true"
-	_, share, err := s.share(ctx, b, topic, anyShare)
-	if err != nil {
-		return Answer{}, err
-	}
-	half := sendgroup.MessageOf(&client.Message{
-		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & BodyFlags,
-		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
-	})
-	results, err := b.StoreBatch(ctx, int32(queueID)%max(share.Writable, 1), route.Batch{Messages: []node.Message{half}}, false)
-	if err == nil && results[0].GetStatus() != client.StatusOK {
-		err = PutError(results[0])
 	}
 	return Answer{}, err
 }

@@ -1,4 +1,4 @@
-package classic
+package mqadmin
 
 import (
 	"context"
@@ -12,74 +12,76 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 )
 
 // This file answers mqadmin's commands about lite topics. A figure that Tandem does not measure is -1.
 
-func liteRequests() []RequestType {
+func (h *Handlers) liteRequests() []classic.RequestType {
 	const parentField = "parentTopic"
-	onParent := Right{"any right on the topic", func(r *Request) error {
+	onParent := classic.Right{Text: "any right on the topic", Check: func(r *request) error {
 		return r.RequireTopic(authz.See, r.Fields[parentField])
 	}}
-	onGroupAndParent := Right{"any right on the group and on the topic", func(r *Request) error {
+	onGroupAndParent := classic.Right{Text: "any right on the group and on the topic", Check: func(r *request) error {
 		return r.RequireBoth(authz.See, r.Fields["group"], r.Fields[parentField])
 	}}
-	return []RequestType{
+	return []classic.RequestType{
 		{
-			Code: 200074, Name: "GET_BROKER_LITE_INFO", handle: (*Server).brokerLiteInfo,
+			Code: 200074, Name: "GET_BROKER_LITE_INFO", Handler: h.brokerLiteInfo,
 			Right: getCluster.And(filtered), About: "`getBrokerLiteInfo`",
 		},
 		{
-			Code: 200075, Name: "GET_PARENT_TOPIC_INFO", handle: (*Server).parentTopicInfo,
-			Right: OnTopic(authz.See).And(filtered), About: "`getParentTopicInfo`",
+			Code: 200075, Name: "GET_PARENT_TOPIC_INFO", Handler: h.parentTopicInfo,
+			Right: classic.OnTopic(authz.See).And(filtered), About: "`getParentTopicInfo`",
 		},
 		{
-			Code: 200076, Name: "GET_LITE_TOPIC_INFO", handle: (*Server).liteTopicInfo,
+			Code: 200076, Name: "GET_LITE_TOPIC_INFO", Handler: h.liteTopicInfo,
 			Right: onParent.And(filtered), About: "`getLiteTopicInfo`",
 		},
 		{
-			Code: 200077, Name: "GET_LITE_CLIENT_INFO", handle: (*Server).liteClientInfo,
+			Code: 200077, Name: "GET_LITE_CLIENT_INFO", Handler: h.liteClientInfo,
 			Right: onGroupAndParent, About: "`getLiteClientInfo`",
 		},
 		{
-			Code: 200078, Name: "GET_LITE_GROUP_INFO", handle: (*Server).liteGroupInfo,
-			Right: OnGroup(authz.See, "group").And("any right on its parent topic"), About: "`getLiteGroupInfo`",
+			Code: 200078, Name: "GET_LITE_GROUP_INFO", Handler: h.liteGroupInfo,
+			Right: classic.OnGroup(authz.See, "group").And("any right on its parent topic"), About: "`getLiteGroupInfo`",
 		},
 	}
 }
 
 // parentTopic returns the entry of a topic of the type LITE.
-func (b *Broker) parentTopic(ctx context.Context, name string) (*config.Topic, error) {
+func parentTopic(ctx context.Context, b *broker, name string) (*config.Topic, error) {
 	t, err := b.Tables().Topics().Get(ctx, name)
 	switch kind := rocketmq.TopicType(t.GetAttributes()); {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
-		return nil, Refuse(TopicNotExist, "the topic %s does not exist on %s", name, b.Name)
+		return nil, classic.Refuse(classic.TopicNotExist, "the topic %s does not exist on %s", name, b.Name)
 	case err == nil && kind != rocketmq.TypeLite:
-		return nil, Refuse(InvalidParameter, "the topic %s has the type %s, so it has no lite topics", name, kind)
+		return nil, classic.Refuse(classic.InvalidParameter,
+			"the topic %s has the type %s, so it has no lite topics", name, kind)
 	}
 	return t, err
 }
 
 // parentOf returns the topic that a lite group is bound to.
-func (b *Broker) parentOf(ctx context.Context, group string) (string, error) {
+func parentOf(ctx context.Context, b *broker, group string) (string, error) {
 	g, err := b.Tables().Groups().Get(ctx, group)
 	parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
 	switch {
 	case errdefs.ClassOf(err) == errdefs.NotFound:
-		return "", Refuse(GroupNotExist, "the group %s does not exist on %s", group, b.Name)
+		return "", classic.Refuse(classic.GroupNotExist, "the group %s does not exist on %s", group, b.Name)
 	case err == nil && parent == "":
-		return "", Refuse(InvalidParameter, "the group %s is no lite group, as it lacks the attribute %s",
+		return "", classic.Refuse(classic.InvalidParameter, "the group %s is no lite group, as it lacks the attribute %s",
 			group, rocketmq.AttributeLiteParent)
 	}
 	return parent, err
 }
 
 // liteGroups returns the lite groups that the caller may see, by parent topic.
-func (r *Request) liteGroups(ctx context.Context, b *Broker) (map[string][]string, error) {
+func liteGroups(ctx context.Context, r *request, b *broker) (map[string][]string, error) {
 	all := map[string][]string{}
 	return all, b.Tables().Groups().List(ctx, "", func(g *config.Group) error {
 		parent := rocketmq.LiteGroupOf(g.GetAttributes()).Parent
-		if parent != "" && r.sees(rights.Group(g.GetName())) && r.sees(rights.Topic(parent)) {
+		if parent != "" && maySee(r, rights.Group(g.GetName())) && maySee(r, rights.Topic(parent)) {
 			all[parent] = append(all[parent], g.GetName())
 		}
 		return nil
@@ -87,10 +89,10 @@ func (r *Request) liteGroups(ctx context.Context, b *Broker) (map[string][]strin
 }
 
 // listQueues asks for one page of the broker group's queues.
-func (b *Broker) listQueues(
-	ctx context.Context, req *storagev1.ListQueuesRequest,
+func listQueues(
+	ctx context.Context, b *broker, req *storagev1.ListQueuesRequest,
 ) (*storagev1.ListQueuesResponse, error) {
-	return AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
+	return classic.AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.ListQueuesResponse, error) {
 		return m.ListQueues(ctx, req)
 	})
 }
@@ -103,94 +105,94 @@ func expiryMinutes(t *config.Topic) int64 {
 	return -1
 }
 
-func (s *Server) brokerLiteInfo(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) brokerLiteInfo(ctx context.Context, r *request) (answer, error) {
 	b := r.Broker()
 	if r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
 	expiries := map[string]int64{}
 	err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
-		if rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite && r.sees(rights.Topic(t.GetName())) {
+		if rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite && maySee(r, rights.Topic(t.GetName())) {
 			expiries[t.GetName()] = expiryMinutes(t)
 		}
 		return nil
 	})
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	count, limit := int64(0), int64(-1)
 	for parent := range expiries {
-		resp, err := b.listQueues(ctx, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
+		resp, err := listQueues(ctx, b, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
 		if err != nil {
-			return Answer{}, err
+			return answer{}, err
 		}
 		count, limit = count+resp.GetLiteCount(), resp.GetLiteLimit()
 	}
-	groups, err := r.liteGroups(ctx, b)
+	groups, err := liteGroups(ctx, r, b)
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
-	return JSONAnswer(object{
+	return classic.JSONAnswer(object{
 		"storeType": "default", "maxLmqNum": limit, "currentLmqNum": count, "topicMeta": expiries, "groupMeta": groups,
 		"liteSubscriptionCount": -1, "orderInfoCount": -1, "cqTableSize": -1, "offsetTableSize": -1, "eventMapSize": -1,
 	})
 }
 
-func (s *Server) parentTopicInfo(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) parentTopicInfo(ctx context.Context, r *request) (answer, error) {
 	b, parent := r.Broker(), r.Topic("topic")
 	if r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
-	t, err := b.parentTopic(ctx, parent)
+	t, err := parentTopic(ctx, b, parent)
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
-	resp, err := b.listQueues(ctx, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
+	resp, err := listQueues(ctx, b, &storagev1.ListQueuesRequest{LiteParent: parent, PageSize: 1})
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
-	groups, err := r.liteGroups(ctx, b)
+	groups, err := liteGroups(ctx, r, b)
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
-	return JSONAnswer(object{
+	return classic.JSONAnswer(object{
 		"topic": parent, "ttl": expiryMinutes(t), "groups": append([]string{}, groups[parent]...), "lmqNum": -1,
 		"liteTopicCount": resp.GetLiteCount(),
 	})
 }
 
 // liteTopicInfo says that a lite topic is sharded to the broker group if it has messages there.
-func (s *Server) liteTopicInfo(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) liteTopicInfo(ctx context.Context, r *request) (answer, error) {
 	b, parent, name := r.Broker(), r.Topic("parentTopic"), r.Fields["liteTopic"]
 	if r.Fail(rocketmq.CheckLiteTopic(name)); r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
-	if _, err := b.parentTopic(ctx, parent); err != nil {
-		return Answer{}, err
+	if _, err := parentTopic(ctx, b, parent); err != nil {
+		return answer{}, err
 	}
-	resp, err := b.listQueues(ctx, &storagev1.ListQueuesRequest{Topic: rocketmq.LiteQueue(parent, name)})
+	resp, err := listQueues(ctx, b, &storagev1.ListQueuesRequest{Topic: rocketmq.LiteQueue(parent, name)})
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	var q *storagev1.Queue
 	if len(resp.GetQueues()) > 0 {
 		q = resp.GetQueues()[0]
 	}
-	groups, err := r.liteGroups(ctx, b)
+	groups, err := liteGroups(ctx, r, b)
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	subscribers := []object{}
 	for _, group := range groups[parent] {
 		d, err := b.Coordinator.DescribeSubscribers(ctx, group, name)
 		if err != nil {
-			return Answer{}, err
+			return answer{}, err
 		}
 		for _, m := range d.GetMembers() {
 			subscribers = append(subscribers, object{"clientId": m.GetClientId(), "group": group})
 		}
 	}
-	return JSONAnswer(object{
+	return classic.JSONAnswer(object{
 		"parentTopic": parent, "liteTopic": name, "subscriber": subscribers, "shardingToBroker": q != nil,
 		"topicOffset": object{
 			"minOffset": q.GetMinQueueOffset(), "maxOffset": q.GetMaxQueueOffset(),
@@ -199,23 +201,23 @@ func (s *Server) liteTopicInfo(ctx context.Context, r *Request) (Answer, error) 
 	})
 }
 
-func (s *Server) liteClientInfo(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) liteClientInfo(ctx context.Context, r *request) (answer, error) {
 	const defaultCount = 1000
 	b, parent, group, id := r.Broker(), r.Topic("parentTopic"), r.Group("group"), r.Text("clientId")
 	most := max(r.NumberOr("maxCount", defaultCount), 0)
 	if r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
-	bound, err := b.parentOf(ctx, group)
+	bound, err := parentOf(ctx, b, group)
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	if bound != parent {
-		return Answer{}, Refuse(InvalidParameter, "the group %s is not bound to the topic %s", group, parent)
+		return answer{}, classic.Refuse(classic.InvalidParameter, "the group %s is not bound to the topic %s", group, parent)
 	}
 	d, err := b.Coordinator.DescribeMember(ctx, group, id)
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	info := object{
 		"parentTopic": parent, "group": group, "clientId": id, "liteTopicCount": -1, "lastAccessTime": -1,
@@ -228,20 +230,20 @@ func (s *Server) liteClientInfo(ctx context.Context, r *Request) (Answer, error)
 		info["liteTopicSet"] = m.GetLiteTopics()[:min(int64(len(m.GetLiteTopics())), most)]
 		info["lastAccessTime"] = time.Now().Add(-m.GetSilence().AsDuration()).UnixMilli()
 	}
-	return JSONAnswer(info)
+	return classic.JSONAnswer(info)
 }
 
-func (s *Server) liteGroupInfo(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error) {
 	b, group, name, most := r.Broker(), r.Group("group"), r.Fields["liteTopic"], max(r.NumberOr("topK", 0), 0)
 	if r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
-	parent, err := b.parentOf(ctx, group)
+	parent, err := parentOf(ctx, b, group)
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	if err := r.RequireTopic(authz.See, parent); err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	var row *config.Lag
 	req := &config.LagRequest{Group: group, TopicPrefix: parent, LiteTopic: name}
@@ -251,7 +253,7 @@ func (s *Server) liteGroupInfo(ctx context.Context, r *Request) (Answer, error) 
 		}
 		return nil
 	}); err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	info := object{
 		"group": group, "parentTopic": parent, "liteTopic": name, "totalLagCount": row.GetLag(),
@@ -268,7 +270,7 @@ func (s *Server) liteGroupInfo(ctx context.Context, r *Request) (Answer, error) 
 			"brokerOffset": row.GetMaxOffset(), "consumerOffset": row.GetMaxOffset() - row.GetLag(),
 		}
 	}
-	return JSONAnswer(info)
+	return classic.JSONAnswer(info)
 }
 
 func oldestStored(t *configsyncv1.LiteTopicLag) int64 {

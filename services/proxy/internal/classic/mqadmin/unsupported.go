@@ -1,4 +1,6 @@
-package classic
+package mqadmin
+
+import "github.com/tandemlog/tandem/services/proxy/internal/classic"
 
 // This file has the requests that the proxy refuses, each with what an operator does in its place.
 
@@ -12,12 +14,12 @@ const (
 		"`tandemctl promote` changes the master, and the key `nodes` lists the members"
 )
 
-func unsupported(code int32, name, about, replacement string) RequestType {
-	return RequestType{Code: code, Name: name, About: about, Replacement: replacement, Right: AnyAccount}
+func unsupported(code int32, name, about, replacement string) classic.RequestType {
+	return classic.RequestType{Code: code, Name: name, About: about, Replacement: replacement, Right: classic.AnyAccount}
 }
 
-func unsupportedRequests() []RequestType {
-	return []RequestType{
+func unsupportedRequests() []classic.RequestType {
+	return []classic.RequestType{
 		unsupported(18, "UPDATE_AND_CREATE_TOPIC_LIST", "`updateTopicList`",
 			"use `updateTopic` for each topic, or `tandemctl config import`"),
 		unsupported(225, "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST", "`updateSubGroupList`",
@@ -68,11 +70,4 @@ func unsupportedRequests() []RequestType {
 		unsupported(200079, "TRIGGER_LITE_DISPATCH", "`triggerLiteDispatch`",
 			"Tandem has no dispatch to trigger; `tandemctl group describe` says why a lite topic waits"),
 	}
-}
-
-// unknown stands for all codes that the table lacks, so that clients cannot add labels to the metrics.
-var unknown = &RequestType{Name: "UNKNOWN_REQUEST", Right: AnyAccount, Replacement: "`tandemctl --help` lists the commands"}
-
-func (k *RequestType) notSupported(code int32) error {
-	return Refuse(NotSupported, "request type %d not supported: %s", code, k.Replacement)
 }

@@ -1,6 +1,7 @@
-package classic
+package mqadmin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -11,6 +12,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 )
 
 // This file has what tools ask about the members of a group, and of them.
@@ -38,8 +40,8 @@ func shownSubscription(topic, expression string, sql bool) object {
 
 // describe returns the members of a group at the first coordinator that has any. Each has all classic members, and the
 // gRPC members that read a topic of its broker group.
-func (s *Server) describe(ctx context.Context, group string) (d *configsyncv1.DescribeGroupResponse, err error) {
-	for _, b := range s.ReachableBrokers() {
+func (h *Handlers) describe(ctx context.Context, group string) (d *configsyncv1.DescribeGroupResponse, err error) {
+	for _, b := range h.server.ReachableBrokers() {
 		if d, err = b.Coordinator.Describe(ctx, group); err != nil || len(d.GetMembers()) > 0 {
 			break
 		}
@@ -48,22 +50,22 @@ func (s *Server) describe(ctx context.Context, group string) (d *configsyncv1.De
 }
 
 // consumerConnections lists the classic members of a group, and without any its gRPC members.
-func (s *Server) consumerConnections(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) consumerConnections(ctx context.Context, r *request) (answer, error) {
 	group := r.Group("consumerGroup")
 	if r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
-	described, err := s.describe(ctx, group)
+	described, err := h.describe(ctx, group)
 	sees := func(topic string) bool { return r.Caller.SeesIn(group, topic) }
 	switch {
 	case err != nil:
-		return Answer{}, err
+		return answer{}, err
 	case len(described.GetPullers()) > 0:
-		return JSONAnswer(shownPullers(described.GetPullers(), sees))
+		return classic.JSONAnswer(shownPullers(described.GetPullers(), sees))
 	case len(described.GetMembers()) > 0:
-		return JSONAnswer(shownMembers(described.GetMembers(), sees))
+		return classic.JSONAnswer(shownMembers(described.GetMembers(), sees))
 	}
-	return Answer{Code: ConsumerNotOnline, Remark: fmt.Sprintf("the consumer group[%s] not online", group)}, nil
+	return answer{Code: classic.ConsumerNotOnline, Remark: fmt.Sprintf("the consumer group[%s] not online", group)}, nil
 }
 
 func shownPullers(pullers []*configsyncv1.Puller, sees func(topic string) bool) object {
@@ -102,26 +104,23 @@ func shownMembers(members []*configsyncv1.GroupMember, sees func(topic string) b
 }
 
 // askMember passes a request on to the client and group that it names, and its answer back.
-func (s *Server) askMember(ctx context.Context, r *Request, fields map[string]string, body []byte) (Answer, error) {
+func (h *Handlers) askMember(ctx context.Context, r *request, fields map[string]string, body []byte) (answer, error) {
 	id, group := r.Text("clientId"), r.Group("consumerGroup")
-	r.Fail(CheckClientID(id))
+	r.Fail(classic.CheckClientID(id))
 	if r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
 	fields["clientId"], fields["consumerGroup"] = id, group
 	question := &frame.Command{Code: r.Code, Fields: fields}
-	if s.recipient(id, question) == nil && s.isGRPCMember(ctx, group, id) { // else the tool would wait for nothing
-		return Answer{}, Refuse(SystemError, "%.255q is a gRPC client; only classic clients answer this request", id)
+	if !h.server.HasClient(id, question) && h.isGRPCMember(ctx, group, id) { // else the tool would wait for nothing
+		return answer{}, classic.Refuse(classic.SystemError,
+			"%.255q is a gRPC client; only classic clients answer this request", id)
 	}
-	a, err := s.ask(ctx, id, parcel{question, body})
-	if err != nil {
-		return Answer{}, err
-	}
-	return Answer{Code: Code(a.Code), Remark: a.Remark, Body: a.body}, nil
+	return h.server.AskClient(ctx, id, question, body)
 }
 
-func (s *Server) isGRPCMember(ctx context.Context, group, id string) bool {
-	described, err := s.describe(ctx, group)
+func (h *Handlers) isGRPCMember(ctx context.Context, group, id string) bool {
+	described, err := h.describe(ctx, group)
 	member := func(m *configsyncv1.GroupMember) bool { return m.GetClientId() == id }
 	puller := func(p *configsyncv1.Puller) bool { return p.GetClientId() == id }
 	return err == nil && slices.ContainsFunc(described.GetMembers(), member) &&
@@ -129,15 +128,15 @@ func (s *Server) isGRPCMember(ctx context.Context, group, id string) bool {
 }
 
 // checkSeesTopics refuses a caller that may not see all topics of a group's classic members.
-func (s *Server) checkSeesTopics(ctx context.Context, r *Request) error {
+func (h *Handlers) checkSeesTopics(ctx context.Context, r *request) error {
 	group := r.Group("consumerGroup")
 	if r.Err != nil || r.Caller.MayWatch() {
 		return r.Err
 	}
-	described, err := s.describe(ctx, group)
+	described, err := h.describe(ctx, group)
 	for _, p := range described.GetPullers() {
 		for _, sub := range p.GetSubscriptions() {
-			if topic := rights.Topic(sub.GetTopic()); !r.sees(topic) {
+			if topic := rights.Topic(sub.GetTopic()); !maySee(r, topic) {
 				return r.Caller.CheckFound(rights.Get, topic, "a topic of the group")
 			}
 		}
@@ -145,21 +144,47 @@ func (s *Server) checkSeesTopics(ctx context.Context, r *Request) error {
 	return err
 }
 
-func (s *Server) runningInfo(ctx context.Context, r *Request) (Answer, error) {
-	if err := s.checkSeesTopics(ctx, r); err != nil { // the member's answer names them, in a form of its own
-		return Answer{}, err
+func (h *Handlers) runningInfo(ctx context.Context, r *request) (answer, error) {
+	if err := h.checkSeesTopics(ctx, r); err != nil { // the member's answer names them, in a form of its own
+		return answer{}, err
 	}
 	// It stops the application's threads for a moment.
-	stacks := r.Fields["jstackEnable"] == "true" && s.AllowsChanges() &&
+	stacks := r.Fields["jstackEnable"] == "true" && h.server.AllowsChanges() &&
 		r.Caller.May(rights.Update, rights.Group(r.Fields["consumerGroup"]))
-	return s.askMember(ctx, r, map[string]string{"jstackEnable": strconv.FormatBool(stacks)}, nil)
+	return h.askMember(ctx, r, map[string]string{"jstackEnable": strconv.FormatBool(stacks)}, nil)
 }
 
 // consumeDirectly has one member consume a stored message now. No offset changes.
-func (s *Server) consumeDirectly(ctx context.Context, r *Request) (Answer, error) {
-	b, body, err := s.recordAt(ctx, r, r.offsetOfID("msgId"))
+func (h *Handlers) consumeDirectly(ctx context.Context, r *request) (answer, error) {
+	b, body, err := h.recordAt(ctx, r, offsetOfID(r, "msgId"))
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
-	return s.askMember(ctx, r, map[string]string{"msgId": r.Fields["msgId"], "brokerName": b.Name}, body)
+	return h.askMember(ctx, r, map[string]string{"msgId": r.Fields["msgId"], "brokerName": b.Name}, body)
+}
+
+func (h *Handlers) producerConnections(ctx context.Context, r *request) (answer, error) {
+	group := r.Fields["producerGroup"]
+	if !classic.IsProducerGroup(group) {
+		return answer{}, classic.Refuse(classic.SystemError, "%.255q is not the name of a producer group", group)
+	}
+	found, err := h.server.Producers(ctx, r, group)
+	if err != nil || len(found) == 0 {
+		return answer{}, cmp.Or(err,
+			classic.Refuse(classic.SystemError, "the producer group[%s] not exist, or has sent no heartbeat yet", group))
+	}
+	return classic.JSONAnswer(object{"connectionSet": found})
+}
+
+func (h *Handlers) allProducers(ctx context.Context, r *request) (answer, error) {
+	found, err := h.server.Producers(ctx, r, "")
+	if err != nil {
+		return answer{}, err
+	}
+	groups := map[string][]object{}
+	for _, p := range found {
+		groups[p.Group] = append(groups[p.Group],
+			object{"clientId": p.ClientID, "remoteIP": p.Address, "language": p.Language, "version": p.Version})
+	}
+	return classic.JSONAnswer(object{"data": groups})
 }

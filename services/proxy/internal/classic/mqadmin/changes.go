@@ -1,4 +1,4 @@
-package classic
+package mqadmin
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -24,14 +26,14 @@ import (
 
 const filterTypePrefix = "TOPIC_FILTER_TYPE_"
 
-// each calls change with the broker groups of a request, until one fails.
-func (r *Request) each(change func(*Broker) error) (Answer, error) {
+// changeEachBroker calls change with the broker groups of a request, until one fails.
+func changeEachBroker(r *request, change func(*broker) error) (answer, error) {
 	for _, b := range r.Brokers() {
 		if r.Err == nil {
 			r.Fail(change(b))
 		}
 	}
-	return Answer{}, r.Err
+	return answer{}, r.Err
 }
 
 func unlessMissing(err error) error {
@@ -41,8 +43,8 @@ func unlessMissing(err error) error {
 	return err
 }
 
-// createdIfMissing is unlessMissing for a request that then creates or updates the resource, and checks that right.
-func (r *Request) createdIfMissing(err error, on rights.Resource) error {
+// checkCreateOrUpdate is unlessMissing for a request that then creates or updates the resource, and checks that right.
+func checkCreateOrUpdate(r *request, err error, on rights.Resource) error {
 	if err == nil {
 		return r.Caller.Check(rights.Update, on)
 	}
@@ -83,7 +85,7 @@ func checkAttribute(before map[string]string, name, value string, known rocketmq
 	return known.Check(name, value) // config sync of release 3 does not
 }
 
-func (s *Server) updateTopic(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) {
 	filterType := configsyncv1.TopicFilterType_value[filterTypePrefix+r.Text("topicFilterType")]
 	t := &config.Topic{
 		Name: r.Topic("topic"), ReadQueues: r.Int32("readQueueNums"), WriteQueues: r.Int32("writeQueueNums"),
@@ -97,9 +99,9 @@ func (s *Server) updateTopic(ctx context.Context, r *Request) (Answer, error) {
 		}
 	}
 	fields := []string{"read_queues", "write_queues", "perm", "filter_type", "sys_flag", "order", "attributes"}
-	return r.each(func(b *Broker) error {
+	return changeEachBroker(r, func(b *broker) error {
 		before, err := b.Tables().Topics().Get(ctx, t.GetName())
-		if err = r.createdIfMissing(err, rights.Topic(t.GetName())); err == nil {
+		if err = checkCreateOrUpdate(r, err, rights.Topic(t.GetName())); err == nil {
 			t.Attributes, err = changeAttributes(before.GetAttributes(), changes, rocketmq.TopicAttributes())
 		}
 		if err == nil {
@@ -109,23 +111,24 @@ func (s *Server) updateTopic(ctx context.Context, r *Request) (Answer, error) {
 	})
 }
 
-func (s *Server) deleteTopic(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) deleteTopic(ctx context.Context, r *request) (answer, error) {
 	name := r.Topic("topic")
-	return r.each(func(b *Broker) error {
+	return changeEachBroker(r, func(b *broker) error {
 		return unlessMissing(b.Tables().DeleteTopicWithBacklog(ctx, name, config.Condition{}))
 	})
 }
 
 // deleteRoute succeeds once no broker group has the topic: routes follow the tables.
-func (s *Server) deleteRoute(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) deleteRoute(ctx context.Context, r *request) (answer, error) {
 	name := r.Topic("topic")
 	if r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
-	return Answer{}, cmp.Or(route.DoAll(s.brokers, func(b *Broker) error {
+	return answer{}, cmp.Or(route.DoAll(h.brokers, func(b *broker) error {
 		_, err := b.Tables().Topics().Get(ctx, name)
 		if err == nil {
-			return Refuse(SystemError, "the topic %s keeps its route while %s has it; delete it there", name, b.Name)
+			return classic.Refuse(classic.SystemError,
+				"the topic %s keeps its route while %s has it; delete it there", name, b.Name)
 		}
 		return unlessMissing(err)
 	})...)
@@ -149,8 +152,9 @@ func (d *groupData) group() (g *config.Group, fields []string) {
 		Name: d.GroupName, ConsumeEnable: d.ConsumeEnable, ConsumeFromMinEnable: d.ConsumeFromMinEnable,
 		ConsumeBroadcastEnable: d.ConsumeBroadcastEnable, NotifyConsumerIdsChangedEnable: d.NotifyConsumerIdsChangedEnable,
 		ConsumeMessageOrderly: d.ConsumeMessageOrderly != nil && *d.ConsumeMessageOrderly,
-		RetryQueues:           d.RetryQueueNums, RetryMaxTimes: d.RetryMaxTimes, ConsumeTimeoutMinutes: d.ConsumeTimeoutMinute,
-		RetryPolicyJson: string(d.GroupRetryPolicy), WhichBrokerWhenConsumeSlowly: d.WhichBrokerWhenConsumeSlowly,
+		RetryQueues:           d.RetryQueueNums, RetryMaxTimes: d.RetryMaxTimes,
+		ConsumeTimeoutMinutes: d.ConsumeTimeoutMinute,
+		RetryPolicyJson:       string(d.GroupRetryPolicy), WhichBrokerWhenConsumeSlowly: d.WhichBrokerWhenConsumeSlowly,
 	}
 	for name, sent := range map[string]bool{
 		"consume_enable": d.ConsumeEnable != nil, "consume_from_min_enable": d.ConsumeFromMinEnable != nil,
@@ -187,14 +191,14 @@ func changed[T comparable](sent *T, standard, has T, exists bool) bool {
 	return sent != nil && *sent != standard && (!exists || *sent != has)
 }
 
-func (s *Server) updateGroup(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) updateGroup(ctx context.Context, r *request) (answer, error) {
 	var data groupData
 	r.DecodeBody(&data)
 	r.Fail(core.CheckGroup(data.GroupName))
 	g, fields := data.group()
-	return r.each(func(b *Broker) error {
+	return changeEachBroker(r, func(b *broker) error {
 		before, err := b.Tables().Groups().Get(ctx, g.GetName())
-		if err = r.createdIfMissing(err, rights.Group(g.GetName())); err == nil {
+		if err = checkCreateOrUpdate(r, err, rights.Group(g.GetName())); err == nil {
 			g.Attributes, err = changeAttributes(before.GetAttributes(), data.Attributes, rocketmq.GroupAttributes())
 		}
 		if err = cmp.Or(err, data.checkEffect(before)); err == nil {
@@ -204,22 +208,23 @@ func (s *Server) updateGroup(ctx context.Context, r *Request) (Answer, error) {
 	})
 }
 
-func (s *Server) deleteGroup(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) deleteGroup(ctx context.Context, r *request) (answer, error) {
 	name, withOffsets := r.Group("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
-	return r.each(func(b *Broker) error {
+	return changeEachBroker(r, func(b *broker) error {
 		if err := unlessMissing(b.Tables().Groups().Delete(ctx, name, config.Condition{})); err != nil || !withOffsets {
 			return err
 		}
 		err := b.Tables().Offsets().Remove(ctx, name)
 		if errdefs.ClassOf(err) == errdefs.Unimplemented {
-			return Refuse(NotSupported, "config sync of %s cannot remove offsets; upgrade it, or keep them", b.Name)
+			return classic.Refuse(classic.NotSupported,
+				"config sync of %s cannot remove offsets; upgrade it, or keep them", b.Name)
 		}
 		return err
 	})
 }
 
 // resetOffsets moves a group in a topic. Running members follow: see package position.
-func (s *Server) resetOffsets(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error) {
 	req := &config.ResetRequest{Group: r.Group("group"), Topic: r.TopicToRead("topic")}
 	id, offset := r.NumberOr("queueId", -1), r.NumberOr("offset", -1)
 	switch at := r.Number("timestamp", -1, math.MaxInt64); {
@@ -233,29 +238,29 @@ func (s *Server) resetOffsets(ctx context.Context, r *Request) (Answer, error) {
 	if id >= 0 {
 		req.QueueId = new(int32(min(id, math.MaxInt32)))
 	}
-	shares, err := s.shares(ctx, r, req.GetTopic())
+	shares, err := h.shares(ctx, r, req.GetTopic())
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	if req.QueueId != nil && len(shares) > 1 {
 		r.Broker() // says what to do
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
-	var table OffsetTable
+	var table classic.OffsetTable
 	for b := range shares {
-		offsets, err := b.reset(ctx, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
+		offsets, err := resetAt(ctx, b, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
 		if err != nil {
-			return Answer{}, err
+			return answer{}, err
 		}
 		for _, o := range offsets {
-			table.Add(MessageQueue{b.Name, o.GetQueueId(), req.GetTopic()}, o.GetNewOffset())
+			table.Add(b.Queue(req.GetTopic(), o.GetQueueId()), o.GetNewOffset())
 		}
 	}
 	return table.Answer(""), nil
 }
 
-// reset returns the offsets that hold afterwards. Without force, none is moved forward.
-func (b *Broker) reset(ctx context.Context, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
+// resetAt returns the offsets that hold afterwards. Without force, none is moved forward.
+func resetAt(ctx context.Context, b *broker, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
 	req.DryRun = !force
 	offsets, err := b.Tables().Offsets().Reset(ctx, req)
 	if errdefs.ClassOf(err) == errdefs.NotFound { // neither messages nor offsets
@@ -274,4 +279,42 @@ func (b *Broker) reset(ctx context.Context, req *config.ResetRequest, force bool
 		}
 	}
 	return offsets, err
+}
+
+// groupForbidden is RocketMQ's GroupForbidden.
+type groupForbidden struct {
+	Group    string `json:"group"`
+	Topic    string `json:"topic"`
+	Readable bool   `json:"readable"`
+}
+
+// forbid says whether a group may read a topic, after it has changed that if the request has the field readable.
+func (h *Handlers) forbid(ctx context.Context, r *request) (answer, error) {
+	state, wish := groupForbidden{r.Group("group"), r.TopicToRead("topic"), true}, r.Fields["readable"]
+	if wish != "" && wish != "true" && wish != "false" {
+		r.Fail(errdefs.Invalid("readable", "%.64q is neither true nor false", wish))
+	}
+	_, err := changeEachBroker(r, func(b *broker) error {
+		before, err := b.Tables().Groups().Get(ctx, state.Group)
+		topics := slices.Clone(before.GetForbiddenTopics())
+		if wish == "" {
+			state.Readable = state.Readable && !slices.Contains(topics, state.Topic)
+			return unlessMissing(err)
+		}
+		if err = checkCreateOrUpdate(r, err, rights.Group(state.Group)); err != nil {
+			return err
+		}
+		topics = slices.DeleteFunc(topics, func(topic string) bool { return topic == state.Topic })
+		if state.Readable = wish == "true"; !state.Readable {
+			topics = append(topics, state.Topic)
+		}
+		_, err = b.Tables().Groups().Update(ctx, &config.Group{Name: state.Group, ForbiddenTopics: topics},
+			[]string{"forbidden_topics"}, true, config.Condition{Etag: before.GetEtag()})
+		return err
+	})
+	if err != nil {
+		return answer{}, err
+	}
+	body, err := json.Marshal(state)
+	return answer{Body: body}, err
 }

@@ -1,4 +1,4 @@
-package classic
+package mqadmin
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 )
 
 // This file has what tools ask about a broker. The answers describe the master storage of the broker group.
@@ -27,7 +28,7 @@ var unmeasured = []string{
 	"remainTransientStoreBufferNumbs", "startAcceptSendRequestTimeStamp", "consumeQueueDiskRatio",
 }
 
-func (b *Broker) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
+func masterStatus(ctx context.Context, b *broker) (*client.NodeStatus, error) {
 	master, err := b.Storage().FindMaster(ctx)
 	if err != nil {
 		return nil, err
@@ -41,12 +42,12 @@ func (b *Broker) masterStatus(ctx context.Context) (*client.NodeStatus, error) {
 
 // runtimeInfo has no figures at a port of several broker groups, and for a group without a master. It is no error:
 // after one, tools show none of the other groups.
-func (s *Server) runtimeInfo(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) runtimeInfo(ctx context.Context, r *request) (answer, error) {
 	brokers := r.Brokers()
 	if r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
-	active := !slices.ContainsFunc(brokers, (*Broker).Down)
+	active := !slices.ContainsFunc(brokers, (*broker).Down)
 	table := map[string]string{
 		"brokerVersionDesc": "Tandem", "brokerVersion": itoa(int32(remoting.Version)), "putMessageDistributeTime": "null",
 	}
@@ -57,19 +58,19 @@ func (s *Server) runtimeInfo(ctx context.Context, r *Request) (Answer, error) {
 		table[name+"Tps"] = strings.Join([]string{notMeasured, notMeasured, notMeasured}, " ")
 	}
 	if active && len(brokers) == 1 {
-		err := brokers[0].describeLog(ctx, table)
+		err := describeLog(ctx, brokers[0], table)
 		if err == nil {
-			err = unlessUncounted(brokers[0].describeTraffic(ctx, table))
+			err = unlessUncounted(describeTraffic(ctx, brokers[0], table))
 		}
 		active = err == nil
-		s.logFailure("RuntimeInfo", r.conn, err)
+		r.LogFailure("RuntimeInfo", err)
 	}
 	table["brokerActive"] = fmt.Sprint(active)
-	return JSONAnswer(object{"table": table})
+	return classic.JSONAnswer(object{"table": table})
 }
 
-func (b *Broker) describeLog(ctx context.Context, table map[string]string) error {
-	st, err := b.masterStatus(ctx)
+func describeLog(ctx context.Context, b *broker, table map[string]string) error {
+	st, err := masterStatus(ctx, b)
 	if err != nil {
 		return err
 	}
@@ -85,21 +86,19 @@ func (b *Broker) describeLog(ctx context.Context, table map[string]string) error
 		table["commitLogDiskRatio"] = fmt.Sprintf("%.4f", used/(used+free))
 		table["commitLogDirCapacity"] = fmt.Sprintf("Total : %.3f GiB, Free : %.3f GiB.", (used+free)/(1<<30), free/(1<<30))
 	}
-	first, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
-		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: marks.GetFirstOffset()})
-	})
+	first, err := b.StoredAt(ctx, marks.GetFirstOffset())
 	if err == nil { // an empty log has none
-		table["earliestMessageTimeStamp"] = itoa(first.GetMessage().GetStoreTimestamp())
+		table["earliestMessageTimeStamp"] = itoa(first.GetStoreTimestamp())
 	}
 	return nil
 }
 
-func (b *Broker) describeTraffic(ctx context.Context, table map[string]string) error {
-	put, err := b.traffic(ctx, storedMessages, "", "")
+func describeTraffic(ctx context.Context, b *broker, table map[string]string) error {
+	put, err := getTraffic(ctx, b, storedMessages, "", "")
 	if err != nil {
 		return err
 	}
-	got, err := b.traffic(ctx, readMessages, "", "")
+	got, err := getTraffic(ctx, b, readMessages, "", "")
 	if err != nil {
 		return err
 	}
@@ -122,21 +121,21 @@ func (b *Broker) describeTraffic(ctx context.Context, table map[string]string) e
 	return nil
 }
 
-// masterStatus returns the broker group that a request means, and the status of its master.
-func (r *Request) masterStatus(ctx context.Context) (*Broker, *client.NodeStatus, error) {
+// brokerAndStatus returns the broker group that a request means, and the status of its master.
+func brokerAndStatus(ctx context.Context, r *request) (*broker, *client.NodeStatus, error) {
 	b := r.Broker()
 	if r.Err != nil {
 		return nil, nil, r.Err
 	}
-	st, err := b.masterStatus(ctx)
+	st, err := masterStatus(ctx, b)
 	return b, st, err
 }
 
 // haStatus lists the slaves that are connected to the master.
-func (s *Server) haStatus(ctx context.Context, r *Request) (Answer, error) {
-	_, st, err := r.masterStatus(ctx)
+func (h *Handlers) haStatus(ctx context.Context, r *request) (answer, error) {
+	_, st, err := brokerAndStatus(ctx, r)
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	slaves := []object{}
 	for _, slave := range st.GetSlaves() {
@@ -148,22 +147,22 @@ func (s *Server) haStatus(ctx context.Context, r *Request) (Answer, error) {
 			})
 		}
 	}
-	return JSONAnswer(object{
+	return classic.JSONAnswer(object{
 		"master": true, "masterCommitLogMaxOffset": st.GetWatermarks().GetWrittenOffset(),
 		"inSyncSlaveNums": st.GetInSyncSlaves(), "haConnectionInfo": slaves,
 	})
 }
 
 // systemTopics lists the names that tools leave out of a user's topics, whether they exist or not.
-func (s *Server) systemTopics(context.Context, *Request) (Answer, error) {
+func (h *Handlers) systemTopics(context.Context, *request) (answer, error) {
 	names := []string{
 		rocketmq.TopicAutoCreate, rocketmq.TopicSchedule, rocketmq.TopicTransactionHalf, rocketmq.TopicTransactionOp,
 		rocketmq.TopicTransactionCheckMax, rocketmq.TopicSelfTest, rocketmq.TopicOffsetMoved, rocketmq.TopicTimer,
-		TraceTopic, "BenchmarkTest", s.o.ClusterName, s.o.ClusterName + ReplyTopicSuffix,
+		classic.TraceTopic, "BenchmarkTest", h.o.ClusterName, h.o.ClusterName + classic.ReplyTopicSuffix,
 	}
-	for _, b := range s.brokers {
+	for _, b := range h.brokers {
 		names = append(names, b.Name)
 	}
 	slices.Sort(names)
-	return JSONAnswer(object{"topicList": slices.Compact(names)})
+	return classic.JSONAnswer(object{"topicList": slices.Compact(names)})
 }

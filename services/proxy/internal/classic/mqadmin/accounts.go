@@ -1,4 +1,4 @@
-package classic
+package mqadmin
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -60,8 +61,8 @@ func (w twoWords) of(flag bool) string {
 	return w.no
 }
 
-// flag reads one of two words; nil for none.
-func (r *Request) flag(w twoWords, text string) *bool {
+// parseFlag reads one of two words; nil for none.
+func parseFlag(r *request, w twoWords, text string) *bool {
 	switch text = strings.TrimSpace(text); {
 	case text == "":
 		return nil
@@ -75,8 +76,8 @@ func isSet(flag *bool) bool { return flag != nil && *flag }
 
 const subjectPrefix = "User:"
 
-// subject returns the account of a subject.
-func (r *Request) subject(text string) string {
+// parseSubject returns the account of a subject.
+func parseSubject(r *request, text string) string {
 	if len(text) <= len(subjectPrefix) || !strings.EqualFold(text[:len(subjectPrefix)], subjectPrefix) {
 		r.Fail(errdefs.Invalid("subject", "%.140q is not User:NAME", text))
 		return ""
@@ -84,7 +85,7 @@ func (r *Request) subject(text string) string {
 	return text[len(subjectPrefix):]
 }
 
-func (s *Server) createUser(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) createUser(ctx context.Context, r *request) (answer, error) {
 	var u userData
 	r.DecodeBody(&u)
 	if strings.TrimSpace(u.Password) == "" {
@@ -96,66 +97,71 @@ func (s *Server) createUser(ctx context.Context, r *Request) (Answer, error) {
 		r.Fail(errdefs.Invalid("username", "callers without credentials would get the rights of %s", name).
 			WithRemedy("choose another name, or create it with tandemctl if you want that"))
 	}
-	account := &config.Account{Super: isSet(r.flag(userType, u.UserType)), Disabled: isSet(r.flag(userStatus, u.UserStatus))}
-	return s.changeAccounts(ctx, r, &config.RightsChange{
+	account := &config.Account{
+		Super: isSet(parseFlag(r, userType, u.UserType)), Disabled: isSet(parseFlag(r, userStatus, u.UserStatus)),
+	}
+	return h.changeAccounts(ctx, r, &config.RightsChange{
 		Account: name,
 		Change:  &configsyncv1.RightsChange_Create{Create: &configsyncv1.CreateAccount{Account: account, Secret: u.Password}},
 	})
 }
 
 // updateUser keeps what is blank. A new password ends the old one at once, as in RocketMQ.
-func (s *Server) updateUser(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) updateUser(ctx context.Context, r *request) (answer, error) {
 	var u userData
 	r.DecodeBody(&u)
 	name := cmp.Or(r.Fields["username"], u.Username)
-	update := &configsyncv1.UpdateAccount{Super: r.flag(userType, u.UserType), Disabled: r.flag(userStatus, u.UserStatus)}
+	update := &configsyncv1.UpdateAccount{
+		Super: parseFlag(r, userType, u.UserType), Disabled: parseFlag(r, userStatus, u.UserStatus),
+	}
 	changes := []*config.RightsChange{{Account: name, Change: &configsyncv1.RightsChange_Update{Update: update}}}
 	if strings.TrimSpace(u.Password) != "" {
 		changes = append(changes, &config.RightsChange{
 			Account: name, Change: &configsyncv1.RightsChange_SetSecret{SetSecret: &configsyncv1.SetSecret{Secret: u.Password}},
 		})
 	}
-	return s.changeAccounts(ctx, r, changes...)
+	return h.changeAccounts(ctx, r, changes...)
 }
 
-func (s *Server) deleteUser(ctx context.Context, r *Request) (Answer, error) {
-	return s.changeAccounts(ctx, r, &config.RightsChange{
+func (h *Handlers) deleteUser(ctx context.Context, r *request) (answer, error) {
+	return h.changeAccounts(ctx, r, &config.RightsChange{
 		Account: r.Text("username"), Change: &configsyncv1.RightsChange_Delete{Delete: &configsyncv1.DeleteAccount{}},
 	})
 }
 
 // putACL is both createAcl and updateAcl: each entry replaces the earlier entry for its resource.
-func (s *Server) putACL(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) putACL(ctx context.Context, r *request) (answer, error) {
 	var acl aclData
 	r.DecodeBody(&acl)
-	name, all := r.subject(cmp.Or(r.Fields["subject"], acl.Subject)), &configsyncv1.Rules{}
+	name, all := parseSubject(r, cmp.Or(r.Fields["subject"], acl.Subject)), &configsyncv1.Rules{}
 	for _, p := range acl.Policies {
 		for _, e := range p.Entries {
-			deny := r.flag(decision, e.Decision)
+			deny := parseFlag(r, decision, e.Decision)
 			if deny == nil {
 				r.Fail(errdefs.Invalid("decision", "is missing").WithRemedy("write Allow or Deny"))
 			}
 			all.Rules = append(all.Rules, &config.Rule{
 				Resource: e.Resource, Actions: e.Actions, SourceIps: e.SourceIPs, Deny: isSet(deny),
-				DefaultPolicy: isSet(r.flag(policyType, p.PolicyType)),
+				DefaultPolicy: isSet(parseFlag(r, policyType, p.PolicyType)),
 			})
 		}
 	}
 	if len(all.GetRules()) == 0 {
 		r.Fail(errdefs.Invalid("policies", "have no entry"))
 	}
-	return s.changeAccounts(ctx, r, &config.RightsChange{
+	return h.changeAccounts(ctx, r, &config.RightsChange{
 		Account: name, Change: &configsyncv1.RightsChange_PutRules{PutRules: all},
 	})
 }
 
 // deleteACL removes one entry, whatever it decides, and without a resource all.
-func (s *Server) deleteACL(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) deleteACL(ctx context.Context, r *request) (answer, error) {
 	rule := &config.Rule{
-		Resource: strings.TrimSpace(r.Fields["resource"]), DefaultPolicy: isSet(r.flag(policyType, r.Fields["policyType"])),
+		Resource:      strings.TrimSpace(r.Fields["resource"]),
+		DefaultPolicy: isSet(parseFlag(r, policyType, r.Fields["policyType"])),
 	}
-	return s.changeAccounts(ctx, r, &config.RightsChange{
-		Account: r.subject(r.Fields["subject"]),
+	return h.changeAccounts(ctx, r, &config.RightsChange{
+		Account: parseSubject(r, r.Fields["subject"]),
 		Change: &configsyncv1.RightsChange_Revoke{
 			Revoke: &configsyncv1.Rules{Rules: []*config.Rule{rule}, LiftDenials: true},
 		},
@@ -163,18 +169,18 @@ func (s *Server) deleteACL(ctx context.Context, r *Request) (Answer, error) {
 }
 
 // changeAccounts answers when this proxy has the result, so that the tool's next request finds it.
-func (s *Server) changeAccounts(ctx context.Context, r *Request, changes ...*config.RightsChange) (Answer, error) {
-	if _, err := s.accounts(); cmp.Or(err, r.Err) != nil {
-		return Answer{}, cmp.Or(err, r.Err)
+func (h *Handlers) changeAccounts(ctx context.Context, r *request, changes ...*config.RightsChange) (answer, error) {
+	if _, err := h.accounts(); cmp.Or(err, r.Err) != nil {
+		return answer{}, cmp.Or(err, r.Err)
 	}
 	req := &configsyncv1.ChangeRightsRequest{
 		Changes: changes, OnBehalfOf: &configsyncv1.Actor{Account: r.Caller.Name(), Address: r.Caller.Address().String()},
 	}
 	var resp *configsyncv1.ChangeRightsResponse
 	var err error
-	ctx, span := s.startChange(ctx, r.kind)
-	defer func() { EndSpan(span, Answer{}, err) }()
-	for _, b := range s.ReachableBrokers() { // each passes it on to the home of the accounts
+	ctx, span := r.StartChangeSpan(ctx)
+	defer func() { classic.EndSpan(span, answer{}, err) }()
+	for _, b := range h.server.ReachableBrokers() { // each passes it on to the home of the accounts
 		resp, err = b.Tables().Rights().Change(ctx, req)
 		if !core.Outage(err) && !errors.Is(err, config.ErrRightsOff) || ctx.Err() != nil {
 			break
@@ -182,22 +188,22 @@ func (s *Server) changeAccounts(ctx context.Context, r *Request, changes ...*con
 	}
 	switch errdefs.ClassOf(err) { // RocketMQ's code and words, which scripts look for
 	case errdefs.AlreadyExists:
-		err = Refuse(NoPermission, "The user is existed: %v", err)
+		err = classic.Refuse(classic.NoPermission, "The user is existed: %v", err)
 	case errdefs.NotFound:
-		err = Refuse(NoPermission, "The user is not exist: %v", err)
+		err = classic.Refuse(classic.NoPermission, "The user is not exist: %v", err)
 	default:
 	}
 	if v := resp.GetVersion(); err == nil {
-		s.core.Gate.AwaitVersion(ctx, rights.Version{Epoch: v.GetEpoch(), Counter: v.GetCounter()})
+		h.core.Gate.AwaitVersion(ctx, rights.Version{Epoch: v.GetEpoch(), Counter: v.GetCounter()})
 	}
-	return Answer{}, err
+	return answer{}, err
 }
 
 // accounts returns this proxy's copy.
-func (s *Server) accounts() ([]rights.Account, error) {
-	switch d := s.core.Gate.Document(); {
-	case !s.core.Gate.On():
-		return nil, Refuse(NotSupported, "%v", authz.ErrOff)
+func (h *Handlers) accounts() ([]rights.Account, error) {
+	switch d := h.core.Gate.Document(); {
+	case !h.core.Gate.On():
+		return nil, classic.Refuse(classic.NotSupported, "%v", authz.ErrOff)
 	case d == nil:
 		return nil, rights.ErrNotLoaded
 	default:
@@ -206,8 +212,8 @@ func (s *Server) accounts() ([]rights.Account, error) {
 }
 
 // shown returns what show makes of the accounts that it does not leave out.
-func shown[T any](s *Server, show func(*rights.Account) (T, bool)) ([]T, error) {
-	all, err := s.accounts()
+func shown[T any](h *Handlers, show func(*rights.Account) (T, bool)) ([]T, error) {
+	all, err := h.accounts()
 	found := []T{} // the Dashboard fails at null
 	for i := range all {
 		if item, ok := show(&all[i]); ok {
@@ -217,33 +223,33 @@ func shown[T any](s *Server, show func(*rights.Account) (T, bool)) ([]T, error) 
 	return found, err
 }
 
-func listAnswer[T any](found []T, err error) (Answer, error) {
+func listAnswer[T any](found []T, err error) (answer, error) {
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
-	return JSONAnswer(found)
+	return classic.JSONAnswer(found)
 }
 
 // firstAnswer has no body where nothing was found.
-func firstAnswer[T any](found []T, err error) (Answer, error) {
+func firstAnswer[T any](found []T, err error) (answer, error) {
 	if err != nil || len(found) == 0 {
-		return Answer{}, err
+		return answer{}, err
 	}
-	return JSONAnswer(found[0])
+	return classic.JSONAnswer(found[0])
 }
 
 func shownUser(a *rights.Account) userData {
 	return userData{Username: a.Name, UserType: userType.of(a.Super), UserStatus: userStatus.of(a.Disabled)}
 }
 
-func (s *Server) getUser(_ context.Context, r *Request) (Answer, error) {
+func (h *Handlers) getUser(_ context.Context, r *request) (answer, error) {
 	name := r.Text("username")
-	found, err := shown(s, func(a *rights.Account) (userData, bool) { return shownUser(a), a.Name == name })
+	found, err := shown(h, func(a *rights.Account) (userData, bool) { return shownUser(a), a.Name == name })
 	return firstAnswer(found, cmp.Or(err, r.Err))
 }
 
-func (s *Server) listUsers(_ context.Context, r *Request) (Answer, error) {
-	return listAnswer(shown(s, func(a *rights.Account) (userData, bool) {
+func (h *Handlers) listUsers(_ context.Context, r *request) (answer, error) {
+	return listAnswer(shown(h, func(a *rights.Account) (userData, bool) {
 		return shownUser(a), strings.Contains(a.Name, r.Fields["filter"])
 	}))
 }
@@ -274,9 +280,9 @@ func shownACL(a *rights.Account, text string) (acl aclData, some bool) {
 	return acl, len(acl.Policies) > 0
 }
 
-func (s *Server) getACL(_ context.Context, r *Request) (Answer, error) {
-	name := r.subject(r.Fields["subject"])
-	found, err := shown(s, func(a *rights.Account) (aclData, bool) {
+func (h *Handlers) getACL(_ context.Context, r *request) (answer, error) {
+	name := parseSubject(r, r.Fields["subject"])
+	found, err := shown(h, func(a *rights.Account) (aclData, bool) {
 		if a.Name != name {
 			return aclData{}, false
 		}
@@ -285,8 +291,8 @@ func (s *Server) getACL(_ context.Context, r *Request) (Answer, error) {
 	return firstAnswer(found, cmp.Or(err, r.Err))
 }
 
-func (s *Server) listACLs(_ context.Context, r *Request) (Answer, error) {
-	return listAnswer(shown(s, func(a *rights.Account) (aclData, bool) {
+func (h *Handlers) listACLs(_ context.Context, r *request) (answer, error) {
+	return listAnswer(shown(h, func(a *rights.Account) (aclData, bool) {
 		acl, some := shownACL(a, r.Fields["resourceFilter"])
 		return acl, some && strings.Contains(acl.Subject, r.Fields["subjectFilter"])
 	}))

@@ -1,4 +1,4 @@
-package classic
+package mqadmin
 
 import (
 	"context"
@@ -9,36 +9,37 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 )
 
 // This file has the requests that read and change RocketMQ's settings of a broker or a name server.
 
 // brokerConfig answers with the RocketMQ settings whose values the proxy knows.
-func (s *Server) brokerConfig(ctx context.Context, r *Request) (Answer, error) {
-	b, st, err := r.masterStatus(ctx)
+func (h *Handlers) brokerConfig(ctx context.Context, r *request) (answer, error) {
+	b, st, err := brokerAndStatus(ctx, r)
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	return settingsAnswer(object{
-		"brokerClusterName": s.o.ClusterName, "brokerName": b.Name, "brokerId": 0,
+		"brokerClusterName": h.o.ClusterName, "brokerName": b.Name, "brokerId": 0,
 		"brokerRole": strings.TrimPrefix(st.GetRole().String(), "ROLE_"), "mappedFileSizeCommitLog": st.GetFileSize(),
-		"autoCreateTopicEnable": s.o.CreateTopics, "defaultTopicQueueNums": s.o.Queues, "maxMessageSize": s.o.MaxBody,
+		"autoCreateTopicEnable": h.o.CreateTopics, "defaultTopicQueueNums": h.o.Queues, "maxMessageSize": h.o.MaxBody,
 		"enablePropertyFilter": true, "traceOn": true, "brokerPermission": b.Permission(ctx),
 	}), nil
 }
 
 // nameServerConfig answers with the settings of RocketMQ's name server that describe the proxy. It needs no broker
 // group, as scripts use it as a health check of the name server alone.
-func (s *Server) nameServerConfig(_ context.Context, r *Request) (Answer, error) {
+func (h *Handlers) nameServerConfig(_ context.Context, r *request) (answer, error) {
 	return settingsAnswer(object{
-		"listenPort": r.conn.local.Port(), "serverChannelMaxIdleTimeSeconds": int(IdleTimeout.Seconds()),
+		"listenPort": r.LocalPort(), "serverChannelMaxIdleTimeSeconds": int(classic.IdleTimeout.Seconds()),
 		"clusterTest": false, "enableControllerInNamesrv": false, "supportActingMaster": false,
 		"enableAllTopicList": true, "enableTopicList": true,
 	}), nil
 }
 
-func settingsAnswer(settings object) Answer {
-	a := Answer{Fields: map[string]string{"version": "{}"}}
+func settingsAnswer(settings object) answer {
+	a := answer{Fields: map[string]string{"version": "{}"}}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		a.Body = fmt.Appendf(a.Body, "%s=%v\n", name, settings[name])
 	}
@@ -46,15 +47,15 @@ func settingsAnswer(settings object) Answer {
 }
 
 // updateBrokerConfig sets brokerPermission. At a port of several broker groups it is refused, as the tool means one.
-func (s *Server) updateBrokerConfig(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) updateBrokerConfig(ctx context.Context, r *request) (answer, error) {
 	perm, err := parsePermission(string(r.Body))
 	r.Fail(err)
 	b := r.Broker()
 	if r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
 	r.Audited = append(r.Audited, b.Name, "brokerPermission="+itoa(perm))
-	return Answer{}, b.SetPermission(ctx, perm)
+	return answer{}, b.SetPermission(ctx, perm)
 }
 
 // parsePermission reads the lines key=value that tools send, and refuses every key but brokerPermission.
@@ -66,7 +67,8 @@ func parsePermission(text string) (int32, error) {
 		}
 		key, value, _ := strings.Cut(line, "=")
 		if strings.TrimSpace(key) != "brokerPermission" {
-			return 0, Refuse(NotSupported, "only brokerPermission can be changed at run time, not %.64q; %s", key, editFile)
+			return 0, classic.Refuse(classic.NotSupported,
+				"only brokerPermission can be changed at run time, not %.64q; %s", key, editFile)
 		}
 		n, err := strconv.ParseUint(strings.TrimSpace(value), 10, 3)
 		if err != nil {

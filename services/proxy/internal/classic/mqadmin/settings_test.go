@@ -1,4 +1,4 @@
-package classic
+package mqadmin
 
 import (
 	"strings"

@@ -1,4 +1,4 @@
-package classic
+package mqadmin
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -21,10 +22,10 @@ const (
 // unit is one of the getters of a count.
 type unit = func(*storagev1.TrafficCount) int64
 
-func (b *Broker) traffic(
-	ctx context.Context, kind storagev1.TrafficKind, topic, group string,
+func getTraffic(
+	ctx context.Context, b *broker, kind storagev1.TrafficKind, topic, group string,
 ) (*storagev1.GetTrafficResponse, error) {
-	return AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
+	return classic.AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetTrafficResponse, error) {
 		return m.GetTraffic(ctx, &storagev1.GetTrafficRequest{Kind: kind, Topic: topic, Group: group})
 	})
 }
@@ -41,8 +42,8 @@ func perSecond(w *storagev1.TrafficWindow, of unit) float64 {
 	return float64(of(w.GetCount())) / max(w.GetLength().AsDuration().Seconds(), 1)
 }
 
-// statistic returns what RocketMQ's name of a statistic and its key ask for.
-func (r *Request) statistic() (kind storagev1.TrafficKind, topic, group string, of unit) {
+// parseStatistic returns what RocketMQ's name of a statistic and its key ask for.
+func parseStatistic(r *request) (kind storagev1.TrafficKind, topic, group string, of unit) {
 	name, key := r.Text("statsName"), r.Text("statsKey")
 	what, bySize := strings.CutSuffix(name, "_SIZE")
 	of = (*storagev1.TrafficCount).GetBytes
@@ -70,21 +71,21 @@ func (r *Request) statistic() (kind storagev1.TrafficKind, topic, group string, 
 	return kind, topic, group, of
 }
 
-func (s *Server) statsData(ctx context.Context, r *Request) (Answer, error) {
+func (h *Handlers) statsData(ctx context.Context, r *request) (answer, error) {
 	b := r.Broker()
-	kind, topic, group, of := r.statistic()
+	kind, topic, group, of := parseStatistic(r)
 	if r.Err != nil {
-		return Answer{}, r.Err
+		return answer{}, r.Err
 	}
-	t, err := b.traffic(ctx, kind, topic, group)
+	t, err := getTraffic(ctx, b, kind, topic, group)
 	if err != nil {
-		return Answer{}, err
+		return answer{}, err
 	}
 	item := func(w *storagev1.TrafficWindow) object {
 		sum := of(w.GetCount())
 		return object{"sum": sum, "tps": perSecond(w, of), "avgpt": float64(sum) / float64(max(w.GetCount().GetCalls(), 1))}
 	}
-	return JSONAnswer(object{
+	return classic.JSONAnswer(object{
 		"statsMinute": item(t.GetMinute()), "statsHour": item(t.GetHour()), "statsDay": item(t.GetDay()),
 	})
 }
@@ -92,10 +93,10 @@ func (s *Server) statsData(ctx context.Context, r *Request) (Answer, error) {
 // meanRate returns the messages a second of the last minute. At a port of several broker groups it is their mean, as
 // tools ask once for each and add up.
 func meanRate(
-	ctx context.Context, brokers []*Broker, kind storagev1.TrafficKind, topic, group string,
+	ctx context.Context, brokers []*broker, kind storagev1.TrafficKind, topic, group string,
 ) (float64, error) {
-	rates, errs := route.AskAll(brokers, func(b *Broker) (float64, error) {
-		t, err := b.traffic(ctx, kind, topic, group)
+	rates, errs := route.AskAll(brokers, func(b *broker) (float64, error) {
+		t, err := getTraffic(ctx, b, kind, topic, group)
 		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), unlessUncounted(err)
 	})
 	if err := cmp.Or(errs...); err != nil {
@@ -106,12 +107,4 @@ func meanRate(
 		sum += rate
 	}
 	return sum / float64(len(brokers)), nil
-}
-
-// countedGroup returns the group for which the messages of a pull count. What tools look at is not consumed.
-func countedGroup(name string) string {
-	if name == toolsGroup {
-		return ""
-	}
-	return name
 }

@@ -1,0 +1,367 @@
+package mqadmin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// This file turns the lag of consumer groups into the offsets that RocketMQ's tools read.
+
+// consumeStats gives a group's offsets in the topics that the request names, or else in those in which it has any.
+// As in RocketMQ, a topic that the running members have dropped is left out, unless topicList names it.
+func (h *Handlers) consumeStats(ctx context.Context, r *request) (answer, error) {
+	brokers, group, topic := r.Brokers(), r.Group("consumerGroup"), r.Fields["topic"]
+	if r.Err != nil {
+		return answer{}, r.Err
+	}
+	named := strings.FieldsFunc(r.Fields["topicList"], func(c rune) bool { return c == ';' })
+	withDropped := len(named) > 0
+	if len(named) == 0 && topic != "" {
+		named = []string{topic}
+	}
+	pulled := h.lazyPulledOffsets(ctx, group)
+	rows, errs := route.AskAll(brokers, func(b *broker) ([]queueProgress, error) {
+		byTopic, err := lagsByTopic(ctx, b, group, named)
+		if err != nil {
+			return nil, err
+		}
+		if !withDropped {
+			maps.DeleteFunc(byTopic, isDropped)
+		}
+		return h.progressAt(ctx, r, b, group, byTopic, pulled)
+	})
+	if err := cmp.Or(errs...); err != nil {
+		return answer{}, err
+	}
+	tps, err := meanRate(ctx, brokers, readMessages, topic, group)
+	return answer{Body: statsBody(slices.Concat(rows...), tps)}, err
+}
+
+// topicLags has the rows of a group's lag, by topic.
+type topicLags = map[string][]*config.Lag
+
+func isDropped(_ string, lags []*config.Lag) bool {
+	return slices.ContainsFunc(lags, (*config.Lag).GetUnsubscribed)
+}
+
+// lagsByTopic returns a group's lag in these topics, or without any in the topics in which it has offsets.
+func lagsByTopic(ctx context.Context, b *broker, group string, topics []string) (topicLags, error) {
+	byTopic, prefix := topicLags{}, ""
+	for _, topic := range topics {
+		byTopic[topic] = nil
+	}
+	if len(topics) == 1 {
+		prefix = topics[0]
+	}
+	err := b.Tables().Offsets().LagOfAllQueues(ctx, group, prefix, func(lag *config.Lag) error {
+		if lags, named := byTopic[lag.GetTopic()]; named || len(topics) == 0 {
+			byTopic[lag.GetTopic()] = append(lags, lag)
+		}
+		return nil
+	})
+	return byTopic, err
+}
+
+// lagsAt returns where a group stands in every read queue of its topics, as RocketMQ lists them: tools take an empty
+// answer for an error, and connectors begin at these offsets. Tools also fail at a topic that has no route.
+func (h *Handlers) lagsAt(
+	ctx context.Context, r *request, b *broker, group string, byTopic topicLags,
+) (all []*config.Lag, _ error) {
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+		if !r.Caller.SeesIn(group, topic) {
+			continue
+		}
+		t, err := h.core.Topic(ctx, topic)
+		if err != nil && !errors.Is(err, route.ErrNoTopic) {
+			return nil, err
+		}
+		if share, there := t.At(b.Broker); there {
+			lags, err := withAllQueues(ctx, b, group, share.Config, byTopic[topic])
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, lags...)
+		}
+	}
+	return all, nil
+}
+
+// withAllQueues adds the read queues of a topic that lags lacks, at the offsets from which the group would read them.
+func withAllQueues(
+	ctx context.Context, b *broker, group string, t *config.Topic, lags []*config.Lag,
+) (_ []*config.Lag, err error) {
+	if len(lags) == 1 && lags[0].GetLite() != nil { // a lite group reads no queue of its parent topic
+		return lags, nil
+	}
+	var ends map[int32]bounds
+	offsets, listed := map[int32]int64{}, map[int32]bool{}
+	if len(lags) == 0 { // else only queues without any message are missing
+		if ends, err = queueBounds(ctx, b, t.GetName()); err == nil {
+			offsets, err = startOffsets(ctx, b, group, t.GetName())
+		}
+	}
+	for _, lag := range lags {
+		listed[lag.GetQueueId()] = true
+	}
+	for id := range t.GetReadQueues() {
+		if held := ends[id]; !listed[id] {
+			lags = append(lags, &config.Lag{
+				Topic: t.GetName(), QueueId: id, MaxOffset: held.max, Lag: max(0, held.max-max(held.min, offsets[id])),
+			})
+		}
+	}
+	return lags, err
+}
+
+// startOffsets returns the offsets that a deleted group has left behind, or else the ends of a deleted topic.
+func startOffsets(ctx context.Context, b *broker, group, topic string) (map[int32]int64, error) {
+	held, err := b.Tables().Offsets().Query(ctx, group, topic)
+	if err == nil && len(held) == 0 {
+		held, err = b.Tables().Offsets().Starts(ctx, group, topic)
+	}
+	offsets := map[int32]int64{}
+	for _, at := range held {
+		offsets[at.GetQueueId()] = at.GetOffset()
+	}
+	return offsets, err
+}
+
+// maxHeads is how many messages a storage describes in one call.
+const maxHeads = 1024
+
+// describeTimeout bounds the wait for a coordinator that does not answer.
+const describeTimeout = time.Second
+
+// queueProgress is RocketMQ's OffsetWrapper. Tools take the lag and the messages in flight as differences between its
+// offsets, so the group's offset is shown as the end less its lag: that is also right for gRPC consumers, and after
+// retention. Waiting retries are shown as if they were in their queue.
+type queueProgress struct {
+	queue classic.MessageQueue
+
+	End        int64 `json:"brokerOffset"`
+	Consumed   int64 `json:"consumerOffset"`
+	LastStored int64 `json:"lastTimestamp"` // of the last consumed message, in ms since 1970; 0: there is none
+	Pulled     int64 `json:"pullOffset"`
+}
+
+// statsBody returns RocketMQ's ConsumeStats.
+func statsBody(rows []queueProgress, tps float64) []byte {
+	var table classic.OffsetTable
+	for _, row := range rows {
+		table.Add(row.queue, row)
+	}
+	return table.Answer(fmt.Sprintf(`"consumeTps":%.2f,`, tps)).Body
+}
+
+// pulledOffsets returns how far a group has pulled. The other proxies are asked only if they are needed, and only once.
+type pulledOffsets func() map[classic.MessageQueue]int64
+
+func (h *Handlers) lazyPulledOffsets(ctx context.Context, group string) pulledOffsets {
+	return sync.OnceValue(func() map[classic.MessageQueue]int64 { return h.server.PulledOffsets(ctx, group) })
+}
+
+// progressAt returns how far a group has got in all read queues of some topics.
+func (h *Handlers) progressAt(
+	ctx context.Context, r *request, b *broker, group string, byTopic topicLags, pulled pulledOffsets,
+) (rows []queueProgress, _ error) {
+	lags, err := h.lagsAt(ctx, r, b, group, byTopic)
+	if err != nil {
+		return nil, err
+	}
+	leased := sync.OnceValue(func() map[queue]int64 { return leasedCounts(ctx, b, group) })
+	for _, lag := range lags {
+		row := queueProgress{queue: b.Queue(lag.GetTopic(), lag.GetQueueId())}
+		row.End = lag.GetMaxOffset() + lag.GetRetries().GetMessages()
+		row.Consumed = row.End - lag.GetLag()
+		row.Pulled = row.Consumed
+		if lag.GetLag() > 0 {
+			row.Pulled += inFlight(lag, leased(), pulled()[row.queue]-row.Consumed)
+		}
+		rows = append(rows, row)
+	}
+	return rows, addStoreTimes(ctx, b, rows)
+}
+
+// inFlight returns the part of a lag that consumers have been given, or -1 if the coordinator has not answered.
+func inFlight(lag *config.Lag, leased map[queue]int64, pulled int64) int64 {
+	if leased == nil && pulled <= 0 {
+		return -1
+	}
+	at := queue{lag.GetTopic(), lag.GetQueueId()}
+	if lag.GetLite() != nil {
+		at = allLiteTopics
+	}
+	return min(max(leased[at], pulled), lag.GetLag())
+}
+
+// allLiteTopics is the key in the result of leased for all that the members of a lite group hold.
+var allLiteTopics = queue{id: -1}
+
+// leasedCounts returns how many unfinished messages of each queue a group's gRPC members have been given, or nil if the
+// coordinator does not say so in time.
+func leasedCounts(ctx context.Context, b *broker, group string) map[queue]int64 {
+	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	defer cancel()
+	described, err := b.Coordinator.Describe(ctx, group)
+	if err != nil {
+		b.LogFailure("DescribeGroup", err)
+		return nil
+	}
+	counts := map[queue]int64{}
+	for _, q := range described.GetQueues() {
+		counts[queue{q.GetTopic(), q.GetQueueId()}] = int64(q.GetInFlight() + q.GetDue())
+	}
+	for _, m := range described.GetMembers() {
+		counts[allLiteTopics] += int64(m.GetInFlight())
+	}
+	return counts
+}
+
+// addStoreTimes sets LastStored. `brokerConsumeStats` prints only the rows that have it.
+func addStoreTimes(ctx context.Context, b *broker, rows []queueProgress) error {
+	var timed []*queueProgress
+	for i := range rows {
+		if row := &rows[i]; row.Consumed > 0 && row.queue.QueueID >= 0 {
+			timed = append(timed, row)
+		}
+	}
+	for part := range slices.Chunk(timed, maxHeads) {
+		req := &storagev1.GetHeadsRequest{}
+		for _, row := range part {
+			req.Positions = append(req.Positions,
+				&storagev1.QueuePosition{Topic: row.queue.Topic, QueueId: row.queue.QueueID, QueueOffset: row.Consumed - 1})
+		}
+		resp, err := classic.AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetHeadsResponse, error) {
+			return m.GetHeads(ctx, req)
+		})
+		if err != nil {
+			return unlessUncounted(err)
+		}
+		for i, head := range resp.GetHeads()[:min(len(part), len(resp.GetHeads()))] {
+			part[i].LastStored = head.GetStoreTimestamp()
+		}
+	}
+	return nil
+}
+
+const (
+	// brokerStatsTime bounds the work on brokerConsumeStats, for which mqadmin waits 50 s.
+	brokerStatsTime = 30 * time.Second
+	// parallelGroups bounds the consumer groups that it looks at side by side.
+	parallelGroups = 8
+)
+
+// groupStats is the part of one consumer group in the answer to brokerConsumeStats.
+type groupStats struct {
+	text          []byte
+	lag, inFlight int64
+}
+
+// brokerConsumeStats is consumeStats for all consumer groups of a broker group.
+func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, error) {
+	b := r.Broker()
+	if r.Err != nil {
+		return answer{}, r.Err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), brokerStatsTime)
+	defer cancel()
+	go func() { // a stopping proxy closes the connection, and must not wait for the answer
+		select {
+		case <-r.Disconnected():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	byGroup, err := lagsByGroup(ctx, b, r.Fields["isOrder"] == "true")
+	if err != nil {
+		return answer{}, err
+	}
+	all := make([]groupStats, len(byGroup))
+	var work errgroup.Group
+	work.SetLimit(parallelGroups)
+	for i, group := range slices.Sorted(maps.Keys(byGroup)) {
+		work.Go(func() (err error) {
+			all[i], err = h.groupStats(ctx, r, b, group, byGroup[group])
+			return err
+		})
+	}
+	if err := work.Wait(); err != nil {
+		return answer{}, err
+	}
+	var texts [][]byte
+	var total groupStats
+	for _, g := range all {
+		texts, total.lag, total.inFlight = append(texts, g.text), total.lag+g.lag, total.inFlight+g.inFlight
+	}
+	address, _ := json.Marshal(r.Address(b)) // a string
+	return answer{Body: fmt.Appendf(nil,
+		`{"brokerAddr":%s,"consumeStatsList":[%s],"totalDiff":%d,"totalInflightDiff":%d}`,
+		address, bytes.Join(texts, []byte(",")), total.lag, total.inFlight)}, nil
+}
+
+// lagsByGroup returns the lag of all consumer groups in the topics that they have not dropped.
+func lagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[string]topicLags, error) {
+	byGroup, ordered := map[string]topicLags{}, map[string]bool{}
+	if onlyOrdered {
+		if err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
+			ordered[t.GetName()] = t.GetOrder()
+			return nil
+		}); err != nil {
+			return nil, err
+		}
+	}
+	err := b.Tables().Offsets().LagOfAllQueues(ctx, "", "", func(lag *config.Lag) error {
+		group, topic := lag.GetGroup(), lag.GetTopic()
+		if lag.GetUnsubscribed() || onlyOrdered && !ordered[topic] {
+			return nil
+		}
+		if byGroup[group] == nil {
+			byGroup[group] = topicLags{}
+		}
+		byGroup[group][topic] = append(byGroup[group][topic], lag)
+		return nil
+	})
+	return byGroup, err
+}
+
+// groupStats describes a group as RocketMQ does, with one ConsumeStats for each topic.
+func (h *Handlers) groupStats(
+	ctx context.Context, r *request, b *broker, group string, lags topicLags,
+) (g groupStats, _ error) {
+	rows, err := h.progressAt(ctx, r, b, group, lags, h.lazyPulledOffsets(ctx, group))
+	if err != nil {
+		return g, err
+	}
+	byTopic := map[string][]queueProgress{}
+	for _, row := range rows {
+		byTopic[row.queue.Topic] = append(byTopic[row.queue.Topic], row)
+		g.lag, g.inFlight = g.lag+row.End-row.Consumed, g.inFlight+row.Pulled-row.Consumed
+	}
+	var bodies [][]byte
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+		tps, err := meanRate(ctx, []*broker{b}, readMessages, topic, group)
+		if err != nil {
+			return g, err
+		}
+		bodies = append(bodies, statsBody(byTopic[topic], tps))
+	}
+	name, _ := json.Marshal(group) // a string
+	g.text = fmt.Appendf(nil, "{%s:[%s]}", name, bytes.Join(bodies, []byte(",")))
+	return g, nil
+}

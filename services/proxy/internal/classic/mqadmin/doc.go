@@ -1,0 +1,8 @@
+// Package mqadmin answers the requests that RocketMQ's tools send over the classic protocol: mqadmin, the Dashboard and
+// the exporter. table.go lists the requests with their rights, and unsupported.go the refused ones.
+//
+// The proxy registers these requests with its classic.Server. That server checks the declared right before it calls a
+// handler, and writes changes to the audit log. A handler asks the broker groups, and learns of clients through Server.
+//
+// What this package does not do: it holds no connection, saves nothing, and takes no part in sends and pulls.
+package mqadmin

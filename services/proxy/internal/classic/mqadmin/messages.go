@@ -1,0 +1,298 @@
+package mqadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
+)
+
+// Values of a query's indexType, besides K for keys (RocketMQ: MessageConst).
+const (
+	indexOfIDs  = "U"
+	indexOfTags = "T"
+)
+
+const (
+	// maxMessages bounds the messages of a query in each broker group, and of one read.
+	maxMessages = 1024
+	// maxFound bounds the records in the answer to a query, bytes. Clients take no frame above 16 MiB.
+	maxFound = 15 << 20
+	// foundPage is what one call to a storage returns, bytes.
+	foundPage = 2 << 20
+	// leastByID is the number of messages that RocketMQ returns for an id, whatever the client asks for.
+	leastByID = 32
+	// widestStep bounds the messages of a queue that a search for a tag goes back at a time.
+	widestStep = 1 << 14
+)
+
+// query is a search for the newest messages of a topic with a key, an id or a tag.
+type query struct {
+	topic, key string
+	index      string
+	from, to   int64 // store times, both included
+	most       int   // messages in each broker group
+	room       int   // bytes that the answer may still take; its first message may have more
+}
+
+func parseQuery(r *request, room int) *query {
+	q := &query{
+		topic: r.Topic("topic"), key: r.Text("key"), index: r.Fields["indexType"],
+		from: max(0, r.NumberOr("beginTimestamp", 0)), to: cmp.Or(max(0, r.NumberOr("endTimestamp", 0)), math.MaxInt64),
+		most: int(min(r.Number("maxNum", 1, math.MaxInt32), maxMessages)), room: min(room, maxFound),
+	}
+	if r.Fields["_UNIQUE_KEY_QUERY"] == "true" {
+		q.index, q.most = indexOfIDs, max(q.most, leastByID)
+	}
+	return q
+}
+
+// byKey answers a query.
+func (h *Handlers) byKey(ctx context.Context, r *request) (answer, error) {
+	room, err := awaitQuota(ctx, r)
+	if err != nil {
+		return answer{}, err
+	}
+	q, brokers := parseQuery(r, room), r.Brokers()
+	if r.Err != nil {
+		return answer{}, r.Err
+	}
+	var body []byte
+	for _, b := range brokers {
+		found, err := q.find(ctx, r, b)
+		if err != nil {
+			return answer{}, err
+		}
+		for _, m := range found {
+			described := core.Described(classic.RealTopic(m), m.GetMessage())
+			if err := r.RequireMessage(classic.SubOrGet, described, m.GetOffset()); err != nil {
+				return answer{}, err
+			}
+		}
+		records := r.Encode(b, found...)
+		body, q.room = append(body, records...), q.room-len(records)
+	}
+	r.Caller.Received(len(body))
+	a := answer{Body: body, Fields: map[string]string{"indexLastUpdateTimestamp": "0", "indexLastUpdatePhyoffset": "0"}}
+	if len(body) == 0 {
+		a.Code, a.Remark = classic.QueryNotFound, "no message has this key in that time"
+	}
+	return a, nil
+}
+
+// find returns what a broker group has, the newest first.
+func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
+	_, share, err := b.QueueData(ctx, q.topic, classic.AnyQueues)
+	if errors.Is(err, route.ErrNoTopic) || q.to < q.from || q.room <= 0 {
+		return nil, nil
+	}
+	best := &newest{query: q, reserve: r.Reserve}
+	if q.index != indexOfTags {
+		err = best.byIndex(ctx, b)
+		return best.messages, err
+	}
+	for id := int32(0); id < share.Searchable && err == nil; id++ {
+		err = best.byTag(ctx, b, id)
+	}
+	if err != nil && ctx.Err() != nil {
+		err = classic.Refuse(classic.SystemError,
+			"tags have no index, and there are too many messages to look at; ask for a shorter time")
+	}
+	return best.messages, err
+}
+
+// newest keeps the newest messages that fit into the answer to a query.
+type newest struct {
+	*query
+	reserve  func(size int) error
+	reserved int                     // bytes of records
+	messages []*client.StoredMessage // the newest first
+	dropped  bool                    // a message has not fitted, so no older one is wanted
+}
+
+func (n *newest) add(found []*client.StoredMessage) error {
+	n.messages = append(n.messages, found...)
+	slices.SortFunc(n.messages, func(a, b *client.StoredMessage) int { return cmp.Compare(b.GetOffset(), a.GetOffset()) })
+	size := 0
+	for i, m := range n.messages {
+		if i == n.most || i > 0 && size+int(m.GetSize()) > n.room {
+			n.messages, n.dropped = slices.Delete(n.messages, i, len(n.messages)), true
+			break
+		}
+		size += int(m.GetSize())
+	}
+	more := max(size-n.reserved, 0)
+	n.reserved += more
+	return n.reserve(3 * more) // decoded, encoded and in the answer
+}
+
+func (n *newest) full() bool { return n.dropped || len(n.messages) == n.most }
+
+func (n *newest) byIndex(ctx context.Context, b *broker) error {
+	req := &storagev1.GetByKeyRequest{
+		Topic: n.topic, Key: n.key, Unique: n.index == indexOfIDs, FromTimestamp: n.from, ToTimestamp: n.to,
+		MaxMessages: int32(n.most), MaxBytes: int32(min(n.room, foundPage)),
+	}
+	for {
+		resp, err := classic.AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
+			return m.GetByKey(ctx, req)
+		})
+		if err == nil {
+			err = n.add(resp.GetMessages())
+		}
+		if req.BeforeOffset = resp.GetNextBeforeOffset(); err != nil || req.GetBeforeOffset() == 0 || n.full() {
+			return err
+		}
+	}
+}
+
+// byTag goes back through a queue in growing steps, until older messages would not be kept.
+func (n *newest) byTag(ctx context.Context, b *broker, id int32) error {
+	q := queue{n.topic, id}
+	first, err := b.SearchOffset(ctx, n.topic, id, n.from)
+	if err != nil {
+		return err
+	}
+	last, err := b.SearchOffset(ctx, n.topic, id, min(n.to, math.MaxInt64-1)+1)
+	for end, step := last.GetQueueOffset(), int64(n.most); err == nil && end > first.GetQueueOffset(); {
+		start := max(end-step, first.GetQueueOffset())
+		var enough bool
+		if enough, err = n.addTagged(ctx, b, q, start, end); enough {
+			break
+		}
+		end, step = start, min(2*step, widestStep)
+	}
+	return err
+}
+
+// addTagged adds the messages with the tag from start up to end, and reports whether the first was too old to be kept.
+func (n *newest) addTagged(ctx context.Context, b *broker, q queue, start, end int64) (enough bool, _ error) {
+	oldest, tags := int64(math.MaxInt64), classic.StorageTagFilter(n.key)
+	for start < end {
+		resp, err := b.GetMessages(ctx, &storagev1.GetRequest{
+			Topic: q.topic, QueueId: q.id, QueueOffset: start, TagFilter: tags,
+			MaxMessages: int32(min(end-start, maxMessages)), MaxBytes: foundPage,
+		})
+		found := slices.DeleteFunc(resp.GetMessages(), func(m *client.StoredMessage) bool {
+			return m.GetQueueOffset() >= end || m.GetMessage().GetProperties()[record.PropertyTags] != n.key
+		})
+		if len(found) > 0 {
+			oldest = min(oldest, found[0].GetOffset())
+		}
+		if err = cmp.Or(err, n.add(found)); err != nil || resp.GetNextQueueOffset() <= start {
+			return true, err
+		}
+		start = resp.GetNextQueueOffset()
+	}
+	return n.full() && oldest <= n.messages[len(n.messages)-1].GetOffset(), nil
+}
+
+// offsetOfID reads a field with an offset message id.
+func offsetOfID(r *request, name string) int64 {
+	id := r.Text(name)
+	offset, err := strconv.ParseUint(id[max(0, len(id)-16):], 16, 63)
+	if err != nil || len(id) != 32 && len(id) != 56 { // with an address of IPv4 or IPv6
+		r.Fail(errdefs.Invalid(name, "%.64q is no offset message id", id))
+	}
+	return int64(offset)
+}
+
+// recordAt returns the record of an id. The id does not say which broker group of a shared port it is of.
+func (h *Handlers) recordAt(ctx context.Context, r *request, offset int64) (at *broker, record []byte, _ error) {
+	brokers, topic := r.Brokers(), r.Fields["topic"]
+	if r.Err != nil {
+		return nil, nil, r.Err
+	}
+	var denial error // of a message in one broker group, while another may have the one that is meant
+	found, errs := route.AskAll(brokers, func(b *broker) (*client.StoredMessage, error) {
+		return r.MessageAt(ctx, b, offset, classic.SubOrGet)
+	})
+	for i, b := range brokers {
+		m, err := found[i], errs[i]
+		switch class := errdefs.ClassOf(err); {
+		case len(brokers) > 1 && (class == errdefs.InvalidArgument || class == errdefs.OutOfRange):
+		case errors.Is(err, rights.ErrDenied):
+			denial = err
+		case err != nil:
+			return nil, nil, err
+		case len(brokers) > 1 && topic != "" && topic != classic.RealTopic(m):
+		case at != nil:
+			r.Broker() // says what to do
+			return nil, nil, r.Err
+		default:
+			at, record = b, r.Encode(b, m)
+		}
+	}
+	if at == nil {
+		return nil, nil, cmp.Or[error](denial, errdefs.Invalid("offset", "no such message starts at %d", offset))
+	}
+	return at, record, nil
+}
+
+// awaitQuota waits for the account's quota as a storage does, and returns how many bytes a lookup should take. An
+// account that is still over it gets one message: an empty answer would say that there is none.
+func awaitQuota(ctx context.Context, r *request) (int, error) {
+	room, err := r.Caller.AwaitReceive(ctx, authz.Patience(ctx))
+	return max(room, 1), err
+}
+
+func (h *Handlers) byOffset(ctx context.Context, r *request) (answer, error) {
+	if _, err := awaitQuota(ctx, r); err != nil {
+		return answer{}, err
+	}
+	_, record, err := h.recordAt(ctx, r, r.Offset("offset"))
+	r.Caller.Received(len(record))
+	return answer{Body: record}, err
+}
+
+// resumeCheck puts a transaction that was given up as a new half message, about which its producer group is asked.
+func (h *Handlers) resumeCheck(ctx context.Context, r *request) (answer, error) {
+	b, offset := r.Broker(), offsetOfID(r, "msgId")
+	if r.Err != nil {
+		return answer{}, r.Err
+	}
+	stored, err := r.MessageAt(ctx, b, offset, rights.Update)
+	if err != nil {
+		return answer{}, err
+	}
+	m, topic := stored.GetMessage(), classic.RealTopic(stored)
+	if m.GetTopic() != rocketmq.TopicTransactionCheckMax {
+		return answer{}, errdefs.Invalid("msgId", "names no transaction that was given up").
+			WithRemedy("use the offset message id of a message of %s", rocketmq.TopicTransactionCheckMax)
+	}
+	r.Audited = append(r.Audited, rights.Topic(topic).String())
+	props := maps.Clone(m.GetProperties())
+	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // else queue 0
+	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
+	props[record.PropertyTransactionMessage] = "true"
+	_, share, err := b.QueueData(ctx, topic, classic.AnyQueues)
+	if err != nil {
+		return answer{}, err
+	}
+	half := sendgroup.MessageOf(&client.Message{
+		Topic: topic, Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & classic.BodyFlags,
+		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
+	})
+	batch := route.Batch{Messages: []node.Message{half}}
+	results, err := b.StoreBatch(ctx, int32(queueID)%max(share.Writable, 1), batch, false)
+	if err == nil && results[0].GetStatus() != client.StatusOK {
+		err = classic.PutError(results[0])
+	}
+	return answer{}, err
+}

@@ -1,0 +1,207 @@
+package mqadmin
+
+import (
+	"slices"
+
+	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/proxy/internal/classic"
+)
+
+// Requests lists the requests of tools. TestTheSupportPage of package classic makes a page of the manual from them.
+func (h *Handlers) Requests() []classic.RequestType {
+	return slices.Concat(h.messageRequests(), h.brokerRequests(), h.toolRequests(), h.changeRequests(),
+		h.routeRequests(), h.accountRequests(), h.liteRequests(), unsupportedRequests())
+}
+
+// filtered describes an answer that leaves out the names which the caller may not see.
+const filtered = "the answer is filtered"
+
+const createOrUpdate = rights.Create | rights.Update
+
+var (
+	// superRight is enforced in the mode audit too.
+	superRight = classic.Right{Text: "Super", Check: func(r *request) error { return r.Caller.Strict().CheckSuper() }}
+
+	updateGroupRight = classic.Right{
+		Text: "Create on a new group, or Update on an existing group",
+		Check: func(r *request) error {
+			var body groupData
+			return r.RequireInBody(&body, func() error { return r.RequireGroup(createOrUpdate, body.GroupName) })
+		},
+	}
+
+	getCluster, updateCluster = classic.OnCluster(rights.Get), classic.OnCluster(rights.Update)
+)
+
+// maySee reports whether a list shows a name to the caller.
+func maySee(r *request, on rights.Resource) bool { return r.Caller.May(authz.See, on) }
+
+func (h *Handlers) messageRequests() []classic.RequestType {
+	return []classic.RequestType{
+		{
+			Code: 12, Name: "QUERY_MESSAGE", Handler: h.byKey,
+			Right: classic.OnTopic(classic.SubOrGet), About: "`queryMsgByKey`, `queryMsgByUniqueKey`: search by key, id or tag",
+		},
+		{
+			Code: 33, Name: "VIEW_MESSAGE_BY_ID", Handler: h.byOffset,
+			Right: classic.AnyAccount.And("Sub or Get on the message's topic"), About: "`queryMsgById`",
+		},
+	}
+}
+
+func (h *Handlers) brokerRequests() []classic.RequestType {
+	return []classic.RequestType{
+		{
+			Code: 106, Name: "GET_BROKER_CLUSTER_INFO", Handler: h.clusterInfo,
+			Right: classic.AnyAccount, About: "`clusterList`",
+		},
+		{
+			Code: 28, Name: "GET_BROKER_RUNTIME_INFO", Handler: h.runtimeInfo,
+			Right: getCluster, About: "`clusterList`, `brokerStatus`",
+		},
+		{
+			Code: 26, Name: "GET_BROKER_CONFIG", Handler: h.brokerConfig,
+			Right: getCluster, About: "`getBrokerConfig`, `exportConfigs`",
+		},
+		{
+			Code: 319, Name: "GET_NAMESRV_CONFIG", Handler: h.nameServerConfig,
+			Right: getCluster, About: "`getNamesrvConfig`",
+		},
+		{
+			Code: 317, Name: "GET_BROKER_CONSUME_STATS", Handler: h.brokerConsumeStats,
+			Right: getCluster, About: "`brokerConsumeStats`: get the offsets and lag of all consumer groups",
+		},
+		{Code: 907, Name: "GET_BROKER_HA_STATUS", Handler: h.haStatus, About: "`haStatus`", Right: getCluster},
+		{
+			Code: 315, Name: "VIEW_BROKER_STATS_DATA", Handler: h.statsData,
+			Right: getCluster, About: "`statsAll`: get message rates",
+		},
+	}
+}
+
+func (h *Handlers) toolRequests() []classic.RequestType {
+	return []classic.RequestType{
+		h.orderRequest(),
+		{
+			Code: 304, Name: "GET_SYSTEM_TOPIC_LIST_FROM_NS", Handler: h.systemTopics,
+			Right: classic.AnyAccount, About: "list the system topics for the Dashboard",
+		},
+		{
+			Code: 305, Name: "GET_SYSTEM_TOPIC_LIST_FROM_BROKER", Handler: h.systemTopics,
+			Right: classic.AnyAccount, About: "`exportMetadata`",
+		},
+		{
+			Code: 206, Name: "GET_ALL_TOPIC_LIST_FROM_NAMESERVER", Handler: h.topicList,
+			Right: classic.AnyAccount.And(filtered), About: "`topicList`",
+		},
+		{
+			Code: 21, Name: "GET_ALL_TOPIC_CONFIG", Handler: h.topicTable,
+			Right: classic.AnyAccount.And(filtered), About: "get the settings of all topics",
+		},
+		{
+			Code: 201, Name: "GET_ALL_SUBSCRIPTIONGROUP_CONFIG", Handler: h.groupTable,
+			Right: classic.AnyAccount.And(filtered), About: "get the settings of all consumer groups",
+		},
+		{
+			Code: 351, Name: "GET_TOPIC_CONFIG", Handler: h.topicConfig,
+			Right: classic.OnTopic(authz.See), About: "get a topic's settings",
+		},
+		{
+			Code: 202, Name: "GET_TOPIC_STATS_INFO", Handler: h.topicStats,
+			Right: classic.OnTopic(authz.See), About: "`topicStatus`",
+		},
+		{
+			Code: 208, Name: "GET_CONSUME_STATS", Handler: h.consumeStats,
+			Right: classic.OnGroup(authz.See, "consumerGroup").And(filtered),
+			About: "`consumerProgress`, connectors: get a group's offsets and lag",
+		},
+		{
+			Code: 300, Name: "QUERY_TOPIC_CONSUME_BY_WHO", Handler: h.groupsOfTopic,
+			Right: classic.OnTopic(authz.See).And(filtered), About: "list the groups that have offsets in a topic",
+		},
+		{
+			Code: 203, Name: "GET_CONSUMER_CONNECTION_LIST", Handler: h.consumerConnections,
+			Right: classic.OnGroup(authz.See, "consumerGroup").And(filtered),
+			About: "`consumerConnection`: list a consumer group's members on all proxies",
+		},
+		{
+			Code: 204, Name: "GET_PRODUCER_CONNECTION_LIST", Handler: h.producerConnections,
+			Right: getCluster,
+			About: "`producerConnection`: list a group's classic producers on all proxies",
+		},
+		{
+			Code: 328, Name: "GET_ALL_PRODUCER_INFO", Handler: h.allProducers,
+			Right: getCluster, About: "`producer`: list the classic producers of all producer groups",
+		},
+		{
+			Code: 307, Name: "GET_CONSUMER_RUNNING_INFO", Handler: h.runningInfo,
+			Right: classic.OnGroup(rights.Get, "consumerGroup").And("any right on its topics"), About: "`consumerStatus`",
+		},
+	}
+}
+
+func (h *Handlers) changeRequests() []classic.RequestType {
+	return []classic.RequestType{
+		{
+			Code: 17, Name: "UPDATE_AND_CREATE_TOPIC", Handler: h.updateTopic, Changes: true,
+			Right: classic.OnTopic(createOrUpdate).And("Create for a new topic, Update for an existing topic"),
+			About: "`updateTopic`", Command: "topic create",
+		},
+		{
+			Code: 215, Name: "DELETE_TOPIC_IN_BROKER", Handler: h.deleteTopic, Changes: true,
+			Right: classic.OnTopic(rights.Delete),
+			About: "`deleteTopic`", Command: "topic delete",
+		},
+		{
+			Code: 216, Name: "DELETE_TOPIC_IN_NAMESRV", Handler: h.deleteRoute, Changes: true,
+			Right: classic.OnTopic(rights.Delete),
+			About: "`deleteTopic`; refused while a broker group still has the topic", Command: "topic delete",
+		},
+		{
+			Code: 200, Name: "UPDATE_AND_CREATE_SUBSCRIPTIONGROUP", Handler: h.updateGroup, Changes: true,
+			Right: updateGroupRight,
+			About: "`updateSubGroup`", Command: "group create",
+		},
+		{
+			Code: 207, Name: "DELETE_SUBSCRIPTIONGROUP", Handler: h.deleteGroup, Changes: true,
+			Right: classic.OnGroup(rights.Delete, "groupName"),
+			About: "`deleteSubGroup`; the offsets stay unless you add `-r true`", Command: "group delete",
+		},
+		{
+			Code: 353, Name: "UPDATE_AND_GET_GROUP_FORBIDDEN", Handler: h.forbid, Changes: true,
+			Right: classic.OnGroup(rights.Update, "group"),
+			About: "set, lift or show a ban on a group's push consumers reading a topic", Command: "group update",
+		},
+		{
+			Code: 222, Name: "INVOKE_BROKER_TO_RESET_OFFSET", Handler: h.resetOffsets, Changes: true,
+			Right: classic.OnGroupAndTopic(rights.Update, "group"),
+			About: "`resetOffsetByTime`, even while consumers are running", Command: "offset reset",
+		},
+		{
+			Code: 309, Name: "CONSUME_MESSAGE_DIRECTLY", Handler: h.consumeDirectly, Changes: true,
+			Right: classic.OnGroup(rights.Update, "consumerGroup").And("Sub or Get on the message's topic"),
+			About: "`queryMsgById -g -d`, or a resend in the Dashboard: hand a message to a classic consumer",
+		},
+		{
+			Code: 323, Name: "RESUME_CHECK_HALF_MESSAGE", Handler: h.resumeCheck, Changes: true,
+			Right: classic.AnyAccount.And("Update on the message's topic"),
+			About: "restart the checks of a transaction that Tandem has given up on",
+		},
+	}
+}
+
+func (h *Handlers) accountRequests() []classic.RequestType {
+	return []classic.RequestType{
+		{Code: 3001, Name: "AUTH_CREATE_USER", Handler: h.createUser, Right: superRight, About: "`createUser`"},
+		{Code: 3002, Name: "AUTH_UPDATE_USER", Handler: h.updateUser, Right: superRight, About: "`updateUser`"},
+		{Code: 3003, Name: "AUTH_DELETE_USER", Handler: h.deleteUser, Right: superRight, About: "`deleteUser`"},
+		{Code: 3004, Name: "AUTH_GET_USER", Handler: h.getUser, Right: superRight, About: "`getUser`, no password"},
+		{Code: 3005, Name: "AUTH_LIST_USER", Handler: h.listUsers, Right: superRight, About: "`listUser`"},
+		{Code: 3006, Name: "AUTH_CREATE_ACL", Handler: h.putACL, Right: superRight, About: "`createAcl`"},
+		{Code: 3007, Name: "AUTH_UPDATE_ACL", Handler: h.putACL, Right: superRight, About: "`updateAcl`"},
+		{Code: 3008, Name: "AUTH_DELETE_ACL", Handler: h.deleteACL, Right: superRight, About: "`deleteAcl`"},
+		{Code: 3009, Name: "AUTH_GET_ACL", Handler: h.getACL, Right: superRight, About: "`getAcl`"},
+		{Code: 3010, Name: "AUTH_LIST_ACL", Handler: h.listACLs, Right: superRight, About: "`listAcl`"},
+	}
+}
