@@ -223,8 +223,8 @@ func (a *app) openCoordinator() (err error) {
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.CurrentMaster, Dial: a.conns.Get,
-		Unpolled: a.role.Silent, Deletions: a.marks, Replica: a.replica,
-		NodeID: c.BrokerID, MasterLost: a.syncer.Lost, LogID: a.logID, Lineages: a.role.Lineages,
+		SilentPeers: a.role.Silent, Deletions: a.marks, Replica: a.replica,
+		NodeID: c.BrokerID, MasterLastSeen: a.syncer.Lost, LogID: a.logID, EpochHistories: a.role.Lineages,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
 		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSite: c.siteKeys().OtherSite(),
 		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
@@ -300,7 +300,7 @@ func (a *app) openServer() error {
 	topics := rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role)
 	topics.Source, topics.LiteGate, topics.Keeps = a.topicSource, a.gate.Check, a.queues.Keeps
 	topics.Deleted, topics.FinishDeletion = a.groups.TopicDeleted, a.groups.FinishDeletion
-	topics.DropBacklog, topics.IsGone, a.marks.Moved = a.marks.DropBacklog, a.marks.IsGone, a.groups.Moved
+	topics.DropBacklog, topics.IsGone, a.marks.Moved = a.marks.DropBacklog, a.marks.IsGone, a.groups.ApplyReset
 	topics.Replica, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
 	groups := rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role)
@@ -312,7 +312,7 @@ func (a *app) openServer() error {
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
 	admin := rpc.NewAdmin(a.registry, a.role, a.masters, a.status)
 	admin.LiteGate, admin.Progress, admin.Replica = a.gate.Check, a.groups, a.replica
-	admin.WithoutExpired, admin.BetweenExpiries = a.groups.WithoutExpired, a.groups.BetweenExpiries
+	admin.WithoutExpired, admin.WithExpiriesPaused = a.groups.WithoutExpired, a.groups.WithExpiriesPaused
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)
 	clusterv1.RegisterProxyRegistryServiceServer(a.server, discovery)

@@ -39,11 +39,11 @@ func (a *app) status() *configsyncv1.StatusResponse {
 		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
 		ExpiringCertificates: a.certs.Expiring(),
-		StandIn:              a.groups.StandIn(), LogId: a.logID.Get(),
+		StandIn:              a.groups.ActingMaster(), LogId: a.logID.Get(),
 		Unfollowed: st.Writable && !a.sync.Followed(), KeepsAccounts: a.accounts.Keeps(),
 		CoordinatorStarting: st.Writable && !a.groups.IsEstablished(), Drill: a.cfg.Drill,
 	}
-	mixed := a.groups.Mixed()
+	mixed := a.groups.MixedGroups()
 	out.MixedGroups = mixed[:min(len(mixed), maxMixedGroups)]
 	if st.StorageErr != nil {
 		out.StorageError = st.StorageErr.Error()

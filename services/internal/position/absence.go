@@ -31,16 +31,16 @@ type presence struct {
 	highest int64
 	// commitsByTimer says that the client's library commits every 5 s, however slow its application is.
 	commitsByTimer bool
-	// repeatedIn is the history in which the consumer has last got an order after a mere pause.
-	repeatedIn uint64
+	// rewoundInTruncation is the history in which the consumer has last got an order after a mere pause.
+	rewoundInTruncation uint64
 
 	// absence and leftAt are for the claims, until the position is accepted or the consumer begins anew.
 	absence Absence
 	leftAt  int64
 }
 
-// noteRequest notes the time of a pull or a commit.
-func (p *presence) noteRequest(now time.Time) {
+// observeRequest notes the time of a pull or a commit.
+func (p *presence) observeRequest(now time.Time) {
 	p.paused = p.paused || !p.requestAt.IsZero() && now.Sub(p.requestAt) >= pauseTime
 	p.requestAt = now
 }
@@ -48,7 +48,7 @@ func (p *presence) noteRequest(now time.Time) {
 // absenceBeforePull says what a pull shows that follows neither an offer nor a lookup.
 func (p *Position) absenceBeforePull(offset int64) Absence {
 	switch {
-	case !p.place.hasPulled:
+	case !p.location.hasPulled:
 		return NotAbsent
 	case !p.Jumps(offset):
 		return p.absenceByPause()
@@ -63,7 +63,7 @@ func (p *Position) absenceBeforePull(offset int64) Absence {
 // absenceBeforeCommit says what a commit shows that comes as a request of its own.
 func (p *Position) absenceBeforeCommit(offset int64) Absence {
 	switch kind, paused := p.client.Kind, p.presence.paused; {
-	case !p.place.hasPulled || offset <= p.place.next:
+	case !p.location.hasPulled || offset <= p.location.next:
 		return p.absenceByPause()
 	case kind == Push, kind == MaySeek && paused:
 		return SurelyAbsent
@@ -77,22 +77,22 @@ func (p *Position) absenceBeforeCommit(offset int64) Absence {
 // answer, and have got other messages with those offsets. A consumer that may only be slow goes back for that once in
 // each history, because it would otherwise never advance.
 func (p *Position) absenceByPause() Absence {
-	if p.presence.paused && (p.presence.commitsByTimer || p.presence.repeatedIn != p.origin.basis.TruncationID) {
+	if p.presence.paused && (p.presence.commitsByTimer || p.presence.rewoundInTruncation != p.origin.validated.TruncationID) {
 		return MaybeAbsent
 	}
 	return NotAbsent
 }
 
-// noteAbsence has the position checked if a request passes messages that the consumer may lack. It is called before
+// recordAbsence has the position checked if a request passes messages that the consumer may lack. It is called before
 // the request changes the place.
-func (p *Position) noteAbsence(absence Absence, offset int64) {
+func (p *Position) recordAbsence(absence Absence, offset int64) {
 	if absence == NotAbsent {
 		return
 	}
 	if p.presence.absence == NotAbsent {
-		p.presence.leftAt = p.place.asked // the answer to that pull may not have arrived
-		if p.commits.seen || !p.place.hasPulled {
-			p.presence.leftAt = min(p.place.unfinished, p.place.next) // it may have dropped what it held
+		p.presence.leftAt = p.location.lastPull // the answer to that pull may not have arrived
+		if p.commits.seen || !p.location.hasPulled {
+			p.presence.leftAt = min(p.location.unfinished, p.location.next) // it may have dropped what it held
 		}
 	}
 	if offset > p.presence.leftAt {
@@ -101,17 +101,17 @@ func (p *Position) noteAbsence(absence Absence, offset int64) {
 	}
 }
 
-// judgeAbsence notes what a verdict means for an absence. After an order, the absence ends when the consumer follows.
-func (p *Position) judgeAbsence(verdict Verdict, history uint64) {
+// settleAbsence notes what a verdict means for an absence. After an order, the absence ends when the consumer follows.
+func (p *Position) settleAbsence(verdict Verdict, history uint64) {
 	switch {
 	case verdict == Stay:
-		if p.presence.absence != NotAbsent && !p.place.hasPulled { // no pull may ever come to end the pause
+		if p.presence.absence != NotAbsent && !p.location.hasPulled { // no pull may ever come to end the pause
 			p.presence.paused = false
 		}
 		p.presence.absence = NotAbsent
-		p.presence.highest = max(p.presence.highest, p.place.unfinished, p.place.next)
-	case verdict.isOrder() && p.presence.absence == MaybeAbsent:
-		p.presence.repeatedIn = history
+		p.presence.highest = max(p.presence.highest, p.location.unfinished, p.location.next)
+	case verdict.isCorrection() && p.presence.absence == MaybeAbsent:
+		p.presence.rewoundInTruncation = history
 	}
 }
 
@@ -119,19 +119,19 @@ func (p *Position) judgeAbsence(verdict Verdict, history uint64) {
 // so that alone counts only where a new connection of the consumer would be moved too.
 func (s Situation) returnsFromOtherLog(c Report) bool {
 	return s.OtherLog == DeposedLog && c.Absence != NotAbsent ||
-		s.OtherLog == SuspectedLog && c.Absence == SurelyAbsent && s.tracksProgress(c)
+		s.OtherLog == SuspectedLog && c.Absence == SurelyAbsent && s.commitsProgress(c)
 }
 
-// tracksProgress reports whether the group's offset follows the consumer. An application that commits nothing may read
+// commitsProgress reports whether the group's offset follows the consumer. An application that commits nothing may read
 // far from that offset.
-func (s Situation) tracksProgress(c Report) bool {
-	return s.returnsToGroup(c) && (c.Commits || c.Kind == Push)
+func (s Situation) commitsProgress(c Report) bool {
+	return s.movesToGroupOffset(c) && (c.Commits || c.Kind == Push)
 }
 
-// returnPoint returns the offset to which an absence rewinds a consumer, or c.Next if it does not.
-func (s Situation) returnPoint(c Report) int64 {
+// rewindForAbsence returns the offset to which an absence rewinds a consumer, or c.Next if it does not.
+func (s Situation) rewindForAbsence(c Report) int64 {
 	switch {
-	case !s.returnsFromOtherLog(c) || s.tracksProgress(c):
+	case !s.returnsFromOtherLog(c) || s.commitsProgress(c):
 		return c.Next
 	case c.keepsOwnOffsets(): // Its last commit may be of any age.
 		return min(max(c.LeftAt, s.Saved.QueueEnds[s.Saved.Chain.last().LogOffset]), c.Next)

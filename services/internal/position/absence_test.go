@@ -88,8 +88,8 @@ func TestATrailExplainsAnAbsence(t *testing.T) {
 		here, there := answeredUpTo75(t, client, s), answeredUpTo75(t, client, s)
 		there.ObserveRead(80)
 		here.ObservePull(client, 80, position.Lookup{}, now)
-		claim, ticket := here.Report()
-		if !here.AdoptHandoff(there.Handoff(now), answerTo(s, claim), ticket) {
+		report, checkID := here.Report()
+		if !here.AdoptHandoff(there.Handoff(now), answerTo(s, report), checkID) {
 			t.Fatalf("%+v does not follow its trail", client)
 		}
 		expect(t, position.Accepted, s, here)

@@ -82,7 +82,7 @@ const (
 	Wait
 )
 
-func (v Verdict) isOrder() bool { return v == Move || v == Rewind }
+func (v Verdict) isCorrection() bool { return v == Move || v == Rewind }
 
 // Answer is what a coordinator says to a Claim, or to a query for the group's offset.
 type Answer struct {
@@ -96,8 +96,8 @@ type Answer struct {
 	FromRelease3 bool
 }
 
-// basis returns the basis of a position that this answer accepts or offers.
-func (a Answer) basis() ValidatedEpoch {
+// validated returns the basis of a position that this answer accepts or offers.
+func (a Answer) validated() ValidatedEpoch {
 	if a.FromRelease3 {
 		return ValidatedEpoch{}
 	}

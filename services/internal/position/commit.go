@@ -2,15 +2,15 @@ package position
 
 import "time"
 
-// commits is what the proxy knows of a consumer's commits.
-type commits struct {
+// commitState is what the proxy knows of a consumer's commits.
+type commitState struct {
 	// pending is the last commit that counts, or NoOffset. It is kept when it has been saved, as a crash may lose it.
 	pending int64
 	// lowers says that pending follows a seek backwards, and so may lower the group's offset.
 	lowers bool
-	// stated is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is the last
+	// lastExplicit is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is the last
 	// commit that came as a request of its own, or before that the group's offset when the consumer began.
-	stated int64
+	lastExplicit int64
 	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old place may
 	// still come. Nothing shows when the last of them has come, so it stays set.
 	mayBeStale bool
@@ -21,10 +21,12 @@ type commits struct {
 }
 
 // restart drops the pending commit, because the consumer is given an offset to go on from.
-func (c *commits) restart(stated int64) { c.pending, c.lowers, c.stated = NoOffset, false, stated }
+func (c *commitState) restart(stated int64) {
+	c.pending, c.lowers, c.lastExplicit = NoOffset, false, stated
+}
 
-// noteRewind widens the range of the offsets that may stem from a lost log.
-func (c *commits) noteRewind(from, to int64) {
+// recordRewind widens the range of the offsets that may stem from a lost log.
+func (c *commitState) recordRewind(from, to int64) {
 	if c.rewoundFrom > 0 {
 		to = min(to, c.rewoundTo)
 	}
@@ -33,40 +35,40 @@ func (c *commits) noteRewind(from, to int64) {
 
 // ObserveCommit notes a commit that comes as a request of its own (request 15), and reports whether it counts.
 func (p *Position) ObserveCommit(from Client, offset int64, now time.Time) bool {
-	if p.place.hasPulled {
+	if p.location.hasPulled {
 		from.Kind = p.client.Kind // a pull shows the kind better than a commit does
 	}
 	p.setClient(from)
 	p.activeAt = now
-	p.presence.noteRequest(now)
+	p.presence.observeRequest(now)
 	p.presence.commitsByTimer = from.Kind != Plain
-	if p.isFromOldPlace(offset) {
+	if p.isStaleCommit(offset) {
 		return false
 	}
-	p.noteAbsence(p.absenceBeforeCommit(offset), offset)
+	p.recordAbsence(p.absenceBeforeCommit(offset), offset)
 	if p.showsSeekBackwards(offset) {
 		p.commits.lowers = true
 	}
-	p.commits.stated = offset
-	p.takeCommit(offset)
+	p.commits.lastExplicit = offset
+	p.acceptCommit(offset)
 	return true
 }
 
 // ObserveCommitInPull notes the commit that a pull carries, after ObservePull, and reports whether it counts. Pulls can
 // overtake each other and the commits of ObserveCommit, so such a commit never lowers an earlier one.
 func (p *Position) ObserveCommitInPull(offset int64) bool {
-	if p.isFromOldPlace(offset) {
+	if p.isStaleCommit(offset) {
 		return false
 	}
-	p.takeCommit(max(offset, p.commits.pending))
+	p.acceptCommit(max(offset, p.commits.pending))
 	return true
 }
 
-// isFromOldPlace reports whether a commit belongs to the place that an order has sent the consumer away from. When the
+// isStaleCommit reports whether a commit belongs to the place that an order has sent the consumer away from. When the
 // consumer has followed the order, such a commit shows itself by passing messages that it has not been given since.
-func (p *Position) isFromOldPlace(offset int64) bool {
+func (p *Position) isStaleCommit(offset int64) bool {
 	rewound := p.client.Kind == Push && p.commits.rewoundTo < offset && offset <= p.commits.rewoundFrom
-	return p.hasOrder() || rewound || p.commits.mayBeStale && offset > p.place.next
+	return p.hasCorrection() || rewound || p.commits.mayBeStale && offset > p.location.next
 }
 
 // showsSeekBackwards reports whether a commit for ObserveCommit may lower the group's offset. Clients only raise their
@@ -75,24 +77,24 @@ func (p *Position) showsSeekBackwards(offset int64) bool {
 	switch {
 	case p.client.Kind == Push:
 		return false
-	case p.commits.stated != NoOffset:
-		return offset < p.commits.stated
+	case p.commits.lastExplicit != NoOffset:
+		return offset < p.commits.lastExplicit
 	}
 	// This is the first commit, so a seek may have come before it. The consumer is believed, unless a low commit may
 	// also be a late one: from before an order, or from a queue that another member has taken over.
 	return !p.commits.mayBeStale && p.client.OnlyMember
 }
 
-func (p *Position) takeCommit(offset int64) {
-	p.commits.pending, p.commits.seen, p.place.unfinished = offset, true, offset
-	if p.place.hasPulled {
-		if offset > p.place.next {
-			p.noteReadElsewhere()
+func (p *Position) acceptCommit(offset int64) {
+	p.commits.pending, p.commits.seen, p.location.unfinished = offset, true, offset
+	if p.location.hasPulled {
+		if offset > p.location.next {
+			p.observeReadElsewhere()
 		}
 		return
 	}
-	p.place.next = offset
-	if !p.origin.basis.Known { // what the consumer holds beyond this offset is not known, so each commit is checked
+	p.location.next = offset
+	if !p.origin.validated.Known { // what the consumer holds beyond this offset is not known, so each commit is checked
 		p.Invalidate()
 	}
 }
@@ -131,15 +133,15 @@ func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 		return
 	}
 	p.checks.resets = resets
-	if p.origin.basis.Known {
-		p.origin.basis.Resets = resets
-		p.origin.used = p.origin.basis
+	if p.origin.validated.Known {
+		p.origin.validated.Resets = resets
+		p.origin.lastUsed = p.origin.validated
 	}
 }
 
 // ObserveOffsetSet notes that the client has set the group's offset and awaited the result, as tools and connectors do.
 // resets is as for ObserveLoweredOffset.
 func (p *Position) ObserveOffsetSet(offset int64, resets uint32) {
-	p.commits.pending, p.commits.stated = NoOffset, offset
+	p.commits.pending, p.commits.lastExplicit = NoOffset, offset
 	p.ObserveLoweredOffset(offset, resets)
 }

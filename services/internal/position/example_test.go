@@ -9,15 +9,15 @@ import (
 
 // checkIn does what the proxy and the coordinator do together in a check.
 func checkIn(s position.Situation, p *position.Position) position.State {
-	claim, ticket := p.Report()
-	p.ApplyAnswer(answerTo(s, claim), ticket)
+	report, checkID := p.Report()
+	p.ApplyAnswer(answerTo(s, report), checkID)
 	return p.State()
 }
 
-func answerTo(s position.Situation, claim position.Report) position.Answer {
+func answerTo(s position.Situation, report position.Report) position.Answer {
 	return position.Answer{
-		Verdict: s.Judge(claim), Offset: s.Group.Offset, Resets: s.Group.Resets,
-		RewindTo: s.RewindTo(claim), TruncationID: s.Truncation.ID,
+		Verdict: s.Judge(report), Offset: s.Group.Offset, Resets: s.Group.Resets,
+		RewindTo: s.RewindTo(report), TruncationID: s.Truncation.ID,
 	}
 }
 

@@ -57,11 +57,11 @@ type QueueTruncation struct {
 // Affects reports whether the verdict on a claim can depend on End and Recent. If it cannot, the coordinator need not
 // ask the storage for them.
 func (t QueueTruncation) Affects(c Report) bool {
-	return t.ID != 0 && !c.LookedUp && !t.precedesBasis(c)
+	return t.ID != 0 && !c.LookedUp && !t.precedesValidation(c)
 }
 
-// precedesBasis reports whether the claim has a basis, and no truncation has happened since it got that basis.
-func (t QueueTruncation) precedesBasis(c Report) bool {
+// precedesValidation reports whether the claim has a basis, and no truncation has happened since it got that basis.
+func (t QueueTruncation) precedesValidation(c Report) bool {
 	return c.Validated.Known && c.Validated.TruncationID == t.ID
 }
 
@@ -116,16 +116,16 @@ func (s Situation) Judge(c Report) Verdict {
 		return Move
 	case c.LookedUp:
 		return Stay
-	case s.missedReset(c), s.mustReturnToGroup(c):
+	case s.missedReset(c), s.mustMoveToGroupOffset(c):
 		if s.awaitsHeartbeat(c) || s.awaitsMaster(c) {
 			return Wait
 		}
 		return Move
-	case s.awaitsName(c):
+	case s.awaitsClientID(c):
 		return Wait
 	case s.mustRewind(c):
 		return Rewind
-	case s.needsMasterForReach(c):
+	case s.needsMasterToVerify(c):
 		return Wait
 	}
 	return Stay
@@ -141,8 +141,8 @@ func (s Situation) FollowsReset(c Report, verdict Verdict) bool {
 // the coordinator has fixed. A lost master may have started the group before the messages in between.
 func (s Situation) startsTooLate(c Report) bool {
 	refusedBefore := !c.LookedUp // by a stand-in, so the order holds at the next master too
-	inDoubt := s.ActingMaster != nil || s.StartMayBeLost || refusedBefore
-	return c.Start != nil && inDoubt && s.goesByGroup(c) && c.Next > s.Group.Offset
+	uncertain := s.ActingMaster != nil || s.StartMayBeLost || refusedBefore
+	return c.Start != nil && uncertain && s.usesGroupOffset(c) && c.Next > s.Group.Offset
 }
 
 // missedReset reports whether the consumer's position is from before the group's last reset.
@@ -154,7 +154,7 @@ func (s Situation) missedReset(c Report) bool {
 		return false
 	}
 	// A new master may have lost resets along with messages, so their numbers can be compared only within one history.
-	if s.Truncation.precedesBasis(c) {
+	if s.Truncation.precedesValidation(c) {
 		return c.Validated.Resets < g.Resets
 	}
 	return s.seemsToHaveMissedReset(c)
@@ -184,19 +184,23 @@ func (s Situation) seemsToHaveMissedReset(c Report) bool {
 	}
 }
 
-// goesByGroup reports whether the group's offset says what the consumer has finished.
-func (s Situation) goesByGroup(c Report) bool { return s.Group.Offset != NoOffset && !c.broadcasts() }
+// usesGroupOffset reports whether the group's offset says what the consumer has finished.
+func (s Situation) usesGroupOffset(c Report) bool {
+	return s.Group.Offset != NoOffset && !c.broadcasts()
+}
 
-// returnsToGroup reports whether another log sends the consumer to its group's offset. All others are rewound.
-func (s Situation) returnsToGroup(c Report) bool { return s.goesByGroup(c) && !c.keepsOwnOffsets() }
+// movesToGroupOffset reports whether another log sends the consumer to its group's offset. All others are rewound.
+func (s Situation) movesToGroupOffset(c Report) bool {
+	return s.usesGroupOffset(c) && !c.keepsOwnOffsets()
+}
 
-// mustReturnToGroup reports whether the consumer has read beyond the group's offset in a log that may have lost
+// mustMoveToGroupOffset reports whether the consumer has read beyond the group's offset in a log that may have lost
 // messages. The end of the truncated queue would not be far enough back: the consumer may have failed on an earlier
 // message and gone on, and the retry of that message may be lost too.
-func (s Situation) mustReturnToGroup(c Report) bool {
+func (s Situation) mustMoveToGroupOffset(c Report) bool {
 	fromOtherLog := s.OtherLog != NoOtherLog && !c.Validated.Known ||
-		(s.returnsFromOtherLog(c) || s.comesFromUnknownLog(c)) && s.tracksProgress(c)
-	return s.returnsToGroup(c) && c.Next > s.Group.Offset &&
+		(s.returnsFromOtherLog(c) || s.comesFromUnknownLog(c)) && s.commitsProgress(c)
+	return s.movesToGroupOffset(c) && c.Next > s.Group.Offset &&
 		(s.missedTruncation(c) || fromOtherLog || s.mayLackRetry(c))
 }
 

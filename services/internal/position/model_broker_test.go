@@ -79,9 +79,9 @@ func (w *world) reset() {
 
 // mayMissResetTo reports whether a reset would go back to the place of a consumer without a basis: see Limits.
 func (w *world) mayMissResetTo(offset int64) bool {
-	claim, _ := w.conn.position.Report()
-	atPlace := offset == w.next || offset == claim.Next
-	return (w.broadcasts || w.kind != position.Push) && atPlace && !claim.Validated.Known
+	report, _ := w.conn.position.Report()
+	atPlace := offset == w.next || offset == report.Next
+	return (w.broadcasts || w.kind != position.Push) && atPlace && !report.Validated.Known
 }
 
 // waiveReset takes the last reset out of the account.

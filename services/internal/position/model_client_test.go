@@ -212,7 +212,7 @@ func (w *world) obeyRewind(to int64) {
 	}
 }
 
-// goOnAt lets a pull consumer follow an order. An application with its own offsets stores the new one at once.
+// continueAt lets a pull consumer follow an order. An application with its own offsets stores the new one at once.
 func (w *world) goOnAt(offset int64) {
 	w.next, w.storedIsOld = offset, !w.keepsOffsets
 	for w.keepsOffsets && len(w.held) > 0 {

@@ -17,7 +17,7 @@ func (w *world) connect() *connection {
 func (w *world) hangUp(c *connection) {
 	c.isClosed = true
 	if c.check != nil { // See Limits: a late claim of a connection that reads would be a second member's.
-		c.check.claim.Conn.Reading = false
+		c.check.report.Conn.Reading = false
 	}
 	w.report(c)
 }

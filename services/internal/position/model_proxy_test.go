@@ -25,8 +25,8 @@ type connection struct {
 }
 
 type check struct {
-	claim   position.Report
-	ticket  position.CheckID
+	report  position.Report
+	checkID position.CheckID
 	answer  *position.Answer // nil: the coordinator has not got the claim yet
 	session int
 }
@@ -61,17 +61,17 @@ func (w *world) stepCheck(c *connection) {
 	case k == nil:
 		if c.used && c.position.NeedsCheck() {
 			c.check = &check{}
-			c.check.claim, c.check.ticket = c.position.Report()
-			c.check.claim.Conn = c.position.Connection(c.visitor, !c.isClosed, w.now)
+			c.check.report, c.check.checkID = c.position.Report()
+			c.check.report.Conn = c.position.Connection(c.visitor, !c.isClosed, w.now)
 		}
 	case k.answer == nil:
-		k.answer, k.session = new(w.judge(k.claim)), w.session
+		k.answer, k.session = new(w.judge(k.report)), w.session
 	default:
 		c.check = nil
 		w.event(c, "answer", func(p *position.Position) {
-			if c == w.conn && c.holdsPull && p.AdoptHandoff(w.left.position.Handoff(w.now), *k.answer, k.ticket) {
+			if c == w.conn && c.holdsPull && p.AdoptHandoff(w.left.position.Handoff(w.now), *k.answer, k.checkID) {
 				w.note("follows its trail")
-			} else if p.ApplyAnswer(*k.answer, k.ticket) {
+			} else if p.ApplyAnswer(*k.answer, k.checkID) {
 				c.checkedBy = k.session
 			}
 		})

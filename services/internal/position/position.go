@@ -5,8 +5,8 @@ import "time"
 // second is time.Second. A pure package takes only the types of package time.
 const second = time.Duration(1e9)
 
-// activeTime is how long after a pull or a commit a consumer counts as working on its queue. Clients commit every 5 s.
-const activeTime = 12 * second
+// activityTimeout is how long after a pull or a commit a consumer counts as working on its queue. Clients commit every 5 s.
+const activityTimeout = 12 * second
 
 // State says what the proxy does with the pulls and commits of a consumer. The package's documentation has a table of
 // the states, and one of the transitions.
@@ -40,47 +40,47 @@ type Client struct {
 
 // Position is what the proxy knows of one connection's consumer in one queue. It is not safe for concurrent use.
 type Position struct {
-	client  Client
-	place   place   // where the consumer is
-	origin  origin  // how it got there
-	checks  checks  // what the coordinator has said about that
-	offer   offer   // where it has been sent, or is to be sent (offer.go)
-	commits commits // what it wants the group's offset to be (commit.go)
+	client   Client
+	location location      // where the consumer is
+	origin   origin        // how it got there
+	checks   checkState    // what the coordinator has said about that
+	offer    offeredOffset // where it has been sent, or is to be sent (offer.go)
+	commits  commitState   // what it wants the group's offset to be (commit.go)
 
 	presence presence // whether it has been elsewhere in between (absence.go)
 	progress progress // how far this log has led it (reach.go)
 
-	activeAt     time.Time // of its last pull or commit; zero after it has unlocked the queue
-	orderedOffAt time.Time // when it last got an order to move
+	activeAt time.Time // of its last pull or commit; zero after it has unlocked the queue
+	movedAt  time.Time // when it last got an order to move
 }
 
-// place is where a consumer is in its queue.
-type place struct {
+// location is where a consumer is in its queue.
+type location struct {
 	hasPulled  bool  // on this connection
 	unfinished int64 // the lowest offset that it has not finished
 	arrivedAt  int64 // Visit.ArrivedAt
-	asked      int64 // the offset of its last pull
+	lastPull   int64 // the offset of its last pull
 	next       int64 // the offset after the messages that it has been given
-	sentTo     int64 // the highest offset that an order has sent it to, until it shows up at a new place; otherwise 0
+	movedTo    int64 // the highest offset that an order has sent it to, until it shows up at a new place; otherwise 0
 }
 
 // origin is what the next Claim says about how a consumer got to its place.
 type origin struct {
-	basis ValidatedEpoch
-	// used is the basis that the position had when the consumer last showed that it was there.
-	used   ValidatedEpoch
-	chosen bool
-	start  *Start
-	// brought says that the consumer has come with its position from another connection, and has not been moved since.
-	brought bool
+	validated ValidatedEpoch
+	// lastUsed is the basis that the position had when the consumer last showed that it was there.
+	lastUsed ValidatedEpoch
+	lookedUp bool
+	start    *Start
+	// fromOtherConn says that the consumer has come with its position from another connection, and has not been moved since.
+	fromOtherConn bool
 }
 
-// checks has the result of the last check, and says whether it still holds.
-type checks struct {
-	// doubts counts the reasons for a check, and answered is the count for which the last answer was given. A count is
+// checkState has the result of the last check, and says whether it still holds.
+type checkState struct {
+	// invalidations counts the reasons for a check, and answered is the count for which the last answer was given. A count is
 	// needed because a doubt can arise while a check is under way.
-	doubts, answered CheckID
-	verdict          Verdict
+	invalidations, answered CheckID
+	verdict                 Verdict
 	// resets is Group.Resets as a coordinator has last reported it. hasResets is false if none has, or if the consumer
 	// has since gone to a place without a basis.
 	resets    uint32
@@ -92,13 +92,13 @@ type CheckID int
 
 // New returns the position of a consumer of which nothing is known yet. It is Unchecked.
 func New() Position {
-	return Position{checks: checks{doubts: 1}, commits: commits{pending: NoOffset, stated: NoOffset}}
+	return Position{checks: checkState{invalidations: 1}, commits: commitState{pending: NoOffset, lastExplicit: NoOffset}}
 }
 
 // State returns the present state. It follows from the last verdict, and from whether a doubt has arisen since.
 func (p *Position) State() State {
 	switch verdict := p.checks.verdict; {
-	case p.NeedsCheck() && verdict.isOrder():
+	case p.NeedsCheck() && verdict.isCorrection():
 		return Rechecking
 	case p.NeedsCheck():
 		return Unchecked
@@ -113,49 +113,49 @@ func (p *Position) State() State {
 }
 
 // NeedsCheck reports whether the state is Unchecked or Rechecking.
-func (p *Position) NeedsCheck() bool { return p.checks.doubts != p.checks.answered }
+func (p *Position) NeedsCheck() bool { return p.checks.invalidations != p.checks.answered }
 
-// hasOrder reports whether the state is Moving, Rewinding or Rechecking.
-func (p *Position) hasOrder() bool { return p.checks.verdict.isOrder() }
+// hasCorrection reports whether the state is Moving, Rewinding or Rechecking.
+func (p *Position) hasCorrection() bool { return p.checks.verdict.isCorrection() }
 
 // Invalidate makes a check due, and voids the answer to a check that is under way.
-func (p *Position) Invalidate() { p.checks.doubts++ }
+func (p *Position) Invalidate() { p.checks.invalidations++ }
 
 // Report returns the question for the coordinator, and the ticket that ApplyAnswer needs.
 func (p *Position) Report() (Report, CheckID) {
 	// The claim covers all that the verdict Stay would let through: the pending commit, even if the consumer has gone
 	// back since, and the offset of an order that the consumer may be about to follow.
-	next := max(p.place.unfinished, p.place.next, p.commits.pending, p.place.sentTo)
-	unfinished := p.place.unfinished
+	next := max(p.location.unfinished, p.location.next, p.commits.pending, p.location.movedTo)
+	unfinished := p.location.unfinished
 	if p.client.Kind == Push && p.commits.pending == 0 { // Its pulls carry every commit except this one.
 		unfinished = 0
 	}
 	return Report{
 		Unfinished: unfinished, Next: next,
-		Validated: p.origin.basis, LookedUp: p.origin.chosen, Start: p.origin.start,
+		Validated: p.origin.validated, LookedUp: p.origin.lookedUp, Start: p.origin.start,
 		Kind: p.client.Kind, Broadcaster: p.client.Broadcaster, Commits: p.commits.seen,
 		Absence: p.presence.absence, LeftAt: p.presence.leftAt, Newcomer: p.client.Newcomer,
-	}, p.checks.doubts
+	}, p.checks.invalidations
 }
 
 // ApplyAnswer ends a check. It changes nothing and returns false if a doubt has arisen since the claim was made.
-func (p *Position) ApplyAnswer(a Answer, ticket CheckID) bool {
-	if ticket != p.checks.doubts {
+func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
+	if checkID != p.checks.invalidations {
 		return false
 	}
 	verdict := a.Verdict
 	if a.FromRelease3 && p.missedResetAtRelease3(a) {
 		verdict = Move
 	}
-	p.checks = checks{doubts: ticket, answered: ticket, verdict: verdict, resets: a.Resets, hasResets: true}
-	p.judgeAbsence(verdict, a.TruncationID)
+	p.checks = checkState{invalidations: checkID, answered: checkID, verdict: verdict, resets: a.Resets, hasResets: true}
+	p.settleAbsence(verdict, a.TruncationID)
 	switch verdict {
 	case Stay:
 		p.accept(a)
 	case Move:
-		p.order(moveOrder, a.Offset, a.basis())
+		p.setCorrection(moveCorrection, a.Offset, a.validated())
 	case Rewind:
-		p.order(rewindOrder, a.RewindTo, a.basis())
+		p.setCorrection(rewindCorrection, a.RewindTo, a.validated())
 	case Wait: // the pending commit is kept for the next verdict
 	}
 	return true
@@ -165,37 +165,37 @@ func (p *Position) ApplyAnswer(a Answer, ticket CheckID) bool {
 // the last answer, or the consumer has not followed the order for an earlier reset.
 func (p *Position) missedResetAtRelease3(a Answer) bool {
 	wasReset := p.checks.hasResets && p.checks.resets != a.Resets
-	return a.Offset != NoOffset && (wasReset || p.hasOrder())
+	return a.Offset != NoOffset && (wasReset || p.hasCorrection())
 }
 
 // accept takes the verdict Stay.
 func (p *Position) accept(a Answer) {
-	hadBasis := p.origin.basis.Known
-	choseItsPlace := p.origin.chosen || p.client.Kind == Plain
-	if !hadBasis && p.place.hasPulled && choseItsPlace {
+	wasValidated := p.origin.validated.Known
+	choseItsPlace := p.origin.lookedUp || p.client.Kind == Plain
+	if !wasValidated && p.location.hasPulled && choseItsPlace {
 		// An application that begins below the group's offset, such as a job that is restored, has in effect sought
 		// backwards. So its commits may lower that offset.
-		p.commits.stated = max(p.commits.stated, a.Offset)
+		p.commits.lastExplicit = max(p.commits.lastExplicit, a.Offset)
 	}
 	// A consumer that has only committed may hold any messages beyond its commit, and no check has covered those. So it
 	// gets its first basis only when it has pulled.
-	if hadBasis || p.place.hasPulled {
-		p.origin.basis = a.basis()
+	if wasValidated || p.location.hasPulled {
+		p.origin.validated = a.validated()
 	}
-	if p.place.hasPulled {
-		p.noteAccepted(a.TruncationID)
+	if p.location.hasPulled {
+		p.recordAccepted(a.TruncationID)
 	}
-	if !hadBasis {
-		p.origin.used = p.origin.basis
+	if !wasValidated {
+		p.origin.lastUsed = p.origin.validated
 	}
-	p.origin.chosen, p.origin.start, p.place.sentTo = false, nil, 0
-	if p.offer.isOrder() {
-		p.offer = offer{}
+	p.origin.lookedUp, p.origin.start, p.location.movedTo = false, nil, 0
+	if p.offer.isCorrection() {
+		p.offer = offeredOffset{}
 	}
 }
 
 // IsActive reports whether the consumer has lately pulled or committed, and has not unlocked the queue since.
-func (p *Position) IsActive(now time.Time) bool { return now.Sub(p.activeAt) < activeTime }
+func (p *Position) IsActive(now time.Time) bool { return now.Sub(p.activeAt) < activityTimeout }
 
 // MayHoldQueue reports whether the consumer may be using the queue, so that a check or an order must not wait for its
 // next request. A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.

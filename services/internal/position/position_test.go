@@ -27,9 +27,9 @@ func groupAt(offset int64, resets uint32) position.Situation {
 // expect makes a check, and expects a state after it.
 func expect(t *testing.T, want position.State, s position.Situation, p *position.Position) {
 	t.Helper()
-	claim, _ := p.Report()
+	report, _ := p.Report()
 	if got := checkIn(s, p); got != want {
-		t.Fatalf("%+v in %+v: %v, want %v", claim, s, got, want)
+		t.Fatalf("%+v in %+v: %v, want %v", report, s, got, want)
 	}
 }
 
@@ -88,8 +88,8 @@ func anyEvent(r *rand.Rand, p *position.Position) string {
 		}
 		return "delivery of an order"
 	}
-	if _, ticket := p.Report(); p.NeedsCheck() {
-		p.ApplyAnswer(position.Answer{Verdict: position.Verdict(r.IntN(4)), Offset: offset, RewindTo: offset}, ticket)
+	if _, checkID := p.Report(); p.NeedsCheck() {
+		p.ApplyAnswer(position.Answer{Verdict: position.Verdict(r.IntN(4)), Offset: offset, RewindTo: offset}, checkID)
 	}
 	return "answer"
 }
@@ -119,9 +119,9 @@ func TestTheDocumentationListsAllTransitions(t *testing.T) {
 
 func TestAnAnswerIsIgnoredAfterANewDoubt(t *testing.T) {
 	p := position.New()
-	_, ticket := p.Report()
+	_, checkID := p.Report()
 	p.Invalidate()
-	if p.ApplyAnswer(position.Answer{}, ticket) || p.State() != position.Unchecked {
+	if p.ApplyAnswer(position.Answer{}, checkID) || p.State() != position.Unchecked {
 		t.Fatalf("the state is %v", p.State())
 	}
 }
@@ -168,8 +168,8 @@ func TestTheProxyFindsAResetAtACoordinatorOfRelease3(t *testing.T) {
 	p.ObservePull(push, 100, position.Lookup{}, start)
 	for i, want := range []position.State{position.Accepted, position.Moving} {
 		p.Invalidate()
-		_, ticket := p.Report()
-		p.ApplyAnswer(position.Answer{Offset: 10, Resets: uint32(1 + i), FromRelease3: true}, ticket)
+		_, checkID := p.Report()
+		p.ApplyAnswer(position.Answer{Offset: 10, Resets: uint32(1 + i), FromRelease3: true}, checkID)
 		if p.State() != want {
 			t.Fatalf("answer %d: %v, want %v", i, p.State(), want)
 		}
@@ -191,13 +191,13 @@ func TestAPullAllocatesNothing(t *testing.T) {
 
 func TestAClaimShowsACommitThatAnOrderHasDropped(t *testing.T) {
 	p := position.New()
-	if claim, _ := p.Report(); claim.Commits {
-		t.Errorf("before a commit: %+v", claim)
+	if report, _ := p.Report(); report.Commits {
+		t.Errorf("before a commit: %+v", report)
 	}
 	p.ObserveCommit(position.Client{}, 20, time.Time{})
-	_, ticket := p.Report()
-	p.ApplyAnswer(position.Answer{Verdict: position.Rewind}, ticket)
-	if claim, _ := p.Report(); !claim.Commits || p.HasCommit() {
-		t.Errorf("after the order: %+v", claim)
+	_, checkID := p.Report()
+	p.ApplyAnswer(position.Answer{Verdict: position.Rewind}, checkID)
+	if report, _ := p.Report(); !report.Commits || p.HasCommit() {
+		t.Errorf("after the order: %+v", report)
 	}
 }

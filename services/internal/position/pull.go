@@ -18,13 +18,13 @@ type Lookup struct {
 
 // ObserveMaxOffset notes that the client was given the end of the queue.
 func (l *Lookup) ObserveMaxOffset(offset int64) {
-	l.setAside()
+	l.keepAsUnused()
 	l.start, l.offset = &Start{}, offset
 }
 
 // ObserveTimeSearch notes that the client was given the offset for a time, in ms since 1970.
 func (l *Lookup) ObserveTimeSearch(timestamp, offset int64) {
-	l.setAside()
+	l.keepAsUnused()
 	l.start, l.offset = &Start{Timestamp: &timestamp}, offset
 }
 
@@ -41,8 +41,8 @@ func (l Lookup) ExplainsStart(offset int64) bool {
 	return l.ExplainsJump(offset) || slices.Contains(l.unused[:], offset+1)
 }
 
-// setAside makes the last answer an unused one.
-func (l *Lookup) setAside() {
+// keepAsUnused makes the last answer an unused one.
+func (l *Lookup) keepAsUnused() {
 	if l.start != nil {
 		copy(l.unused[1:], l.unused[:])
 		l.unused[0] = l.offset + 1
@@ -51,7 +51,7 @@ func (l *Lookup) setAside() {
 
 // AfterJump returns what is left of the lookup after a jump to an offset.
 func (l Lookup) AfterJump(offset int64) Lookup {
-	l.setAside()
+	l.keepAsUnused()
 	if i := slices.Index(l.unused[:], offset+1); i >= 0 {
 		l.unused[i] = 0
 	}
@@ -61,14 +61,14 @@ func (l Lookup) AfterJump(offset int64) Lookup {
 // ObserveQuery notes that the consumer has asked for the group's offset (request 14), and was given an offset or NoOffset.
 // A consumer that has pulled before may only be looking, so it counts as being there only when it pulls there.
 func (p *Position) ObserveQuery(a Answer, given int64, now time.Time) {
-	p.offer = offer{kind: queriedOffset, offset: given, basis: a.basis()}
+	p.offer = offeredOffset{kind: queriedOffset, offset: given, validated: a.validated()}
 	p.commits.restart(given)
-	if p.place.hasPulled {
+	if p.location.hasPulled {
 		return
 	}
 	// Java clients up to 4.4 pull on another connection, so on this one no pull may ever follow.
-	p.place = place{unfinished: max(given, 0), next: max(given, 0)}
-	p.origin.basis, p.presence.absence = a.basis(), NotAbsent
+	p.location = location{unfinished: max(given, 0), next: max(given, 0)}
+	p.origin.validated, p.presence.absence = a.validated(), NotAbsent
 	p.presence.requestAt, p.presence.paused = now, false
 	p.checks.verdict, p.checks.resets, p.checks.hasResets = Stay, a.Resets, true
 	p.Invalidate()
@@ -76,58 +76,58 @@ func (p *Position) ObserveQuery(a Answer, given int64, now time.Time) {
 
 // Jumps reports whether a pull at an offset neither continues nor repeats the pull before it.
 func (p *Position) Jumps(offset int64) bool {
-	return !p.place.hasPulled || offset != p.place.next && offset != p.place.asked
+	return !p.location.hasPulled || offset != p.location.next && offset != p.location.lastPull
 }
 
 // ObservePull notes a pull at an offset. The lookup counts only if the pull Jumps.
 //
 // The cases below are the ways in which a consumer begins anew for a known reason, the strongest reason first.
 func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now time.Time) {
-	p.presence.noteRequest(now)
+	p.presence.observeRequest(now)
 	if p.presence.paused { // The coordinator takes its reach for Left, even after a check during the pause.
 		p.Invalidate()
 	}
 	if p.Jumps(offset) {
-		p.place.arrivedAt = offset
+		p.location.arrivedAt = offset
 	}
 	switch {
 	case p.offer.isTakenBy(offset): // it goes where a query or an order has sent it
-		p.arrive(offset, p.offer.basis)
+		p.restartAt(offset, p.offer.validated)
 	case p.offer.seen && from.Kind == Plain: // its application knows of the order, and is free to go on elsewhere
-		p.arrive(offset, p.offer.seenBasis)
+		p.restartAt(offset, p.offer.seenEpoch)
 	case p.Jumps(offset) && lookup.ExplainsJump(offset), // it has sought
-		!p.place.hasPulled && from.Broadcaster != "" && lookup.ExplainsStart(offset):
-		p.arriveByChoice(from, offset, lookup)
+		!p.location.hasPulled && from.Broadcaster != "" && lookup.ExplainsStart(offset):
+		p.restartAtLookup(from, offset, lookup)
 	default:
-		p.goOnAt(offset)
+		p.continueAt(offset)
 	}
 	p.ObserveClient(from)
-	p.activeAt, p.origin.used, p.presence.paused = now, p.origin.basis, false
-	p.place.hasPulled, p.place.asked, p.place.next = true, offset, offset
+	p.activeAt, p.origin.lastUsed, p.presence.paused = now, p.origin.validated, false
+	p.location.hasPulled, p.location.lastPull, p.location.next = true, offset, offset
 }
 
-// goOnAt notes a pull that follows neither an offer nor a lookup. An ordinary pull, which continues the last one,
+// continueAt notes a pull that follows neither an offer nor a lookup. An ordinary pull, which continues the last one,
 // matches no case.
-func (p *Position) goOnAt(offset int64) {
-	p.noteAbsence(p.absenceBeforePull(offset), offset)
+func (p *Position) continueAt(offset int64) {
+	p.recordAbsence(p.absenceBeforePull(offset), offset)
 	switch jumps := p.Jumps(offset); {
-	case !p.place.hasPulled: // the consumer brings its position from another connection
-		p.place.unfinished, p.origin.basis, p.origin.brought = offset, ValidatedEpoch{}, true
+	case !p.location.hasPulled: // the consumer brings its position from another connection
+		p.location.unfinished, p.origin.validated, p.origin.fromOtherConn = offset, ValidatedEpoch{}, true
 		p.Invalidate()
-	case p.hasOrder(): // the order is to be repeated, and the group's offset may have changed since it was given
+	case p.hasCorrection(): // the order is to be repeated, and the group's offset may have changed since it was given
 		p.Invalidate()
-	case jumps && offset > p.place.next: // it has returned from another connection, or its application skips messages
-		p.place.unfinished = offset
-		p.noteReadElsewhere()
+	case jumps && offset > p.location.next: // it has returned from another connection, or its application skips messages
+		p.location.unfinished = offset
+		p.observeReadElsewhere()
 	case jumps: // the application has gone elsewhere, after the check that has accepted its position in this log
-		p.place.unfinished = offset
+		p.location.unfinished = offset
 	}
 }
 
 // ObserveClient notes what has become known of the consumer, also while its pull is held.
 func (p *Position) ObserveClient(from Client) {
 	if from.Broadcaster != p.client.Broadcaster {
-		p.noteName()
+		p.observeBroadcasterID()
 	}
 	p.setClient(from)
 }
@@ -140,21 +140,21 @@ func (p *Position) setClient(from Client) {
 	p.client = from
 }
 
-// noteName has the position checked again, as a heartbeat has shown who the broadcasting consumer is. Only by that name
+// observeBroadcasterID has the position checked again, as a heartbeat has shown who the broadcasting consumer is. Only by that name
 // can the coordinator know what the consumer has missed on earlier connections, so a basis that it has given to a
 // position from there does not count.
-func (p *Position) noteName() {
-	if p.origin.brought && p.client.Broadcaster == "" {
-		p.origin.basis, p.origin.used = ValidatedEpoch{}, ValidatedEpoch{}
+func (p *Position) observeBroadcasterID() {
+	if p.origin.fromOtherConn && p.client.Broadcaster == "" {
+		p.origin.validated, p.origin.lastUsed = ValidatedEpoch{}, ValidatedEpoch{}
 	}
 	p.Invalidate()
 }
 
-// arriveByChoice notes that the consumer begins anew at an offset that it has looked up.
-func (p *Position) arriveByChoice(from Client, offset int64, lookup Lookup) {
-	beginsGroup := p.beginsGroup(from, lookup)
-	p.arrive(offset, ValidatedEpoch{})
-	p.origin.chosen, p.origin.brought = true, false
+// restartAtLookup notes that the consumer begins anew at an offset that it has looked up.
+func (p *Position) restartAtLookup(from Client, offset int64, lookup Lookup) {
+	beginsGroup := p.startsNewGroup(from, lookup)
+	p.restartAt(offset, ValidatedEpoch{})
+	p.origin.lookedUp, p.origin.fromOtherConn = true, false
 	if beginsGroup {
 		p.origin.start = lookup.start
 	}
@@ -164,31 +164,31 @@ func (p *Position) arriveByChoice(from Client, offset int64, lookup Lookup) {
 	}
 }
 
-// beginsGroup reports whether a consumer has made its lookup because its group had no offset. It then follows its
+// startsNewGroup reports whether a consumer has made its lookup because its group had no offset. It then follows its
 // consumeFromWhere, which is meant for the whole group.
-func (p *Position) beginsGroup(from Client, lookup Lookup) bool {
+func (p *Position) startsNewGroup(from Client, lookup Lookup) bool {
 	foundNoOffset := p.offer.kind != noOffer && p.offer.offset == NoOffset
 	return foundNoOffset && !lookup.seeks && from.Kind != Plain && from.Broadcaster == ""
 }
 
-// arrive notes that the consumer begins anew at an offset. That ends its order, if it has one.
-func (p *Position) arrive(offset int64, basis ValidatedEpoch) {
-	if p.hasOrder() {
+// restartAt notes that the consumer begins anew at an offset. That ends its order, if it has one.
+func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
+	if p.hasCorrection() {
 		p.commits.mayBeStale, p.origin.start = true, nil
 	}
-	if p.offer.kind == rewindOrder {
-		p.commits.noteRewind(p.place.next, offset)
+	if p.offer.kind == rewindCorrection {
+		p.commits.recordRewind(p.location.next, offset)
 	} else { // The consumer has dropped its old offset.
 		p.commits.rewoundFrom = 0
 	}
-	p.place.unfinished, p.place.sentTo, p.origin.basis = offset, 0, basis
+	p.location.unfinished, p.location.movedTo, p.origin.validated = offset, 0, validated
 	if p.presence.absence != NotAbsent && p.commits.pending > offset { // it may count in another log
 		p.DropCommit()
 	}
-	p.origin.used, p.presence.absence = basis, NotAbsent
-	p.origin.brought = p.origin.brought && p.offer.kind == rewindOrder
-	p.offer, p.checks.verdict = offer{}, Stay
-	if !basis.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
+	p.origin.lastUsed, p.presence.absence = validated, NotAbsent
+	p.origin.fromOtherConn = p.origin.fromOtherConn && p.offer.kind == rewindCorrection
+	p.offer, p.checks.verdict = offeredOffset{}, Stay
+	if !validated.Known { // at a coordinator of release 3, a reset from before this arrival must not move the consumer
 		p.checks.hasResets = false
 	}
 	p.Invalidate()
@@ -196,7 +196,7 @@ func (p *Position) arrive(offset int64, basis ValidatedEpoch) {
 
 // ObserveRead notes that the answer to a pull lets the consumer go on at an offset.
 func (p *Position) ObserveRead(next int64) {
-	p.place.next, p.origin.used = next, p.origin.basis
+	p.location.next, p.origin.lastUsed = next, p.origin.validated
 	p.progress.next, p.progress.reported = next, p.progress.reported && next == p.progress.next
 	p.presence.highest = max(p.presence.highest, next)
 }

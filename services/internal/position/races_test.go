@@ -47,9 +47,9 @@ func TestAHeartbeatDuringACheckEndsTheWaitForIt(t *testing.T) {
 	s, p := groupAt(10, 1), position.New()
 	s.AllBroadcast = true
 	p.ObservePull(push, 100, position.Lookup{}, start)
-	claim, ticket := p.Report()
+	report, checkID := p.Report()
 	p.ObservePull(position.Client{Kind: position.Push, Broadcaster: "a"}, 100, position.Lookup{}, start)
-	p.ApplyAnswer(answerTo(s, claim), ticket)
+	p.ApplyAnswer(answerTo(s, report), checkID)
 	if !p.NeedsCheck() {
 		t.Fatalf("the state is %v, and no check is due", p.State())
 	}
@@ -68,12 +68,12 @@ func TestEachWayToBecomeKnownEndsTheWaitOfANewcomer(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				p := position.New()
 				p.ObservePull(position.Client{Kind: position.Push, Newcomer: true}, 100, position.Lookup{}, start)
-				claim, ticket := p.Report()
+				report, checkID := p.Report()
 				if !duringCheck {
 					expect(t, position.Waiting, s, &p)
 				}
 				becomeKnown(&p)
-				if p.ApplyAnswer(answerTo(s, claim), ticket) {
+				if p.ApplyAnswer(answerTo(s, report), checkID) {
 					t.Fatal("the verdict on the newcomer still counts")
 				}
 				expect(t, position.Accepted, s, &p)
@@ -168,8 +168,8 @@ func TestAConsumerThatReturnsFromAnotherProxyOfTheSameMasterStays(t *testing.T) 
 	}
 	there.ObserveRead(77)
 	here.ObservePull(push, 77, position.Lookup{}, start)
-	claim, ticket := here.Report()
-	if !here.AdoptHandoff(there.Handoff(start), answerTo(s, claim), ticket) {
+	report, checkID := here.Report()
+	if !here.AdoptHandoff(there.Handoff(start), answerTo(s, report), checkID) {
 		t.Fatal("the trail is not followed")
 	}
 	expect(t, position.Accepted, s, &here)
@@ -179,8 +179,8 @@ func TestAConsumerThatReturnsFromAnotherProxyOfTheSameMasterStays(t *testing.T) 
 func TestARewoundPushConsumerDoesNotCommitItsOldOffset(t *testing.T) {
 	p := acceptedAt(t, push, 6)
 	p.Invalidate()
-	_, ticket := p.Report()
-	p.ApplyAnswer(position.Answer{Verdict: position.Rewind, RewindTo: 1, Offset: position.NoOffset}, ticket)
+	_, checkID := p.Report()
+	p.ApplyAnswer(position.Answer{Verdict: position.Rewind, RewindTo: 1, Offset: position.NoOffset}, checkID)
 	p.ObservePull(push, p.DeliverCorrection(start), position.Lookup{}, start)
 	expect(t, position.Accepted, groupAt(position.NoOffset, 0), p)
 	p.ObserveRead(8)

@@ -27,23 +27,23 @@ type Progress struct {
 
 // progress is what a Position has to report.
 type progress struct {
-	broadcaster string
-	history     uint64
-	next        int64
-	accepted    bool // a check has accepted a pull
-	reported    bool // nothing of this has changed since the last report
-	wasReading  bool // Visit.Reading of that report
+	broadcaster  string
+	truncationID uint64
+	next         int64
+	accepted     bool // a check has accepted a pull
+	reported     bool // nothing of this has changed since the last report
+	wasReading   bool // Visit.Reading of that report
 }
 
 // Connection returns the Visit of a claim. isOpen says that the connection is.
 func (p *Position) Connection(by ConnectionID, isOpen bool, now time.Time) Connection {
-	reading := isOpen && p.place.hasPulled && now.Sub(p.activeAt) < pauseTime
-	return Connection{ID: by, Reading: reading, ArrivedAt: p.place.arrivedAt}
+	reading := isOpen && p.location.hasPulled && now.Sub(p.activeAt) < pauseTime
+	return Connection{ID: by, Reading: reading, ArrivedAt: p.location.arrivedAt}
 }
 
-// noteAccepted notes that a check has accepted the place of a consumer that has pulled.
-func (p *Position) noteAccepted(history uint64) {
-	p.progress = progress{broadcaster: p.progress.broadcaster, history: history, next: p.place.next, accepted: true}
+// recordAccepted notes that a check has accepted the place of a consumer that has pulled.
+func (p *Position) recordAccepted(history uint64) {
+	p.progress = progress{broadcaster: p.progress.broadcaster, truncationID: history, next: p.location.next, accepted: true}
 	if p.client.Broadcaster != "" { // A consumer that stops may pull once more after it has given up its name.
 		p.progress.broadcaster = p.client.Broadcaster
 	}
@@ -51,19 +51,19 @@ func (p *Position) noteAccepted(history uint64) {
 
 // TakeProgress returns what has to be reported to the coordinator, if that has changed since the last call.
 func (p *Position) TakeProgress(by ConnectionID, isOpen bool, now time.Time) (_ Progress, changed bool) {
-	known, visit := p.progress, p.Connection(by, isOpen, now)
-	inDoubt := visit.Reading && p.State() != Accepted // The report would vouch for the new place.
-	if !known.accepted || inDoubt || known.reported && known.wasReading == visit.Reading {
+	known, conn := p.progress, p.Connection(by, isOpen, now)
+	uncertain := conn.Reading && p.State() != Accepted // The report would vouch for the new place.
+	if !known.accepted || uncertain || known.reported && known.wasReading == conn.Reading {
 		return Progress{}, false
 	}
-	p.progress.reported, p.progress.wasReading = true, visit.Reading
-	if isOpen && !visit.Reading { // The coordinator has to learn of the consumer's return before it reads on.
+	p.progress.reported, p.progress.wasReading = true, conn.Reading
+	if isOpen && !conn.Reading { // The coordinator has to learn of the consumer's return before it reads on.
 		p.Invalidate()
 	}
 	if p.client.Kind == Plain {
 		known.broadcaster = AllPlain
 	}
-	return Progress{Conn: visit, Broadcaster: known.broadcaster, TruncationID: known.history, Next: known.next}, true
+	return Progress{Conn: conn, Broadcaster: known.broadcaster, TruncationID: known.truncationID, Next: known.next}, true
 }
 
 // RangeState says how exact a Reach is. The numbers are saved in snapshots.
@@ -145,7 +145,7 @@ func (s Situation) DeliveredAfter(c Report, verdict Verdict) DeliveredRange {
 	case !c.Conn.Reading:
 		return old
 	}
-	next := DeliveredRange{State: Reading, TruncationID: s.Truncation.ID, From: s.beganAt(old, c), Next: c.Next, Reader: c.Conn.ID}
+	next := DeliveredRange{State: Reading, TruncationID: s.Truncation.ID, From: s.rangeStart(old, c), Next: c.Next, Reader: c.Conn.ID}
 	next.Contested = old.Contested || old.State == Lost || old.State == Reading && old.Reader != next.Reader
 	if old.TruncationID == next.TruncationID {
 		next.Next = max(next.Next, old.Next)
@@ -153,8 +153,8 @@ func (s Situation) DeliveredAfter(c Report, verdict Verdict) DeliveredRange {
 	return next
 }
 
-// beganAt returns where a consumer has begun to read without a gap, which may be on the connection of a reach.
-func (s Situation) beganAt(r DeliveredRange, c Report) int64 {
+// rangeStart returns where a consumer has begun to read without a gap, which may be on the connection of a reach.
+func (s Situation) rangeStart(r DeliveredRange, c Report) int64 {
 	at := c.Conn.ArrivedAt
 	mayBeUnreported := r.State == Reading || r.State == Lost && at <= s.Saved.QueueEnds[r.LostAt]
 	continues := r.Reader == c.Conn.ID || at <= r.Next || mayBeUnreported && s.OtherLog != DeposedLog
@@ -167,72 +167,72 @@ func (s Situation) beganAt(r DeliveredRange, c Report) int64 {
 // LostLogOffsets returns the offsets of the log that Memory.Ends must have beside the results of Points.
 func (s Situation) LostLogOffsets(c Report) (points []int64) {
 	for _, r := range [...]DeliveredRange{s.Saved.Delivered, s.Saved.UnnamedDelivered, s.Saved.SharedDelivered} {
-		if r.State == Lost && c.Next > r.Next && s.bringsOffset(c) {
+		if r.State == Lost && c.Next > r.Next && s.hasForeignOffset(c) {
 			points = append(points, r.LostAt)
 		}
 	}
 	return points
 }
 
-// bringsOffset reports whether a consumer has its offset neither from this connection nor from its application.
-func (s Situation) bringsOffset(c Report) bool {
+// hasForeignOffset reports whether a consumer has its offset neither from this connection nor from its application.
+func (s Situation) hasForeignOffset(c Report) bool {
 	return c.Conn != Connection{} && !c.LookedUp && c.Kind != Plain &&
-		(!c.Validated.Known || c.Absence == SurelyAbsent || s.hasUnknownBasis(c))
+		(!c.Validated.Known || c.Absence == SurelyAbsent || s.hasUnknownEpoch(c))
 }
 
-// hasUnknownBasis reports whether the claim's basis is of a history that the present log has never had.
-func (s Situation) hasUnknownBasis(c Report) bool {
-	_, found := s.firstMissed(c)
-	return c.Validated.Known && !s.Truncation.precedesBasis(c) && !found
+// hasUnknownEpoch reports whether the claim's basis is of a history that the present log has never had.
+func (s Situation) hasUnknownEpoch(c Report) bool {
+	_, found := s.firstMissedTruncation(c)
+	return c.Validated.Known && !s.Truncation.precedesValidation(c) && !found
 }
 
-// broughtOffset returns the offset with which a consumer has come to the present log.
-func (s Situation) broughtOffset(c Report) int64 {
+// arrivalOffset returns the offset with which a consumer has come to the present log.
+func (s Situation) arrivalOffset(c Report) int64 {
 	unnamed := s.Saved.UnnamedDelivered
 	switch {
 	case !c.broadcasts() || c.Validated.Known && c.Absence != SurelyAbsent:
 		return c.Next
-	case unnamed.Reader != c.Conn.ID && unnamed.Next < s.served(c).Next: // That reading is older than its last report.
+	case unnamed.Reader != c.Conn.ID && unnamed.Next < s.deliveredRange(c).Next: // That reading is older than its last report.
 		return c.Conn.ArrivedAt
 	}
-	return s.beganAt(unnamed, c) // It may have read on here before its heartbeat.
+	return s.rangeStart(unnamed, c) // It may have read on here before its heartbeat.
 }
 
-// isUnreported reports whether a consumer has brought an offset that lies beyond the last report.
-func (s Situation) isUnreported(c Report) bool {
-	r := s.served(c)
-	isJudgedByNameLater := !c.broadcasts() && !c.Commits && (c.Kind == Push || s.AllBroadcast || !s.goesByGroup(c))
-	return r.State != Untracked && s.bringsOffset(c) && !isJudgedByNameLater && s.broughtOffset(c) > r.Next
+// exceedsDelivered reports whether a consumer has brought an offset that lies beyond the last report.
+func (s Situation) exceedsDelivered(c Report) bool {
+	r := s.deliveredRange(c)
+	isJudgedByNameLater := !c.broadcasts() && !c.Commits && (c.Kind == Push || s.AllBroadcast || !s.usesGroupOffset(c))
+	return r.State != Untracked && s.hasForeignOffset(c) && !isJudgedByNameLater && s.arrivalOffset(c) > r.Next
 }
 
 // comesFromUnknownLog reports whether the present log cannot have led a consumer to its offset.
 func (s Situation) comesFromUnknownLog(c Report) bool {
-	r := s.served(c)
+	r := s.deliveredRange(c)
 	// After a truncation, the rules for that one know better where a consumer with lost reports has to go.
-	exceedsLoss := r.State == Lost && r.TruncationID == s.Truncation.ID && s.broughtOffset(c) > s.Saved.QueueEnds[r.LostAt]
+	exceedsLoss := r.State == Lost && r.TruncationID == s.Truncation.ID && s.arrivalOffset(c) > s.Saved.QueueEnds[r.LostAt]
 	// Another connection to this log would have taken the reach over.
 	jumps := r.Reader == c.Conn.ID && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent && !s.AllCopiesFollow
-	return s.isUnreported(c) && (r.State == Left || exceedsLoss || jumps)
+	return s.exceedsDelivered(c) && (r.State == Left || exceedsLoss || jumps)
 }
 
 // RevealsOtherLog reports whether a claim shows that its group has read in an unknown log. The group's other members
 // may follow when this one reads again, and the reach then says nothing about them.
 func (s Situation) RevealsOtherLog(c Report) bool {
-	return s.tracksProgress(c) && c.Next > s.Group.Offset && s.comesFromUnknownLog(c)
+	return s.commitsProgress(c) && c.Next > s.Group.Offset && s.comesFromUnknownLog(c)
 }
 
-// needsMasterForReach reports whether a stand-in lacks the part of the log by which a brought offset is judged.
-func (s Situation) needsMasterForReach(c Report) bool {
-	return s.ActingMaster != nil && s.isUnreported(c) && s.broughtOffset(c) > s.ActingMaster.End
+// needsMasterToVerify reports whether a stand-in lacks the part of the log by which a brought offset is judged.
+func (s Situation) needsMasterToVerify(c Report) bool {
+	return s.ActingMaster != nil && s.exceedsDelivered(c) && s.arrivalOffset(c) > s.ActingMaster.End
 }
 
-// reachPoint returns the offset to which an unknown log rewinds a consumer, or c.Next if it does not.
-func (s Situation) reachPoint(c Report) int64 {
+// rewindForUnknownLog returns the offset to which an unknown log rewinds a consumer, or c.Next if it does not.
+func (s Situation) rewindForUnknownLog(c Report) int64 {
 	switch {
 	case !s.comesFromUnknownLog(c):
 		return c.Next
-	case s.goesByGroup(c):
+	case s.usesGroupOffset(c):
 		return min(c.Next, max(s.Saved.Delivered.Next, s.Group.Offset))
 	}
-	return s.served(c).Next
+	return s.deliveredRange(c).Next
 }

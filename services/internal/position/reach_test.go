@@ -5,19 +5,19 @@ import "testing"
 // A consumer has moved to another proxy, has read the message 33 there, and that proxy has crashed before its report.
 func TestAnAbandonedConnectionDoesNotSayHowFarAConsumerHasRead(t *testing.T) {
 	const logEnd, queueEnd = 5000, 34
-	claim := func(connection uint64, offset int64) Report {
-		visit := Connection{ID: ConnectionID{Proxy: 1, Connection: connection}, Reading: true, ArrivedAt: offset}
-		return Report{Unfinished: offset, Next: offset, Kind: Push, Broadcaster: "a", Conn: visit}
+	report := func(connection uint64, offset int64) Report {
+		conn := Connection{ID: ConnectionID{Proxy: 1, Connection: connection}, Reading: true, ArrivedAt: offset}
+		return Report{Unfinished: offset, Next: offset, Kind: Push, Broadcaster: "a", Conn: conn}
 	}
 	s := Situation{Group: Group{Offset: NoOffset}, Saved: SavedState{
 		Broadcaster: BroadcasterState{Accepted: true}, Delivered: DeliveredRange{State: Reading, Next: 33}, QueueEnds: map[int64]int64{logEnd: queueEnd},
 	}}
-	abandoned := claim(1, 33)
+	abandoned := report(1, 33)
 	paused := Progress{Conn: Connection{ID: abandoned.Conn.ID}, Next: abandoned.Next}
 	s.Saved.Delivered = s.DeliveredAfter(abandoned, Stay).Advance(paused, logEnd)
 
 	for offset, want := range map[int64]Verdict{queueEnd: Stay, queueEnd + 1: Rewind} {
-		if got := s.Judge(claim(2, offset)); got != want {
+		if got := s.Judge(report(2, offset)); got != want {
 			t.Errorf("at %d: %v, want %v", offset, got.Proto(), want.Proto())
 		}
 	}

@@ -49,8 +49,8 @@ type BroadcasterState struct {
 	RewoundFrom, RewoundTo int64
 }
 
-// mayBeOld reports whether an offset may stem from before the last rewind.
-func (r BroadcasterState) mayBeOld(offset int64) bool {
+// mayPredateRewind reports whether an offset may stem from before the last rewind.
+func (r BroadcasterState) mayPredateRewind(offset int64) bool {
 	return r.RewoundTo < offset && offset <= r.RewoundFrom
 }
 
@@ -81,41 +81,41 @@ type SavedState struct {
 // NeededLogOffsets returns the offsets of the log to which a consumer may have to go back. Memory.Ends must have them all,
 // and must have the LostLogOffsets before this call.
 func (s Situation) NeededLogOffsets(c Report) []int64 {
-	points := append(s.rewindPoints(c), s.pointsByName(c)...)
+	points := append(s.rewindLogOffsets(c), s.newcomerLogOffsets(c)...)
 	if c.keepsOwnOffsets() && s.returnsFromOtherLog(c) {
 		points = append(points, s.Saved.Chain.last().LogOffset)
 	}
 	return points
 }
 
-// pointsByName returns the points that may count for a newcomer once its heartbeat has shown that it broadcasts.
+// newcomerLogOffsets returns the points that may count for a newcomer once its heartbeat has shown that it broadcasts.
 // Only a push consumer waits for that, as RocketMQ serves all other consumers without a heartbeat.
-func (s Situation) pointsByName(c Report) []int64 {
+func (s Situation) newcomerLogOffsets(c Report) []int64 {
 	if !c.Newcomer || c.Kind != Push || c.Commits || c.Validated.Known || c.LookedUp || len(s.Saved.Chain) == 0 {
 		return nil
 	}
 	return []int64{s.Saved.Chain[0].LogOffset}
 }
 
-// awaitsName reports whether a newcomer may have to go further back than can be known before its heartbeat. If it read
+// awaitsClientID reports whether a newcomer may have to go further back than can be known before its heartbeat. If it read
 // on until then, it would get later messages before earlier ones.
-func (s Situation) awaitsName(c Report) bool {
-	return slices.ContainsFunc(s.pointsByName(c), func(point int64) bool { return s.Saved.QueueEnds[point] < s.RewindTo(c) })
+func (s Situation) awaitsClientID(c Report) bool {
+	return slices.ContainsFunc(s.newcomerLogOffsets(c), func(point int64) bool { return s.Saved.QueueEnds[point] < s.RewindTo(c) })
 }
 
-// rewindPoints returns the points that count for a consumer as the claim describes it.
-func (s Situation) rewindPoints(c Report) []int64 {
-	link, found := s.firstMissed(c)
-	_, isKnown := s.lastHistory(c)
+// rewindLogOffsets returns the points that count for a consumer as the claim describes it.
+func (s Situation) rewindLogOffsets(c Report) []int64 {
+	link, found := s.firstMissedTruncation(c)
+	_, isKnown := s.lastTruncationID(c)
 	switch {
-	case c.LookedUp || s.returnsToGroup(c) || len(s.Saved.Chain) == 0:
+	case c.LookedUp || s.movesToGroupOffset(c) || len(s.Saved.Chain) == 0:
 	case s.knowsPresentLog(c):
-		if s.isRenamed(c) && !s.wasServed(c) { // Only other members of its group know the present log.
+		if s.hasNewClientID(c) && !s.wasDelivered(c) { // Only other members of its group know the present log.
 			return []int64{s.Saved.Chain.last().LogOffset}
 		}
 	case found:
 		return []int64{link.LogOffset}
-	case isKnown, c.broadcasts(), s.beganInLostLog(c), s.goesByGroup(c) && s.missedTruncation(c):
+	case isKnown, c.broadcasts(), s.beganInLostLog(c), s.usesGroupOffset(c) && s.missedTruncation(c):
 		return []int64{s.Saved.Chain[0].LogOffset} // No later link lies before it.
 	}
 	return nil
@@ -124,39 +124,39 @@ func (s Situation) rewindPoints(c Report) []int64 {
 // RestartsAsNewGroup reports whether a consumer may be about to give its group a first offset that counts in another log. Where
 // that log parts from the present one is not known, so the consumer goes back to where a new group would begin.
 func (s Situation) RestartsAsNewGroup(c Report) bool {
-	_, isCertain := s.firstMissed(c)
+	_, isCertain := s.firstMissedTruncation(c)
 	isFirstCommit := c.Commits && s.Group.Offset == NoOffset && c.Kind != Plain && !c.broadcasts()
-	inDoubt := s.OtherLog != NoOtherLog || s.beganInLostLog(c)
-	return inDoubt && isFirstCommit && !c.LookedUp && !isCertain && !s.knowsPresentLog(c)
+	uncertain := s.OtherLog != NoOtherLog || s.beganInLostLog(c)
+	return uncertain && isFirstCommit && !c.LookedUp && !isCertain && !s.knowsPresentLog(c)
 }
 
 // beganInLostLog reports whether a consumer commits for a group that has read nothing since the last truncation,
 // however long ago that was. If the group has no offset, it may have lost that along with messages.
 func (s Situation) beganInLostLog(c Report) bool {
-	return c.Commits && s.bringsOffset(c) && s.Truncation.ID != 0 && s.Saved.Delivered.TruncationID != s.Truncation.ID
+	return c.Commits && s.hasForeignOffset(c) && s.Truncation.ID != 0 && s.Saved.Delivered.TruncationID != s.Truncation.ID
 }
 
 // RewindTo returns where a consumer that cannot return to its group's offset reads on. That is c.Next if it has read
 // nothing that a truncation may have removed.
 func (s Situation) RewindTo(c Report) int64 {
-	to := min(s.returnPoint(c), s.reachPoint(c))
-	if s.returnsToGroup(c) {
+	to := min(s.rewindForAbsence(c), s.rewindForUnknownLog(c))
+	if s.movesToGroupOffset(c) {
 		return to
 	}
 	if s.RestartsAsNewGroup(c) {
 		to = min(to, s.NewStart)
 	}
-	for _, point := range s.rewindPoints(c) {
+	for _, point := range s.rewindLogOffsets(c) {
 		to = min(to, s.Saved.QueueEnds[point])
 	}
-	if s.Truncation.Recent && s.missedTruncation(c) && !s.wasServed(c) {
+	if s.Truncation.Recent && s.missedTruncation(c) && !s.wasDelivered(c) {
 		to = min(to, s.Truncation.End)
 	}
-	if s.goesByGroup(c) {
+	if s.usesGroupOffset(c) {
 		return min(c.Next, max(to, s.Group.Offset))
 	}
-	for _, r := range [...]BroadcasterState{s.reader(c), s.Saved.Unnamed} {
-		if c.broadcasts() && !c.Validated.Known && r.mayBeOld(c.Unfinished) {
+	for _, r := range [...]BroadcasterState{s.broadcasterState(c), s.Saved.Unnamed} {
+		if c.broadcasts() && !c.Validated.Known && r.mayPredateRewind(c.Unfinished) {
 			to = min(to, r.RewoundTo)
 		}
 	}
@@ -185,12 +185,12 @@ func (s Situation) BroadcasterAfter(c Report, verdict Verdict) BroadcasterState 
 	return r
 }
 
-// lastHistory returns the history in which the consumer's position was last accepted, if that is known.
-func (s Situation) lastHistory(c Report) (_ uint64, known bool) {
+// lastTruncationID returns the history in which the consumer's position was last accepted, if that is known.
+func (s Situation) lastTruncationID(c Report) (_ uint64, known bool) {
 	if c.Validated.Known {
 		return c.Validated.TruncationID, true
 	}
-	if r := s.served(c); s.isRenamed(c) || c.keepsOwnOffsets() {
+	if r := s.deliveredRange(c); s.hasNewClientID(c) || c.keepsOwnOffsets() {
 		return r.TruncationID, r.State != Untracked
 	}
 	return s.Saved.Broadcaster.TruncationID, s.Saved.Broadcaster.Accepted
@@ -198,13 +198,13 @@ func (s Situation) lastHistory(c Report) (_ uint64, known bool) {
 
 // knowsPresentLog reports whether the consumer's position has been accepted since the last truncation.
 func (s Situation) knowsPresentLog(c Report) bool {
-	history, known := s.lastHistory(c)
+	history, known := s.lastTruncationID(c)
 	return known && history == s.Truncation.ID
 }
 
-// firstMissed returns the first truncation after the consumer's position was last accepted, if that is known.
-func (s Situation) firstMissed(c Report) (_ ChainLink, found bool) {
-	history, known := s.lastHistory(c)
+// firstMissedTruncation returns the first truncation after the consumer's position was last accepted, if that is known.
+func (s Situation) firstMissedTruncation(c Report) (_ ChainLink, found bool) {
+	history, known := s.lastTruncationID(c)
 	i := slices.IndexFunc(s.Saved.Chain, func(link ChainLink) bool { return link.PreviousID == history })
 	if !known || i < 0 {
 		return ChainLink{}, false

@@ -25,49 +25,49 @@ func (s Situation) SharedDeliveredAfter(c Report, verdict Verdict) DeliveredRang
 	if verdict != Stay || !c.Conn.Reading || !c.broadcasts() && c.Kind != Plain {
 		return s.Saved.SharedDelivered
 	}
-	c.Conn.ArrivedAt = min(c.Conn.ArrivedAt, s.broughtOffset(c))
+	c.Conn.ArrivedAt = min(c.Conn.ArrivedAt, s.arrivalOffset(c))
 	const noLogEnd = 0 // Only a connection that stops reading needs it.
 	return s.Saved.SharedDelivered.Advance(Progress{Conn: c.Conn, TruncationID: s.Truncation.ID, Next: c.Next}, noLogEnd)
 }
 
 // ReplacesBroadcaster reports whether the claim may come from the broadcasting consumer that has left a reach, under a new id.
 func (s Situation) ReplacesBroadcaster(c Report, earlier DeliveredRange) bool {
-	return s.isRenamed(c) && (earlier.State == Lost || earlier.State == Left && s.broughtOffset(c) <= earlier.Next)
+	return s.hasNewClientID(c) && (earlier.State == Lost || earlier.State == Left && s.arrivalOffset(c) <= earlier.Next)
 }
 
-// isRenamed reports whether a broadcasting consumer brings its position under an id that has never been accepted.
-func (s Situation) isRenamed(c Report) bool {
+// hasNewClientID reports whether a broadcasting consumer brings its position under an id that has never been accepted.
+func (s Situation) hasNewClientID(c Report) bool {
 	return c.broadcasts() && !c.Validated.Known && !c.LookedUp && !s.Saved.Broadcaster.Accepted
 }
 
-// reader returns the Reader whose rewinds may have left an old offset in the consumer's file.
-func (s Situation) reader(c Report) BroadcasterState {
-	if s.isRenamed(c) {
+// broadcasterState returns the Reader whose rewinds may have left an old offset in the consumer's file.
+func (s Situation) broadcasterState(c Report) BroadcasterState {
+	if s.hasNewClientID(c) {
 		return s.Saved.Shared
 	}
 	return s.Saved.Broadcaster
 }
 
-// served returns the reach by which a consumer is judged.
-func (s Situation) served(c Report) DeliveredRange {
+// deliveredRange returns the reach by which a consumer is judged.
+func (s Situation) deliveredRange(c Report) DeliveredRange {
 	mayBroadcast := c.Kind == Push && !c.Commits && !c.broadcasts()
-	if c.Kind == Plain || s.isRenamed(c) || mayBroadcast {
+	if c.Kind == Plain || s.hasNewClientID(c) || mayBroadcast {
 		return s.Saved.SharedDelivered
 	}
 	return s.Saved.Delivered
 }
 
-// wasServed reports whether the log can have given a consumer without a basis its offset since the last truncation.
+// wasDelivered reports whether the log can have given a consumer without a basis its offset since the last truncation.
 // While that is recent, and a rewind therefore short, only reports count.
-func (s Situation) wasServed(c Report) bool {
-	r, offset := s.served(c), s.broughtOffset(c)
+func (s Situation) wasDelivered(c Report) bool {
+	r, offset := s.deliveredRange(c), s.arrivalOffset(c)
 	switch {
 	case c.Validated.Known || c.Conn == Connection{} || r.State == Untracked || r.TruncationID != s.Truncation.ID:
 		return false
-	case !c.broadcasts() && s.Saved.Shared.mayBeOld(c.Unfinished): // Its name would show that too late.
+	case !c.broadcasts() && s.Saved.Shared.mayPredateRewind(c.Unfinished): // Its name would show that too late.
 		return false
 	case offset > r.Next:
 		return !s.Truncation.Recent && !s.comesFromUnknownLog(c)
 	}
-	return offset >= r.From || !s.isRenamed(c) || c.Kind == Plain
+	return offset >= r.From || !s.hasNewClientID(c) || c.Kind == Plain
 }

@@ -17,31 +17,31 @@ type Handoff struct {
 
 // Handoff returns what other connections may learn from this position.
 func (p *Position) Handoff(now time.Time) Handoff {
-	t := Handoff{Unfinished: p.place.unfinished, Next: p.place.next}
+	t := Handoff{Unfinished: p.location.unfinished, Next: p.location.next}
 	switch {
-	case p.offer.isOrder() && now.Sub(p.offer.deliveredAt) < obeyTime:
-		t.Corrected = p.offer.deliveredBasis
-	case p.place.hasPulled && p.checks.verdict == Stay && p.presence.absence == NotAbsent:
-		t.Validated = p.origin.basis
+	case p.offer.isCorrection() && now.Sub(p.offer.deliveredAt) < correctionTimeout:
+		t.Corrected = p.offer.deliveredEpoch
+	case p.location.hasPulled && p.checks.verdict == Stay && p.presence.absence == NotAbsent:
+		t.Validated = p.origin.validated
 	}
 	return t
 }
 
 // MayAdoptHandoff reports whether a trail could spare the consumer what an answer demands of it.
 func (p *Position) MayAdoptHandoff(a Answer) bool {
-	isUnproven := p.origin.basis != a.basis() || p.presence.absence != NotAbsent
-	return a.Verdict != Stay && p.place.hasPulled && a.basis().Known && isUnproven
+	isUnproven := p.origin.validated != a.validated() || p.presence.absence != NotAbsent
+	return a.Verdict != Stay && p.location.hasPulled && a.validated().Known && isUnproven
 }
 
 // AdoptHandoff takes the place of ApplyAnswer if the consumer's pull continues exactly where a trail ends, and that trail
 // has missed no reset and no truncation. The position then gets the trail's basis, and a check is due again. The caller
 // passes only trails at which no pull waits, as a consumer has one pull for each queue.
-func (p *Position) AdoptHandoff(t Handoff, a Answer, ticket CheckID) bool {
-	if ticket != p.checks.doubts || !p.MayAdoptHandoff(a) || t.Validated != a.basis() || t.Next != p.place.next {
+func (p *Position) AdoptHandoff(t Handoff, a Answer, checkID CheckID) bool {
+	if checkID != p.checks.invalidations || !p.MayAdoptHandoff(a) || t.Validated != a.validated() || t.Next != p.location.next {
 		return false
 	}
-	p.arrive(min(t.Unfinished, t.Next), t.Validated)
-	p.origin.brought = true
+	p.restartAt(min(t.Unfinished, t.Next), t.Validated)
+	p.origin.fromOtherConn = true
 	// What the consumer has committed on this connection may be from before the order that it has followed elsewhere.
 	p.commits.restart(NoOffset)
 	p.commits.mayBeStale = true
@@ -51,21 +51,21 @@ func (p *Position) AdoptHandoff(t Handoff, a Answer, ticket CheckID) bool {
 // WasCorrectedElsewhere reports whether a trail shows that the consumer has got its present order on another connection. A
 // notice would stop it a second time.
 func (p *Position) WasCorrectedElsewhere(t Handoff) bool {
-	return p.offer.basis.Known && (t.Validated == p.offer.basis || t.Corrected == p.offer.basis)
+	return p.offer.validated.Known && (t.Validated == p.offer.validated || t.Corrected == p.offer.validated)
 }
 
-// noteReadElsewhere notes that the consumer is beyond the messages that this connection has given it. The checks since
+// observeReadElsewhere notes that the consumer is beyond the messages that this connection has given it. The checks since
 // its last pull have judged only the place that it had left, so their basis does not count.
 //
 // Even the basis of that pull says nothing about the log in which the consumer has read since: a deposed master may
 // still serve its own. A push consumer cannot have sought, so it is judged as if it had connected anew.
-func (p *Position) noteReadElsewhere() {
+func (p *Position) observeReadElsewhere() {
 	switch {
-	case p.client.Kind != Plain && p.origin.basis != p.origin.used:
-		p.origin.basis = p.origin.used
+	case p.client.Kind != Plain && p.origin.validated != p.origin.lastUsed:
+		p.origin.validated = p.origin.lastUsed
 		p.Invalidate()
 	case p.client.Kind == Push:
-		p.origin.basis, p.origin.used, p.origin.brought = ValidatedEpoch{}, ValidatedEpoch{}, true
+		p.origin.validated, p.origin.lastUsed, p.origin.fromOtherConn = ValidatedEpoch{}, ValidatedEpoch{}, true
 		p.Invalidate()
 	}
 }

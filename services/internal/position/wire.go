@@ -25,10 +25,10 @@ func ReportFromProto(m *configsyncv1.PositionClaim) Report {
 	c := Report{
 		Unfinished: m.GetCommitted(), Next: m.GetNext(), LookedUp: m.GetChosen(), Kind: Kind(m.GetKind()),
 		Broadcaster: m.GetBroadcaster(), RetryLogEnd: m.GetCopyEnd(), Commits: m.GetCommits(), Newcomer: m.GetNewcomer(),
-		Absence: Absence(m.GetAbsence()), LeftAt: m.GetLeftAt(), Conn: visitOf(m.GetVisit()),
+		Absence: Absence(m.GetAbsence()), LeftAt: m.GetLeftAt(), Conn: connectionFromProto(m.GetVisit()),
 	}
-	if basis := m.GetBasis(); basis != nil {
-		c.Validated = ValidatedEpoch{Known: true, TruncationID: basis.GetHistory(), Resets: basis.GetResetEpoch()}
+	if validated := m.GetBasis(); validated != nil {
+		c.Validated = ValidatedEpoch{Known: true, TruncationID: validated.GetHistory(), Resets: validated.GetResetEpoch()}
 	}
 	if start := m.GetStart(); start != nil {
 		c.Start = &Start{Timestamp: start.Timestamp}
@@ -60,7 +60,7 @@ func (v Connection) proto() *configsyncv1.PullerVisit {
 	}
 }
 
-func visitOf(m *configsyncv1.PullerVisit) Connection {
+func connectionFromProto(m *configsyncv1.PullerVisit) Connection {
 	return Connection{ID: ConnectionID{m.GetProxy(), m.GetConnection()}, Reading: m.GetReading(), ArrivedAt: m.GetArrivedAt()}
 }
 
@@ -75,6 +75,6 @@ func (p Progress) Proto(group, topic string, queueID int32) *configsyncv1.QueueP
 // ProgressFromProto returns the progress that the coordinator has received.
 func ProgressFromProto(m *configsyncv1.QueueProgress) Progress {
 	return Progress{
-		Conn: visitOf(m.GetVisit()), Broadcaster: m.GetBroadcaster(), TruncationID: m.GetHistory(), Next: m.GetNext(),
+		Conn: connectionFromProto(m.GetVisit()), Broadcaster: m.GetBroadcaster(), TruncationID: m.GetHistory(), Next: m.GetNext(),
 	}
 }

@@ -63,8 +63,8 @@ type Admin struct {
 	status func() *configsyncv1.StatusResponse
 	// WithoutExpired takes the offsets of expired lite topics out of an imported table; may be nil.
 	WithoutExpired func(ctx context.Context, imported *table.Table) (*table.Table, error)
-	// BetweenExpiries calls f while the offsets of no lite topic expire; may be nil.
-	BetweenExpiries func(ctx context.Context, f func() error) error
+	// WithExpiriesPaused calls f while the offsets of no lite topic expire; may be nil.
+	WithExpiriesPaused func(ctx context.Context, f func() error) error
 }
 
 // NewAdmin makes the service; status composes one Status answer.
@@ -155,10 +155,10 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 	resp := &configsyncv1.ImportResponse{}
 	save := func() error {
 		importAll := func() error { return s.importAll(stream.Context(), tables, o, resp) }
-		if s.BetweenExpiries == nil {
+		if s.WithExpiriesPaused == nil {
 			return importAll()
 		}
-		return s.BetweenExpiries(stream.Context(), importAll) // An expiry would miss the imported offsets.
+		return s.WithExpiriesPaused(stream.Context(), importAll) // An expiry would miss the imported offsets.
 	}
 	if o.DryRun || s.mayHeal() { // A node with a broken table does not lead yet, so no peer could copy its repair.
 		err = save()

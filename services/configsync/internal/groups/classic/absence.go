@@ -13,48 +13,48 @@ const (
 	// lingerTime is how long the pullers of a lost proxy stay. A client asks for its routes every 30 s, its first
 	// question may go to the lost proxy, and its heartbeat follows the answer.
 	lingerTime = 70_000
-	// returnTime is how long a puller whose connection has ended may consume on another one before its next heartbeat.
-	returnTime = 35_000
+	// reconnectTimeout is how long a puller whose connection has ended may consume on another one before its next heartbeat.
+	reconnectTimeout = 35_000
 )
 
-// lingerer is a puller of a lost proxy. It still counts as a member.
-type lingerer struct {
+// lingeringMember is a puller of a lost proxy. It still counts as a member.
+type lingeringMember struct {
 	*configsyncv1.Puller
 	topics    []*pulledTopic // the topics of all pullers at that proxy
 	until     int64
 	inherited bool // the puller is from the roster of an earlier coordinator
 }
 
-// departure is the end of a membership. It is remembered for returnTime.
+// departure is the end of a membership. It is remembered for reconnectTimeout.
 type departure struct {
 	until        int64
 	unregistered bool // the client has said that it leaves; otherwise it may only have lost its connection
 }
 
-// linger keeps a puller in its group, unless a later connection of the same process is kept already.
-func (g *group) linger(l lingerer) {
+// keepLingering keeps a puller in its group, unless a later connection of the same process is kept already.
+func (g *group) keepLingering(l lingeringMember) {
 	if other, known := g.lingering[l.GetClientId()]; !known || !hasMoved(l.Puller, other.Puller) {
 		g.lingering[l.GetClientId()] = l
 	}
 }
 
-// noteGone notes that a client is no longer in the list of members.
-func (g *group) noteGone(id string, now int64) {
-	if _, known := g.gone[id]; !known && len(g.gone) < maxCount {
-		g.gone[id] = departure{until: now + returnTime}
+// recordDeparture notes that a client is no longer in the list of members.
+func (g *group) recordDeparture(id string, now int64) {
+	if _, known := g.departed[id]; !known && len(g.departed) < maxCount {
+		g.departed[id] = departure{until: now + reconnectTimeout}
 	}
 }
 
-// noteDepartures compares the members of a group with its last view.
-func (g *group) noteDepartures(members map[string]*configsyncv1.Puller, now int64) {
+// recordDepartures compares the members of a group with its last view.
+func (g *group) recordDepartures(members map[string]*configsyncv1.Puller, now int64) {
 	listed := map[string]bool{}
 	for _, id := range g.view.GetClientIds() {
 		if listed[id] = true; members[id] == nil {
-			g.noteGone(id, now)
+			g.recordDeparture(id, now)
 		}
 	}
 	// An unregistered client stays listed until all its proxies have reported.
-	maps.DeleteFunc(g.gone, func(id string, d departure) bool {
+	maps.DeleteFunc(g.departed, func(id string, d departure) bool {
 		return members[id] != nil && (!d.unregistered || !listed[id])
 	})
 }
@@ -67,8 +67,8 @@ func (ps *Registry) unregister(name, id string, now int64) {
 	if g == nil {
 		return
 	}
-	if _, isGone := g.gone[id]; isGone || g.all()[id] != nil {
-		g.gone[id] = departure{until: now + returnTime, unregistered: true}
+	if _, isGone := g.departed[id]; isGone || g.consumersByID()[id] != nil {
+		g.departed[id] = departure{until: now + reconnectTimeout, unregistered: true}
 		delete(g.lingering, id)
 		ps.update(g, now)
 	}
@@ -77,12 +77,12 @@ func (ps *Registry) unregister(name, id string, now int64) {
 // knowsAllMembers reports whether every running consumer of a group must be in its list. A client that consumes before
 // its heartbeat is then a listed member that has moved.
 func (ps *Registry) knowsAllMembers(g *group, now int64) bool {
-	return !g.expectsReturn() && (g.hasRoster || ps.isFirst || now >= lingerTime)
+	return !g.expectsReturn() && (g.hasRoster || ps.isFirstCoordinator || now >= lingerTime)
 }
 
 // expectsReturn reports whether a member has lost its connection, and may consume on a new one without being listed.
 func (g *group) expectsReturn() bool {
-	for _, d := range g.gone {
+	for _, d := range g.departed {
 		if !d.unregistered {
 			return true
 		}
@@ -93,7 +93,7 @@ func (g *group) expectsReturn() bool {
 // expireAbsent forgets the pullers that have not returned, and reports whether the list of members may have changed.
 func (g *group) expireAbsent(now int64) bool {
 	lingered := len(g.lingering)
-	maps.DeleteFunc(g.lingering, func(_ string, l lingerer) bool { return now >= l.until })
-	maps.DeleteFunc(g.gone, func(_ string, d departure) bool { return now >= d.until })
+	maps.DeleteFunc(g.lingering, func(_ string, l lingeringMember) bool { return now >= l.until })
+	maps.DeleteFunc(g.departed, func(_ string, d departure) bool { return now >= d.until })
 	return len(g.lingering) < lingered
 }

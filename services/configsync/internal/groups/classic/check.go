@@ -13,16 +13,16 @@ import (
 // maxCount bounds the groups, and the pullers of all groups.
 const maxCount = 100_000
 
-// shortID is the longest client id that counts only once, in bytes.
-const shortID = 255
+// shortIDBytes is the longest client id that counts only once, in bytes.
+const shortIDBytes = 255
 
-// weight is how often a classic client counts against the bounds of members, locks and marks. A long id counts several
+// quotaWeight is how often a classic client counts against the bounds of members, locks and marks. A long id counts several
 // times, so that these bounds also hold for memory.
-func weight(id string) int { return 1 + len(id)/(shortID+1) }
+func quotaWeight(id string) int { return 1 + len(id)/(shortIDBytes+1) }
 
-func weightOf(report *configsyncv1.PullerReport) (n int) {
+func reportWeight(report *configsyncv1.PullerReport) (n int) {
 	for _, p := range report.GetPullers() {
-		n += weight(p.GetClientId())
+		n += quotaWeight(p.GetClientId())
 	}
 	return n
 }
@@ -45,16 +45,16 @@ func checkReport(report *configsyncv1.PullerReport) error {
 	err := entry.ValidateGroupName(report.GetGroup())
 	for _, p := range report.GetPullers() {
 		err = cmp.Or(err, CheckClientID(p.GetClientId(), true),
-			limits.Within("pullers.subscriptions", len(p.GetSubscriptions()), 0, limits.MaxKept))
-		p.Address, p.Language = limits.Shown(p.GetAddress()), limits.Shown(p.GetLanguage())
-		p.ConsumeType, p.ConsumeFrom = limits.Shown(p.GetConsumeType()), limits.Shown(p.GetConsumeFrom())
+			limits.Within("pullers.subscriptions", len(p.GetSubscriptions()), 0, limits.MaxSubscriptions))
+		p.Address, p.Language = limits.Shorten(p.GetAddress()), limits.Shorten(p.GetLanguage())
+		p.ConsumeType, p.ConsumeFrom = limits.Shorten(p.GetConsumeType()), limits.Shorten(p.GetConsumeFrom())
 		for _, sub := range p.GetSubscriptions() {
-			sub.Topic, sub.Expression = limits.Shown(sub.GetTopic()), limits.Shown(sub.GetExpression())
+			sub.Topic, sub.Expression = limits.Shorten(sub.GetTopic()), limits.Shorten(sub.GetExpression())
 		}
 	}
 	for _, l := range report.GetLocks() {
 		err = cmp.Or(err, CheckClientID(l.GetClientId(), true), CheckQueue(l.GetQueue()))
-		l.Address = limits.Shown(l.GetAddress())
+		l.Address = limits.Shorten(l.GetAddress())
 	}
 	return err
 }

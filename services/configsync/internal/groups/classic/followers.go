@@ -6,9 +6,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 )
 
-// Followers lists the broadcasting pullers that have followed the last reset of a queue, so that the reset can end, and
+// ResetFollowers lists the broadcasting pullers that have followed the last reset of a queue, so that the reset can end, and
 // so that they can return under new client ids. The zero value is empty.
-type Followers struct {
+type ResetFollowers struct {
 	mu     sync.Mutex
 	queues map[groupmeta.Queue]*followedReset
 	weight int // the weight of all client ids
@@ -22,7 +22,7 @@ type followedReset struct {
 }
 
 // Add notes that a client has followed a reset, unless too many clients are noted already.
-func (fs *Followers) Add(q groupmeta.Queue, resets uint32, client string, now int64) {
+func (fs *ResetFollowers) Add(q groupmeta.Queue, resets uint32, client string, now int64) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	if fs.queues == nil {
@@ -35,23 +35,23 @@ func (fs *Followers) Add(q groupmeta.Queue, resets uint32, client string, now in
 	}
 	if !reset.clients[client] && fs.weight < maxLocks {
 		fs.queues[q], reset.clients[client] = reset, true
-		fs.weight += weight(client)
+		fs.weight += quotaWeight(client)
 	}
 }
 
 // drop forgets the followers in a queue. The caller holds the lock.
-func (fs *Followers) drop(q groupmeta.Queue) {
+func (fs *ResetFollowers) drop(q groupmeta.Queue) {
 	if reset := fs.queues[q]; reset != nil {
 		for client := range reset.clients {
-			fs.weight -= weight(client)
+			fs.weight -= quotaWeight(client)
 		}
 		delete(fs.queues, q)
 	}
 }
 
-// TakePlace reports whether a client is among the followers of a reset. It may take the place of one that it succeeds,
+// ContainsOrReplace reports whether a client is among the followers of a reset. It may take the place of one that it succeeds,
 // so each follower vouches for one new id only.
-func (fs *Followers) TakePlace(q groupmeta.Queue, resets uint32, client string, succeeds func(string) bool) bool {
+func (fs *ResetFollowers) ContainsOrReplace(q groupmeta.Queue, resets uint32, client string, succeeds func(string) bool) bool {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	reset := fs.queues[q]
@@ -62,14 +62,14 @@ func (fs *Followers) TakePlace(q groupmeta.Queue, resets uint32, client string, 
 		if !reset.clients[client] && succeeds(earlier) {
 			delete(reset.clients, earlier)
 			reset.clients[client] = true
-			fs.weight += weight(client) - weight(earlier)
+			fs.weight += quotaWeight(client) - quotaWeight(earlier)
 		}
 	}
 	return reset.clients[client]
 }
 
 // Expire forgets the resets whose first follower came at or before a time, and returns their numbers.
-func (fs *Followers) Expire(before int64) map[groupmeta.Queue]uint32 {
+func (fs *ResetFollowers) Expire(before int64) map[groupmeta.Queue]uint32 {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	old := map[groupmeta.Queue]uint32{}

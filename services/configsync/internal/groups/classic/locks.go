@@ -16,10 +16,10 @@ import (
 
 // Times, milliseconds.
 const (
-	// lockTime is how long a lock lasts, as in RocketMQ. A client renews it every 20 s, and trusts it for 30 s.
-	lockTime = snapshot.MaxLockAge
-	// doubtTime covers those 30 s, and the time for an old coordinator to notice that it no longer leads.
-	doubtTime = snapshot.MaxDoubt
+	// lockTimeout is how long a lock lasts, as in RocketMQ. A client renews it every 20 s, and trusts it for 30 s.
+	lockTimeout = snapshot.MaxLockAge
+	// lockRecoveryTime covers those 30 s, and the time for an old coordinator to notice that it no longer leads.
+	lockRecoveryTime = snapshot.MaxLockRecovery
 )
 
 // maxLocks bounds the locks of all groups.
@@ -40,8 +40,8 @@ type queueLock struct {
 	owner   string // empty: the queue is known to be free
 	address string // the address of the owner's connection
 	until   int64
-	wanted  bool         // another puller has asked for the queue
-	stall   limits.Stall // watches the group's offset
+	wanted  bool              // another puller has asked for the queue
+	stall   limits.StallTimer // watches the group's offset
 }
 
 // ownedBy reports whether the sender of a request has the lock. Two processes can have one client id, and one process
@@ -89,13 +89,13 @@ func (ps *Registry) LockQueues(
 		case req.GetUnlock():
 			g.endReservation(key, req.GetClientId())
 			ps.unlock(g, key)
-			if now < ps.doubtUntil && (known || req.GetRenewal()) {
-				ps.setLock(g, key, "", "", ps.doubtUntil)
+			if now < ps.locksUnknownUntil && (known || req.GetRenewal()) {
+				ps.setLock(g, key, "", "", ps.locksUnknownUntil)
 			}
-		case !known && now < ps.doubtUntil && (now < GatherTime || !req.GetRenewal()):
+		case !known && now < ps.locksUnknownUntil && (now < StartupWait || !req.GetRenewal()):
 			unknown, g.awaitsLock = true, true
 		case !known && g.isReserved(key) && g.reserved[key] != req.GetClientId() && !req.GetRenewal():
-		case ps.setLock(g, key, req.GetClientId(), req.GetAddress(), now+lockTime):
+		case ps.setLock(g, key, req.GetClientId(), req.GetAddress(), now+lockTimeout):
 			held = append(held, q)
 		}
 	}
@@ -107,7 +107,7 @@ func (ps *Registry) LockQueues(
 
 // inheritLock takes over a lock that an earlier coordinator has given.
 func (ps *Registry) inheritLock(g *group, l *configsyncv1.QueueLock, now int64) {
-	key, until := keyOf(l.GetQueue()), now+lockTime-max(0, limits.Millis(l.GetAge()))
+	key, until := keyOf(l.GetQueue()), now+lockTimeout-max(0, limits.Millis(l.GetAge()))
 	if held := g.locks[key]; until > now && (held == nil || held.until < until) {
 		ps.setLock(g, key, l.GetClientId(), l.GetAddress(), until)
 	}
@@ -115,14 +115,14 @@ func (ps *Registry) inheritLock(g *group, l *configsyncv1.QueueLock, now int64) 
 
 // setLock gives a queue to an owner, and reports whether there was room for the lock.
 func (ps *Registry) setLock(g *group, key lockKey, owner, address string, until int64) bool {
-	l, count := g.locks[key], ps.locks+weight(owner)
+	l, count := g.locks[key], ps.lockWeight+quotaWeight(owner)
 	if l != nil {
-		count -= weight(l.owner)
+		count -= quotaWeight(l.owner)
 	}
 	if count > maxLocks {
 		return false
 	}
-	if ps.locks = count; l == nil {
+	if ps.lockWeight = count; l == nil {
 		l = &queueLock{}
 		g.locks[key] = l
 	}
@@ -137,12 +137,12 @@ func (ps *Registry) setLock(g *group, key lockKey, owner, address string, until 
 func (ps *Registry) unlock(g *group, key lockKey) {
 	l := g.locks[key]
 	if l != nil {
-		ps.locks -= weight(l.owner)
+		ps.lockWeight -= quotaWeight(l.owner)
 		delete(g.locks, key)
 		g.ownersChanged = true
 	}
 	if l != nil && l.wanted || g.awaitsLock {
-		g.announce()
+		g.broadcastView()
 	}
 }
 
@@ -157,11 +157,11 @@ func (ps *Registry) expireLocks(g *group, now int64) {
 	maps.DeleteFunc(g.reserved, func(key lockKey, _ string) bool { return !g.isReserved(key) })
 	if len(g.reserved) < reserved {
 		g.ownersChanged = true
-		g.announce()
+		g.broadcastView()
 	}
-	if g.awaitsLock && now >= ps.doubtUntil {
+	if g.awaitsLock && now >= ps.locksUnknownUntil {
 		g.awaitsLock = false
-		g.announce()
+		g.broadcastView()
 	}
 }
 
@@ -178,7 +178,7 @@ func (g *group) endReservation(key lockKey, owner string) {
 	if g.reserved[key] == owner {
 		delete(g.reserved, key)
 		g.ownersChanged = true
-		g.announce()
+		g.broadcastView()
 	}
 }
 
@@ -187,8 +187,8 @@ func (g *group) isReserved(key lockKey) bool {
 	return lingers
 }
 
-// owners returns the locked and the reserved queues, as a roster has them.
-func (g *group) owners() (list []*configsyncv1.QueueLock) {
+// lockOwners returns the locked and the reserved queues, as a roster has them.
+func (g *group) lockOwners() (list []*configsyncv1.QueueLock) {
 	owners := maps.Clone(g.reserved)
 	for key, l := range g.locks {
 		owners[key] = l.owner
@@ -206,13 +206,13 @@ func (g *group) owners() (list []*configsyncv1.QueueLock) {
 func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	saved := &snapshot.Locks{Doubt: min(max(0, ps.doubtUntil-now), snapshot.MaxDoubt)}
+	saved := &snapshot.Locks{RecoveryLeft: min(max(0, ps.locksUnknownUntil-now), snapshot.MaxLockRecovery)}
 	for name, g := range ps.groups {
 		for key, l := range g.locks {
 			if now < l.until { // A queue that is known to be free is saved too, or it would wait for the doubt to end.
 				saved.Held = append(saved.Held, snapshot.Lock{
 					Group: name, Topic: key.topic, QueueID: key.id,
-					ClientID: l.owner, Address: l.address, Age: now + lockTime - l.until,
+					ClientID: l.owner, Address: l.address, Age: now + lockTimeout - l.until,
 				})
 			}
 		}
@@ -220,23 +220,23 @@ func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
 	return saved
 }
 
-// ProlongDoubt adds milliseconds to the doubt after a crash.
-func (ps *Registry) ProlongDoubt(by int64) {
+// ExtendLockRecovery adds milliseconds to the doubt after a crash.
+func (ps *Registry) ExtendLockRecovery(by int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	ps.doubtUntil += by
+	ps.locksUnknownUntil += by
 }
 
 // RestoreLocks begins with the locks of a snapshot that was taken age ms ago. With exact, no other locks can exist.
 func (ps *Registry) RestoreLocks(saved *snapshot.Locks, exact bool, age int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	ps.isFirst = exact && saved == nil
+	ps.isFirstCoordinator = exact && saved == nil
 	switch {
 	case !exact:
-		ps.doubtUntil = doubtTime
-	case saved != nil && age < lockTime:
-		ps.doubtUntil = saved.Doubt
+		ps.locksUnknownUntil = lockRecoveryTime
+	case saved != nil && age < lockTimeout:
+		ps.locksUnknownUntil = saved.RecoveryLeft
 		for _, l := range saved.Held {
 			if g, err := ps.group(l.Group); err == nil {
 				ps.inheritLock(g, &configsyncv1.QueueLock{

@@ -12,8 +12,8 @@ import (
 
 type heartbeats = configsyncv1.PullerHeartbeats
 
-// isLater compares two request numbers of a process, whose counter wraps around.
-func isLater(request, than int32) bool { return request-than > 0 }
+// isLaterRequest compares two request numbers of a process, whose counter wraps around.
+func isLaterRequest(request, than int32) bool { return request-than > 0 }
 
 // compareHeartbeats orders the connections of one process by their last heartbeats.
 func compareHeartbeats(a, b *heartbeats) int {
@@ -32,7 +32,7 @@ func sameProcess(a, b *heartbeats) bool {
 	if a.GetVersion() > b.GetVersion() {
 		a, b = b, a
 	}
-	return a.GetProxy() != b.GetProxy() && !a.GetOutdated() && isLater(b.GetFirstRequest(), a.GetLastRequest())
+	return a.GetProxy() != b.GetProxy() && !a.GetOutdated() && isLaterRequest(b.GetFirstRequest(), a.GetLastRequest())
 }
 
 // hasMoved reports whether a process has left one connection for another.
@@ -52,7 +52,7 @@ func (g *group) processes() (list []*configsyncv1.Puller) {
 			}
 		}
 	}
-	for id, p := range g.all() {
+	for id, p := range g.consumersByID() {
 		if len(connections[id]) == 0 {
 			list = append(list, p)
 		}

@@ -12,59 +12,59 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 )
 
-// GatherTime is how long a new coordinator waits for the proxies to report their pullers and locks. A client that has
+// StartupWait is how long a new coordinator waits for the proxies to report their pullers and locks. A client that has
 // lost its connection shows itself with its next commit, within 5 s.
-const GatherTime = 6_000
+const StartupWait = 6_000
 
 // Registry has the pullers of all groups. Its methods may be called concurrently.
 type Registry struct {
-	Followers Followers
+	ResetFollowers ResetFollowers
 
-	hasMembers func(group string) bool
-	log        *slog.Logger
-	served     sync.Map // the names of the groups in which pullers came first
-	broadcasts sync.Map // the names of the groups whose pullers all broadcast
+	hasSharingMembers func(group string) bool
+	log               *slog.Logger
+	ownedGroups       sync.Map // the names of the groups in which pullers came first
+	broadcasts        sync.Map // the names of the groups whose pullers all broadcast
 
-	mu     sync.Mutex // guards the following fields, with all groups and relays
-	groups map[string]*group
-	relays map[*relay]bool
-	count  int // the weight of all reports
-	locks  int // the weight of all locks
-	// doubtUntil ends the time in which a client may hold a lock that this coordinator does not know.
-	doubtUntil int64
-	isFirst    bool // no coordinator has served consumers before this one
+	mu           sync.Mutex // guards the following fields, with all groups and relays
+	groups       map[string]*group
+	streams      map[*proxyStream]bool
+	memberWeight int // the weight of all reports
+	lockWeight   int // the weight of all locks
+	// locksUnknownUntil ends the time in which a client may hold a lock that this coordinator does not know.
+	locksUnknownUntil  int64
+	isFirstCoordinator bool // no coordinator has served consumers before this one
 	// ignoresRosters says that the members of earlier coordinators are not expected back.
 	ignoresRosters bool
 }
 
 // group is a consumer group that has pullers or locks.
 type group struct {
-	name       string
-	reports    map[*relay]*configsyncv1.PullerReport
-	lingering  map[string]lingerer  // by client id
-	gone       map[string]departure // by client id
-	locks      map[lockKey]*queueLock
-	reserved   map[lockKey]string       // the queues that wait for a lingering owner, with its client id
-	view       *configsyncv1.PullerView // replaced, never changed
-	resetEpoch uint32                   // the number of the last reset since the group has pullers
-	awaitsLock bool                     // a puller was refused a queue because of the doubt
-	contested  bool                     // the group has both pullers and sharing members
+	name         string
+	reports      map[*proxyStream]*configsyncv1.PullerReport
+	lingering    map[string]lingeringMember // by client id
+	departed     map[string]departure       // by client id
+	locks        map[lockKey]*queueLock
+	reserved     map[lockKey]string       // the queues that wait for a lingering owner, with its client id
+	view         *configsyncv1.PullerView // replaced, never changed
+	resetEpoch   uint32                   // the number of the last reset since the group has pullers
+	awaitsLock   bool                     // a puller was refused a queue because of the doubt
+	hasBothKinds bool                     // the group has both pullers and sharing members
 
-	roster        *configsyncv1.PullerRoster // replaced, never changed; nil: it has to be made anew
-	hasRoster     bool                       // a complete roster of the coordinator before has been inherited
-	complete      bool                       // the result of knowsAllMembers at the last update
-	ownersChanged bool                       // a lock has changed its owner since the roster was published
+	roster          *configsyncv1.PullerRoster // replaced, never changed; nil: it has to be made anew
+	hasRoster       bool                       // a complete roster of the coordinator before has been inherited
+	knowsAllMembers bool                       // the result of knowsAllMembers at the last update
+	ownersChanged   bool                       // a lock has changed its owner since the roster was published
 }
 
-// New returns an empty Registry. The function hasMembers reports whether a group has sharing members. The Registry
+// New returns an empty Registry. The function hasSharingMembers reports whether a group has sharing members. The Registry
 // calls it while it holds its own lock, so that lock comes before the locks of the coordinator's groups.
 func New(hasMembers func(string) bool, log *slog.Logger) *Registry {
-	return &Registry{hasMembers: hasMembers, log: log, groups: map[string]*group{}, relays: map[*relay]bool{}}
+	return &Registry{hasSharingMembers: hasMembers, log: log, groups: map[string]*group{}, streams: map[*proxyStream]bool{}}
 }
 
-// AreServed reports whether a group belongs to its pullers, so that sharing members get nothing. It takes no lock.
-func (ps *Registry) AreServed(group string) bool {
-	_, served := ps.served.Load(group)
+// OwnsGroup reports whether a group belongs to its pullers, so that sharing members get nothing. It takes no lock.
+func (ps *Registry) OwnsGroup(group string) bool {
+	_, served := ps.ownedGroups.Load(group)
 	return served
 }
 
@@ -74,8 +74,8 @@ func (ps *Registry) AllBroadcast(group string) bool {
 	return all
 }
 
-// NoteReset makes the proxies check the positions of a group's pullers after a reset.
-func (ps *Registry) NoteReset(name string, resetEpoch uint32, now int64) {
+// AnnounceReset makes the proxies check the positions of a group's pullers after a reset.
+func (ps *Registry) AnnounceReset(name string, resetEpoch uint32, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if g := ps.groups[name]; g != nil && g.resetEpoch < resetEpoch {
@@ -90,55 +90,55 @@ func (ps *Registry) group(name string) (*group, error) {
 			return nil, limits.ErrFull.With("groups", maxCount)
 		}
 		ps.groups[name] = &group{
-			name: name, reports: map[*relay]*configsyncv1.PullerReport{}, lingering: map[string]lingerer{},
-			gone: map[string]departure{}, locks: map[lockKey]*queueLock{}, reserved: map[lockKey]string{},
+			name: name, reports: map[*proxyStream]*configsyncv1.PullerReport{}, lingering: map[string]lingeringMember{},
+			departed: map[string]departure{}, locks: map[lockKey]*queueLock{}, reserved: map[lockKey]string{},
 		}
 	}
 	return ps.groups[name], nil
 }
 
-// report replaces the pullers that a proxy has reported for a group.
-func (ps *Registry) report(r *relay, report *configsyncv1.PullerReport, now int64) error {
+// applyReport replaces the pullers that a proxy has reported for a group.
+func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerReport, now int64) error {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g, err := ps.group(report.GetGroup())
-	if err != nil || !ps.relays[r] {
+	if err != nil || !ps.streams[r] {
 		return err
 	}
 	before := g.reports[r]
 	if report.GetClosed() {
-		ps.count -= weightOf(before)
+		ps.memberWeight -= reportWeight(before)
 		delete(g.reports, r)
 		ps.update(g, now)
 		return nil
 	}
-	count := ps.count - weightOf(before) + weightOf(report)
+	count := ps.memberWeight - reportWeight(before) + reportWeight(report)
 	if count > maxCount {
 		return limits.ErrFull.With("members", maxCount)
 	}
-	ps.count, g.reports[r] = count, report
-	if now < GatherTime {
-		ps.inherit(g, report, now)
+	ps.memberWeight, g.reports[r] = count, report
+	if now < StartupWait {
+		ps.inheritFromReport(g, report, now)
 	}
 	ps.update(g, now)
 	if before == nil || report.GetNeedsView() {
-		r.send(g.view)
+		r.sendView(g.view)
 	}
 	return nil
 }
 
-// inherit takes over the decisions and locks of the previous coordinator from a proxy's report.
-func (ps *Registry) inherit(g *group, report *configsyncv1.PullerReport, now int64) {
+// inheritFromReport takes over the decisions and locks of the previous coordinator from a proxy's report.
+func (ps *Registry) inheritFromReport(g *group, report *configsyncv1.PullerReport, now int64) {
 	if report.GetServed() {
-		ps.served.Store(g.name, true)
+		ps.ownedGroups.Store(g.name, true)
 	}
 	for _, l := range report.GetLocks() {
 		ps.inheritLock(g, l, now)
 	}
 }
 
-// all returns the pullers of a group by client id.
-func (g *group) all() map[string]*configsyncv1.Puller {
+// consumersByID returns the pullers of a group by client id.
+func (g *group) consumersByID() map[string]*configsyncv1.Puller {
 	all := map[string]*configsyncv1.Puller{}
 	for _, report := range g.reports {
 		for _, p := range report.GetPullers() {
@@ -157,9 +157,9 @@ func (g *group) all() map[string]*configsyncv1.Puller {
 	return all
 }
 
-// someCommit reports whether one of the pullers commits its offsets, which a broadcasting puller does not do.
-func someCommit(pullers map[string]*configsyncv1.Puller) bool {
-	for _, p := range pullers {
+// anyCommitsOffsets reports whether one of the pullers commits its offsets, which a broadcasting puller does not do.
+func anyCommitsOffsets(consumers map[string]*configsyncv1.Puller) bool {
+	for _, p := range consumers {
 		if !p.GetBroadcasting() {
 			return true
 		}
@@ -169,20 +169,20 @@ func someCommit(pullers map[string]*configsyncv1.Puller) bool {
 
 // update sends a group's view and roster after its pullers have changed.
 func (ps *Registry) update(g *group, now int64) {
-	ps.review(g, now)
-	ps.publish(g)
+	ps.refreshView(g, now)
+	ps.publishRoster(g)
 }
 
-// review decides who is served, and sends the view if it has changed.
-func (ps *Registry) review(g *group, now int64) {
-	all, certain := g.all(), now >= GatherTime
-	commits := someCommit(all)
-	g.noteDepartures(all, now)
-	g.complete = ps.knowsAllMembers(g, now)
+// refreshView decides who is served, and sends the view if it has changed.
+func (ps *Registry) refreshView(g *group, now int64) {
+	all, certain := g.consumersByID(), now >= StartupWait
+	commits := anyCommitsOffsets(all)
+	g.recordDepartures(all, now)
+	g.knowsAllMembers = ps.knowsAllMembers(g, now)
 	for _, report := range g.reports {
-		certain = certain && (!report.GetIncomplete() || report.GetMoved() && g.complete)
+		certain = certain && (!report.GetIncomplete() || report.GetMoved() && g.knowsAllMembers)
 	}
-	shared := ps.hasMembers(g.name)
+	shared := ps.hasSharingMembers(g.name)
 	contested := commits && shared
 	if len(all) > 0 && !commits && !shared {
 		ps.broadcasts.Store(g.name, true)
@@ -191,29 +191,29 @@ func (ps *Registry) review(g *group, now int64) {
 	}
 	switch {
 	case !commits && certain:
-		ps.served.Delete(g.name)
-	case commits && !contested && now >= GatherTime: // By then the sharing members have called too.
-		ps.served.Store(g.name, true)
+		ps.ownedGroups.Delete(g.name)
+	case commits && !contested && now >= StartupWait: // By then the sharing members have called too.
+		ps.ownedGroups.Store(g.name, true)
 	}
 	view := &configsyncv1.PullerView{
 		Group: g.name, ClientIds: slices.Sorted(maps.Keys(all)), Certain: certain,
-		Excluded: contested && !ps.AreServed(g.name), ResetEpoch: g.resetEpoch,
+		Excluded: contested && !ps.OwnsGroup(g.name), ResetEpoch: g.resetEpoch,
 	}
-	if contested && !g.contested {
+	if contested && !g.hasBothKinds {
 		ps.log.Warn("a group has classic consumers and sharing members; the later kind gets nothing until the other has left",
 			slog.String("group", g.name), slog.Bool("classic_are_served", !view.GetExcluded()))
 	}
-	g.contested = contested
+	g.hasBothKinds = contested
 	if !proto.Equal(view, g.view) {
 		g.view = view
-		g.announce()
-		ps.publish(g)
+		g.broadcastView()
+		ps.publishRoster(g)
 	}
 }
 
-func (g *group) announce() {
+func (g *group) broadcastView() {
 	for r := range g.reports {
-		r.send(g.view)
+		r.sendView(g.view)
 	}
 }
 
@@ -224,14 +224,14 @@ func (ps *Registry) Sweep(now int64) {
 	for name, g := range ps.groups {
 		changed := g.expireAbsent(now)
 		ps.expireLocks(g, now)
-		if changed || g.ownersChanged || g.complete != ps.knowsAllMembers(g, now) {
+		if changed || g.ownersChanged || g.knowsAllMembers != ps.knowsAllMembers(g, now) {
 			ps.update(g, now)
-		} else if !g.view.GetCertain() || g.contested != ps.hasMembers(name) {
-			ps.review(g, now)
+		} else if !g.view.GetCertain() || g.hasBothKinds != ps.hasSharingMembers(name) {
+			ps.refreshView(g, now)
 		}
 		if len(g.reports)+len(g.lingering)+len(g.locks) == 0 && !g.expectsReturn() {
 			delete(ps.groups, name)
-			ps.served.Delete(name)
+			ps.ownedGroups.Delete(name)
 		}
 	}
 }

@@ -33,17 +33,17 @@ func reportOf(ids ...string) *configsyncv1.PullerReport {
 	return report
 }
 
-func (r *pullRig) say(from *relay, report *configsyncv1.PullerReport, now int64) {
-	if err := r.report(from, report, now); err != nil {
+func (r *pullRig) say(from *proxyStream, report *configsyncv1.PullerReport, now int64) {
+	if err := r.applyReport(from, report, now); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
 // expect compares the view that is due at a proxy; "" for none.
-func (r *pullRig) expect(at *relay, want string) {
+func (r *pullRig) expect(at *proxyStream, want string) {
 	r.t.Helper()
 	got := ""
-	for _, v := range r.take(at) {
+	for _, v := range r.takeViews(at) {
 		got = fmt.Sprint(v.GetClientIds())
 		if !v.GetCertain() {
 			got += " uncertain"
@@ -78,38 +78,38 @@ func TestAllProxiesSeeTheSamePullers(t *testing.T) {
 	r.say(one, reportOf("b"), 1)
 	r.expect(one, "[b] uncertain")
 	r.say(two, reportOf("a", "b"), 2)
-	r.Sweep(GatherTime)
+	r.Sweep(StartupWait)
 	r.expect(one, "[a b]")
 	r.expect(two, "[a b]")
-	r.say(two, reportOf("a"), GatherTime)
+	r.say(two, reportOf("a"), StartupWait)
 	r.expect(one, "")
 
 	unnamed := reportOf("a")
 	unnamed.Incomplete = true
-	r.say(two, unnamed, GatherTime)
+	r.say(two, unnamed, StartupWait)
 	r.expect(one, "[a b] uncertain")
-	r.say(two, &configsyncv1.PullerReport{Group: "G", Closed: true}, GatherTime)
+	r.say(two, &configsyncv1.PullerReport{Group: "G", Closed: true}, StartupWait)
 	r.expect(one, "[b]")
 }
 
 func TestPullersOutlastTheirProxy(t *testing.T) {
 	r := newPullRig(t)
 	lost, other := r.connect(), r.connect()
-	r.say(lost, reportOf("dead", "moves"), GatherTime)
-	r.say(other, reportOf("stays"), GatherTime)
+	r.say(lost, reportOf("dead", "moves"), StartupWait)
+	r.say(other, reportOf("stays"), StartupWait)
 	r.expect(other, "[dead moves stays]")
-	r.disconnect(lost, GatherTime)
-	r.say(other, reportOf("moves", "stays"), GatherTime+30_000)
-	r.Sweep(GatherTime + lingerTime - 1)
+	r.disconnect(lost, StartupWait)
+	r.say(other, reportOf("moves", "stays"), StartupWait+30_000)
+	r.Sweep(StartupWait + lingerTime - 1)
 	r.expect(other, "")
-	r.Sweep(GatherTime + lingerTime)
+	r.Sweep(StartupWait + lingerTime)
 	r.expect(other, "[moves stays]")
 
 	r.disconnect(other, 60_000)
 	r.Sweep(60_000 + lingerTime)
-	r.Sweep(60_000 + lingerTime + returnTime)
-	if len(r.groups) > 0 || r.count != 0 || r.AreServed("G") {
-		t.Errorf("left over: %v, %d pullers", r.groups, r.count)
+	r.Sweep(60_000 + lingerTime + reconnectTimeout)
+	if len(r.groups) > 0 || r.memberWeight != 0 || r.OwnsGroup("G") {
+		t.Errorf("left over: %v, %d pullers", r.groups, r.memberWeight)
 	}
 }
 
@@ -117,39 +117,39 @@ func TestTheDoubtOutlastsAMasterThatWasTakenForDead(t *testing.T) {
 	const timeout, trusted = 20_000, 30_000
 	r := newPullRig(t)
 	r.RestoreLocks(nil, false, 0)
-	r.ProlongDoubt(timeout)
-	if saved := r.SaveLocks(0).Doubt; saved != doubtTime {
+	r.ExtendLockRecovery(timeout)
+	if saved := r.SaveLocks(0).RecoveryLeft; saved != lockRecoveryTime {
 		t.Errorf("the saved doubt is %d, want the most that all releases read", saved)
 	}
 	if _, err := r.LockQueues(lockRequest("b", false), timeout+trusted); !errors.Is(err, ErrLocksUnknown) {
 		t.Fatalf("a lock while the old master's last one is trusted: %v", err)
 	}
-	r.expectLock("b", false, timeout+doubtTime, true)
+	r.expectLock("b", false, timeout+lockRecoveryTime, true)
 }
 
 func TestAQueueHasOneOwnerAcrossCoordinators(t *testing.T) {
 	r := newPullRig(t)
 	r.RestoreLocks(nil, false, 0)
-	if _, err := r.LockQueues(lockRequest("b", false), GatherTime-1); !errors.Is(err, ErrLocksUnknown) {
+	if _, err := r.LockQueues(lockRequest("b", false), StartupWait-1); !errors.Is(err, ErrLocksUnknown) {
 		t.Fatalf("a lock before the proxies have reported: %v", err)
 	}
 	proxy, report := r.connect(), reportOf("a", "b")
 	report.Locks = []*configsyncv1.QueueLock{{ClientId: "a", Queue: firstQueue, Age: durationpb.New(20 * time.Second)}}
 	r.say(proxy, report, 0)
-	r.Sweep(GatherTime)
+	r.Sweep(StartupWait)
 	r.expect(proxy, "[a b]")
 	r.expectLock("b", false, 39_999, false)
 	r.expectLock("b", true, 39_999, false)
 	r.expectLock("b", false, 39_999, false)
 	r.expectLock("b", false, 40_000, true)
-	r.expectLock("a", false, 40_000+lockTime-1, false)
+	r.expectLock("a", false, 40_000+lockTimeout-1, false)
 	r.expect(proxy, "")
 	r.expectLock("b", true, 50_000, false)
 	r.expect(proxy, "[a b]") // so that a asks again
 	r.expectLock("a", false, 50_000, true)
-	r.Sweep(50_000 + lockTime)
-	if r.locks != 0 {
-		t.Errorf("%d locks have not expired", r.locks)
+	r.Sweep(50_000 + lockTimeout)
+	if r.lockWeight != 0 {
+		t.Errorf("%d locks have not expired", r.lockWeight)
 	}
 }
 
@@ -157,27 +157,27 @@ func TestTheFirstKindOfConsumerKeepsItsGroup(t *testing.T) {
 	r := newPullRig(t)
 	proxy := r.connect()
 	r.sharing = true
-	r.say(proxy, reportOf("a"), GatherTime)
+	r.say(proxy, reportOf("a"), StartupWait)
 	r.expect(proxy, "[a] excluded")
 	r.sharing = false
-	r.Sweep(GatherTime)
+	r.Sweep(StartupWait)
 	r.expect(proxy, "[a]")
 	r.sharing = true
-	r.Sweep(GatherTime)
-	if !r.AreServed("G") {
+	r.Sweep(StartupWait)
+	if !r.OwnsGroup("G") {
 		t.Fatal("sharing members have taken the group back")
 	}
 	broadcast := reportOf("a")
 	broadcast.Pullers[0].Broadcasting = true
-	r.say(proxy, broadcast, GatherTime)
-	if r.AreServed("G") {
+	r.say(proxy, broadcast, StartupWait)
+	if r.OwnsGroup("G") {
 		t.Fatal("a puller that commits nothing keeps sharing members out")
 	}
 
 	next, report := newPullRig(t), reportOf("a")
 	proxy, next.sharing, report.Served = next.connect(), true, true
 	next.say(proxy, report, 1)
-	next.Sweep(GatherTime)
+	next.Sweep(StartupWait)
 	next.expect(proxy, "[a]")
 }
 

@@ -29,7 +29,7 @@ func (ps *Registry) Describe(name string, resp *configsyncv1.DescribeGroupRespon
 	size := proto.Size(resp)
 	for _, p := range g.processes() {
 		resp.MemberCount++
-		if len(resp.GetMembers()) >= limits.MaxListed || size >= limits.MaxListedBytes {
+		if len(resp.GetMembers()) >= limits.MaxListedMembers || size >= limits.MaxListedBytes {
 			continue
 		}
 		m := &configsyncv1.GroupMember{
@@ -59,7 +59,7 @@ func (ps *Registry) Filter(name, topic string) string {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if g := ps.groups[name]; g != nil {
-		for _, p := range g.all() {
+		for _, p := range g.consumersByID() {
 			for _, sub := range p.GetSubscriptions() {
 				if sub.GetTopic() == topic {
 					return sub.GetExpression()
@@ -70,9 +70,9 @@ func (ps *Registry) Filter(name, topic string) string {
 	return ""
 }
 
-// WatchOffsets notes a group's offsets in the queues that a puller has just locked. A puller renews its locks every 20
+// ObserveOffsets notes a group's offsets in the queues that a puller has just locked. A puller renews its locks every 20
 // s, so this shows where it has stalled.
-func (ps *Registry) WatchOffsets(name string, queues []*configsyncv1.TopicQueue, offsets *table.Table, now int64) {
+func (ps *Registry) ObserveOffsets(name string, queues []*configsyncv1.TopicQueue, offsets *table.Table, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g := ps.groups[name]
@@ -82,7 +82,7 @@ func (ps *Registry) WatchOffsets(name string, queues []*configsyncv1.TopicQueue,
 	for _, q := range queues {
 		if l := g.locks[keyOf(q)]; l != nil {
 			at, _ := offsets.Offset(q.GetTopic(), name, q.GetQueueId())
-			l.stall.Watch(at.Offset, now)
+			l.stall.Observe(at.Offset, now)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func (ps *Registry) LockedQueues(name string, offsets *table.Table, now int64) (
 		at, _ := offsets.Offset(key.topic, name, key.id)
 		all = append(all, &configsyncv1.LockedQueue{
 			Queue:    &configsyncv1.TopicQueue{Topic: key.topic, QueueId: key.id},
-			ClientId: g.locks[key].owner, Stalled: g.locks[key].stall.Length(at.Offset, now),
+			ClientId: g.locks[key].owner, Stalled: g.locks[key].stall.Elapsed(at.Offset, now),
 		})
 	}
 	return all
@@ -118,8 +118,8 @@ func (ps *Registry) MayRead(name, topic string) bool {
 		return false
 	}
 	isOfTopic := func(sub *configsyncv1.PullerSubscription) bool { return sub.GetTopic() == topic }
-	for _, p := range g.all() {
-		if all := p.GetSubscriptions(); len(all) == 0 || len(all) >= limits.MaxKept || slices.ContainsFunc(all, isOfTopic) {
+	for _, p := range g.consumersByID() {
+		if all := p.GetSubscriptions(); len(all) == 0 || len(all) >= limits.MaxSubscriptions || slices.ContainsFunc(all, isOfTopic) {
 			return true
 		}
 	}
@@ -148,7 +148,7 @@ func (ps *Registry) Topics() map[string][]string {
 	defer ps.mu.Unlock()
 	all := map[string][]string{}
 	for name, g := range ps.groups {
-		if !someCommit(g.all()) {
+		if !anyCommitsOffsets(g.consumersByID()) {
 			continue
 		}
 		for _, t := range slices.Concat(g.topicLists()...) {
@@ -160,15 +160,15 @@ func (ps *Registry) Topics() map[string][]string {
 	return all
 }
 
-// Kinds reports whether a group has pullers, and whether one of them reads the group's retry topic.
-func (ps *Registry) Kinds(name string) (some, retrying bool) {
+// HasConsumers reports whether a group has pullers, and whether one of them reads the group's retry topic.
+func (ps *Registry) HasConsumers(name string) (some, retrying bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g := ps.groups[name]
 	if g == nil {
 		return false, false
 	}
-	for _, p := range g.all() {
+	for _, p := range g.consumersByID() {
 		some = true
 		for _, sub := range p.GetSubscriptions() {
 			retrying = retrying || sub.GetTopic() == rocketmq.RetryPrefix+name && !p.GetBroadcasting()
@@ -177,25 +177,25 @@ func (ps *Registry) Kinds(name string) (some, retrying bool) {
 	return some, retrying
 }
 
-// Retrying returns the subscribed topics of each group for which ReadRetries is true.
-func (ps *Registry) Retrying() map[string][]string {
+// RetryReaders returns the subscribed topics of each group for which ReadsRetryTopic is true.
+func (ps *Registry) RetryReaders() map[string][]string {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	all := map[string][]string{}
 	for name, g := range ps.groups {
-		if topics := g.retriedTopics(); len(topics) > 0 && ps.AreServed(name) {
+		if topics := g.retriedTopics(); len(topics) > 0 && ps.OwnsGroup(name) {
 			all[name] = topics
 		}
 	}
 	return all
 }
 
-// ReadRetries reports whether the pullers of a group are served, and read the group's retry topic.
-func (ps *Registry) ReadRetries(name string) bool {
+// ReadsRetryTopic reports whether the pullers of a group are served, and read the group's retry topic.
+func (ps *Registry) ReadsRetryTopic(name string) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	g := ps.groups[name]
-	return g != nil && ps.AreServed(name) && len(g.retriedTopics()) > 0
+	return g != nil && ps.OwnsGroup(name) && len(g.retriedTopics()) > 0
 }
 
 // retriedTopics returns the other topics of a puller that reads the retry topic. Only push consumers read that topic.
@@ -220,7 +220,7 @@ func (ps *Registry) ConnectedProxies() map[uint64]bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	all := map[uint64]bool{}
-	for r := range ps.relays {
+	for r := range ps.streams {
 		all[r.proxy] = r.proxy != 0
 	}
 	return all

@@ -14,28 +14,28 @@ import (
 )
 
 type (
-	pullerStream = configsyncv1.CoordinatorService_RelayPullersServer
-	pullerNews   = configsyncv1.RelayPullersResponse
+	relayStream   = configsyncv1.CoordinatorService_RelayPullersServer
+	relayResponse = configsyncv1.RelayPullersResponse
 )
 
 // Session is what the stream of a proxy needs of the coordinator.
 type Session struct {
 	Identity *configsyncv1.Serving
 	Now      func() int64
-	// TakeProgress takes a proxy's report of how far its pullers have read.
-	TakeProgress func(*configsyncv1.PullerProgress)
+	// OnProgress takes a proxy's report of how far its pullers have read.
+	OnProgress func(*configsyncv1.PullerProgress)
 	// Done is closed when the coordinator stops serving. The stream then ends with ErrDone.
 	Done    <-chan struct{}
 	ErrDone error
 }
 
-// relay is the stream of one proxy.
-type relay struct {
-	proxy      uint64                              // 0: the proxy has not introduced itself
-	dueRosters map[string]bool                     // by group
-	due        map[string]*configsyncv1.PullerView // the views that are still to be sent, by group
-	news       syncx.Wakeup
-	notes      chan *configsyncv1.ClientNote
+// proxyStream is the stream of one proxy.
+type proxyStream struct {
+	proxy          uint64                              // 0: the proxy has not introduced itself
+	pendingRosters map[string]bool                     // by group
+	pendingViews   map[string]*configsyncv1.PullerView // the views that are still to be sent, by group
+	wakeup         syncx.Wakeup
+	clientNotes    chan *configsyncv1.ClientNote
 	// noteBytes is the size of the notes that wait.
 	noteBytes atomic.Int64
 }
@@ -44,26 +44,26 @@ type relay struct {
 const maxNoteBytes = 128 << 20
 
 // Relay serves the stream of a proxy until that stream or the session ends.
-func (ps *Registry) Relay(stream pullerStream, s *Session) error {
+func (ps *Registry) Relay(stream relayStream, s *Session) error {
 	r := ps.connect()
 	defer func() { ps.disconnect(r, s.Now()) }()
 	ended := make(chan error, 1)
 	go func() { ended <- ps.listen(s, r, stream) }() // It ends with the stream, after the handler has returned.
 	epoch := &configsyncv1.RelayPullersResponse_Epoch{Epoch: s.Identity.GetEpoch()}
-	err := stream.Send(&pullerNews{News: epoch, Serving: s.Identity})
+	err := stream.Send(&relayResponse{News: epoch, Serving: s.Identity})
 	for err == nil {
 		select {
-		case <-r.news:
-			views := ps.take(r) // Rosters go first, as a client that acts on a view must find the roster at its proxy.
+		case <-r.wakeup:
+			views := ps.takeViews(r) // Rosters go first, as a client that acts on a view must find the roster at its proxy.
 			for _, roster := range ps.takeRosters(r, s.Now()) {
-				err = cmp.Or(err, stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_Roster{Roster: roster}}))
+				err = cmp.Or(err, stream.Send(&relayResponse{News: &configsyncv1.RelayPullersResponse_Roster{Roster: roster}}))
 			}
 			for _, view := range views {
-				err = cmp.Or(err, stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_View{View: view}}))
+				err = cmp.Or(err, stream.Send(&relayResponse{News: &configsyncv1.RelayPullersResponse_View{View: view}}))
 			}
-		case note := <-r.notes:
+		case note := <-r.clientNotes:
 			r.noteBytes.Add(-int64(len(note.GetContent())))
-			err = stream.Send(&pullerNews{News: &configsyncv1.RelayPullersResponse_Note{Note: note}})
+			err = stream.Send(&relayResponse{News: &configsyncv1.RelayPullersResponse_Note{Note: note}})
 		case err = <-ended:
 		case <-s.Done:
 			err = s.ErrDone
@@ -77,11 +77,11 @@ func (ps *Registry) Relay(stream pullerStream, s *Session) error {
 	return err
 }
 
-func (ps *Registry) listen(s *Session, r *relay, stream pullerStream) error {
+func (ps *Registry) listen(s *Session, r *proxyStream, stream relayStream) error {
 	for {
 		req, err := stream.Recv()
 		if err == nil {
-			err = ps.takeNews(s, r, req)
+			err = ps.handleRequest(s, r, req)
 		}
 		if err != nil {
 			return err
@@ -89,85 +89,85 @@ func (ps *Registry) listen(s *Session, r *relay, stream pullerStream) error {
 	}
 }
 
-// takeNews carries out one message of a proxy.
-func (ps *Registry) takeNews(s *Session, r *relay, req *configsyncv1.RelayPullersRequest) error {
+// handleRequest carries out one message of a proxy.
+func (ps *Registry) handleRequest(s *Session, r *proxyStream, req *configsyncv1.RelayPullersRequest) error {
 	switch note, report, roster := req.GetNote(), req.GetReport(), req.GetRoster(); {
 	case note != nil:
 		if note.GetLeftGroup() != "" {
 			ps.unregister(note.GetLeftGroup(), note.GetClientId(), s.Now())
 		}
-		ps.pass(r, note)
+		ps.forwardClientNote(r, note)
 	case report != nil:
 		if len(report.GetTopics()) == 0 {
-			report.Topics = shownTopics(report.GetPullers())
+			report.Topics = subscribedTopics(report.GetPullers())
 		}
 		if err := checkReport(report); err != nil {
 			return err
 		}
-		return ps.report(r, report, s.Now())
+		return ps.applyReport(r, report, s.Now())
 	case roster != nil:
 		if err := checkRoster(roster); err != nil {
 			return err
 		}
 		return ps.inheritRoster(r, roster, s.Now())
 	case req.GetProgress() != nil:
-		s.TakeProgress(req.GetProgress())
+		s.OnProgress(req.GetProgress())
 	case req.GetProxy() != 0:
-		ps.introduce(r, req.GetProxy(), s.Now())
+		ps.registerProxy(r, req.GetProxy(), s.Now())
 	}
 	return nil
 }
 
-func (ps *Registry) connect() *relay {
+func (ps *Registry) connect() *proxyStream {
 	const maxNotes = 256
-	r := &relay{
-		due: map[string]*configsyncv1.PullerView{}, news: syncx.NewWakeup(),
-		notes: make(chan *configsyncv1.ClientNote, maxNotes), dueRosters: map[string]bool{},
+	r := &proxyStream{
+		pendingViews: map[string]*configsyncv1.PullerView{}, wakeup: syncx.NewWakeup(),
+		clientNotes: make(chan *configsyncv1.ClientNote, maxNotes), pendingRosters: map[string]bool{},
 	}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	ps.relays[r] = true
+	ps.streams[r] = true
 	return r
 }
 
-func (ps *Registry) disconnect(r *relay, now int64) {
+func (ps *Registry) disconnect(r *proxyStream, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	delete(ps.relays, r)
+	delete(ps.streams, r)
 	for _, g := range ps.groups {
 		if report := g.reports[r]; report != nil {
 			for _, p := range report.GetPullers() {
-				g.linger(lingerer{Puller: p, topics: report.GetTopics(), until: now + lingerTime})
+				g.keepLingering(lingeringMember{Puller: p, topics: report.GetTopics(), until: now + lingerTime})
 			}
-			ps.count -= weightOf(report)
+			ps.memberWeight -= reportWeight(report)
 			delete(g.reports, r)
 			ps.update(g, now)
 		}
 	}
 }
 
-func (r *relay) send(view *configsyncv1.PullerView) {
-	r.due[view.GetGroup()] = view
-	r.news.Send()
+func (r *proxyStream) sendView(view *configsyncv1.PullerView) {
+	r.pendingViews[view.GetGroup()] = view
+	r.wakeup.Send()
 }
 
-// take returns the views that a proxy has yet to get.
-func (ps *Registry) take(r *relay) []*configsyncv1.PullerView {
+// takeViews returns the views that a proxy has yet to get.
+func (ps *Registry) takeViews(r *proxyStream) []*configsyncv1.PullerView {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	defer clear(r.due)
-	return slices.Collect(maps.Values(r.due))
+	defer clear(r.pendingViews)
+	return slices.Collect(maps.Values(r.pendingViews))
 }
 
-// pass gives a note to all other proxies, except where too many notes wait already.
-func (ps *Registry) pass(from *relay, note *configsyncv1.ClientNote) {
+// forwardClientNote gives a note to all other proxies, except where too many notes wait already.
+func (ps *Registry) forwardClientNote(from *proxyStream, note *configsyncv1.ClientNote) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	size := int64(len(note.GetContent()))
-	for r := range ps.relays {
+	for r := range ps.streams {
 		if r != from && r.noteBytes.Load()+size <= maxNoteBytes {
 			select {
-			case r.notes <- note:
+			case r.clientNotes <- note:
 				r.noteBytes.Add(size)
 			default:
 			}

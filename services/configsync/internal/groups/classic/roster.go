@@ -18,15 +18,15 @@ const maxRosterPart = 1 << 20
 
 type pulledTopic = configsyncv1.PulledTopic
 
-// introduce notes which proxy a stream belongs to. The proxy has reported all its members by now, so the members that
+// registerProxy notes which proxy a stream belongs to. The proxy has reported all its members by now, so the members that
 // only an inherited roster places there have left.
-func (ps *Registry) introduce(r *relay, proxy uint64, now int64) {
+func (ps *Registry) registerProxy(r *proxyStream, proxy uint64, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	r.proxy = proxy
 	for _, g := range ps.groups {
 		lingered := len(g.lingering)
-		maps.DeleteFunc(g.lingering, func(_ string, l lingerer) bool {
+		maps.DeleteFunc(g.lingering, func(_ string, l lingeringMember) bool {
 			return l.inherited && l.GetHeartbeats().GetProxy() == proxy
 		})
 		if len(g.lingering) < lingered || g.reports[r] != nil {
@@ -38,7 +38,7 @@ func (ps *Registry) introduce(r *relay, proxy uint64, now int64) {
 
 // isConnected reports whether a proxy has introduced itself, and still has its stream.
 func (ps *Registry) isConnected(proxy uint64) bool {
-	for r := range ps.relays {
+	for r := range ps.streams {
 		if r.proxy == proxy {
 			return true
 		}
@@ -56,13 +56,13 @@ func (ps *Registry) IgnoreRosters() {
 }
 
 // inheritRoster keeps the members that an earlier coordinator had, unless their proxies speak for them.
-func (ps *Registry) inheritRoster(from *relay, roster *configsyncv1.PullerRoster, now int64) error {
+func (ps *Registry) inheritRoster(from *proxyStream, roster *configsyncv1.PullerRoster, now int64) error {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if len(from.dueRosters) < maxCount {
+	if len(from.pendingRosters) < maxCount {
 		from.sendRoster(roster.GetGroup()) // the proxy's copy is replaced in any case
 	}
-	if now >= GatherTime || ps.ignoresRosters {
+	if now >= StartupWait || ps.ignoresRosters {
 		return nil
 	}
 	g, err := ps.group(roster.GetGroup())
@@ -71,47 +71,47 @@ func (ps *Registry) inheritRoster(from *relay, roster *configsyncv1.PullerRoster
 	}
 	for _, m := range roster.GetMembers() {
 		p, until := m.GetPuller(), now+lingerTime-max(0, limits.Millis(m.GetAbsence()))
-		if until <= now || g.gone[p.GetClientId()].unregistered {
+		if until <= now || g.departed[p.GetClientId()].unregistered {
 			continue
 		}
 		if ps.isConnected(p.GetHeartbeats().GetProxy()) {
-			g.noteGone(p.GetClientId(), now) // update takes that back if the proxy has reported the member
+			g.recordDeparture(p.GetClientId(), now) // update takes that back if the proxy has reported the member
 		} else {
-			g.linger(lingerer{Puller: p, topics: roster.GetTopics(), until: until, inherited: true})
+			g.keepLingering(lingeringMember{Puller: p, topics: roster.GetTopics(), until: until, inherited: true})
 		}
 	}
 	for _, l := range roster.GetLocks() {
 		g.reserve(keyOf(l.GetQueue()), l.GetClientId())
 	}
 	if roster.GetServed() {
-		ps.served.Store(g.name, true)
+		ps.ownedGroups.Store(g.name, true)
 	}
 	g.hasRoster = g.hasRoster || roster.GetComplete()
 	ps.update(g, now)
 	return nil
 }
 
-// publish has the roster of a group sent to all proxies.
-func (ps *Registry) publish(g *group) {
+// publishRoster has the roster of a group sent to all proxies.
+func (ps *Registry) publishRoster(g *group) {
 	g.roster, g.ownersChanged = nil, false
-	for r := range ps.relays {
+	for r := range ps.streams {
 		r.sendRoster(g.name)
 	}
 }
 
-func (r *relay) sendRoster(group string) {
+func (r *proxyStream) sendRoster(group string) {
 	if r.proxy != 0 { // a proxy of release 5 has no use for rosters
-		r.dueRosters[group] = true
-		r.news.Send()
+		r.pendingRosters[group] = true
+		r.wakeup.Send()
 	}
 }
 
 // takeRosters returns the rosters that are due at a proxy.
-func (ps *Registry) takeRosters(r *relay, now int64) (due []*configsyncv1.PullerRoster) {
+func (ps *Registry) takeRosters(r *proxyStream, now int64) (due []*configsyncv1.PullerRoster) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	defer clear(r.dueRosters)
-	for name := range r.dueRosters {
+	defer clear(r.pendingRosters)
+	for name := range r.pendingRosters {
 		g := ps.groups[name]
 		if g == nil {
 			due = append(due, &configsyncv1.PullerRoster{Group: name})
@@ -126,7 +126,7 @@ func (ps *Registry) takeRosters(r *relay, now int64) (due []*configsyncv1.Puller
 }
 
 func (ps *Registry) rosterOf(g *group, now int64) *configsyncv1.PullerRoster {
-	roster := &configsyncv1.PullerRoster{Group: g.name, Served: ps.AreServed(g.name)}
+	roster := &configsyncv1.PullerRoster{Group: g.name, Served: ps.OwnsGroup(g.name)}
 	var members []*configsyncv1.RosterMember
 	for r, report := range g.reports {
 		if r.proxy != 0 {
@@ -142,20 +142,20 @@ func (ps *Registry) rosterOf(g *group, now int64) *configsyncv1.PullerRoster {
 	}
 	count := len(members)
 	// A proxy of release 5 could not tell the next coordinator that such a member has left meanwhile.
-	roster.Members = fitting(slices.DeleteFunc(members, func(m *configsyncv1.RosterMember) bool {
+	roster.Members = trimToSize(slices.DeleteFunc(members, func(m *configsyncv1.RosterMember) bool {
 		return m.GetPuller().GetHeartbeats() == nil
 	}))
-	roster.Complete = g.complete && len(roster.GetMembers()) == count
+	roster.Complete = g.knowsAllMembers && len(roster.GetMembers()) == count
 	topics := g.topics()
-	if roster.Topics = fitting(topics); len(roster.GetTopics()) < len(topics) {
+	if roster.Topics = trimToSize(topics); len(roster.GetTopics()) < len(topics) {
 		roster.Topics = append(roster.Topics, &pulledTopic{})
 	}
-	roster.Locks = fitting(g.owners())
+	roster.Locks = trimToSize(g.lockOwners())
 	return roster
 }
 
-// fitting returns as many of the first elements as fit into a part of a roster.
-func fitting[M proto.Message](all []M) []M {
+// trimToSize returns as many of the first elements as fit into a part of a roster.
+func trimToSize[M proto.Message](all []M) []M {
 	size := 0
 	for i, m := range all {
 		if size += proto.Size(m); size > maxRosterPart {
@@ -196,16 +196,16 @@ func (g *group) topicLists() (lists [][]*pulledTopic) {
 	return lists
 }
 
-// shownTopics returns the topics of pullers as far as their shown subscriptions have them. A proxy of release 5 reports
+// subscribedTopics returns the topics of pullers as far as their shown subscriptions have them. A proxy of release 5 reports
 // no others.
-func shownTopics(pullers []*configsyncv1.Puller) (topics []*pulledTopic) {
-	for _, p := range pullers {
-		if n := len(p.GetSubscriptions()); n == 0 || n >= limits.MaxKept {
+func subscribedTopics(consumers []*configsyncv1.Puller) (topics []*pulledTopic) {
+	for _, p := range consumers {
+		if n := len(p.GetSubscriptions()); n == 0 || n >= limits.MaxSubscriptions {
 			topics = append(topics, &pulledTopic{})
 		}
 		for _, sub := range p.GetSubscriptions() {
 			t := &pulledTopic{Topic: sub.GetTopic(), Sql: sub.GetSql()}
-			if sub.GetSql() && len(sub.GetExpression()) < limits.MaxShown {
+			if sub.GetSql() && len(sub.GetExpression()) < limits.MaxTextBytes {
 				t.Expression = sub.GetExpression()
 			}
 			topics = append(topics, t)

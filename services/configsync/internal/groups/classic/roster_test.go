@@ -9,10 +9,10 @@ import (
 )
 
 // proxy connects a proxy that has these members.
-func (r *pullRig) proxy(number uint64, now int64, ids ...string) *relay {
+func (r *pullRig) proxy(number uint64, now int64, ids ...string) *proxyStream {
 	at := r.connect()
 	r.say(at, reportAt(number, ids...), now)
-	r.introduce(at, number, now)
+	r.registerProxy(at, number, now)
 	return at
 }
 
@@ -26,7 +26,7 @@ func reportAt(proxy uint64, ids ...string) *configsyncv1.PullerReport {
 }
 
 // crash returns the next coordinator, to which a proxy has given its roster.
-func (r *pullRig) crash(survivor *relay, now int64) (*pullRig, *relay) {
+func (r *pullRig) crash(survivor *proxyStream, now int64) (*pullRig, *proxyStream) {
 	r.Sweep(now)
 	next := newPullRig(r.t)
 	next.RestoreLocks(nil, false, 0)
@@ -36,7 +36,7 @@ func (r *pullRig) crash(survivor *relay, now int64) (*pullRig, *relay) {
 			r.t.Fatal(err)
 		}
 	}
-	next.Sweep(GatherTime)
+	next.Sweep(StartupWait)
 	return next, at
 }
 
@@ -72,12 +72,12 @@ func TestTheMembersOfALostSiteKeepNoQueues(t *testing.T) {
 	if err := next.inheritRoster(at, roster, 1); err != nil {
 		t.Fatal(err)
 	}
-	next.Sweep(GatherTime)
+	next.Sweep(StartupWait)
 	next.expect(at, "[new]")
-	if _, err := next.LockQueues(lockRequest("new", false), doubtTime-1); !errors.Is(err, ErrLocksUnknown) {
+	if _, err := next.LockQueues(lockRequest("new", false), lockRecoveryTime-1); !errors.Is(err, ErrLocksUnknown) {
 		t.Errorf("got %v while the lost member may still trust its lock", err)
 	}
-	next.expectLock("new", false, doubtTime, true)
+	next.expectLock("new", false, lockRecoveryTime, true)
 }
 
 func TestARosterKeepsNoMemberThatHasLeft(t *testing.T) {
@@ -85,8 +85,8 @@ func TestARosterKeepsNoMemberThatHasLeft(t *testing.T) {
 	r.proxy(1, 1, "left", "stays")
 	r.disconnect(r.proxy(3, 1, "absent", "unregisters"), 1)
 	next, other := r.crash(r.proxy(2, 1), lingerTime-10_000)
-	next.proxy(1, GatherTime, "stays")
-	next.unregister("G", "unregisters", GatherTime)
+	next.proxy(1, StartupWait, "stays")
+	next.unregister("G", "unregisters", StartupWait)
 	next.expect(other, "[absent stays]")
 	next.Sweep(10_002) // its time has not begun anew
 	next.expect(other, "[stays]")
@@ -94,9 +94,9 @@ func TestARosterKeepsNoMemberThatHasLeft(t *testing.T) {
 
 func TestTheEndOfAnOldConnectionRemovesNoMember(t *testing.T) {
 	r := newPullRig(t)
-	old := r.proxy(1, GatherTime, "a")
-	r.disconnect(r.proxy(2, GatherTime, "a"), GatherTime)
-	r.say(old, reportAt(1), GatherTime)
+	old := r.proxy(1, StartupWait, "a")
+	r.disconnect(r.proxy(2, StartupWait, "a"), StartupWait)
+	r.say(old, reportAt(1), StartupWait)
 	r.expect(old, "[a]")
 }
 
@@ -104,7 +104,7 @@ func TestTheListWaitsOnlyForAClientThatItMayLack(t *testing.T) {
 	r, report := newPullRig(t), reportAt(2)
 	report.Incomplete, report.Moved = true, true
 	old, at := r.proxy(1, 1, "a", "b", "c"), r.proxy(2, 1)
-	r.say(at, report, GatherTime)
+	r.say(at, report, StartupWait)
 	r.expect(at, "[a b c] uncertain") // no roster has said whom the coordinator before had
 	r.Sweep(lingerTime)
 	r.expect(at, "[a b c]")
@@ -113,7 +113,7 @@ func TestTheListWaitsOnlyForAClientThatItMayLack(t *testing.T) {
 	r.expect(at, "[a b]")
 	r.say(old, reportAt(1, "a"), lingerTime)
 	r.expect(at, "[a] uncertain")
-	r.Sweep(lingerTime + returnTime)
+	r.Sweep(lingerTime + reconnectTimeout)
 	r.expect(at, "[a]")
 }
 
@@ -131,11 +131,11 @@ func TestAnUnlockEndsAReservation(t *testing.T) {
 	r := newPullRig(t)
 	r.expectLock("a", false, 1, true)
 	r.disconnect(r.proxy(1, 1, "a"), 1)
-	r.Sweep(1 + lockTime)
-	r.expectLock("b", true, 1+lockTime, false)
-	r.expectLock("b", false, 1+lockTime, false)
-	r.expectLock("a", true, 1+lockTime, false)
-	r.expectLock("b", false, 1+lockTime, true)
+	r.Sweep(1 + lockTimeout)
+	r.expectLock("b", true, 1+lockTimeout, false)
+	r.expectLock("b", false, 1+lockTimeout, false)
+	r.expectLock("a", true, 1+lockTimeout, false)
+	r.expectLock("b", false, 1+lockTimeout, true)
 }
 
 func TestASecondProcessWithTheOwnersIDGetsNoLockByMoving(t *testing.T) {
@@ -194,11 +194,11 @@ func TestTwoProcessesWithOneClientID(t *testing.T) {
 	for i, address := range []string{"first", "second", "first at another port"} {
 		report.Pullers[i].Address, report.Pullers[i].Elsewhere = address, i == 2
 	}
-	r.say(proxy, report, GatherTime)
+	r.say(proxy, report, StartupWait)
 	holds := func(address string, renewal bool) bool {
 		req := lockRequest("a", false)
 		req.Address, req.Renewal = address, renewal
-		held, err := r.LockQueues(req, GatherTime)
+		held, err := r.LockQueues(req, StartupWait)
 		return err == nil && len(held) == 1
 	}
 	if !holds("first", false) || holds("second", false) {

@@ -18,7 +18,7 @@ func TestAStartAtAnUnknownTimeLeavesHistoryToItsPullers(t *testing.T) {
 			r.check(at.Offset == nil && !at.GetStarted() && !at.GetBeginsAtFirst(), "a queue with history: %v", at)
 		}
 		r.put("T", 0, 10)
-		r.verdict(stay, &claim{Chosen: true}) // the group starts in another broker group
+		r.verdict(stay, &report{Chosen: true}) // the group starts in another broker group
 		r.handOver(0)
 		align()
 		r.put("T", 1, 5)

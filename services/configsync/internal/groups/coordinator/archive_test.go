@@ -21,7 +21,7 @@ func (r *rig) archive(first, local int64, known bool) {
 func (r *rig) removed() int64 {
 	at, _ := r.tables.Offset("T", "G", 0)
 	bounds, _ := r.List(r.t.Context(), "T", 0)
-	_, removed := r.c.Account("G", "T", at, bounds["T"][0])
+	_, removed := r.c.LagAndLoss("G", "T", at, bounds["T"][0])
 	return removed
 }
 
@@ -75,10 +75,10 @@ func TestOnlyARewindWaitsForATruncationInAnUnreadArchive(t *testing.T) {
 		r.restart(r.snapshot(), 20)
 		r.put("T", 0, 100)
 		r.commit(90)
-		r.verdict(stay, &claim{Committed: 90, Next: 90, Broadcaster: "known", Chosen: true})
+		r.verdict(stay, &report{Committed: 90, Next: 90, Broadcaster: "known", Chosen: true})
 		r.archive(0, 40, false)
 		pass(time.Hour)
-		r.verdict(stay, &claim{Committed: 95, Next: 100})
+		r.verdict(stay, &report{Committed: 95, Next: 100})
 		r.verdict(stay, broadcasterAt("known", 100))
 		_, err := r.c.QueryPosition(r.ctx(), &configsyncv1.QueryPositionRequest{
 			Group: "G", Queue: &configsyncv1.TopicQueue{Topic: "T"}, Claim: broadcasterAt("unknown", 70),

@@ -86,7 +86,7 @@ func TestAStandInThatWasAwayUndoesNothing(t *testing.T) {
 		r.loseMaster(old)
 		lead(masters, r.lastSnapshot())
 		r.check(r.locks("a") && !r.locks("b"), "the master's lock is lost")
-		r.expectAfter(200*time.Second-standInAfter, &request{}, 1)
+		r.expectAfter(200*time.Second-actAfter, &request{}, 1)
 	})
 }
 
@@ -233,7 +233,7 @@ func TestANewGroupOfPullersAtAStandIn(t *testing.T) {
 			r.check(at.Offset == nil && !at.GetStarted() && !at.GetBeginsAtFirst(), "a new group: %v", at)
 			r.check(at.GetInsteadOfEnd() == int64(10*missed), "instead of the end: %v", at)
 			end := int64(10 + missed)
-			r.verdict(want, &claim{Committed: end, Next: end, Chosen: true, Start: &configsyncv1.GroupStart{}})
+			r.verdict(want, &report{Committed: end, Next: end, Chosen: true, Start: &configsyncv1.GroupStart{}})
 			r.check(r.offset("G") == 10, "the group starts at %d", r.offset("G"))
 		})
 	}

@@ -30,7 +30,7 @@ func (r *rig) checkRebuilt() {
 	r.t.Helper()
 	s, head := r.c.session.Load(), r.saveNow()
 	var live snapshot.State
-	live.Notes.Inherit(&s.notes)
+	live.Meta.Inherit(&s.meta)
 	for _, g := range s.allGroups() {
 		g.mu.Lock() // else nothing orders these reads before the next sweep
 		defer g.mu.Unlock()
@@ -49,7 +49,7 @@ func (r *rig) checkRebuilt() {
 	r.must(err)
 	got, want := rebuilt.InOlderFormat(head, 3), live.InOlderFormat(head, 3)
 	r.check(bytes.Equal(got, want), "the file gives\n%x, but the session has\n%x", got, want)
-	r.check(bytes.Equal(rebuilt.Notes.Save(nil, true), s.notes.Save(nil, true)), "the notes differ")
+	r.check(bytes.Equal(rebuilt.Meta.Save(nil, true), s.meta.Save(nil, true)), "the notes differ")
 }
 
 // TestBaseAndChangesGiveTheState adds to the walk of one group: renewing members of other groups in two topics with two
@@ -118,7 +118,7 @@ func (c *slaveCopy) follow(r *rig, master *snapshot.Snapshot) {
 	}))
 	next, err := previous.Extend(data)
 	r.must(err)
-	r.must(c.file.Keep(next))
+	r.must(c.file.Save(next))
 }
 
 // costOfMessages returns the bytes that the master writes and sends to a slave for messages of a group, one a snapshot.

@@ -87,12 +87,12 @@ type Options struct {
 	Storage             Storage         // nil: none, and every call is refused
 	Expiry              *expiry.Expirer // nil: no lite topic expires
 	StorageRole         func() storageclient.Role
-	Lineages            func() []epochs.History // of the epochs that the offsets belong to
+	EpochHistories      func() []epochs.History // of the epochs that the offsets belong to
 	Peers               []string                // the other nodes
 	OtherSite           []string                // the nodes of the other site
 	Master              func() string           // whose offsets this node follows and has, or ""
-	MasterLost          func() time.Time        // when a master last responded to it; zero: none has
-	Unpolled            func() []string         // the peers that did not respond when this node began to lead
+	MasterLastSeen      func() time.Time        // when a master last responded to it; zero: none has
+	SilentPeers         func() []string         // the peers that did not respond when this node began to lead
 	Dial                func(addr string) (*grpc.ClientConn, error)
 	StartWait           time.Duration // longest wait for the last messages of the log to become readable
 	Log                 *slog.Logger
@@ -106,8 +106,8 @@ type Options struct {
 var (
 	errNoStorage = errdefs.New(errdefs.FailedPrecondition, "NO_STORAGE", "the coordinator needs a storage").
 			WithRemedy("set storage.address")
-	errChanging = errdefs.New(errdefs.Unavailable, "COORDINATOR_CHANGING", "the coordinator is starting or stopping").
-			WithRemedy("try again")
+	errStartingOrStopping = errdefs.New(errdefs.Unavailable, "COORDINATOR_CHANGING", "the coordinator is starting or stopping").
+				WithRemedy("try again")
 )
 
 // Coordinator implements CoordinatorService. All methods may be called concurrently, Run once.
@@ -120,27 +120,27 @@ type Coordinator struct {
 	events  [eventKinds]atomic.Int64
 	// savedCopy is the last snapshot that this node has saved as a follower, or nil.
 	savedCopy atomic.Pointer[snapshotVersion]
-	// olderAskedAt is when a peer that knows no marks last fetched a snapshot, in milliseconds since 1970.
-	olderAskedAt atomic.Int64
+	// oldPeerFetchedAt is when a peer that knows no marks last fetched a snapshot, in milliseconds since 1970.
+	oldPeerFetchedAt atomic.Int64
 
-	// obeying is held entirely while expiries are obeyed, and in part by each caller of BetweenExpiries. It is taken
+	// expiryLock is held entirely while expiries are obeyed, and in part by each caller of WithExpiriesPaused. It is taken
 	// before the role is entered, and before a group is locked.
-	obeying *semaphore.Weighted
+	expiryLock *semaphore.Weighted
 
-	slaveSince atomic.Pointer[time.Time] // nil while the node leads
-	apart      atomic.Pointer[apart]
-	hasLed     atomic.Bool  // since the start of the process
-	called     syncx.Wakeup // a consumer wants the node to stand in
+	slaveSince    atomic.Pointer[time.Time] // nil while the node leads
+	epochMismatch atomic.Pointer[epochMismatch]
+	hasLed        atomic.Bool  // since the start of the process
+	actingWanted  syncx.Wakeup // a consumer wants the node to stand in
 }
 
 // Open reads the snapshot in dir, which exists and is locked by this process.
 func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 	c := &Coordinator{
-		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), called: syncx.NewWakeup(),
-		obeying: semaphore.NewWeighted(entirely),
+		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), actingWanted: syncx.NewWakeup(),
+		expiryLock: semaphore.NewWeighted(exclusiveWeight),
 	}
-	o.Replica.Supply(replica.Snapshots, replica.Source{Own: c.ownVersion, SavedAt: c.savedAt})
-	return c, c.measure()
+	o.Replica.Supply(replica.Snapshots, replica.Source{Own: c.ownVersion, SavedAt: c.peerSavedVersion})
+	return c, c.registerMetrics()
 }
 
 // Run coordinates or follows, as the role says, until ctx ends. An error is a failure of the disk.
@@ -183,4 +183,6 @@ func (c *Coordinator) runRole(ctx context.Context) error {
 	return c.lead(ctx, epoch, over)
 }
 
-func retries() backoff.Backoff { return backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second} }
+func newBackoff() backoff.Backoff {
+	return backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
+}

@@ -58,7 +58,7 @@ func (s *session) deadLetterQueues(
 		topic, _ := deadLetterTopic(group)
 		bounds, err := ends.Of(ctx, topic)
 		if err != nil {
-			return nil, unreachable(err)
+			return nil, storageError(err)
 		}
 		for _, id := range slices.Sorted(maps.Keys(bounds)) {
 			b := bounds[id]

@@ -12,23 +12,23 @@ import (
 
 // Times, milliseconds.
 const (
-	// readingTime is for how long after a request for messages a group counts as reading.
-	readingTime = 5000
+	// readerTimeout is for how long after a request for messages a group counts as reading.
+	readerTimeout = 5000
 	// deletedTimeout is how long the subscription of a deleted group stays unused before it is dropped. A request for
 	// messages ends the deletion.
 	deletedTimeout = 30_000
 )
 
-// Reads reports whether a group may have a running consumer of a stored topic. Any may while no coordinator serves.
-func (c *Coordinator) Reads(name, stored string) (reads bool) {
+// MayBeReading reports whether a group may have a running consumer of a stored topic. Any may while no coordinator serves.
+func (c *Coordinator) MayBeReading(name, stored string) (reads bool) {
 	s := c.session.Load()
-	if s == nil || s.pullers.MayRead(name, stored) {
+	if s == nil || s.classic.MayRead(name, stored) {
 		return true
 	}
 	s.withGroup(name, func(g *group) {
 		for source := range receipt.Sources {
 			topic, fits := strings.CutPrefix(stored, source.Topic(name, ""))
-			if sub := g.topics[topic]; fits && sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.used < readingTime) {
+			if sub := g.topics[topic]; fits && sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.usedAt < readerTimeout) {
 				reads = true
 			}
 		}
@@ -36,9 +36,9 @@ func (c *Coordinator) Reads(name, stored string) (reads bool) {
 	return reads
 }
 
-// Removed drops what the coordinator knows of the places whose offsets these resets remove: the notes, and the
+// OffsetsRemoved drops what the coordinator knows of the places whose offsets these resets remove: the notes, and the
 // subscriptions in which no member waits.
-func (c *Coordinator) Removed(resets []table.Reset) {
+func (c *Coordinator) OffsetsRemoved(resets []table.Reset) {
 	s := c.session.Load()
 	if s == nil || len(resets) == 0 {
 		return
@@ -49,14 +49,14 @@ func (c *Coordinator) Removed(resets []table.Reset) {
 				sub.drop()
 			}
 		})
-		s.notes.Forget(groupmeta.Queue{Group: r.Group, Topic: r.Topic, ID: r.Queue})
+		s.meta.Forget(groupmeta.Queue{Group: r.Group, Topic: r.Topic, ID: r.Queue})
 	}
-	s.saver.noteChange()
+	s.saver.markDirty()
 }
 
-// isOver reports whether a subscription whose floors are committed is to be dropped.
-func (in *intake) isOver(now int64, open int) bool {
-	idle := now - in.used
+// isExpired reports whether a subscription whose floors are committed is to be dropped.
+func (in *waitQueue) isExpired(now int64, open int) bool {
+	idle := now - in.usedAt
 	if idle > idleTimeout && open == 0 || idle > abandonTimeout {
 		return true
 	}

@@ -16,7 +16,7 @@ import (
 
 func (r *rig) marks() *deletion.Marks {
 	waits := func(_ context.Context, group string) (bool, error) { return group == "waiting", nil }
-	return &deletion.Marks{Tables: r.tables, Role: r, List: r.List, HasWaitingRetries: waits, Moved: r.c.Moved}
+	return &deletion.Marks{Tables: r.tables, Role: r, List: r.List, HasWaitingRetries: waits, Moved: r.c.ApplyReset}
 }
 
 // clean runs a new cleaner for a while.
@@ -53,7 +53,7 @@ func (r *rig) expectNoState() {
 	r.t.Helper()
 	st, err := r.c.file.Latest().Rebuild(inflight.Reader{})
 	r.must(err)
-	r.check(len(st.Subscriptions)+st.Notes.Losses.Len()+st.Notes.Tallies.Len()+st.Notes.StartTimes.Len() == 0, "%+v", st)
+	r.check(len(st.Subscriptions)+st.Meta.Losses.Len()+st.Meta.Filters.Len()+st.Meta.StartTimes.Len() == 0, "%+v", st)
 }
 
 const topicMark, goneMark = "@CID_RMQ_SYS_TANDEM_DELETED", "@CID_RMQ_SYS_TANDEM_GONE"
@@ -162,7 +162,7 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		r.must(err)
 		_, err = r.tables.ResetOffsets(r.t.Context(), resets)
 		r.must(err)
-		r.c.Removed(resets)
+		r.c.OffsetsRemoved(resets)
 		r.setGroup(func(*entry.GroupConfig) {})
 		r.must(marks.DeleteGroup(r.t.Context(), "G", registry.Condition{}))
 		pass(saveInterval)

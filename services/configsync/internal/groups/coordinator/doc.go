@@ -7,7 +7,7 @@
 // While the node does not lead, it copies the master's snapshots.
 // Package snapshot has the format and the file, and package notes has what is saved besides the messages in flight.
 //
-// A session is run by a leader (leader.go), or by a standIn (standin.go) at a slave that has no master. The interface
+// A session is run by a leader (leader.go), or by a actingMaster (standin.go) at a slave that has no master. The interface
 // server (server.go) lists what the two do differently. A call that both serve begins with Coordinator.serving, and one
 // that needs a leader with Coordinator.leading.
 //

@@ -22,21 +22,21 @@ import (
 // This file joins package expiry to the leader.
 
 const (
-	// thoroughEvery is after how many rounds of the expiry the offsets without a queue are sought.
-	thoroughEvery = 8
-	// expiryPatience bounds the wait for the watch to bring an expiry.
-	expiryPatience = 10 * time.Second
-	// removalTime bounds the removal of a deleted topic's lite topics. Later rounds do the rest.
-	removalTime = 2 * time.Minute
-	// entirely is the weight of Coordinator.obeying that excludes all other holders.
-	entirely = math.MaxInt64
+	// orphanScanEvery is after how many rounds of the expiry the offsets without a queue are sought.
+	orphanScanEvery = 8
+	// expiryTimeout bounds the wait for the watch to bring an expiry.
+	expiryTimeout = 10 * time.Second
+	// removalTimeout bounds the removal of a deleted topic's lite topics. Later rounds do the rest.
+	removalTimeout = 2 * time.Minute
+	// exclusiveWeight is the weight of Coordinator.obeying that excludes all other holders.
+	exclusiveWeight = math.MaxInt64
 )
 
 // expireLite runs the rounds of the expiry while the node leads.
 func (ld *leader) expireLite(ctx context.Context) {
 	e, failing := ld.o.Expiry, false
 	for round := 0; e != nil && backoff.Sleep(ctx, e.Interval()); round++ {
-		err := ld.expiring.Do(ctx, func() error { return e.Round(ctx, ld, round%thoroughEvery == 0) })
+		err := ld.expiring.Do(ctx, func() error { return e.RunRound(ctx, ld, round%orphanScanEvery == 0) })
 		if err != nil && !failing && ctx.Err() == nil {
 			ld.o.Log.Warn("lite topics have not expired, the next round tries again", slog.Any("error", err))
 		}
@@ -51,7 +51,7 @@ func (c *Coordinator) TopicDeleted(ctx context.Context, topic string) {
 		return
 	}
 	// The removal goes on when its caller has gone, as the topic may be created again before the next round.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTimeout)
 	defer cancel()
 	deleted := time.Now().UnixMilli()
 	if err := ld.expiring.Do(ctx, func() error { return c.o.Expiry.RemoveAll(ctx, ld, topic, deleted) }); err != nil {
@@ -71,35 +71,35 @@ func (c *Coordinator) FinishDeletion(ctx context.Context, topic string) error {
 		return err
 	}
 	if err := ld.expiring.Do(ctx, func() error { return c.o.Expiry.RemoveAll(ctx, ld, topic, 0) }); err != nil {
-		return unreachable(err)
+		return storageError(err)
 	}
 	return nil
 }
 
-// WithoutExpired returns a table of consumer offsets as it may be imported, see expiry.Expirer.ForImport.
+// WithoutExpired returns a table of consumer offsets as it may be imported, see expiry.Expirer.FilterImport.
 func (c *Coordinator) WithoutExpired(ctx context.Context, imported *table.Table) (*table.Table, error) {
 	if c.o.Expiry == nil {
 		return imported, nil
 	}
-	t, err := c.o.Expiry.ForImport(ctx, imported)
+	t, err := c.o.Expiry.FilterImport(ctx, imported)
 	if err != nil {
-		return nil, unreachable(err)
+		return nil, storageError(err)
 	}
 	return t, nil
 }
 
-// BetweenExpiries calls f while no expiry is obeyed, so that a later one removes the offsets that f has written. f
+// WithExpiriesPaused calls f while no expiry is obeyed, so that a later one removes the offsets that f has written. f
 // must both ask the storage about a lite topic and write its offset. Calls run concurrently, but must not be nested.
 // The caller has not entered the role.
-func (c *Coordinator) BetweenExpiries(ctx context.Context, f func() error) error {
-	return c.holdObeying(ctx, 1, f)
+func (c *Coordinator) WithExpiriesPaused(ctx context.Context, f func() error) error {
+	return c.withExpiryLock(ctx, 1, f)
 }
 
-func (c *Coordinator) holdObeying(ctx context.Context, weight int64, f func() error) error {
-	if err := c.obeying.Acquire(ctx, weight); err != nil {
+func (c *Coordinator) withExpiryLock(ctx context.Context, weight int64, f func() error) error {
+	if err := c.expiryLock.Acquire(ctx, weight); err != nil {
 		return err
 	}
-	defer c.obeying.Release(weight)
+	defer c.expiryLock.Release(weight)
 	return f()
 }
 
@@ -120,55 +120,55 @@ func (ld *leader) AwaitExpiries(ctx context.Context, count int64) error {
 	if err := ld.awaitEnds(ctx); err != nil {
 		return err
 	}
-	return ld.expiries.WaitUntil(ctx, count, time.Now().Add(expiryPatience))
+	return ld.expiries.WaitUntil(ctx, count, time.Now().Add(expiryTimeout))
 }
 
-// heldBack has the news of lite topics that wait until the expiries before them are obeyed. Until then, offsets of an
+// deferredUpdates has the news of lite topics that wait until the expiries before them are obeyed. Until then, offsets of an
 // earlier life could hide their messages.
-type heldBack struct {
+type deferredUpdates struct {
 	added syncx.Wakeup
 
-	mu   sync.Mutex
-	news []heldNews // the oldest first
-	busy bool       // some are taken out, and not passed on yet
+	mu      sync.Mutex
+	updates []deferredUpdate // the oldest first
+	busy    bool             // some are taken out, and not passed on yet
 }
 
-// heldNews are the bounds of lite topics after so many expiries.
-type heldNews struct {
+// deferredUpdate are the bounds of lite topics after so many expiries.
+type deferredUpdate struct {
 	expiries int64
 	ends     storageclient.Ends
 }
 
-// holdBack takes the lite topics out of an answer of the watch if they have to wait. Other topics never wait.
-func (ld *leader) holdBack(ends storageclient.Ends) {
-	h, count := &ld.held, ends.Max(liteexpiry.Topic, 0)
+// deferLiteUpdates takes the lite topics out of an answer of the watch if they have to wait. Other topics never wait.
+func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
+	h, count := &ld.deferred, ends.Max(liteexpiry.Topic, 0)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.busy && len(h.news) == 0 && (count == 0 || ld.o.Expiry == nil || count <= ld.obeyedExpiries()) {
+	if !h.busy && len(h.updates) == 0 && (count == 0 || ld.o.Expiry == nil || count <= ld.appliedExpiries()) {
 		ld.expiries.Advance(count)
 		return
 	}
-	if n := len(h.news); n == 0 || h.news[n-1].expiries != count {
-		h.news = append(h.news, heldNews{count, storageclient.Ends{}})
+	if n := len(h.updates); n == 0 || h.updates[n-1].expiries != count {
+		h.updates = append(h.updates, deferredUpdate{count, storageclient.Ends{}})
 	}
 	for topic, queues := range ends {
 		if _, _, isLite := lite.Split(topic); isLite {
-			h.news[len(h.news)-1].ends[topic] = queues
+			h.updates[len(h.updates)-1].ends[topic] = queues
 			delete(ends, topic)
 		}
 	}
 	h.added.Send()
 }
 
-// holdBack has nothing to do, as a stand-in hands out no message of a lite topic.
-func (*standIn) holdBack(storageclient.Ends) {}
+// deferLiteUpdates has nothing to do, as a stand-in hands out no message of a lite topic.
+func (*actingMaster) deferLiteUpdates(storageclient.Ends) {}
 
 // next returns the oldest news, after the news before them have been passed on.
-func (h *heldBack) next() (news heldNews, ok bool) {
+func (h *deferredUpdates) next() (news deferredUpdate, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.busy = len(h.news) > 0; h.busy {
-		news, h.news = h.news[0], slices.Clone(h.news[1:])
+	if h.busy = len(h.updates) > 0; h.busy {
+		news, h.updates = h.updates[0], slices.Clone(h.updates[1:])
 	}
 	return news, h.busy
 }
@@ -177,30 +177,30 @@ func (h *heldBack) next() (news heldNews, ok bool) {
 func (ld *leader) followExpiries(ctx context.Context) {
 	for {
 		select {
-		case <-ld.held.added:
+		case <-ld.deferred.added:
 		case <-ctx.Done():
 			return
 		}
-		for news, ok := ld.held.next(); ok; news, ok = ld.held.next() {
-			if !ld.obeyExpiries(ctx, news.expiries) {
+		for news, ok := ld.deferred.next(); ok; news, ok = ld.deferred.next() {
+			if !ld.applyExpiries(ctx, news.expiries) {
 				return
 			}
-			ld.arrivedLite(news.ends)
+			ld.updateLiteBounds(news.ends)
 			ld.expiries.Advance(news.expiries)
 		}
 	}
 }
 
-// obeyExpiries tries until count expiries are obeyed. It reports false if ctx ends before.
-func (ld *leader) obeyExpiries(ctx context.Context, count int64) bool {
-	obey := func(queues []string, remove func() error) error {
+// applyExpiries tries until count expiries are obeyed. It reports false if ctx ends before.
+func (ld *leader) applyExpiries(ctx context.Context, count int64) bool {
+	applyExpiry := func(queues []string, remove func() error) error {
 		return ld.saver.committing.Do(ctx, func() error {
 			ld.forgetLite(queues...)
-			return ld.change(remove)
+			return ld.whileLeading(remove)
 		})
 	}
-	for pause, logged := retries(), false; ; logged = true {
-		err := ld.c.holdObeying(ctx, entirely, func() error { return ld.o.Expiry.Follow(ctx, count, obey) })
+	for pause, logged := newBackoff(), false; ; logged = true {
+		err := ld.c.withExpiryLock(ctx, exclusiveWeight, func() error { return ld.o.Expiry.ApplyUpTo(ctx, count, applyExpiry) })
 		if err == nil || !pause.Wait(ctx) {
 			return err == nil
 		}
@@ -222,7 +222,7 @@ func (s *session) dropExpired(ctx context.Context, st *snapshot.State, taken int
 	if s.o.Expiry == nil || !slices.ContainsFunc(st.Subscriptions, isOfLiteTopic) {
 		return nil
 	}
-	if s.obeyedExpiries() == 0 { // followExpiries cannot name the lite topics of records that retention has removed
+	if s.appliedExpiries() == 0 { // followExpiries cannot name the lite topics of records that retention has removed
 		records, err := s.o.Storage.List(ctx, liteexpiry.Topic, 0)
 		if err != nil || records[liteexpiry.Topic][0].Min == 0 {
 			return err
@@ -238,7 +238,7 @@ func (s *session) dropExpired(ctx context.Context, st *snapshot.State, taken int
 	return err
 }
 
-func (s *session) obeyedExpiries() int64 {
+func (s *session) appliedExpiries() int64 {
 	return s.o.Tables.Snapshot(entry.ConsumerOffsets).LiteExpiries()
 }
 

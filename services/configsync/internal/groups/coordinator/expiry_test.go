@@ -65,8 +65,8 @@ func TestASnapshotLosesTheEarlierLivesOfLiteTopics(t *testing.T) {
 	const taken = 100
 	all, kept := []string{"T", inT("same"), inT("gone"), inT("younger"), inT("shorter")}, []string{"T", inT("same")}
 	for name, c := range map[string]struct {
-		obeyed, removed int64 // expiries
-		want            []string
+		applied, removed int64 // expiries
+		want             []string
 	}{"no expiry": {0, 0, all}, "obeyed": {1, 0, kept}, "removed by retention": {0, 1, kept}} {
 		simulate(t, func(r *rig) {
 			ld := r.leaderWithLives(map[string]*storagev1.Queue{
@@ -76,11 +76,11 @@ func TestASnapshotLosesTheEarlierLivesOfLiteTopics(t *testing.T) {
 			})
 			r.begins[place{liteexpiry.Topic, 0}] = c.removed
 			r.put(liteexpiry.Topic, 0, 1)
-			r.must(r.tables.ExpireLite(r.ctx(), nil, c.obeyed))
+			r.must(r.tables.ExpireLite(r.ctx(), nil, c.applied))
 			st := &snapshot.State{}
 			for _, topic := range all {
 				q := &queue{}
-				q.Follow(1, 0, 3)
+				q.SyncCommitted(1, 0, 3)
 				st.Subscriptions = append(st.Subscriptions, snapshot.Subscription{
 					Topic: topic, Queues: []snapshot.Queue{q.saved()},
 				})
@@ -103,14 +103,14 @@ func (liteLives) Get(context.Context, *storagev1.GetRequest) (*storagev1.GetResp
 
 func TestAnExpiryDuringAnImportRemovesTheImportedOffset(t *testing.T) {
 	simulate(t, func(r *rig) {
-		ld, obeyed := r.leaderWithLives(nil), make(chan bool, 1)
-		r.must(r.c.BetweenExpiries(r.ctx(), func() error {
-			go func() { obeyed <- ld.obeyExpiries(r.ctx(), 1) }()
+		ld, applied := r.leaderWithLives(nil), make(chan bool, 1)
+		r.must(r.c.WithExpiriesPaused(r.ctx(), func() error {
+			go func() { applied <- ld.applyExpiries(r.ctx(), 1) }()
 			synctest.Wait()
 			r.commitLite("a", 3)
 			return nil
 		}))
-		r.check(<-obeyed && ld.savedLiteOffset("G", inT("a")) == 0, "the offset of the earlier life is left")
+		r.check(<-applied && ld.savedLiteOffset("G", inT("a")) == 0, "the offset of the earlier life is left")
 	})
 }
 
@@ -142,7 +142,7 @@ func TestAWildcardGroupWithoutMembersKeepsItsUnreadLiteTopics(t *testing.T) {
 			r.must(err)
 			lives := idleLives{liteLives{queues: queues}}
 			e := &expiry.Expirer{Tables: r.tables, Storage: lives, Deletions: lives, Minute: time.Minute}
-			r.must(e.Round(r.ctx(), ld, false))
+			r.must(e.RunRound(r.ctx(), ld, false))
 			got := slices.Sorted(maps.Keys(queues))
 			r.check(slices.Equal(got, want), "with a group of %s, %v are left", parent, got)
 		})

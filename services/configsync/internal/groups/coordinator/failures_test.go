@@ -306,8 +306,8 @@ func TestNoReportIsTakenAfterTheLastSnapshot(t *testing.T) {
 		r.expect(&request{MaxMessages: 1}, 0)
 		s := r.c.session.Load()
 		r.stop()
-		w, err := s.enter(r.t.Context(), &request{Group: "G", Topic: "T"})
-		r.check(err == nil && w.runs == nil && errors.Is(s.saver.kept(), errChanging), "%v, %v", w, err)
+		w, err := s.leaseOrWait(r.t.Context(), &request{Group: "G", Topic: "T"})
+		r.check(err == nil && w.runs == nil && errors.Is(s.saver.checkOpen(), errStartingOrStopping), "%v, %v", w, err)
 	})
 }
 
@@ -409,7 +409,7 @@ func TestAReplayDoesNotRunBesideTheBatchBeforeTheReset(t *testing.T) {
 
 func (r *rig) account(group string) (lag, removed int64) {
 	at, _ := r.tables.Offset("T", group, 0)
-	return r.c.Account(group, "T", at, r.ends(math.MaxInt64)["T"][0])
+	return r.c.LagAndLoss(group, "T", at, r.ends(math.MaxInt64)["T"][0])
 }
 
 // The commit that passes over removed messages may reach a slave at any moment, and then only the count shows them.
@@ -417,10 +417,10 @@ func TestTheLossOfACommittingGroupIsSavedAtOnce(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)
 		r.retain(5)
-		r.c.Account("G", "T", entry.QueueOffset{Offset: 2}, r.ends(math.MaxInt64)["T"][0])
+		r.c.LagAndLoss("G", "T", entry.QueueOffset{Offset: 2}, r.ends(math.MaxInt64)["T"][0])
 		pass(0)
 		r.restart(r.c.file.Latest().Data, 10)
-		_, removed := r.c.Account("G", "T", entry.QueueOffset{Offset: 7}, r.ends(math.MaxInt64)["T"][0])
+		_, removed := r.c.LagAndLoss("G", "T", entry.QueueOffset{Offset: 7}, r.ends(math.MaxInt64)["T"][0])
 		r.check(removed == 3, "removed %d", removed)
 	})
 }

@@ -22,7 +22,7 @@ import (
 const (
 	maxCopies    = 64
 	maxCopyBytes = 1 << 20 // the last read may add as much again, or one message
-	copyTime     = 10 * time.Second
+	copyTimeout  = 10 * time.Second
 )
 
 // retryCopy is a message for another topic, and the queue offset of its original.
@@ -33,25 +33,25 @@ type retryCopy struct {
 
 // forward copies a leftover, and commits the offset after it. A message is lag in one of the two topics at any time;
 // after a crash it can be in both.
-func (ld *leader) forward(ctx context.Context, l leftover) (err error) {
+func (ld *leader) forward(ctx context.Context, l strandedRetries) (err error) {
 	// A backlog in a retry topic goes on in the next round, so that other groups need not wait for it.
-	for began := time.Now(); err == nil && len(l.spans) > 0 && (l.first || time.Since(began) < saveInterval); {
+	for began := time.Now(); err == nil && len(l.spans) > 0 && (l.inOriginTopic || time.Since(began) < saveInterval); {
 		if ld.saver.closed.Load() {
-			return errChanging
+			return errStartingOrStopping
 		}
-		err = ld.forwardSome(ctx, &l)
+		err = ld.forwardBatch(ctx, &l)
 	}
 	return err
 }
 
-func (ld *leader) forwardSome(ctx context.Context, l *leftover) error {
-	ctx, cancel := context.WithTimeout(ctx, copyTime)
+func (ld *leader) forwardBatch(ctx context.Context, l *strandedRetries) error {
+	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 	copies, err := ld.readCopies(ctx, l)
 	if err != nil && len(copies) == 0 { // else the next round meets it again
 		return err
 	}
-	at := l.at
+	at := l.commit
 	if len(l.spans) > 0 {
 		at.Offset = l.spans[0].From
 	}
@@ -63,15 +63,15 @@ func (ld *leader) forwardSome(ctx context.Context, l *leftover) error {
 }
 
 // readCopies takes the next messages out of a leftover.
-func (ld *leader) readCopies(ctx context.Context, l *leftover) (copies []retryCopy, _ error) {
+func (ld *leader) readCopies(ctx context.Context, l *strandedRetries) (copies []retryCopy, _ error) {
 	for count, bytes := 0, 0; len(l.spans) > 0 && count < maxCopies && bytes < maxCopyBytes; {
 		span := &l.spans[0]
 		resp, err := ld.o.Storage.Get(ctx, &storagev1.GetRequest{
-			Topic: l.at.Topic, QueueId: l.at.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
+			Topic: l.commit.Topic, QueueId: l.commit.Queue, QueueOffset: span.From, MaxBytes: maxCopyBytes,
 			MaxMessages: int32(min(span.To-span.From, int64(maxCopies-count))),
 		})
 		if err == nil && resp.GetNextQueueOffset() <= span.From {
-			err = limits.ErrNotShown.With("queue_offset", span.From)
+			err = limits.ErrStorageBehind.With("queue_offset", span.From)
 		}
 		if err != nil {
 			return copies, err
@@ -80,8 +80,8 @@ func (ld *leader) readCopies(ctx context.Context, l *leftover) (copies []retryCo
 			if len(copies) > 0 { // they are no loss once they are put
 				return copies, nil
 			}
-			at := entry.QueueOffset{Queue: l.at.Queue, Offset: span.From, Resets: l.at.Resets}
-			ld.c.Account(l.at.Group, l.at.Topic, at, storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
+			at := entry.QueueOffset{Queue: l.commit.Queue, Offset: span.From, Resets: l.commit.Resets}
+			ld.c.LagAndLoss(l.commit.Group, l.commit.Topic, at, storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}
 		for _, m := range resp.GetMessages() {
 			count, bytes = count+1, bytes+int(m.GetSize())
@@ -97,11 +97,11 @@ func (ld *leader) readCopies(ctx context.Context, l *leftover) (copies []retryCo
 }
 
 // copyOf returns a retry that is due at once.
-func (l *leftover) copyOf(stored *storagev1.StoredMessage, failures int32) *storagev1.Message {
+func (l *strandedRetries) copyOf(stored *storagev1.StoredMessage, failures int32) *storagev1.Message {
 	const most = 1 << 20
 	origin := l.origin
 	failures = min(failures, most)
-	if !l.first {
+	if !l.inOriginTopic {
 		origin = cmp.Or(stored.GetMessage().GetProperties()[rocketmq.PropertyRetryTopic], origin)
 		failures += min(max(stored.GetReconsumeTimes(), 0), most)
 	}
@@ -146,7 +146,7 @@ func (ld *leader) prepareTarget(ctx context.Context, group, topic string) error 
 	}
 	ends, err := ld.o.Storage.List(ctx, topic, 0)
 	if err != nil {
-		return unreachable(err)
+		return storageError(err)
 	}
 	first := max(ends[topic][0].Min, ld.deletedUpTo(topic, 0))
 	return ld.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: first}}, true)
@@ -154,7 +154,7 @@ func (ld *leader) prepareTarget(ctx context.Context, group, topic string) error 
 
 // put waits until the storage knows a topic, or a further queue, that was just created.
 func (ld *leader) put(ctx context.Context, m *storagev1.Message, acks int32) error {
-	for pause := retries(); ; {
+	for pause := newBackoff(); ; {
 		err := ld.o.Storage.Put(ctx, m, acks)
 		e := errdefs.As(err)
 		lacksQueue := e != nil && m.GetQueueId() > 0 && strings.HasSuffix(e.Field, "queue_id")

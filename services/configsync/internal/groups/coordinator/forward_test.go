@@ -45,7 +45,7 @@ func TestForwardingCountsWhatItFindsRemoved(t *testing.T) {
 		r.mu.Unlock()
 		pass(2 * failurePause)
 		at := r.tables.Offsets(from, "G")[0]
-		lag, removed := r.c.Account("G", from, at, r.ends(math.MaxInt64)[from][0])
+		lag, removed := r.c.LagAndLoss("G", from, at, r.ends(math.MaxInt64)[from][0])
 		r.check(lag == 0 && removed == 2, "lag %d, removed %d", lag, removed)
 	})
 }

@@ -24,20 +24,20 @@ const (
 
 // group is a consumer group.
 type group struct {
-	s        *session
-	name     string
-	starting syncx.Lock // serializes the choice of start offsets, and the forwarding of retries
-	awaited  []string   // the last topics that it asked for before they existed; starting guards it
+	s             *session
+	name          string
+	startLock     syncx.Lock // serializes the choice of start offsets, and the forwarding of retries
+	awaitedTopics []string   // the last topics that it asked for before they existed; starting guards it
 
-	mu         sync.Mutex // guards the following, with all members and subscriptions
-	members    map[string]*member
-	topics     map[string]*subscription
-	peak       int        // of len(topics), see lite.ShrinkMap
-	lite       *liteGroup // nil: no member reads lite topics
-	ended      []string   // the topics whose subscriptions were dropped since the last snapshot
-	used       int64
-	plainUntil int64 // up to then it has a consumer that commits offsets itself
-	dropped    bool
+	mu               sync.Mutex // guards the following, with all members and subscriptions
+	members          map[string]*member
+	topics           map[string]*subscription
+	peak             int        // of len(topics), see lite.ShrinkMap
+	lite             *liteGroup // nil: no member reads lite topics
+	droppedTopics    []string   // the topics whose subscriptions were dropped since the last snapshot
+	usedAt           int64
+	selfCommitsUntil int64 // up to then it has a consumer that commits offsets itself
+	dropped          bool
 	// Deliveries after the first, and messages that filters have dropped, since the session knows the group.
 	retries, filtered int64
 }
@@ -47,21 +47,21 @@ type member struct {
 	address       string
 	protocol      configsyncv1.MemberProtocol
 	subscriptions []*configsyncv1.Subscription
-	waits         int
+	waitingCalls  int
 }
 
 // ensureGroup returns a group, a new one if need be. The caller holds the session's lock.
 func (s *session) ensureGroup(name string) *group {
 	if s.groups[name] == nil {
 		s.groups[name] = &group{
-			s: s, name: name, starting: syncx.NewLock(), topics: map[string]*subscription{}, used: s.now(),
+			s: s, name: name, startLock: syncx.NewLock(), topics: map[string]*subscription{}, usedAt: s.now(),
 		}
 	}
 	return s.groups[name]
 }
 
-// touch notes a call of a member.
-func (g *group) touch(id string, now int64) (*member, error) {
+// touchMember notes a call of a member.
+func (g *group) touchMember(id string, now int64) (*member, error) {
 	m := g.members[id]
 	if m == nil {
 		if err := g.s.load.members.take("members"); err != nil {
@@ -77,7 +77,7 @@ func (g *group) touch(id string, now int64) (*member, error) {
 	return m, nil
 }
 
-func (g *group) forget(m *member) {
+func (g *group) removeMember(m *member) {
 	g.s.load.members.Add(-1)
 	delete(g.members, m.ID)
 	if len(g.members) == 0 {
@@ -85,7 +85,7 @@ func (g *group) forget(m *member) {
 	}
 }
 
-func (g *group) isMixed(now int64) bool { return now < g.plainUntil && len(g.members) > 0 }
+func (g *group) isMixed(now int64) bool { return now < g.selfCommitsUntil && len(g.members) > 0 }
 
 // hasMembers reports whether a group has members that share messages.
 func (s *session) hasMembers(name string) (has bool) {
@@ -93,10 +93,10 @@ func (s *session) hasMembers(name string) (has bool) {
 	return has
 }
 
-func (g *group) sweep(now int64, out *swept) {
+func (g *group) sweep(now int64, out *sweepResult) {
 	for _, m := range g.members {
-		if m.waits == 0 && now-m.Seen > memberTimeout {
-			g.forget(m)
+		if m.waitingCalls == 0 && now-m.Seen > memberTimeout {
+			g.removeMember(m)
 		}
 	}
 	if g.lite != nil {
@@ -110,8 +110,8 @@ func (g *group) sweep(now int64, out *swept) {
 	if g.isMixed(now) {
 		out.mixed = append(out.mixed, g.name)
 	}
-	unused := len(g.members)+len(g.topics)+len(g.ended) == 0 && g.lite == nil && !g.starting.IsHeld()
-	if g.dropped = unused && now-g.used > memberTimeout; g.dropped {
+	unused := len(g.members)+len(g.topics)+len(g.droppedTopics) == 0 && g.lite == nil && !g.startLock.IsHeld()
+	if g.dropped = unused && now-g.usedAt > memberTimeout; g.dropped {
 		g.s.mu.Lock()
 		defer g.s.mu.Unlock()
 		delete(g.s.groups, g.name)
@@ -123,7 +123,7 @@ const sweptAtOnce = 128
 
 // sweepTopics sweeps the subscriptions, and returns the time after that. It releases the group's lock in between, as
 // a lite group may have thousands of them.
-func (g *group) sweepTopics(now int64, out *swept) int64 {
+func (g *group) sweepTopics(now int64, out *sweepResult) int64 {
 	count := 0
 	for _, sub := range g.topics {
 		sub.sweep(now, out)
@@ -138,13 +138,13 @@ func (g *group) sweepTopics(now int64, out *swept) int64 {
 }
 
 // save adds to a snapshot what has changed in the group's subscriptions, or all of them.
-func (g *group) save(now int64, out *swept) {
+func (g *group) save(now int64, out *sweepResult) {
 	if !out.isBase {
-		for _, topic := range g.ended {
+		for _, topic := range g.droppedTopics {
 			out.record = snapshot.AppendDropped(out.record, g.name, topic)
 		}
 	}
-	g.ended = nil
+	g.droppedTopics = nil
 	for _, sub := range g.topics {
 		sub.save(now, out)
 	}
@@ -153,17 +153,17 @@ func (g *group) save(now int64, out *swept) {
 	}
 }
 
-// Committed notes that a consumer commits offsets of a group by itself.
-func (c *Coordinator) Committed(name string) {
+// ObserveCommit notes that a consumer commits offsets of a group by itself.
+func (c *Coordinator) ObserveCommit(name string) {
 	s := c.session.Load()
-	if s == nil || s.pullers.AreServed(name) { // while pullers are served, sharing members get nothing
+	if s == nil || s.classic.OwnsGroup(name) { // while pullers are served, sharing members get nothing
 		return
 	}
 	now := s.now()
-	s.committers.note(name, now)
+	s.committers.record(name, now)
 	s.withGroup(name, func(g *group) {
 		was := g.isMixed(now)
-		g.plainUntil = now + memberTimeout
+		g.selfCommitsUntil = now + memberTimeout
 		if !was && g.isMixed(now) {
 			c.o.Log.Warn("a group has sharing members and consumers that commit offsets; messages repeat, retries are lost",
 				slog.String("group", name))
@@ -189,8 +189,8 @@ func (c *Coordinator) Forget(name string) {
 	})
 }
 
-// Mixed returns the groups that have both members and consumers that commit offsets by themselves, sorted.
-func (c *Coordinator) Mixed() []string {
+// MixedGroups returns the groups that have both members and consumers that commit offsets by themselves, sorted.
+func (c *Coordinator) MixedGroups() []string {
 	if s := c.session.Load(); s != nil {
 		return s.committers.mixedGroups()
 	}

@@ -147,14 +147,14 @@ func (r *rig) start() {
 		Replica: copies, StartedEmpty: r.wasEmpty,
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r), Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
-		StorageRole: r.role, Master: func() string { return r.master }, MasterLost: func() time.Time { return r.masterLost },
-		Lineages: func() []epochs.History { return []epochs.History{r.followed} },
-		Expiry:   r.expiry, Peers: r.silent, OtherSite: r.standby, Unpolled: func() []string { return r.silent },
+		StorageRole: r.role, Master: func() string { return r.master }, MasterLastSeen: func() time.Time { return r.masterLost },
+		EpochHistories: func() []epochs.History { return []epochs.History{r.followed} },
+		Expiry:         r.expiry, Peers: r.silent, OtherSite: r.standby, SilentPeers: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
 			if peer := r.peer.Load(); peer != nil && !time.Now().Before(r.peerUp) {
 				return peer, nil
 			}
-			return nil, errChanging
+			return nil, errStartingOrStopping
 		},
 	})
 	r.must(err)
@@ -244,7 +244,7 @@ func (r *rig) LeadingEpoch() (int64, <-chan struct{}, error) {
 func (*rig) LeadCount() *watermark.Mark { return watermark.New(1) }
 func (r *rig) Enter() error {
 	if s := r.c.session.Load(); s == nil || s.saver.closed.Load() { // a stop commits nothing, like a crash
-		return errChanging
+		return errStartingOrStopping
 	}
 	return nil
 }
@@ -341,7 +341,7 @@ func (r *rig) Put(_ context.Context, m *storagev1.Message, _ int32) error {
 	refused := slices.Contains(r.refused, m.GetBody()[0])
 	r.mu.Unlock()
 	if refused {
-		return errChanging
+		return errStartingOrStopping
 	}
 	r.put(m.GetTopic(), m.GetQueueId(), 1)
 	return nil
@@ -384,7 +384,7 @@ func (r *rig) reset(to int64) {
 	reset := table.Reset{Topic: "T", Group: "G", Offset: to}
 	epoch, err := r.tables.ResetOffsets(r.t.Context(), []table.Reset{reset})
 	r.must(err)
-	r.c.WasReset(r.t.Context(), reset, epoch)
+	r.c.ReplicateReset(r.t.Context(), reset, epoch)
 }
 
 func (r *rig) setTopic(change func(*entry.TopicConfig)) {

@@ -11,7 +11,7 @@ func TestALatePullerIsStillNewToAQueueWithHistory(t *testing.T) {
 		r.setGroup(func(g *entry.GroupConfig) { g.Attributes = map[string]string{"consume.from": "latest"} })
 		r.put("T", 0, 10)
 		r.put("T", 1, 10)
-		r.verdict(stay, &claim{Committed: 10, Next: 10, Chosen: true}) // after a seek to the end
+		r.verdict(stay, &report{Committed: 10, Next: 10, Chosen: true}) // after a seek to the end
 		r.commit(10)
 		r.put("T", 2, 5)
 		at := r.position(1, nil)

@@ -34,16 +34,16 @@ func (c *Coordinator) ConfirmCopy(
 		return nil, err
 	}
 	held, err := ld.holdUnlessConfirmed(ctx, req.GetGroup(), topic, req.GetCopyEnd(), confirmWait)
-	if held && !ld.marksCount() {
+	if held && !ld.nextMasterHonorsHolds() {
 		return nil, errNoSlaves
 	}
 	return &configsyncv1.ConfirmCopyResponse{Held: held}, err
 }
 
-// marksCount reports whether the next master would go back to Held marks. An elected master does not, as it has every
+// nextMasterHonorsHolds reports whether the next master would go back to Held marks. An elected master does not, as it has every
 // message that was readable. A master of release 3 does not know the marks.
-func (ld *leader) marksCount() bool {
-	return !ld.o.StorageRole().Failover && time.Since(time.UnixMilli(ld.c.olderAskedAt.Load())) > 2*fetchSilence
+func (ld *leader) nextMasterHonorsHolds() bool {
+	return !ld.o.StorageRole().Failover && time.Since(time.UnixMilli(ld.c.oldPeerFetchedAt.Load())) > 2*fetchTimeout
 }
 
 // holdUnlessConfirmed marks a group's offsets in a topic and its retry topics, unless a slave has the log up to an end
@@ -59,15 +59,15 @@ func (ld *leader) holdUnlessConfirmed(
 		end = min(end, log.Written) // a later one is in a log that is lost
 		switch {
 		case err != nil:
-			return false, unreachable(err)
+			return false, storageError(err)
 		case log.Confirmed >= end:
 			return false, nil
 		case log.InSync == 0 && !log.Alone || !time.Now().Before(deadline):
-			return true, ld.marks.lock.Do(ctx, func() error {
-				ld.marks.heldUntil = max(ld.marks.heldUntil, end)
-				return ld.write(ctx, ld.missingHolds(group, topic))
+			return true, ld.holds.lock.Do(ctx, func() error {
+				ld.holds.heldUntil = max(ld.holds.heldUntil, end)
+				return ld.writeResets(ctx, ld.missingHolds(group, topic))
 			})
-		case !backoff.Sleep(ctx, askAgain):
+		case !backoff.Sleep(ctx, pollInterval):
 			return false, ctx.Err()
 		}
 	}
@@ -106,8 +106,8 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 // releaseHolds removes the marks once a slave has every copy that they were made for. found says that the table has
 // Held marks, which an earlier coordinator may have written.
 func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
-	return ld.marks.lock.Do(ctx, func() error {
-		if ld.marks.heldUntil == 0 && !found {
+	return ld.holds.lock.Do(ctx, func() error {
+		if ld.holds.heldUntil == 0 && !found {
 			return nil
 		}
 		log, err := ld.o.Storage.Log(ctx)
@@ -115,13 +115,13 @@ func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 			return err
 		}
 		if found {
-			ld.marks.heldUntil = max(ld.marks.heldUntil, log.Written)
+			ld.holds.heldUntil = max(ld.holds.heldUntil, log.Written)
 		}
-		if log.Confirmed < ld.marks.heldUntil && len(ld.o.Peers) > 0 {
+		if log.Confirmed < ld.holds.heldUntil && len(ld.o.Peers) > 0 {
 			return nil
 		}
-		if err = ld.write(ctx, ld.o.Tables.Snapshot(entry.ConsumerOffsets).HoldRemovals()); err == nil {
-			ld.marks.heldUntil = 0
+		if err = ld.writeResets(ctx, ld.o.Tables.Snapshot(entry.ConsumerOffsets).HoldRemovals()); err == nil {
+			ld.holds.heldUntil = 0
 		}
 		return err
 	})
@@ -132,11 +132,11 @@ func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 func (c *Coordinator) OffsetsForRestore(ctx context.Context) *table.Table {
 	offsets := c.o.Tables.Snapshot(entry.ConsumerOffsets)
 	ld, err := c.leading()
-	if err != nil || ld.marks.lock.Acquire(ctx) != nil {
+	if err != nil || ld.holds.lock.Acquire(ctx) != nil {
 		return offsets
 	}
-	until := ld.marks.heldUntil
-	ld.marks.lock.Release()
+	until := ld.holds.heldUntil
+	ld.holds.lock.Release()
 	if until == 0 {
 		return offsets
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// intake is where calls of Lease arrive and wait. A subscription has one for its topic, and a lite group has one for
+// waitQueue is where calls of Lease arrive and wait. A subscription has one for its topic, and a lite group has one for
 // all its lite topics. The group's lock guards it.
-type intake struct {
+type waitQueue struct {
 	g       *group
-	used    int64 // the time of the last call
+	usedAt  int64 // the time of the last call
 	callers callers
 
 	waiters  list.List          // of *waiter, the oldest first
@@ -31,14 +31,14 @@ type intake struct {
 }
 
 // setConfig takes the group's settings from the table of groups.
-func (in *intake) setConfig(groups *table.Table) {
+func (in *waitQueue) setConfig(groups *table.Table) {
 	if in.config = groups.Group(in.g.name); in.config == nil {
 		in.config = entry.NewGroup(in.g.name)
 	}
 }
 
 // setRefusal notes why the group may not read a topic with so many read queues, if there is a cause.
-func (in *intake) setRefusal(topic string, queues int32) {
+func (in *waitQueue) setRefusal(topic string, queues int32) {
 	name := in.g.name
 	in.readQueues, in.refusal = queues, nil
 	if !in.config.ConsumeEnable {
@@ -50,7 +50,7 @@ func (in *intake) setRefusal(topic string, queues int32) {
 	}
 }
 
-func (in *intake) wakeAll(which func(*waiter) bool) {
+func (in *waitQueue) wakeAll(which func(*waiter) bool) {
 	for e := in.waiters.Front(); e != nil; {
 		w, _ := e.Value.(*waiter)
 		e = e.Next()
@@ -61,8 +61,8 @@ func (in *intake) wakeAll(which func(*waiter) bool) {
 }
 
 // saveQueues adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
-func (in *intake) saveQueues(now int64, topic string, queues []*queue, copyEnd int64, out *swept) {
-	x := snapshot.Subscription{Group: in.g.name, Topic: topic, Callers: in.callers.list(), CopyEnd: copyEnd}
+func (in *waitQueue) saveQueues(now int64, topic string, queues []*queue, copyEnd int64, out *sweepResult) {
+	x := snapshot.Subscription{Group: in.g.name, Topic: topic, Callers: in.callers.list(), RetryLogEnd: copyEnd}
 	isBase := out.isBase || in.writer == nil
 	if isBase {
 		in.writer = new(inflight.Writer)
@@ -81,11 +81,11 @@ func (in *intake) saveQueues(now int64, topic string, queues []*queue, copyEnd i
 	}
 }
 
-// noteEnd has the next snapshot drop a topic.
-func (in *intake) noteEnd(topic string) {
+// recordDropped has the next snapshot drop a topic.
+func (in *waitQueue) recordDropped(topic string) {
 	if in.writer != nil {
-		in.g.ended = append(in.g.ended, topic)
+		in.g.droppedTopics = append(in.g.droppedTopics, topic)
 	}
 	in.g.s.quotaOf(topic).Add(-1)
-	in.g.s.saver.noteChange()
+	in.g.s.saver.markDirty()
 }

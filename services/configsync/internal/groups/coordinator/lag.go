@@ -30,25 +30,25 @@ func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
 	return at.Resets
 }
 
-// noteTakeUp notes where a push consumer begins in a queue in which its group has no offset. If that consumer is lost
+// recordFirstRead notes where a push consumer begins in a queue in which its group has no offset. If that consumer is lost
 // before its first commit, nothing else shows which of the removed messages the group was meant to get.
-func (s *session) noteTakeUp(ctx context.Context, q groupQueue, at entry.QueueOffset, claim position.Report) {
-	if at.Offset != entry.NoOffset || claim.Kind != position.Push || claim.Broadcaster != "" ||
-		!s.server.knowsRetention() || s.notes.Losses.IsCounted(q.key(), at.Offset != entry.NoOffset) {
+func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.QueueOffset, report position.Report) {
+	if at.Offset != entry.NoOffset || report.Kind != position.Push || report.Broadcaster != "" ||
+		!s.owner.knowsRetention() || s.meta.Losses.IsCounted(q.key(), at.Offset != entry.NoOffset) {
 		return
 	}
-	firsts, err := s.starts(ctx, q.topic, earliest)
+	firsts, err := s.startOffsets(ctx, q.topic, earliest)
 	if err != nil { // The consumer reads all the same, and its first commit takes the note's place.
 		return
 	}
-	if s.notes.Losses.Begin(q.key(), at.Resets, max(claim.Unfinished, firsts[q.id])) {
-		s.saver.noteChange()
+	if s.meta.Losses.StartCounting(q.key(), at.Resets, max(report.Unfinished, firsts[q.id])) {
+		s.saver.markDirty()
 	}
 }
 
 // clearLosses drops the counts of a group in the queues that a reset has moved.
 func (s *session) clearLosses(group string, resetEpoch uint32) {
-	if s.notes.Losses.Clear(group, resetEpoch, s.resetEpochOf) {
+	if s.meta.Losses.Clear(group, resetEpoch, s.resetEpochOf) {
 		s.saver.sweepSoon()
 	}
 }
@@ -56,7 +56,7 @@ func (s *session) clearLosses(group string, resetEpoch uint32) {
 func (s *session) countRemoved(
 	at groupQueue, resetEpoch uint32, begin int64, unfinished func(from, to int64) int64,
 ) int64 {
-	total, changed := s.notes.Losses.Count(at.key(), resetEpoch, begin, unfinished)
+	total, changed := s.meta.Losses.Count(at.key(), resetEpoch, begin, unfinished)
 	if changed { // a slave should have the count before the group's next commit, which hides the loss
 		s.saver.sweepSoon()
 	}
@@ -67,15 +67,15 @@ func (s *session) countRemoved(
 func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
 	sub.refresh()
 	if q.committed == entry.NoOffset && (q.source != receipt.Original || sub.isLite()) && q.Next() == 0 &&
-		!sub.g.s.isOwedInFull(sub.g.name, sub.topic()) {
+		!sub.g.s.countsAllRemovedAsLost(sub.g.name, sub.topic()) {
 		begin = 0 // a retry topic or a lite topic from before the group's time
 	}
-	return sub.g.s.countRemoved(groupQueue{sub.g.name, sub.stored[q.source], q.id}, q.ResetEpoch(), begin, q.Unfinished)
+	return sub.g.s.countRemoved(groupQueue{sub.g.name, sub.topicNames[q.source], q.id}, q.ResetEpoch(), begin, q.Unfinished)
 }
 
-// isOwedInFull reports whether the removed messages of a lite topic were waiting for a group that subscribes to it by
+// countsAllRemovedAsLost reports whether the removed messages of a lite topic were waiting for a group that subscribes to it by
 // name, however late. They were not if another group has got past them without a loss, as this group may then be new.
-func (s *session) isOwedInFull(name, topic string) bool {
+func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 	parent, liteTopic, isLite := rocketmq.SplitLiteQueue(topic)
 	config := s.o.Tables.Snapshot(entry.Groups).Group(name)
 	if !isLite || config == nil {
@@ -88,32 +88,32 @@ func (s *session) isOwedInFull(name, topic string) bool {
 	for key, offsets := range s.o.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets(entry.OffsetKey(topic, "")) {
 		_, other, _ := entry.SplitOffsetKey(key)
 		at, _ := offsets.Get(0)
-		if at.Offset >= first && !s.notes.Losses.IsCounted(groupmeta.Queue{Group: other, Topic: topic}, false) {
+		if at.Offset >= first && !s.meta.Losses.IsCounted(groupmeta.Queue{Group: other, Topic: topic}, false) {
 			return false
 		}
 	}
 	return true
 }
 
-// Account returns how many messages a group has left in a queue with these bounds, and how many retention has removed
+// LagAndLoss returns how many messages a group has left in a queue with these bounds, and how many retention has removed
 // before the group finished them. It counts such messages when it first sees them. A node that does not lead goes by
 // the committed offset alone.
-func (c *Coordinator) Account(name, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64) {
+func (c *Coordinator) LagAndLoss(name, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64) {
 	unfinished := func(from, to int64) int64 { return max(0, to-max(from, at.Offset)) }
 	lag, begin := unfinished(b.Min, b.Max), b.Min
 	if at.Offset == entry.NoOffset {
 		begin = 0 // the group would have begun at the first message
 	}
 	s := c.session.Load()
-	if s == nil || !s.server.knowsRetention() {
+	if s == nil || !s.owner.knowsRetention() {
 		return lag, unfinished(0, begin)
 	}
-	if s.pullers.AllBroadcast(name) { // its members keep their own offsets; this one only tells them of a reset
+	if s.classic.AllBroadcast(name) { // its members keep their own offsets; this one only tells them of a reset
 		return 0, 0
 	}
 	isShared := false
 	s.withGroup(name, func(g *group) {
-		if sub, q := g.reader(topic, at.Queue); q != nil {
+		if sub, q := g.findQueue(topic, at.Queue); q != nil {
 			isShared, removed = true, sub.countRemoved(q, b.Min)
 			lag = q.Unfinished(max(b.Min, at.Offset), b.Max)
 		}
@@ -122,20 +122,20 @@ func (c *Coordinator) Account(name, topic string, at entry.QueueOffset, b storag
 		return lag, removed
 	}
 	q := groupQueue{name, topic, at.Queue}
-	if s.notes.Losses.IsCounted(q.key(), at.Offset != entry.NoOffset) || s.isOwedInFull(name, topic) {
+	if s.meta.Losses.IsCounted(q.key(), at.Offset != entry.NoOffset) || s.countsAllRemovedAsLost(name, topic) {
 		begin = b.Min
 	}
 	return lag, s.countRemoved(q, at.Resets, begin, unfinished)
 }
 
-// passGap counts as removed the offsets in a gap of the archive that a puller's group has not committed.
-func (s *session) passGap(q groupQueue, gap *configsyncv1.PassedGap) error {
+// skipArchiveGap counts as removed the offsets in a gap of the archive that a puller's group has not committed.
+func (s *session) skipArchiveGap(q groupQueue, gap *configsyncv1.PassedGap) error {
 	first, begin, end := gap.GetMinQueueOffset(), gap.GetBegin(), gap.GetEnd()
 	if first < 0 || begin < first || end < begin || end > groupmeta.MaxCounted {
 		return errdefs.Invalid("gap", "%d to %d is no range of a queue that begins at %d", begin, end, first)
 	}
 	at, _ := s.offsetIn(q)
-	if at.Offset == entry.NoOffset || !s.server.knowsRetention() || s.pullers.AllBroadcast(q.group) {
+	if at.Offset == entry.NoOffset || !s.owner.knowsRetention() || s.classic.AllBroadcast(q.group) {
 		return nil
 	}
 	// What lies before the queue's first offset is counted too, as nothing below the gap's end is looked at again.
@@ -146,8 +146,8 @@ func (s *session) passGap(q groupQueue, gap *configsyncv1.PassedGap) error {
 	return nil
 }
 
-// reader returns the group's state in a queue of a stored topic, or nil.
-func (g *group) reader(stored string, id int32) (*subscription, *queue) {
+// findQueue returns the group's state in a queue of a stored topic, or nil.
+func (g *group) findQueue(stored string, id int32) (*subscription, *queue) {
 	for source := range receipt.Sources {
 		topic, fits := strings.CutPrefix(stored, source.Topic(g.name, ""))
 		if sub := g.topics[topic]; fits && sub != nil {

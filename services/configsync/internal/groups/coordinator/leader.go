@@ -30,15 +30,15 @@ import (
 type leader struct {
 	*session
 	c        *Coordinator
-	marks    marks
+	holds    holdState
 	readable int64 // how far the log was readable at the last sweep
 
-	poll      *replica.Poll // It knows which peers have not shown their snapshots yet.
-	inherited []int64       // the versions of the snapshots with which the session began
+	poll              *replica.Poll // It knows which peers have not shown their snapshots yet.
+	inheritedVersions []int64       // the versions of the snapshots with which the session began
 
 	expiring syncx.Lock      // held while lite topics are chosen for an expiry
 	expiries *watermark.Mark // how many expiries the watch has brought
-	held     heldBack
+	deferred deferredUpdates
 }
 
 // lead serves until ctx ends, which it does after over is closed, or until it finds a rival: the next session begins a
@@ -48,9 +48,9 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	defer end()
 	starting := c.traceStart(ctx)
 	var failure loglevel.Failure
-	for pause := retries(); ; {
-		ld := &leader{c: c, marks: marks{lock: syncx.NewLock()}, expiring: syncx.NewLock(), expiries: watermark.New(0)}
-		ld.held.added = syncx.NewWakeup()
+	for pause := newBackoff(); ; {
+		ld := &leader{c: c, holds: holdState{lock: syncx.NewLock()}, expiring: syncx.NewLock(), expiries: watermark.New(0)}
+		ld.deferred.added = syncx.NewWakeup()
 		ld.session = newSession(c, ld, epoch, over, ctx.Done())
 		err := ld.takeOver(ctx)
 		if err == nil {
@@ -64,28 +64,28 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	}
 }
 
-// overlap returns for how much longer the last leader may serve, if it is among the silent peers. A master that was
+// oldLeaderOverlap returns for how much longer the last leader may serve, if it is among the silent peers. A master that was
 // wrongly taken for dead notices that only after the timeout and one heartbeat.
-func (ld *leader) overlap(failoverTimeout time.Duration, silent []string) time.Duration {
+func (ld *leader) oldLeaderOverlap(failoverTimeout time.Duration, silent []string) time.Duration {
 	if len(silent) == 0 {
 		return 0
 	}
-	return max(0, time.Until(ld.o.MasterLost().Add(failoverTimeout*9/8)))
+	return max(0, time.Until(ld.o.MasterLastSeen().Add(failoverTimeout*9/8)))
 }
 
 // takeOver starts from the snapshots of all nodes.
 func (ld *leader) takeOver(ctx context.Context) error {
 	role := ld.o.StorageRole()
-	ld.lineage = role.Lineage
-	if ld.lineage.Last().Epoch != ld.epoch {
-		return errChanging
+	ld.epochs = role.Lineage
+	if ld.epochs.Last().Epoch != ld.epoch {
+		return errStartingOrStopping
 	}
 	found := ld.c.gatherSnapshots(ctx)
-	ld.takeover.keptSite = ld.hasKeptSite(ctx, found.newest)
-	ld.takeover.overlap = ld.overlap(role.FailoverTimeout, found.silent).Milliseconds()
+	ld.takeover.standbyNeverLed = ld.standbyNeverLed(ctx, found.newest)
+	ld.takeover.overlap = ld.oldLeaderOverlap(role.FailoverTimeout, found.silent).Milliseconds()
 	ld.poll = replica.NewPoll(found.silent)
 	for _, s := range found.all {
-		ld.inherited = append(ld.inherited, s.Version)
+		ld.inheritedVersions = append(ld.inheritedVersions, s.Version)
 	}
 	if err := ld.restore(ctx, role, found); err != nil {
 		return err
@@ -93,31 +93,31 @@ func (ld *leader) takeOver(ctx context.Context) error {
 	return ld.adoptRestore(ctx, found.newest)
 }
 
-// joinStandIns adds what slaves have done in this leader's place while it hung, or while they could not reach it.
-func (ld *leader) joinStandIns(ctx context.Context) {
+// mergeActingMasters adds what slaves have done in this leader's place while it hung, or while they could not reach it.
+func (ld *leader) mergeActingMasters(ctx context.Context) {
 	found := ld.c.gatherSnapshots(ctx)
 	for _, other := range append(found.others, found.newest) {
-		if !other.IsOfStandIn() || other.Lineage.Last() != ld.lineage.Last() {
+		if !other.IsFromActingMaster() || other.Epochs.Last() != ld.epochs.Last() {
 			continue
 		}
 		st, err := other.Decode(ld.now(), time.Now().UnixMilli(), false)
 		if err != nil {
 			ld.saver.file.WarnUnreadable(err)
 		}
-		ld.notes.StartTimes.Join(&st.Notes.StartTimes)
-		ld.joinPullers(st)
+		ld.meta.StartTimes.Merge(&st.Meta.StartTimes)
+		ld.mergeClassicState(st)
 		for _, x := range slices.DeleteFunc(st.Subscriptions, isOfLiteTopic) {
-			ld.joinSubscription(x)
+			ld.mergeSubscription(x)
 		}
 	}
 	ld.saver.sweepSoon()
 }
 
-func (ld *leader) joinSubscription(x snapshot.Subscription) {
+func (ld *leader) mergeSubscription(x snapshot.Subscription) {
 	ld.withSubscription(x.Group, x.Topic, ld.hasOffsets(x.Group, x.Topic), func(sub *subscription) {
-		sub.copyEnd = max(sub.copyEnd, x.CopyEnd)
+		sub.retryLogEnd = max(sub.retryLogEnd, x.RetryLogEnd)
 		for _, other := range x.Queues {
-			sub.queue(other.Source, other.ID).Join(ld.now(), other.Queue)
+			sub.queue(other.Source, other.ID).Merge(ld.now(), other.Queue)
 		}
 		clear(sub.tables[:]) // so that the queues follow the group's offsets again
 		sub.serve(ld.now())
@@ -130,11 +130,11 @@ func (ld *leader) serve(ctx context.Context, end context.CancelFunc, starting tr
 	var children sync.WaitGroup
 	defer children.Wait()
 	defer end()
-	children.Go(func() { ld.findRival(ctx, end) })
-	children.Go(func() { ld.watch(ctx) })
+	children.Go(func() { ld.findDivergentMaster(ctx, end) })
+	children.Go(func() { ld.watchQueues(ctx) })
 	children.Go(func() { ld.forwardRetries(ctx) })
 	children.Go(func() { ld.indexResent(ctx) })
-	children.Go(func() { ld.tend(ctx) })
+	children.Go(func() { ld.maintainOffsets(ctx) })
 	children.Go(func() { ld.expireLite(ctx) })
 	children.Go(func() { ld.followExpiries(ctx) })
 	err := ld.sweep(ctx)
@@ -156,23 +156,23 @@ func (*leader) keepsOrder() bool     { return true }
 func (*leader) knowsRetention() bool { return true }
 func (*leader) lacksLog(int64) bool  { return false }
 
-// change runs f while the node leads in this epoch.
-func (ld *leader) change(f func() error) error {
+// whileLeading runs f while the node leads in this epoch.
+func (ld *leader) whileLeading(f func() error) error {
 	if err := ld.o.Role.Enter(); err != nil {
 		return err
 	}
 	defer ld.o.Role.Leave()
-	if syncx.IsClosed(ld.over) {
-		return errChanging
+	if syncx.IsClosed(ld.epochEnded) {
+		return errStartingOrStopping
 	}
 	return f()
 }
 
 func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) error {
-	return ld.change(func() error {
+	return ld.whileLeading(func() error {
 		result, err := ld.o.Tables.CommitOffsets(ctx, cs, wait)
 		if err == nil && result.Staled > 0 {
-			return errChanging.WithMsg("an offset has just been reset")
+			return errStartingOrStopping.WithMsg("an offset has just been reset")
 		}
 		return err
 	})
@@ -180,18 +180,18 @@ func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) erro
 
 // beginSnapshot takes the time as the version, which keeps versions growing where a restart has lost the file.
 func (ld *leader) beginSnapshot(next, previous *snapshot.Snapshot) {
-	next.Taken = time.Now().UnixMilli()
-	next.Version = max(previous.Version+1, ld.takeover.restored+1, next.Taken)
-	next.Last = ld.saver.closed.Load()
+	next.TakenAt = time.Now().UnixMilli()
+	next.Version = max(previous.Version+1, ld.takeover.snapshotStamp+1, next.TakenAt)
+	next.IsFinal = ld.saver.closed.Load()
 	// The version tells a stand-in which messages are older than every group that it does not know.
 	if readable := ld.o.StorageRole().Readable; readable != ld.readable && len(ld.o.Peers) > 0 {
 		ld.readable = readable
-		ld.saver.noteChange()
+		ld.saver.markDirty()
 	}
 }
 
-// adaptBeginning allows for a start that a restore or a forced change of the site has lost.
-func (ld *leader) adaptBeginning(_ context.Context, group, topic string, asked beginning) (beginning, error) {
+// adjustStart allows for a start that a restore or a forced change of the site has lost.
+func (ld *leader) adjustStart(_ context.Context, group, topic string, asked groupStart) (groupStart, error) {
 	if since, ok := ld.lostStartSince(group, topic); ok {
 		return asked.notAfter(since), nil
 	}
@@ -216,14 +216,14 @@ func (ld *leader) saveStart(ctx context.Context, cs []table.Commit) error {
 	return nil
 }
 
-// preparePuller forwards the failed messages of sharing members, and holds offsets back for an unconfirmed retry.
-func (ld *leader) preparePuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error {
-	if claim == nil {
-		ld.handToPullers(ctx, q.group, q.topic, q.id)
+// prepareClassicRead forwards the failed messages of sharing members, and holds offsets back for an unconfirmed retry.
+func (ld *leader) prepareClassicRead(ctx context.Context, q groupQueue, report *configsyncv1.PositionClaim) error {
+	if report == nil {
+		ld.forwardToClassic(ctx, q.group, q.topic, q.id)
 		return ctx.Err()
 	}
-	if claim.GetCopyEnd() > 0 { // its proxy may not have reached ConfirmCopy
-		if _, err := ld.holdUnlessConfirmed(ctx, q.group, q.topic, claim.GetCopyEnd(), 0); err != nil {
+	if report.GetCopyEnd() > 0 { // its proxy may not have reached ConfirmCopy
+		if _, err := ld.holdUnlessConfirmed(ctx, q.group, q.topic, report.GetCopyEnd(), 0); err != nil {
 			return err
 		}
 	}
@@ -232,11 +232,11 @@ func (ld *leader) preparePuller(ctx context.Context, q groupQueue, claim *config
 
 // lastReset writes the marks if they are missing.
 func (ld *leader) lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord {
-	if mark := ld.resetMark(q, resets); mark != nil {
+	if mark := ld.resetRecord(q, resets); mark != nil {
 		return mark
 	}
-	ld.markResets(ctx, q.group, q.topic)
-	return ld.resetMark(q, resets)
+	ld.recordResets(ctx, q.group, q.topic)
+	return ld.resetRecord(q, resets)
 }
 
 func (*leader) describeQueue(context.Context, groupQueue) (*position.ActingMaster, error) {
@@ -248,7 +248,7 @@ func (ld *leader) prepareCopy(
 	ctx context.Context, topic string, mayConfirm bool,
 ) (*configsyncv1.PrepareCopyResponse, error) {
 	acks, err := ld.copyAcks(ctx, mayConfirm)
-	confirm := errors.Is(err, errNoSlaves) && mayConfirm && ld.marksCount()
+	confirm := errors.Is(err, errNoSlaves) && mayConfirm && ld.nextMasterHonorsHolds()
 	if err == nil || confirm {
 		err = ld.ensureTopic(ctx, topic)
 	}
@@ -269,7 +269,7 @@ func (ld *leader) prepareCopy(
 func (ld *leader) copyAcks(ctx context.Context, mayDefault bool) (int32, error) {
 	log, err := ld.o.Storage.Log(ctx)
 	if err != nil {
-		return 0, unreachable(err)
+		return 0, storageError(err)
 	}
 	if mayDefault && log.Witnessed && (log.Alone || log.InSync > 0) {
 		return storageclient.DefaultAcks, nil
@@ -292,7 +292,7 @@ func (ld *leader) ensureTopic(ctx context.Context, name string) error {
 	}
 	t := entry.NewTopic(name)
 	t.ReadQueues, t.WriteQueues = 1, 1
-	return ld.change(func() error {
+	return ld.whileLeading(func() error {
 		_, err := ld.o.Tables.PutTopic(ctx, t, registry.Condition{Create: true})
 		if !errors.Is(err, registry.ErrExists) {
 			return err

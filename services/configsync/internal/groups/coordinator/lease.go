@@ -27,17 +27,17 @@ const (
 
 // waiter is a call of Lease. The lock of its group guards it.
 type waiter struct {
-	at     *intake
-	sub    *subscription // nil in a request for lite topics
-	req    *configsyncv1.LeaseRequest
-	member *member // may be nil
-	lease  *inflight.Lease
-	lite   liteCall // set in a request for lite topics, whose lease is only a pattern
-	runs   []*configsyncv1.LeasedRun
-	repeat bool          // the runs repeat the answer to an earlier request
-	got    time.Time     // when it got the runs
-	place  *list.Element // nil: it does not wait
-	woken  chan struct{}
+	waitQueue *waitQueue
+	sub       *subscription // nil in a request for lite topics
+	req       *configsyncv1.LeaseRequest
+	member    *member // may be nil
+	lease     *inflight.Lease
+	lite      liteCall // set in a request for lite topics, whose lease is only a pattern
+	runs      []*configsyncv1.LeasedRun
+	isRepeat  bool          // the runs repeat the answer to an earlier request
+	leasedAt  time.Time     // when it got the runs
+	element   *list.Element // nil: it does not wait
+	woken     chan struct{}
 }
 
 // Lease implements CoordinatorService.
@@ -57,7 +57,7 @@ func (c *Coordinator) lease(
 	}
 	s, err := c.serving(ctx)
 	if err == nil {
-		err = cmp.Or(s.admit(req.GetCaller()), s.o.Deletions.Use(ctx, req.GetGroup()))
+		err = cmp.Or(s.requireReplay(req.GetCaller()), s.o.Deletions.Use(ctx, req.GetGroup()))
 	}
 	if err == nil {
 		err = s.awaitEnds(ctx)
@@ -65,7 +65,7 @@ func (c *Coordinator) lease(
 	if err != nil {
 		return err
 	}
-	w, err := s.enter(ctx, req)
+	w, err := s.leaseOrWait(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -75,73 +75,73 @@ func (c *Coordinator) lease(
 	if err = cmp.Or(err, context.Cause(ctx)); err == nil {
 		err = send(&configsyncv1.LeaseResponse{
 			Runs: w.runs, BrokerName: c.o.BrokerName, Epoch: s.epoch, Key: s.receipts.issuers[s.epoch].Key,
-			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.got.Sub(began))),
-			Repeated: w.repeat, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
+			MaxAttempts: w.lease.MaxAttempts, Ordered: w.lease.Ordered, Waited: durationpb.New(max(0, w.leasedAt.Sub(began))),
+			Repeated: w.isRepeat, KnowsTransit: true, StandIn: s.identity.StandIn, EpochId: s.identity.GetEpochId(),
 			Lite: req.GetLite(), LostLiteTopics: w.lite.lost,
 		})
 	}
 	if err != nil {
-		w.giveBack()
+		w.releaseLeases()
 	}
 	return err
 }
 
-// enter leases what there is, or lines the call up.
-func (s *session) enter(ctx context.Context, req *configsyncv1.LeaseRequest) (w *waiter, err error) {
+// leaseOrWait leases what there is, or lines the call up.
+func (s *session) leaseOrWait(ctx context.Context, req *configsyncv1.LeaseRequest) (w *waiter, err error) {
 	if req.GetLite() {
-		return s.enterLite(req)
+		return s.leaseLiteOrWait(req)
 	}
 	start := startOf(req.GetStart(), req.GetStartLocal())
 	err = s.useSubscription(ctx, req.GetGroup(), req.GetTopic(), start, func(sub *subscription) (err error) {
-		w, err = sub.enter(s.now(), req)
+		w, err = sub.leaseOrWait(s.now(), req)
 		return err
 	})
 	return w, err
 }
 
-func (sub *subscription) enter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
+func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
 	w, err := sub.newWaiter(now, req)
 	if err != nil {
 		return nil, err
 	}
 	w.sub = sub
 	defer sub.serve(now)
-	sub.noteFilter(now, req.GetFilter())
+	sub.observeFilter(now, req.GetFilter())
 	if w.lease.Ordered {
-		sub.noteCaller(now, req.GetCaller())
+		sub.recordCaller(now, req.GetCaller())
 	}
 	// An earlier copy of the request must not get what this one waits for.
-	if other := sub.attempts[w.lease.Attempt]; other != nil {
+	if other := sub.attempts[w.lease.AttemptID]; other != nil {
 		other.wake()
 	}
 	if w.lease.MayRepeat() {
 		for _, q := range sub.queues {
 			if w.reads(q) {
-				w.add(q, q.Repeat(now, w.lease))
+				w.add(q, q.RepeatAttempt(now, w.lease))
 			}
 		}
 	}
-	if w.repeat = len(w.runs) > 0; w.repeat || w.take(now) || req.GetWait().AsDuration() == 0 {
+	if w.isRepeat = len(w.runs) > 0; w.isRepeat || w.take(now) || req.GetWait().AsDuration() == 0 {
 		return w, nil
 	}
-	return w, w.lineUp()
+	return w, w.enqueue()
 }
 
-// lineUp makes a call wait. wake undoes it.
-func (w *waiter) lineUp() error {
-	in := w.at
+// enqueue makes a call wait. wake undoes it.
+func (w *waiter) enqueue() error {
+	in := w.waitQueue
 	if err := in.g.s.load.waiting.take("waiting_calls"); err != nil {
 		return err
 	}
-	w.woken, w.place = make(chan struct{}), in.waiters.PushBack(w)
+	w.woken, w.element = make(chan struct{}), in.waiters.PushBack(w)
 	if w.member != nil {
-		w.member.waits++
+		w.member.waitingCalls++
 	}
-	if w.lease.Attempt != 0 {
+	if w.lease.AttemptID != 0 {
 		if in.attempts == nil {
 			in.attempts = map[uint64]*waiter{}
 		}
-		in.attempts[w.lease.Attempt] = w
+		in.attempts[w.lease.AttemptID] = w
 	}
 	if lg := w.lite.group; lg != nil {
 		lg.calls[w.lite.member] = append(lg.calls[w.lite.member], w)
@@ -149,7 +149,7 @@ func (w *waiter) lineUp() error {
 	return nil
 }
 
-func (in *intake) newWaiter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
+func (in *waitQueue) newWaiter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
 	if in.refusal != nil {
 		return nil, in.refusal
 	}
@@ -157,11 +157,11 @@ func (in *intake) newWaiter(now int64, req *configsyncv1.LeaseRequest) (*waiter,
 		return nil, errdefs.Invalid("queue_id", "%d is not among the %d read queues", req.GetQueueId(), in.readQueues)
 	}
 	l, m, err := in.newLease(now, req.GetTopic(), req)
-	return &waiter{at: in, req: req, lease: l, member: m}, err
+	return &waiter{waitQueue: in, req: req, lease: l, member: m}, err
 }
 
 // newLease returns the terms of a request, and its member if it names one.
-func (in *intake) newLease(
+func (in *waitQueue) newLease(
 	now int64, topic string, req *configsyncv1.LeaseRequest,
 ) (*inflight.Lease, *member, error) {
 	l := &inflight.Lease{
@@ -174,12 +174,12 @@ func (in *intake) newLease(
 		l.MaxAttempts = 0
 	}
 	if id := req.GetAttemptId(); id != "" {
-		l.Attempt = xxhash.Sum64String(req.GetClientId()+" "+id) | 1
+		l.AttemptID = xxhash.Sum64String(req.GetClientId()+" "+id) | 1
 	}
 	if req.GetClientId() == "" {
 		return l, nil, nil
 	}
-	m, err := in.g.touch(req.GetClientId(), now)
+	m, err := in.g.touchMember(req.GetClientId(), now)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -195,15 +195,15 @@ func deadLetterTopic(group string) (topic string, fits bool) {
 	return topic, len(topic) <= rocketmq.MaxTopic
 }
 
-func (sub *subscription) noteFilter(now int64, filter string) {
-	filter = limits.Shown(cmp.Or(filter, "*"))
-	if sub.filtered && filter != sub.filter && now >= sub.quietUntil {
-		sub.quietUntil = now + 10*minute
+func (sub *subscription) observeFilter(now int64, filter string) {
+	filter = limits.Shorten(cmp.Or(filter, "*"))
+	if sub.hasFilter && filter != sub.filter && now >= sub.nextFilterWarning {
+		sub.nextFilterWarning = now + 10*minute
 		sub.g.s.o.Log.Warn("a group uses another filter than before; what one filter skips is finished for all members",
 			slog.String("group", sub.g.name), slog.String("topic", sub.topic()),
 			slog.String("before", sub.filter), slog.String("filter", filter))
 	}
-	sub.filter, sub.filtered, sub.matched = filter, true, sub.matched && filter == sub.filter
+	sub.filter, sub.hasFilter, sub.filterMatched = filter, true, sub.filterMatched && filter == sub.filter
 }
 
 func (w *waiter) reads(q *queue) bool {
@@ -213,15 +213,15 @@ func (w *waiter) reads(q *queue) bool {
 // take leases a message in doubt or a batch of others, and reports whether it got anything.
 func (w *waiter) take(now int64) bool {
 	sub, s := w.sub, w.sub.g.s
-	if s.saver.closed.Load() || w.lease.Blocked(now) || s.pullers.AreServed(sub.g.name) {
+	if s.saver.closed.Load() || w.lease.Blocked(now) || s.classic.OwnsGroup(sub.g.name) {
 		return false
 	}
-	if w.lease.Ordered && !s.server.keepsOrder() {
+	if w.lease.Ordered && !s.owner.keepsOrder() {
 		return false
 	}
 	w.lease.Delivery, w.lease.MaxOpen = s.receipts.nextDelivery(), s.load.openLimit()
 	for _, alone := range [...]bool{sub.aloneFirst, !sub.aloneFirst} {
-		w.takeInTurn(now, alone)
+		w.takeRoundRobin(now, alone)
 		if len(w.runs) > 0 {
 			sub.aloneFirst = !alone
 			return true
@@ -230,12 +230,12 @@ func (w *waiter) take(now int64) bool {
 	return false
 }
 
-func (w *waiter) takeInTurn(now int64, alone bool) {
+func (w *waiter) takeRoundRobin(now int64, alone bool) {
 	sub, room := w.sub, int(cmp.Or(w.req.GetMaxMessages(), defaultBatch))
 	if alone {
 		room = 1
 	}
-	queues, turn := sub.queues, &sub.turn
+	queues, turn := sub.queues, &sub.nextQueue
 	if urgentFirst := w.byPriority(); urgentFirst != nil {
 		queues, turn = urgentFirst, new(int)
 	}
@@ -247,7 +247,7 @@ func (w *waiter) takeInTurn(now int64, alone bool) {
 		case alone:
 			runs = q.TakeAlone(now, w.lease)
 		default:
-			runs = q.Take(now, w.lease, room, sub.spill && q.source == receipt.Original)
+			runs = q.Take(now, w.lease, room, sub.maySpill && q.source == receipt.Original)
 		}
 		if n := w.add(queues[at], runs); n > 0 {
 			room, *turn = room-n, at+1
@@ -257,9 +257,9 @@ func (w *waiter) takeInTurn(now int64, alone bool) {
 
 func (w *waiter) add(q *queue, runs []inflight.Run) (count int) {
 	for _, r := range runs {
-		count, w.got = count+int(r.Count), time.Now()
-		w.at.g.s.saver.noteChange()
-		w.at.g.leased(r)
+		count, w.leasedAt = count+int(r.Count), time.Now()
+		w.waitQueue.g.s.saver.markDirty()
+		w.waitQueue.g.countLeased(r)
 		w.runs = append(w.runs, &configsyncv1.LeasedRun{
 			Source: uint32(q.source), QueueId: q.id, QueueOffset: r.Offset, Count: r.Count, Attempts: r.Attempts,
 			Action: configsyncv1.LeaseAction(r.Action), ResetEpoch: q.ResetEpoch(),
@@ -276,47 +276,47 @@ func (w *waiter) wait(ctx context.Context, d time.Duration) (err error) {
 	case <-w.woken:
 	case <-timer.C:
 	case <-ctx.Done():
-	case <-w.at.g.s.done:
-		err = errChanging
+	case <-w.waitQueue.g.s.done:
+		err = errStartingOrStopping
 	}
-	w.at.g.mu.Lock()
-	defer w.at.g.mu.Unlock()
+	w.waitQueue.g.mu.Lock()
+	defer w.waitQueue.g.mu.Unlock()
 	w.wake()
 	if len(w.runs) > 0 {
 		err = nil // the last snapshot has them
 	}
-	return cmp.Or(err, w.at.refusal)
+	return cmp.Or(err, w.waitQueue.refusal)
 }
 
 func (w *waiter) wake() {
-	if w.place == nil {
+	if w.element == nil {
 		return
 	}
-	in := w.at
-	in.waiters.Remove(w.place)
+	in := w.waitQueue
+	in.waiters.Remove(w.element)
 	if in.waiters.Len() == 0 && in.timer != nil {
 		in.timer.Stop()
 	}
-	w.place = nil
+	w.element = nil
 	if w.member != nil {
-		w.member.waits--
+		w.member.waitingCalls--
 		w.member.Seen = max(w.member.Seen, in.g.s.now()-memberTimeout/2) // it stays until its next call
 	}
 	if lg := w.lite.group; lg != nil {
 		lg.endCall(w)
 	}
-	delete(in.attempts, w.lease.Attempt)
+	delete(in.attempts, w.lease.AttemptID)
 	in.g.s.load.waiting.Add(-1)
 	close(w.woken)
 }
 
-// giveBack ends the leases of an answer that was not sent.
-func (w *waiter) giveBack() {
+// releaseLeases ends the leases of an answer that was not sent.
+func (w *waiter) releaseLeases() {
 	sub := w.sub
-	w.at.g.mu.Lock()
-	defer w.at.g.mu.Unlock()
+	w.waitQueue.g.mu.Lock()
+	defer w.waitQueue.g.mu.Unlock()
 	if sub == nil {
-		w.giveBackLite()
+		w.releaseLiteLeases()
 		return
 	}
 	for _, r := range w.runs {
@@ -342,7 +342,7 @@ func (sub *subscription) serve(now int64) {
 	if sub.refusal != nil {
 		sub.wakeAll(func(*waiter) bool { return true })
 	}
-	ready, later := sub.due(now, make([]*queue, 0, defaultBatch))
+	ready, later := sub.dueQueues(now, make([]*queue, 0, defaultBatch))
 	for e := sub.waiters.Front(); e != nil && len(ready) > 0; {
 		w, _ := e.Value.(*waiter)
 		e = e.Next()
@@ -352,7 +352,7 @@ func (sub *subscription) serve(now int64) {
 		if w.take(now) {
 			w.wake()
 		}
-		ready, later = sub.due(now, ready[:0])
+		ready, later = sub.dueQueues(now, ready[:0])
 	}
 	if later != inflight.Never && sub.waiters.Len() > 0 {
 		sub.serveAfter(time.Duration(later-now) * time.Millisecond)
@@ -371,12 +371,12 @@ func (sub *subscription) serveAfter(d time.Duration) {
 	})
 }
 
-// due appends the queues that may give something now, and returns the first time at which another one may.
-func (sub *subscription) due(now int64, ready []*queue) (_ []*queue, later int64) {
+// dueQueues appends the queues that may give something now, and returns the first time at which another one may.
+func (sub *subscription) dueQueues(now int64, ready []*queue) (_ []*queue, later int64) {
 	later = inflight.Never
 	limit := sub.g.s.load.openLimit()
 	for _, q := range sub.queues {
-		if at := q.Due(limit); at > now {
+		if at := q.NextDue(limit); at > now {
 			later = min(later, at)
 		} else if q.readable {
 			ready = append(ready, q)

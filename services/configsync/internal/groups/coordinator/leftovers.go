@@ -24,14 +24,14 @@ import (
 //	%RETRY%group                                          ─▶ sharing members: %RETRY%group_topic
 //	%RETRY%group_topic, and the failed messages of topic  ─▶ pullers:         %RETRY%group
 
-// leftover is such retries in one queue.
-type leftover struct {
-	at    table.Commit // of the offset after them
-	spans []inflight.Span
+// strandedRetries is such retries in one queue.
+type strandedRetries struct {
+	commit table.Commit // of the offset after them
+	spans  []inflight.Span
 	// target returns the topic for the copy of a message that is a retry of origin; "": it belongs to another group.
-	target func(origin string) string
-	origin string // of a message that names none
-	first  bool   // the queue is one of origin itself
+	target        func(origin string) string
+	origin        string // of a message that names none
+	inOriginTopic bool   // the queue is one of origin itself
 }
 
 // failurePause is the time after which a group's retries are tried again.
@@ -42,66 +42,66 @@ func (ld *leader) forwardRetries(ctx context.Context) {
 	failed := map[string]time.Time{}
 	for backoff.Sleep(ctx, saveInterval) {
 		maps.DeleteFunc(failed, func(_ string, at time.Time) bool { return time.Since(at) >= failurePause })
-		try := func(name string, find func() []leftover) {
+		try := func(name string, find func() []strandedRetries) {
 			if _, paused := failed[name]; !paused && len(find()) > 0 && ld.forwardAll(ctx, name, find) != nil {
 				failed[name] = time.Now()
 			}
 		}
-		for name, topics := range ld.pullers.Retrying() {
-			try(name, func() []leftover { return ld.leftBySharers(name, topics) })
+		for name, topics := range ld.classic.RetryReaders() {
+			try(name, func() []strandedRetries { return ld.retriesOfSharing(name, topics) })
 		}
 		for _, g := range ld.allGroups() {
-			try(g.name, func() []leftover { return ld.leftByPullers(g.name) })
+			try(g.name, func() []strandedRetries { return ld.retriesOfClassic(g.name) })
 		}
 	}
 }
 
 // forwardAll forwards what find returns once no other call does so for the group. It logs a failure.
-func (ld *leader) forwardAll(ctx context.Context, name string, find func() []leftover) error {
-	return ld.whileStarting(ctx, name, func(*group) (failure error) {
+func (ld *leader) forwardAll(ctx context.Context, name string, find func() []strandedRetries) error {
+	return ld.withStartLock(ctx, name, func(*group) (failure error) {
 		for _, l := range find() {
 			// A copy whose offset is not committed comes twice, so a caller that gives up does not end the work.
 			if err := ld.forward(context.WithoutCancel(ctx), l); err != nil {
 				failure = err
 				ld.o.Log.Warn("retries cannot follow their group to the other protocol yet", slog.String("group", name),
-					slog.String("topic", l.at.Topic), slog.Int("queue_id", int(l.at.Queue)), slog.Any("error", err))
+					slog.String("topic", l.commit.Topic), slog.Int("queue_id", int(l.commit.Queue)), slog.Any("error", err))
 			}
 		}
 		return failure
 	})
 }
 
-// handToPullers forwards the failed messages of a queue that a puller is about to take up. If that fails, it begins at
+// forwardToClassic forwards the failed messages of a queue that a puller is about to take up. If that fails, it begins at
 // the first of them. So it does in an ordered queue.
-func (ld *leader) handToPullers(ctx context.Context, name, topic string, id int32) {
-	find := func() (failed []leftover) {
-		ld.withGroup(name, func(g *group) { failed = g.failedIn(topic, id) })
+func (ld *leader) forwardToClassic(ctx context.Context, name, topic string, id int32) {
+	find := func() (failed []strandedRetries) {
+		ld.withGroup(name, func(g *group) { failed = g.failedMessages(topic, id) })
 		return failed
 	}
-	if len(find()) > 0 && ld.pullers.ReadRetries(name) {
+	if len(find()) > 0 && ld.classic.ReadsRetryTopic(name) {
 		_ = ld.forwardAll(ctx, name, find) // logged
 	}
 }
 
-// failedIn returns the failed messages that sharing members have left in an unordered queue of a topic.
-func (g *group) failedIn(topic string, id int32) []leftover {
-	sub, q := g.reader(topic, id)
+// failedMessages returns the failed messages that sharing members have left in an unordered queue of a topic.
+func (g *group) failedMessages(topic string, id int32) []strandedRetries {
+	sub, q := g.findQueue(topic, id)
 	if q == nil || q.source != receipt.Original {
 		return nil
 	}
 	sub.refresh()
-	spans, next := q.Failed()
+	spans, next := q.FailedSpans()
 	if q.Ordered() || len(spans) == 0 {
 		return nil
 	}
-	return []leftover{{
-		at:    table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, Guard: true, Resets: q.ResetEpoch()},
-		spans: spans, origin: topic, first: true, target: func(string) string { return rocketmq.RetryPrefix + g.name },
+	return []strandedRetries{{
+		commit: table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, Guard: true, Resets: q.ResetEpoch()},
+		spans:  spans, origin: topic, inOriginTopic: true, target: func(string) string { return rocketmq.RetryPrefix + g.name },
 	}}
 }
 
-// leftBySharers returns what the retry topics of these topics have for a group.
-func (ld *leader) leftBySharers(name string, topics []string) (all []leftover) {
+// retriesOfSharing returns what the retry topics of these topics have for a group.
+func (ld *leader) retriesOfSharing(name string, topics []string) (all []strandedRetries) {
 	for _, topic := range topics {
 		for _, source := range [...]receipt.Source{receipt.Retry, receipt.RetryV2} {
 			stored := source.Topic(name, topic)
@@ -114,7 +114,7 @@ func (ld *leader) leftBySharers(name string, topics []string) (all []leftover) {
 				continue
 			}
 			ld.watcher.wanted.Fire()
-			all = append(all, ld.unread(name, stored, topic, func(origin string) string {
+			all = append(all, ld.unreadRetries(name, stored, topic, func(origin string) string {
 				if origin != topic {
 					return ""
 				}
@@ -125,16 +125,16 @@ func (ld *leader) leftBySharers(name string, topics []string) (all []leftover) {
 	return all
 }
 
-// leftByPullers returns what %RETRY%group has, if the group now belongs to its sharing members.
-func (ld *leader) leftByPullers(name string) []leftover {
+// retriesOfClassic returns what %RETRY%group has, if the group now belongs to its sharing members.
+func (ld *leader) retriesOfClassic(name string) []strandedRetries {
 	stored := rocketmq.RetryPrefix + name
-	if ld.now() < classic.GatherTime || ld.pullers.AreServed(name) || !ld.hasMembers(name) {
+	if ld.now() < classic.StartupWait || ld.classic.OwnsGroup(name) || !ld.hasMembers(name) {
 		return nil
 	}
-	return ld.unread(name, stored, "", func(origin string) string {
+	return ld.unreadRetries(name, stored, "", func(origin string) string {
 		to, reads := receipt.Retry.Topic(name, origin), len(ld.o.Tables.Offsets(origin, name)) > 0
 		switch {
-		case !reads && strings.HasSuffix(name, "_"+origin): // see leftBySharers
+		case !reads && strings.HasSuffix(name, "_"+origin): // see retriesOfSharing
 			return ""
 		case entry.ValidateTopicName(origin) != nil || len(to) > rocketmq.MaxRetryTopic, // no member could get it
 			// A client chooses the origin, and must not reach the pullers of another group by it.
@@ -145,10 +145,10 @@ func (ld *leader) leftByPullers(name string) []leftover {
 	})
 }
 
-// unread returns what a group has not finished in the queues of a retry topic.
-func (ld *leader) unread(name, stored, origin string, target func(string) string) (all []leftover) {
+// unreadRetries returns what a group has not finished in the queues of a retry topic.
+func (ld *leader) unreadRetries(name, stored, origin string, target func(string) string) (all []strandedRetries) {
 	ld.mu.RLock()
-	queues := maps.Clone(ld.ends[stored])
+	queues := maps.Clone(ld.queueEnds[stored])
 	ld.mu.RUnlock()
 	for id, b := range queues {
 		at, offsets := entry.QueueOffset{Queue: id, Offset: entry.NoOffset}, ld.o.Tables.Offsets(stored, name)
@@ -161,11 +161,11 @@ func (ld *leader) unread(name, stored, origin string, target func(string) string
 		if id < 0 || id >= entry.MaxQueues || max(at.Offset, b.Min) >= b.Max {
 			continue
 		}
-		ld.c.Account(name, stored, at, b) // the commit would hide what retention has taken
+		ld.c.LagAndLoss(name, stored, at, b) // the commit would hide what retention has taken
 		if spans := ld.unfinished(name, stored, at, b); len(spans) > 0 {
-			all = append(all, leftover{
-				at:    table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, Guard: true, Resets: at.Resets},
-				spans: spans, origin: origin, target: target,
+			all = append(all, strandedRetries{
+				commit: table.Commit{Topic: stored, Group: name, Queue: id, Offset: b.Max, Guard: true, Resets: at.Resets},
+				spans:  spans, origin: origin, target: target,
 			})
 		}
 	}
@@ -175,13 +175,13 @@ func (ld *leader) unread(name, stored, origin string, target func(string) string
 func (ld *leader) unfinished(name, stored string, at entry.QueueOffset, b storageclient.Bounds) []inflight.Span {
 	spans := []inflight.Span{{From: max(at.Offset, b.Min), To: b.Max}}
 	ld.withGroup(name, func(g *group) {
-		switch sub, q := g.reader(stored, at.Queue); {
+		switch sub, q := g.findQueue(stored, at.Queue); {
 		case q == nil:
 		case q.source == receipt.Original: // its members subscribe to the retry topic by its name
 			spans = nil
 		default:
 			sub.refresh()
-			spans = q.Rest(b.Max)
+			spans = q.UnfinishedSpans(b.Max)
 		}
 	})
 	return spans

@@ -25,23 +25,23 @@ var (
 
 // liteGroup serves a group that is bound to a parent topic. The group's lock guards it.
 type liteGroup struct {
-	intake
+	waitQueue
 
-	parent  string
-	state   *lite.Group
-	resent  *resend.LiteIndex          // nil: the group has no resent dead letters
-	calls   map[*lite.Member][]*waiter // the waiters by member, the oldest first
-	watches map[*lite.Member]lossWatch
-	tables  [2]*table.Table // that the settings are from
-	warned  int64           // no warning about a limit is logged before
+	parent      string
+	state       *lite.Group
+	resent      *resend.LiteIndex          // nil: the group has no resent dead letters
+	calls       map[*lite.Member][]*waiter // the waiters by member, the oldest first
+	watches     map[*lite.Member]lossWatch
+	tables      [2]*table.Table // that the settings are from
+	nextWarning int64           // no warning about a limit is logged before
 
 	changes uint64 // the last value of state.Changes
 	// changedAt is the stamp of the last snapshot that may lack a change for which calls wait; 0: there was none.
 	changedAt int64
 }
 
-// isSoundLite reports whether a receipt is of an ordinary topic, or of the one queue that a lite topic has.
-func isSoundLite(r *receipt.Receipt) bool {
+// isValidLiteReceipt reports whether a receipt is of an ordinary topic, or of the one queue that a lite topic has.
+func isValidLiteReceipt(r *receipt.Receipt) bool {
 	return !strings.HasPrefix(r.Topic, rocketmq.LiteQueuePrefix) ||
 		r.Source == receipt.Original && r.QueueID == 0 && entry.ValidateConsumedTopic(r.Topic) == nil
 }
@@ -89,7 +89,7 @@ func (s *session) withLiteGroup(name, parent string, f func(*liteGroup) error) e
 			}
 			g.bindLite(parent, nil)
 		}
-		g.lite.used = g.used
+		g.lite.usedAt = g.usedAt
 		g.lite.refresh()
 		return f(g.lite)
 	})
@@ -103,7 +103,7 @@ func (g *group) bindLite(parent string, callers []uint64) {
 		g.lite.close()
 	}
 	g.lite = &liteGroup{
-		intake: intake{g: g, used: s.now()}, parent: parent,
+		waitQueue: waitQueue{g: g, usedAt: s.now()}, parent: parent,
 		calls: map[*lite.Member][]*waiter{}, watches: map[*lite.Member]lossWatch{},
 	}
 	g.lite.state = lite.NewGroup(lite.Options{
@@ -116,7 +116,7 @@ func (g *group) bindLite(parent string, callers []uint64) {
 	if s.takeover.crashed {
 		g.lite.callers.awaited = callers
 	}
-	s.saver.noteChange()
+	s.saver.markDirty()
 	s.lite.changeParent(parent, func(p *liteParent) { p.groups = append(slices.Clip(p.groups), g) })
 }
 
@@ -127,7 +127,7 @@ func (lg *liteGroup) close() {
 	lg.wakeAll(func(*waiter) bool { return true })
 	lg.endWatches(func(*lite.Member, lossWatch) bool { return true })
 	lg.state.Close()
-	lg.noteEnd(lg.savedTopic())
+	lg.recordDropped(lg.savedTopic())
 	g.lite = nil
 	g.s.lite.changeParent(lg.parent, func(p *liteParent) {
 		p.groups = slices.DeleteFunc(slices.Clone(p.groups), func(other *group) bool { return other == g })
@@ -154,7 +154,7 @@ func (lg *liteGroup) refresh() {
 
 // sweep forgets silent members, and serves the calls that a limit has kept waiting.
 func (lg *liteGroup) sweep(now int64) {
-	if lg.g.s.checkBinding(lg.g.name, lg.parent) != nil || lg.isOver(now, 0) {
+	if lg.g.s.checkBinding(lg.g.name, lg.parent) != nil || lg.isExpired(now, 0) {
 		lg.close()
 		return
 	}
@@ -164,7 +164,7 @@ func (lg *liteGroup) sweep(now int64) {
 	}
 	lg.state.Expire(now)
 	lg.endWatches(func(m *lite.Member, w lossWatch) bool { return lg.state.Find(w.clientID) != m })
-	lg.noteChanges()
+	lg.saveIfChanged()
 	lg.serve(now)
 	for m := range lg.calls {
 		lg.serveMember(now, m)
@@ -179,7 +179,7 @@ func (lg *liteGroup) leave(id string, now int64) {
 			lg.calls[m][0].wake()
 		}
 		lg.state.Leave(m)
-		lg.noteChanges()
+		lg.saveIfChanged()
 		lg.serve(now)
 	}
 }

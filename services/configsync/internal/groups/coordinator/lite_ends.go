@@ -12,24 +12,24 @@ import (
 
 // liteIndex is what the lite groups of a session have in common.
 type liteIndex struct {
-	origin        lite.Origin  // set before the session serves
-	open          quota        // counts the lite topics that have messages in flight
-	subscriptions atomic.Int64 // counts the pairs of member and lite topic
-	peaks         [2]int64     // of these two counts, see hasWaveEnded
-	safe          atomic.Int64 // a snapshot after this stamp is known to be safe
+	origin          lite.SnapshotOrigin // set before the session serves
+	open            quota               // counts the lite topics that have messages in flight
+	subscriptions   atomic.Int64        // counts the pairs of member and lite topic
+	peaks           [2]int64            // of these two counts, see hasShrunk
+	replicatedAfter atomic.Int64        // a snapshot after this stamp is known to be safe
 
 	mu      sync.RWMutex // guards parents, and is taken after a group's lock
 	parents map[string]*liteParent
 }
 
-// liteWave is the least number of lite topics whose end is worth a new base.
-const liteWave = 256
+// minShrinkPeak is the least number of lite topics whose end is worth a new base.
+const minShrinkPeak = 256
 
-// hasWaveEnded reports whether most of many lite topics in flight, or of many subscriptions, have just gone. Without a
+// hasShrunk reports whether most of many lite topics in flight, or of many subscriptions, have just gone. Without a
 // new base, an idle coordinator would keep their records for ever. Only the session's own goroutine calls it.
-func (x *liteIndex) hasWaveEnded() (ended bool) {
+func (x *liteIndex) hasShrunk() (ended bool) {
 	for i, count := range [...]int64{x.open.Load(), x.subscriptions.Load()} {
-		if x.peaks[i] = max(x.peaks[i], count); x.peaks[i] >= max(liteWave, 4*count) {
+		if x.peaks[i] = max(x.peaks[i], count); x.peaks[i] >= max(minShrinkPeak, 4*count) {
 			x.peaks[i], ended = count, true
 		}
 	}
@@ -96,17 +96,17 @@ func (s *session) liteReaders(parent, name string) (groups []string) {
 	return groups
 }
 
-// liteNews is a change in the bounds of a lite topic.
-type liteNews struct {
+// liteUpdate is a change in the bounds of a lite topic.
+type liteUpdate struct {
 	topic, name string // of the light queue, and of the lite topic
 	storageclient.Bounds
 	// firstBefore is the first offset that the session knew before, or else Min.
 	firstBefore int64
 }
 
-// arrivedLite takes the lite topics out of what a watch has reported, and serves their members.
-func (s *session) arrivedLite(ends storageclient.Ends) {
-	var byParent map[string][]liteNews
+// updateLiteBounds takes the lite topics out of what a watch has reported, and serves their members.
+func (s *session) updateLiteBounds(ends storageclient.Ends) {
+	var byParent map[string][]liteUpdate
 	var gone []string
 	for topic, queues := range ends {
 		parent, name, isLite := lite.Split(topic)
@@ -119,9 +119,9 @@ func (s *session) arrivedLite(ends storageclient.Ends) {
 		case b.Max == 0:
 			gone = append(gone, topic)
 		case byParent == nil:
-			byParent = map[string][]liteNews{parent: {{topic, name, b, b.Min}}}
+			byParent = map[string][]liteUpdate{parent: {{topic, name, b, b.Min}}}
 		default:
-			byParent[parent] = append(byParent[parent], liteNews{topic, name, b, b.Min})
+			byParent[parent] = append(byParent[parent], liteUpdate{topic, name, b, b.Min})
 		}
 	}
 	s.forgetLite(gone...)
@@ -134,11 +134,11 @@ func (s *session) arrivedLite(ends storageclient.Ends) {
 				p.ends.Put(news.name, news.Bounds)
 			}
 		})
-		s.lite.eachGroup(parent, func(lg *liteGroup) { lg.arrived(s.now(), all) })
+		s.lite.eachGroup(parent, func(lg *liteGroup) { lg.updateBounds(s.now(), all) })
 	}
 }
 
-func (lg *liteGroup) arrived(now int64, all []liteNews) {
+func (lg *liteGroup) updateBounds(now int64, all []liteUpdate) {
 	for _, news := range all {
 		if news.Min > news.firstBefore {
 			lg.countRemovedUnread(news)
@@ -155,18 +155,18 @@ func (lg *liteGroup) arrived(now int64, all []liteNews) {
 
 // countRemovedUnread counts what retention has just taken from a lite topic to which the group subscribes, but of which
 // it has got nothing yet. Later, these messages would look as if they were from before the group's time.
-func (lg *liteGroup) countRemovedUnread(news liteNews) {
+func (lg *liteGroup) countRemovedUnread(news liteUpdate) {
 	s, q := lg.g.s, groupQueue{lg.g.name, news.topic, 0}
 	at, _ := s.offsetIn(q)
 	sub := lg.g.topics[news.topic]
 	hasBegun := at.Offset != entry.NoOffset || sub != nil && sub.queues[0].Next() > 0
-	if hasBegun || !lg.state.IsOwed(news.name) {
+	if hasBegun || !lg.state.IsSubscribedOrWildcard(news.name) {
 		return
 	}
-	if s.isOwedInFull(q.group, q.topic) {
+	if s.countsAllRemovedAsLost(q.group, q.topic) {
 		news.firstBefore = 0
 	}
-	if s.server.knowsRetention() {
+	if s.owner.knowsRetention() {
 		s.countRemoved(q, at.Resets, news.Min, func(from, to int64) int64 { return max(0, to-max(from, news.firstBefore)) })
 	}
 }
@@ -193,11 +193,11 @@ func (s *session) forgetLite(topics ...string) {
 		}
 		g.mu.Unlock()
 	}
-	s.notes.Losses.ForgetTopics(gone)
+	s.meta.Losses.ForgetTopics(gone)
 }
 
-// liteMoved offers a lite topic in which a group's offset was reset or removed.
-func (s *session) liteMoved(name, topic string) {
+// offerResetLiteTopic offers a lite topic in which a group's offset was reset or removed.
+func (s *session) offerResetLiteTopic(name, topic string) {
 	parent, liteTopic, isLite := rocketmq.SplitLiteQueue(topic)
 	if !isLite || s.lite.bounds(parent, liteTopic).Max == 0 {
 		return

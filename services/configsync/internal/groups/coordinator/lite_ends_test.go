@@ -28,7 +28,7 @@ func TestRemovedLiteMessagesCountBeforeAndAfterTheSubscription(t *testing.T) {
 		r.subscribe("m", "a")
 		retain(3)
 		r.expectLite("m", "a3")
-		_, removed := r.c.Account("G", topic, entry.QueueOffset{Offset: entry.NoOffset}, r.ends(math.MaxInt64)[topic][0])
+		_, removed := r.c.LagAndLoss("G", topic, entry.QueueOffset{Offset: entry.NoOffset}, r.ends(math.MaxInt64)[topic][0])
 		r.check(removed == 3, "%d messages count as removed, want 3", removed)
 	})
 }
@@ -44,7 +44,7 @@ func TestALateSubscriberHasMissedRemovedLiteMessages(t *testing.T) {
 		r.subscribe("m", "a")
 		r.ack(r.expectLite("m", "a5")...)
 		pass(time.Minute)
-		_, removed := r.c.Account("G", topic, entry.QueueOffset{Offset: 6}, r.ends(math.MaxInt64)[topic][0])
+		_, removed := r.c.LagAndLoss("G", topic, entry.QueueOffset{Offset: 6}, r.ends(math.MaxInt64)[topic][0])
 		r.check(removed == 5, "%d messages count as removed, want 5", removed)
 	})
 }
@@ -58,12 +58,12 @@ func TestANewLiteGroupHasNotMissedWhatAnotherGroupHasRead(t *testing.T) {
 			r.begins[place{topic, 0}] = 5
 			r.mu.Unlock()
 			r.putLite("a", 6)
-			r.c.Account("other", topic, entry.QueueOffset{Offset: readByOther}, bounds)
+			r.c.LagAndLoss("other", topic, entry.QueueOffset{Offset: readByOther}, bounds)
 			r.commitOffset(topic, "other", 6)
 			r.must(r.tables.Flush(r.t.Context()))
 			r.subscribe("m", "a")
 			r.expectLite("m", "a5")
-			_, removed := r.c.Account("G", topic, entry.QueueOffset{Offset: entry.NoOffset}, bounds)
+			_, removed := r.c.LagAndLoss("G", topic, entry.QueueOffset{Offset: entry.NoOffset}, bounds)
 			r.check(removed == want, "%d messages count as removed, want %d", removed, want)
 		})
 	}
@@ -74,7 +74,7 @@ func TestALiteTopicThatHasJustExpiredHasLostNothing(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()
 		r.subscribe("m", "a")
-		_, removed := r.c.Account("G", inT("a"), entry.QueueOffset{Offset: entry.NoOffset}, storageclient.Bounds{Min: 5, Max: 5})
+		_, removed := r.c.LagAndLoss("G", inT("a"), entry.QueueOffset{Offset: entry.NoOffset}, storageclient.Bounds{Min: 5, Max: 5})
 		r.check(removed == 0, "%d messages count as removed", removed)
 	})
 }

@@ -71,7 +71,7 @@ func TestAWaitingWatchEndsWithItsCoordinator(t *testing.T) {
 		time.AfterFunc(time.Second, r.stop)
 		_, err := r.c.liteLosses(r.ctx(),
 			&configsyncv1.WatchLiteRequest{Group: "G", Topic: "T", ClientId: "one", Cursor: cursor, Wait: true})
-		r.check(errors.Is(err, errChanging) && time.Since(began) == time.Second,
+		r.check(errors.Is(err, errStartingOrStopping) && time.Since(began) == time.Second,
 			"after %v the watch ends with %v", time.Since(began), err)
 	})
 }

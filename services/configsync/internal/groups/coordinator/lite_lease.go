@@ -28,48 +28,48 @@ type liteCall struct {
 	lost   []string // the lite topics that other members have taken
 }
 
-// enterLite is enter for a request for lite topics.
-func (s *session) enterLite(req *configsyncv1.LeaseRequest) (w *waiter, err error) {
+// leaseLiteOrWait is enter for a request for lite topics.
+func (s *session) leaseLiteOrWait(req *configsyncv1.LeaseRequest) (w *waiter, err error) {
 	err = s.withLiteGroup(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) (err error) {
-		w, err = lg.enter(s.now(), req)
+		w, err = lg.leaseOrWait(s.now(), req)
 		return err
 	})
 	return w, err
 }
 
-func (lg *liteGroup) enter(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
+func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*waiter, error) {
 	w, err := lg.newWaiter(now, req)
 	if err != nil {
 		return nil, err
 	}
 	w.lite, w.lease.Ordered = liteCall{group: lg, member: lg.state.Join(req.GetClientId(), now)}, true
-	if !w.lite.member.Accepts(req.GetLiteToken(), now) {
+	if !w.lite.member.AcceptsToken(req.GetLiteToken(), now) {
 		return nil, errRepeatLite
 	}
 	lg.addCaller(now, req.GetCaller())
-	if other := lg.attempts[w.lease.Attempt]; other != nil { // as in enter
+	if other := lg.attempts[w.lease.AttemptID]; other != nil { // as in enter
 		other.wake()
 	}
-	lg.repeat(now, w)
-	if w.repeat = len(w.runs) > 0; w.repeat || lg.take(now, w) || req.GetWait().AsDuration() == 0 {
+	lg.repeatAttempt(now, w)
+	if w.isRepeat = len(w.runs) > 0; w.isRepeat || lg.take(now, w) || req.GetWait().AsDuration() == 0 {
 		return w, nil
 	}
-	return w, w.lineUp()
+	return w, w.enqueue()
 }
 
-// repeat gives a call what an earlier request with its attempt id still holds. That needs a search, which most calls
+// repeatAttempt gives a call what an earlier request with its attempt id still holds. That needs a search, which most calls
 // are spared. The attempt ids of the members are not in a snapshot, so a new session searches once for each.
-func (lg *liteGroup) repeat(now int64, w *waiter) {
+func (lg *liteGroup) repeatAttempt(now int64, w *waiter) {
 	m := w.lite.member
-	if !w.lease.MayRepeat() || !w.req.GetRenew() && !m.MayHaveAttempt(w.lease.Attempt, now) {
+	if !w.lease.MayRepeat() || !w.req.GetRenew() && !m.MayHaveAttempt(w.lease.AttemptID, now) {
 		return
 	}
-	m.NoteSearch()
+	m.MarkLeasesSearched()
 	lg.repeatResent(now, w)
 	for _, sub := range lg.g.topics {
-		if of, name := sub.liteTopic(); of == lg && lg.state.Gets(m, name) {
+		if of, name := sub.liteTopic(); of == lg && lg.state.Receives(m, name) {
 			sub.refresh()
-			w.addLite(sub, sub.queues[0].Repeat(now, w.lease))
+			w.addLite(sub, sub.queues[0].RepeatAttempt(now, w.lease))
 		}
 	}
 }
@@ -88,7 +88,7 @@ func (lg *liteGroup) endCall(w *waiter) {
 func (lg *liteGroup) take(now int64, w *waiter) bool {
 	s, m := lg.g.s, w.lite.member
 	w.lite.lost = m.TakeLosses()
-	if s.saver.closed.Load() || !s.server.keepsOrder() || w.lease.Blocked(now) || s.pullers.AreServed(lg.g.name) {
+	if s.saver.closed.Load() || !s.owner.keepsOrder() || w.lease.Blocked(now) || s.classic.OwnsGroup(lg.g.name) {
 		return len(w.lite.lost) > 0
 	}
 	var refused []string // they wait behind the others, which may be in flight already
@@ -113,20 +113,20 @@ func (lg *liteGroup) take(now int64, w *waiter) bool {
 			break
 		}
 	}
-	lg.putBack(now, m, refused)
-	if len(w.runs) > 0 && w.lease.Attempt != 0 {
-		m.NoteAttempt(w.lease.Attempt)
+	lg.requeue(now, m, refused)
+	if len(w.runs) > 0 && w.lease.AttemptID != 0 {
+		m.RecordAttempt(w.lease.AttemptID)
 	}
 	return len(w.runs)+len(w.lite.lost) > 0
 }
 
-// putBack returns lite topics to a ready list, as too many are in flight. The sweeps try them again.
-func (lg *liteGroup) putBack(now int64, m *lite.Member, names []string) {
+// requeue returns lite topics to a ready list, as too many are in flight. The sweeps try them again.
+func (lg *liteGroup) requeue(now int64, m *lite.Member, names []string) {
 	for _, name := range names {
-		lg.state.PutBack(m, name)
+		lg.state.Requeue(m, name)
 	}
-	if len(names) > 0 && now >= lg.warned {
-		lg.warned = now + 10*minute
+	if len(names) > 0 && now >= lg.nextWarning {
+		lg.nextWarning = now + 10*minute
 		lg.g.s.o.Log.Warn("too many lite topics are in flight, and further ones wait",
 			slog.String("group", lg.g.name), slog.Int("lite_topics", len(lg.g.topics)))
 	}
@@ -144,7 +144,7 @@ func (w *waiter) takeLite(now int64, sub *subscription, room int) (_ int, isLeft
 		taken = room
 	}
 	if taken > 0 {
-		sub.used = now
+		sub.usedAt = now
 	}
 	isDue := sub.schedule(now)
 	return room - taken, taken == 0 && isDue && !isFirst
@@ -192,7 +192,7 @@ func (lg *liteGroup) serve(now int64) {
 		lg.serveWatch(m)
 		lg.serveMember(now, m)
 	}
-	for e := lg.waiters.Front(); e != nil && lg.state.HasNewsForAll(); {
+	for e := lg.waiters.Front(); e != nil && lg.state.HasWildcardReady(); {
 		w, _ := e.Value.(*waiter)
 		if e = e.Next(); lg.take(now, w) {
 			w.wake()
@@ -201,18 +201,18 @@ func (lg *liteGroup) serve(now int64) {
 }
 
 func (lg *liteGroup) serveMember(now int64, m *lite.Member) {
-	for len(lg.calls[m]) > 0 && m.HasNews() && lg.take(now, lg.calls[m][0]) {
+	for len(lg.calls[m]) > 0 && m.HasPending() && lg.take(now, lg.calls[m][0]) {
 		lg.calls[m][0].wake()
 	}
 }
 
-// giveBackLite ends the leases of an answer that was not sent. A loss is reported again when the member
+// releaseLiteLeases ends the leases of an answer that was not sent. A loss is reported again when the member
 // repeats its lite topics.
-func (w *waiter) giveBackLite() {
-	g := w.at.g
+func (w *waiter) releaseLiteLeases() {
+	g := w.waitQueue.g
 	for _, r := range w.runs {
 		if r.GetLiteTopic() == "" {
-			w.lite.group.giveBackResent(r)
+			w.lite.group.releaseResent(r)
 		} else if sub := g.topics[rocketmq.LiteQueue(w.lite.group.parent, r.GetLiteTopic())]; sub != nil {
 			for i := range int64(r.GetCount()) {
 				sub.queues[0].Return(r.GetQueueOffset()+i, r.GetDelivery(), false)

@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// moveLite saves where a group goes on in lite topics, and waits a moment for the peers.
-func (c *Coordinator) moveLite(
+// moveLiteOffsets saves where a group goes on in lite topics, and waits a moment for the peers.
+func (c *Coordinator) moveLiteOffsets(
 	ctx context.Context, group, parent string, moves map[string]*configsyncv1.LiteStart,
 ) error {
 	ld, err := c.leading()
@@ -20,7 +20,7 @@ func (c *Coordinator) moveLite(
 		return err
 	}
 	var last table.Commit
-	err = c.BetweenExpiries(ctx, func() (err error) {
+	err = c.WithExpiriesPaused(ctx, func() (err error) {
 		last, err = ld.saveMoves(ctx, group, parent, moves)
 		return err
 	})
@@ -41,9 +41,9 @@ func (ld *leader) saveMoves(
 		topic := rocketmq.LiteQueue(parent, name)
 		offset, err := ld.liteOffset(ctx, topic, start)
 		if err != nil {
-			return last, unreachable(err)
+			return last, storageError(err)
 		}
-		switch reached := ld.liteReached(group, topic); {
+		switch reached := ld.nextLiteOffset(group, topic); {
 		case offset < reached:
 			resets = append(resets, table.Reset{Topic: topic, Group: group, Offset: offset})
 		case offset > reached:
@@ -56,7 +56,7 @@ func (ld *leader) saveMoves(
 	if err != nil || len(resets) == 0 {
 		return last, err
 	}
-	err = ld.write(ctx, resets)
+	err = ld.writeResets(ctx, resets)
 	at, _ := ld.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(resets[0].Topic, group, 0)
 	return table.Commit{Topic: resets[0].Topic, Group: group, Resets: at.Resets}, err
 }
@@ -79,12 +79,12 @@ func (ld *leader) liteOffset(ctx context.Context, topic string, start *configsyn
 	return min(max(offset, b.Min), b.Max), err
 }
 
-// liteReached returns the first offset of a lite topic that a group has never handed out. While messages are in flight
+// nextLiteOffset returns the first offset of a lite topic that a group has never handed out. While messages are in flight
 // it is beyond all offsets.
-func (ld *leader) liteReached(group, topic string) int64 {
+func (ld *leader) nextLiteOffset(group, topic string) int64 {
 	reached := int64(math.MaxInt64)
 	isOpen := ld.withSubscription(group, topic, false, func(sub *subscription) {
-		if sub.refresh(); sub.queues[0].Open() == 0 {
+		if sub.refresh(); sub.queues[0].OpenCount() == 0 {
 			reached = sub.queues[0].Next()
 		}
 	})

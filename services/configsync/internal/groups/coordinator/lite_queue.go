@@ -33,7 +33,7 @@ func (sub *subscription) startLite(callers []uint64) {
 	parent, name, _ := lite.Split(sub.topic())
 	sub.queue(receipt.Original, 0).KeepOrder()
 	sub.queues = sub.queues[:1]
-	sub.queues[0].ExpectBriefWork(s.lite.origin.TakenAt - briefWork)
+	sub.queues[0].ShortenRecoveryWait(s.lite.origin.TakenAt - briefWork)
 	if lg := sub.g.liteOf(parent); lg != nil && s.recovering() {
 		callers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(callers, lg.callers.awaited))))
 	}
@@ -69,7 +69,7 @@ func (sub *subscription) serveLite(now int64) {
 
 // schedule reports whether a lite topic may give something now. Otherwise it sets the timer for the time when it may.
 func (sub *subscription) schedule(now int64) (isDue bool) {
-	at := sub.queues[0].Due(sub.g.s.load.openLimit())
+	at := sub.queues[0].NextDue(sub.g.s.load.openLimit())
 	if at > now && at != inflight.Never {
 		sub.serveAfter(time.Duration(at-now) * time.Millisecond)
 	} else if sub.timer != nil {
@@ -78,27 +78,27 @@ func (sub *subscription) schedule(now int64) (isDue bool) {
 	return at <= now
 }
 
-// rests reports whether a lite topic has nothing in flight, and its offset is saved.
-func (sub *subscription) rests() bool {
+// isIdleLite reports whether a lite topic has nothing in flight, and its offset is saved.
+func (sub *subscription) isIdleLite() bool {
 	if !sub.isLite() {
 		return false
 	}
 	q := sub.queues[0]
-	return q.Open() == 0 && q.Floor() <= q.committed
+	return q.OpenCount() == 0 && q.Floor() <= q.committed
 }
 
-// isLiteOver reports whether the subscription of a lite topic is to be dropped. That loses only the attempts of
+// isLiteExpired reports whether the subscription of a lite topic is to be dropped. That loses only the attempts of
 // messages which no member has asked for in a long time.
-func (sub *subscription) isLiteOver(now int64) bool {
+func (sub *subscription) isLiteExpired(now int64) bool {
 	if !sub.isLite() {
 		return false
 	}
-	idle, q := now-sub.used, sub.queues[0]
-	if sub.rests() {
-		due := q.Due(sub.g.s.load.openLimit())
+	idle, q := now-sub.usedAt, sub.queues[0]
+	if sub.isIdleLite() {
+		due := q.NextDue(sub.g.s.load.openLimit())
 		return idle > liteLinger && (due <= now || due == inflight.Never)
 	}
 	lg, name := sub.liteTopic()
-	return idle > idleTimeout && (lg == nil || lg.state.Readers(name) == 0) && q.Floor() <= q.committed &&
+	return idle > idleTimeout && (lg == nil || lg.state.ReaderCount(name) == 0) && q.Floor() <= q.committed &&
 		q.Summarize(now, map[string]int32{}).Invisible == 0
 }

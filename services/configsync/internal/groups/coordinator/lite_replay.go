@@ -22,15 +22,15 @@ func acknowledgesLite(x *configsyncv1.Settlement) bool {
 	return x.GetOutcome() == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED && isAboutLiteTopic(x)
 }
 
-// outlivedReports returns the indexes of the reports that may be about an earlier life of a lite topic. As reports
+// reportsBeforeExpiry returns the indexes of the reports that may be about an earlier life of a lite topic. As reports
 // about lost deliveries, they would finish the present life's messages at their offsets. Such a report is about a
 // message that lies before the last obeyed expiry in the log, and before the first message of the present life.
-func (s *session) outlivedReports(ctx context.Context, all []*configsyncv1.Settlement) map[int]bool {
-	obeyed := s.obeyedExpiries()
-	if obeyed == 0 {
+func (s *session) reportsBeforeExpiry(ctx context.Context, all []*configsyncv1.Settlement) map[int]bool {
+	applied := s.appliedExpiries()
+	if applied == 0 {
 		return nil
 	}
-	lastExpiry := min(s.positionFrom(ctx, liteexpiry.Topic, obeyed-1), s.o.StorageRole().Readable)
+	lastExpiry := min(s.logOffsetFrom(ctx, liteexpiry.Topic, applied-1), s.o.StorageRole().Readable)
 	outlived, firsts := map[int]bool{}, map[string]int64{}
 	for i, x := range all {
 		r, _ := receipt.Parse(x.GetHandle())
@@ -38,16 +38,16 @@ func (s *session) outlivedReports(ctx context.Context, all []*configsyncv1.Settl
 			continue
 		}
 		if _, known := firsts[r.Topic]; !known {
-			firsts[r.Topic] = s.positionFrom(ctx, r.Topic, 0)
+			firsts[r.Topic] = s.logOffsetFrom(ctx, r.Topic, 0)
 		}
 		outlived[i] = r.Position < firsts[r.Topic]
 	}
 	return outlived
 }
 
-// positionFrom returns where in the log the first message is that a topic's only queue has from an offset on. It is
+// logOffsetFrom returns where in the log the first message is that a topic's only queue has from an offset on. It is
 // beyond all positions if the storage shows none: a report that is doubted needlessly only has a message repeated.
-func (s *session) positionFrom(ctx context.Context, topic string, offset int64) int64 {
+func (s *session) logOffsetFrom(ctx context.Context, topic string, offset int64) int64 {
 	for {
 		resp, err := s.o.Storage.Get(ctx, &storagev1.GetRequest{Topic: topic, QueueOffset: offset, MaxMessages: 1})
 		switch {

@@ -47,7 +47,7 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 		return nil
 	}
 	defer g.unlessDropped((*group).offerResent)
-	ctx, cancel := context.WithTimeout(ctx, copyTime)
+	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 	for began := time.Now(); next != nil && time.Since(began) < saveInterval; {
 		resp, err := ld.o.Storage.Get(ctx, next)
@@ -66,7 +66,7 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 func (lg *liteGroup) openResent() bool {
 	g, topic := lg.g, receipt.Retry.Topic(lg.g.name, lg.parent)
 	g.s.mu.RLock()
-	end := g.s.ends.Max(topic, 0)
+	end := g.s.queueEnds.Max(topic, 0)
 	g.s.mu.RUnlock()
 	// A resend gives the group an offset before it stores the first copy.
 	at, found := g.s.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(topic, g.name, 0)
@@ -80,7 +80,7 @@ func (lg *liteGroup) openResent() bool {
 		}
 	}
 	sub := g.topics[lg.parent]
-	sub.used = max(sub.used, lg.used)
+	sub.usedAt = max(sub.usedAt, lg.usedAt)
 	q := sub.queue(receipt.Retry, 0)
 	if sub.refresh(); !lg.resent.Covers(&q.Queue) {
 		lg.resent = resend.NewLiteIndex(g.name, lg.parent, &q.Queue)
@@ -109,8 +109,8 @@ func (g *group) offerResent() {
 	}
 }
 
-// offerAfter offers the lite topic of a copy that a member has reported about, as its next copy may be due.
-func (lg *liteGroup) offerAfter(offset int64) {
+// offerNextResent offers the lite topic of a copy that a member has reported about, as its next copy may be due.
+func (lg *liteGroup) offerNextResent(offset int64) {
 	if lg.resent != nil && lg.resent.NameAt(offset) != "" {
 		lg.state.Offer(lg.resent.NameAt(offset))
 	}
@@ -137,7 +137,7 @@ func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int
 	if taken > 0 && (goesAlone || taken == room) {
 		// The lite topic may have more to give, but a backlog of copies must not keep the other lite topics waiting.
 		lg.state.DropFirst(w.lite.member)
-		lg.state.PutBack(w.lite.member, name)
+		lg.state.Requeue(w.lite.member, name)
 		return 0
 	}
 	return room - taken
@@ -146,14 +146,14 @@ func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int
 // repeatResent gives a call the copies that an earlier request with its attempt id still holds.
 func (lg *liteGroup) repeatResent(now int64, w *waiter) {
 	if q := lg.resentQueue(); q != nil {
-		w.add(q, slices.DeleteFunc(q.Repeat(now, w.lease), func(r inflight.Run) bool {
-			return !lg.state.Gets(w.lite.member, lg.resent.NameAt(r.Offset))
+		w.add(q, slices.DeleteFunc(q.RepeatAttempt(now, w.lease), func(r inflight.Run) bool {
+			return !lg.state.Receives(w.lite.member, lg.resent.NameAt(r.Offset))
 		}))
 	}
 }
 
-// giveBackResent ends the lease of a copy whose answer was not sent.
-func (lg *liteGroup) giveBackResent(r *configsyncv1.LeasedRun) {
+// releaseResent ends the lease of a copy whose answer was not sent.
+func (lg *liteGroup) releaseResent(r *configsyncv1.LeasedRun) {
 	if q := lg.resentQueue(); q != nil {
 		q.Return(r.GetQueueOffset(), r.GetDelivery(), false)
 	}
@@ -173,5 +173,5 @@ func (sub *subscription) includeTopic() {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	sub.onlyRetries = false
-	sub.setBounds(sub.topic(), s.ends[sub.topic()])
+	sub.setBounds(sub.topic(), s.queueEnds[sub.topic()])
 }

@@ -16,13 +16,13 @@ import (
 func (lg *liteGroup) savedTopic() string { return rocketmq.LiteQueue(lg.parent, "") }
 
 // save adds to a snapshot what has changed in the lite group, or all of it.
-func (lg *liteGroup) save(now int64, out *swept) {
+func (lg *liteGroup) save(now int64, out *sweepResult) {
 	lg.saveQueues(now, lg.savedTopic(), nil, 0, out)
 	out.lite = lg.state.AppendRows(out.lite, out.isBase)
 }
 
-// noteChanges asks for a snapshot if subscriptions have changed. It returns the stamp for awaitSafe.
-func (lg *liteGroup) noteChanges() (changedAt int64) {
+// saveIfChanged asks for a snapshot if subscriptions have changed. It returns the stamp for awaitReplicated.
+func (lg *liteGroup) saveIfChanged() (changedAt int64) {
 	if s := lg.g.s; lg.changes != lg.state.Changes() {
 		lg.changes, lg.changedAt = lg.state.Changes(), s.saver.version.Load()
 		s.saver.saveSoon()
@@ -33,13 +33,13 @@ func (lg *liteGroup) noteChanges() (changedAt int64) {
 // writeWait is how long a change of subscriptions waits for the node's own disk.
 const writeWait = time.Second
 
-// awaitSafe waits until this node, and as many peers as a send needs, have a snapshot after a stamp. It returns false
+// awaitReplicated waits until this node, and as many peers as a send needs, have a snapshot after a stamp. It returns false
 // if that does not happen soon.
-func (s *session) awaitSafe(ctx context.Context, after int64) bool {
-	if !s.server.keepsOrder() {
+func (s *session) awaitReplicated(ctx context.Context, after int64) bool {
+	if !s.owner.keepsOrder() {
 		return false
 	}
-	if after <= s.lite.safe.Load() {
+	if after <= s.lite.replicatedAfter.Load() {
 		return true
 	}
 	wait := writeWait
@@ -50,7 +50,7 @@ func (s *session) awaitSafe(ctx context.Context, after int64) bool {
 		s.o.Replica.Await(ctx, replica.LiteSubscription) != nil {
 		return false
 	}
-	s.lite.safe.Store(after) // If concurrent calls lower it, the next one only asks the peers again.
+	s.lite.replicatedAfter.Store(after) // If concurrent calls lower it, the next one only asks the peers again.
 	return true
 }
 
@@ -62,10 +62,10 @@ func (s *session) hasMissedOtherSite(from *snapshot.Snapshot) bool {
 
 // generationsSince returns how often the serving site may have changed since a snapshot.
 func (s *session) generationsSince(from *snapshot.Snapshot) int64 {
-	if s.takeover.keptSite {
+	if s.takeover.standbyNeverLed {
 		return 0
 	}
-	return epochs.GenerationOf(s.lineage.Last().Epoch) - epochs.GenerationOf(from.Epoch())
+	return epochs.GenerationOf(s.epochs.Last().Epoch) - epochs.GenerationOf(from.Epoch())
 }
 
 // resumeLite gives the members of the resumed lite groups their subscriptions back.
@@ -80,13 +80,13 @@ func (s *session) resumeLite(from *lite.Saved) {
 	}
 }
 
-func (s *session) liteOriginOf(found inheritance) lite.Origin {
+func (s *session) liteOriginOf(found foundSnapshots) lite.SnapshotOrigin {
 	from := found.newest
 	// The coordinator of an epoch that the log lacks may have led beside another one, which has taken changes too.
-	wasAlone := slices.ContainsFunc(s.lineage, func(e epochs.Entry) bool { return e.Epoch == from.Epoch() })
-	return lite.Origin{
-		HasCrashed: s.takeover.crashed, WasAlone: wasAlone, LacksHistory: s.hasMissedOtherSite(from),
-		LacksPeers: len(found.silent) > max(1, len(s.o.Peers)/2), IsStandIn: !s.server.keepsOrder(),
-		TakenAt: min(0, min(from.Taken, from.Version)-s.began.UnixMilli()),
+	wasAlone := slices.ContainsFunc(s.epochs, func(e epochs.Entry) bool { return e.Epoch == from.Epoch() })
+	return lite.SnapshotOrigin{
+		HasCrashed: s.takeover.crashed, WasSoleCoordinator: wasAlone, LacksHistory: s.hasMissedOtherSite(from),
+		LacksPeers: len(found.silent) > max(1, len(s.o.Peers)/2), IsActingMaster: !s.owner.keepsOrder(),
+		TakenAt: min(0, min(from.TakenAt, from.Version)-s.began.UnixMilli()),
 	}
 }

@@ -47,15 +47,15 @@ func (c *Coordinator) SyncLite(
 	}
 	var moves map[string]*configsyncv1.LiteStart
 	err = s.withLiteMember(req, func(lg *liteGroup, m *lite.Member) error {
-		if isUnsubscription(req) && !s.server.keepsOrder() {
+		if isUnsubscription(req) && !s.owner.keepsOrder() {
 			return errNoUnsubscription
 		}
-		rewound, err := lg.state.Begin(m, liteChangeOf(req), s.now())
+		rewound, err := lg.state.BeginChange(m, liteChangeOf(req), s.now())
 		moves = liteMovesOf(req, rewound)
 		return err
 	})
 	if err == nil && len(moves) > 0 {
-		err = c.moveLite(ctx, req.GetGroup(), req.GetTopic(), moves)
+		err = c.moveLiteOffsets(ctx, req.GetGroup(), req.GetTopic(), moves)
 	}
 	if err != nil {
 		return nil, err
@@ -69,25 +69,25 @@ func (s *session) finishLiteChange(
 ) (*configsyncv1.SyncLiteResponse, error) {
 	resp, changedAt := &configsyncv1.SyncLiteResponse{}, int64(0)
 	err := s.withLiteMember(req, func(lg *liteGroup, m *lite.Member) error {
-		lg.state.Finish(m, liteChangeOf(req), s.now())
+		lg.state.FinishChange(m, liteChangeOf(req), s.now())
 		for name := range moves {
 			lg.state.Offer(name)
 		}
-		if s.server.keepsOrder() { // The master does not learn of a change at a stand-in.
+		if s.owner.keepsOrder() { // The master does not learn of a change at a stand-in.
 			resp.Token, resp.Intact = m.Token(), m.IsIntact()
 		}
 		if req.GetListHeld() {
-			resp.Held, resp.Ages = lg.state.Held(m, s.now())
+			resp.Held, resp.Ages = lg.state.HeldTopics(m, s.now())
 		}
-		resp.Lost, changedAt = m.TakeLosses(), lg.noteChanges()
+		resp.Lost, changedAt = m.TakeLosses(), lg.saveIfChanged()
 		return nil
 	})
-	if err = cmp.Or(err, s.saver.kept()); err != nil {
+	if err = cmp.Or(err, s.saver.checkOpen()); err != nil {
 		return nil, err
 	}
-	resp.Safe = new(s.awaitSafe(ctx, changedAt))
+	resp.Safe = new(s.awaitReplicated(ctx, changedAt))
 	if !resp.GetSafe() && isUnsubscription(req) && s.o.StorageRole().Failover {
-		return nil, cmp.Or[error](s.saver.kept(), errUnsafeUnsubscription)
+		return nil, cmp.Or[error](s.saver.checkOpen(), errUnsafeUnsubscription)
 	}
 	return resp, nil
 }
@@ -96,11 +96,11 @@ func (s *session) finishLiteChange(
 func (s *session) withLiteMember(req *configsyncv1.SyncLiteRequest, f func(*liteGroup, *lite.Member) error) error {
 	return s.withLiteGroup(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) error {
 		now := s.now()
-		if _, err := lg.g.touch(req.GetClientId(), now); err != nil {
+		if _, err := lg.g.touchMember(req.GetClientId(), now); err != nil {
 			return err
 		}
 		defer lg.serve(now)
-		defer lg.noteChanges()
+		defer lg.saveIfChanged()
 		return f(lg, lg.state.Join(req.GetClientId(), now))
 	})
 }
@@ -111,12 +111,12 @@ func isUnsubscription(req *configsyncv1.SyncLiteRequest) bool {
 
 func liteChangeOf(req *configsyncv1.SyncLiteRequest) lite.Change {
 	c := lite.Change{
-		Source: lite.List, Add: req.GetAdd(), Remove: req.GetRemove(), Replace: req.GetReplace(), CopyID: req.GetCopyId(),
+		Source: lite.ClientList, Add: req.GetAdd(), Remove: req.GetRemove(), Replace: req.GetReplace(), CopyID: req.GetCopyId(),
 	}
 	if req.GetAsked() {
 		c.Source = lite.Application
 	} else if req.GetFromCopy() {
-		c.Source, c.Ages = lite.Copy, req.GetAges()
+		c.Source, c.Ages = lite.ProxyCopy, req.GetAges()
 	}
 	return c
 }

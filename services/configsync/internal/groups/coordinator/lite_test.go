@@ -183,7 +183,7 @@ func TestAMemberThatHasLostALiteTopicNeitherRegainsNorRewindsIt(t *testing.T) {
 		r.check(slices.Equal(lost, []string{"a"}), "after a crash it has lost %q", lost)
 		token := r.sync("two", &liteRequest{Add: []string{"a"}, Replace: true}).GetToken()
 		r.putLite("a", 1)
-		r.ack(r.expectLiteAfter(inflight.Grace*time.Millisecond, "two", "a0")...)
+		r.ack(r.expectLiteAfter(inflight.GracePeriod*time.Millisecond, "two", "a0")...)
 		r.sync("one", &liteRequest{Remove: []string{"a"}, Asked: true})
 		r.handOver(0)
 		got, err := r.tryLite("two", &request{LiteToken: token}) // a planned change needs no repetition
@@ -319,7 +319,7 @@ func TestLiteSubscriptionsAndAttemptsSurviveAFailover(t *testing.T) {
 		for _, name := range []string{"b", "c", "given-up"} {
 			r.putLite(name, 1)
 		}
-		r.expectLiteAfter(inflight.Grace*time.Millisecond, "one", "c0")
+		r.expectLiteAfter(inflight.GracePeriod*time.Millisecond, "one", "c0")
 		r.expectLite("gone", "")
 		r.check(r.ack(held...), "a handle from before the failover is refused")
 		r.expectLite("one", "b1")
@@ -363,7 +363,7 @@ func TestACopyThatHasMissedARemovalBringsNoLiteTopicBack(t *testing.T) {
 			for _, name := range []string{"a", "b", "missed", "listed"} {
 				r.putLite(name, 1)
 			}
-			pass(inflight.Grace * time.Millisecond)
+			pass(inflight.GracePeriod * time.Millisecond)
 			repeat(first, "a", "c")
 			repeat(second, "b")
 			r.expectLite("one", "")
@@ -407,7 +407,7 @@ func TestABatchOfALiteTopicThatTheSnapshotLacksIsNotHandedOutTwice(t *testing.T)
 		r.putLite("a", 1)
 		r.expectLite("two", "")
 		r.ack(held...)
-		r.expectLiteAfter(inflight.Grace*time.Millisecond, "two", "a2")
+		r.expectLiteAfter(inflight.GracePeriod*time.Millisecond, "two", "a2")
 	})
 }
 
@@ -420,7 +420,7 @@ func TestOlderReleasesGetASnapshotWithoutLiteTopics(t *testing.T) {
 		r.put("T", 0, 1)
 		r.expect(&request{Group: "plain"}, 0)
 		r.snapshot()
-		older, err := snapshot.Parse(r.c.file.Latest().InFormat(snapshot.MarksFormat))
+		older, err := snapshot.Parse(r.c.file.Latest().InFormat(snapshot.InternalOffsetsFormat))
 		r.must(err)
 		st, err := older.Decode(1, 0, false)
 		r.check(err == nil && len(st.Subscriptions) == 1 && st.Subscriptions[0].Group == "plain", "%+v, %v", st, err)

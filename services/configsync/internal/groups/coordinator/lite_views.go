@@ -51,8 +51,8 @@ func (c *Coordinator) DescribeLite(group, parent string, topics []*configsyncv1.
 	c.withLite(group, parent, func(lg *liteGroup) {
 		now := lg.g.s.now()
 		for _, t := range topics {
-			t.Subscribers = int32(lg.state.Readers(t.GetName()))
-			sub, q := lg.g.reader(rocketmq.LiteQueue(parent, t.GetName()), 0)
+			t.Subscribers = int32(lg.state.ReaderCount(t.GetName()))
+			sub, q := lg.g.findQueue(rocketmq.LiteQueue(parent, t.GetName()), 0)
 			if q == nil {
 				continue
 			}
@@ -78,7 +78,7 @@ func (g *group) membersFor(req *configsyncv1.DescribeGroupRequest, withLite bool
 		case req.GetLiteTopic() == "":
 			return false
 		}
-		return !withLite || !g.lite.state.Gets(g.lite.state.Find(id), req.GetLiteTopic())
+		return !withLite || !g.lite.state.Receives(g.lite.state.Find(id), req.GetLiteTopic())
 	})
 }
 

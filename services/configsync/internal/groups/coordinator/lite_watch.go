@@ -51,7 +51,7 @@ func (c *Coordinator) liteLosses(
 		resp.Lost, resp.Cursor, changedAt = m.LostSince(req.GetCursor()), m.Cursor(), lg.changedAt
 	})
 	if req.GetWait() && len(resp.GetLost()) > 0 {
-		s.awaitSafe(ctx, changedAt) // A crash should not give back a lite topic that the client has dropped.
+		s.awaitReplicated(ctx, changedAt) // A crash should not give back a lite topic that the client has dropped.
 	}
 	return resp, err
 }
@@ -95,7 +95,7 @@ func (s *session) awaitLoss(ctx context.Context, req *configsyncv1.WatchLiteRequ
 	case <-time.After(liteWatchWait):
 	case <-ctx.Done():
 	case <-s.done:
-		return errChanging
+		return errStartingOrStopping
 	}
 	return context.Cause(ctx)
 }

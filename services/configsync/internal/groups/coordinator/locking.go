@@ -36,7 +36,7 @@ func (g *group) unlessDropped(f func(*group)) (called bool) {
 // useGroup calls f with a group locked. It creates the group if necessary, and notes that it is in use.
 func (s *session) useGroup(name string, f func(*group) error) (err error) {
 	use := func(g *group) {
-		g.used = s.now()
+		g.usedAt = s.now()
 		err = f(g)
 	}
 	for !s.withGroup(name, use) {
@@ -75,8 +75,8 @@ func (s *session) withSubscription(name, topic string, create bool, f func(*subs
 	return found
 }
 
-// whileStarting calls f while it holds only the lock group.starting, so this callback may do I/O.
-func (s *session) whileStarting(ctx context.Context, name string, f func(*group) error) error {
+// withStartLock calls f while it holds only the lock group.starting, so this callback may do I/O.
+func (s *session) withStartLock(ctx context.Context, name string, f func(*group) error) error {
 	var used *group
 	err := s.useGroup(name, func(g *group) error {
 		used = g
@@ -85,5 +85,5 @@ func (s *session) whileStarting(ctx context.Context, name string, f func(*group)
 	if err != nil {
 		return err
 	}
-	return used.starting.Do(ctx, func() error { return f(used) })
+	return used.startLock.Do(ctx, func() error { return f(used) })
 }

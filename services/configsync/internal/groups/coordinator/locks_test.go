@@ -48,15 +48,15 @@ func TestAfterACrashOnlyTheOwnerGetsAQueue(t *testing.T) {
 		r.check(r.locks("a"), "no lock")
 		r.restart(before)
 		r.check(!r.locks("a", renewal), "a lock before the proxies have reported")
-		pass(classic.GatherTime * time.Millisecond)
+		pass(classic.StartupWait * time.Millisecond)
 		r.handOver(0) // the doubt goes on
-		pass((snapshot.MaxDoubt - classic.GatherTime - 1000) * time.Millisecond)
+		pass((snapshot.MaxLockRecovery - classic.StartupWait - 1000) * time.Millisecond)
 		r.check(!r.locks("b"), "the queue goes to another client while its owner trusts its lock")
 		pass(time.Second)
 		r.check(r.locks("b"), "the queue stays without an owner")
 
 		r.restart(before)
-		pass(classic.GatherTime * time.Millisecond)
+		pass(classic.StartupWait * time.Millisecond)
 		r.check(r.locks("a", renewal) && !r.locks("b"), "the owner does not keep its queue")
 		r.locks("a", unlocking)
 		r.check(r.locks("b"), "a queue that was given up waits")

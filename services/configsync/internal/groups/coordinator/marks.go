@@ -16,30 +16,30 @@ import (
 
 // This file keeps what the coordinator notes about resets; holds.go has the other kind of table.Mark.
 
-// rescanTime is how often the complete table is searched. That repeats what has failed, and reaches new pullers.
-const rescanTime = 30 * time.Second
+// rescanInterval is how often the complete table is searched. That repeats what has failed, and reaches new pullers.
+const rescanInterval = 30 * time.Second
 
-// marks is the state behind the marks of a leader.
-type marks struct {
+// holdState is the state behind the marks of a leader.
+type holdState struct {
 	lock syncx.Lock // held while marks are written; it guards heldUntil
 	// heldUntil is how far a slave must have the log before the Held marks go, bytes; 0: there are none.
 	heldUntil int64
 }
 
-// write saves marks, or removes offsets.
-func (ld *leader) write(ctx context.Context, all []table.Reset) error {
+// writeResets saves marks, or removes offsets.
+func (ld *leader) writeResets(ctx context.Context, all []table.Reset) error {
 	if len(all) == 0 {
 		return nil
 	}
-	return ld.change(func() error {
+	return ld.whileLeading(func() error {
 		_, err := ld.o.Tables.ResetOffsets(ctx, all)
 		return err
 	})
 }
 
-// resetMark returns the marks of a group's last reset in a queue, or nil if they are missing. Marks are written as
+// resetRecord returns the marks of a group's last reset in a queue, or nil if they are missing. Marks are written as
 // resets, so marks that belong to a reset have a higher number than it has.
-func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetRecord {
+func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord {
 	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
 	to, _ := offsets.Mark(table.ResetTo(q.topic, q.group)).Get(q.id)
 	if to.Resets <= resets || to.Offset == entry.NoOffset {
@@ -49,13 +49,13 @@ func (s *session) resetMark(q groupQueue, resets uint32) *position.ResetRecord {
 	return &position.ResetRecord{To: to.Offset, End: end.Offset}
 }
 
-// markResets notes the resets of a group in a topic that have no marks yet. That is before the first commit of a puller
+// recordResets notes the resets of a group in a topic that have no marks yet. That is before the first commit of a puller
 // can follow them. A failure only prolongs the doubt about pullers that connect anew.
-func (ld *leader) markResets(ctx context.Context, group, topic string) {
-	err := ld.marks.lock.Do(ctx, func() error {
+func (ld *leader) recordResets(ctx context.Context, group, topic string) {
+	err := ld.holds.lock.Do(ctx, func() error {
 		unmarked := slices.DeleteFunc(ld.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
 			wasReset := at.Resets != 0 && at.Offset != entry.NoOffset
-			return !wasReset || ld.resetMark(groupQueue{group, topic, at.Queue}, at.Resets) != nil
+			return !wasReset || ld.resetRecord(groupQueue{group, topic, at.Queue}, at.Resets) != nil
 		})
 		if len(unmarked) == 0 {
 			return nil
@@ -71,18 +71,18 @@ func (ld *leader) markResets(ctx context.Context, group, topic string) {
 				table.ResetTo(topic, group).Reset(at.Queue, at.Offset),
 				table.ResetEnd(topic, group).Reset(at.Queue, end))
 		}
-		return ld.write(ctx, all)
+		return ld.writeResets(ctx, all)
 	})
 	if err != nil {
 		ld.o.Log.Debug("a reset is not marked", slog.String("group", group), slog.Any("error", err))
 	}
 }
 
-// tend looks after resets and marks while the node leads.
-func (ld *leader) tend(ctx context.Context) {
-	var sc scanner
+// maintainOffsets looks after resets and marks while the node leads.
+func (ld *leader) maintainOffsets(ctx context.Context) {
+	var sc offsetScanner
 	for backoff.Sleep(ctx, saveInterval) {
-		held := ld.scan(sc.next(ld.o.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
+		held := ld.scanResets(sc.next(ld.o.Tables.Snapshot(entry.ConsumerOffsets), time.Now()))
 		if err := ld.releaseHolds(ctx, held); err != nil {
 			ld.o.Log.Debug("held offsets are not released", slog.Any("error", err))
 		}
@@ -92,38 +92,38 @@ func (ld *leader) tend(ctx context.Context) {
 	}
 }
 
-// scanner chooses the entries of the table of offsets that a scan has to look at.
-type scanner struct {
-	version  entry.Version // of the table at the last scan
-	epoch    uint32        // its reset epoch
-	complete time.Time     // when all entries were last chosen
+// offsetScanner chooses the entries of the table of offsets that a scan has to look at.
+type offsetScanner struct {
+	version      entry.Version // of the table at the last scan
+	epoch        uint32        // its reset epoch
+	lastFullScan time.Time     // when all entries were last chosen
 }
 
 // next returns the entries that have changed since its last call, or all of them, and the reset epoch of that call.
-func (sc *scanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[table.Entry], seen uint32) {
+func (sc *offsetScanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[table.Entry], seen uint32) {
 	before := *sc
 	sc.version, sc.epoch = offsets.Version(), offsets.ResetEpoch()
-	if now.Sub(sc.complete) < rescanTime {
+	if now.Sub(sc.lastFullScan) < rescanInterval {
 		if changes, known := offsets.Since(before.version); known {
 			return slices.Values(changes.Entries), before.epoch
 		}
 	}
-	sc.complete = now
+	sc.lastFullScan = now
 	return offsets.Ascend(""), before.epoch
 }
 
-// scan tells pullers of the resets that came by an import or from a peer, and offers the lite topics that were reset
+// scanResets tells pullers of the resets that came by an import or from a peer, and offers the lite topics that were reset
 // after the reset epoch seen. It reports whether an offset is held.
-func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool) {
+func (ld *leader) scanResets(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 	for e := range entries {
 		held = held || e.Holds()
 	}
 	for key, offsets := range table.GroupOffsetsIn(entries) {
 		if epoch := offsets.Resets(); epoch > 0 {
 			topic, group, _ := entry.SplitOffsetKey(key)
-			ld.pullers.NoteReset(group, epoch, ld.now())
+			ld.classic.AnnounceReset(group, epoch, ld.now())
 			if epoch > seen {
-				ld.liteMoved(group, topic)
+				ld.offerResetLiteTopic(group, topic)
 			}
 		}
 	}
@@ -133,13 +133,13 @@ func (ld *leader) scan(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 // endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.
 func (ld *leader) endBroadcastResets(ctx context.Context) error {
 	var all []table.Reset
-	for key, resets := range ld.pullers.Followers.Expire(ld.now() - position.MaxAbsence.Milliseconds()) {
+	for key, resets := range ld.classic.ResetFollowers.Expire(ld.now() - position.MaxAbsence.Milliseconds()) {
 		q := groupQueue{key.Group, key.Topic, key.ID}
 		at, _ := ld.offsetIn(q)
 		group := ld.groupAt(ctx, q, at)
-		if group.Resets == resets && group.IsAtReset() && !ld.pullers.AreServed(q.group) && !ld.hasMembers(q.group) {
+		if group.Resets == resets && group.IsAtReset() && !ld.classic.OwnsGroup(q.group) && !ld.hasMembers(q.group) {
 			all = append(all, table.Reset{Topic: q.topic, Group: q.group, Queue: q.id, Offset: entry.NoOffset})
 		}
 	}
-	return ld.write(ctx, all)
+	return ld.writeResets(ctx, all)
 }

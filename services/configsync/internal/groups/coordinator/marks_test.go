@@ -12,7 +12,7 @@ import (
 
 func TestAScanAfterAResetLooksOnlyAtWhatHasChanged(t *testing.T) {
 	simulate(t, func(r *rig) {
-		var sc scanner
+		var sc offsetScanner
 		var all []table.Reset
 		for i := range 100 {
 			all = append(all, table.Reset{Topic: inT(fmt.Sprint(i)), Group: "G"})
@@ -21,7 +21,7 @@ func TestAScanAfterAResetLooksOnlyAtWhatHasChanged(t *testing.T) {
 			resets []table.Reset
 			pause  time.Duration
 			want   int
-		}{{all, 0, 100}, {all[:2], time.Second, 2}, {all[5:6], time.Second, 1}, {all[:1], rescanTime, 100}} {
+		}{{all, 0, 100}, {all[:2], time.Second, 2}, {all[5:6], time.Second, 1}, {all[:1], rescanInterval, 100}} {
 			epoch, err := r.tables.ResetOffsets(r.ctx(), c.resets)
 			r.must(err)
 			pass(c.pause)

@@ -27,12 +27,12 @@ func (c *Coordinator) Heartbeat(
 		if err == nil {
 			err = cmp.Or(entry.ValidateTopicName(x.GetTopic()), limits.Within("subscriptions.start", x.GetStart(), 0, latest))
 			kept = append(kept, &configsyncv1.Subscription{
-				Topic: x.GetTopic(), Filter: limits.Shown(x.GetFilter()), Start: x.GetStart(), StartLocal: x.GetStartLocal(),
+				Topic: x.GetTopic(), Filter: limits.Shorten(x.GetFilter()), Start: x.GetStart(), StartLocal: x.GetStartLocal(),
 			})
 		}
 	}
 	if err == nil {
-		err = s.admit(req.GetCaller())
+		err = s.requireReplay(req.GetCaller())
 	}
 	if err == nil {
 		err = s.useGroup(req.GetGroup(), func(g *group) error { return g.join(req, kept) })
@@ -54,14 +54,14 @@ func (c *Coordinator) Heartbeat(
 }
 
 func (g *group) join(req *configsyncv1.HeartbeatRequest, subscriptions []*configsyncv1.Subscription) error {
-	m, err := g.touch(req.GetClientId(), g.s.now())
+	m, err := g.touchMember(req.GetClientId(), g.s.now())
 	if err != nil {
 		return err
 	}
 	m.protocol = cmp.Or(req.GetProtocol(), m.protocol)
-	m.address = cmp.Or(limits.Shown(req.GetAddress()), m.address)
+	m.address = cmp.Or(limits.Shorten(req.GetAddress()), m.address)
 	if len(subscriptions) > 0 {
-		m.subscriptions = slices.Clone(subscriptions[:min(len(subscriptions), limits.MaxKept)])
+		m.subscriptions = slices.Clone(subscriptions[:min(len(subscriptions), limits.MaxSubscriptions)])
 	}
 	return nil
 }
@@ -80,17 +80,17 @@ func (c *Coordinator) Leave(ctx context.Context, req *configsyncv1.LeaveRequest)
 			g.leave(m, s.now())
 		}
 	})
-	return &configsyncv1.LeaveResponse{}, s.saver.kept()
+	return &configsyncv1.LeaveResponse{}, s.saver.checkOpen()
 }
 
 func (g *group) leave(m *member, now int64) {
 	m.Seen, m.Left = now, true
-	g.forget(m)
-	g.s.saver.noteChange()
+	g.removeMember(m)
+	g.s.saver.markDirty()
 	for _, sub := range g.topics {
 		sub.wakeAll(func(w *waiter) bool { return w.member == m })
 		for _, q := range sub.queues {
-			q.Recheck()
+			q.RecheckDeadlines()
 		}
 		sub.serve(now)
 	}
@@ -111,12 +111,12 @@ func (c *Coordinator) DescribeGroup(
 	s.withGroup(req.GetGroup(), func(g *group) {
 		resp = g.describe(s.now(), req, g.showsLite(authz.From(ctx)))
 	})
-	s.pullers.Describe(req.GetGroup(), resp)
-	resp.LockedQueues = s.pullers.LockedQueues(req.GetGroup(), s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
-	if _, standsIn := s.server.(*standIn); standsIn {
-		resp.StandIn = c.StandIn()
+	s.classic.Describe(req.GetGroup(), resp)
+	resp.LockedQueues = s.classic.LockedQueues(req.GetGroup(), s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
+	if _, isActing := s.owner.(*actingMaster); isActing {
+		resp.StandIn = c.ActingMaster()
 	}
-	resp.Tallies, resp.PullersServed = s.notes.Tallies.Describe(req.GetGroup()), s.pullers.AreServed(req.GetGroup())
+	resp.Tallies, resp.PullersServed = s.meta.Filters.Describe(req.GetGroup()), s.classic.OwnsGroup(req.GetGroup())
 	if at := s.committers.last(req.GetGroup()); at > 0 {
 		resp.SinceCommit = limits.Duration(s.now() - at)
 	}
@@ -162,7 +162,7 @@ func (g *group) describe(
 				continue
 			}
 			resp.Queues = append(resp.Queues, q.withProgress(now, &configsyncv1.GroupQueue{
-				Topic: sub.stored[q.source], QueueId: q.id, Floor: q.Floor(), Next: q.Next(), End: q.End(),
+				Topic: sub.topicNames[q.source], QueueId: q.id, Floor: q.Floor(), Next: q.Next(), End: q.End(),
 				InFlight: sum.Invisible, Due: sum.Due, MaxAttempts: sum.MaxAttempts, LockedBy: sum.LockedBy,
 			}))
 		}
@@ -170,7 +170,7 @@ func (g *group) describe(
 	size := 0
 	for i, id := range g.membersFor(req, withLite) {
 		resp.MemberCount++
-		if i < limits.MaxListed && size < limits.MaxListedBytes {
+		if i < limits.MaxListedMembers && size < limits.MaxListedBytes {
 			m := g.members[id]
 			resp.Members = append(resp.Members, &configsyncv1.GroupMember{
 				ClientId: id, Address: m.address, Subscriptions: m.subscriptions, InFlight: held[id],

@@ -23,7 +23,7 @@ const (
 	eventKinds
 )
 
-func (g *group) leased(r inflight.Run) {
+func (g *group) countLeased(r inflight.Run) {
 	switch c := g.s; {
 	case r.Action == inflight.DeadLetter:
 		c.events[eventExhausted].Add(int64(r.Count))
@@ -35,7 +35,7 @@ func (g *group) leased(r inflight.Run) {
 	}
 }
 
-func (c *Coordinator) measure() error {
+func (c *Coordinator) registerMetrics() error {
 	set := instrument.New(c.o.Meter)
 	set.Totals("configsync.coordinator.messages", "{message}", "Messages, by event", func(o instrument.Observe) {
 		for e, name := range [eventKinds]string{
@@ -62,7 +62,7 @@ func (c *Coordinator) measure() error {
 	gauge("configsync.coordinator.unfinished", "{message}", "Messages that were handed out and are not acknowledged",
 		func(s *session) int64 { return s.load.open.Load() })
 	set.Gauge("configsync.coordinator.mixed", "{group}", "Groups with sharing members and committing consumers",
-		func() int64 { return int64(len(c.Mixed())) })
+		func() int64 { return int64(len(c.MixedGroups())) })
 	set.Gauge("configsync.coordinator.snapshot.size", "By", "Size of this node's newest snapshot",
 		func() int64 { return int64(len(c.file.Latest().Data)) })
 	set.Gauge("configsync.coordinator.snapshot.unsaved", "{snapshot}", "1 while the disk has no room for it",

@@ -38,9 +38,9 @@ func (s *session) isOfLostSite(from *snapshot.Snapshot, role storageclient.Role)
 	return copiesOtherSite(role) || s.generationsSince(from) > 0 && !role.Site.GetSwitched()
 }
 
-// hasKeptSite reports whether the standby has not led in the generation that lies between a snapshot and this session,
+// standbyNeverLed reports whether the standby has not led in the generation that lies between a snapshot and this session,
 // as after an interrupted switch. A leader saves a snapshot before its first call, so an older one there proves that.
-func (ld *leader) hasKeptSite(ctx context.Context, from *snapshot.Snapshot) bool {
+func (ld *leader) standbyNeverLed(ctx context.Context, from *snapshot.Snapshot) bool {
 	const thereAndBack = 2
 	before := epochs.GenerationOf(from.Epoch())
 	if epochs.GenerationOf(ld.epoch) != before+thereAndBack || len(ld.o.OtherSite) != 1 {
@@ -48,27 +48,27 @@ func (ld *leader) hasKeptSite(ctx context.Context, from *snapshot.Snapshot) bool
 	}
 	// The standby's storage may have given the generation back before its config sync node has started.
 	for giveUp := time.Now().Add(fetchWait); ; {
-		theirs, err := ld.c.fetch(ctx, ld.o.OtherSite[0], 0, 0, pollSilence)
+		theirs, err := ld.c.fetch(ctx, ld.o.OtherSite[0], 0, 0, pollTimeout)
 		if err == nil {
 			return theirs != nil && epochs.GenerationOf(theirs.Epoch()) <= before
 		}
-		if time.Now().After(giveUp) || !backoff.Sleep(ctx, askAgain) {
+		if time.Now().After(giveUp) || !backoff.Sleep(ctx, pollInterval) {
 			return false
 		}
 	}
 }
 
-// returnToOffsets takes back the queues that begin beyond their saved offsets. A subscription knows only its own
+// rewindToSavedOffsets takes back the queues that begin beyond their saved offsets. A subscription knows only its own
 // retries, and the messages in between may have been passed by an earlier subscription or by a puller. A group whose
 // start is not among the offsets starts again, by startAtLostSite.
-func (s *session) returnToOffsets(st *snapshot.State, taken int64) {
-	st.Notes.SetOtherSiteLostAt(taken)
+func (s *session) rewindToSavedOffsets(st *snapshot.State, taken int64) {
+	st.Meta.SetOtherSiteLostAt(taken)
 	if now := time.Now(); taken > now.UnixMilli() { // This site's clock is behind, and dates the new messages.
-		st.Notes.StartTimes.Limit(now.Add(-startMargin).UnixMilli())
+		st.Meta.StartTimes.CapAt(now.Add(-startMargin).UnixMilli())
 	}
 	st.Subscriptions = slices.DeleteFunc(st.Subscriptions, func(x snapshot.Subscription) bool {
 		_, _, isLite := lite.Split(x.Topic)
-		return !isLite && !s.hasOffsets(x.Group, x.Topic) && st.Notes.StartTimes.Get(x.Group, x.Topic) > 0
+		return !isLite && !s.hasOffsets(x.Group, x.Topic) && st.Meta.StartTimes.Get(x.Group, x.Topic) > 0
 	})
 	for _, x := range st.Subscriptions {
 		for _, q := range x.Queues {
@@ -79,11 +79,11 @@ func (s *session) returnToOffsets(st *snapshot.State, taken int64) {
 	}
 }
 
-// noteUntimedStart lets a standby know that a group is not new in a topic, before the offsets get there. Lite topics
+// recordUntimedStart lets a standby know that a group is not new in a topic, before the offsets get there. Lite topics
 // are too many for such notes.
-func (s *session) noteUntimedStart(group, topic string) {
+func (s *session) recordUntimedStart(group, topic string) {
 	if _, _, isLite := lite.Split(topic); !isLite {
-		s.notes.SetUntimedStart(group, topic, time.Now().UnixMilli())
+		s.meta.SetUntimedStart(group, topic, time.Now().UnixMilli())
 		s.saver.sweepSoon()
 	}
 }
@@ -91,10 +91,10 @@ func (s *session) noteUntimedStart(group, topic string) {
 // startAtLostSite returns when a group has started in a topic, if that was at a site which has been lost since.
 // It returns the time 0 if the group may have begun at any message.
 func (s *session) startAtLostSite(group, topic string) (_ int64, found bool) {
-	lostAt, wasLost := s.notes.OtherSiteLostAt()
-	if wasLost && s.notes.HasUntimedStart(group, topic) && !s.hasOffsets(group, topic) {
+	lostAt, wasLost := s.meta.OtherSiteLostAt()
+	if wasLost && s.meta.HasUntimedStart(group, topic) && !s.hasOffsets(group, topic) {
 		return 0, true
 	}
-	started := s.notes.StartTimes.Get(group, topic)
+	started := s.meta.StartTimes.Get(group, topic)
 	return started, wasLost && started > 0 && started <= lostAt
 }

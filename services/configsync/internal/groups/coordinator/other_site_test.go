@@ -57,7 +57,7 @@ func TestASnapshotOfTheOtherSiteCountsOnlyFromTheOffsets(t *testing.T) {
 func TestAGroupWhoseStartTheStandbyLacksSkipsNothing(t *testing.T) {
 	data := snapshotOfOtherSite(t, func(r *rig) {
 		r.expect(&request{Group: "sharing", Start: latest})
-		r.verdict(stay, &claim{Committed: 5, Next: 5, Chosen: true, Start: &configsyncv1.GroupStart{}})
+		r.verdict(stay, &report{Committed: 5, Next: 5, Chosen: true, Start: &configsyncv1.GroupStart{}})
 	})
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 3)
@@ -66,8 +66,8 @@ func TestAGroupWhoseStartTheStandbyLacksSkipsNothing(t *testing.T) {
 		r.site, r.firstRecent = &storagev1.SiteStatus{Generation: 1}, 3
 		r.restart(data, 3)
 		r.put("T", 0, 2)
-		r.handOver(rescanTime)
-		pass(2 * rescanTime)
+		r.handOver(rescanInterval)
+		pass(2 * rescanInterval)
 		r.check(r.position(0, nil).GetInsteadOfEnd() == 3, "a puller begins at %v", r.position(0, nil))
 		r.expect(&request{Group: "sharing", Start: latest}, 3, 4)
 		r.expect(&request{Group: "new", Start: latest})
@@ -89,7 +89,7 @@ func TestAGroupThatBeganByAResetWhichTheStandbyLacksSkipsNothing(t *testing.T) {
 		}, first},
 		"a reset and a deletion": {func(r *rig) {
 			r.reset(1)
-			r.c.Removed([]table.Reset{{Group: "G", Topic: "T"}})
+			r.c.OffsetsRemoved([]table.Reset{{Group: "G", Topic: "T"}})
 		}, end},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -132,13 +132,13 @@ func TestAStandInAtTheOtherSiteSendsAConnectedPullerBack(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)
 		r.commit(3)
-		connected := r.verdict(stay, &claim{Committed: 5, Next: 8})
+		connected := r.verdict(stay, &report{Committed: 5, Next: 8})
 		data := r.snapshot()
 		r.stop()
 		r.site = &storagev1.SiteStatus{Passive: true}
 		r.loseMaster(data)
-		r.verdict(move, &claim{Committed: 5, Next: 8, Basis: connected})
-		r.verdict(stay, &claim{Committed: 3, Next: 3, Basis: connected})
+		r.verdict(move, &report{Committed: 5, Next: 8, Basis: connected})
+		r.verdict(stay, &report{Committed: 3, Next: 3, Basis: connected})
 	})
 }
 

@@ -24,11 +24,11 @@ import (
 const (
 	maxSnapshot = 1 << 30 // bytes
 
-	// fetchWait is how long a fetch waits for a newer snapshot, and fetchSilence is when its caller gives up.
-	fetchWait    = fetchSilence - time.Second
-	fetchSilence = replica.FollowerSilence
-	// pollSilence is how long a new leader waits for the snapshot of a peer that has not shown its tables.
-	pollSilence = 300 * time.Millisecond
+	// fetchWait is how long a fetch waits for a newer snapshot, and fetchTimeout is when its caller gives up.
+	fetchWait    = fetchTimeout - time.Second
+	fetchTimeout = replica.FollowerSilence
+	// pollTimeout is how long a new leader waits for the snapshot of a peer that has not shown its tables.
+	pollTimeout = 300 * time.Millisecond
 )
 
 // FetchSnapshot implements CoordinatorService.
@@ -51,20 +51,20 @@ func (c *Coordinator) FetchSnapshot(
 		}
 	}
 	if s := c.session.Load(); s != nil {
-		if st, standsIn := s.server.(*standIn); standsIn && !req.GetWait() { // the caller leads, or is about to
+		if st, isActing := s.owner.(*actingMaster); isActing && !req.GetWait() { // the caller leads, or is about to
 			c.slaveSince.Store(new(time.Now()))
-			st.dismiss()
+			st.stop()
 		}
 		s.awaitEnd(stream.Context())
 	}
 	if req.GetStoodIn() {
 		if ld, err := c.leading(); err == nil && ld.epoch == req.GetEpoch() {
-			ld.joinStandIns(stream.Context())
+			ld.mergeActingMasters(stream.Context())
 		}
 	}
 	c.o.Replica.NoteFetch(0)
-	if req.GetFormat() < snapshot.MarksFormat {
-		c.olderAskedAt.Store(time.Now().UnixMilli())
+	if req.GetFormat() < snapshot.InternalOffsetsFormat {
+		c.oldPeerFetchedAt.Store(time.Now().UnixMilli())
 	}
 	if own := c.file.Latest(); !own.After(req.GetEpoch(), req.GetVersion()) {
 		c.o.Replica.NoteFetch(own.Version)
@@ -86,7 +86,7 @@ func (c *Coordinator) FetchSnapshot(
 
 // awaitEnd waits for the last snapshot of a session whose node no longer leads.
 func (s *session) awaitEnd(ctx context.Context) {
-	if !syncx.IsClosed(s.over) {
+	if !syncx.IsClosed(s.epochEnded) {
 		return
 	}
 	select {
@@ -99,7 +99,7 @@ func (s *session) awaitEnd(ctx context.Context) {
 // that session. Until then the next coordinator could not tell a planned change of the master from a crash.
 func (c *Coordinator) IsEstablished() bool {
 	ld, err := c.leading()
-	return err == nil && (len(c.o.Peers) == 0 || c.o.Replica.FetchedSnapshot() > ld.takeover.restored)
+	return err == nil && (len(c.o.Peers) == 0 || c.o.Replica.FetchedSnapshot() > ld.takeover.snapshotStamp)
 }
 
 // fetch returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up after a silence.
@@ -121,7 +121,7 @@ func (c *Coordinator) fetch(
 	}
 	stream, err := configsyncv1.NewCoordinatorServiceClient(conn).FetchSnapshot(ctx, &configsyncv1.FetchSnapshotRequest{
 		Cluster: c.o.Cluster, BrokerName: c.o.BrokerName, Epoch: epoch, Version: version,
-		Wait: follows, StoodIn: own.IsOfStandIn(), Format: snapshot.Format, LogId: c.o.LogID.Get(),
+		Wait: follows, StoodIn: own.IsFromActingMaster(), Format: snapshot.Format, LogId: c.o.LogID.Get(),
 		Size: int64(len(own.Data)), Checksum: own.Checksum(), WantsRestored: c.file.WantsRestored(),
 	})
 	var data, restored []byte
@@ -153,25 +153,25 @@ func (c *Coordinator) fetch(
 // follow copies the master's snapshots until ctx ends, and stands in for a master that is lost.
 func (c *Coordinator) follow(ctx context.Context) error {
 	for {
-		if err := c.copyUntilCalled(ctx); err != nil || ctx.Err() != nil {
+		if err := c.copyUntilNeeded(ctx); err != nil || ctx.Err() != nil {
 			return err
 		}
-		if err := c.standIn(ctx); err != nil {
+		if err := c.actAsMaster(ctx); err != nil {
 			return err
 		}
 	}
 }
 
-// copyUntilCalled copies snapshots until a consumer wants the node to stand in. That ends a fetch too, which a master
+// copyUntilNeeded copies snapshots until a consumer wants the node to stand in. That ends a fetch too, which a master
 // that hangs would hold up.
-func (c *Coordinator) copyUntilCalled(ctx context.Context) error {
+func (c *Coordinator) copyUntilNeeded(ctx context.Context) error {
 	var children sync.WaitGroup
 	defer children.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	children.Go(func() {
 		select {
-		case <-c.called:
+		case <-c.actingWanted:
 			cancel()
 		case <-ctx.Done():
 		}
@@ -182,14 +182,14 @@ func (c *Coordinator) copyUntilCalled(ctx context.Context) error {
 // copySnapshots saves the master's snapshots until ctx ends. A master of release 1 has none.
 func (c *Coordinator) copySnapshots(ctx context.Context) error {
 	// After a new snapshot the next fetch follows at once, because a subscription may wait for its copy.
-	for pause, gotNew := retries(), false; gotNew || pause.Wait(ctx); {
+	for pause, gotNew := newBackoff(), false; gotNew || pause.Wait(ctx); {
 		gotNew = false
 		addr := c.o.Master()
 		if addr == "" {
 			continue
 		}
 		own := c.file.Latest()
-		s, err := c.fetch(ctx, addr, own.Epoch(), own.Version, fetchSilence)
+		s, err := c.fetch(ctx, addr, own.Epoch(), own.Version, fetchTimeout)
 		if err != nil {
 			c.o.Log.Debug("no snapshot from the master", slog.String("master", addr), slog.Any("error", err))
 			continue
@@ -197,18 +197,18 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 		pause.Reset()
 		c.file.SaveRestored()
 		if s != nil || c.file.IsUnsaved() {
-			if err := c.file.Keep(cmp.Or(s, own)); err != nil {
+			if err := c.file.Save(cmp.Or(s, own)); err != nil {
 				return err
 			}
 		}
-		c.noteSavedCopy()
+		c.recordSavedCopy()
 		gotNew = s != nil
 	}
 	return nil
 }
 
 // gatherSnapshots returns the snapshots of this node and of the peers that respond.
-func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
+func (c *Coordinator) gatherSnapshots(ctx context.Context) foundSnapshots {
 	own := c.file.Latest()
 	peers := c.o.Peers
 	if mayAwaitHandover(c.o.StorageRole(), own) {
@@ -224,28 +224,28 @@ func (c *Coordinator) gatherSnapshots(ctx context.Context) inheritance {
 	all = append(all, own)
 	newest := slices.MaxFunc(all, (*snapshot.Snapshot).Compare)
 	others := slices.DeleteFunc(slices.Clone(all), func(s *snapshot.Snapshot) bool {
-		return s.Lineage.Last() != newest.Lineage.Last() || bytes.HasPrefix(newest.Data, s.Data)
+		return s.Epochs.Last() != newest.Epochs.Last() || bytes.HasPrefix(newest.Data, s.Data)
 	})
-	return inheritance{newest: newest, others: others, all: all, silent: poll.Silent()}
+	return foundSnapshots{newest: newest, others: others, all: all, silent: poll.Silent()}
 }
 
 // fetchAny returns a peer's snapshot of whichever epoch, or nil if the peer has none.
 func (c *Coordinator) fetchAny(ctx context.Context, peer string) (*snapshot.Snapshot, error) {
 	silence := fetchWait // The peer has just responded, and may be taking its last snapshot.
-	if slices.Contains(c.o.Unpolled(), peer) {
-		silence = pollSilence
+	if slices.Contains(c.o.SilentPeers(), peer) {
+		silence = pollTimeout
 	}
 	return c.fetch(ctx, peer, 0, 0, silence)
 }
 
-// Moved lets the members and the pullers of a group follow a reset.
-func (c *Coordinator) Moved(name string, resetEpoch uint32) {
+// ApplyReset lets the members and the pullers of a group follow a reset.
+func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 	s := c.session.Load()
 	if s == nil {
 		return
 	}
 	s.clearLosses(name, resetEpoch)
-	s.pullers.NoteReset(name, resetEpoch, s.now())
+	s.classic.AnnounceReset(name, resetEpoch, s.now())
 	s.withGroup(name, func(g *group) {
 		for _, sub := range g.topics {
 			sub.serve(s.now())
@@ -257,14 +257,14 @@ func (c *Coordinator) Moved(name string, resetEpoch uint32) {
 	})
 }
 
-// WasReset is Moved that waits for the peers to save the reset. It returns those that have not.
-func (c *Coordinator) WasReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
+// ReplicateReset is Moved that waits for the peers to save the reset. It returns those that have not.
+func (c *Coordinator) ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
 	if c.o.Storage == nil {
 		return nil
 	}
-	c.Moved(r.Group, resetEpoch)
+	c.ApplyReset(r.Group, resetEpoch)
 	if s := c.session.Load(); s != nil {
-		s.noteUntimedStart(r.Group, r.Topic)
+		s.recordUntimedStart(r.Group, r.Topic)
 	}
 	missing := replica.Lacking(c.o.Replica.Await(ctx, replica.Reset))
 	if len(missing) > 0 {

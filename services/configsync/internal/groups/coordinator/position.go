@@ -28,7 +28,7 @@ type positionResponse = configsyncv1.QueryPositionResponse
 // truncations is what a session knows of other logs in which its pullers may have read.
 type truncations struct {
 	// These fields do not change once the session serves.
-	history      position.LastTruncation  // the last truncation
+	last         position.LastTruncation  // the last truncation
 	chain        position.TruncationChain // the truncations that have led to it
 	hasTruncated bool                     // the session has begun with a truncation
 
@@ -46,29 +46,29 @@ func (c *Coordinator) QueryPosition(
 		classic.CheckClientID(req.GetClaim().GetBroadcaster(), false)); err != nil {
 		return nil, err
 	}
-	q, claim := groupQueue{req.GetGroup(), req.GetQueue().GetTopic(), req.GetQueue().GetQueueId()}, req.GetClaim()
+	q, report := groupQueue{req.GetGroup(), req.GetQueue().GetTopic(), req.GetQueue().GetQueueId()}, req.GetClaim()
 	if gap := req.GetGap(); gap != nil {
-		return &positionResponse{}, s.passGap(q, gap)
+		return &positionResponse{}, s.skipArchiveGap(q, gap)
 	}
-	if err := s.server.preparePuller(ctx, q, claim); err != nil {
+	if err := s.owner.prepareClassicRead(ctx, q, report); err != nil {
 		return nil, err
 	}
-	if claim != nil {
-		if err := s.startPuller(ctx, q, claim); err != nil {
+	if report != nil {
+		if err := s.startClassicGroup(ctx, q, report); err != nil {
 			return nil, err
 		}
 	}
 	at, started := s.offsetIn(q)
-	resp := &positionResponse{ResetEpoch: at.Resets, Serving: s.identity, History: s.truncations.history.ID}
+	resp := &positionResponse{ResetEpoch: at.Resets, Serving: s.identity, History: s.truncations.last.ID}
 	if at.Offset != entry.NoOffset {
 		resp.Offset = &at.Offset
 	}
 	group := s.groupAt(ctx, q, at) // also for a query, so that a reset is marked before a commit follows it
 	switch {
-	case claim != nil:
-		err = s.judge(ctx, q, group, position.ReportFromProto(claim), resp)
+	case report != nil:
+		err = s.checkPosition(ctx, q, group, position.ReportFromProto(report), resp)
 		if err == nil && resp.GetVerdict() == position.Stay.Proto() {
-			s.noteTakeUp(ctx, q, at, position.ReportFromProto(claim))
+			s.recordFirstRead(ctx, q, at, position.ReportFromProto(report))
 		}
 	case resp.Offset == nil:
 		err = s.findStart(ctx, q, started, resp)
@@ -76,43 +76,43 @@ func (c *Coordinator) QueryPosition(
 	return resp, err
 }
 
-// startPuller fixes the start of a group that is new to a topic, by the place that its first puller has chosen.
-func (s *session) startPuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error {
-	if _, started := s.offsetIn(q); started || isRetry(q.topic) || claim.GetBroadcaster() != "" {
+// startClassicGroup fixes the start of a group that is new to a topic, by the place that its first puller has chosen.
+func (s *session) startClassicGroup(ctx context.Context, q groupQueue, report *configsyncv1.PositionClaim) error {
+	if _, started := s.offsetIn(q); started || isRetry(q.topic) || report.GetBroadcaster() != "" {
 		return nil
 	}
-	if claim.GetStart() == nil {
-		s.markHistory(ctx, q.group, q.topic)
+	if report.GetStart() == nil {
+		s.recordOldMessages(ctx, q.group, q.topic)
 		return nil
 	}
-	from := beginning{since: claim.GetStart().Timestamp, chosen: map[int32]int64{q.id: max(claim.GetCommitted(), 0)}}
+	from := groupStart{since: report.GetStart().Timestamp, chosen: map[int32]int64{q.id: max(report.GetCommitted(), 0)}}
 	if from.since != nil {
 		from.position = latest
 	}
-	return s.whileStarting(ctx, q.group, func(g *group) error { return g.fixStart(ctx, q.topic, from) })
+	return s.withStartLock(ctx, q.group, func(g *group) error { return g.initOffsets(ctx, q.topic, from) })
 }
 
-// markHistory notes the queues that a new group would not read from their start. Its puller has chosen a place in one
+// recordOldMessages notes the queues that a new group would not read from their start. Its puller has chosen a place in one
 // queue only, and the pullers of the others may come after its first commit. After a failure they read everything.
-func (s *session) markHistory(ctx context.Context, group, topic string) {
+func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
 	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
 	var marks []table.Commit
 	for id, start := range starts {
 		mark := table.History(topic, group).Commit(id, start)
-		if start > firsts[id] && !s.hasHistory(groupQueue{group, topic, id}, firsts[id]) && mark.Validate() == nil {
+		if start > firsts[id] && !s.hasOldMessages(groupQueue{group, topic, id}, firsts[id]) && mark.Validate() == nil {
 			marks = append(marks, mark)
 		}
 	}
 	if len(marks) > 0 {
-		err = s.server.commit(ctx, marks, false) // the group's first commit is saved with them, or later
+		err = s.owner.commit(ctx, marks, false) // the group's first commit is saved with them, or later
 	}
 	if err != nil {
 		s.o.Log.Debug("the history of a new group is not marked", slog.String("group", group), slog.Any("error", err))
 	}
 }
 
-// hasHistory reports whether a queue that begins at first still has messages from before the group has started.
-func (s *session) hasHistory(q groupQueue, first int64) bool {
+// hasOldMessages reports whether a queue that begins at first still has messages from before the group has started.
+func (s *session) hasOldMessages(q groupQueue, first int64) bool {
 	q.topic, q.group = table.History(q.topic, q.group).Place()
 	mark, _ := s.offsetIn(q)
 	return mark.Offset > first
@@ -122,10 +122,10 @@ func (s *session) hasHistory(q groupQueue, first int64) bool {
 func (s *session) firstsAndStarts(
 	ctx context.Context, group, topic string,
 ) (firsts, starts map[int32]int64, err error) {
-	if firsts, err = s.starts(ctx, topic, earliest); err != nil || isRetry(topic) { // no retry may be passed over
+	if firsts, err = s.startOffsets(ctx, topic, earliest); err != nil || isRetry(topic) { // no retry may be passed over
 		return firsts, firsts, err
 	}
-	starts, err = s.starts(ctx, topic, s.startPosition(group, 0))
+	starts, err = s.startOffsets(ctx, topic, s.startPosition(group, 0))
 	return firsts, starts, err
 }
 
@@ -150,16 +150,16 @@ func (s *session) findStart(ctx context.Context, q groupQueue, started bool, res
 		return err
 	}
 	resp.FirstOffset = firsts[q.id]
-	if resp.FirstOffsetUnknown, err = s.firstUnknown(ctx, q.topic, map[int32]int64{q.id: firsts[q.id]}); err != nil {
+	if resp.FirstOffsetUnknown, err = s.isFirstOffsetUnknown(ctx, q.topic, map[int32]int64{q.id: firsts[q.id]}); err != nil {
 		return err
 	}
-	resp.Started = started && !s.hasHistory(q, firsts[q.id])
+	resp.Started = started && !s.hasOldMessages(q, firsts[q.id])
 	resp.BeginsAtFirst = resp.GetStarted() || starts[q.id] <= firsts[q.id]
-	resp.StartNeedsMaster = !started && !isRetry(q.topic) && s.server.startNeedsMaster(q.group, firsts, starts)
+	resp.StartNeedsMaster = !started && !isRetry(q.topic) && s.owner.startNeedsMaster(q.group, firsts, starts)
 	if resp.GetBeginsAtFirst() {
 		return nil
 	}
-	safe, err := s.server.latestSafeStart(ctx, q)
+	safe, err := s.owner.latestSafeStart(ctx, q)
 	if err == nil && safe < starts[q.id] {
 		resp.BeginsAtFirst, resp.InsteadOfEnd = safe <= firsts[q.id], new(max(safe, firsts[q.id]))
 	}
@@ -180,100 +180,102 @@ func (s *session) newStart(ctx context.Context, q groupQueue) (int64, error) {
 	}
 }
 
-// judge completes a response with the verdict on a claim.
-func (s *session) judge(
-	ctx context.Context, q groupQueue, group position.Group, claim position.Report, resp *positionResponse,
+// checkPosition completes a response with the verdict on a claim.
+func (s *session) checkPosition(
+	ctx context.Context, q groupQueue, group position.Group, report position.Report, resp *positionResponse,
 ) (err error) {
-	now := position.Situation{Group: group, AllBroadcast: s.pullers.AllBroadcast(q.group), OtherLog: s.otherLog(q.group)}
+	now := position.Situation{Group: group, AllBroadcast: s.classic.AllBroadcast(q.group), OtherLog: s.otherLog(q.group)}
 	role := s.o.StorageRole()
 	now.AllCopiesFollow = !role.SlaveAway && !role.OtherSiteAway
 	_, now.StartMayBeLost = s.lostStartSince(q.group, q.topic)
-	if now.ActingMaster, err = s.server.describeQueue(ctx, q); err != nil {
+	if now.ActingMaster, err = s.owner.describeQueue(ctx, q); err != nil {
 		return err
 	}
-	if now.Truncation, err = s.describeTruncation(ctx, q, group, claim); err != nil {
+	if now.Truncation, err = s.describeTruncation(ctx, q, group, report); err != nil {
 		return err
 	}
-	if err := s.recall(ctx, q, claim, &now); err != nil {
+	if err := s.loadSavedState(ctx, q, report, &now); err != nil {
 		return err
 	}
-	s.recallReset(q, claim, &now)
-	if now.RestartsAsNewGroup(claim) {
+	s.loadFollowedReset(q, report, &now)
+	if now.RestartsAsNewGroup(report) {
 		if now.NewStart, err = s.newStart(ctx, q); err != nil {
 			return err
 		}
 	}
-	if offset, needed := now.FirstOffset(claim); needed {
+	if offset, needed := now.FirstOffset(report); needed {
 		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, Guard: true, Resets: group.Resets}
-		if err := s.server.commit(ctx, []table.Commit{first}, true); err != nil {
+		if err := s.owner.commit(ctx, []table.Commit{first}, true); err != nil {
 			return err
 		}
 		now.Group.Offset, resp.Offset = offset, &offset
 	}
-	verdict := now.Judge(claim)
-	s.remember(q, now, claim, verdict)
-	s.noteReach(q, now, claim, verdict)
-	resp.Verdict, resp.RewindTo = verdict.Proto(), now.RewindTo(claim)
+	verdict := now.Judge(report)
+	s.recordVerdict(q, now, report, verdict)
+	s.recordDelivered(q, now, report, verdict)
+	resp.Verdict, resp.RewindTo = verdict.Proto(), now.RewindTo(report)
 	return nil
 }
 
-// remember notes which truncations and which reset a verdict shows a puller to have followed.
-func (s *session) remember(q groupQueue, now position.Situation, claim position.Report, verdict position.Verdict) {
-	readers, reset := &s.notes.Broadcasters, now.Group.ResetID()
-	changed := readers.Set(q.key(), claim.Broadcaster, now.BroadcasterAfter(claim, verdict))
-	if verdict == position.Rewind && claim.Broadcaster != "" {
-		changed = readers.AddRewind(q.key(), claim.SharedName(), claim.Next, now.RewindTo(claim)) || changed
+// recordVerdict notes which truncations and which reset a verdict shows a puller to have followed.
+func (s *session) recordVerdict(q groupQueue, now position.Situation, report position.Report, verdict position.Verdict) {
+	readers, reset := &s.meta.Broadcasters, now.Group.ResetID()
+	changed := readers.Set(q.key(), report.Broadcaster, now.BroadcasterAfter(report, verdict))
+	if verdict == position.Rewind && report.Broadcaster != "" {
+		changed = readers.AddRewind(q.key(), report.SharedName(), report.Next, now.RewindTo(report)) || changed
 	}
-	if now.FollowsReset(claim, verdict) {
-		changed = readers.SetFollowed(q.key(), claim.Broadcaster, reset) || changed
-		if claim.Broadcaster != "" {
-			changed = readers.SetFollowed(q.key(), position.AllBroadcasters, reset) || changed
-			s.pullers.Followers.Add(q.key(), now.Group.Resets, claim.Broadcaster, s.now())
+	if now.FollowsReset(report, verdict) {
+		changed = readers.SetFollowedReset(q.key(), report.Broadcaster, reset) || changed
+		if report.Broadcaster != "" {
+			changed = readers.SetFollowedReset(q.key(), position.AllBroadcasters, reset) || changed
+			s.classic.ResetFollowers.Add(q.key(), now.Group.Resets, report.Broadcaster, s.now())
 		}
 	}
 	if changed {
-		s.saver.noteChange()
+		s.saver.markDirty()
 	}
 }
 
-// recallReset completes a situation with who has followed the group's last reset.
-func (s *session) recallReset(q groupQueue, claim position.Report, now *position.Situation) {
+// loadFollowedReset completes a situation with who has followed the group's last reset.
+func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *position.Situation) {
 	if !now.Group.WasReset() {
 		return
 	}
 	followed := func(client string) bool {
-		return s.notes.Broadcasters.HasFollowed(q.key(), client, now.Group.ResetID())
+		return s.meta.Broadcasters.HasFollowedReset(q.key(), client, now.Group.ResetID())
 	}
-	succeeds := func(client string) bool { return now.ReplacesBroadcaster(claim, s.notes.Reaches.Get(q.key(), client)) }
-	now.HasFollowedReset = followed(claim.Broadcaster) || !claim.Validated.Known &&
-		s.pullers.Followers.TakePlace(q.key(), now.Group.Resets, claim.Broadcaster, succeeds)
+	succeeds := func(client string) bool {
+		return now.ReplacesBroadcaster(report, s.meta.Delivered.Get(q.key(), client))
+	}
+	now.HasFollowedReset = followed(report.Broadcaster) || !report.Validated.Known &&
+		s.classic.ResetFollowers.ContainsOrReplace(q.key(), now.Group.Resets, report.Broadcaster, succeeds)
 	// After a restart of the servers, no heartbeat has shown yet that the group broadcasts.
-	now.AllBroadcast = now.AllBroadcast || claim.Newcomer && followed(position.AllBroadcasters)
+	now.AllBroadcast = now.AllBroadcast || report.Newcomer && followed(position.AllBroadcasters)
 }
 
-// recall completes a situation with what the session remembers of truncations, and of the claim's puller.
-func (s *session) recall(ctx context.Context, q groupQueue, claim position.Report, now *position.Situation) error {
+// loadSavedState completes a situation with what the session remembers of truncations, and of the claim's puller.
+func (s *session) loadSavedState(ctx context.Context, q groupQueue, report position.Report, now *position.Situation) error {
 	now.Saved = position.SavedState{
 		Chain: s.truncations.chain, QueueEnds: map[int64]int64{},
-		Broadcaster: s.notes.Broadcasters.Get(q.key(), claim.Broadcaster), Unnamed: s.notes.Broadcasters.Get(q.key(), ""),
-		Delivered: s.notes.Reaches.Get(q.key(), claim.Broadcaster), UnnamedDelivered: s.notes.Reaches.Get(q.key(), ""),
-		Shared:          s.notes.Broadcasters.Get(q.key(), claim.SharedName()),
-		SharedDelivered: s.notes.Reaches.Get(q.key(), claim.SharedName()),
+		Broadcaster: s.meta.Broadcasters.Get(q.key(), report.Broadcaster), Unnamed: s.meta.Broadcasters.Get(q.key(), ""),
+		Delivered: s.meta.Delivered.Get(q.key(), report.Broadcaster), UnnamedDelivered: s.meta.Delivered.Get(q.key(), ""),
+		Shared:          s.meta.Broadcasters.Get(q.key(), report.SharedName()),
+		SharedDelivered: s.meta.Delivered.Get(q.key(), report.SharedName()),
 	}
-	for _, point := range now.LostLogOffsets(claim) {
-		end, err := s.endAtLoss(ctx, q, point, claim.Next)
+	for _, point := range now.LostLogOffsets(report) {
+		end, err := s.queueEndAt(ctx, q, point, report.Next)
 		if err != nil {
-			return unreachable(err)
+			return storageError(err)
 		}
 		now.Saved.QueueEnds[point] = end
 	}
-	for _, point := range now.NeededLogOffsets(claim) {
+	for _, point := range now.NeededLogOffsets(report) {
 		ends, err := s.endsAt(ctx, q.topic, point)
 		if err != nil {
 			return err
 		}
 		if now.Saved.QueueEnds[point], err = ends.KnownMax(q.topic, q.id); err != nil {
-			return unreachable(err)
+			return storageError(err)
 		}
 	}
 	return nil
@@ -284,12 +286,12 @@ func (s *session) endsAt(ctx context.Context, topic string, point int64) (storag
 	switch point {
 	case 0: // To List, 0 means the complete log.
 		return storageclient.Ends{}, nil
-	case s.truncations.history.LogOffset:
+	case s.truncations.last.LogOffset:
 		return s.truncatedEnds(ctx)
 	}
 	ends, err := s.o.Storage.List(ctx, topic, point)
 	if err != nil {
-		return nil, unreachable(err)
+		return nil, storageError(err)
 	}
 	return ends, nil
 }
@@ -297,10 +299,10 @@ func (s *session) endsAt(ctx context.Context, topic string, point int64) (storag
 // describeTruncation says what the last truncation has done to a queue. It asks the storage only where the verdict on
 // the claim can depend on the answer.
 func (s *session) describeTruncation(
-	ctx context.Context, q groupQueue, group position.Group, claim position.Report,
+	ctx context.Context, q groupQueue, group position.Group, report position.Report,
 ) (position.QueueTruncation, error) {
-	t := position.QueueTruncation{ID: s.truncations.history.ID}
-	if !t.Affects(claim) {
+	t := position.QueueTruncation{ID: s.truncations.last.ID}
+	if !t.Affects(report) {
 		return t, nil
 	}
 	ends, err := s.truncatedEnds(ctx)
@@ -315,33 +317,33 @@ func (s *session) describeTruncation(
 		t.End = bounds.Max + bounds.Beyond
 	}
 	since := time.Now().Add(-position.MaxAbsence).UnixMilli()
-	if s.truncations.history.Time < since {
+	if s.truncations.last.Time < since {
 		return t, nil
 	}
 	firstRecent, err := s.o.Storage.SearchLocal(ctx, q.topic, q.id, since)
 	if err != nil && !errors.Is(err, storageclient.ErrNoQueue) {
-		return t, unreachable(err)
+		return t, storageError(err)
 	}
 	// Archived messages count as recent if all local ones are.
 	t.Recent = firstRecent <= bounds.Max+bounds.Beyond
-	if unknownEnd != nil && t.Recent && (group.Offset == position.NoOffset || claim.Broadcaster != "") {
-		return t, unreachable(unknownEnd)
+	if unknownEnd != nil && t.Recent && (group.Offset == position.NoOffset || report.Broadcaster != "") {
+		return t, storageError(unknownEnd)
 	}
 	return t, nil
 }
 
-// nextHistory returns the history with which the session starts from a snapshot. To the pullers of the other site, a
+// nextTruncation returns the history with which the session starts from a snapshot. To the pullers of the other site, a
 // lifted fence is a truncation even if this log has lost nothing.
-func (s *session) nextHistory(from *snapshot.Snapshot, role storageclient.Role, hasOffsets bool) position.LastTruncation {
-	last := s.lineage.Last()
+func (s *session) nextTruncation(from *snapshot.Snapshot, role storageclient.Role, hasOffsets bool) position.LastTruncation {
+	last := s.epochs.Last()
 	t := position.Takeover{
 		EpochID: last.ID, EpochStart: last.Start,
 		Complete: role.Succession.GetComplete(), EpochIsOld: role.Succession == nil, HasOffsets: hasOffsets,
 	}
 	if from.Data != nil {
-		t.Saved = &from.History
-		t.ContinuesSnapshot = from.Lineage.Last() == last ||
-			role.Continues(from.Epoch()) && from.Precedes(s.lineage) && !s.hasMissedGeneration(from)
+		t.Saved = &from.Truncation
+		t.ContinuesSnapshot = from.Epochs.Last() == last ||
+			role.Continues(from.Epoch()) && from.Precedes(s.epochs) && !s.hasMissedGeneration(from)
 	}
 	return t.LastTruncation(time.Now())
 }
@@ -352,9 +354,9 @@ func (s *session) truncatedEnds(ctx context.Context) (storageclient.Ends, error)
 	if ends := s.truncations.ends.Load(); ends != nil {
 		return *ends, nil
 	}
-	ends, final, err := s.o.Storage.Below(ctx, s.truncations.history.LogOffset)
+	ends, final, err := s.o.Storage.Below(ctx, s.truncations.last.LogOffset)
 	if err != nil {
-		return nil, unreachable(err)
+		return nil, storageError(err)
 	}
 	if final {
 		ends = withoutLite(ends)
@@ -369,6 +371,6 @@ func (s *session) groupAt(ctx context.Context, q groupQueue, at entry.QueueOffse
 	if !group.WasReset() {
 		return group
 	}
-	group.LastReset = s.server.lastReset(ctx, q, group.Resets)
+	group.LastReset = s.owner.lastReset(ctx, q, group.Resets)
 	return group
 }

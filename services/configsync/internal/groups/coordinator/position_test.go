@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-type claim = configsyncv1.PositionClaim
+type report = configsyncv1.PositionClaim
 
 const (
 	pushKind  = configsyncv1.PullerKind_PULLER_KIND_PUSH
@@ -29,7 +29,7 @@ const (
 	await  = configsyncv1.Verdict_VERDICT_WAIT
 )
 
-func (r *rig) position(id int32, c *claim) *positionResponse {
+func (r *rig) position(id int32, c *report) *positionResponse {
 	r.t.Helper()
 	at, err := r.c.QueryPosition(r.ctx(), &configsyncv1.QueryPositionRequest{
 		Group: "G", Queue: &configsyncv1.TopicQueue{Topic: "T", QueueId: id}, Claim: c,
@@ -39,7 +39,7 @@ func (r *rig) position(id int32, c *claim) *positionResponse {
 }
 
 // verdict expects one about a claim in queue 0, and returns the basis that the puller has afterwards.
-func (r *rig) verdict(want configsyncv1.Verdict, c *claim) *configsyncv1.PositionBasis {
+func (r *rig) verdict(want configsyncv1.Verdict, c *report) *configsyncv1.PositionBasis {
 	r.t.Helper()
 	at := r.position(0, c)
 	r.check(at.GetVerdict() == want, "%v: %v, want %v", c, at, want)
@@ -63,19 +63,19 @@ func TestAResetHoldsUntilTheGroupHasCaughtUp(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 100)
 		r.commit(90)
-		connected := r.verdict(stay, &claim{Committed: 95, Next: 100})
+		connected := r.verdict(stay, &report{Committed: 95, Next: 100})
 		r.reset(10)
-		r.verdict(move, &claim{Committed: 95, Next: 100, Basis: connected})
-		r.verdict(move, &claim{Committed: 10, Next: 50, Basis: connected})
-		r.verdict(stay, &claim{Committed: 10, Next: 10})
-		r.verdict(stay, &claim{Committed: 95, Next: 95, Chosen: true})
+		r.verdict(move, &report{Committed: 95, Next: 100, Basis: connected})
+		r.verdict(move, &report{Committed: 10, Next: 50, Basis: connected})
+		r.verdict(stay, &report{Committed: 10, Next: 10})
+		r.verdict(stay, &report{Committed: 95, Next: 95, Chosen: true})
 		r.commit(50)
 		r.put("T", 0, 100)
 		r.succeedWithAll()
 		r.handOver(time.Hour)
-		r.verdict(move, &claim{Committed: 95, Next: 100})
+		r.verdict(move, &report{Committed: 95, Next: 100})
 		r.commit(100)
-		r.verdict(stay, &claim{Committed: 120, Next: 150}) // it has only connected anew
+		r.verdict(stay, &report{Committed: 120, Next: 150}) // it has only connected anew
 	})
 }
 
@@ -83,12 +83,12 @@ func TestAResetForwardUndoesNoSeek(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 100)
 		r.reset(50)
-		r.verdict(move, &claim{Kind: pushKind})
-		r.verdict(move, &claim{})
-		r.verdict(stay, &claim{Kind: plainKind})
+		r.verdict(move, &report{Kind: pushKind})
+		r.verdict(move, &report{})
+		r.verdict(stay, &report{Kind: plainKind})
 		r.commit(60)
-		r.verdict(move, &claim{Kind: pushKind})
-		r.verdict(stay, &claim{})
+		r.verdict(move, &report{Kind: pushKind})
+		r.verdict(stay, &report{})
 	})
 }
 
@@ -96,15 +96,15 @@ func TestEachBroadcasterFollowsAResetOnce(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 100)
 		r.reset(10)
-		r.verdict(move, &claim{Committed: 100, Next: 100, Broadcaster: "a"})
-		r.verdict(stay, &claim{Committed: 10, Next: 10, Broadcaster: "a"})
-		r.verdict(stay, &claim{Committed: 100, Next: 100, Broadcaster: "a"})
-		r.verdict(move, &claim{Committed: 100, Next: 100, Broadcaster: "b"})
+		r.verdict(move, &report{Committed: 100, Next: 100, Broadcaster: "a"})
+		r.verdict(stay, &report{Committed: 10, Next: 10, Broadcaster: "a"})
+		r.verdict(stay, &report{Committed: 100, Next: 100, Broadcaster: "a"})
+		r.verdict(move, &report{Committed: 100, Next: 100, Broadcaster: "b"})
 		r.reportPuller(&configsyncv1.Puller{ClientId: "a", Broadcasting: true})
-		r.verdict(await, &claim{Committed: 100, Next: 100, Kind: pushKind}) // a, before its heartbeat
+		r.verdict(await, &report{Committed: 100, Next: 100, Kind: pushKind}) // a, before its heartbeat
 		pass(position.MaxAbsence + 2*saveInterval)
 		r.check(r.offset("G") == entry.NoOffset, "the offset %d stays, as a lag", r.offset("G"))
-		r.verdict(stay, &claim{Committed: 100, Next: 100, Broadcaster: "c"})
+		r.verdict(stay, &report{Committed: 100, Next: 100, Broadcaster: "c"})
 	})
 }
 
@@ -112,24 +112,24 @@ func TestATruncationMovesAllReadersBack(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 70)
 		r.commit(15) // so no offset is lowered
-		connected := r.verdict(stay, &claim{Committed: 60, Next: 70})
+		connected := r.verdict(stay, &report{Committed: 60, Next: 70})
 		r.restart(r.snapshot(), 20)
 		r.firstRecent = 20
 		r.put("T", 0, 100)
-		r.verdict(move, &claim{Committed: 60, Next: 70, Basis: connected})
-		r.verdict(move, &claim{Committed: 18, Next: 18, Basis: connected}) // its retry of 17 may be lost
-		r.verdict(move, &claim{Committed: 60, Next: 70})
-		r.verdict(stay, &claim{Committed: 15, Next: 15})
-		r.verdict(stay, &claim{Committed: 20, Next: 20, Broadcaster: "a"})
-		at := r.position(0, &claim{Committed: 70, Next: 70, Broadcaster: "a"})
+		r.verdict(move, &report{Committed: 60, Next: 70, Basis: connected})
+		r.verdict(move, &report{Committed: 18, Next: 18, Basis: connected}) // its retry of 17 may be lost
+		r.verdict(move, &report{Committed: 60, Next: 70})
+		r.verdict(stay, &report{Committed: 15, Next: 15})
+		r.verdict(stay, &report{Committed: 20, Next: 20, Broadcaster: "a"})
+		at := r.position(0, &report{Committed: 70, Next: 70, Broadcaster: "a"})
 		r.check(at.GetVerdict() == rewind && at.GetRewindTo() == 20, "a broadcasting puller: %v", at)
 
 		r.succeedWithAll()
 		r.handOver(time.Hour)
-		r.verdict(move, &claim{Committed: 60, Next: 70}) // no member has taken the queue over
+		r.verdict(move, &report{Committed: 60, Next: 70}) // no member has taken the queue over
 		r.commit(30)
-		r.verdict(stay, &claim{Committed: 60, Next: 70})
-		r.verdict(rewind, &claim{Committed: 70, Next: 70, Broadcaster: "a"}) // it has not followed yet
+		r.verdict(stay, &report{Committed: 60, Next: 70})
+		r.verdict(rewind, &report{Committed: 70, Next: 70, Broadcaster: "a"}) // it has not followed yet
 	})
 }
 
@@ -142,7 +142,7 @@ func TestARecentTruncationMayLieInTheArchive(t *testing.T) {
 		r.put("T", 0, far)
 		r.firstRecent, r.archived = 20, 40
 		r.verdict(stay, broadcasterAt("a", 0)) // so only the age of the truncation sends it back
-		at := r.position(0, &claim{Committed: far, Next: far, Broadcaster: "a"})
+		at := r.position(0, &report{Committed: far, Next: far, Broadcaster: "a"})
 		r.check(at.GetVerdict() == rewind && at.GetRewindTo() == 20, "a broadcasting puller: %v", at)
 	})
 }
@@ -151,14 +151,14 @@ func TestACompleteLogMovesNoReader(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 70)
 		r.commit(15)
-		connected := r.verdict(stay, &claim{Committed: 60, Next: 70})
+		connected := r.verdict(stay, &report{Committed: 60, Next: 70})
 		last := r.snapshot()
 		r.succeedWithAll()
 		r.restart(last, 70)
 		r.put("T", 0, 10)
-		r.verdict(stay, &claim{Next: 80, Basis: connected})
-		r.verdict(stay, &claim{Committed: 60, Next: 80})
-		r.verdict(stay, &claim{Next: 80, Broadcaster: "a"})
+		r.verdict(stay, &report{Next: 80, Basis: connected})
+		r.verdict(stay, &report{Committed: 60, Next: 80})
+		r.verdict(stay, &report{Next: 80, Broadcaster: "a"})
 	})
 }
 
@@ -170,7 +170,7 @@ func TestAGroupStartsOnceInATopic(t *testing.T) {
 		at := r.position(0, nil)
 		r.check(at.Offset == nil && !at.GetStarted() && !at.GetBeginsAtFirst(), "a new group: %v", at)
 		r.put("T", 0, 1)
-		r.verdict(stay, &claim{Committed: 10, Next: 10, Chosen: true, Start: &configsyncv1.GroupStart{}})
+		r.verdict(stay, &report{Committed: 10, Next: 10, Chosen: true, Start: &configsyncv1.GroupStart{}})
 		r.put("T", 1, 5)
 		r.put("T", 2, 5)
 		for id, want := range []int64{10, 10} {
@@ -235,11 +235,11 @@ func TestRemovalsCountBeforeAPushConsumersFirstCommit(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)
 		removed := func(offset, first int64) int64 {
-			_, n := r.c.Account("G", "T", entry.QueueOffset{Offset: offset}, storageclient.Bounds{Min: first, Max: 10})
+			_, n := r.c.LagAndLoss("G", "T", entry.QueueOffset{Offset: offset}, storageclient.Bounds{Min: first, Max: 10})
 			return n
 		}
 		r.check(removed(entry.NoOffset, 2) == 0, "a queue that no consumer has taken up has a loss")
-		r.verdict(stay, &claim{Kind: pushKind, Committed: 2, Next: 2})
+		r.verdict(stay, &report{Kind: pushKind, Committed: 2, Next: 2})
 		r.check(removed(entry.NoOffset, 6) == 4, "the messages from 2 to 6 are not counted")
 		r.check(removed(8, 7) == 4, "a commit has changed the count")
 	})

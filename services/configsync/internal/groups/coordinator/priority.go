@@ -44,9 +44,9 @@ func (s *session) prepareRetry(
 	ctx context.Context, r receipt.Receipt, mayConfirm bool,
 ) (*configsyncv1.PrepareCopyResponse, error) {
 	name, origin := receipt.Retry.Topic(r.Group, r.Topic), s.o.Tables.Snapshot(entry.Topics).Topic(r.Topic)
-	ld, leads := s.server.(*leader)
+	ld, leads := s.owner.(*leader)
 	if !leads || !hasPriorities(origin) {
-		return s.server.prepareCopy(ctx, name, mayConfirm)
+		return s.owner.prepareCopy(ctx, name, mayConfirm)
 	}
 	if err := ld.ensureQueues(ctx, name, origin.ReadQueues); err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (ld *leader) ensureQueues(ctx context.Context, name string, queues int32) e
 		}
 		next.ReadQueues, next.WriteQueues = max(next.ReadQueues, queues), max(next.WriteQueues, queues)
 	}
-	return ld.change(func() error {
+	return ld.whileLeading(func() error {
 		_, err := ld.o.Tables.PutTopic(ctx, next, unchanged)
 		if errors.Is(err, registry.ErrExists) || errors.Is(err, registry.ErrPrecondition) { // another call was faster
 			return nil

@@ -21,11 +21,11 @@ import (
 const maxProgresses = 4096
 
 func (q *queue) watchFloor(now int64) {
-	if q.Open() == 0 {
-		q.stall = limits.Stall{}
+	if q.OpenCount() == 0 {
+		q.stall = limits.StallTimer{}
 		return
 	}
-	q.stall.Watch(q.Floor(), now)
+	q.stall.Observe(q.Floor(), now)
 }
 
 func (q *queue) progress(now, offset int64) *configsyncv1.MessageProgress {
@@ -39,8 +39,8 @@ func (q *queue) progress(now, offset int64) *configsyncv1.MessageProgress {
 // withProgress completes the description of a queue.
 func (q *queue) withProgress(now int64, d *configsyncv1.GroupQueue) *configsyncv1.GroupQueue {
 	d.Ordered = q.Ordered()
-	if q.Open() > 0 {
-		d.Oldest, d.Stalled = q.progress(now, q.Floor()), q.stall.Length(q.Floor(), now)
+	if q.OpenCount() > 0 {
+		d.Oldest, d.Stalled = q.progress(now, q.Floor()), q.stall.Elapsed(q.Floor(), now)
 	}
 	if offset, ok := q.MostFailed(now); ok && offset != q.Floor() {
 		d.MostFailed = q.progress(now, offset)
@@ -87,10 +87,10 @@ func (s *session) progress(
 	}
 	p := &configsyncv1.GroupProgress{
 		Group: name, Progress: &configsyncv1.MessageProgress{QueueOffset: offset, State: configsyncv1.MessageState(state)},
-		Filter: cmp.Or(s.pullers.Filter(name, req.GetTopic()), s.notes.Tallies.Filter(name, req.GetTopic())),
+		Filter: cmp.Or(s.classic.Filter(name, req.GetTopic()), s.meta.Filters.Filter(name, req.GetTopic())),
 	}
 	s.withGroup(name, func(g *group) {
-		if sub, q := g.reader(req.GetTopic(), req.GetQueueId()); q != nil && state == inflight.Waiting {
+		if sub, q := g.findQueue(req.GetTopic(), req.GetQueueId()); q != nil && state == inflight.Waiting {
 			sub.refresh()
 			p.Progress = q.progress(s.now(), offset)
 		}
@@ -105,7 +105,7 @@ type committers struct {
 	mixed []string // the groups that also had sharing members at the last sweep, sorted
 }
 
-func (c *committers) note(name string, now int64) {
+func (c *committers) record(name string, now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.all == nil {
@@ -146,5 +146,5 @@ func (c *Coordinator) Activity(name string) (members, retries, filtered int64) {
 	s.withGroup(name, func(g *group) {
 		members, retries, filtered = int64(len(g.members)), g.retries, g.filtered
 	})
-	return members + int64(s.pullers.Count(name)), retries, filtered
+	return members + int64(s.classic.Count(name)), retries, filtered
 }

@@ -19,8 +19,8 @@ func (c *Coordinator) RelayPullers(stream configsyncv1.CoordinatorService_RelayP
 		}
 		return err
 	}
-	return s.pullers.Relay(stream, &classic.Session{
-		Identity: s.identity, Now: s.now, TakeProgress: s.takeProgress, Done: s.done, ErrDone: errChanging,
+	return s.classic.Relay(stream, &classic.Session{
+		Identity: s.identity, Now: s.now, OnProgress: s.applyProgress, Done: s.done, ErrDone: errStartingOrStopping,
 	})
 }
 
@@ -37,11 +37,11 @@ func (c *Coordinator) LockQueues(
 	if err != nil {
 		return nil, err
 	}
-	req.Address = limits.Shown(req.GetAddress())
-	if !s.server.keepsOrder() && !req.GetUnlock() {
+	req.Address = limits.Shorten(req.GetAddress())
+	if !s.owner.keepsOrder() && !req.GetUnlock() {
 		return nil, classic.ErrLocksUnknown.WithMsg("the broker group has no master, and ordered queues wait for one")
 	}
-	held, err := s.pullers.LockQueues(req, s.now())
-	s.pullers.WatchOffsets(req.GetGroup(), held, s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
-	return &configsyncv1.LockQueuesResponse{Held: held}, cmp.Or(err, s.saver.kept())
+	held, err := s.classic.LockQueues(req, s.now())
+	s.classic.ObserveOffsets(req.GetGroup(), held, s.o.Tables.Snapshot(entry.ConsumerOffsets), s.now())
+	return &configsyncv1.LockQueuesResponse{Held: held}, cmp.Or(err, s.saver.checkOpen())
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // pullAt is the first claim on a connection of a proxy that reports progress. Without a name the puller commits.
-func pullAt(connection uint64, name string, offset int64) *claim {
+func pullAt(connection uint64, name string, offset int64) *report {
 	c := broadcasterAt(name, offset)
 	c.Commits = name == ""
 	c.Visit = &configsyncv1.PullerVisit{Proxy: 1, Connection: connection, Reading: true, ArrivedAt: offset}
@@ -18,7 +18,7 @@ func pullAt(connection uint64, name string, offset int64) *claim {
 }
 
 // readTo has a claim accepted, and reports that its connection has read up to an offset.
-func (r *rig) readTo(c *claim, next int64, readsOn bool) {
+func (r *rig) readTo(c *report, next int64, readsOn bool) {
 	r.t.Helper()
 	p := position.Progress{
 		Conn: position.ReportFromProto(c).Conn, Broadcaster: c.GetBroadcaster(), Next: next,
@@ -29,7 +29,7 @@ func (r *rig) readTo(c *claim, next int64, readsOn bool) {
 		p.Broadcaster = position.AllPlain
 	}
 	report := &configsyncv1.PullerProgress{Queues: []*configsyncv1.QueueProgress{p.Proto("G", "T", 0)}}
-	r.c.session.Load().takeProgress(report)
+	r.c.session.Load().applyProgress(report)
 }
 
 // readTo20 lets the group and the broadcaster "a" read 20 of 30 messages.
@@ -99,7 +99,7 @@ func TestAJumpWhileACopyIsAwayIsBelievedOnlyIfAnotherOneReads(t *testing.T) {
 				c := pullAt(uint64(3+i), name, 30)
 				c.Absence = configsyncv1.PullerAbsence_PULLER_ABSENCE_CERTAIN
 				if name != "" { // The group's reach would pass for what the broadcaster has read before its heartbeat.
-					r.verdict(stay, &claim{Committed: 15, Next: 15})
+					r.verdict(stay, &report{Committed: 15, Next: 15})
 				}
 				r.verdict(want[i], c)
 			}

@@ -9,12 +9,12 @@ import (
 )
 
 // broadcasterAt is the claim of a broadcasting puller that has connected anew.
-func broadcasterAt(id string, offset int64) *claim {
-	return &claim{Committed: offset, Next: offset, Kind: pushKind, Broadcaster: id}
+func broadcasterAt(id string, offset int64) *report {
+	return &report{Committed: offset, Next: offset, Kind: pushKind, Broadcaster: id}
 }
 
 // rewinds expects that a puller is sent back to an offset, and lets it arrive there.
-func (r *rig) rewinds(c *claim, to int64) {
+func (r *rig) rewinds(c *report, to int64) {
 	r.t.Helper()
 	at := r.position(0, c)
 	r.check(at.GetVerdict() == rewind && at.GetRewindTo() == to, "%v: %v, want a rewind to %d", c, at, to)
@@ -85,8 +85,8 @@ func TestAnUnknownBroadcasterRepeatsHoweverFarBack(t *testing.T) {
 }
 
 func TestANewcomerWaitsForItsNameOnlyIfThatCanSendItFurtherBack(t *testing.T) {
-	newcomerAt := func(offset int64) *claim {
-		return &claim{Committed: offset, Next: offset, Kind: pushKind, Newcomer: true}
+	newcomerAt := func(offset int64) *report {
+		return &report{Committed: offset, Next: offset, Kind: pushKind, Newcomer: true}
 	}
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 1220)

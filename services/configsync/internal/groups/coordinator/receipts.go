@@ -10,8 +10,8 @@ import (
 // receipts numbers the deliveries of a session, and knows which receipt handles count in it.
 type receipts struct {
 	// The maps are by epoch, and do not change once the session serves.
-	issuers  map[int64]snapshot.Issuer
-	unlisted map[int64]snapshot.Issuer // the issuers that the lineage lacks
+	issuers  map[int64]snapshot.ReceiptIssuer
+	unlisted map[int64]snapshot.ReceiptIssuer // the issuers that the lineage lacks
 
 	deliveries atomic.Uint64 // the number of the last delivery
 }
@@ -26,7 +26,7 @@ func (rs *receipts) verify(handle string) (receipt.Receipt, error) {
 		return r, err
 	case !known:
 		return r, errLostEpoch
-	case !r.SealedBy(by.Key) || !isSoundLite(&r):
+	case !r.SealedBy(by.Key) || !isValidLiteReceipt(&r):
 		return r, errForeign
 	}
 	return r, nil
@@ -35,7 +35,7 @@ func (rs *receipts) verify(handle string) (receipt.Receipt, error) {
 // locate is verify that also checks that the log still has the message.
 func (rs *receipts) locate(handle string) (receipt.Receipt, error) {
 	r, err := rs.verify(handle)
-	if err == nil && r.Position >= rs.issuers[r.Epoch].Shared {
+	if err == nil && r.Position >= rs.issuers[r.Epoch].SharedLogEnd {
 		return r, errTruncated
 	}
 	return r, err

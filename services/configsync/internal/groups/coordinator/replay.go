@@ -25,8 +25,8 @@ const (
 	replayWait = 15_000
 	// briefWork is how long a member may have held a batch before a crash without counting as slow.
 	briefWork = 5000
-	// recovery is how long after a crash callers are asked for their reports.
-	recovery = 2 * minute
+	// recoveryTime is how long after a crash callers are asked for their reports.
+	recoveryTime = 2 * minute
 )
 
 // unknownCaller stands for all callers that keep no reports.
@@ -43,9 +43,9 @@ var errReplay = errdefs.New(errdefs.Unavailable, "REPLAY_REPORTS", "the coordina
 
 // callers are those that serve the ordered queues of a subscription.
 type callers struct {
-	seen    map[uint64]int64 // the last call of each
-	awaited []uint64         // those that have yet to repeat their reports
-	hold    int64            // before this time its ordered queues give nothing
+	seen         map[uint64]int64 // the last call of each
+	awaited      []uint64         // those that have yet to repeat their reports
+	blockedUntil int64            // before this time its ordered queues give nothing
 }
 
 func (c *callers) list() []uint64 { return slices.Sorted(maps.Keys(c.seen)) }
@@ -55,7 +55,7 @@ func (c *callers) wait() int64 {
 	if slices.ContainsFunc(c.awaited, func(id uint64) bool { return id != unknownCaller }) {
 		return replayWait
 	}
-	return inflight.Grace
+	return inflight.GracePeriod
 }
 
 // stopAwaiting notes that a caller has repeated its reports, and returns true if it was the last awaited one.
@@ -67,21 +67,21 @@ func (c *callers) stopAwaiting(caller uint64) (wasLast bool) {
 	return i >= 0 && len(c.awaited) == 0
 }
 
-func (s *session) recovering() bool { return s.takeover.crashed && s.now() < recovery }
+func (s *session) recovering() bool { return s.takeover.crashed && s.now() < recoveryTime }
 
-// admit refuses a caller that has yet to repeat its reports.
-func (s *session) admit(caller uint64) error {
+// requireReplay refuses a caller that has yet to repeat its reports.
+func (s *session) requireReplay(caller uint64) error {
 	if caller == unknownCaller || !s.recovering() {
 		return nil
 	}
 	if _, done := s.takeover.replayed.Load(caller); !done {
-		return errReplay.With("version", s.takeover.lacksFrom)
+		return errReplay.With("version", s.takeover.replayFrom)
 	}
 	return nil
 }
 
-// noteCaller notes a call. The callers of a lite topic count for its whole group.
-func (sub *subscription) noteCaller(now int64, id uint64) {
+// recordCaller notes a call. The callers of a lite topic count for its whole group.
+func (sub *subscription) recordCaller(now int64, id uint64) {
 	if lg, _ := sub.liteTopic(); lg != nil {
 		lg.addCaller(now, id)
 	} else {
@@ -89,10 +89,10 @@ func (sub *subscription) noteCaller(now int64, id uint64) {
 	}
 }
 
-func (in *intake) addCaller(now int64, id uint64) {
+func (in *waitQueue) addCaller(now int64, id uint64) {
 	c := &in.callers
 	if _, known := c.seen[id]; !known {
-		in.g.s.saver.noteChange()
+		in.g.s.saver.markDirty()
 		if c.seen == nil {
 			c.seen = map[uint64]int64{}
 		} else if len(c.seen) >= maxCallers {
@@ -104,12 +104,12 @@ func (in *intake) addCaller(now int64, id uint64) {
 
 // sweepCallers forgets the silent ones. A stand-in lets no ordered lease run out, so it keeps those that are awaited:
 // the next master must not trust leases whose reports they have taken with them.
-func (in *intake) sweepCallers(now int64) {
+func (in *waitQueue) sweepCallers(now int64) {
 	maps.DeleteFunc(in.callers.seen, func(id uint64, at int64) bool {
-		kept := !in.g.s.server.keepsOrder() && slices.Contains(in.callers.awaited, id)
+		kept := !in.g.s.owner.keepsOrder() && slices.Contains(in.callers.awaited, id)
 		gone := now-at > callerTimeout && !kept
 		if gone {
-			in.g.s.saver.noteChange()
+			in.g.s.saver.markDirty()
 		}
 		return gone
 	})
@@ -119,19 +119,19 @@ func (in *intake) sweepCallers(now int64) {
 func (sub *subscription) awaitCallers(ids []uint64) {
 	s, c := sub.g.s, &sub.callers
 	for _, id := range ids {
-		sub.noteCaller(s.now(), id)
+		sub.recordCaller(s.now(), id)
 	}
 	if !s.takeover.crashed {
 		return
 	}
 	c.awaited = ids
-	c.hold = 1 + c.wait() + s.takeover.overlap
+	c.blockedUntil = 1 + c.wait() + s.takeover.overlap
 	for _, q := range sub.queues {
-		q.Hold(c.hold)
+		q.BlockUntil(c.blockedUntil)
 		// While nothing changes no snapshot is taken, so an old one can show a slow listener as just begun.
-		q.ExpectBriefLastMessage(max(s.lite.origin.TakenAt, -briefWork) - saveInterval.Milliseconds())
+		q.ShortenWaitIfSingle(max(s.lite.origin.TakenAt, -briefWork) - saveInterval.Milliseconds())
 		if len(ids) == 0 && q.Ordered() {
-			q.Trust(c.hold)
+			q.TrustLeases(c.blockedUntil)
 		}
 	}
 }
@@ -161,18 +161,18 @@ func (sub *subscription) endReplay(caller uint64) {
 	if !c.stopAwaiting(caller) {
 		return
 	}
-	c.hold = 1 + inflight.Grace + sub.g.s.takeover.overlap // for a caller that came after the snapshot
+	c.blockedUntil = 1 + inflight.GracePeriod + sub.g.s.takeover.overlap // for a caller that came after the snapshot
 	for _, q := range sub.queues {
 		if q.Ordered() {
-			q.Trust(c.hold)
+			q.TrustLeases(c.blockedUntil)
 		}
 	}
-	sub.g.s.saver.noteChange()
+	sub.g.s.saver.markDirty()
 	sub.serve(sub.g.s.now())
 }
 
-// recover takes what a report says about a delivery that the snapshot lacks.
-func (sub *subscription) recover(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, replay bool) {
+// recoverDelivery takes what a report says about a delivery that the snapshot lacks.
+func (sub *subscription) recoverDelivery(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, replay bool) {
 	now, c := sub.g.s.now(), &sub.callers
 	switch x.GetOutcome() {
 	case configsyncv1.Outcome_OUTCOME_SENT:
@@ -181,11 +181,11 @@ func (sub *subscription) recover(q *inflight.Queue, r receipt.Receipt, x *config
 		}
 		if l, _, err := sub.newLease(now, sub.topic(), x.GetTerms()); err == nil {
 			l.Delivery, l.Ordered = r.Delivery, true
-			q.Adopt(now, l, r.QueueOffset, len(c.awaited) == 0)
+			q.AdoptLostDelivery(now, l, r.QueueOffset, len(c.awaited) == 0)
 		}
 	case configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
 		if q.AcknowledgeLost(r.QueueOffset, r.Delivery) && !replay {
-			q.Hold(now + c.wait())
+			q.BlockUntil(now + c.wait())
 		}
 	default:
 	}

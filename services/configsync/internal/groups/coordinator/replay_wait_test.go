@@ -66,7 +66,7 @@ func TestAForcedStandInAsksForTheReportsThatItsMasterTook(t *testing.T) {
 		pass(time.Minute)
 		r.lease(&request{})
 		ofStandIn := r.snapshot()
-		r.check(r.c.file.Latest().IsOfStandIn(), "the stand-in has taken no snapshot")
+		r.check(r.c.file.Latest().IsFromActingMaster(), "the stand-in has taken no snapshot")
 		r.stop()
 		r.slave, r.succession = false, nil
 		r.restart(ofStandIn, r.log.Readable)

@@ -39,8 +39,8 @@ func (ld resender) Put(ctx context.Context, m *storagev1.Message, acks int32) er
 }
 
 func (ld resender) CheckLeading() error {
-	if syncx.IsClosed(ld.over) {
-		return errChanging
+	if syncx.IsClosed(ld.epochEnded) {
+		return errStartingOrStopping
 	}
 	return nil
 }
@@ -48,7 +48,7 @@ func (ld resender) CheckLeading() error {
 func (ld resender) PrepareQueue(ctx context.Context, group string, m *storagev1.Message, queues int32) (int64, error) {
 	ends, err := ld.o.Storage.List(ctx, m.GetTopic(), 0)
 	if err != nil {
-		return 0, unreachable(err)
+		return 0, storageError(err)
 	}
 	if queues > 0 {
 		if err := ld.ensureQueues(ctx, m.GetTopic(), queues); err != nil {
@@ -78,11 +78,11 @@ func (ld resender) Consumers(name string) *resend.Consumers {
 	ld.withGroup(name, func(g *group) {
 		members = len(g.members) > 0
 		for _, sub := range g.topics {
-			shared = max(shared, sub.used)
+			shared = max(shared, sub.usedAt)
 		}
 	})
-	switch pullers, pushed := ld.pullers.Kinds(name); {
-	case pullers && (!members || ld.pullers.AreServed(name)):
+	switch pullers, pushed := ld.classic.HasConsumers(name); {
+	case pullers && (!members || ld.classic.OwnsGroup(name)):
 		r.Classic = pushed
 		if !pushed {
 			r.Refusal = "its classic consumers are pull or broadcasting consumers"

@@ -64,7 +64,7 @@ func (k *keeper) Put(_ context.Context, m *storagev1.Message, _ int32) error {
 		k.put(m.GetTopic(), m.GetQueueId(), 1)
 	}
 	if fails {
-		return errChanging
+		return errStartingOrStopping
 	}
 	return nil
 }

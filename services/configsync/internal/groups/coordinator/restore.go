@@ -22,11 +22,11 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-// askAgain is the pause between two questions whether a storage or a peer has caught up.
-const askAgain = 10 * time.Millisecond
+// pollInterval is the pause between two questions whether a storage or a peer has caught up.
+const pollInterval = 10 * time.Millisecond
 
-// inheritance is the snapshots that a session starts from.
-type inheritance struct {
+// foundSnapshots is the snapshots that a session starts from.
+type foundSnapshots struct {
 	newest *snapshot.Snapshot   // it knows most of what leaders have done
 	others []*snapshot.Snapshot // of the same epoch; they may have what stand-ins have done
 	all    []*snapshot.Snapshot // of any epoch
@@ -37,85 +37,85 @@ type inheritance struct {
 
 // takeover says how a session has begun.
 type takeover struct {
-	restored  int64    // the stamp of the snapshot that the session began with
-	lacksFrom int64    // the version from which on that snapshot may lack reports
-	crashed   bool     // that snapshot was not the last state of its coordinator
-	overlap   int64    // milliseconds by which the waits after a crash begin later; see leader.overlap
-	keptSite  bool     // the other site has had a generation since, and has given it back unused
-	replayed  sync.Map // the callers that have repeated their reports since then
+	snapshotStamp   int64    // the stamp of the snapshot that the session began with
+	replayFrom      int64    // the version from which on that snapshot may lack reports
+	crashed         bool     // that snapshot was not the last state of its coordinator
+	overlap         int64    // milliseconds by which the waits after a crash begin later; see leader.overlap
+	standbyNeverLed bool     // the other site has had a generation since, and has given it back unused
+	replayed        sync.Map // the callers that have repeated their reports since then
 }
 
 // beginWith notes the snapshot of a session. If the last master may have gone on without this node, a stand-in's
 // snapshot lacks the reports that this master has taken meanwhile, however new its stamp is.
 func (t *takeover) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
-	t.restored, t.lacksFrom = from.Stamp(), from.Stamp()
+	t.snapshotStamp, t.replayFrom = from.Stamp(), from.Stamp()
 	if !role.Continues(from.Epoch()) {
-		t.lacksFrom = from.Version
+		t.replayFrom = from.Version
 	}
 }
 
 // restore starts the session from snapshots, as far as they count in the present log. s.lineage is set.
-func (s *session) restore(ctx context.Context, role storageclient.Role, found inheritance) error {
+func (s *session) restore(ctx context.Context, role storageclient.Role, found foundSnapshots) error {
 	from := found.newest
 	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
-	s.identity.EpochId = s.lineage.Last().ID
-	s.truncations.history = s.nextHistory(from, role, hasOffsets)
-	s.saver.noteChange()
-	shared := s.sharedWith(from)
-	for _, e := range s.lineage {
-		s.receipts.issuers[e.Epoch] = snapshot.Issuer{Key: s.keyOf(e), Shared: s.lineage.Shared(e.Epoch, nil)}
+	s.identity.EpochId = s.epochs.Last().ID
+	s.truncations.last = s.nextTruncation(from, role, hasOffsets)
+	s.saver.markDirty()
+	shared := s.sharedLogEnd(from)
+	for _, e := range s.epochs {
+		s.receipts.issuers[e.Epoch] = snapshot.ReceiptIssuer{Key: s.receiptKey(e), SharedLogEnd: s.epochs.Shared(e.Epoch, nil)}
 	}
 	if from.Data == nil {
 		// A group's start is saved before it gets a message, so without offsets no member can hold one.
 		s.takeover.crashed = hasOffsets
-		if s.truncations.history.ID != 0 {
-			s.truncations.chain = position.TruncationChain{{LogOffset: s.truncations.history.LogOffset}}
+		if s.truncations.last.ID != 0 {
+			s.truncations.chain = position.TruncationChain{{LogOffset: s.truncations.last.LogOffset}}
 		}
 		s.restoreLocks(nil, !s.takeover.crashed, 0)
 		return nil
 	}
-	s.keepIssuers(from, shared)
-	s.keepTruncations(from, shared)
-	s.endRivals(found.all)
+	s.inheritIssuers(from, shared)
+	s.inheritTruncations(from, shared)
+	s.recordDivergences(found.all)
 	// A promotion skips an epoch. A coordinator that led in between has saved a newer snapshot before its first call, so
 	// only a silent peer can hide one.
 	missedGeneration := s.hasMissedGeneration(from)
-	s.takeover.crashed = !from.Last || found.incomplete || missedGeneration ||
+	s.takeover.crashed = !from.IsFinal || found.incomplete || missedGeneration ||
 		s.epoch > from.Epoch()+1 && len(found.silent) > 0
 	state := s.stateInLog(from, shared, role)
-	s.notes.Inherit(&state.Notes)
-	s.joinRewinds(found.all, from.Lineage)
-	s.joinOthers(state, found.others, shared, role)
-	if err := s.loseInheritedReaches(ctx, from); err != nil {
+	s.meta.Inherit(&state.Meta)
+	s.mergeRewinds(found.all, from.Epochs)
+	s.mergeSnapshots(state, found.others, shared, role)
+	if err := s.markInheritedRangesLost(ctx, from); err != nil {
 		return err
 	}
 	if err := s.truncate(ctx, state.Subscriptions, shared); err != nil {
 		return err
 	}
 	// A stand-in obeys no expiry, so its snapshot knows only as much of them as the version that it began with.
-	if err := s.dropExpired(ctx, state, min(from.Taken, from.Version)); err != nil {
+	if err := s.dropExpired(ctx, state, min(from.TakenAt, from.Version)); err != nil {
 		return err
 	}
 	s.began = time.Now() // the grace of restored leases counts from when acknowledgements are taken
 	s.takeover.beginWith(from, role)
 	s.saver.version.Store(from.Stamp())
-	s.restoreLocks(from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.Taken)
+	s.restoreLocks(from.Locks, !s.takeover.crashed && from.Locks != nil, time.Now().UnixMilli()-from.TakenAt)
 	if s.hasMissedOtherSite(from) {
-		s.pullers.IgnoreRosters()
+		s.classic.IgnoreRosters()
 	}
 	s.lite.origin = s.liteOriginOf(found)
 	s.resumeAll(state, missedGeneration)
 	s.resumeLite(&state.Lite)
-	if from.Delivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
-		s.receipts.deliveries.Store(from.Delivery + 1<<32 + rand.Uint64N(1<<40))
+	if from.LastDelivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
+		s.receipts.deliveries.Store(from.LastDelivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
 }
 
 func (s *session) restoreLocks(saved *snapshot.Locks, exact bool, age int64) {
-	s.pullers.RestoreLocks(saved, exact, age)
+	s.classic.RestoreLocks(saved, exact, age)
 	if !exact {
-		s.pullers.ProlongDoubt(s.takeover.overlap)
+		s.classic.ExtendLockRecovery(s.takeover.overlap)
 	}
 }
 
@@ -128,38 +128,38 @@ func (s *session) resumeAll(from *snapshot.State, missedGeneration bool) {
 	}
 }
 
-// joinOthers adds the progress in the other snapshots of an epoch to the state of its newest one.
-func (s *session) joinOthers(newest *snapshot.State, others []*snapshot.Snapshot, shared int64, role storageclient.Role) {
+// mergeSnapshots adds the progress in the other snapshots of an epoch to the state of its newest one.
+func (s *session) mergeSnapshots(newest *snapshot.State, others []*snapshot.Snapshot, shared int64, role storageclient.Role) {
 	for _, from := range others {
 		other := s.stateInLog(from, shared, role)
-		s.notes.StartTimes.Join(&other.Notes.StartTimes)
-		if from.IsOfStandIn() {
-			s.joinPullers(other)
+		s.meta.StartTimes.Merge(&other.Meta.StartTimes)
+		if from.IsFromActingMaster() {
+			s.mergeClassicState(other)
 		}
 		// No stand-in serves lite topics, and what an older snapshot has of one may be of its earlier life.
 		other.Subscriptions = slices.DeleteFunc(other.Subscriptions, isOfLiteTopic)
-		newest.Join(other, s.hasOffsets)
+		newest.Merge(other, s.hasOffsets)
 	}
 }
 
-// joinPullers adds what a stand-in knows of pullers, which would otherwise seem to come from an unknown log.
-func (s *session) joinPullers(standIn *snapshot.State) {
-	s.notes.Reaches.Join(&standIn.Notes.Reaches)
-	s.notes.Broadcasters.JoinUnknown(&standIn.Notes.Broadcasters)
+// mergeClassicState adds what a stand-in knows of pullers, which would otherwise seem to come from an unknown log.
+func (s *session) mergeClassicState(standIn *snapshot.State) {
+	s.meta.Delivered.Merge(&standIn.Meta.Delivered)
+	s.meta.Broadcasters.MergeUnknown(&standIn.Meta.Broadcasters)
 }
 
-// sharedWith returns the offset below which the log of a snapshot is the present one.
-func (s *session) sharedWith(other *snapshot.Snapshot) int64 {
-	return s.lineage.Shared(other.Epoch(), []epochs.History{other.Lineage})
+// sharedLogEnd returns the offset below which the log of a snapshot is the present one.
+func (s *session) sharedLogEnd(other *snapshot.Snapshot) int64 {
+	return s.epochs.Shared(other.Epoch(), []epochs.History{other.Epochs})
 }
 
-// keepTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins. That
+// inheritTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins. That
 // one may lie before the last epoch, if no snapshot has come from the epochs in between.
-func (s *session) keepTruncations(from *snapshot.Snapshot, shared int64) {
+func (s *session) inheritTruncations(from *snapshot.Snapshot, shared int64) {
 	s.truncations.chain = from.Chain
-	if s.truncations.hasTruncated = s.truncations.history != from.History; s.truncations.hasTruncated {
-		at := min(s.truncations.history.LogOffset, shared)
-		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: from.History.ID, LogOffset: at})
+	if s.truncations.hasTruncated = s.truncations.last != from.Truncation; s.truncations.hasTruncated {
+		at := min(s.truncations.last.LogOffset, shared)
+		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: from.Truncation.ID, LogOffset: at})
 	}
 }
 
@@ -176,7 +176,7 @@ func (s *session) stateOf(from *snapshot.Snapshot) *snapshot.State {
 func (s *session) stateInLog(from *snapshot.Snapshot, shared int64, role storageclient.Role) *snapshot.State {
 	st := s.stateOf(from)
 	if s.isOfLostSite(from, role) {
-		s.returnToOffsets(st, from.Taken)
+		s.rewindToSavedOffsets(st, from.TakenAt)
 	}
 	s.undoLostCopies(st, shared, role)
 	return st
@@ -188,10 +188,10 @@ func (s *session) undoLostCopies(st *snapshot.State, shared int64, role storagec
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
 		// With elections a quorum has each copy, so the next master has it even if this stand-in does not.
-		if x.CopyEnd <= shared && (role.Failover && !copiesOtherSite(role) || !s.server.lacksLog(x.CopyEnd)) {
+		if x.RetryLogEnd <= shared && (role.Failover && !copiesOtherSite(role) || !s.owner.lacksLog(x.RetryLogEnd)) {
 			continue
 		}
-		x.CopyEnd = 0
+		x.RetryLogEnd = 0
 		for _, q := range x.Queues {
 			q.Reopen(s.savedOffset(*x, q))
 		}
@@ -212,16 +212,16 @@ func (s *session) hasOffsets(group, topic string) bool {
 // maxUnlisted bounds the epochs without a message whose receipts still count.
 const maxUnlisted = 64
 
-// keepIssuers lets the receipts of a snapshot's epochs count that the lineage lacks. Each change of the master of an
+// inheritIssuers lets the receipts of a snapshot's epochs count that the lineage lacks. Each change of the master of an
 // idle log drops one there, and members may hold a batch over several.
-func (s *session) keepIssuers(from *snapshot.Snapshot, shared int64) {
-	s.receipts.unlisted = map[int64]snapshot.Issuer{}
+func (s *session) inheritIssuers(from *snapshot.Snapshot, shared int64) {
+	s.receipts.unlisted = map[int64]snapshot.ReceiptIssuer{}
 	if _, listed := s.receipts.issuers[from.Epoch()]; !listed {
-		s.receipts.unlisted[from.Epoch()] = snapshot.Issuer{Key: s.keyOf(from.Lineage.Last()), Shared: shared}
+		s.receipts.unlisted[from.Epoch()] = snapshot.ReceiptIssuer{Key: s.receiptKey(from.Epochs.Last()), SharedLogEnd: shared}
 	}
-	for epoch, by := range from.Unlisted {
+	for epoch, by := range from.UnlistedEpochs {
 		if _, listed := s.receipts.issuers[epoch]; !listed {
-			s.receipts.unlisted[epoch] = snapshot.Issuer{Key: by.Key, Shared: min(by.Shared, shared)}
+			s.receipts.unlisted[epoch] = snapshot.ReceiptIssuer{Key: by.Key, SharedLogEnd: min(by.SharedLogEnd, shared)}
 		}
 	}
 	epochs := slices.Sorted(maps.Keys(s.receipts.unlisted))
@@ -254,8 +254,8 @@ func (s *session) resume(x snapshot.Subscription, members map[string]*inflight.M
 	}
 }
 
-// keyOf derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do not.
-func (s *session) keyOf(e epochs.Entry) uint64 {
+// receiptKey derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do not.
+func (s *session) receiptKey(e epochs.Entry) uint64 {
 	return xxhash.Sum64(fmt.Appendln(nil, s.o.Cluster, s.o.BrokerName, e.Epoch, e.ID))
 }
 
@@ -281,7 +281,7 @@ func (s *session) truncate(ctx context.Context, all []snapshot.Subscription, off
 		if final || !slices.ContainsFunc(all, exceeds) || !time.Now().Before(deadline) {
 			break
 		}
-		if !backoff.Sleep(ctx, askAgain) {
+		if !backoff.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}

@@ -58,12 +58,12 @@ func (c *Coordinator) ExportProgress() []byte {
 		}
 		g.mu.Unlock()
 	}
-	return snapshot.EncodeProgress(ld.truncations.chain, ld.truncations.history.ID, &ld.notes, b)
+	return snapshot.EncodeProgress(ld.truncations.chain, ld.truncations.last.ID, &ld.meta, b)
 }
 
 func (sub *subscription) appendProgress(b []byte, now int64) []byte {
 	sub.refresh() // A reset may have ended the progress.
-	x := snapshot.Subscription{Group: sub.g.name, Topic: sub.topic(), CopyEnd: sub.copyEnd}
+	x := snapshot.Subscription{Group: sub.g.name, Topic: sub.topic(), RetryLogEnd: sub.retryLogEnd}
 	for _, q := range sub.queues {
 		if q.Next() > max(q.committed, 0) {
 			x.Queues = append(x.Queues, q.saved())
@@ -75,16 +75,16 @@ func (sub *subscription) appendProgress(b []byte, now int64) []byte {
 // adoptRestore adds what a restore has left for the first leader, unless the snapshot with which the session begins
 // already has that.
 func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) error {
-	if restore, found := ld.notes.Restore(); found && restore.OffsetsReadAt != unknownTime {
+	if restore, found := ld.meta.Restore(); found && restore.OffsetsReadAt != unknownTime {
 		return nil
 	}
 	data, found, err := ld.saver.file.ReadRestored()
-	end := ld.lineage[0].Start // The restored log ends where the first epoch begins.
+	end := ld.epochs[0].Start // The restored log ends where the first epoch begins.
 	if !found {
 		if ld.mayMissRestore(from) {
 			ld.o.Log.Warn("a silent peer may have the notes of a restore; " +
 				"consumer groups without offsets start at the first message on the disk")
-			ld.noteRestore(unknownTime, end)
+			ld.recordRestore(unknownTime, end)
 		}
 		return err
 	}
@@ -97,19 +97,19 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 		ld.o.Log.Warn("the restored progress of the groups cannot be read; they may get messages again",
 			slog.Any("error", err))
 	}
-	ld.noteRestore(max(left.Time-startMargin.Milliseconds(), unknownTime), end)
+	ld.recordRestore(max(left.Time-startMargin.Milliseconds(), unknownTime), end)
 	ld.adoptTruncations(before, end)
 	ld.lite.origin.LacksHistory = true
-	if from.FollowsLeader() { // That leader lacked the file, and may have reset groups since.
+	if from.DerivesFromLeader() { // That leader lacked the file, and may have reset groups since.
 		return nil
 	}
-	ld.notes.Losses.Adopt(&before.Losses, ld.resetEpochOf)
+	ld.meta.Losses.Adopt(&before.Losses, ld.resetEpochOf)
 	if err := ld.truncate(ctx, before.Subscriptions, end); err != nil {
 		return err
 	}
 	for _, x := range before.Subscriptions {
-		if x.CopyEnd <= end { // Otherwise the log lacks a retry or a dead letter that has finished a message.
-			ld.joinSubscription(x)
+		if x.RetryLogEnd <= end { // Otherwise the log lacks a retry or a dead letter that has finished a message.
+			ld.mergeSubscription(x)
 		}
 	}
 	return nil
@@ -118,7 +118,7 @@ func (ld *leader) adoptRestore(ctx context.Context, from *snapshot.Snapshot) err
 // mayMissRestore reports whether this node may have copied the tables of a restored peer, and has lost that peer before
 // it got the restore's file or a snapshot. Only a restored or adopted log has messages before its first epoch.
 func (ld *leader) mayMissRestore(from *snapshot.Snapshot) bool {
-	return ld.o.StartedEmpty && ld.lineage[0].Start > 0 && !from.FollowsLeader() && ld.hasSilentPeers()
+	return ld.o.StartedEmpty && ld.epochs[0].Start > 0 && !from.DerivesFromLeader() && ld.hasSilentPeers()
 }
 
 // adoptTruncations puts the truncations of the restored log, which ends at logEnd, before the session's own.
@@ -126,20 +126,20 @@ func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
 	if len(before.Chain) == 0 {
 		return
 	}
-	chain := before.Chain.Extend(position.ChainLink{PreviousID: before.History, LogOffset: logEnd})
+	chain := before.Chain.Extend(position.ChainLink{PreviousID: before.TruncationID, LogOffset: logEnd})
 	for _, link := range ld.truncations.chain {
 		chain = chain.Extend(link)
 	}
 	ld.truncations.chain = chain
-	ld.notes.Broadcasters.JoinUnknown(&before.Broadcasters)
+	ld.meta.Broadcasters.MergeUnknown(&before.Broadcasters)
 }
 
-// noteRestore keeps what lostStartSince needs.
-func (ld *leader) noteRestore(readAt, logEnd int64) {
-	ld.notes.SetRestore(groupmeta.Restore{OffsetsReadAt: readAt, LogEnd: logEnd})
+// recordRestore keeps what lostStartSince needs.
+func (ld *leader) recordRestore(readAt, logEnd int64) {
+	ld.meta.SetRestore(groupmeta.Restore{OffsetsReadAt: readAt, LogEnd: logEnd})
 	for group := range ld.o.Tables.Snapshot(entry.Groups).Ascend("") {
 		if ld.startPosition(group.Key, 0) == latest {
-			ld.notes.SetRestoredAsLatest(group.Key)
+			ld.meta.SetRestoredAsLatest(group.Key)
 		}
 	}
 }
@@ -152,16 +152,16 @@ func (s *session) lostStartSince(group, topic string) (_ int64, mayBeLost bool) 
 	if started, found := s.startAtLostSite(group, topic); found {
 		return started, true
 	}
-	restore, wasRestored := s.notes.Restore()
+	restore, wasRestored := s.meta.Restore()
 	if !wasRestored {
 		return 0, false
 	}
-	isChosen := !s.notes.WasRestoredAsLatest(group) && s.startPosition(group, 0) == latest
+	isChosen := !s.meta.WasRestoredAsLatest(group) && s.startPosition(group, 0) == latest
 	return restore.OffsetsReadAt, !isChosen && s.o.StorageRole().First <= restore.LogEnd
 }
 
 // notAfter returns a beginning that also has the local messages since a time.
-func (b beginning) notAfter(since int64) beginning {
+func (b groupStart) notAfter(since int64) groupStart {
 	if b.since == nil || since < *b.since {
 		b.since, b.local = &since, true
 	}
@@ -172,7 +172,7 @@ func (b beginning) notAfter(since int64) beginning {
 func (s *session) firstSince(ctx context.Context, q groupQueue, since int64) (int64, error) {
 	offset, err := s.o.Storage.SearchLocal(ctx, q.topic, q.id, since)
 	if err != nil {
-		return 0, unreachable(err)
+		return 0, storageError(err)
 	}
 	return offset, nil
 }

@@ -65,7 +65,7 @@ func TestARestoreKeepsTheCountOfRemovedMessages(t *testing.T) {
 			simulate(t, func(r *rig) {
 				expectRemoved := func(offset, first, want int64) {
 					bounds := storageclient.Bounds{Min: first, Max: 10}
-					_, removed := r.c.Account("G", "T", entry.QueueOffset{Offset: offset}, bounds)
+					_, removed := r.c.LagAndLoss("G", "T", entry.QueueOffset{Offset: offset}, bounds)
 					r.check(removed == want, "%d messages count as removed, want %d", removed, want)
 				}
 				r.put("T", 0, 10)
@@ -88,7 +88,7 @@ func TestProgressThatARestoreMustNotBelieve(t *testing.T) {
 			return r.c.ExportProgress()
 		},
 		"the log lacks a dead letter": func(r *rig) []byte {
-			r.c.session.Load().withSubscription("G", "T", false, func(sub *subscription) { sub.copyEnd = r.log.Readable + 1 })
+			r.c.session.Load().withSubscription("G", "T", false, func(sub *subscription) { sub.retryLogEnd = r.log.Readable + 1 })
 			return r.c.ExportProgress()
 		},
 		"it cannot be read": func(r *rig) []byte { return append(r.c.ExportProgress(), 9) },
@@ -116,11 +116,11 @@ func TestAGroupWhoseStartARestoreHasLostSkipsNothing(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.restoreAt3()
 		for i := range groupmeta.MaxStartTimes {
-			r.c.session.Load().notes.StartTimes.Set(strconv.Itoa(i), "T", time.Now().UnixMilli())
+			r.c.session.Load().meta.StartTimes.Set(strconv.Itoa(i), "T", time.Now().UnixMilli())
 		}
 		r.handOver(48 * time.Hour)
 		r.check(r.position(0, nil).GetInsteadOfEnd() == 3, "a puller begins at %v", r.position(0, nil))
-		r.verdict(move, &claim{Committed: 5, Next: 5, Chosen: true, Start: &configsyncv1.GroupStart{}})
+		r.verdict(move, &report{Committed: 5, Next: 5, Chosen: true, Start: &configsyncv1.GroupStart{}})
 		r.expect(&request{Group: "sharing", Start: latest}, 3, 4)
 		r.setLog(func(l *storageclient.Log) { l.First = l.Readable + 1 })
 		r.expect(&request{Group: "new", Start: latest})

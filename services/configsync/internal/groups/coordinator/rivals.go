@@ -18,43 +18,43 @@ import (
 // that has not prevailed. The present log was never truncated, but to the rival's consumers it is as if it had been.
 // Only the rival's snapshot shows that there was one.
 
-// isRival reports whether a snapshot is of a history that the session neither has nor has ended, and whose epochs the
+// isDivergent reports whether a snapshot is of a history that the session neither has nor has ended, and whose epochs the
 // log lacks.
-func (s *session) isRival(other *snapshot.Snapshot) bool {
-	id := other.History.ID
-	if id == 0 || id == s.truncations.history.ID || other.Epoch() > s.epoch {
+func (s *session) isDivergent(other *snapshot.Snapshot) bool {
+	id := other.Truncation.ID
+	if id == 0 || id == s.truncations.last.ID || other.Epoch() > s.epoch {
 		return false
 	}
-	for _, e := range s.lineage {
-		if e.ID == id || e == other.Lineage.Last() {
+	for _, e := range s.epochs {
+		if e.ID == id || e == other.Epochs.Last() {
 			return false
 		}
 	}
 	return !slices.ContainsFunc(s.truncations.chain, func(link position.ChainLink) bool { return link.PreviousID == id })
 }
 
-// endRivals begins a new history for each rival among the snapshots, at the point where the logs part.
-func (s *session) endRivals(all []*snapshot.Snapshot) {
+// recordDivergences begins a new history for each rival among the snapshots, at the point where the logs part.
+func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 	for _, other := range all {
-		if !s.isRival(other) {
+		if !s.isDivergent(other) {
 			continue
 		}
-		at := s.sharedWith(other)
+		at := s.sharedLogEnd(other)
 		s.o.Log.Warn("another master has served consumers from a log that is given up; classic consumers go back",
 			slog.Int64("epoch", other.Epoch()), slog.Int64("offset", at))
-		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: s.truncations.history.ID, LogOffset: at})
-		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: other.History.ID, LogOffset: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: s.truncations.last.ID, LogOffset: at})
+		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: other.Truncation.ID, LogOffset: at})
 		// The id of the epoch may name the history that ends here.
-		s.truncations.history = position.LastTruncation{ID: rand.Uint64() | 1, LogOffset: at, Time: time.Now().UnixMilli()}
+		s.truncations.last = position.LastTruncation{ID: rand.Uint64() | 1, LogOffset: at, Time: time.Now().UnixMilli()}
 	}
 }
 
-// joinRewinds adds the rewinds of broadcasting pullers from the snapshots that are not of the last epoch of a log.
-func (s *session) joinRewinds(all []*snapshot.Snapshot, log epochs.History) {
+// mergeRewinds adds the rewinds of broadcasting pullers from the snapshots that are not of the last epoch of a log.
+func (s *session) mergeRewinds(all []*snapshot.Snapshot, log epochs.History) {
 	for _, other := range all {
-		if other.Data != nil && other.Lineage.Last() != log.Last() {
-			s.notes.Broadcasters.JoinRewinds(&s.stateOf(other).Notes.Broadcasters)
-			s.saver.noteChange()
+		if other.Data != nil && other.Epochs.Last() != log.Last() {
+			s.meta.Broadcasters.MergeRewinds(&s.stateOf(other).Meta.Broadcasters)
+			s.saver.markDirty()
 		}
 	}
 }
@@ -64,11 +64,11 @@ func (s *session) joinRewinds(all []*snapshot.Snapshot, log epochs.History) {
 // peer is silent after every election, and cannot serve.
 func (s *session) otherLog(group string) position.OtherLog {
 	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.MaxAbsence }
-	byHand, silent := !s.o.StorageRole().Failover, s.server.hasSilentPeers()
+	byHand, silent := !s.o.StorageRole().Failover, s.owner.hasSilentPeers()
 	switch t := &s.truncations; {
-	case isRecent(t.history.Time), byHand && t.hasTruncated && (silent || isRecent(t.peerReturned.Load())):
+	case isRecent(t.last.Time), byHand && t.hasTruncated && (silent || isRecent(t.peerReturned.Load())):
 		return position.DeposedLog
-	case s.notes.Reaches.IsReturning(group), byHand && silent && isRecent(s.began.UnixMilli()):
+	case s.meta.Delivered.HasReadUnknownLog(group), byHand && silent && isRecent(s.began.UnixMilli()):
 		return position.SuspectedLog
 	}
 	return position.NoOtherLog
@@ -76,20 +76,20 @@ func (s *session) otherLog(group string) position.OtherLog {
 
 func (ld *leader) hasSilentPeers() bool { return !ld.poll.IsComplete() }
 
-// findRival fetches the snapshots of the silent peers until ctx ends. If a peer is a rival, it calls end, and that peer
+// findDivergentMaster fetches the snapshots of the silent peers until ctx ends. If a peer is a rival, it calls end, and that peer
 // stays silent for the rest of this session.
-func (ld *leader) findRival(ctx context.Context, end context.CancelFunc) {
-	ld.poll.Pursue(ctx, ld.poll.Silent(), retries(), func(ctx context.Context, peer string) bool {
+func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFunc) {
+	ld.poll.Pursue(ctx, ld.poll.Silent(), newBackoff(), func(ctx context.Context, peer string) bool {
 		other, err := ld.c.fetchAny(ctx, peer)
 		switch {
 		case err != nil:
 			return false
 		case other == nil:
-		case ld.isRival(other):
+		case ld.isDivergent(other):
 			end()
 			return false
 		default:
-			ld.joinRewinds([]*snapshot.Snapshot{other}, ld.lineage)
+			ld.mergeRewinds([]*snapshot.Snapshot{other}, ld.epochs)
 		}
 		ld.truncations.peerReturned.Store(time.Now().UnixMilli())
 		return true
@@ -102,17 +102,17 @@ func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.Fetch
 	ld, leads := c.currentServer().(*leader)
 	if !leads {
 		if _, _, err := c.o.Role.LeadingEpoch(); err == nil {
-			return errChanging // the next session has yet to see the snapshots
+			return errStartingOrStopping // the next session has yet to see the snapshots
 		}
 		return nil
 	}
-	isKnown := req.GetVersion() == 0 || slices.Contains(ld.inherited, req.GetVersion())
+	isKnown := req.GetVersion() == 0 || slices.Contains(ld.inheritedVersions, req.GetVersion())
 	if req.GetEpoch() >= ld.epoch || isKnown || !ld.hasSilentPeers() {
 		return nil
 	}
 	ld.poll.Wait(ctx, fetchWait, ld.done)
 	if syncx.IsClosed(ld.done) {
-		return errChanging
+		return errStartingOrStopping
 	}
 	return ctx.Err()
 }

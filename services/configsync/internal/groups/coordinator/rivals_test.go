@@ -37,18 +37,18 @@ func TestAGroupDoubtsNewConnectionsWhileAPeerIsSilent(t *testing.T) {
 	simulate(t, func(r *rig) {
 		own, _ := r.split(epochs.Entry{Epoch: 2, Start: 20, ID: 7})
 		r.startAgain(r.startAgain(own))
-		r.verdict(move, &claim{Committed: 60, Next: 60})
-		connected := r.verdict(stay, &claim{Committed: 15, Next: 15})
-		r.verdict(stay, &claim{Committed: 60, Next: 60, Basis: connected})
+		r.verdict(move, &report{Committed: 60, Next: 60})
+		connected := r.verdict(stay, &report{Committed: 15, Next: 15})
+		r.verdict(stay, &report{Committed: 60, Next: 60, Basis: connected})
 
 		r.put("T", 1, 30) // the group has an offset there only at the rival
-		at := r.position(1, &claim{Committed: 20, Next: 20, Commits: true})
+		at := r.position(1, &report{Committed: 20, Next: 20, Commits: true})
 		r.check(at.GetVerdict() == rewind && at.GetRewindTo() == 0, "before the first commit in a queue: %v", at)
-		at = r.position(1, &claim{Committed: 20, Next: 20, Kind: pushKind})
+		at = r.position(1, &report{Committed: 20, Next: 20, Kind: pushKind})
 		r.check(at.GetVerdict() == stay, "a puller that may broadcast: %v", at)
 
 		r.withPeer(own, func() { pass(time.Second) }) // it was only away
-		r.verdict(stay, &claim{Committed: 60, Next: 60})
+		r.verdict(stay, &report{Committed: 60, Next: 60})
 		r.verdict(stay, broadcasterAt("a", 60))
 	})
 }
@@ -64,16 +64,16 @@ func TestARivalThatRespondsLateMovesItsReadersBack(t *testing.T) {
 				BrokerName: "b", Format: snapshot.Format, Epoch: 2, Version: 1, Wait: true,
 			}
 			err := r.c.FetchSnapshot(follow, &noPieces{answer{ctx: r.ctx}})
-			r.check(errors.Is(err, errChanging), "the rival may replace its snapshot before it was seen: %v", err)
+			r.check(errors.Is(err, errStartingOrStopping), "the rival may replace its snapshot before it was seen: %v", err)
 			pass(2 * time.Second)
-			r.verdict(move, &claim{Committed: 60, Next: 60})
+			r.verdict(move, &report{Committed: 60, Next: 60})
 			r.rewinds(broadcasterAt("a", 60), 20)
 			connected := broadcasterAt("connected", 60)
 			connected.Basis = &configsyncv1.PositionBasis{History: 7}
 			r.rewinds(connected, 20)
 
 			r.handOverAfter(2 * position.MaxAbsence) // the same snapshot counts only once
-			r.verdict(stay, &claim{Committed: 61, Next: 61})
+			r.verdict(stay, &report{Committed: 61, Next: 61})
 			r.verdict(stay, broadcasterAt("a", 61))
 		})
 	})
@@ -100,12 +100,12 @@ func TestNoStandInServesTheOffsetsOfARivalWithItsNumber(t *testing.T) {
 		r.put("T", 0, 70)
 		r.handOverAfter(0)
 		r.loseMaster(r.snapshot())
-		r.check(r.c.StandIn() != nil, "the slave does not stand in")
+		r.check(r.c.ActingMaster() != nil, "the slave does not stand in")
 		r.stop()
 		r.followed = epochs.History{r.lineage[0], {Epoch: 2, Start: 20, ID: 7}}
 		r.start()
-		pass(standInAfter)
-		r.check(r.c.StandIn() == nil, "the slave stands in with offsets of another log")
+		pass(actAfter)
+		r.check(r.c.ActingMaster() == nil, "the slave stands in with offsets of another log")
 	})
 }
 
@@ -133,7 +133,7 @@ func TestADeposedMasterCountsUntilItsConsumersHaveComeOver(t *testing.T) {
 		r.silent = []string{"old"}
 		r.loseLogFrom(20, 60)
 		r.commit(30)
-		connectsAnew, returns := &claim{Committed: 60, Next: 60}, broadcasterAt("a", 60)
+		connectsAnew, returns := &report{Committed: 60, Next: 60}, broadcasterAt("a", 60)
 		returns.Basis = r.verdict(stay, broadcasterAt("a", 10))
 		returns.Absence, returns.LeftAt = configsyncv1.PullerAbsence_PULLER_ABSENCE_POSSIBLE, 40
 		pass(2 * position.MaxAbsence)

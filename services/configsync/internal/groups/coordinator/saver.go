@@ -15,43 +15,43 @@ type saver struct {
 	committing syncx.Lock
 	previous   *snapshot.Snapshot // the session's latest snapshot; only the session's own goroutine uses it
 
-	dirty   atomic.Bool  // something has changed since the latest snapshot was begun
-	version atomic.Int64 // the stamp of that snapshot
-	urgent  syncx.Wakeup // asks for a snapshot before the next tick
-	closed  atomic.Bool  // the session's last snapshot was begun, so a change may be lost
-	ended   *syncx.Event // that snapshot is complete
+	dirty       atomic.Bool  // something has changed since the latest snapshot was begun
+	version     atomic.Int64 // the stamp of that snapshot
+	sweepWanted syncx.Wakeup // asks for a snapshot before the next tick
+	closed      atomic.Bool  // the session's last snapshot was begun, so a change may be lost
+	ended       *syncx.Event // that snapshot is complete
 
-	awaited syncx.Wakeup    // asks for a snapshot without a sweep, as calls wait for it
-	written *watermark.Mark // the stamp of the latest snapshot whose writing has ended
+	saveWanted syncx.Wakeup    // asks for a snapshot without a sweep, as calls wait for it
+	written    *watermark.Mark // the stamp of the latest snapshot whose writing has ended
 }
 
 func newSaver(file *snapshot.File) *saver {
 	return &saver{
 		file: file, committing: syncx.NewLock(), previous: new(snapshot.Snapshot),
-		urgent: syncx.NewWakeup(), ended: syncx.NewEvent(), awaited: syncx.NewWakeup(), written: watermark.New(0),
+		sweepWanted: syncx.NewWakeup(), ended: syncx.NewEvent(), saveWanted: syncx.NewWakeup(), written: watermark.New(0),
 	}
 }
 
-// noteChange makes the next sweep take a snapshot.
-func (s *saver) noteChange() { s.dirty.Store(true) }
+// markDirty makes the next sweep take a snapshot.
+func (s *saver) markDirty() { s.dirty.Store(true) }
 
 // sweepSoon asks for a snapshot without waiting for the next tick.
 func (s *saver) sweepSoon() {
 	s.dirty.Store(true)
-	s.urgent.Send()
+	s.sweepWanted.Send()
 }
 
 // saveSoon is sweepSoon for frequent changes. It spares the session all other work of a sweep.
 func (s *saver) saveSoon() {
 	s.dirty.Store(true)
-	s.awaited.Send()
+	s.saveWanted.Send()
 }
 
-// kept returns nil when the changes that a call has made are in the last snapshot, if the session should end now.
+// checkOpen returns nil when the changes that a call has made are in the last snapshot, if the session should end now.
 // Otherwise the caller makes them again at the next coordinator.
-func (s *saver) kept() error {
+func (s *saver) checkOpen() error {
 	if s.closed.Load() {
-		return errChanging
+		return errStartingOrStopping
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func (s *saver) kept() error {
 func (s *saver) save(next *snapshot.Snapshot, record snapshot.Record) error {
 	next.Write(s.previous, record)
 	s.previous = next
-	if err := s.file.Keep(next); err != nil {
+	if err := s.file.Save(next); err != nil {
 		return err
 	}
 	s.written.Advance(next.Stamp())

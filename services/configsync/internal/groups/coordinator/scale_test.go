@@ -100,7 +100,7 @@ func TestMembersThatVanish(t *testing.T) {
 		r.put("T", 0, 1)
 		pass(time.Second)
 		d := r.describe()
-		r.check(woken.Load() == 1 && int64(d.GetMemberCount()) == members && len(d.GetMembers()) == limits.MaxListed,
+		r.check(woken.Load() == 1 && int64(d.GetMemberCount()) == members && len(d.GetMembers()) == limits.MaxListedMembers,
 			"%d woken of %d", woken.Load(), d.GetMemberCount())
 		vanish()
 		r.expectAfter(59*time.Second, &request{}, 0)

@@ -16,13 +16,13 @@ func (r *rig) liftFence() {
 }
 
 // chosen marks the offset of a claim as looked up.
-func chosen(c *claim) *claim {
+func chosen(c *report) *report {
 	c.Chosen = true
 	return c
 }
 
 // followsRewind expects that a puller is sent back to an offset, and lets it read from there to another one and stop.
-func (r *rig) followsRewind(c *claim, to, next int64) {
+func (r *rig) followsRewind(c *report, to, next int64) {
 	r.t.Helper()
 	at := r.position(0, c)
 	r.check(at.GetVerdict() == rewind && at.GetRewindTo() == to, "%v: %v, want a rewind to %d", c, at, to)
@@ -32,12 +32,12 @@ func (r *rig) followsRewind(c *claim, to, next int64) {
 }
 
 // withOwnOffsets runs a test for both kinds of pull consumers. jobAt returns the first claim on a new connection.
-func withOwnOffsets(t *testing.T, f func(r *rig, jobAt func(int64) *claim)) {
+func withOwnOffsets(t *testing.T, f func(r *rig, jobAt func(int64) *report)) {
 	for name, kind := range map[string]position.Kind{"plain": position.Plain, "lite": position.MaySeek} {
 		t.Run(name, func(t *testing.T) {
 			var connection uint64
 			simulate(t, func(r *rig) {
-				f(r, func(offset int64) *claim {
+				f(r, func(offset int64) *report {
 					connection++
 					c := pullAt(connection, "", offset)
 					c.Kind = configsyncv1.PullerKind(kind)
@@ -115,7 +115,7 @@ func TestARestartedBroadcasterDoesNotFollowAResetAgain(t *testing.T) {
 		r.readTo(pullAt(2, "renamed", 100), 100, true)
 		r.verdict(move, pullAt(3, "a second member", 100))
 		r.handOverAfter(time.Second)
-		r.verdict(await, &claim{Committed: 100, Next: 100, Kind: pushKind, Newcomer: true})
+		r.verdict(await, &report{Committed: 100, Next: 100, Kind: pushKind, Newcomer: true})
 		r.verdict(stay, pullAt(4, "renamed", 100))
 	})
 }
@@ -123,7 +123,7 @@ func TestARestartedBroadcasterDoesNotFollowAResetAgain(t *testing.T) {
 func TestOwnOffsetsAreBelieved(t *testing.T) {
 	for name, event := range pastEvents {
 		t.Run(name, func(t *testing.T) {
-			withOwnOffsets(t, func(r *rig, jobAt func(int64) *claim) {
+			withOwnOffsets(t, func(r *rig, jobAt func(int64) *report) {
 				r.put("T", 0, 1000)
 				r.commit(32)
 				r.readTo(jobAt(32), 1000, false)
@@ -138,7 +138,7 @@ func TestOwnOffsetsAreBelieved(t *testing.T) {
 }
 
 func TestAStandInBelievesOwnOffsets(t *testing.T) {
-	withOwnOffsets(t, func(r *rig, jobAt func(int64) *claim) {
+	withOwnOffsets(t, func(r *rig, jobAt func(int64) *report) {
 		r.put("T", 0, 350)
 		r.commit(0)
 		r.readTo(jobAt(0), 350, true)
@@ -154,7 +154,7 @@ func TestAStandInBelievesOwnOffsets(t *testing.T) {
 }
 
 func TestOwnOffsetsGoBackOnceAndOnlyToTheTruncation(t *testing.T) {
-	withOwnOffsets(t, func(r *rig, jobAt func(int64) *claim) {
+	withOwnOffsets(t, func(r *rig, jobAt func(int64) *report) {
 		r.put("T", 0, 350)
 		r.commit(0)
 		r.readTo(jobAt(0), 350, false)
@@ -167,7 +167,7 @@ func TestOwnOffsetsGoBackOnceAndOnlyToTheTruncation(t *testing.T) {
 }
 
 func TestOwnOffsetsFollowEachResetOnce(t *testing.T) {
-	withOwnOffsets(t, func(r *rig, jobAt func(int64) *claim) {
+	withOwnOffsets(t, func(r *rig, jobAt func(int64) *report) {
 		r.put("T", 0, 500)
 		for range 2 {
 			r.reset(0)

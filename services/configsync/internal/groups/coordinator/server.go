@@ -16,9 +16,9 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// server is the *leader or the *standIn that runs a session. Its methods are all that the two do differently in the
+// sessionOwner is the *leader or the *actingMaster that runs a session. Its methods are all that the two do differently in the
 // calls that both serve. What a stand-in never does is a method of leader alone.
-type server interface {
+type sessionOwner interface {
 	// keepsOrder reports whether the node is the only one that serves, so that it may give ordered messages and locks.
 	keepsOrder() bool
 	// knowsRetention reports whether a message that the node's storage has removed is gone for the broker group.
@@ -26,16 +26,16 @@ type server interface {
 	// lacksLog reports whether the node lacks a part of its epoch's log before this offset.
 	lacksLog(end int64) bool
 
-	// holdBack takes out of an answer of the watch what has to wait for an expiry of lite topics.
-	holdBack(ends storageclient.Ends)
+	// deferLiteUpdates takes out of an answer of the watch what has to wait for an expiry of lite topics.
+	deferLiteUpdates(ends storageclient.Ends)
 
 	// commit commits offsets. With wait, they are saved when it returns.
 	commit(ctx context.Context, cs []table.Commit, wait bool) error
 	// beginSnapshot gives the next snapshot its version and its time, and says whether it is the last state.
 	beginSnapshot(next, previous *snapshot.Snapshot)
 
-	// adaptBeginning returns where a group without offsets starts, or why it cannot start at this node.
-	adaptBeginning(ctx context.Context, group, topic string, asked beginning) (beginning, error)
+	// adjustStart returns where a group without offsets starts, or why it cannot start at this node.
+	adjustStart(ctx context.Context, group, topic string, asked groupStart) (groupStart, error)
 	// startNeedsMaster reports whether a new group's start may depend on settings that the node lacks. By the node's own
 	// table the group would begin at starts, in queues that begin at firsts.
 	startNeedsMaster(group string, firsts, starts map[int32]int64) bool
@@ -47,8 +47,8 @@ type server interface {
 	// prepareCopy says how a member stores a retry or a dead letter in a topic, or why it cannot.
 	prepareCopy(ctx context.Context, topic string, mayConfirm bool) (*configsyncv1.PrepareCopyResponse, error)
 
-	// preparePuller makes the changes that come before a puller reads or commits in a queue. A query has no claim.
-	preparePuller(ctx context.Context, q groupQueue, claim *configsyncv1.PositionClaim) error
+	// prepareClassicRead makes the changes that come before a puller reads or commits in a queue. A query has no claim.
+	prepareClassicRead(ctx context.Context, q groupQueue, report *configsyncv1.PositionClaim) error
 	// lastReset returns the marks of a group's last reset, which has this number, or nil if they are missing.
 	lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord
 	// hasSilentPeers reports whether a leader has yet to see the snapshot of a peer.
@@ -69,8 +69,8 @@ func (c *Coordinator) leading() (*leader, error) {
 		return nil, errNoStorage
 	case err != nil:
 		return nil, err
-	case !leads || ld.over != over || ld.saver.closed.Load():
-		return nil, errChanging
+	case !leads || ld.epochEnded != over || ld.saver.closed.Load():
+		return nil, errStartingOrStopping
 	default:
 		return ld, nil
 	}
@@ -86,14 +86,14 @@ func (c *Coordinator) serving(ctx context.Context) (*session, error) {
 	if len(metadata.ValueFromIncomingContext(ctx, grpcx.StandInHeader)) == 0 {
 		return nil, err
 	}
-	if st, standsIn := c.currentServer().(*standIn); standsIn && !st.saver.closed.Load() {
+	if st, isActing := c.currentServer().(*actingMaster); isActing && !st.saver.closed.Load() {
 		return st.session, nil
 	}
-	if c.StandIn() == nil || isIdle(ctx) {
+	if c.ActingMaster() == nil || isIdle(ctx) {
 		return nil, err
 	}
-	c.called.Send()
-	return nil, errChanging
+	c.actingWanted.Send()
+	return nil, errStartingOrStopping
 }
 
 // isIdle reports whether no consumer waits for a call.
@@ -102,22 +102,22 @@ func isIdle(ctx context.Context) bool {
 }
 
 // currentServer returns nil while the node neither leads nor stands in.
-func (c *Coordinator) currentServer() server {
+func (c *Coordinator) currentServer() sessionOwner {
 	if s := c.session.Load(); s != nil {
-		return s.server
+		return s.owner
 	}
 	return nil
 }
 
-// Session returns nil if the coordinator with this number serves, and whether it stands in.
-func (c *Coordinator) Session(id uint64) (standsIn bool, _ error) {
+// CheckSession returns nil if the coordinator with this number serves, and whether it stands in.
+func (c *Coordinator) CheckSession(id uint64) (isActing bool, _ error) {
 	s := c.session.Load()
 	if s == nil || s.identity.GetSession() != id {
 		return false, ErrOtherSession
 	}
-	if syncx.IsClosed(s.over) {
+	if syncx.IsClosed(s.epochEnded) {
 		return false, ErrOtherSession
 	}
-	_, standsIn = s.server.(*standIn)
-	return standsIn, nil
+	_, isActing = s.owner.(*actingMaster)
+	return isActing, nil
 }

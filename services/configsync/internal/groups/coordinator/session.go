@@ -31,15 +31,15 @@ const saveInterval = time.Second
 type session struct {
 	o      *Options
 	events *[eventKinds]atomic.Int64
-	server server // the leader or the stand-in that runs this session
+	owner  sessionOwner // the leader or the stand-in that runs this session
 
 	// These fields do not change once the session serves.
-	epoch    int64
-	over     <-chan struct{} // closed when the node no longer leads
-	done     <-chan struct{} // closed after that, and at a stop
-	began    time.Time
-	identity *configsyncv1.Serving
-	lineage  epochs.History
+	epoch      int64
+	epochEnded <-chan struct{} // closed when the node no longer leads
+	done       <-chan struct{} // closed after that, and at a stop
+	began      time.Time
+	identity   *configsyncv1.Serving
+	epochs     epochs.History
 
 	// Each of these parts guards its own state.
 	takeover    takeover
@@ -48,31 +48,31 @@ type session struct {
 	saver       *saver
 	watcher     watcher
 	load        load
-	notes       groupmeta.All
-	pullers     *classic.Registry
+	meta        groupmeta.Metadata
+	classic     *classic.Registry
 	committers  committers
 	resent      *resend.Log
 	lite        liteIndex
 
-	mu      sync.RWMutex // guards the following
-	groups  map[string]*group
-	ends    storageclient.Ends
-	readers map[string][]*subscription // by stored topic; the slices are not changed in place
+	mu        sync.RWMutex // guards the following
+	groups    map[string]*group
+	queueEnds storageclient.Ends
+	readers   map[string][]*subscription // by stored topic; the slices are not changed in place
 }
 
-func newSession(c *Coordinator, by server, epoch int64, over, done <-chan struct{}) *session {
+func newSession(c *Coordinator, by sessionOwner, epoch int64, over, done <-chan struct{}) *session {
 	s := &session{
-		o: &c.o, events: &c.events, server: by, epoch: epoch, over: over, done: done, began: time.Now(),
-		receipts: receipts{issuers: map[int64]snapshot.Issuer{}},
+		o: &c.o, events: &c.events, owner: by, epoch: epoch, epochEnded: over, done: done, began: time.Now(),
+		receipts: receipts{issuers: map[int64]snapshot.ReceiptIssuer{}},
 		saver:    newSaver(c.file),
 		watcher:  watcher{wanted: syncx.NewEvent(), tried: syncx.NewEvent()},
 		resent:   resend.NewLog(c.o.Storage),
 
-		groups: map[string]*group{}, ends: storageclient.Ends{}, readers: map[string][]*subscription{},
+		groups: map[string]*group{}, queueEnds: storageclient.Ends{}, readers: map[string][]*subscription{},
 	}
 	s.receipts.deliveries.Store(rand.Uint64()>>2 + 1)
 	s.identity = &configsyncv1.Serving{Session: rand.Uint64() | 1, Epoch: epoch}
-	s.pullers = classic.New(s.hasMembers, c.o.Log)
+	s.classic = classic.New(s.hasMembers, c.o.Log)
 	return s
 }
 
@@ -87,9 +87,9 @@ func (s *session) run(ctx context.Context) error {
 	for {
 		select {
 		case <-tick.C:
-		case <-s.saver.urgent:
-		case <-s.saver.awaited:
-			if err := s.saveForCalls(ctx); err != nil {
+		case <-s.saver.sweepWanted:
+		case <-s.saver.saveWanted:
+			if err := s.saveForWaiters(ctx); err != nil {
 				return err
 			}
 			continue
@@ -104,7 +104,7 @@ func (s *session) run(ctx context.Context) error {
 
 func (s *session) close(ctx context.Context) error {
 	s.saver.closed.Store(true)
-	s.saver.noteChange()
+	s.saver.markDirty()
 	defer s.saver.ended.Fire()
 	return s.sweep(ctx)
 }
@@ -115,34 +115,34 @@ func (s *session) sweep(ctx context.Context) error {
 		return err
 	}
 	defer s.saver.committing.Release()
-	s.sweepReaches()
+	s.sweepDelivered()
 	out, err := s.takeSnapshot((*group).sweep)
 	s.load.open.Store(out.open)
-	s.notes.Losses.Report(s.o.Log)
+	s.meta.Losses.LogNew(s.o.Log)
 	s.committers.sweep(s.now(), out.mixed)
 	if err == nil && len(out.floors) > 0 {
-		if err := s.server.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
+		if err := s.owner.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
 			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
 		}
 	}
-	s.pullers.Sweep(s.now()) // after the floors, at which pullers take a group over
+	s.classic.Sweep(s.now()) // after the floors, at which pullers take a group over
 	return err
 }
 
 // takeSnapshot visits each group while it is locked, and writes a snapshot if anything has changed.
-func (s *session) takeSnapshot(visit func(g *group, now int64, out *swept)) (*swept, error) {
-	out := &swept{}
+func (s *session) takeSnapshot(visit func(g *group, now int64, out *sweepResult)) (*sweepResult, error) {
+	out := &sweepResult{}
 	next := &snapshot.Snapshot{
-		Lineage: s.lineage.Tail(), Unlisted: s.receipts.unlisted, Delivery: s.receipts.deliveries.Load(),
-		History: s.truncations.history, Chain: s.truncations.chain,
+		Epochs: s.epochs.Tail(), UnlistedEpochs: s.receipts.unlisted, LastDelivery: s.receipts.deliveries.Load(),
+		Truncation: s.truncations.last, Chain: s.truncations.chain,
 	}
-	s.server.beginSnapshot(next, s.saver.file.Latest())
-	if next.Last {
-		next.Locks = s.pullers.SaveLocks(s.now())
+	s.owner.beginSnapshot(next, s.saver.file.Latest())
+	if next.IsFinal {
+		next.Locks = s.classic.SaveLocks(s.now())
 	}
 	if s.saver.dirty.Swap(false) {
 		s.saver.version.Store(next.Stamp())
-		out.saving, out.isBase = true, s.lite.hasWaveEnded() || s.saver.previous.NeedsBase()
+		out.saving, out.isBase = true, s.lite.hasShrunk() || s.saver.previous.NeedsBase()
 	}
 	for _, g := range s.allGroups() {
 		g.mu.Lock()
@@ -150,21 +150,21 @@ func (s *session) takeSnapshot(visit func(g *group, now int64, out *swept)) (*sw
 		g.mu.Unlock()
 	}
 	if !out.saving {
-		return out, s.saver.file.Retry()
+		return out, s.saver.file.RetrySave()
 	}
 	next.Clock = s.now()
 	return out, s.saver.save(next, snapshot.Record{
-		IsBase: out.isBase, Subscriptions: out.record, Lite: out.lite, Notes: &s.notes,
+		IsBase: out.isBase, Subscriptions: out.record, Lite: out.lite, Meta: &s.meta,
 	})
 }
 
-// saveForCalls takes a snapshot for which calls wait. Then it rests for as long as that has taken, so that a steady
+// saveForWaiters takes a snapshot for which calls wait. Then it rests for as long as that has taken, so that a steady
 // stream of changes shares snapshots, and leaves the groups' locks and the disk to others.
-func (s *session) saveForCalls(ctx context.Context) error {
+func (s *session) saveForWaiters(ctx context.Context) error {
 	// Each snapshot raises the version by a millisecond at least, and the version must not run ahead of the clock.
 	const shortestRest, longestRest = time.Millisecond, 100 * time.Millisecond
 	began := time.Now()
-	_, err := s.takeSnapshot(func(g *group, now int64, out *swept) {
+	_, err := s.takeSnapshot(func(g *group, now int64, out *sweepResult) {
 		if out.saving {
 			g.save(now, out)
 		}
@@ -179,8 +179,8 @@ func (s *session) allGroups() []*group {
 	return slices.AppendSeq(make([]*group, 0, len(s.groups)), maps.Values(s.groups))
 }
 
-// swept is what a sweep collects.
-type swept struct {
+// sweepResult is what a sweep collects.
+type sweepResult struct {
 	saving bool   // a snapshot is taken
 	isBase bool   // its record is a new base
 	record []byte // its subscriptions
@@ -197,24 +197,24 @@ type watcher struct {
 	failure atomic.Pointer[errdefs.Error]
 }
 
-// watch follows the ends of the storage's queues, from the first call that needs them.
-func (s *session) watch(ctx context.Context) {
+// watchQueues follows the ends of the storage's queues, from the first call that needs them.
+func (s *session) watchQueues(ctx context.Context) {
 	select {
 	case <-s.watcher.wanted.Done():
 	case <-ctx.Done():
 		return
 	}
-	for pause := retries(); ; {
+	for pause := newBackoff(); ; {
 		err := s.o.Storage.Watch(ctx, s.epoch, func(ends storageclient.Ends, more bool) {
-			s.server.holdBack(ends)
-			s.arrived(ends)
+			s.owner.deferLiteUpdates(ends)
+			s.updateBounds(ends)
 			if !more {
 				pause.Reset()
 				s.watcher.failure.Store(nil)
 				s.watcher.tried.Fire()
 			}
 		})
-		s.watcher.failure.Store(unreachable(err))
+		s.watcher.failure.Store(storageError(err))
 		s.watcher.tried.Fire()
 		if !pause.Wait(ctx) {
 			return
@@ -222,8 +222,8 @@ func (s *session) watch(ctx context.Context) {
 	}
 }
 
-// unreachable keeps a failure of the storage from looking like one of this node.
-func unreachable(err error) *errdefs.Error {
+// storageError keeps a failure of the storage from looking like one of this node.
+func storageError(err error) *errdefs.Error {
 	if errors.Is(err, storageclient.ErrArchiveUnavailable) { // the storage is there
 		return errdefs.As(err)
 	}
@@ -240,7 +240,7 @@ func (s *session) awaitEnds(ctx context.Context) error {
 	select {
 	case <-s.watcher.tried.Done():
 	case <-s.done:
-		return errChanging
+		return errStartingOrStopping
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -250,14 +250,14 @@ func (s *session) awaitEnds(ctx context.Context) error {
 	return nil
 }
 
-func (s *session) arrived(ends storageclient.Ends) {
-	s.arrivedLite(ends)
+func (s *session) updateBounds(ends storageclient.Ends) {
+	s.updateLiteBounds(ends)
 	for topic, queues := range ends {
 		s.mu.Lock()
-		if s.ends[topic] == nil {
-			s.ends[topic] = map[int32]storageclient.Bounds{}
+		if s.queueEnds[topic] == nil {
+			s.queueEnds[topic] = map[int32]storageclient.Bounds{}
 		}
-		maps.Copy(s.ends[topic], queues)
+		maps.Copy(s.queueEnds[topic], queues)
 		readers := s.readers[topic]
 		s.mu.Unlock()
 		for _, sub := range readers {

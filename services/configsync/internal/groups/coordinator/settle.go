@@ -30,26 +30,26 @@ var (
 		WithRemedy("start the slaves; until then failed messages stay in their queue")
 )
 
-// cancelled reports whether a handle was refused because a reset, or the loss of a part of the log, has ended its
+// isCancelled reports whether a handle was refused because a reset, or the loss of a part of the log, has ended its
 // delivery. These errors share their reason with the others, so errors.Is cannot tell them apart.
-func cancelled(err error) bool {
+func isCancelled(err error) bool {
 	e := errdefs.As(err)
 	return e == errReset || e == errTruncated || e == errLostEpoch
 }
 
-// cursor finds the queues of receipts in one subscription. It is valid only within withCursor.
-type cursor struct {
+// queueFinder finds the queues of receipts in one subscription. It is valid only within withFinder.
+type queueFinder struct {
 	s   *session
 	sub *subscription // nil: the session does not have the subscription
 }
 
-// withCursor calls f while the group of a receipt is locked, and then serves the calls that wait.
-func (s *session) withCursor(r receipt.Receipt, create bool, f func(cursor)) {
+// withFinder calls f while the group of a receipt is locked, and then serves the calls that wait.
+func (s *session) withFinder(r receipt.Receipt, create bool, f func(queueFinder)) {
 	found := s.withSubscription(r.Group, r.Topic, create, func(sub *subscription) {
-		f(cursor{s, sub})
-		s.saver.noteChange()
+		f(queueFinder{s, sub})
+		s.saver.markDirty()
 		if sub.isLite() {
-			sub.used = s.now()
+			sub.usedAt = s.now()
 		}
 		sub.serve(s.now())
 		if lg := sub.g.liteOf(r.Topic); lg != nil {
@@ -57,24 +57,24 @@ func (s *session) withCursor(r receipt.Receipt, create bool, f func(cursor)) {
 		}
 	})
 	if !found {
-		f(cursor{s: s})
+		f(queueFinder{s: s})
 	}
 }
 
-func (c *cursor) covers(r receipt.Receipt) bool {
+func (c *queueFinder) covers(r receipt.Receipt) bool {
 	return c.sub != nil && c.sub.g.name == r.Group && c.sub.topic() == r.Topic
 }
 
 // resentTo returns the lite group if a receipt is for one of its resent dead letters, and otherwise nil.
-func (c *cursor) resentTo(r receipt.Receipt) *liteGroup {
+func (c *queueFinder) resentTo(r receipt.Receipt) *liteGroup {
 	if c.sub == nil || r.Source != receipt.Retry {
 		return nil
 	}
 	return c.sub.g.liteOf(r.Topic)
 }
 
-// seek returns the queue of a receipt. An unknown queue has nothing in flight, and is added only with create.
-func (c *cursor) seek(r receipt.Receipt, create bool) (*inflight.Queue, error) {
+// find returns the queue of a receipt. An unknown queue has nothing in flight, and is added only with create.
+func (c *queueFinder) find(r receipt.Receipt, create bool) (*inflight.Queue, error) {
 	if c.sub == nil {
 		return &inflight.Queue{}, nil
 	}
@@ -90,10 +90,10 @@ func (c *cursor) seek(r receipt.Receipt, create bool) (*inflight.Queue, error) {
 }
 
 // withQueue calls f with the queue of a handle, unless a reset or a truncation has ended the delivery.
-func (s *session) withQueue(handle string, f func(cursor, *inflight.Queue)) {
+func (s *session) withQueue(handle string, f func(queueFinder, *inflight.Queue)) {
 	if r, err := s.receipts.locate(handle); err == nil {
-		s.withCursor(r, false, func(at cursor) {
-			if q, err := at.seek(r, false); err == nil {
+		s.withFinder(r, false, func(at queueFinder) {
+			if q, err := at.find(r, false); err == nil {
 				f(at, q)
 			}
 		})
@@ -104,7 +104,7 @@ func (s *session) withQueue(handle string, f func(cursor, *inflight.Queue)) {
 func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
 	s, err := c.serving(ctx)
 	if err = cmp.Or(err, checkSettle(req)); err == nil && req.GetReplay() == 0 {
-		err = s.admit(req.GetCaller())
+		err = s.requireReplay(req.GetCaller())
 	}
 	if err != nil {
 		return nil, err
@@ -114,8 +114,8 @@ func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleReques
 		return nil, err
 	}
 	if s.recovering() && slices.ContainsFunc(req.GetSettlements(), isAboutLiteTopic) {
-		err = c.BetweenExpiries(ctx, func() error {
-			s.settleAll(req, resp, s.outlivedReports(ctx, req.GetSettlements()))
+		err = c.WithExpiriesPaused(ctx, func() error {
+			s.settleAll(req, resp, s.reportsBeforeExpiry(ctx, req.GetSettlements()))
 			return nil
 		})
 	} else {
@@ -128,21 +128,21 @@ func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleReques
 		s.endReplay(req.GetCaller(), req.GetReplay() == configsyncv1.Replay_REPLAY_COMPLETE)
 	}
 	resp.Version = s.saver.version.Load()
-	return resp, s.saver.kept()
+	return resp, s.saver.checkOpen()
 }
 
 // settleAll applies the reports that resp does not refuse yet. The outlived ones restore no lost delivery.
 func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, outlived map[int]bool) {
-	all := reports{s: s, req: req, resp: resp, outlived: outlived, index: -1}
+	all := settleIterator{s: s, req: req, resp: resp, beforeExpiry: outlived, index: -1}
 	for more := all.next(); more; {
 		if all.invalid != nil {
-			s.stray(all.receipt)
+			s.observeLostMessage(all.receipt)
 			all.refuse(all.invalid)
 			more = all.next()
 			continue
 		}
 		// Neighbouring reports about one subscription are applied together, before any waiting call is served.
-		s.withCursor(all.receipt, all.recovering && provesDelivery(all.settlement), func(at cursor) {
+		s.withFinder(all.receipt, all.recovering && provesDelivery(all.settlement), func(at queueFinder) {
 			all.settle(at)
 			for more = all.next(); more && all.invalid == nil && at.covers(all.receipt); more = all.next() {
 				all.settle(at)
@@ -151,12 +151,12 @@ func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.
 	}
 }
 
-// reports walks through the reports of a call of Settle.
-type reports struct {
-	s        *session
-	req      *configsyncv1.SettleRequest
-	resp     *configsyncv1.SettleResponse
-	outlived map[int]bool
+// settleIterator walks through the reports of a call of Settle.
+type settleIterator struct {
+	s            *session
+	req          *configsyncv1.SettleRequest
+	resp         *configsyncv1.SettleResponse
+	beforeExpiry map[int]bool
 
 	// The following fields describe the current report.
 	index      int32
@@ -167,32 +167,32 @@ type reports struct {
 }
 
 // next moves to the next report that is not refused yet, if there is one.
-func (rs *reports) next() bool {
+func (rs *settleIterator) next() bool {
 	for rs.index++; int(rs.index) < len(rs.req.GetSettlements()); rs.index++ {
 		if _, denied := rs.resp.GetRefused()[rs.index]; !denied {
 			rs.settlement = rs.req.GetSettlements()[rs.index]
 			rs.receipt, rs.invalid = rs.s.receipts.locate(rs.settlement.GetHandle())
-			rs.recovering = rs.s.recovering() && !rs.outlived[int(rs.index)]
+			rs.recovering = rs.s.recovering() && !rs.beforeExpiry[int(rs.index)]
 			return true
 		}
 	}
 	return false
 }
 
-func (rs *reports) settle(at cursor) {
+func (rs *settleIterator) settle(at queueFinder) {
 	switch ordered, err := at.settle(rs.receipt, rs.settlement, rs.req.GetReplay() != 0, rs.recovering); {
 	case err != nil:
 		rs.refuse(err)
 	case ordered:
-		at.sub.noteCaller(rs.s.now(), rs.req.GetCaller())
+		at.sub.recordCaller(rs.s.now(), rs.req.GetCaller())
 		rs.resp.Ordered = append(rs.resp.Ordered, rs.index)
 	}
 }
 
-func (rs *reports) refuse(err error) {
+func (rs *settleIterator) refuse(err error) {
 	rs.s.events[eventRefused].Add(1)
 	rs.resp.Refused[rs.index] = errdefs.As(err).Msg
-	if cancelled(err) {
+	if isCancelled(err) {
 		rs.resp.Cancelled = append(rs.resp.Cancelled, rs.index)
 	}
 }
@@ -203,12 +203,12 @@ func provesDelivery(x *configsyncv1.Settlement) bool {
 }
 
 // settle applies a report, and says whether its queue is ordered. With recovering, it may be about a lost delivery.
-func (c *cursor) settle(
+func (c *queueFinder) settle(
 	r receipt.Receipt, x *configsyncv1.Settlement, replay, recovering bool,
 ) (ordered bool, err error) {
-	q, err := c.seek(r, recovering && provesDelivery(x))
+	q, err := c.find(r, recovering && provesDelivery(x))
 	if errors.Is(err, errReset) {
-		c.voided(q, r, x, recovering)
+		c.settleBeforeReset(q, r, x, recovering)
 	}
 	if err != nil {
 		return false, err
@@ -217,13 +217,13 @@ func (c *cursor) settle(
 		x = &configsyncv1.Settlement{Outcome: configsyncv1.Outcome_OUTCOME_POSTPONED}
 	}
 	if c.sub != nil {
-		c.sub.copyEnd = max(c.sub.copyEnd, x.GetCopyEnd())
+		c.sub.retryLogEnd = max(c.sub.retryLogEnd, x.GetCopyEnd())
 	}
 	resentTo := c.resentTo(r)
 	if resentTo != nil {
-		resentTo.offerAfter(r.QueueOffset)
+		resentTo.offerNextResent(r.QueueOffset)
 	} else if recovering && c.sub != nil {
-		c.sub.recover(q, r, x, replay)
+		c.sub.recoverDelivery(q, r, x, replay)
 	}
 	result, counted := apply(q, c.s.now(), r, x, resentTo != nil || table.IsLiteTopic(r.Topic))
 	if result == inflight.Superseded {
@@ -231,21 +231,21 @@ func (c *cursor) settle(
 	}
 	if result == inflight.Applied {
 		c.s.events[counted].Add(1)
-		if !c.sub.matched && counted != eventReturned {
-			c.sub.noteMatch()
+		if !c.sub.filterMatched && counted != eventReturned {
+			c.sub.recordFilterMatch()
 		}
 	}
 	return q.Ordered(), nil
 }
 
-// voided takes a report about a delivery from before a reset.
-func (c *cursor) voided(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, recovering bool) {
+// settleBeforeReset takes a report about a delivery from before a reset.
+func (c *queueFinder) settleBeforeReset(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, recovering bool) {
 	if x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
-		q.Voided(c.s.now(), r.QueueOffset, r.Delivery)
+		q.AcknowledgeBeforeReset(c.s.now(), r.QueueOffset, r.Delivery)
 	}
 	if recovering {
-		q.VoidedLost(c.s.now(), r.Delivery)
-		q.Hold(c.sub.callers.hold) // The end of a known batch says nothing about a later one that the crash has lost.
+		q.ObserveLostBeforeReset(c.s.now(), r.Delivery)
+		q.BlockUntil(c.sub.callers.blockedUntil) // The end of a known batch says nothing about a later one that the crash has lost.
 	}
 }
 
@@ -253,25 +253,25 @@ func (c *cursor) voided(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Se
 // a caller repeats its reports at a slave that has never got the marks.
 func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
 	end := x.GetCopyEnd()
-	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].Shared || s.server.lacksLog(end))
+	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].SharedLogEnd || s.owner.lacksLog(end))
 }
 
-// stray takes a report about a message that a truncation or a restore has removed. A restored node cannot check its
+// observeLostMessage takes a report about a message that a truncation or a restore has removed. A restored node cannot check its
 // seal, but the caller has the right to hold the group's queue anyway.
-func (s *session) stray(r receipt.Receipt) {
-	if r.Group == "" || s.now() >= recovery { // A malformed handle has no group.
+func (s *session) observeLostMessage(r receipt.Receipt) {
+	if r.Group == "" || s.now() >= recoveryTime { // A malformed handle has no group.
 		return
 	}
 	t := s.o.Tables.Snapshot(entry.Topics).Topic(rocketmq.ParentOrSelf(r.Topic))
-	if t == nil || r.QueueID >= t.ReadQueues || !isSoundLite(&r) {
+	if t == nil || r.QueueID >= t.ReadQueues || !isValidLiteReceipt(&r) {
 		return
 	}
 	if _, started := s.offsetIn(groupQueue{r.Group, r.Topic, r.QueueID}); !started {
 		return
 	}
-	s.withCursor(r, true, func(at cursor) {
+	s.withFinder(r, true, func(at queueFinder) {
 		if at.sub != nil {
-			at.sub.queue(r.Source, r.QueueID).Stray(s.now())
+			at.sub.queue(r.Source, r.QueueID).BlockForLostBatch(s.now())
 		}
 	})
 }
@@ -294,9 +294,9 @@ func apply(
 	case transit == configsyncv1.Transit_TRANSIT_UNDER_WAY:
 		q.Prolong(now, r.QueueOffset, r.Delivery)
 	case transit == configsyncv1.Transit_TRANSIT_ARRIVED:
-		q.Arrived(r.QueueOffset, r.Delivery)
+		q.MarkArrived(r.QueueOffset, r.Delivery)
 	default:
-		return q.Sent(now, r.QueueOffset, r.Delivery, transit != configsyncv1.Transit_TRANSIT_WRITTEN), eventSent
+		return q.MarkSent(now, r.QueueOffset, r.Delivery, transit != configsyncv1.Transit_TRANSIT_WRITTEN), eventSent
 	}
 	return inflight.Unchanged, eventSent
 }
@@ -320,37 +320,37 @@ func (c *Coordinator) Skip(ctx context.Context, req *configsyncv1.SkipRequest) (
 		return nil, err
 	}
 	resp := &configsyncv1.SkipResponse{}
-	s.withQueue(req.GetHandle(), func(at cursor, q *inflight.Queue) { at.skip(q, r, req, resp) })
-	return resp, s.saver.kept()
+	s.withQueue(req.GetHandle(), func(at queueFinder, q *inflight.Queue) { at.skip(q, r, req, resp) })
+	return resp, s.saver.checkOpen()
 }
 
-func (c *cursor) skip(
+func (c *queueFinder) skip(
 	q *inflight.Queue, r receipt.Receipt, req *configsyncv1.SkipRequest, resp *configsyncv1.SkipResponse,
 ) {
 	switch s := c.s; {
 	case r.Epoch != s.epoch, // it may have read other messages
-		!s.server.knowsRetention() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
+		!s.owner.knowsRetention() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
 		for offset := r.QueueOffset; offset < min(req.GetEnd(), r.QueueOffset+maxBatch); offset++ {
 			q.Return(offset, r.Delivery, false)
 		}
 	default:
 		if first := min(req.GetMinQueueOffset(), q.End()); first > q.Floor() { // the watch has yet to show it
-			c.sub.setBounds(c.sub.stored[r.Source], map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.End()}})
+			c.sub.setBounds(c.sub.topicNames[r.Source], map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.End()}})
 		}
-		finished := q.Next() - int64(q.Open())
+		finished := q.Next() - int64(q.OpenCount())
 		begin, end := max(req.GetGapBegin(), r.QueueOffset), min(req.GetGapEnd(), req.GetEnd(), q.End())
 		inGap := q.Unfinished(begin, end)
 		resp.Held = q.Skip(s.now(), r.Delivery, r.QueueOffset, req.GetEnd(), req.GetMatches())
 		finished += c.countGap(r, inGap-q.Unfinished(begin, end), end)
-		if n := q.Next() - int64(q.Open()) - finished; n > 0 {
-			c.sub.noteFiltered(n, r.Source)
+		if n := q.Next() - int64(q.OpenCount()) - finished; n > 0 {
+			c.sub.countFiltered(n, r.Source)
 		}
 	}
 }
 
 // countGap counts as removed the n offsets that a Skip has finished in a gap of the archive, and returns n. The count
 // stays open from the queue's floor on, as earlier messages may be unfinished, and may be removed later.
-func (c *cursor) countGap(r receipt.Receipt, n, end int64) int64 {
+func (c *queueFinder) countGap(r receipt.Receipt, n, end int64) int64 {
 	if c.sub == nil || n == 0 {
 		return 0
 	}
@@ -359,7 +359,7 @@ func (c *cursor) countGap(r receipt.Receipt, n, end int64) int64 {
 		return 0
 	}
 	q := c.sub.queues[i]
-	c.s.countRemoved(groupQueue{r.Group, c.sub.stored[r.Source], q.id}, q.ResetEpoch(), min(end, q.Floor()),
+	c.s.countRemoved(groupQueue{r.Group, c.sub.topicNames[r.Source], q.id}, q.ResetEpoch(), min(end, q.Floor()),
 		func(counted, _ int64) int64 { return min(n, max(end-counted, 0)) })
 	return n
 }
@@ -377,7 +377,7 @@ func (c *Coordinator) PrepareCopy(
 		return nil, err
 	}
 	held := false
-	s.withQueue(req.GetHandle(), func(_ cursor, q *inflight.Queue) {
+	s.withQueue(req.GetHandle(), func(_ queueFinder, q *inflight.Queue) {
 		held = q.MayFinish(r.QueueOffset, r.Delivery) == inflight.Applied
 		if held && q.IsRemoved(r.QueueOffset) { // It cannot be copied, and is counted as removed.
 			q.Acknowledge(s.now(), r.QueueOffset, r.Delivery)
@@ -398,5 +398,5 @@ func (c *Coordinator) PrepareCopy(
 	case req.GetRetry():
 		return s.prepareRetry(ctx, r, req.GetMayConfirm())
 	}
-	return s.server.prepareCopy(ctx, topic, req.GetMayConfirm())
+	return s.owner.prepareCopy(ctx, topic, req.GetMayConfirm())
 }

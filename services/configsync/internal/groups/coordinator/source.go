@@ -23,13 +23,13 @@ func (v snapshotVersion) forReplica() replica.Version {
 
 func (c *Coordinator) latestVersion() snapshotVersion {
 	s := c.file.Latest()
-	return snapshotVersion{s.Lineage.Last().ID, s.Version}
+	return snapshotVersion{s.Epochs.Last().ID, s.Version}
 }
 
 func (c *Coordinator) ownVersion() replica.Version { return c.latestVersion().forReplica() }
 
-// noteSavedCopy is called between two fetches. At other times the file may show a snapshot that it has yet to write.
-func (c *Coordinator) noteSavedCopy() {
+// recordSavedCopy is called between two fetches. At other times the file may show a snapshot that it has yet to write.
+func (c *Coordinator) recordSavedCopy() {
 	if c.file.IsUnsaved() {
 		c.savedCopy.Store(nil)
 	} else {
@@ -48,8 +48,8 @@ func (c *Coordinator) GetSavedSnapshot(
 	return resp, nil
 }
 
-// savedAt asks a peer which snapshot it has saved. A peer of release 5 cannot say, so the fetches count in its place.
-func (c *Coordinator) savedAt(ctx context.Context, peer string, _ int64) (replica.Version, error) {
+// peerSavedVersion asks a peer which snapshot it has saved. A peer of release 5 cannot say, so the fetches count in its place.
+func (c *Coordinator) peerSavedVersion(ctx context.Context, peer string, _ int64) (replica.Version, error) {
 	conn, err := c.o.Dial(peer)
 	if err != nil {
 		return replica.Version{}, err

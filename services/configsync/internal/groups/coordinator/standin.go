@@ -23,17 +23,17 @@ import (
 )
 
 const (
-	// standInAfter is how long a node has had no master before it stands in; standInElecting, where its group elects
+	// actAfter is how long a node has had no master before it stands in; actAfterWithElections, where its group elects
 	// one.
-	standInAfter, standInElecting = 3 * time.Second, 8 * time.Second
+	actAfter, actAfterWithElections = 3 * time.Second, 8 * time.Second
 	// unknownGroupWait is how long after its start a node that has met no master hopes for one, which may know more
 	// consumer groups. After that it may well be the last node.
 	unknownGroupWait = 20 * time.Second
 	// offsetsWait is how long a slave whose storage follows a new master waits for the offsets of that epoch. They come
 	// at once, unless the master's config sync node is down. With automatic failover, that master hands over sooner.
 	offsetsWait = 15 * time.Second
-	// standInCheck is how often a stand-in looks whether it still is one.
-	standInCheck = 50 * time.Millisecond
+	// actingCheckInterval is how often a stand-in looks whether it still is one.
+	actingCheckInterval = 50 * time.Millisecond
 )
 
 var errUnknownGroup = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
@@ -45,13 +45,13 @@ var errNoUnsubscription = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MAST
 	"the broker group has no master, and a slave cannot end a subscription to a lite topic").
 	WithRemedy("try again when it has one")
 
-// standIn serves consumers at a slave that has lost its master, from the first call of a consumer on. It may repeat
+// actingMaster serves consumers at a slave that has lost its master, from the first call of a consumer on. It may repeat
 // messages and never skips one, so it needs no election. Its commits stay ahead in its own table until a master adopts
 // them, and the next coordinator joins its snapshot with the master's. It gives no lock and no ordered message,
 // and lets no member store a retry or a dead letter.
-type standIn struct {
+type actingMaster struct {
 	*session
-	dismiss func() // ends the session
+	stop func() // ends the session
 	// expiries is how many expiries both the table and the log had at the start. An offset in a lite topic may be of an
 	// earlier life once the table has more.
 	expiries int64
@@ -61,18 +61,18 @@ type standIn struct {
 }
 
 // ActingMaster describes this node if it stands in, or would at the call of a consumer. Otherwise it returns nil.
-func (c *Coordinator) StandIn() *configsyncv1.StandIn {
+func (c *Coordinator) ActingMaster() *configsyncv1.StandIn {
 	since := c.slaveSince.Load()
 	if since == nil || c.o.Storage == nil {
 		return nil
 	}
-	role, wait := c.o.StorageRole(), standInAfter
+	role, wait := c.o.StorageRole(), actAfter
 	if role.Failover {
-		wait = standInElecting
+		wait = actAfterWithElections
 	}
 	epoch := role.Log.Last().Epoch
 	if role.Master || role.Site.GetFenced() || epoch == 0 || !c.canUseOffsets(role) ||
-		min(time.Since(*since), time.Since(c.o.MasterLost())) < wait {
+		min(time.Since(*since), time.Since(c.o.MasterLastSeen())) < wait {
 		return nil
 	}
 	for _, k := range [...]entry.Kind{entry.Topics, entry.Groups, entry.ConsumerOffsets} {
@@ -84,8 +84,8 @@ func (c *Coordinator) StandIn() *configsyncv1.StandIn {
 		NodeId: c.o.NodeID, Epoch: epoch, ReadableOffset: role.Readable, Linked: role.Upstream != "",
 		CurrentAt: timestamppb.New(time.UnixMilli(c.file.Latest().Version)),
 	}
-	if st, standsIn := c.currentServer().(*standIn); standsIn {
-		status.Since = timestamppb.New(st.began)
+	if am, isActing := c.currentServer().(*actingMaster); isActing {
+		status.Since = timestamppb.New(am.began)
 	}
 	return status
 }
@@ -95,31 +95,31 @@ func (c *Coordinator) canUseOffsets(role storageclient.Role) bool {
 	saved, epoch := c.o.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.Log.Last().Epoch
 	switch {
 	case saved == epoch:
-		return !role.Log.Conflicts(epoch, c.o.Lineages())
-	case role.Upstream != "" && c.timeApartIn(epoch) < offsetsWait:
+		return !role.Log.Conflicts(epoch, c.o.EpochHistories())
+	case role.Upstream != "" && c.epochMismatchAge(epoch) < offsetsWait:
 		return false
 	}
-	return epochs.Find(c.o.Lineages(), saved) != nil
+	return epochs.Find(c.o.EpochHistories(), saved) != nil
 }
 
-// apart says since when a slave has a log of an epoch, and offsets of another one.
-type apart struct {
+// epochMismatch says since when a slave has a log of an epoch, and offsets of another one.
+type epochMismatch struct {
 	epoch int64
 	since time.Time
 }
 
-// timeApartIn returns the time since its first call for an epoch.
-func (c *Coordinator) timeApartIn(epoch int64) time.Duration {
-	if known := c.apart.Load(); known != nil && known.epoch == epoch {
+// epochMismatchAge returns the time since its first call for an epoch.
+func (c *Coordinator) epochMismatchAge(epoch int64) time.Duration {
+	if known := c.epochMismatch.Load(); known != nil && known.epoch == epoch {
 		return time.Since(known.since)
 	}
-	c.apart.Store(&apart{epoch, time.Now()})
+	c.epochMismatch.Store(&epochMismatch{epoch, time.Now()})
 	return 0
 }
 
-// standIn serves until there is a master or ctx ends. An error is a failure of the disk.
-func (c *Coordinator) standIn(ctx context.Context) error {
-	status := c.StandIn()
+// actingMaster serves until there is a master or ctx ends. An error is a failure of the disk.
+func (c *Coordinator) actAsMaster(ctx context.Context) error {
+	status := c.ActingMaster()
 	if status == nil {
 		return nil
 	}
@@ -127,180 +127,180 @@ func (c *Coordinator) standIn(ctx context.Context) error {
 	defer children.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	st := &standIn{dismiss: cancel, hasLed: c.hasLed.Load(), slaveSince: *c.slaveSince.Load()}
-	st.session = newSession(c, st, status.GetEpoch(), ctx.Done(), ctx.Done())
-	st.identity.StandIn = &c.o.NodeID
+	am := &actingMaster{stop: cancel, hasLed: c.hasLed.Load(), slaveSince: *c.slaveSince.Load()}
+	am.session = newSession(c, am, status.GetEpoch(), ctx.Done(), ctx.Done())
+	am.identity.StandIn = &c.o.NodeID
 	children.Go(func() {
-		for backoff.Sleep(ctx, standInCheck) && c.StandIn().GetEpoch() == st.epoch {
+		for backoff.Sleep(ctx, actingCheckInterval) && c.ActingMaster().GetEpoch() == am.epoch {
 		}
 		cancel()
 	})
-	if err := st.takeOver(ctx); err != nil {
+	if err := am.takeOver(ctx); err != nil {
 		c.o.Log.Warn("this slave cannot serve consumers yet", slog.Any("error", err))
 		return nil
 	}
 	c.o.Log.Warn("serves consumers in place of a master; ordered queues, retries and delayed messages wait for one")
 	defer c.o.Log.Info("no longer serves consumers in place of a master")
-	children.Go(func() { st.watch(ctx) })
-	if err := st.sweep(ctx); err != nil {
+	children.Go(func() { am.watchQueues(ctx) })
+	if err := am.sweep(ctx); err != nil {
 		return err
 	}
-	c.session.Store(st.session)
+	c.session.Store(am.session)
 	defer c.session.Store(nil)
-	return st.run(ctx)
+	return am.run(ctx)
 }
 
 // takeOver starts from the node's own snapshot.
-func (st *standIn) takeOver(ctx context.Context) error {
-	role := st.o.StorageRole()
-	st.lineage = role.Log
-	if st.lineage.Last().Epoch != st.epoch {
-		return errChanging
+func (am *actingMaster) takeOver(ctx context.Context) error {
+	role := am.o.StorageRole()
+	am.epochs = role.Log
+	if am.epochs.Last().Epoch != am.epoch {
+		return errStartingOrStopping
 	}
-	if obeyed := st.obeyedExpiries(); obeyed > 0 {
-		records, err := st.o.Storage.List(ctx, liteexpiry.Topic, 0)
+	if applied := am.appliedExpiries(); applied > 0 {
+		records, err := am.o.Storage.List(ctx, liteexpiry.Topic, 0)
 		if err != nil {
 			return err
 		}
-		st.expiries = min(obeyed, records.Max(liteexpiry.Topic, 0))
+		am.expiries = min(applied, records.Max(liteexpiry.Topic, 0))
 	}
-	found := inheritance{newest: st.saver.file.Latest()}
-	if saved := st.o.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().State != st.epoch {
+	found := foundSnapshots{newest: am.saver.file.Latest()}
+	if saved := am.o.Tables.Snapshot(entry.ConsumerOffsets); saved.Version().State != am.epoch {
 		found.incomplete = true
-		if err := st.capOffsets(ctx, saved); err != nil {
+		if err := am.capOffsets(ctx, saved); err != nil {
 			return err
 		}
 	}
-	return st.restore(ctx, role, found)
+	return am.restore(ctx, role, found)
 }
 
 // capOffsets makes the session use cappedTables. Ends that are not final are too low, which only repeats messages.
-func (st *standIn) capOffsets(ctx context.Context, saved *table.Table) error {
-	ends, _, err := st.o.Storage.Below(ctx, st.lineage.Shared(saved.Version().State, st.o.Lineages()))
+func (am *actingMaster) capOffsets(ctx context.Context, saved *table.Table) error {
+	ends, _, err := am.o.Storage.Below(ctx, am.epochs.Shared(saved.Version().State, am.o.EpochHistories()))
 	if err != nil {
 		return err
 	}
-	own := *st.o
-	own.Tables = newCappedTables(st.o.Tables, saved, ends.Max)
-	st.o = &own
+	own := *am.o
+	own.Tables = newCappedTables(am.o.Tables, saved, ends.Max)
+	am.o = &own
 	return nil
 }
 
 // CommitAhead saves valid commits at the stand-in with this number.
 func (c *Coordinator) CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error {
-	if st, standsIn := c.currentServer().(*standIn); standsIn && st.identity.GetSession() == id {
-		return st.commit(ctx, cs, true)
+	if am, isActing := c.currentServer().(*actingMaster); isActing && am.identity.GetSession() == id {
+		return am.commit(ctx, cs, true)
 	}
 	return ErrOtherSession
 }
 
 // keepsOrder is false, as the master or another stand-in may be serving too.
-func (*standIn) keepsOrder() bool { return false }
+func (*actingMaster) keepsOrder() bool { return false }
 
 // knowsRetention is false, as the master may have what this slave has removed, and the other way round.
-func (*standIn) knowsRetention() bool { return false }
+func (*actingMaster) knowsRetention() bool { return false }
 
 // hasSilentPeers is false, as a stand-in asks none. After a crash it doubts all who connect anew.
-func (*standIn) hasSilentPeers() bool { return false }
+func (*actingMaster) hasSilentPeers() bool { return false }
 
-func (st *standIn) lacksLog(end int64) bool { return end > st.o.StorageRole().Readable }
+func (am *actingMaster) lacksLog(end int64) bool { return end > am.o.StorageRole().Readable }
 
 // commit always saves the offsets, and leaves the version of their table as it is.
-func (st *standIn) commit(ctx context.Context, cs []table.Commit, _ bool) error {
-	return st.o.Tables.CommitAhead(ctx, st.epoch, st.expiries, cs)
+func (am *actingMaster) commit(ctx context.Context, cs []table.Commit, _ bool) error {
+	return am.o.Tables.CommitAhead(ctx, am.epoch, am.expiries, cs)
 }
 
 // beginSnapshot keeps the version, so that a later snapshot of the master counts for more than any of this slave.
-func (st *standIn) beginSnapshot(next, previous *snapshot.Snapshot) {
-	next.Version, next.Taken = previous.Version, max(previous.Stamp()+1, time.Now().UnixMilli())
+func (am *actingMaster) beginSnapshot(next, previous *snapshot.Snapshot) {
+	next.Version, next.TakenAt = previous.Version, max(previous.Stamp()+1, time.Now().UnixMilli())
 	// After a crash, the master may have answered more than this slave learns.
-	next.Last = st.saver.closed.Load() && !st.takeover.crashed
+	next.IsFinal = am.saver.closed.Load() && !am.takeover.crashed
 }
 
-// adaptBeginning allows for what the slave has missed. The master may have started the group after the last snapshot
+// adjustStart allows for what the slave has missed. The master may have started the group after the last snapshot
 // that this slave has got, so the group gets all that was stored since then.
-func (st *standIn) adaptBeginning(ctx context.Context, group, topic string, from beginning) (beginning, error) {
-	if from.position == 0 && from.chosen == nil && !st.knowsGroup(group) {
-		if err := st.admitUnknownGroup(ctx, group, topic); err != nil {
+func (am *actingMaster) adjustStart(ctx context.Context, group, topic string, from groupStart) (groupStart, error) {
+	if from.position == 0 && from.chosen == nil && !am.knowsGroup(group) {
+		if err := am.admitUnknownGroup(ctx, group, topic); err != nil {
 			return from, err
 		}
 	}
-	return from.notAfter(st.unknownStartSince(group, topic)), nil
+	return from.notAfter(am.unknownStartSince(group, topic)), nil
 }
 
 // unknownStartSince returns the time since which a group may have started without this node's knowledge.
-func (st *standIn) unknownStartSince(group, topic string) int64 {
-	since := st.saver.file.Latest().Version
-	if lost, ok := st.lostStartSince(group, topic); ok {
+func (am *actingMaster) unknownStartSince(group, topic string) int64 {
+	since := am.saver.file.Latest().Version
+	if lost, ok := am.lostStartSince(group, topic); ok {
 		return min(since, lost)
 	}
 	return since
 }
 
-func (st *standIn) knowsGroup(name string) bool {
-	return st.o.Tables.Snapshot(entry.Groups).Group(name) != nil
+func (am *actingMaster) knowsGroup(name string) bool {
+	return am.o.Tables.Snapshot(entry.Groups).Group(name) != nil
 }
 
 // admitUnknownGroup decides whether a group starts by the default rule, although the master may have settings for it.
-func (st *standIn) admitUnknownGroup(ctx context.Context, group, topic string) error {
-	firsts, starts, err := st.firstsAndStarts(ctx, group, topic)
+func (am *actingMaster) admitUnknownGroup(ctx context.Context, group, topic string) error {
+	firsts, starts, err := am.firstsAndStarts(ctx, group, topic)
 	switch {
 	case err != nil && !errors.Is(err, errNoTopic):
 		return err
-	case st.startNeedsMaster(group, firsts, starts):
+	case am.startNeedsMaster(group, firsts, starts):
 		return errUnknownGroup.With("group", group)
 	}
 	return nil
 }
 
-// wasAway reports whether the node has neither led nor seen a master since its start, so its tables may be very old.
-func (st *standIn) wasAway() bool { return !st.hasLed && st.o.MasterLost().IsZero() }
+// hasSeenNoMaster reports whether the node has neither led nor seen a master since its start, so its tables may be very old.
+func (am *actingMaster) hasSeenNoMaster() bool { return !am.hasLed && am.o.MasterLastSeen().IsZero() }
 
 // startNeedsMaster is true for an unknown group if the default rule would pass over messages, which consume.from may
 // ask for. At a node that was away it is also true for a while otherwise, as the group may have had the messages.
-func (st *standIn) startNeedsMaster(group string, firsts, starts map[int32]int64) bool {
-	awaitsMaster := st.wasAway() && time.Since(st.slaveSince) < unknownGroupWait
-	return !st.knowsGroup(group) && (awaitsMaster || !maps.Equal(firsts, starts))
+func (am *actingMaster) startNeedsMaster(group string, firsts, starts map[int32]int64) bool {
+	awaitsMaster := am.hasSeenNoMaster() && time.Since(am.slaveSince) < unknownGroupWait
+	return !am.knowsGroup(group) && (awaitsMaster || !maps.Equal(firsts, starts))
 }
 
 // latestSafeStart returns the first local message after the last snapshot from the master. An unknown group may have
 // settings and a backlog if the node was away, so it gets all local messages.
-func (st *standIn) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
-	if !st.knowsGroup(q.group) && st.wasAway() {
-		firsts, err := st.starts(ctx, q.topic, localFirst)
+func (am *actingMaster) latestSafeStart(ctx context.Context, q groupQueue) (int64, error) {
+	if !am.knowsGroup(q.group) && am.hasSeenNoMaster() {
+		firsts, err := am.startOffsets(ctx, q.topic, localFirst)
 		return firsts[q.id], err
 	}
-	return st.firstSince(ctx, q, st.unknownStartSince(q.group, q.topic))
+	return am.firstSince(ctx, q, am.unknownStartSince(q.group, q.topic))
 }
 
-func (st *standIn) saveStart(ctx context.Context, cs []table.Commit) error {
-	return st.commit(ctx, cs, true)
+func (am *actingMaster) saveStart(ctx context.Context, cs []table.Commit) error {
+	return am.commit(ctx, cs, true)
 }
 
-func (*standIn) prepareCopy(context.Context, string, bool) (*configsyncv1.PrepareCopyResponse, error) {
+func (*actingMaster) prepareCopy(context.Context, string, bool) (*configsyncv1.PrepareCopyResponse, error) {
 	return nil, errNoSlaves.WithMsg("the broker group has no master to store a copy").
 		WithRemedy("start the master, or promote a slave; until then failed messages stay in their queue")
 }
 
-// preparePuller does nothing: forwarded retries and held offsets wait for a master.
-func (*standIn) preparePuller(context.Context, groupQueue, *configsyncv1.PositionClaim) error {
+// prepareClassicRead does nothing: forwarded retries and held offsets wait for a master.
+func (*actingMaster) prepareClassicRead(context.Context, groupQueue, *configsyncv1.PositionClaim) error {
 	return nil
 }
 
-func (st *standIn) lastReset(_ context.Context, q groupQueue, resets uint32) *position.ResetRecord {
-	return st.resetMark(q, resets)
+func (am *actingMaster) lastReset(_ context.Context, q groupQueue, resets uint32) *position.ResetRecord {
+	return am.resetRecord(q, resets)
 }
 
 // describeQueue says how much this slave has of a queue and of the log.
-func (st *standIn) describeQueue(ctx context.Context, q groupQueue) (*position.ActingMaster, error) {
-	if err := st.awaitEnds(ctx); err != nil {
+func (am *actingMaster) describeQueue(ctx context.Context, q groupQueue) (*position.ActingMaster, error) {
+	if err := am.awaitEnds(ctx); err != nil {
 		return nil, err
 	}
-	st.mu.RLock()
-	end := st.ends.Max(q.topic, q.id)
-	st.mu.RUnlock()
-	role := st.o.StorageRole()
+	am.mu.RLock()
+	end := am.queueEnds.Max(q.topic, q.id)
+	am.mu.RUnlock()
+	role := am.o.StorageRole()
 	return &position.ActingMaster{
-		End: end, Readable: role.Readable, AfterCrash: st.takeover.crashed, AtOtherSite: copiesOtherSite(role),
+		End: end, Readable: role.Readable, AfterCrash: am.takeover.crashed, AtOtherSite: copiesOtherSite(role),
 	}, nil
 }

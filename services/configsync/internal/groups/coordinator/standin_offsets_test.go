@@ -41,7 +41,7 @@ func TestAStandInServesWithTheOffsetsOfAnotherEpoch(t *testing.T) {
 				c.take(r, c.start)
 				r.loseMaster(snapshot)
 				r.check(r.position(0, nil).GetOffset() == c.first, "pullers begin at %v", r.position(0, nil))
-				r.verdict(move, &claim{Committed: 8, Next: 8})
+				r.verdict(move, &report{Committed: 8, Next: 8})
 				r.ack(r.expect(&request{MaxMessages: 3}, c.first, c.first+1, c.first+2)...)
 				pass(saveInterval)
 				r.check(r.position(0, nil).GetOffset() == c.first+3, "the group is at %v", r.position(0, nil))
@@ -68,8 +68,8 @@ func TestNoStandInServesNewerOffsetsOfAnUnknownLog(t *testing.T) {
 		r.takeOnlyOffsets(4)
 		r.slave, r.followed = true, nil
 		r.start()
-		pass(standInAfter)
-		r.check(r.c.StandIn() == nil, "the slave stands in, although it cannot tell which offsets count in its log")
+		pass(actAfter)
+		r.check(r.c.ActingMaster() == nil, "the slave stands in, although it cannot tell which offsets count in its log")
 	})
 }
 
@@ -78,9 +78,9 @@ func TestASlaveStandsInForAMasterThatHasRestartedWithoutConfigSync(t *testing.T)
 		r.takeOnlyLog(0)
 		r.slave, r.upstream = true, "master"
 		r.start()
-		pass(standInAfter)
-		r.check(r.c.StandIn() == nil, "the slave does not wait for the offsets of the new epoch")
+		pass(actAfter)
+		r.check(r.c.ActingMaster() == nil, "the slave does not wait for the offsets of the new epoch")
 		pass(offsetsWait)
-		r.check(r.c.StandIn() != nil, "the slave does not stand in")
+		r.check(r.c.ActingMaster() != nil, "the slave does not stand in")
 	})
 }

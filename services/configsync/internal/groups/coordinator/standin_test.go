@@ -17,12 +17,12 @@ import (
 func (r *rig) loseMaster(snapshot []byte) {
 	r.slave = true
 	r.restart(snapshot)
-	pass(standInAfter - time.Millisecond)
+	pass(actAfter - time.Millisecond)
 	_, err := r.c.serving(r.ctx())
-	r.check(r.c.StandIn() == nil && errors.Is(err, errSlave), "it stands in at once: %v", err)
+	r.check(r.c.ActingMaster() == nil && errors.Is(err, errSlave), "it stands in at once: %v", err)
 	pass(time.Millisecond)
 	_, err = r.c.serving(r.ctx())
-	r.check(errors.Is(err, errChanging), "the first call: %v", err)
+	r.check(errors.Is(err, errStartingOrStopping), "the first call: %v", err)
 	synctest.Wait()
 	_, err = r.c.serving(r.t.Context())
 	r.check(errors.Is(err, errSlave), "a caller of release 3 is served: %v", err)
@@ -115,16 +115,16 @@ func TestAStandInChecksPullers(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.put("T", 0, 10)
 		r.commit(3)
-		connected := r.verdict(stay, &claim{Committed: 5, Next: 8})
+		connected := r.verdict(stay, &report{Committed: 5, Next: 8})
 		r.loseMaster(r.snapshot())
-		r.verdict(stay, &claim{Committed: 5, Next: 8, Basis: connected})
-		r.verdict(stay, &claim{Committed: 5, Next: 15, Basis: connected})
+		r.verdict(stay, &report{Committed: 5, Next: 8, Basis: connected})
+		r.verdict(stay, &report{Committed: 5, Next: 15, Basis: connected})
 		// Each of these may have gone past a message whose retry only the master has.
-		r.verdict(move, &claim{Committed: 5, Next: 8, Basis: connected, CopyEnd: 11})
-		r.verdict(move, &claim{Committed: 5, Next: 8})
-		r.verdict(await, &claim{Committed: 5, Next: 15})
+		r.verdict(move, &report{Committed: 5, Next: 8, Basis: connected, CopyEnd: 11})
+		r.verdict(move, &report{Committed: 5, Next: 8})
+		r.verdict(await, &report{Committed: 5, Next: 15})
 		r.regainMaster()
-		r.verdict(stay, &claim{Committed: 5, Next: 15})
+		r.verdict(stay, &report{Committed: 5, Next: 15})
 	})
 }
 

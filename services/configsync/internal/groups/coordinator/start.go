@@ -53,14 +53,14 @@ func (s *session) useSubscription(
 		if sub.onlyRetries {
 			sub.includeTopic()
 		}
-		sub.used = g.used
+		sub.usedAt = g.usedAt
 		sub.refresh()
 		return f(sub)
 	}
 	if err := s.useGroup(name, use); err != nil || found {
 		return err
 	}
-	err := s.whileStarting(ctx, name, func(g *group) error { return g.fixStart(ctx, topic, beginning{position: start}) })
+	err := s.withStartLock(ctx, name, func(g *group) error { return g.initOffsets(ctx, topic, groupStart{position: start}) })
 	if err != nil {
 		return err
 	}
@@ -77,13 +77,13 @@ func (c *Coordinator) AlignStart(
 	if err = cmp.Or(err, entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(topic)); err != nil {
 		return nil, err
 	}
-	return resp, s.whileStarting(ctx, req.GetGroup(), func(g *group) (err error) {
+	return resp, s.withStartLock(ctx, req.GetGroup(), func(g *group) (err error) {
 		if req.StartTimestamp != nil {
-			err = g.fixStart(ctx, topic, beginning{since: req.StartTimestamp, keepsHistory: req.GetStartTimestamp() == 0})
+			err = g.initOffsets(ctx, topic, groupStart{since: req.StartTimestamp, leavesOldQueues: req.GetStartTimestamp() == 0})
 		}
 		for _, q := range s.o.Tables.Offsets(topic, g.name) {
 			if q.Offset != entry.NoOffset {
-				resp.StartTimestamp = new(s.notes.StartTimes.Get(g.name, topic))
+				resp.StartTimestamp = new(s.meta.StartTimes.Get(g.name, topic))
 				break
 			}
 		}
@@ -91,8 +91,8 @@ func (c *Coordinator) AlignStart(
 	})
 }
 
-// beginning is where a new group starts.
-type beginning struct {
+// groupStart is where a new group starts.
+type groupStart struct {
 	position configsyncv1.StartPosition
 	// since is a time from which it gets all messages, as when it has started in another broker group; may be nil.
 	since *int64
@@ -100,35 +100,35 @@ type beginning struct {
 	local bool
 	// chosen has the offsets at which a puller has begun already, by queue.
 	chosen map[int32]int64
-	// keepsHistory leaves the group new to the queues that markHistory has noted, as their pullers choose a place.
-	keepsHistory bool
+	// leavesOldQueues leaves the group new to the queues that recordOldMessages has noted, as their pullers choose a place.
+	leavesOldQueues bool
 }
 
-// fixStart saves where the group begins in the queues of a topic, in one write, unless it has an offset there.
-func (g *group) fixStart(ctx context.Context, topic string, from beginning) error {
+// initOffsets saves where the group begins in the queues of a topic, in one write, unless it has an offset there.
+func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) error {
 	s, epochs := g.s, map[int32]uint32{}
 	for _, q := range s.o.Tables.Offsets(topic, g.name) {
 		epochs[q.Queue] = q.Resets
 		if q.Offset != entry.NoOffset {
-			return s.server.commit(ctx, nil, true) // subscriptions see only saved offsets
+			return s.owner.commit(ctx, nil, true) // subscriptions see only saved offsets
 		}
 	}
 	since, start := time.Now().UnixMilli(), s.startPosition(g.name, from.position)
-	awaited := slices.Contains(g.awaited, topic) // the group was there before every message
+	awaited := slices.Contains(g.awaitedTopics, topic) // the group was there before every message
 	if awaited {
 		start, since = earliest, 0
 	}
-	from, err := s.server.adaptBeginning(ctx, g.name, topic, from)
+	from, err := s.owner.adjustStart(ctx, g.name, topic, from)
 	if err != nil {
 		return err
 	}
-	starts, err := s.certainStarts(ctx, topic, start)
+	starts, err := s.exactStartOffsets(ctx, topic, start)
 	if err == nil && from.since != nil {
 		since = min(since, max(*from.since, 0))
-		err = s.goBack(ctx, topic, starts, since, from.local || since == 0) // 0 stands for a time that is not known
+		err = s.rewindStarts(ctx, topic, starts, since, from.local || since == 0) // 0 stands for a time that is not known
 	}
 	if errors.Is(err, errNoTopic) && !awaited {
-		g.awaited = append(g.awaited[max(0, len(g.awaited)-limits.MaxKept+1):], topic)
+		g.awaitedTopics = append(g.awaitedTopics[max(0, len(g.awaitedTopics)-limits.MaxSubscriptions+1):], topic)
 	}
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	}
 	var all []table.Commit
 	for id, offset := range starts {
-		if !from.keepsHistory || !s.hasHistory(groupQueue{g.name, topic, id}, offset) {
+		if !from.leavesOldQueues || !s.hasOldMessages(groupQueue{g.name, topic, id}, offset) {
 			all = append(all,
 				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Resets: epochs[id]})
 		}
@@ -146,12 +146,12 @@ func (g *group) fixStart(ctx context.Context, topic string, from beginning) erro
 	if len(all) == 0 {
 		return nil
 	}
-	s.notes.StartTimes.Set(g.name, topic, since)
+	s.meta.StartTimes.Set(g.name, topic, since)
 	if since == 0 {
-		s.noteUntimedStart(g.name, topic)
+		s.recordUntimedStart(g.name, topic)
 	}
 	s.saver.sweepSoon() // so that the slaves get the time
-	return s.server.saveStart(ctx, all)
+	return s.owner.saveStart(ctx, all)
 }
 
 func (s *session) startPosition(group string, asked configsyncv1.StartPosition) configsyncv1.StartPosition {
@@ -166,11 +166,11 @@ func (s *session) startPosition(group string, asked configsyncv1.StartPosition) 
 	return asked
 }
 
-// starts returns the first offsets of a new group, by queue; queue 0 is always among them.
-func (s *session) starts(ctx context.Context, topic string, start configsyncv1.StartPosition) (map[int32]int64, error) {
+// startOffsets returns the first offsets of a new group, by queue; queue 0 is always among them.
+func (s *session) startOffsets(ctx context.Context, topic string, start configsyncv1.StartPosition) (map[int32]int64, error) {
 	ends, err := s.o.Storage.List(ctx, topic, 0)
 	if err != nil {
-		return nil, unreachable(err)
+		return nil, storageError(err)
 	}
 	if len(ends[topic]) == 0 && s.o.Tables.Snapshot(entry.Topics).Topic(topic) == nil {
 		return nil, errNoTopic.With("topic", topic).WithRemedy("create it: `tandemctl topic create %s`", topic)
@@ -181,7 +181,7 @@ func (s *session) starts(ctx context.Context, topic string, start configsyncv1.S
 		old, err = s.o.Storage.List(ctx, topic, log.Readable-recentBytes)
 	}
 	if err != nil {
-		return nil, unreachable(err)
+		return nil, storageError(err)
 	}
 	starts := map[int32]int64{0: 0}
 	for _, deleted := range s.o.Deletions.Starts(topic) {
@@ -203,26 +203,26 @@ func (s *session) starts(ctx context.Context, topic string, start configsyncv1.S
 	return starts, nil
 }
 
-// certainStarts is starts for offsets that are saved. One that is too low would count expired messages as lost.
-func (s *session) certainStarts(
+// exactStartOffsets is starts for offsets that are saved. One that is too low would count expired messages as lost.
+func (s *session) exactStartOffsets(
 	ctx context.Context, topic string, start configsyncv1.StartPosition,
 ) (map[int32]int64, error) {
-	starts, err := s.starts(ctx, topic, start)
+	starts, err := s.startOffsets(ctx, topic, start)
 	if err != nil || start != earliest {
 		return starts, err
 	}
-	unknown, err := s.firstUnknown(ctx, topic, starts)
+	unknown, err := s.isFirstOffsetUnknown(ctx, topic, starts)
 	if unknown {
 		return nil, storageclient.ErrArchiveUnavailable.With("topic", topic)
 	}
 	return starts, err
 }
 
-// firstUnknown reports whether one of these first offsets may lie before the first message of the archive.
-func (s *session) firstUnknown(ctx context.Context, topic string, firsts map[int32]int64) (bool, error) {
+// isFirstOffsetUnknown reports whether one of these first offsets may lie before the first message of the archive.
+func (s *session) isFirstOffsetUnknown(ctx context.Context, topic string, firsts map[int32]int64) (bool, error) {
 	ends, err := s.o.Storage.List(ctx, topic, 0)
 	if err != nil {
-		return false, unreachable(err)
+		return false, storageError(err)
 	}
 	for id, first := range firsts {
 		if b := ends[topic][id]; b.MinUnknown && first < b.Local() {
@@ -232,13 +232,13 @@ func (s *session) firstUnknown(ctx context.Context, topic string, firsts map[int
 	return false, nil
 }
 
-// goBack lowers starts to the first messages that were stored since a time, but not to a deleted topic's messages.
-func (s *session) goBack(ctx context.Context, topic string, starts map[int32]int64, since int64, local bool) error {
+// rewindStarts lowers starts to the first messages that were stored since a time, but not to a deleted topic's messages.
+func (s *session) rewindStarts(ctx context.Context, topic string, starts map[int32]int64, since int64, local bool) error {
 	limit, search := earliest, s.o.Storage.Search
 	if local {
 		limit, search = localFirst, s.o.Storage.SearchLocal
 	}
-	firsts, err := s.starts(ctx, topic, limit)
+	firsts, err := s.startOffsets(ctx, topic, limit)
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (s *session) goBack(ctx context.Context, topic string, starts map[int32]int
 		if start > firsts[id] {
 			found, err := search(ctx, topic, id, since)
 			if err != nil {
-				return unreachable(err)
+				return storageError(err)
 			}
 			starts[id] = max(firsts[id], min(start, found))
 		}

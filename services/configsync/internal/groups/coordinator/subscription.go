@@ -24,28 +24,28 @@ var (
 
 // subscription is a group's state in a topic and its retry topics. The group's lock guards it.
 type subscription struct {
-	intake
+	waitQueue
 
-	stored [receipt.Sources]string // names of the topics
-	queues []*queue                // by source and id
-	turn   int                     // index of the queue that the next lease begins with
+	topicNames [receipt.Sources]string // names of the topics
+	queues     []*queue                // by source and id
+	nextQueue  int                     // index of the queue that the next lease begins with
 	// aloneFirst alternates, so that messages in doubt and all others do not keep each other out.
 	aloneFirst bool
 	// onlyRetries leaves out the queues of the topic itself, in which the group has not started.
 	onlyRetries bool
 
-	filter     string
-	filtered   bool  // filter is set
-	matched    bool  // it has passed a message
-	quietUntil int64 // no other filter is logged before
+	filter            string
+	hasFilter         bool  // filter is set
+	filterMatched     bool  // it has passed a message
+	nextFilterWarning int64 // no other filter is logged before
 
-	warned int64 // no warning about its queues is logged before
+	nextWarning int64 // no warning about its queues is logged before
 
-	// copyEnd is where the last retry or dead letter that has finished a message ends in the log, bytes.
-	copyEnd int64
+	// retryLogEnd is where the last retry or dead letter that has finished a message ends in the log, bytes.
+	retryLogEnd int64
 
-	tables [3]*table.Table // that the settings are from
-	spill  bool
+	tables   [3]*table.Table // that the settings are from
+	maySpill bool
 }
 
 type queue struct {
@@ -53,9 +53,9 @@ type queue struct {
 	source    receipt.Source
 	id        int32
 	readable  bool
-	committed int64        // in the saved table
-	first     int64        // at a stand-in: the first offset that its storage has
-	stall     limits.Stall // of its floor
+	committed int64             // in the saved table
+	first     int64             // at a stand-in: the first offset that its storage has
+	stall     limits.StallTimer // of its floor
 }
 
 // saved returns the queue as a snapshot lists it.
@@ -71,7 +71,7 @@ func queuesOf(x snapshot.Subscription) (queues []*queue) {
 	return queues
 }
 
-func (sub *subscription) topic() string { return sub.stored[receipt.Original] }
+func (sub *subscription) topic() string { return sub.topicNames[receipt.Original] }
 
 // subscribe adds a topic to the group, with the queues that a snapshot has of it.
 func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
@@ -84,8 +84,8 @@ func (g *group) subscribe(x snapshot.Subscription) (*subscription, error) {
 // addSubscription is subscribe for a subscription that its quota counts already.
 func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	s, topic := g.s, x.Topic
-	sub := &subscription{intake: intake{g: g, used: s.now()}, queues: queuesOf(x), copyEnd: x.CopyEnd}
-	g.topics[topic], sub.stored[receipt.Original] = sub, topic
+	sub := &subscription{waitQueue: waitQueue{g: g, usedAt: s.now()}, queues: queuesOf(x), retryLogEnd: x.RetryLogEnd}
+	g.topics[topic], sub.topicNames[receipt.Original] = sub, topic
 	if sub.isLite() {
 		sub.startLite(x.Callers)
 		return sub
@@ -96,8 +96,8 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	defer s.mu.Unlock()
 	for source := range receipt.Sources {
 		name := source.Topic(g.name, topic)
-		sub.stored[source], s.readers[name] = name, append(s.readers[name], sub)
-		sub.setBounds(name, s.ends[name])
+		sub.topicNames[source], s.readers[name] = name, append(s.readers[name], sub)
+		sub.setBounds(name, s.queueEnds[name])
 	}
 	return sub
 }
@@ -113,14 +113,14 @@ func (s *session) quotaOf(topic string) *quota {
 func (sub *subscription) drop() {
 	s := sub.g.s
 	delete(sub.g.topics, sub.topic())
-	sub.noteEnd(sub.topic())
+	sub.recordDropped(sub.topic())
 	if sub.isLite() {
 		sub.endLite()
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, name := range sub.stored {
+	for _, name := range sub.topicNames {
 		rest := slices.DeleteFunc(slices.Clone(s.readers[name]), func(other *subscription) bool { return other == sub })
 		s.readers[name] = rest
 		if len(rest) == 0 {
@@ -142,7 +142,7 @@ func (sub *subscription) queue(source receipt.Source, id int32) *queue {
 	i, known := sub.search(source, id)
 	if !known {
 		q := &queue{source: source, id: id}
-		q.Hold(sub.callers.hold)
+		q.BlockUntil(sub.callers.blockedUntil)
 		sub.queues = slices.Insert(sub.queues, i, q)
 		clear(sub.tables[:])
 	}
@@ -151,7 +151,7 @@ func (sub *subscription) queue(source receipt.Source, id int32) *queue {
 
 // setBounds takes news of a stored topic.
 func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.Bounds) {
-	source := receipt.Source(slices.Index(sub.stored[:], topic))
+	source := receipt.Source(slices.Index(sub.topicNames[:], topic))
 	if source == receipt.Original && sub.onlyRetries {
 		return
 	}
@@ -160,7 +160,7 @@ func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.
 			continue // no offset can be committed for it
 		}
 		q := sub.queue(source, id)
-		if !sub.g.s.server.knowsRetention() { // the master may have what this slave has removed: see refresh
+		if !sub.g.s.owner.knowsRetention() { // the master may have what this slave has removed: see refresh
 			if q.first != b.Min {
 				clear(sub.tables[:])
 			}
@@ -185,7 +185,7 @@ func (sub *subscription) refresh() {
 	sub.setConfig(groups)
 	var readable [receipt.Sources]int32
 	var committed [receipt.Sources]*entry.Offsets
-	for source, topic := range sub.stored {
+	for source, topic := range sub.topicNames {
 		if topic != "" {
 			readable[source], committed[source] = readQueues(topics.Topic(topic)), offsets.Offsets(topic, name)
 		}
@@ -197,15 +197,15 @@ func (sub *subscription) refresh() {
 			q.committed = at.Offset
 		}
 		if at.Resets != q.ResetEpoch() {
-			s.saver.noteChange()
+			s.saver.markDirty()
 		}
 		if q.committed == entry.NoOffset { // the messages of a deleted topic of this name are not for the group
-			at.Offset = s.deletedUpTo(sub.stored[q.source], q.id)
+			at.Offset = s.deletedUpTo(sub.topicNames[q.source], q.id)
 		}
-		q.Follow(s.now(), at.Resets, at.Offset)
+		q.SyncCommitted(s.now(), at.Resets, at.Offset)
 		q.readable = q.readable && q.Floor() >= q.first
 	}
-	sub.spill = readable[receipt.Retry] > 0 && len(sub.stored[receipt.Retry]) <= rocketmq.MaxRetryTopic
+	sub.maySpill = readable[receipt.Retry] > 0 && len(sub.topicNames[receipt.Retry]) <= rocketmq.MaxRetryTopic
 	sub.setRefusal(sub.topic(), readable[receipt.Original])
 }
 
@@ -222,13 +222,13 @@ func readQueues(t *entry.TopicConfig) int32 {
 
 // warn logs why messages stay away from members that are asking for them.
 func (sub *subscription) warn(now int64) {
-	if now < sub.warned || now-sub.used > minute || sub.refusal != nil {
+	if now < sub.nextWarning || now-sub.usedAt > minute || sub.refusal != nil {
 		return
 	}
 	for _, q := range sub.queues {
 		attrs := func() []any {
 			return []any{
-				slog.String("group", sub.g.name), slog.String("topic", sub.stored[q.source]),
+				slog.String("group", sub.g.name), slog.String("topic", sub.topicNames[q.source]),
 				slog.Int("queue_id", int(q.id)), slog.Int64("lag", q.Unfinished(0, q.End())),
 			}
 		}
@@ -237,22 +237,22 @@ func (sub *subscription) warn(now int64) {
 			log.Warn("unread messages are older than the log of this slave, and wait for a master", attrs()...)
 		case !q.readable && q.Floor() < q.End():
 			log.Warn("unread messages lie in a queue that the topic hides; raise its read queues", attrs()...)
-		case q.Open() >= int(sub.g.s.load.openLimit()) && q.Next() < q.End():
+		case q.OpenCount() >= int(sub.g.s.load.openLimit()) && q.Next() < q.End():
 			log.Warn("a queue has too many unfinished messages, and hands out no new ones", attrs()...)
 		default:
 			continue
 		}
-		sub.warned = now + 10*minute
+		sub.nextWarning = now + 10*minute
 		return
 	}
 }
 
-func (sub *subscription) sweep(now int64, out *swept) {
-	if sub.isLiteOver(now) {
+func (sub *subscription) sweep(now int64, out *sweepResult) {
+	if sub.isLiteExpired(now) {
 		sub.drop()
 		return
 	}
-	if sub.rests() {
+	if sub.isIdleLite() {
 		return
 	}
 	sub.refresh()
@@ -262,15 +262,15 @@ func (sub *subscription) sweep(now int64, out *swept) {
 	open, floors := 0, len(out.floors)
 	for _, q := range sub.queues {
 		q.watchFloor(now)
-		open += q.Open()
+		open += q.OpenCount()
 		if q.Floor() > q.committed {
 			out.floors = append(out.floors, table.Commit{
-				Topic: sub.stored[q.source], Group: sub.g.name, Queue: q.id, Offset: q.Floor(),
+				Topic: sub.topicNames[q.source], Group: sub.g.name, Queue: q.id, Offset: q.Floor(),
 				Guard: true, Resets: q.ResetEpoch(),
 			})
 		}
 	}
-	if len(out.floors) == floors && sub.isOver(now, open) {
+	if len(out.floors) == floors && sub.isExpired(now, open) {
 		sub.drop()
 		return
 	}
@@ -278,9 +278,9 @@ func (sub *subscription) sweep(now int64, out *swept) {
 }
 
 // save adds to a snapshot what has changed in the subscription, or all of it.
-func (sub *subscription) save(now int64, out *swept) {
-	if sub.rests() && sub.writer != nil && !out.isBase && !sub.queues[0].Changed() {
+func (sub *subscription) save(now int64, out *sweepResult) {
+	if sub.isIdleLite() && sub.writer != nil && !out.isBase && !sub.queues[0].Changed() {
 		return
 	}
-	sub.saveQueues(now, sub.topic(), sub.queues, sub.copyEnd, out)
+	sub.saveQueues(now, sub.topic(), sub.queues, sub.retryLogEnd, out)
 }

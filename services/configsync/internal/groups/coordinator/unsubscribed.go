@@ -14,19 +14,19 @@ func (c *Coordinator) Unsubscribed(name, topic string) bool {
 	if s == nil || isRetry(topic) {
 		return false
 	}
-	hasPullers, isPulled := s.pullers.MaySubscribe(name, topic)
+	hasClassic, isPulled := s.classic.MaySubscribe(name, topic)
 	hasMembers, isShared := s.membersMaySubscribe(name, topic)
-	return (hasPullers || hasMembers) && !isPulled && !isShared
+	return (hasClassic || hasMembers) && !isPulled && !isShared
 }
 
 // membersMaySubscribe is pullers.Registry.MaySubscribe for sharing members.
 func (s *session) membersMaySubscribe(name, topic string) (some, may bool) {
 	s.withGroup(name, func(g *group) {
 		sub := g.topics[topic] // a member may ask for messages before its heartbeat names the topic
-		may = sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.used < readingTime)
+		may = sub != nil && (sub.waiters.Len() > 0 || s.now()-sub.usedAt < readerTimeout)
 		isOfTopic := func(x *configsyncv1.Subscription) bool { return x.GetTopic() == topic }
 		for _, m := range g.members {
-			may = may || len(m.subscriptions) == 0 || len(m.subscriptions) >= limits.MaxKept ||
+			may = may || len(m.subscriptions) == 0 || len(m.subscriptions) >= limits.MaxSubscriptions ||
 				slices.ContainsFunc(m.subscriptions, isOfTopic)
 		}
 		some = len(g.members) > 0
@@ -34,10 +34,10 @@ func (s *session) membersMaySubscribe(name, topic string) (some, may bool) {
 	return some, may
 }
 
-// PulledTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
-func (c *Coordinator) PulledTopics() map[string][]string {
+// ClassicTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
+func (c *Coordinator) ClassicTopics() map[string][]string {
 	if s := c.session.Load(); s != nil {
-		return s.pullers.Topics()
+		return s.classic.Topics()
 	}
 	return nil
 }

@@ -10,58 +10,58 @@ import (
 	"github.com/tandemlog/tandem/pkg/packed"
 )
 
-// field is a key or a value of notes.
-type field[T any] interface {
+// encodable is a key or a value of notes.
+type encodable[T any] interface {
 	comparable
 	append(b []byte) []byte
 	read(r *packed.Reader) T // ignores its receiver
 }
 
-// tracked is a map that knows which keys have changed since the last snapshot. The callers of put, remove and makeRoom
+// trackedMap is a map that knows which keys have changed since the last snapshot. The callers of put, remove and evictOldest
 // hold its lock. The zero value is empty.
-type tracked[K field[K], V field[V]] struct {
+type trackedMap[K encodable[K], V encodable[V]] struct {
 	mu      sync.Mutex
 	all     map[K]V
 	changed map[K]bool
 }
 
-func (n *tracked[K, V]) load(key K) V {
+func (n *trackedMap[K, V]) load(key K) V {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.all[key]
 }
 
 // forget is remove for a caller without the lock.
-func (n *tracked[K, V]) forget(key K) {
+func (n *trackedMap[K, V]) forget(key K) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.remove(key)
 }
 
-func (n *tracked[K, V]) put(key K, value V) {
+func (n *trackedMap[K, V]) put(key K, value V) {
 	if n.all == nil {
 		n.all = map[K]V{}
 	}
 	n.all[key] = value
-	n.touch(key)
+	n.markChanged(key)
 }
 
-func (n *tracked[K, V]) remove(key K) {
+func (n *trackedMap[K, V]) remove(key K) {
 	if _, known := n.all[key]; known {
 		delete(n.all, key)
-		n.touch(key)
+		n.markChanged(key)
 	}
 }
 
-func (n *tracked[K, V]) touch(key K) {
+func (n *trackedMap[K, V]) markChanged(key K) {
 	if n.changed == nil {
 		n.changed = map[K]bool{}
 	}
 	n.changed[key] = true
 }
 
-// makeRoom forgets the oldest tenth of the notes if there are limit of them.
-func (n *tracked[K, V]) makeRoom(limit int, time func(V) int64) {
+// evictOldest forgets the oldest tenth of the notes if there are limit of them.
+func (n *trackedMap[K, V]) evictOldest(limit int, time func(V) int64) {
 	if len(n.all) < limit {
 		return
 	}
@@ -83,7 +83,7 @@ func (n *tracked[K, V]) makeRoom(limit int, time func(V) int64) {
 }
 
 // save appends the notes that have changed, or all of them, and then the keys that were removed.
-func (n *tracked[K, V]) save(b []byte, isBase bool) []byte {
+func (n *trackedMap[K, V]) save(b []byte, isBase bool) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	keys := maps.Keys(n.changed)
@@ -106,7 +106,7 @@ func (n *tracked[K, V]) save(b []byte, isBase bool) []byte {
 }
 
 // rows returns the encoded key and value of each note.
-func (n *tracked[K, V]) rows() (rows [][]byte) {
+func (n *trackedMap[K, V]) rows() (rows [][]byte) {
 	for key, value := range n.all {
 		rows = append(rows, value.append(key.append(nil)))
 	}
@@ -123,7 +123,7 @@ func appendRows(b []byte, rows [][]byte) []byte {
 }
 
 // read applies what save wrote.
-func (n *tracked[K, V]) read(r *packed.Reader) {
+func (n *trackedMap[K, V]) read(r *packed.Reader) {
 	n.ReadAll(r)
 	var key K
 	for count := r.Count(); count > 0 && r.Err() == nil; count-- {
@@ -131,7 +131,7 @@ func (n *tracked[K, V]) read(r *packed.Reader) {
 	}
 }
 
-func (n *tracked[K, V]) readRow(r *packed.Reader) {
+func (n *trackedMap[K, V]) readRow(r *packed.Reader) {
 	if n.all == nil {
 		n.all = map[K]V{}
 	}
@@ -142,21 +142,21 @@ func (n *tracked[K, V]) readRow(r *packed.Reader) {
 }
 
 // AppendAll appends the number of notes and each note, as the older formats and the progress for a restore have them.
-func (n *tracked[K, V]) AppendAll(b []byte) []byte {
+func (n *trackedMap[K, V]) AppendAll(b []byte) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return appendRows(binary.AppendUvarint(b, uint64(len(n.all))), n.rows())
 }
 
 // ReadAll adds the notes that AppendAll has written.
-func (n *tracked[K, V]) ReadAll(r *packed.Reader) {
+func (n *trackedMap[K, V]) ReadAll(r *packed.Reader) {
 	for count := r.Count(); count > 0 && r.Err() == nil; count-- {
 		n.readRow(r)
 	}
 }
 
 // Len returns the number of notes.
-func (n *tracked[K, V]) Len() int {
+func (n *trackedMap[K, V]) Len() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.all)

@@ -22,9 +22,9 @@ const (
 )
 
 // setNumber stores a number that is not negative as its complement, so it is forgotten only after all start times.
-func (n *All) setNumber(group, key string, number int64) { n.StartTimes.Set(group, key, ^number) }
+func (n *Metadata) setNumber(group, key string, number int64) { n.StartTimes.Set(group, key, ^number) }
 
-func (n *All) number(group, key string) (_ int64, found bool) {
+func (n *Metadata) number(group, key string) (_ int64, found bool) {
 	stored := n.StartTimes.Get(group, key)
 	return ^stored, stored < 0
 }
@@ -36,51 +36,51 @@ type Restore struct {
 }
 
 // SetRestore records a restore.
-func (n *All) SetRestore(r Restore) {
+func (n *Metadata) SetRestore(r Restore) {
 	n.setNumber("", offsetsReadAtKey, r.OffsetsReadAt)
 	n.setNumber("", restoredEndKey, r.LogEnd)
 }
 
 // Restore returns what SetRestore has recorded.
-func (n *All) Restore() (r Restore, found bool) {
+func (n *Metadata) Restore() (r Restore, found bool) {
 	r.OffsetsReadAt, found = n.number("", offsetsReadAtKey)
 	r.LogEnd, _ = n.number("", restoredEndKey)
 	return r, found
 }
 
 // SetRestoredAsLatest records that a group was restored with the attribute consume.from=latest.
-func (n *All) SetRestoredAsLatest(group string) { n.setNumber(group, restoredAsLatestKey, 0) }
+func (n *Metadata) SetRestoredAsLatest(group string) { n.setNumber(group, restoredAsLatestKey, 0) }
 
 // WasRestoredAsLatest reports whether SetRestoredAsLatest has recorded a group.
-func (n *All) WasRestoredAsLatest(group string) bool {
+func (n *Metadata) WasRestoredAsLatest(group string) bool {
 	_, found := n.number(group, restoredAsLatestKey)
 	return found
 }
 
 // SetOtherSiteLostAt records the time of the last snapshot from a site that was lost, in ms since 1970.
-func (n *All) SetOtherSiteLostAt(at int64) { n.setNumber("", otherSiteLostAtKey, at) }
+func (n *Metadata) SetOtherSiteLostAt(at int64) { n.setNumber("", otherSiteLostAtKey, at) }
 
 // OtherSiteLostAt returns what SetOtherSiteLostAt has recorded.
-func (n *All) OtherSiteLostAt() (_ int64, found bool) { return n.number("", otherSiteLostAtKey) }
+func (n *Metadata) OtherSiteLostAt() (_ int64, found bool) { return n.number("", otherSiteLostAtKey) }
 
 // SetUntimedStart records that a group has got offsets in a topic which no start time describes, as by a reset. The
 // time now only decides when the entry is forgotten.
-func (n *All) SetUntimedStart(group, topic string, now int64) {
+func (n *Metadata) SetUntimedStart(group, topic string, now int64) {
 	n.StartTimes.Set(group, untimedPrefix+topic, now)
 }
 
 // HasUntimedStart reports whether SetUntimedStart has recorded a group and a topic.
-func (n *All) HasUntimedStart(group, topic string) bool {
+func (n *Metadata) HasUntimedStart(group, topic string) bool {
 	return n.StartTimes.Get(group, untimedPrefix+topic) > 0
 }
 
-// SetFollowed notes that a consumer has followed a reset. The empty client id stands for the group's pull consumers.
-func (rs *Broadcasters) SetFollowed(q Queue, client string, reset uint64) (changed bool) {
+// SetFollowedReset notes that a consumer has followed a reset. The empty client id stands for the group's pull consumers.
+func (rs *Broadcasters) SetFollowedReset(q Queue, client string, reset uint64) (changed bool) {
 	return rs.Set(q, resetPrefix+client, position.BroadcasterState{Accepted: true, TruncationID: reset})
 }
 
-// HasFollowed reports whether SetFollowed has last noted this reset.
-func (rs *Broadcasters) HasFollowed(q Queue, client string, reset uint64) bool {
+// HasFollowedReset reports whether SetFollowedReset has last noted this reset.
+func (rs *Broadcasters) HasFollowedReset(q Queue, client string, reset uint64) bool {
 	return rs.Get(q, resetPrefix+client) == position.BroadcasterState{Accepted: true, TruncationID: reset}
 }
 
@@ -88,7 +88,7 @@ func (rs *Broadcasters) HasFollowed(q Queue, client string, reset uint64) bool {
 func IsRangesText(name string) bool { return strings.HasPrefix(name, rangesPrefix) }
 
 // SaveText encodes the changed reaches as text, or all reaches for a base. It returns "" if there are none.
-func (rs *Reaches) SaveText(isBase bool) string {
+func (rs *DeliveredRanges) SaveText(isBase bool) string {
 	const noChanges = "\x00\x00"
 	changes := rs.save(nil, isBase)
 	if string(changes) == noChanges {
@@ -98,7 +98,7 @@ func (rs *Reaches) SaveText(isBase bool) string {
 }
 
 // ReadText applies the changes that SaveText has encoded.
-func (rs *Reaches) ReadText(text string) error {
+func (rs *DeliveredRanges) ReadText(text string) error {
 	changes, err := base64.RawStdEncoding.DecodeString(strings.TrimPrefix(text, rangesPrefix))
 	if err != nil {
 		return err

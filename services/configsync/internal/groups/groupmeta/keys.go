@@ -39,7 +39,7 @@ func (h hash) append(b []byte) []byte { return binary.AppendUvarint(b, uint64(h)
 
 func (hash) read(r *packed.Reader) hash { return hash(r.Uvarint(math.MaxUint64)) }
 
-func readerKey(q Queue, client string) hash {
+func consumerKey(q Queue, client string) hash {
 	return hash(xxhash.Sum64(fmt.Appendln(nil, q.Group, q.Topic, q.ID, client)))
 }
 

@@ -29,17 +29,17 @@ func (loss) read(r *packed.Reader) loss {
 	return loss{uint32(r.Uvarint(math.MaxUint32)), int64(r.Uvarint(MaxCounted)), int64(r.Uvarint(MaxCounted))}
 }
 
-// Losses counts the messages that retention has removed before a group finished them. It also covers the groups that
+// RetentionLosses counts the messages that retention has removed before a group finished them. It also covers the groups that
 // commit offsets by themselves.
-type Losses struct {
-	tracked[Queue, loss]
+type RetentionLosses struct {
+	trackedMap[Queue, loss]
 
 	unlogged map[[2]string]int64 // the messages that Report has not logged yet, by group and topic
 }
 
 // Count adds the unfinished messages below the offset begin that were not counted yet. It returns the queue's total,
 // and whether that total has changed.
-func (l *Losses) Count(
+func (l *RetentionLosses) Count(
 	at Queue, resetEpoch uint32, begin int64, unfinished func(from, to int64) int64,
 ) (total int64, changed bool) {
 	l.mu.Lock()
@@ -62,7 +62,7 @@ func (l *Losses) Count(
 
 // IsCounted reports whether it is known from which offset on a group is meant to get the messages of a queue. It drops
 // the note of Begin once the group has an offset.
-func (l *Losses) IsCounted(q Queue, hasOffset bool) bool {
+func (l *RetentionLosses) IsCounted(q Queue, hasOffset bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	x, known := l.all[q]
@@ -72,8 +72,8 @@ func (l *Losses) IsCounted(q Queue, hasOffset bool) bool {
 	return known || hasOffset
 }
 
-// Report logs the messages that were counted since its last call.
-func (l *Losses) Report(log *slog.Logger) {
+// LogNew logs the messages that were counted since its last call.
+func (l *RetentionLosses) LogNew(log *slog.Logger) {
 	l.mu.Lock()
 	news := l.unlogged
 	l.unlogged = nil
@@ -84,8 +84,8 @@ func (l *Losses) Report(log *slog.Logger) {
 	}
 }
 
-// Begin notes the offset from which a group is meant to get the messages of a queue, unless the queue has a count.
-func (l *Losses) Begin(q Queue, resetEpoch uint32, offset int64) (changed bool) {
+// StartCounting notes the offset from which a group is meant to get the messages of a queue, unless the queue has a count.
+func (l *RetentionLosses) StartCounting(q Queue, resetEpoch uint32, offset int64) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, known := l.all[q]
@@ -97,7 +97,7 @@ func (l *Losses) Begin(q Queue, resetEpoch uint32, offset int64) (changed bool) 
 
 // Clear drops a group's counts in the queues that a reset has moved. A higher reset epoch alone clears no count,
 // because a master also raises that epoch when it lowers an offset after a truncation.
-func (l *Losses) Clear(group string, resetEpoch uint32, resetEpochOf func(Queue) uint32) (changed bool) {
+func (l *RetentionLosses) Clear(group string, resetEpoch uint32, resetEpochOf func(Queue) uint32) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for q, x := range l.all {
@@ -110,7 +110,7 @@ func (l *Losses) Clear(group string, resetEpoch uint32, resetEpochOf func(Queue)
 }
 
 // ForgetTopics drops the counts of all groups in these topics.
-func (l *Losses) ForgetTopics(topics map[string]bool) {
+func (l *RetentionLosses) ForgetTopics(topics map[string]bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for q := range l.all {
@@ -122,7 +122,7 @@ func (l *Losses) ForgetTopics(topics map[string]bool) {
 
 // Adopt takes over the counts from before a restore. Each count gets the reset epoch of its restored offset, so that
 // the next reset clears it.
-func (l *Losses) Adopt(before *Losses, resetEpochOf func(Queue) uint32) {
+func (l *RetentionLosses) Adopt(before *RetentionLosses, resetEpochOf func(Queue) uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for q, x := range before.all {

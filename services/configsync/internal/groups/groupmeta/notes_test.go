@@ -13,12 +13,12 @@ import (
 func TestReadersAreBounded(t *testing.T) {
 	accepted, q := position.BroadcasterState{Accepted: true}, Queue{"G", "T", 0}
 	rs := new(Broadcasters)
-	for key := range hash(maxReaders - 1) {
-		rs.put(key, reader{accepted, 1})
+	for key := range hash(maxConsumers - 1) {
+		rs.put(key, broadcasterEntry{accepted, 1})
 	}
 	rs.Set(q, "a", accepted)
 	rs.Set(q, "b", accepted)
-	if len(rs.all) > maxReaders || rs.Get(q, "a") != accepted || rs.Get(q, "b") != accepted {
+	if len(rs.all) > maxConsumers || rs.Get(q, "a") != accepted || rs.Get(q, "b") != accepted {
 		t.Fatalf("%d readers, of which the newest are %v and %v", len(rs.all), rs.Get(q, "a"), rs.Get(q, "b"))
 	}
 }
@@ -36,11 +36,11 @@ func TestStartTimesAreBounded(t *testing.T) {
 func FuzzReaches(f *testing.F) {
 	f.Add("AQYCAwcAKDwA")
 	f.Fuzz(func(t *testing.T, text string) {
-		var read Reaches
+		var read DeliveredRanges
 		if read.ReadText(text) != nil {
 			return
 		}
-		var again Reaches
+		var again DeliveredRanges
 		if saved := read.SaveText(true); saved != "" && again.ReadText(saved) != nil {
 			t.Fatalf("%q cannot be read", saved)
 		}
@@ -52,9 +52,9 @@ func FuzzReaches(f *testing.F) {
 
 // The bytes are the notes of the second record in ../snapshot/FORMAT.md.
 func TestARecordHasOnlyTheChangedNotes(t *testing.T) {
-	var written, read All
+	var written, read Metadata
 	written.StartTimes.put(3, 50)
-	written.Tallies.Add("G", "T", "tag", 2, false)
+	written.Filters.Add("G", "T", "tag", 2, false)
 	read.Read(packed.NewReader(written.Save(nil, true), false))
 	written.StartTimes.forget(3)
 	change := written.Save(nil, false)
@@ -62,7 +62,7 @@ func TestARecordHasOnlyTheChangedNotes(t *testing.T) {
 		t.Fatalf("the change is %x, want %x", change, want)
 	}
 	read.Read(packed.NewReader(change, false))
-	if read.StartTimes.Len() != 0 || read.Tallies.Filter("G", "T") != "tag" {
-		t.Errorf("the reader has the times %v and the tallies %v", read.StartTimes.all, read.Tallies.all)
+	if read.StartTimes.Len() != 0 || read.Filters.Filter("G", "T") != "tag" {
+		t.Errorf("the reader has the times %v and the tallies %v", read.StartTimes.all, read.Filters.all)
 	}
 }

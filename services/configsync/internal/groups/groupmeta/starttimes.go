@@ -13,7 +13,7 @@ const MaxStartTimes = 10_000
 // StartTimes remembers when consumer groups have started in topics, in ms since 1970. A broker group that a consumer
 // group reaches later starts it at the same time. Without that time it would deliver all old messages. The zero value
 // is empty.
-type StartTimes struct{ tracked[hash, startedAt] }
+type StartTimes struct{ trackedMap[hash, startedAt] }
 
 type startedAt int64
 
@@ -33,7 +33,7 @@ func (ts *StartTimes) Set(group, topic string, at int64) {
 
 // add notes a time. The caller holds the lock.
 func (ts *StartTimes) add(key hash, at startedAt) {
-	ts.makeRoom(MaxStartTimes, func(at startedAt) int64 {
+	ts.evictOldest(MaxStartTimes, func(at startedAt) int64 {
 		if at < 0 {
 			return math.MaxInt64
 		}
@@ -42,8 +42,8 @@ func (ts *StartTimes) add(key hash, at startedAt) {
 	ts.put(key, at)
 }
 
-// Limit lowers the start times that are later than a time to that time.
-func (ts *StartTimes) Limit(latest int64) {
+// CapAt lowers the start times that are later than a time to that time.
+func (ts *StartTimes) CapAt(latest int64) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	for key, at := range ts.all {
@@ -53,8 +53,8 @@ func (ts *StartTimes) Limit(latest int64) {
 	}
 }
 
-// Join adds the times of a snapshot. Of two times for one group and topic, the earlier time counts.
-func (ts *StartTimes) Join(other *StartTimes) {
+// Merge adds the times of a snapshot. Of two times for one group and topic, the earlier time counts.
+func (ts *StartTimes) Merge(other *StartTimes) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	for key, at := range other.all {

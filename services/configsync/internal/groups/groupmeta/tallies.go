@@ -10,18 +10,18 @@ import (
 	"github.com/tandemlog/tandem/pkg/packed"
 )
 
-// maxTallies bounds the pairs of group and topic that have a tally.
-const maxTallies = 100_000
+// maxFilterCounts bounds the pairs of group and topic that have a tally.
+const maxFilterCounts = 100_000
 
-// tally is what the filters of a group have dropped in a topic.
-type tally struct {
+// filterCount is what the filters of a group have dropped in a topic.
+type filterCount struct {
 	filtered int64
 	filter   string // the filter that has last met a message
 	missed   int64  // the messages that this filter has dropped
 	matched  bool   // this filter has passed a message
 }
 
-func (t tally) append(b []byte) []byte {
+func (t filterCount) append(b []byte) []byte {
 	b = packed.AppendText(b, t.filter)
 	for _, n := range [...]int64{t.filtered, t.missed, instrument.OneIf(t.matched)} {
 		b = binary.AppendUvarint(b, uint64(n))
@@ -29,39 +29,41 @@ func (t tally) append(b []byte) []byte {
 	return b
 }
 
-func (tally) read(r *packed.Reader) tally {
-	return tally{
+func (filterCount) read(r *packed.Reader) filterCount {
+	return filterCount{
 		filter: r.Text(), filtered: int64(r.Uvarint(MaxCounted)), missed: int64(r.Uvarint(MaxCounted)),
 		matched: r.Uvarint(1) == 1,
 	}
 }
 
-// Tallies counts the messages that the filters of groups have dropped. The counts outlive subscriptions, because a
+// FilterCounts counts the messages that the filters of groups have dropped. The counts outlive subscriptions, because a
 // consumer with a wrong filter may be long gone when someone asks where the messages are.
-type Tallies struct{ tracked[groupTopic, tally] }
+type FilterCounts struct {
+	trackedMap[groupTopic, filterCount]
+}
 
 // Add counts messages that a filter has dropped, and notes whether it has passed any.
-func (ts *Tallies) Add(group, topic, filter string, missed int64, matched bool) {
+func (ts *FilterCounts) Add(group, topic, filter string, missed int64, matched bool) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	at := groupTopic{group, topic}
 	t, known := ts.all[at]
-	if !known && (missed == 0 || len(ts.all) >= maxTallies) {
+	if !known && (missed == 0 || len(ts.all) >= maxFilterCounts) {
 		return
 	}
 	if t.filter != filter {
-		t = tally{filtered: t.filtered, filter: filter}
+		t = filterCount{filtered: t.filtered, filter: filter}
 	}
-	ts.put(at, tally{t.filtered + missed, filter, t.missed + missed, t.matched || matched})
+	ts.put(at, filterCount{t.filtered + missed, filter, t.missed + missed, t.matched || matched})
 }
 
 // Filter returns the filter that has last met a message of a topic, or "".
-func (ts *Tallies) Filter(group, topic string) string {
+func (ts *FilterCounts) Filter(group, topic string) string {
 	return ts.load(groupTopic{group, topic}).filter
 }
 
 // Describe returns the tallies of a group, sorted by topic.
-func (ts *Tallies) Describe(group string) (all []*configsyncv1.GroupTally) {
+func (ts *FilterCounts) Describe(group string) (all []*configsyncv1.GroupTally) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	for at, t := range ts.all {

@@ -4,15 +4,15 @@ import "slices"
 
 // queueHead is what a snapshot has of a queue beside its open offsets. No queue has the zero value.
 type queueHead struct {
-	next, hold     int64
-	latest         uint64
-	voided         int
-	resetEpoch     uint32
-	ordered, valid bool
+	next, blockedUntil int64
+	lastDelivery       uint64
+	heldAtReset        int
+	resetEpoch         uint32
+	ordered, valid     bool
 }
 
 func (q *Queue) head() queueHead {
-	return queueHead{q.next, q.hold, q.latest, q.voided, q.resetEpoch, q.ordered, true}
+	return queueHead{q.next, q.blockedUntil, q.lastDelivery, q.heldAtReset, q.resetEpoch, q.ordered, true}
 }
 
 // savedQueue says how a queue differs from what was written of it. With the zero value all of it is written.
@@ -26,10 +26,10 @@ type savedQueue struct {
 // spareChanges is by how many the noted changes may outnumber the open offsets. Beyond it the whole queue is cheaper.
 const spareChanges = 1024
 
-// touch notes that an open offset or its lease changes, or that the offset is finished.
-func (q *Queue) touch(e *entry) {
+// markChanged notes that an open offset or its lease changes, or that the offset is finished.
+func (q *Queue) markChanged(e *entry) {
 	if e.lease != nil {
-		e.lease.touch()
+		e.lease.markChanged()
 	}
 	s := &q.saved
 	switch n := len(s.changed); {
@@ -41,8 +41,8 @@ func (q *Queue) touch(e *entry) {
 	}
 }
 
-// touch notes that the lease changes.
-func (l *Lease) touch() {
+// markChanged notes that the lease changes.
+func (l *Lease) markChanged() {
 	if l.writer != nil && !l.changed {
 		l.changed, l.writer.leases = true, append(l.writer.leases, l)
 	}
@@ -70,17 +70,17 @@ type savedMember struct {
 	left           bool
 }
 
-func savedMemberOf(m *Member) savedMember { return savedMember{m, m.Seen, m.progress, m.Left} }
+func savedMemberOf(m *Member) savedMember { return savedMember{m, m.Seen, m.reportedAt, m.Left} }
 
 func (s savedMember) changed() bool { return s != savedMemberOf(s.member) }
 
-// Changed reports whether AppendRest has anything to write.
+// Changed reports whether AppendLeasesAndMembers has anything to write.
 func (w *Writer) Changed() bool {
 	return len(w.leases) > 0 || slices.ContainsFunc(w.members, savedMember.changed)
 }
 
-// AppendRest follows the changed queues. It appends the changed leases and members that these have not brought along.
-func (w *Writer) AppendRest(b []byte) []byte {
+// AppendLeasesAndMembers follows the changed queues. It appends the changed leases and members that these have not brought along.
+func (w *Writer) AppendLeasesAndMembers(b []byte) []byte {
 	leases := slices.DeleteFunc(w.leases, func(l *Lease) bool { return !l.changed })
 	b, w.leases = appendNumbers(b, int64(len(leases))), nil
 	for _, l := range leases {
@@ -94,16 +94,16 @@ func (w *Writer) AppendRest(b []byte) []byte {
 	return appendNumbers(b, 0)
 }
 
-// ReadRest reads what AppendRest wrote.
-func (r *Reader) ReadRest() {
+// ReadLeasesAndMembers reads what AppendLeasesAndMembers wrote.
+func (r *Reader) ReadLeasesAndMembers() {
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		r.lease()
 	}
 	for r.Err() == nil {
-		n := r.Uvarint(uint64(len(r.numbered)))
+		n := r.Uvarint(uint64(len(r.membersByNumber)))
 		if n == 0 {
 			return
 		}
-		r.readMember(r.numbered[n-1])
+		r.readMember(r.membersByNumber[n-1])
 	}
 }

@@ -22,7 +22,7 @@ type changeWalk struct {
 func (w *changeWalk) newLease() *Lease {
 	w.delivery++
 	l := &Lease{
-		Delivery: w.delivery, Attempt: w.Uint64N(3), Member: &w.members[w.IntN(2)], Invisible: invisible,
+		Delivery: w.delivery, AttemptID: w.Uint64N(3), Member: &w.members[w.IntN(2)], Invisible: invisible,
 		MaxAttempts: 4, MaxOpen: 20, Ordered: w.ordered,
 	}
 	if l.Member == &w.members[0] {
@@ -49,7 +49,7 @@ func (w *changeWalk) step() {
 	case n < 20:
 		q.TakeAlone(w.now, w.newLease())
 	case n < 40:
-		q.Sent(w.now, offset, delivery, w.IntN(2) == 0)
+		q.MarkSent(w.now, offset, delivery, w.IntN(2) == 0)
 	case n < 55:
 		q.Acknowledge(w.now, offset, delivery)
 	case n < 62:
@@ -68,28 +68,28 @@ func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
 	case 0:
 		q.Prolong(w.now, offset, delivery)
 	case 1:
-		q.Arrived(offset, delivery)
+		q.MarkArrived(offset, delivery)
 	case 2:
-		q.Repeat(w.now, w.newLease())
+		q.RepeatAttempt(w.now, w.newLease())
 	case 3:
 		q.Skip(w.now, delivery, offset, offset+8, []int64{offset + 1, offset + 6})
 	case 4:
-		q.Follow(w.now, q.resetEpoch+w.Uint32N(2), offset)
+		q.SyncCommitted(w.now, q.resetEpoch+w.Uint32N(2), offset)
 	case 5:
-		q.Voided(w.now, offset, delivery)
+		q.AcknowledgeBeforeReset(w.now, offset, delivery)
 	case 6:
 		q.Truncate(offset)
 	case 7:
-		q.Join(w.now, &Queue{resetEpoch: q.resetEpoch, next: offset + 2, open: []entry{{offset: offset, phase: due}}})
+		q.Merge(w.now, &Queue{resetEpoch: q.resetEpoch, next: offset + 2, open: []entry{{offset: offset, phase: due}}})
 	case 8:
-		q.used = false
+		q.hasLeased = false
 		l := w.newLease()
 		l.Ordered = true
-		q.Adopt(w.now, l, q.next+1, false)
+		q.AdoptLostDelivery(w.now, l, q.next+1, false)
 	case 9:
-		q.Trust(w.now)
+		q.TrustLeases(w.now)
 	case 10:
-		q.Hold(w.now + 100)
+		q.BlockUntil(w.now + 100)
 	case 11:
 		q.AcknowledgeLost(offset, w.delivery+1)
 	case 12:
@@ -101,7 +101,7 @@ func (w *changeWalk) rareStep(q *Queue, offset int64, delivery uint64) {
 
 // describe returns the queues in a format that leaves no trace in them.
 func describe(queues *[2]Queue, now int64) []byte {
-	w := Writer{Now: now, Older: true}
+	w := Writer{Now: now, OldFormat: true}
 	return w.Append(w.Append(nil, &queues[0]), &queues[1])
 }
 
@@ -119,7 +119,7 @@ func TestChangesGiveTheState(t *testing.T) {
 			for range w.IntN(8) {
 				w.step()
 			}
-			writer.Now, reader.Written = w.now, w.now
+			writer.Now, reader.WrittenAt = w.now, w.now
 			for i := range w.queues {
 				if w.queues[i].Changed() {
 					reader.Reader = packed.NewReader(writer.Append(nil, &w.queues[i]), false)
@@ -128,8 +128,8 @@ func TestChangesGiveTheState(t *testing.T) {
 				}
 			}
 			if writer.Changed() {
-				reader.Reader = packed.NewReader(writer.AppendRest(nil), false)
-				reader.ReadRest()
+				reader.Reader = packed.NewReader(writer.AppendLeasesAndMembers(nil), false)
+				reader.ReadLeasesAndMembers()
 				want(t, reader.Err(), nil)
 			}
 			if got, live := describe(finishedCopy(&read), w.now), describe(&w.queues, w.now); !bytes.Equal(got, live) {

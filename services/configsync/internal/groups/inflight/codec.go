@@ -41,8 +41,8 @@ func bits(all ...bool) (n int64) {
 // what has changed since the last time. A queue has one such writer at most. The zero value has written nothing.
 type Writer struct {
 	Now int64
-	// Older selects the formats 2 and 3. They have no changes, so the writer is used once and leaves no trace in a queue.
-	Older bool
+	// OldFormat selects the formats 2 and 3. They have no changes, so the writer is used once and leaves no trace in a queue.
+	OldFormat bool
 
 	numbers map[*Member]int64
 	members []savedMember // by number, from 1 on
@@ -51,11 +51,11 @@ type Writer struct {
 
 // Append appends what has changed in q.
 func (w *Writer) Append(b []byte, q *Queue) []byte {
-	b = binary.AppendUvarint(appendNumbers(b, int64(q.resetEpoch), q.next, bits(q.ordered)), q.latest)
-	b = appendNumbers(b, q.hold-w.Now, int64(q.voided))
+	b = binary.AppendUvarint(appendNumbers(b, int64(q.resetEpoch), q.next, bits(q.ordered)), q.lastDelivery)
+	b = appendNumbers(b, q.blockedUntil-w.Now, int64(q.heldAtReset))
 	var changed []int64
 	added := q.open
-	if !w.Older {
+	if !w.OldFormat {
 		b = appendNumbers(b, q.saved.below)
 		changed, added = q.takeChanges()
 	}
@@ -83,9 +83,9 @@ type entryCursor struct {
 func (w *Writer) appendEntry(b []byte, e *entry, at *entryCursor) []byte {
 	left := e.until - w.Now
 	switch {
-	case e.phase >= due, w.Older && e.deadline() <= w.Now:
+	case e.phase >= due, w.OldFormat && e.deadline() <= w.Now:
 		left = 0
-	case w.Older && e.phase == sent:
+	case w.OldFormat && e.phase == sent:
 		left = max(left, 1)
 	}
 	other, history := e.lease != nil && e.lease != at.lease, e.excused > 0 || e.suspicion > 0
@@ -105,15 +105,15 @@ func (w *Writer) appendLease(b []byte, l *Lease) []byte {
 	flags := bits(holds, l.Ordered, l.reported, l.begun, l.couldNotReport,
 		holds && l.uncertainSince > 0, holds && l.arriveBy > 0)
 	b = appendNumbers(binary.AppendUvarint(b, l.Delivery), flags)
-	if !w.Older {
+	if !w.OldFormat {
 		l.writer, l.changed = w, false
 	}
 	if !holds {
 		return b
 	}
-	b = appendNumbers(binary.AppendUvarint(b, l.Attempt), l.Invisible, l.Timeout, int64(l.MaxAttempts),
+	b = appendNumbers(binary.AppendUvarint(b, l.AttemptID), l.Invisible, l.Timeout, int64(l.MaxAttempts),
 		int64(l.suspicion), int64(l.sent), int64(l.acknowledged), w.Now-l.idleSince(), l.arriveBy-w.Now)
-	if !w.Older && l.uncertainSince > 0 {
+	if !w.OldFormat && l.uncertainSince > 0 {
 		b = appendNumbers(b, w.Now-l.uncertainSince)
 	}
 	m := l.Member
@@ -130,10 +130,10 @@ func (w *Writer) appendLease(b []byte, l *Lease) []byte {
 
 func (w *Writer) appendMember(b []byte, m *Member) []byte {
 	b = appendNumbers(b, w.Now-m.Seen, bits(m.Left))
-	if w.Older {
+	if w.OldFormat {
 		return b
 	}
-	return appendNumbers(b, min(w.Now-m.progress, maxLeft))
+	return appendNumbers(b, min(w.Now-m.reportedAt, maxLeft))
 }
 
 // Reader reads the queues of one subscription: first all that one Writer wrote, in that order. After Finish the queues
@@ -141,8 +141,8 @@ func (w *Writer) appendMember(b []byte, m *Member) []byte {
 // in the packed reader.
 type Reader struct {
 	*packed.Reader
-	Older   bool  // as in Writer
-	Written int64 // the writer's Now
+	OldFormat bool  // as in Writer
+	WrittenAt int64 // the writer's Now
 
 	Now, Age int64 // Age is the time since the snapshot
 	// Crashed says that the snapshot may not be the last state of its coordinator.
@@ -150,9 +150,9 @@ type Reader struct {
 	// Members holds the group's members by id; Resume adds to them.
 	Members map[string]*Member
 
-	queues   map[*Queue]bool
-	numbered []*Member
-	leases   map[uint64]*Lease
+	queues          map[*Queue]bool
+	membersByNumber []*Member
+	leases          map[uint64]*Lease
 }
 
 func (r *Reader) number(limit uint64) int64 { return int64(r.Uvarint(limit)) }
@@ -180,10 +180,10 @@ func (r *Reader) Read(q *Queue) {
 	}
 	r.queues[q] = true
 	r.head(q)
-	q.latest = r.Uvarint(math.MaxUint64)
-	q.hold, q.voided = r.Written+r.number(maxLeft), int(r.count())
+	q.lastDelivery = r.Uvarint(math.MaxUint64)
+	q.blockedUntil, q.heldAtReset = r.WrittenAt+r.number(maxLeft), int(r.count())
 	var below int64
-	if !r.Older {
+	if !r.OldFormat {
 		below = r.number(uint64(q.next))
 	}
 	kept, _ := q.search(below)
@@ -201,7 +201,7 @@ func (r *Reader) Read(q *Queue) {
 }
 
 func (r *Reader) entry(at *entryCursor) entry {
-	e := entry{offset: at.from + r.number(maxSaved), attempts: r.count(), until: r.Written + r.number(maxLeft)}
+	e := entry{offset: at.from + r.number(maxSaved), attempts: r.count(), until: r.WrittenAt + r.number(maxLeft)}
 	flags := r.number(uint64(finished+1)<<phaseShift - 1)
 	at.from, e.phase, e.counted = e.offset+1, phase(flags>>phaseShift), flags&isCounted != 0
 	if flags&hasHistory != 0 {
@@ -236,17 +236,17 @@ func (r *Reader) lease() *Lease {
 	if !set(0) {
 		return l
 	}
-	l.Attempt, l.Invisible, l.Timeout = r.Uvarint(math.MaxUint64), r.number(maxLeft), r.number(maxSaved)
+	l.AttemptID, l.Invisible, l.Timeout = r.Uvarint(math.MaxUint64), r.number(maxLeft), r.number(maxSaved)
 	l.MaxAttempts, l.suspicion, l.sent, l.acknowledged = r.count(), r.suspicion(), r.count(), r.count()
-	l.active, l.arriveBy, l.uncertainSince = r.Written-r.number(maxLeft), 0, 0
+	l.activeAt, l.arriveBy, l.uncertainSince = r.WrittenAt-r.number(maxLeft), 0, 0
 	if left := r.number(maxLeft); set(6) {
-		l.arriveBy = r.Written + left
+		l.arriveBy = r.WrittenAt + left
 	}
 	if set(5) {
-		l.uncertainSince = r.Written
+		l.uncertainSince = r.WrittenAt
 	}
-	if set(5) && !r.Older {
-		l.uncertainSince = max(1, r.Written-r.number(maxLeft))
+	if set(5) && !r.OldFormat {
+		l.uncertainSince = max(1, r.WrittenAt-r.number(maxLeft))
 	}
 	if l.Member = r.member(); l.Member == nil {
 		l.Timeout = 0
@@ -255,22 +255,22 @@ func (r *Reader) lease() *Lease {
 }
 
 func (r *Reader) member() *Member {
-	switch n := r.Uvarint(uint64(len(r.numbered) + 1)); {
+	switch n := r.Uvarint(uint64(len(r.membersByNumber) + 1)); {
 	case n == 0:
 		return nil
-	case n <= uint64(len(r.numbered)):
-		return r.numbered[n-1]
+	case n <= uint64(len(r.membersByNumber)):
+		return r.membersByNumber[n-1]
 	}
 	m := &Member{ID: r.Text()}
 	r.readMember(m)
-	r.numbered = append(r.numbered, m)
+	r.membersByNumber = append(r.membersByNumber, m)
 	return m
 }
 
 func (r *Reader) readMember(m *Member) {
-	m.Seen, m.Left, m.progress = r.Written-r.number(maxLeft), r.number(1) == 1, -maxLeft
-	if !r.Older {
-		m.progress = r.Written - r.number(maxLeft)
+	m.Seen, m.Left, m.reportedAt = r.WrittenAt-r.number(maxLeft), r.number(1) == 1, -maxLeft
+	if !r.OldFormat {
+		m.reportedAt = r.WrittenAt - r.number(maxLeft)
 	}
 }
 
@@ -282,7 +282,7 @@ func (r *Reader) Finish() {
 			if e := &q.open[i]; e.held() {
 				e.lease.held++
 			} else {
-				q.enter(e)
+				q.track(e)
 			}
 		}
 	}

@@ -7,47 +7,47 @@ package inflight
 // maxGap bounds the offsets that a report about an unknown delivery opens.
 const maxGap = 10_000
 
-// Hold keeps an ordered queue from giving anything before a time.
-func (q *Queue) Hold(until int64) { q.hold = max(q.hold, until) }
+// BlockUntil keeps an ordered queue from giving anything before a time.
+func (q *Queue) BlockUntil(until int64) { q.blockedUntil = max(q.blockedUntil, until) }
 
-// Trust is called when all reports that the last crash has lost were made again.
-func (q *Queue) Trust(hold int64) {
-	if q.voided == 0 { // Otherwise the queue also waits for a batch from before a reset.
-		q.hold = min(q.hold, hold)
+// TrustLeases is called when all reports that the last crash has lost were made again.
+func (q *Queue) TrustLeases(hold int64) {
+	if q.heldAtReset == 0 { // Otherwise the queue also waits for a batch from before a reset.
+		q.blockedUntil = min(q.blockedUntil, hold)
 	}
 	for i := range q.open {
 		if l := q.open[i].lease; l != nil && !l.staysUncertain && l.uncertainSince > 0 {
-			l.touch()
+			l.markChanged()
 			l.uncertainSince = 0
 		}
 	}
 }
 
-// ExpectBriefWork shortens the wait for the restored leases that were active since a time shortly before the crash.
+// ShortenRecoveryWait shortens the wait for the restored leases that were active since a time shortly before the crash.
 // Their acknowledgements are the likeliest to be lost. An older lease belongs to a slow listener, and keeps its wait.
-func (q *Queue) ExpectBriefWork(since int64) {
+func (q *Queue) ShortenRecoveryWait(since int64) {
 	for i := range q.open {
-		if l := q.open[i].lease; l != nil && l.uncertainSince > 0 && l.active >= since {
-			l.isBrief, q.wake = true, 0
+		if l := q.open[i].lease; l != nil && l.uncertainSince > 0 && l.activeAt >= since {
+			l.isBrief, q.nextDeadline = true, 0
 		}
 	}
 }
 
-// ExpectBriefLastMessage is ExpectBriefWork for an ordered queue whose lease holds a single message. A larger batch
+// ShortenWaitIfSingle is ShortenRecoveryWait for an ordered queue whose lease holds a single message. A larger batch
 // keeps its wait: its member may hang in an acknowledgement to a silent proxy, and go on with the rest afterwards.
-func (q *Queue) ExpectBriefLastMessage(since int64) {
+func (q *Queue) ShortenWaitIfSingle(since int64) {
 	if !q.ordered || len(q.open) != 1 || !q.open[0].held() {
 		return
 	}
-	if l := q.open[0].lease; l.held == 1 && l.uncertainSince > 0 && l.active >= since {
-		l.isLastAndBrief, q.wake = true, 0
+	if l := q.open[0].lease; l.held == 1 && l.uncertainSince > 0 && l.activeAt >= since {
+		l.isLastAndBrief, q.nextDeadline = true, 0
 	}
 }
 
-// reach opens the offsets up to one that a lost delivery had. The ones before it are probably finished, but only
+// openLostOffset opens the offsets up to one that a lost delivery had. The ones before it are probably finished, but only
 // their own reports may say so.
-func (q *Queue) reach(offset int64) *entry {
-	if q.used || offset-q.next > maxGap {
+func (q *Queue) openLostOffset(offset int64) *entry {
+	if q.hasLeased || offset-q.next > maxGap {
 		return nil
 	}
 	q.openThrough(offset)
@@ -57,19 +57,19 @@ func (q *Queue) reach(offset int64) *entry {
 	return nil
 }
 
-// Adopt leases an offset on the terms of an ordered delivery that the snapshot may lack. Sent follows. trusted says
+// AdoptLostDelivery leases an offset on the terms of an ordered delivery that the snapshot may lack. Sent follows. trusted says
 // that Trust was called.
-func (q *Queue) Adopt(now int64, l *Lease, offset int64, trusted bool) {
-	if l.Delivery < q.latest {
+func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted bool) {
+	if l.Delivery < q.lastDelivery {
 		return
 	}
-	e := q.reach(offset)
-	if e == nil || e.of(l.Delivery) {
+	e := q.openLostOffset(offset)
+	if e == nil || e.hasDelivery(l.Delivery) {
 		return
 	}
 	for i := range q.open {
 		switch other := &q.open[i]; {
-		case other.of(l.Delivery):
+		case other.hasDelivery(l.Delivery):
 			if other.held() {
 				l = other.lease
 			}
@@ -82,8 +82,8 @@ func (q *Queue) Adopt(now int64, l *Lease, offset int64, trusted bool) {
 		l.uncertainSince = now
 	}
 	q.ordered = true
-	q.give(now, l, nil, e, Deliver)
-	q.used = false
+	q.leaseEntry(now, l, nil, e, Deliver)
+	q.hasLeased = false
 }
 
 // AcknowledgeLost finishes a message of an ordered queue by a delivery that the snapshot lacks. It reports whether it
@@ -92,7 +92,7 @@ func (q *Queue) AcknowledgeLost(offset int64, delivery uint64) bool {
 	if !q.ordered {
 		return false
 	}
-	e := q.reach(offset)
+	e := q.openLostOffset(offset)
 	if e == nil || e.held() && e.lease.Delivery >= delivery {
 		return false
 	}
@@ -101,10 +101,10 @@ func (q *Queue) AcknowledgeLost(offset int64, delivery uint64) bool {
 	return true
 }
 
-// VoidedLost takes any report about a delivery from before a reset. If the snapshot may lack that delivery, the size of
+// ObserveLostBeforeReset takes any report about a delivery from before a reset. If the snapshot may lack that delivery, the size of
 // its batch is unknown, so the queue waits until such reports stop.
-func (q *Queue) VoidedLost(now int64, delivery uint64) {
-	if !q.used && delivery != q.latest {
-		q.Stray(now)
+func (q *Queue) ObserveLostBeforeReset(now int64, delivery uint64) {
+	if !q.hasLeased && delivery != q.lastDelivery {
+		q.BlockForLostBatch(now)
 	}
 }

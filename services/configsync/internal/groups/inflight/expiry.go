@@ -6,17 +6,17 @@ import "math"
 const (
 	// Never is later than any time.
 	Never = math.MaxInt64
-	// Unconfirmed is how long a lease lasts whose message was not reported as sent.
-	Unconfirmed = 10_000
-	// Grace is how long a member may still report about what it held when it left, or when the coordinator changed.
-	Grace = 3_000
-	// Arrival is how long a lease lasts that was written to a connection and is not known to have arrived.
-	Arrival = 45_000
+	// UnsentTimeout is how long a lease lasts whose message was not reported as sent.
+	UnsentTimeout = 10_000
+	// GracePeriod is how long a member may still report about what it held when it left, or when the coordinator changed.
+	GracePeriod = 3_000
+	// ArrivalTimeout is how long a lease lasts that was written to a connection and is not known to have arrived.
+	ArrivalTimeout = 45_000
 	// A lease whose reports a crash may have lost ends when it has been idle so long. In an ordered queue a second
 	// copy breaks the order, so the wait is longer there.
 	uncertainIdle, uncertainIdleInOrder = 10_000, 45_000
-	// uncertainBrief is that wait after Queue.ExpectBriefWork. Only reports about the lease itself renew it.
-	uncertainBrief = 17_000
+	// uncertainIdleBrief is that wait after Queue.ShortenRecoveryWait. Only reports about the lease itself renew it.
+	uncertainIdleBrief = 17_000
 	// reorderWindow is how close two leases must be for their answers to reach the member in either order.
 	reorderWindow = 2_000
 	// trialTime is how long a suspect message may take to crash its member.
@@ -30,8 +30,8 @@ const (
 	// isolated: also, a renewing member gets nothing else meanwhile. Such a member handles its answers side by side,
 	// so only then is a crash known to be this message's.
 	isolated = 2
-	// atWork is how far beyond its last report a member may be working; later messages only lay in its cache.
-	atWork = 64
+	// workWindow is how far beyond its last report a member may be working; later messages only lay in its cache.
+	workWindow = 64
 )
 
 // deadline is when an entry that is not due yet will be.
@@ -40,9 +40,9 @@ func (e *entry) deadline() int64 {
 	switch {
 	case e.phase != sent:
 		return end
-	case l.renewed() && l.Member.Left:
-		return l.Member.Seen + Grace
-	case l.renewed():
+	case l.autoRenews() && l.Member.Left:
+		return l.Member.Seen + GracePeriod
+	case l.autoRenews():
 		end = max(end, min(l.Member.Seen+l.Invisible, l.idleSince()+l.Timeout))
 	}
 	if l.arriveBy > 0 {
@@ -51,12 +51,12 @@ func (e *entry) deadline() int64 {
 	switch idle := max(l.idleSince(), l.uncertainSince); {
 	case l.uncertainSince == 0:
 	case l.isBrief:
-		end = min(end, l.uncertainSince+uncertainBrief)
+		end = min(end, l.uncertainSince+uncertainIdleBrief)
 	case l.isLastAndBrief: // It may still wait behind older batches of its member, whose reports renew it.
-		end = min(end, idle+uncertainBrief)
+		end = min(end, idle+uncertainIdleBrief)
 	case l.Ordered:
 		end = min(end, idle+uncertainIdleInOrder)
-	case l.renewed():
+	case l.autoRenews():
 		end = min(end, idle+uncertainIdle)
 	}
 	return end
@@ -65,69 +65,69 @@ func (e *entry) deadline() int64 {
 // expire makes the entries due whose time is over. It runs only when a member asks for messages, so that members keep
 // their leases over a time in which none of them could reach the coordinator.
 func (q *Queue) expire(now int64) {
-	if q.wake > now {
+	if q.nextDeadline > now {
 		return
 	}
-	q.wake = Never
+	q.nextDeadline = Never
 	for i := range q.open {
 		e := &q.open[i]
 		if e.phase == due {
 			continue
 		}
 		if at := e.deadline(); at > now {
-			q.wake = min(q.wake, at)
+			q.nextDeadline = min(q.nextDeadline, at)
 			continue
 		}
 		if e.phase == sent {
-			e.judge(now, q.ordered && i == 0)
-		} else if e.phase == postponed && e.putOffWithOthers() {
+			e.handleTimeout(now, q.ordered && i == 0)
+		} else if e.phase == postponed && e.postponedWithBatch() {
 			e.excused, e.suspicion = e.excused+1, alone
 		}
-		e.unmoved = e.phase == moving
+		e.copyFailed = e.phase == moving
 		q.setPhase(e, due)
 	}
-	q.wake = max(q.wake, now+int64(len(q.open)/scannedPerMilli))
+	q.nextDeadline = max(q.nextDeadline, now+int64(len(q.open)/scannedPerMilli))
 }
 
 // scannedPerMilli bounds the share of a core that a queue with very many open offsets takes.
 const scannedPerMilli = 2000
 
-// judge decides whether a delivery that ended without a report counts as a failure of the message, and how the
+// handleTimeout decides whether a delivery that ended without a report counts as a failure of the message, and how the
 // message comes again. The first one of an ordered queue is suspect at once, as its member stops where it fails.
-func (e *entry) judge(now int64, firstInOrder bool) {
+func (e *entry) handleTimeout(now int64, firstInOrder bool) {
 	l := e.lease
-	if l.couldNotReport || l.uncertainSince > 0 || l.renewed() && l.Member.Left {
+	if l.couldNotReport || l.uncertainSince > 0 || l.autoRenews() && l.Member.Left {
 		e.excused++
 		return
 	}
 	if !l.failedByItself(now) {
 		e.excused++
 	}
-	switch suspect := e.addDoubt() || e.suspicion > 0; {
-	case l.exhausts(e):
+	switch suspect := e.addUnexplainedFailure() || e.suspicion > 0; {
+	case l.exhaustsAttempts(e):
 		e.suspicion = 0
-	case suspect && (!l.renewed() || l.position < l.Member.reached+atWork):
+	case suspect && (!l.autoRenews() || l.position < l.Member.startedCount+workWindow):
 		e.suspicion = isolated
 	case firstInOrder:
 		e.suspicion = max(e.suspicion, alone)
 	}
 }
 
-// addDoubt notes a delivery that has failed for an unknown cause, and reports whether the message is to be set apart.
+// addUnexplainedFailure notes a delivery that has failed for an unknown cause, and reports whether the message is to be set apart.
 // Until then the likelier cause is an outage of its member, after which all messages should come again in batches.
-func (e *entry) addDoubt() bool {
+func (e *entry) addUnexplainedFailure() bool {
 	const fewest, most = 2, 4
-	e.doubts = min(e.doubts+1, most)
-	if e.lease.renewed() { // Each doubt may be a crash of the member's process.
-		return e.doubts >= fewest
+	e.unexplained = min(e.unexplained+1, most)
+	if e.lease.autoRenews() { // Each doubt may be a crash of the member's process.
+		return e.unexplained >= fewest
 	}
 	// These deliveries come on top of the limit of attempts, so they stay a small share of it.
-	return int32(e.doubts) >= min(max(e.lease.MaxAttempts/4, fewest), most)
+	return int32(e.unexplained) >= min(max(e.lease.MaxAttempts/4, fewest), most)
 }
 
-// regroup follows the success of an isolated message that had so many failures, as at the end of an outage. The due
+// endIsolation follows the success of an isolated message that had so many failures, as at the end of an outage. The due
 // messages that have failed no more often may share an answer again. Each may do so once, as one of them can be bad.
-func (q *Queue) regroup(failures int32) {
+func (q *Queue) endIsolation(failures int32) {
 	i, _ := q.search(q.waiting[alone].from)
 	for left := q.waiting[alone].count; left > 0; i++ {
 		e := &q.open[i]
@@ -135,19 +135,19 @@ func (q *Queue) regroup(failures int32) {
 			continue
 		}
 		left--
-		if e.suspicion == isolated && !e.regrouped && e.attempts-e.excused <= failures {
-			q.leave(e)
-			e.suspicion, e.regrouped = 0, true
-			q.enter(e)
+		if e.suspicion == isolated && !e.leftIsolation && e.attempts-e.excused <= failures {
+			q.untrack(e)
+			e.suspicion, e.leftIsolation = 0, true
+			q.track(e)
 		}
 	}
 }
 
-// putOffWithOthers reports whether a message has had its last attempt in a batch of which more is unfinished. Its member
+// postponedWithBatch reports whether a message has had its last attempt in a batch of which more is unfinished. Its member
 // may have put it off untried. That happens unless the attempt before was put off too, as this one is then made alone.
-func (e *entry) putOffWithOthers() bool {
+func (e *entry) postponedWithBatch() bool {
 	l := e.lease
-	return l != nil && !l.renewed() && l.exhausts(e) && l.sent-l.acknowledged > 1
+	return l != nil && !l.autoRenews() && l.exhaustsAttempts(e) && l.sent-l.acknowledged > 1
 }
 
 // failedByItself reports whether a message that is still held at the end of the lease is the cause of that.
@@ -158,7 +158,7 @@ func (l *Lease) failedByItself(now int64) bool {
 		return true
 	case l.arriveBy > 0 && l.arriveBy <= now && m != nil && m.Seen > l.arriveBy-trialTime:
 		return false // the member has outlived its connection, so the answer was lost
-	case !l.renewed():
+	case !l.autoRenews():
 		return last
 	}
 	return m.holdsOnlyOne || last && l.begun && m.Seen+l.Invisible > now // or it hangs while the member works on

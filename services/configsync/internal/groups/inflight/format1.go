@@ -20,7 +20,7 @@ func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
 		flags, left := bits(e.lease != nil, changed), e.deadline()-w.Now
 		if e.phase == due {
 			left = 0
-		} else if left > 0 && e.phase != postponed && (q.ordered || e.phase != sent || e.lease.renewed()) {
+		} else if left > 0 && e.phase != postponed && (q.ordered || e.phase != sent || e.lease.autoRenews()) {
 			flags, left = flags|graceOnly, 0
 		}
 		b, from = appendNumbers(b, e.offset-from, int64(e.attempts-e.excused), left, flags), e.offset+1
@@ -41,7 +41,7 @@ func (r *Reader) ReadFormat1() Queue {
 		from, e.until = e.offset+1, r.remaining(r.number(maxLeft))
 		flags := r.number(2*graceOnly - 1)
 		if flags&graceOnly != 0 {
-			e.until, e.excused = r.Now+Grace, min(e.attempts, 1)
+			e.until, e.excused = r.Now+GracePeriod, min(e.attempts, 1)
 		}
 		if flags&newDelivery != 0 {
 			lease = &Lease{Delivery: r.Uvarint(math.MaxUint64)}

@@ -68,7 +68,7 @@ func (r *rig) deliver(room int, offsets ...int64) uint64 {
 		r.t.Fatalf("leased %+v; want a delivery of %v", runs, offsets)
 	}
 	for _, offset := range offsets {
-		want(r.t, r.Sent(r.now, offset, r.lastDelivery, true), Applied)
+		want(r.t, r.MarkSent(r.now, offset, r.lastDelivery, true), Applied)
 	}
 	return r.lastDelivery
 }
@@ -120,7 +120,7 @@ func TestTheFloorWaitsForTheLowestOffset(t *testing.T) {
 		want(t, r.Acknowledge(r.now, step.offset, d), step.result)
 		want(t, r.Floor(), step.floor)
 	}
-	want(t, r.Due(100), Never)
+	want(t, r.NextDue(100), Never)
 }
 
 func TestWhenAMessageIsDueAgain(t *testing.T) {
@@ -130,12 +130,12 @@ func TestWhenAMessageIsDueAgain(t *testing.T) {
 		state              State
 		attempts, failures int32
 	}{
-		"never sent":   {func(*rig) {}, Unconfirmed, Held, 0, 0},
-		"prolonged":    {func(r *rig) { r.Prolong(r.now+5, 0, 1) }, Unconfirmed + 5, Held, 0, 0},
-		"sent":         {func(r *rig) { r.Sent(r.now, 0, 1, true) }, invisible, Held, 1, 1},
-		"sent twice":   {func(r *rig) { r.Sent(r.now, 0, 1, true); r.Sent(r.now+5, 0, 1, true) }, invisible, Held, 1, 1},
-		"postponed":    {func(r *rig) { r.Sent(r.now, 0, 1, true); r.Postpone(r.now, 0, 1, r.now+7) }, 7, Postponed, 1, 1},
-		"sent is late": {func(r *rig) { r.Postpone(r.now, 0, 1, r.now+7); r.Sent(r.now, 0, 1, true) }, 7, Postponed, 1, 1},
+		"never sent":   {func(*rig) {}, UnsentTimeout, Held, 0, 0},
+		"prolonged":    {func(r *rig) { r.Prolong(r.now+5, 0, 1) }, UnsentTimeout + 5, Held, 0, 0},
+		"sent":         {func(r *rig) { r.MarkSent(r.now, 0, 1, true) }, invisible, Held, 1, 1},
+		"sent twice":   {func(r *rig) { r.MarkSent(r.now, 0, 1, true); r.MarkSent(r.now+5, 0, 1, true) }, invisible, Held, 1, 1},
+		"postponed":    {func(r *rig) { r.MarkSent(r.now, 0, 1, true); r.Postpone(r.now, 0, 1, r.now+7) }, 7, Postponed, 1, 1},
+		"sent is late": {func(r *rig) { r.Postpone(r.now, 0, 1, r.now+7); r.MarkSent(r.now, 0, 1, true) }, 7, Postponed, 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, 1, Lease{})
@@ -157,7 +157,7 @@ func TestAReturnedMessageIsDueAtOnceWithoutAnAttempt(t *testing.T) {
 	r := newRig(t, 2, Lease{})
 	r.take(2)
 	want(t, r.Return(0, 1, false), Applied)
-	r.Sent(r.now, 1, 1, true)
+	r.MarkSent(r.now, 1, 1, true)
 	want(t, r.Return(1, 1, false), Unchanged)
 	want(t, r.Return(1, 1, true), Applied)
 	want(t, r.take(2), []Run{{Count: 2, Action: Deliver, Delivery: 2}})
@@ -226,12 +226,12 @@ func TestAnOrderedQueueGivesOneBatchAtATime(t *testing.T) {
 }
 
 func TestARepeatedRequestGetsWhatItHolds(t *testing.T) {
-	r := newRig(t, 3, Lease{Attempt: 7})
+	r := newRig(t, 3, Lease{AttemptID: 7})
 	d := r.deliver(2, 0, 1)
 	r.Acknowledge(r.now, 0, d)
-	want(t, r.Repeat(r.now, r.newLease()), []Run{{Offset: 1, Count: 1, Action: Deliver, Delivery: d}})
-	want(t, r.Repeat(r.now, &Lease{Attempt: 8}), nil)
-	want(t, r.Repeat(r.now+invisible, r.newLease()), nil)
+	want(t, r.RepeatAttempt(r.now, r.newLease()), []Run{{Offset: 1, Count: 1, Action: Deliver, Delivery: d}})
+	want(t, r.RepeatAttempt(r.now, &Lease{AttemptID: 8}), nil)
+	want(t, r.RepeatAttempt(r.now+invisible, r.newLease()), nil)
 }
 
 func TestARenewedLeaseFollowsItsMember(t *testing.T) {
@@ -244,14 +244,14 @@ func TestARenewedLeaseFollowsItsMember(t *testing.T) {
 		"silent":            {0, false, invisible},
 		"calling":           {invisible, false, 2 * invisible},
 		"calling, but idle": {timeout, false, timeout},
-		"left":              {5, true, 5 + Grace},
+		"left":              {5, true, 5 + GracePeriod},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := &Member{ID: "m", Seen: start}
 			r := newRig(t, 1, Lease{Member: m, Timeout: timeout})
 			r.deliver(1, 0)
 			m.Seen, m.Left = start+tc.seen, tc.left
-			r.Recheck()
+			r.RecheckDeadlines()
 			want(t, r.Progress(r.now, 0), Progress{State: Held, Attempts: 1, Holder: "m", DueIn: tc.dueIn, Renewed: !tc.left})
 			r.now += tc.dueIn
 			r.deliver(1, 0)
@@ -264,7 +264,7 @@ func TestSkipFinishesWhatAFilterRefuses(t *testing.T) {
 	r.take(2)
 	want(t, r.Skip(r.now, 9, 0, 10, nil), nil) // another delivery
 	want(t, r.Skip(r.now, 1, 0, 10, []int64{1, 4, 6, 8}), []int64{1, 4, 6})
-	want(t, r.Rest(10), []Span{{From: 1, To: 2}, {From: 4, To: 5}, {From: 6, To: 7}, {From: 8, To: 10}})
+	want(t, r.UnfinishedSpans(10), []Span{{From: 1, To: 2}, {From: 4, To: 5}, {From: 6, To: 7}, {From: 8, To: 10}})
 }
 
 func TestChangesFromOutside(t *testing.T) {
@@ -272,16 +272,16 @@ func TestChangesFromOutside(t *testing.T) {
 		change      func(q *Queue)
 		floor, next int64
 	}{
-		"a commit":           {func(q *Queue) { q.Follow(start, 0, 3) }, 3, 5},
-		"an older commit":    {func(q *Queue) { q.Follow(start, 0, 1) }, 2, 5},
-		"a reset":            {func(q *Queue) { q.Follow(start, 1, 1) }, 1, 1},
+		"a commit":           {func(q *Queue) { q.SyncCommitted(start, 0, 3) }, 3, 5},
+		"an older commit":    {func(q *Queue) { q.SyncCommitted(start, 0, 1) }, 2, 5},
+		"a reset":            {func(q *Queue) { q.SyncCommitted(start, 1, 1) }, 1, 1},
 		"retention":          {func(q *Queue) { q.SetBounds(7, 10) }, 7, 7},
 		"a truncated log":    {func(q *Queue) { q.Truncate(3) }, 2, 3},
 		"below open offsets": {func(q *Queue) { q.Truncate(1) }, 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, 10, Lease{})
-			r.Follow(r.now, 0, 2)
+			r.SyncCommitted(r.now, 0, 2)
 			r.deliver(3, 2, 3, 4)
 			tc.change(&r.Queue)
 			want(t, [2]int64{r.Floor(), r.Next()}, [2]int64{tc.floor, tc.next})
@@ -310,11 +310,11 @@ func TestAReplayWaitsForTheOrderedBatchFromBeforeTheReset(t *testing.T) {
 	for _, lease := range []Lease{push, simple} {
 		r := newRig(t, 2, lease)
 		d := r.deliver(2, 0, 1)
-		r.Follow(r.now, 1, 0)
-		r.Trust(0)
+		r.SyncCommitted(r.now, 1, 0)
+		r.TrustLeases(0)
 		for _, offset := range []int64{0, 0, 1} { // A client repeats a report that got no response.
 			r.givesNothing()
-			r.Voided(r.now, offset, d)
+			r.AcknowledgeBeforeReset(r.now, offset, d)
 		}
 		r.deliver(2, 0, 1)
 	}
@@ -323,8 +323,8 @@ func TestAReplayWaitsForTheOrderedBatchFromBeforeTheReset(t *testing.T) {
 func TestAnOrderedQueueTakesReportsThatACrashHasLost(t *testing.T) {
 	r := newRig(t, 4, Lease{Ordered: true})
 	lost := r.newLease()
-	r.Adopt(r.now, lost, 1, true)
-	want(t, r.Sent(r.now, 1, lost.Delivery, true), Applied)
+	r.AdoptLostDelivery(r.now, lost, 1, true)
+	want(t, r.MarkSent(r.now, 1, lost.Delivery, true), Applied)
 	r.givesNothing()
 	want(t, r.AcknowledgeLost(0, lost.Delivery), true)
 	want(t, r.Acknowledge(r.now, 1, lost.Delivery), Applied)

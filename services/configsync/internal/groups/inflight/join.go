@@ -1,25 +1,25 @@
 package inflight
 
-// Join adds what another coordinator has done in the same queue of the same log. A message is finished if it is
+// Merge adds what another coordinator has done in the same queue of the same log. A message is finished if it is
 // finished in either state. The leases of other are not taken over: a message that only other has handed out stays
 // invisible until its lease would have ended.
-func (q *Queue) Join(now int64, other *Queue) {
+func (q *Queue) Merge(now int64, other *Queue) {
 	if other.resetEpoch < q.resetEpoch {
 		return
 	}
-	q.Follow(now, other.resetEpoch, 0)
+	q.SyncCommitted(now, other.resetEpoch, 0)
 	q.MarkUnsaved()
 	var kept []entry
 	for _, e := range q.open {
 		i, open := other.search(e.offset)
 		switch {
-		case open && other.open[i].putOffAfter(&e, now):
-			q.leave(&e)
+		case open && other.open[i].postponedAfter(&e, now):
+			q.untrack(&e)
 			kept = append(kept, other.open[i].withoutLease())
 		case open || e.offset >= other.next:
 			kept = append(kept, e)
 		default:
-			q.leave(&e)
+			q.untrack(&e)
 		}
 	}
 	unknown, _ := other.search(q.next)
@@ -29,15 +29,15 @@ func (q *Queue) Join(now int64, other *Queue) {
 	if other.next > q.next { // only a state that is further says whether the queue is ordered now
 		q.next, q.ordered = other.next, q.ordered || other.ordered
 	}
-	q.open, q.wake = kept, 0
+	q.open, q.nextDeadline = kept, 0
 }
 
-// putOffAfter reports whether e is still put off by a report that an earlier state of its message lacks.
-func (e *entry) putOffAfter(earlier *entry, now int64) bool {
+// postponedAfter reports whether e is still put off by a report that an earlier state of its message lacks.
+func (e *entry) postponedAfter(earlier *entry, now int64) bool {
 	if e.phase != postponed || e.until <= now {
 		return false
 	}
-	return e.attempts > earlier.attempts || earlier.held() && e.of(earlier.lease.Delivery)
+	return e.attempts > earlier.attempts || earlier.held() && e.hasDelivery(earlier.lease.Delivery)
 }
 
 // withoutLease returns an entry that no member holds, and that is due when e is.

@@ -9,21 +9,21 @@ type Member struct {
 	Left bool
 
 	// A member that renews its leases fetches ahead and works them off in order. These fields say how far it is.
-	leases       list.List     // of *Lease: those that hold messages, the oldest first
-	cached       *list.Element // the first of them that it has not been seen to work on
-	progress     int64         // its last report
-	handed       int64         // messages that it ever got
-	reached      int64         // how many of these came up to the latest lease that it has reported about
-	held         int
-	holdsOnlyOne bool   // it held exactly one message when it last got or reported one
-	suspectLease *Lease // its latest lease of a suspect message
+	leases         list.List     // of *Lease: those that hold messages, the oldest first
+	firstCached    *list.Element // the first of them that it has not been seen to work on
+	reportedAt     int64         // its last report
+	deliveredCount int64         // messages that it ever got
+	startedCount   int64         // how many of these came up to the latest lease that it has reported about
+	held           int
+	holdsOnlyOne   bool   // it held exactly one message when it last got or reported one
+	suspectLease   *Lease // its latest lease of a suspect message
 }
 
 // Lease is one delivery: the terms on which a request gets messages, and what has become of them. The exported fields
 // are not changed once it holds one.
 type Lease struct {
 	Delivery    uint64 // no other lease ever has it, and later ones have higher numbers
-	Attempt     uint64 // the same for a request that is repeated; 0: none
+	AttemptID   uint64 // the same for a request that is repeated; 0: none
 	Member      *Member
 	Invisible   int64
 	Timeout     int64 // Invisible counts from Member.Seen until the lease has been idle so long; 0: it does not
@@ -36,61 +36,61 @@ type Lease struct {
 	begun          bool  // the member has reported about this lease or a later one
 	couldNotReport bool  // the member could not report when the lease's time ended
 	staysUncertain bool  // its uncertainty is from an earlier crash, whose callers this coordinator may not know
-	isBrief        bool  // see Queue.ExpectBriefWork
-	isLastAndBrief bool  // see Queue.ExpectBriefLastMessage
+	isBrief        bool  // see Queue.ShortenRecoveryWait
+	isLastAndBrief bool  // see Queue.ShortenWaitIfSingle
 
 	held, sent, acknowledged int32 // messages
-	active                   int64 // when it was sent, or last known to be worked on
+	activeAt                 int64 // when it was sent, or last known to be worked on
 	arriveBy                 int64 // it ends then, unless it is known to have arrived; 0: it has
 	uncertainSince           int64 // a crash may have lost reports about it; 0: none was lost
 	position                 int64 // Member.handed at its start
 	leasedAt                 int64 // 0: by an earlier coordinator
-	place                    *list.Element
+	element                  *list.Element
 
 	writer  *Writer // that has saved it; nil: none has
 	changed bool    // since then
 }
 
-func (l *Lease) renewed() bool { return l.Timeout > 0 }
+func (l *Lease) autoRenews() bool { return l.Timeout > 0 }
 
-// hold notes that the lease has got a message.
-func (l *Lease) hold() {
+// addMessage notes that the lease has got a message.
+func (l *Lease) addMessage() {
 	l.held++
-	if !l.renewed() {
+	if !l.autoRenews() {
 		return
 	}
 	m := l.Member
 	if l.held == 1 {
-		l.position, l.place = m.handed, m.leases.PushBack(l)
-		if m.cached == nil && !l.begun {
-			m.cached = l.place
+		l.position, l.element = m.deliveredCount, m.leases.PushBack(l)
+		if m.firstCached == nil && !l.begun {
+			m.firstCached = l.element
 		}
 	}
-	m.handed, m.held = m.handed+1, m.held+1
+	m.deliveredCount, m.held = m.deliveredCount+1, m.held+1
 	m.holdsOnlyOne = m.held == 1
 }
 
-// release undoes hold.
-func (l *Lease) release() {
+// releaseMessage undoes hold.
+func (l *Lease) releaseMessage() {
 	l.held--
-	if !l.renewed() {
+	if !l.autoRenews() {
 		return
 	}
 	m := l.Member
 	m.held--
 	if l.held == 0 {
-		if m.cached == l.place {
-			m.cached = l.place.Next()
+		if m.firstCached == l.element {
+			m.firstCached = l.element.Next()
 		}
-		m.leases.Remove(l.place)
+		m.leases.Remove(l.element)
 	}
 }
 
-// report notes that the member has acknowledged or postponed a message, which the lease has released. The member has
+// recordReport notes that the member has acknowledged or postponed a message, which the lease has released. The member has
 // the whole lease then, and has begun the older ones. Answers that were on their way together may have overtaken each
 // other, so they say nothing about each other.
-func (l *Lease) report(now int64) {
-	l.reported, l.begun, l.arriveBy, l.active = true, true, 0, now
+func (l *Lease) recordReport(now int64) {
+	l.reported, l.begun, l.arriveBy, l.activeAt = true, true, 0, now
 	if l.isBrief && l.uncertainSince > 0 {
 		l.uncertainSince = now
 	}
@@ -99,46 +99,46 @@ func (l *Lease) report(now int64) {
 		return
 	}
 	m.Seen = now
-	if !l.renewed() {
+	if !l.autoRenews() {
 		return
 	}
-	m.progress, m.reached, m.holdsOnlyOne = now, max(m.reached, l.position+int64(l.sent)), m.held == 1
-	for ; m.cached != nil; m.cached = m.cached.Next() {
-		older, _ := m.cached.Value.(*Lease)
+	m.reportedAt, m.startedCount, m.holdsOnlyOne = now, max(m.startedCount, l.position+int64(l.sent)), m.held == 1
+	for ; m.firstCached != nil; m.firstCached = m.firstCached.Next() {
+		older, _ := m.firstCached.Value.(*Lease)
 		if older != l && !older.begun && older.leasedAt+reorderWindow > l.leasedAt || older.position > l.position {
 			break
 		}
-		older.touch()
-		older.begun, older.active = true, now
+		older.markChanged()
+		older.begun, older.activeAt = true, now
 	}
 }
 
 // idleSince returns the time from which the member has shown no work on the lease. The wait in its cache does not
 // count while it works off older leases.
 func (l *Lease) idleSince() int64 {
-	if l.begun || !l.renewed() {
-		return l.active
+	if l.begun || !l.autoRenews() {
+		return l.activeAt
 	}
-	return max(l.active, l.Member.progress)
+	return max(l.activeAt, l.Member.reportedAt)
 }
 
 // MayRepeat reports whether Repeat can find anything for the lease. It spares most requests of a renewing member a
 // scan of all open offsets.
 func (l *Lease) MayRepeat() bool {
-	if !l.renewed() {
-		return l.Attempt != 0
+	if !l.autoRenews() {
+		return l.AttemptID != 0
 	}
-	for e := l.Member.leases.Back(); e != nil && l.Attempt != 0; e = e.Prev() {
-		if earlier, _ := e.Value.(*Lease); earlier.Attempt == l.Attempt {
+	for e := l.Member.leases.Back(); e != nil && l.AttemptID != 0; e = e.Prev() {
+		if earlier, _ := e.Value.(*Lease); earlier.AttemptID == l.AttemptID {
 			return true
 		}
 	}
 	return false
 }
 
-// trying returns the lease of a suspect message that a renewing member is probably working on, or nil.
-func (l *Lease) trying(now int64) *Lease {
-	if !l.renewed() {
+// suspectInProgress returns the lease of a suspect message that a renewing member is probably working on, or nil.
+func (l *Lease) suspectInProgress(now int64) *Lease {
+	if !l.autoRenews() {
 		return nil
 	}
 	if d := l.Member.suspectLease; d != nil && d.held > 0 && now < d.idleSince()+trialTime {
@@ -149,6 +149,6 @@ func (l *Lease) trying(now int64) *Lease {
 
 // Blocked reports whether the lease must stay empty, as its member is trying a message in isolation.
 func (l *Lease) Blocked(now int64) bool {
-	d := l.trying(now)
+	d := l.suspectInProgress(now)
 	return d != nil && d.suspicion >= isolated
 }

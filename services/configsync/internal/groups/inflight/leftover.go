@@ -6,9 +6,9 @@ type Span struct {
 	Failures int32
 }
 
-// Failed returns the open offsets before the first that was never sent, for consumers that know only a committed
+// FailedSpans returns the open offsets before the first that was never sent, for consumers that know only a committed
 // offset. These go on at next. A message that was never sent may not have passed the group's filter yet.
-func (q *Queue) Failed() (spans []Span, next int64) {
+func (q *Queue) FailedSpans() (spans []Span, next int64) {
 	for i := range q.open {
 		e := &q.open[i]
 		if e.attempts == 0 {
@@ -19,8 +19,8 @@ func (q *Queue) Failed() (spans []Span, next int64) {
 	return spans, q.next
 }
 
-// Rest returns all unfinished offsets below end.
-func (q *Queue) Rest(end int64) (spans []Span) {
+// UnfinishedSpans returns all unfinished offsets below end.
+func (q *Queue) UnfinishedSpans(end int64) (spans []Span) {
 	last, _ := q.search(end)
 	for i := range last {
 		spans = append(spans, q.open[i].span())
@@ -33,7 +33,7 @@ func (q *Queue) Rest(end int64) (spans []Span) {
 
 func (e *entry) span() Span {
 	failures := e.attempts - e.excused
-	if e.phase == sent && e.lease != nil && e.lease.renewed() { // it may have only waited in the member's cache
+	if e.phase == sent && e.lease != nil && e.lease.autoRenews() { // it may have only waited in the member's cache
 		failures--
 	}
 	return Span{e.offset, e.offset + 1, max(failures, 0)}

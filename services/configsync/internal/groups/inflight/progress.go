@@ -50,7 +50,7 @@ func (q *Queue) Progress(now, offset int64) Progress {
 	case postponed:
 		p.State = Postponed
 	default:
-		p.State, p.Renewed = Held, e.lease.renewed() && !e.lease.Member.Left
+		p.State, p.Renewed = Held, e.lease.autoRenews() && !e.lease.Member.Left
 	}
 	return p
 }

@@ -19,86 +19,88 @@ const (
 
 // entry is an open offset.
 type entry struct {
-	offset    int64
-	until     int64
-	lease     *Lease // the latest delivery; nil: none whose handle is current
-	attempts  int32  // deliveries that were sent
-	excused   int32  // of these, the ones that were no failure of this message
-	phase     phase
-	suspicion uint8
-	doubts    uint8 // its latest deliveries that have failed for an unknown cause; a snapshot does not keep them
-	counted   bool  // the latest delivery is among the attempts
-	regrouped bool  // it has had its one return from isolation to a batch; a snapshot does not keep that
-	unmoved   bool  // it could not be copied to another topic
+	offset        int64
+	until         int64
+	lease         *Lease // the latest delivery; nil: none whose handle is current
+	attempts      int32  // deliveries that were sent
+	excused       int32  // of these, the ones that were no failure of this message
+	phase         phase
+	suspicion     uint8
+	unexplained   uint8 // its latest deliveries that have failed for an unknown cause; a snapshot does not keep them
+	counted       bool  // the latest delivery is among the attempts
+	leftIsolation bool  // it has had its one return from isolation to a batch; a snapshot does not keep that
+	copyFailed    bool  // it could not be copied to another topic
 }
 
-func (e *entry) of(delivery uint64) bool { return e.lease != nil && e.lease.Delivery == delivery }
+func (e *entry) hasDelivery(delivery uint64) bool {
+	return e.lease != nil && e.lease.Delivery == delivery
+}
 
 // held reports whether the entry counts among the messages of its lease.
 func (e *entry) held() bool { return e.phase <= sent && e.lease != nil }
 
 // Queue is the state of one group in one queue. The zero value starts at offset 0.
 type Queue struct {
-	resetEpoch uint32
-	next       int64
-	open       []entry // ascending
-	ordered    bool
-	latest     uint64 // the last delivery
+	resetEpoch   uint32
+	next         int64
+	open         []entry // ascending
+	ordered      bool
+	lastDelivery uint64 // the last delivery
 
-	begin, end int64      // of what is readable
-	wake       int64      // before this time no further entry becomes due
-	waiting    [2]backlog // the due entries: those for a batch, and those that go alone
-	hold       int64      // before this time an ordered queue gives nothing
-	stray      int64      // the same while a member may be at work on a batch of a lost log
-	paused     int64      // before this time no queue gives anything, as its messages wait for the archive
-	pause      int64      // the length of the last such pause
-	voided     int        // messages that a member held at a reset and has not reported about
-	unreported []int64    // their offsets, which a snapshot does not keep
-	used       bool       // this coordinator has handed out messages
-	hasRemoved bool       // dropRemoved waits for a member
-	newFirst   bool       // new messages get the larger half of the next batch
+	begin, end     int64         // of what is readable
+	nextDeadline   int64         // before this time no further entry becomes due
+	waiting        [2]dueEntries // the due entries: those for a batch, and those that go alone
+	blockedUntil   int64         // before this time an ordered queue gives nothing
+	lostBatchUntil int64         // the same while a member may be at work on a batch of a lost log
+	pausedUntil    int64         // before this time no queue gives anything, as its messages wait for the archive
+	pauseLength    int64         // the length of the last such pause
+	heldAtReset    int           // messages that a member held at a reset and has not reported about
+	unreported     []int64       // their offsets, which a snapshot does not keep
+	hasLeased      bool          // this coordinator has handed out messages
+	hasRemoved     bool          // dropRemoved waits for a member
+	newFirst       bool          // new messages get the larger half of the next batch
 
 	saved savedQueue
 }
 
-// backlog finds due entries of one kind without a scan from the start.
-type backlog struct {
+// dueEntries finds due entries of one kind without a scan from the start.
+type dueEntries struct {
 	count int
 	from  int64 // no such entry has a lower offset
 }
 
-func (q *Queue) backlogOf(e *entry) *backlog { return &q.waiting[min(e.suspicion, alone)] }
+func (q *Queue) dueEntriesOf(e *entry) *dueEntries { return &q.waiting[min(e.suspicion, alone)] }
 
-// enter and leave count an entry in and out, with its lease and among the due ones.
-func (q *Queue) enter(e *entry) {
-	switch b := q.backlogOf(e); {
+// track and leave count an entry in and out, with its lease and among the due ones.
+func (q *Queue) track(e *entry) {
+	switch b := q.dueEntriesOf(e); {
 	case e.phase == due && b.count == 0:
-		*b = backlog{1, e.offset}
+		*b = dueEntries{1, e.offset}
 	case e.phase == due:
-		*b = backlog{b.count + 1, min(b.from, e.offset)}
+		*b = dueEntries{b.count + 1, min(b.from, e.offset)}
 	case e.held():
-		e.lease.hold()
+		e.lease.addMessage()
 	}
 }
 
-func (q *Queue) leave(e *entry) {
-	q.touch(e)
+func (q *Queue) untrack(e *entry) {
+	q.markChanged(e)
 	if e.phase == due {
-		q.backlogOf(e).count--
+		q.dueEntriesOf(e).count--
 	} else if e.held() {
-		e.lease.release()
+		e.lease.releaseMessage()
 	}
 }
 
 func (q *Queue) setPhase(e *entry, to phase) {
 	if e.held() && to <= sent {
-		q.touch(e)
+		q.markChanged(e)
 		e.phase = to
 		return
 	}
-	q.leave(e)
+	q.untrack(e)
 	e.phase = to
-	q.enter(e)
+	q.track(e)
 }
 
 // Floor is the lowest unfinished offset.
@@ -115,8 +117,8 @@ func (q *Queue) Next() int64 { return q.next }
 // End is the offset after the last readable message.
 func (q *Queue) End() int64 { return q.end }
 
-// Open is the number of unfinished offsets below Next.
-func (q *Queue) Open() int { return len(q.open) }
+// OpenCount is the number of unfinished offsets below Next.
+func (q *Queue) OpenCount() int { return len(q.open) }
 
 // Ordered reports whether the queue hands out one batch at a time.
 func (q *Queue) Ordered() bool { return q.ordered }
@@ -131,39 +133,39 @@ func (q *Queue) Unfinished(from, to int64) int64 {
 // ResetEpoch returns the reset epoch of the group's offset that this state continues.
 func (q *Queue) ResetEpoch() uint32 { return q.resetEpoch }
 
-// afterReset is how long an ordered queue waits for the next report about a batch from before a reset.
-const afterReset = 10_000
+// waitAfterReset is how long an ordered queue waits for the next report about a batch from before a reset.
+const waitAfterReset = 10_000
 
-// Follow takes the group's committed offset. With another reset epoch the queue starts there anew. A member works
+// SyncCommitted takes the group's committed offset. With another reset epoch the queue starts there anew. A member works
 // its ordered batch off all the same, and the replay must not run beside that.
-func (q *Queue) Follow(now int64, resetEpoch uint32, offset int64) {
+func (q *Queue) SyncCommitted(now int64, resetEpoch uint32, offset int64) {
 	if resetEpoch != q.resetEpoch {
 		for i := range q.open {
 			if e := &q.open[i]; q.ordered && e.held() && e.deadline() > now {
-				q.voided, q.unreported = q.voided+1, append(q.unreported, e.offset)
-				q.Hold(now + afterReset)
+				q.heldAtReset, q.unreported = q.heldAtReset+1, append(q.unreported, e.offset)
+				q.BlockUntil(now + waitAfterReset)
 			}
 		}
 		q.MarkUnsaved()
 		q.remove(0, len(q.open))
-		q.resetEpoch, q.next, q.paused = resetEpoch, q.begin, 0
+		q.resetEpoch, q.next, q.pausedUntil = resetEpoch, q.begin, 0
 	}
 	q.finishBelow(offset)
 }
 
-// Voided takes the report that a member has finished a message of a delivery from before a reset. The queue is free
+// AcknowledgeBeforeReset takes the report that a member has finished a message of a delivery from before a reset. The queue is free
 // when each message of the batch was reported. Reports can come twice, so a queue from a snapshot, which lacks the
 // batch's offsets, waits until they stop.
-func (q *Queue) Voided(now, offset int64, delivery uint64) {
-	if q.voided == 0 || delivery != q.latest {
+func (q *Queue) AcknowledgeBeforeReset(now, offset int64, delivery uint64) {
+	if q.heldAtReset == 0 || delivery != q.lastDelivery {
 		return
 	}
-	q.Hold(now + afterReset)
+	q.BlockUntil(now + waitAfterReset)
 	if i := slices.Index(q.unreported, offset); i >= 0 {
-		q.voided, q.unreported = q.voided-1, slices.Delete(q.unreported, i, i+1)
+		q.heldAtReset, q.unreported = q.heldAtReset-1, slices.Delete(q.unreported, i, i+1)
 	}
-	if q.voided == 0 {
-		q.hold = 0
+	if q.heldAtReset == 0 {
+		q.blockedUntil = 0
 	}
 }
 
@@ -194,9 +196,9 @@ func (q *Queue) finishBelow(offset int64) {
 	}
 }
 
-// Stray notes that a member has messages that the log has lost. It works them off all the same, so an ordered queue
+// BlockForLostBatch notes that a member has messages that the log has lost. It works them off all the same, so an ordered queue
 // waits as after a reset.
-func (q *Queue) Stray(now int64) { q.stray = now + afterReset }
+func (q *Queue) BlockForLostBatch(now int64) { q.lostBatchUntil = now + waitAfterReset }
 
 // The bounds of a pause, in milliseconds.
 const shortestPause, longestPause = 10, 500
@@ -205,22 +207,22 @@ const shortestPause, longestPause = 10, 500
 // the other queues. A pause that follows closely on another is twice as long.
 func (q *Queue) Pause(now int64) {
 	switch {
-	case now < q.paused:
+	case now < q.pausedUntil:
 		return
-	case now < q.paused+max(q.pause, 5*shortestPause):
-		q.pause = min(max(2*q.pause, shortestPause), longestPause)
+	case now < q.pausedUntil+max(q.pauseLength, 5*shortestPause):
+		q.pauseLength = min(max(2*q.pauseLength, shortestPause), longestPause)
 	default:
-		q.pause = shortestPause
+		q.pauseLength = shortestPause
 	}
-	q.paused = now + q.pause
+	q.pausedUntil = now + q.pauseLength
 }
 
 // Truncate forgets the offsets from end on, before the first call: they belong to other messages now.
 func (q *Queue) Truncate(end int64) {
 	i, _ := q.search(end)
 	for _, e := range q.open[i:] {
-		if e.held() && e.lease.renewed() {
-			q.Stray(0)
+		if e.held() && e.lease.autoRenews() {
+			q.BlockForLostBatch(0)
 		}
 	}
 	q.MarkUnsaved()
@@ -243,7 +245,7 @@ func (q *Queue) search(offset int64) (int, bool) {
 
 func (q *Queue) remove(from, to int) {
 	for i := from; i < to; i++ {
-		q.leave(&q.open[i])
+		q.untrack(&q.open[i])
 	}
 	q.closeGap(from, to)
 }
@@ -257,12 +259,12 @@ func (q *Queue) closeGap(from, to int) {
 		q.open = slices.Delete(q.open, from, to)
 	}
 	if len(q.open) == 0 {
-		q.open, q.wake = nil, Never
+		q.open, q.nextDeadline = nil, Never
 	}
 }
 
-// Recheck is called when a member has left.
-func (q *Queue) Recheck() { q.wake = 0 }
+// RecheckDeadlines is called when a member has left.
+func (q *Queue) RecheckDeadlines() { q.nextDeadline = 0 }
 
 // Summary describes the open offsets.
 type Summary struct {

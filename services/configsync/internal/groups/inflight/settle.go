@@ -12,21 +12,21 @@ const (
 	Superseded        // the message was handed out again since
 )
 
-// current returns the entry of an offset if this delivery has it. The caller may change the entry and its lease.
-func (q *Queue) current(offset int64, delivery uint64) (*entry, Result) {
+// currentEntry returns the entry of an offset if this delivery has it. The caller may change the entry and its lease.
+func (q *Queue) currentEntry(offset int64, delivery uint64) (*entry, Result) {
 	switch i, open := q.search(offset); {
 	case !open:
 		return nil, Unchanged
-	case !q.open[i].of(delivery):
+	case !q.open[i].hasDelivery(delivery):
 		return nil, Superseded
 	default:
-		q.touch(&q.open[i])
+		q.markChanged(&q.open[i])
 		return &q.open[i], Applied
 	}
 }
 
-// count counts the attempt of the current delivery, unless that was done. A report may come after its lease has ended.
-func (e *entry) count() bool {
+// countAttempt counts the attempt of the current delivery, unless that was done. A report may come after its lease has ended.
+func (e *entry) countAttempt() bool {
 	if e.counted || e.phase == moving {
 		return false
 	}
@@ -37,38 +37,38 @@ func (e *entry) count() bool {
 
 // Prolong keeps a message leased that is still being sent.
 func (q *Queue) Prolong(now, offset int64, delivery uint64) {
-	switch e, _ := q.current(offset, delivery); {
+	switch e, _ := q.currentEntry(offset, delivery); {
 	case e == nil:
 	case e.phase < sent:
-		e.until = now + Unconfirmed
+		e.until = now + UnsentTimeout
 	case e.phase == sent && e.lease.arriveBy > 0:
-		e.lease.arriveBy = now + Arrival
+		e.lease.arriveBy = now + ArrivalTimeout
 	}
 }
 
-// Sent counts the attempt and begins the invisible time. Unless arrived, the lease ends after Arrival or needs a call
+// MarkSent counts the attempt and begins the invisible time. Unless arrived, the lease ends after Arrival or needs a call
 // of Arrived or a report by its member.
-func (q *Queue) Sent(now, offset int64, delivery uint64, arrived bool) Result {
-	e, result := q.current(offset, delivery)
+func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) Result {
+	e, result := q.currentEntry(offset, delivery)
 	if e == nil {
 		return result
 	}
 	l := e.lease
 	if !arrived && !l.reported {
-		l.arriveBy = now + Arrival
+		l.arriveBy = now + ArrivalTimeout
 	}
 	result = Unchanged
-	if e.count() {
-		result, e.until, l.active = Applied, now+l.Invisible, now
+	if e.countAttempt() {
+		result, e.until, l.activeAt = Applied, now+l.Invisible, now
 		q.setPhase(e, sent)
 	}
-	q.wake = min(q.wake, e.deadline())
+	q.nextDeadline = min(q.nextDeadline, e.deadline())
 	return result
 }
 
-// Arrived notes that the member has got a delivery.
-func (q *Queue) Arrived(offset int64, delivery uint64) {
-	if e, _ := q.current(offset, delivery); e != nil {
+// MarkArrived notes that the member has got a delivery.
+func (q *Queue) MarkArrived(offset int64, delivery uint64) {
+	if e, _ := q.currentEntry(offset, delivery); e != nil {
 		e.lease.arriveBy = 0
 	}
 }
@@ -76,14 +76,14 @@ func (q *Queue) Arrived(offset int64, delivery uint64) {
 // Return ends the lease of a message that was not sent. With leftOut its member is known to lack it, even if an
 // earlier answer to the same request had it.
 func (q *Queue) Return(offset int64, delivery uint64, leftOut bool) Result {
-	switch e, _ := q.current(offset, delivery); {
+	switch e, _ := q.currentEntry(offset, delivery); {
 	case e == nil:
 	case e.phase == leased, e.phase == moving, leftOut && e.held():
 		if e.phase == sent {
 			e.attempts--
 			e.lease.sent--
 		}
-		e.unmoved = e.phase == moving
+		e.copyFailed = e.phase == moving
 		q.setPhase(e, due)
 		e.lease = nil
 		return Applied
@@ -93,15 +93,15 @@ func (q *Queue) Return(offset int64, delivery uint64, leftOut bool) Result {
 
 // Postpone sets the time at which a message is due again. It may overtake Sent.
 func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result {
-	e, result := q.current(offset, delivery)
+	e, result := q.currentEntry(offset, delivery)
 	if e == nil {
 		return result
 	}
 	l := e.lease
-	first := e.count() || e.phase == sent
+	first := e.countAttempt() || e.phase == sent
 	q.setPhase(e, postponed)
-	e.until, q.wake = until, min(q.wake, until)
-	l.report(now)
+	e.until, q.nextDeadline = until, min(q.nextDeadline, until)
+	l.recordReport(now)
 	if !first {
 		return Applied
 	}
@@ -109,11 +109,11 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result
 	// first counts, and the last attempt is made alone.
 	suspect := q.ordered
 	if q.ordered && e != &q.open[0] {
-		e.excused, suspect = e.excused+1, e.addDoubt()
+		e.excused, suspect = e.excused+1, e.addUnexplainedFailure()
 	} else {
-		e.doubts = 0
+		e.unexplained = 0
 	}
-	last := !l.renewed() && e.attempts-e.excused == l.MaxAttempts-1
+	last := !l.autoRenews() && e.attempts-e.excused == l.MaxAttempts-1
 	e.suspicion = 0
 	if suspect || last {
 		e.suspicion = alone
@@ -123,7 +123,7 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result
 
 // MayFinish returns what Acknowledge would. In an ordered queue only the current delivery may finish a message.
 func (q *Queue) MayFinish(offset int64, delivery uint64) Result {
-	if _, result := q.current(offset, delivery); result != Superseded || q.ordered {
+	if _, result := q.currentEntry(offset, delivery); result != Superseded || q.ordered {
 		return result
 	}
 	return Applied
@@ -138,12 +138,12 @@ func (q *Queue) Acknowledge(now, offset int64, delivery uint64) Result {
 	i, _ := q.search(offset)
 	e := q.open[i]
 	q.remove(i, i+1)
-	if e.of(delivery) && e.phase != moving {
-		e.count()
+	if e.hasDelivery(delivery) && e.phase != moving {
+		e.countAttempt()
 		e.lease.acknowledged++
-		e.lease.report(now)
-		if e.suspicion == isolated && !e.lease.renewed() {
-			q.regroup(e.attempts - e.excused - 1)
+		e.lease.recordReport(now)
+		if e.suspicion == isolated && !e.lease.autoRenews() {
+			q.endIsolation(e.attempts - e.excused - 1)
 		}
 	}
 	return Applied

@@ -23,8 +23,8 @@ type Run struct {
 	ScanEnd  int64 // up to where Skip may extend it; 0: not at all
 }
 
-// crowded is the number of open offsets from which failed messages go to the retry topic.
-const crowded = 5000
+// spillThreshold is the number of open offsets from which failed messages go to the retry topic.
+const spillThreshold = 5000
 
 // appendRun adds an offset to the last run where it fits.
 func appendRun(runs []Run, e *entry, action Action) []Run {
@@ -44,56 +44,56 @@ func appendRun(runs []Run, e *entry, action Action) []Run {
 	return append(runs, r)
 }
 
-// Repeat returns what an earlier request with the same attempt id still holds, with the same delivery and count.
+// RepeatAttempt returns what an earlier request with the same attempt id still holds, with the same delivery and count.
 // In an ordered queue that ends at the first message which it does not hold.
-func (q *Queue) Repeat(now int64, l *Lease) (runs []Run) {
-	isOfAttempt := func(e entry) bool { return l.Attempt != 0 && e.held() && e.lease.Attempt == l.Attempt }
+func (q *Queue) RepeatAttempt(now int64, l *Lease) (runs []Run) {
+	isOfAttempt := func(e entry) bool { return l.AttemptID != 0 && e.held() && e.lease.AttemptID == l.AttemptID }
 	if q.hasRemoved && slices.ContainsFunc(q.open, isOfAttempt) {
 		q.finishBelow(q.begin) // The member has never got the removed messages, and they cannot be read again.
 	}
-	for i := 0; l.Attempt != 0 && i < len(q.open); i++ {
+	for i := 0; l.AttemptID != 0 && i < len(q.open); i++ {
 		e := &q.open[i]
-		switch held := e.held() && e.lease.Attempt == l.Attempt && e.deadline() > now; {
+		switch held := e.held() && e.lease.AttemptID == l.AttemptID && e.deadline() > now; {
 		case held && e.phase == sent:
 			e.until = now + e.lease.Invisible
 			if e.lease.arriveBy > 0 {
-				e.lease.arriveBy = now + Arrival
+				e.lease.arriveBy = now + ArrivalTimeout
 			}
 		case held:
-			e.phase, e.until = repeated, now+Unconfirmed
+			e.phase, e.until = repeated, now+UnsentTimeout
 		case q.ordered:
 			return runs
 		default:
 			continue
 		}
-		q.touch(e)
+		q.markChanged(e)
 		runs = appendRun(runs, e, Deliver)
 	}
 	return runs
 }
 
-// Due returns a time before which Take and TakeAlone give nothing, unless the queue is changed.
-func (q *Queue) Due(maxOpen int32) int64 { return max(q.due(maxOpen), q.paused) }
+// NextDue returns a time before which Take and TakeAlone give nothing, unless the queue is changed.
+func (q *Queue) NextDue(maxOpen int32) int64 { return max(q.nextDue(maxOpen), q.pausedUntil) }
 
-func (q *Queue) due(maxOpen int32) int64 {
+func (q *Queue) nextDue(maxOpen int32) int64 {
 	waiting := q.waiting[0].count + q.waiting[alone].count
 	switch {
-	case len(q.open) == 0 && q.fresh(maxOpen) == 0:
+	case len(q.open) == 0 && q.newAvailable(maxOpen) == 0:
 		return Never
-	case !q.ordered && (waiting > 0 || q.fresh(maxOpen) > 0):
+	case !q.ordered && (waiting > 0 || q.newAvailable(maxOpen) > 0):
 		return 0
 	case !q.ordered:
-		return q.wake
+		return q.nextDeadline
 	case q.next > q.end:
 		return Never
 	case waiting < len(q.open):
-		return max(q.wake, q.hold, q.stray)
+		return max(q.nextDeadline, q.blockedUntil, q.lostBatchUntil)
 	}
-	return max(q.hold, q.stray)
+	return max(q.blockedUntil, q.lostBatchUntil)
 }
 
-// fresh is the number of new offsets that may be handed out.
-func (q *Queue) fresh(maxOpen int32) int {
+// newAvailable is the number of new offsets that may be handed out.
+func (q *Queue) newAvailable(maxOpen int32) int {
 	return int(max(0, min(q.end-q.next, int64(maxOpen)-int64(len(q.open)))))
 }
 
@@ -104,7 +104,7 @@ func (q *Queue) ready(now int64, l *Lease) bool {
 	if q.hasRemoved {
 		q.dropRemoved()
 	}
-	return q.Due(l.MaxOpen) <= now
+	return q.NextDue(l.MaxOpen) <= now
 }
 
 // Take leases up to room offsets that may share an answer: those that are due again, and new ones. With spill, failed
@@ -114,16 +114,16 @@ func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
 		return nil
 	}
 	if q.ordered && len(q.open) > 0 {
-		return q.retakeInOrder(now, l, room)
+		return q.redeliverInOrder(now, l, room)
 	}
-	runs, room = q.retake(now, l, room, spill && len(q.open) > min(crowded, int(l.MaxOpen/2)))
-	if n := min(room, q.fresh(l.MaxOpen)); n > 0 {
+	runs, room = q.redeliver(now, l, room, spill && len(q.open) > min(spillThreshold, int(l.MaxOpen/2)))
+	if n := min(room, q.newAvailable(l.MaxOpen)); n > 0 {
 		runs = append(runs, Run{
 			Offset: q.next, Count: int32(n), Action: Deliver, Delivery: l.Delivery, ScanEnd: q.end,
 		})
 		q.open = slices.Grow(q.open, n)
 		for range n {
-			q.add(now, l, q.next)
+			q.leaseNew(now, l, q.next)
 		}
 	}
 	return runs
@@ -145,32 +145,32 @@ func (q *Queue) TakeAlone(now int64, l *Lease) []Run {
 			b.from = e.offset
 		}
 		left--
-		if runs := q.giveOne(now, l, e); runs != nil {
+		if runs := q.leaseAlone(now, l, e); runs != nil {
 			return runs
 		}
 	}
 	return nil
 }
 
-// giveOne gives a due entry to an empty lease, unless the entry has to wait for the member's trial of another suspect.
-func (q *Queue) giveOne(now int64, l *Lease, e *entry) []Run {
+// leaseAlone gives a due entry to an empty lease, unless the entry has to wait for the member's trial of another suspect.
+func (q *Queue) leaseAlone(now int64, l *Lease, e *entry) []Run {
 	switch {
-	case l.exhausts(e):
-		return q.give(now, l, nil, e, DeadLetter)
-	case e.suspicion >= isolated && l.trying(now) != nil:
+	case l.exhaustsAttempts(e):
+		return q.leaseEntry(now, l, nil, e, DeadLetter)
+	case e.suspicion >= isolated && l.suspectInProgress(now) != nil:
 		return nil
 	case e.suspicion > 0:
-		l.suspicion, l.active = e.suspicion, now
-		if l.renewed() {
+		l.suspicion, l.activeAt = e.suspicion, now
+		if l.autoRenews() {
 			l.Member.suspectLease = l
 		}
 	}
-	return q.give(now, l, nil, e, Deliver)
+	return q.leaseEntry(now, l, nil, e, Deliver)
 }
 
 // Peek reports whether TakeOffset can lease an offset, and whether its message needs an answer of its own.
 func (q *Queue) Peek(now, offset int64) (isDue, goesAlone bool) {
-	if offset >= q.end || now < q.paused {
+	if offset >= q.end || now < q.pausedUntil {
 		return false, false
 	}
 	q.expire(now)
@@ -189,59 +189,59 @@ func (q *Queue) TakeOffset(now int64, l *Lease, offset int64) []Run {
 	q.ordered = false
 	q.openThrough(offset)
 	i, _ := q.search(offset)
-	return q.giveOne(now, l, &q.open[i])
+	return q.leaseAlone(now, l, &q.open[i])
 }
 
 // openThrough makes the offsets due that were never handed out, up to and including this one.
 func (q *Queue) openThrough(offset int64) {
 	for ; q.next <= offset; q.next++ {
 		q.open = append(q.open, entry{offset: q.next, phase: due})
-		q.enter(&q.open[len(q.open)-1])
+		q.track(&q.open[len(q.open)-1])
 	}
 }
 
-func (q *Queue) add(now int64, l *Lease, offset int64) {
-	q.open, q.next = append(q.open, entry{offset: offset, until: now + Unconfirmed, lease: l}), offset+1
-	l.hold()
-	q.handOut(now, l)
+func (q *Queue) leaseNew(now int64, l *Lease, offset int64) {
+	q.open, q.next = append(q.open, entry{offset: offset, until: now + UnsentTimeout, lease: l}), offset+1
+	l.addMessage()
+	q.recordDelivery(now, l)
 }
 
-func (q *Queue) handOut(now int64, l *Lease) {
+func (q *Queue) recordDelivery(now int64, l *Lease) {
 	l.leasedAt = now
-	q.wake, q.latest, q.used = min(q.wake, now+Unconfirmed), l.Delivery, true
-	q.voided, q.unreported = 0, nil
+	q.nextDeadline, q.lastDelivery, q.hasLeased = min(q.nextDeadline, now+UnsentTimeout), l.Delivery, true
+	q.heldAtReset, q.unreported = 0, nil
 }
 
-func (l *Lease) exhausts(e *entry) bool {
+func (l *Lease) exhaustsAttempts(e *entry) bool {
 	return l.MaxAttempts > 0 && e.attempts-e.excused >= l.MaxAttempts
 }
 
-// give leases an entry that is due.
-func (q *Queue) give(now int64, l *Lease, runs []Run, e *entry, action Action) []Run {
-	if q.ordered && q.latest != l.Delivery {
+// leaseEntry leases an entry that is due.
+func (q *Queue) leaseEntry(now int64, l *Lease, runs []Run, e *entry, action Action) []Run {
+	if q.ordered && q.lastDelivery != l.Delivery {
 		for i := range q.open {
 			if other := &q.open[i]; other.lease != nil { // a new delivery ends all older ones
-				q.touch(other)
+				q.markChanged(other)
 				other.lease = nil
 			}
 		}
 	}
 	// RocketMQ's push consumers compare the number of the attempt with the limit themselves, and so does Tandem's.
-	if l.renewed() {
+	if l.autoRenews() {
 		e.attempts, e.excused = e.attempts-e.excused, 0
 	}
 	to := leased
 	if action != Deliver {
 		to = moving
 	}
-	e.lease, e.until, e.counted = l, now+Unconfirmed, false
+	e.lease, e.until, e.counted = l, now+UnsentTimeout, false
 	q.setPhase(e, to)
-	q.handOut(now, l)
+	q.recordDelivery(now, l)
 	return appendRun(runs, e, action)
 }
 
-// retake leases what is due. It leaves half of the room to new messages, which failing ones must not keep out.
-func (q *Queue) retake(now int64, l *Lease, room int, spill bool) (runs []Run, left int) {
+// redeliver leases what is due. It leaves half of the room to new messages, which failing ones must not keep out.
+func (q *Queue) redeliver(now int64, l *Lease, room int, spill bool) (runs []Run, left int) {
 	b := &q.waiting[0]
 	if b.count == 0 {
 		return nil, room
@@ -250,7 +250,7 @@ func (q *Queue) retake(now int64, l *Lease, room int, spill bool) (runs []Run, l
 	if q.newFirst = !q.newFirst; q.newFirst {
 		reserved = room - reserved
 	}
-	reserved = min(reserved, q.fresh(l.MaxOpen))
+	reserved = min(reserved, q.newAvailable(l.MaxOpen))
 	for i, _ := q.search(b.from); b.count > 0 && room > reserved && q.open[i].offset < q.end; i++ {
 		e := &q.open[i]
 		b.from = e.offset
@@ -258,25 +258,25 @@ func (q *Queue) retake(now int64, l *Lease, room int, spill bool) (runs []Run, l
 			continue
 		}
 		action := Deliver
-		if l.exhausts(e) {
+		if l.exhaustsAttempts(e) {
 			action = DeadLetter
-		} else if spill && e.attempts > e.excused && !e.unmoved {
+		} else if spill && e.attempts > e.excused && !e.copyFailed {
 			action = Retry
 		}
-		runs, room = q.give(now, l, runs, e, action), room-1
+		runs, room = q.leaseEntry(now, l, runs, e, action), room-1
 	}
 	return runs, room
 }
 
-// retakeInOrder leases from the first unfinished offset on; all are due. Nothing passes a message that goes alone or
+// redeliverInOrder leases from the first unfinished offset on; all are due. Nothing passes a message that goes alone or
 // to the dead letters, and nothing new is handed out before all of these are finished.
-func (q *Queue) retakeInOrder(now int64, l *Lease, room int) (runs []Run) {
+func (q *Queue) redeliverInOrder(now int64, l *Lease, room int) (runs []Run) {
 	for i := 0; i < min(room, len(q.open)) && q.open[i].suspicion == 0; i++ {
 		switch e := &q.open[i]; {
-		case !l.exhausts(e):
-			runs = q.give(now, l, runs, e, Deliver)
+		case !l.exhaustsAttempts(e):
+			runs = q.leaseEntry(now, l, runs, e, Deliver)
 		case i == 0:
-			return q.give(now, l, nil, e, DeadLetter)
+			return q.leaseEntry(now, l, nil, e, DeadLetter)
 		default:
 			return runs
 		}
@@ -293,10 +293,10 @@ func (q *Queue) Skip(now int64, delivery uint64, from, to int64, matches []int64
 	last, _ := q.search(to)
 	kept := first
 	for _, e := range q.open[first:last] {
-		if e.of(delivery) {
+		if e.hasDelivery(delivery) {
 			l = e.lease
 			if _, match := slices.BinarySearch(matches, e.offset); !match {
-				q.leave(&e)
+				q.untrack(&e)
 				continue
 			}
 			held = append(held, e.offset)
@@ -315,7 +315,7 @@ func (q *Queue) Skip(now int64, delivery uint64, from, to int64, matches []int64
 		case len(q.open) >= int(l.MaxOpen):
 			to = offset
 		default:
-			q.add(now, l, offset)
+			q.leaseNew(now, l, offset)
 			held = append(held, offset)
 		}
 	}

@@ -65,7 +65,7 @@ func (w *walk) step() {
 	h := w.handles[max(0, len(w.handles)-1-w.IntN(8))]
 	switch {
 	case n < 10:
-		w.Sent(w.now, h.offset, h.delivery, w.IntN(2) == 0)
+		w.MarkSent(w.now, h.offset, h.delivery, w.IntN(2) == 0)
 	case n < 13:
 		w.acknowledge(h)
 	case n < 15:
@@ -108,7 +108,7 @@ func (w *walk) acknowledge(h handle) {
 func (w *walk) reload() {
 	r := &Reader{
 		Reader: packed.NewReader((&Writer{Now: w.now}).Append(nil, &w.Queue), false),
-		Now:    w.now, Written: w.now, Members: map[string]*Member{},
+		Now:    w.now, WrittenAt: w.now, Members: map[string]*Member{},
 	}
 	var q Queue
 	r.Read(&q)
@@ -147,8 +147,8 @@ func (w *walk) check() {
 	for l, n := range held {
 		want(w.t, l.held, n)
 	}
-	if w.Open() > int(w.termsOfLeases.MaxOpen) {
-		w.t.Fatalf("%d offsets are open", w.Open())
+	if w.OpenCount() > int(w.termsOfLeases.MaxOpen) {
+		w.t.Fatalf("%d offsets are open", w.OpenCount())
 	}
 }
 
@@ -174,7 +174,7 @@ func TestFormat1KeepsOpenOffsetsAndFailures(t *testing.T) {
 	reader := &Reader{Reader: packed.NewReader((&Writer{Now: r.now}).AppendFormat1(nil, &r.Queue), false), Now: r.now}
 	q := reader.ReadFormat1()
 	want(t, reader.Err(), nil)
-	want(t, q.Rest(5), []Span{{0, 1, 1}, {2, 3, 1}, {3, 5, 0}})
+	want(t, q.UnfinishedSpans(5), []Span{{0, 1, 1}, {2, 3, 1}, {3, 5, 0}})
 	want(t, q.Progress(r.now, 0).DueIn, 5)
 	want(t, q.Progress(r.now, 2).DueIn, invisible)
 	want(t, q.Postpone(r.now, 2, d, r.now), Applied)

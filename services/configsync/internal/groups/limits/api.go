@@ -12,13 +12,13 @@ import (
 
 // Bounds of what is kept for operators, and shown to them.
 const (
-	// MaxKept bounds the subscriptions that are kept of a member, and the topics that a group awaits.
-	MaxKept = 32
-	// MaxShown bounds a text, in bytes.
-	MaxShown = 256
-	// MaxListed and MaxListedBytes bound the members in the description of a group.
-	MaxListed      = 1000
-	MaxListedBytes = 2 << 20
+	// MaxSubscriptions bounds the subscriptions that are kept of a member, and the topics that a group awaits.
+	MaxSubscriptions = 32
+	// MaxTextBytes bounds a text, in bytes.
+	MaxTextBytes = 256
+	// MaxListedMembers and MaxListedBytes bound the members in the description of a group.
+	MaxListedMembers = 1000
+	MaxListedBytes   = 2 << 20
 )
 
 // ErrFull refuses a call that would exceed one of the coordinator's limits.
@@ -33,12 +33,12 @@ func Within[N cmp.Ordered](field string, n, least, most N) error {
 	return nil
 }
 
-// Shown shortens a text that is only kept for operators.
-func Shown(s string) string {
-	if len(s) <= MaxShown {
+// Shorten shortens a text that is only kept for operators.
+func Shorten(s string) string {
+	if len(s) <= MaxTextBytes {
 		return s
 	}
-	return strings.Clone(strings.ToValidUTF8(s[:MaxShown], ""))
+	return strings.Clone(strings.ToValidUTF8(s[:MaxTextBytes], ""))
 }
 
 // Millis converts a duration to milliseconds, and rounds up.
@@ -51,23 +51,23 @@ func Duration(ms int64) *durationpb.Duration {
 	return durationpb.New(time.Duration(ms) * time.Millisecond)
 }
 
-// Stall measures for how long an offset has not moved. Its times are milliseconds above 0.
-type Stall struct{ offset, since int64 }
+// StallTimer measures for how long an offset has not moved. Its times are milliseconds above 0.
+type StallTimer struct{ offset, since int64 }
 
-// Watch notes the offset at a time.
-func (s *Stall) Watch(offset, now int64) {
+// Observe notes the offset at a time.
+func (s *StallTimer) Observe(offset, now int64) {
 	if s.since == 0 || s.offset != offset {
-		*s = Stall{offset, now}
+		*s = StallTimer{offset, now}
 	}
 }
 
-// Length returns for how long Watch has seen this offset.
-func (s *Stall) Length(offset, now int64) *durationpb.Duration {
+// Elapsed returns for how long Watch has seen this offset.
+func (s *StallTimer) Elapsed(offset, now int64) *durationpb.Duration {
 	if s.since == 0 || s.offset != offset {
 		return Duration(0)
 	}
 	return Duration(now - s.since)
 }
 
-// ErrNotShown says that a message which the log must have cannot be read yet.
-var ErrNotShown = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage does not show a message")
+// ErrStorageBehind says that a message which the log must have cannot be read yet.
+var ErrStorageBehind = errdefs.New(errdefs.Unavailable, "STORAGE_BEHIND", "the storage does not show a message")

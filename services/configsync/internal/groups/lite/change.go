@@ -7,12 +7,12 @@ import (
 const (
 	// MaxSubscriptions bounds the pairs of member and lite topic in all groups.
 	MaxSubscriptions = 1_000_000
-	// slack is how far beyond its quota a member may repeat lite topics, as in RocketMQ.
-	slack = 300
-	// listTime is a little more than the time between two lists of a running client.
-	listTime = 35_000
-	// copyAge is how long a proxy's copy may have been on its way.
-	copyAge = 1000
+	// quotaSlack is how far beyond its quota a member may repeat lite topics, as in RocketMQ.
+	quotaSlack = 300
+	// listInterval is a little more than the time between two lists of a running client.
+	listInterval = 35_000
+	// maxCopyDelay is how long a proxy's copy may have been on its way.
+	maxCopyDelay = 1000
 )
 
 // The refusals of a change.
@@ -29,10 +29,10 @@ type Source int
 const (
 	// Application has just called subscribeLite or unsubscribeLite.
 	Application Source = iota
-	// List is the client's periodic repetition of what it believes to have.
-	List
-	// Copy is a proxy's repetition of what it has seen of the client.
-	Copy
+	// ClientList is the client's periodic repetition of what it believes to have.
+	ClientList
+	// ProxyCopy is a proxy's repetition of what it has seen of the client.
+	ProxyCopy
 )
 
 // Change is a call that changes or repeats the subscriptions of a member. It takes two steps, Begin and Finish, so that
@@ -48,35 +48,35 @@ type Change struct {
 	Ages map[string]int64
 }
 
-// Begin ends the subscriptions that a change ends, also for other members. It returns the lite topics that the group's
+// BeginChange ends the subscriptions that a change ends, also for other members. It returns the lite topics that the group's
 // settings now rewind to their first message. After an error nothing has changed.
-func (g *Group) Begin(m *Member, c Change, now int64) (rewound []string, _ error) {
+func (g *Group) BeginChange(m *Member, c Change, now int64) (rewound []string, _ error) {
 	added := make(map[string]bool, len(c.Add))
 	for _, name := range c.Add {
 		added[name] = true
 	}
-	if err := g.admit(m, c, added); err != nil {
+	if err := g.checkChange(m, c, added); err != nil {
 		return nil, err
 	}
 	for _, name := range c.Remove {
 		// A member that has lost a lite topic must not rewind it for the new holder. A repeated call finds no holder.
 		mayRewind := m.subscribes(name) || !m.hasLost(name) && !g.IsSubscribed(name)
-		if c.Source == Application && g.terms.ResetOnUnsubscribe && mayRewind {
+		if c.Source == Application && g.settings.ResetOnUnsubscribe && mayRewind {
 			rewound = append(rewound, name)
 		}
-		if age, isLate := c.Ages[name]; !isLate || m.names.All[name].since <= now-age {
+		if age, isLate := c.Ages[name]; !isLate || m.topics.All[name].since <= now-age {
 			g.remove(m, name, now)
 		}
 	}
 	if c.Replace {
-		for name, sub := range m.names.All {
-			if !added[name] && (c.Source != Copy || now-sub.since > copyAge) {
+		for name, sub := range m.topics.All {
+			if !added[name] && (c.Source != ProxyCopy || now-sub.since > maxCopyDelay) {
 				g.remove(m, name, now)
 			}
 		}
 	}
 	for _, name := range c.Add {
-		if c.Source == Application && g.evictOthers(m, name, now, now) && g.terms.ResetOnTakeover {
+		if c.Source == Application && g.evictOthers(m, name, now, now) && g.settings.ResetOnTakeover {
 			rewound = append(rewound, name)
 		}
 	}
@@ -84,25 +84,25 @@ func (g *Group) Begin(m *Member, c Change, now int64) (rewound []string, _ error
 	return rewound, nil
 }
 
-// Finish adds the lite topics of a change.
-func (g *Group) Finish(m *Member, c Change, now int64) {
+// FinishChange adds the lite topics of a change.
+func (g *Group) FinishChange(m *Member, c Change, now int64) {
 	if c.Source == Application {
-		m.asked++
+		m.changeCount++
 	}
-	if g.terms.Wildcard {
+	if g.settings.Wildcard {
 		return
 	}
 	for _, name := range c.Add {
 		switch age, isLate := c.Ages[name]; {
 		case c.Source == Application:
 			g.subscribe(m, name, now, now)
-		case c.Source == List:
-			g.claim(m, name, now)
-			g.settleClaims(m, name, now)
-		case isLate && (m.trusts(c.CopyID) || now-age > m.unsubscribedAt):
-			g.subscribeLate(m, name, now-age, now)
-		case m.trusts(c.CopyID):
-			g.claim(m, name, now)
+		case c.Source == ClientList:
+			g.reassert(m, name, now)
+			g.resolveWaiting(m, name, now)
+		case isLate && (m.trustsCopy(c.CopyID) || now-age > m.unsubscribedAt):
+			g.subscribeFromBacklog(m, name, now-age, now)
+		case m.trustsCopy(c.CopyID):
+			g.reassert(m, name, now)
 		}
 	}
 }
@@ -112,16 +112,16 @@ func (g *Group) subscribe(m *Member, name string, since, now int64) {
 	g.evictOthers(m, name, since, now)
 	m.forgetLoss(name)
 	g.add(m, name)
-	sub := m.names.All[name]
+	sub := m.topics.All[name]
 	sub.since = max(sub.since, since)
-	m.names.Put(name, sub)
+	m.topics.Put(name, sub)
 }
 
-// subscribeLate takes a subscription that this coordinator has missed. Of two subscribers, the later one wins.
-func (g *Group) subscribeLate(m *Member, name string, since, now int64) {
-	takenAt := int64(longAgo)
-	if holders := g.holders(name); g.terms.Exclusive && len(holders) > 0 && holders[0] != m {
-		takenAt = holders[0].names.All[name].since
+// subscribeFromBacklog takes a subscription that this coordinator has missed. Of two subscribers, the later one wins.
+func (g *Group) subscribeFromBacklog(m *Member, name string, since, now int64) {
+	takenAt := int64(unknownTime)
+	if holders := g.holders(name); g.settings.Exclusive && len(holders) > 0 && holders[0] != m {
+		takenAt = holders[0].topics.All[name].since
 	}
 	if m.hasLost(name) {
 		takenAt = max(takenAt, m.lost.All[name].takenAt)
@@ -133,27 +133,27 @@ func (g *Group) subscribeLate(m *Member, name string, since, now int64) {
 	}
 }
 
-// claim takes a repetition. That may have been made before a takeover, so it takes nothing from the holder.
-func (g *Group) claim(m *Member, name string, now int64) {
+// reassert takes a repetition. That may have been made before a takeover, so it takes nothing from the holder.
+func (g *Group) reassert(m *Member, name string, now int64) {
 	if m.hasLost(name) {
-		g.announce(m, name, m.lost.All[name], now)
+		g.announceLoss(m, name, m.lost.All[name], now)
 	} else {
 		g.add(m, name)
 	}
 }
 
-// settleClaims ends the state Waiting after a member has listed a lite topic. That member keeps the lite topic if it is
+// resolveWaiting ends the state Waiting after a member has listed a lite topic. That member keeps the lite topic if it is
 // the holder, and gets it if the holder's client has stopped.
-func (g *Group) settleClaims(m *Member, name string, now int64) {
+func (g *Group) resolveWaiting(m *Member, name string, now int64) {
 	all := g.subscribers.All[name]
-	if len(all) > 1 && m.subscribes(name) && !g.o.Origin.IsStandIn && (all[0] == m || now-all[0].seen > listTime) {
-		g.evictOthers(m, name, m.names.All[name].since, now)
+	if len(all) > 1 && m.subscribes(name) && !g.o.Origin.IsActingMaster && (all[0] == m || now-all[0].lastSeen > listInterval) {
+		g.evictOthers(m, name, m.topics.All[name].since, now)
 	}
 }
 
-// admit returns why a member may not make a change, or nil.
-func (g *Group) admit(m *Member, c Change, added map[string]bool) error {
-	if g.terms.Wildcard && c.Source == Application {
+// checkChange returns why a member may not make a change, or nil.
+func (g *Group) checkChange(m *Member, c Change, added map[string]bool) error {
+	if g.settings.Wildcard && c.Source == Application {
 		return ErrWildcard.With("group", g.o.Name)
 	}
 	before, after := m.Count(), len(added)
@@ -165,14 +165,14 @@ func (g *Group) admit(m *Member, c Change, added map[string]bool) error {
 			}
 		}
 	}
-	quota := int64(g.terms.Quota)
+	quota := int64(g.settings.Quota)
 	if c.Source != Application {
-		quota += slack
+		quota += quotaSlack
 	}
 	switch {
 	case after <= before:
 	case int64(after) > quota:
-		return ErrQuota.WithMsg("the member would have %d lite topics, and its group allows %d", after, g.terms.Quota).
+		return ErrQuota.WithMsg("the member would have %d lite topics, and its group allows %d", after, g.settings.Quota).
 			WithRemedy("unsubscribe from others, or raise the quota: `tandemctl group update %s --lite-quota %d`",
 				g.o.Name, after)
 	case g.o.Total.Load()+int64(after-before) > MaxSubscriptions:

@@ -33,7 +33,7 @@ func (s State) String() string { return [...]string{"Absent", "Holding", "Waitin
 type Options struct {
 	// Name is the name of the consumer group.
 	Name   string
-	Origin Origin
+	Origin SnapshotOrigin
 	// Total counts the subscriptions of all groups.
 	Total *atomic.Int64
 	// HasMessages reports whether a lite topic has ever had a message.
@@ -44,8 +44,8 @@ type Options struct {
 
 // Group is the members of a lite group with their subscriptions. Its methods must not be called concurrently.
 type Group struct {
-	o     Options
-	terms rocketmq.LiteGroup
+	o        Options
+	settings rocketmq.LiteGroup
 
 	members ShrinkingMap[*Member]
 	// subscribers are listed by lite topic. In an exclusive group the first one is Holding, and the others are Waiting.
@@ -61,9 +61,9 @@ func NewGroup(o Options) *Group { return &Group{o: o} }
 // Configure takes the group's settings. It reports whether other members may get a lite topic now, in which case the
 // caller offers all lite topics again.
 func (g *Group) Configure(terms rocketmq.LiteGroup) (isRearranged bool) {
-	isRearranged = terms.Wildcard != g.terms.Wildcard || terms.Exclusive != g.terms.Exclusive
-	if g.terms = terms; isRearranged {
-		g.offers.everyone = Member{}
+	isRearranged = terms.Wildcard != g.settings.Wildcard || terms.Exclusive != g.settings.Exclusive
+	if g.settings = terms; isRearranged {
+		g.offers.wildcard = Member{}
 	}
 	return isRearranged
 }
@@ -85,7 +85,7 @@ func (g *Group) Find(id string) *Member { return g.members.All[id] }
 func (g *Group) Join(id string, now int64) *Member {
 	m := g.Find(id)
 	if m == nil {
-		m = &Member{id: id, record: g.o.Random() | 1, unsubscribedAt: longAgo}
+		m = &Member{id: id, recordID: g.o.Random() | 1, unsubscribedAt: unknownTime}
 		g.members.Put(id, m)
 		if g.o.Origin.LacksHistory && now < QuietTime { // The copy of any proxy may lack removals too.
 			g.markChanging(m, noCopy, now)
@@ -98,33 +98,33 @@ func (g *Group) Join(id string, now int64) *Member {
 
 // Leave removes a member with its subscriptions.
 func (g *Group) Leave(m *Member) {
-	for name := range m.names.All {
+	for name := range m.topics.All {
 		g.release(m, name)
 	}
 	g.o.Total.Add(-int64(m.Count()))
 	g.members.Remove(m.id)
-	g.log.note(m, rowLeft, "")
+	g.log.record(m, rowLeft, "")
 }
 
 // Expire forgets silent members and old losses, and repeats the notices that may have come too early.
 func (g *Group) Expire(now int64) {
 	for _, m := range g.members.All {
-		if now-m.seen > MemberTimeout {
+		if now-m.lastSeen > MemberTimeout {
 			g.Leave(m)
 			continue
 		}
 		for name, l := range m.lost.All {
 			if now-l.at > MemberTimeout {
 				m.forgetLoss(name)
-				g.log.note(m, rowRemoved, name)
+				g.log.record(m, rowRemoved, name)
 			} else if l.needsReminder && now-l.at >= reminderDelay {
 				l.needsReminder = false
-				g.notify(m, name, l)
+				g.notifyWatches(m, name, l)
 			}
 		}
-		if m.changingSince > 0 && now-m.changingSince > QuietTime {
-			m.changingSince, m.trusted = 0, anyCopy
-			g.log.note(m, rowQuiet, "")
+		if m.lastRemovalAt > 0 && now-m.lastRemovalAt > QuietTime {
+			m.lastRemovalAt, m.trustedCopy = 0, anyCopy
+			g.log.record(m, rowQuiet, "")
 		}
 	}
 }
@@ -134,7 +134,7 @@ func (g *Group) State(m *Member, name string) State {
 	switch {
 	case m == nil:
 		return Absent
-	case m.subscribes(name) && (!g.terms.Exclusive || g.subscribers.All[name][0] == m):
+	case m.subscribes(name) && (!g.settings.Exclusive || g.subscribers.All[name][0] == m):
 		return Holding
 	case m.subscribes(name):
 		return Waiting
@@ -144,14 +144,14 @@ func (g *Group) State(m *Member, name string) State {
 	return Absent
 }
 
-// Gets reports whether a member, which may be nil, gets the messages of a lite topic.
-func (g *Group) Gets(m *Member, name string) bool {
-	return m != nil && (g.terms.Wildcard || g.State(m, name) == Holding)
+// Receives reports whether a member, which may be nil, gets the messages of a lite topic.
+func (g *Group) Receives(m *Member, name string) bool {
+	return m != nil && (g.settings.Wildcard || g.State(m, name) == Holding)
 }
 
-// Readers returns the number of members that get the messages of a lite topic.
-func (g *Group) Readers(name string) int {
-	if g.terms.Wildcard {
+// ReaderCount returns the number of members that get the messages of a lite topic.
+func (g *Group) ReaderCount(name string) int {
+	if g.settings.Wildcard {
 		return len(g.members.All)
 	}
 	return len(g.holders(name))
@@ -163,14 +163,14 @@ func (g *Group) IsSubscribed(name string) bool { return len(g.subscribers.All[na
 // Subscribed returns the lite topics that members have subscribed to, in any order.
 func (g *Group) Subscribed() iter.Seq[string] { return maps.Keys(g.subscribers.All) }
 
-// Held returns the lite topics in which a member is Holding, and the ages of these subscriptions where they are known.
-func (g *Group) Held(m *Member, now int64) (names []string, ages map[string]int64) {
+// HeldTopics returns the lite topics in which a member is Holding, and the ages of these subscriptions where they are known.
+func (g *Group) HeldTopics(m *Member, now int64) (names []string, ages map[string]int64) {
 	ages = map[string]int64{}
-	for name, sub := range m.names.All {
+	for name, sub := range m.topics.All {
 		if g.State(m, name) != Holding {
 			continue
 		}
-		if names = append(names, name); sub.since != longAgo {
+		if names = append(names, name); sub.since != unknownTime {
 			ages[name] = now - sub.since
 		}
 	}
@@ -179,7 +179,7 @@ func (g *Group) Held(m *Member, now int64) (names []string, ages map[string]int6
 
 func (g *Group) holders(name string) []*Member {
 	all := g.subscribers.All[name]
-	if g.terms.Exclusive && len(all) > 0 {
+	if g.settings.Exclusive && len(all) > 0 {
 		return all[:1]
 	}
 	return all
@@ -190,10 +190,10 @@ func (g *Group) add(m *Member, name string) {
 	if m.subscribes(name) {
 		return
 	}
-	m.names.Put(name, subscription{since: longAgo})
+	m.topics.Put(name, subscription{since: unknownTime})
 	g.subscribers.Put(name, append(g.subscribers.All[name], m))
 	g.o.Total.Add(1)
-	g.log.note(m, rowAdded, name)
+	g.log.record(m, rowAdded, name)
 	if g.o.HasMessages(name) {
 		g.offerTo(m, name)
 	}
@@ -204,11 +204,11 @@ func (g *Group) remove(m *Member, name string, now int64) {
 	if !m.subscribes(name) {
 		return
 	}
-	m.names.Remove(name)
+	m.topics.Remove(name)
 	g.release(m, name)
 	g.o.Total.Add(-1)
-	g.markChanging(m, m.trusted, now)
-	g.log.note(m, rowRemoved, name)
+	g.markChanging(m, m.trustedCopy, now)
+	g.log.record(m, rowRemoved, name)
 	m.trimReady()
 }
 
@@ -220,10 +220,12 @@ func (g *Group) release(m *Member, name string) {
 		return
 	}
 	g.subscribers.Put(name, rest)
-	if g.terms.Exclusive {
+	if g.settings.Exclusive {
 		g.Offer(name)
 	}
 }
 
-// IsOwed reports whether the group subscribes to a lite topic, which a wildcard group does even without members.
-func (g *Group) IsOwed(name string) bool { return g.terms.Wildcard || g.IsSubscribed(name) }
+// IsSubscribedOrWildcard reports whether the group subscribes to a lite topic, which a wildcard group does even without members.
+func (g *Group) IsSubscribedOrWildcard(name string) bool {
+	return g.settings.Wildcard || g.IsSubscribed(name)
+}

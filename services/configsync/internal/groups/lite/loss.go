@@ -8,9 +8,9 @@ import (
 // comes before. So the notice about a subscription that is younger than answerTime is repeated after reminderDelay.
 const answerTime, reminderDelay = 3000, 1000
 
-// loss is the record of a lite topic that another member has taken.
-type loss struct {
-	takenAt       int64  // when the other member subscribed, or longAgo
+// eviction is the record of a lite topic that another member has taken.
+type eviction struct {
+	takenAt       int64  // when the other member subscribed, or unknownTime
 	at            int64  // when it was last announced
 	notice        uint32 // the number of its last notice; 0: there is none
 	needsReminder bool
@@ -19,7 +19,7 @@ type loss struct {
 // evictOthers takes a lite topic of an exclusive group from all members but one, and reports whether any had it.
 func (g *Group) evictOthers(m *Member, name string, takenAt, now int64) (evicted bool) {
 	all := g.subscribers.All[name]
-	if !g.terms.Exclusive || len(all) == 0 || len(all) == 1 && all[0] == m {
+	if !g.settings.Exclusive || len(all) == 0 || len(all) == 1 && all[0] == m {
 		return false
 	}
 	for _, other := range slices.Clone(all) {
@@ -32,36 +32,36 @@ func (g *Group) evictOthers(m *Member, name string, takenAt, now int64) (evicted
 
 // evict brings a member into the state Lost.
 func (g *Group) evict(m *Member, name string, takenAt, now int64) {
-	isYoung := m.subscribes(name) && now-m.names.All[name].since < answerTime
+	isYoung := m.subscribes(name) && now-m.topics.All[name].since < answerTime
 	g.remove(m, name, now)
-	g.announce(m, name, loss{takenAt: takenAt, needsReminder: isYoung}, now)
-	g.log.note(m, rowLost, name)
+	g.announceLoss(m, name, eviction{takenAt: takenAt, needsReminder: isYoung}, now)
+	g.log.record(m, rowLost, name)
 }
 
-// announce gives a loss to the member's watches, and to the answer to its next call.
-func (g *Group) announce(m *Member, name string, l loss, now int64) {
-	if !m.hasLost(name) || !slices.Contains(m.unanswered, name) {
-		m.unanswered = append(m.unanswered, name)
+// announceLoss gives a loss to the member's watches, and to the answer to its next call.
+func (g *Group) announceLoss(m *Member, name string, l eviction, now int64) {
+	if !m.hasLost(name) || !slices.Contains(m.unreportedLosses, name) {
+		m.unreportedLosses = append(m.unreportedLosses, name)
 	}
 	l.at = now
-	g.notify(m, name, l)
+	g.notifyWatches(m, name, l)
 }
 
-// notify gives a loss to the member's watches.
-func (g *Group) notify(m *Member, name string, l loss) {
-	m.notices++
-	l.notice = m.notices
+// notifyWatches gives a loss to the member's watches.
+func (g *Group) notifyWatches(m *Member, name string, l eviction) {
+	m.lastNotice++
+	l.notice = m.lastNotice
 	m.lost.Put(name, l)
 	g.wake(m)
 }
 
 // Cursor stands for all notices so far. It differs from every cursor of another coordinator.
-func (m *Member) Cursor() uint64 { return uint64(m.record)<<32 | uint64(m.notices) }
+func (m *Member) Cursor() uint64 { return uint64(m.recordID)<<32 | uint64(m.lastNotice) }
 
 // LostSince returns the lite topics in which the member is Lost, and about which there is a notice after a cursor. A
 // cursor that is not from this record is before all notices.
 func (m *Member) LostSince(cursor uint64) (names []string) {
-	if uint32(cursor>>32) != m.record {
+	if uint32(cursor>>32) != m.recordID {
 		cursor = 0
 	}
 	for name, l := range m.lost.All {
@@ -80,13 +80,13 @@ func (m *Member) hasLost(name string) bool {
 func (m *Member) forgetLoss(name string) {
 	if m.hasLost(name) {
 		m.lost.Remove(name)
-		m.unanswered = slices.DeleteFunc(m.unanswered, func(other string) bool { return other == name })
+		m.unreportedLosses = slices.DeleteFunc(m.unreportedLosses, func(other string) bool { return other == name })
 	}
 }
 
 // TakeLosses returns the losses for the answer to one of the member's own calls. Each is returned once. A proxy of
 // release 5 has no watch, and learns of losses only in this way.
 func (m *Member) TakeLosses() (names []string) {
-	names, m.unanswered = m.unanswered, nil
+	names, m.unreportedLosses = m.unreportedLosses, nil
 	return names
 }

@@ -9,77 +9,77 @@ import (
 
 // Member is a coordinator's record of one consumer in a lite group.
 type Member struct {
-	id       string
-	record   uint32 // a random number for this record
-	asked    uint32 // counts the changes that the application has asked for
-	isExact  bool   // see Origin.IsExact
-	isIntact bool   // see IsIntact
-	seen     int64  // the time of its last call
+	id          string
+	recordID    uint32 // a random number for this record
+	changeCount uint32 // counts the changes that the application has asked for
+	isExact     bool   // see Origin.IsExact
+	isIntact    bool   // see IsIntact
+	lastSeen    int64  // the time of its last call
 
-	names     ShrinkingMap[subscription] // the lite topics in which it is Holding or Waiting
+	topics    ShrinkingMap[subscription] // the lite topics in which it is Holding or Waiting
 	ready     []string                   // the oldest first; it may have names that the member has given up
 	isOffered bool                       // it is among offers.members
 
-	lost       ShrinkingMap[loss] // the lite topics in which it is Lost
-	unanswered []string           // the losses that no answer to its own calls has named yet
-	notices    uint32             // the number of its last notice
+	lost             ShrinkingMap[eviction] // the lite topics in which it is Lost
+	unreportedLosses []string               // the losses that no answer to its own calls has named yet
+	lastNotice       uint32                 // the number of its last notice
 
-	changingSince  int64  // when it last gave a lite topic up; 0: not within QuietTime
-	trusted        uint64 // the only copy that knows all its removals, or anyCopy or noCopy
+	lastRemovalAt  int64  // when it last gave a lite topic up; 0: not within QuietTime
+	trustedCopy    uint64 // the only copy that knows all its removals, or anyCopy or noCopy
 	unsubscribedAt int64  // the latest time at which its client may have given a lite topic up
 
-	attempts   [8]uint64 // the attempt ids of its last answers
-	isSearched bool      // the leases from before this coordinator were searched for an attempt id
+	attempts       [8]uint64 // the attempt ids of its last answers
+	leasesSearched bool      // the leases from before this coordinator were searched for an attempt id
 }
 
 // subscription is kept for each pair of member and lite topic, so it has to stay small.
 type subscription struct {
-	since   int64 // when the application subscribed, or longAgo
+	since   int64 // when the application subscribed, or unknownTime
 	isReady bool  // the lite topic is in the member's ready list
 }
 
-// longAgo stands for a time that the coordinator does not know. Each known time counts as later.
-const longAgo = math.MinInt64 / 2
+// unknownTime stands for a time that the coordinator does not know. Each known time counts as later.
+const unknownTime = math.MinInt64 / 2
 
 // IsIntact reports whether the record has inherited all safe changes, so that no proxy needs to repeat its copy.
 func (m *Member) IsIntact() bool { return m.isIntact }
 
 // Touch notes that the member is making a call.
-func (m *Member) Touch(now int64) { m.seen = now }
+func (m *Member) Touch(now int64) { m.lastSeen = now }
 
 // Count returns the number of the member's subscriptions.
-func (m *Member) Count() int { return len(m.names.All) }
+func (m *Member) Count() int { return len(m.topics.All) }
 
 // Names returns the lite topics that the member subscribes to, in any order.
-func (m *Member) Names() iter.Seq[string] { return maps.Keys(m.names.All) }
+func (m *Member) Names() iter.Seq[string] { return maps.Keys(m.topics.All) }
 
 func (m *Member) subscribes(name string) bool {
-	_, has := m.names.All[name]
+	_, has := m.topics.All[name]
 	return has
 }
 
 // Token names this record in its upper half, and counts the application's changes in its lower half. By it a proxy sees
 // that the coordinator is new, or that a change has come through another proxy.
-func (m *Member) Token() uint64 { return uint64(m.record)<<32 | uint64(m.asked) }
+func (m *Member) Token() uint64 { return uint64(m.recordID)<<32 | uint64(m.changeCount) }
 
-// Accepts reports whether a proxy with this token may receive without comparing its copy first.
-func (m *Member) Accepts(token uint64, now int64) bool {
+// AcceptsToken reports whether a proxy with this token may receive without comparing its copy first.
+func (m *Member) AcceptsToken(token uint64, now int64) bool {
 	const exactTime = 120_000
 	return token == 0 || token == m.Token() || m.isExact && now < exactTime
 }
 
-// NoteAttempt remembers the attempt id of a receive that has got messages.
-func (m *Member) NoteAttempt(id uint64) {
+// RecordAttempt remembers the attempt id of a receive that has got messages.
+func (m *Member) RecordAttempt(id uint64) {
 	copy(m.attempts[1:], m.attempts[:])
 	m.attempts[0] = id
 }
 
 // MayHaveAttempt reports whether an earlier receive with this attempt id may hold messages. Snapshots lack these ids,
-// so in a coordinator's first minute the answer is yes until NoteSearch is called.
+// so in a coordinator's first minute the answer is yes until MarkLeasesSearched is called.
 func (m *Member) MayHaveAttempt(id uint64, now int64) bool {
 	const firstMinute = 60_000
-	return !m.isSearched && now <= firstMinute || slices.Contains(m.attempts[:], id)
+	return !m.leasesSearched && now <= firstMinute || slices.Contains(m.attempts[:], id)
 }
 
-// NoteSearch notes that the leases were searched for an attempt id of the member.
-func (m *Member) NoteSearch() { m.isSearched = true }
+// MarkLeasesSearched notes that the leases were searched for an attempt id of the member.
+func (m *Member) MarkLeasesSearched() { m.leasesSearched = true }

@@ -99,7 +99,7 @@ func (m *model) advanceList(c *javaClient) {
 		m.apply(c.id, *c.list)
 		c.list = nil
 	} else if c.call == nil {
-		c.list = &Change{Source: List, Add: slices.Sorted(maps.Keys(c.set)), Replace: true}
+		c.list = &Change{Source: ClientList, Add: slices.Sorted(maps.Keys(c.set)), Replace: true}
 	}
 }
 

@@ -5,28 +5,28 @@ package lite
 
 // offers is what a group keeps beside the ready lists of its members.
 type offers struct {
-	// everyone has the ready list of a wildcard group. Its names are only the ones in that list.
-	everyone Member
-	members  []*Member // the members that have got a ready lite topic or a loss
-	taken    int       // how many of them NextOffered has returned
-	turn     int       // rotates the holder that an offer begins with
+	// wildcard has the ready list of a wildcard group. Its names are only the ones in that list.
+	wildcard   Member
+	members    []*Member // the members that have got a ready lite topic or a loss
+	taken      int       // how many of them NextOffered has returned
+	nextHolder int       // rotates the holder that an offer begins with
 }
 
 // Offer puts a lite topic on the ready lists of the members that get it.
 func (g *Group) Offer(name string) {
-	if g.terms.Wildcard {
-		g.offers.everyone.push(name)
+	if g.settings.Wildcard {
+		g.offers.wildcard.pushReady(name)
 		return
 	}
 	holders := g.holders(name)
 	for i := range holders {
-		g.offerTo(holders[(g.offers.turn+i)%len(holders)], name)
+		g.offerTo(holders[(g.offers.nextHolder+i)%len(holders)], name)
 	}
-	g.offers.turn++
+	g.offers.nextHolder++
 }
 
 func (g *Group) offerTo(m *Member, name string) {
-	if m.push(name) {
+	if m.pushReady(name) {
 		g.wake(m)
 	}
 }
@@ -51,16 +51,16 @@ func (g *Group) NextOffered() *Member {
 	return m
 }
 
-// HasNews reports whether the member's own ready list has a lite topic, or TakeLosses has one.
-func (m *Member) HasNews() bool { return len(m.ready)+len(m.unanswered) > 0 }
+// HasPending reports whether the member's own ready list has a lite topic, or TakeLosses has one.
+func (m *Member) HasPending() bool { return len(m.ready)+len(m.unreportedLosses) > 0 }
 
-// HasNewsForAll reports whether the common ready list of a wildcard group has a lite topic.
-func (g *Group) HasNewsForAll() bool { return g.offers.everyone.HasNews() }
+// HasWildcardReady reports whether the common ready list of a wildcard group has a lite topic.
+func (g *Group) HasWildcardReady() bool { return g.offers.wildcard.HasPending() }
 
 // FirstReady returns the first ready lite topic that a member gets. It stays the first one until DropFirst.
 func (g *Group) FirstReady(m *Member) (name string, found bool) {
-	for from := g.listOwner(m); len(from.ready) > 0; g.DropFirst(m) {
-		if g.Gets(m, from.ready[0]) {
+	for from := g.readyListOwner(m); len(from.ready) > 0; g.DropFirst(m) {
+		if g.Receives(m, from.ready[0]) {
 			return from.ready[0], true
 		}
 	}
@@ -69,37 +69,37 @@ func (g *Group) FirstReady(m *Member) (name string, found bool) {
 
 // DropFirst removes the lite topic that FirstReady has returned.
 func (g *Group) DropFirst(m *Member) {
-	from := g.listOwner(m)
+	from := g.readyListOwner(m)
 	name := from.ready[0]
 	if from.ready[0], from.ready = "", from.ready[1:]; len(from.ready) == 0 {
 		from.ready = nil
 	}
 	if from != m {
-		from.names.Remove(name)
-	} else if sub := m.names.All[name]; sub.isReady {
+		from.topics.Remove(name)
+	} else if sub := m.topics.All[name]; sub.isReady {
 		sub.isReady = false
-		m.names.Put(name, sub)
+		m.topics.Put(name, sub)
 	}
 }
 
-// PutBack returns a dropped lite topic to the end of the ready list, and wakes no call.
-func (g *Group) PutBack(m *Member, name string) { g.listOwner(m).push(name) }
+// Requeue returns a dropped lite topic to the end of the ready list, and wakes no call.
+func (g *Group) Requeue(m *Member, name string) { g.readyListOwner(m).pushReady(name) }
 
-// listOwner returns whose ready list a member takes from.
-func (g *Group) listOwner(m *Member) *Member {
-	if g.terms.Wildcard {
-		return &g.offers.everyone
+// readyListOwner returns whose ready list a member takes from.
+func (g *Group) readyListOwner(m *Member) *Member {
+	if g.settings.Wildcard {
+		return &g.offers.wildcard
 	}
 	return m
 }
 
-func (m *Member) push(name string) (isNew bool) {
-	sub := m.names.All[name]
+func (m *Member) pushReady(name string) (isNew bool) {
+	sub := m.topics.All[name]
 	if sub.isReady {
 		return false
 	}
 	sub.isReady = true
-	m.names.Put(name, sub)
+	m.topics.Put(name, sub)
 	m.ready = append(m.ready, name)
 	return true
 }
@@ -110,7 +110,7 @@ func (m *Member) trimReady() {
 		return
 	}
 	m.ready = nil
-	for name, sub := range m.names.All {
+	for name, sub := range m.topics.All {
 		if sub.isReady {
 			m.ready = append(m.ready, name)
 		}

@@ -15,7 +15,7 @@ type rowKind byte
 
 const (
 	rowGroup    rowKind = iota // The next rows are about this group.
-	rowAnew                    // The group has no members.
+	rowCleared                 // The group has no members.
 	rowMember                  // The next rows are about this member.
 	rowAdded                   // The member has subscribed to this lite topic.
 	rowRemoved                 // The member has given up this lite topic.
@@ -38,14 +38,14 @@ func changingText(trusted uint64) string { return "0" + strconv.FormatUint(trust
 
 // changeLog is what has changed in a group since the last snapshot.
 type changeLog struct {
-	rows    []byte
-	member  *Member // that the last row is about
-	isBegun bool    // a snapshot has the group
-	count   uint64  // of all changes
+	rows         []byte
+	member       *Member // that the last row is about
+	isInSnapshot bool    // a snapshot has the group
+	count        uint64  // of all changes
 }
 
-func (l *changeLog) note(m *Member, kind rowKind, text string) {
-	if l.count++; !l.isBegun {
+func (l *changeLog) record(m *Member, kind rowKind, text string) {
+	if l.count++; !l.isInSnapshot {
 		return
 	}
 	if l.member != m {
@@ -59,8 +59,8 @@ func (g *Group) Changes() uint64 { return g.log.count }
 
 // AppendRows appends the changes since its last call, or the whole group for the base of a snapshot.
 func (g *Group) AppendRows(b []byte, isBase bool) []byte {
-	rows, needsAll := g.log.rows, isBase || !g.log.isBegun
-	g.log.rows, g.log.member, g.log.isBegun = nil, nil, true
+	rows, needsAll := g.log.rows, isBase || !g.log.isInSnapshot
+	g.log.rows, g.log.member, g.log.isInSnapshot = nil, nil, true
 	switch {
 	case needsAll:
 		return g.appendAll(b)
@@ -71,20 +71,20 @@ func (g *Group) AppendRows(b []byte, isBase bool) []byte {
 }
 
 func (g *Group) appendAll(b []byte) []byte {
-	b = appendRow(appendRow(b, rowGroup, g.o.Name), rowAnew, "")
+	b = appendRow(appendRow(b, rowGroup, g.o.Name), rowCleared, "")
 	for id, m := range g.members.All {
 		b = appendRow(b, rowMember, id)
-		if m.changingSince > 0 {
-			b = appendRow(b, rowChanging, changingText(m.trusted))
+		if m.lastRemovalAt > 0 {
+			b = appendRow(b, rowChanging, changingText(m.trustedCopy))
 		}
-		for name := range m.names.All {
+		for name := range m.topics.All {
 			b = appendRow(b, rowAdded, name)
 		}
 		for name := range m.lost.All {
 			b = appendRow(b, rowLost, name)
 		}
 	}
-	if !g.terms.Exclusive {
+	if !g.settings.Exclusive {
 		return b
 	}
 	for name, all := range g.subscribers.All { // The waiting members subscribe once more, in their order.
@@ -121,7 +121,7 @@ func (s *Saved) Read(r *packed.Reader, takeForeign func(text string) bool) {
 			if !takeForeign(text) {
 				group = text
 			}
-		case kind == rowAnew:
+		case kind == rowCleared:
 			s.groups[group] = map[string]*savedMember{}
 		case members == nil:
 			r.Failf("the lite topics of the group %.255q change before they begin", group)

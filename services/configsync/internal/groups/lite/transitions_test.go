@@ -26,15 +26,15 @@ type server struct {
 
 func newServer(t *testing.T, seed uint64) *server {
 	s := &server{t: t, random: rand.New(rand.NewPCG(seed, 0))}
-	s.restart(Origin{})
+	s.restart(SnapshotOrigin{})
 	return s
 }
 
-var afterCrash = Origin{HasCrashed: true, WasAlone: true}
+var afterCrash = SnapshotOrigin{HasCrashed: true, WasSoleCoordinator: true}
 
 func (s *server) save() { s.snapshot = s.AppendRows(s.snapshot, false) }
 
-func (s *server) restart(origin Origin) {
+func (s *server) restart(origin SnapshotOrigin) {
 	var saved Saved
 	r := packed.NewReader(s.snapshot, false)
 	if saved.Read(r, func(string) bool { return false }); r.Err() != nil {
@@ -53,10 +53,10 @@ func (s *server) restart(origin Origin) {
 func (s *server) apply(id string, c Change) {
 	s.now++
 	m := s.Join(id, s.now)
-	if _, err := s.Begin(m, c, s.now); err != nil {
+	if _, err := s.BeginChange(m, c, s.now); err != nil {
 		s.t.Fatal(err)
 	}
-	s.Finish(m, c, s.now)
+	s.FinishChange(m, c, s.now)
 }
 
 func (s *server) pass(ms int64) {
@@ -90,11 +90,11 @@ func (s *server) play(event, id string) (isCall bool) {
 	case "unsubscribe":
 		s.apply(id, Change{Remove: x, CopyID: 1})
 	case "list":
-		s.apply(id, Change{Source: List, Add: pick(s.random, x, x, nil), Replace: true, CopyID: 1})
+		s.apply(id, Change{Source: ClientList, Add: pick(s.random, x, x, nil), Replace: true, CopyID: 1})
 	case "copy":
-		s.apply(id, Change{Source: Copy, Add: pick(s.random, x, x, nil), Replace: true, CopyID: 1})
+		s.apply(id, Change{Source: ProxyCopy, Add: pick(s.random, x, x, nil), Replace: true, CopyID: 1})
 	case "backlog":
-		s.apply(id, pick(s.random, Change{Source: Copy, Add: x, Ages: ages}, Change{Source: Copy, Remove: x, Ages: ages}))
+		s.apply(id, pick(s.random, Change{Source: ProxyCopy, Add: x, Ages: ages}, Change{Source: ProxyCopy, Remove: x, Ages: ages}))
 	case "leave":
 		s.Leave(s.Join(id, s.now))
 	case "time":
@@ -102,7 +102,7 @@ func (s *server) play(event, id string) (isCall bool) {
 		return false
 	default:
 		s.save()
-		s.restart(Origin{HasCrashed: true, WasAlone: true, LacksHistory: event == "restore"})
+		s.restart(SnapshotOrigin{HasCrashed: true, WasSoleCoordinator: true, LacksHistory: event == "restore"})
 		return false
 	}
 	return true
@@ -162,7 +162,7 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 		s.play("subscribe", "a")
 		s.play("failover", "")
 		for _, id := range order {
-			s.apply(id, Change{Source: Copy, Add: []string{"x"}, Ages: map[string]int64{"x": ages[id]}})
+			s.apply(id, Change{Source: ProxyCopy, Add: []string{"x"}, Ages: map[string]int64{"x": ages[id]}})
 		}
 		s.expect(Holding, Lost)
 	}
@@ -171,10 +171,10 @@ func TestMissedTakeoversCountInTheOrderInWhichTheyWereMade(t *testing.T) {
 func TestABacklogUndoesNoLaterChangeAtAnotherProxy(t *testing.T) {
 	s, x, ages := newServer(t, 1), []string{"x"}, map[string]int64{"x": 1000}
 	s.play("subscribe", "a")
-	s.apply("a", Change{Source: Copy, Remove: x, Ages: ages, CopyID: 2})
+	s.apply("a", Change{Source: ProxyCopy, Remove: x, Ages: ages, CopyID: 2})
 	s.expect(Holding)
 	s.play("unsubscribe", "a")
-	s.apply("a", Change{Source: Copy, Add: x, Ages: ages, CopyID: 2})
+	s.apply("a", Change{Source: ProxyCopy, Add: x, Ages: ages, CopyID: 2})
 	s.expect(Absent)
 }
 

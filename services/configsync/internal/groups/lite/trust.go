@@ -19,19 +19,21 @@ const (
 	noCopy  uint64 = math.MaxUint64
 )
 
-func (m *Member) trusts(copyID uint64) bool { return m.trusted == anyCopy || m.trusted == copyID }
+func (m *Member) trustsCopy(copyID uint64) bool {
+	return m.trustedCopy == anyCopy || m.trustedCopy == copyID
+}
 
 // updateTrust notes which copy knows all removals of a member, after a change has made its own removals.
 func (g *Group) updateTrust(m *Member, c Change, now int64) {
 	through := cmp.Or(c.CopyID, noCopy)
 	switch {
-	case c.Source == Copy:
-	case c.Replace && m.changingSince > 0:
-		g.markChanging(m, through, m.changingSince)
+	case c.Source == ProxyCopy:
+	case c.Replace && m.lastRemovalAt > 0:
+		g.markChanging(m, through, m.lastRemovalAt)
 	case c.Replace:
-		m.trusted = through
+		m.trustedCopy = through
 	case c.Source == Application && len(c.Remove) > 0:
-		if !m.trusts(through) {
+		if !m.trustsCopy(through) {
 			through = noCopy
 		}
 		g.markChanging(m, through, now)
@@ -41,8 +43,8 @@ func (g *Group) updateTrust(m *Member, c Change, now int64) {
 
 // markChanging notes that a member is changing, and which copy is trusted.
 func (g *Group) markChanging(m *Member, trusted uint64, since int64) {
-	if m.changingSince == 0 || m.trusted != trusted {
-		g.log.note(m, rowChanging, changingText(trusted))
+	if m.lastRemovalAt == 0 || m.trustedCopy != trusted {
+		g.log.record(m, rowChanging, changingText(trusted))
 	}
-	m.changingSince, m.trusted = since, trusted
+	m.lastRemovalAt, m.trustedCopy = since, trusted
 }

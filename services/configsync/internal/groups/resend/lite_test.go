@@ -31,7 +31,7 @@ func TestTheIndexOfLiteCopies(t *testing.T) {
 	if _, found := x.First("a"); found || len(x.names)+len(x.offsets) > 0 || x.NextRead().GetMaxMessages() != 2 {
 		t.Errorf("the finished copies have left %v and %v, and the next read is %v", x.names, x.offsets, x.NextRead())
 	}
-	if q.Follow(1, 1, 0); x.Covers(&q) {
+	if q.SyncCommitted(1, 1, 0); x.Covers(&q) {
 		t.Error("the index outlasts a reset")
 	}
 }

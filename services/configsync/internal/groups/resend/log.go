@@ -24,14 +24,14 @@ import (
 const (
 	// Topic has the notes.
 	Topic = rocketmq.RetryPrefix + "CID_RMQ_SYS_TANDEM_RESENT"
-	// copiesWithin is the time after a begin in which all its copies are stored, with room for a clock that is set.
-	copiesWithin = 6 * copyTime
+	// copyWindow is the time after a begin in which all its copies are stored, with room for a clock that is set.
+	copyWindow = 6 * copyTimeout
 	// readMessages and readBytes bound one read from the storage.
 	readMessages, readBytes = 1024, 1 << 20
 )
 
-// note is a message of Topic: the begin or the end of a call.
-type note struct {
+// journalEntry is a message of Topic: the begin or the end of a call.
+type journalEntry struct {
 	ID    string `json:"id"` // the same in a begin and its end
 	Group string `json:"group"`
 	// Begin has, by beginKey, a queue offset before which a queue has none of the copies. An end lacks it.
@@ -39,7 +39,7 @@ type note struct {
 	Queue int32            `json:"queue"`
 	Sent  offsetSet        `json:"sent,omitempty"`
 
-	stored int64 // ms since 1970
+	storedAt int64 // ms since 1970
 }
 
 // beginKey names a queue of a retry topic. Only copies with a priority go to another queue than 0.
@@ -66,10 +66,10 @@ type deadQueue struct {
 type Log struct {
 	storage Storage
 
-	lock  syncx.Lock // guards the following fields, also during I/O
-	next  int64      // the queue offset of the first unread note
-	sent  map[deadQueue]offsetSet
-	begun map[string]*note // the begins without an end, by id; the search goes on at their Begin
+	lock       syncx.Lock // guards the following fields, also during I/O
+	next       int64      // the queue offset of the first unread note
+	sent       map[deadQueue]offsetSet
+	unfinished map[string]*journalEntry // the begins without an end, by id; the search goes on at their Begin
 }
 
 // Storage reads messages from the node's log.
@@ -79,7 +79,7 @@ type Storage interface {
 
 // NewLog returns a Log that has read nothing yet.
 func NewLog(storage Storage) *Log {
-	return &Log{storage: storage, lock: syncx.NewLock(), sent: map[deadQueue]offsetSet{}, begun: map[string]*note{}}
+	return &Log{storage: storage, lock: syncx.NewLock(), sent: map[deadQueue]offsetSet{}, unfinished: map[string]*journalEntry{}}
 }
 
 // Describe adds to each queue how many of its dead letters were not resent. If the queues are of only one group, and
@@ -102,40 +102,40 @@ func (l *Log) Describe(ctx context.Context, group string, queues []*configsyncv1
 
 // read applies a message of Topic. It ignores a message that is not a note.
 func (l *Log) read(body []byte, stored int64) {
-	n := &note{stored: stored}
+	n := &journalEntry{storedAt: stored}
 	if json.Unmarshal(body, n) == nil {
 		l.apply(n)
 	}
 }
 
-func (l *Log) apply(n *note) {
+func (l *Log) apply(n *journalEntry) {
 	if len(n.Begin) > 0 {
-		l.begun[n.ID] = n
+		l.unfinished[n.ID] = n
 		return
 	}
-	delete(l.begun, n.ID)
+	delete(l.unfinished, n.ID)
 	for _, r := range n.Sent {
-		l.mark(deadQueue{n.Group, n.Queue}, r[0], r[1])
+		l.markResent(deadQueue{n.Group, n.Queue}, r[0], r[1])
 	}
 }
 
-func (l *Log) mark(at deadQueue, begin, end int64) { l.sent[at] = l.sent[at].add(begin, end) }
+func (l *Log) markResent(at deadQueue, begin, end int64) { l.sent[at] = l.sent[at].add(begin, end) }
 
-// resentMark is the value of rocketmq.PropertyResent.
-const resentMark = "%d:%d"
+// resentFormat is the value of rocketmq.PropertyResent.
+const resentFormat = "%d:%d"
 
 // update reads the new notes, and looks for the copies of a group's unfinished calls. An empty name stands for all
 // groups. The caller holds the lock.
 func (l *Log) update(ctx context.Context, group string) error {
-	err := l.readOn(ctx, Topic, 0, &l.next, func(m *storagev1.StoredMessage) bool {
+	err := l.scanQueue(ctx, Topic, 0, &l.next, func(m *storagev1.StoredMessage) bool {
 		l.read(m.GetMessage().GetBody(), m.GetStoreTimestamp())
 		return true
 	})
-	for id, n := range l.begun {
+	for id, n := range l.unfinished {
 		if err == nil && (group == "" || n.Group == group) {
 			err = l.findCopies(ctx, n)
 			if len(n.Begin) == 0 {
-				delete(l.begun, id)
+				delete(l.unfinished, id)
 			}
 		}
 	}
@@ -143,19 +143,19 @@ func (l *Log) update(ctx context.Context, group string) error {
 }
 
 // findCopies searches the retry queues of a begin. It removes from the note each queue that can get no further copy.
-func (l *Log) findCopies(ctx context.Context, n *note) error {
+func (l *Log) findCopies(ctx context.Context, n *journalEntry) error {
 	for key, next := range n.Begin {
 		topic, queue := splitBeginKey(key)
 		over := false
-		err := l.readOn(ctx, topic, queue, &next, func(m *storagev1.StoredMessage) bool {
+		err := l.scanQueue(ctx, topic, queue, &next, func(m *storagev1.StoredMessage) bool {
 			var id int32
 			var offset int64
 			mark := m.GetMessage().GetProperties()[rocketmq.PropertyResent]
 			// A later retry of a copy has the mark too, and may come from another broker group.
-			if _, err := fmt.Sscanf(mark, resentMark, &id, &offset); err == nil && m.GetReconsumeTimes() == 0 {
-				l.mark(deadQueue{n.Group, id}, offset, offset+1)
+			if _, err := fmt.Sscanf(mark, resentFormat, &id, &offset); err == nil && m.GetReconsumeTimes() == 0 {
+				l.markResent(deadQueue{n.Group, id}, offset, offset+1)
 			}
-			over = m.GetStoreTimestamp() > n.stored+copiesWithin.Milliseconds()
+			over = m.GetStoreTimestamp() > n.storedAt+copyWindow.Milliseconds()
 			return !over
 		})
 		n.Begin[key] = next
@@ -169,8 +169,8 @@ func (l *Log) findCopies(ctx context.Context, n *note) error {
 	return nil
 }
 
-// readOn calls f with the messages of a queue from the offset *next on, until f returns false. It advances *next.
-func (l *Log) readOn(
+// scanQueue calls f with the messages of a queue from the offset *next on, until f returns false. It advances *next.
+func (l *Log) scanQueue(
 	ctx context.Context, topic string, queue int32, next *int64, f func(*storagev1.StoredMessage) bool,
 ) error {
 	for {

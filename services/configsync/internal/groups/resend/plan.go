@@ -37,7 +37,7 @@ type Consumers struct {
 }
 
 // plan makes the copy of a dead letter, or refuses that dead letter. An error concerns all dead letters of the group.
-func (c Consumers) plan(who *authz.Caller, r *letter, m *storagev1.StoredMessage, queue int32) error {
+func (c Consumers) plan(who *authz.Caller, r *deadLetter, m *storagev1.StoredMessage, queue int32) error {
 	props := m.GetMessage().GetProperties()
 	origin := cmp.Or(props[rocketmq.PropertyDeadTopic], props[rocketmq.PropertyRetryTopic])
 	if origin == "" && len(c.Topics) == 1 {
@@ -81,18 +81,18 @@ func (c Consumers) plan(who *authz.Caller, r *letter, m *storagev1.StoredMessage
 		} {
 			delete(r.copy.GetProperties(), name)
 		}
-		r.copy.Properties[rocketmq.PropertyResent] = fmt.Sprintf(resentMark, queue, r.offset)
+		r.copy.Properties[rocketmq.PropertyResent] = fmt.Sprintf(resentFormat, queue, r.offset)
 		c.keepPriority(r, origin)
 	}
 	return nil
 }
 
 // keepPriority gives a copy the queue of its priority, as a retry has. Classic consumers know no priorities.
-func (c Consumers) keepPriority(r *letter, origin string) {
+func (c Consumers) keepPriority(r *deadLetter, origin string) {
 	t := c.TopicTable.Topic(origin)
 	priority, ok := rocketmq.ParsePriority(r.copy.GetProperties()[rocketmq.PropertyPriority])
 	if ok && !c.Classic && t != nil && rocketmq.TopicType(t.Attributes) == rocketmq.TypePriority {
-		r.levels, r.copy.QueueId = t.ReadQueues, new(rocketmq.PriorityQueue(priority, min(t.ReadQueues, t.WriteQueues)))
+		r.priorityLevels, r.copy.QueueId = t.ReadQueues, new(rocketmq.PriorityQueue(priority, min(t.ReadQueues, t.WriteQueues)))
 	}
 }
 

@@ -24,23 +24,23 @@ const (
 	maxResends     = 256
 	maxResendBytes = 4 << 20 // the last message may add to it
 
-	// copyTime bounds the time in which a call stores its copies.
-	copyTime = 10 * time.Second
+	// copyTimeout bounds the time in which a call stores its copies.
+	copyTimeout = 10 * time.Second
 
 	resent       = configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT
 	resentBefore = configsyncv1.ResendOutcome_RESEND_OUTCOME_SENT_BEFORE
 	notResent    = configsyncv1.ResendOutcome_RESEND_OUTCOME_REFUSED
 )
 
-// letter is one dead letter of a call.
-type letter struct {
+// deadLetter is one dead letter of a call.
+type deadLetter struct {
 	*configsyncv1.ResendResult
-	offset int64
-	copy   *storagev1.Message // nil: there is nothing to send
-	levels int32              // how many queues the retry topic needs for the priorities; 0: the copy has no priority
+	offset         int64
+	copy           *storagev1.Message // nil: there is nothing to send
+	priorityLevels int32              // how many queues the retry topic needs for the priorities; 0: the copy has no priority
 }
 
-func (r *letter) refuse(format string, args ...any) {
+func (r *deadLetter) refuse(format string, args ...any) {
 	r.Outcome, r.Topic, r.Reason, r.copy = notResent, "", fmt.Sprintf(format, args...), nil
 }
 
@@ -84,13 +84,13 @@ func (l *Log) Resend(
 	if err != nil {
 		return nil, err
 	}
-	var all []*letter
+	var all []*deadLetter
 	err = l.lock.Do(ctx, func() (err error) {
 		if all, err = s.plan(ctx, req); err != nil || req.GetDryRun() {
 			return err
 		}
 		// A caller that gives up does not end the work, so that only a crash leaves a begin without its end.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), copyTime)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), copyTimeout)
 		defer cancel()
 		return s.putCopies(ctx, req, all)
 	})
@@ -104,7 +104,7 @@ func (l *Log) Resend(
 // plan reads the first dead letters of a request, and makes their copies.
 func (s *sender) plan(
 	ctx context.Context, req *configsyncv1.ResendDeadLettersRequest,
-) (all []*letter, _ error) {
+) (all []*deadLetter, _ error) {
 	if err := s.log.update(ctx, req.GetGroup()); err != nil {
 		return nil, err
 	}
@@ -114,9 +114,9 @@ func (s *sender) plan(
 		if bytes >= maxResendBytes {
 			break
 		}
-		r := &letter{ResendResult: &configsyncv1.ResendResult{Outcome: resent}, offset: offset}
+		r := &deadLetter{ResendResult: &configsyncv1.ResendResult{Outcome: resent}, offset: offset}
 		all = append(all, r)
-		if s.passOver(req, r) {
+		if s.skipIfResent(req, r) {
 			continue
 		}
 		resp, err := s.log.storage.Get(ctx, &storagev1.GetRequest{
@@ -139,8 +139,8 @@ func (s *sender) plan(
 	return all, nil
 }
 
-// passOver reports whether a dead letter is left out because it was resent before.
-func (s *sender) passOver(req *configsyncv1.ResendDeadLettersRequest, r *letter) bool {
+// skipIfResent reports whether a dead letter is left out because it was resent before.
+func (s *sender) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r *deadLetter) bool {
 	if req.GetAgain() || !s.log.sent[deadQueue{req.GetGroup(), req.GetQueueId()}].has(r.offset) {
 		return false
 	}
@@ -149,9 +149,9 @@ func (s *sender) passOver(req *configsyncv1.ResendDeadLettersRequest, r *letter)
 }
 
 // putCopies stores the copies in order. Slaves confirm only the notes, which also confirms all earlier messages.
-func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*letter) error {
-	n := &note{ID: rand.Text(), Group: req.GetGroup(), Queue: req.GetQueueId(), Begin: map[string]int64{}}
-	if !slices.ContainsFunc(all, func(r *letter) bool { return r.copy != nil }) {
+func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*deadLetter) error {
+	n := &journalEntry{ID: rand.Text(), Group: req.GetGroup(), Queue: req.GetQueueId(), Begin: map[string]int64{}}
+	if !slices.ContainsFunc(all, func(r *deadLetter) bool { return r.copy != nil }) {
 		return nil
 	}
 	acks, err := s.master.Acks(ctx)
@@ -168,7 +168,7 @@ func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLett
 	}
 	n.Begin = nil
 	for _, r := range all {
-		if r.copy == nil || s.passOver(req, r) {
+		if r.copy == nil || s.skipIfResent(req, r) {
 			continue
 		}
 		switch err := s.master.Put(ctx, r.copy, 0); {
@@ -180,7 +180,7 @@ func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLett
 			n.Sent = n.Sent.add(r.offset, r.offset+1)
 		}
 	}
-	if err := s.putNote(ctx, n, acks); err != nil {
+	if err := s.putEntry(ctx, n, acks); err != nil {
 		return err
 	}
 	s.log.apply(n)
@@ -188,15 +188,15 @@ func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLett
 }
 
 // prepareQueue makes the queue of a copy ready, and enters the end of that queue in the begin.
-func (s *sender) prepareQueue(ctx context.Context, n *note, r *letter) (err error) {
+func (s *sender) prepareQueue(ctx context.Context, n *journalEntry, r *deadLetter) (err error) {
 	key := beginKey(r.GetTopic(), r.copy.GetQueueId())
 	if _, prepared := n.Begin[key]; !prepared && r.copy != nil {
-		n.Begin[key], err = s.master.PrepareQueue(ctx, n.Group, r.copy, r.levels)
+		n.Begin[key], err = s.master.PrepareQueue(ctx, n.Group, r.copy, r.priorityLevels)
 	}
 	return err
 }
 
-func (s *sender) putNote(ctx context.Context, n *note, acks int32) error {
+func (s *sender) putEntry(ctx context.Context, n *journalEntry, acks int32) error {
 	body, err := json.Marshal(n)
 	if err != nil {
 		return err
@@ -209,18 +209,18 @@ func (s *sender) putNote(ctx context.Context, n *note, acks int32) error {
 
 // begin stores a begin, and reads the notes up to it. After that, all earlier copies are known, including the copies
 // that slaves had not confirmed or that were not in their queue yet.
-func (s *sender) begin(ctx context.Context, n *note, acks int32) error {
+func (s *sender) begin(ctx context.Context, n *journalEntry, acks int32) error {
 	err := s.master.EnsureTopic(ctx, Topic)
 	if err == nil {
-		err = s.putNote(ctx, n, acks)
+		err = s.putEntry(ctx, n, acks)
 	}
 	for pause := (backoff.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}); err == nil; {
 		err = s.log.update(ctx, n.Group)
-		if s.log.begun[n.ID] != nil {
+		if s.log.unfinished[n.ID] != nil {
 			break
 		}
 		if !pause.Wait(ctx) {
-			return limits.ErrNotShown.With("topic", Topic)
+			return limits.ErrStorageBehind.With("topic", Topic)
 		}
 	}
 	return err

@@ -30,8 +30,8 @@ type File struct {
 	checksum uint32
 	// hasRestore says that a restore has left its file beside this one.
 	hasRestore atomic.Bool
-	// offered is a peer's copy of that file, until it is saved.
-	offered atomic.Pointer[[]byte]
+	// peerRestoreFile is a peer's copy of that file, until it is saved.
+	peerRestoreFile atomic.Pointer[[]byte]
 }
 
 // OpenFile reads the snapshot in a folder. A file that cannot be read counts as missing, because a peer's snapshot or
@@ -74,16 +74,16 @@ func (f *File) Changes() *watermark.Mark { return f.changes }
 // IsUnsaved reports whether the disk had no room for the newest snapshot.
 func (f *File) IsUnsaved() bool { return f.unsaved.Load() }
 
-// show makes a snapshot visible to peers. It need not be saved first, because any snapshot is safe to start from.
-func (f *File) show(s *Snapshot) {
+// publish makes a snapshot visible to peers. It need not be saved first, because any snapshot is safe to start from.
+func (f *File) publish(s *Snapshot) {
 	if f.newest.Swap(s) != s {
 		f.changes.Advance(f.changes.Load() + 1)
 	}
 }
 
-// Keep makes a snapshot the newest one, and saves it unless the disk is full. An error is fatal.
-func (f *File) Keep(s *Snapshot) error {
-	f.show(s)
+// Save makes a snapshot the newest one, and saves it unless the disk is full. An error is fatal.
+func (f *File) Save(s *Snapshot) error {
+	f.publish(s)
 	err := f.write(s)
 	if err != nil && !vfs.IsScarce(err) {
 		return fmt.Errorf("save %s: %w", f.path, err)
@@ -124,10 +124,10 @@ func (f *File) writeAt(b []byte, at int64) (err error) {
 	return out.Sync()
 }
 
-// Retry saves the newest snapshot if the disk had no room for it before.
-func (f *File) Retry() error {
+// RetrySave saves the newest snapshot if the disk had no room for it before.
+func (f *File) RetrySave() error {
 	if !f.unsaved.Load() {
 		return nil
 	}
-	return f.Keep(f.Latest())
+	return f.Save(f.Latest())
 }

@@ -13,25 +13,25 @@ import (
 )
 
 func (s *Snapshot) appendHead(b []byte, format byte) []byte {
-	b = binary.AppendVarint(binary.AppendVarint(b, s.Version), s.Taken)
-	b = binary.AppendUvarint(b, uint64(len(s.Lineage)))
-	for _, e := range s.Lineage {
+	b = binary.AppendVarint(binary.AppendVarint(b, s.Version), s.TakenAt)
+	b = binary.AppendUvarint(b, uint64(len(s.Epochs)))
+	for _, e := range s.Epochs {
 		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, e.Epoch), e.Start), e.ID)
 	}
 	if format == 1 {
 		return b
 	}
-	b = binary.AppendUvarint(binary.AppendUvarint(b, s.Delivery), uint64(len(s.Unlisted)))
-	for _, epoch := range slices.Sorted(maps.Keys(s.Unlisted)) {
-		by := s.Unlisted[epoch]
-		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, epoch), by.Shared), by.Key)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, s.LastDelivery), uint64(len(s.UnlistedEpochs)))
+	for _, epoch := range slices.Sorted(maps.Keys(s.UnlistedEpochs)) {
+		by := s.UnlistedEpochs[epoch]
+		b = binary.AppendUvarint(binary.AppendVarint(binary.AppendVarint(b, epoch), by.SharedLogEnd), by.Key)
 	}
-	b = append(b, byte(instrument.OneIf(s.Last)))
+	b = append(b, byte(instrument.OneIf(s.IsFinal)))
 	if format == 2 {
 		return b
 	}
-	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.History.ID), s.History.LogOffset), s.History.Time)
-	if s.Last {
+	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.Truncation.ID), s.Truncation.LogOffset), s.Truncation.Time)
+	if s.IsFinal {
 		b = s.Locks.append(b)
 	}
 	if format == 3 {
@@ -60,22 +60,22 @@ const maxClock = 1 << 50
 
 // readHead reads what appendHead wrote.
 func readHead(r *packed.Reader, format byte) *Snapshot {
-	s := &Snapshot{Version: r.Varint(), Taken: r.Varint(), Clock: 1}
+	s := &Snapshot{Version: r.Varint(), TakenAt: r.Varint(), Clock: 1}
 	for range r.Count() {
-		s.Lineage = append(s.Lineage,
+		s.Epochs = append(s.Epochs,
 			epochs.Entry{Epoch: r.Varint(), Start: r.Varint(), ID: r.Uvarint(math.MaxUint64)})
 	}
 	if format > 1 {
-		s.Delivery, s.Unlisted = r.Uvarint(math.MaxUint64), map[int64]Issuer{}
+		s.LastDelivery, s.UnlistedEpochs = r.Uvarint(math.MaxUint64), map[int64]ReceiptIssuer{}
 		for range r.Count() {
 			epoch := r.Varint()
-			s.Unlisted[epoch] = Issuer{Shared: r.Varint(), Key: r.Uvarint(math.MaxUint64)}
+			s.UnlistedEpochs[epoch] = ReceiptIssuer{SharedLogEnd: r.Varint(), Key: r.Uvarint(math.MaxUint64)}
 		}
-		s.Last = r.Uvarint(1) == 1
+		s.IsFinal = r.Uvarint(1) == 1
 	}
 	if format > 2 {
-		s.History = position.LastTruncation{ID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint(), Time: r.Varint()}
-		if s.Last {
+		s.Truncation = position.LastTruncation{ID: r.Uvarint(math.MaxUint64), LogOffset: r.Varint(), Time: r.Varint()}
+		if s.IsFinal {
 			s.Locks = readLocks(r)
 		}
 	}
@@ -87,7 +87,7 @@ func readHead(r *packed.Reader, format byte) *Snapshot {
 }
 
 func (s *Locks) append(b []byte) []byte {
-	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.Doubt)), uint64(len(s.Held)))
+	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.RecoveryLeft)), uint64(len(s.Held)))
 	for _, l := range s.Held {
 		b = binary.AppendUvarint(appendNames(b, l.Group, l.Topic), uint64(l.QueueID))
 		b = packed.AppendText(packed.AppendText(b, l.ClientID), l.Address)
@@ -97,7 +97,7 @@ func (s *Locks) append(b []byte) []byte {
 }
 
 func readLocks(r *packed.Reader) *Locks {
-	s := &Locks{Doubt: int64(r.Uvarint(MaxDoubt))}
+	s := &Locks{RecoveryLeft: int64(r.Uvarint(MaxLockRecovery))}
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		s.Held = append(s.Held, Lock{
 			Group: r.Text(), Topic: r.Text(), QueueID: int32(r.Uvarint(math.MaxInt32)),

@@ -12,7 +12,7 @@ func (st *State) readLite(r *packed.Reader) {
 	st.Lite.Read(r, func(text string) bool {
 		isForeign := groupmeta.IsRangesText(text)
 		if isForeign {
-			if err := st.Notes.Reaches.ReadText(text); err != nil {
+			if err := st.Meta.Delivered.ReadText(text); err != nil {
 				r.Fail(err)
 			}
 		}
@@ -20,9 +20,9 @@ func (st *State) readLite(r *packed.Reader) {
 	})
 }
 
-// checkStored checks the topic of a subscription. A lite group saves its callers under the name of a light queue whose
+// checkTopic checks the topic of a subscription. A lite group saves its callers under the name of a light queue whose
 // lite topic is empty.
-func checkStored(topic string) error {
+func checkTopic(topic string) error {
 	if parent, name, isLite := lite.Split(topic); isLite && name == "" {
 		return entry.ValidateTopicName(parent)
 	}

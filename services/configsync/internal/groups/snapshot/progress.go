@@ -18,15 +18,15 @@ const progressFormat = 1
 // Progress is what an archive or a backup keeps of the consumer groups besides their offsets.
 type Progress struct {
 	Chain        position.TruncationChain
-	History      uint64
+	TruncationID uint64
 	Broadcasters groupmeta.Broadcasters
-	Losses       groupmeta.Losses
+	Losses       groupmeta.RetentionLosses
 	// Subscriptions have one queue each.
 	Subscriptions []Subscription
 }
 
 // EncodeProgress returns the bytes of a Progress, or nil if it would be empty. The queues come from AppendProgress.
-func EncodeProgress(chain position.TruncationChain, history uint64, n *groupmeta.All, queues []byte) []byte {
+func EncodeProgress(chain position.TruncationChain, history uint64, n *groupmeta.Metadata, queues []byte) []byte {
 	if len(queues) == 0 && len(chain) == 0 && n.Losses.Len() == 0 {
 		return nil
 	}
@@ -40,7 +40,7 @@ func EncodeProgress(chain position.TruncationChain, history uint64, n *groupmeta
 // AppendProgress appends the listed queues without their leases. The coordinator's clock shows now.
 func (s Subscription) AppendProgress(b []byte, now int64) []byte {
 	for _, q := range s.Queues {
-		b = binary.AppendUvarint(appendNames(b, s.Group, s.Topic), uint64(max(s.CopyEnd, 0)))
+		b = binary.AppendUvarint(appendNames(b, s.Group, s.Topic), uint64(max(s.RetryLogEnd, 0)))
 		b = q.AppendProgress(binary.AppendUvarint(binary.AppendUvarint(b, uint64(q.Source)), uint64(q.ID)), now)
 	}
 	return b
@@ -59,12 +59,12 @@ func ParseProgress(data []byte, now int64, resets func(groupmeta.Queue) uint32) 
 	}
 	written := now - max(time.Now().UnixMilli()-int64(r.Uvarint(maxClock)), 0)
 	if e.Chain = readChain(r); len(e.Chain) > 0 {
-		e.History = r.Uvarint(math.MaxUint64)
+		e.TruncationID = r.Uvarint(math.MaxUint64)
 		e.Broadcasters.ReadAll(r)
 	}
 	e.Losses.ReadAll(r)
 	for r.Left() > 0 && r.Err() == nil {
-		x := Subscription{Group: r.Text(), Topic: r.Text(), CopyEnd: int64(r.Uvarint(math.MaxInt64))}
+		x := Subscription{Group: r.Text(), Topic: r.Text(), RetryLogEnd: int64(r.Uvarint(math.MaxInt64))}
 		q := x.queue(receipt.Source(r.Uvarint(uint64(receipt.Sources-1))), int32(r.Uvarint(entry.MaxQueues-1)))
 		at := groupmeta.Queue{Group: x.Group, Topic: q.Source.Topic(x.Group, x.Topic), ID: q.ID}
 		*q.Queue = inflight.ReadProgress(r, written, resets(at))

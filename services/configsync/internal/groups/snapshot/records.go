@@ -20,8 +20,8 @@ const magic = "TDIF"
 // Format is the format that this release writes. The releases 2, 3 and 4 write the formats 1, 2 and 3.
 const Format = 4
 
-// MarksFormat is the format of the first release that knows the marks among the offsets.
-const MarksFormat = 3
+// InternalOffsetsFormat is the format of the first release that knows the marks among the offsets.
+const InternalOffsetsFormat = 3
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -43,7 +43,7 @@ const (
 
 // NeedsBase reports whether the next snapshot should be a new base.
 func (s *Snapshot) NeedsBase() bool {
-	return s.Data == nil || len(s.Data)-s.base > changesPerBase*s.base+spareBytes
+	return s.Data == nil || len(s.Data)-s.baseSize > changesPerBase*s.baseSize+spareBytes
 }
 
 // checksum returns the last checksum in the first size bytes of a snapshot, or 0 if there is none.
@@ -59,7 +59,7 @@ func (s *Snapshot) Checksum() uint32 { return checksum(s.Data, len(s.Data)) }
 
 // Continues reports whether s begins with the snapshot that has this size and this checksum.
 func (s *Snapshot) Continues(size int64, sum uint32) bool {
-	return s.format() == Format && size >= int64(s.base) && size <= int64(len(s.Data)) &&
+	return s.format() == Format && size >= int64(s.baseSize) && size <= int64(len(s.Data)) &&
 		checksum(s.Data, int(size)) == sum
 }
 
@@ -68,7 +68,7 @@ type Record struct {
 	IsBase        bool
 	Subscriptions []byte // from Subscription.Append and AppendDropped
 	Lite          []byte // from lite.Group.AppendRows
-	Notes         *groupmeta.All
+	Meta          *groupmeta.Metadata
 }
 
 // Write completes a snapshot whose head is set. Its data is the previous snapshot with one more record, or a new base.
@@ -76,8 +76,8 @@ func (s *Snapshot) Write(previous *Snapshot, r Record) {
 	if r.IsBase {
 		previous = new(Snapshot)
 	}
-	body := append(r.Notes.Save(packed.AppendText(r.Subscriptions, ""), r.IsBase), r.Lite...)
-	if text := r.Notes.Reaches.SaveText(r.IsBase); text != "" {
+	body := append(r.Meta.Save(packed.AppendText(r.Subscriptions, ""), r.IsBase), r.Lite...)
+	if text := r.Meta.Delivered.SaveText(r.IsBase); text != "" {
 		body = lite.AppendForeignRow(body, text)
 	}
 	s.write(previous, body)
@@ -91,7 +91,7 @@ func (s *Snapshot) write(previous *Snapshot, body []byte) {
 	}
 	b = append(append(binary.BigEndian.AppendUint32(b, uint32(len(head)+len(body))), head...), body...)
 	s.Data = binary.BigEndian.AppendUint32(b, crc32.Update(previous.Checksum(), castagnoli, b[len(previous.Data):]))
-	s.base = cmp.Or(previous.base, len(s.Data))
+	s.baseSize = cmp.Or(previous.baseSize, len(s.Data))
 }
 
 // nextRecord returns the record that follows the first size bytes of data, and where it ends. The end is 0 if no
@@ -122,7 +122,7 @@ func (s *Snapshot) Extend(data []byte) (*Snapshot, error) {
 		return nil, errDamaged
 	}
 	var last []byte
-	size, base := len(s.Data), s.base
+	size, base := len(s.Data), s.baseSize
 	for record, end := nextRecord(data, size); end > 0; record, end = nextRecord(data, size) {
 		last, size, base = record, end, cmp.Or(base, end)
 	}
@@ -131,7 +131,7 @@ func (s *Snapshot) Extend(data []byte) (*Snapshot, error) {
 	}
 	r := packed.NewReader(last, false)
 	next := readHead(r, data[len(magic)])
-	next.Data, next.base = data[:size], base
+	next.Data, next.baseSize = data[:size], base
 	return next, r.Err()
 }
 

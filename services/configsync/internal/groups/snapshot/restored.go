@@ -18,14 +18,14 @@ func (f *File) restoredPath() string {
 	return filepath.Join(filepath.Dir(f.path), newfolder.ConsumersName)
 }
 
-// FollowsLeader reports whether a leader has taken the snapshot, or the one with which its stand-in began.
-func (s *Snapshot) FollowsLeader() bool { return s.Version > 0 }
+// DerivesFromLeader reports whether a leader has taken the snapshot, or the one with which its stand-in began.
+func (s *Snapshot) DerivesFromLeader() bool { return s.Version > 0 }
 
 // ReadRestored returns the file that a restore has left for the first leader, unless a leader has taken it over.
 func (f *File) ReadRestored() (data []byte, found bool, err error) {
-	if f.Latest().FollowsLeader() {
+	if f.Latest().DerivesFromLeader() {
 		return nil, false, nil
-	} else if offered := f.offered.Load(); offered != nil {
+	} else if offered := f.peerRestoreFile.Load(); offered != nil {
 		return *offered, true, nil
 	} else if !f.hasRestore.Load() {
 		return nil, false, nil
@@ -39,7 +39,7 @@ func (f *File) ReadRestored() (data []byte, found bool, err error) {
 
 // WantsRestored reports whether the node would need a peer's file of a restore if it led now.
 func (f *File) WantsRestored() bool {
-	return !f.Latest().FollowsLeader() && f.offered.Load() == nil && !f.hasRestore.Load()
+	return !f.Latest().DerivesFromLeader() && f.peerRestoreFile.Load() == nil && !f.hasRestore.Load()
 }
 
 // SendRestored sends the file of a restore to a peer that wants it, and reports whether it has done so.
@@ -61,25 +61,25 @@ func (f *File) SendRestored(
 // OfferRestored keeps a peer's file of a restore in memory, if the node wants one.
 func (f *File) OfferRestored(data []byte) {
 	if len(data) > 0 && f.WantsRestored() {
-		f.offered.Store(&data)
+		f.peerRestoreFile.Store(&data)
 	}
 }
 
 // SaveRestored writes the offered file, if there is one. After a failure, it stays in memory for the next call.
 func (f *File) SaveRestored() {
-	if offered := f.offered.Load(); offered != nil && durable.WriteFile(f.fsys, f.restoredPath(), *offered) == nil {
+	if offered := f.peerRestoreFile.Load(); offered != nil && durable.WriteFile(f.fsys, f.restoredPath(), *offered) == nil {
 		f.hasRestore.Store(true)
-		f.offered.Store(nil)
+		f.peerRestoreFile.Store(nil)
 	}
 }
 
 // forgetRestore removes the file that a restore has left, once a leader's snapshot is saved. If the removal fails, the
 // file does no harm beside that snapshot.
 func (f *File) forgetRestore(kept *Snapshot) {
-	if !kept.FollowsLeader() {
+	if !kept.DerivesFromLeader() {
 		return
 	}
-	f.offered.Store(nil)
+	f.peerRestoreFile.Store(nil)
 	if f.hasRestore.Swap(false) {
 		_ = f.fsys.Remove(f.restoredPath())
 	}

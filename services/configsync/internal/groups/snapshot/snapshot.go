@@ -14,19 +14,19 @@ type Snapshot struct {
 	// Version is the time at which a leader took the snapshot, or a little more so that versions grow. A stand-in keeps
 	// the version that it began with, because it has learned nothing newer from a leader.
 	Version int64
-	// Taken is the time of the snapshot in ms since 1970. In a stand-in's snapshot it is above the version.
-	Taken int64
-	// Lineage ends with the epoch in which the snapshot was taken.
-	Lineage epochs.History
-	// Last says that the coordinator changed nothing after this snapshot.
-	Last bool
-	// Delivery is the last delivery number that the coordinator had used.
-	Delivery uint64
-	// Unlisted has the epochs whose receipts count although the lineage lacks them, because they wrote no message.
-	Unlisted map[int64]Issuer
-	// History and Chain describe the last truncation of the log, and the earlier truncations.
-	History position.LastTruncation
-	Chain   position.TruncationChain
+	// TakenAt is the time of the snapshot in ms since 1970. In a stand-in's snapshot it is above the version.
+	TakenAt int64
+	// Epochs ends with the epoch in which the snapshot was taken.
+	Epochs epochs.History
+	// IsFinal says that the coordinator changed nothing after this snapshot.
+	IsFinal bool
+	// LastDelivery is the last delivery number that the coordinator had used.
+	LastDelivery uint64
+	// UnlistedEpochs has the epochs whose receipts count although the lineage lacks them, because they wrote no message.
+	UnlistedEpochs map[int64]ReceiptIssuer
+	// Truncation and Chain describe the last truncation of the log, and the earlier truncations.
+	Truncation position.LastTruncation
+	Chain      position.TruncationChain
 	// Locks has the locks of classic consumers. Only a last snapshot has them.
 	Locks *Locks
 	// Clock is the time since the coordinator's start, in ms.
@@ -35,20 +35,20 @@ type Snapshot struct {
 	// be extended.
 	Data []byte
 
-	base int // the length of the base in Data
+	baseSize int // the length of the base in Data
 }
 
-// Issuer is an epoch whose receipts may count.
-type Issuer struct {
-	Key    uint64 // seals the receipts
-	Shared int64  // below this offset, the epoch's log is the present log
+// ReceiptIssuer is an epoch whose receipts may count.
+type ReceiptIssuer struct {
+	Key          uint64 // seals the receipts
+	SharedLogEnd int64  // below this offset, the epoch's log is the present log
 }
 
 // Locks are the queues that classic consumers have locked.
 type Locks struct {
-	// Doubt is for how many ms a client may still hold a lock that is not listed, because of an earlier crash.
-	Doubt int64
-	Held  []Lock
+	// RecoveryLeft is for how many ms a client may still hold a lock that is not listed, because of an earlier crash.
+	RecoveryLeft int64
+	Held         []Lock
 }
 
 // Lock is a client's lock on a queue. Without a client id, it says that the queue is known to be free.
@@ -61,12 +61,12 @@ type Lock struct {
 
 // The highest values of Locks.Doubt and Lock.Age that the nodes of all releases read.
 const (
-	MaxDoubt   = 35_000
-	MaxLockAge = 60_000
+	MaxLockRecovery = 35_000
+	MaxLockAge      = 60_000
 )
 
 // Epoch returns the epoch in which the snapshot was taken.
-func (s *Snapshot) Epoch() int64 { return s.Lineage.Last().Epoch }
+func (s *Snapshot) Epoch() int64 { return s.Epochs.Last().Epoch }
 
 // After reports whether the snapshot exists, and is later than an epoch and a version.
 func (s *Snapshot) After(epoch, version int64) bool {
@@ -77,19 +77,19 @@ func (s *Snapshot) After(epoch, version int64) bool {
 // made for an older release knows less than its original.
 func (s *Snapshot) Compare(other *Snapshot) int {
 	return cmp.Or(cmp.Compare(s.Epoch(), other.Epoch()), cmp.Compare(s.Version, other.Version),
-		cmp.Compare(s.Taken, other.Taken), cmp.Compare(s.format(), other.format()))
+		cmp.Compare(s.TakenAt, other.TakenAt), cmp.Compare(s.format(), other.format()))
 }
 
-// IsOfStandIn reports whether a stand-in has taken the snapshot.
-func (s *Snapshot) IsOfStandIn() bool { return s.Taken > s.Version }
+// IsFromActingMaster reports whether a stand-in has taken the snapshot.
+func (s *Snapshot) IsFromActingMaster() bool { return s.TakenAt > s.Version }
 
 // Stamp returns the number by which callers know which of their reports the snapshot contains. It grows with each
 // snapshot of a leader or a stand-in.
-func (s *Snapshot) Stamp() int64 { return max(s.Version, s.Taken) }
+func (s *Snapshot) Stamp() int64 { return max(s.Version, s.TakenAt) }
 
 // Precedes reports whether the snapshot is from an earlier epoch of a log, and not from a rival's epoch with the same
 // number. A lineage drops an epoch without messages. Such an epoch looks like a rival's if it has begun a history.
 func (s *Snapshot) Precedes(log epochs.History) bool {
-	own, last := s.Lineage.Last(), log.Last()
-	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.History.ID)
+	own, last := s.Epochs.Last(), log.Last()
+	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.Truncation.ID)
 }

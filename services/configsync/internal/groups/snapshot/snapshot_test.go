@@ -26,22 +26,22 @@ func example(version int64) (base, changed *Snapshot) {
 	q, m := Queue{Queue: new(inflight.Queue), ID: 3}, &inflight.Member{ID: "m", Seen: 1}
 	q.SetBounds(10, 13)
 	q.Take(1, &inflight.Lease{Delivery: 9, Member: m, Invisible: 5000, MaxAttempts: 17, MaxOpen: 1000}, 3, false)
-	q.Sent(1, 10, 9, true)
+	q.MarkSent(1, 10, 9, true)
 	q.Acknowledge(1, 11, 9)
 	base = &Snapshot{
-		Version: version, Taken: 1000, Delivery: 9, Lineage: epochs.History{{Epoch: 2, Start: 0, ID: 7}}, Clock: 1,
-		History: position.LastTruncation{ID: 7, LogOffset: 0, Time: 900}, Chain: position.TruncationChain{{PreviousID: 0, LogOffset: 0}},
+		Version: version, TakenAt: 1000, LastDelivery: 9, Epochs: epochs.History{{Epoch: 2, Start: 0, ID: 7}}, Clock: 1,
+		Truncation: position.LastTruncation{ID: 7, LogOffset: 0, Time: 900}, Chain: position.TruncationChain{{PreviousID: 0, LogOffset: 0}},
 	}
 	// No names are known that have the short hashes of the example, so the notes are read from their bytes.
-	var n groupmeta.All
+	var n groupmeta.Metadata
 	n.Broadcasters.ReadAll(packed.NewReader([]byte{1, 6, 2, 1, 0, 16, 0}, false))
 	n.StartTimes.ReadAll(packed.NewReader([]byte{1, 3, 100}, false))
 	n.Losses.Count(groupmeta.Queue{Group: "G", Topic: "T", ID: 3}, 0, 10, func(_, _ int64) int64 { return 4 })
 	x, w := Subscription{Group: "G", Topic: "T", Queues: []Queue{q}}, &inflight.Writer{Now: 1}
-	base.Write(new(Snapshot), Record{IsBase: true, Subscriptions: x.Append(nil, w), Notes: &n})
+	base.Write(new(Snapshot), Record{IsBase: true, Subscriptions: x.Append(nil, w), Meta: &n})
 
 	changed = new(*base)
-	changed.Version, changed.Taken, changed.Clock, w.Now = version+1, 1100, 101, 101
+	changed.Version, changed.TakenAt, changed.Clock, w.Now = version+1, 1100, 101, 101
 	q.Acknowledge(101, 10, 9)
 	changed.write(base, append(x.Append(nil, w), "\x00"+"\x00\x00\x00\x00\x00\x00"+"\x00\x01\x03"...)) // removes start 3
 	return base, changed
@@ -66,7 +66,7 @@ func TestFormatPage(t *testing.T) {
 // TestClockJumps: a wall clock that went back lengthens no lease. A member has at least 3 s to report.
 func TestClockJumps(t *testing.T) {
 	base, _ := example(1)
-	for wall, left := range map[int64]int64{0: 5000, 1040: 4960, 1 << 40: inflight.Grace} {
+	for wall, left := range map[int64]int64{0: 5000, 1040: 4960, 1 << 40: inflight.GracePeriod} {
 		st, err := base.Decode(1, wall, false)
 		if err != nil {
 			t.Fatal(err)
@@ -105,7 +105,7 @@ func FuzzSnapshot(f *testing.F) {
 		record, _ := nextRecord(changed.InFormat(int32(older+1)), 0)
 		f.Add(older+1, record, changed.Data)
 	}
-	base.Last, base.Locks = true, &Locks{Doubt: 5, Held: []Lock{{Group: "G", Topic: "T", ClientID: "a", Age: 7}}}
+	base.IsFinal, base.Locks = true, &Locks{RecoveryLeft: 5, Held: []Lock{{Group: "G", Topic: "T", ClientID: "a", Age: 7}}}
 	f.Add(byte(Format), first, base.appendHead(nil, Format))
 	f.Fuzz(func(t *testing.T, format byte, first, second []byte) {
 		if s, err := Parse(second); err == nil && !bytes.HasPrefix(second, s.Data) {
@@ -124,7 +124,7 @@ func FuzzSnapshot(f *testing.F) {
 		for _, s := range st.Subscriptions {
 			s.append(nil, &inflight.Writer{Now: 1}, 4)
 			for _, q := range s.Queues {
-				if q.Floor() < 0 || q.Floor()+int64(q.Open()) > q.Next() {
+				if q.Floor() < 0 || q.Floor()+int64(q.OpenCount()) > q.Next() {
 					t.Fatalf("%+v", q)
 				}
 				q.SetBounds(0, q.Next())
@@ -163,7 +163,7 @@ func crashAtEveryPoint(t *testing.T, old, next *Snapshot) {
 					}
 				}
 			}
-			if err := f.Keep(old); err != nil {
+			if err := f.Save(old); err != nil {
 				t.Fatal(err)
 			}
 			at := fs.Ops() + step
@@ -174,13 +174,13 @@ func crashAtEveryPoint(t *testing.T, old, next *Snapshot) {
 				}
 				return memfs.Proceed
 			})
-			err := f.Keep(next)
+			err := f.Save(next)
 			fs.SetHook(nil)
 			if hit = fs.Ops() >= at; (err != nil) != (hit && i > 0) {
 				t.Fatalf("failure %d at step %d: %v", i, step, err)
 			}
 			crash(old, next)
-			if err == nil && f.Retry() == nil {
+			if err == nil && f.RetrySave() == nil {
 				crash(next)
 			}
 		}
@@ -210,8 +210,8 @@ func FuzzProgress(f *testing.F) {
 		all := parsed.Subscriptions
 		for _, x := range all {
 			var q inflight.Queue
-			if q.Join(1, x.Queues[0].Queue); q.Floor() < 0 || q.Floor()+int64(q.Open()) > q.Next() {
-				t.Errorf("%d messages are open between %d and %d", q.Open(), q.Floor(), q.Next())
+			if q.Merge(1, x.Queues[0].Queue); q.Floor() < 0 || q.Floor()+int64(q.OpenCount()) > q.Next() {
+				t.Errorf("%d messages are open between %d and %d", q.OpenCount(), q.Floor(), q.Next())
 			}
 		}
 	})

@@ -21,7 +21,7 @@ type State struct {
 	Subscriptions []Subscription                         // sorted by group and topic
 	Members       map[string]map[string]*inflight.Member // by group and client id
 	Lite          lite.Saved
-	Notes         groupmeta.All
+	Meta          groupmeta.Metadata
 }
 
 type groupTopic struct{ group, topic string }
@@ -30,7 +30,7 @@ type groupTopic struct{ group, topic string }
 // clock, or an empty state and an error. Each subscription gets a copy of the reader.
 func (s *Snapshot) Rebuild(reader inflight.Reader) (*State, error) {
 	st, all := &State{}, map[groupTopic]*Subscription{}
-	reader.Older = s.format() < Format
+	reader.OldFormat = s.format() < Format
 	for record, end := nextRecord(s.Data, 0); end > 0; record, end = nextRecord(s.Data, end) {
 		reader.Reader = packed.NewReader(record, false)
 		if st.apply(all, reader, s.format()); reader.Err() != nil {
@@ -40,10 +40,10 @@ func (s *Snapshot) Rebuild(reader inflight.Reader) (*State, error) {
 	for _, x := range slices.SortedFunc(maps.Values(all), func(a, b *Subscription) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
 	}) {
-		if err := cmp.Or(entry.ValidateGroupName(x.Group), checkStored(x.Topic)); err != nil {
+		if err := cmp.Or(entry.ValidateGroupName(x.Group), checkTopic(x.Topic)); err != nil {
 			return &State{}, err
 		}
-		x.reader.Written = s.Clock
+		x.reader.WrittenAt = s.Clock
 		x.reader.Finish()
 		st.Subscriptions = append(st.Subscriptions, *x)
 	}
@@ -57,9 +57,9 @@ func (st *State) apply(all map[groupTopic]*Subscription, r inflight.Reader, form
 		at := groupTopic{group: r.Text()}
 		if at.group == "" && format > 1 {
 			if format > 3 {
-				st.Notes.Read(r.Reader)
+				st.Meta.Read(r.Reader)
 			} else {
-				st.Notes.ReadOlder(r.Reader)
+				st.Meta.ReadOldFormat(r.Reader)
 			}
 			st.readLite(r.Reader)
 			return
@@ -77,7 +77,7 @@ func (st *State) apply(all map[groupTopic]*Subscription, r inflight.Reader, form
 			x = &Subscription{Group: at.group, Topic: at.topic, reader: new(r)}
 			all[at] = x
 		}
-		x.reader.Reader, x.reader.Written = r.Reader, written
+		x.reader.Reader, x.reader.WrittenAt = r.Reader, written
 		x.read(format)
 	}
 }
@@ -85,7 +85,7 @@ func (st *State) apply(all map[groupTopic]*Subscription, r inflight.Reader, form
 // Decode returns the state for a new coordinator, or an empty state and an error. The new coordinator's clock shows
 // now, and wall is the same moment in ms since 1970. With crashed, reports after the snapshot may be lost.
 func (s *Snapshot) Decode(now, wall int64, crashed bool) (*State, error) {
-	st, err := s.Rebuild(inflight.Reader{Now: now, Age: wall - s.Taken, Crashed: crashed})
+	st, err := s.Rebuild(inflight.Reader{Now: now, Age: wall - s.TakenAt, Crashed: crashed})
 	st.Members = map[string]map[string]*inflight.Member{}
 	for _, x := range st.Subscriptions {
 		if st.Members[x.Group] == nil {
@@ -97,9 +97,9 @@ func (s *Snapshot) Decode(now, wall int64, crashed bool) (*State, error) {
 	return st, err
 }
 
-// Join adds the progress from another state of the same epoch. A subscription that only the other state has may have
+// Merge adds the progress from another state of the same epoch. A subscription that only the other state has may have
 // been deleted since, so it is added only if known reports that its group still has offsets in its topic.
-func (st *State) Join(other *State, known func(group, topic string) bool) {
+func (st *State) Merge(other *State, known func(group, topic string) bool) {
 	index := make(map[groupTopic]int, len(st.Subscriptions))
 	for i, x := range st.Subscriptions {
 		index[groupTopic{x.Group, x.Topic}] = i
@@ -113,7 +113,7 @@ func (st *State) Join(other *State, known func(group, topic string) bool) {
 			i = len(st.Subscriptions)
 			st.Subscriptions = append(st.Subscriptions, Subscription{Group: x.Group, Topic: x.Topic})
 		}
-		st.Subscriptions[i].join(x)
+		st.Subscriptions[i].merge(x)
 	}
 }
 
@@ -131,11 +131,11 @@ func (st *State) InOlderFormat(head *Snapshot, format byte) []byte {
 	b := head.appendHead(append([]byte(magic), format), format)
 	for _, x := range st.Subscriptions {
 		if !strings.HasPrefix(x.Topic, rocketmq.LiteQueuePrefix) { // Older releases refuse a snapshot with such a name.
-			b = x.append(b, &inflight.Writer{Now: head.Clock, Older: true}, format)
+			b = x.append(b, &inflight.Writer{Now: head.Clock, OldFormat: true}, format)
 		}
 	}
 	if format > 1 {
-		b = st.Notes.AppendOlder(packed.AppendText(b, ""))
+		b = st.Meta.AppendOldFormat(packed.AppendText(b, ""))
 	}
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }

@@ -20,8 +20,8 @@ type Subscription struct {
 	Group, Topic string
 	// Callers are the proxies and Go clients that serve its ordered queues.
 	Callers []uint64
-	// CopyEnd is where the last retry or dead letter that has finished one of its messages ends in the log.
-	CopyEnd int64
+	// RetryLogEnd is where the last retry or dead letter that has finished one of its messages ends in the log.
+	RetryLogEnd int64
 	// Queues are sorted by source and id.
 	Queues []Queue
 
@@ -63,7 +63,7 @@ func (s Subscription) append(b []byte, w *inflight.Writer, format byte) []byte {
 	appendQueue := w.AppendFormat1
 	b = appendNames(b, s.Group, s.Topic)
 	if format > 3 {
-		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(w.Now)), uint64(max(s.CopyEnd, 0)))
+		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(w.Now)), uint64(max(s.RetryLogEnd, 0)))
 	}
 	if format > 1 {
 		b, appendQueue = binary.AppendUvarint(b, uint64(len(s.Callers))), w.Append
@@ -76,7 +76,7 @@ func (s Subscription) append(b []byte, w *inflight.Writer, format byte) []byte {
 		b = appendQueue(binary.AppendUvarint(binary.AppendUvarint(b, uint64(q.Source)), uint64(max(q.ID, 0))), q.Queue)
 	}
 	if format > 3 {
-		b = w.AppendRest(b)
+		b = w.AppendLeasesAndMembers(b)
 	}
 	return b
 }
@@ -85,7 +85,7 @@ func (s Subscription) append(b []byte, w *inflight.Writer, format byte) []byte {
 func (s *Subscription) read(format byte) {
 	r := s.reader
 	if format > 3 {
-		s.CopyEnd = int64(r.Uvarint(math.MaxInt64))
+		s.RetryLogEnd = int64(r.Uvarint(math.MaxInt64))
 	}
 	s.Callers = []uint64{UnknownCaller}
 	if format > 1 {
@@ -103,13 +103,13 @@ func (s *Subscription) read(format byte) {
 		}
 	}
 	if format > 3 {
-		r.ReadRest()
+		r.ReadLeasesAndMembers()
 	}
 }
 
-func (s *Subscription) join(other Subscription) {
-	s.CopyEnd = max(s.CopyEnd, other.CopyEnd)
+func (s *Subscription) merge(other Subscription) {
+	s.RetryLogEnd = max(s.RetryLogEnd, other.RetryLogEnd)
 	for _, q := range other.Queues {
-		s.queue(q.Source, q.ID).Join(1, q.Queue)
+		s.queue(q.Source, q.ID).Merge(1, q.Queue)
 	}
 }

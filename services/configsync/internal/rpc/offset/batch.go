@@ -12,7 +12,7 @@ func (s *Service) session(id uint64) (standsIn bool, _ error) {
 	if id == 0 {
 		return false, nil
 	}
-	return s.Coordinator.Session(id)
+	return s.Coordinator.CheckSession(id)
 }
 
 // commitBatch takes the commits of a request, and lowers offsets where it says so.
@@ -49,7 +49,7 @@ func (s *Service) commitBatch(
 		return nil, err
 	}
 	for _, r := range lower {
-		s.Coordinator.Moved(r.Group, resp.GetResetEpoch())
+		s.Coordinator.ApplyReset(r.Group, resp.GetResetEpoch())
 	}
 	return resp, nil
 }

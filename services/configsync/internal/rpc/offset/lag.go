@@ -84,7 +84,7 @@ func (s *Service) pulledKeys(req *configsyncv1.ListLagRequest) map[string]bool {
 		return nil
 	}
 	keys := map[string]bool{}
-	for group, topics := range s.Coordinator.PulledTopics() {
+	for group, topics := range s.Coordinator.ClassicTopics() {
 		for _, topic := range topics {
 			if s.delays.Snapshot(entry.Topics).Topic(topic) != nil {
 				keys[entry.OffsetKey(topic, group)] = true
@@ -193,7 +193,7 @@ func (r *lagRows) lags(
 		if bounds == nil {
 			l.MinOffset, l.MaxOffset, l.Lag = -1, -1, -1
 		} else if !deleted {
-			l.Lag, l.Removed = s.Coordinator.Account(group, topic, at, b)
+			l.Lag, l.Removed = s.Coordinator.LagAndLoss(group, topic, at, b)
 		}
 		if at.Queue == 0 && waiting != nil && !deleted {
 			l.Lag, l.Retries = l.GetLag()+waiting.GetMessages(), waiting

@@ -283,7 +283,7 @@ func (s *Service) liteRow(
 		}
 		var lag, removed int64
 		if at.Offset < t.Max || t.Min > 0 { // most lite topics are idle, and need no look at the coordinator
-			lag, removed = s.Coordinator.Account(group, rocketmq.LiteQueue(parent, name), at, t.Bounds)
+			lag, removed = s.Coordinator.LagAndLoss(group, rocketmq.LiteQueue(parent, name), at, t.Bounds)
 		}
 		sum.add(name, t, at.Offset, lag, removed)
 	}

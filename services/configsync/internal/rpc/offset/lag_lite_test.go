@@ -103,16 +103,16 @@ func (w *liteWorld) StoreTimes(_ context.Context, positions []storageclient.Posi
 	return slices.Repeat([]int64{5}, len(positions)), nil
 }
 
-func (*liteWorld) Account(_, _ string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64) {
+func (*liteWorld) LagAndLoss(_, _ string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64) {
 	return b.Max - max(at.Offset, b.Min), 0
 }
 
-func (w *liteWorld) LiteSubscriptions(_, _ string) []string                 { return w.subscribed }
-func (w *liteWorld) LiteTopicsInUse(_, _ string) map[string]bool            { return w.inUse }
-func (*liteWorld) DescribeLite(_, _ string, _ []*configsyncv1.LiteTopicLag) {}
-func (*liteWorld) WasReset(context.Context, table.Reset, uint32) []string   { return nil }
+func (w *liteWorld) LiteSubscriptions(_, _ string) []string                     { return w.subscribed }
+func (w *liteWorld) LiteTopicsInUse(_, _ string) map[string]bool                { return w.inUse }
+func (*liteWorld) DescribeLite(_, _ string, _ []*configsyncv1.LiteTopicLag)     {}
+func (*liteWorld) ReplicateReset(context.Context, table.Reset, uint32) []string { return nil }
 
-func (*liteWorld) BetweenExpiries(_ context.Context, f func() error) error { return f() }
+func (*liteWorld) WithExpiriesPaused(_ context.Context, f func() error) error { return f() }
 
 func (*liteWorld) Unsubscribed(string, string) bool { return false }
 

@@ -20,7 +20,7 @@ func inOneLife[Request, Result any](
 		return write(s, ctx, req)
 	}
 	var result Result
-	err := s.Coordinator.BetweenExpiries(ctx, func() (err error) {
+	err := s.Coordinator.WithExpiriesPaused(ctx, func() (err error) {
 		result, err = write(s, ctx, req)
 		return err
 	})

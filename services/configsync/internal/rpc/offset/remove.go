@@ -37,7 +37,7 @@ func (s *Service) removeOffsets(ctx context.Context, group string) error {
 		_, err = s.reset(ctx, rs)
 	}
 	if err == nil && s.queues != nil {
-		s.Coordinator.Removed(rs)
+		s.Coordinator.OffsetsRemoved(rs)
 	}
 	return err
 }

@@ -44,7 +44,7 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 	}
 	resp := &configsyncv1.ResetResponse{Offsets: saved.offsets}
 	if len(saved.resets) > 0 && s.queues != nil { // all were saved in one change
-		resp.UnconfirmedPeers = s.Coordinator.WasReset(ctx, saved.resets[0], saved.epoch)
+		resp.UnconfirmedPeers = s.Coordinator.ReplicateReset(ctx, saved.resets[0], saved.epoch)
 	}
 	return resp, nil
 }

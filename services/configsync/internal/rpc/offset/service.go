@@ -66,24 +66,24 @@ type Queues interface {
 
 // Coordinator is the coordinator of groups that share queues.
 type Coordinator interface {
-	// Committed notes a consumer that commits offsets by itself.
-	Committed(group string)
-	// WasReset returns the peers that have not saved a reset in time.
-	WasReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
-	// Moved lets the consumers of a group follow a reset.
-	Moved(group string, resetEpoch uint32)
-	// Session returns an error unless the coordinator with this number serves. CommitAhead commits at one that stands
+	// ObserveCommit notes a consumer that commits offsets by itself.
+	ObserveCommit(group string)
+	// ReplicateReset returns the peers that have not saved a reset in time.
+	ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
+	// ApplyReset lets the consumers of a group follow a reset.
+	ApplyReset(group string, resetEpoch uint32)
+	// CheckSession returns an error unless the coordinator with this number serves. CommitAhead commits at one that stands
 	// in.
-	Session(id uint64) (standsIn bool, _ error)
+	CheckSession(id uint64) (standsIn bool, _ error)
 	CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error
-	// BetweenExpiries calls f while the offsets of no lite topic expire. The caller has not entered the role.
-	BetweenExpiries(ctx context.Context, f func() error) error
-	// Account returns the messages that a group has left in a queue, and those that retention has taken from it.
-	Account(group, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64)
+	// WithExpiriesPaused calls f while the offsets of no lite topic expire. The caller has not entered the role.
+	WithExpiriesPaused(ctx context.Context, f func() error) error
+	// LagAndLoss returns the messages that a group has left in a queue, and those that retention has taken from it.
+	LagAndLoss(group, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64)
 	// Unsubscribed reports whether a group has members, and none of them subscribes to a topic.
 	Unsubscribed(group, topic string) bool
-	// PulledTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
-	PulledTopics() map[string][]string
+	// ClassicTopics returns the topics that classic members subscribe to, for each group that does not broadcast.
+	ClassicTopics() map[string][]string
 	// LiteSubscriptions returns the lite topics of a parent that the members of a group have subscribed to.
 	LiteSubscriptions(group, parent string) []string
 	// LiteTopicsInUse returns the lite topics of a parent in which a group may have progress that no offset shows yet.
@@ -92,8 +92,8 @@ type Coordinator interface {
 	DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag)
 	// Forget drops what it knows of where a group stands.
 	Forget(group string)
-	// Removed drops what it knows of the places whose offsets these resets have removed.
-	Removed(resets []table.Reset)
+	// OffsetsRemoved drops what it knows of the places whose offsets these resets have removed.
+	OffsetsRemoved(resets []table.Reset)
 	// Activity returns a group's members, and the retries and filtered messages of those that share queues.
 	Activity(group string) (members, retries, filtered int64)
 	DeadLetterQueues(ctx context.Context, ends *storageclient.TopicEnds) ([]*configsyncv1.DeadLetterQueue, error)
@@ -214,7 +214,7 @@ func (s *Service) check(ctx context.Context, o *configsyncv1.ConsumerOffset) (ta
 		return c, err
 	}
 	if s.queues != nil {
-		s.Coordinator.Committed(c.Group)
+		s.Coordinator.ObserveCommit(c.Group)
 		if err := s.queues.Allow(ctx, c.Topic, c.Queue, c.Offset); err != nil {
 			return c, err
 		}
@@ -225,7 +225,7 @@ func (s *Service) check(ctx context.Context, o *configsyncv1.ConsumerOffset) (ta
 		}
 		if max(at.Offset, 0) < c.Offset {
 			if b := s.queues.Bounds(ctx, c.Topic, c.Queue); at.Offset < b.Min {
-				s.Coordinator.Account(c.Group, c.Topic, at, b)
+				s.Coordinator.LagAndLoss(c.Group, c.Topic, at, b)
 			}
 		}
 	}

@@ -23,10 +23,10 @@ const (
 
 // Consumers is the coordinator of the groups.
 type Consumers interface {
-	// Reads reports whether a group may have a running consumer of a topic.
-	Reads(group, topic string) bool
-	// Removed drops what it knows of the places whose offsets these resets remove.
-	Removed(resets []table.Reset)
+	// MayBeReading reports whether a group may have a running consumer of a topic.
+	MayBeReading(group, topic string) bool
+	// OffsetsRemoved drops what it knows of the places whose offsets these resets remove.
+	OffsetsRemoved(resets []table.Reset)
 }
 
 // Cleaner removes the offsets in deleted topics while the node leads. A topic's marks stay if the topic had messages,
@@ -119,7 +119,7 @@ func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
 		return err
 	}
 	defer c.Marks.Role.Leave()
-	c.Consumers.Removed(all) // it would commit where the groups stand
+	c.Consumers.OffsetsRemoved(all) // it would commit where the groups stand
 	_, failure := c.Marks.Tables.ResetOffsets(ctx, all)
 	return errors.Join(err, failure)
 }
@@ -146,7 +146,7 @@ func (c *Cleaner) look(ctx context.Context, now time.Time, topic string) (all []
 	}
 	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
 		_, known := unusedSince[group]
-		if !known || c.Consumers.Reads(group, topic) || !c.Marks.Obsolete(topic, offsets.Offsets(topic, group)) {
+		if !known || c.Consumers.MayBeReading(group, topic) || !c.Marks.Obsolete(topic, offsets.Offsets(topic, group)) {
 			unusedSince[group] = now
 		}
 		if now.Sub(unusedSince[group]) < unusedFor {

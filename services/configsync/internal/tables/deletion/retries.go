@@ -73,7 +73,7 @@ func (c *Cleaner) cleanGroups(ctx context.Context) error {
 			continue
 		}
 		for _, topic := range c.Marks.retryTopics(group) {
-			if c.Consumers.Reads(group, topic) {
+			if c.Consumers.MayBeReading(group, topic) {
 				continue
 			}
 			if err := c.Marks.deleteIfDrained(ctx, group, topic); err != nil {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// batch is how many lite topics expire in one step. New lite messages wait while it is obeyed.
-	batch = 2048
+	// batchSize is how many lite topics expire in one step. New lite messages wait while it is obeyed.
+	batchSize = 2048
 	// batchRecords is how many records are obeyed in one change of the table. A record has up to about 200 names.
 	batchRecords = 64
 )
@@ -72,15 +72,15 @@ func (e *Expirer) Interval() time.Duration { return roundMinutes * e.Minute }
 
 func (e *Expirer) offsets() *table.Table { return e.Tables.Snapshot(entry.ConsumerOffsets) }
 
-// Obeyed returns the number of expiries whose offsets are removed.
-func (e *Expirer) Obeyed() int64 { return e.offsets().LiteExpiries() }
+// AppliedCount returns the number of expiries whose offsets are removed.
+func (e *Expirer) AppliedCount() int64 { return e.offsets().LiteExpiries() }
 
-// Follow obeys the expiries up to count. obey has to drop what the coordinator knows of the queues, and to call remove
+// ApplyUpTo obeys the expiries up to count. obey has to drop what the coordinator knows of the queues, and to call remove
 // when no commit for them is under way.
-func (e *Expirer) Follow(
-	ctx context.Context, count int64, obey func(queues []string, remove func() error) error,
+func (e *Expirer) ApplyUpTo(
+	ctx context.Context, count int64, apply func(queues []string, remove func() error) error,
 ) error {
-	for from := e.Obeyed(); from < count; from = e.Obeyed() {
+	for from := e.AppliedCount(); from < count; from = e.AppliedCount() {
 		queues, next, removed, err := e.read(ctx, from, count)
 		if err != nil {
 			return err
@@ -94,7 +94,7 @@ func (e *Expirer) Follow(
 			e.Log.Warn("retention has removed expiries that the offsets of this node have missed; "+
 				"groups read these lite topics from their first message", slog.Int("lite_topics", len(queues)))
 		}
-		if err := obey(queues, func() error { return e.Tables.ExpireLite(ctx, queues, next) }); err != nil {
+		if err := apply(queues, func() error { return e.Tables.ExpireLite(ctx, queues, next) }); err != nil {
 			return err
 		}
 	}
@@ -132,17 +132,17 @@ func liteQueuesOf(t *table.Table) (queues []string) {
 	return slices.Compact(queues)
 }
 
-// Round expires what is due. With thorough it also looks for offsets without a queue.
-func (e *Expirer) Round(ctx context.Context, c Coordinator, thorough bool) (err error) {
+// RunRound expires what is due. With thorough it also looks for offsets without a queue.
+func (e *Expirer) RunRound(ctx context.Context, c Coordinator, thorough bool) (err error) {
 	var wildcards wildcardGroups
 	for row := range e.Tables.Snapshot(entry.Topics).Ascend("") {
 		topic, _ := row.Value.(*entry.TopicConfig)
-		if life := Life(rocketmq.LiteExpiration(topic.Attributes), e.Minute); life > 0 {
+		if life := TimeToLive(rocketmq.LiteExpiration(topic.Attributes), e.Minute); life > 0 {
 			before := max(time.Now().Add(-life).UnixMilli(), 1)
-			judge := func(q *storagev1.Queue) bool {
+			isExpired := func(q *storagev1.Queue) bool {
 				return e.describe(c, q, wildcards.of(e.Tables.Snapshot(entry.Groups), row.Key)).Expires(life)
 			}
-			err = errors.Join(err, e.expire(ctx, c, row.Key, before, thorough, judge))
+			err = errors.Join(err, e.expire(ctx, c, row.Key, before, thorough, isExpired))
 		}
 	}
 	for _, parent := range c.LiteParents() {
@@ -163,12 +163,12 @@ func (e *Expirer) RemoveAll(ctx context.Context, c Coordinator, parent string, d
 
 // expire removes the lite topics of a parent that have been idle since before, ms, and that judge chooses.
 func (e *Expirer) expire(
-	ctx context.Context, c Coordinator, parent string, before int64, thorough bool, judge func(*storagev1.Queue) bool,
+	ctx context.Context, c Coordinator, parent string, before int64, thorough bool, isExpired func(*storagev1.Queue) bool,
 ) error {
 	for token := ""; ; {
-		idle, next, err := e.Storage.IdleLite(ctx, parent, before, batch, token)
+		idle, next, err := e.Storage.IdleLite(ctx, parent, before, batchSize, token)
 		if err == nil {
-			err = e.step(ctx, c, idle, judge)
+			err = e.expireBatch(ctx, c, idle, isExpired)
 		}
 		if err != nil {
 			return fmt.Errorf("expire the lite topics of %s: %w", parent, err)
@@ -181,17 +181,17 @@ func (e *Expirer) expire(
 		return nil
 	}
 	orphans, err := e.orphans(ctx, c, parent)
-	for some := range slices.Chunk(orphans, batch) {
+	for some := range slices.Chunk(orphans, batchSize) {
 		if err == nil {
-			err = e.step(ctx, c, some, judge)
+			err = e.expireBatch(ctx, c, some, isExpired)
 		}
 	}
 	return err
 }
 
-// step expires the queues that judge chooses, and waits until their offsets are removed.
-func (e *Expirer) step(
-	ctx context.Context, c Coordinator, queues []*storagev1.Queue, judge func(*storagev1.Queue) bool,
+// expireBatch expires the queues that judge chooses, and waits until their offsets are removed.
+func (e *Expirer) expireBatch(
+	ctx context.Context, c Coordinator, queues []*storagev1.Queue, isExpired func(*storagev1.Queue) bool,
 ) error {
 	if len(queues) == 0 {
 		return nil
@@ -202,11 +202,11 @@ func (e *Expirer) step(
 	if err := e.Tables.Flush(ctx); err != nil {
 		return err
 	}
-	obeyed := e.Obeyed()
-	if queues = slices.DeleteFunc(queues, func(q *storagev1.Queue) bool { return !judge(q) }); len(queues) == 0 {
+	applied := e.AppliedCount()
+	if queues = slices.DeleteFunc(queues, func(q *storagev1.Queue) bool { return !isExpired(q) }); len(queues) == 0 {
 		return nil
 	}
-	count, err := e.Storage.ExpireLite(ctx, queues, obeyed)
+	count, err := e.Storage.ExpireLite(ctx, queues, applied)
 	if err != nil {
 		return err
 	}
@@ -254,8 +254,8 @@ func (w *wildcardGroups) of(groups *table.Table, parent string) []string {
 
 // describe collects what decides about a queue. The offsets that a deleted group has left behind do not count. A
 // wildcard group subscribes to every lite topic that has a queue, also while it has no member.
-func (e *Expirer) describe(c Coordinator, q *storagev1.Queue, wildcards []string) Lite {
-	l := Lite{
+func (e *Expirer) describe(c Coordinator, q *storagev1.Queue, wildcards []string) TopicState {
+	l := TopicState{
 		Min: q.GetMinQueueOffset(), Max: q.GetMaxQueueOffset(), Offsets: map[string]int64{},
 		Idle: time.Since(time.UnixMilli(q.GetLastStoreTimestamp())),
 	}

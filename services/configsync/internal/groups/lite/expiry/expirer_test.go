@@ -60,10 +60,10 @@ func (n *node) expirer() *Expirer {
 func queueOf(name string) string { return rocketmq.LiteQueue("p", name) }
 
 // tableOf returns a table of an epoch that has obeyed so many expiries, with offsets of the group g by topic.
-func tableOf(epoch, obeyed int64, offsets map[string]int64) *table.Table {
+func tableOf(epoch, applied int64, offsets map[string]int64) *table.Table {
 	e := table.New(entry.ConsumerOffsets).Edit(epoch, 0)
-	if obeyed > 0 {
-		e.ExpireLite(nil, obeyed)
+	if applied > 0 {
+		e.ExpireLite(nil, applied)
 	}
 	for topic, offset := range offsets {
 		e.Commit(table.Commit{Topic: topic, Group: "g", Offset: offset})
@@ -91,7 +91,7 @@ func TestAnImportLeavesOutOffsetsOfEarlierLives(t *testing.T) {
 	})
 	for first, want := range [][]string{{queueOf("a"), "orders"}, {queueOf("a"), "orders"}, {"orders"}} {
 		n := &node{offsets: tableOf(1, 3, nil), expired: []string{"a", "x", "b"}, first: int64(first)}
-		got, err := n.expirer().ForImport(t.Context(), file)
+		got, err := n.expirer().FilterImport(t.Context(), file)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,10 +101,10 @@ func TestAnImportLeavesOutOffsetsOfEarlierLives(t *testing.T) {
 
 func TestATableThatHasMissedRemovedExpiriesLosesItsLiteOffsets(t *testing.T) {
 	others := []string{"%LMQ%x", "orders"}
-	for obeyed, want := range [][]string{others, others, append([]string{queueOf("a")}, others...)} {
+	for applied, want := range [][]string{others, others, append([]string{queueOf("a")}, others...)} {
 		offsets := map[string]int64{queueOf("a"): 3, queueOf("b"): 3, "%LMQ%x": 3, "orders": 9}
-		n := &node{offsets: tableOf(1, int64(obeyed), offsets), expired: []string{"a", "a", "b"}, first: 2}
-		err := n.expirer().Follow(t.Context(), 3, func(_ []string, remove func() error) error { return remove() })
+		n := &node{offsets: tableOf(1, int64(applied), offsets), expired: []string{"a", "a", "b"}, first: 2}
+		err := n.expirer().ApplyUpTo(t.Context(), 3, func(_ []string, remove func() error) error { return remove() })
 		if err != nil || n.offsets.LiteExpiries() != 3 {
 			t.Fatalf("%d expiries are obeyed, %v", n.offsets.LiteExpiries(), err)
 		}

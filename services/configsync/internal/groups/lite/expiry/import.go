@@ -8,9 +8,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// ForImport returns a table of consumer offsets without the offsets that may be of an earlier life of a lite topic, as
+// FilterImport returns a table of consumer offsets without the offsets that may be of an earlier life of a lite topic, as
 // they would hide its messages. An expiry that the local table has not obeyed yet is left to Follow.
-func (e *Expirer) ForImport(ctx context.Context, imported *table.Table) (*table.Table, error) {
+func (e *Expirer) FilterImport(ctx context.Context, imported *table.Table) (*table.Table, error) {
 	queues := liteQueuesOf(imported)
 	if len(queues) == 0 {
 		return imported, nil
@@ -23,13 +23,13 @@ func (e *Expirer) ForImport(ctx context.Context, imported *table.Table) (*table.
 	for _, queue := range queues {
 		ends[queue] = lives[queue].GetMaxQueueOffset()
 	}
-	for from := imported.LiteExpiries(); from < e.Obeyed(); {
-		expired, next, removed, err := e.read(ctx, from, e.Obeyed())
+	for from := imported.LiteExpiries(); from < e.AppliedCount(); {
+		expired, next, removed, err := e.read(ctx, from, e.AppliedCount())
 		if err != nil {
 			return nil, err
 		}
 		if from = next; removed {
-			expired, from = queues, e.Obeyed()
+			expired, from = queues, e.AppliedCount()
 		}
 		for _, queue := range expired {
 			if _, known := ends[queue]; known {

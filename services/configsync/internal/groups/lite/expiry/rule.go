@@ -8,21 +8,21 @@ import (
 
 // Times in minutes, as in RocketMQ.
 const (
-	shortestLife = 15
-	roundMinutes = 2
+	minTTLMinutes = 15
+	roundMinutes  = 2
 )
 
-// Life returns for how long a lite topic may be idle, by its parent's attribute; 0: for ever. A minute of the
+// TimeToLive returns for how long a lite topic may be idle, by its parent's attribute; 0: for ever. A minute of the
 // attribute lasts for minute.
-func Life(attribute, minute time.Duration) time.Duration {
+func TimeToLive(attribute, minute time.Duration) time.Duration {
 	if attribute <= 0 {
 		return 0
 	}
-	return max(attribute/time.Minute, shortestLife) * minute
+	return max(attribute/time.Minute, minTTLMinutes) * minute
 }
 
-// Lite is what decides about a lite topic.
-type Lite struct {
+// TopicState is what decides about a lite topic.
+type TopicState struct {
 	Min, Max int64         // of its queue; both are 0 if it has none
 	Idle     time.Duration // since its last message
 	// Offsets has the offset of each group that has one, and Subscribers the groups that subscribe to it.
@@ -33,7 +33,7 @@ type Lite struct {
 // Expires reports whether the lite topic has been idle for its life, and no group that has an offset or a subscriber
 // in it has unread messages. Offsets without a queue go as well, unless a subscriber waits for the first message
 // and they would hide none.
-func (l Lite) Expires(life time.Duration) bool {
+func (l TopicState) Expires(life time.Duration) bool {
 	if life <= 0 || l.Idle < life {
 		return false
 	}

@@ -16,7 +16,7 @@ func TestLife(t *testing.T) {
 	for attribute, want := range map[time.Duration]time.Duration{
 		0: 0, time.Minute: 15 * time.Second, time.Hour: time.Minute,
 	} {
-		if got := Life(attribute, time.Second); got != want {
+		if got := TimeToLive(attribute, time.Second); got != want {
 			t.Errorf("%v lasts %v, want %v", attribute, got, want)
 		}
 	}
@@ -25,19 +25,19 @@ func TestLife(t *testing.T) {
 func TestExpires(t *testing.T) {
 	read, unread, subscribed := map[string]int64{"g": 3}, map[string]int64{"g": 3, "h": 2}, []string{"g"}
 	for name, c := range map[string]struct {
-		Lite
+		TopicState
 		want bool
 	}{
-		"read":                 {Lite{Max: 3, Idle: time.Hour, Offsets: read, Subscribers: subscribed}, true},
-		"known to no group":    {Lite{Max: 3, Idle: time.Hour}, true},
-		"emptied by retention": {Lite{Min: 3, Max: 3, Idle: time.Hour, Offsets: unread}, true},
-		"offsets alone":        {Lite{Idle: time.Hour, Offsets: read}, true},
-		"stale offsets":        {Lite{Idle: time.Hour, Offsets: read, Subscribers: subscribed}, true},
-		"young":                {Lite{Max: 3, Idle: time.Hour - 1, Offsets: read}, false},
-		"unread":               {Lite{Max: 3, Idle: time.Hour, Offsets: unread}, false},
-		"subscribed":           {Lite{Max: 3, Idle: time.Hour, Subscribers: subscribed}, false},
-		"read by another":      {Lite{Max: 3, Idle: time.Hour, Offsets: read, Subscribers: []string{"h"}}, false},
-		"awaited":              {Lite{Idle: time.Hour, Subscribers: subscribed}, false},
+		"read":                 {TopicState{Max: 3, Idle: time.Hour, Offsets: read, Subscribers: subscribed}, true},
+		"known to no group":    {TopicState{Max: 3, Idle: time.Hour}, true},
+		"emptied by retention": {TopicState{Min: 3, Max: 3, Idle: time.Hour, Offsets: unread}, true},
+		"offsets alone":        {TopicState{Idle: time.Hour, Offsets: read}, true},
+		"stale offsets":        {TopicState{Idle: time.Hour, Offsets: read, Subscribers: subscribed}, true},
+		"young":                {TopicState{Max: 3, Idle: time.Hour - 1, Offsets: read}, false},
+		"unread":               {TopicState{Max: 3, Idle: time.Hour, Offsets: unread}, false},
+		"subscribed":           {TopicState{Max: 3, Idle: time.Hour, Subscribers: subscribed}, false},
+		"read by another":      {TopicState{Max: 3, Idle: time.Hour, Offsets: read, Subscribers: []string{"h"}}, false},
+		"awaited":              {TopicState{Idle: time.Hour, Subscribers: subscribed}, false},
 	} {
 		if c.Expires(time.Hour) != c.want || c.Expires(0) {
 			t.Errorf("%s: want %v", name, c.want)
@@ -89,7 +89,7 @@ func (w *walk) consume(group string) {
 // expire leaves the table as it is, so that any other step can come before follow.
 func (w *walk) expire(subscribers []string) {
 	w.follow()
-	l := Lite{Max: int64(len(w.queue)), Idle: time.Hour, Offsets: map[string]int64{}, Subscribers: subscribers}
+	l := TopicState{Max: int64(len(w.queue)), Idle: time.Hour, Offsets: map[string]int64{}, Subscribers: subscribers}
 	for group := range w.got {
 		if at, ok := w.offsets.Offset(walkQueue, group, 0); ok {
 			l.Offsets[group] = at.Offset
