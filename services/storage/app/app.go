@@ -449,7 +449,8 @@ func (a *app) openServer() error {
 	}
 	a.repairer = repairer
 	storagev1.RegisterStorageAdminServiceServer(a.server, &rpc.Admin{
-		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Operator: a.role, Repairer: repairer,
+		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Repairer: repairer,
+		Operator: a.role, Sites: a.role.Sites(),
 		Rollbacks: truncation.NewReader(a.fs, a.cfg.StorePathRootDir), Compose: a.status, Watched: a.configLink.Watched,
 		GiveUpTables: a.configLink.GiveUp, GiveUpPast: a.giveUpPast, NextRole: a.role.NextRole,
 	})

@@ -92,7 +92,7 @@ func (a *app) siteStatus(st mastership.State) *storagev1.SiteStatus {
 	if (site.Elsewhere || out.GetStandby()) && !st.Role.Master() && !site.CurrentAt.IsZero() {
 		out.CopyAge = durationpb.New(max(0, time.Since(site.CurrentAt)))
 	}
-	for _, r := range a.role.Remotes() {
+	for _, r := range a.role.Sites().Remotes() {
 		out.OtherSite = append(out.OtherSite, &storagev1.RemoteNode{
 			Address: r.Address, Responds: r.Responds, Master: r.Master, LagBytes: r.LagBytes, Lag: durationpb.New(r.Lag),
 			Reason: r.Reason, Remedy: r.Remedy,

@@ -34,6 +34,7 @@ type Admin struct {
 	Log      RawLog
 	Flusher  Flusher
 	Operator Operator
+	Sites    *mastership.SiteController
 	// GiveUpTables follows a promotion by force to an epoch; it may be nil.
 	GiveUpTables func(epoch int64, wasMaster bool)
 	Rollbacks    Rollbacks

@@ -19,9 +19,6 @@ type Operator interface {
 	Promote(ctx context.Context, force bool) (mastership.Promoted, error)
 	Demote(ctx context.Context) (mastership.Demoted, error)
 	Depose(ctx context.Context) (mastership.Promoted, error)
-	Switch(ctx context.Context) (mastership.SiteChanged, error)
-	Rejoin(ctx context.Context) (mastership.SiteChanged, error)
-	Unfence(ctx context.Context, depose bool) (mastership.SiteChanged, error)
 }
 
 // Rollbacks reads what was truncated from the log and kept.

@@ -16,11 +16,11 @@ func (s *Admin) ChangeSite(
 	var done mastership.SiteChanged
 	switch req.GetAction() {
 	case storagev1.SiteAction_SITE_ACTION_SWITCH:
-		done, err = s.Operator.Switch(ctx)
+		done, err = s.Sites.Switch(ctx)
 	case storagev1.SiteAction_SITE_ACTION_REJOIN:
-		done, err = s.Operator.Rejoin(ctx)
+		done, err = s.Sites.Rejoin(ctx)
 	case storagev1.SiteAction_SITE_ACTION_UNFENCE:
-		done, err = s.Operator.Unfence(ctx, req.GetDepose())
+		done, err = s.Sites.Unfence(ctx, req.GetDepose())
 		if err == nil && !done.Unchanged && s.GiveUpTables != nil { // The note may be of tables that only the standby has.
 			s.GiveUpTables(done.Epoch, false)
 		}

@@ -29,8 +29,8 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer close(m.ended)
 	var heartbeats sync.WaitGroup
 	defer heartbeats.Wait()
-	heartbeats.Go(func() { m.runOutside(ctx) })
-	heartbeats.Go(func() { m.runSites(ctx) })
+	heartbeats.Go(func() { m.sites.runOutside(ctx) })
+	heartbeats.Go(func() { m.sites.runSites(ctx) })
 	if m.o.Failover {
 		heartbeats.Go(func() { m.runHeartbeats(ctx) })
 		heartbeats.Go(func() { m.runRelief(ctx) })
@@ -47,8 +47,8 @@ func (m *Manager) Run(ctx context.Context) error {
 			e.done <- m.handle(e.in)
 		case <-m.ticks:
 			m.tick()
-		case <-m.siteNews:
-			_ = m.reviewSite() // What is not saved holds in memory, and is tried again.
+		case <-m.sites.news:
+			_ = m.sites.reviewSite() // What is not saved holds in memory, and is tried again.
 		case <-m.task.done:
 			m.stopTask(nil)
 		case <-ctx.Done():
@@ -99,7 +99,7 @@ func (m *Manager) handle(in input) (err error) {
 	case *takeOverCall:
 		in.election, err = m.takeOver(in.from, in.caller)
 	case siteCall:
-		err = m.handleSite(in)
+		err = m.sites.handleSite(in, m.hold != nil)
 	case *demoteCall:
 		in.result, err = m.demote()
 	default:
@@ -216,7 +216,7 @@ func (m *Manager) finish() error {
 	m.setWritable(false, ErrStopping.Reason, "start the storage again")
 	m.dropFollowers(ErrStopping)
 	m.log.SetAhead(false)
-	_ = m.saveSite(m.State().site, 0) // On a full disk, the next start learns the generation from the other nodes.
+	_ = m.sites.saveSite(m.State().site, 0) // On a full disk, the next start learns the generation from the other nodes.
 	return m.save(m.lin)
 }
 

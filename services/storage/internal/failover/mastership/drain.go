@@ -86,7 +86,7 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	if err := send(m.quiet(ctx)); err != nil {
 		return err
 	}
-	most := m.holdMost(r.NodeID)
+	most := m.sites.holdMost(r.NodeID)
 	late := time.NewTimer(most)
 	defer late.Stop()
 	select {

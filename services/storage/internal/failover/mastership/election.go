@@ -79,7 +79,7 @@ func (m *Manager) tick() {
 	case m.election != nil && found.key.Number >= m.election.key.Number:
 		m.stopTask(errMasterChanged)
 	case m.lin.Role.Master(), m.election != nil, m.State().site.Elsewhere:
-	case stands && m.hasAskedOtherSite():
+	case stands && m.sites.hasAskedOtherSite():
 		m.stand(stand, false, trace.SpanContext{})
 	case found != was:
 		m.stopTask(errMasterChanged)
@@ -185,7 +185,7 @@ func (m *Manager) decideElected(el *election, r round) epoch.LeadDecision {
 func (m *Manager) collectPromises(
 	ctx context.Context, req epoch.PromiseRequest, deadline time.Duration, decide func(round) epoch.LeadDecision,
 ) round {
-	ctx, span := m.step(ctx, "collect promises", trace.WithAttributes(epochKey.Int64(req.Epoch.Number)))
+	ctx, span := m.o.step(ctx, "collect promises", trace.WithAttributes(epochKey.Int64(req.Epoch.Number)))
 	defer span.End()
 	var alive []string
 	m.consult(func(e *epoch.Elector, s epoch.Self) {

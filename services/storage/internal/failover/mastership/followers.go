@@ -1,11 +1,14 @@
 package mastership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
+	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
@@ -64,6 +67,11 @@ func (m *Manager) downstream() []int64 {
 	return slices.Compact(ids)
 }
 
+// followersByID returns the slaves that have a link, in the order of their node ids.
+func (m *Manager) followersByID() []*follower {
+	return slices.SortedFunc(maps.Values(m.followers), func(a, b *follower) int { return cmp.Compare(a.id, b.id) })
+}
+
 // OnFollow answers a slave and keeps its control stream until the link ends. send is called from this goroutine only.
 func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func(epoch.FollowAnswer) error) error {
 	tail, err := m.sums.compareTail(ctx, r)
@@ -74,7 +82,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 	defer cancel(nil)
 	f := &follower{
 		id: r.NodeID, address: r.Address, downstream: r.Downstream, revoke: cancel, process: r.Process,
-		outside: m.isRemote(r.Address) || !m.set.Has(ctx, r.Address, r.NodeID),
+		outside: m.sites.isRemote(r.Address) || !m.set.Has(ctx, r.Address, r.NodeID),
 	}
 	f.caller, f.verdict = m.identifyFollower(ctx, r)
 	call := &followCall{request: r, tail: tail, follower: f}
@@ -91,7 +99,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		return err
 	}
 	var wg sync.WaitGroup
-	joined := m.set.WaitJoined(ctx, !f.outside || m.isRemote(r.Address), r.Address, r.NodeID, watchEvery)
+	joined := m.set.WaitJoined(ctx, !f.outside || m.sites.isRemote(r.Address), r.Address, r.NodeID, watchEvery)
 	wg.Go(func() {
 		select {
 		case <-f.gone:
@@ -127,7 +135,7 @@ func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (ep
 	if m.mustOutbid(f, r, a) {
 		m.update(func(s *State) { s.outsideEpoch = max(s.outsideEpoch, r.HighestEpoch().Number) })
 		// Most nodes have promised this epoch, so the standby's epoch of the same number can confirm nothing.
-		down = down || m.writable && m.o.Failover && m.lin.Elected && m.o.Pair == nil && m.isRemote(r.Address)
+		down = down || m.writable && m.o.Failover && m.lin.Elected && m.o.Pair == nil && m.sites.isRemote(r.Address)
 	}
 	if down && f.verdict != clonecheck.Absent && !m.hasLeftGroup(f, r) {
 		if err := m.yield(); err != nil {
@@ -177,7 +185,7 @@ func (m *Manager) grant(r epoch.FollowRequest, a epoch.FollowAnswer, f *follower
 	if err != nil {
 		return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: reasonOf(err), Remedy: remedyOf(err)}
 	}
-	if f.outside && !m.isRemote(r.Address) {
+	if f.outside && !m.sites.isRemote(r.Address) {
 		m.slog.Warn("a slave that is not among ha.peers follows: no put is confirmed by it", "node", r.NodeID, "address", r.Address)
 	}
 	if f.verdict == clonecheck.Absent {
@@ -213,4 +221,10 @@ func (m *Manager) dropFollowers(reason error) {
 		m.showAbsence(id, nil)
 	}
 	m.links.Shut(reason)
+}
+
+// hasLeftGroup reports whether a slave is a standby that was promoted and then demoted. No election would ever outbid
+// its epoch, so a master that stepped down for it would do so again and again.
+func (m *Manager) hasLeftGroup(f *follower, r epoch.FollowRequest) bool {
+	return f.outside && epochs.GenerationOf(r.HighestEpoch().Number) > epochs.GenerationOf(m.lin.HighestEpoch().Number)
 }

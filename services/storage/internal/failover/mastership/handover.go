@@ -111,7 +111,7 @@ func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
 	if len(successors) == 0 || !m.State().leads {
 		return ""
 	}
-	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "hand over", trace.WithAttributes(m.nodeAttribute()))
+	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "hand over", trace.WithAttributes(m.o.nodeAttribute()))
 	defer span.End()
 	ctx, cancel := context.WithTimeout(ctx, handOverWait)
 	defer cancel()

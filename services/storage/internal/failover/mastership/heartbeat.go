@@ -42,6 +42,13 @@ func (m *Manager) consult(f func(e *epoch.Elector, s epoch.Self)) {
 	}
 }
 
+// restartElectionTimer tells the Elector that a new generation has begun. m.mu is held.
+func (m *Manager) restartElectionTimer() {
+	if m.elector != nil {
+		m.elector.GenerationChanged(m.self())
+	}
+}
+
 // Readiness says whether the group would survive the loss of its master. It returns false without ha.failover, and
 // while the standby has the generation.
 func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
@@ -56,7 +63,7 @@ func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
 
 // request asks a peer to promise key, or with the zero key for its state.
 func (m *Manager) request(key epochs.Key) epoch.PromiseRequest {
-	r := m.claiming().Self
+	r := m.sites.claiming().Self
 	r.Epoch, r.First = key, m.State().Lineage.Epochs.First()
 	m.consult(func(e *epoch.Elector, s epoch.Self) { r = e.Request(s, r) })
 	return r

@@ -70,10 +70,10 @@ func (p identifiedPeers) Promise(ctx context.Context, addr string, r epoch.Promi
 	if slices.Contains(m.o.Peers, addr) {
 		m.identity.note(addr, err)
 		m.witnesses.notePeer(h.WitnessProcess, m.o.FailoverTimeout)
-	} else if m.set.N() == 1 && m.isRemote(addr) { // Only the other site can tell a node without peers that it is a copy.
+	} else if m.set.N() == 1 && m.sites.isRemote(addr) { // Only the other site can tell a node without peers that it is a copy.
 		m.identity.note(addr, err)
 	}
-	if m.lists(addr) {
+	if m.sites.lists(addr) {
 		m.clocks.note(addr, h.Clock)
 	}
 	return h, err
@@ -107,9 +107,6 @@ func (m *Manager) locate(c clonecheck.Caller) clonecheck.Caller {
 	return c
 }
 
-// identifyWait is the part of a caller's time that the question to its address may take.
-func (m *Manager) identifyWait() time.Duration { return m.set.Timeout / 3 }
-
 // checkProcess refuses each call of a duplicate, and the candidacy of a process that does not count.
 func (m *Manager) checkProcess(ctx context.Context, r epoch.PromiseRequest) error {
 	c := m.locate(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Process: r.Process, Source: r.From})
@@ -119,11 +116,11 @@ func (m *Manager) checkProcess(ctx context.Context, r epoch.PromiseRequest) erro
 	var verdict clonecheck.Verdict
 	switch {
 	case r.Epoch.Number > 0:
-		verdict = m.callers.Check(ctx, c, m.identifyWait())
+		verdict = m.callers.Check(ctx, c, m.set.identifyWait())
 	case m.o.Failover: // This node's own heartbeats ask the address.
 		verdict = m.callers.Known(c)
 	default:
-		verdict = m.callers.Screen(ctx, c, m.identifyWait())
+		verdict = m.callers.Screen(ctx, c, m.set.identifyWait())
 	}
 	if verdict == clonecheck.Listed {
 		m.identity.reached.Store(true)
@@ -132,39 +129,19 @@ func (m *Manager) checkProcess(ctx context.Context, r epoch.PromiseRequest) erro
 	return m.callers.Admit(c, verdict, r.Epoch.Number > 0)
 }
 
-// checkRemoteProcess refuses a copy of a machine of the other site, which must neither serve nor fence a node.
-func (m *Manager) checkRemoteProcess(ctx context.Context, r epoch.PromiseRequest) error {
-	if !m.isRemote(r.Site.Address) {
-		return nil
-	}
-	c := clonecheck.Caller{NodeID: r.NodeID, Address: r.Site.Address, Process: r.Process, Source: r.From, Outside: true}
-	verdict := m.callers.Check(ctx, c, m.identifyWait())
-	if verdict == clonecheck.Listed {
-		m.callers.NoteAdmission(c)
-	}
-	return m.callers.Admit(c, verdict, false)
-}
-
-// isRefusedByOtherSite reports whether this process has no peers, and all nodes that answer it take it for a copy.
-func (m *Manager) isRefusedByOtherSite() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.set.N() == 1 && m.identity.refusal() != nil && !slices.ContainsFunc(m.remotes, (*remote).responds)
-}
-
 // identifyFollower returns the process that asks for a link, and the verdict on it.
 func (m *Manager) identifyFollower(ctx context.Context, r epoch.FollowRequest) (clonecheck.Caller, clonecheck.Verdict) {
 	c := m.locate(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Source: r.From})
 	if r.Identifies && r.NodeID != m.o.NodeID && m.checkCaller(r.Cluster, r.BrokerName) == nil {
 		c.Process = r.Process
 	}
-	return c, m.callers.Check(ctx, c, m.identifyWait())
+	return c, m.callers.Check(ctx, c, m.set.identifyWait())
 }
 
 // watchVerdict ends the link of a slave that has begun or ceased to count. The slave then asks again.
 func (m *Manager) watchVerdict(ctx context.Context, f *follower) {
 	for pause := (backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pause.Wait(ctx); {
-		verdict := m.callers.Check(ctx, f.caller, m.identifyWait())
+		verdict := m.callers.Check(ctx, f.caller, m.set.identifyWait())
 		if verdict == clonecheck.Duplicate || (verdict == clonecheck.Absent) != (f.verdict == clonecheck.Absent) {
 			f.revoke(ErrReplaced)
 			return

@@ -31,6 +31,7 @@ type Manager struct {
 	sums       Checksums
 	slog       *slog.Logger
 	metrics    instruments
+	sites      *SiteController
 
 	// process is a random number. It distinguishes this node from one started on a copy of its folder and settings.
 	process   uint64
@@ -44,10 +45,6 @@ type Manager struct {
 	ticks syncx.Wakeup   // the Elector knows something new
 	beats []syncx.Wakeup // by peer: a heartbeat is due
 	ended chan struct{}  // closed when Run has returned
-
-	remotes        []*remote     // The list does not change after Open.
-	siteNews       syncx.Wakeup  // The node has learned something about the other site.
-	askedOtherSite chan struct{} // It is closed when the first calls to the other site have ended.
 
 	witnessBeat syncx.Wakeup // a heartbeat to the witness is due
 	goesAlone   syncx.Wakeup // the master is alone
@@ -82,9 +79,6 @@ type Manager struct {
 	election    *election
 	change      trace.Span // of the election or the promotion; nil: there is none
 	master      master
-	savedSite   *statefile.SiteRecord // It is nil while the content of the file is not known.
-	siteRole    siteRole              // at the last reviewSite
-	source      master                // the last master that was found at the other site
 	refusedVote logOnce
 	oneCopy     loglevel.Failure
 	copies      epoch.PairStatus // at the last tick
@@ -103,14 +97,19 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
 		replicator: replicator, process: randomID(), ticks: syncx.NewWakeup(), st: State{upstreamID: epoch.None},
 		acks: links, witnessBeat: syncx.NewWakeup(), goesAlone: syncx.NewWakeup(), linkFailures: map[string]bool{},
-		siteNews: syncx.NewWakeup(), askedOtherSite: make(chan struct{}),
 	}
 	if o.Pair != nil {
 		m.acks = o.Pair.Acks
 	}
 	m.set.Related = m.checkRelated
 	m.identifyCalls(calls)
-	m.set.Peers = sitePeers{m.set.Peers, m}
+	m.sites = &SiteController{
+		node: m, o: o, log: log, links: links, saved: m.saved, slog: m.slog,
+		callers: m.callers, identity: &m.identity, promoting: &m.promoting, mu: &m.mu, st: &m.st,
+		news: syncx.NewWakeup(), firstCallsDone: make(chan struct{}),
+	}
+	m.set.Peers = sitePeers{m.set.Peers, m.sites}
+	m.sites.set = m.set
 	next, err := m.load()
 	if err != nil {
 		return nil, err
@@ -118,12 +117,12 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	if err := m.saveStart(next); err != nil {
 		return nil, err
 	}
-	if err := m.loadSite(); err != nil {
+	if err := m.sites.loadSite(); err != nil {
 		return nil, err
 	}
 	m.loadForced()
 	if o.mayBeStandby() {
-		m.loadPromotion()
+		m.sites.loadPromotion()
 	}
 	if next.Role.Master() && next.Candidate.Number == 0 { // else a promotion was under way
 		m.led = next.Epochs.Last().Key()
@@ -138,6 +137,9 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	m.metrics, err = newInstruments(o.Meter, m)
 	return m, err
 }
+
+// Sites returns the part of the node that deals with the standby.
+func (m *Manager) Sites() *SiteController { return m.sites }
 
 // load reads the lineage as it is after this start.
 func (m *Manager) load() (epoch.Lineage, error) {

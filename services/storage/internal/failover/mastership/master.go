@@ -39,7 +39,7 @@ func (m *Manager) watchPeers(ctx context.Context) {
 	t := time.NewTicker(watchEvery)
 	defer t.Stop()
 	for ctx.Err() == nil {
-		_ = m.send(ctx, polled{m.claiming().Poll(ctx)}) // tried again with the next answers
+		_ = m.send(ctx, polled{m.sites.claiming().Poll(ctx)}) // tried again with the next answers
 		if !m.State().leads {
 			return
 		}
@@ -52,7 +52,7 @@ func (m *Manager) watchPeers(ctx context.Context) {
 
 // watch takes what the peers of a writable master say of newer epochs, of its own one, and of ha.required.
 func (m *Manager) watch(states []epoch.PeerState) error {
-	m.learnRivals(states)
+	m.sites.learnRivals(states)
 	replaced := false
 	m.consult(func(e *epoch.Elector, s epoch.Self) { replaced = e.WitnessOutranks(s) })
 	switch {

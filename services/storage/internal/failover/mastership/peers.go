@@ -213,3 +213,6 @@ func unreached(err error) string {
 	}
 	return strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:])
 }
+
+// identifyWait is the part of a caller's time that the question to its address may take.
+func (s peerSet) identifyWait() time.Duration { return s.Timeout / 3 }

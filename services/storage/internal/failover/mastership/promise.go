@@ -62,11 +62,12 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	if r.Site.Crosses && r.Process == m.process {
 		return h, errdefs.Invalid("address", "leads to the caller itself").WithRemedy("correct DNS, or the address")
 	}
-	if err := m.hearSite(ctx, r); err != nil {
+	if err := m.sites.hearSite(ctx, r); err != nil {
 		return h, err
 	}
 	if r.Site.Crosses {
-		return m.answerOtherSite(ctx, r), nil
+		m.sites.observeRemoteClaim(ctx, r)
+		return m.ownState(r), nil // The other site gets no promise.
 	}
 	if r.Identify {
 		return epoch.PeerState{NodeID: m.o.NodeID, Process: m.process}, nil
@@ -77,7 +78,7 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	if err := m.checkProcess(ctx, r); err != nil {
 		return h, err
 	}
-	unlisted := m.hearClaim(ctx, r)
+	unlisted := m.sites.hearClaim(ctx, r)
 	if m.o.Failover && r.Epoch.Number == 0 {
 		h = m.onHeartbeat(r)
 		h.Unlisted = unlisted
@@ -164,8 +165,8 @@ func (m *Manager) ownState(r epoch.PromiseRequest) epoch.PeerState {
 		Empty: l.Empty, Required: m.o.Required, InForce: l.Required, Held: l.Held,
 		Process: m.process, WitnessProcess: m.witnesses.own(), Clock: s.Now.UnixMilli(),
 	}
-	if h.WithoutPeers = m.set.N() == 1; m.agreesOnSites(r.Site) {
-		h.Site = m.siteNote(r.Site.Address)
+	if h.WithoutPeers = m.set.N() == 1; m.sites.agreesOnSites(r.Site) {
+		h.Site = m.sites.siteNote(r.Site.Address)
 	}
 	if r := m.st.rival; s.Now.Sub(r.called) <= rivalLasts {
 		h.Rival = r.address

@@ -61,7 +61,7 @@ func (m *Manager) Depose(ctx context.Context) (Promoted, error) { return m.promo
 
 func (m *Manager) promote(ctx context.Context, force, depose bool) (_ Promoted, err error) {
 	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "promotion",
-		trace.WithAttributes(m.nodeAttribute(), attribute.Bool("tandem.change.forced", force)))
+		trace.WithAttributes(m.o.nodeAttribute(), attribute.Bool("tandem.change.forced", force)))
 	defer func() { tracing.End(span, err) }()
 	if !m.promoting.CompareAndSwap(false, true) {
 		return Promoted{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
@@ -76,7 +76,7 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ Promoted, 
 		return Promoted{}, ErrNotPromoted.With("reason", "NO_PEERS").
 			WithRemedy("set ha.peers, so that the master at %s can hand over; or stop that one for good and force this", m.o.MasterAddress)
 	}
-	if err := m.admitPromotion(ctx, force, depose); err != nil {
+	if err := m.sites.admitPromotion(ctx, force, depose); err != nil {
 		return Promoted{}, err
 	}
 	s, r, err := m.assess(ctx, force)
@@ -84,11 +84,11 @@ func (m *Manager) promote(ctx context.Context, force, depose bool) (_ Promoted, 
 		return Promoted{}, err
 	}
 	if !force {
-		if err := m.checkListed(ctx, r); err != nil {
+		if err := m.sites.checkListed(ctx, r); err != nil {
 			return Promoted{}, err
 		}
-	} else if m.isUnlisted(r) {
-		return m.forceUnlisted(ctx, s, r, depose)
+	} else if m.sites.isUnlisted(r) {
+		return m.sites.forceUnlisted(ctx, s, r, depose)
 	}
 	planned := false
 	if addr := r.Master(); addr != "" && !s.Lineage.Role.Master() {
@@ -134,7 +134,7 @@ func (m *Manager) assess(ctx context.Context, force bool) (epoch.LeadState, roun
 
 // fetchRest has the writable master at addr hold its puts back and waits until this node has all of its log.
 func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (release func(), err error) {
-	_, span := m.step(ctx, "drain old master", trace.WithAttributes(tracing.Server(addr)...))
+	_, span := m.o.step(ctx, "drain old master", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()
 	ctx = tracing.Untraced(ctx) // The call Drain ends by its cancellation, which would look like a failure.
 	if err := m.waitCaughtUp(ctx, end, catchUpWait); err != nil {

@@ -4,17 +4,76 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"reflect"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
-// Any goroutine may learn of a new generation, and State then refuses puts and votes at once. This file has the actor's
-// part: it saves the generation, and ends the role that the generation rules out.
+// SiteController tracks which of a group's two sites may serve, calls the other site, and moves the master between
+// them. Any goroutine may learn of a new generation, and State then refuses puts and votes at once. This file has the
+// part that runs on the actor: it saves the generation, and ends the role that the generation rules out.
+type SiteController struct {
+	node      localNode
+	o         Options
+	log       Log
+	links     Links
+	set       peerSet
+	saved     *statefile.File
+	slog      *slog.Logger
+	callers   *clonecheck.Register
+	identity  *identity
+	promoting *atomic.Bool // It is true while a promotion or a change of the site runs.
+
+	// The node's lock and State are shared, so that a generation is compared with the epochs and published in one step.
+	mu *sync.Mutex
+	st *State
+
+	remotes        []*remote     // The list does not change after Open.
+	news           syncx.Wakeup  // It makes the actor call reviewSite.
+	firstCallsDone chan struct{} // It is closed when the first calls to the other site have ended.
+
+	// Only the actor uses the following.
+	savedRecord *statefile.SiteRecord // It is nil while the content of the file is not known.
+	role        siteRole              // at the last reviewSite
+	source      master                // the last master that was found at the other site
+}
+
+// localNode is what a SiteController needs from the Manager.
+type localNode interface {
+	State() State
+	update(func(*State))
+	send(context.Context, input) error
+	fetchRest(ctx context.Context, addr string, end int64) (release func(), err error)
+	placeOrder(ctx context.Context, s epoch.LeadState, r round, planned bool) error
+
+	// The caller holds the lock.
+	publish()
+	restartElectionTimer()
+
+	// The caller is the actor.
+	stepDown(next epoch.Lineage, reason error) error
+	stopWrites(reason, remedy string) error
+	stopTask(reason error)
+	dropFollowers(reason error)
+	followersByID() []*follower
+}
+
+// siteState is the part of State that only the SiteController changes.
+type siteState struct {
+	site          statefile.SiteRecord
+	siteChangedAt time.Time // when the node last learned of a new generation
+	promotion     int64     // the number of the epoch with which a standby has become master, or 0
+	rival         rival
+}
 
 // saveAgeEvery is how often a copy saves the time at which it was last current.
 const saveAgeEvery = time.Minute
@@ -54,177 +113,183 @@ type siteRole struct {
 }
 
 // loadSite reads the saved record, and adapts it to a node that has become the standby or has ceased to be it.
-func (m *Manager) loadSite() error {
-	saved, err := m.saved.ReadSite()
+func (c *SiteController) loadSite() error {
+	saved, err := c.saved.ReadSite()
 	if err != nil {
 		return err
 	}
-	r, o := saved, m.o.Sites
+	r, o, st := saved, c.o.Sites, c.node.State()
 	switch becomesStandby := o.Standby && !r.Standby && !r.Elsewhere; {
 	case r.Drill && !o.Drill:
 		return errDrill.WithMsg("a drill has used this folder, so it is no copy of the broker group any more")
-	case o.Drill && !r.Drill && (m.lin.Role.Master() || r.Standby && !r.Elsewhere):
+	case o.Drill && !r.Drill && (st.Lineage.Role.Master() || r.Standby && !r.Elsewhere):
 		return errFolderOfMaster.WithRemedy("run a drill only while the standby copies its broker group")
-	case becomesStandby && m.lin.Role.Master():
+	case becomesStandby && st.Lineage.Role.Master():
 		return errFolderOfMaster
 	case becomesStandby:
 		r.Site, r.Replaced = epoch.Site{Elsewhere: true}, nil
-	case !o.Standby && r.Standby && r.Copies(m.lin.Epochs, true):
+	case !o.Standby && r.Standby && r.Copies(st.Lineage.Epochs, true):
 		r.Site = epoch.Site{}
 	}
 	if r.CurrentAt.After(time.Now()) { // The clock was wrong then, or is now.
 		r.CurrentAt = time.Time{}
 	}
-	r.Standby, r.Drill, r.Unlisted = o.Standby, o.Drill, r.Unlisted && m.o.mayBeUnlisted()
-	m.savedSite, m.siteRole = &saved, siteRole{r.Generation, r.Copies(m.lin.Epochs, r.Standby)}
-	m.update(func(s *State) { s.site = r })
-	m.openRemotes(r.Replaced)
+	r.Standby, r.Drill, r.Unlisted = o.Standby, o.Drill, r.Unlisted && c.o.mayBeUnlisted()
+	c.savedRecord, c.role = &saved, siteRole{r.Generation, r.Copies(st.Lineage.Epochs, r.Standby)}
+	c.node.update(func(s *State) { s.site = r })
+	c.openRemotes(r.Replaced)
 	if r.Drill { // Otherwise the node starts on a full disk too, and reviewSite saves the record later.
-		return m.saveSite(r, 0)
+		return c.saveSite(r, 0)
 	}
 	return nil
 }
 
 // saveSite makes r durable, unless it differs from the saved record only by at most slack in CurrentAt.
-func (m *Manager) saveSite(r statefile.SiteRecord, slack time.Duration) error {
-	if old := m.savedSite; old != nil && r.CurrentAt.Sub(old.CurrentAt).Abs() <= slack {
+func (c *SiteController) saveSite(r statefile.SiteRecord, slack time.Duration) error {
+	if old := c.savedRecord; old != nil && r.CurrentAt.Sub(old.CurrentAt).Abs() <= slack {
 		rest := r
 		if rest.CurrentAt = old.CurrentAt; reflect.DeepEqual(rest, *old) {
 			return nil
 		}
 	}
-	m.savedSite = nil // After a failure the file may hold either record.
-	switch err := m.saved.WriteSite(r); {
+	c.savedRecord = nil // After a failure the file may hold either record.
+	switch err := c.saved.WriteSite(r); {
 	case errors.Is(err, vfs.ErrNoSpace):
-		return errSiteNotSaved.Wrap(err).WithRemedy("the disk of %s is full: free some space on it", m.o.Address)
+		return errSiteNotSaved.Wrap(err).WithRemedy("the disk of %s is full: free some space on it", c.o.Address)
 	case err != nil:
-		return errSiteNotSaved.Wrap(err).WithRemedy("make the data directory of %s writable", m.o.Address)
+		return errSiteNotSaved.Wrap(err).WithRemedy("make the data directory of %s writable", c.o.Address)
 	}
-	m.savedSite = &r
+	c.savedRecord = &r
 	return nil
 }
 
 // withSite returns the record of a node that knows of a generation.
-func (m *Manager) withSite(r statefile.SiteRecord, site epoch.Site) statefile.SiteRecord {
+func (c *SiteController) withSite(r statefile.SiteRecord, site epoch.Site) statefile.SiteRecord {
 	if r.Site = site; r.Standby && site.Elsewhere {
 		r.Replaced = nil
 	} else if r.Standby {
-		r.Replaced = m.o.Sites.Other
+		r.Replaced = c.o.Sites.Other
 	}
 	return r
 }
 
-// takeSite makes a generation current, unless a later one is known. m.mu is held.
-func (m *Manager) takeSite(site epoch.Site) {
-	was := m.st.site.Site
+// takeSite makes a generation current, unless a later one is known. c.mu is held.
+func (c *SiteController) takeSite(site epoch.Site) {
+	was := c.st.site.Site
 	if site == was || site.Generation < was.Generation {
 		return
 	}
-	m.st.site = m.withSite(m.st.site, site)
-	m.publish()
-	m.siteNews.Send()
+	c.st.site = c.withSite(c.st.site, site)
+	c.node.publish()
+	c.news.Send()
 	if site.Generation > was.Generation {
-		m.st.siteChangedAt = time.Now()
-		m.slog.Info("a new generation begins", "generation", site.Generation, "at_this_site", !site.Elsewhere)
-		if m.elector != nil {
-			m.elector.GenerationChanged(m.self())
-		}
+		c.st.siteChangedAt = time.Now()
+		c.slog.Info("a new generation begins", "generation", site.Generation, "at_this_site", !site.Elsewhere)
+		c.node.restartElectionTimer()
 	}
-	for _, r := range m.remotes {
+	c.callRemotesNow()
+}
+
+// callRemotesNow ends the pause before the next call to each node of the other site.
+func (c *SiteController) callRemotesNow() {
+	for _, r := range c.remotes {
 		r.due.Send()
 	}
 }
 
 // decideSite saves a decision of this node before any other node can learn of it.
-func (m *Manager) decideSite(site epoch.Site) error {
-	if err := m.saveSite(m.withSite(m.State().site, site), 0); err != nil {
+func (c *SiteController) decideSite(site epoch.Site) error {
+	if err := c.saveSite(c.withSite(c.node.State().site, site), 0); err != nil {
 		return err
 	}
-	m.update(func(*State) { m.takeSite(site) })
-	return m.reviewSite()
+	c.node.update(func(*State) { c.takeSite(site) })
+	return c.reviewSite()
 }
 
-// handleSite carries out a siteCall.
-func (m *Manager) handleSite(c siteCall) error {
-	site := m.State().site.Site
-	switch asked := c.note; {
-	case c.seize && site.Elsewhere:
-		return m.decideSite(site.Moved(m.lin, false))
-	case c.seize: // The other site may truncate its log for the unused generation, but must not for a forced one.
-		return m.decideSite(site.Moved(m.lin, true).Moved(m.lin, false))
-	case c.join && site.Elsewhere:
+// handleSite carries out a siteCall. isDrained says that this master holds its puts back.
+func (c *SiteController) handleSite(call siteCall, isDrained bool) error {
+	st := c.node.State()
+	site := st.site.Site
+	switch asked := call.note; {
+	case call.seize && site.Elsewhere:
+		return c.decideSite(site.Moved(st.Lineage, false))
+	case call.seize: // The other site may truncate its log for the unused generation, but must not for a forced one.
+		return c.decideSite(site.Moved(st.Lineage, true).Moved(st.Lineage, false))
+	case call.join && site.Elsewhere:
 		site.Joined = true
-		return m.decideSite(site)
-	case m.hold != nil && !site.Elsewhere && asked.SwitchEpoch == m.lin.Epochs.Last().ID && asked.SwitchEnd == m.log.End():
-		return m.decideSite(site.Moved(m.lin, true))
+		return c.decideSite(site)
+	case isDrained && !site.Elsewhere &&
+		asked.SwitchEpoch == st.Lineage.Epochs.Last().ID && asked.SwitchEnd == c.log.End():
+		return c.decideSite(site.Moved(st.Lineage, true))
 	}
-	return m.reviewSite()
+	return c.reviewSite()
 }
 
 // reviewSite acts on what the node has learned. It ends the role also if the record cannot be saved.
-func (m *Manager) reviewSite() error {
-	m.noteUnlistedSlave()
-	site := m.State().site
+func (c *SiteController) reviewSite() error {
+	c.noteUnlistedSlave()
+	st := c.node.State()
+	site := st.site
 	// An earlier copy of the folder has not asked, and cannot know whether the standby has used the generation.
-	if site.Standby && site.Asked == site.Generation && site.Unused(m.lin) && !m.promoting.Load() {
-		m.slog.Warn("a switch to this standby was interrupted, so the nodes serve again")
-		return m.decideSite(site.Moved(m.lin, true))
+	if site.Standby && site.Asked == site.Generation && site.Unused(st.Lineage) && !c.promoting.Load() {
+		c.slog.Warn("a switch to this standby was interrupted, so the nodes serve again")
+		return c.decideSite(site.Moved(st.Lineage, true))
 	}
-	source, role := m.remoteMaster(), siteRole{site.Generation, site.Copies(m.lin.Epochs, site.Standby)}
-	err := cmp.Or(m.saveSite(site, saveAgeEvery), m.endOutdatedRole(site.Site, source))
+	source, role := c.remoteMaster(), siteRole{site.Generation, site.Copies(st.Lineage.Epochs, site.Standby)}
+	err := cmp.Or(c.saveSite(site, saveAgeEvery), c.endOutdatedRole(site.Site, source))
 	switch {
-	case m.writable:
-	case role != m.siteRole:
-		m.stopTask(errSiteChanged)
-		m.dropFollowers(errSiteChanged)
-		m.update(func(s *State) { s.Master, s.Upstream.Address = "", "" })
-	case role.copies && source.addr != "" && source != m.source:
-		m.stopTask(errMasterChanged)
+	case c.node.State().leads:
+	case role != c.role:
+		c.node.stopTask(errSiteChanged)
+		c.node.dropFollowers(errSiteChanged)
+		c.node.update(func(s *State) { s.Master, s.Upstream.Address = "", "" })
+	case role.copies && source.addr != "" && source != c.source:
+		c.node.stopTask(errMasterChanged)
 	}
-	m.siteRole, m.source = role, cmp.Or(source, m.source)
+	c.role, c.source = role, cmp.Or(source, c.source)
 	return err
 }
 
 // endOutdatedRole stops a master of an earlier generation, and one on a copy of a machine. A master without ha.failover
 // keeps its role during a planned switch, because no node would elect it again if the standby gave the generation back.
-func (m *Manager) endOutdatedRole(site epoch.Site, source master) (err error) {
-	outdated := site.Elsewhere || m.writable && site.Outdates(m.lin.Epochs)
-	replaced := site.Elsewhere && (m.o.Sites.Standby || !site.Joined || source.addr != "")
+func (c *SiteController) endOutdatedRole(site epoch.Site, source master) (err error) {
+	st := c.node.State()
+	outdated := site.Elsewhere || st.leads && site.Outdates(st.Lineage.Epochs)
+	replaced := site.Elsewhere && (c.o.Sites.Standby || !site.Joined || source.addr != "")
 	switch {
-	case m.writable && !outdated && m.isRefusedByOtherSite():
-		err = m.stopWrites(epoch.ReasonSameNode, "stop this process if it runs on a copy of a machine")
-	case !m.lin.Role.Master() || !outdated:
+	case st.leads && !outdated && c.isRefusedByOtherSite():
+		err = c.node.stopWrites(epoch.ReasonSameNode, "stop this process if it runs on a copy of a machine")
+	case !st.Lineage.Role.Master() || !outdated:
 		return nil
-	case m.o.Failover || replaced:
-		err = m.stepDown(epoch.SteppedDown(m.lin), errSiteChanged)
-	case m.writable:
-		err = m.stopWrites(errSiteChanged.Reason, errSiteChanged.Remedy)
+	case c.o.Failover || replaced:
+		err = c.node.stepDown(epoch.SteppedDown(st.Lineage), errSiteChanged)
+	case st.leads:
+		err = c.node.stopWrites(errSiteChanged.Reason, errSiteChanged.Remedy)
 	default:
 		return nil
 	}
 	if err == nil {
-		m.stopTask(errSiteChanged)
+		c.node.stopTask(errSiteChanged)
 	}
 	return err
 }
 
-// followOtherSite is followOnce for a node of the site that does not serve.
-func (m *Manager) followOtherSite(ctx context.Context) error {
-	if !m.o.Sites.declared() { // It may be that no node calls this one when the generation comes back.
-		m.set.Poll(ctx)
-		m.askSource(ctx, m.set)
+// findUpstream returns the master that a node of the site that does not serve has to follow, or why there is none.
+func (c *SiteController) findUpstream(ctx context.Context) (address string, err error) {
+	if !c.o.Sites.declared() { // It may be that no node calls this one when the generation comes back.
+		c.set.Poll(ctx)
+		c.askSource(ctx, c.set)
 	}
-	st, source := m.State(), m.remoteMaster()
+	st, source := c.node.State(), c.remoteMaster()
 	switch {
 	case st.site.Drill:
-		return errDrill.WithRemedy("rehearse the promotion with `tandemctl promote %s --force`", m.o.Address)
-	case !m.o.Sites.declared():
-		return refusalOf(epoch.ReasonFenced, remedyUnknownStandby)
+		return "", errDrill.WithRemedy("rehearse the promotion with `tandemctl promote %s --force`", c.o.Address)
+	case !c.o.Sites.declared():
+		return "", refusalOf(epoch.ReasonFenced, remedyUnknownStandby)
 	case !st.site.Copies(st.Lineage.Epochs, st.site.Standby):
-		return refusalOf(epoch.ReasonFenced, fencedRemedy(m.o.Address, st.site.Standby))
+		return "", refusalOf(epoch.ReasonFenced, fencedRemedy(c.o.Address, st.site.Standby))
 	case source.addr == "" || st.Role.Master():
-		return ErrNoUpstream.WithRemedy("%s", m.silentSiteRemedy())
+		return "", ErrNoUpstream.WithRemedy("%s", c.silentSiteRemedy())
 	}
-	m.showLink(func(*Upstream) {}, source.addr)
-	return m.follow(ctx, source.addr, purpose{master: true})
+	return source.addr, nil
 }

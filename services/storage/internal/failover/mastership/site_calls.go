@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/clonecheck"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
@@ -29,7 +30,7 @@ type remote struct {
 	address string
 	due     syncx.Wakeup
 
-	// Manager.mu guards the following.
+	// SiteController.mu guards the following.
 	state    epoch.PeerState // its last answer
 	answered time.Time       // when that answer was asked for
 	err      error           // of the last call
@@ -58,69 +59,71 @@ func (p *copyProgress) observe(at time.Time, source, copied int64) time.Time {
 }
 
 // openRemotes lists the other site, and the replaced nodes that no other part of this package calls.
-func (m *Manager) openRemotes(replaced []string) {
-	known := slices.Concat(m.o.Sites.Other, m.o.Peers, []string{m.o.Address, m.o.MasterAddress})
-	for _, address := range slices.Concat(m.o.Sites.Other, without(replaced, known...)) {
-		if !m.o.Sites.Drill {
-			m.remotes = append(m.remotes, &remote{address: address, due: syncx.NewWakeup()})
+func (c *SiteController) openRemotes(replaced []string) {
+	known := slices.Concat(c.o.Sites.Other, c.o.Peers, []string{c.o.Address, c.o.MasterAddress})
+	for _, address := range slices.Concat(c.o.Sites.Other, without(replaced, known...)) {
+		if !c.o.Sites.Drill {
+			c.remotes = append(c.remotes, &remote{address: address, due: syncx.NewWakeup()})
 		}
 	}
-	if len(m.o.Sites.Other) == 0 {
-		close(m.askedOtherSite)
+	if len(c.o.Sites.Other) == 0 {
+		close(c.firstCallsDone)
 	}
 }
 
 // isRemote reports whether a slave is of the other site, and therefore confirms nothing.
-func (m *Manager) isRemote(address string) bool { return slices.Contains(m.o.Sites.Other, address) }
+func (c *SiteController) isRemote(address string) bool {
+	return slices.Contains(c.o.Sites.Other, address)
+}
 
-func (m *Manager) crosses(address string) bool {
-	return slices.ContainsFunc(m.remotes, func(r *remote) bool { return r.address == address })
+func (c *SiteController) crosses(address string) bool {
+	return slices.ContainsFunc(c.remotes, func(r *remote) bool { return r.address == address })
 }
 
 // hasAskedOtherSite reports whether the first calls to the other site have ended.
-func (m *Manager) hasAskedOtherSite() bool { return syncx.IsClosed(m.askedOtherSite) }
+func (c *SiteController) hasAskedOtherSite() bool { return syncx.IsClosed(c.firstCallsDone) }
 
 // sitePeers exchanges a SiteNote in each Promise, so that no node asks for a vote without passing on a fence.
 type sitePeers struct {
 	Peers
-	m *Manager
+	sites *SiteController
 }
 
 // Promise implements Peers.
 func (p sitePeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
-	m, asked := p.m, r.Site
-	m.mu.Lock()
-	r.Site = m.siteNote(addr)
-	hasLeft := m.st.site.Unlisted && slices.Contains(m.st.site.Replaced, addr)
-	m.mu.Unlock()
+	c, asked := p.sites, r.Site
+	c.mu.Lock()
+	r.Site = c.siteNote(addr)
+	hasLeft := c.st.site.Unlisted && slices.Contains(c.st.site.Replaced, addr)
+	c.mu.Unlock()
 	r.Site.SwitchEpoch, r.Site.SwitchEnd, r.Apart = asked.SwitchEpoch, asked.SwitchEnd, hasLeft || r.Site.Crosses
 	if hasLeft && r.Epoch.Number > 0 { // Nodes that promised this epoch would hold their elections in its generation.
-		if h, err := p.Promise(ctx, addr, m.listingRequest()); err != nil || h.Omits(m.o.NodeID) {
+		if h, err := p.Promise(ctx, addr, c.listingRequest()); err != nil || h.Omits(c.o.NodeID) {
 			return epoch.PeerState{}, cmp.Or(err, errNotListed)
 		}
 	}
 	h, err := p.Peers.Promise(ctx, addr, r)
 	if err == nil && h.Site.Address != "" {
-		m.learnSite(h.Site, m.lists(addr))
+		c.learnSite(h.Site, c.lists(addr))
 	}
 	return h, err
 }
 
-func (m *Manager) lists(address string) bool {
-	return m.isRemote(address) || slices.Contains(m.o.Peers, address)
+func (c *SiteController) lists(address string) bool {
+	return c.isRemote(address) || slices.Contains(c.o.Peers, address)
 }
 
-// siteNote returns what this node tells the one at an address, which may be nothing. m.mu is held.
-func (m *Manager) siteNote(to string) epoch.SiteNote {
-	s, o, crosses := &m.st, m.o.Sites, m.crosses(to)
+// siteNote returns what this node tells the one at an address, which may be nothing. c.mu is held.
+func (c *SiteController) siteNote(to string) epoch.SiteNote {
+	s, o, crosses := c.st, c.o.Sites, c.crosses(to)
 	if !crosses && s.site.Generation == 0 {
 		return epoch.SiteNote{}
 	}
 	n := epoch.SiteNote{
-		Site: s.site.Site, Address: m.o.Address, LogID: s.Lineage.Epochs.First().ID, Crosses: crosses,
+		Site: s.site.Site, Address: c.o.Address, LogID: s.Lineage.Epochs.First().ID, Crosses: crosses,
 		Obstacle: s.Upstream.Reason, Archives: o.Archives,
 	}
-	if crosses && !m.isRemote(to) { // The generation of a later standby does not belong to the replaced nodes.
+	if crosses && !c.isRemote(to) { // The generation of a later standby does not belong to the replaced nodes.
 		n.Elsewhere, n.Joined = false, false
 	}
 	if s.cannotSave && n.Obstacle != epoch.ReasonFenced {
@@ -134,75 +137,74 @@ func (m *Manager) siteNote(to string) epoch.SiteNote {
 
 // agreesOnSites is false if this node's configuration contradicts the sender's view of which site it is in. That
 // happens while an operator adds the key, names another standby, or makes a standby one of the nodes.
-func (m *Manager) agreesOnSites(n epoch.SiteNote) bool {
+func (c *SiteController) agreesOnSites(n epoch.SiteNote) bool {
 	if n.Crosses {
-		return m.crosses(n.Address)
+		return c.crosses(n.Address)
 	}
-	return !m.o.Sites.Standby && !m.crosses(n.Address)
+	return !c.o.Sites.Standby && !c.crosses(n.Address)
 }
 
-func (m *Manager) learnSite(n epoch.SiteNote, listed bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.takeSite(m.st.site.Learn(m.st.Lineage, m.log.End(), n, listed))
+func (c *SiteController) learnSite(n epoch.SiteNote, listed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.takeSite(c.st.site.Learn(c.st.Lineage, c.log.End(), n, listed))
 }
 
 // hearSite takes the note of a caller. A standby that takes over relies on the fence in the answer, and a candidate on
 // the end of a fence, so these callers wait until the actor has saved the generation.
-func (m *Manager) hearSite(ctx context.Context, r epoch.PromiseRequest) error {
+func (c *SiteController) hearSite(ctx context.Context, r epoch.PromiseRequest) error {
 	n := r.Site
-	if n.Address == "" || !m.agreesOnSites(n) {
+	if n.Address == "" || !c.agreesOnSites(n) {
 		return nil
 	}
-	if err := m.checkRemoteProcess(ctx, r); err != nil {
+	if err := c.checkRemoteProcess(ctx, r); err != nil {
 		return err
 	}
-	m.learnSite(n, m.lists(n.Address))
-	if n.SwitchEpoch == 0 && r.Epoch.Number == 0 && (!n.Crosses || n.Elsewhere || m.o.Sites.Standby) {
+	c.learnSite(n, c.lists(n.Address))
+	if n.SwitchEpoch == 0 && r.Epoch.Number == 0 && (!n.Crosses || n.Elsewhere || c.o.Sites.Standby) {
 		return nil
 	}
-	if err := m.send(ctx, siteCall{note: n}); n.Crosses {
+	if err := c.node.send(ctx, siteCall{note: n}); n.Crosses {
 		return err
 	}
 	return nil // A node with a full disk still votes.
 }
 
-// answerOtherSite promises nothing. A caller that cannot set a saved fence here stops the master by its claim.
-func (m *Manager) answerOtherSite(ctx context.Context, r epoch.PromiseRequest) epoch.PeerState {
-	if r.Site.Generation == 0 || !m.agreesOnSites(r.Site) {
-		m.hearClaim(ctx, r)
+// observeRemoteClaim lets a caller from the other site stop the master by its claim, if it cannot set a saved fence.
+func (c *SiteController) observeRemoteClaim(ctx context.Context, r epoch.PromiseRequest) {
+	if r.Site.Generation == 0 || !c.agreesOnSites(r.Site) {
+		c.hearClaim(ctx, r)
 	}
-	return m.ownState(r)
 }
 
 // runSites keeps in touch with the other site until ctx ends.
-func (m *Manager) runSites(ctx context.Context) {
+func (c *SiteController) runSites(ctx context.Context) {
 	ctx = tracing.Untraced(ctx)
 	var first, all sync.WaitGroup
 	defer all.Wait()
-	for _, r := range m.remotes {
+	for _, r := range c.remotes {
 		first.Add(1)
 		all.Go(func() {
-			m.askRemote(ctx, r)
+			c.askRemote(ctx, r)
 			first.Done()
-			m.watchRemote(ctx, r)
+			c.watchRemote(ctx, r)
 		})
 	}
-	if len(m.o.Sites.Other) > 0 {
+	if len(c.o.Sites.Other) > 0 {
 		first.Wait()
-		close(m.askedOtherSite)
+		close(c.firstCallsDone)
 	}
 	var listing listingWatch
 	for backoff.Sleep(ctx, remoteEvery) {
-		m.watchListing(ctx, &listing)
-		m.siteNews.Send() // The actor tries again what it could not save.
+		c.watchListing(ctx, &listing)
+		c.news.Send() // The actor tries again what it could not save.
 	}
 }
 
-func (m *Manager) watchRemote(ctx context.Context, r *remote) {
+func (c *SiteController) watchRemote(ctx context.Context, r *remote) {
 	for {
 		pause := remoteEvery
-		if time.Since(m.State().siteChangedAt) < remoteMemory {
+		if time.Since(c.node.State().siteChangedAt) < remoteMemory {
 			pause = remoteSoon
 		}
 		select {
@@ -211,24 +213,24 @@ func (m *Manager) watchRemote(ctx context.Context, r *remote) {
 		case <-ctx.Done():
 			return
 		}
-		m.askRemote(ctx, r)
+		c.askRemote(ctx, r)
 	}
 }
 
 // askRemote calls a node of the other site, notes the outcome, and reports whether the node has answered.
-func (m *Manager) askRemote(ctx context.Context, r *remote) (epoch.PeerState, bool) {
-	st, req, sent := m.State(), m.set.Self, time.Now()
+func (c *SiteController) askRemote(ctx context.Context, r *remote) (epoch.PeerState, bool) {
+	st, req, sent := c.node.State(), c.set.Self, time.Now()
 	last := st.Lineage.Epochs.Last().Key()
 	if req.First = st.Lineage.Epochs.First(); st.leads && slices.Contains(st.site.Replaced, r.address) {
 		promotion := epochs.GenerationFloor(epochs.GenerationOf(last.Number))
-		req.Claim = epoch.MasterClaim(st.Lineage, m.claimedEnd(st), promotion, m.o.Address, true)
+		req.Claim = epoch.MasterClaim(st.Lineage, c.claimedEnd(st), promotion, c.o.Address, true)
 	}
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
-	h, err := m.set.Promise(call, r.address, req)
+	h, err := c.set.Promise(call, r.address, req)
 	err = cmp.Or(err, h.Check())
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if ctx.Err() != nil || sent.Before(r.answered) {
 		return h, err == nil
 	}
@@ -239,11 +241,11 @@ func (m *Manager) askRemote(ctx context.Context, r *remote) (epoch.PeerState, bo
 	switch {
 	case h.Epochs.Last().Key() != last:
 	case st.leads:
-		r.progress.observe(sent, m.log.End(), h.End)
+		r.progress.observe(sent, c.log.End(), h.End)
 	case h.WritableMaster:
-		m.st.noteCurrent(r.progress.observe(sent, h.End, m.log.End()))
+		c.st.noteCurrent(r.progress.observe(sent, h.End, c.log.End()))
 	}
-	m.siteNews.Send()
+	c.news.Send()
 	return h, true
 }
 
@@ -254,14 +256,14 @@ func (s *State) noteCurrent(at time.Time) {
 }
 
 // askOtherSite calls all nodes of the other site, and returns once wanted of them have given an answer that counts.
-func (m *Manager) askOtherSite(ctx context.Context, wanted int, counts func(epoch.PeerState) bool) (found round) {
+func (c *SiteController) askOtherSite(ctx context.Context, wanted int, counts func(epoch.PeerState) bool) (found round) {
 	ctx, cancel := context.WithCancel(tracing.Untraced(ctx))
 	defer cancel()
 	var mu sync.Mutex
 	var all sync.WaitGroup
-	for _, r := range m.remotes {
+	for _, r := range c.remotes {
 		all.Go(func() {
-			if h, ok := m.askRemote(ctx, r); ok && counts(h) {
+			if h, ok := c.askRemote(ctx, r); ok && counts(h) {
 				mu.Lock()
 				defer mu.Unlock()
 				if slices.ContainsFunc(found.Peers, func(p epoch.PeerState) bool { return p.NodeID == h.NodeID }) {
@@ -278,16 +280,38 @@ func (m *Manager) askOtherSite(ctx context.Context, wanted int, counts func(epoc
 }
 
 // remoteMaster returns the other site's master in the current generation, or the zero value.
-func (m *Manager) remoteMaster() (found master) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, r := range m.remotes {
+func (c *SiteController) remoteMaster() (found master) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.remotes {
 		h := r.state
 		// A master with another log refuses the link, and says why.
-		outdated := m.st.site.Outdates(h.Epochs) && !m.st.Lineage.Epochs.Excludes(m.log.End(), h.Epochs.First())
+		outdated := c.st.site.Outdates(h.Epochs) && !c.st.Lineage.Epochs.Excludes(c.log.End(), h.Epochs.First())
 		if r.responds() && h.WritableMaster && !outdated && h.Epochs.Last().Epoch > found.key.Number {
 			found = master{r.address, h.Epochs.Last().Key()}
 		}
 	}
 	return found
+}
+
+// checkRemoteProcess refuses a copy of a machine of the other site, which must neither serve nor fence a node.
+func (c *SiteController) checkRemoteProcess(ctx context.Context, r epoch.PromiseRequest) error {
+	if !c.isRemote(r.Site.Address) {
+		return nil
+	}
+	caller := clonecheck.Caller{
+		NodeID: r.NodeID, Address: r.Site.Address, Process: r.Process, Source: r.From, Outside: true,
+	}
+	verdict := c.callers.Check(ctx, caller, c.set.identifyWait())
+	if verdict == clonecheck.Listed {
+		c.callers.NoteAdmission(caller)
+	}
+	return c.callers.Admit(caller, verdict, false)
+}
+
+// isRefusedByOtherSite reports whether this process has no peers, and all nodes that answer it take it for a copy.
+func (c *SiteController) isRefusedByOtherSite() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.set.N() == 1 && c.identity.refusal() != nil && !slices.ContainsFunc(c.remotes, (*remote).responds)
 }

@@ -70,18 +70,18 @@ func masterServes(e *errdefs.Error, addr string) error {
 }
 
 // seize takes the next generation without the consent of the other site.
-func (m *Manager) seize(ctx context.Context, refusal *errdefs.Error, depose bool) error {
-	m.identity.forgetRefusals()
-	if r := m.askOtherSite(ctx, 1, serves); len(r.From) > 0 && !depose {
+func (c *SiteController) seize(ctx context.Context, refusal *errdefs.Error, depose bool) error {
+	c.identity.forgetRefusals()
+	if r := c.askOtherSite(ctx, 1, serves); len(r.From) > 0 && !depose {
 		return masterServes(refusal, r.From[0])
 	}
-	if duplicate := m.identity.refusal(); duplicate != nil {
+	if duplicate := c.identity.refusal(); duplicate != nil {
 		return because(refusal, duplicate)
 	}
 	if ctx.Err() != nil { // The other site had no time to answer.
 		return context.Cause(ctx)
 	}
-	return m.send(ctx, siteCall{seize: true})
+	return c.node.send(ctx, siteCall{seize: true})
 }
 
 // remedyNoCopy is also for a standby on a restored folder, whose new log could not fence the old nodes.
@@ -90,76 +90,76 @@ const remedyNoCopy = "this standby has never copied its broker group. To serve a
 	"(\"Stay at the second site\" in the manual). Keep the old nodes stopped, because a restored node cannot fence them"
 
 // admitPromotion returns nil once the generation belongs to this node's site. A forced standby takes it.
-func (m *Manager) admitPromotion(ctx context.Context, force, depose bool) error {
-	st := m.State()
+func (c *SiteController) admitPromotion(ctx context.Context, force, depose bool) error {
+	st := c.node.State()
 	refusal := ErrNotPromoted.With("reason", "OTHER_SITE")
 	switch site := st.site; {
 	case !site.Elsewhere && (!site.Standby || !site.Unused(st.Lineage)):
 		return nil
 	case !site.Standby:
 		return refusal.WithRemedy("the standby has taken over. `tandemctl standby switch %[1]s` moves the master back. "+
-			"Only if the standby is lost for good: `tandemctl standby unfence %[1]s`", m.o.Address)
+			"Only if the standby is lost for good: `tandemctl standby unfence %[1]s`", c.o.Address)
 	case !force:
 		return refusal.WithRemedy("this node is the standby. `tandemctl standby switch %s` makes it the master without "+
-			"a loss. Only if the other site is lost: add --force", m.o.Address)
+			"a loss. Only if the other site is lost: add --force", c.o.Address)
 	case len(st.Lineage.Epochs) == 0:
 		return ErrNotPromoted.With("reason", "NO_COPY").WithRemedy(remedyNoCopy)
 	}
-	return m.seize(ctx, ErrNotPromoted, depose)
+	return c.seize(ctx, ErrNotPromoted, depose)
 }
 
 // changeSite runs an operator's order, in a span and apart from other orders.
-func (m *Manager) changeSite(
+func (c *SiteController) changeSite(
 	ctx context.Context, name string, change func(context.Context) (SiteChanged, error),
 ) (done SiteChanged, err error) {
-	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, name, trace.WithAttributes(m.nodeAttribute()))
+	ctx, span := tracing.StartEvent(ctx, c.o.Tracer, name, trace.WithAttributes(c.o.nodeAttribute()))
 	defer func() { tracing.End(span, err) }()
 	switch {
-	case m.o.Sites.Drill:
+	case c.o.Sites.Drill:
 		return done, errDrill
-	case !m.o.Sites.declared() && m.State().site.Generation == 0:
+	case !c.o.Sites.declared() && c.node.State().site.Generation == 0:
 		return done, ErrNoStandby
-	case !m.o.Sites.declared() && (m.State().site.Unlisted || m.set.N() == 1 && m.o.MasterAddress != ""):
+	case !c.o.Sites.declared() && (c.node.State().site.Unlisted || c.set.N() == 1 && c.o.MasterAddress != ""):
 		return done, notChanged(epoch.ReasonNotListed, "the broker group does not list this slave: name one of its nodes")
-	case !m.promoting.CompareAndSwap(false, true):
+	case !c.promoting.CompareAndSwap(false, true):
 		return done, notChanged("PROMOTION_RUNNING", "wait until the change that runs has ended, and repeat the command")
 	}
-	defer m.siteNews.Send() // A generation that has stayed unused goes back.
-	defer m.promoting.Store(false)
+	defer c.news.Send() // A generation that has stayed unused goes back.
+	defer c.promoting.Store(false)
 	done, err = change(ctx)
-	st := m.State()
+	st := c.node.State()
 	done.Generation, done.Epoch = st.site.Generation, st.Lineage.Epochs.Last().Epoch
 	return done, err
 }
 
 // Unfence lets this node's site serve again with the data that it has.
-func (m *Manager) Unfence(ctx context.Context, depose bool) (SiteChanged, error) {
-	return m.changeSite(ctx, "lift fence", func(ctx context.Context) (SiteChanged, error) {
-		fenced := m.State().site.Elsewhere
-		if m.o.Sites.Standby {
+func (c *SiteController) Unfence(ctx context.Context, depose bool) (SiteChanged, error) {
+	return c.changeSite(ctx, "lift fence", func(ctx context.Context) (SiteChanged, error) {
+		fenced := c.node.State().site.Elsewhere
+		if c.o.Sites.Standby {
 			return SiteChanged{}, notChanged("OTHER_SITE", "this node is the standby: name one of the group's nodes")
 		}
 		if fenced {
-			if err := m.seize(ctx, ErrSiteNotChanged, depose); err != nil {
+			if err := c.seize(ctx, ErrSiteNotChanged, depose); err != nil {
 				return SiteChanged{}, err
 			}
 		}
-		done, err := m.ensureMaster(ctx)
+		done, err := c.ensureMaster(ctx)
 		done.Unchanged = done.Unchanged && !fenced
 		return done, err
 	})
 }
 
 // Rejoin lets this node's site give up its own history, and returns when the node follows the other site's master.
-func (m *Manager) Rejoin(ctx context.Context) (SiteChanged, error) {
-	return m.changeSite(ctx, "rejoin", func(ctx context.Context) (SiteChanged, error) {
-		st := m.State()
+func (c *SiteController) Rejoin(ctx context.Context) (SiteChanged, error) {
+	return c.changeSite(ctx, "rejoin", func(ctx context.Context) (SiteChanged, error) {
+		st := c.node.State()
 		if !st.site.Elsewhere {
 			return SiteChanged{}, notChanged("NOT_FENCED", "this node's site may serve: name a node of the fenced site")
 		}
 		var source round
 		err := repeat(ctx, prepareDeadline(ctx), func() (err error) {
-			source, err = m.join(ctx)
+			source, err = c.join(ctx)
 			return err
 		})
 		return SiteChanged{Master: source.Master(), Unchanged: !st.site.Fences(st.Lineage.Epochs)}, err
@@ -167,25 +167,25 @@ func (m *Manager) Rejoin(ctx context.Context) (SiteChanged, error) {
 }
 
 // Switch makes this node the master in place of the other site's master, which loses nothing.
-func (m *Manager) Switch(ctx context.Context) (SiteChanged, error) {
-	return m.changeSite(ctx, "switch site", func(ctx context.Context) (SiteChanged, error) {
+func (c *SiteController) Switch(ctx context.Context) (SiteChanged, error) {
+	return c.changeSite(ctx, "switch site", func(ctx context.Context) (SiteChanged, error) {
 		var source round
 		err := repeat(ctx, prepareDeadline(ctx), func() (err error) {
-			if source = (round{}); m.State().site.Elsewhere {
-				source, err = m.prepareSwitch(ctx)
+			if source = (round{}); c.node.State().site.Elsewhere {
+				source, err = c.prepareSwitch(ctx)
 			}
 			return err
 		})
-		switch st := m.State(); {
+		switch st := c.node.State(); {
 		case err != nil:
 			return SiteChanged{}, err
 		case len(source.From) > 0:
-			return SiteChanged{Master: m.o.Address}, m.takeOverFrom(ctx, source.From[0], source.Peers[0])
+			return SiteChanged{Master: c.o.Address}, c.takeOverFrom(ctx, source.From[0], source.Peers[0])
 		case st.site.Standby && st.site.Unused(st.Lineage):
 			return SiteChanged{}, notChanged(errSiteChanged.Reason, "an earlier switch is unfinished: repeat the command. "+
 				"If this standby runs on an older copy of its folder, use `tandemctl standby unfence` on a node")
 		}
-		return m.ensureMaster(ctx)
+		return c.ensureMaster(ctx)
 	})
 }
 
@@ -212,21 +212,21 @@ func needsOperator(err error) bool {
 }
 
 // join lets this site copy the other one if that has a master. It returns the master once this node follows it.
-func (m *Manager) join(ctx context.Context) (round, error) {
-	r := m.askOtherSite(ctx, 1, func(h epoch.PeerState) bool {
-		return h.WritableMaster && !m.State().site.Outdates(h.Epochs)
+func (c *SiteController) join(ctx context.Context) (round, error) {
+	r := c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool {
+		return h.WritableMaster && !c.node.State().site.Outdates(h.Epochs)
 	})
 	if len(r.From) == 0 {
 		reason := ErrNoUpstream.Reason
-		if m.standbyHasLostData() {
+		if c.standbyHasLostData() {
 			reason = reasonLostData
 		}
-		return r, notChanged(reason, "%s", m.silentSiteRemedy())
+		return r, notChanged(reason, "%s", c.silentSiteRemedy())
 	}
-	if err := m.send(ctx, siteCall{join: true}); err != nil {
+	if err := c.node.send(ctx, siteCall{join: true}); err != nil {
 		return r, err
 	}
-	if st := m.State(); st.upstreamID == epoch.None || st.Lineage.Epochs.Last().Key() != r.Peers[0].Epochs.Last().Key() {
+	if st := c.node.State(); st.upstreamID == epoch.None || st.Lineage.Epochs.Last().Key() != r.Peers[0].Epochs.Last().Key() {
 		return r, notChanged(cmp.Or(st.Upstream.Reason, epoch.ReasonNotFollowing), "this node does not follow %s yet: %s",
 			r.From[0], cmp.Or(st.Upstream.Remedy, "repeat the command"))
 	}
@@ -234,36 +234,36 @@ func (m *Manager) join(ctx context.Context) (round, error) {
 }
 
 // prepareSwitch returns the other site's master if a switch can be expected to succeed now. Sends go on meanwhile.
-func (m *Manager) prepareSwitch(ctx context.Context) (round, error) {
-	r, err := m.join(ctx)
+func (c *SiteController) prepareSwitch(ctx context.Context) (round, error) {
+	r, err := c.join(ctx)
 	if err != nil {
 		return r, err
 	}
-	tables := m.settledConfigSync(ctx)
-	st, source := m.State(), r.Peers[0]
-	needed := epoch.FencesNeeded(source, len(m.o.Sites.Other))
+	tables := c.settledConfigSync(ctx)
+	st, source := c.node.State(), r.Peers[0]
+	needed := epoch.FencesNeeded(source, len(c.o.Sites.Other))
 	hasKey := func(h epoch.PeerState) bool { return h.Site.Address != "" }
 	switch {
 	case !hasKey(source):
 		return r, notChanged(reasonKeyMissing, "%s: %s", r.From[0], remedyKeyMissing)
-	case source.Site.Archives && !m.o.Sites.Archives:
+	case source.Site.Archives && !c.o.Sites.Archives:
 		return r, notChanged(reasonArchiveDiffers, remedyArchiveDiffers)
 	case !st.Lineage.Complete() || time.Since(st.site.CurrentAt) > switchAge:
 		return r, notChanged(ErrBehind.Reason, "this node lacks %d bytes: repeat the command when it has caught up",
-			max(0, source.End-m.log.End()))
+			max(0, source.End-c.log.End()))
 	case tables.State == epoch.SyncDown || tables.Behind:
 		return r, notChanged(epoch.ReasonNoTables, "start the config sync nodes of both sites, and let them catch up")
-	case len(m.askOtherSite(ctx, needed, hasKey).From) < needed:
+	case len(c.askOtherSite(ctx, needed, hasKey).From) < needed:
 		return r, notChanged(epoch.ReasonNotEnoughNodes, "%d nodes of the other site must respond and know the standby",
 			needed)
 	}
-	_, err = m.awaitCopies(ctx, source.End)
+	_, err = c.awaitCopies(ctx, source.End)
 	return r, err
 }
 
 // awaitCopies waits briefly until enough peers have this node's log up to end, and returns their states.
-func (m *Manager) awaitCopies(ctx context.Context, end int64) (r round, err error) {
-	needed, last := epoch.CopiesNeeded(m.set.N(), m.o.confirmedBy()), m.State().Lineage.Epochs.Last().Key()
+func (c *SiteController) awaitCopies(ctx context.Context, end int64) (r round, err error) {
+	needed, last := epoch.CopiesNeeded(c.set.N(), c.o.confirmedBy()), c.node.State().Lineage.Epochs.Last().Key()
 	if needed == 0 {
 		return r, nil
 	}
@@ -274,7 +274,7 @@ func (m *Manager) awaitCopies(ctx context.Context, end int64) (r round, err erro
 	err = repeat(ctx, time.Now().Add(drainWait), func() error {
 		asking, cancel := context.WithTimeout(tracing.Untraced(ctx), remoteEvery)
 		defer cancel()
-		r = m.set.ask(asking, m.set.Self, func(r round) {
+		r = c.set.ask(asking, c.set.Self, func(r round) {
 			if enough(r) {
 				cancel()
 			}
@@ -289,50 +289,50 @@ func (m *Manager) awaitCopies(ctx context.Context, end int64) (r round, err erro
 }
 
 // takeOverFrom is the part of a switch during which sends wait.
-func (m *Manager) takeOverFrom(ctx context.Context, addr string, source epoch.PeerState) error {
-	release, err := m.fetchRest(ctx, addr, source.End)
+func (c *SiteController) takeOverFrom(ctx context.Context, addr string, source epoch.PeerState) error {
+	release, err := c.node.fetchRest(ctx, addr, source.End)
 	if err != nil {
 		return notChanged(reasonOf(err), "%s has not handed over: repeat the command when this node is in sync", addr)
 	}
 	defer release()
-	last, end := m.State().Lineage.Epochs.Last().Key(), m.log.End()
-	if _, err := m.log.FlushNow(ctx); err != nil {
+	last, end := c.node.State().Lineage.Epochs.Last().Key(), c.log.End()
+	if _, err := c.log.FlushNow(ctx); err != nil {
 		return err
 	}
-	peers, err := m.awaitCopies(ctx, end)
+	peers, err := c.awaitCopies(ctx, end)
 	if err != nil {
 		return err
 	}
 	ctx = context.WithoutCancel(ctx) // From here on, finishing is the quickest way to a master.
-	if err := m.fenceOtherSite(ctx, addr, source, last, end); err != nil {
+	if err := c.fenceOtherSite(ctx, addr, source, last, end); err != nil {
 		return err
 	}
-	return m.leadSite(ctx, peers, true)
+	return c.leadSite(ctx, peers, true)
 }
 
 // fenceOtherSite has the master at addr give the generation away, and makes sure that its site elects no other master.
-func (m *Manager) fenceOtherSite(
+func (c *SiteController) fenceOtherSite(
 	ctx context.Context, addr string, source epoch.PeerState, last epochs.Key, end int64,
 ) (err error) {
-	ctx, span := m.step(ctx, "fence other site", trace.WithAttributes(tracing.Server(addr)...))
+	ctx, span := c.o.step(ctx, "fence other site", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()
-	m.update(func(s *State) { s.site.Asked = s.site.Moved(s.Lineage, true).Generation })
-	if err := m.send(ctx, siteCall{}); err != nil {
+	c.node.update(func(s *State) { s.site.Asked = s.site.Moved(s.Lineage, true).Generation })
+	if err := c.node.send(ctx, siteCall{}); err != nil {
 		return err
 	}
-	req := m.set.Self
+	req := c.set.Self
 	req.Site.SwitchEpoch, req.Site.SwitchEnd = last.ID, end
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
-	_, refusal := m.set.Promise(call, addr, req) // If the answer is lost, the next calls still bring the generation.
-	if m.State().site.Elsewhere {
-		m.askOtherSite(ctx, 1, func(h epoch.PeerState) bool { return h.Site.Elsewhere })
+	_, refusal := c.set.Promise(call, addr, req) // If the answer is lost, the next calls still bring the generation.
+	if c.node.State().site.Elsewhere {
+		c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool { return h.Site.Elsewhere })
 	}
-	site, needed := m.State().site, epoch.FencesNeeded(source, len(m.o.Sites.Other))
+	site, needed := c.node.State().site, epoch.FencesNeeded(source, len(c.o.Sites.Other))
 	if e := errdefs.As(refusal); site.Elsewhere && e != nil && e.Reason == epoch.ReasonCannotSave {
 		remedy := "the master cannot save the switch; " + e.Remedy + ", and repeat the command"
 		if !site.Standby {
-			remedy += ". Or stop the standby, and give up what only it has: `tandemctl standby unfence " + m.o.Address + "`"
+			remedy += ". Or stop the standby, and give up what only it has: `tandemctl standby unfence " + c.o.Address + "`"
 		}
 		return notChanged(e.Reason, "%s", remedy)
 	}
@@ -340,7 +340,7 @@ func (m *Manager) fenceOtherSite(
 		hasNoMore := h.Promised.Number > 0 && h.HighestEpoch().Number <= last.Number
 		return h.Site.Elsewhere && h.Site.Generation == site.Generation && hasNoMore
 	}
-	if site.Elsewhere || needed > 1 && len(m.askOtherSite(ctx, needed, isFenced).From) < needed {
+	if site.Elsewhere || needed > 1 && len(c.askOtherSite(ctx, needed, isFenced).From) < needed {
 		return notChanged("FENCE_NOT_CONFIRMED", "the other site has not confirmed the switch. One site serves as soon "+
 			"as the sites reach each other: see `tandemctl status`, and repeat the command")
 	}
@@ -348,53 +348,62 @@ func (m *Manager) fenceOtherSite(
 }
 
 // ensureMaster makes this node the master, unless its site has one.
-func (m *Manager) ensureMaster(ctx context.Context) (SiteChanged, error) {
-	r := m.set.Poll(ctx)
-	switch st, i := m.State(), r.master(); {
+func (c *SiteController) ensureMaster(ctx context.Context) (SiteChanged, error) {
+	r := c.set.Poll(ctx)
+	switch st, i := c.node.State(), r.master(); {
 	case st.leads:
-		return SiteChanged{Master: m.o.Address, Unchanged: true}, nil
+		return SiteChanged{Master: c.o.Address, Unchanged: true}, nil
 	case i >= 0 && !st.site.Outdates(r.Peers[i].Epochs):
 		return SiteChanged{Master: r.From[i], Unchanged: true}, nil
-	case m.o.confirmedBy() == 0 && m.set.N() > 1 && !st.Role.Master() && !st.site.Outdates(st.Lineage.Epochs):
+	case c.o.confirmedBy() == 0 && c.set.N() > 1 && !st.Role.Master() && !st.site.Outdates(st.Lineage.Epochs):
 		// An asynchronous master that is only cut off would go on beside this node.
 		return SiteChanged{}, notChanged(ErrNoUpstream.Reason, "this site serves already, but its master does not "+
 			"respond to this node: see `tandemctl status`%s", r.Absent())
 	}
-	return SiteChanged{Master: m.o.Address}, m.leadSite(ctx, r, false)
+	return SiteChanged{Master: c.o.Address}, c.leadSite(ctx, r, false)
 }
 
 // leadSite promotes this node among its peers, whose states r has.
-func (m *Manager) leadSite(ctx context.Context, r round, planned bool) error {
+func (c *SiteController) leadSite(ctx context.Context, r round, planned bool) error {
 	q := &leadQuery{}
-	err := cmp.Or(m.send(ctx, siteCall{}), m.send(ctx, q))
+	err := cmp.Or(c.node.send(ctx, siteCall{}), c.node.send(ctx, q))
 	if err == nil {
 		s := q.state
 		s.Promote, s.Force, s.Waited, s.Peers = true, false, true, r.Peers
-		s.Lineage.Role = m.o.MasterRole // A master copies a better log, where a slave would be refused.
-		err = m.placeOrder(ctx, s, r, planned)
+		s.Lineage.Role = c.o.MasterRole // A master copies a better log, where a slave would be refused.
+		err = c.node.placeOrder(ctx, s, r, planned)
 	}
-	if err != nil && !m.State().leads {
+	if err != nil && !c.node.State().leads {
 		return because(ErrSiteWithoutMaster, err)
 	}
 	return nil
 }
 
 // peerPatience returns how long a node that is about to lead or to follow waits for its peers.
-func (m *Manager) peerPatience() time.Duration {
-	if st := m.State(); st.site.Joined && time.Since(st.siteChangedAt) < remoteMemory {
+func (c *SiteController) peerPatience() time.Duration {
+	if st := c.node.State(); st.site.Joined && time.Since(st.siteChangedAt) < remoteMemory {
 		return switchPatience
 	}
 	return callTimeout
 }
 
 // holdMost returns for how long puts are held back for the node with this id.
-func (m *Manager) holdMost(id int64) time.Duration {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, r := range m.remotes {
-		if r.responds() && r.state.NodeID == id && m.isRemote(r.address) {
-			return min(m.o.HoldMost, switchHoldMost)
+func (c *SiteController) holdMost(id int64) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.remotes {
+		if r.responds() && r.state.NodeID == id && c.isRemote(r.address) {
+			return min(c.o.HoldMost, switchHoldMost)
 		}
 	}
-	return m.o.HoldMost
+	return c.o.HoldMost
+}
+
+// settledConfigSync returns the state of the config sync node, after a short wait if it lacks noted changes.
+func (c *SiteController) settledConfigSync(ctx context.Context) epoch.ConfigSync {
+	for deadline := time.Now().Add(tablesWait); ; {
+		if s := c.o.ConfigSync(); !s.Behind || time.Now().After(deadline) || !backoff.Sleep(ctx, notePause) {
+			return s
+		}
+	}
 }

@@ -22,7 +22,7 @@ func (c *cluster) says(text string, parts ...string) {
 func (n *node) refusesSwitchAtOnce(advice ...string) {
 	n.c.t.Helper()
 	begun := time.Now()
-	_, err := n.m.Switch(n.c.t.Context())
+	_, err := n.m.Sites().Switch(n.c.t.Context())
 	if took := time.Since(begun); errdefs.As(err) == nil || took > time.Second {
 		n.c.t.Fatalf("the switch has ended after %v with %v", took, err)
 	}
@@ -42,7 +42,7 @@ func TestAFullDiskOfTheStandbyIsNamed(t *testing.T) {
 		c.onlyMaster().reportsOfOtherSite("STANDBY_CANNOT_SAVE")
 		standby.fs.SetHook(nil)
 		c.onlyMaster().reportsOfOtherSite("")
-		c.changed(standby.m.Switch(t.Context()))
+		c.changed(standby.m.Sites().Switch(t.Context()))
 
 		wait(timeout)
 		standby.fs.SetHook(full)
@@ -51,13 +51,13 @@ func TestAFullDiskOfTheStandbyIsNamed(t *testing.T) {
 			t.Fatal("the master has moved without a saved fence")
 		}
 		standby.kill()
-		c.changed(c.nodes[0].m.Unfence(t.Context(), false))
+		c.changed(c.nodes[0].m.Sites().Unfence(t.Context(), false))
 	})
 }
 
 func TestAServingStandbyThatReturnsEmptyIsNamed(t *testing.T) {
 	withTwoSites(t, func(t *testing.T, c *cluster, standby *node) {
-		c.changed(standby.m.Switch(t.Context()))
+		c.changed(standby.m.Sites().Switch(t.Context()))
 		wait(timeout)
 		standby.kill()
 		wait(5 * timeout)
@@ -67,7 +67,7 @@ func TestAServingStandbyThatReturnsEmptyIsNamed(t *testing.T) {
 		wait(5 * timeout)
 		c.says(c.nodes[0].m.State().Upstream.Remedy, "has lost its data", "standby unfence 0")
 		c.nodes[0].refusesSwitchAtOnce("has lost its data", "standby unfence 0")
-		c.changed(c.nodes[0].m.Unfence(t.Context(), false))
+		c.changed(c.nodes[0].m.Sites().Unfence(t.Context(), false))
 		c.same("a|")
 	})
 }

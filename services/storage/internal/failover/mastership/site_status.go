@@ -45,26 +45,26 @@ func (s State) Site() statefile.SiteRecord { return s.site }
 
 // Remotes describes the nodes of the other site. A replaced node that is no longer configured is left out, unless it
 // is a second master.
-func (m *Manager) Remotes() (all []Remote) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, r := range m.remotes {
+func (c *SiteController) Remotes() (all []Remote) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.remotes {
 		out := Remote{Address: r.address, Responds: r.responds(), Master: r.responds() && r.state.WritableMaster}
-		if m.st.leads {
-			out.LagBytes = max(0, m.log.End()-r.state.End)
-			out.Lag = min(time.Since(r.progress.currentAt), time.Since(m.st.changedAt))
-			out.Reason, out.Remedy = m.judgeRemote(r, out.Lag)
+		if c.st.leads {
+			out.LagBytes = max(0, c.log.End()-r.state.End)
+			out.Lag = min(time.Since(r.progress.currentAt), time.Since(c.st.changedAt))
+			out.Reason, out.Remedy = c.judgeRemote(r, out.Lag)
 		}
-		if m.isRemote(r.address) || out.Reason == reasonTwoMasters {
+		if c.isRemote(r.address) || out.Reason == reasonTwoMasters {
 			all = append(all, out)
 		}
 	}
 	return all
 }
 
-// judgeRemote returns what a master finds wrong with a node of the other site. m.mu is held.
-func (m *Manager) judgeRemote(r *remote, lag time.Duration) (reason, remedy string) {
-	h, own := r.state, m.st.Lineage.Epochs
+// judgeRemote returns what a master finds wrong with a node of the other site. c.mu is held.
+func (c *SiteController) judgeRemote(r *remote, lag time.Duration) (reason, remedy string) {
+	h, own := r.state, c.st.Lineage.Epochs
 	switch {
 	case errdefs.ReasonOf(r.err) == errDrill.Reason:
 		return errDrill.Reason, remedyEndDrill
@@ -73,14 +73,14 @@ func (m *Manager) judgeRemote(r *remote, lag time.Duration) (reason, remedy stri
 	case !r.responds():
 		return "STANDBY_MISSING", "let this master reach it, and then start it if it is down (" +
 			brief(cmp.Or(r.err, error(ErrSilent))) + ")"
-	case epoch.Unrelated(own, m.log.End(), h.Epochs, h.End):
+	case epoch.Unrelated(own, c.log.End(), h.Epochs, h.End):
 		return epoch.ReasonUnrelated, "it has another log than this master, as after a restore. Check that DNS " +
 			"leads to the right machine. If you no longer need that log, stop the node, empty its data directory, " +
 			"and start it"
 	case h.WritableMaster && h.Rival == "":
 		return reasonTwoMasters, "both sites take sends: stop the site whose messages you can do without"
 	case h.Site.Obstacle == epoch.ReasonFenced:
-		return epoch.ReasonFenced, fencedRemedy(r.address, !m.o.Sites.Standby)
+		return epoch.ReasonFenced, fencedRemedy(r.address, !c.o.Sites.Standby)
 	case h.Site.Obstacle == epoch.ReasonCannotSave:
 		return reasonCannotSave, remedyCannotSave
 	case h.Site.Obstacle != "" || h.Epochs.Last().Key() != own.Last().Key():
@@ -90,7 +90,7 @@ func (m *Manager) judgeRemote(r *remote, lag time.Duration) (reason, remedy stri
 		return "STANDBY_LATE", "wait if it is new. Otherwise look at its disk, and at the bandwidth between the sites"
 	case h.Site.Address == "":
 		return reasonKeyMissing, remedyKeyMissing
-	case m.o.Sites.Archives && !h.Site.Archives:
+	case c.o.Sites.Archives && !h.Site.Archives:
 		return reasonArchiveDiffers, remedyArchiveDiffers
 	}
 	return "", ""
@@ -109,50 +109,50 @@ func fencedRemedy(address string, standby bool) string {
 
 // standbyHasLostData reports whether the standby has the generation, and responds with an empty log or with one from
 // before the generation that this node has copied from it.
-func (m *Manager) standbyHasLostData() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	site := m.st.site
-	return site.Elsewhere && !site.Standby && slices.ContainsFunc(m.remotes, func(r *remote) bool {
-		isOlder := site.Outdates(r.state.Epochs) && !site.Outdates(m.st.Lineage.Epochs)
-		return m.isRemote(r.address) && r.err == nil && r.responds() && (len(r.state.Epochs) == 0 || isOlder)
+func (c *SiteController) standbyHasLostData() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	site := c.st.site
+	return site.Elsewhere && !site.Standby && slices.ContainsFunc(c.remotes, func(r *remote) bool {
+		isOlder := site.Outdates(r.state.Epochs) && !site.Outdates(c.st.Lineage.Epochs)
+		return c.isRemote(r.address) && r.err == nil && r.responds() && (len(r.state.Epochs) == 0 || isOlder)
 	})
 }
 
 // silentSiteRemedy is for a node that finds no master at the site that has the generation.
-func (m *Manager) silentSiteRemedy() string {
-	if !m.o.Sites.declared() {
+func (c *SiteController) silentSiteRemedy() string {
+	if !c.o.Sites.declared() {
 		return remedyUnknownStandby
 	}
-	command := "standby unfence " + m.o.Address
-	if m.standbyHasLostData() {
+	command := "standby unfence " + c.o.Address
+	if c.standbyHasLostData() {
 		return fmt.Sprintf("the standby %s responds, but it has lost its data. Unless you can bring its data directory "+
-			"back, let the nodes serve with their copy: `tandemctl %s`", m.o.Sites.Other[0], command)
+			"back, let the nodes serve with their copy: `tandemctl %s`", c.o.Sites.Other[0], command)
 	}
-	if m.o.Sites.Standby {
-		command = "promote " + m.o.Address + " --force"
+	if c.o.Sites.Standby {
+		command = "promote " + c.o.Address + " --force"
 	}
 	return fmt.Sprintf("the other site (%s) may still take sends: run `tandemctl status` there, and repair the network. "+
-		"Only if you know that it is down and stays down: `tandemctl %s`", strings.Join(m.o.Sites.Other, ", "), command)
+		"Only if you know that it is down and stays down: `tandemctl %s`", strings.Join(c.o.Sites.Other, ", "), command)
 }
 
 // measureSites makes the gauges about the other site.
-func (m *Manager) measureSites(set *instrument.Set) {
+func (c *SiteController) measureSites(set *instrument.Set) {
 	set.Gauge("storage.role.second_master", "{master}", "1 while this master knows of a second one, else 0.",
 		func() int64 {
-			st, isMaster := m.State(), func(r Remote) bool { return r.Reason == reasonTwoMasters }
-			return instrument.OneIf(st.leads && st.rival.address != "" || slices.ContainsFunc(m.Remotes(), isMaster))
+			st, isMaster := c.node.State(), func(r Remote) bool { return r.Reason == reasonTwoMasters }
+			return instrument.OneIf(st.leads && st.rival.address != "" || slices.ContainsFunc(c.Remotes(), isMaster))
 		})
-	if !m.o.Sites.declared() {
+	if !c.o.Sites.declared() {
 		return
 	}
 	set.Gauge("storage.standby.usable", "{site}", "0 while this master finds a fault at the other site, else 1.",
 		func() int64 {
-			return instrument.OneIf(!slices.ContainsFunc(m.Remotes(), func(r Remote) bool { return r.Reason != "" }))
+			return instrument.OneIf(!slices.ContainsFunc(c.Remotes(), func(r Remote) bool { return r.Reason != "" }))
 		})
 	set.Gauge("storage.standby.lag", "s", "Time since the other site last had all that this master had.",
 		func() (most int64) {
-			for _, r := range m.Remotes() {
+			for _, r := range c.Remotes() {
 				most = max(most, int64(r.Lag.Seconds()))
 			}
 			return most

@@ -19,7 +19,8 @@ func TestAStandbyIsLateOnlyIfItFallsBehind(t *testing.T) {
 			r.progress.observe(now, (second+1)*written, second*copied)
 		}
 		r.answered = now
-		if got, _ := (&Manager{log: emptyLog{}}).judgeRemote(r, now.Sub(r.progress.currentAt)); got != want {
+		sites := &SiteController{log: emptyLog{}, st: &State{}}
+		if got, _ := sites.judgeRemote(r, now.Sub(r.progress.currentAt)); got != want {
 			t.Errorf("a standby that copies %d bytes a second: %q, want %q", copied, got, want)
 		}
 	}

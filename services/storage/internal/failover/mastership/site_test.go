@@ -96,7 +96,7 @@ func (c *cluster) areFenced(ids, text string) {
 
 func (n *node) reportsOfOtherSite(reason string) {
 	n.c.t.Helper()
-	n.c.until("the master reports "+reason, func() bool { return n.m.Remotes()[0].Reason == reason })
+	n.c.until("the master reports "+reason, func() bool { return n.m.Sites().Remotes()[0].Reason == reason })
 }
 
 func TestTenSwitchesLoseNothing(t *testing.T) {
@@ -107,14 +107,14 @@ func TestTenSwitchesLoseNothing(t *testing.T) {
 			c.onlyMaster().put("b|")
 			text += "b|"
 			begun := time.Now()
-			done := c.changed(target.m.Switch(t.Context()))
+			done := c.changed(target.m.Sites().Switch(t.Context()))
 			if c.onlyMaster() != target || done.Generation != i+1 || time.Since(begun) > 5*time.Second {
 				t.Fatalf("switch %d: %+v after %v", i, done, time.Since(begun))
 			}
 			if s := target.m.State().Succession; !s.Complete {
 				t.Errorf("switch %d: consumers would go back: %+v", i, s)
 			}
-			if again := c.changed(target.m.Switch(t.Context())); !again.Unchanged {
+			if again := c.changed(target.m.Sites().Switch(t.Context())); !again.Unchanged {
 				t.Errorf("the repeated switch: %+v", again)
 			}
 		}
@@ -148,7 +148,7 @@ func TestAFenceOutlastsElectionsRestartsAndTheKey(t *testing.T) {
 		c.nodes[2].o.Sites.Other = []string{"3"}
 		c.nodes[2].start()
 		standby.start()
-		c.changed(c.nodes[1].m.Switch(t.Context()))
+		c.changed(c.nodes[1].m.Sites().Switch(t.Context()))
 		c.same("a|new|")
 	})
 }
@@ -178,15 +178,15 @@ func TestLiftingAFenceKeepsTheLogOfTheNodes(t *testing.T) {
 		}
 		standby.put("mistake|")
 		c.areFenced("012", "a|")
-		_, err := c.nodes[2].m.Unfence(t.Context(), false)
+		_, err := c.nodes[2].m.Sites().Unfence(t.Context(), false)
 		c.refusedFor("MASTER_SERVES", err)
 		standby.kill()
-		c.changed(c.nodes[2].m.Unfence(t.Context(), false))
+		c.changed(c.nodes[2].m.Sites().Unfence(t.Context(), false))
 		c.onlyMaster().put("b|")
 		standby.start()
 		c.areFenced("3", "a|mistake|")
-		c.says(c.onlyMaster().m.Remotes()[0].Remedy, "the nodes have taken over", "only the standby has")
-		c.changed(standby.m.Rejoin(t.Context()))
+		c.says(c.onlyMaster().m.Sites().Remotes()[0].Remedy, "the nodes have taken over", "only the standby has")
+		c.changed(standby.m.Sites().Rejoin(t.Context()))
 		c.same("a|b|")
 	})
 }
@@ -210,7 +210,7 @@ func TestAnInterruptedSwitchCanBeRepeated(t *testing.T) {
 				c.onlyMaster().put("b|")
 				text += "b|"
 				left.Store(calls + 1)
-				_, _ = target.m.Switch(t.Context())
+				_, _ = target.m.Sites().Switch(t.Context())
 				target.kill()
 				left.Store(0)
 				target.isolated.Store(false)
@@ -218,7 +218,7 @@ func TestAnInterruptedSwitchCanBeRepeated(t *testing.T) {
 				if wait(3 * timeout); target == standby || target.o.Failover {
 					c.onlyMaster()
 				}
-				c.changed(target.m.Switch(t.Context()))
+				c.changed(target.m.Sites().Switch(t.Context()))
 				if (c.onlyMaster() == standby) != (target == standby) {
 					t.Fatalf("after %d calls, the wrong site serves", calls)
 				}
@@ -231,7 +231,7 @@ func TestAnInterruptedSwitchCanBeRepeated(t *testing.T) {
 func TestAnOlderFolderOfTheStandbyGivesNoGenerationBack(t *testing.T) {
 	withTwoSites(t, func(t *testing.T, c *cluster, standby *node) {
 		older := standby.m.State().Lineage
-		c.changed(standby.m.Switch(t.Context()))
+		c.changed(standby.m.Sites().Switch(t.Context()))
 		standby.put("b|")
 		c.same("a|b|")
 		standby.kill()
@@ -245,7 +245,7 @@ func TestAnOlderFolderOfTheStandbyGivesNoGenerationBack(t *testing.T) {
 			t.Fatal("a site serves without an operator's decision")
 		}
 		c.says(c.nodes[0].m.State().Upstream.Remedy, "has lost its data")
-		c.changed(c.nodes[0].m.Unfence(t.Context(), false))
+		c.changed(c.nodes[0].m.Sites().Unfence(t.Context(), false))
 		if c.onlyMaster().m.State().Succession.Complete {
 			t.Error("the nodes' copy counts as complete")
 		}
@@ -327,14 +327,14 @@ func TestAnUnlistedSlaveFollowsAgainAfterTheWayBack(t *testing.T) {
 		slave := c.nodes[4]
 		slave.o.Peers = slave.o.Peers[:3]
 		slave.start()
-		c.changed(c.startSites(true).m.Switch(t.Context()))
+		c.changed(c.startSites(true).m.Sites().Switch(t.Context()))
 		c.until("the slave knows of the switch", func() bool { return slave.m.State().Site().Elsewhere })
-		_, err := slave.m.Unfence(t.Context(), false)
+		_, err := slave.m.Sites().Unfence(t.Context(), false)
 		c.refusedFor(epoch.ReasonNotListed, err)
 		if wait(3 * timeout); strings.Contains(slave.m.State().Remedy, "unfence") {
 			t.Errorf("the slave advises: %s", slave.m.State().Remedy)
 		}
-		c.changed(c.nodes[0].m.Switch(t.Context()))
+		c.changed(c.nodes[0].m.Sites().Switch(t.Context()))
 		c.onlyMaster().put("b|")
 		c.same("a|b|")
 	})
@@ -343,7 +343,7 @@ func TestAnUnlistedSlaveFollowsAgainAfterTheWayBack(t *testing.T) {
 func TestAStandbyThatHasTheGenerationRunsNoDrill(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, standby := twoSites(t, true)
-		c.changed(standby.m.Switch(t.Context()))
+		c.changed(standby.m.Sites().Switch(t.Context()))
 		if _, err := standby.m.Demote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -361,7 +361,7 @@ func TestASilentNodeHardlyDelaysASwitch(t *testing.T) {
 		for _, target := range []*node{standby, c.nodes[1], standby, c.nodes[0]} {
 			wait(2 * timeout)
 			begun := time.Now()
-			c.changed(target.m.Switch(t.Context()))
+			c.changed(target.m.Sites().Switch(t.Context()))
 			if target != standby {
 				c.served()
 			}
@@ -379,7 +379,7 @@ func TestASwitchWithinTheServingSiteMakesNoSecondMaster(t *testing.T) {
 		each("012", func(n *node) { n.o.MasterRole = epoch.RoleAsyncMaster })(c)
 		c.startSites(false)
 		apart("0", "12")(c)
-		_, err := c.nodes[1].m.Switch(t.Context())
+		_, err := c.nodes[1].m.Sites().Switch(t.Context())
 		c.refusedFor(mastership.ErrNoUpstream.Reason, err)
 	})
 }
@@ -393,7 +393,7 @@ func TestACloneOfTheStandbyIsNamedAndTakesNoPuts(t *testing.T) {
 		c.refusedFor(epoch.ReasonSameNode, err)
 		passive.kill()
 
-		c.changed(standby.m.Switch(t.Context()))
+		c.changed(standby.m.Sites().Switch(t.Context()))
 		copied, cutOff := standby.clone(), standby.clone()
 		cutOff.isolated.Store(true)
 		copied.start()

@@ -54,12 +54,15 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 func (m *Manager) followOnce(ctx context.Context, master string) error {
 	switch {
 	case m.State().site.Elsewhere:
-		return m.followOtherSite(ctx)
+		addr, err := m.sites.findUpstream(ctx)
+		if err != nil {
+			return err
+		}
+		return m.followMaster(ctx, addr)
 	case m.o.Legacy:
 		return m.followLegacy(ctx)
 	case master != "":
-		m.showLink(func(*Upstream) {}, master)
-		return m.follow(ctx, master, purpose{master: true})
+		return m.followMaster(ctx, master)
 	case m.o.Failover:
 		r, _ := m.Readiness()
 		return ErrNoUpstream.WithRemedy("%s", cmp.Or(r.GroupRemedy, errMasterChanged.Remedy))
@@ -71,12 +74,11 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 			return err
 		}
 	}
-	r := m.set.within(m.peerPatience()).Poll(ctx)
+	r := m.set.within(m.sites.peerPatience()).Poll(ctx)
 	addr := r.Master()
 	switch {
 	case addr != "" && addr != m.o.MasterAddress:
-		m.showLink(func(*Upstream) {}, addr)
-		return m.follow(ctx, addr, purpose{master: true})
+		return m.followMaster(ctx, addr)
 	case m.o.MasterAddress != "":
 		return err
 	}
@@ -88,6 +90,12 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 		return ErrNoUpstream.WithRemedy("%s%s", neverMaster, r.Absent())
 	}
 	return ErrNoUpstream.WithRemedy("%s%s", ErrNoUpstream.Remedy, r.Absent())
+}
+
+// followMaster shows addr as the writable master, and follows it.
+func (m *Manager) followMaster(ctx context.Context, addr string) error {
+	m.showLink(func(*Upstream) {}, addr)
+	return m.follow(ctx, addr, purpose{master: true})
 }
 
 // follow holds one link to addr until it ends; never nil.

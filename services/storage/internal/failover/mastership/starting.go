@@ -22,7 +22,7 @@ var errCandidacy = errdefs.New(errdefs.Aborted, "CANDIDACY_ENDED", "another cand
 func (m *Manager) runStart(ctx context.Context) {
 	begun := time.Now()
 	select {
-	case <-m.askedOtherSite:
+	case <-m.sites.firstCallsDone:
 	case <-ctx.Done():
 		return
 	}
@@ -30,7 +30,7 @@ func (m *Manager) runStart(ctx context.Context) {
 	diverged := false
 	patience := callTimeout
 	if !m.o.Failover { // Otherwise the heartbeats say which peers are worth waiting for.
-		patience = m.peerPatience()
+		patience = m.sites.peerPatience()
 	}
 	var once logOnce
 	defer m.opening.Worked()
@@ -67,7 +67,7 @@ func (m *Manager) tryOpen(
 	s := q.state
 	var r round
 	if epoch.DecideLead(s).Action != epoch.LeadStepDown { // else a silent peer would only hold up the election
-		r = m.claiming().within(m.peerPatience()).Poll(ctx)
+		r = m.sites.claiming().within(m.sites.peerPatience()).Poll(ctx)
 		if refusal := m.identity.refusal(); refusal != nil {
 			return false, false, refusal
 		}
@@ -120,7 +120,7 @@ func (m *Manager) tryOpen(
 // openNow begins the epoch of w at the end of the log. It first truncates a record that a slave's stream left
 // incomplete: no other node has more of it, as this log ranks best.
 func (m *Manager) openNow(ctx context.Context, w won) (err error) {
-	_, span := m.step(ctx, "begin epoch", trace.WithAttributes(epochKey.Int64(w.decision.Epoch.Number)))
+	_, span := m.o.step(ctx, "begin epoch", trace.WithAttributes(epochKey.Int64(w.decision.Epoch.Number)))
 	defer func() { tracing.End(span, err) }()
 	complete, err := m.log.CompleteEnd()
 	if err == nil && complete < w.end {
@@ -189,7 +189,8 @@ func (m *Manager) lead(w won) error {
 		if m.lin.Candidate != d.Epoch || m.log.End() != end {
 			return errCandidacy
 		}
-		if err := errors.Join(m.notePromotion(d.Epoch), m.saveForced(w.survivors)); err != nil {
+		restarts := m.order == nil && m.led == m.lin.Epochs.Last().Key()
+		if err := errors.Join(m.sites.notePromotion(d.Epoch, restarts), m.saveForced(w.survivors)); err != nil {
 			return err
 		}
 		m.dropFollowers(ErrNewEpoch)
@@ -234,9 +235,7 @@ func (m *Manager) lead(w won) error {
 
 // reportLead counts how the node has become the master, and ends the promotion or the election.
 func (m *Manager) reportLead() {
-	for _, r := range m.remotes {
-		r.due.Send()
-	}
+	m.sites.callRemotesNow()
 	switch {
 	case m.order != nil:
 		m.metrics.masters.add("operator")

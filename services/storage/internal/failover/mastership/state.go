@@ -7,7 +7,6 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
-	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
@@ -59,19 +58,16 @@ type State struct {
 	// Succession says how the last epoch began, on a writable master whose process has begun it; else nil.
 	Succession *epoch.Succession
 
-	leads         bool   // the node is master of the last epoch, whether or not it holds puts back
-	cannotServe   string // why such a master counts as silent
-	upstreamID    int64  // epoch.None without a link
-	promotion     int64  // the number of the epoch with which a standby has become master; 0: not known
-	outsideEpoch  int64  // see epoch.Self
-	forced        epoch.Forced
-	stopping      bool
-	cannotSave    bool // The last probe of the data directory has failed.
-	rival         rival
-	site          statefile.SiteRecord
-	siteChangedAt time.Time // when the node last learned of a new generation
-	changeParent  string    // see ChangeTrace
-	changedAt     time.Time // when the node last began to accept writes
+	siteState
+	leads        bool   // the node is master of the last epoch, whether or not it holds puts back
+	cannotServe  string // why such a master counts as silent
+	upstreamID   int64  // epoch.None without a link
+	outsideEpoch int64  // see epoch.Self
+	forced       epoch.Forced
+	stopping     bool
+	cannotSave   bool      // The last probe of the data directory has failed.
+	changeParent string    // see ChangeTrace
+	changedAt    time.Time // when the node last began to accept writes
 	// The peers, and the node at master.address, that do not list this master.
 	peersOmit, sourceOmits []string
 }

@@ -77,12 +77,3 @@ func (m *Manager) saveNoteAt(ctx context.Context, addr string, number int64) (no
 	h, err := m.set.Promise(ctx, addr, m.request(epochs.Key{}))
 	return h.NodeID, err == nil && m.set.check(h) == nil && h.HighestEpoch().Number <= number
 }
-
-// settledConfigSync returns the state of the config sync node, after a short wait if it lacks noted changes.
-func (m *Manager) settledConfigSync(ctx context.Context) epoch.ConfigSync {
-	for deadline := time.Now().Add(tablesWait); ; {
-		if s := m.o.ConfigSync(); !s.Behind || time.Now().After(deadline) || !backoff.Sleep(ctx, notePause) {
-			return s
-		}
-	}
-}

@@ -20,8 +20,8 @@ import (
 const epochKey = attribute.Key("tandem.epoch")
 
 // nodeAttribute is a text, because the same attribute names the members of a ledger.
-func (m *Manager) nodeAttribute() attribute.KeyValue {
-	return attribute.String("tandem.node.id", strconv.FormatInt(m.o.NodeID, 10))
+func (o Options) nodeAttribute() attribute.KeyValue {
+	return attribute.String("tandem.node.id", strconv.FormatInt(o.NodeID, 10))
 }
 
 const (
@@ -42,7 +42,7 @@ func (m *Manager) beginChange(parent trace.SpanContext, cause string, began time
 	m.abandonChange(ErrOvertaken)
 	ctx, span := tracing.StartEvent(trace.ContextWithSpanContext(context.Background(), parent), m.o.Tracer,
 		"master change", trace.WithTimestamp(began), trace.WithAttributes(
-			m.nodeAttribute(), attribute.String("tandem.change.cause", cause)))
+			m.o.nodeAttribute(), attribute.String("tandem.change.cause", cause)))
 	m.change = span
 	return ctx
 }
@@ -53,7 +53,7 @@ func (m *Manager) traceElection(parent trace.SpanContext, el *election) {
 		m.beginChange(parent, "planned", el.begun)
 	} else {
 		lastServed := el.begun.Add(-el.silence)
-		_, span := m.step(m.beginChange(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
+		_, span := m.o.step(m.beginChange(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
 		span.End()
 	}
 	m.change.SetAttributes(epochKey.Int64(el.key.Number))
@@ -99,11 +99,11 @@ func (m *Manager) withChange(ctx context.Context) context.Context {
 
 // step starts a span within the change of ctx. A promotion may go on trying after its span has ended, and then neither
 // its steps nor their calls have spans.
-func (m *Manager) step(ctx context.Context, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
+func (o Options) step(ctx context.Context, name string, opts ...trace.SpanStartOption) (context.Context, trace.Span) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		ctx = tracing.Untraced(ctx)
 	}
-	return tracing.StartStep(ctx, m.o.Tracer, name, options...)
+	return tracing.StartStep(ctx, o.Tracer, name, opts...)
 }
 
 // completeChange ends the span of ctx when the new master has written beyond the offset start. If no write comes, the
@@ -122,7 +122,7 @@ func (m *Manager) completeChange(ctx context.Context, start int64) {
 		change.End(tracing.EndTime(change, ready))
 		return
 	}
-	_, span := m.step(ctx, "wait for first write", trace.WithTimestamp(ready))
+	_, span := m.o.step(ctx, "wait for first write", trace.WithTimestamp(ready))
 	span.End()
 	change.End()
 }
@@ -132,7 +132,7 @@ func (m *Manager) awaitSlaves(ctx context.Context) (err error) {
 	if !m.o.RefuseWithoutReplicas || m.o.MasterRole != epoch.RoleSyncMaster {
 		return nil
 	}
-	_, span := m.step(ctx, "wait for slaves to connect")
+	_, span := m.o.step(ctx, "wait for slaves to connect")
 	defer func() { tracing.End(span, err) }()
 	changes, deadline := m.acks.InSyncChanged(), time.Now().Add(slavesPatience)
 	for seen := changes.Load(); m.acks.InSync() < m.o.Required; seen = changes.Load() {

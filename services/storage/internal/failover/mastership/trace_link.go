@@ -122,7 +122,7 @@ func (t *linkTrace) end(ctx context.Context, err error) {
 	t.ended = true
 	ctx, root := tracing.StartEvent(trace.ContextWithSpanContext(ctx, t.parent), m.o.Tracer, "slave connection",
 		trace.WithTimestamp(t.steps[0].began), trace.WithAttributes(tracing.Server(t.upstream)...),
-		trace.WithAttributes(m.nodeAttribute(), epochKey.Int64(t.epoch)))
+		trace.WithAttributes(m.o.nodeAttribute(), epochKey.Int64(t.epoch)))
 	if promise := m.tracedPromise.Load(); promise != nil && err == nil && promise.epoch == t.epoch {
 		m.tracedPromise.CompareAndSwap(promise, nil)
 		root.AddLink(trace.Link{SpanContext: promise.span})

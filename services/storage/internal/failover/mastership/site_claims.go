@@ -51,36 +51,38 @@ func notListedRemedy(nodes []string) string {
 func (o Options) mayBeStandby() bool { return !o.Failover && !o.Role.Master() }
 
 // loadPromotion reads what notePromotion has saved. Without it the node claims its last epoch.
-func (m *Manager) loadPromotion() {
-	number, err := m.saved.ReadPromotion()
+func (c *SiteController) loadPromotion() {
+	number, err := c.saved.ReadPromotion()
 	if err != nil {
-		m.slog.Warn("the epoch of the last promotion is not known", "error", err)
+		c.slog.Warn("the epoch of the last promotion is not known", "error", err)
 	}
-	m.update(func(s *State) { s.promotion = number })
+	c.node.update(func(s *State) { s.promotion = number })
 }
 
-// notePromotion saves with which epoch this node has become master, before it begins the epoch next.
-func (m *Manager) notePromotion(next epochs.Key) error {
-	was, number := m.State().promotion, next.Number
-	if restarts := m.order == nil && m.led == m.lin.Epochs.Last().Key(); restarts {
-		number = cmp.Or(was, m.led.Number)
+// notePromotion saves with which epoch this node has become master, before it begins the epoch next. restarts says
+// that the node was the master of the last epoch too, and that no operator promotes it.
+func (c *SiteController) notePromotion(next epochs.Key, restarts bool) error {
+	st := c.node.State()
+	was, number := st.promotion, next.Number
+	if restarts {
+		number = cmp.Or(was, st.Lineage.Epochs.Last().Epoch)
 	}
-	if number == was || !m.o.mayBeStandby() {
+	if number == was || !c.o.mayBeStandby() {
 		return nil
 	}
-	if err := m.saved.WritePromotion(number); err != nil {
+	if err := c.saved.WritePromotion(number); err != nil {
 		return err
 	}
-	m.update(func(s *State) { s.promotion = number })
+	c.node.update(func(s *State) { s.promotion = number })
 	return nil
 }
 
 // claiming returns the set as a master calls it.
-func (m *Manager) claiming() peerSet {
-	set := m.set
-	if st := m.State(); m.o.mayBeStandby() && st.Role.Master() {
-		confirms := st.leads && m.links.InSync() >= m.o.confirmedBy()
-		set.Self.Claim = epoch.MasterClaim(st.Lineage, m.claimedEnd(st), st.promotion, m.o.Address, confirms)
+func (c *SiteController) claiming() peerSet {
+	set := c.set
+	if st := c.node.State(); c.o.mayBeStandby() && st.Role.Master() {
+		confirms := st.leads && c.links.InSync() >= c.o.confirmedBy()
+		set.Self.Claim = epoch.MasterClaim(st.Lineage, c.claimedEnd(st), st.promotion, c.o.Address, confirms)
 		set.Self.First = st.Lineage.Epochs.First()
 	}
 	return set
@@ -88,33 +90,33 @@ func (m *Manager) claiming() peerSet {
 
 // claimedEnd is the end of the log for a claim. A standby that has replaced its group also claims an epoch without
 // bytes. Otherwise its proxy would keep sending to the old master, which would then never stop.
-func (m *Manager) claimedEnd(st State) int64 {
+func (c *SiteController) claimedEnd(st State) int64 {
 	if len(st.site.Replaced) > 0 {
 		return math.MaxInt64
 	}
-	return m.log.End()
+	return c.log.End()
 }
 
 // hearClaim reports whether r has a claim of a node that this one does not list, and notes a rival.
-func (m *Manager) hearClaim(ctx context.Context, r epoch.PromiseRequest) (unlisted bool) {
-	own, c := m.State().Lineage, r.Claim
+func (c *SiteController) hearClaim(ctx context.Context, r epoch.PromiseRequest) (unlisted bool) {
+	own, claim := c.node.State().Lineage, r.Claim
 	switch {
-	case c.Address == "" || !epoch.Concerns(own, r):
-	case m.set.N() == 1: // a slave without peers is of no other group, and a master is replaced by a promise
-		unlisted = own.Role.Master() && c.Epoch.Number > 0
-	case own.Role.Master() || c.Address != m.o.MasterAddress:
-		unlisted = !m.set.Has(ctx, c.Address, r.NodeID)
+	case claim.Address == "" || !epoch.Concerns(own, r):
+	case c.set.N() == 1: // a slave without peers is of no other group, and a master is replaced by a promise
+		unlisted = own.Role.Master() && claim.Epoch.Number > 0
+	case own.Role.Master() || claim.Address != c.o.MasterAddress:
+		unlisted = !c.set.Has(ctx, claim.Address, r.NodeID)
 	}
-	if unlisted && c.Confirms {
-		m.noteRival(c.Address, true)
+	if unlisted && claim.Confirms {
+		c.noteRival(claim.Address, true)
 	}
 	return unlisted
 }
 
-func (m *Manager) noteRival(address string, called bool) {
-	m.update(func(s *State) {
+func (c *SiteController) noteRival(address string, called bool) {
+	c.node.update(func(s *State) {
 		if s.rival.address == "" {
-			m.slog.Warn("a master outside of ha.peers confirms puts", "address", address)
+			c.slog.Warn("a master outside of ha.peers confirms puts", "address", address)
 		}
 		if s.rival.address, s.rival.learned = address, time.Now(); called {
 			s.rival.called = s.rival.learned
@@ -123,24 +125,24 @@ func (m *Manager) noteRival(address string, called bool) {
 }
 
 // learnRivals takes what the peers of a master have learned: a rival may know only one of them.
-func (m *Manager) learnRivals(states []epoch.PeerState) {
+func (c *SiteController) learnRivals(states []epoch.PeerState) {
 	for _, h := range states {
-		if h.Rival != "" && h.Rival != m.o.Address {
-			m.noteRival(h.Rival, false)
+		if h.Rival != "" && h.Rival != c.o.Address {
+			c.noteRival(h.Rival, false)
 		}
 	}
 }
 
 // runOutside forgets a rival that is gone, and calls the group that this master has left, until ctx ends.
-func (m *Manager) runOutside(ctx context.Context) {
+func (c *SiteController) runOutside(ctx context.Context) {
 	for {
-		m.update(func(s *State) {
+		c.node.update(func(s *State) {
 			if s.rival.address != "" && time.Since(s.rival.learned) > rivalLasts {
-				m.slog.Info("the master outside of ha.peers is gone", "address", s.rival.address)
+				c.slog.Info("the master outside of ha.peers is gone", "address", s.rival.address)
 				s.rival = rival{}
 			}
 		})
-		m.callSource(ctx)
+		c.callSource(ctx)
 		if !backoff.Sleep(ctx, outsideEvery) {
 			return
 		}
@@ -148,50 +150,50 @@ func (m *Manager) runOutside(ctx context.Context) {
 }
 
 // callSource makes the claim of a promoted slave to the node that it has followed.
-func (m *Manager) callSource(ctx context.Context) {
+func (c *SiteController) callSource(ctx context.Context) {
 	var omits []string
-	if st := m.State(); st.leads && !m.o.Role.Master() {
-		switch h, ok := m.askSource(ctx, m.claiming()); {
+	if st := c.node.State(); st.leads && !c.o.Role.Master() {
+		switch h, ok := c.askSource(ctx, c.claiming()); {
 		case !ok:
 		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // it was forced in place of this one
-			m.noteRival(m.o.MasterAddress, false)
+			c.noteRival(c.o.MasterAddress, false)
 		case h.WritableMaster, h.Unlisted:
-			omits = []string{m.o.MasterAddress}
+			omits = []string{c.o.MasterAddress}
 		}
 	}
-	m.update(func(s *State) { s.sourceOmits = omits })
+	c.node.update(func(s *State) { s.sourceOmits = omits })
 }
 
 // askSource returns the state of the node at master.address, if that responds, has this log and is none of ha.peers.
-func (m *Manager) askSource(ctx context.Context, set peerSet) (h epoch.PeerState, ok bool) {
-	addr := m.o.MasterAddress
-	if addr == "" || m.o.Legacy || slices.Contains(m.o.Peers, addr) {
+func (c *SiteController) askSource(ctx context.Context, set peerSet) (h epoch.PeerState, ok bool) {
+	addr := c.o.MasterAddress
+	if addr == "" || c.o.Legacy || slices.Contains(c.o.Peers, addr) {
 		return h, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, set.Timeout)
 	defer cancel()
 	h, err := set.Promise(ctx, addr, set.Self)
 	_, peer := set.Seen.Load(h.NodeID)
-	return h, err == nil && !peer && h.Epochs.First() == m.State().Lineage.Epochs.First()
+	return h, err == nil && !peer && h.Epochs.First() == c.node.State().Lineage.Epochs.First()
 }
 
 // checkListed refuses the promotion of a node that the group would not follow. r is its poll of the peers.
-func (m *Manager) checkListed(ctx context.Context, r round) error {
+func (c *SiteController) checkListed(ctx context.Context, r round) error {
 	const orForce = ". Only where the group is lost for good: stop what is left of it, and force this"
 	for i, h := range r.Peers {
-		if h.Omits(m.o.NodeID) {
+		if h.Omits(c.o.NodeID) {
 			return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers of %s lack this node, so "+
 				"the group would not follow it: add %s to ha.peers of all nodes, and restart them. If they list it "+
 				"by another address, it has not responded there in time: make it reachable, and promote again%s",
-				r.From[i], m.o.Address, orForce)
+				r.From[i], c.o.Address, orForce)
 		}
 	}
 	if r.Master() != "" {
 		return nil
 	}
-	if h, ok := m.askSource(ctx, m.set); ok && (h.WritableMaster || m.State().upstreamID == h.NodeID) {
+	if h, ok := c.askSource(ctx, c.set); ok && (h.WritableMaster || c.node.State().upstreamID == h.NodeID) {
 		return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers lack %s, which this node "+
-			"follows, so its master cannot hand over: give the nodes of both the same ha.peers%s", m.o.MasterAddress, orForce)
+			"follows, so its master cannot hand over: give the nodes of both the same ha.peers%s", c.o.MasterAddress, orForce)
 	}
 	return nil
 }
