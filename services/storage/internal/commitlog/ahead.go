@@ -22,10 +22,7 @@ func (l *Log) askAhead() {
 		return
 	}
 	l.asked = true
-	select {
-	case l.kick <- struct{}{}:
-	default:
-	}
+	l.kick.Send()
 }
 
 // runAhead makes the file after the one in use, so that appends do not wait for the syncs which that takes.

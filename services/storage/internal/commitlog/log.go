@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/overwrite"
 )
@@ -36,9 +37,9 @@ type Log struct {
 	refusal atomic.Pointer[refusal]   // why the last append got no file, a full disk aside; nil: it got one
 
 	ahead   atomic.Bool
-	lost    atomic.Int64  // end of what the disk could not read last
-	kick    chan struct{} // capacity 1: a file is in use whose successor may be made
-	tailEnd atomic.Int64  // end of that file
+	lost    atomic.Int64 // end of what the disk could not read last
+	kick    syncx.Wakeup // a file is in use whose successor may be made
+	tailEnd atomic.Int64 // end of that file
 
 	fetches fetches
 	turns   *turns

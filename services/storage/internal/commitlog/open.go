@@ -12,6 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/overwrite"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/recovery"
@@ -51,7 +52,7 @@ type BadRecord = recovery.BadRecord
 func Open(fsys vfs.FS, root string, o Options) (l *Log, r *Recovery, err error) {
 	o = o.withDefaults()
 	l = &Log{
-		fsys: fsys, root: root, o: o, faulted: make(chan struct{}), kick: make(chan struct{}, 1),
+		fsys: fsys, root: root, o: o, faulted: make(chan struct{}), kick: syncx.NewWakeup(),
 		made: -1, unqueued: -1, fetches: newFetches(), turns: newTurns(halfOfProcessors()),
 	}
 	l.writer = &overwrite.Writer{FS: fsys, Root: root, Grace: o.Grace, Log: o.Log}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"sync/atomic"
 
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/waiting"
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
@@ -14,13 +15,13 @@ import (
 // and reads them from the newest backwards, as far as a commit in a topic with a window needs.
 type earlierCommits struct {
 	// since is the store time of the oldest half record that was read, ms; math.MinInt64 when all were.
-	since atomic.Int64
-	turn  chan struct{} // holds a token while a page is read; it guards next
-	next  int64         // queue offset of that record
+	since   atomic.Int64
+	reading syncx.Lock // is held while a page is read; it guards next
+	next    int64      // queue offset of that record
 }
 
 func newEarlierCommits() *earlierCommits {
-	earlier := &earlierCommits{turn: make(chan struct{}, 1), next: waiting.Never}
+	earlier := &earlierCommits{reading: syncx.NewLock(), next: waiting.Never}
 	earlier.since.Store(waiting.Never)
 	return earlier
 }
@@ -33,13 +34,7 @@ func (s *Service) readCommits(ctx context.Context, t *term, half waiting.Record)
 		return nil
 	}
 	for from := max(put-window.Length.Milliseconds(), window.Since); err == nil && t.earlier.since.Load() >= from; {
-		select {
-		case t.earlier.turn <- struct{}{}:
-			err = s.readPageOfCommits(ctx, t)
-			<-t.earlier.turn
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
+		err = t.earlier.reading.Do(ctx, func() error { return s.readPageOfCommits(ctx, t) })
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
@@ -28,7 +29,7 @@ type Feed struct {
 	name  string
 	index Index
 	log   *slog.Logger
-	wake  chan struct{}
+	wake  syncx.Wakeup
 
 	// Of the goroutine that feeds.
 	pos         int64 // log offset of the next record
@@ -44,8 +45,8 @@ type Feed struct {
 	version    int64 // grows whenever what the index holds may have become wrong
 	indexed    int64 // all records below are visible; none: the index must not be read
 	err        error
-	changed    chan struct{} // closed and replaced after each step
-	interrupt  func()        // ends the wait for the log
+	changed    syncx.Broadcast // fires after each step
+	interrupt  func()          // ends the wait for the log
 }
 
 // IndexState says how far an index is.
@@ -70,10 +71,7 @@ func (f *Feed) request(change func()) {
 	defer f.mu.Unlock()
 	change()
 	f.interrupt()
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	f.wake.Send()
 }
 
 // invalidate keeps readers away until the next step. f.mu is held.
@@ -127,7 +125,7 @@ func (f *Feed) Read(ctx context.Context, read func() error) error {
 func (f *Feed) await(ctx context.Context, target int64) (version int64, ok bool) {
 	for asked := false; ; asked = true {
 		f.mu.Lock()
-		version, indexed, changed := f.version, f.indexed, f.changed
+		version, indexed, changed := f.version, f.indexed, f.changed.Next()
 		f.mu.Unlock()
 		if indexed >= min(target, f.d.Dispatched().Load()) {
 			return version, true
@@ -226,8 +224,7 @@ func (f *Feed) step(ctx context.Context) (more bool, err error) {
 	if ctx.Err() == nil && !errors.Is(err, errTruncated) {
 		f.report(err)
 	}
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changed.Fire()
 	return more, err
 }
 

@@ -1,6 +1,10 @@
 package derived
 
-import "time"
+import (
+	"time"
+
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+)
 
 // flush is one of a FlushStarter that runs beside its Feed. All methods here belong to the goroutine that feeds.
 type flush struct {
@@ -49,12 +53,7 @@ func (f *Feed) awaitFlush() {
 // endFlush hands the index the result of a flush that is over. One that has failed is due again.
 func (f *Feed) endFlush() error {
 	over := f.flushing
-	if over == nil {
-		return nil
-	}
-	select {
-	case <-over.done:
-	default:
+	if over == nil || !syncx.IsClosed(over.done) {
 		return nil
 	}
 	f.flushing = nil

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Index is something that is built from the log beside the queues. Its Feed calls it, one method at a time.
@@ -59,7 +60,7 @@ var (
 func (d *Dispatcher) Add(name string, index Index, start Start) *Feed {
 	f := &Feed{
 		d: d, name: name, index: index, log: d.o.Log.With("index", name),
-		wake: make(chan struct{}, 1), changed: make(chan struct{}), interrupt: func() {},
+		wake: syncx.NewWakeup(), interrupt: func() {},
 		started: bool(start), stale: true, truncateAt: none, indexed: none,
 	}
 	d.feeds = append(d.feeds, f)

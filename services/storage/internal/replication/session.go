@@ -58,7 +58,7 @@ func (s *session) end(reason error) {
 		s.err = reason
 		s.stop.Store(true)
 		_ = s.conn.Close() // it ends either way
-		s.wake.Poke()
+		s.wake.Send()
 	})
 }
 
@@ -134,7 +134,7 @@ func (s *session) report(off int64) {
 	}
 	s.m.acks.Report(&s.Member, off, time.Now())
 	if want := s.awaited.Load(); want != 0 && off >= want {
-		s.wake.Poke()
+		s.wake.Send()
 	}
 }
 

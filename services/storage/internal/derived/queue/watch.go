@@ -3,13 +3,15 @@ package queue
 import (
 	"slices"
 	"sync"
+
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Watcher collects the queues whose Min or Max changes, so that its owner need not look at the idle ones. A slow owner
 // holds up no writer, and each queue is listed once.
 type Watcher struct {
 	set  *Set
-	news chan struct{} // capacity 1: there may be changes
+	news syncx.Wakeup // there may be changes
 
 	mu      sync.Mutex
 	changed []*Queue
@@ -24,7 +26,7 @@ type mutedName struct {
 
 // Watch returns a watcher of all changes from now on. The caller closes it.
 func (s *Set) Watch() *Watcher {
-	w := &Watcher{set: s, news: make(chan struct{}, 1), listed: map[*Queue]struct{}{}}
+	w := &Watcher{set: s, news: syncx.NewWakeup(), listed: map[*Queue]struct{}{}}
 	w.muted = map[mutedName]*Queue{}
 	s.watching.Lock()
 	defer s.watching.Unlock()
@@ -73,10 +75,7 @@ func (w *Watcher) add(changed ...*Queue) {
 		}
 	}
 	if len(w.changed) > 0 {
-		select {
-		case w.news <- struct{}{}:
-		default:
-		}
+		w.news.Send()
 	}
 }
 

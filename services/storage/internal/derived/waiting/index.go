@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
 )
 
@@ -38,7 +39,7 @@ type Index struct {
 	o       Options
 	files   entryFiles
 	table   atomic.Pointer[Table]
-	earlier [2]chan struct{}
+	earlier [2]syncx.Wakeup
 
 	log      derived.Records
 	events   []event
@@ -53,7 +54,7 @@ type Index struct {
 func New(fsys vfs.FS, root string, o Options) *Index {
 	x := &Index{
 		o: o, files: entryFiles{fs: fsys, dir: filepath.Join(root, filepath.FromSlash(Dir))},
-		earlier: [2]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)},
+		earlier: [2]syncx.Wakeup{syncx.NewWakeup(), syncx.NewWakeup()},
 	}
 	x.table.Store(newTable(x.files))
 	return x
@@ -64,13 +65,6 @@ func (x *Index) Table() *Table { return x.table.Load() }
 
 // Earlier signals, to one receiver, that Table().Next(task) may have become less.
 func (x *Index) Earlier(task Task) <-chan struct{} { return x.earlier[task] }
-
-func (x *Index) signal(task Task) {
-	select {
-	case x.earlier[task] <- struct{}{}:
-	default:
-	}
-}
 
 // Resume implements derived.Index.
 func (x *Index) Resume(_ context.Context, log derived.Records) (_ int64, err error) {
@@ -109,8 +103,8 @@ func (x *Index) Resume(_ context.Context, log derived.Records) (_ int64, err err
 	}
 	_, x.previous = t.snapshot(anchor{})
 	x.table.Store(t)
-	x.signal(Check)
-	x.signal(Deliver)
+	x.earlier[Check].Send()
+	x.earlier[Deliver].Send()
 	return t.End(), nil
 }
 
@@ -157,7 +151,7 @@ func (x *Index) Commit(end int64) error {
 	t.mu.Lock()
 	for _, e := range x.events {
 		if h := t.heaps[e.Queue.task()]; e.action == opens && (len(h) == 0 || e.Due < h[0].Next) {
-			x.signal(e.Queue.task())
+			x.earlier[e.Queue.task()].Send()
 		} else if e.action == claims {
 			x.claims++
 		}

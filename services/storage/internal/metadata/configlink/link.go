@@ -66,8 +66,8 @@ type Options struct {
 
 // Link watches one config sync node. Its methods may be called concurrently.
 type Link struct {
-	o   Options
-	due chan struct{} // a probe is due now
+	o        Options
+	probeNow syncx.Wakeup
 
 	failure loglevel.Failure
 
@@ -88,7 +88,7 @@ type Link struct {
 // New makes a link.
 func New(o Options) (*Link, error) {
 	o.Log = o.Log.With("component", "configsync")
-	l := &Link{o: o, due: make(chan struct{}, 1), saving: syncx.NewLock(), watch: epoch.NewSyncWatch(o.Timeout)}
+	l := &Link{o: o, probeNow: syncx.NewWakeup(), saving: syncx.NewLock(), watch: epoch.NewSyncWatch(o.Timeout)}
 	l.report.Address = o.Address
 	if o.Address == "" {
 		return l, nil
@@ -136,14 +136,7 @@ func (l *Link) Watched(addr string) {
 		l.publish(notUsed(addr))
 		return
 	}
-	l.probeNow()
-}
-
-func (l *Link) probeNow() {
-	select {
-	case l.due <- struct{}{}:
-	default:
-	}
+	l.probeNow.Send()
 }
 
 // Run probes until ctx ends; it returns nil.
@@ -169,7 +162,7 @@ func (l *Link) Run(ctx context.Context) error {
 		}
 		select {
 		case <-time.After(pause):
-		case <-l.due:
+		case <-l.probeNow:
 			soon.Reset()
 		case <-ctx.Done():
 			return nil

@@ -160,7 +160,7 @@ func (l *Link) Learn(note *storagev1.TablesNote) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.notes.learn(note) && l.notes.behind() {
-		l.probeNow() // the last probe may be older than the note
+		l.probeNow.Send() // the last probe may be older than the note
 	}
 }
 
@@ -181,7 +181,7 @@ func (l *Link) GiveUp(number int64, wasMaster bool) {
 		return
 	}
 	l.notes.make(number, nil, false)
-	l.probeNow()
+	l.probeNow.Send()
 	l.o.Log.Warn("changes of the tables that this master's config sync node lacks are given up, by force")
 }
 

@@ -5,31 +5,25 @@ import (
 	"net"
 	"net/netip"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // ErrNudged is what a wait gets that a Nudge ended.
 var ErrNudged = errors.New("link: nudged")
 
 // Nudge is a context for one goroutine that waits on a watermark and must also notice something else. Its Done channel is
-// not closed but carries one wake-up for each Poke, so one value serves any number of waits without an allocation.
-type Nudge struct{ ch chan struct{} }
+// not closed but carries one wake-up for each Send, so one value serves any number of waits without an allocation.
+type Nudge struct{ syncx.Wakeup }
 
 // NewNudge makes a Nudge.
-func NewNudge() Nudge { return Nudge{ch: make(chan struct{}, 1)} }
-
-// Poke ends the current wait or, when there is none, the next one.
-func (n Nudge) Poke() {
-	select {
-	case n.ch <- struct{}{}:
-	default: // one is on its way
-	}
-}
+func NewNudge() Nudge { return Nudge{syncx.NewWakeup()} }
 
 // Deadline implements context.Context: none.
 func (Nudge) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // Done implements context.Context, see Nudge.
-func (n Nudge) Done() <-chan struct{} { return n.ch }
+func (n Nudge) Done() <-chan struct{} { return n.Wakeup }
 
 // Err implements context.Context: ErrNudged.
 func (Nudge) Err() error { return ErrNudged }

@@ -424,8 +424,8 @@ func TestReporterStuckAndStopped(t *testing.T) {
 
 func TestNudge(t *testing.T) {
 	n := link.NewNudge()
-	n.Poke()
-	n.Poke()
+	n.Send()
+	n.Send()
 	m := watermark.New(0)
 	if err := m.Wait(n, 1); !errors.Is(err, link.ErrNudged) {
 		t.Errorf("got %v", err)

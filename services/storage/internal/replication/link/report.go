@@ -61,7 +61,7 @@ func (r *Reporter) Appended(end int64) error {
 	r.end.Store(end)
 	confirmed := r.mark.Load()
 	if confirmed < end && r.idle.Load() {
-		r.wake.Poke()
+		r.wake.Send()
 	}
 	return r.report(confirmed, false)
 }
@@ -69,7 +69,7 @@ func (r *Reporter) Appended(end int64) error {
 // Stop ends Run; the connection must be closed too.
 func (r *Reporter) Stop() {
 	r.stop.Store(true)
-	r.wake.Poke()
+	r.wake.Send()
 }
 
 // Run reports until Stop, an error of the connection or the end of the mark; it never returns nil.

@@ -59,7 +59,7 @@ func (d *doubts) take(due bool) (ranges []archive.Range) {
 func (a *Archiver) Repaired(from, to int64) {
 	a.doubts.add(true, archive.Range{From: from, To: to})
 	if s := a.session.Load(); s != nil {
-		s.wakePack.send()
+		s.wakePack.Send()
 	}
 }
 

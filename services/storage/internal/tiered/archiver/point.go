@@ -55,7 +55,7 @@ func (p *pointer) step(ctx context.Context) error {
 	if p.body == nil {
 		return nil
 	}
-	defer p.wakeUpload.send()
+	defer p.wakeUpload.Send()
 	return p.writeIfCovered(ctx)
 }
 

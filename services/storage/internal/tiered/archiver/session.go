@@ -33,7 +33,7 @@ type session struct {
 	written *watermark.Mark
 	began   time.Time
 
-	wakeUpload, wakePack, wakePoint signal
+	wakeUpload, wakePack, wakePoint syncx.Wakeup
 	pacer                           pacer
 	rests                           rests        // only expiry uses them
 	expired                         expiryRecord // likewise
@@ -66,7 +66,7 @@ func newSession(a *Archiver, objects *remote.Archive, st State) *session {
 	s := &session{
 		Archiver: a, objects: objects, logID: st.Log.History[0].ID, written: st.Written, began: time.Now(),
 		first:      st.Log.History[0].Key(),
-		wakeUpload: make(signal, 1), wakePack: make(signal, 1), wakePoint: make(signal, 1),
+		wakeUpload: syncx.NewWakeup(), wakePack: syncx.NewWakeup(), wakePoint: syncx.NewWakeup(),
 		pacer:  pacer{rate: a.o.BacklogRate, readable: st.Log.Readable},
 		window: windowTables{lock: syncx.NewLock(), lastSeen: map[topicRetention]int64{}},
 	}
@@ -94,7 +94,7 @@ func (s *session) run(ctx context.Context) {
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	start := func(t task, wake signal, step func(context.Context) error) {
+	start := func(t task, wake syncx.Wakeup, step func(context.Context) error) {
 		retry := backoff.Backoff{Min: min(s.o.Interval, time.Second), Max: longestRetry}
 		running.Go(func() { s.repeat(ctx, t, s.o.Interval, retry, wake, step) })
 	}
@@ -144,19 +144,9 @@ func (s *session) finish(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// signal wakes a task before its time.
-type signal chan struct{}
-
-func (c signal) send() {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // repeat takes the steps of a task until ctx ends, and reports how they go.
 func (s *session) repeat(
-	ctx context.Context, t task, every time.Duration, retry backoff.Backoff, wake signal,
+	ctx context.Context, t task, every time.Duration, retry backoff.Backoff, wake syncx.Wakeup,
 	step func(context.Context) error,
 ) {
 	for ctx.Err() == nil {

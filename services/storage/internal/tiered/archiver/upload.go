@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
@@ -65,7 +66,7 @@ func (u *uploader) step(ctx context.Context) error {
 			break
 		}
 		if due[len(due)-1].Kind == archive.KindIndex {
-			u.wakePack.send()
+			u.wakePack.Send()
 		}
 		n := due[0]
 		if n.Kind == archive.KindIndex || n.Kind == archive.KindTail && n.From >= u.seen {
@@ -74,7 +75,7 @@ func (u *uploader) step(ctx context.Context) error {
 		if err = u.upload(ctx, n, backlog); err == nil && u.damagedMark == nil {
 			u.hasWritten = true
 			u.report(taskUpload, nil) // A backlog can make the step last for hours.
-			u.wakePoint.send()
+			u.wakePoint.Send()
 		}
 	}
 	if err == nil {
@@ -108,7 +109,7 @@ func (u *uploader) prepare(ctx context.Context) (backlog int64, err error) {
 		var damaged error
 		if damaged, err = u.list(ctx); err == nil {
 			u.checked, u.damagedMark = time.Now(), damaged
-			u.wakePoint.send()
+			u.wakePoint.Send()
 		}
 	}
 	if err == nil {
@@ -272,8 +273,8 @@ func (p *packer) step(ctx context.Context) error {
 	}
 	p.failed = archive.Name{}
 	err = p.confirmed(confirmation{segment.Index, segment.Packs}, segment.Size)
-	for _, task := range []signal{p.wakePack, p.wakeUpload, p.wakePoint} {
-		task.send()
+	for _, task := range []syncx.Wakeup{p.wakePack, p.wakeUpload, p.wakePoint} {
+		task.Send()
 	}
 	return err
 }

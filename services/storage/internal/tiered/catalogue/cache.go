@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -108,14 +109,7 @@ func (f fetch[T]) boxed() fetch[any] {
 	return fetch[any]{f.key, f.cost + entryCost, func(ctx context.Context) (any, int64, error) { return f.load(ctx) }}
 }
 
-func (e *entry) finished() bool {
-	select {
-	case <-e.done:
-		return true
-	default:
-		return false
-	}
-}
+func (e *entry) finished() bool { return syncx.IsClosed(e.done) }
 
 // request returns the entry for a fetch, or nil without room. What no reader waits for yet gets only half of the room.
 func (c *cache) request(f fetch[any], ahead bool) *entry {

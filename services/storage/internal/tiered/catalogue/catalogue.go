@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
@@ -74,7 +75,7 @@ type Catalogue struct {
 	records, objects, lists, calls cache
 
 	// wake has the keeper look for work. urge also ends its long pause while the archive is behind.
-	wake, urge chan struct{}
+	wake, urge syncx.Wakeup
 	wanted     atomic.Pointer[want]
 	reload     atomic.Bool // a page could not be read
 	doubted    atomic.Bool // all pages are to be compared with the bucket
@@ -82,7 +83,7 @@ type Catalogue struct {
 	fetched    atomic.Int64
 
 	mu       sync.Mutex // guards the following, and is never held during a request
-	changed  chan struct{}
+	changed  syncx.Broadcast
 	missed   map[archive.Range]bool // the segments in which a read has missed an object
 	damaged  map[archive.Name]block // a block of each pack in which a read has met damage
 	trails   [2]map[position]trail  // the newer ones first
@@ -104,7 +105,7 @@ func New(o Options) (*Catalogue, error) {
 		records: cache{limit: 64 << 20, fetches: 128, lease: 5 * time.Second},
 		objects: cache{limit: 32 << 20, fetches: 64}, lists: cache{limit: 32 << 20, fetches: 1024},
 		calls: cache{fetches: 4096}, surveys: make(chan chan survey),
-		wake: make(chan struct{}, 1), urge: make(chan struct{}, 1), changed: make(chan struct{}),
+		wake: syncx.NewWakeup(), urge: syncx.NewWakeup(),
 		missed: map[archive.Range]bool{}, trails: [2]map[position]trail{{}, {}}, logged: map[string]time.Time{},
 		damaged: map[archive.Name]block{},
 	}
@@ -127,26 +128,18 @@ func (c *Catalogue) Run(ctx context.Context) error {
 	return nil
 }
 
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // Changed implements store.Archive.
 func (c *Catalogue) Changed() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.changed
+	return c.changed.Next()
 }
 
 func (c *Catalogue) publish(v *view) {
 	c.view.Store(v)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	close(c.changed)
-	c.changed = make(chan struct{})
+	c.changed.Fire()
 }
 
 // nothing is the view of a log that has lost no file.
@@ -160,7 +153,7 @@ func (c *Catalogue) viewUpTo(offset int64) *view {
 	if v := c.view.Load(); v != nil && v.reach() >= offset && c.fits(v) {
 		return v
 	}
-	signal(c.wake)
+	c.wake.Send()
 	return nil
 }
 
@@ -186,7 +179,7 @@ func (c *Catalogue) Reach(offset int64) int64 {
 	}
 	w := want{offset, c.o.Node.EpochID()}
 	if before := c.wanted.Swap(&w); before == nil || *before != w {
-		signal(c.urge)
+		c.urge.Send()
 	}
 	patience := time.NewTimer(reachPatience)
 	defer patience.Stop()

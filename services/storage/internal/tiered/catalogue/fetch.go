@@ -37,7 +37,7 @@ func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
 		if err != nil {
 			if r.v == r.view.Load() { // The keeper loads the pages again, and builds what is broken.
 				r.reload.Store(true)
-				signal(r.wake)
+				r.wake.Send()
 			}
 			return nil, 0, errDisk.Wrap(err)
 		}

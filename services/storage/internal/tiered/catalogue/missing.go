@@ -157,7 +157,7 @@ func lookPause(missingFor, lookTook time.Duration) time.Duration {
 // Doubt has all pages compared with the bucket, which may have lost objects. It does not wait.
 func (c *Catalogue) Doubt() {
 	c.doubted.Store(true)
-	signal(c.wake)
+	c.wake.Send()
 }
 
 // survey is the keeper's answer to [Catalogue.Missing].

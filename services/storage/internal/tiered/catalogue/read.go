@@ -44,7 +44,7 @@ func answer[T any](ctx context.Context, c *Catalogue, k key, call func(context.C
 			first := c.o.Node.First()
 			v := c.viewUpTo(first)
 			if v == nil || v != nothing && v.sources == nil {
-				signal(c.urge)
+				c.urge.Send()
 				return value, 0, errNotLoaded
 			}
 			// A newer view may explain a failure, and may have what has left the log meanwhile.
@@ -121,7 +121,7 @@ func (c *Catalogue) Search(ctx context.Context, topic string, queueID int32, sto
 func (c *Catalogue) Beyond(ctx context.Context, topic string, queueID int32, offset int64) (int64, error) {
 	q, r := queueKey{topic, queueID}, reader{Catalogue: c, first: c.o.Node.First()}
 	if r.v = c.viewUpTo(r.first); r.v == nil {
-		signal(c.urge)
+		c.urge.Send()
 		return 0, errNotLoaded
 	}
 	e, ok, err := r.extentOf(r.v, q, r.first)

@@ -146,7 +146,7 @@ func (c *Catalogue) noteFetch(ctx context.Context, n archive.Name, err error) {
 		c.mu.Lock()
 		c.missed[n.Range] = true
 		c.mu.Unlock()
-		signal(c.wake)
+		c.wake.Send()
 	case errors.Is(err, object.ErrDamaged):
 		c.report(taskDamage, errdefs.As(err).
 			WithRemedy("put the original object back, or skip its messages; for a pack, run `tandemctl archive give-up`"))

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // maxNoted bounds the names that wait in a Watcher.
@@ -16,14 +17,14 @@ var ErrBehind = errdefs.New(errdefs.Aborted, "WATCH_BEHIND", "too many lite topi
 // Watcher collects the names of the queues that begin, change or end. Its fields are guarded by Table.mu.
 type Watcher struct {
 	t       *Table
-	news    chan struct{}
+	news    syncx.Wakeup
 	changed []string
 	listed  map[string]struct{}
 }
 
 // Watch returns a watcher of all changes from now on. The caller closes it.
 func (t *Table) Watch() *Watcher {
-	w := &Watcher{t: t, news: make(chan struct{}, 1), listed: map[string]struct{}{}}
+	w := &Watcher{t: t, news: syncx.NewWakeup(), listed: map[string]struct{}{}}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.watchers = append(t.watchers, w)
@@ -61,8 +62,5 @@ func (w *Watcher) note(name string) {
 		return
 	}
 	w.listed[name], w.changed = struct{}{}, append(w.changed, name)
-	select {
-	case w.news <- struct{}{}:
-	default:
-	}
+	w.news.Send()
 }

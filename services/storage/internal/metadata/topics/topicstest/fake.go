@@ -13,6 +13,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
@@ -34,7 +35,7 @@ type Fake struct {
 	table   map[string]chunk.Topic
 	version chunk.Version
 	history []change
-	changed chan struct{} // closed at each change
+	changed syncx.Broadcast
 	ended   chan struct{} // closed by EndStreams
 	next    []Watcher
 	create  func(context.Context, string) error
@@ -50,7 +51,7 @@ type change struct {
 // New makes a service with an empty table.
 func New() *Fake {
 	return &Fake{
-		table: map[string]chunk.Topic{}, changed: make(chan struct{}), ended: make(chan struct{}), creates: map[string]int{},
+		table: map[string]chunk.Topic{}, ended: make(chan struct{}), creates: map[string]int{},
 		version: chunk.Version{State: 1, Counter: 1},
 	}
 }
@@ -129,8 +130,7 @@ func (f *Fake) publish(names []string) {
 }
 
 func (f *Fake) wake() {
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changed.Fire()
 }
 
 // EndStreams ends the streams that there are.
@@ -299,7 +299,7 @@ func (f *Fake) transfer(have *chunk.Version) (*chunk.Delta, <-chan struct{}) {
 			d.Deleted = append(d.Deleted, name)
 		}
 	}
-	return d, f.changed
+	return d, f.changed.Next()
 }
 
 // GetTopic implements TopicService.
