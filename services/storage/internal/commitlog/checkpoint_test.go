@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
+	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
 )
 
 func checkpointOf(t *testing.T, fsys vfs.FS) []byte {
@@ -60,8 +61,10 @@ func TestCheckpoint(t *testing.T) {
 			long(b, 24) != 9 || long(b, 32) != ends[20] || string(b[100:107]) != "unknown" {
 			t.Errorf("% x ... %q", b[:40], b[100:107])
 		}
-		if v := l.Checkpoint(); v.Physic() != long(b, 0) || v.Logics() != long(b, 8) || v.Index() != long(b, 16) {
-			t.Errorf("the view says %d %d %d", v.Physic(), v.Logics(), v.Index())
+		for at, field := range map[int]checkpoint.Field{0: checkpoint.Physic, 8: checkpoint.Logics, 16: checkpoint.Index} {
+			if got := l.Checkpoint().Get(field); got != long(b, at) {
+				t.Errorf("the field at byte %d is %d in memory", at, got)
+			}
 		}
 		left := powerLoss(fsys)
 		ops := fsys.Ops()
@@ -118,14 +121,14 @@ func TestSlaveMovesTheCheckpoint(t *testing.T) {
 	l, _ := open(t, fsys, options())
 	load(t, l, true, full)
 	flushNow(t, l)
-	if l.Checkpoint().Physic() != 0 {
+	if l.Checkpoint().Get(checkpoint.Physic) != 0 {
 		t.Error("a time although nothing was dispatched")
 	}
 	l.Checkpoint().SetLogics(fixedTime().UnixMilli() - 9)
 	_, err := l.AppendRaw(l.End(), [][]byte{full[:100]})
 	must(t, err)
 	flushNow(t, l)
-	if p := l.Checkpoint().Physic(); p != fixedTime().UnixMilli()-9 {
+	if p := l.Checkpoint().Get(checkpoint.Physic); p != fixedTime().UnixMilli()-9 {
 		t.Errorf("physic %d", p)
 	}
 	closeLog(t, l, false)

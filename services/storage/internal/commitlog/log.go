@@ -167,8 +167,8 @@ func (l *Log) usable() error {
 	return nil
 }
 
-// Checkpoint returns what reads the checkpoint and sets what others know. Run and Close save it.
-func (l *Log) Checkpoint() checkpoint.View { return checkpoint.NewView(l.cp) }
+// Checkpoint returns the checkpoint, in which the queues and the key index set their times. Run and Close save it.
+func (l *Log) Checkpoint() *checkpoint.File { return l.cp }
 
 // SetAhead says whether Append has the file after the one in use made before it is needed, and with SyncFlush filled
 // with zeros. Run does it. AppendRaw always has it made, without the zeros.

@@ -223,3 +223,10 @@ func reachChecksum(buf []byte) uint32 {
 }
 
 func checksum(buf []byte) uint32 { return crc32.Checksum(buf[ours:sum], castagnoli) }
+
+// SetLogics sets the store timestamp, in ms, of the last record whose unit was dispatched. Call it after the queues
+// were synced, because the recovery skips older records.
+func (c *File) SetLogics(storeTimestamp int64) { c.Set(Logics, storeTimestamp) }
+
+// SetIndex sets the store timestamp, in ms, of the last record whose keys are in a synced index file.
+func (c *File) SetIndex(storeTimestamp int64) { c.Set(Index, storeTimestamp) }
