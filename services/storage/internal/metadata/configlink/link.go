@@ -71,8 +71,10 @@ type Link struct {
 
 	failure loglevel.Failure
 
-	saving syncx.Lock // guards file
-	file   *noteFile  // It is nil without an Address.
+	saving      syncx.Lock // guards the next three fields
+	file        *noteFile  // It is nil without an Address.
+	savedAt     time.Time
+	saveFailing bool
 
 	mu       sync.Mutex // guards the following
 	watch    *epoch.SyncWatch
@@ -94,7 +96,7 @@ func New(o Options) (*Link, error) {
 		return l, nil
 	}
 	l.file = openNoteFile(o.FS, o.Root, o.Log)
-	l.notes.note, l.notes.patience = l.file.saved, offsetPatience*o.Timeout
+	l.notes.note, l.notes.patience = l.file.Saved, offsetPatience*o.Timeout
 	set := instrument.New(o.Meter)
 	set.Gauge("storage.configsync.up", "{node}", "1 while the config sync node beside this storage does its work.",
 		func() int64 { return instrument.OneIf(l.Report().Reason == "") })

@@ -71,9 +71,11 @@ func TestARestartedMasterKnowsItsLeadersTables(t *testing.T) {
 	disk, log, now := memfs.New(), slog.New(slog.DiscardHandler), time.Now()
 	var before notes
 	before.observe(now, Role{Epoch: 2}, leading(7, true))
-	openNoteFile(disk, "/", log).save(now, before.note)
+	if err := openNoteFile(disk, "/", log).Save(before.note); err != nil {
+		t.Fatal(err)
+	}
 
-	after := notes{note: openNoteFile(disk, "/", log).saved}
+	after := notes{note: openNoteFile(disk, "/", log).Saved}
 	if s := after.describe(epoch.ConfigSync{}); !s.Unknown || s.Settled.Changes != 7 {
 		t.Errorf("before its config sync node has answered: %+v", s)
 	}
@@ -98,7 +100,7 @@ func TestTheExampleOfTheFormatIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := &storagev1.TablesNote{Epoch: 2, Number: 3, Versions: topicsAt(7)}
-	if got := openNoteFile(disk, "/", slog.New(slog.DiscardHandler)).saved; !proto.Equal(got, want) {
+	if got := openNoteFile(disk, "/", slog.New(slog.DiscardHandler)).Saved; !proto.Equal(got, want) {
 		t.Errorf("read %v, want %v", got, want)
 	}
 }

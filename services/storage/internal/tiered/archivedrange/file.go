@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/durable"
@@ -34,30 +32,22 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// file is the saved note.
-type file struct {
-	path  string
-	lock  syncx.Lock // guards saved, also during a write
-	saved *storagev1.ArchivedPast
-}
-
 // Open reads the note in a node's folder, if there is one.
 func Open(o Options) (*Keeper, error) {
-	k := &Keeper{o: o, file: file{path: filepath.Join(o.Root, File), lock: syncx.NewLock()}}
+	k := &Keeper{o: o, saving: syncx.NewLock()}
+	k.file.FS, k.file.Path = o.FS, filepath.Join(o.Root, File)
 	k.current.Store(newVersion(nil))
-	note := &storagev1.ArchivedPast{}
-	switch data, _, err := durable.ReadChecked(o.FS, k.file.path); {
+	switch err := k.file.Load(&storagev1.ArchivedPast{}); {
 	case errors.Is(err, fs.ErrNotExist):
 		k.noteRestore()
-	case err != nil && !errors.Is(err, durable.ErrCorrupt):
-		return nil, err
-	case err != nil || proto.Unmarshal(data, note) != nil:
+	case errors.Is(err, durable.ErrCorrupt):
 		o.Logger.Warn("the note of the archived past is damaged, so all removed files count as archived",
-			"file", k.file.path)
+			"file", k.file.Path)
 		k.Assume(unknownURL, o.Log.First())
+	case err != nil:
+		return nil, err
 	default:
-		k.file.saved = note
-		k.Learn(note)
+		k.Learn(k.file.Saved)
 	}
 	return k, nil
 }
@@ -76,19 +66,11 @@ func (k *Keeper) noteRestore() {
 
 // Save makes the present note durable.
 func (k *Keeper) Save(ctx context.Context) error {
-	return k.file.lock.Do(ctx, func() error {
-		note := k.current.Load().note
-		if note == k.file.saved {
-			return nil
+	return k.saving.Do(ctx, func() error {
+		if note := k.current.Load().note; note != k.file.Saved {
+			return k.file.Save(note)
 		}
-		data, err := proto.Marshal(note)
-		if err == nil {
-			err = durable.WriteChecked(k.o.FS, k.file.path, data)
-		}
-		if err == nil {
-			k.file.saved = note
-		}
-		return err
+		return nil
 	})
 }
 
@@ -99,7 +81,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		changed, last := k.Changed(), ctx.Err() != nil
 		err := k.Save(context.WithoutCancel(ctx))
 		if err != nil && !failing {
-			k.o.Logger.WarnContext(ctx, "the note of the archived past is not saved", "file", k.file.path, "error", err)
+			k.o.Logger.WarnContext(ctx, "the note of the archived past is not saved", "file", k.file.Path, "error", err)
 		}
 		if last {
 			return nil //nolint:nilerr // The failure is logged, and must not fail the node's stop.

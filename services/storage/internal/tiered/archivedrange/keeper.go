@@ -10,6 +10,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/parents"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/protofile"
 )
 
 // Log is the node's local log.
@@ -22,8 +24,10 @@ type Log interface {
 
 // Keeper owns a node's note. All methods may be called concurrently, and only Run and Save wait for the disk.
 type Keeper struct {
-	o    Options
-	file file
+	o Options
+
+	saving syncx.Lock // guards file
+	file   protofile.File[*storagev1.ArchivedPast]
 
 	changing sync.Mutex
 	current  atomic.Pointer[version]
