@@ -45,8 +45,8 @@ type app struct {
 	registry *registry.Registry
 	conns    *grpcx.Conns
 	source   source
-	queues   *storageclient.Queues // nil: no storage
-	logID    *epochfile.LogID      // the same
+	queues   *storageclient.Queues // nil without a storage
+	logID    *epochfile.LogID      // nil without a storage
 	syncer   *syncer.Syncer
 	role     *role.Manager
 	replica  *replica.Replica
@@ -61,7 +61,7 @@ type app struct {
 	accounts *accounts.Keeper
 	server   *grpcx.Server
 
-	registrar *register.Registrar // nil: none
+	registrar *register.Registrar // nil without name servers
 	remoting  []service.Actor     // what RocketMQ's slaves and name servers need
 }
 

@@ -27,7 +27,7 @@ func (m *Master) credentials() (remoting.Credentials, error) {
 		AccessKey string `yaml:"accessKey"`
 		SecretKey string `yaml:"secretKey"`
 	}
-	if yaml.Unmarshal(data, &file) != nil || file.AccessKey == "" || file.SecretKey == "" { // the cause would show the file
+	if yaml.Unmarshal(data, &file) != nil || file.AccessKey == "" || file.SecretKey == "" { // The parser's error would show the secret.
 		return remoting.Credentials{}, errdefs.Invalid(key, "%s has no accessKey and secretKey, as RocketMQ's tools.yml", m.CredentialsFile)
 	}
 	return remoting.Credentials(file), nil

@@ -93,7 +93,7 @@ func runCheck(fsys vfs.FS, dir string, args []string, out io.Writer) error {
 	return err
 }
 
-// checkLine is a line of JSON, for a kind.
+// checkLine is the line of JSON about one table.
 type checkLine struct {
 	Kind     string      `json:"kind"`
 	Complete bool        `json:"whole"`
@@ -115,7 +115,7 @@ type fileState struct {
 	Error   string `json:"error,omitempty"`
 }
 
-// report writes what was found of a kind.
+// report writes what was found of one table.
 func report(out io.Writer, asJSON bool, in *disk.Inspection) error {
 	l := checkLine{
 		Kind: in.Kind.String(), Complete: in.Broken == nil, Source: in.Source.String(), Entries: in.Entries, Version: in.Version.String(), Foreign: in.Foreign,

@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/service"
 )
 
-// Config is the whole configuration of a config sync node. Names follow RocketMQ's where there is one; docs says
-// what each key means. The zero file runs: loopback, ./data, one node, no storage.
+// Config is the whole configuration of a config sync node. Names follow RocketMQ's where there is one; docs says what
+// each key means. An empty file runs one node without a storage, on loopback and in ./data.
 type Config struct {
 	service.Common
 

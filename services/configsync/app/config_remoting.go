@@ -14,9 +14,9 @@ import (
 
 // Master is a RocketMQ broker whose tables a slave keeps. Masters of Tandem are found among the peers.
 type Master struct {
-	// Until the log has its first Tandem master.
+	// Legacy makes the node follow that broker until the log has its first Tandem master.
 	Legacy bool `yaml:"legacy"`
-	// It is asked every syncInterval, and each answer must be there within syncTimeout.
+	// The broker at Address is asked every syncInterval, and each answer must be there within syncTimeout.
 	Address          string `yaml:"address"`
 	TakeLowerOffsets bool   `yaml:"takeLowerOffsets"`
 	CredentialsFile  string `yaml:"credentialsFile"`
@@ -142,7 +142,7 @@ func checkReachable(key, addr string) error {
 	if err := identity.CheckAddress(key, addr); err != nil {
 		return err
 	}
-	host, port, _ := net.SplitHostPort(addr) // checked
+	host, port, _ := net.SplitHostPort(addr) // CheckAddress has parsed it.
 	ip, err := netip.ParseAddr(host)
 	if host == "" || port == "0" || err == nil && ip.IsUnspecified() {
 		return errdefs.Invalid(key, "%s is no address that others could reach", addr)

@@ -11,7 +11,7 @@ import (
 // container refuses nothing, so the attempt itself fails only after seconds.
 const connectMoment = 400 * time.Millisecond
 
-// connects is syncer.Options.Connects.
+// connects reports whether there is a connection to a peer, or one comes about within connectMoment.
 func (a *app) connects(ctx context.Context, addr string) bool {
 	conn, err := a.conns.Get(addr)
 	if err != nil {

@@ -40,7 +40,7 @@ func (a *app) watchStorage(ctx context.Context) error {
 	return a.source.Run(ctx)
 }
 
-// answersItself asks the advertised address once, and notes who has answered. Silence changes nothing.
+// answersItself asks the advertised address once, and tells the watcher who has answered. Silence changes nothing.
 func (a *app) answersItself(ctx context.Context, watcher *storageclient.Watcher) bool {
 	c := a.cfg
 	conn, err := a.conns.Get(c.Advertise)

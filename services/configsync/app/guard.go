@@ -12,7 +12,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 )
 
-// checkRights also closes remoting.listen: RocketMQ's slaves have no identity there but their address.
+// checkRights checks the ACL settings, and restricts remoting.listen: RocketMQ's slaves have no identity there but
+// their address.
 func (c *Config) checkRights() error {
 	if err := c.Rights.Validate(c.FS, authz.Encrypts(c.TLS), c.Listen); err != nil {
 		return err

@@ -57,7 +57,7 @@ func (a *app) status() *configsyncv1.StatusResponse {
 	return out
 }
 
-// lacks returns what this node lacks of the tables that its storage has noted.
+// lacks returns which committed changes of the tables this node lacks.
 func (a *app) lacks() tableversion.Lacks {
 	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.Keeps()}
 	for _, k := range entry.Kinds() {
@@ -67,7 +67,8 @@ func (a *app) lacks() tableversion.Lacks {
 	return tableversion.Compare(tableversion.Versions(own), a.source.Role().Noted)
 }
 
-// topicSource says how far the node's topics can be trusted. A storage that is linked to a master has the latest note.
+// topicSource says how far the node's topics can be trusted. A storage that is linked to a master has the latest
+// committed versions.
 func (a *app) topicSource() configsyncv1.TableSource {
 	if _, _, err := a.role.LeadingEpoch(); err == nil {
 		return configsyncv1.TableSource_TABLE_SOURCE_MASTER
@@ -128,7 +129,7 @@ func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
 	return out
 }
 
-// stamp is nil for the zero time.
+// stamp converts a time, and returns nil for the zero time.
 func stamp(t time.Time) *timestamppb.Timestamp {
 	if t.IsZero() {
 		return nil

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Divergence returns the offset at which two logs part, and the number of leading entries that their lists share. Without a
-// common entry, the offset only bounds what the logs can share: up to there both have bytes from before their first
-// epochs, and such bytes have no identity.
+// Divergence returns the offset at which two logs diverge, and the number of leading entries that their histories
+// share. Without a common entry, the offset only bounds what the logs can share: up to there both have bytes from
+// before their first epochs, and such bytes have no identity.
 func Divergence(a History, aEnd int64, b History, bEnd int64) (offset int64, common int) {
 	for common < len(a) && common < len(b) && a[common] == b[common] {
 		common++
@@ -18,8 +18,8 @@ func Divergence(a History, aEnd int64, b History, bEnd int64) (offset int64, com
 // Shared returns the offset below which the log of an epoch has the same bytes as the log of l. For the last epoch of l
 // that is math.MaxInt64.
 //
-// The known lists may include that epoch's list, or its tail. Otherwise the epoch is taken to have ended where the next
-// higher epoch of l began. That is exact for an epoch of l, and for an epoch that was dropped from l as empty.
+// The known histories may include that epoch's history, or its tail. Otherwise the epoch is taken to have ended where
+// the next higher epoch of l began. That is exact for an epoch of l, and for an epoch that was dropped from l as empty.
 func (l History) Shared(epoch int64, known []History) int64 {
 	other := Find(known, epoch)
 	if other == nil {
@@ -33,7 +33,7 @@ func (l History) Shared(epoch int64, known []History) int64 {
 	return min(other.start(0), l.start(0)) // RocketMQ wrote these bytes before the first epoch.
 }
 
-// start returns the offset at which entry i begins. An epoch that is not in the list has not begun.
+// start returns the offset at which entry i begins. An epoch that is not in the history has not begun.
 func (l History) start(i int) int64 {
 	if i < 0 || i >= len(l) {
 		return math.MaxInt64
@@ -41,16 +41,17 @@ func (l History) start(i int) int64 {
 	return l[i].Start
 }
 
-// Conflicts reports whether the list of an epoch is known, and l has another epoch with that number. Two masters that
-// do not reach each other can choose the same number. Two first epochs do not conflict, as their logs' ids differ.
+// Conflicts reports whether the history of an epoch is known, and l has another epoch with that number. Two masters
+// that do not reach each other can choose the same number. Two first epochs do not conflict, as their logs' ids differ.
 func (l History) Conflicts(epoch int64, known []History) bool {
 	other := Find(known, epoch)
 	return len(other) > 1 && slices.ContainsFunc(l, func(e Entry) bool { return e.Epoch == epoch && e != other.Last() })
 }
 
-// Excludes reports whether a log that ends at end has something to lose to a log with this first epoch, which is
-// another broker group's. A node that is promoted before it has all that RocketMQ wrote, or that a backup had, drops
-// the first epoch. So different numbers prove nothing if both logs began with such bytes, and checksums compare them.
+// Excludes reports whether a log with this history and end has messages, and belongs to another broker group than a log
+// with the given first epoch. A node that is promoted before it has all that RocketMQ wrote, or that a backup had,
+// drops the first epoch. So different numbers prove nothing if both logs began with such bytes, and checksums compare
+// them.
 func (l History) Excludes(end int64, first Entry) bool {
 	own := l.First()
 	if end == 0 || own == first || own.ID == 0 || first.ID == 0 {

@@ -36,15 +36,16 @@ type Entry struct {
 // Key returns the number and the id of the epoch.
 func (e Entry) Key() Key { return Key{Number: e.Epoch, ID: e.ID} }
 
-// MayFollow reports whether a list can have e after another entry. The zero value stands before the first entry.
+// MayFollow reports whether a history can have e after another entry. The zero value stands before the first entry.
 func (e Entry) MayFollow(previous Entry) bool {
 	return e.ID != 0 && e.Epoch > previous.Epoch && e.Start >= previous.Start
 }
 
-// History is the epochs that wrote a log, the oldest first. A list is shared freely, so its entries are never changed.
+// History is the epochs that wrote a log, the oldest first. A history is shared freely, so its entries are never
+// changed.
 type History []Entry
 
-// First returns the oldest epoch, which identifies the log of a broker group. An empty list gives the zero value.
+// First returns the oldest epoch, which identifies the log of a broker group. An empty history gives the zero value.
 func (l History) First() Entry {
 	if len(l) == 0 {
 		return Entry{}
@@ -52,7 +53,7 @@ func (l History) First() Entry {
 	return l[0]
 }
 
-// Last returns the newest epoch. An empty list gives the zero value.
+// Last returns the newest epoch. An empty history gives the zero value.
 func (l History) Last() Entry {
 	if len(l) == 0 {
 		return Entry{}
@@ -60,7 +61,7 @@ func (l History) Last() Entry {
 	return l[len(l)-1]
 }
 
-// Has reports whether an epoch is in the list.
+// Has reports whether an epoch is in the history.
 func (l History) Has(k Key) bool {
 	return slices.ContainsFunc(l, func(e Entry) bool { return e.Key() == k })
 }
@@ -85,7 +86,7 @@ func (l History) LogID(end int64) uint64 {
 	return l.First().ID
 }
 
-// Find returns the list that ends with an epoch, or nil.
+// Find returns the history that ends with an epoch, or nil.
 func Find(lists []History, epoch int64) History {
 	for _, l := range lists {
 		if len(l) > 0 && l.Last().Epoch == epoch {

@@ -12,7 +12,7 @@ func EntryFromProto(e ProtoEntry) Entry {
 	return Entry{Epoch: e.GetEpoch(), Start: e.GetStartOffset(), ID: e.GetId()}
 }
 
-// FromProto returns the list that a message describes, or nil if that is empty. It does not check the list.
+// FromProto returns the history that a message describes, or nil if that is empty. It does not check the history.
 func FromProto[E ProtoEntry](entries []E) (l History) {
 	for _, e := range entries {
 		l = append(l, EntryFromProto(e))

@@ -1,17 +1,18 @@
 package epochs
 
-// The mark is in the lowest 24 bits of an id, which leaves 40 random ones. One of 16 million older groups has it by
-// chance.
+// The tag for shared routes is in the lowest 24 bits of an id, which leaves 40 random ones. One of 16 million older
+// groups has it by chance.
 const (
 	markBits = 1<<24 - 1
 	mark     = 0x5ade06
 )
 
-// SharedRoutesFile is the empty file, below a restored folder, which says that the group of the backup had the mark.
+// SharedRoutesFile is the empty file, below a restored folder, which says that the group of the backup had shared
+// routes.
 const SharedRoutesFile = "tandem/shared-routes"
 
-// WithSharedRoutes returns a random id of an epoch with the mark.
+// WithSharedRoutes adds the tag for shared routes to the random id of an epoch.
 func WithSharedRoutes(id uint64) uint64 { return id&^markBits | mark }
 
-// HasSharedRoutes reports whether the id of an epoch has the mark.
+// HasSharedRoutes reports whether the id of an epoch has the tag for shared routes.
 func HasSharedRoutes(id uint64) bool { return id&markBits == mark }

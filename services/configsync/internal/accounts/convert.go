@@ -11,7 +11,7 @@ func versionTo(v rights.Version) *configsyncv1.RightsVersion {
 	return &configsyncv1.RightsVersion{Id: v.ID, Epoch: v.Epoch, Counter: v.Counter}
 }
 
-// accountTo leaves the secrets out.
+// accountTo converts an account, without its secrets.
 func accountTo(a *rights.Account) *configsyncv1.Account {
 	out := &configsyncv1.Account{
 		Name: a.Name, Super: a.Super, Disabled: a.Disabled, CertificateNames: a.Certificates,

@@ -1,5 +1,6 @@
-// Package accounts serves RightsService, and makes the versions of the rights document where this node leads the home.
-// Package follow carries them to all processes. The format is in pkg/rights/FORMAT.md.
+// Package accounts serves RightsService, and makes the versions of the rights document where this node leads the home,
+// which is the broker group that keeps the accounts. Package follow carries them to all processes. The format is in
+// pkg/rights/FORMAT.md.
 //
 // With n nodes in the home, of which a put needs k slaves:
 //

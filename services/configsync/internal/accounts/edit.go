@@ -39,12 +39,12 @@ func (e editor) applyAll(changes []*configsyncv1.RightsChange) ([]bool, error) {
 }
 
 func (e editor) state(name string) string {
-	a, _ := e.d.Account(name) // nil: there is none
+	a, _ := e.d.Account(name) // It is nil if there is no such account.
 	return encode(a)
 }
 
 func encode(a *rights.Account) string {
-	data, _ := json.Marshal(a) // Document.Change refuses the times that fail
+	data, _ := json.Marshal(a) // Only invalid times fail, and Document.Change refuses them.
 	return string(data)
 }
 

@@ -21,7 +21,7 @@ import (
 
 const (
 	maxFollowers = 4096
-	// forgotten is after what silence a follower no longer counts, although its stream is open.
+	// forgotten is the silence after which a follower no longer counts, although its stream is open.
 	forgotten = 10 * time.Second
 )
 

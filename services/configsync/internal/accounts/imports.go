@@ -72,7 +72,8 @@ func (k *Keeper) readExport(file []byte) (*rights.Document, error) {
 	return d, nil
 }
 
-// importFrom makes a version that every process with this ID takes. So it also ends what term.document refuses.
+// importFrom merges an export into a version that every process with this document's id accepts. So an import also ends
+// the states in which changes are refused.
 func (t *term) importFrom(
 	ctx context.Context, from *rights.Document, req *configsyncv1.ImportRightsRequest,
 	resp *configsyncv1.ImportRightsResponse,
@@ -131,7 +132,7 @@ func (t *term) newest(own rights.Version) rights.Version {
 	return own
 }
 
-// noteRevived lists the accounts of d that from would enable, or open to a secret which they do not accept.
+// noteRevived lists the accounts of d that the import would enable, or to which it would add a secret.
 func noteRevived(d, from *rights.Document, keys *rights.Keys, resp *configsyncv1.ImportRightsResponse) {
 	before, after := rights.Compile(d, keys), rights.Compile(from, keys)
 	for _, a := range d.Accounts {

@@ -46,7 +46,7 @@ type Options struct {
 	Dial    func(addr string) (*grpc.ClientConn, error)
 }
 
-// Keeper is the accounts of one config sync node. Run is called once; the other methods may be called concurrently.
+// Keeper holds the accounts of one config sync node. Run is called once; the other methods may be called concurrently.
 type Keeper struct {
 	configsyncv1.UnimplementedRightsServiceServer
 
@@ -54,14 +54,14 @@ type Keeper struct {
 	guard  *authz.Guard
 	copy   *follow.Follower
 	isHome bool
-	others []string // what followers may follow too
+	others []string // the other nodes from which followers can get the accounts
 
 	followers followers
 	stopped   chan struct{}
 
-	sealed atomic.Pointer[rights.Snapshot] // the last one in which the first key had sealed all secrets
+	sealed atomic.Pointer[rights.Snapshot] // the last snapshot whose secrets were all sealed with the first key
 
-	turn chan struct{} // holds a token while the leader works; guards polled
+	turn chan struct{} // held while the leader works on the document; guards the next field
 	// polled is the epoch in which this node has taken the newest copy of its peers.
 	polled int64
 }
@@ -104,7 +104,7 @@ func (k *Keeper) Home() (isHome, leads bool) {
 	return k.isHome, k.isHome && err == nil && !k.o.Drill
 }
 
-// Keeps reports whether rights are on, and this node is of the home.
+// Keeps reports whether rights are on, and this node belongs to the broker group that keeps the accounts.
 func (k *Keeper) Keeps() bool { return k.guard.On() && k.isHome }
 
 const (

@@ -46,7 +46,7 @@ var errDrill = errdefs.New(errdefs.FailedPrecondition, "STANDBY_IN_DRILL", "acco
 
 const pollTime = time.Second
 
-// term is the leader's turn to work on the document.
+// term is the leader's exclusive access to the document, within one epoch.
 type term struct {
 	*Keeper
 
@@ -54,7 +54,7 @@ type term struct {
 	over  <-chan struct{}
 }
 
-// begin waits for the turn; end must follow.
+// begin waits for exclusive access to the document. The caller must call end.
 func (k *Keeper) begin(ctx context.Context) (*term, error) {
 	select {
 	case k.turn <- struct{}{}:
@@ -167,7 +167,7 @@ func (t *term) document(ctx context.Context) (*rights.Document, error) {
 	return d, t.checkFollowers(d)
 }
 
-// versionEpoch is the epoch of the versions that this term makes of d.
+// versionEpoch is the epoch of the versions that this leader makes of d.
 func (t *term) versionEpoch(d *rights.Document) uint64 {
 	return d.EpochBase + uint64(t.epoch)
 }

@@ -230,7 +230,7 @@ func auditChanges(
 				audit(ctx, actor, describe(c), nil)
 			}
 		}
-	case errdefs.ClassOf(err) == errdefs.Unavailable: // it is repeated
+	case errdefs.ClassOf(err) == errdefs.Unavailable: // The caller repeats the request.
 	case len(changes) == 1:
 		audit(ctx, actor, describe(changes[0]), err)
 	default:

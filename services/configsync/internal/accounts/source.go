@@ -56,7 +56,7 @@ func (k *Keeper) fetch(ctx context.Context, peer string, epoch int64) (*configsy
 		&configsyncv1.FetchRightsRequest{Caller: k.copy.Report(), LeadingEpoch: epoch, LogId: k.o.LogID.Get()})
 }
 
-// outcome turns the result of Await into the error of a change in this term. Accounts have a reason of their own.
+// outcome turns the result of Await into the error of a change in this epoch. Accounts have a reason of their own.
 func (t *term) outcome(awaited error) error {
 	if e := errdefs.As(awaited); e != nil {
 		unconfirmed := ErrNotConfirmed
@@ -66,7 +66,7 @@ func (t *term) outcome(awaited error) error {
 		return unconfirmed
 	}
 	select {
-	case <-t.over: // Await may have seen the document of a later term.
+	case <-t.over: // Await may have seen the document of a later epoch.
 		return ErrNotConfirmed
 	default:
 		return awaited

@@ -24,9 +24,9 @@ import (
 type AdminTables interface {
 	Snapshot(k entry.Kind) *table.Table
 	CheckComplete(k entry.Kind) error
-	// Import has saved the complete table or nothing of it.
+	// Import saves the complete table or nothing of it.
 	Import(ctx context.Context, t *table.Table, o registry.ImportOptions) (registry.ImportResult, error)
-	// Flush saves what was gathered.
+	// Flush saves the buffered commits.
 	Flush(ctx context.Context) error
 }
 
@@ -51,7 +51,7 @@ const progressFile = "progress"
 type Admin struct {
 	configsyncv1.UnimplementedConfigAdminServiceServer
 
-	// LiteGate refuses to import lite entries while that is not safe; nil: it always is.
+	// LiteGate refuses to import lite entries while that is not safe. It may be nil.
 	LiteGate func(context.Context) error
 	// Progress and Replica may be nil.
 	Progress Progress
@@ -143,7 +143,7 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 	if err := s.role.Enter(); err != nil && !s.mayHeal() {
 		return err
 	} else if err == nil {
-		s.role.Leave() // only to say so before the files come
+		s.role.Leave() // This check only refuses the call before its files are sent.
 	}
 	tables, o, err := readImport(stream)
 	if err != nil {
@@ -198,7 +198,7 @@ func (s *Admin) importAll(
 	return nil
 }
 
-// offsetsToImport leaves out what would hide messages here.
+// offsetsToImport leaves out the imported offsets that would hide messages here.
 func (s *Admin) offsetsToImport(ctx context.Context, t *table.Table) (_ *table.Table, err error) {
 	if s.WithoutExpired != nil {
 		if t, err = s.WithoutExpired(ctx, t); err != nil {
@@ -264,8 +264,8 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 	return tables, o, nil
 }
 
-// imported reads a file as an operator may bring it. What a RocketMQ master sends, and what a node finds at its start, is not held
-// against all of this.
+// imported reads and checks an imported file. The tables of a RocketMQ master, and the files that a node starts on, are
+// checked less strictly.
 func imported(k entry.Kind, data []byte) (*table.Table, error) {
 	t, err := jsonfile.DecodeForeign(k, data)
 	if err == nil {

@@ -61,7 +61,7 @@ func underField(field string, err error) error {
 	return e.WithField(field + "." + e.Field)
 }
 
-// condition is what a request says must hold.
+// condition returns the preconditions of a request.
 func condition(etag uint64, v *configsyncv1.DataVersion) registry.Condition {
 	var c registry.Condition
 	if etag != 0 {
@@ -95,7 +95,7 @@ var filterTypes = map[configsyncv1.TopicFilterType]string{
 	configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_MULTI_TAG:  entry.MultiTag,
 }
 
-// graceSlack is how long a grace is still shown after its end. When it is gone, the storage's last put in it is
+// graceSlack is how long a topic's grace period is still shown after its end. By then, the last put of that period is
 // readable.
 const graceSlack = time.Second
 

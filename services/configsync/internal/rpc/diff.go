@@ -16,13 +16,13 @@ import (
 
 const (
 	defaultDiffs = 1000
-	diffsAnswer  = 256     // differences of one answer
-	bytesAnswer  = 1 << 20 // after which it ends earlier
+	diffsAnswer  = 256     // the most differences in one answer
+	bytesAnswer  = 1 << 20 // the size after which an answer ends earlier
 )
 
 // Diff implements ConfigAdminService.
 func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingServer[configsyncv1.DiffResponse]) error {
-	// Also in mode audit: the address gets this node's token.
+	// This also holds in mode audit, because the given address gets this node's token.
 	if err := authz.From(stream.Context()).Strict().CheckSuper(); err != nil {
 		return err
 	}
@@ -63,9 +63,9 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 // differ lists differences in answers of some size and counts the rest.
 type differ struct {
 	stream grpc.ServerStreamingServer[configsyncv1.DiffResponse]
-	left   int // that may still be listed
+	left   int // how many differences may still be listed
 	next   []*configsyncv1.Difference
-	bytes  int // of next
+	bytes  int // the size of the next answer
 }
 
 func (d *differ) kind(here, there *table.Table) (*configsyncv1.DiffSummary, error) {

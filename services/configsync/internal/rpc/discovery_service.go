@@ -90,7 +90,7 @@ func (d *Discovery) Announce(_ context.Context, req *clusterv1.AnnounceRequest) 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if old := d.reports[id].proxy; old.GetStopped() && proto.Equal(old.GetStartedAt(), p.GetStartedAt()) {
-		return &clusterv1.AnnounceResponse{}, nil // the goodbye has overtaken this report
+		return &clusterv1.AnnounceResponse{}, nil // The proxy's report of its stop has come first.
 	}
 	fits := func() bool { return d.bytes-d.reports[id].bytes+r.bytes <= maxReports }
 	if !fits() {

@@ -17,7 +17,7 @@ import (
 // This file refuses settings that would not have their effect. Only what a call changes is checked: a table from
 // RocketMQ, an import or an earlier release may have such settings, and its entries must stay changeable.
 
-// setAttributes replaces the attributes of an entry. Unknown names are kept as notes, unless they look misspelt.
+// setAttributes replaces the attributes of an entry. Unknown names are kept, unless they look misspelt.
 func setAttributes(have *map[string]string, next map[string]string, known rocketmq.Attributes) error {
 	for _, name := range slices.Sorted(maps.Keys(next)) {
 		if before, had := (*have)[name]; had && before == next[name] {
@@ -70,7 +70,7 @@ func retentionOf(name string, config any) time.Duration {
 	return 0
 }
 
-// checkRetention asks Keeps if a change gives a topic another retention.
+// checkRetention refuses a topic's new retention if the broker group cannot keep it.
 func (s *entries[C, M]) checkRetention(ctx context.Context, name string, old table.Entry, next C) error {
 	retention := retentionOf(name, next)
 	if s.Keeps == nil || retention == 0 || retention == retentionOf(name, old.Value) {

@@ -32,7 +32,7 @@ type message interface {
 	GetName() string
 }
 
-// field is one that an update mask can name, by its name in the message M, and what it does to the config C.
+// field is a field that an update mask can name: its name in the message M, and how it is copied to the config C.
 type field[C any, M message] struct {
 	name string
 	to   func(c C, m M) error
@@ -46,7 +46,7 @@ func plain[C any, M message](name string, to func(C, M)) field[C, M] {
 	}}
 }
 
-// apply sets what the paths name; without paths, what the request has.
+// apply copies the fields that the paths name into the config, or without paths the fields that the request has set.
 func apply[C any, M message](fields []field[C, M], c C, m M, paths []string) error {
 	for _, p := range paths {
 		if p != "*" && !slices.ContainsFunc(fields, func(f field[C, M]) bool { return f.name == p }) {
@@ -87,9 +87,9 @@ type entries[C interface{ Clone() C }, M message] struct {
 	// Replica confirms the changes, and HasOlderProxy is the method of Discovery. Both may be nil.
 	Replica       *replica.Replica
 	HasOlderProxy func() bool
-	// LiteGate refuses to make an entry a lite one while that is not safe; nil: it always is.
+	// LiteGate refuses to make an entry a lite one while that is not safe. It may be nil.
 	LiteGate func(context.Context) error
-	// Keeps refuses a topic's retention that the broker group cannot keep; nil: it keeps each.
+	// Keeps refuses a topic's retention that the broker group cannot keep. It may be nil.
 	Keeps func(context.Context, time.Duration) error
 }
 
@@ -176,17 +176,17 @@ func (s *entries[C, M]) get(ctx context.Context, name string) (table.Entry, *con
 	return e, syncer.VersionToProto(t.Version()), nil
 }
 
-// visible returns what says whether the caller may see an entry.
+// visible returns a function that reports whether the caller may see an entry.
 func (s *entries[C, M]) visible(ctx context.Context) func(name string) bool {
 	who := authz.From(ctx)
 	who.Checks()
 	return func(name string) bool { return who.May(authz.See, s.resource(name)) }
 }
 
-// maxUpdates bounds the tries of an update that others overtake.
+// maxUpdates bounds the attempts of an update that conflicts with concurrent ones.
 const maxUpdates = 16
 
-// update changes an entry, and waits until that is confirmed. asked is what the caller wants to hold.
+// update changes an entry, and waits until that is confirmed. asked has the caller's preconditions.
 func (s *entries[C, M]) update(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (e table.Entry, err error) {
 	err = s.Replica.Apply(ctx, s.change, func() error {

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Groups are the table of subscription groups. What is answered with nil is saved and published.
+// Groups are the table of subscription groups. A change that returns nil is saved and published.
 type Groups interface {
 	Snapshot(k entry.Kind) *table.Table
 	PutGroup(ctx context.Context, g *entry.GroupConfig, c registry.Condition) (table.Entry, error)
@@ -35,7 +35,7 @@ func NewGroup(t Groups, remove Remove, r Role) *Group {
 		what: "group", kind: entry.Groups, resource: rights.Group, fields: groupFields, fresh: entry.NewGroup,
 		role: r, snapshot: t.Snapshot, remove: remove, change: replica.GroupChange,
 		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Condition) (table.Entry, error) {
-			// The mask "*" lifts nothing: a client of an earlier release does not know the field.
+			// The mask "*" removes no forbidden topic: a client of an earlier release does not know the field.
 			if topics := g.GetForbiddenTopics(); slices.Contains(paths, forbiddenTopics) ||
 				len(topics) > 0 && (len(paths) == 0 || slices.Contains(paths, "*")) {
 				return t.PutGroupForbidding(ctx, c, topics, asked)
@@ -52,7 +52,7 @@ type (
 
 const forbiddenTopics = "forbidden_topics"
 
-// groupFields as topicFields.
+// groupFields copy the fields of a request to a group's config, under the names of an update mask.
 var groupFields = []field[*groupConfig, *wireGroup]{
 	plain("consume_enable", func(c *groupConfig, g *wireGroup) { c.ConsumeEnable = g.GetConsumeEnable() }),
 	plain("consume_from_min_enable",
@@ -71,7 +71,7 @@ var groupFields = []field[*groupConfig, *wireGroup]{
 	plain("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
 	plain("consume_timeout_minutes",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeTimeoutMinutes = g.GetConsumeTimeoutMinutes() }),
-	plain(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // they stand beside the entries, and save sets them
+	plain(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // They are no part of the entry; save sets them.
 	{"attributes", func(c *groupConfig, g *wireGroup) error {
 		if isLiteFromLatest(g.GetAttributes()) && !isLiteFromLatest(c.Attributes) { // an imported group stays changeable
 			return errdefs.Invalid("attributes", "consume.from=latest would have no effect, as a lite group "+

@@ -41,7 +41,7 @@ type Succession interface {
 	PollSoon(peer string)
 	// IsPeer reports whether Promise and PollSoon heed a caller.
 	IsPeer(addr string) bool
-	// Lineages returns the lineages of the epochs that the node's offsets belong to.
+	// Lineages returns the histories of the epochs that the node's offsets belong to.
 	Lineages() []epochs.History
 }
 
@@ -99,7 +99,7 @@ var (
 			WithRemedy("find the new master")
 )
 
-// admit checks who asks. over is closed when the node leads no more; nil for a caller who asks any role.
+// admit checks the caller. over is closed when the node stops leading. It is nil for a caller that accepts any role.
 func (s *Sync) admit(c *configsyncv1.Caller) (epoch int64, over <-chan struct{}, err error) {
 	if c.GetCluster() != s.self.Cluster || c.GetBrokerName() != s.self.BrokerName {
 		return 0, nil, errWrongGroup.With("cluster", s.self.Cluster).With("broker_name", s.self.BrokerName)
@@ -153,7 +153,7 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 		resp.Kinds = append(resp.Kinds, check)
 		offsets = offsets || k.Offsets()
 	}
-	if offsets && c.GetAnyRole() { // after the versions, as a lineage is saved before a table gets its epoch
+	if offsets && c.GetAnyRole() { // This is read last, as a history is saved before a table gets its epoch.
 		resp.Lineages, resp.PollsCaller = syncer.HistoriesToProto(s.next.Lineages()), s.next.IsPeer(c.GetAddress())
 	}
 	if req.GetOffsetsAhead() && resp.GetLeading() {
@@ -186,7 +186,7 @@ func (s *Sync) check(k entry.Kind, v *configsyncv1.TableVersion) *configsyncv1.K
 // maxLittle bounds a delta that comes with the answer of Check.
 const maxLittle = 64 << 10
 
-// addDelta puts what changed after version v into an answer, where that is little.
+// addDelta puts what changed after version v into an answer, if the delta is small.
 func (s *Sync) addDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configsyncv1.KindCheck) {
 	have := syncer.VersionFromProto(v.GetDataVersion())
 	r, err := s.tables.Fetch(k, have, v.GetSum())
@@ -225,7 +225,7 @@ func (s *Sync) Fetch(req *configsyncv1.FetchRequest, stream grpc.ServerStreaming
 }
 
 // needsLogEnd reports whether a caller must keep a table behind its copy of the log. A consumer offset passes a failed
-// message once its retry is stored, and neither confirmations nor Held marks cover a follower outside the peers.
+// message once its retry is stored, and neither confirmations nor held offsets cover a follower outside the peers.
 func (s *Sync) needsLogEnd(c *configsyncv1.Caller, k entry.Kind) bool {
 	return k == entry.ConsumerOffsets && s.LogEnd != nil && !c.GetAnyRole() && !s.next.IsPeer(c.GetAddress())
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Topics are the table of topics. What is answered with nil is saved and published.
+// Topics are the table of topics. A change that returns nil is saved and published.
 type Topics interface {
 	Snapshot(k entry.Kind) *table.Table
 	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
@@ -107,7 +107,8 @@ func (s *Topic) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRe
 		return nil, err
 	}
 	asked := condition(req.GetIfEtag(), req.GetIfTableVersion())
-	// This is how the tools of all releases reinstate a broker group, topic by topic, before they delete its mark.
+	// This is how the tools of all releases reinstate a broker group, topic by topic, before they delete its retirement
+	// marker.
 	asked.Reinstate = asked.Etag != nil && !req.GetAllowMissing() &&
 		slices.Equal(req.GetUpdateMask().GetPaths(), []string{"perm"})
 	e, err := s.update(ctx, req.GetTopic(), req.GetUpdateMask().GetPaths(), req.GetAllowMissing(), asked)

@@ -47,7 +47,7 @@ type UpgradeGate struct {
 	InUse func() bool
 
 	mu       sync.Mutex
-	upgraded map[string]bool // by the last answer of each peer
+	upgraded map[string]bool // whether each peer was upgraded at its last answer
 }
 
 // Run asks the peers until each has answered as an upgraded one, so that its later outage does not shut the gate.
@@ -124,15 +124,15 @@ type upgradeSurvey struct {
 
 	mu      sync.Mutex // guards the following
 	asked   map[string]bool
-	old     map[string]bool             // as a refusal names them
-	proxies map[string]*clusterv1.Proxy // the newest report of each
+	old     map[string]bool             // the names of the processes that are not upgraded
+	proxies map[string]*clusterv1.Proxy // the newest report of each proxy
 }
 
 func (g *UpgradeGate) newSurvey() *upgradeSurvey {
 	return &upgradeSurvey{g: g, asked: map[string]bool{}, old: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{}}
 }
 
-// follow notes the proxies in a description, and asks the nodes that it names.
+// follow records the proxies in a description, and asks the nodes that it names.
 func (s *upgradeSurvey) follow(ctx context.Context, d *description) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,7 +155,7 @@ func (s *upgradeSurvey) follow(ctx context.Context, d *description) {
 	}
 }
 
-// ask notes whether the node at an address is upgraded. It returns nil if the node does not describe itself.
+// ask records whether the node at an address is upgraded. It returns nil if the node does not describe itself.
 func (s *upgradeSurvey) ask(ctx context.Context, addr string) *description {
 	d, err := s.g.Describe(ctx, addr)
 	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // releases 1 and 2 lack the call

@@ -4,7 +4,7 @@
 // Only the storage is promoted: the tables' master is where the log's master is. The storage's role counts until it has
 // been silent for a while, so that a restart of the storage is no change of role.
 //
-//	answer: a master that accepts writes ─▶ Master, epoch, lineage of the log
+//	answer: a master that accepts writes ─▶ Master, epoch, epoch history
 //	answer: anything else ────────────────▶ slave, with the reason
 //	no answer for Timeout ────────────────▶ slave, STORAGE_UNREACHABLE
 //

@@ -52,7 +52,7 @@ func (q *Queues) listQueues(
 func (q *Queues) watchQueues(ctx context.Context, arrived func(*storagev1.WatchQueuesResponse)) error {
 	req := &storagev1.WatchQueuesRequest{WithLite: true}
 	if local := q.local(); local != nil {
-		turn := make(chan struct{}, 1) // It is taken during each answer, and for good when the watch has ended.
+		turn := make(chan struct{}, 1) // Each answer holds it, and the end of the watch takes it for good.
 		defer func() { turn <- struct{}{} }()
 		return local.WatchQueues(ctx, req, func(resp *storagev1.WatchQueuesResponse) error {
 			select {

@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
-// IdleLite returns a page of the queues of a topic's lite topics whose last message was stored before a time, ms since
-// 1970; 0: all. It also returns the token of the next page, which is empty after the last one.
+// IdleLite returns a page of the queues of a topic's lite topics whose last message was stored before a time, in ms
+// since 1970, or of all for 0. It also returns the token of the next page, which is empty after the last one.
 func (q *Queues) IdleLite(
 	ctx context.Context, parent string, before int64, size int32, token string,
 ) (idle []*storagev1.Queue, next string, _ error) {
@@ -22,8 +22,8 @@ func (q *Queues) IdleLite(
 	return resp.GetQueues(), resp.GetNextPageToken(), nil
 }
 
-// ExpireLite has the queues removed that have not changed. expiries is how many expiries the caller has obeyed, and
-// the result is how many there are now.
+// ExpireLite has the storage remove these queues of lite topics, unless they have changed. expiries is how many
+// expiries the caller has applied, and the result is how many there are now.
 func (q *Queues) ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error) {
 	req := &storagev1.ExpireLiteQueuesRequest{Queues: queues, LiteExpiries: expiries}
 	resp, err := q.client.ExpireLiteQueues(ctx, req)

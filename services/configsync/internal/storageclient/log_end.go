@@ -14,7 +14,7 @@ func (q *Queues) LogEnd(ctx context.Context) (int64, error) {
 	return log.Written, err
 }
 
-// HasLog reports whether the storage responds, and has the log of a master with this lineage up to an end.
+// HasLog reports whether the storage responds, and has the log of a master with this epoch history up to an end.
 func (q *Queues) HasLog(ctx context.Context, master epochs.History, end int64) bool {
 	st, err := q.admin.Status(tracing.Untraced(ctx), &storagev1.StatusRequest{})
 	shared := epochs.FromProto(st.GetEpochs()).Shared(master.Last().Epoch, []epochs.History{master})

@@ -30,11 +30,11 @@ var ErrArchiveUnavailable = errdefs.New(errdefs.Unavailable, "ARCHIVE_UNAVAILABL
 // Bounds are the first and the next offset of a queue. Only what lies below Min is gone.
 type Bounds struct {
 	Min, Max int64
-	// Archived offsets from Min on are only in the archive.
+	// Archived counts the offsets from Min on that are only in the archive.
 	Archived int64
 	// MinUnknown says that Min is 0 because the storage does not know yet where the archive begins.
 	MinUnknown bool
-	// Beyond is for a list below an offset that only the archive has: so many archived offsets follow Max.
+	// Beyond counts the archived offsets after Max. It is set in a list below a log offset that only the archive has.
 	Beyond int64
 }
 
@@ -78,7 +78,7 @@ type Queues struct {
 	delivery storagev1.DeliveryServiceClient
 
 	mu         sync.Mutex
-	generation int64 // grows with Forget: answers from before are not kept
+	generation int64 // It grows with Forget, so that earlier answers are not cached.
 	ends       Ends
 	looked     map[string]time.Time // when the ends of each topic came
 	running    map[string]*lookup
@@ -88,14 +88,14 @@ type Queues struct {
 // reach has the offset of the log that Below was asked for, and the one up to which its answer is complete.
 type reach struct{ asked, complete int64 }
 
-// lookup is one call for a topic that several wait for.
+// lookup is one call for the ends of a topic's queues, which concurrent callers share.
 type lookup struct {
 	done chan struct{}
 	ends map[int32]Bounds
 	err  error
 }
 
-// NewQueues asks over conn.
+// NewQueues returns a Queues that calls the storage over conn.
 func NewQueues(conn grpc.ClientConnInterface) *Queues {
 	return &Queues{
 		client: storagev1.NewMessageServiceClient(conn), admin: storagev1.NewStorageAdminServiceClient(conn),
@@ -104,7 +104,7 @@ func NewQueues(conn grpc.ClientConnInterface) *Queues {
 	}
 }
 
-// Forget drops what is known: the log may have been truncated.
+// Forget empties the cache, as the log may have been truncated.
 func (q *Queues) Forget() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -170,7 +170,8 @@ func (q *Queues) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	return b
 }
 
-// join returns the call for topic to wait for, and whether the caller shall make it; nil where offset is known to be allowed.
+// join returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the cached end
+// already covers offset.
 func (q *Queues) join(topic string, queue int32, offset int64) (l *lookup, mine bool, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -200,8 +201,8 @@ func (q *Queues) look(ctx context.Context, topic string, l *lookup, generation i
 	}
 }
 
-// List asks for the queues of a topic, or of all for "". below restricts it to messages below that offset of the log; 0: all.
-// The queue of a lite topic is listed only by its name.
+// List asks for the queues of a topic, or of all for "". below restricts it to messages below that offset of the log,
+// unless it is 0. The queue of a lite topic is listed only by its name.
 func (q *Queues) List(ctx context.Context, topic string, below int64) (Ends, error) {
 	return q.list(ctx, &storagev1.ListQueuesRequest{Topic: topic, BelowOffset: below})
 }

@@ -37,27 +37,28 @@ const ReasonStarting = "STARTING"
 var errStarting = errdefs.New(errdefs.Unavailable, ReasonStarting, "the node's storage has not answered yet").
 	WithRemedy("try again in a moment")
 
-// Role is what the storage says.
+// Role is the role and the state that the storage reports.
 type Role struct {
-	Master bool  // accepts writes
-	Epoch  int64 // its epoch where it is one, else the highest epoch that it knows of
+	Master bool  // The storage is a master that accepts writes.
+	Epoch  int64 // a master's epoch, or else the highest known one
 	// Lineage lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
 	Lineage epochs.History
 	Err     error // why it is no master; nil for an ordinary slave
 	// Upstream is the address of the storage that a slave has a link to.
 	Upstream string
-	// Log is the lineage of the storage's log in any role, and Readable how far readers see that log, bytes.
+	// Log is the epoch history of the storage's log in any role, and Readable how far readers see that log, in bytes.
 	Log      epochs.History
 	Readable int64
 	First    int64  // where the local log begins, bytes
 	LogID    uint64 // 0: the log has never had a message, or the storage is of release 3
-	// Succession says how a master's epoch began; nil: not known.
+	// Succession says how a master's epoch began. It is nil if that is unknown.
 	Succession *storagev1.Succession
-	Failover   bool // ha.failover
+	Failover   bool // The storage has automatic failover (ha.failover).
 	// FailoverTimeout is ha.failoverTimeout, or 0 without ha.failover.
 	FailoverTimeout time.Duration
-	// ConfirmsTables says that the storage has automatic failover, and notes tables on request. It keeps its value
-	// while the storage is lost, so that a change under way is not taken for one that needs no confirmation.
+	// ConfirmsTables says that the storage has automatic failover, and commits the tables' versions on request. It
+	// keeps its value while the storage is lost, so that a change under way is not taken for one that needs no
+	// confirmation.
 	ConfirmsTables bool
 	// SendAcks is how many slaves a send to a master waits for now. Without a storage it is taken to be one.
 	SendAcks int
@@ -65,7 +66,7 @@ type Role struct {
 	OtherSiteAway bool
 	// SlaveAway says that a slave of a master has lost its link.
 	SlaveAway bool
-	// Noted are the tables that the last leader is known to have had; nil: none.
+	// Noted are the versions of the tables that the last leader is known to have had, or nil.
 	Noted *storagev1.TableVersions
 	// Site is nil unless the storage knows of a standby.
 	Site *storagev1.SiteStatus
@@ -80,10 +81,10 @@ func (r Role) Continues(epoch int64) bool {
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string           // of this node, which the storage is given
-	Interval            time.Duration    // between two answers of the storage (250 ms)
+	Address             string           // this node's address, which is sent to the storage
+	Interval            time.Duration    // the pause between two answers of the storage (250 ms)
 	Timeout             time.Duration    // silence after which the role is gone (3 s)
-	LogID               *epochfile.LogID // gets what the storage reports
+	LogID               *epochfile.LogID // It is set to the id that the storage reports.
 	Drill               bool             // This node runs a drill, so its storage must too.
 	Log                 *slog.Logger
 }
@@ -180,9 +181,9 @@ func (w *Watcher) watch(ctx context.Context, silence *time.Timer) error {
 	}
 }
 
-// fail keeps why there is no answer, for errors which say that the storage is unreachable, now or later.
+// fail records why the storage does not answer, as the cause of ErrUnreachable.
 func (w *Watcher) fail(err error) {
-	if errors.Is(err, context.Canceled) { // given up for its silence, which ErrUnreachable says
+	if errors.Is(err, context.Canceled) { // The stream was given up for its silence.
 		err = nil
 	}
 	w.mu.Lock()
@@ -255,7 +256,7 @@ func isOtherSiteAway(master *storagev1.StatusResponse) bool {
 	return len(others) > 0
 }
 
-// lost takes the mastership away and keeps what is known of epochs.
+// lost makes the node a slave, and keeps what is known of epochs.
 func (w *Watcher) lost(err error) {
 	r := w.Role()
 	w.set(Role{Epoch: r.Epoch, Err: err, Noted: r.Noted, Site: r.Site})

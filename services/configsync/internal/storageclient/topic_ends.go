@@ -5,7 +5,7 @@ import (
 	"maps"
 )
 
-// manyTopics is from where on all queues are asked for at once.
+// manyTopics is the number of topics after which all queues are listed in one call.
 const manyTopics = 16
 
 // Lister lists queues, as Queues does.
@@ -15,12 +15,12 @@ type Lister interface {
 
 // TopicEnds asks a storage for the bounds of queues, once for each topic. It serves one call or one scrape.
 type TopicEnds struct {
-	queues Lister // nil: no storage
+	queues Lister // nil without a storage
 	known  Ends
 	all    bool
 }
 
-// NewTopicEnds asks queues, which may be nil.
+// NewTopicEnds returns an empty cache for queues, which may be nil.
 func NewTopicEnds(queues Lister) *TopicEnds { return &TopicEnds{queues: queues, known: Ends{}} }
 
 // Of returns the bounds of a topic's queues, nil where no storage knows them.

@@ -41,15 +41,15 @@ func (e Ends) add(queues []*storagev1.Queue) {
 
 // Log is the state of a master's log.
 type Log struct {
-	First, Readable  int64 // bytes
-	Required, InSync int32 // slaves
-	Async            bool  // its puts do not wait for Required slaves
+	First, Readable  int64 // offsets of the log, in bytes
+	Required, InSync int32 // numbers of slaves
+	Async            bool  // Puts do not wait for the required slaves.
 	// Witnessed says that it is the master of a pair with a witness, and Alone that it confirms puts without its slave.
 	Witnessed, Alone bool
 	// Written is its end, and Confirmed how far the best slave that may become master has it, bytes. A witness lets no
 	// node become master that lacks a readable message, so there Confirmed is at least Readable.
 	Written, Confirmed int64
-	// Dispatched is how far the queues have it. A later backup, or a later point of the archive, reaches that far.
+	// Dispatched is how far the log is in the consume queues. A later backup or restore point reaches that far.
 	Dispatched int64
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 )
 
-// NodeID is the brokerId of a standby that is given none. No place in a list of nodes leads to it.
+// NodeID is the default brokerId of a standby. No id that is derived from a list of nodes is as high.
 const NodeID = 1000
 
 // ReasonNotListed marks a slave that has lately followed a node which does not list it. It may be a standby.

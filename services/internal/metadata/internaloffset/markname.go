@@ -5,7 +5,7 @@ import "github.com/tandemlog/tandem/pkg/rocketmq"
 // Prefix begins each name that stands in the place of a consumer group.
 const Prefix = "CID_RMQ_SYS_TANDEM_"
 
-// These names are followed by the name of the consumer group that the mark is about.
+// These names are followed by the name of the consumer group that the internal offset is about.
 const (
 	Held     = Prefix + "HELD_"
 	ResetTo  = Prefix + "RESET_TO_"
@@ -13,7 +13,7 @@ const (
 	History  = Prefix + "HISTORY_"
 )
 
-// These names are complete, as their marks are about a topic.
+// These names are complete, as their internal offsets are about a topic.
 const (
 	EndsAtDeletion = Prefix + "DELETED"
 	TopicGone      = Prefix + "GONE"

@@ -17,15 +17,16 @@ var (
 	ErrBroken = errdefs.New(errdefs.DataLoss, "BROKEN_CHUNK", "not a chunk of a table")
 	// ErrNewer says that a chunk has a format, a kind or a flag that a newer version may have made.
 	ErrNewer = fastjson.ErrShape.WithRemedy("both nodes should run the same version")
-	// ErrIncomplete says that a part of a row is missing, or is out of order.
+	// ErrIncomplete says that a part of a sequence is missing, or is out of order.
 	ErrIncomplete = errdefs.New(errdefs.DataLoss, "TABLE_NOT_WHOLE", "the table is not complete")
 )
 
-// Content takes what the chunks of a row hold. Its methods report bytes that they cannot read by failing the reader.
+// Content takes what the chunks of a sequence hold. Its methods report bytes that they cannot read by failing the
+// reader.
 type Content interface {
 	// Begin gets the head of each chunk before anything else, and may refuse it.
 	Begin(h Head) error
-	// ReadUnknown reads the fields beside the table.
+	// ReadUnknown reads the top-level JSON fields of the table that Tandem does not know.
 	ReadUnknown(r *packed.Reader)
 	// Delete takes a deletion; see AppendDeletion.
 	Delete(key string, change int64)
@@ -33,7 +34,7 @@ type Content interface {
 	ReadEntry(r *packed.Reader, change int64, absent uint32) error
 }
 
-// Row follows the chunks of one row. The zero value waits for the first chunk.
+// Row reads the chunks of one change in order. The zero value waits for the first chunk.
 type Row struct {
 	// KeepsAll lets the short texts of a complete table share their memory. It is for a caller that keeps all entries
 	// of such a table or none; see packed.NewReader.
@@ -41,12 +42,12 @@ type Row struct {
 
 	head               Head
 	chunks             int
-	entries, deletions int // so far
+	entries, deletions int // These count what has been read so far.
 	done               bool
 }
 
-// Add takes the next chunk, and gives what it holds to c. After an error, the row and what c has got must be thrown
-// away.
+// Add takes the next chunk, and gives what it holds to c. After an error, the sequence and what c has got must be
+// thsequencen away.
 func (row *Row) Add(data []byte, c Content) error {
 	r, err := row.open(data)
 	if err != nil {
@@ -119,7 +120,7 @@ func readVersion(r *packed.Reader) Version {
 	return Version{State: r.Varint(), Counter: r.Varint(), Timestamp: r.Varint()}
 }
 
-// checkOrder refuses a chunk that is not the next one of this row.
+// checkOrder refuses a chunk that is not the next one of this sequence.
 func (row *Row) checkOrder(h Head, number int) error {
 	if row.done || number != row.chunks {
 		return ErrIncomplete.With("chunk", number).With("want", row.chunks)
@@ -154,7 +155,7 @@ func (row *Row) readBody(r *packed.Reader, c Content) error {
 	return broken(r)
 }
 
-// checkCounts holds the entries and deletions that have come against the numbers in the head.
+// checkCounts compares the entries and deletions that have come with the numbers in the head.
 func (row *Row) checkCounts() error {
 	h := row.head
 	tooMany := row.entries > h.Entries || row.deletions > h.Deletions

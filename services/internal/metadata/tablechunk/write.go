@@ -34,7 +34,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Kind says which table a row belongs to.
+// Kind says which table a sequence of chunks belongs to.
 type Kind uint8
 
 // The tables.
@@ -52,19 +52,19 @@ type Version struct {
 	Counter   int64 // one more with each change
 }
 
-// Head describes a row. Each of its chunks repeats it.
+// Head describes a sequence. Each of its chunks repeats it.
 type Head struct {
 	Kind Kind
-	// Full says that the row has the complete table. From means nothing then.
+	// Full says that the sequence has the complete table. From means nothing then.
 	Full bool
-	// SameUnknown says that the fields beside the table, which Tandem does not know, have not changed.
+	// SameUnknown says that the table's top-level JSON fields, which Tandem does not know, have not changed.
 	SameUnknown        bool
 	From, To           Version
 	Sum                uint64 // the hash of the table at To
 	Entries, Deletions int    // of all chunks together
 }
 
-// HasUnknown reports whether the chunk with a number has the fields beside the table.
+// HasUnknown reports whether the chunk with a number has the table's unknown top-level fields.
 func (h Head) HasUnknown(number int) bool { return number == 0 && !h.SameUnknown }
 
 // AppendHead begins the chunk with a number in b, which must be empty. The caller then appends, in this order:
@@ -111,7 +111,7 @@ func AppendEntryStart(b []byte, change int64, absent uint32) []byte {
 	return binary.AppendUvarint(b, uint64(absent))
 }
 
-// AppendEnd completes a chunk. last says that it ends its row.
+// AppendEnd completes a chunk. last says that it ends its sequence.
 func AppendEnd(b []byte, last bool) []byte {
 	if last {
 		b[flagsAt] |= flagLast
@@ -120,5 +120,5 @@ func AppendEnd(b []byte, last bool) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// IsLast reports whether a chunk that AppendEnd has completed is the last one of its row.
+// IsLast reports whether a chunk that AppendEnd has completed is the last one of its sequence.
 func IsLast(chunk []byte) bool { return chunk[flagsAt]&flagLast != 0 }

@@ -14,7 +14,7 @@ type Lacks struct{ Topics, Groups, Offsets, Accounts, ConfirmedOffsets bool }
 // Any reports whether the node lacks a change of any table.
 func (l Lacks) Any() bool { return l != Lacks{} }
 
-// Compare returns what a node with the versions own lacks of the noted ones. Either may be nil.
+// Compare returns which committed changes a node with the versions own lacks. Either argument may be nil.
 func Compare(own, noted *storagev1.TableVersions) Lacks {
 	return Lacks{
 		Topics:   older(own.GetTopics(), noted.GetTopics()),
@@ -41,7 +41,8 @@ func Later(a, b *storagev1.TableVersions) *storagev1.TableVersions {
 	}
 }
 
-// older ignores the version where the content is equal, as each new leader gives its tables a new version.
+// older reports whether own precedes the committed version. It ignores the versions if the content is equal, as each
+// new leader gives its tables a new version.
 func older(own, noted *storagev1.NotedVersion) bool {
 	if noted == nil || own != nil && own.GetSum() == noted.GetSum() && noted.GetSum() != 0 {
 		return false
@@ -75,7 +76,8 @@ func Versions(st *configsyncv1.StatusResponse) *storagev1.TableVersions {
 	return all
 }
 
-// HasConfirmedOffsets reports whether a table of offsets with this version has the confirmed changes of a note.
+// HasConfirmedOffsets reports whether a table of offsets with this version has all changes that were confirmed to an
+// operator.
 func HasConfirmedOffsets(epoch, counter int64, noted *storagev1.TableVersions) bool {
 	return !older(&storagev1.NotedVersion{Epoch: epoch, Counter: counter}, noted.GetConfirmedOffsets())
 }

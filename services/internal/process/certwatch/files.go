@@ -25,8 +25,8 @@ func FilesOf(t grpcx.TLS) Files { return Files{Cert: t.CertFile, Key: t.KeyFile,
 type watched struct {
 	Files
 
-	contents [][]byte                     // of the files, when they were last read
-	earliest map[string]*x509.Certificate // by file, from the last usable contents
+	contents [][]byte                     // the files as they were last read
+	earliest map[string]*x509.Certificate // each file's first certificate to expire
 }
 
 // reload reads the files again. The port that uses them reports if they are not usable.

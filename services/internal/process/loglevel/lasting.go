@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// Patience is more than a start or a planned change of the master takes.
+// Patience is how long a failure may last without a warning. A start or a planned change of the master takes less.
 const Patience = 5 * time.Second
 
 // Failure follows the attempts at one task. The zero value is ready, and is safe for concurrent use.
 type Failure struct {
 	mu        sync.Mutex
 	hasWorked bool
-	due       time.Time // of the warning; it is zero while the task works.
+	due       time.Time // when to warn; zero while the task works
 	warned    bool
-	reason    string // of the last warning
+	reason    string // the reason in the last warning
 }
 
-// Failed notes a failed attempt, and returns the level of its log line. That is Info if the attempt before it has
+// Failed records a failed attempt, and returns the level of its log line. That is Info if the attempt before it has
 // worked, Warn once after Patience and at each later change of the reason, and otherwise Debug.
 func (f *Failure) Failed(reason string) slog.Level { return f.FailedWithin(Patience, reason) }
 
-// FailedWithin is Failed with another patience. The patience at the first failed attempt counts, but zero
+// FailedWithin is Failed with another delay of the warning. The delay at the first failed attempt counts, but zero
 // warns at once.
 func (f *Failure) FailedWithin(patience time.Duration, reason string) slog.Level {
 	f.mu.Lock()
@@ -41,7 +41,7 @@ func (f *Failure) FailedWithin(patience time.Duration, reason string) slog.Level
 	return slog.LevelDebug
 }
 
-// Worked notes a success, and reports whether it ends a failure that was logged above Debug.
+// Worked records a success, and reports whether it ends a failure that was logged above Debug.
 func (f *Failure) Worked() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 // Built returns the folder of built programs that TANDEM_TEST_BIN names, or "".
 func Built() string {
 	dir := os.Getenv("TANDEM_TEST_BIN")
-	_, _ = os.ReadDir(dir) // what a test has listed counts for the cache of its result
+	_, _ = os.ReadDir(dir) // This makes go test's cache depend on the programs.
 	return dir
 }
 
@@ -42,7 +42,7 @@ func Folder(t *testing.T, programs ...string) string {
 
 // listSources makes a change of any source end the cached result of the test.
 func listSources() {
-	dir, _ := os.Getwd() // of the package under test
+	dir, _ := os.Getwd() // the folder of the package under test
 	top := dir[:max(0, strings.LastIndex(dir, "/services/"))]
 	for _, sources := range []string{"services", "pkg"} {
 		_ = filepath.WalkDir(filepath.Join(top, sources), func(string, os.DirEntry, error) error { return nil })

@@ -20,7 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
 )
 
-// Tables are the node's own.
+// Tables are the local tables.
 type Tables interface {
 	// FollowJava merges, saves and publishes; an error has changed nothing.
 	FollowJava(ctx context.Context, java *table.Table, o table.JavaOptions) (table.Report, error)
@@ -29,16 +29,16 @@ type Tables interface {
 // Options of a Follower. Zero times get the defaults that are named.
 type Options struct {
 	Address   string        // remoting port of the Java master, host:port
-	Interval  time.Duration // of rounds (60 s)
-	Timeout   time.Duration // of one answer (10 s)
+	Interval  time.Duration // the pause between two rounds (60 s)
+	Timeout   time.Duration // the longest wait for one answer (10 s)
 	MaxFrame  int           // largest answer, bytes
-	TakeLower bool          // offsets of the master that are lower are resets
+	TakeLower bool          // Lower offsets of the master are applied as resets.
 	// MinBackoff is the first pause after a failure (1 s); it grows up to Interval.
 	MinBackoff time.Duration
 	// Permit returns nil when the master may be followed now, ErrHasEpochs when never again.
 	Permit func() error
 	Dial   remoting.Dial
-	// Credentials are a user of the master's.
+	// Credentials name a user of the RocketMQ master.
 	Credentials remoting.Credentials
 
 	Log    *slog.Logger
@@ -65,7 +65,7 @@ type Follower struct {
 
 	mu        sync.Mutex // guards the following
 	following chan struct{}
-	answered  bool // in the last round
+	answered  bool // The master has answered in the last round.
 
 	asked chan chan error
 }
@@ -119,7 +119,7 @@ func (f *Follower) ended() {
 	f.following, f.answered = nil, false
 }
 
-// rest waits for d and answers who wants a round meanwhile; false when ctx has ended.
+// rest waits for d, and runs the rounds that callers request meanwhile. It returns false when ctx has ended.
 func (f *Follower) rest(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -167,7 +167,7 @@ func (f *Follower) Master() string {
 // Address returns the master's address, whether the master answers or not.
 func (f *Follower) Address() string { return f.o.Address }
 
-// round asks for each kind by itself and returns what failed.
+// round asks for each table by itself and returns what failed.
 func (f *Follower) round(ctx context.Context) error {
 	if f.o.Permit != nil {
 		if err := f.o.Permit(); err != nil {
@@ -207,7 +207,7 @@ func (f *Follower) round(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// end notes how a round went: all is what failed for all kinds.
+// end records how a round went. all is an error that applies to all tables.
 func (f *Follower) end(ctx context.Context, answered bool, failed map[entry.Kind]error, all error) {
 	f.mu.Lock()
 	f.answered = answered
@@ -222,7 +222,7 @@ func (f *Follower) end(ctx context.Context, answered bool, failed map[entry.Kind
 
 func hangUp(conn *remoting.Conn) {
 	if conn != nil {
-		_ = conn.Close() // nothing is on its way
+		_ = conn.Close() // No request is under way.
 	}
 }
 
@@ -232,8 +232,8 @@ var codes = map[entry.Kind]int32{
 	entry.DelayOffsets: remoting.GetAllDelayOffset, entry.Groups: remoting.GetAllSubscriptionGroupConfig,
 }
 
-// ask asks for one table over *conn, which is opened where it is nil and nil where it broke. It also returns the size
-// of the answer.
+// ask asks for one table over *conn, which it opens if that is nil, and sets to nil if it breaks. It also returns the
+// size of the answer.
 func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) (*table.Table, int, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.o.Timeout)
 	defer cancel()

@@ -16,13 +16,13 @@ type kindState struct {
 	lower atomic.Int64 // offsets of the master that were lower and not taken, in the last round
 }
 
-// State returns how the sync of one kind goes.
+// State returns how the replication of one table goes.
 func (f *Follower) State(k entry.Kind) syncer.Progress { return f.kinds[k].State() }
 
 // Lower returns how many offsets of a kind were lower on the master in the last round, and not taken.
 func (f *Follower) Lower(k entry.Kind) int { return int(f.kinds[k].lower.Load()) }
 
-// instrument registers what State and Lower tell, read when somebody collects.
+// instrument registers the metrics of the tables' progress and of the lower offsets.
 func (f *Follower) instrument(meter metric.Meter) {
 	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.rounds", "Answers of the RocketMQ master by result.", "result",
 		func(k entry.Kind) map[string]int64 { return f.State(k).Rounds })

@@ -10,11 +10,11 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// memberTopic is the topic, of a broker's name, by which its slaves know whether they are alone.
+// memberTopic is followed by a broker's name. By that topic its slaves know whether they are alone.
 const memberTopic = "rmq_sys_SYNC_BROKER_MEMBER_"
 
-// Registration returns the fields and the body of a 103. v is the topic table's version: of two masters, a name server
-// keeps the one whose state is newer. Clients get a route to the topics.
+// Registration returns the fields and the body of a REGISTER_BROKER request. v is the topic table's version: of two
+// masters, a name server keeps the one whose state is newer. Clients get a route to the topics.
 func Registration(
 	cluster, name, addr, haAddr string, v entry.Version, topics ...*entry.TopicConfig,
 ) (fields map[string]string, body []byte) {

@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Tables are the node's own.
+// Tables are the local tables.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	// Changes grows with each change of a table.
@@ -35,11 +35,11 @@ type Role interface {
 // Options of a Registrar. Zero times get the defaults that are named.
 type Options struct {
 	NameServers              []string      // host:port
-	Cluster, BrokerName      string        // as the slaves have them
-	BrokerAddr, HAServerAddr string        // as slaves reach this service and the storage's raw port
+	Cluster, BrokerName      string        // the names in the slaves' configuration
+	BrokerAddr, HAServerAddr string        // where slaves reach this service and the storage's raw port
 	Proxy                    bool          // BrokerAddr is a proxy's address, as classic clients reach it
-	Interval                 time.Duration // between two registrations (30 s)
-	Timeout                  time.Duration // of one answer (6 s)
+	Interval                 time.Duration // the pause between two registrations (30 s)
+	Timeout                  time.Duration // the longest wait for one answer (6 s)
 	Dial                     remoting.Dial
 	Log                      *slog.Logger
 	Meter                    metric.Meter
@@ -48,7 +48,7 @@ type Options struct {
 const (
 	// handoverTime is how long a proxy stays registered by a node that leads no more.
 	handoverTime = 30 * time.Second
-	// changePause gathers changes of the topic table.
+	// changePause is how often the topic table is checked for changes, which then share one registration.
 	changePause = 200 * time.Millisecond
 )
 
@@ -56,7 +56,7 @@ const (
 type State struct {
 	NameServer              string
 	Registered              bool
-	LastError               error // nil: none since the last success
+	LastError               error // nil if nothing has failed since the last success
 	Registrations, Failures int64
 }
 
@@ -103,7 +103,7 @@ func (r *Registrar) Run(ctx context.Context) error {
 	return nil
 }
 
-// lead is registered with all name servers until over is closed or ctx ends.
+// lead keeps the node registered with all name servers until over is closed or ctx ends.
 func (r *Registrar) lead(ctx context.Context, over <-chan struct{}) {
 	rctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -119,7 +119,7 @@ func (r *Registrar) lead(ctx context.Context, over <-chan struct{}) {
 	all.Wait()
 }
 
-// keep is registered with one name server until ctx ends.
+// keep keeps the node registered with one name server until ctx ends.
 func (r *Registrar) keep(ctx context.Context, ns string) {
 	pause := backoff.Backoff{Min: time.Second, Max: 30 * time.Second}
 	for ctx.Err() == nil {
@@ -177,7 +177,7 @@ func (r *Registrar) idle(ctx context.Context, conn *remoting.Conn, seen int64) e
 // close ends a connection, and with it the registration unless another node has renewed that.
 func (r *Registrar) close(ctx context.Context, conn *remoting.Conn) {
 	if !r.o.Proxy || ctx.Err() == nil {
-		_ = conn.Close() // nothing is on its way
+		_ = conn.Close() // No request is under way.
 		return
 	}
 	r.closing.Go(func() {
@@ -185,14 +185,14 @@ func (r *Registrar) close(ctx context.Context, conn *remoting.Conn) {
 		case <-time.After(handoverTime):
 		case <-r.stopped:
 		}
-		_ = conn.Close() // likewise
+		_ = conn.Close() // No request is under way.
 	})
 }
 
 // maxAnswer bounds the answers of a name server, which have next to no body.
 const maxAnswer = 1 << 20
 
-// register sends one 103.
+// register sends one REGISTER_BROKER request.
 func (r *Registrar) register(ctx context.Context, conn *remoting.Conn) error {
 	var topics []*entry.TopicConfig
 	all := r.tables.Snapshot(entry.Topics)
@@ -210,7 +210,7 @@ func (r *Registrar) register(ctx context.Context, conn *remoting.Conn) error {
 	return err
 }
 
-// unregister sends a 104 after the end of ctx. Where it fails, the end of the connection says the same.
+// unregister sends UNREGISTER_BROKER after the end of ctx. If that fails, closing the connection has the same effect.
 func (r *Registrar) unregister(ctx context.Context, conn *remoting.Conn, ns string) {
 	r.left(ns)
 	if r.o.Proxy {

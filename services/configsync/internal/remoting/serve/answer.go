@@ -59,7 +59,7 @@ func (s *Server) answer(ctx context.Context, req *frame.Command) (*frame.Command
 	return resp, body
 }
 
-// remark is an error in a bounded number of words.
+// remark returns an error as the remark of a response, with a bounded length.
 func remark(err error) string {
 	text := err.Error()
 	if e := errdefs.As(err); e != nil {
@@ -93,7 +93,7 @@ func (s *Server) table(k entry.Kind) ([]byte, error) {
 		return nil, err
 	}
 	t := s.tables.Snapshot(k)
-	if t.Len() == 0 && k != entry.ConsumerOffsets { // of those a slave deletes none
+	if t.Len() == 0 && k != entry.ConsumerOffsets { // A slave deletes no consumer offsets.
 		return nil, errNoEntries.With("kind", k)
 	}
 	body := s.bodies.of(t)
@@ -120,7 +120,7 @@ func (s *Server) haInfo(ctx context.Context) (map[string]string, error) {
 	}, nil
 }
 
-// bodies are the tables as they were answered last.
+// bodies has the JSON that was last sent for each table.
 type bodies [5]struct {
 	mu   sync.Mutex // held while the JSON is made: concurrent callers share the result
 	from *table.Table

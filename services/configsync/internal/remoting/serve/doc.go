@@ -5,9 +5,9 @@
 //	others          code 3
 //	one-way requests and answers: counted, no answer
 //
-// A Java slave deletes all entries that an answer lacks, and writes an answer with delay offsets to its file unchecked. So only an open
-// master answers with tables, and only with complete ones. Any other node answers code 1, which leaves the slave's table unchanged. So
-// does a master whose table is empty although a broker's never is.
+// A Java slave deletes all entries that an answer lacks, and writes an answer with delay offsets to its file unchecked.
+// So only a writable master answers with tables, and only with complete ones. Any other node answers code 1, which
+// leaves the slave's table unchanged. So does a master whose table is empty although a broker's never is.
 //
 //	connection ─▶ frame ─▶ answer ─▶ frame ─▶ ...        one frame at a time, so one answer at most is held per connection
 //	    │           └─ wrong lengths, broken header, TLS, HTTP: counted by reason, closed

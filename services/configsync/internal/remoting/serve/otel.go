@@ -33,7 +33,7 @@ func newMetrics(m metric.Meter, s *Server) (*metrics, error) {
 	}, set.Err()
 }
 
-// codeOf is a request code as an attribute, of which there are few.
+// codeOf returns the request code as a metric's attribute. Unknown codes share one value.
 func codeOf(c *frame.Command) attribute.KeyValue {
 	name := "other"
 	if _, ok := kindOf(c.Code); ok || c.Code == remoting.GetAllMessageRequestMode || c.Code == remoting.ExchangeBrokerHAInfo {

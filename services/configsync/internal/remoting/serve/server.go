@@ -26,7 +26,7 @@ import (
 // frameTimeout is the longest time that a frame may take to come, or an answer to go.
 const frameTimeout = 30 * time.Second
 
-// Tables are the node's own.
+// Tables are the local tables.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	// CheckComplete returns nil unless both copies of the table are broken.
@@ -40,12 +40,12 @@ type Role interface {
 
 // Options of a Server. Zero values get the defaults that are named.
 type Options struct {
-	BrokerAddr, HAServerAddr string // as slaves reach this service and the storage's raw port
-	// Flushed returns the end of the storage's log that is on its disk; nil: 0, unknown.
+	BrokerAddr, HAServerAddr string // where slaves reach this service and the storage's raw port
+	// Flushed returns the end of the storage's log that is on its disk. It may be nil.
 	Flushed func(ctx context.Context) (int64, error)
 
 	Idle     time.Duration // longest silence between two frames (120 s)
-	MaxConns int           // (256)
+	MaxConns int           // the most connections at a time (256)
 	MaxFrame int           // largest frame either way, bytes (16 MiB)
 	Log      *slog.Logger
 	Meter    metric.Meter
@@ -88,7 +88,7 @@ func (s *Server) Serve(ctx context.Context, lns ...net.Listener) error {
 	return listeners.Wait()
 }
 
-// accept outlives errors that pass, such as too many open files.
+// accept accepts connections, and goes on after temporary errors such as too many open files.
 func (s *Server) accept(ctx context.Context, ln net.Listener, all *sync.WaitGroup) error {
 	pause := backoff.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
@@ -104,7 +104,7 @@ func (s *Server) accept(ctx context.Context, ln net.Listener, all *sync.WaitGrou
 				})
 			default:
 				s.m.closed(reasonTooMany)
-				_ = conn.Close() // nothing was said
+				_ = conn.Close() // Nothing was written.
 			}
 			continue
 		case ctx.Err() != nil:

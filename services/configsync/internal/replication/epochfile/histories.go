@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// Histories keeps the lineages of the epochs that a node's offsets belong to. Safe for concurrent use.
+// Histories keeps the histories of the epochs that a node's offsets belong to. It is safe for concurrent use.
 type Histories struct {
 	fsys vfs.FS
 	path string
@@ -27,8 +27,9 @@ type Histories struct {
 	lists  atomic.Pointer[[]epochs.History]
 }
 
-// OpenHistories reads the file in dir, which exists and is locked by this process. used reports whether a table of offsets has a
-// version of an epoch. A file that cannot be read is logged and counts as empty, see lineage.List.Shared.
+// OpenHistories reads the file in dir, which exists and is locked by this process. used reports whether a table of
+// offsets has a version of an epoch. A file that cannot be read is logged and counts as empty, see
+// epochs.History.Shared.
 func OpenHistories(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger) *Histories {
 	f := &Histories{fsys: fsys, path: filepath.Join(dir, "lineage"), used: used}
 	var lists []epochs.History
@@ -44,7 +45,7 @@ func OpenHistories(fsys vfs.FS, dir string, used func(epoch int64) bool, log *sl
 	return f
 }
 
-// All returns the saved lineages. The caller must not change them.
+// All returns the saved histories. The caller must not change them.
 func (f *Histories) All() []epochs.History { return *f.lists.Load() }
 
 // ErrConflict says that the node's offsets count in the log of another epoch with the same number.
@@ -53,7 +54,7 @@ var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
 	WithRemedy("promote the node whose log is to be kept, after demoting it if it accepts writes, " +
 		"or start this one on an empty folder")
 
-// Follow is Save for the lineage of another node. It fails with ErrConflict, and saves nothing, where that would make
+// Follow is Save for the history of another node. It fails with ErrConflict, and saves nothing, where that would make
 // the local offsets pass for offsets of that node's log.
 func (f *Histories) Follow(l epochs.History) error {
 	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.used(epoch) {
@@ -62,7 +63,7 @@ func (f *Histories) Follow(l epochs.History) error {
 	return f.Save(l)
 }
 
-// Save returns nil once the tail of l is saved. It drops the other lineages that are not used.
+// Save returns nil once the tail of l is saved. It drops the other histories that are not used.
 func (f *Histories) Save(l epochs.History) error {
 	f.saving.Lock()
 	defer f.saving.Unlock()

@@ -28,7 +28,7 @@ type LogID struct {
 	id   atomic.Uint64
 }
 
-// OpenLogID reads the file in dir, as Open does.
+// OpenLogID reads the file in dir, as OpenHistories does.
 func OpenLogID(fsys vfs.FS, dir string, log *slog.Logger) *LogID {
 	l := &LogID{fsys: fsys, path: filepath.Join(dir, "logid"), log: log}
 	var id uint64
@@ -43,7 +43,7 @@ func OpenLogID(fsys vfs.FS, dir string, log *slog.Logger) *LogID {
 	return l
 }
 
-// Get returns the id; 0: it is unknown.
+// Get returns the id, or 0 if it is unknown.
 func (l *LogID) Get() uint64 {
 	if l == nil {
 		return 0

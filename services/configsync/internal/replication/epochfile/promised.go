@@ -14,20 +14,20 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-// promisedFileName of the file in the folder of what RocketMQ does not have.
+// promisedFileName is the stored name of the file, so it never changes.
 const promisedFileName = "reign"
 
 // ErrBroken says that the file cannot be read: a node that does not know what it has promised must not run.
 var ErrBroken = errdefs.New(errdefs.DataLoss, "REIGN_BROKEN", "the file with the highest epoch that a peer reported cannot be read").
 	WithRemedy("while this node's peers run: remove it and its .bak and start, the master reports its epoch again; else restore it")
 
-// Promised is the file. All methods may be called concurrently.
+// Promised keeps the highest epoch that a peer has reported. All methods may be called concurrently.
 type Promised struct {
 	fsys vfs.FS
 	path string
 
-	mu    sync.Mutex // guards the file and
-	epoch int64      // what it is known to say
+	mu    sync.Mutex // guards the file and epoch
+	epoch int64      // the saved epoch
 }
 
 // OpenPromised reads the file in dir, which exists and is locked by this process. Without a file, no peer has reported an epoch.
@@ -54,7 +54,7 @@ func OpenPromised(fsys vfs.FS, dir string) (*Promised, error) {
 	return f, nil
 }
 
-// Epoch returns the highest epoch that is saved; 0: none.
+// Epoch returns the highest epoch that is saved, or 0.
 func (f *Promised) Epoch() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()

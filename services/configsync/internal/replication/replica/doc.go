@@ -10,17 +10,17 @@
 //  1. The leader has saved it. From then on it is in effect, whatever follows.
 //  2. k peers have saved it, so it outlasts the loss of any k disks. The leader asks each peer at its listed address,
 //     which is where the next leader will ask. So neither a clone of a peer's machine nor a standby counts.
-//  3. The master's storage and k other storages have saved the change's version in their note of the tables, before
-//     they promised a later epoch (note.go).
+//  3. The master's storage and k other storages have saved the change's version as committed, before
+//     they promised a later epoch (committed.go).
 //
 // Step 3 is needed because the storages elect the master, and config sync only follows them. They may elect a node
 // whose config sync lacks the change, while the peers that have it are down. Every election includes a storage that has
-// the note, so the new leader knows what it lacks, and package role keeps it from leading until a peer has brought
-// that. A node that lacks nothing leads even if all its peers are down. Step 3 comes after step 2, so that it never
-// makes a group wait for a change that only a lost leader has had.
+// the committed version, so the new leader knows what it lacks, and package role keeps it from leading until a peer has
+// brought that. A node that lacks nothing leads even if all its peers are down. Step 3 comes after step 2, so that it
+// never makes a group wait for a change that only a lost leader has had.
 //
 // The master of a pair with a witness has k = 0 while it confirms sends alone. It then confirms changes alone too, and
-// its slave cannot be elected without it before the slave has the noted tables.
+// its slave cannot be elected without it before the slave has the committed versions.
 //
 // If step 2 or 3 does not end in time, or the leader's epoch ends first, the result is ErrNotConfirmed. That also
 // happens while only the peers' config sync processes are down, although sends are confirmed then. The change stays in
@@ -32,8 +32,8 @@
 //   - Commits of offsets, and the topics and groups that clients create automatically, wait for no peer. Clients repeat
 //     them after a loss.
 //   - Without automatic failover, or beside a storage of release 5, topics and groups wait for no peer, and there is no
-//     step 3. The storages note all versions by themselves within some seconds.
-//   - The note has no versions of snapshots and delay offsets. A new leader gets those only from peers that respond.
+//     step 3. The storages record all versions by themselves within some seconds.
+//   - The storages keep no versions of snapshots and delay offsets. A new leader gets those only from peers that respond.
 //     So package lite, whose subscriptions are in snapshots, already calls a change safe after step 2.
 //   - A promotion by force gives up the changes that only silent nodes have, as it gives up their messages.
 //

@@ -49,7 +49,7 @@ type peerState struct {
 	unreachable bool // The latest probe found no connection.
 }
 
-// NewLiveness returns a Liveness that waits for a peer for patience at most. If probe is nil, no peer counts as dead.
+// NewLiveness returns a Liveness that waits for a peer until the timeout. If probe is nil, no peer counts as dead.
 func NewLiveness(patience time.Duration, probe func(ctx context.Context, peer string) Probe) *Liveness {
 	return &Liveness{patience: patience, probe: probe, started: time.Now(), peers: map[string]peerState{}}
 }
@@ -68,7 +68,7 @@ func (l *Liveness) NoteLeading() {
 	l.sawLeader = true
 }
 
-// Insist calls try until it returns true, the peer is dead, or the patience is used up.
+// Insist calls try until it returns true, the peer is dead, or the timeout has passed.
 func (l *Liveness) Insist(ctx context.Context, peer string, pause backoff.Backoff, try func(context.Context) bool) {
 	var watching sync.WaitGroup
 	defer watching.Wait()

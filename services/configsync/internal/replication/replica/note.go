@@ -7,8 +7,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
-// awaitSafe waits for the peers' copies, and then for the storages' note. The storage has the last word on whether it
-// is alone, and what this node knows of that may be a moment old. So both steps are repeated after a refusal.
+// awaitSafe waits for the peers' copies, and then for the storages to commit the versions. The storage has the last
+// word on whether it is alone, and what this node knows of that may be a moment old. So both steps are repeated after a
+// refusal.
 func (r *Replica) awaitSafe(ctx context.Context, t target) error {
 	for {
 		copies, err := r.awaitQuorum(ctx, t)
@@ -25,7 +26,7 @@ func (r *Replica) awaitSafe(ctx context.Context, t target) error {
 	}
 }
 
-// noted returns the versions that the storages must note.
+// noted returns the versions that the storages must commit.
 func (t target) noted() *storagev1.TableVersions {
 	of := func(subject Subject) *storagev1.NotedVersion {
 		if v, touched := t.versions[subject]; touched {

@@ -14,7 +14,7 @@ const (
 	// TopicChange and GroupChange are an operator's creation or update of a topic or a consumer group.
 	TopicChange Change = iota
 	GroupChange
-	// TopicDeletion and GroupDeletion also leave a mark among the offsets.
+	// TopicDeletion and GroupDeletion also leave a deletion marker among the offsets.
 	TopicDeletion
 	GroupDeletion
 	// OffsetRemoval removes all offsets of a consumer group.
@@ -46,7 +46,8 @@ const (
 	noPeer quorum = iota
 	// asSend means as many peers as a send needs slaves at that moment, which is none for a master that is alone.
 	asSend
-	// safe means asSend, and then the note of as many storages. These are steps 2 and 3 of the package's comment.
+	// safe means asSend, after which as many storages commit the version. These are steps 2 and 3 of the package's
+	// comment.
 	safe
 	// allPeers means every peer.
 	allPeers
@@ -73,7 +74,7 @@ const (
 	// mqadmin gives up after 5 s.
 	confirmTime = 4 * time.Second
 	shortTime   = 2 * time.Second
-	// A consumer waits during these two.
+	// A consumer is blocked during these two waits, so they are short.
 	startTime     = 300 * time.Millisecond
 	subscribeTime = 700 * time.Millisecond
 )

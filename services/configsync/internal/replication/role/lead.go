@@ -30,7 +30,7 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 	broken := slices.DeleteFunc(offsetKinds(), func(k entry.Kind) bool { return m.tables.CheckComplete(k) == nil })
 	var err error
 	spans := m.traceTakeover(ctx, r)
-	defer func() { spans.end(cmp.Or(err, ctx.Err(), error(ErrSuperseded))) }() // A success has ended them before.
+	defer func() { spans.end(cmp.Or(err, ctx.Err(), error(ErrSuperseded))) }() // A success has ended the spans.
 	for pause := m.backoff(); ; {
 		attempt := spans.attempt(ctx)
 		err = m.checkSuperseded(r, false)
@@ -59,11 +59,11 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 			return m.tables.Fault()
 		case errors.Is(err, ErrSuperseded):
 			m.o.Log.Warn("does not lead", slog.Any("error", err))
-			return nil // and follows
+			return nil // The node then follows that master.
 		}
 		spans.retry(ctx, err)
 		m.refuse(reasonOf(err), remedyOf(err))
-		if errors.Is(err, ErrBehind) || errors.Is(err, ErrNoTables) { // consumers wait for the next poll
+		if errors.Is(err, ErrBehind) || errors.Is(err, ErrNoTables) { // Poll again soon, as consumers wait.
 			pause.Reset()
 		}
 		if !pause.Wait(ctx) {
@@ -78,8 +78,8 @@ func (m *Manager) endTakeOver() {
 	m.takingOver = false
 }
 
-// checkSuperseded returns ErrSuperseded when a table carries a higher epoch: its master may be using the next versions too.
-// The state of an inherited table counts only with inherited, as it may be that of RocketMQ's controller.
+// checkSuperseded returns ErrSuperseded when a table carries a higher epoch: its master may be using the next versions
+// too. The epoch of an inherited table counts only if inherited is set, as RocketMQ's controller may have chosen it.
 func (m *Manager) checkSuperseded(r storageclient.Role, inherited bool) error {
 	for _, k := range entry.Kinds() {
 		if later := m.state(k); later > r.Epoch && (inherited || !m.tables.Inherited(k)) {
@@ -103,8 +103,8 @@ func (m *Manager) checkHasTables(r storageclient.Role) error {
 // Silent returns the peers, and after a switch the nodes of the other site, that have not responded to the poll.
 func (m *Manager) Silent() []string { return m.poll.Silent() }
 
-// lowerStates gives a state to the tables of these kinds that have inherited one above the epoch. The peers must have
-// been polled: if such a table is Tandem's own, it has then won against their older ones.
+// lowerStates sets the state version of those of these tables that have inherited one above this node's epoch. The
+// peers must have been polled: if such a table is Tandem's own, it has then won against their older ones.
 func (m *Manager) lowerStates(ctx context.Context, r storageclient.Role, state int64, kinds ...entry.Kind) error {
 	for _, k := range kinds {
 		was := m.state(k)
@@ -149,8 +149,8 @@ func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []p
 	return m.step(ctx, "begin epoch", func(ctx context.Context) error { return m.tables.Lead(ctx, r.Epoch) })
 }
 
-// adoptAll makes the offsets count in the log of this epoch, and saves its lineage. That comes first, unless the node
-// has followed another master with this number: its lineage is needed until its offsets have been lowered.
+// adoptAll makes the offsets valid for the log of this epoch, and saves its epoch history. That comes first, unless the
+// node has followed another master with this number: its epoch history is needed until its offsets have been lowered.
 func (m *Manager) adoptAll(ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind) error {
 	conflicts := r.Lineage.Conflicts(r.Epoch, m.Lineages())
 	if !conflicts {
@@ -161,7 +161,7 @@ func (m *Manager) adoptAll(ctx context.Context, r storageclient.Role, pulled []p
 			m.o.Log.Warn("the epoch goes on without a saved lineage", slog.Any("error", err))
 		}
 	}
-	if err := m.lowerStates(ctx, r, 0, offsetKinds()...); err != nil { // they count as those of any broker
+	if err := m.lowerStates(ctx, r, 0, offsetKinds()...); err != nil { // They count as a RocketMQ broker's offsets.
 		return err
 	}
 	for _, k := range offsetKinds() {

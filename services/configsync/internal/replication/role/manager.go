@@ -22,19 +22,19 @@ import (
 	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
 )
 
-// Source says what the node is.
+// Source says whether the node is master or slave.
 type Source interface {
 	Role() storageclient.Role
 	Changed() *watermark.Mark
 }
 
-// Tables are the node's tables. What they return nil for is saved and published.
+// Tables are the node's tables. A change that returns nil is saved and published.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	CheckComplete(k entry.Kind) error
 	// Inherited reports whether the state of a table's version came with its file, and may be no epoch of this group.
 	Inherited(k entry.Kind) bool
-	// LowerState gives such a table a lower state.
+	// LowerState gives an inherited table a lower state version.
 	LowerState(ctx context.Context, k entry.Kind, state int64) error
 	Join(ctx context.Context, peer *table.Table) (table.Report, error)
 	// Adopt joins and limits offsets, and stamps their table with the epoch. It returns how many it has lowered.
@@ -42,13 +42,13 @@ type Tables interface {
 	// Lead stamps all tables, topics first, and later changes; it fails where a table is not complete. Resign ends it.
 	Lead(ctx context.Context, epoch int64) error
 	Resign()
-	// Flush saves what was gathered.
+	// Flush saves the buffered commits.
 	Flush(ctx context.Context) error
 	// Fault returns why nothing can be saved any more, or nil.
 	Fault() error
 }
 
-// Peers are asked whatever their role.
+// Peers calls the other nodes, whatever their role.
 type Peers interface {
 	Ask(ctx context.Context, addr string, takingOver bool) (syncer.Answer, error)
 	Probe(ctx context.Context, addr string) syncer.Probe
@@ -67,7 +67,7 @@ type Follower interface {
 
 // Queues gives access to the queues of the node's storage.
 type Queues interface {
-	// Below returns their ends below an offset of the log. Ends that are not final may still grow.
+	// Below returns the queues' ends below an offset of the log. Ends that are not final may still grow.
 	Below(ctx context.Context, offset int64) (ends storageclient.Ends, final bool, err error)
 	Forget()
 }
@@ -79,7 +79,7 @@ type EpochStore interface {
 	Save(epoch int64) error
 }
 
-// LineageStore keeps the lineages of the epochs that the node's offsets belong to, over restarts.
+// LineageStore keeps the histories of the epochs that the node's offsets belong to, over restarts.
 type LineageStore interface {
 	All() []epochs.History
 	Save(l epochs.History) error
@@ -87,7 +87,7 @@ type LineageStore interface {
 
 // Options of a Manager.
 type Options struct {
-	Address string   // of this node
+	Address string   // this node's address
 	Peers   []string // the other nodes
 	// OtherSite has the nodes of the other site. A new master polls them only after a planned switch.
 	OtherSite []string
@@ -95,7 +95,7 @@ type Options struct {
 	Lineages  LineageStore
 	// Probe has the peers probed all the time, so that a new master does not wait StartWait for a dead one.
 	Probe bool
-	// Lacks returns what this node lacks of the tables that its storage has noted; may be nil.
+	// Lacks returns which committed changes of the tables this node lacks. It may be nil.
 	Lacks func() tableversion.Lacks
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
 	MinBackoff, MaxBackoff time.Duration
@@ -135,9 +135,9 @@ const (
 // State is what Status shows.
 type State struct {
 	Master, Writable bool
-	Epoch            int64 // its own where writable, else the highest known one
+	Epoch            int64 // the epoch in which it leads, or else the highest known one
 	Reason, Remedy   string
-	MasterAddress    string // whom a slave follows, or this node
+	MasterAddress    string // the master that it follows, or its own address
 	Unpolled         []string
 	StorageErr       error
 }
@@ -150,15 +150,15 @@ type Manager struct {
 	peers    Peers
 	follower Follower
 	epochs   EpochStore
-	queues   Queues // nil: none
+	queues   Queues // nil without a storage
 
 	refusal atomic.Pointer[errdefs.Error] // nil while writable
-	gate    sync.RWMutex                  // held for reading by changes on their way
+	gate    sync.RWMutex                  // Each change under way holds it for reading.
 
 	mu         sync.Mutex // guards the following
 	st         State
 	over       chan struct{} // closed at the end of the epoch; nil while not writable
-	takingOver bool          // about to lead
+	takingOver bool          // The node is about to lead.
 	promised   int64         // lowest epoch in which this node may lead
 	now        *leadership
 
@@ -172,9 +172,9 @@ type Manager struct {
 // leadership is one period in which the node is the master of an epoch, or a slave.
 type leadership struct {
 	role  storageclient.Role
-	floor int64 // Manager.promised when it began: a slave follows no lower epoch
+	floor int64 // a slave follows no epoch below this one
 	end   context.CancelFunc
-	ended chan struct{} // closed when it can change nothing any more
+	ended chan struct{} // closed when the period can change nothing any more
 }
 
 // New makes a manager; queues may be nil.
@@ -193,7 +193,7 @@ func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, 
 		probe = nil
 	}
 	m.live = replica.NewLiveness(o.StartWait, probe)
-	close(m.now.ended) // nothing yet
+	close(m.now.ended) // No period has begun yet.
 	m.refuse(reasonStarting, "try again in a moment")
 	return m
 }
@@ -210,7 +210,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		rctx, cancel := context.WithCancel(ctx)
 		b := m.begin(cancel)
 		if !b.role.Master {
-			m.refuseSlave(b.role) // before awaitChange runs, which has the newer reasons
+			m.refuseSlave(b.role) // This comes first, as awaitChange has newer reasons.
 		}
 		var watching sync.WaitGroup
 		watching.Go(func() {
@@ -235,14 +235,14 @@ func (m *Manager) begin(end context.CancelFunc) *leadership {
 	return m.now
 }
 
-// role is what the source says, or slave if a higher epoch was promised.
+// role returns the role that the source reports, or slave if a higher epoch was promised.
 func (m *Manager) role() storageclient.Role {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.due()
 }
 
-// due is role, with m.mu held.
+// due returns the node's role. m.mu is held.
 func (m *Manager) due() storageclient.Role {
 	r := m.source.Role()
 	if r.Master && r.Epoch < m.promised {
@@ -318,7 +318,7 @@ func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 	select {
 	case <-b.ended:
 	default:
-		b.end() // and it follows
+		b.end() // The node then follows.
 	}
 	select {
 	case <-b.ended:
@@ -350,7 +350,7 @@ func (m *Manager) begun(epoch int64) bool {
 	return m.state(entry.Topics) == epoch || m.state(entry.Groups) == epoch
 }
 
-// state returns the state of a table's version.
+// state returns the epoch in a table's version.
 func (m *Manager) state(k entry.Kind) int64 { return m.tables.Snapshot(k).Version().State }
 
 // Epoch is the highest epoch that this node knows.
@@ -379,8 +379,8 @@ func (m *Manager) Serves(ctx context.Context) error {
 	return nil
 }
 
-// Enter returns nil when this node takes changes; until Leave the epoch does not end. Else it is ErrNotMaster with reason, remedy
-// and, where known, the master's address.
+// Enter returns nil when this node takes changes, and keeps the epoch from ending until Leave. Otherwise it returns
+// ErrNotMaster with the reason, the remedy and, if known, the master's address.
 func (m *Manager) Enter() error {
 	m.gate.RLock()
 	if e := m.refusal.Load(); e != nil {
@@ -410,7 +410,7 @@ func (m *Manager) LeadingEpoch() (int64, <-chan struct{}, error) {
 	return m.st.Epoch, m.over, nil
 }
 
-// refuse says why changes are refused.
+// refuse makes the node refuse changes, with this reason and remedy.
 func (m *Manager) refuse(reason, remedy string) {
 	m.mu.Lock()
 	changed := m.st.Reason != reason
@@ -462,8 +462,8 @@ func (m *Manager) stopWrites() {
 	m.mu.Unlock()
 }
 
-// resign ends an epoch, also one in which the node took no change yet. When it returns, gathered commits are saved, if the disk has room,
-// and nothing is stamped with the epoch any more. An error stops the process.
+// resign ends an epoch, also one in which the node took no change yet. When it returns, buffered commits are saved, if
+// the disk has room, and nothing is stamped with the epoch any more. An error stops the process.
 func (m *Manager) resign(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
 	err := m.tables.Flush(ctx)

@@ -23,28 +23,29 @@ const (
 
 func offsetKinds() []entry.Kind { return []entry.Kind{entry.ConsumerOffsets, entry.DelayOffsets} }
 
-// peerOffsets is a peer's table of offsets, with the lineages that the peer has saved.
+// peerOffsets is a peer's table of offsets, with the epoch histories that the peer has saved.
 type peerOffsets struct {
 	table    *table.Table
 	lineages []epochs.History
 }
 
-// stoodIn reports whether what the peer has ahead was committed there in place of the master, in the present log. A
-// peer that saves lineages takes the version of an epoch only when it has nothing ahead.
+// stoodIn reports whether the peer's higher offsets were committed while it was acting master, in the present log. A
+// peer that saves epoch histories takes the version of an epoch only when it has no higher offsets.
 func (p peerOffsets) stoodIn(r storageclient.Role) bool {
 	return p.table.Version().State == r.Epoch && len(r.Lineage) > 0 &&
 		epochs.Find(p.lineages, r.Epoch).Last() == r.Lineage.Last()
 }
 
-// lacksRetries reports whether the present log may lack retries that were on no slave in the epoch of t.
+// lacksRetries reports whether the present log may lack retry messages that the master of t's epoch had not replicated.
 func lacksRetries(r storageclient.Role, t *table.Table, known []epochs.History) bool {
 	epoch := t.Version().State
 	return r.Lineage.Conflicts(epoch, known) ||
 		!r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
 }
 
-// adopt joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table counts as
-// far as the log of its epoch is the present one. imported: an operator has just brought the local table.
+// adopt joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table is valid
+// up to where the log of its epoch diverges from the present log. imported says that an operator has just imported the
+// local table.
 func (m *Manager) adopt(ctx context.Context, r storageclient.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
 	own, start := m.tables.Snapshot(k), r.Lineage.Last().Start
 	current := own.Version().State == r.Epoch && !r.Lineage.Conflicts(r.Epoch, m.Lineages())
@@ -65,7 +66,8 @@ func (m *Manager) adopt(ctx context.Context, r storageclient.Role, k entry.Kind,
 		peers = append(peers, table.Source{Table: p.table, Limit: limit, Held: lacksRetries(r, p.table, p.lineages)})
 	}
 	below := shared(r, own, m.Lineages())
-	// A broker that had the folder writes the table without its epoch, and counts in this node's log.
+	// A RocketMQ broker that had the folder writes the table without an epoch, and its offsets refer to this node's
+	// log.
 	if imported || current || own.Version().State == 0 {
 		below = start
 		if m.begun(r.Epoch) {
@@ -73,7 +75,7 @@ func (m *Manager) adopt(ctx context.Context, r storageclient.Role, k entry.Kind,
 		}
 	}
 	if current && below == unlimited && len(peers) == 0 {
-		return nil // the epoch goes on, also on a full disk
+		return nil // Nothing is written, so the epoch goes on even on a full disk.
 	}
 	limit, err := m.limit(ctx, own, below)
 	if err != nil {
@@ -88,7 +90,7 @@ func (m *Manager) adopt(ctx context.Context, r storageclient.Role, k entry.Kind,
 	return err
 }
 
-// shared returns the offset below which the log that the offsets of t count in is the present one.
+// shared returns the offset up to which the log that the offsets of t refer to equals the present log.
 func shared(r storageclient.Role, t *table.Table, known []epochs.History) int64 {
 	epoch := t.Version().State
 	below := r.Lineage.Shared(epoch, known)
@@ -122,5 +124,5 @@ func (m *Manager) limit(ctx context.Context, t *table.Table, below int64) (table
 	}
 }
 
-// Lineages returns the lineages of the epochs that this node's offsets belong to.
+// Lineages returns the histories of the epochs that this node's offsets belong to.
 func (m *Manager) Lineages() []epochs.History { return m.o.Lineages.All() }

@@ -50,7 +50,7 @@ func (t *takeoverTrace) attempt(ctx context.Context) context.Context {
 	return trace.ContextWithSpan(ctx, t.span)
 }
 
-// retry notes that an attempt has failed, and that another one follows.
+// retry records that an attempt has failed, and that another one follows.
 func (t *takeoverTrace) retry(ctx context.Context, err error) {
 	if t.retries == nil {
 		_, t.retries = t.tracer.Step(trace.ContextWithSpan(ctx, t.span), "retry takeover")

@@ -12,15 +12,15 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Upstream are whom a slave may follow: a RocketMQ broker, where one is configured, until the log has had a Tandem
-// master; then the leading peer.
+// Upstream chooses whom a slave follows: a configured RocketMQ broker until the log has had a Tandem master, and
+// otherwise the leading peer.
 type Upstream struct {
-	java   *follow.Follower // nil: none
+	java   *follow.Follower // nil unless a RocketMQ master is configured
 	tandem *syncer.Syncer
-	legacy atomic.Bool // java is followed
+	legacy atomic.Bool // The RocketMQ master is followed.
 }
 
-// NewUpstream begins with java, unless that is nil.
+// NewUpstream returns an Upstream that first follows the RocketMQ master, unless java is nil.
 func NewUpstream(java *follow.Follower, tandem *syncer.Syncer) *Upstream {
 	m := &Upstream{java: java, tandem: tandem}
 	m.legacy.Store(java != nil)
@@ -75,7 +75,7 @@ func (m *Upstream) Pull(ctx context.Context, addr string, k entry.Kind) (*table.
 	return m.tandem.Pull(ctx, addr, k)
 }
 
-// State is how the sync of one kind goes.
+// State returns how the replication of one table goes.
 func (m *Upstream) State(k entry.Kind) syncer.Progress {
 	if m.legacy.Load() {
 		return m.java.State(k)

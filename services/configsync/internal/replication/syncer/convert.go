@@ -16,7 +16,7 @@ import (
 // KindToProto is the wire form of a kind; the numbers are the same.
 func KindToProto(k entry.Kind) configsyncv1.Kind { return configsyncv1.Kind(k) }
 
-// KindFromProto is the way back; field names the field of the request.
+// KindFromProto checks and converts a kind. field names the field of the request, for the error.
 func KindFromProto(field string, k configsyncv1.Kind) (entry.Kind, error) {
 	if k < configsyncv1.Kind_KIND_TOPICS || k > configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS {
 		return 0, errdefs.Invalid(field, "%d is no kind of table", k).WithRemedy("use 1 to 4")
@@ -51,7 +51,7 @@ func VersionToProto(v entry.Version) *configsyncv1.DataVersion {
 	return &configsyncv1.DataVersion{StateVersion: v.State, Timestamp: v.Timestamp, Counter: v.Counter}
 }
 
-// VersionFromProto is the way back; nil is the version of a table that never changed.
+// VersionFromProto converts a version. nil is the version of a table that has never changed.
 func VersionFromProto(v *configsyncv1.DataVersion) entry.Version {
 	return entry.Version{State: v.GetStateVersion(), Timestamp: v.GetTimestamp(), Counter: v.GetCounter()}
 }
@@ -63,7 +63,7 @@ func TableVersionToProto(t *table.Table) *configsyncv1.TableVersion {
 	}
 }
 
-// HistoriesToProto is the wire form of lineages.
+// HistoriesToProto is the wire form of epoch histories.
 func HistoriesToProto(lists []epochs.History) []*configsyncv1.Lineage {
 	out := make([]*configsyncv1.Lineage, len(lists))
 	for i, l := range lists {
@@ -76,7 +76,7 @@ func HistoriesToProto(lists []epochs.History) []*configsyncv1.Lineage {
 	return out
 }
 
-// historiesFromProto is the way back.
+// historiesFromProto converts epoch histories from their wire form.
 func historiesFromProto(lists []*configsyncv1.Lineage) []epochs.History {
 	out := make([]epochs.History, len(lists))
 	for i, l := range lists {

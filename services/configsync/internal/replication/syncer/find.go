@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// firstPause follows a failure.
+	// firstPause is the first pause after a failure.
 	firstPause = 100 * time.Millisecond
 	// findPause is the longest pause before the peers are asked again who leads.
 	findPause = 200 * time.Millisecond
 	// stragglerWait is how long the other peers are awaited after the first reply.
 	stragglerWait = 50 * time.Millisecond
-	// longSilence is less than the silence of a master after which a slave stands in for it.
+	// longSilence is less than the silence of a master after which a slave becomes acting master.
 	longSilence = 2 * time.Second
 )
 
@@ -118,7 +118,7 @@ type Probe struct {
 	Responded   bool
 	Unreachable bool // there is no connection to it
 	Leading     bool
-	Versions    map[entry.Kind]entry.Version // of its topics and groups; zero where they are the local ones
+	Versions    map[entry.Kind]entry.Version // its topics' and groups' versions; zero if they equal the local ones
 }
 
 // Probe asks a peer for the versions of its topics and groups, whatever its role. It changes nothing there.

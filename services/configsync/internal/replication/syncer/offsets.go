@@ -72,7 +72,7 @@ func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, err
 	if !se.polled {
 		return se.replaceOffsets(ctx, d)
 	}
-	broken := tables.CheckComplete(d.Kind) != nil // the master cannot pull what is left of it
+	broken := tables.CheckComplete(d.Kind) != nil // The master cannot pull a broken table.
 	report, err := tables.Follow(ctx, d, table.FollowOptions{NoneAhead: true, Force: broken})
 	if errors.Is(err, table.ErrAhead) {
 		ctx, cancel := context.WithTimeout(ctx, se.s.o.Timeout)

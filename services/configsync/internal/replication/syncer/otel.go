@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// instrument registers what State tells, read when somebody collects.
+// instrument registers the metrics of the tables' progress.
 func (s *Syncer) instrument(meter metric.Meter) {
 	if meter == nil {
 		return

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Results of answers that were taken.
+// These are the results of the master's answers that were applied.
 const (
 	ResultUnchanged = "unchanged"
 	ResultDelta     = "delta"
@@ -23,11 +23,11 @@ const (
 
 // Progress is how the copy of one table goes.
 type Progress struct {
-	// InSync: the last answer was taken, or there was nothing to take.
+	// InSync says that the master's last answer was applied, or had no change.
 	InSync                   bool
 	LastSuccess, LastFailure time.Time
-	LastError                error // nil: none since the last success
-	// Refused counts what was not taken, by reason; Rounds all answers, by result.
+	LastError                error // nil if nothing has failed since the last success
+	// Refused counts the refused answers by reason, and Rounds counts all answers by result.
 	Refused, Rounds map[string]int64
 }
 
@@ -37,7 +37,7 @@ type ProgressTracker struct {
 	st Progress
 }
 
-// Succeeded notes an answer that was taken; true: it ends a failure.
+// Succeeded records an answer that was applied, and reports whether it ends a failure.
 func (t *ProgressTracker) Succeeded(result string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -47,7 +47,7 @@ func (t *ProgressTracker) Succeeded(result string) bool {
 	return failed
 }
 
-// Failed notes an answer that was not taken, or did not come; true: the last one was, or failed for another reason.
+// Failed records an answer that was refused or did not come, and reports whether the failure or its reason is new.
 func (t *ProgressTracker) Failed(err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -58,28 +58,28 @@ func (t *ProgressTracker) Failed(err error) bool {
 	return news
 }
 
-// Detached notes that the master is not followed any more: its answers say nothing of the next one's table.
+// Detached records that the master is not followed any more: its answers say nothing of the next one's table.
 func (t *ProgressTracker) Detached() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.st.InSync = false
 }
 
-// Waiting notes an answer that has come, and cannot be taken yet. An earlier failure is over.
+// Waiting records an answer that has come, and cannot be taken yet. An earlier failure is over.
 func (t *ProgressTracker) Waiting() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.st.InSync, t.st.LastError = false, nil
 }
 
-// Refused notes a part of an answer that was not taken.
+// Refused records a part of an answer that was not taken.
 func (t *ProgressTracker) Refused(reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	increment(&t.st.Refused, reason)
 }
 
-// State returns how it goes.
+// State returns a copy of the progress.
 func (t *ProgressTracker) State() Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -102,7 +102,7 @@ func reasonLabel(err error) string {
 	return "UNKNOWN"
 }
 
-// RegisterCounter registers a counter of what of returns for each table, by label; it is read when somebody collects.
+// RegisterCounter registers a counter whose values the function of returns for each table, by label.
 func RegisterCounter(meter metric.Meter, log *slog.Logger, name, text, label string, of func(entry.Kind) map[string]int64) {
 	set := instrument.New(meter)
 	set.Totals(name, "{answer}", text, func(observe instrument.Observe) {

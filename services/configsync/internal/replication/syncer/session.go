@@ -17,14 +17,14 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// session is the time with one master.
+// session is the period in which a slave follows one master.
 type session struct {
 	s      *Syncer
-	master string // its address
+	master string // the master's address
 	client configsyncv1.ConfigSyncServiceClient
 	again  chan struct{} // a round is wanted soon
 	end    context.CancelCauseFunc
-	// lineage belongs to the master's epoch; nil where the master has no storage.
+	// lineage is the epoch history of the master's log. It is nil if the master has no storage.
 	lineage epochs.History
 	// polled says that the master has this node among its peers, and takes the offsets that are ahead here.
 	polled bool
@@ -38,7 +38,7 @@ func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient
 	return &session{s: s, master: master, client: c, again: make(chan struct{}, 1)}
 }
 
-// run returns when the master is none any more, does not answer, or ctx ends; never nil.
+// run follows the master until that stops leading or answering, or ctx ends. It always returns an error.
 func (se *session) run(ctx context.Context) error {
 	ctx, se.end = context.WithCancelCause(ctx)
 	var all sync.WaitGroup
@@ -59,7 +59,7 @@ func leaves(err error) bool {
 	return errdefs.ClassOf(err) == errdefs.Unavailable // that the local disk has failed is of this class too
 }
 
-// keep watches one kind; what fails is tried again with backoff.
+// keep watches one table, and starts again with backoff after each failure.
 func (se *session) keep(ctx context.Context, k entry.Kind) {
 	st, pause := se.s.kinds[k], backoff.Backoff{Min: firstPause, Max: se.s.o.Interval}
 	full := false
@@ -88,7 +88,7 @@ func (se *session) keep(ctx context.Context, k entry.Kind) {
 	}
 }
 
-// watch takes one transfer after the other until the stream ends; took says whether one was.
+// watch applies one transfer after the other until the stream ends, and reports whether it has applied any.
 func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took bool, err error) {
 	ctx, dog := newWatchdog(ctx, se.s.o.Timeout)
 	defer dog.end()
@@ -142,7 +142,8 @@ func (se *session) want() {
 	}
 }
 
-// round fetches the kinds that differ. It returns the master's error; a kind's error goes into its state.
+// round fetches the tables that differ. It returns an error about the master, and records a table's error in its
+// progress.
 func (se *session) round(ctx context.Context) error {
 	cctx, cancel := context.WithTimeout(ctx, se.s.o.Timeout)
 	defer cancel()
@@ -183,7 +184,7 @@ func (se *session) round(ctx context.Context) error {
 	return nil
 }
 
-// fetch brings one kind up to date, after a Check that was sent at the time asked.
+// fetch brings one table up to date, after a Check that was sent at the time asked.
 func (se *session) fetch(
 	ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64, asked time.Time,
 ) error {
@@ -202,7 +203,7 @@ func (se *session) fetch(
 		case !k.Offsets():
 			err = table.ErrOtherContent.With("kind", k)
 		case st.differedAt(own.Version(), own.Sum()):
-			st.Succeeded(ResultUnchanged) // the master asks for what is ahead here; there is nothing else
+			st.Succeeded(ResultUnchanged) // Local offsets are ahead, and the master fetches them.
 		default:
 			err = se.transfer(ctx, k, nil)
 		}

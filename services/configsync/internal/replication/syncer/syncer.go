@@ -21,7 +21,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// Tables are the node's own, as a slave changes them.
+// Tables are the local tables, which a slave updates.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
 	// CheckComplete returns nil unless both copies of the table are broken.
@@ -42,9 +42,9 @@ type Options struct {
 
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string        // of this node, for peers
+	Address             string        // where peers reach this node
 	Peers               []string      // the other nodes
-	Interval            time.Duration // of rounds (60 s)
+	Interval            time.Duration // the pause between two rounds (60 s)
 	Timeout             time.Duration // longest silence of a node that is asked (10 s)
 	LogID               *epochfile.LogID
 	// CopiedSite returns the nodes of the other site while one of them may be followed. It may be nil.
@@ -53,7 +53,7 @@ type Options struct {
 	HasLog func(ctx context.Context, master epochs.History, end int64) bool
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
-	// SaveLineage saves the lineage of a master's epoch. After lineagefile.ErrConflict that master is not followed.
+	// SaveLineage saves the history of a master's epoch. After epochfile.ErrConflict that master is not followed.
 	SaveLineage func(epochs.History) error
 	Log         *slog.Logger
 	Meter       metric.Meter
@@ -72,7 +72,7 @@ type Syncer struct {
 
 	mu      sync.Mutex // guards the following
 	master  string
-	session *session  // nil: none
+	session *session  // nil without a master
 	lost    time.Time // when the master of the last session was lost
 	// silentSince has, by peer, the start of the first probe since the peer's last response.
 	silentSince map[string]time.Time
@@ -110,7 +110,7 @@ var (
 
 // Follow keeps the tables as the master's are until ctx ends or the registry fails for good.
 func (s *Syncer) Follow(ctx context.Context) error {
-	pause := backoff.Backoff{Min: firstPause, Max: firstPause} // between two sessions
+	pause := backoff.Backoff{Min: firstPause, Max: firstPause} // the pause between two sessions
 	for {
 		addr, a, err := s.find(ctx)
 		if err == nil {
@@ -141,7 +141,7 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 	if se.polled {
 		if err := s.o.SaveLineage(se.lineage); errors.Is(err, epochfile.ErrConflict) {
 			return err
-		} else if err != nil { // merge tries again where it needs it
+		} else if err != nil { // merge tries again before it needs the history.
 			s.o.Log.Debug("the master's lineage is not saved yet", slog.Any("error", err))
 		}
 	}
@@ -184,7 +184,7 @@ func (s *Syncer) lastContact() time.Time {
 	return time.Now()
 }
 
-// noteProbe notes that a probe of a peer begins.
+// noteProbe records that a probe of a peer begins.
 func (s *Syncer) noteProbe(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,8 +193,8 @@ func (s *Syncer) noteProbe(addr string) {
 	}
 }
 
-// noteResponse notes that a peer has responded to a probe. After a long silence of the master the tables are compared,
-// as this node may have taken commits in its place.
+// noteResponse records that a peer has responded to a probe. After a long silence of the master the tables are
+// compared, as this node may have taken commits in its place.
 func (s *Syncer) noteResponse(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -246,15 +246,17 @@ func (s *Syncer) Round(ctx context.Context) error {
 type Answer struct {
 	Leading bool
 	Epoch   int64
-	// Differ are the kinds whose content is not the local one, with the peer's versions; Broken those that the peer has lost itself.
+	// Differ has the peer's versions of the tables that differ from the local ones. Broken lists the peer's broken
+	// tables.
 	Differ map[entry.Kind]entry.Version
 	Broken []entry.Kind
-	// Lineages has the lineages of the epochs that the peer's offsets belong to, as far as it knows them.
+	// Lineages has the histories of the epochs that the peer's offsets belong to, as far as it knows them.
 	Lineages    []epochs.History
-	PollsCaller bool // this node is among its peers
+	PollsCaller bool // The peer has this node among its peers.
 }
 
-// Ask asks a peer, whatever its role. opening: this node is about to lead; a peer of a lower epoch takes no change any more.
+// Ask compares tables with a peer, whatever its role. opening says that this node is about to lead, so a peer in a
+// lower epoch stops taking changes.
 func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, error) {
 	client, err := s.dial(addr)
 	if err != nil {
@@ -293,7 +295,7 @@ func (s *Syncer) checkEpoch(epoch int64) error {
 	return nil
 }
 
-// caller is this node as it asks others.
+// caller returns how this node identifies itself in a request.
 func (s *Syncer) caller(anyRole bool) *configsyncv1.Caller {
 	return &configsyncv1.Caller{
 		Cluster: s.o.Cluster, BrokerName: s.o.BrokerName, NodeId: s.o.NodeID, Epoch: s.Epoch(), AnyRole: anyRole, Address: s.o.Address,

@@ -140,7 +140,7 @@ func (t *transferSpans) recordFull(ctx context.Context) {
 	t.full = nil
 }
 
-// endSession records what still waits for other tables.
+// endSession records the spans of the full copies that were waiting for other tables.
 func (t *transferSpans) endSession(ctx context.Context) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

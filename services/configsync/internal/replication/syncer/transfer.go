@@ -30,7 +30,7 @@ type part interface {
 	GetChunk() []byte
 }
 
-// take receives one transfer and merges it. nil: the table is at least what was sent, and saved.
+// take receives one transfer and merges it. If it returns nil, the saved table has all that was sent.
 func (se *session) take(ctx context.Context, m *measurement, recv func() (part, error), dog *watchdog) (err error) {
 	s, k, st := se.s, m.Kind, se.s.kinds[m.Kind]
 	defer func() { s.spans.record(ctx, m, dog.cause(err)) }()
@@ -43,7 +43,7 @@ func (se *session) take(ctx context.Context, m *measurement, recv func() (part, 
 	}
 	m.Fetched = time.Now()
 	dog.rest()      // The master has sent all, and the storage may take any time.
-	st.apply.Lock() // a round and the watch stream may bring the same
+	st.apply.Lock() // A round and the watch stream may bring the same transfer.
 	defer st.apply.Unlock()
 	own := s.tables.Snapshot(k)
 	m.From = own.Version()
@@ -64,7 +64,7 @@ func (se *session) take(ctx context.Context, m *measurement, recv func() (part, 
 		st.Succeeded(ResultDelta)
 	}
 	if report.Ahead > 0 || report.OtherContent {
-		se.want() // offsets here are not the master's, which fetches what is ahead
+		se.want() // The round lets the master notice the offsets that are ahead here.
 	}
 	return nil
 }
@@ -134,7 +134,8 @@ func (se *session) transfer(ctx context.Context, k entry.Kind, have *configsyncv
 	return dog.cause(se.take(ctx, m, func() (part, error) { return stream.Recv() }, dog))
 }
 
-// takeDelta merges the delta that came with the answer of Check. ErrGap: there is none, or it does not begin at what is here now.
+// takeDelta merges the delta that came with the answer of Check. It returns ErrGap if there is none, or if it does not
+// begin at the local version.
 func (se *session) takeDelta(
 	ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64, asked time.Time,
 ) error {
@@ -228,7 +229,7 @@ func (w *watchdog) end() {
 	w.cancel(nil)
 }
 
-// cause is errStalled where that ended the call, else err.
+// cause returns errStalled if the watchdog has ended the call, and otherwise err.
 func (w *watchdog) cause(err error) error {
 	if cause := context.Cause(w.ctx); err != nil && errors.Is(cause, errStalled) {
 		return cause

@@ -28,7 +28,7 @@ const (
 // Copy describes one transfer of a table to a slave.
 type Copy struct {
 	Kind     entry.Kind
-	Master   string // its address
+	Master   string // the master's address
 	From, To entry.Version
 	Bytes    int
 	Reason   Reason // It is empty for a delta.

@@ -12,7 +12,7 @@ import (
 // still, whose message may only be on the disk, costs one read, and groups at the same offset share one.
 type storeTimes struct {
 	mu    sync.Mutex
-	epoch int64 // in whose log the positions count
+	epoch int64 // the epoch whose log the positions refer to
 	known map[storageclient.Position]int64
 }
 
@@ -38,7 +38,7 @@ func (t *storeTimes) find(ctx context.Context, queues Queues, epoch int64, lags 
 	for some := range slices.Chunk(missing, storageclient.MaxPositions) {
 		found, err := queues.StoreTimes(ctx, some)
 		if err != nil {
-			break // so also with a storage of release 2
+			break // A storage of release 2 lacks the call.
 		}
 		for i, at := range some {
 			times[at] = found[i]

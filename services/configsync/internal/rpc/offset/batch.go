@@ -54,7 +54,7 @@ func (s *Service) commitBatch(
 	return resp, nil
 }
 
-// commitAhead takes commits at a slave that stands in. What lies beyond its log is committed at the next master.
+// commitAhead takes commits at an acting master. What lies beyond its log is committed at the next master.
 func (s *Service) commitAhead(
 	ctx context.Context, req *configsyncv1.CommitBatchRequest,
 ) (*configsyncv1.CommitBatchResponse, error) {

@@ -35,7 +35,7 @@ type done struct {
 func (s *Service) CommitStream(stream grpc.BidiStreamingServer[configsyncv1.CommitStreamRequest, configsyncv1.CommitStreamResponse]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	authz.From(ctx).Checks() // in checkAllowed
+	authz.From(ctx).Checks() // checkAllowed checks each commit.
 	finished := make(chan done, streamWindow)
 	var readErr error
 	go func() {
@@ -104,7 +104,7 @@ func echo(o *configsyncv1.ConsumerOffset) *configsyncv1.ConsumerOffset {
 	return short
 }
 
-// checkAllowed is check after the caller's rights. A denial names a field, so that the stream goes on.
+// checkAllowed checks the caller's rights, and then the commit. A denial names a field, so that the stream goes on.
 func (s *Service) checkAllowed(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
 	who := authz.From(ctx)
 	err := cmp.Or(who.Check(rights.Sub, rights.Group(o.GetGroup())), who.Check(rights.Sub, rights.Topic(o.GetTopic())))
@@ -117,7 +117,8 @@ func (s *Service) checkAllowed(ctx context.Context, o *configsyncv1.ConsumerOffs
 	return table.Commit{}, err
 }
 
-// commitSome commits what is right of a request and returns the rest. The error is the node's.
+// commitSome commits the valid offsets of a request, and returns the failures of the others. An error concerns the
+// whole node.
 func (s *Service) commitSome(ctx context.Context, req *configsyncv1.CommitStreamRequest) ([]*configsyncv1.CommitFailure, error) {
 	var failures []*configsyncv1.CommitFailure
 	failed := func(o *configsyncv1.ConsumerOffset, err error) bool {
@@ -152,7 +153,7 @@ func (s *Service) commitSome(ctx context.Context, req *configsyncv1.CommitStream
 	}
 	defer s.role.Leave()
 	result, err := s.tables.CommitOffsets(ctx, cs, false)
-	for err == nil && result.Staled > 0 { // a reset came in between: without those
+	for err == nil && result.Staled > 0 { // A reset came in between, so the stale commits are dropped.
 		cs = slices.DeleteFunc(cs, func(c table.Commit) bool {
 			err := s.stale(c)
 			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.Queue, Offset: c.Offset, ResetEpoch: &c.Resets}

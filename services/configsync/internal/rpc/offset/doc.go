@@ -1,6 +1,6 @@
 // Package offset is OffsetService: the offsets of consumer groups and of the delay schedule.
 //
-//	commit ──▶ names, numbers ──▶ at most the queue's end? (storage) ──▶ role: open? ──▶ gathered ──▶ answered
+//	commit ──▶ names, numbers ──▶ at most the queue's end? (storage) ──▶ role: leads? ─▶ buffered ──▶ answered
 //	                                                                                        └─▶ saved within 200 ms, or before the
 //	                                                                                            answer where the caller asks for it
 //

@@ -76,9 +76,9 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	return resp, nil
 }
 
-// pulledKeys returns the keys of the topics that running classic consumers subscribe to, if a guard asks. Their groups
-// are owed messages before their first commit. Other lists leave them out, as a group that is about to start at the end
-// would show a lag for a moment.
+// pulledKeys returns the keys of the topics that running classic consumers subscribe to, if the request asks for fresh
+// and uncommitted lag. Their groups are owed messages before their first commit. Other lists leave them out, as a group
+// that is about to start at the end would show a lag for a moment.
 func (s *Service) pulledKeys(req *configsyncv1.ListLagRequest) map[string]bool {
 	if !req.GetFresh() || !req.GetIncludeUncommitted() {
 		return nil
@@ -124,7 +124,7 @@ type lagRows struct {
 	ends    *storageclient.TopicEnds
 	retries *retryCounts
 	lite    *liteRows
-	toRead  bool            // as in lags
+	toRead  bool            // Only what consumers still have to read is listed.
 	pulled  map[string]bool // see pulledKeys
 }
 

@@ -21,8 +21,8 @@ import (
 const (
 	// allLiteTopics is the queue id of a row that stands for the lite topics of a parent.
 	allLiteTopics = -1
-	// A count that has visited at least keptFrom queues and offsets is used again, for keptEach for each of them, and
-	// for keptAtMost. So counting takes a few percent of one core, however many tools and scrapes ask.
+	// A count that has visited at least keptFrom queues and offsets is cached: for keptEach per visited item, and at
+	// most for keptAtMost. So counting takes a few percent of one core, however many tools and scrapes ask.
 	keptFrom   = 2000
 	keptEach   = 25 * time.Microsecond
 	keptAtMost = 30 * time.Second
@@ -92,7 +92,7 @@ type liteRows struct {
 	s       *Service
 	groups  map[string][]string // by parent
 	counted map[string]*liteCount
-	name    string // only this lite topic; empty: all
+	name    string // the only lite topic to count, or "" for all
 	fresh   bool
 }
 

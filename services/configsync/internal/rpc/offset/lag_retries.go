@@ -65,8 +65,8 @@ func (s *Service) withRetryTopics(from, group string, keys []string) iter.Seq2[s
 	}
 }
 
-// boundsToRead returns the queues of a topic as its group has them before it. Queue 0 is always among them, and a
-// group without offsets begins after the messages that the topic had when it was deleted.
+// boundsToRead returns the queues of a topic that its group has to read. Queue 0 is always among them, and a group
+// without offsets begins after the messages that the topic had when it was deleted.
 func (s *Service) boundsToRead(
 	topic string, offsets *entry.Offsets, stored map[int32]storageclient.Bounds,
 ) map[int32]storageclient.Bounds {
@@ -85,8 +85,8 @@ func (s *Service) boundsToRead(
 
 // retryCounts asks the storage for the waiting retries, once at most. It serves one call or one scrape.
 type retryCounts struct {
-	queues  Queues // nil: no storage
-	group   string // "": all
+	queues  Queues // nil without a storage
+	group   string // "" for all groups
 	asked   bool
 	byGroup map[string]*storagev1.GroupRetries
 	err     error

@@ -64,7 +64,7 @@ func (s *Service) Measure(m metric.Meter) error {
 	return err
 }
 
-// The figures of a group in a topic.
+// These index the message counts of a group in a topic.
 const (
 	left = iota
 	hidden

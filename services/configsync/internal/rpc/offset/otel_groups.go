@@ -92,7 +92,7 @@ func (s *Service) observeGroups(
 	}
 	queues, err := s.Coordinator.DeadLetterQueues(ctx, ends) // fails while the coordinator starts
 	for _, q := range queues {
-		// A group that was deleted with its offsets has no mark.
+		// A group that was deleted with its offsets has no deletion marker.
 		exists := groups[q.GetGroup()] != nil || s.delays.Snapshot(entry.Groups).Group(q.GetGroup()) != nil
 		if exists && !s.deletions.Deleted(q.GetGroup()) {
 			f := of(q.GetGroup())

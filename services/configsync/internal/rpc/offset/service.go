@@ -33,20 +33,21 @@ type Role interface {
 
 // Consumers are the offsets of consumer groups.
 type Consumers interface {
-	// CommitOffsets takes commits, or none if one is older than a reset; with wait they are saved when it returns, else within seconds.
+	// CommitOffsets takes commits, or none if one is older than a reset; with wait they are saved when it returns, and
+	// otherwise within seconds.
 	CommitOffsets(ctx context.Context, cs []table.Commit, wait bool) (registry.CommitResult, error)
-	// Offset, Offsets and AllOffsets include gathered commits. AllOffsets is sorted by topic@group and begins at a key.
+	// Offset, Offsets and AllOffsets include buffered commits. AllOffsets is sorted by topic@group and begins at a key.
 	Offset(topic, group string, queue int32) (entry.QueueOffset, bool)
 	Offsets(topic, group string) []entry.QueueOffset
 	AllOffsets(from string) iter.Seq2[string, *entry.Offsets]
-	// ResetOffsets has saved all or none.
+	// ResetOffsets saves all resets or none.
 	ResetOffsets(ctx context.Context, rs []table.Reset) (uint32, error)
 }
 
 // Delays are the offsets of delay levels.
 type Delays interface {
 	Snapshot(k entry.Kind) *table.Table
-	// CommitDelays and ResetDelays have saved all or none.
+	// CommitDelays and ResetDelays save all offsets or none.
 	CommitDelays(ctx context.Context, offsets map[int32]int64) (lower int, err error)
 	ResetDelays(ctx context.Context, offsets map[int32]int64) (uint32, error)
 }
@@ -66,14 +67,14 @@ type Queues interface {
 
 // Coordinator is the coordinator of groups that share queues.
 type Coordinator interface {
-	// ObserveCommit notes a consumer that commits offsets by itself.
+	// ObserveCommit records a consumer that commits offsets by itself.
 	ObserveCommit(group string)
 	// ReplicateReset returns the peers that have not saved a reset in time.
 	ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string
 	// ApplyReset lets the consumers of a group follow a reset.
 	ApplyReset(group string, resetEpoch uint32)
-	// CheckSession returns an error unless the coordinator with this number serves. CommitAhead commits at one that stands
-	// in.
+	// CheckSession returns an error unless the coordinator with this number serves. CommitAhead commits at an acting
+	// master.
 	CheckSession(id uint64) (standsIn bool, _ error)
 	CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error
 	// WithExpiriesPaused calls f while the offsets of no lite topic expire. The caller has not entered the role.
@@ -90,9 +91,9 @@ type Coordinator interface {
 	LiteTopicsInUse(group, parent string) map[string]bool
 	// DescribeLite adds to each of these lite topics its subscribers in a group, and what is in flight there.
 	DescribeLite(group, parent string, topics []*configsyncv1.LiteTopicLag)
-	// Forget drops what it knows of where a group stands.
+	// Forget drops what the coordinator knows of a group's progress.
 	Forget(group string)
-	// OffsetsRemoved drops what it knows of the places whose offsets these resets have removed.
+	// OffsetsRemoved makes the coordinator forget the queues whose offsets these resets have removed.
 	OffsetsRemoved(resets []table.Reset)
 	// Activity returns a group's members, and the retries and filtered messages of those that share queues.
 	Activity(group string) (members, retries, filtered int64)
@@ -122,7 +123,7 @@ type Service struct {
 	delays    Delays
 	deletions Deletions
 	role      Role
-	queues    Queues // nil: none
+	queues    Queues // nil without a storage
 	stored    storeTimes
 	lite      liteCounts
 }
@@ -180,10 +181,10 @@ func (s *Service) CommitBatch(ctx context.Context, req *configsyncv1.CommitBatch
 	return inOneLife(ctx, s, slices.ContainsFunc(req.GetOffsets(), inLiteTopic), (*Service).commitBatch, req)
 }
 
-// commits checks offsets of a request; field names them.
+// commits checks the offsets of a request, and returns them as commits. field names them in an error.
 func (s *Service) commits(ctx context.Context, offsets []*configsyncv1.ConsumerOffset, field string) ([]table.Commit, error) {
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
-		return nil, err // before anybody asks the storage
+		return nil, err // A slave refuses before it asks the storage.
 	}
 	cs := make([]table.Commit, len(offsets))
 	for i, o := range offsets {

@@ -25,13 +25,13 @@ const (
 type Consumers interface {
 	// MayBeReading reports whether a group may have a running consumer of a topic.
 	MayBeReading(group, topic string) bool
-	// OffsetsRemoved drops what it knows of the places whose offsets these resets remove.
+	// OffsetsRemoved makes the coordinator forget the queues whose offsets these resets remove.
 	OffsetsRemoved(resets []table.Reset)
 }
 
-// Cleaner removes the offsets in deleted topics while the node leads. A topic's marks stay if the topic had messages,
-// as its queues go on counting. The tables say all that is left to do, so another leader goes on where this one has
-// stopped. It also deletes the drained retry topics of deleted groups.
+// Cleaner removes the offsets in deleted topics while the node leads. A topic's deletion markers stay if the topic had
+// messages, as its queues go on counting. The tables say all that is left to do, so another leader goes on where this
+// one has stopped. It also deletes the drained retry topics of deleted groups.
 type Cleaner struct {
 	Marks     *Marks
 	Consumers Consumers
@@ -70,7 +70,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 	}
 }
 
-// find notes the deleted topics in which anything has changed.
+// find records the deleted topics in which anything has changed.
 func (c *Cleaner) find() {
 	offsets := c.Marks.Tables.Snapshot(entry.ConsumerOffsets)
 	note := func(topic, group string) {
@@ -89,7 +89,7 @@ func (c *Cleaner) find() {
 	if anew {
 		c.offsets = follower{}
 	}
-	for _, topic := range deleted { // a second deletion may leave the mark as it is
+	for _, topic := range deleted { // a second deletion may leave the marker as it is
 		note(topic.Key, "")
 	}
 	for topic := range topics {
@@ -102,7 +102,7 @@ func (c *Cleaner) find() {
 	}
 }
 
-// clean is one round.
+// clean removes the offsets in deleted topics that are no longer used.
 func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
 	c.find()
 	var all []table.Reset
@@ -119,7 +119,7 @@ func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
 		return err
 	}
 	defer c.Marks.Role.Leave()
-	c.Consumers.OffsetsRemoved(all) // it would commit where the groups stand
+	c.Consumers.OffsetsRemoved(all) // Otherwise the coordinator would commit the offsets again.
 	_, failure := c.Marks.Tables.ResetOffsets(ctx, all)
 	return errors.Join(err, failure)
 }
@@ -139,7 +139,7 @@ func (c *Cleaner) look(ctx context.Context, now time.Time, topic string) (all []
 	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Marks.IsGone(topic):
 		delete(c.deleted, topic)
 		return nil, nil
-	case !c.Marks.IsGone(topic): // it has been created again
+	case !c.Marks.IsGone(topic): // The topic has been created again.
 		return nil, c.Marks.endGone(ctx, topic, gone)
 	case len(byGroup) == 0:
 		return slices.Concat(gone, ends), nil

@@ -15,7 +15,7 @@ import (
 // Tables are the node's tables.
 type Tables interface {
 	Snapshot(k entry.Kind) *table.Table
-	// Flush saves the commits that are gathered, so that Snapshot has them.
+	// Flush saves the buffered commits, so that Snapshot has them.
 	Flush(ctx context.Context) error
 	DeleteTopic(ctx context.Context, name string, c registry.Condition) error
 	DeleteGroup(ctx context.Context, name string, c registry.Condition) error
@@ -25,12 +25,12 @@ type Tables interface {
 
 // Role says whether the node takes changes.
 type Role interface {
-	// Enter returns nil when it does; until Leave its epoch does not end.
+	// Enter returns nil if the node takes changes, and keeps its epoch from ending until Leave.
 	Enter() error
 	Leave()
 }
 
-// Marks deletes topics and groups, and reads the marks. Its methods may be called concurrently.
+// Marks deletes topics and groups, and reads their deletion markers. Its methods may be called concurrently.
 type Marks struct {
 	Tables Tables
 	Role   Role
@@ -44,7 +44,7 @@ type Marks struct {
 	byGroup index
 }
 
-// DeleteTopic deletes a topic and marks where its queues end. The caller has entered the role.
+// DeleteTopic deletes a topic and records where its queues end. The caller has entered the role.
 func (m *Marks) DeleteTopic(ctx context.Context, name string, c registry.Condition) (err error) {
 	var ends storageclient.Ends
 	// The ends are read first: afterwards they might count messages of a new topic.
@@ -95,7 +95,7 @@ func (m *Marks) DeleteGroup(ctx context.Context, name string, c registry.Conditi
 	return m.set(ctx, mark)
 }
 
-// Removals returns the resets that remove all offsets of a group, and all marks about it.
+// Removals returns the resets that remove all offsets of a group, and all internal offsets about it.
 func (m *Marks) Removals(ctx context.Context, group string) (all []table.Reset, _ error) {
 	if err := m.Tables.Flush(ctx); err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func (m *Marks) Removals(ctx context.Context, group string) (all []table.Reset, 
 	return all, nil
 }
 
-// set saves the marks of a deletion that has been made, even if its caller has gone.
+// set saves the markers of a deletion that has been made, even if its caller has gone.
 func (m *Marks) set(ctx context.Context, marks ...table.Commit) error {
 	if len(marks) == 0 {
 		return nil
@@ -130,7 +130,7 @@ func (m *Marks) IsGone(topic string) bool {
 		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil
 }
 
-// endGone applies the resets that remove the mark of a topic which has been created again.
+// endGone applies the resets that remove the deletion marker of a topic which has been created again.
 func (m *Marks) endGone(ctx context.Context, topic string, resets []table.Reset) error {
 	if err := m.Role.Enter(); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (m *Marks) endGone(ctx context.Context, topic string, resets []table.Reset)
 	if _, err := m.Tables.ResetOffsets(ctx, resets); err != nil || m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return err
 	}
-	return m.set(ctx, table.TopicGone(topic).Commit(0, 0)) // the resets have crossed another deletion
+	return m.set(ctx, table.TopicGone(topic).Commit(0, 0)) // The topic was deleted again meanwhile.
 }
 
 // Obsolete reports whether a group's offsets are in a deleted topic. They are not if the group has read messages that
@@ -149,7 +149,7 @@ func (m *Marks) Obsolete(topic string, offsets *entry.Offsets) bool {
 		return false
 	}
 	mark := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.EndsAtDeletion(topic))
-	if !mark.Any() && !m.IsGone(topic) { // release 4 sets only the first of these marks
+	if !mark.Any() && !m.IsGone(topic) { // release 4 sets only the first of these markers
 		return false
 	}
 	if offsets == nil {
@@ -173,7 +173,7 @@ func (m *Marks) Deleted(group string) bool {
 	return m.marked(group) && m.Tables.Snapshot(entry.Groups).Group(group) == nil
 }
 
-// Use notes that a group is used.
+// Use removes the deletion marker of a group that is used again.
 func (m *Marks) Use(ctx context.Context, group string) error {
 	if !m.marked(group) {
 		return nil

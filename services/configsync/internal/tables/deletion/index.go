@@ -18,7 +18,7 @@ type follower struct{ seen entry.Version }
 func (f *follower) changes(t *table.Table) (changed iter.Seq[table.Entry], deleted []table.Tombstone, anew bool) {
 	seen := f.seen
 	f.seen = t.Version()
-	// Between two epochs the node may have stood in, which changes offsets and keeps their version.
+	// Between two epochs the node may have been acting master, which changes offsets and keeps their version.
 	if seen.IsZero() || seen.State != t.Version().State {
 		return t.Ascend(""), nil, true
 	}
@@ -34,10 +34,10 @@ func (f *follower) changes(t *table.Table) (changed iter.Seq[table.Entry], delet
 type index struct {
 	mu       sync.Mutex
 	follower follower
-	keys     map[string]map[string]bool // of the entries that have an offset, by their owners
+	keys     map[string]map[string]bool // the keys of the entries that have an offset, by consumer group
 }
 
-// entries returns the entries with a group's offsets and with the marks about it.
+// entries returns the entries with a group's offsets and with the internal offsets about it.
 func (x *index) entries(tables Tables, group string) (all []table.Entry) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

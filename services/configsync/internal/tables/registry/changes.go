@@ -11,10 +11,10 @@ import (
 
 // Condition is what a change of an entry expects; the zero value expects nothing.
 type Condition struct {
-	Create  bool           // the entry is not there: else ErrExists
-	Update  bool           // the entry is there: else ErrNotFound
-	Etag    *uint64        // the entry is there with this Etag: else ErrPrecondition
-	Version *entry.Version // the table has this version: else ErrPrecondition
+	Create  bool           // The entry must not exist (ErrExists).
+	Update  bool           // The entry must exist (ErrNotFound).
+	Etag    *uint64        // The entry must have this Etag (ErrPrecondition).
+	Version *entry.Version // The table must have this version (ErrPrecondition).
 	// Reinstate lets a topic get the write permission although the broker group is being retired.
 	Reinstate bool
 }
@@ -43,7 +43,7 @@ func (r *Registry) PutTopic(ctx context.Context, t *entry.TopicConfig, c Conditi
 	return r.put(ctx, t.Name, t, nil, c)
 }
 
-// withNotes returns v as it takes the place of an entry of t.
+// withNotes returns v with the internal fields that it gets when it replaces a topic of t.
 func (r *Registry) withNotes(t *table.Table, key string, v entry.Value) entry.Value {
 	topic, ok := v.(*entry.TopicConfig)
 	if !ok {
@@ -54,7 +54,7 @@ func (r *Registry) withNotes(t *table.Table, key string, v entry.Value) entry.Va
 	return topic.After(old, r.nowMS(), r.o.RouteGrace.Milliseconds())
 }
 
-// NoteElsewhere saves with a topic what other broker groups have of it.
+// NoteElsewhere saves, with a topic, the queues that other broker groups have of it.
 func (r *Registry) NoteElsewhere(
 	ctx context.Context, name string, notes []entry.Elsewhere, displaced map[string]bool,
 ) error {
@@ -144,7 +144,7 @@ func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Co
 	}})
 }
 
-// CommitDelays takes the progress of delay levels; lower offsets than those that are there are not taken, and counted.
+// CommitDelays saves the progress of delay levels. It ignores offsets below the stored ones, and returns their number.
 func (r *Registry) CommitDelays(ctx context.Context, offsets map[int32]int64) (lower int, err error) {
 	err = r.edit(ctx, entry.DelayOffsets, func(e *table.Edit) error {
 		lower = 0
@@ -162,8 +162,8 @@ func (r *Registry) CommitDelays(ctx context.Context, offsets map[int32]int64) (l
 	return lower, err
 }
 
-// ResetOffsets sets offsets whatever they were, all with one new epoch, which it returns. Older commits are not taken
-// any more if they are guarded or not saved yet.
+// ResetOffsets sets offsets whatever they were, all with one new reset epoch, which it returns. Older commits are not
+// taken any more if they are guarded or not saved yet.
 func (r *Registry) ResetOffsets(ctx context.Context, resets []table.Reset) (uint32, error) {
 	for _, reset := range resets {
 		if reset.Queue >= entry.MaxQueues {

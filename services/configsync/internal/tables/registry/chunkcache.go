@@ -20,7 +20,7 @@ type chunks struct {
 
 	mu     sync.Mutex
 	split  *chunk.Splitter
-	chunks [][]byte // so far
+	chunks [][]byte // the chunks that are made so far
 }
 
 // Chunks returns the chunks of t, which must not be changed.

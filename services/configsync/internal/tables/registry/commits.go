@@ -15,16 +15,16 @@ type queueKey struct {
 	queue        int32
 }
 
-// commits are offsets that were gathered and are not saved yet.
+// commits holds the committed offsets that are not saved yet.
 type commits struct {
 	mu      sync.Mutex
 	pending map[queueKey]entry.QueueOffset
 	saving  map[queueKey]entry.QueueOffset // the offsets that are being saved; read only
 	round   int64                          // grows when pending becomes saving
-	saved   atomic.Int64                   // rounds that are saved
+	saved   atomic.Int64                   // the last round that is saved
 	sampled []sampledCaller                // the callers of pending commits whose traces are recorded
 
-	saver chan struct{} // capacity 1: serializes saves
+	saver chan struct{} // serializes saves
 }
 
 func (c *commits) init() {
@@ -35,12 +35,12 @@ func (c *commits) init() {
 // CommitResult counts what became of commits.
 type CommitResult struct {
 	Taken  int
-	Lower  int // below what is there, which stays
-	Staled int // older than a reset that the consumer does not know: then none is taken
+	Lower  int // commits below the stored offset, which stays
+	Staled int // commits from before a reset; if there is one, none is taken
 }
 
-// CommitOffsets takes the progress of consumers. With wait they are saved on return, else gathered: Offset sees them, and
-// Run saves them within commitInterval. An illegal one is an error, and none is taken.
+// CommitOffsets takes the progress of consumers. With wait they are saved on return, and otherwise buffered: Offset
+// sees them, and Run saves them within commitInterval. An invalid commit is an error, and none is taken.
 func (r *Registry) CommitOffsets(ctx context.Context, batch []table.Commit, wait bool) (CommitResult, error) {
 	for i := range batch {
 		if err := batch[i].Validate(); err != nil {
@@ -72,13 +72,13 @@ func (r *Registry) pendingCommits() int {
 	return len(r.commits.pending)
 }
 
-// gather judges commits against what is known and keeps those that are taken. round is that with which they are saved.
+// gather checks commits against the known offsets, and buffers the accepted ones. They are saved in the returned round.
 func (r *Registry) gather(ctx context.Context, batch []table.Commit) (result CommitResult, round int64) {
 	c := &r.commits
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	saved := r.Snapshot(entry.ConsumerOffsets)
-	if len(batch) > 1 { // one alone is taken or not
+	if len(batch) > 1 { // A batch is refused as a whole if one commit is stale.
 		for _, commit := range batch {
 			if !commit.Guard {
 				continue
@@ -118,7 +118,8 @@ func (r *Registry) gather(ctx context.Context, batch []table.Commit) (result Com
 
 func keyOf(c table.Commit) queueKey { return queueKey{c.Topic, c.Group, c.Queue} }
 
-// offset returns the newest that is known of a queue. c.mu is held. What was gathered before a reset does not hide it.
+// offset returns the newest known offset of a queue. A commit that was buffered before a reset does not hide the reset.
+// c.mu is held.
 func (c *commits) offset(saved *table.Table, key queueKey) (entry.QueueOffset, bool) {
 	have, exists := saved.Offset(key.topic, key.group, key.queue)
 	for _, m := range []map[queueKey]entry.QueueOffset{c.saving, c.pending} {
@@ -132,14 +133,14 @@ func (c *commits) offset(saved *table.Table, key queueKey) (entry.QueueOffset, b
 	return have, exists
 }
 
-// Offset returns a group's offset in a queue, gathered commits included. One that a reset removed is there as NoOffset.
+// Offset returns a group's offset in a queue, buffered commits included. One that a reset removed is there as NoOffset.
 func (r *Registry) Offset(topic, group string, queue int32) (entry.QueueOffset, bool) {
 	r.commits.mu.Lock()
 	defer r.commits.mu.Unlock()
 	return r.commits.offset(r.Snapshot(entry.ConsumerOffsets), queueKey{topic, group, queue})
 }
 
-// saveCommits saves all that is gathered now.
+// saveCommits saves all buffered commits.
 func (r *Registry) saveCommits(ctx context.Context) error {
 	r.commits.mu.Lock()
 	round := r.commits.round
@@ -186,7 +187,7 @@ func (r *Registry) saveRound(ctx context.Context, round int64) error {
 	return nil
 }
 
-// withSaving returns the next table, with what was gathered.
+// withSaving returns the next table, which has the commits that are being saved.
 func (r *Registry) withSaving(own *table.Table) (*table.Table, error) {
 	byGroup := map[queueKey][]entry.QueueOffset{}
 	for key, q := range r.commits.saving {
@@ -199,7 +200,7 @@ func (r *Registry) withSaving(own *table.Table) (*table.Table, error) {
 	e := own.Edit(r.epoch.Load(), r.nowMS())
 	for key, queues := range byGroup {
 		cs := make([]table.Commit, 0, len(queues))
-		for _, q := range queues { // guarded, as a reset may have come since it was gathered
+		for _, q := range queues { // guarded, as a reset may have come since it was buffered
 			cs = append(cs, table.Commit{Topic: key.topic, Group: key.group, Queue: q.Queue, Offset: q.Offset, Guard: true, Resets: q.Resets})
 		}
 		e.CommitAll(key.topic, key.group, cs)
@@ -208,8 +209,8 @@ func (r *Registry) withSaving(own *table.Table) (*table.Table, error) {
 	return next, nil
 }
 
-// withGathered joins offsets into the local ones as if they had come under the same version: they are ahead of the master's then, and it
-// asks for them.
+// withGathered joins offsets into the local table and keeps its version. They are then ahead of the master's, which
+// fetches them.
 func withGathered(own *table.Table, byGroup map[queueKey][]entry.QueueOffset) (*table.Table, error) {
 	b := table.NewBuilder(own.Kind())
 	for key, queues := range byGroup {
@@ -221,9 +222,9 @@ func withGathered(own *table.Table, byGroup map[queueKey][]entry.QueueOffset) (*
 	return next, err
 }
 
-// CommitAhead saves commits that a slave has taken in place of a master, and which count in the log of an epoch. The
-// table keeps its version, so the next master finds them ahead of its own offsets. Commits from before a reset are left
-// out. So are commits in lite topics, unless the table has obeyed exactly as many expiries as the caller knows.
+// CommitAhead saves commits that a slave has taken as acting master, and which refer to the log of an epoch. The table
+// keeps its version, so the next master finds them ahead of its own offsets. Commits from before a reset are left out.
+// So are commits in lite topics, unless the table has applied exactly as many expiries as the caller knows.
 func (r *Registry) CommitAhead(ctx context.Context, epoch, expiries int64, batch []table.Commit) error {
 	return r.stores[entry.ConsumerOffsets].do(ctx, change{apply: func(own *table.Table) (*table.Table, error) {
 		if own.Version().State != epoch {
@@ -247,7 +248,7 @@ func (r *Registry) CommitAhead(ctx context.Context, epoch, expiries int64, batch
 	}})
 }
 
-// takeBack puts what could not be saved back to what is gathered. c.mu is held.
+// takeBack puts the commits that could not be saved back into the buffer. c.mu is held.
 func (r *Registry) takeBack() {
 	c := &r.commits
 	for key, q := range c.saving {

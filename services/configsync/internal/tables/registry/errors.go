@@ -10,7 +10,7 @@ var (
 	// ErrFaulted: a sync failed.
 	ErrFaulted = errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "the disk failed, nothing is saved any more").
 			WithRemedy("restart the service when the disk works again")
-	// ErrPrecondition: what the caller expects is not what is there.
+	// ErrPrecondition: the entry or the table does not have the Etag or version that the caller expects.
 	ErrPrecondition = errdefs.New(errdefs.FailedPrecondition, "PRECONDITION_FAILED", "the entry or the table was changed").
 			WithRemedy("read it again")
 	// ErrNotFound and ErrExists are about topics and groups.

@@ -8,13 +8,13 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Reply is what a slave gets.
+// Reply is the answer to a slave's fetch of one table.
 type Reply struct {
 	Unchanged bool
 	Full      bool
-	// SameVersion says that the asker has this version with another content: of offsets, some of its own that are ahead.
+	// SameVersion says that the caller has this version with another content, such as offsets that are ahead.
 	SameVersion bool
-	Version     entry.Version // to which the chunks lead
+	Version     entry.Version // the version to which the chunks lead
 	Sum         uint64
 	// Chunks are for chunk.Assembly. They are made when they are asked for, and shared by all who ask: the caller must not
 	// change them.

@@ -13,20 +13,20 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
 )
 
-// KindState is for operators.
+// KindState describes a table and its files, for the status and the metrics.
 type KindState struct {
-	Source   disk.Source // at Open
-	Replayed int         // journal records at Open
+	Source   disk.Source // where Open has read the table from
+	Replayed int         // the journal records that Open has replayed
 
 	Version      entry.Version
 	Entries      int
-	Incomplete   error         // or nil
-	SavedVersion entry.Version // in the JSON file
-	LastSave     time.Time     // of the JSON file, by this process
-	SaveError    error         // of the last try
-	JournalBytes int64         // of the segment that is written
+	Incomplete   error         // why the table is broken, or nil
+	SavedVersion entry.Version // the version in the JSON file
+	LastSave     time.Time     // when this process last wrote the JSON file
+	SaveError    error         // the result of the last attempt to write it
+	JournalBytes int64         // the size of the journal's current segment
 
-	// Since when a change is being written to the journal, and the JSON file is being written; zero: it is not.
+	// These say when the current write of the journal, and of the JSON file, began. They are zero between writes.
 	Recording, Flushing time.Time
 }
 
@@ -39,7 +39,7 @@ func (k KindState) Stalled(now time.Time) bool {
 		!k.Flushing.IsZero() && now.Sub(k.Flushing) > flushPatience
 }
 
-// State returns what an operator wants to know of a kind.
+// State returns the state of a table and its files.
 func (r *Registry) State(kind entry.Kind) KindState {
 	s := r.stores[kind]
 	s.stateMu.Lock()
@@ -56,7 +56,7 @@ func (s *store) note(f func(*KindState)) {
 	f(&s.state)
 }
 
-// turn takes the writer's turn.
+// turn takes the writer's lock, unless ctx ends first.
 func (s *store) turn(ctx context.Context) error {
 	select {
 	case s.writer <- struct{}{}:
@@ -66,7 +66,7 @@ func (s *store) turn(ctx context.Context) error {
 	}
 }
 
-// flush writes the JSON file if the table has changed since. One flush of a kind at a time. Readers and changes go on
+// flush writes the JSON file if the table has changed. It must not be called concurrently. Readers and changes go on
 // while the file is written.
 func (s *store) flush(ctx context.Context) error {
 	if err := s.turn(ctx); err != nil {
@@ -99,7 +99,7 @@ func (s *store) flush(ctx context.Context) error {
 
 func (s *store) begin() (t *table.Table, due bool, err error) {
 	t = s.table.Load()
-	// The journal must not get an inherited state, or the next start would take it for an epoch.
+	// The journal must not get an inherited state version, or the next start would take it for an epoch.
 	if s.broken.Load() != nil || !s.disk.Due(t) || s.isInherited(t) {
 		return t, false, nil
 	}

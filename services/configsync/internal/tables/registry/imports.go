@@ -8,10 +8,10 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// ImportOptions say what becomes of what is there.
+// ImportOptions say what an import does with the existing entries.
 type ImportOptions struct {
-	// Replace makes the table of topics or groups the imported one, and lower offsets resets. Else entries are added or replace
-	// their like, and offsets only grow.
+	// Replace replaces the table of topics or groups, and treats lower offsets as resets. Otherwise entries are added
+	// or overwritten, and offsets only grow.
 	Replace bool
 	DryRun  bool // change nothing
 }
@@ -67,7 +67,8 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 	return out, nil
 }
 
-// addAll puts each entry of a table of topics or groups in. It adds forbidden topics, and lifts none.
+// addAll adds or overwrites each entry of an imported table of topics or groups. It adds forbidden topics, and removes
+// none.
 func (r *Registry) addAll(own, in *table.Table) (*table.Table, table.Report, error) {
 	var report table.Report
 	e := own.Edit(r.epoch.Load(), r.nowMS())

@@ -11,8 +11,9 @@ func (s *store) isInherited(t *table.Table) bool {
 	return s.inherited.State > 0 && t.Version() == s.inherited
 }
 
-// Inherited reports whether a table is still that of a file whose state the journal has never had. The state is then
-// an epoch of RocketMQ's controller, or the file is Tandem's and was copied without its journal.
+// Inherited reports whether a table is unchanged since it was read from a file whose state version the journal has
+// never had. The state is then an epoch of RocketMQ's controller, or the file is Tandem's and was copied without its
+// journal.
 func (r *Registry) Inherited(kind entry.Kind) bool {
 	return r.stores[kind].isInherited(r.Snapshot(kind))
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// merge applies what package table makes of the local table and another node's.
+// merge saves the table that f makes of the local table and another node's.
 func (r *Registry) merge(ctx context.Context, kind entry.Kind, heals func(own *table.Table) bool, f func(own *table.Table) (*table.Table, table.Report, error)) (table.Report, error) {
 	if !kind.Valid() {
 		return table.Report{}, table.ErrKind.With("kind", kind)
@@ -27,7 +27,7 @@ func (r *Registry) merge(ctx context.Context, kind entry.Kind, heals func(own *t
 
 // Follow takes a Tandem master's delta, see table.Follow; it is saved on return. A full one repairs a broken table.
 func (r *Registry) Follow(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.Report, error) {
-	if o.NoneAhead && d.Kind == entry.ConsumerOffsets { // gathered commits may be ahead too
+	if o.NoneAhead && d.Kind == entry.ConsumerOffsets { // buffered commits may be ahead too
 		if err := r.saveCommits(ctx); err != nil {
 			return table.Report{}, err
 		}
@@ -37,7 +37,7 @@ func (r *Registry) Follow(ctx context.Context, d *table.Delta, o table.FollowOpt
 	})
 }
 
-// Join takes the table of a peer before this node leads, see table.Join. It completes a table that was broken, unless the
+// Join takes the table of a peer before this node leads, see table.Join. It repairs a table that was broken, unless the
 // peer has nothing, or less than what is left here.
 func (r *Registry) Join(ctx context.Context, peer *table.Table) (table.Report, error) {
 	heals := func(own *table.Table) bool { return completes(peer, own) }
@@ -46,14 +46,14 @@ func (r *Registry) Join(ctx context.Context, peer *table.Table) (table.Report, e
 	})
 }
 
-// completes reports whether a peer's table can stand in for the local one that is broken.
+// completes reports whether a peer's table can replace the local one that is broken.
 func completes(peer, own *table.Table) bool {
 	return (peer.Len() > 0 || !peer.Version().IsZero()) && peer.Version().Compare(own.Version()) >= 0
 }
 
 // Adopt joins peers' offsets into the local ones, resets the offsets of truncated messages and gives the table a
-// version of the epoch, all in one saved change; see table.Adopt. own has the limits of the local offsets, gathered
-// commits included. It completes a broken table as Join does, and returns the number of offsets that were lowered.
+// version of the epoch, all in one saved change; see table.Adopt. own has the limits of the local offsets, buffered
+// commits included. It repairs a broken table as Join does, and returns the number of offsets that were lowered.
 func (r *Registry) Adopt(
 	ctx context.Context, kind entry.Kind, epoch int64, own table.Source, peers []table.Source,
 ) (int, error) {
@@ -77,16 +77,16 @@ func (r *Registry) HasOffsetsOf(epoch int64) bool {
 		r.Snapshot(entry.DelayOffsets).Version().State == epoch
 }
 
-// FollowJava takes a Java master's table, see table.FollowJava. With TakeLower it is what an operator's import does: the
-// table becomes that one, and offsets of it that are lower are resets.
+// FollowJava takes a Java master's table, see table.FollowJava. With TakeLower it acts as an operator's import does:
+// lower offsets become resets.
 func (r *Registry) FollowJava(ctx context.Context, java *table.Table, o table.JavaOptions) (table.Report, error) {
 	return r.merge(ctx, java.Kind(), func(*table.Table) bool { return java.Len() > 0 }, func(own *table.Table) (*table.Table, table.Report, error) {
 		return table.FollowJava(own, java, o, r.nowMS())
 	})
 }
 
-// YieldToMaster makes the tables that a RocketMQ slave has left count only where its master's tables are not known,
-// see table.AsSlaveCopy. The states that a slave in controller mode has written are no epochs.
+// YieldToMaster makes the tables that a RocketMQ slave has left lose against its master's tables, see
+// table.AsSlaveCopy. The state versions that a slave in controller mode has written are no epochs.
 func (r *Registry) YieldToMaster(ctx context.Context) error {
 	controlled := r.stores[entry.Topics].disk.LeftInControllerMode()
 	for _, kind := range entry.Kinds() {

@@ -15,7 +15,7 @@ import (
 type metrics struct {
 	failures metric.Int64Counter
 	commits  metric.Int64Counter
-	outcomes [table.Staled + 1][]metric.AddOption // made once: commits are many
+	outcomes [table.Staled + 1][]metric.AddOption // They are made once, as commits are frequent.
 	*instrument.Set
 }
 

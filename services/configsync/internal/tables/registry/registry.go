@@ -32,9 +32,9 @@ type Options struct {
 	Meter  metric.Meter
 	Tracer tabletrace.Tracer
 
-	SaveInterval time.Duration // between two writings of a JSON file, 5 s
-	MaxQueues    int32         // of a topic, 65,535
-	RouteGrace   time.Duration // for which the old write queues of a topic take sends; 0: none
+	SaveInterval time.Duration // the pause between two writes of a JSON file (5 s)
+	MaxQueues    int32         // the most queues of a topic (65,535)
+	RouteGrace   time.Duration // how long a topic's closed write queues still take sends
 	MaxPending   int           // queues with unsaved commits before a commit waits for the disk, 100,000
 
 	// LightCopy has the consumer offsets also written for a broker with enableLmq, even if no such broker had the folder.
@@ -63,17 +63,18 @@ type Registry struct {
 	metrics *metrics
 	epoch   atomic.Int64
 
-	resigned atomic.Bool // no node has led since then
+	resigned atomic.Bool // The node has stopped leading.
 
 	faultOnce sync.Once
 	fault     atomic.Pointer[error]
-	faulted   chan struct{} // closed at the fault
-	kick      chan struct{} // a journal has grown long
+	faulted   chan struct{} // fires when a sync has failed
+	kick      chan struct{} // asks Run to write the JSON files now
 	closed    atomic.Bool
 }
 
-// Open loads the tables of dir, which it makes if it is not there. It fails where a file is of an unknown shape, where the
-// folder is in use, or where the disk does not say what is there; a table that is broken is no error of Open: see CheckComplete.
+// Open loads the tables of dir, which it makes if it is not there. It fails where a file is of an unknown shape, where
+// the folder is in use, or where the disk cannot be read. A table that is broken is no error of Open: see
+// CheckComplete.
 func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
 	r := &Registry{fsys: fsys, dir: dir, o: o.withDefaults(), faulted: make(chan struct{}), kick: make(chan struct{}, 1)}
 	own := filepath.Join(dir, disk.OwnDir)
@@ -99,7 +100,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
 	return r, nil
 }
 
-// load reads one kind.
+// load reads one table from the disk.
 func (r *Registry) load(kind entry.Kind) (*store, error) {
 	open := disk.Open
 	if r.o.OfSlave {
@@ -139,7 +140,7 @@ func (r *Registry) load(kind entry.Kind) (*store, error) {
 	return s, nil
 }
 
-// Close lets go of the folder. What was gathered and not saved is lost: let Run end first.
+// Close releases the folder. Buffered commits are lost, so Run must end first.
 func (r *Registry) Close() error {
 	r.closed.Store(true)
 	var errs []error
@@ -158,8 +159,8 @@ func (r *Registry) Close() error {
 // Snapshot returns the table as it is saved. It never changes; it is never nil.
 func (r *Registry) Snapshot(kind entry.Kind) *table.Table { return r.stores[kind].table.Load() }
 
-// Changes is a number of this process that grows with each publication of the kind. Read it, then Snapshot, then wait for
-// one more: nothing is missed. It says nothing about versions, whose counter falls when a new master is followed.
+// Changes is a number of this process that grows with each publication of the table. Read it, then Snapshot, then wait
+// for one more: nothing is missed. It says nothing about versions, whose counter falls when a new master is followed.
 func (r *Registry) Changes(kind entry.Kind) *watermark.Mark { return r.stores[kind].revision }
 
 // SetEpoch makes the storage's epoch the state version of later changes.
@@ -168,15 +169,15 @@ func (r *Registry) SetEpoch(epoch int64) {
 	r.resigned.Store(false)
 }
 
-// Resign ends what SetEpoch began. Commits that are gathered still, as the disk was full, get no version of the epoch any more: versions
-// are the next master's.
+// Resign ends what SetEpoch began. Commits that are still buffered, as the disk was full, get no new version: only the
+// next master makes versions.
 func (r *Registry) Resign() { r.resigned.Store(true) }
 
 // CheckComplete returns nil, or disk.ErrBroken for a table that must not be served or changed.
 func (r *Registry) CheckComplete(kind entry.Kind) error { return r.stores[kind].checkComplete() }
 
-// Lead begins the history of a new master: every kind gets a version of the epoch, if it has none of it yet. It fails, and the node must not lead,
-// while a kind is not complete.
+// Lead begins the history of a new master: every table gets a version of the epoch, if it has none of it yet. It fails,
+// and the node must not lead, while a table is not complete.
 func (r *Registry) Lead(ctx context.Context, epoch int64) error {
 	for _, kind := range entry.Kinds() {
 		if err := r.CheckComplete(kind); err != nil {
@@ -199,10 +200,10 @@ func (r *Registry) Lead(ctx context.Context, epoch int64) error {
 	return nil
 }
 
-// nowMS is the time for versions.
+// nowMS returns the timestamp for a new version, in ms.
 func (r *Registry) nowMS() int64 { return time.Now().UnixMilli() }
 
-// edit runs f on the next version of a kind and saves it.
+// edit runs f on the next version of a table and saves it.
 func (r *Registry) edit(ctx context.Context, kind entry.Kind, f func(*table.Edit) error) error {
 	return r.stores[kind].do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
 		e := t.Edit(r.epoch.Load(), r.nowMS())
@@ -214,7 +215,7 @@ func (r *Registry) edit(ctx context.Context, kind entry.Kind, f func(*table.Edit
 	}})
 }
 
-// fail notes the first fault and ends Run.
+// fail records the first fault and ends Run.
 func (r *Registry) fail(cause error) error {
 	r.faultOnce.Do(func() {
 		err := error(ErrFaulted.Wrap(cause))
@@ -232,7 +233,7 @@ func (r *Registry) Fault() error {
 	return nil
 }
 
-// usable returns why nothing can be saved.
+// usable returns an error if the registry has failed or is closed.
 func (r *Registry) usable() error {
 	if err := r.Fault(); err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 )
 
 // retirementMark returns the entry which says that the broker group is being retired, if a table has it. A topic of
-// that name which a send has created has permissions, and is no mark.
+// that name which a send has created has permissions, and is no marker.
 func retirementMark(t *table.Table) (table.Entry, bool) {
 	e, _ := t.Get(rocketmq.TopicRetiring)
 	mark, ok := e.Value.(*entry.TopicConfig)
@@ -31,8 +31,8 @@ func closedIfRetiring(t *table.Table, v entry.Value) entry.Value {
 	return closed
 }
 
-// keepRetiring adds the mark of the present table to the imported one that replaces it. An empty import stays empty,
-// so that it is still refused.
+// keepRetiring adds the retirement marker of the present table to the imported one that replaces it. An empty import
+// stays empty, so that it is still refused.
 func keepRetiring(b *table.Builder, present, imported *table.Table) error {
 	mark, retiring := retirementMark(present)
 	if _, has := imported.Get(rocketmq.TopicRetiring); !retiring || has || imported.Len() == 0 {

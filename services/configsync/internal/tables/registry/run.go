@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Run saves what was gathered every commitInterval and writes the JSON files every SaveInterval, until ctx ends:
+// Run saves the buffered commits every commitInterval and writes the JSON files every SaveInterval, until ctx ends:
 // then it saves and writes everything once more. It ends with ErrFaulted when a sync fails.
 func (r *Registry) Run(ctx context.Context) error {
 	commits := time.NewTicker(min(commitInterval, r.o.SaveInterval))
@@ -39,13 +39,14 @@ func (r *Registry) Run(ctx context.Context) error {
 	}
 }
 
-// nextSave is at most SaveInterval. Nodes that got the same change at the same time should not write large files together.
+// nextSave returns a random pause of at most SaveInterval. Nodes that got the same change at the same time should not
+// write large files together.
 func (r *Registry) nextSave() time.Duration {
 	d := r.o.SaveInterval
 	return d - rand.N(d/4+1)
 }
 
-// last saves everything at the end.
+// last saves all commits and files when Run ends.
 func (r *Registry) last(ctx context.Context) error {
 	if err := r.usable(); err != nil {
 		return err
@@ -53,7 +54,7 @@ func (r *Registry) last(ctx context.Context) error {
 	return errors.Join(r.saveCommits(ctx), r.saveFiles(ctx))
 }
 
-// saveFiles writes the JSON files of the kinds that have changed.
+// saveFiles writes the JSON files of the tables that have changed.
 func (r *Registry) saveFiles(ctx context.Context) error {
 	var errs []error
 	for _, kind := range entry.Kinds() {

@@ -16,20 +16,20 @@ import (
 )
 
 const (
-	maxWaiting = 10_000 // changes of a kind that wait for the disk
+	maxWaiting = 10_000 // changes of a table that wait for the disk
 	maxBatch   = 1_000  // changes in one record
 )
 
-// store is one kind.
+// store holds one table, its files, and the changes that wait to be saved.
 type store struct {
 	r    *Registry
 	kind entry.Kind
 
 	table    atomic.Pointer[table.Table]
 	revision *watermark.Mark
-	broken   atomic.Pointer[error] // why it is not complete
+	broken   atomic.Pointer[error] // why the table is not complete
 
-	inherited entry.Version // of the table at Open, if its state is not known as an epoch; else zero
+	inherited entry.Version // the version at Open, if its state is no known epoch
 
 	mu      sync.Mutex
 	waiting []*change
@@ -37,8 +37,8 @@ type store struct {
 	writer chan struct{} // capacity 1: a lock on the following fields
 	disk   *disk.Disk
 
-	size int        // of the JSON file, for the next one; belongs to flush
-	full chunkCache // for slaves
+	size int        // the last size of the JSON file; only flush uses it
+	full chunkCache // the complete table as slaves fetch it
 
 	recent tabletrace.Recent
 
@@ -46,11 +46,11 @@ type store struct {
 	state   KindState
 }
 
-// change is what one caller wants.
+// change is one caller's change of a table, which waits to be applied and saved.
 type change struct {
 	// apply returns the next table, or t itself.
 	apply func(t *table.Table) (*table.Table, error)
-	// heals says that it completes a table that is broken; nil: it never does.
+	// heals reports whether the change repairs a broken table. It may be nil.
 	heals func(own *table.Table) bool
 	done  chan struct{}
 	err   error
@@ -66,13 +66,13 @@ func (s *store) checkComplete() error {
 	return nil
 }
 
-// do has a change applied and saved. When ctx ends before its turn came nothing has happened.
+// do applies and saves a change. If ctx ends while the change is still queued, nothing has happened.
 func (s *store) do(ctx context.Context, c change) error {
 	c.noteCaller(ctx)
 	return s.submit(ctx, c)
 }
 
-// submit is do for a change whose sampled callers are noted already.
+// submit is applyAndSave for a change whose sampled callers are recorded already.
 func (s *store) submit(ctx context.Context, c change) error {
 	c.done = make(chan struct{})
 	if err := s.enqueue(&c); err != nil {
@@ -89,7 +89,7 @@ func (s *store) submit(ctx context.Context, c change) error {
 		<-c.done
 		return c.err
 	}
-	// The caller before may have done it already; else it is in the next batches.
+	// The previous writer may have saved this change already. Otherwise it is in one of the next batches.
 	for s.write(ctx) {
 		select {
 		case <-c.done:
@@ -116,7 +116,7 @@ func (s *store) enqueue(c *change) error {
 	return nil
 }
 
-// withdraw takes a change back; false: it is being done.
+// withdraw removes a change from the queue. It returns false if the change is already being written.
 func (s *store) withdraw(c *change) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +129,8 @@ func (s *store) withdraw(c *change) bool {
 	return false
 }
 
-// write does the changes that wait, up to maxBatch, and answers them; false: there were none. The caller has the turn.
+// write applies, saves and answers up to maxBatch queued changes, and reports whether there were any. The caller holds
+// the writer's lock.
 func (s *store) write(ctx context.Context) bool {
 	s.mu.Lock()
 	n := min(len(s.waiting), maxBatch)
@@ -209,7 +210,7 @@ func (s *store) save(start, next *table.Table, healed bool) error {
 	return nil
 }
 
-// record makes what leads from start to next durable.
+// record writes the delta from start to next into the journal.
 func (s *store) record(start, next *table.Table, healed bool) error {
 	if err := s.disk.Record(start, next, healed); err != nil {
 		return err

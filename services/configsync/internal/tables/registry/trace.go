@@ -23,14 +23,14 @@ type sampledCaller struct {
 	save   trace.Span // It is nil until the save begins.
 }
 
-// noteCaller notes the caller of a change if its trace is recorded.
+// noteCaller records the caller of a change if its trace is recorded.
 func (c *change) noteCaller(ctx context.Context) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		c.sampled = []sampledCaller{{parent: span.SpanContext(), entry: c.key}}
 	}
 }
 
-// noteCaller notes the caller of pending commits if its trace is recorded. Callers beyond the bound get no span for
+// noteCaller records the caller of pending commits if its trace is recorded. Callers beyond the bound get no span for
 // the save. c.mu is held.
 func (c *commits) noteCaller(ctx context.Context, first table.Commit) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() && len(c.sampled) < tabletrace.MaxChanges {
@@ -39,7 +39,7 @@ func (c *commits) noteCaller(ctx context.Context, first table.Commit) {
 	}
 }
 
-// noteEffect notes what a change has made of a table. A change without an effect has no save to show.
+// noteEffect records what a change has made of a table. A change without an effect has no save to show.
 func (c *change) noteEffect(before, after *table.Table) {
 	if after == before {
 		c.sampled = nil

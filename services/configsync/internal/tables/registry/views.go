@@ -11,17 +11,17 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Flush saves what was gathered until now.
+// Flush saves all buffered commits.
 func (r *Registry) Flush(ctx context.Context) error { return r.saveCommits(ctx) }
 
-// Unsaved is the number of queues with commits that are gathered and not saved yet.
+// Unsaved is the number of queues with commits that are buffered and not saved yet.
 func (r *Registry) Unsaved() int {
 	r.commits.mu.Lock()
 	defer r.commits.mu.Unlock()
 	return len(r.commits.pending) + len(r.commits.saving)
 }
 
-// Offsets returns a group's offsets in a topic by queue, gathered commits included; removed ones are there as NoOffset.
+// Offsets returns a group's offsets in a topic by queue, buffered commits included; removed ones are there as NoOffset.
 func (r *Registry) Offsets(topic, group string) []entry.QueueOffset {
 	c := &r.commits
 	c.mu.Lock()
@@ -48,8 +48,8 @@ func (r *Registry) Offsets(topic, group string) []entry.QueueOffset {
 	return out
 }
 
-// AllOffsets returns the offsets of groups, sorted by topic@group, from a key on. It includes gathered commits, also of groups that have
-// no saved offset yet. Removed offsets appear as NoOffset, and marks do not appear.
+// AllOffsets returns the offsets of groups, sorted by topic@group, from a key on. It includes buffered commits, also of
+// groups that have no saved offset yet. Removed offsets appear as NoOffset, and internal offsets do not appear.
 func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	return table.GroupOffsetsIn(func(yield func(table.Entry) bool) {
 		saved, gathered := r.gathered(from)
@@ -76,7 +76,7 @@ func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	})
 }
 
-// gathered returns the saved offsets and those that were gathered on top of them, from a key on.
+// gathered returns the saved offsets and the buffered commits, from a key on.
 func (r *Registry) gathered(from string) (*table.Table, map[string][]entry.QueueOffset) {
 	c := &r.commits
 	c.mu.Lock()

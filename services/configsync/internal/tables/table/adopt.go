@@ -29,9 +29,10 @@ func (l Limit) of(kind entry.Kind, key string, queue int32) int64 {
 type Source struct {
 	Table *Table
 	Limit Limit
-	// Held: the present log may lack retries that the master of that epoch has stored, so its Held marks limit too.
+	// Held: says that the present log may lack retries that the master of that epoch has stored, so the table's held
+	// offsets are limits too.
 	Held bool
-	// Inherited: the state of its version may be an epoch of RocketMQ's controller.
+	// Inherited says that the table's state version may be an epoch of RocketMQ's controller.
 	Inherited bool
 }
 
@@ -145,7 +146,7 @@ func reached(sources []Source, key string, joined entry.QueueOffset) int64 {
 		if ok && q.Offset > end {
 			limit := s.Limit.of(s.Table.kind, key, queue)
 			if q.Offset > limit && (s.Inherited || s.Table.version.State == 0) && isLiteTopicKey(key) {
-				limit = 0 // RocketMQ expires a lite topic without a record, so this may be an earlier life's offset
+				limit = 0 // RocketMQ expires a lite topic without a record, so the offset may be from before an expiry.
 			}
 			end = max(end, min(q.Offset, limit))
 		}

@@ -5,7 +5,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/ptree"
 )
 
-// MaxEntry bounds the bytes of an entry, and of what is beside the entries, so that it fits into a message.
+// MaxEntry bounds the bytes of an entry, and of a table's unknown fields, so that it fits into a message.
 const MaxEntry = 1 << 20
 
 func tooLarge(key string, size int) error {
@@ -16,7 +16,7 @@ func tooLarge(key string, size int) error {
 type Builder struct {
 	table   Table
 	fill    ptree.Filler[entry.Value]
-	edit    *ptree.Editor[entry.Value] // from the first key on that is not after the others
+	edit    *ptree.Editor[entry.Value] // It is used once a key has come out of order.
 	scratch []byte
 }
 

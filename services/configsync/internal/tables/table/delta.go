@@ -8,18 +8,18 @@ type Delta struct {
 	Kind     entry.Kind
 	Full     bool
 	From, To entry.Version
-	Sum      uint64 // of the complete table at To
+	Sum      uint64 // the hash of the complete table at To
 	Entries  []Entry
 	Deleted  []Tombstone
-	// Unknown are the fields beside the table; nil with SameUnknown: as before.
+	// Unknown are the table's unknown top-level JSON fields. SameUnknown says that they have not changed.
 	Unknown     []entry.Field
 	SameUnknown bool
 
-	full *Builder // what was added to a full one
+	full *Builder // the entries that were added to a full delta
 }
 
-// Add puts an entry in. Of a full delta it goes into the table that comes of it, and not among Entries: so a large table is not
-// there twice.
+// Add adds an entry. A full delta builds its table directly and leaves Entries empty, so that a large table is not in
+// memory twice.
 func (d *Delta) Add(e Entry) error {
 	if !d.Full {
 		d.Entries = append(d.Entries, e)
@@ -93,7 +93,7 @@ func (t *Table) Full() *Delta {
 	return d
 }
 
-// FullHead is Full without the entries, for who takes them from the table.
+// FullHead is Full without the entries, for a caller that reads them from the table.
 func (t *Table) FullHead() *Delta {
 	d := &Delta{Kind: t.kind, Full: true, To: t.version, Sum: t.Sum(), Unknown: t.unknown}
 	for g := t.gone; g != nil; g = g.before {
@@ -123,7 +123,7 @@ func (d *Delta) build() (*Table, error) {
 	return t, nil
 }
 
-// Table returns the table that a full delta holds. ErrIncomplete: it is not the one announced.
+// Table returns the table that a full delta holds. It fails with ErrIncomplete if the content does not match the sum.
 func (d *Delta) Table() (*Table, error) {
 	if !d.Full {
 		return nil, ErrIncomplete.With("kind", d.Kind).WithMsg("a delta holds only what changed")

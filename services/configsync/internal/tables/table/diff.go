@@ -12,7 +12,7 @@ type Difference struct {
 	Kind  entry.Kind
 	Key   string
 	Field string // the JSON field, "queue 3", or empty: the whole entry
-	// Left and Right are what the tables say; empty where one says nothing.
+	// Left and Right are the two tables' values. A missing value is empty.
 	Left, Right string
 }
 
@@ -92,7 +92,7 @@ func offsetDifference(kind entry.Kind, key string, l, r entry.QueueOffset) Diffe
 	return d
 }
 
-// offsetText is an offset as an operator reads it: with its epoch if it has one.
+// offsetText is an offset as an operator reads it: with its reset epoch if it has one.
 func offsetText(offset int64, epoch uint32) string {
 	if epoch == 0 {
 		return fmt.Sprint(offset)

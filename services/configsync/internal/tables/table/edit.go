@@ -22,7 +22,7 @@ type Edit struct {
 	scratch []byte
 }
 
-// Edit begins the next version. State is the epoch of who makes it, nowMS the time.
+// Edit begins the next version. state is the master's epoch, and nowMS is the time.
 func (t *Table) Edit(state, nowMS int64) *Edit {
 	v := t.version.Next(state, nowMS)
 	return &Edit{next: *t, base: t, edit: t.tree.Edit(), version: v, counter: v.Counter}
@@ -37,7 +37,7 @@ func (e *Edit) Done() (*Table, *Delta) {
 	return t, t.since(e.base.version)
 }
 
-// table is Done for who needs no delta.
+// table is Done without the delta.
 func (e *Edit) table() *Table {
 	if !e.changed {
 		return e.base
@@ -74,7 +74,7 @@ func (e *Edit) Put(v entry.Value) error {
 	}
 }
 
-// check refuses what set has just hashed if it is too large.
+// check refuses the entry that was just set if it is too large.
 func (e *Edit) check(key string) error {
 	if len(e.scratch) > MaxEntry {
 		return tooLarge(key, len(e.scratch))

@@ -6,8 +6,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// WithEpochs returns a table of offsets that came from RocketMQ's file, which has none, with the epochs that entries know:
-// a queue of both keeps its offset and gets the epoch, one that a reset removed comes back as removed. The version stays.
+// WithEpochs adds the reset epochs of these entries to a table from RocketMQ's file, which cannot hold them. A queue
+// keeps its offset, and one that a reset has removed comes back as removed. The version stays.
 func (t *Table) WithEpochs(entries []Entry) *Table {
 	e := t.Edit(0, 0)
 	e.counter = t.version.Counter

@@ -2,7 +2,7 @@ package table
 
 import "github.com/tandemlog/tandem/pkg/errdefs"
 
-// Reasons not to take what another node has; the local table stays as it is.
+// These errors refuse another node's table or delta. The local table stays as it is.
 var (
 	// ErrAhead: a slave has offsets of an earlier epoch that its master has not adopted yet.
 	ErrAhead = errdefs.New(errdefs.FailedPrecondition, "OFFSETS_AHEAD", "this node has offsets that the master lacks").
@@ -11,7 +11,7 @@ var (
 	ErrKind = errdefs.New(errdefs.InvalidArgument, "WRONG_KIND", "not of this kind")
 	// ErrOlder: the version is older than the local one.
 	ErrOlder = errdefs.New(errdefs.FailedPrecondition, "OLDER_VERSION", "the table is older than the local one")
-	// ErrOtherContent: the local version, or the one that the delta leads to, with another content.
+	// ErrOtherContent: two tables have the same version but different contents.
 	ErrOtherContent = errdefs.New(errdefs.DataLoss, "OTHER_CONTENT", "the same version with another content")
 	// ErrIncomplete: a table of which a part is missing.
 	ErrIncomplete = errdefs.New(errdefs.DataLoss, "TABLE_NOT_WHOLE", "the table is not complete")

@@ -9,11 +9,11 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// forbiddenField stands beside the groups: {group: {topic: bits}}, with the bits of a topic's permission. It is kept
-// among the unknown fields, so that nodes of all releases replicate and save it.
+// forbiddenField is a top-level field of the groups' file: {group: {topic: bits}}, with the bits of a topic's
+// permission. It is kept among the unknown fields, so that nodes of all releases replicate and save it.
 const forbiddenField = "forbiddenTable"
 
-// bars is the content of forbiddenField. It never changes once a table has it.
+// bars has the forbidden permissions by group and topic. It never changes once a table has it.
 type bars map[string]map[string]int64
 
 // readBars reads forbiddenField. What is of another shape forbids nothing.

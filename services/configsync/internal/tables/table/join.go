@@ -2,9 +2,9 @@ package table
 
 import "github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 
-// Join merges a peer's table into the local one before the node leads. Either order gives the same content. Of topics and
-// groups the newer table counts, and an empty one never; offsets are joined one by one. If the result is neither table, it
-// gets a new version, made of state and nowMS.
+// Join merges a peer's table into the local one before the node leads. Either order gives the same content. For topics
+// and groups the newer table wins, unless it is empty. Offsets are joined one by one. If the result is neither table,
+// it gets a new version, made of state and nowMS.
 func Join(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 	if own.kind != peer.kind {
 		return own, Report{}, ErrKind.With("kind", own.kind).With("got", peer.kind)
@@ -68,7 +68,7 @@ func joinPeer(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 
 // JavaOptions say how to follow a Java master.
 type JavaOptions struct {
-	// TakeLower resets own offsets that are above the master's, with a new epoch.
+	// TakeLower resets local offsets that are above the master's, with a new reset epoch.
 	TakeLower bool
 }
 
@@ -166,7 +166,7 @@ func (r *Report) count(had bool) {
 	}
 }
 
-// java returns what becomes of one offset; false: it stays.
+// java returns the offset that a queue gets from a Java master, or false if the local offset stays.
 func (r *Report) java(kind entry.Kind, key string, have, in entry.QueueOffset, exists bool, o JavaOptions, epoch uint32) (entry.QueueOffset, bool) {
 	switch {
 	case !exists:

@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
 )
 
-// expiriesKey is the mark that counts the records of package liteexpiry whose offsets are removed from the table. It
-// is an offset in their queue, so a truncation of the log lowers it.
+// expiriesKey is the internal offset that counts the expiry records (package liteexpiry) which have been applied to the
+// table. It is an offset in their queue, so a truncation of the log lowers it.
 const expiriesKey = liteexpiry.Topic + "@" + internaloffset.LiteExpiries
 
 func isLiteKey(key string) bool { return strings.HasPrefix(key, rocketmq.LiteQueuePrefix) }
@@ -27,27 +27,27 @@ func IsLiteTopic(topic string) bool {
 	return isLite
 }
 
-// LiteExpiries returns how many expiries of lite topics the table of consumer offsets has obeyed.
+// LiteExpiries returns how many expiries of lite topics the table of consumer offsets has applied.
 func (t *Table) LiteExpiries() int64 {
 	e, _ := t.Get(expiriesKey)
 	at, _ := asOffsets(e.Value).Get(0)
 	return max(at.Offset, 0)
 }
 
-// ExpireLite removes all offsets and marks in the queues of lite topics. These are named by the expiries from
-// LiteExpiries up to count.
+// ExpireLite removes all offsets, also the internal ones, in the queues of lite topics. These are named by the expiries
+// from LiteExpiries up to count.
 func (e *Edit) ExpireLite(queues []string, count int64) {
 	for _, queue := range queues {
 		for old := range e.base.Prefix(entry.OffsetKey(queue, ""), "") {
 			e.Delete(old.Key)
 		}
 	}
-	// The mark keeps the highest reset epoch, which may have been in a removed entry.
+	// This entry keeps the highest reset epoch, which may have been in a removed entry.
 	e.join(expiriesKey, entry.QueueOffset{Resets: e.base.epoch, Offset: count})
 }
 
-// outdated returns which entries of a table of offsets do not count in its join with another one. An offset from
-// before an expiry would hide the messages of the lite topic's next life. So the newer table's count of expiries holds,
+// outdated returns which entries of a table of offsets do not count in its join with another one. An offset from before
+// an expiry would hide the messages that the lite topic gets afterwards. So the newer table's count of expiries holds,
 // and if that is the higher one, so do its offsets in lite topics.
 func (t *Table) outdated(other *Table) func(key string) bool {
 	older := t.kind == entry.ConsumerOffsets && t.version.Compare(other.version) < 0

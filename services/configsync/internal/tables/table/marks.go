@@ -9,9 +9,9 @@ import (
 	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
 )
 
-// Mark names a note that config sync keeps in the table of consumer offsets. A mark has an offset for each queue, as a
-// consumer group has. So it is saved, replicated and lowered by a truncation together with the offsets that it is
-// about. FORMAT.md lists the marks.
+// Mark names a position that config sync keeps for itself in the table of consumer offsets. It has an offset for each
+// queue, as a consumer group has. So it is saved, replicated and lowered by a truncation together with the offsets that
+// it is about. FORMAT.md lists the internal offsets.
 type Mark struct{ topic, group string }
 
 // Held is where a group goes on if another node becomes master, because a retry of a later message is on no slave yet.
@@ -36,23 +36,24 @@ func TopicGone(topic string) Mark { return Mark{topic, internaloffset.TopicGone}
 // GroupDeleted has the offset 0 in queue 0 from the deletion of a group until the group is used again.
 func GroupDeleted(group string) Mark { return Mark{internaloffset.GroupDeleted, group} }
 
-// Commit returns the change that raises the mark in a queue.
+// Commit returns the change that raises the internal offset in a queue.
 func (m Mark) Commit(queue int32, offset int64) Commit {
 	return Commit{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
 }
 
-// Reset returns the change that sets the mark in a queue, or removes it with [entry.NoOffset].
+// Reset returns the change that sets the internal offset in a queue, or removes it with [entry.NoOffset].
 func (m Mark) Reset(queue int32, offset int64) Reset {
 	return Reset{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
 }
 
-// Place returns the names under which the mark is committed, for a reader of commits that are not in a table yet.
+// Place returns the names under which the internal offset is committed, for a reader of commits that are not in a table
+// yet.
 func (m Mark) Place() (topic, group string) { return m.topic, m.group }
 
-// Mark returns the offsets of a mark, or nil.
+// Mark returns the values of an internal offset by queue, or nil.
 func (t *Table) Mark(m Mark) *entry.Offsets { return t.Offsets(m.topic, m.group) }
 
-// MarkRemovals returns the resets that remove a mark from all queues.
+// MarkRemovals returns the resets that remove an internal offset from all queues.
 func (t *Table) MarkRemovals(m Mark) []Reset {
 	e, _ := t.Get(entry.OffsetKey(m.topic, m.group))
 	return e.Removals()
@@ -68,7 +69,8 @@ func (t *Table) GroupOffsets(prefix string) iter.Seq2[string, *entry.Offsets] {
 	return GroupOffsetsIn(t.Prefix(prefix, ""))
 }
 
-// GroupOffsetsIn returns the offsets of consumer groups among some entries, by their keys. It leaves out the marks.
+// GroupOffsetsIn returns the offsets of consumer groups among some entries, by their keys. It leaves out the internal
+// offsets.
 func GroupOffsetsIn(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
 	return func(yield func(string, *entry.Offsets) bool) {
 		for e := range entries {
@@ -79,8 +81,8 @@ func GroupOffsetsIn(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
 	}
 }
 
-// Owner returns the consumer group whose offsets an entry has, or about which it is a mark. A mark about a topic has
-// no owner.
+// Owner returns the consumer group whose offsets an entry has, or about which it is an internal offset. An internal
+// offset about a topic has no owner.
 func (e Entry) Owner() (group string, ok bool) {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
 	if !strings.HasPrefix(name, internaloffset.Prefix) {
@@ -94,8 +96,9 @@ func (e Entry) Owner() (group string, ok bool) {
 	return "", false
 }
 
-// WithMarksOf returns an imported table of consumer offsets in which each mark is the local one, or is left out. A mark
-// of another broker group, or of an earlier log, would hide the messages of a topic that was never deleted here.
+// WithMarksOf returns an imported table of consumer offsets in which each internal offset is the local one, or is left
+// out. One from another broker group, or from an earlier log, would hide the messages of a topic that was never deleted
+// here.
 func (t *Table) WithMarksOf(local *Table) (*Table, error) {
 	b := NewBuilder(entry.ConsumerOffsets)
 	for e := range t.Ascend("") {
@@ -112,13 +115,13 @@ func (t *Table) WithMarksOf(local *Table) (*Table, error) {
 	return b.Table(t.Version(), t.Form(), t.Unknown()), nil
 }
 
-// Holds reports whether an entry is a [Held] mark that has not been released.
+// Holds reports whether an entry is a [Held] offset that has not been released.
 func (e Entry) Holds() bool {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
 	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).Any()
 }
 
-// HoldRemovals returns the resets that release all [Held] marks.
+// HoldRemovals returns the resets that release all [Held] offsets.
 func (t *Table) HoldRemovals() (all []Reset) {
 	for e := range t.Ascend("") {
 		if e.Holds() {
@@ -128,15 +131,15 @@ func (t *Table) HoldRemovals() (all []Reset) {
 	return all
 }
 
-// held returns the Held mark of a queue of the entry with this key.
+// held returns the Held offset of a queue of the entry with this key.
 func (t *Table) held(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)
 	mark, ok := t.Mark(Held(topic, group)).Get(queue)
 	return mark.Offset, ok && mark.Offset != entry.NoOffset
 }
 
-// WithoutHolds returns a table of consumer offsets whose Held marks are released. It counts no reset, so the result is
-// only for an export.
+// WithoutHolds returns a table of consumer offsets whose Held offsets are released. It counts no reset, so the result
+// is only for an export.
 func (t *Table) WithoutHolds() *Table {
 	e := t.Edit(t.version.State, t.version.Timestamp)
 	for in := range t.Ascend("") {

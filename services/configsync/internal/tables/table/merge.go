@@ -9,10 +9,10 @@ const maxLower = 1000
 type Report struct {
 	Changed                 bool
 	Added, Updated, Removed int
-	// Ahead counts own offsets that are above what the other node has; they stay.
+	// Ahead counts the local offsets that are above the other node's. They are kept.
 	Ahead int
-	// OtherContent says that the content under this version is not the other node's. After a delta of offsets: fetch the
-	// full table; after a full one: the local offsets are ahead.
+	// OtherContent says that the other node has another content under this version. After a delta of offsets the full
+	// table is needed. After a full table it means that local offsets are ahead.
 	OtherContent bool
 	// Lower are offsets of a Java master below the local ones, at most 1,000 of LowerCount.
 	Lower      []Difference
@@ -23,12 +23,13 @@ type Report struct {
 type FollowOptions struct {
 	// Force takes the full table of the master as it is: be it older, empty, or with lower offsets.
 	Force bool
-	// NoneAhead refuses a transfer of offsets after which own ones would be ahead of the master's: ErrAhead, or
+	// NoneAhead refuses a transfer of offsets after which local ones would be ahead of the master's: ErrAhead, or
 	// ErrOtherContent where only the full table can show it.
 	NoneAhead bool
 }
 
-// Follow is what becomes of a slave's table when its Tandem master's delta comes. On an error the table stays as it is.
+// Follow applies the delta of a Tandem master to a slave's table, and returns the result. After an error the table is
+// unchanged.
 func Follow(own *Table, d *Delta, o FollowOptions) (*Table, Report, error) {
 	next, r, err := followAny(own, d, o.Force)
 	switch {
@@ -74,7 +75,7 @@ func followAny(own *Table, d *Delta, force bool) (*Table, Report, error) {
 	return master, compare(own, master), nil
 }
 
-// mayReplace refuses an empty table, unless it says of each own entry that it was deleted.
+// mayReplace refuses an empty table, unless it has a tombstone for each local entry.
 func mayReplace(own, other *Table) error {
 	if other.Len() > 0 || own.Len() == 0 {
 		return nil
@@ -156,7 +157,7 @@ func (e *Edit) take(in Entry, r *Report) error {
 	return nil
 }
 
-// joinValues returns what two nodes' values of one key make together, and how many offsets of own are ahead of the other's.
+// joinValues merges two nodes' values of one key. It also returns how many local offsets are ahead of the other node's.
 func joinValues(own, other entry.Value) (entry.Value, int) {
 	switch own := own.(type) {
 	case *entry.Offsets:
@@ -201,7 +202,8 @@ func followOffsets(own, master *Table) (*Table, Report, error) {
 	return next, r, nil
 }
 
-// joinOffsets makes a table of two, with version v. Deltas do not reach back beyond it: entries may come from either.
+// joinOffsets merges two tables of offsets into one with version v. It has no deltas from earlier versions, as entries
+// may come from either table.
 func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 	var r Report
 	b := NewBuilder(own.kind)

@@ -46,9 +46,9 @@ type Outcome uint8
 
 // Outcomes of a commit.
 const (
-	Taken  Outcome = iota // or equal to what is there
-	Lower                 // below what is there, which stays
-	Staled                // older than a reset
+	Taken  Outcome = iota // The commit is at or above the stored offset.
+	Lower                 // The commit is below the stored offset, which stays.
+	Staled                // The commit is older than a reset.
 )
 
 // ValidateOffsetTopic checks the name of a topic in which a group has offsets. The group's retry topics may be longer
@@ -91,7 +91,7 @@ func (r Reset) Validate() error {
 	return validateOffset(r.Topic, r.Group, r.Queue, r.Offset, entry.NoOffset)
 }
 
-// Judge returns the offset that a commit makes of what is there, and what became of it.
+// Judge returns the offset that a queue has after the commit, and the commit's outcome.
 func (c Commit) Judge(have entry.QueueOffset, exists bool) (entry.QueueOffset, Outcome) {
 	switch {
 	case !exists:
@@ -173,7 +173,7 @@ func (e *Edit) join(key string, queues ...entry.QueueOffset) {
 	e.set(key, entry.NewOffsets(queues...))
 }
 
-// NewEpoch returns the epoch for resets of this edit, higher than all that are known.
+// NewEpoch returns the reset epoch for this edit, higher than all that are known.
 func (e *Edit) NewEpoch() (uint32, error) {
 	if e.base.epoch == entry.MaxEpoch {
 		return 0, ErrEpochs.With("kind", e.base.kind)
@@ -181,8 +181,8 @@ func (e *Edit) NewEpoch() (uint32, error) {
 	return e.base.epoch + 1, nil
 }
 
-// ResetAll takes resets, which must be valid, with the epoch of NewEpoch. Of two for one queue the later one counts, be it lower.
-// Each entry is made once.
+// ResetAll takes resets, which must be valid, with the reset epoch from NewEpoch. Of two for one queue the later one
+// wins, even if it is lower. Each entry is made once.
 func (e *Edit) ResetAll(resets []Reset, epoch uint32) {
 	type place struct{ topic, group string }
 	last := map[place]map[int32]int64{}

@@ -31,7 +31,8 @@ func (t *Table) isSlaveCopy() bool {
 	return v.State == 0 && v.Counter == 0 && v.Timestamp > 0 && v.Timestamp <= lastSlaveCopy
 }
 
-// yieldsTo reports whether t is a slave's copy, and other more than that or than the table of a new folder.
+// yieldsTo reports whether t is a slave's copy that loses against other, which is neither such a copy nor the empty
+// table of a new folder.
 func (t *Table) yieldsTo(other *Table) bool {
 	isNew := other.Len() == 0 && other.version.IsZero() && other.form == FormFull
 	return t.isSlaveCopy() && !other.isSlaveCopy() && !isNew

@@ -11,7 +11,7 @@ import (
 const (
 	// maxGone bounds the tombstones: up to twice as many are kept before the older half goes.
 	maxGone = 10_000
-	// maxSpans bounds the masters before this one whose versions are recognised.
+	// maxSpans bounds the earlier epochs from whose versions a delta can be made.
 	maxSpans = 16
 )
 
@@ -22,17 +22,17 @@ type Table struct {
 	version  entry.Version
 	upstream entry.Version
 	tree     ptree.Tree[entry.Value]
-	sum      uint64 // of the entries
-	epoch    uint32 // the highest of all offsets
+	sum      uint64 // the sum of the entries' hashes
+	epoch    uint32 // the highest reset epoch of all offsets
 
 	unknown     []entry.Field
 	unknownMark int64
 	derived     string
-	bars        bars // what forbiddenField among the unknown ones says
+	bars        bars // the parsed forbiddenField
 
 	gone  *tombstones
 	floor int64  // deltas reach back to this counter
-	spans []span // masters before the present one, the oldest first
+	spans []span // the earlier epochs, the oldest first
 }
 
 // Form says which fields of its version a file had.
@@ -45,13 +45,13 @@ const (
 	FormNoVersion
 )
 
-// span is the history of one master: counters up to last.
+// span is an earlier epoch, and the last version counter in it.
 type span struct{ state, last int64 }
 
 // tombstones are deletions, the newest first.
 type tombstones struct {
 	Tombstone
-	count  int // with all before
+	count  int // the length of the list from here on
 	before *tombstones
 }
 
@@ -67,18 +67,18 @@ type Entry struct {
 	Change int64 // counter of the version that changed it last
 	Value  entry.Value
 
-	hash uint64 // of key and value; 0: not known
+	hash uint64 // the hash of key and value, or 0 if it is unknown
 }
 
-// Hashed returns e with the hash of its key and value, which whoever has read them from their packed form knows. Together they
-// were at most MaxEntry bytes.
+// Hashed returns e with the hash of its key and value, which the caller has computed from their packed form. That form
+// must have at most MaxEntry bytes.
 func (e Entry) Hashed(hash uint64) Entry {
 	e.hash = hash
 	return e
 }
 
 // Etag is a hash of key and value: the same on every node and after a restart, another after a change. A topic's
-// notes do not count: they change in the background, and would fail an operator's precondition.
+// internal fields do not count: they change in the background, and would fail an operator's precondition.
 func (e Entry) Etag() uint64 {
 	v := e.Value
 	if t, ok := v.(*entry.TopicConfig); ok {
@@ -106,10 +106,10 @@ func (t *Table) Sum() uint64 { return t.sum + entry.HashFields(t.unknown) }
 // Len returns the number of entries.
 func (t *Table) Len() int { return t.tree.Len() }
 
-// ResetEpoch returns the highest epoch of all offsets.
+// ResetEpoch returns the highest reset epoch of all offsets.
 func (t *Table) ResetEpoch() uint32 { return t.epoch }
 
-// Unknown returns the unknown fields beside the table. The caller must not change them.
+// Unknown returns the table's unknown top-level JSON fields. The caller must not change them.
 func (t *Table) Unknown() []entry.Field { return t.unknown }
 
 // Derived returns the value of DerivedField as it came from a file; empty once the keys have changed. It is no content: it
@@ -215,7 +215,7 @@ func (t *Table) WithState(state int64) *Table {
 	return &next
 }
 
-// advance sets the version, and notes the end of a master's history.
+// advance sets the version, and records where the previous epoch has ended.
 func (t *Table) advance(v entry.Version) {
 	if v.State != t.version.State {
 		spans := append([]span{}, t.spans...)

@@ -29,32 +29,32 @@ var (
 // OwnDir is the folder for the files that RocketMQ does not have. It lies in the folder of the JSON files.
 const OwnDir = "tandem"
 
-// Disk keeps one kind. All methods but WriteTemp and WriteCopy need the caller to let one goroutine in at a time.
+// Disk keeps the files of one table. Only WriteTemp and WriteLMQCopy may be called concurrently with other methods.
 type Disk struct {
 	fsys vfs.FS
 	dir  string
 	kind entry.Kind
 
 	copies   atomic.Bool  // the table is also written for a broker with enableLmq
-	copySize atomic.Int64 // of the last such file
+	copySize atomic.Int64 // the size of the last such file
 	ofSlave  bool         // a RocketMQ broker that had the folder was a slave
 
 	journal *journal.Journal
-	saved   *table.Table // in the JSON file; nil: something else
+	saved   *table.Table // the table in the JSON file, or nil if that is unknown
 	good    bool         // the JSON file is there and can be read: it may become the backup
 	segment int64        // the first segment after the JSON file; 0: none yet
-	backup  int64        // the first one behind the backup; 0: there is no backup
-	begun   *table.Table // with which the segment that is written begins
-	number  int64        // of that segment
+	backup  int64        // the first segment after the backup, or 0 without a backup
+	begun   *table.Table // the table with which the current segment begins
+	number  int64        // the number of the current segment
 }
 
 // Size returns the bytes of the journal that lie after the file.
 func (d *Disk) Size() int64 { return d.journal.Size() }
 
-// Close ends it; what is durable stays.
+// Close closes the journal.
 func (d *Disk) Close() error { return d.journal.Close() }
 
-// Record makes what leads from start to next durable. all: next does not continue what is on the disk.
+// Record writes the delta from start to next into the journal, or with all the complete table next.
 func (d *Disk) Record(start, next *table.Table, all bool) error {
 	delta, ok := next.Since(start.Version())
 	if !ok || all || next.Version() == start.Version() {
@@ -68,12 +68,12 @@ func (d *Disk) Record(start, next *table.Table, all bool) error {
 	return d.journal.Append(appendDelta(nil, delta))
 }
 
-// Due reports whether t is not what the JSON file has.
+// Due reports whether t differs from the table in the JSON file.
 func (d *Disk) Due(t *table.Table) bool {
 	return d.saved == nil || d.saved.Version() != t.Version() || d.saved.Sum() != t.Sum()
 }
 
-// Begin begins the segment that goes on behind a file with t. Between it and End changes may be recorded.
+// Begin starts the journal segment that follows a JSON file with t. Changes may be recorded until and after FinishSave.
 func (d *Disk) Begin(t *table.Table) error {
 	if d.begun == t {
 		return nil
@@ -108,8 +108,8 @@ func (d *Disk) WriteTemp(data []byte) error {
 
 func (d *Disk) path(suffix string) string { return filepath.Join(d.dir, d.kind.File()+suffix) }
 
-// End puts the temporary file, which has t, in the place of the file, and that in the place of its backup. Between the two
-// renames only the backup is there: the journal leads on from it.
+// End renames the JSON file to its backup, and the temporary file, which has t, to the JSON file. Between the two
+// renames only the backup exists, and the journal continues from it.
 func (d *Disk) End(t *table.Table) error {
 	file := d.path("")
 	if d.good {

@@ -13,30 +13,30 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Finding is what one file of a folder is.
+// Finding is the result of reading one file.
 type Finding struct {
-	File string // below the folder
+	File string // the path below the folder
 	// Role is "file", "backup" or "journal".
 	Role    string
-	Entries int           // of a table, or records of a segment
-	Version entry.Version // of a table, or at the end of a segment
-	Err     error         // nil: it can be read
+	Entries int           // a table's entries, or a segment's records
+	Version entry.Version // a table's version, or the last one in a segment
+	Err     error         // why the file cannot be read, or nil
 	Torn    bool          // the segment ends with a write that a crash cut off, which is no damage
 }
 
-// Inspection is what a folder has of one kind.
+// Inspection describes the files of one table.
 type Inspection struct {
 	Kind    entry.Kind
 	Files   []Finding
-	Entries int           // of the table that Open would give
-	Version entry.Version // of that
+	Entries int           // the size of the table that Open would return
+	Version entry.Version // the version of that table
 	Source  Source
 	Foreign bool
 	Light   Light
-	Broken  error // why it would not be complete
+	Broken  error // why that table would not be complete
 }
 
-// Inspect reads all that a folder has of a kind and changes nothing.
+// Inspect reads all files of a table, and changes nothing.
 func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 	out := Inspection{Kind: kind}
 	d := &Disk{fsys: fsys, dir: dir, kind: kind}

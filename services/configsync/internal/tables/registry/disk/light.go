@@ -18,15 +18,15 @@ import (
 // Light says what becomes of the consumer offsets that a broker with enableLmq has left in its own file.
 type Light uint8
 
-// What becomes of them.
+// These are the outcomes for the offsets in the file of a broker with enableLmq.
 const (
 	NoLight      Light = iota // there is no such file, or it is this node's copy
-	LightTaken                // they take the place of the table
-	LightJoined               // an earlier release has passed them over; each higher one counts
-	LightIgnored              // they are of an earlier time
+	LightTaken                // its offsets replace the table
+	LightJoined               // an earlier release has ignored the file, so its higher offsets count
+	LightIgnored              // its offsets are outdated
 )
 
-// String says it in a sentence for the operator.
+// String explains the outcome to the operator.
 func (l Light) String() string {
 	return [...]string{
 		"",
@@ -51,7 +51,7 @@ func (d *Disk) readWithLight(segments []journal.Segment) (Loaded, error) {
 	return l, nil
 }
 
-// withLight decides between l and the offsets that a broker with enableLmq has left.
+// withLight decides between the loaded table and the offsets that a broker with enableLmq has left.
 func (d *Disk) withLight(l Loaded, found shape.LightOffsets, segments []journal.Segment) Loaded {
 	light, err := d.readLight()
 	own := len(segments) > 0 && !l.Foreign // Tandem was the last to write consumerOffset.json

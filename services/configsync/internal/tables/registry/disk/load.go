@@ -20,18 +20,18 @@ import (
 
 const backupSuffix = ".bak"
 
-// Loaded is what the disk says of one kind.
+// Loaded is a table as it was read from the disk, with how that went.
 type Loaded struct {
 	Table    *table.Table
 	Source   Source
-	Replayed int   // records after the file
+	Replayed int   // the journal records that were applied to the file
 	Foreign  bool  // another program wrote the file since
 	Broken   error // why the table is not complete
 	Why      error // why the file could not be read
 	Light    Light // what has become of the offsets of a broker with enableLmq
 
-	// Inherited says that the journal has never had the state of the table's version. That state may be no epoch of
-	// this group: RocketMQ in controller mode writes its controller's epoch there.
+	// Inherited says that the journal has never had the table's state version. That state may be no epoch of this
+	// group: RocketMQ in controller mode writes its controller's epoch there.
 	Inherited bool
 
 	good bool // the file itself can be read
@@ -43,9 +43,9 @@ type Source uint8
 
 // Sources.
 const (
-	Fresh       Source = iota // there was nothing
+	Fresh       Source = iota // there were no files
 	FromFile                  // the JSON file
-	FromBackup                // its backup
+	FromBackup                // the backup of the JSON file
 	FromJournal               // the journal alone
 	Nothing                   // no copy could be used
 )
@@ -59,8 +59,7 @@ func (s Source) String() string {
 	return "unknown"
 }
 
-// Open reads the table of a kind. It fails where a file is of an unknown shape, and where the disk does not say what is
-// there.
+// Open reads one table. It fails if a file has an unknown shape, or if the disk cannot be read.
 func Open(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
 	return (&Disk{fsys: fsys, dir: dir, kind: kind}).open()
 }
@@ -83,7 +82,7 @@ func (d *Disk) open() (*Disk, Loaded, error) {
 	case l.Foreign && unsaved(segments):
 		err = j.Aside()
 	default:
-		err = j.Renew() // what is shown from now on has been saved
+		err = j.Renew() // Nothing is published that is not durable.
 	}
 	if err != nil {
 		return nil, Loaded{}, errors.Join(err, j.Close())
@@ -104,7 +103,7 @@ func (d *Disk) LeftInControllerMode() bool {
 	return shape.LeftInControllerMode(d.fsys, filepath.Dir(d.dir))
 }
 
-// unsaved reports whether the newest segment has changes that its file has not.
+// unsaved reports whether the newest segment has changes that its file lacks.
 func unsaved(segments []journal.Segment) bool {
 	return len(segments) > 0 && len(segments[len(segments)-1].Records) > 0
 }
@@ -131,7 +130,7 @@ func (d *Disk) readFile(name string) (*table.Table, error) {
 
 func (d *Disk) read(segments []journal.Segment) (Loaded, error) {
 	segments = slices.DeleteFunc(slices.Clone(segments), func(s journal.Segment) bool {
-		return s.Base == nil && !s.Damaged // a crash while it was begun
+		return s.Base == nil && !s.Damaged // A crash has interrupted its creation.
 	})
 	for _, s := range segments {
 		if _, err := parseBase(d.kind, s.Base); s.Base != nil && err != nil {
@@ -178,8 +177,8 @@ func incomplete(kind entry.Kind, cause error) Loaded {
 	return Loaded{Table: table.New(kind), Source: Nothing, Broken: ErrBroken.With("file", kind.File()).Wrap(cause)}
 }
 
-// connect finds the segment that goes on where the table ends, and takes what it and those after it say. foreign: there
-// is none.
+// connect finds the segment that continues the table, and replays it and the later ones. If there is none, it sets
+// Foreign.
 func (l *Loaded) connect(segments []journal.Segment) {
 	for i := len(segments) - 1; i >= 0; i-- {
 		b, err := l.base(segments[i])
@@ -211,7 +210,7 @@ func (l *Loaded) base(s journal.Segment) (base, error) {
 	return parseBase(l.Table.Kind(), s.Base)
 }
 
-// replay takes the records of segments, of which the first fits. Where they have a hole the table is not complete.
+// replay applies the records of segments, of which the first continues the table. A gap in them makes the table broken.
 func (l *Loaded) replay(segments []journal.Segment) {
 	for _, s := range segments {
 		b, err := l.base(s)
@@ -260,7 +259,7 @@ func (l *Loaded) newer(segments []journal.Segment) bool {
 	return true
 }
 
-// inherit gives the offsets of a file that another program wrote the epochs that the journal knows.
+// inherit gives the offsets of a file that another program wrote the reset epochs that the journal knows.
 func inherit(t *table.Table, segments []journal.Segment) *table.Table {
 	if !t.Kind().Offsets() {
 		return t

@@ -33,11 +33,11 @@ func parseDelta(kind entry.Kind, payload []byte) (*table.Delta, error) {
 	return a.Delta()
 }
 
-// base says what content a segment begins with: its version and sum, and what a JSON file does not say of it.
+// base identifies the table that a segment begins with, and has the reset epochs, which a JSON file cannot hold.
 type base struct {
 	version entry.Version
 	sum     uint64
-	epochs  *table.Delta // entries with an epoch
+	epochs  *table.Delta // the entries that have a reset epoch
 }
 
 func appendBase(b []byte, t *table.Table) []byte {

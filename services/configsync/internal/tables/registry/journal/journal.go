@@ -24,7 +24,7 @@ var ErrFault = errdefs.New(errdefs.DataLoss, "JOURNAL_FAULT", "the journal's sta
 const (
 	magic      = "TANDEMJ1"
 	recordWord = 0x54_4A_52_31 // "TJR1"
-	headSize   = 12            // of a record: word, length, checksum
+	headSize   = 12            // a record's magic word, length and checksum
 	suffix     = ".journal"
 )
 
@@ -37,7 +37,7 @@ var ErrFormat = errdefs.New(errdefs.FailedPrecondition, "JOURNAL_FORMAT", "the j
 // Segment is what Open found in one file.
 type Segment struct {
 	Number  int64
-	Base    []byte   // nil: the crash came before it was durable; there are no records then
+	Base    []byte   // nil if a crash came before it was durable; there are no records then
 	Records [][]byte // in the order of the Appends
 	Torn    bool     // an unfinished record was left out
 	Damaged bool     // records after a broken one were left out
@@ -49,9 +49,9 @@ type Journal struct {
 	dir  string
 	name string
 
-	numbers []int64 // of the segments on the disk, ascending
+	numbers []int64 // the numbers of the segments on the disk, ascending
 	next    int64
-	file    vfs.File // the segment that is written, nil: none yet
+	file    vfs.File // the current segment, or nil
 	end     int64
 	fault   error
 }
@@ -206,15 +206,15 @@ func (j *Journal) Numbers() []int64 { return slices.Clone(j.numbers) }
 // Size returns the bytes of the segment that is written.
 func (j *Journal) Size() int64 { return j.end }
 
-// Rotate begins the next segment and returns its number; it is durable with its base on return. Never is more than one
-// record written and not synced: a broken record with a complete one behind it can be no crash's work.
+// Rotate begins the next segment and returns its number; it is durable with its base on return. At most one record is
+// ever unsynced, so a crash cannot leave a broken record before a complete one.
 func (j *Journal) Rotate(base []byte) (int64, error) {
 	if j.fault != nil {
 		return 0, j.fault
 	}
 	data := appendRecord([]byte(magic), base)
 	number := j.next
-	j.next++ // also where it fails: the name may be there
+	j.next++ // A failed attempt may leave a file with this number.
 	f, err := j.fsys.OpenFile(j.path(number), os.O_RDWR|os.O_CREATE|os.O_EXCL|vfs.Brief, 0o644)
 	if err != nil {
 		return 0, fmt.Errorf("begin segment: %w", err)

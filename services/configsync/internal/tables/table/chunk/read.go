@@ -80,7 +80,7 @@ func (c *content) ReadEntry(r *packed.Reader, change int64, absent uint32) error
 		r.Failf("an entry of %d bytes: %.80q", len(text), e.Key)
 	}
 	if r.Err() != nil {
-		return nil //nolint:nilerr // the row reports the reader's error
+		return nil //nolint:nilerr // the sequence reports the reader's error
 	}
 	return c.delta.Add(e.Hashed(entry.HashPacked(text)))
 }

@@ -15,7 +15,7 @@ const (
 	usualEntry = 48 // bytes of a topic; only a guess
 )
 
-// Split returns the chunks of a delta, at least one. They are the caller's.
+// Split returns the chunks of a delta, at least one. The caller owns them.
 func Split(d *table.Delta) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		entries := d.All()
@@ -25,18 +25,18 @@ func Split(d *table.Delta) iter.Seq[[]byte] {
 	}
 }
 
-// Splitter makes the chunks of a delta one after the other. Its entries are in a slice or, of a complete table, in that: so they need not
-// be copied.
+// Splitter makes the chunks of a delta one after the other. It reads the entries of a complete table from that table,
+// so they need not be copied.
 type Splitter struct {
-	delta   *table.Delta // its head
-	total   int          // entries
-	left    int          // entries that come yet
+	delta   *table.Delta // It supplies the head of each chunk.
+	total   int          // the number of all entries
+	left    int          // the number of entries that are not in a chunk yet
 	entries []table.Entry
 	table   *table.Table
-	last    string            // key of the table's last entry that came
-	deleted []table.Tombstone // that come yet
+	last    string            // the last key of the table that is in a chunk
+	deleted []table.Tombstone // the deletions that are not in a chunk yet
 	seq     int
-	size    int // of the chunk before
+	size    int // the size of the previous chunk
 	done    bool
 }
 
@@ -46,7 +46,7 @@ func SplitTable(t *table.Table) *Splitter {
 	return &Splitter{delta: d, table: t, left: t.Len(), total: t.Len(), deleted: d.Deleted}
 }
 
-// Next returns the next chunk, which is the caller's; nil after the last one.
+// Next returns the next chunk, which the caller owns, or nil after the last one.
 func (s *Splitter) Next() []byte {
 	if s.done {
 		return nil
@@ -68,7 +68,7 @@ func (s *Splitter) Next() []byte {
 	return b
 }
 
-// Last reports whether a chunk that Split made is the last one of its row.
+// Last reports whether a chunk that Split made is the last one of its sequence.
 func Last(chunk []byte) bool { return tablechunk.IsLast(chunk) }
 
 func (s *Splitter) appendHead(b []byte) []byte {

@@ -6,7 +6,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 )
 
-// FieldDifference is a JSON field that two configs say differently; empty where one has it not.
+// FieldDifference is a JSON field in which two configs differ. A missing value is empty.
 type FieldDifference struct{ Name, Left, Right string }
 
 // Differences returns the fields in which two topics or two groups differ.

@@ -14,9 +14,9 @@
 //
 // # Offsets
 //
-// A queue's offset carries the number of the last reset it follows, its epoch. Two of them join to the higher (epoch,
-// offset): within an epoch offsets only grow, and only a reset, which takes a new epoch, lowers one. A reset to NoOffset
-// removes the offset. Join is commutative, associative and idempotent.
+// A queue's offset carries the number of the last reset it follows, its reset epoch. Two of them join to the higher
+// (reset epoch, offset): within a reset epoch offsets only grow, and only a reset, which takes a new one, lowers one. A
+// reset to NoOffset removes the offset. Join is commutative, associative and idempotent.
 //
 // What this package does not do: it keeps no tables and decides nothing about versions beyond their order.
 package entry

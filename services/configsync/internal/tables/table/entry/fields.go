@@ -56,7 +56,7 @@ func validateAttributes(m map[string]string) error {
 	return nil
 }
 
-// validateUnknown checks that fields can be written among those that props has.
+// validateUnknown checks that unknown fields are well-formed, and that none has the name of a known property.
 func validateUnknown[T any](fields []Field, props []property[T]) error {
 	total := 0
 	for i, f := range fields {

@@ -15,19 +15,19 @@ type GroupConfig struct {
 	ConsumeEnable            bool
 	ConsumeFromMinEnable     bool
 	ConsumeBroadcastEnable   bool
-	ConsumeMessageOrderly    bool // 5.x
+	ConsumeMessageOrderly    bool // since RocketMQ 5
 	RetryQueues              int32
 	RetryMax                 int32
 	BrokerID                 int64
 	SlowBrokerID             int64 // whichBrokerWhenConsumeSlowly
 	NotifyConsumerIDsChanged bool
-	SysFlag                  int32             // 5.x
-	ConsumeTimeoutMinutes    int32             // 5.x
-	RetryPolicy              string            // 5.x: JSON of groupRetryPolicy
-	Attributes               map[string]string // 5.x
-	Unknown                  []Field           // in the order of their names
+	SysFlag                  int32             // since RocketMQ 5
+	ConsumeTimeoutMinutes    int32             // since RocketMQ 5
+	RetryPolicy              string            // since RocketMQ 5: the JSON of groupRetryPolicy
+	Attributes               map[string]string // since RocketMQ 5
+	Unknown                  []Field           // unknown JSON fields, sorted by name
 
-	missing uint32 // properties that the text it was read from has not
+	missing uint32 // a bit for each property that its JSON lacked
 }
 
 // DefaultRetryPolicy is what RocketMQ 5 writes for a group without one.
@@ -54,7 +54,7 @@ var groupProperties = []property[GroupConfig]{
 		name: "groupRetryPolicy",
 		read: func(r *fastjson.Reader, g *GroupConfig) error {
 			policy, err := r.Raw()
-			if policy != DefaultRetryPolicy { // else one string for all groups
+			if policy != DefaultRetryPolicy { // All other groups share one string.
 				g.RetryPolicy = policy
 			}
 			return err
@@ -78,7 +78,7 @@ func ReadGroup(r *fastjson.Reader, key string) (*GroupConfig, error) {
 	if g.Name != key {
 		return nil, r.Shape("group %.80q is stored under the name %.80q", g.Name, key)
 	}
-	g.Name = key // one string for both
+	g.Name = key // The name shares its memory with the key.
 	return g, nil
 }
 

@@ -11,15 +11,15 @@ import (
 // MaxQueues bounds the queues of a topic, as in RocketMQ: the offsets of all of them fit into an entry.
 const MaxQueues = 65_535
 
-// fileNames are the fields as RocketMQ's files call them, by the names that Validate has.
+// fileNames maps the names of fields in the errors of Validate to their names in RocketMQ's files.
 var fileNames = map[string]string{
 	"read_queues": "readQueueNums", "write_queues": "writeQueueNums", "filter_type": "topicFilterType", "sys_flag": "topicSysFlag",
 	"retry_queues": "retryQueueNums", "retry_max": "retryMaxTimes", "broker_id": "brokerId", "slow_broker_id": "whichBrokerWhenConsumeSlowly",
 	"consume_timeout_minutes": "consumeTimeoutMinute", "retry_policy": "groupRetryPolicy", "topic": "name", "group": "name",
 }
 
-// ValidateImported checks what an operator may bring under a key in a file. It is what a change may put in, and what a broker writes
-// beyond that: topics without queues (static ones), the priority bit, and names of its own making (see importedName).
+// ValidateImported checks an entry of an imported file. It allows what Validate allows, and what a broker writes beyond
+// that: topics without queues (static ones), the priority bit, and the names that importedName accepts.
 func ValidateImported(key string, v Value) error {
 	err := validateImported(key, v)
 	e := errdefs.As(err)
@@ -76,8 +76,8 @@ func importedOffsetKey(key string) error {
 // maxImportedTopic is the length of a retry topic of POP: %RETRY%, a group, a separator, a topic.
 const maxImportedTopic = len(rocketmq.RetryPrefix) + rocketmq.MaxGroup + 1 + rocketmq.MaxTopic
 
-// importedName takes what a change may name, and the dots of hosts and clusters that brokers call topics by, and the plus of a retry
-// topic of POP.
+// importedName accepts ordinary names, the dots in topics that brokers name after hosts and clusters, and the plus sign
+// in a retry topic of POP.
 func importedName(field, name string, limit int) error {
 	plain := strings.NewReplacer(".", "-", "+", "-").Replace(name)
 	return validateName(field, plain, limit)

@@ -16,7 +16,7 @@ const (
 	Groups
 )
 
-// Kinds returns all of them.
+// Kinds returns all four kinds.
 func Kinds() []Kind { return []Kind{Topics, ConsumerOffsets, DelayOffsets, Groups} }
 
 type kindNames struct{ name, file string }
@@ -50,7 +50,7 @@ func (k Kind) Offsets() bool { return k == ConsumerOffsets || k == DelayOffsets 
 // Version is RocketMQ's DataVersion.
 type Version struct {
 	State     int64 // stateVersion: the epoch of the master that made it
-	Timestamp int64 // ms
+	Timestamp int64 // ms since 1970
 	Counter   int64 // one more with each change
 }
 

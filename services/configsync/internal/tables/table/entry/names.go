@@ -24,7 +24,7 @@ const (
 	MaxKey = 32 << 10
 )
 
-// ValidateTopicName holds name against TopicValidator's rules. The topics of a group's retries and dead letters may be
+// ValidateTopicName checks name against TopicValidator's rules. The topics of a group's retries and dead letters may be
 // as long as the group's name makes them.
 func ValidateTopicName(name string) error {
 	for _, prefix := range []string{rocketmq.RetryPrefix, rocketmq.DeadLetterPrefix} {
@@ -45,7 +45,7 @@ func ValidateConsumedTopic(name string) error {
 	return cmp.Or(validateName("topic", parent, rocketmq.MaxTopic), rocketmq.CheckLiteTopic(lite))
 }
 
-// ValidateGroupName holds name against RocketMQ's rules for consumer groups.
+// ValidateGroupName checks name against RocketMQ's rules for consumer groups.
 func ValidateGroupName(name string) error { return validateName("group", name, rocketmq.MaxGroup) }
 
 func validateName(field, name string, limit int) error {
@@ -65,7 +65,7 @@ func validateName(field, name string, limit int) error {
 // OffsetKey is the key of a group's offsets in a topic.
 func OffsetKey(topic, group string) string { return topic + "@" + group }
 
-// SplitOffsetKey parts a key at its first @.
+// SplitOffsetKey splits a key at its first @.
 func SplitOffsetKey(key string) (topic, group string, ok bool) {
 	topic, group, ok = strings.Cut(key, "@")
 	return topic, group, ok && topic != "" && group != ""
@@ -74,14 +74,13 @@ func SplitOffsetKey(key string) (topic, group string, ok bool) {
 // DelayKey is the key of a delay level.
 func DelayKey(level int32) string { return strconv.Itoa(int(level)) }
 
-// ParseDelayKey is the way back; false for a key that DelayKey does not make of a level from 1 to MaxDelayLevel.
+// ParseDelayKey returns the level of a key, or false unless it is the DelayKey of a level from 1 to MaxDelayLevel.
 func ParseDelayKey(key string) (int32, bool) {
 	n, err := strconv.ParseInt(key, 10, 32)
 	return int32(n), err == nil && n >= 1 && n <= MaxDelayLevel && DelayKey(int32(n)) == key
 }
 
-// ValidateKey checks what a table of the kind may have as a key, which is more than a change may name: what a broker wrote
-// is kept.
+// ValidateKey checks a key of a table. It allows more than a change may name, because what a broker wrote is kept.
 func ValidateKey(kind Kind, key string) error {
 	switch ok := key != "" && len(key) <= MaxKey && utf8.ValidString(key); {
 	case !ok:

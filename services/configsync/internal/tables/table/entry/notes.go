@@ -10,9 +10,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
-// A topic's notes are what Tandem keeps for itself: the grace, what other broker groups have of it, and since when it
-// has a window. They are among the unknown fields, so every release and every file carries them, and they are no
-// settings: a change or an import cannot set them.
+// A topic's internal fields are what Tandem keeps for itself: the grace period of closed queues, its queues in other
+// broker groups, and since when it has a window for duplicates. They are among the unknown fields, so every release and
+// every file carries them. A change or an import cannot set them.
 
 func isNote(f Field) bool {
 	return f.Name == rocketmq.FieldGraceQueues || f.Name == rocketmq.FieldGraceEnd ||
@@ -29,7 +29,8 @@ func (t *TopicConfig) WithoutNotes() *TopicConfig {
 	return &c
 }
 
-// Grace returns the write queues of the topic's old route, and until when they take sends (ms); 0, 0: there is none.
+// Grace returns the write queues of the topic's old route, and until when they take sends (ms). Both are 0 without a
+// grace period.
 func (t *TopicConfig) Grace() (queues int32, end int64) {
 	if len(t.Unknown) == 0 {
 		return 0, 0
@@ -50,8 +51,8 @@ func (t *TopicConfig) writable() int32 {
 	return t.WriteQueues
 }
 
-// After returns t as it takes the place of old, which may be nil, at the time now: with the notes of old, and with a
-// grace of that length if it has fewer writable queues. Times are in milliseconds.
+// After returns t as it takes the place of old, which may be nil, at the time now: with the internal fields of old, and
+// with a grace period of that length if it has fewer writable queues. Times are in milliseconds.
 func (t *TopicConfig) After(old *TopicConfig, now, grace int64) *TopicConfig {
 	t = t.WithoutNotes()
 	if old == nil {
@@ -86,8 +87,8 @@ func (t *TopicConfig) hasWindow() bool {
 	return rocketmq.DedupWindow("", t.Attributes[rocketmq.AttributeDedupWindow]) > 0
 }
 
-// withWindowSince notes that time if the topic has a window. So a topic that is created again does not take the
-// messages of the deleted one for first copies.
+// withWindowSince records since when the topic has its window for duplicates, if it has one. So a topic that is created
+// again does not take the messages of the deleted one for first copies.
 func (t *TopicConfig) withWindowSince(since string) *TopicConfig {
 	if since == "" || !t.hasWindow() {
 		return t
@@ -97,7 +98,7 @@ func (t *TopicConfig) withWindowSince(since string) *TopicConfig {
 	return t
 }
 
-// Elsewhere is what another broker group has of a topic.
+// Elsewhere describes the queues that another broker group has of a topic, as RocketMQ's QueueData does.
 type Elsewhere struct {
 	Broker      string `json:"brokerName"`
 	Displaced   bool   `json:"displacedLiteTopics,omitempty"`
@@ -107,7 +108,7 @@ type Elsewhere struct {
 	WriteQueues int32  `json:"writeQueueNums"`
 }
 
-// Elsewhere returns the notes on other broker groups, by their names.
+// Elsewhere returns the topic's queues in other broker groups, sorted by the groups' names.
 func (t *TopicConfig) Elsewhere() (all []Elsewhere) {
 	if raw := GetField(t.Unknown, rocketmq.FieldElsewhere); raw == "" || json.Unmarshal([]byte(raw), &all) != nil {
 		return nil
@@ -115,8 +116,8 @@ func (t *TopicConfig) Elsewhere() (all []Elsewhere) {
 	return all
 }
 
-// WithElsewhere returns the topic with these notes in place of its notes on the same broker groups. Displaced changes
-// only for the broker groups in displaced, as most writers of notes know nothing of it.
+// WithElsewhere returns the topic with this queue data in place of its data about the same broker groups. Displaced
+// changes only for the broker groups in displaced, as most callers know nothing of it.
 func (t *TopicConfig) WithElsewhere(notes []Elsewhere, displaced map[string]bool) (*TopicConfig, error) {
 	old, flags := t.Elsewhere(), map[string]bool{}
 	for _, note := range old {

@@ -13,13 +13,13 @@ import (
 // NoOffset is the offset of a queue whose offset was removed by a reset.
 const NoOffset = -1
 
-// MaxEpoch is the last epoch; a table that has reached it takes no reset any more.
+// MaxEpoch is the last reset epoch; a table that has reached it takes no reset any more.
 const MaxEpoch = math.MaxUint32
 
 // QueueOffset is where a group goes on in a queue.
 type QueueOffset struct {
 	Queue  int32
-	Resets uint32 // the reset epoch: the table's count of resets at the last one of this offset
+	Resets uint32 // the number of the last reset of this offset, counted over the table
 	Offset int64  // next offset to consume, or NoOffset
 }
 
@@ -36,7 +36,7 @@ type Offsets struct {
 	queues []QueueOffset // in the order of the queues
 }
 
-// NewOffsets makes a value of queues in any order; of two for one queue their Join counts.
+// NewOffsets returns the offsets of these queues, which may come in any order. Two offsets of one queue are joined.
 func NewOffsets(queues ...QueueOffset) *Offsets {
 	return new(Offsets).JoinAll(queues)
 }
@@ -64,7 +64,7 @@ func (o *Offsets) Get(queue int32) (QueueOffset, bool) {
 	return QueueOffset{}, false
 }
 
-// JoinAll returns o joined with queues, in any order; o itself where they bring nothing. It is made once, however many they are.
+// JoinAll returns o joined with these queues, which may come in any order. It returns o itself if they change nothing.
 func (o *Offsets) JoinAll(queues []QueueOffset) *Offsets {
 	fresh, brings := 0, false
 	for _, q := range queues {
@@ -94,10 +94,10 @@ func (o *Offsets) JoinAll(queues []QueueOffset) *Offsets {
 	return &Offsets{queues: append(out, own...)}
 }
 
-// Join returns the two joined; o itself where the other brings nothing.
+// Join returns the higher offset of each queue. It returns o itself if other changes nothing.
 func (o *Offsets) Join(other *Offsets) *Offsets { return o.JoinAll(other.queues) }
 
-// Resets returns the highest epoch in it.
+// Resets returns the highest reset epoch of all queues.
 func (o *Offsets) Resets() uint32 {
 	var epoch uint32
 	for _, q := range o.queues {
@@ -109,13 +109,13 @@ func (o *Offsets) Resets() uint32 {
 // Kind is ConsumerOffsets.
 func (o *Offsets) Kind() Kind { return ConsumerOffsets }
 
-// Equal reports whether all queues have equal offsets and epochs.
+// Equal reports whether all queues have equal offsets and reset epochs.
 func (o *Offsets) Equal(v Value) bool {
 	other, ok := v.(*Offsets)
 	return ok && slices.Equal(o.queues, other.queues)
 }
 
-// ReadOffsets reads a map from queue to offset. Its epochs are 0.
+// ReadOffsets reads a map from queue to offset. Its reset epochs are 0.
 func ReadOffsets(r *fastjson.Reader) (*Offsets, error) {
 	o := &Offsets{}
 	err := r.Object(func(key []byte) error {
@@ -138,8 +138,8 @@ func ReadOffsets(r *fastjson.Reader) (*Offsets, error) {
 	return o, err
 }
 
-// Present reports whether a queue has an offset that RocketMQ can be given: NoOffset after a reset is none, but one that
-// was read from a file is.
+// Present reports whether the offset is written into RocketMQ's JSON. NoOffset is left out after a reset, but is kept
+// if it came from a file.
 func (q QueueOffset) Present() bool { return q.Offset != NoOffset || q.Resets == 0 }
 
 // Write writes the map from queue to offset.
@@ -159,12 +159,13 @@ func (o *Offsets) Any() bool {
 	return o != nil && slices.ContainsFunc(o.queues, func(q QueueOffset) bool { return q.Offset != NoOffset })
 }
 
-// Visible reports whether any queue is present, or none was ever there.
+// Visible reports whether the entry is written into RocketMQ's JSON, which it is unless resets have removed all its
+// queues.
 func (o *Offsets) Visible() bool {
 	return len(o.queues) == 0 || slices.ContainsFunc(o.queues, QueueOffset.Present)
 }
 
-// AppendJSON appends the compact form, without epochs.
+// AppendJSON appends the compact form, without reset epochs.
 func (o *Offsets) AppendJSON(b []byte) []byte {
 	w := fastjson.NewWriter(b, false)
 	o.Write(w)
@@ -174,12 +175,12 @@ func (o *Offsets) AppendJSON(b []byte) []byte {
 // Delay is where the delivery of a delay level goes on.
 type Delay struct {
 	Offset int64  // next offset in the level's queue
-	Resets uint32 // the reset epoch: the table's count of resets at the last one of this offset
+	Resets uint32 // the number of the last reset of this offset, counted over the table
 }
 
 func (d *Delay) queue() QueueOffset { return QueueOffset{Resets: d.Resets, Offset: d.Offset} }
 
-// Join returns the higher of the two; d itself where the other brings nothing.
+// Join returns the higher of two offsets of a delay level.
 func (d *Delay) Join(o *Delay) *Delay {
 	if d.queue().Join(o.queue()) == d.queue() {
 		return d
@@ -190,7 +191,7 @@ func (d *Delay) Join(o *Delay) *Delay {
 // Kind is DelayOffsets.
 func (d *Delay) Kind() Kind { return DelayOffsets }
 
-// Equal reports whether offset and epoch are equal.
+// Equal reports whether offset and reset epoch are equal.
 func (d *Delay) Equal(v Value) bool {
 	o, ok := v.(*Delay)
 	return ok && *d == *o

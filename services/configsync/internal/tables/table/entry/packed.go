@@ -10,13 +10,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 )
 
-// AppendPacked appends a key and its value in the form of chunks, which is the same for all that are equal and for no others.
+// AppendPacked appends a key and its value in the form of chunks. Two entries have the same bytes exactly if they are
+// equal.
 func AppendPacked(b []byte, key string, v Value) []byte {
 	return v.appendPacked(packed.AppendText(b, key))
 }
 
-// Absent says which fields the text that a config came from had not, a bit for each in the order of their names, as far as they
-// have their defaults: they need not be written. It is no part of the meaning.
+// Absent returns a bit for each field, in the order of their names, that the config's JSON lacked and that still has
+// its default. Such fields need not be written. The bits do not count for equality.
 func Absent(v Value) uint32 {
 	switch v := v.(type) {
 	case *TopicConfig:
@@ -39,14 +40,14 @@ func absent[T any](props []property[T], v *T, missing uint32) uint32 {
 
 // Unpacker reads what AppendPacked wrote. The zero value is ready.
 type Unpacker struct {
-	topics []TopicConfig // room for the next ones
+	topics []TopicConfig // preallocated room for the next topics
 }
 
 // topicBlock is how many topics are allocated together where all or none of them are kept.
 const topicBlock = 16
 
-// Read reads a key and its value, which has the fields that absent says not; the reader has the error. What it takes comes from
-// AppendPacked byte for byte the same. With shared, topics lie beside each other as texts do.
+// Read reads a key and its value, and leaves any error in the reader. absent has the bits of AbsentFields. It accepts
+// only the exact bytes that AppendPacked writes. With shared, topics are allocated in blocks.
 func (u *Unpacker) Read(r *packed.Reader, kind Kind, absent uint32, shared bool) (string, Value) {
 	key := r.Text()
 	var v Value
@@ -208,7 +209,7 @@ func AppendFields(b []byte, fields []Field) []byte {
 	return b
 }
 
-// ReadFields reads them.
+// ReadFields reads what AppendFields has written.
 func ReadFields(r *packed.Reader) []Field {
 	var out []Field
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
@@ -230,7 +231,7 @@ func (o *Offsets) appendPacked(b []byte) []byte {
 	return b
 }
 
-// appendPacked appends it without its queue.
+// appendPacked appends the reset epoch and the offset, without the queue's id.
 func (q QueueOffset) appendPacked(b []byte) []byte {
 	return binary.AppendVarint(binary.AppendUvarint(b, uint64(q.Resets)), q.Offset)
 }

@@ -25,7 +25,7 @@ const (
 	MultiTag  = "MULTI_TAG"
 )
 
-// TopicConfig is RocketMQ's.
+// TopicConfig is RocketMQ's TopicConfig.
 type TopicConfig struct {
 	Name        string
 	ReadQueues  int32
@@ -34,10 +34,10 @@ type TopicConfig struct {
 	FilterType  string // SingleTag or MultiTag
 	SysFlag     int32  // 1: unit, 2: unit-sub
 	Order       bool
-	Attributes  map[string]string // 5.x
-	Unknown     []Field           // in the order of their names
+	Attributes  map[string]string // since RocketMQ 5
+	Unknown     []Field           // unknown JSON fields, sorted by name
 
-	missing uint32 // properties that the text it was read from has not
+	missing uint32 // a bit for each property that its JSON lacked
 }
 
 // NewTopic returns a config with RocketMQ's defaults.
@@ -57,7 +57,7 @@ var topicProperties = []property[TopicConfig]{
 			switch {
 			case err != nil:
 			case name == SingleTag:
-				t.FilterType = SingleTag // one string for all topics
+				t.FilterType = SingleTag // All topics share one string.
 			case name == MultiTag:
 				t.FilterType = MultiTag
 			default:
@@ -82,7 +82,7 @@ func ReadTopic(r *fastjson.Reader, key string) (*TopicConfig, error) {
 	if t.Name != key {
 		return nil, r.Shape("topic %.80q is stored under the name %.80q", t.Name, key)
 	}
-	t.Name = key // one string for both
+	t.Name = key // The name shares its memory with the key.
 	return t, nil
 }
 

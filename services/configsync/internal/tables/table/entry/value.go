@@ -40,14 +40,14 @@ func HashFields(fields []Field) uint64 {
 // property describes one JSON field of a config T.
 type property[T any] struct {
 	name string
-	// read takes the value.
+	// read parses the field's value into v.
 	read func(r *fastjson.Reader, v *T) error
-	// write writes it; nothing is called for a field that missing says was not there and that plain says has its default.
+	// write writes the field's value. It is not called for a field that the JSON lacked and that still has its default.
 	write func(w *fastjson.Writer, v *T)
 	plain func(v *T) bool
 }
 
-// readConfig reads a config. missing gets a bit for each property that the text has not.
+// readConfig reads a config. missing gets a bit for each property that the text lacks.
 func readConfig[T any](r *fastjson.Reader, props []property[T], v *T, missing *uint32, unknown *[]Field) error {
 	*missing = 1<<len(props) - 1
 	return r.Object(func(key []byte) error {

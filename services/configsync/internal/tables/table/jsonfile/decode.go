@@ -24,18 +24,19 @@ func tableField(kind entry.Kind) string {
 	}
 }
 
-// wireOnly are fields that RocketMQ 5 adds to an answer and never writes to the file.
+// wireOnly reports whether RocketMQ 5 adds a field only to its answers, and never writes it to the file.
 func wireOnly(name string) bool {
 	return name == "mappingDataVersion" || name == "topicQueueMappingDetailMap" || name == "topicQueueMappingInfoMap"
 }
 
-// pullField has what RocketMQ 5.5 last sent to each consumer. Brokers note it anew, so it is left out where it is too large to keep.
+// pullField has what RocketMQ 5.5 last sent to each consumer. Brokers record it anew, so it is left out where it is too
+// large to keep.
 const pullField = "pullOffsetTable"
 
 // Decode reads a table. Its deltas reach back to the version that it has here.
 func Decode(kind entry.Kind, data []byte) (*table.Table, error) { return decode(kind, data, nil) }
 
-// decode is Decode. If there is a builder light, it gets the offsets of light groups.
+// decode is Decode, and adds the offsets of LMQ groups to light unless that is nil.
 func decode(kind entry.Kind, data []byte, light *table.Builder) (*table.Table, error) {
 	d := decoder{kind: kind, reader: fastjson.NewReader(data), build: table.NewBuilder(kind), form: table.FormNoVersion}
 	d.light = light
@@ -83,7 +84,7 @@ type decoder struct {
 	version entry.Version
 	form    table.Form
 	unknown []entry.Field
-	extra   int // bytes in unknown
+	extra   int // the size of the unknown fields, in bytes
 }
 
 func (d *decoder) unknownField(name string) error {

@@ -8,7 +8,7 @@ type Editor[V any] struct {
 	owner *owner
 }
 
-// Edit begins with what t has.
+// Edit returns an Editor that starts from t.
 func (t Tree[V]) Edit() *Editor[V] { return &Editor[V]{tree: t, owner: &owner{}} }
 
 // Tree returns what the edit has made so far. Later changes do not touch it.

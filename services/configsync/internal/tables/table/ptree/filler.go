@@ -4,15 +4,15 @@ package ptree
 // value is empty.
 type Filler[V any] struct {
 	leaves []kid[V]
-	leaf   []Item[V] // the one that is being filled
-	high   int64     // of leaf
+	leaf   []Item[V] // the leaf that is being filled
+	high   int64     // the highest revision in that leaf
 	last   string
 }
 
 // Len returns the number of items.
 func (f *Filler[V]) Len() int { return len(f.leaves)*maxWidth + len(f.leaf) }
 
-// Put puts an item after the others; false, and nothing is done, where its key is not above theirs.
+// Put appends an item. It returns false, and does nothing, unless the key is above all earlier keys.
 func (f *Filler[V]) Put(item Item[V]) bool {
 	if item.Key <= f.last && f.Len() > 0 {
 		return false
@@ -32,7 +32,7 @@ func (f *Filler[V]) filled() kid[V] {
 	return kid[V]{node: &node[V]{items: f.leaf}, first: f.leaf[0].Key, high: f.high}
 }
 
-// Tree returns the tree of what is there; nothing may be put in behind it.
+// Tree returns the tree of the items. Put must not be called afterwards.
 func (f *Filler[V]) Tree() Tree[V] {
 	t := Tree[V]{len: f.Len()}
 	level := f.leaves

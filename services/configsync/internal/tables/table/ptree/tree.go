@@ -23,18 +23,18 @@ type Tree[V any] struct {
 	len  int
 }
 
-// node is a leaf with items or an inner node with kids.
+// node is a leaf with items or an inner node with children.
 type node[V any] struct {
 	owner *owner // the Editor that may change it; nil once that is done
 	items []Item[V]
 	kids  []kid[V]
 }
 
-// kid is a node with what has to be known of it before one looks into it: of many kids few are.
+// kid is a node with a summary, which lets a search skip it.
 type kid[V any] struct {
 	*node[V]
 	first string
-	high  int64 // highest mark below it
+	high  int64 // the highest revision in the subtree
 }
 
 type owner struct{ _ byte }
@@ -99,7 +99,7 @@ func (n *node[V]) ascend(from string, yield func(Item[V]) bool) bool {
 	return true
 }
 
-// Above returns the items with a mark above the given one, in the order of their keys.
+// Above returns the items with a revision above the given one, in the order of their keys.
 func (t Tree[V]) Above(mark int64) iter.Seq[Item[V]] {
 	return func(yield func(Item[V]) bool) {
 		if t.root != nil {
@@ -122,7 +122,7 @@ func (n *node[V]) above(mark int64, yield func(Item[V]) bool) bool {
 	return true
 }
 
-// asKid returns n with what has to be known of it.
+// asKid returns n with its summary.
 func (n *node[V]) asKid() kid[V] {
 	k := kid[V]{node: n, high: math.MinInt64}
 	for i := range n.items {
