@@ -89,7 +89,7 @@ type app struct {
 	parents   *parents.Finder    // the same
 	rights    *authz.Guard
 	certs     *certwatch.Watcher
-	witness   *witness.Keeper
+	witness   *witness.Service
 	server    *grpcx.Server
 	inProcess *rpc.InProcess
 	built     bool
@@ -161,7 +161,7 @@ func (a *app) lastPuts(ctx context.Context) error {
 	a.stopped.Store(&now)
 	handOver, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.env.ActorBudget()/2)
 	defer cancel()
-	a.role.Retire(handOver)
+	a.role.PrepareStop(handOver)
 	a.store.Stop()
 	if k := min(a.confirming().InSync(), a.cfg.HA.Required); k > 0 {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(lastWait, a.env.StopTimeLeft()/3))
@@ -375,7 +375,7 @@ func (a *app) openRole() error {
 		MaxFrame: int32(c.HA.FrameSize), FileSize: int64(c.MappedFileSizeCommitLog), MasterAddress: c.Master.Address, Legacy: c.Master.Legacy, LegacyFirst: c.Master.FirstOffset,
 		Failover: c.HA.Failover, FailoverTimeout: c.HA.FailoverTimeout, Priority: c.HA.Priority, FlushTimeout: c.SyncFlushTimeout,
 		ConfigSync: a.configLink.ConfigSync, AwaitCoordinator: a.configLink.AwaitCoordinator,
-		TLS: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(), Lookout: a.peers,
+		TLS: c.HA.TLS != tlsOff, Pair: a.pair(), Sites: a.sites(), DeathDetector: a.peers,
 		Recovery: mastership.Recovery{Clean: a.recovery.Clean, Lost: a.recovery.Lost, Unfinished: a.recovery.Unfinished},
 		Stopping: func() bool { return a.env.Stopping() || a.log.Err() != nil }, // a failed log ends the process
 		BootID:   a.bootID(), NewID: a.newEpochID,

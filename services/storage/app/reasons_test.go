@@ -32,7 +32,9 @@ type reasons struct {
 }
 
 // takes are functions with a reason and a remedy as their last arguments.
-var takes = map[string]bool{"refused": true, "refuse": true, "refusalOf": true, "waits": true, "notWritable": true, "setWritable": true}
+var takes = map[string]bool{
+	"refused": true, "refuse": true, "refusalOf": true, "showNotWritable": true, "notWritable": true, "setWritable": true,
+}
 
 func (r *reasons) text(e ast.Expr) string {
 	switch e := e.(type) {

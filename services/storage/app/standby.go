@@ -43,9 +43,9 @@ func (c *Config) ownSite() []string {
 	return c.HA.Peers
 }
 
-func (a *app) sites() mastership.Sites {
+func (a *app) sites() mastership.SiteOptions {
 	keys := a.cfg.siteKeys()
-	return mastership.Sites{
+	return mastership.SiteOptions{
 		Other: keys.OtherSite(), Standby: keys.IsStandby(), Drill: keys.Drill, Archives: a.cfg.Archive.URL != "",
 		TablesObstacle: func() string { return a.configLink.Report().Reason },
 	}

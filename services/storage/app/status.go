@@ -111,7 +111,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.TablesNote, out.Archive = a.configLink.Note(), a.archiveStatus()
 	out.GroupSize, out.Peers = int32(len(a.cfg.ownSite())), a.cfg.ownSite()
 	out.ArchivedPast, out.PastFailure = a.past.Note(), a.pastFailure()
-	out.UnreachedPeers = st.Unreached
+	out.UnreachedPeers = st.UnreachedPeers
 	if s := st.Succession; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{
 			PreviousEpoch: s.Previous, Complete: s.Complete, SameNode: s.SameNode, TraceParent: st.ChangeTrace(),
@@ -152,7 +152,7 @@ func (a *app) progress(out *storagev1.StatusResponse, st *mastership.State) {
 		if s.State == replication.LinkDisconnected && slices.Contains(a.cfg.siteKeys().OtherSite(), s.Address) {
 			continue // The status of the sites reports it.
 		}
-		if remedy := st.Absent[s.NodeID]; remedy != "" {
+		if remedy := st.AbsentSlaves[s.NodeID]; remedy != "" {
 			s.Reason, s.Remedy = epoch.ReasonNotAtAddress, remedy
 		}
 		for _, d := range out.GetDuplicateNodes() {

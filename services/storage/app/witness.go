@@ -177,11 +177,11 @@ func (a *app) witnessedPairs() (all []*storagev1.WitnessedPair) {
 }
 
 // pair is nil without ha.witness.
-func (a *app) pair() *mastership.Pair {
+func (a *app) pair() *mastership.PairOptions {
 	if a.cfg.HA.Witness == "" {
 		return nil
 	}
-	return &mastership.Pair{Address: a.cfg.HA.Witness, Consult: a.peers.Consult, Acks: a.master.Pair()}
+	return &mastership.PairOptions{Address: a.cfg.HA.Witness, Consult: a.peers.Consult, Acks: a.master.Pair()}
 }
 
 // confirming returns what confirms a put that names no acks.

@@ -16,9 +16,9 @@ import (
 
 // Operator changes the master. What it returns is durable.
 type Operator interface {
-	Promote(ctx context.Context, force bool) (mastership.Promoted, error)
-	Demote(ctx context.Context) (mastership.Demoted, error)
-	Depose(ctx context.Context) (mastership.Promoted, error)
+	Promote(ctx context.Context, force bool) (mastership.PromoteResult, error)
+	Demote(ctx context.Context) (mastership.DemoteResult, error)
+	Depose(ctx context.Context) (mastership.PromoteResult, error)
 }
 
 // Rollbacks reads what was truncated from the log and kept.
@@ -38,7 +38,7 @@ func Role(r epoch.Role) storagev1.Role { return wireRoles[r] }
 
 // Promote implements StorageAdminService.
 func (s *Admin) Promote(ctx context.Context, req *storagev1.PromoteRequest) (*storagev1.PromoteResponse, error) {
-	var p mastership.Promoted
+	var p mastership.PromoteResult
 	var err error
 	if req.GetForce() && req.GetDepose() {
 		p, err = s.Operator.Depose(ctx)

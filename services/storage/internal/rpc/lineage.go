@@ -21,7 +21,7 @@ func Epochs(l epochs.History) []*storagev1.Epoch {
 // epochsFromWire returns ErrBadList for a list that no storage can have.
 func epochsFromWire(es []*storagev1.Epoch) (epochs.History, error) {
 	l := epochs.FromProto(es)
-	return l, epoch.CheckList(l)
+	return l, epoch.CheckHistory(l)
 }
 
 func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
@@ -29,23 +29,23 @@ func stateToWire(h epoch.PeerState) *storagev1.PromiseResponse {
 		NodeId: h.NodeID, Epochs: Epochs(h.Epochs), PromisedEpoch: h.Promised.Number, PromisedId: h.Promised.ID,
 		EndOffset: h.End, FirstOffset: h.First, Whole: h.Complete, Promised: h.Accepted, OpenMaster: h.WritableMaster,
 		HaAddress: h.HAAddress, FileSize: h.FileSize, Empty: h.Empty, Required: int32(h.Required),
-		RequiredInForce: RequiredInForce(h.InForce), Ballot: ballotToWire(h.Ballot),
+		RequiredInForce: RequiredInForce(h.GroupAcks), Ballot: ballotToWire(h.Ballot),
 		ProcessId: h.Process, WitnessProcessId: h.WitnessProcess, Clock: h.Clock,
 		SiteNote: siteNoteToWire(h.Site), WithoutPeers: h.WithoutPeers,
-		CallerUnlisted: h.Unlisted, RivalAddress: h.Rival, HeldOffset: h.Held, Survivors: h.Survivors,
+		CallerUnlisted: h.Unlisted, RivalAddress: h.DivergentMaster, HeldOffset: h.DurableEnd, Survivors: h.Survivors,
 	}
 }
 
 // RequiredInForce is the wire form of r, nil where nothing is known.
-func RequiredInForce(r epoch.Required) *storagev1.RequiredInForce {
-	if r == (epoch.Required{}) {
+func RequiredInForce(r epoch.RequiredAcks) *storagev1.RequiredInForce {
+	if r == (epoch.RequiredAcks{}) {
 		return nil
 	}
-	return &storagev1.RequiredInForce{Least: int32(r.Least), Most: int32(r.Most), Witness: r.Witness}
+	return &storagev1.RequiredInForce{Least: int32(r.Min), Most: int32(r.Max), Witness: r.Witness}
 }
 
-func requiredFromWire(r *storagev1.RequiredInForce) epoch.Required {
-	return epoch.Required{Least: int(r.GetLeast()), Most: int(r.GetMost()), Witness: r.GetWitness()}
+func requiredFromWire(r *storagev1.RequiredInForce) epoch.RequiredAcks {
+	return epoch.RequiredAcks{Min: int(r.GetLeast()), Max: int(r.GetMost()), Witness: r.GetWitness()}
 }
 
 func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
@@ -54,17 +54,17 @@ func stateFromWire(r *storagev1.PromiseResponse) (epoch.PeerState, error) {
 		NodeID: r.GetNodeId(), Epochs: l, Promised: epochs.Key{Number: r.GetPromisedEpoch(), ID: r.GetPromisedId()},
 		End: r.GetEndOffset(), First: r.GetFirstOffset(), Complete: r.GetWhole(), Accepted: r.GetPromised(),
 		WritableMaster: r.GetOpenMaster(), HAAddress: r.GetHaAddress(), FileSize: r.GetFileSize(), Empty: r.GetEmpty(),
-		Required: int(r.GetRequired()), InForce: requiredFromWire(r.GetRequiredInForce()),
+		Required: int(r.GetRequired()), GroupAcks: requiredFromWire(r.GetRequiredInForce()),
 		Process: r.GetProcessId(), WitnessProcess: r.GetWitnessProcessId(), Clock: r.GetClock(),
 		Ballot: ballotFromWire(r.GetBallot()),
 		Site:   siteNoteFromWire(r.GetSiteNote()), WithoutPeers: r.GetWithoutPeers(),
-		Unlisted: r.GetCallerUnlisted(), Rival: r.GetRivalAddress(), Held: r.GetHeldOffset(),
+		Unlisted: r.GetCallerUnlisted(), DivergentMaster: r.GetRivalAddress(), DurableEnd: r.GetHeldOffset(),
 		Survivors: r.GetSurvivors(),
 	}, err
 }
 
 func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
-	if !b.On {
+	if !b.Enabled {
 		return nil
 	}
 	return &storagev1.Ballot{
@@ -77,7 +77,7 @@ func ballotToWire(b epoch.Ballot) *storagev1.Ballot {
 
 func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 	return epoch.Ballot{
-		On: b != nil, Members: b.GetMembers(), Agreed: b.GetAgreed(), Votes: b.GetVotes(),
+		Enabled: b != nil, Members: b.GetMembers(), Agreed: b.GetAgreed(), Votes: b.GetVotes(),
 		CannotServe: b.GetCannotServe(), Follows: b.GetFollowsCaller(), Priority: int(b.GetPriority()),
 		Candidate: b.GetCandidateEpoch(), Obstacle: b.GetObstacle(), ConfigSync: epoch.SyncState(b.GetConfigSync()),
 		Tables: epoch.Tables{Sum: b.GetTablesSum(), Changes: b.GetTablesChanges()}, Alone: b.GetAlone(),
@@ -90,7 +90,7 @@ func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: p.Epoch.ID,
 		Required: int32(p.Required), ProcessId: p.Process, Address: p.Address, Identify: p.Identify,
-		Automatic: p.Automatic, KnownEpoch: p.Known, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
+		Automatic: p.Automatic, KnownEpoch: p.KnownEpoch, WasMaster: p.WasMaster, WritableMaster: p.WritableMaster,
 		SiteNote: siteNoteToWire(p.Site),
 		Members:  p.Members, FirstEpoch: Epochs(epochs.History{p.First})[0], Stopping: p.Stopping,
 		Claim: claimToWire(p.Claim),
@@ -103,22 +103,22 @@ func keyFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()}, Required: int(r.GetRequired()),
 		Process: r.GetProcessId(), Address: r.GetAddress(), Identify: r.GetIdentify(),
 		Site:      siteNoteFromWire(r.GetSiteNote()),
-		Automatic: r.GetAutomatic(), Known: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
+		Automatic: r.GetAutomatic(), KnownEpoch: r.GetKnownEpoch(), WasMaster: r.GetWasMaster(),
 		WritableMaster: r.GetWritableMaster(), Members: r.GetMembers(), First: epochs.EntryFromProto(r.GetFirstEpoch()),
 		Stopping: r.GetStopping(), Claim: claimFromWire(r.GetClaim()),
 	}
 }
 
-func claimToWire(c epoch.Claim) *storagev1.Claim {
+func claimToWire(c epoch.MasterClaim) *storagev1.Claim {
 	if c.Address == "" {
 		return nil
 	}
 	return &storagev1.Claim{Address: c.Address, Epoch: c.Epoch.Number, Id: c.Epoch.ID, Confirms: c.Confirms}
 }
 
-func claimFromWire(c *storagev1.Claim) epoch.Claim {
+func claimFromWire(c *storagev1.Claim) epoch.MasterClaim {
 	key := epochs.Key{Number: c.GetEpoch(), ID: c.GetId()}
-	return epoch.Claim{Address: c.GetAddress(), Epoch: key, Confirms: c.GetConfirms()}
+	return epoch.MasterClaim{Address: c.GetAddress(), Epoch: key, Confirms: c.GetConfirms()}
 }
 
 func followToWire(r epoch.FollowRequest) *storagev1.FollowRequest {

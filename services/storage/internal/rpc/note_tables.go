@@ -15,7 +15,7 @@ const maxNoteWait = 10 * time.Second
 // NoteMaster brings a master's note of the tables to its slaves; see mastership.Manager.
 type NoteMaster interface {
 	IsMasterOf(epoch int64) bool
-	SpreadNote(ctx context.Context, epoch int64, onlyAlone bool) error
+	ReplicateTableVersion(ctx context.Context, epoch int64, onlyAlone bool) error
 }
 
 // NoteTables implements ReplicationService.
@@ -26,18 +26,18 @@ func (s *Replication) NoteTables(
 		return nil, errdefs.Invalid("versions", "is missing")
 	}
 	if !s.Master.IsMasterOf(req.GetEpoch()) || !s.Notes.Raise(req.GetEpoch(), req.GetVersions()) {
-		return nil, mastership.ErrNoteNotSafe.WithMsg("this storage is not the master of epoch %d", req.GetEpoch())
+		return nil, mastership.ErrVersionNotReplicated.WithMsg("this storage is not the master of epoch %d", req.GetEpoch())
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxNoteWait)
 	defer cancel()
 	spread := make(chan error, 1)
-	go func() { spread <- s.Master.SpreadNote(ctx, req.GetEpoch(), req.GetAlone()) }()
+	go func() { spread <- s.Master.ReplicateTableVersion(ctx, req.GetEpoch(), req.GetAlone()) }()
 	unsaved := s.Notes.Save(ctx)
 	if err := <-spread; err != nil {
 		return nil, err
 	}
 	if unsaved != nil {
-		return nil, mastership.ErrNoteNotSafe.Wrap(unsaved)
+		return nil, mastership.ErrVersionNotReplicated.Wrap(unsaved)
 	}
 	return &storagev1.NoteTablesResponse{}, nil
 }

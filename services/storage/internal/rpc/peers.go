@@ -49,18 +49,18 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 		return epoch.PeerState{}, err
 	}
 	req := keyToWire(r)
-	if !r.Apart {
-		req.TablesNote, req.SaveNote = exchange(p.Notes, nil), r.SaveNote
+	if !r.ToOtherSite {
+		req.TablesNote, req.SaveNote = exchange(p.Notes, nil), r.SaveTableVersion
 	}
 	resp, err := p.callPromise(ctx, addr, conn, req)
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
-	if !r.Apart || !resp.GetSiteNote().GetElsewhere() { // The tables of a deposed site are given up.
+	if !r.ToOtherSite || !resp.GetSiteNote().GetElsewhere() { // The tables of a deposed site are given up.
 		exchange(p.Notes, resp.GetTablesNote())
 	}
-	if r.SaveNote && !hasTaken(resp.GetTablesNote(), req.GetTablesNote()) {
-		return epoch.PeerState{}, mastership.ErrNoteNotSafe
+	if r.SaveTableVersion && !hasTaken(resp.GetTablesNote(), req.GetTablesNote()) {
+		return epoch.PeerState{}, mastership.ErrVersionNotReplicated
 	}
 	return stateFromWire(resp)
 }

@@ -20,19 +20,19 @@ import (
 // TestPeersLoseNothing sends every message of the conversation between storages over a wire, with every field set.
 func TestPeersLoseNothing(t *testing.T) {
 	list := epochs.History{{Epoch: 1, Start: 0, ID: 11}, {Epoch: 3, Start: 500, ID: 1 << 63}}
-	site := epoch.SiteNote{
-		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, Crosses: true,
+	site := epoch.SiteReport{
+		Site: epoch.Site{Generation: 1, Elsewhere: true, Joined: true}, Address: "s:1", LogID: 2, CrossSite: true,
 		Obstacle: "O", Archives: true, SwitchEpoch: 3, SwitchEnd: 4,
 	}
 	l := &fakeLineage{
 		state: epoch.PeerState{
 			NodeID: 2, Epochs: list, Promised: epochs.Key{Number: 4, ID: 9}, End: 1000, First: 100, Complete: true,
-			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, Held: 1100,
-			Required: 2, InForce: epoch.Required{Least: 1, Most: 2, Witness: 8},
-			Unlisted: true, Rival: "r:1", Survivors: []int64{1, 2},
+			Accepted: true, WritableMaster: true, HAAddress: "h:1", FileSize: 4096, Empty: true, DurableEnd: 1100,
+			Required: 2, GroupAcks: epoch.RequiredAcks{Min: 1, Max: 2, Witness: 8},
+			Unlisted: true, DivergentMaster: "r:1", Survivors: []int64{1, 2},
 			Process: 5, WitnessProcess: 6, Clock: 7, Site: site, WithoutPeers: true,
 			Ballot: epoch.Ballot{
-				On: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
+				Enabled: true, Members: []int64{1, 2}, Agreed: true, Votes: true, Follows: true, CannotServe: "C", Priority: 3,
 				Candidate: 5, Obstacle: "O", ConfigSync: epoch.SyncSteady, Tables: epoch.Tables{Sum: 6, Changes: 7},
 				TablesBehind: true, Alone: true, SaveTime: 8,
 			},
@@ -40,13 +40,13 @@ func TestPeersLoseNothing(t *testing.T) {
 		answer: epoch.FollowAnswer{
 			Action: epoch.ActionTruncate, Offset: 7, Reason: "R", Remedy: "do", Epochs: list, FileSize: 4096, FrameSize: 32768,
 			Token: [16]byte{1, 2}, HAAddress: "h:1", Readable: 5, End: 9, First: 1, WritableMaster: true, Path: []int64{0, 3},
-			Required: epoch.Required{Least: 1, Most: 2, Witness: 8}, Elected: true, TLS: true,
+			Required: epoch.RequiredAcks{Min: 1, Max: 2, Witness: 8}, Elected: true, TLS: true,
 		},
 	}
 	promise := epoch.PromiseRequest{
 		Cluster: "c", BrokerName: "b", NodeID: 1, Epoch: epochs.Key{Number: 4, ID: 9}, Required: 2,
-		Automatic: true, Known: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2}, First: list[0],
-		Stopping: true, Claim: epoch.Claim{Address: "a:1", Epoch: epochs.Key{Number: 3, ID: 8}, Confirms: true},
+		Automatic: true, KnownEpoch: 3, WasMaster: true, WritableMaster: true, Members: []int64{1, 2}, First: list[0],
+		Stopping: true, Claim: epoch.MasterClaim{Address: "a:1", Epoch: epochs.Key{Number: 3, ID: 8}, Confirms: true},
 		Process: 5, Address: "a:1", From: "127.0.0.1", Site: site,
 	}
 	follow := epoch.FollowRequest{
@@ -55,7 +55,7 @@ func TestPeersLoseNothing(t *testing.T) {
 		Process: 5, From: "127.0.0.1", TLS: true, Identifies: true,
 	}
 	full := promise
-	full.Apart, full.Identify, full.SaveNote = true, true, true // These choose how the call is made.
+	full.ToOtherSite, full.Identify, full.SaveTableVersion = true, true, true // These choose how the call is made.
 	for _, v := range []any{l.state, l.state.Ballot, l.answer, full, follow, site} {
 		for rv, i := reflect.ValueOf(v), 0; i < rv.NumField(); i++ {
 			if rv.Field(i).IsZero() {
@@ -130,10 +130,10 @@ func (*countedNotes) Note() *storagev1.TablesNote   { return nil }
 
 func TestTheTablesOfAPassiveSiteAreNotNoted(t *testing.T) {
 	for passive, want := range map[bool]int{false: 1, true: 0} {
-		site := epoch.SiteNote{Site: epoch.Site{Elsewhere: passive}, Address: "x", Crosses: true}
+		site := epoch.SiteReport{Site: epoch.Site{Elsewhere: passive}, Address: "x", CrossSite: true}
 		p, notes := dialPeers(t, &fakeLineage{state: epoch.PeerState{Site: site}}), &countedNotes{}
 		p.Notes = notes
-		if _, err := p.Promise(t.Context(), "x", epoch.PromiseRequest{Apart: true}); err != nil || notes.learned != want {
+		if _, err := p.Promise(t.Context(), "x", epoch.PromiseRequest{ToOtherSite: true}); err != nil || notes.learned != want {
 			t.Errorf("passive: %t, and %d notes were taken: %v", passive, notes.learned, err)
 		}
 	}

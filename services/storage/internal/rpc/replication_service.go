@@ -79,7 +79,7 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 	}
 	if req.GetSaveNote() && s.Notes != nil {
 		if err := s.Notes.Save(ctx); err != nil {
-			return nil, mastership.ErrNoteNotSafe.Wrap(err)
+			return nil, mastership.ErrVersionNotReplicated.Wrap(err)
 		}
 	}
 	return resp, nil

@@ -13,7 +13,7 @@ import (
 func (s *Admin) ChangeSite(
 	ctx context.Context, req *storagev1.ChangeSiteRequest,
 ) (_ *storagev1.ChangeSiteResponse, err error) {
-	var done mastership.SiteChanged
+	var done mastership.SiteChangeResult
 	switch req.GetAction() {
 	case storagev1.SiteAction_SITE_ACTION_SWITCH:
 		done, err = s.Sites.Switch(ctx)
@@ -33,21 +33,21 @@ func (s *Admin) ChangeSite(
 	return &storagev1.ChangeSiteResponse{Master: done.Master, Generation: done.Generation, Unchanged: done.Unchanged}, nil
 }
 
-func siteNoteToWire(n epoch.SiteNote) *storagev1.SiteNote {
+func siteNoteToWire(n epoch.SiteReport) *storagev1.SiteNote {
 	if n.Address == "" {
 		return nil
 	}
 	return &storagev1.SiteNote{
-		Address: n.Address, LogId: n.LogID, Crosses: n.Crosses, Obstacle: n.Obstacle, Archives: n.Archives,
+		Address: n.Address, LogId: n.LogID, Crosses: n.CrossSite, Obstacle: n.Obstacle, Archives: n.Archives,
 		Generation: n.Generation, Elsewhere: n.Elsewhere, Joined: n.Joined,
 		SwitchEpochId: n.SwitchEpoch, SwitchOffset: n.SwitchEnd,
 	}
 }
 
-func siteNoteFromWire(n *storagev1.SiteNote) epoch.SiteNote {
-	return epoch.SiteNote{
+func siteNoteFromWire(n *storagev1.SiteNote) epoch.SiteReport {
+	return epoch.SiteReport{
 		Site:    epoch.Site{Generation: n.GetGeneration(), Elsewhere: n.GetElsewhere(), Joined: n.GetJoined()},
-		Address: n.GetAddress(), LogID: n.GetLogId(), Crosses: n.GetCrosses(),
+		Address: n.GetAddress(), LogID: n.GetLogId(), CrossSite: n.GetCrosses(),
 		Obstacle: n.GetObstacle(), Archives: n.GetArchives(),
 		SwitchEpoch: n.GetSwitchEpochId(), SwitchEnd: n.GetSwitchOffset(),
 	}

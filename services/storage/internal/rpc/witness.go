@@ -16,7 +16,7 @@ import (
 type Witness struct {
 	storagev1.UnimplementedWitnessServiceServer
 
-	Keeper *witness.Keeper
+	Keeper *witness.Service
 	// Certificates returns the expiring certificates of this process. The pair shows them, since operators may not
 	// reach the witness.
 	Certificates func() []*clusterv1.ExpiringCertificate
@@ -64,17 +64,17 @@ func (p *Peers) WitnessCertificates() []*clusterv1.ExpiringCertificate {
 	return p.lastConsult.Load().GetExpiringCertificates()
 }
 
-func recordToWire(r epoch.Record) *storagev1.WitnessRecord {
+func recordToWire(r epoch.WitnessRecord) *storagev1.WitnessRecord {
 	return &storagev1.WitnessRecord{
 		Id: r.ID, FirstEpoch: Epochs(epochs.History{r.First})[0], Epoch: r.Epoch.Number, EpochId: r.Epoch.ID,
-		Number: r.Number, Nodes: r.Nodes, SharedOffset: r.Shared,
+		Number: r.Number, Nodes: r.Nodes, SharedOffset: r.SharedEnd,
 	}
 }
 
-func recordFromWire(r *storagev1.WitnessRecord) epoch.Record {
-	return epoch.Record{
+func recordFromWire(r *storagev1.WitnessRecord) epoch.WitnessRecord {
+	return epoch.WitnessRecord{
 		ID: r.GetId(), First: epochs.EntryFromProto(r.GetFirstEpoch()),
 		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetEpochId()}, Number: r.GetNumber(), Nodes: r.GetNodes(),
-		Shared: r.GetSharedOffset(),
+		SharedEnd: r.GetSharedOffset(),
 	}
 }

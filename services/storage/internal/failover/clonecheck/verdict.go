@@ -14,8 +14,8 @@ type Caller struct {
 	Address string // where the node is to answer
 	Process uint64 // 0: the caller's version does not name it in its answers
 	Source  string // the IP address that the call came from
-	// Outside says that only the caller itself names the address, which may therefore lead anywhere.
-	Outside bool
+	// Unlisted says that only the caller itself names the address, which may therefore lead anywhere.
+	Unlisted bool
 }
 
 // Verdict says whether a caller is the node that it claims to be.
@@ -34,19 +34,19 @@ const (
 	Duplicate
 )
 
-// Ticket orders the first calls of processes, and the questions to addresses. Zero stands for never.
-type Ticket uint64
+// Sequence orders the first calls of processes, and the questions to addresses. Zero stands for never.
+type Sequence uint64
 
 // answer is the last answer from an address.
 type answer struct {
-	asked   Ticket
+	asked   Sequence
 	nodeID  int64
 	process uint64
 }
 
 // judge is the rule. An address that has never answered may lie behind a firewall that lets calls pass in one direction
 // only. That excuses its caller, unless mustAnswer says that the group could not work behind such a firewall anyway.
-func judge(c Caller, firstCall Ticket, last answer, mustAnswer bool) Verdict {
+func judge(c Caller, firstCall Sequence, last answer, mustAnswer bool) Verdict {
 	switch {
 	case c.Process == 0:
 		return Unchecked
@@ -54,7 +54,7 @@ func judge(c Caller, firstCall Ticket, last answer, mustAnswer bool) Verdict {
 		return Listed
 	case last.asked > firstCall && last.nodeID == c.NodeID:
 		return Duplicate
-	case !c.Outside && (mustAnswer || last.asked != 0):
+	case !c.Unlisted && (mustAnswer || last.asked != 0):
 		return Absent
 	}
 	return Unchecked

@@ -5,90 +5,90 @@ import (
 	"time"
 )
 
-// copies is what the master of a pair keeps for one epoch, to go from two copies to one and back.
+// soloState is what the master of a pair keeps for one epoch, to go from two copies to one and back.
 //
 //	     the slave is away:             the witness           the slave keeps up
 //	both ── ask for {master} ──▶ asked ── has saved ──▶ alone ──────────────────▶ waits for the slave
 //	  ▲                                                                                  │
 //	  └──────────── the slave has all that was confirmed alone: ask for {both} ──────────┘
-type copies struct {
-	// asked is the last request. Each heartbeat repeats it until the witness has saved it.
-	asked Record
-	alone bool
-	// shown bounds what the master may have confirmed without this slave, bytes.
-	shown int64
-	// noted is when the master last confirmed a change of the tables without this slave.
-	noted time.Time
-	// shared is the last end of this log that the slave has confirmed, bytes. It is the end of a record.
-	shared int64
-	// The log ended at probe at the time probed. caughtUp is the last such time whose end the slave has confirmed.
-	probe            int64
-	probed, caughtUp time.Time
+type soloState struct {
+	// request is the last request. Each heartbeat repeats it until the witness has saved it.
+	request WitnessRecord
+	alone   bool
+	// confirmedAlone bounds what the master may have confirmed without this slave, bytes.
+	confirmedAlone int64
+	// tablesAloneAt is when the master last confirmed a change of the tables without this slave.
+	tablesAloneAt time.Time
+	// sharedEnd is the last end of this log that the slave has confirmed, bytes. It is the end of a record.
+	sharedEnd int64
+	// The log ended at probe at the time probed. caughtUpAt is the last such time whose end the slave has confirmed.
+	probeEnd             int64
+	probedAt, caughtUpAt time.Time
 }
 
-// openPair begins the epoch of a master. One that the witness has elected is alone from the start, and one whose
+// initSoloState begins the epoch of a master. One that the witness has elected is alone from the start, and one whose
 // slave is far behind asks for that at once.
-func (e *Elector) openPair(s Self) {
-	e.copies = copies{shown: s.End, shared: e.sharedBefore(s), probe: s.End, probed: s.Now}
+func (e *Elector) initSoloState(s LocalState) {
+	e.solo = soloState{confirmedAlone: s.End, sharedEnd: e.initialSharedEnd(s), probeEnd: s.End, probedAt: s.Now}
 	if r := e.record(s); r.Epoch == s.Lineage.Epochs.Last().Key() {
-		e.copies.asked = Record{ID: r.ID, Epoch: r.Epoch, Nodes: []int64{e.NodeID}}
-	} else if slave := &e.peers[0]; e.Responds(s, 0) && slave.End >= slave.ownEnd-nearBest {
-		e.copies.caughtUp = s.Now
+		e.solo.request = WitnessRecord{ID: r.ID, Epoch: r.Epoch, Nodes: []int64{e.NodeID}}
+	} else if slave := &e.peers[0]; e.Responds(s, 0) && slave.End >= slave.localEnd-maxLagForPriority {
+		e.solo.caughtUpAt = s.Now
 	}
 }
 
 // probeSlave notes whether the slave keeps up. Progress is not enough: one that copies for minutes confirms no put.
-func (e *Elector) probeSlave(s Self) {
-	c := &e.copies
-	if !s.Writable || s.FewInSync || s.Acked < c.probe {
+func (e *Elector) probeSlave(s LocalState) {
+	c := &e.solo
+	if !s.Writable || s.FewInSync || s.Acked < c.probeEnd {
 		return
 	}
-	c.share(s, c.probe)
-	if c.caughtUp = c.probed; s.Acked >= s.End {
-		c.caughtUp = s.Now
+	c.recordSharedEnd(s, c.probeEnd)
+	if c.caughtUpAt = c.probedAt; s.Acked >= s.End {
+		c.caughtUpAt = s.Now
 	}
-	c.probe, c.probed = s.End, s.Now
+	c.probeEnd, c.probedAt = s.End, s.Now
 }
 
 // slaveAway is true one Interval before the master would count as silent, which leaves the witness time to answer.
-func (e *Elector) slaveAway(s Self) bool {
-	patience := e.Timeout - e.Interval()
-	return !e.peers[0].leaving.IsZero() && e.rules.enabled(ruleLeaves) || e.isDead(s, 0) && s.FewInSync ||
-		!s.within(patience, e.copies.caughtUp) || !s.within(patience, e.peers[0].at)
+func (e *Elector) slaveAway(s LocalState) bool {
+	timeout := e.Timeout - e.Interval()
+	return !e.peers[0].stopAnnounced.IsZero() && e.rules.enabled(ruleLeaves) || e.isDead(s, 0) && s.FewInSync ||
+		!s.within(timeout, e.solo.caughtUpAt) || !s.within(timeout, e.peers[0].at)
 }
 
-func (e *Elector) slaveKeepsUp(s Self) bool {
-	return !s.FewInSync && !e.slaveAway(s) && s.within(2*e.Interval(), e.copies.caughtUp)
+func (e *Elector) slaveKeepsUp(s LocalState) bool {
+	return !s.FewInSync && !e.slaveAway(s) && s.within(2*e.Interval(), e.solo.caughtUpAt)
 }
 
 // couldServeAlone reports whether the node may ask to be the only one in the record, which the pair would then wait
 // for. It is stricter than diskFault, as a disk that fails can make the slave look absent before it counts as failed.
-func (e *Elector) couldServeAlone(s Self) bool {
-	return !s.Stopping && !e.disk.Full && e.ticked.Sub(e.moving) <= min(e.Round(), e.StallTimeout)
+func (e *Elector) couldServeAlone(s LocalState) bool {
+	return !s.Stopping && !e.disk.Full && e.lastTick.Sub(e.diskMovedAt) <= min(e.Round(), e.StallTimeout)
 }
 
-// Steer moves the master of a pair between two copies and one. The caller calls it whenever the Elector has learned
+// UpdateSoloMode moves the master of a pair between two copies and one. The caller calls it whenever the Elector has learned
 // something. It reports whether there is a new request for the witness.
-func (e *Elector) Steer(s Self) (asks bool) {
-	c := &e.copies
-	c.share(s, s.End)
+func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
+	c := &e.solo
+	c.recordSharedEnd(s, s.End)
 	switch {
 	case e.Witness == "" || !s.Writable:
 	case e.slaveAway(s):
 		// A master that cannot append, or would not hear the answer, leaves its slave in the record to replace it.
 		// It needs no agreed members, which a new slave allows only once it has copied the whole log.
 		if !e.NeverAlone && e.record(s).ID != 0 && e.witnessResponds(s) && e.couldServeAlone(s) {
-			asks = e.ask(s, []int64{e.NodeID})
+			asks = e.requestRecord(s, []int64{e.NodeID})
 		}
-		sole := len(c.asked.Nodes) == 1 && !e.NeverAlone
-		c.alone = c.alone || sole && (e.saved(s) || !e.rules.enabled(ruleSaved))
+		sole := len(c.request.Nodes) == 1 && !e.NeverAlone
+		c.alone = c.alone || sole && (e.witnessHasSaved(s) || !e.rules.enabled(ruleSaved))
 	case e.slaveKeepsUp(s):
 		c.alone = c.alone && !e.rules.enabled(ruleWaitFirst)
 		// Once the record has nodes, both have to go by it, and by no other one.
-		knows := e.peers[0].InForce.Witness == e.record(s).ID || !e.rules.enabled(ruleBothKnow)
-		caughtUp := s.Acked >= c.shown && !e.awaitsTables(s) || !e.rules.enabled(ruleCaughtUp)
+		knows := e.peers[0].GroupAcks.Witness == e.record(s).ID || !e.rules.enabled(ruleBothKnow)
+		caughtUp := s.Acked >= c.confirmedAlone && !e.awaitsTables(s) || !e.rules.enabled(ruleCaughtUp)
 		if e.usesWitness(s) && knows && caughtUp {
-			asks = e.ask(s, e.members(s))
+			asks = e.requestRecord(s, e.members(s))
 		}
 	}
 	return asks
@@ -97,82 +97,82 @@ func (e *Elector) Steer(s Self) (asks bool) {
 // awaitsTables reports whether the slave stays out of the record for its config sync node. That node may lack topics,
 // groups, offsets and accounts from the time alone. A ballot from before the slave's restart says nothing about them,
 // and neither does a ballot from before the last change.
-func (e *Elector) awaitsTables(s Self) bool {
+func (e *Elector) awaitsTables(s LocalState) bool {
 	b := e.peers[0].Ballot
 	return len(e.record(s).Nodes) < 2 && b.ConfigSync > SyncNotConfigured &&
-		(e.absent(s, 0) || e.peers[0].at.Before(e.copies.noted) || b.ConfigSync < SyncUp || lacksTables(b, s.ConfigSync))
+		(e.absent(s, 0) || e.peers[0].at.Before(e.solo.tablesAloneAt) || b.ConfigSync < SyncUp || lacksTables(b, s.ConfigSync))
 }
 
-// ask makes a new request, unless the last one was for the same nodes.
-func (e *Elector) ask(s Self, nodes []int64) bool {
-	last, id := e.copies.asked, e.record(s).ID
+// requestRecord makes a new request, unless the last one was for the same nodes.
+func (e *Elector) requestRecord(s LocalState, nodes []int64) bool {
+	last, id := e.solo.request, e.record(s).ID
 	if last.ID == id && slices.Equal(last.Nodes, nodes) {
 		return false
 	}
-	e.copies.asked = Record{
-		ID: id, Epoch: s.Lineage.Epochs.Last().Key(), Number: last.Number + 1, Nodes: nodes, Shared: e.copies.shared,
+	e.solo.request = WitnessRecord{
+		ID: id, Epoch: s.Lineage.Epochs.Last().Key(), Number: last.Number + 1, Nodes: nodes, SharedEnd: e.solo.sharedEnd,
 	}
 	return true
 }
 
-// saved reports whether the witness has saved the last request.
-func (e *Elector) saved(s Self) bool {
-	r, asked := e.record(s), e.copies.asked
+// witnessHasSaved reports whether the witness has saved the last request.
+func (e *Elector) witnessHasSaved(s LocalState) bool {
+	r, asked := e.record(s), e.solo.request
 	return r.ID == asked.ID && r.Epoch == asked.Epoch && r.Number == asked.Number
 }
 
 // Alone reports whether this node is a master that confirms puts without its slave.
-func (e *Elector) Alone(s Self) bool { return s.Writable && e.copies.alone }
+func (e *Elector) Alone(s LocalState) bool { return s.Writable && e.solo.alone }
 
 // ConfirmAlone reports whether the master may confirm its log up to flushed without its slave. If so, the slave has
 // to have that much before it is in the record again.
-func (e *Elector) ConfirmAlone(s Self, flushed int64) bool {
+func (e *Elector) ConfirmAlone(s LocalState, flushed int64) bool {
 	if !e.Alone(s) {
 		return false
 	}
-	e.copies.shown = max(e.copies.shown, flushed)
+	e.solo.confirmedAlone = max(e.solo.confirmedAlone, flushed)
 	return true
 }
 
 // ConfirmTablesAlone reports whether the master may confirm the noted tables without its slave. If so, the slave has to
 // compare its tables with that note before it is in the record again.
-func (e *Elector) ConfirmTablesAlone(s Self) bool {
+func (e *Elector) ConfirmTablesAlone(s LocalState) bool {
 	if !e.Alone(s) {
 		return false
 	}
-	e.copies.noted = s.Now
+	e.solo.tablesAloneAt = s.Now
 	return true
 }
 
 // WitnessRequest returns the next heartbeat to the witness.
-func (e *Elector) WitnessRequest(s Self) WitnessRequest {
-	r, asked := e.look(s), e.copies.asked
+func (e *Elector) WitnessRequest(s LocalState) WitnessRequest {
+	r, asked := e.readRequest(s), e.solo.request
 	switch _, renewed := e.DecideRecord(s); {
 	case !s.Writable || renewed:
 	case r.Record.ID == 0:
 		// The witness is new to the pair. The slave has to learn of its record, and the old witness serves until then.
-		if e.Agreed(s) && e.slaveKeepsUp(s) && e.witnessResponds(s) {
+		if e.MembersAgreed(s) && e.slaveKeepsUp(s) && e.witnessResponds(s) {
 			r.Action, r.Record.ID = WitnessRenew, e.witness.Record.ID
 		}
-	case len(asked.Nodes) == 1 && !e.copies.alone && !e.couldServeAlone(s): // it has failed since it asked
-	case asked.ID == r.Record.ID && !e.saved(s):
+	case len(asked.Nodes) == 1 && !e.solo.alone && !e.couldServeAlone(s): // it has failed since it asked
+	case asked.ID == r.Record.ID && !e.witnessHasSaved(s):
 		r.Action, r.Record.Number = WitnessSave, asked.Number
-		r.Record.Nodes, r.Record.Shared = asked.Nodes, asked.Shared
+		r.Record.Nodes, r.Record.SharedEnd = asked.Nodes, asked.SharedEnd
 	}
 	return r
 }
 
 // DecideRecord returns the id of the record that a master has to save as Required.Witness. It is one that the witness
 // has made for this epoch: an older record says nothing about what was confirmed since.
-func (e *Elector) DecideRecord(s Self) (id uint64, changed bool) {
+func (e *Elector) DecideRecord(s LocalState) (id uint64, changed bool) {
 	r := e.witness.Record
 	fresh := r.Epoch == s.Lineage.Epochs.Last().Key() && len(r.Nodes) == 0 || !e.rules.enabled(ruleFreshRecord)
 	return r.ID, s.Writable && fresh && r.ID != 0 && r.ID != s.Lineage.Required.Witness
 }
 
-// Unwitnessed returns the lineage of a master without ha.witness that has polled its peers in a group of n nodes. The
+// AfterWitnessRemoval returns the lineage of a master without ha.witness that has polled its peers in a group of n nodes. The
 // group goes by ha.required again once all nodes have what was confirmed alone, and no witness can elect one of them.
-func Unwitnessed(l Lineage, n int, peers []PeerState, everywhere bool) Lineage {
+func AfterWitnessRemoval(l Lineage, n int, peers []PeerState, everywhere bool) Lineage {
 	paired := func(h PeerState) bool { return h.Ballot.Agreed && len(h.Ballot.Members) == 2 }
 	if everywhere && len(peers) == n-1 && !slices.ContainsFunc(peers, paired) {
 		l.Required.Witness = 0

@@ -10,17 +10,17 @@ func pairView(writable bool) *view {
 	v := newView()
 	v.master, v.slave, v.Writable, v.Upstream = nil, nil, writable, None
 	v.Lineage.Group.Members, v.Lineage.Required.Witness = []int64{0, 1}, 7
-	f := v.e.Failover
+	f := v.e.ElectorConfig
 	f.Peers, f.Witness, f.StallTimeout = f.Peers[:1], "witness", 2*f.Timeout
-	v.e = NewElector(f, v.Self)
+	v.e = NewElector(f, v.LocalState)
 	return v
 }
 
 // passWithWitness lets a timeout pass in which only the witness responds.
 func (v *view) passWithWitness() {
 	v.pass(int(v.e.Timeout / time.Second))
-	record := Record{ID: 7, Epoch: v.Lineage.Epochs.Last().Key(), Nodes: []int64{0, 1}}
-	v.e.ObserveWitness(v.Self, v.Now, WitnessAnswer{Record: record, Votes: true})
+	record := WitnessRecord{ID: 7, Epoch: v.Lineage.Epochs.Last().Key(), Nodes: []int64{0, 1}}
+	v.e.ObserveWitness(v.LocalState, v.Now, WitnessAnswer{Record: record, Votes: true})
 }
 
 func TestANodeThatCannotGoOnDoesNotAskToBeTheOnlyCopy(t *testing.T) {
@@ -35,20 +35,20 @@ func TestANodeThatCannotGoOnDoesNotAskToBeTheOnlyCopy(t *testing.T) {
 	} {
 		master, early, candidate := pairView(true), pairView(true), pairView(false)
 		early.passWithWitness()
-		if !early.e.Steer(early.Self) {
+		if !early.e.UpdateSoloMode(early.LocalState) {
 			t.Fatal("a healthy master does not ask to go on alone")
 		}
 		for _, v := range []*view{master, early, candidate} {
 			tc.fail(v)
 			v.passWithWitness()
 		}
-		if asks := master.e.Steer(master.Self); asks != tc.asks {
+		if asks := master.e.UpdateSoloMode(master.LocalState); asks != tc.asks {
 			t.Errorf("%s: the master asks: %t", name, asks)
 		}
-		if r := early.e.WitnessRequest(early.Self); (r.Action == WitnessSave) != tc.asks {
+		if r := early.e.WitnessRequest(early.LocalState); (r.Action == WitnessSave) != tc.asks {
 			t.Errorf("%s: the master that has asked before sends %+v", name, r)
 		}
-		if _, asks := candidate.e.ElectRequest(candidate.Self, keyOf(2, 2)); asks != tc.asks {
+		if _, asks := candidate.e.ElectRequest(candidate.LocalState, keyOf(2, 2)); asks != tc.asks {
 			t.Errorf("%s: the candidate asks: %t", name, asks)
 		}
 	}
@@ -56,14 +56,14 @@ func TestANodeThatCannotGoOnDoesNotAskToBeTheOnlyCopy(t *testing.T) {
 
 func TestABallotFromBeforeALoneChangeDoesNotBringTheSlaveBack(t *testing.T) {
 	v := pairView(true)
-	if v.e.ConfirmTablesAlone(v.Self) {
+	if v.e.ConfirmTablesAlone(v.LocalState) {
 		t.Error("a master that is not alone confirms tables alone")
 	}
 	v.passWithWitness()
-	v.e.Steer(v.Self)
-	v.e.ObserveWitness(v.Self, v.Now, WitnessAnswer{Record: v.e.copies.asked})
-	v.e.Steer(v.Self)
-	if !v.e.ConfirmTablesAlone(v.Self) {
+	v.e.UpdateSoloMode(v.LocalState)
+	v.e.ObserveWitness(v.LocalState, v.Now, WitnessAnswer{Record: v.e.solo.request})
+	v.e.UpdateSoloMode(v.LocalState)
+	if !v.e.ConfirmTablesAlone(v.LocalState) {
 		t.Fatal("a master that is alone does not confirm tables")
 	}
 	slave := agreedPeer(0)
@@ -71,8 +71,8 @@ func TestABallotFromBeforeALoneChangeDoesNotBringTheSlaveBack(t *testing.T) {
 	changed := v.Now
 	v.Now = changed.Add(time.Millisecond)
 	for _, asked := range []time.Time{changed.Add(-time.Millisecond), v.Now} {
-		v.e.Observe(v.Self, 0, asked, *slave)
-		if waits := v.e.awaitsTables(v.Self); waits != asked.Before(changed) {
+		v.e.Observe(v.LocalState, 0, asked, *slave)
+		if waits := v.e.awaitsTables(v.LocalState); waits != asked.Before(changed) {
 			t.Errorf("with a ballot from %v after the change, the master waits: %t", asked.Sub(changed), waits)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// Own is what a slave asked with.
-type Own struct {
+// SlaveState is what a slave asked with.
+type SlaveState struct {
 	Lineage    Lineage
 	End, First int64
 	FileSize   int64 // 0: it has no files
@@ -18,21 +18,21 @@ type Own struct {
 	Source *PeerState
 	// Path of the previous upstream; a new one ends the links below.
 	Path []int64
-	// StartAnew says that the slave gives up its log, because it needs older bytes that only the upstream has.
-	StartAnew bool
+	// FullResync says that the slave gives up its log, because it needs older bytes that only the upstream has.
+	FullResync bool
 }
 
 // OfferedFirst returns the first offset that the slave names to its upstream. A slave that starts anew offers an empty
 // log, which an upstream of any release answers with ActionReset.
-func (o Own) OfferedFirst() int64 {
-	if o.StartAnew {
+func (o SlaveState) OfferedFirst() int64 {
+	if o.FullResync {
 		return o.End
 	}
 	return o.First
 }
 
-// Plan is what a slave does about a first answer, in the order of the fields.
-type Plan struct {
+// FollowPlan is what a slave does about a first answer, in the order of the fields.
+type FollowPlan struct {
 	// Refused: nothing; Reason and Remedy say why. Compare: find out how far the logs are equal in [CompareFrom,
 	// CompareTo), then ask again.
 	Refused, Compare bool
@@ -51,8 +51,8 @@ type Plan struct {
 	FileSize int64
 	// Next is saved before the first byte is appended.
 	Next Lineage
-	// Want is the end at which the slave has caught up with a master that accepts writes, and is complete; -1: it cannot here.
-	Want int64
+	// CatchUpEnd is the end at which the slave has caught up with a master that accepts writes, and is complete; -1: it cannot here.
+	CatchUpEnd int64
 }
 
 // CopyLineage returns what a starting master asks with when it copies a better-ranked log: epochs of which it has no bytes,
@@ -65,9 +65,11 @@ func CopyLineage(l Lineage, end int64) Lineage {
 
 // DecideAnswer checks a first answer against what the slave knows itself, so that a faulty upstream cannot make it truncate more
 // than the epochs ask for, and plans what to do.
-func DecideAnswer(o Own, a FollowAnswer) Plan { return disabledRules(0).decideAnswer(o, a) }
+func DecideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
+	return disabledRules(0).decideAnswer(o, a)
+}
 
-func (w disabledRules) decideAnswer(o Own, a FollowAnswer) Plan {
+func (w disabledRules) decideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 	l := o.Lineage
 	if o.Copying {
 		l = CopyLineage(l, o.End)
@@ -75,11 +77,11 @@ func (w disabledRules) decideAnswer(o Own, a FollowAnswer) Plan {
 	if p, bad := w.checkAnswer(l, o, a); bad {
 		return p
 	}
-	at, p := w.parting(l, o, a)
+	at, p := w.checkDivergence(l, o, a)
 	if p.Refused || p.Compare {
 		return p
 	}
-	p.Want = -1
+	p.CatchUpEnd = -1
 	if a.Action == ActionTruncate {
 		p.Truncate, p.At = true, a.Offset
 		p.Keep, p.KeepFrom = true, a.Offset
@@ -90,32 +92,32 @@ func (w disabledRules) decideAnswer(o Own, a FollowAnswer) Plan {
 		p.Keep = p.KeepFrom < o.End
 	}
 	if o.Copying && p.Keep && (o.Source == nil || !w.enabled(ruleAdopt)) {
-		return Plan{Refused: true, Reason: ReasonLogDiverges, Remedy: "promote the node whose log is to be kept"}
+		return FollowPlan{Refused: true, Reason: ReasonLogDiverges, Remedy: "promote the node whose log is to be kept"}
 	}
 	if p.Keep && o.isRestoredBeyond(a) {
 		return refused(ReasonUnrelated, remedyRestoredSlave)
 	}
 	if a.WritableMaster {
-		p.Want = a.End
+		p.CatchUpEnd = a.End
 	}
 	if o.FileSize != a.FileSize {
 		p.FileSize = a.FileSize
 	}
 	p.Next = o.Lineage
 	if a.Epochs.Excludes(a.End, o.Lineage.Epochs.First()) {
-		p.Next = Emptied(p.Next) // it was complete in another group
+		p.Next = AfterLogReset(p.Next) // it was complete in another group
 	}
 	p.DropLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) || !slices.Equal(o.Path, a.Path)
 	p.Next.Epochs, p.Next.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
-	p.Next.Held = o.heldAfter(a, p)
+	p.Next.DurableEnd = o.durableEndAfter(a, p)
 	p.Next.Promised = higher(a.Epochs.Last().Key(), p.Next.Promised)
-	p.Next.Required, p.Next.Elected = o.Lineage.Required.Follows(a.Required, a.WritableMaster && !o.Copying), a.Elected
+	p.Next.Required, p.Next.Elected = o.Lineage.Required.WithUpstream(a.Required, a.WritableMaster && !o.Copying), a.Elected
 	return p
 }
 
-// heldAfter returns Lineage.Held of a node that has carried out a plan.
-func (o Own) heldAfter(a FollowAnswer, p Plan) int64 {
-	held := o.Lineage.Held
+// durableEndAfter returns Lineage.Held of a node that has carried out a plan.
+func (o SlaveState) durableEndAfter(a FollowAnswer, p FollowPlan) int64 {
+	held := o.Lineage.DurableEnd
 	if p.Truncate || p.Reset {
 		held = min(held, p.At)
 	}
@@ -133,10 +135,12 @@ func (o Own) heldAfter(a FollowAnswer, p Plan) int64 {
 	return held
 }
 
-func refused(reason, remedy string) Plan { return Plan{Refused: true, Reason: reason, Remedy: remedy} }
+func refused(reason, remedy string) FollowPlan {
+	return FollowPlan{Refused: true, Reason: reason, Remedy: remedy}
+}
 
 // checkAnswer handles refusals, and answers that no correct upstream gives.
-func (w disabledRules) checkAnswer(l Lineage, o Own, a FollowAnswer) (Plan, bool) {
+func (w disabledRules) checkAnswer(l Lineage, o SlaveState, a FollowAnswer) (FollowPlan, bool) {
 	switch a.Action {
 	case ActionRefuse, ActionRevoke:
 		return refused(a.Reason, a.Remedy), true
@@ -144,7 +148,7 @@ func (w disabledRules) checkAnswer(l Lineage, o Own, a FollowAnswer) (Plan, bool
 	default:
 		return refused(ReasonBadAnswer, "the upstream's first answer decides nothing: run the same version on both nodes"), true
 	}
-	if CheckList(a.Epochs) != nil || a.First < 0 || a.End < a.First {
+	if CheckHistory(a.Epochs) != nil || a.First < 0 || a.End < a.First {
 		return refused(ReasonBadAnswer, "the upstream's offsets or epochs contradict themselves: check its tandem/lineage file"), true
 	}
 	if l.Epochs.Excludes(o.End, a.Epochs.First()) && o.ComparedTo != NothingEqual {
@@ -160,27 +164,27 @@ func (w disabledRules) checkAnswer(l Lineage, o Own, a FollowAnswer) (Plan, bool
 	if h := o.Source; h != nil && (!slices.Equal(h.Epochs, a.Epochs) || a.End < h.End) && w.enabled(ruleSource) {
 		return refused(ReasonSourceChanged, "none is needed: the group elects again"), true
 	}
-	return Plan{}, false
+	return FollowPlan{}, false
 }
 
-// parting recomputes where the logs part. A tail that differs is the upstream's finding; it shows in COMPARE and in
+// checkDivergence recomputes where the logs part. A tail that differs is the upstream's finding; it shows in COMPARE and in
 // ComparedTo.
-func (w disabledRules) parting(l Lineage, o Own, a FollowAnswer) (int64, Plan) {
-	m := meet(a.Epochs, a.First, a.End, l.Epochs, o.First, o.End, TailUnknown, o.ComparedTo)
+func (w disabledRules) checkDivergence(l Lineage, o SlaveState, a FollowAnswer) (int64, FollowPlan) {
+	m := findDivergence(a.Epochs, a.First, a.End, l.Epochs, o.First, o.End, TailUnknown, o.ComparedTo)
 	if a.Action == ActionCompare {
 		from := max(a.First, o.First)
 		if o.ComparedTo != 0 || a.Offset <= from || a.Offset > m.at {
 			return 0, refused(ReasonBadAnswer, "the logs were compared already: run tandemctl verify on both nodes, one of them has bad bytes")
 		}
-		return 0, Plan{Compare: true, CompareFrom: from, CompareTo: a.Offset}
+		return 0, FollowPlan{Compare: true, CompareFrom: from, CompareTo: a.Offset}
 	}
-	act, off := m.act(a.First, o.OfferedFirst(), o.End)
-	if m.compare || act != a.Action || off != a.Offset {
+	act, off := m.slaveAction(a.First, o.OfferedFirst(), o.End)
+	if m.needsChecksums || act != a.Action || off != a.Offset {
 		return 0, refused(ReasonBadAnswer, "the upstream asks for a truncation that the epochs do not: run the same version on both nodes")
 	}
 	ahead := w.merelyAhead(m, a.Epochs, a.End, l.Epochs, o.End)
 	if ahead && !a.WritableMaster && w.enabled(ruleChainAhead) && w.enabled(ruleNotWritable) {
 		return 0, refused(ReasonAhead, "this node is ahead of the slave that it is to follow: wait, or follow the master")
 	}
-	return m.at, Plan{}
+	return m.at, FollowPlan{}
 }

@@ -14,8 +14,8 @@ const ReasonEpochTooFar = "EPOCH_TOO_FAR"
 // epochOutOfRange reports whether a node that knows of epoch known refuses epoch e.
 func epochOutOfRange(e, known int64) bool { return e > maxEpoch || e-known > MaxEpochJump }
 
-// Top returns the highest epoch number that the node or one of its peers knows of or has tried.
-func Top(l Lineage, peers []PeerState) int64 {
+// HighestKnownEpoch returns the highest epoch number that the node or one of its peers knows of or has tried.
+func HighestKnownEpoch(l Lineage, peers []PeerState) int64 {
 	top := max(l.HighestEpoch().Number, l.Candidate.Number)
 	for _, h := range peers {
 		top = max(top, h.HighestEpoch().Number, h.Ballot.Candidate)

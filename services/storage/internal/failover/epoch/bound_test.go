@@ -54,7 +54,7 @@ func TestNoNumberIsTheLast(t *testing.T) {
 		{Promised: keyOf(-1, 1)},
 		{Epochs: epochs.History{entryOf(math.MaxInt64, 0, 1)}},
 	} {
-		if err := h.Check(); !errors.Is(err, ErrBadList) {
+		if err := h.Check(); !errors.Is(err, ErrBadHistory) {
 			t.Errorf("%+v: %v", h, err)
 		}
 	}

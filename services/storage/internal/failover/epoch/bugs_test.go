@@ -64,7 +64,7 @@ func TestANewEpochOnTheSameMaster(t *testing.T) {
 // was writable itself must not make it go on with the other's epoch.
 func TestACopiedEpochIsNotContinued(t *testing.T) {
 	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true}
-	p := DecideAnswer(Own{Lineage: l, End: 10, FileSize: 1 << 20, Copying: true}, FollowAnswer{
+	p := DecideAnswer(SlaveState{Lineage: l, End: 10, FileSize: 1 << 20, Copying: true}, FollowAnswer{
 		Action: ActionStream, Offset: 10, Epochs: epochs.History{entryOf(1, 0, 1), entryOf(2, 10, 2)}, FileSize: 1 << 20, End: 20, WritableMaster: true,
 	})
 	if p.Refused || p.Next.Promised != p.Next.Epochs.Last().Key() {

@@ -16,8 +16,8 @@ var ErrBadLineage = errdefs.New(errdefs.DataLoss, "BAD_LINEAGE", "the lineage fi
 // Only a pair with a witness writes version 5, so every other folder still opens in release 3.
 const lineageVersion, witnessVersion = "lineage 4", "lineage 5"
 
-// keysOf says how many of keys a version has.
-var keysOf = map[string]int{"lineage 1": 9, "lineage 2": 12, "lineage 3": 14, lineageVersion: 15, witnessVersion: 16}
+// keyCountByVersion says how many of keys a version has.
+var keyCountByVersion = map[string]int{"lineage 1": 9, "lineage 2": 12, "lineage 3": 14, lineageVersion: 15, witnessVersion: 16}
 
 // MarshalText returns l in the format of FORMAT.md.
 func (l Lineage) MarshalText() ([]byte, error) {
@@ -29,9 +29,9 @@ func (l Lineage) MarshalText() ([]byte, error) {
 	b = fmt.Appendf(b, "promise %d %016x\n", l.Promised.Number, l.Promised.ID)
 	b = fmt.Appendf(b, "candidate %d %016x\n", l.Candidate.Number, l.Candidate.ID)
 	b = fmt.Appendf(b, "empty %t\nunclean %t\nopen %t\nsync-flush %t\n", l.Empty, l.Unclean, l.Writable, l.SyncFlush)
-	b = fmt.Appendf(b, "boot %q\nheld %d\n", l.Boot, l.Held)
+	b = fmt.Appendf(b, "boot %q\nheld %d\n", l.Boot, l.DurableEnd)
 	b = fmt.Appendf(b, "cluster %q\nbroker %q\nfile-size %d\n", l.Cluster, l.BrokerName, l.FileSize)
-	b = fmt.Appendf(b, "required %d %d\nelected %t\n", l.Required.Least, l.Required.Most, l.Elected)
+	b = fmt.Appendf(b, "required %d %d\nelected %t\n", l.Required.Min, l.Required.Max, l.Elected)
 	b = fmt.Appendf(b, "group %016x", l.Group.Peers)
 	for _, id := range l.Group.Members {
 		b = fmt.Appendf(b, " %d", id)
@@ -49,7 +49,7 @@ func (l Lineage) MarshalText() ([]byte, error) {
 // UnmarshalText reads what MarshalText wrote; ErrBadLineage names the line.
 func (l *Lineage) UnmarshalText(text []byte) error {
 	lines := strings.Split(string(bytes.TrimSuffix(text, []byte("\n"))), "\n")
-	p := parser{keys: keys[:keysOf[lines[0]]]}
+	p := parser{keys: keys[:keyCountByVersion[lines[0]]]}
 	if len(p.keys) == 0 {
 		return ErrBadLineage.With("line", 1).WithRemedy("the file is of another version: run the version that wrote it")
 	}
@@ -135,7 +135,7 @@ func (p *parser) field(key, rest string) (err error) {
 	case "file-size":
 		return scan(rest, &l.FileSize)
 	case "required":
-		return scan(rest, &l.Required.Least, &l.Required.Most)
+		return scan(rest, &l.Required.Min, &l.Required.Max)
 	case "elected":
 		return scan(rest, &l.Elected)
 	case "witness":
@@ -148,7 +148,7 @@ func (p *parser) field(key, rest string) (err error) {
 		}
 		return scan(rest, words...)
 	default:
-		return scan(rest, &l.Held)
+		return scan(rest, &l.DurableEnd)
 	}
 	return err
 }
@@ -158,10 +158,10 @@ func (p *parser) finish() error {
 	switch {
 	case !p.done:
 		return fmt.Errorf("it has no last line")
-	case p.l.Promised.Number < 0 || p.l.Candidate.Number < 0 || p.l.Held < 0 || p.l.FileSize < 0 || p.l.Required.Least < 0:
+	case p.l.Promised.Number < 0 || p.l.Candidate.Number < 0 || p.l.DurableEnd < 0 || p.l.FileSize < 0 || p.l.Required.Min < 0:
 		return fmt.Errorf("a number is negative")
 	}
-	return CheckList(p.l.Epochs)
+	return CheckHistory(p.l.Epochs)
 }
 
 // scan reads words separated by one blank.

@@ -15,9 +15,9 @@ import (
 func golden() Lineage {
 	return Lineage{
 		Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 0xa1), entryOf(4, 900, 0xc4)}, Promised: keyOf(4, 0xc4), Candidate: keyOf(5, 0xd5),
-		Unclean: true, Writable: true, SyncFlush: true, Boot: `9f2c-"1"`, Held: 4096,
-		Cluster: "c", BrokerName: "broker-a", FileSize: 1024, Required: Required{1, 2, 0}, Elected: true,
-		Group: Group{0xe6, []int64{0, 1, 2}},
+		Unclean: true, Writable: true, SyncFlush: true, Boot: `9f2c-"1"`, DurableEnd: 4096,
+		Cluster: "c", BrokerName: "broker-a", FileSize: 1024, Required: RequiredAcks{1, 2, 0}, Elected: true,
+		Group: Membership{0xe6, []int64{0, 1, 2}},
 	}
 }
 
@@ -111,7 +111,7 @@ func TestBadLineages(t *testing.T) {
 	} {
 		var l Lineage
 		err := l.UnmarshalText([]byte(strings.Replace(good, tc.old, tc.repl, 1)))
-		if err == nil || !errors.Is(err, ErrBadLineage) && !errors.Is(err, ErrBadList) {
+		if err == nil || !errors.Is(err, ErrBadLineage) && !errors.Is(err, ErrBadHistory) {
 			t.Errorf("%q for %q: %v", tc.repl, tc.old, err)
 			continue
 		}
@@ -134,13 +134,13 @@ func TestOlderVersionsAreRead(t *testing.T) {
 	second := strings.NewReplacer("lineage 3", "lineage 2", "required 1 2\n", "", "elected true\n", "").Replace(third)
 	first := strings.NewReplacer("lineage 2", "lineage 1", "cluster \"c\"\n", "", "broker \"broker-a\"\n", "", "file-size 1024\n", "").Replace(second)
 	want := golden()
-	want.Group = Group{}
+	want.Group = Membership{}
 	for _, text := range []string{third, second, first} {
 		var l Lineage
 		if err := l.UnmarshalText([]byte(text)); err != nil || !reflect.DeepEqual(l, want) {
 			t.Errorf("read %+v, %v", l, err)
 		}
-		want.Required, want.Elected = (Required{}), false
+		want.Required, want.Elected = (RequiredAcks{}), false
 		if text == second {
 			want.Cluster, want.BrokerName, want.FileSize = "", "", 0
 		}
@@ -171,25 +171,25 @@ func FuzzLineage(f *testing.F) {
 
 // TestCompareFindsTheByte compares logs that differ from one byte on, at every interesting place.
 func TestCompareFindsTheByte(t *testing.T) {
-	const from, to = 1000, 1000 + 3*compareStretch + 777
+	const from, to = 1000, 1000 + 3*compareBlock + 777
 	for _, at := range []int64{
-		from, from + 1, from + compareLeast - 1, from + compareLeast, from + compareStretch - 1, from + compareStretch, to - 1, to - 777, to,
+		from, from + 1, from + minCompareBlock - 1, from + minCompareBlock, from + compareBlock - 1, from + compareBlock, to - 1, to - 777, to,
 	} {
-		c := NewCompare(from, to)
+		c := NewLogComparison(from, to)
 		calls := 0
-		for a, b, stretch, more := c.Next(); more; a, b, stretch, more = c.Next() {
+		for a, b, blockSize, more := c.Next(); more; a, b, blockSize, more = c.Next() {
 			calls++
 			if calls > 40 {
 				t.Fatalf("difference at %d: no end", at)
 			}
-			if b <= a || b > to || stretch < compareLeast || b-a > compareRound {
-				t.Fatalf("asks for [%d, %d) in %d", a, b, stretch)
+			if b <= a || b > to || blockSize < minCompareBlock || b-a > compareRound {
+				t.Fatalf("asks for [%d, %d) in %d", a, b, blockSize)
 			}
 			var mine, theirs []uint32
-			for s := a; s < b; s += stretch {
+			for s := a; s < b; s += blockSize {
 				mine = append(mine, 7)
 				theirs = append(theirs, 7)
-				if min(b, s+stretch) > at {
+				if min(b, s+blockSize) > at {
 					theirs[len(theirs)-1] = 8
 				}
 			}
@@ -197,14 +197,14 @@ func TestCompareFindsTheByte(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if c.Equal() != at {
-			t.Errorf("found %d, want %d", c.Equal(), at)
+		if c.EqualUpTo() != at {
+			t.Errorf("found %d, want %d", c.EqualUpTo(), at)
 		}
 	}
 }
 
 func TestCompareRefusesOtherSums(t *testing.T) {
-	c := NewCompare(0, 10)
+	c := NewLogComparison(0, 10)
 	for _, bad := range []struct {
 		mine, theirs []uint32
 		to           int64
@@ -213,7 +213,7 @@ func TestCompareRefusesOtherSums(t *testing.T) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
-	if err := NewCompare(5, 5).Step(nil, nil, 5); !errors.Is(err, ErrBadSums) || NewCompare(5, 5).Equal() != 5 {
+	if err := NewLogComparison(5, 5).Step(nil, nil, 5); !errors.Is(err, ErrBadSums) || NewLogComparison(5, 5).EqualUpTo() != 5 {
 		t.Errorf("nothing to compare: %v", err)
 	}
 }

@@ -52,8 +52,8 @@ type SyncProbe struct {
 	Answers bool
 	// Process differs after each restart.
 	Process int64
-	// Able: it takes its role from this storage, and its tables are complete.
-	Able bool
+	// CanLead: it takes its role from this storage, and its tables are complete.
+	CanLead bool
 	// Serves: consumers need no other master, as it leads in the storage's epoch or takes its role from no storage.
 	Serves bool
 	// Follows: it is in sync with a config sync node that leads.
@@ -64,8 +64,8 @@ type SyncProbe struct {
 const (
 	// SettleTime is how long a change of the tables may take to reach the slaves: 2 s.
 	SettleTime time.Duration = 2e9
-	// mostDoublings bounds how often the time doubles after which a node that has failed counts as steady.
-	mostDoublings = 6
+	// maxDoublings bounds how often the time doubles after which a node that has failed counts as steady.
+	maxDoublings = 6
 )
 
 // SyncWatch turns the probes of a config sync node into a ConfigSync. Times count from the first probe that saw a
@@ -75,11 +75,11 @@ type SyncWatch struct {
 	rules   disabledRules
 	state   ConfigSync
 
-	epoch              int64
-	able, silent, idle time.Time // since when it is able, does not answer, does not serve; zero: it is not so
-	process            int64
-	failures           int  // epochs in which it was overdue, since the group last had a leader
-	futile             bool // this process has answered for the timeout and has not led
+	epoch                                int64
+	canLeadSince, silentSince, idleSince time.Time // since when it is able, does not answer, does not serve; zero: it is not so
+	process                              int64
+	failures                             int  // epochs in which it was overdue, since the group last had a leader
+	failedToLead                         bool // this process has answered for the timeout and has not led
 
 	settling      Tables
 	settlingSince time.Time
@@ -96,16 +96,16 @@ func (w *SyncWatch) State() ConfigSync { return w.state }
 // Observe takes a probe. epoch is that in which the storage takes puts, 0 where it takes none.
 func (w *SyncWatch) Observe(now time.Time, epoch int64, p SyncProbe) {
 	if epoch != w.epoch {
-		w.epoch, w.silent, w.idle, w.state.Overdue = epoch, time.Time{}, time.Time{}, 0
+		w.epoch, w.silentSince, w.idleSince, w.state.Overdue = epoch, time.Time{}, time.Time{}, 0
 	}
 	if p.Answers {
 		w.answered(now, p)
 	}
-	steadyAfter := w.timeout << min(max(w.failures-1, 0), mostDoublings)
-	steady := lasts(&w.able, p.Able, now, steadyAfter) || !w.rules.enabled(ruleSyncSteady)
+	steadyAfter := w.timeout << min(max(w.failures-1, 0), maxDoublings)
+	steady := hasHeldFor(&w.canLeadSince, p.CanLead, now, steadyAfter) || !w.rules.enabled(ruleSyncSteady)
 	// A node that has restarted needs some more seconds to lead: it polls its peers first.
-	silent := lasts(&w.silent, epoch > 0 && !p.Answers, now, w.timeout)
-	idle := lasts(&w.idle, epoch > 0 && !p.Serves, now, 2*w.timeout)
+	silent := hasHeldFor(&w.silentSince, epoch > 0 && !p.Answers, now, w.timeout)
+	idle := hasHeldFor(&w.idleSince, epoch > 0 && !p.Serves, now, 2*w.timeout)
 	switch {
 	case p.Serves:
 		w.state.Overdue = 0
@@ -115,9 +115,9 @@ func (w *SyncWatch) Observe(now time.Time, epoch int64, p SyncProbe) {
 		w.state.Overdue = epoch
 		w.failures++
 	}
-	w.futile = w.futile || idle && p.Answers && (!p.Able || now.Sub(w.able) >= w.timeout)
+	w.failedToLead = w.failedToLead || idle && p.Answers && (!p.CanLead || now.Sub(w.canLeadSince) >= w.timeout)
 	switch {
-	case !p.Able || w.futile && w.rules.enabled(ruleSyncFutile):
+	case !p.CanLead || w.failedToLead && w.rules.enabled(ruleSyncFutile):
 		w.state.State = SyncDown
 	case steady:
 		w.state.State = SyncSteady
@@ -129,10 +129,10 @@ func (w *SyncWatch) Observe(now time.Time, epoch int64, p SyncProbe) {
 // answered takes what only an answer tells.
 func (w *SyncWatch) answered(now time.Time, p SyncProbe) {
 	if p.Process != w.process {
-		w.process, w.able, w.futile = p.Process, time.Time{}, false
+		w.process, w.canLeadSince, w.failedToLead = p.Process, time.Time{}, false
 	}
 	if p.Serves || p.Follows {
-		w.failures, w.futile = 0, false
+		w.failures, w.failedToLead = 0, false
 	}
 	w.state.Tables = p.Tables
 	if now.Sub(w.settlingSince) >= SettleTime {
@@ -140,8 +140,8 @@ func (w *SyncWatch) answered(now time.Time, p SyncProbe) {
 	}
 }
 
-// lasts keeps in since when a condition began to hold, and reports whether it has held for d.
-func lasts(since *time.Time, holds bool, now time.Time, d time.Duration) bool {
+// hasHeldFor keeps in since when a condition began to hold, and reports whether it has held for d.
+func hasHeldFor(since *time.Time, holds bool, now time.Time, d time.Duration) bool {
 	switch {
 	case !holds:
 		*since = time.Time{}
@@ -151,32 +151,32 @@ func lasts(since *time.Time, holds bool, now time.Time, d time.Duration) bool {
 	return holds && now.Sub(*since) >= d
 }
 
-// DecideRelief returns the peers that a master asks to take over because its config sync node is overdue, the preferred
+// DecideHandover returns the peers that a master asks to take over because its config sync node is overdue, the preferred
 // one first. Each has a steady one that lacks no change of the tables.
-func (e *Elector) DecideRelief(s Self) (peers []int) {
+func (e *Elector) DecideHandover(s LocalState) (peers []int) {
 	own := s.ConfigSync
 	if own.Overdue == 0 || own.Overdue != s.Lineage.Epochs.Last().Epoch || !e.serves(s) || s.Stopping ||
-		s.Now.Before(e.nextRelief) {
+		s.Now.Before(e.nextHandover) {
 		return nil
 	}
 	for _, i := range e.Successors(s) {
 		c := &e.peers[i]
 		current := !lacksTables(c.Ballot, own) || !e.rules.enabled(ruleSyncTables)
-		if c.Ballot.ConfigSync == SyncSteady && current && c.Ballot.Follows && c.End >= c.ownEnd-soonCopied {
+		if c.Ballot.ConfigSync == SyncSteady && current && c.Ballot.Follows && c.End >= c.localEnd-maxLagForConfigSync {
 			peers = append(peers, i)
 		}
 	}
 	return peers
 }
 
-// Relieves records that the master has asked these peers. A handover that fails may have held puts back, so the next
+// OnHandoverAttempt records that the master has asked these peers. A handover that fails may have held puts back, so the next
 // one waits.
-func (e *Elector) Relieves(s Self) { e.nextRelief = s.Now.Add(3 * e.Timeout) }
+func (e *Elector) OnHandoverAttempt(s LocalState) { e.nextHandover = s.Now.Add(3 * e.Timeout) }
 
-// strandsTables reports whether a master that stops would leave its slave without current tables. That slave is not in
+// leavesStaleTables reports whether a master that stops would leave its slave without current tables. That slave is not in
 // the record, so the witness does not elect it either, and the pair waits for its master. Where both config sync nodes
 // run, the new leader takes what it lacks from the old one.
-func (e *Elector) strandsTables(s Self) bool {
+func (e *Elector) leavesStaleTables(s LocalState) bool {
 	if !s.Stopping || e.Witness == "" || len(e.record(s).Nodes) != 1 {
 		return false
 	}

@@ -11,67 +11,67 @@ import (
 // CouldHaveDied reports whether a connection to a peer that has ended at the time closed is worth a look at its address.
 // It is not after a later answer, or after an announced stop. Nor is it after a silence, because this node has then
 // given the connection up by itself.
-func (e *Elector) CouldHaveDied(s Self, peer int, closed time.Time) bool {
+func (e *Elector) CouldHaveDied(s LocalState, peer int, closed time.Time) bool {
 	c := &e.peers[peer]
-	return e.Responds(s, peer) && c.leaving.IsZero() && !c.at.After(closed)
+	return e.Responds(s, peer) && c.stopAnnounced.IsZero() && !c.at.After(closed)
 }
 
 // ObserveDeath records that the address of a peer has taken no connection in a look that began at the time looked.
-func (e *Elector) ObserveDeath(peer int, looked time.Time) { e.peers[peer].died = looked }
+func (e *Elector) ObserveDeath(peer int, looked time.Time) { e.peers[peer].diedAt = looked }
 
 // ObserveCall takes a peer's heartbeat. An earlier heartbeat may arrive just after the one that announces a stop, or
 // just after the sign of a death.
-func (e *Elector) ObserveCall(s Self, r PromiseRequest) {
+func (e *Elector) ObserveCall(s LocalState, r PromiseRequest) {
 	for i := range e.peers {
 		c := &e.peers[i]
 		if c.NodeID != r.NodeID {
 			continue
 		}
 		if r.Stopping {
-			c.leaving = s.Now
-		} else if !s.within(e.Interval(), c.leaving) {
-			c.leaving = time.Time{}
+			c.stopAnnounced = s.Now
+		} else if !s.within(e.Interval(), c.stopAnnounced) {
+			c.stopAnnounced = time.Time{}
 		}
-		if !s.within(e.Interval(), c.died) {
-			c.died = time.Time{}
+		if !s.within(e.Interval(), c.diedAt) {
+			c.diedAt = time.Time{}
 		}
 	}
 }
 
 // HasAnnouncedStop reports whether the last heartbeats of a peer have said that it stops.
-func (e *Elector) HasAnnouncedStop(peer int) bool { return !e.peers[peer].leaving.IsZero() }
+func (e *Elector) HasAnnouncedStop(peer int) bool { return !e.peers[peer].stopAnnounced.IsZero() }
 
 // isDead reports whether the sign of a peer's death counts. Another voter must have answered since the look began, or
 // this node may be the one that has lost its network. The link must have ended, so that the voters order the
 // candidates by logs that no longer grow.
-func (e *Elector) isDead(s Self, peer int) bool {
+func (e *Elector) isDead(s LocalState, peer int) bool {
 	c := &e.peers[peer]
-	return c.died.After(c.at) && e.responded.After(c.died) && s.Upstream != c.NodeID
+	return c.diedAt.After(c.at) && e.lastResponse.After(c.diedAt) && s.Upstream != c.NodeID
 }
 
 // masterDied returns when a master that has served within Timeout was found dead, or the zero time.
-func (e *Elector) masterDied(s Self) (at time.Time) {
+func (e *Elector) masterDied(s LocalState) (at time.Time) {
 	for i := range e.peers {
-		if c := &e.peers[i]; e.isDead(s, i) && s.within(e.Timeout, c.served) {
-			at = latest(at, c.died)
+		if c := &e.peers[i]; e.isDead(s, i) && s.within(e.Timeout, c.servedAt) {
+			at = latest(at, c.diedAt)
 		}
 	}
 	return at
 }
 
-// standsAtOnce reports whether a slave at this place in the order of candidates does not wait for the timeout. It gives
+// campaignsAtOnce reports whether a slave at this place in the order of candidates does not wait for the timeout. It gives
 // the other voters the time for their own looks, as only their votes come with the final ends of their logs.
-func (e *Elector) standsAtOnce(s Self, place int) bool {
+func (e *Elector) campaignsAtOnce(s LocalState, place int) bool {
 	died := e.masterDied(s)
 	if died.IsZero() || place > 0 {
 		return false
 	}
 	withholds := func(h PeerState) bool { return !h.Ballot.Votes }
-	return !s.within(2*e.Interval(), died) || !slices.ContainsFunc(e.Current(s), withholds)
+	return !s.within(2*e.Interval(), died) || !slices.ContainsFunc(e.CurrentPeers(s), withholds)
 }
 
-// Suspect returns the address at which the witness has to look before it decides on r, or "".
-func (w *Witness) Suspect(now time.Time, r WitnessRequest) string {
+// AddressToProbe returns the address at which the witness has to look before it decides on r, or "".
+func (w *Witness) AddressToProbe(now time.Time, r WitnessRequest) string {
 	if !r.MasterDead || w.votes(now, r) {
 		return ""
 	}

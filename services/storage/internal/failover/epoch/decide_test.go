@@ -61,7 +61,7 @@ func TestAppendEpoch(t *testing.T) {
 		701:  {entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(5, 701, 5)},
 		1000: {entryOf(1, 0, 1), entryOf(2, 700, 2), entryOf(3, 900, 3), entryOf(5, 1000, 5)},
 	} {
-		if got := disabledRules(0).appendEpoch(l, end, p); !slices.Equal(got, want) || CheckList(got) != nil {
+		if got := disabledRules(0).appendEpoch(l, end, p); !slices.Equal(got, want) || CheckHistory(got) != nil {
 			t.Errorf("end %d: %v, want %v", end, got, want)
 		}
 	}
@@ -136,24 +136,24 @@ func TestDecideLead(t *testing.T) {
 			s.Peers = []PeerState{peer(1, 100, f), peer(2, 100, f)}
 		}, LeadAsk, "", keyOf(2, 0)},
 		{"async, and a peer is silent", func(s *LeadState) {
-			s.Sync, s.Waited, s.Asked = false, true, keyOf(2, 20)
+			s.Sync, s.StartWaitOver, s.Asked = false, true, keyOf(2, 20)
 			s.Lineage.Candidate = s.Asked
 			s.Peers = []PeerState{peer(1, 100, promised)}
 		}, LeadNow, "", keyOf(2, 20)},
 		{"async, and a peer is a candidate too", func(s *LeadState) {
-			s.Sync, s.Waited, s.Asked = false, true, keyOf(2, 20)
+			s.Sync, s.StartWaitOver, s.Asked = false, true, keyOf(2, 20)
 			s.Lineage.Candidate = s.Asked
 			s.Peers = []PeerState{peer(1, 100, promised), peer(2, 100, nil)}
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"incomplete itself", func(s *LeadState) { s.Lineage.Unclean = true; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"alone", func(s *LeadState) { s.N = 1 }, LeadAsk, "", keyOf(2, 0)},
-		{"alone, bytes are gone", func(s *LeadState) { s.N, s.Lineage.Held = 1, 101 }, LeadWait, ReasonLogLost, epochs.Key{}},
-		{"alone, bytes are gone, forced", func(s *LeadState) { s.N, s.Lineage.Held, s.Force = 1, 101, true }, LeadAsk, "", keyOf(2, 0)},
+		{"alone, bytes are gone", func(s *LeadState) { s.N, s.Lineage.DurableEnd = 1, 101 }, LeadWait, ReasonLogLost, epochs.Key{}},
+		{"alone, bytes are gone, forced", func(s *LeadState) { s.N, s.Lineage.DurableEnd, s.Force = 1, 101, true }, LeadAsk, "", keyOf(2, 0)},
 		{"async, bytes are gone, one response", func(s *LeadState) {
-			s.Sync, s.Waited, s.Lineage.Held, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil)}
+			s.Sync, s.StartWaitOver, s.Lineage.DurableEnd, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil)}
 		}, LeadWait, ReasonLogLost, epochs.Key{}},
 		{"async, bytes are gone, all responses", func(s *LeadState) {
-			s.Sync, s.Waited, s.Lineage.Held, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil), peer(2, 100, nil)}
+			s.Sync, s.StartWaitOver, s.Lineage.DurableEnd, s.Peers = false, true, 101, []PeerState{peer(1, 100, nil), peer(2, 100, nil)}
 		}, LeadAsk, "", keyOf(2, 0)},
 		{"required 2: itself", func(s *LeadState) { s.Required = 2 }, LeadAsk, "", keyOf(2, 0)},
 		{"required above n", func(s *LeadState) { s.Required = 9; s.Lineage.Empty = true }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
@@ -216,8 +216,8 @@ func TestDecideLead(t *testing.T) {
 			s.Lineage.Candidate = s.Asked
 		}, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
 		{"async, early", func(s *LeadState) { s.Sync = false; s.Peers = []PeerState{peer(1, 100, nil)} }, LeadWait, ReasonNotEnoughNodes, epochs.Key{}},
-		{"async, waited", func(s *LeadState) { s.Sync, s.Waited = false, true }, LeadAsk, "", keyOf(2, 0)},
-		{"async, a longer log", func(s *LeadState) { s.Sync, s.Waited, s.Peers = false, true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
+		{"async, waited", func(s *LeadState) { s.Sync, s.StartWaitOver = false, true }, LeadAsk, "", keyOf(2, 0)},
+		{"async, a longer log", func(s *LeadState) { s.Sync, s.StartWaitOver, s.Peers = false, true, []PeerState{peer(1, 101, nil)} }, LeadCopy, "", epochs.Key{}},
 	} {
 		s := base
 		s.Lineage = base.Lineage.Clone()
@@ -245,7 +245,7 @@ func TestDecideEmptyFollow(t *testing.T) {
 		{epochs.Key{}, nil, 1, 0, true, epochs.Key{}},
 		{epochs.Key{}, peers[:1], 5, 0, true, keyOf(3, 3)},
 	} {
-		d := DecideEmptyFollow(Lineage{Role: RoleSlave, Promised: tc.promise}, tc.peers, tc.n, tc.required)
+		d := DecideFollowWithoutPromise(Lineage{Role: RoleSlave, Promised: tc.promise}, tc.peers, tc.n, tc.required)
 		if d.Follow != tc.follow || d.Next.Promised != tc.want || d.Follow != (d.Missing == 0) || d.Changed != (tc.want != tc.promise) {
 			t.Errorf("%+v: %+v", tc, d)
 		}
@@ -253,12 +253,12 @@ func TestDecideEmptyFollow(t *testing.T) {
 }
 
 func TestReadable(t *testing.T) {
-	base := Progress{Written: 100, Flushed: 80, Acked: 60, InSync: 1, Required: 1, OwnStart: 50, Sync: true}
+	base := Progress{Written: 100, Flushed: 80, Acked: 60, InSync: 1, Required: 1, EpochStart: 50, Sync: true}
 	for _, tc := range []struct {
 		name   string
 		change func(p *Progress)
 		want   int64
-		by     Limit
+		by     ReadableLimit
 	}{
 		{"acked", func(*Progress) {}, 60, LimitAcked},
 		{"async", func(p *Progress) { p.Sync = false }, 100, LimitWritten},
@@ -267,7 +267,7 @@ func TestReadable(t *testing.T) {
 		{"acks of an older epoch", func(p *Progress) { p.Acked = 49 }, 0, LimitAcked},
 		{"too few in sync", func(p *Progress) { p.InSync = 0 }, 100, LimitWritten},
 		{"too few in sync, sync flush", func(p *Progress) { p.InSync, p.SyncFlush = 0, true }, 80, LimitFlushed},
-		{"too few in sync, refused", func(p *Progress) { p.InSync, p.Refuse = 0, true }, 0, LimitInSync},
+		{"too few in sync, refused", func(p *Progress) { p.InSync, p.NeedsReplicas = 0, true }, 0, LimitInSync},
 	} {
 		p := base
 		tc.change(&p)
@@ -278,7 +278,7 @@ func TestReadable(t *testing.T) {
 }
 
 func TestBooted(t *testing.T) {
-	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, Boot: "x", Held: 50}
+	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Writable: true, Boot: "x", DurableEnd: 50}
 	for _, tc := range []struct {
 		name              string
 		b                 Boot
@@ -298,18 +298,18 @@ func TestBooted(t *testing.T) {
 		{"from the backup", Boot{Role: RoleSyncMaster, Clean: true, ID: "x", End: 50, Restored: true}, false, false, false, RoleSyncMaster, true},
 	} {
 		l.SyncFlush = tc.sync
-		got := Booted(l, tc.b)
+		got := AfterBoot(l, tc.b)
 		if got.Unclean != tc.unclean || got.Writable != tc.writable || got.Role != tc.wantRole || got.Boot != tc.b.ID || got.Empty != tc.wantForgetting ||
 			(got.Promised == epochs.Key{}) != tc.wantForgetting {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 	}
 	l.SyncFlush, l.Boot = false, ""
-	if got := Booted(l, Boot{Role: RoleSyncMaster, End: 50}); !got.Unclean {
+	if got := AfterBoot(l, Boot{Role: RoleSyncMaster, End: 50}); !got.Unclean {
 		t.Error("without boot ids a crash counts as one of the process alone")
 	}
 	slave := Lineage{Role: RoleSlave, Promised: keyOf(2, 2)}
-	if got := Booted(slave, Boot{Role: RoleSyncMaster, Clean: true}); got.Role != RoleSlave {
+	if got := AfterBoot(slave, Boot{Role: RoleSyncMaster, Clean: true}); got.Role != RoleSlave {
 		t.Errorf("the config made a slave %v", got.Role)
 	}
 	for _, tc := range []struct {
@@ -330,7 +330,7 @@ func TestOutrankedAndContested(t *testing.T) {
 	if Outranked(l, []PeerState{same, twin}) || !Outranked(l, []PeerState{same, newer}) {
 		t.Error("outranked by the wrong one")
 	}
-	if Contested(l, []PeerState{same, newer, twin}) || !Contested(l, []PeerState{writable}) {
+	if HasEpochConflict(l, []PeerState{same, newer, twin}) || !HasEpochConflict(l, []PeerState{writable}) {
 		t.Error("contested by the wrong one")
 	}
 }

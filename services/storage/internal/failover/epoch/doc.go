@@ -23,7 +23,7 @@
 //	   └─ promoted ◀──────────────── slave ◀──────────────────┘ demoted
 //
 // The deciding functions: DecideLead (may this node be master), DecideDrain (does it hand over), DecidePromise (may that one),
-// DecideFollow (the upstream's side of a Follow), DecideAnswer (the slave's), DecideEmptyFollow (a node that has forgotten what it
+// DecideFollow (the upstream's side of a Follow), DecideAnswer (the slave's), DecideFollowWithoutPromise (a node that has forgotten what it
 // promised), Watched (what a master learns from its peers), Outranked, and Readable. What they return is data: the durable Lineage
 // that has to be saved first, and what to do after that.
 //
@@ -44,7 +44,7 @@
 // Time decides who tries to be master, and when. Promises decide who may be.
 //
 //	      no master serves for the timeout,            a quorum has promised, and
-//	      and a quorum votes (DecideStand)             it has their best log (DecideElected)
+//	      and a quorum votes (DecideCandidacy)             it has their best log (DecideElected)
 //	slave ───────────────────────────────▶ candidate ──────────────────────────────────────▶ writable master
 //	  ▲                                        │                                                    │
 //	  └──────────── Lost, Promised ────────────┴──────────────── Outranked, Promised ───────────────┘
@@ -55,7 +55,7 @@
 // group would survive the loss of its master.
 //
 // Consumers need the config sync node beside the master. A SyncWatch judges it from probes. Slaves that have one come
-// first among candidates and successors, and a master whose own one stays away asks them to take over (DecideRelief).
+// first among candidates and successors, and a master whose own one stays away asks them to take over (DecideHandover).
 //
 // A quorum is N - required complete nodes that have the same agreed members (Group). After a change of ha.peers or
 // ha.failover an election takes all nodes, until a master has agreed the members again. A node that leaves ha.peers

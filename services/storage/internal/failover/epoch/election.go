@@ -24,25 +24,25 @@ const (
 
 // How far a log may end below the best one, bytes: for ha.priority to decide between them, and for config sync.
 const (
-	nearBest   = 1 << 20
-	soonCopied = 32 << 20
+	maxLagForPriority   = 1 << 20
+	maxLagForConfigSync = 32 << 20
 )
 
-// Refuses returns why the node makes no promise for r; with "" DecidePromise decides.
-func (e *Elector) Refuses(s Self, r PromiseRequest) string {
+// PromiseRefusal returns why the node makes no promise for r; with "" DecidePromise decides.
+func (e *Elector) PromiseRefusal(s LocalState, r PromiseRequest) string {
 	switch {
 	case !r.Automatic || !e.rules.enabled(ruleSticky):
 		return ""
 	case r.Epoch.Number < e.candidacy(s): // promises to this node would depose the caller
 		return voteOtherCandidate
 	}
-	return e.withholds(s, r)
+	return e.voteRefusal(s, r)
 }
 
-// withholds returns why the node does not vote for the caller, "" when it does.
-func (e *Elector) withholds(s Self, r PromiseRequest) string {
-	returns := r.WasMaster && r.Known >= s.Lineage.HighestEpoch().Number
-	unsure := e.paused(s) || !returns && (e.isolated(s) || s.within(e.Timeout, e.awake))
+// voteRefusal returns why the node does not vote for the caller, "" when it does.
+func (e *Elector) voteRefusal(s LocalState, r PromiseRequest) string {
+	returns := r.WasMaster && r.KnownEpoch >= s.Lineage.HighestEpoch().Number
+	unsure := e.paused(s) || !returns && (e.isolated(s) || s.within(e.Timeout, e.awakeSince))
 	favourite := int64(None)
 	switch {
 	case s.Site.Elsewhere:
@@ -57,7 +57,7 @@ func (e *Elector) withholds(s Self, r PromiseRequest) string {
 		return voteOtherMembers
 	case unsure && e.rules.enabled(ruleAwake):
 		return voteNotAwake
-	case e.standing:
+	case e.isCandidate:
 		favourite = e.NodeID
 	case s.within(e.Timeout, e.promiseDue(s)):
 		favourite = e.promisedTo
@@ -65,7 +65,7 @@ func (e *Elector) withholds(s Self, r PromiseRequest) string {
 	if favourite == None || favourite == r.NodeID || !e.rules.enabled(rulePatience) {
 		return ""
 	}
-	order := e.order(s)
+	order := e.candidateOrder(s)
 	if at := slices.Index(order, r.NodeID); at >= 0 && at < slices.Index(order, favourite) && e.rules.enabled(ruleYield) {
 		return ""
 	}
@@ -73,7 +73,7 @@ func (e *Elector) withholds(s Self, r PromiseRequest) string {
 }
 
 // priority is ha.priority, or 0 where the node would not be a candidate now.
-func (e *Elector) priority(s Self) int {
+func (e *Elector) priority(s LocalState) int {
 	if s.Stopping || s.Site.Elsewhere || s.Lineage.Role.Master() || e.diskFault() != "" || e.onlyCopyLost(s) {
 		return 0
 	}
@@ -88,34 +88,34 @@ func (e *Elector) priority(s Self) int {
 	return e.Priority
 }
 
-// runner is a node that would be a candidate.
-type runner struct {
+// candidateRank is a node that would be a candidate.
+type candidateRank struct {
 	Rank
 	id       int64
 	priority int
 	sync     SyncState
 }
 
-// runners returns the nodes that would be candidates, this one included.
-func (e *Elector) runners(s Self) []runner {
-	all := []runner{{e.rules.rank(s.Lineage.Epochs, s.End), e.NodeID, e.priority(s), s.ConfigSync.State}}
+// candidates returns the nodes that would be candidates, this one included.
+func (e *Elector) candidates(s LocalState) []candidateRank {
+	all := []candidateRank{{e.rules.rank(s.Lineage.Epochs, s.End), e.NodeID, e.priority(s), s.ConfigSync.State}}
 	for i := range e.peers {
 		if c := &e.peers[i]; e.Responds(s, i) {
-			all = append(all, runner{e.rules.rank(c.Epochs, c.End), c.NodeID, c.Ballot.Priority, c.Ballot.ConfigSync})
+			all = append(all, candidateRank{e.rules.rank(c.Epochs, c.End), c.NodeID, c.Ballot.Priority, c.Ballot.ConfigSync})
 		}
 	}
-	return slices.DeleteFunc(all, func(r runner) bool { return r.priority <= 0 })
+	return slices.DeleteFunc(all, func(r candidateRank) bool { return r.priority <= 0 })
 }
 
-// order returns the ids of the nodes that would be candidates, the preferred one first. Candidates yield to each other
+// candidateOrder returns the ids of the nodes that would be candidates, the preferred one first. Candidates yield to each other
 // by it, so all have to compute the same: config sync counts only where none of them is of a version that ignores it.
-func (e *Elector) order(s Self) []int64 {
-	all := e.runners(s)
-	return e.rules.sortRunners(all, !slices.ContainsFunc(all, func(r runner) bool { return r.sync == SyncUnknown }))
+func (e *Elector) candidateOrder(s LocalState) []int64 {
+	all := e.candidates(s)
+	return e.rules.sortCandidates(all, !slices.ContainsFunc(all, func(r candidateRank) bool { return r.sync == SyncUnknown }))
 }
 
-// sortRunners returns the ids by the highest epoch, then with bySync by config sync, then by priority and log.
-func (w disabledRules) sortRunners(all []runner, bySync bool) []int64 {
+// sortCandidates returns the ids by the highest epoch, then with bySync by config sync, then by priority and log.
+func (w disabledRules) sortCandidates(all []candidateRank, bySync bool) []int64 {
 	var best Rank
 	for _, r := range all {
 		if Less(best, r.Rank) {
@@ -123,20 +123,20 @@ func (w disabledRules) sortRunners(all []runner, bySync bool) []int64 {
 		}
 	}
 	for i, r := range all {
-		if r.Epoch < best.Epoch || r.End < best.End-nearBest {
+		if r.Epoch < best.Epoch || r.End < best.End-maxLagForPriority {
 			all[i].priority = 0
 		}
 	}
-	merit := func(r runner) int {
+	merit := func(r candidateRank) int {
 		switch {
-		case !bySync || !w.enabled(ruleSyncFirst) || r.sync == SyncDown || r.End < best.End-soonCopied:
+		case !bySync || !w.enabled(ruleSyncFirst) || r.sync == SyncDown || r.End < best.End-maxLagForConfigSync:
 			return 0
 		case r.sync == SyncUnknown || r.sync == SyncNotConfigured: // it may have one
 			return 1
 		}
 		return 2
 	}
-	slices.SortFunc(all, func(a, b runner) int {
+	slices.SortFunc(all, func(a, b candidateRank) int {
 		return cmp.Or(cmp.Compare(b.Epoch, a.Epoch), cmp.Compare(merit(b), merit(a)),
 			cmp.Compare(b.priority, a.priority), cmp.Compare(b.End, a.End), cmp.Compare(a.id, b.id))
 	})
@@ -147,21 +147,21 @@ func (w disabledRules) sortRunners(all []runner, bySync bool) []int64 {
 	return ids
 }
 
-// place returns how many peers should try before this node.
-func (e *Elector) place(s Self) int {
+// candidatePosition returns how many peers should try before this node.
+func (e *Elector) candidatePosition(s LocalState) int {
 	if !e.rules.enabled(ruleOrder) {
 		return 0
 	}
-	return max(0, slices.Index(e.order(s), e.NodeID))
+	return max(0, slices.Index(e.candidateOrder(s), e.NodeID))
 }
 
 // Successors returns the peers that a master asks to take over, the preferred one first.
-func (e *Elector) Successors(s Self) (peers []int) {
-	if e.strandsTables(s) {
+func (e *Elector) Successors(s LocalState) (peers []int) {
+	if e.leavesStaleTables(s) {
 		return nil
 	}
-	for _, id := range e.rules.sortRunners(e.runners(s), true) {
-		follows := func(c contact) bool {
+	for _, id := range e.rules.sortCandidates(e.candidates(s), true) {
+		follows := func(c peerContact) bool {
 			return c.NodeID == id && c.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
 		}
 		if i := slices.IndexFunc(e.peers, follows); i >= 0 {
@@ -172,78 +172,78 @@ func (e *Elector) Successors(s Self) (peers []int) {
 }
 
 // LeadState returns what DecideElected needs, but for Asked and Peers.
-func (e *Elector) LeadState(s Self) LeadState {
+func (e *Elector) LeadState(s LocalState) LeadState {
 	return LeadState{
 		Lineage: s.Lineage, End: s.End, Sync: true, N: len(e.peers) + 1, Required: e.Required,
-		Failover: true, Agreed: e.Agreed(s),
+		Failover: true, Agreed: e.MembersAgreed(s),
 	}
 }
 
-// quorum reports whether this node could be elected by these peers.
-func (e *Elector) quorum(s Self, voters []PeerState) bool {
+// hasQuorum reports whether this node could be elected by these peers.
+func (e *Elector) hasQuorum(s LocalState, voters []PeerState) bool {
 	state := e.LeadState(s)
 	state.Peers = voters
-	_, waits := e.rules.countQuorum(state)
+	_, waits := e.rules.waitForQuorum(state)
 	return !waits
 }
 
-// Stand is the decision to be a candidate: end all links, save the epoch as Lineage.Candidate, with a new id where it
+// Candidacy is the decision to be a candidate: end all links, save the epoch as Lineage.Candidate, with a new id where it
 // has none, call Elector.Stands, and ask the peers for promises. Votes and Place are for the log.
-type Stand struct {
-	Epoch        epochs.Key
-	Votes, Place int
+type Candidacy struct {
+	Epoch           epochs.Key
+	Votes, Position int
 }
 
-// DecideStand decides whether a slave becomes a candidate now.
-func (e *Elector) DecideStand(s Self) (Stand, bool) {
+// DecideCandidacy decides whether a slave becomes a candidate now.
+func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 	since := e.lastServed(s, None)
-	if e.standing || s.within(e.Timeout, since) || s.Now.Before(e.notBefore) || e.priority(s) == 0 {
-		return Stand{}, false
+	if e.isCandidate || s.within(e.Timeout, since) || s.Now.Before(e.notBefore) || e.priority(s) == 0 {
+		return Candidacy{}, false
 	}
-	since = latest(since, e.started, e.futile)
+	since = latest(since, e.started, e.electionUselessAt)
 	if e.rules.enabled(rulePatience) {
 		since = latest(since, e.promiseDue(s))
 	}
 	if e.rules.enabled(ruleAwake) {
-		since = latest(since, e.awake)
+		since = latest(since, e.awakeSince)
 		if e.paused(s) {
-			return Stand{}, false
+			return Candidacy{}, false
 		}
 	}
-	place := e.place(s)
+	place := e.candidatePosition(s)
 	if place > 0 && e.awaitsRestoredPeer(s) {
-		return Stand{}, false
+		return Candidacy{}, false
 	}
-	if !e.standsAtOnce(s, place) {
+	if !e.campaignsAtOnce(s, place) {
 		since = latest(since, e.lastServedBy(s, func(int) bool { return true }))
 	}
 	first := e.wasMaster && e.rules.enabled(ruleFirst)
 	if !first && s.within(e.Timeout+time.Duration(3*place)*e.Interval()+e.jitter, since) {
-		return Stand{}, false
+		return Candidacy{}, false
 	}
-	voters := slices.DeleteFunc(e.Current(s), func(h PeerState) bool { return !h.Ballot.Votes })
-	stand := Stand{Epoch: e.nextKey(s), Votes: len(voters) + 1, Place: place}
-	return stand, e.quorum(s, voters) || e.witnessElects(s, epochs.Key{}) || !e.rules.enabled(rulePrevote)
+	voters := slices.DeleteFunc(e.CurrentPeers(s), func(h PeerState) bool { return !h.Ballot.Votes })
+	stand := Candidacy{Epoch: e.nextCandidacyEpoch(s), Votes: len(voters) + 1, Position: place}
+	return stand, e.hasQuorum(s, voters) || e.witnessElects(s, epochs.Key{}) || !e.rules.enabled(rulePrevote)
 }
 
 // awaitsRestoredPeer reports whether this node is empty, while a peer has a log that no epoch has begun yet. That peer
 // should be the first master, because only its folder has the notes that a restore leaves beside the log.
-func (e *Elector) awaitsRestoredPeer(s Self) bool {
+func (e *Elector) awaitsRestoredPeer(s LocalState) bool {
 	isRestored := func(h PeerState) bool { return h.End > 0 && len(h.Epochs) == 0 }
-	return s.End == 0 && len(s.Lineage.Epochs) == 0 && slices.ContainsFunc(e.Current(s), isRestored)
+	return s.End == 0 && len(s.Lineage.Epochs) == 0 && slices.ContainsFunc(e.CurrentPeers(s), isRestored)
 }
 
-// top returns the highest epoch number that this node, a peer, the witness or a refused slave knows of.
-func (e *Elector) top(s Self) int64 {
-	return max(Top(s.Lineage, e.Current(s)), e.record(s).Epoch.Number, s.Site.Floor(), s.OutsideEpoch)
+// highestEpoch returns the highest epoch number that this node, a peer, the witness or a refused slave knows of.
+func (e *Elector) highestEpoch(s LocalState) int64 {
+	return max(HighestKnownEpoch(s.Lineage, e.CurrentPeers(s)), e.record(s).Epoch.Number, s.Site.Floor(), s.OutsideEpoch)
 }
 
 // DecideTakeOver decides whether a slave becomes a candidate at the request of the master of epoch. It needs no votes.
-func (e *Elector) DecideTakeOver(s Self, epoch epochs.Key) (Stand, bool) {
-	peers := e.Current(s)
+func (e *Elector) DecideTakeOver(s LocalState, epoch epochs.Key) (Candidacy, bool) {
+	peers := e.CurrentPeers(s)
 	follows := s.Lineage.Epochs.Last().Key() == epoch && s.Lineage.Promised == epoch
-	return Stand{Epoch: epochs.Key{Number: e.top(s) + 1}},
-		follows && !e.standing && e.priority(s) > 0 && e.quorum(s, peers)
+	return Candidacy{Epoch: epochs.Key{Number: e.highestEpoch(s) + 1}},
+		follows && !e.isCandidate && e.priority(s) > 0 && e.hasQuorum(s, peers)
 }
 
 // DecideElected decides what a candidate does with the answers to its request for promises: LeadNow; LeadCopy, with
@@ -251,7 +251,7 @@ func (e *Elector) DecideTakeOver(s Self, epoch epochs.Key) (Stand, bool) {
 func DecideElected(s LeadState) LeadDecision { return disabledRules(0).decideElected(s) }
 
 func (w disabledRules) decideElected(s LeadState) LeadDecision {
-	if d, done := w.countQuorum(s); done {
+	if d, done := w.waitForQuorum(s); done {
 		return d
 	}
 	best, from := w.rank(s.Lineage.Epochs, s.End), None
@@ -266,44 +266,44 @@ func (w disabledRules) decideElected(s LeadState) LeadDecision {
 	return s.leadNow(true)
 }
 
-// Deadline is how long a candidate waits for promises: a Round, and more after it has lost, as disks may be slow.
-func (e *Elector) Deadline(s Self) time.Duration {
-	return e.Round()<<min(e.losses, 2) + e.slack(s, None)
+// PromiseTimeout is how long a candidate waits for promises: a Round, and more after it has lost, as disks may be slow.
+func (e *Elector) PromiseTimeout(s LocalState) time.Duration {
+	return e.Round()<<min(e.losses, 2) + e.slowDiskDelay(s, None)
 }
 
-// Stands records that the node has saved its candidacy.
-func (e *Elector) Stands(s Self) { e.standing, e.tried = true, s.Lineage.Candidate }
+// OnCandidacy records that the node has saved its candidacy.
+func (e *Elector) OnCandidacy(s LocalState) { e.isCandidate, e.lastTried = true, s.Lineage.Candidate }
 
-// Lost records the end of a candidacy without an epoch, and returns the pause before the next one.
-func (e *Elector) Lost(s Self) time.Duration {
+// OnElectionLost records the end of a candidacy without an epoch, and returns the pause before the next one.
+func (e *Elector) OnElectionLost(s LocalState) time.Duration {
 	most := e.Timeout << min(e.losses, 2)
-	if e.place(s) == 0 && e.rules.enabled(ruleYield) && e.losses < 3 {
+	if e.candidatePosition(s) == 0 && e.rules.enabled(ruleYield) && e.losses < 3 {
 		most = 3 * e.Interval() // the others yield to it; but one that fails again and again has to let them try
 	}
 	pause := e.Interval() + e.Jitter(most)
-	e.standing, e.notBefore, e.jitter = false, s.Now.Add(pause), e.Jitter(e.Interval())
+	e.isCandidate, e.notBefore, e.jitter = false, s.Now.Add(pause), e.Jitter(e.Interval())
 	e.losses++
 	return pause
 }
 
-// Promised records that the node has promised an epoch to node id, which ends its own candidacy.
-func (e *Elector) Promised(s Self, id int64) {
-	e.promisedTo, e.promised, e.wasMaster, e.standing = id, s.Now, false, false
+// OnPromised records that the node has promised an epoch to node id, which ends its own candidacy.
+func (e *Elector) OnPromised(s LocalState, id int64) {
+	e.promisedTo, e.promisedAt, e.wasMaster, e.isCandidate = id, s.Now, false, false
 }
 
-// Opened records that the node is about to accept writes.
-func (e *Elector) Opened(s Self) {
-	e.opened, e.served, e.wasMaster, e.standing, e.losses = s.Now, s.Now, false, false, 0
+// OnWritable records that the node is about to accept writes.
+func (e *Elector) OnWritable(s LocalState) {
+	e.writableAt, e.servedAt, e.wasMaster, e.isCandidate, e.losses = s.Now, s.Now, false, false, 0
 	if e.Witness != "" {
-		e.openPair(s)
+		e.initSoloState(s)
 	}
 }
 
-// Outranked records that a writable master is about to step down, as a peer knows of a newer epoch. Its candidate may
+// OnOutranked records that a writable master is about to step down, as a peer knows of a newer epoch. Its candidate may
 // be gone: a master that could serve is the first to try again.
-func (e *Elector) Outranked(s Self) {
-	e.promisedTo, e.promised, e.wasMaster, e.notBefore = None, s.Now, e.serves(s), s.Now.Add(e.Round())
+func (e *Elector) OnOutranked(s LocalState) {
+	e.promisedTo, e.promisedAt, e.wasMaster, e.notBefore = None, s.Now, e.serves(s), s.Now.Add(e.Round())
 }
 
-// Demoted records that an operator has made the node a slave: the others get the time to be elected first.
-func (e *Elector) Demoted(s Self) { e.wasMaster, e.notBefore = false, s.Now.Add(3*e.Timeout) }
+// OnDemoted records that an operator has made the node a slave: the others get the time to be elected first.
+func (e *Elector) OnDemoted(s LocalState) { e.wasMaster, e.notBefore = false, s.Now.Add(3*e.Timeout) }

@@ -11,45 +11,45 @@ import (
 // view is slave 1 of the nodes 0, 1 and 2, whose members are agreed. A tick takes a second, the timeout eight.
 type view struct {
 	e *Elector
-	Self
-	disk Disk
+	LocalState
+	disk DiskHealth
 	// master and slave are what the nodes 0 and 2 answer; nil: nothing.
 	master, slave *PeerState
 }
 
-const viewEnd = 10 * nearBest
+const viewEnd = 10 * maxLagForPriority
 
 func agreedPeer(id int64) *PeerState {
 	return &PeerState{
 		NodeID: id, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), End: viewEnd, Complete: true,
-		Ballot: Ballot{On: true, Members: []int64{0, 1, 2}, Agreed: true, Votes: true, Priority: 1},
+		Ballot: Ballot{Enabled: true, Members: []int64{0, 1, 2}, Agreed: true, Votes: true, Priority: 1},
 	}
 }
 
 func newView() *view {
-	v := &view{Self: Self{Now: time.Unix(1, 0), End: viewEnd}, master: agreedPeer(0), slave: agreedPeer(2)}
+	v := &view{LocalState: LocalState{Now: time.Unix(1, 0), End: viewEnd}, master: agreedPeer(0), slave: agreedPeer(2)}
 	v.master.WritableMaster, v.master.Ballot.Priority, v.master.Ballot.Votes = true, 0, false
 	v.Lineage = SteppedDown(startingMaster().Lineage)
 	v.restart()
-	v.Lineage.Group = Group{Peers: PeersHash(v.e.Peers), Members: []int64{0, 1, 2}}
+	v.Lineage.Group = Membership{Peers: PeersHash(v.e.Peers), Members: []int64{0, 1, 2}}
 	v.pass(20)
 	return v
 }
 
 func (v *view) restart() {
-	v.e = NewElector(Failover{
+	v.e = NewElector(ElectorConfig{
 		NodeID: 1, Peers: []string{"node0", "node2"}, Required: 1, Priority: 1, Timeout: 8 * time.Second,
 		StallTimeout: 4 * time.Second, Jitter: func(time.Duration) time.Duration { return 0 },
-	}, v.Self)
+	}, v.LocalState)
 }
 
 func (v *view) pass(ticks int) {
 	for range ticks {
 		v.Now = v.Now.Add(time.Second)
-		v.e.Tick(v.Self, v.disk)
+		v.e.Tick(v.LocalState, v.disk)
 		for i, h := range []*PeerState{v.master, v.slave} {
 			if h != nil {
-				v.e.Observe(v.Self, i, v.Now, *h)
+				v.e.Observe(v.LocalState, i, v.Now, *h)
 			}
 		}
 	}
@@ -59,7 +59,7 @@ func (v *view) pass(ticks int) {
 func (v *view) leads() {
 	v.Writable, v.Lineage.Role, v.master = true, RoleSyncMaster, agreedPeer(0)
 	v.master.Ballot.Follows, v.slave.Ballot.Follows = true, true
-	v.e.Opened(v.Self)
+	v.e.OnWritable(v.LocalState)
 }
 
 func TestTheQuorumOfAnElection(t *testing.T) {
@@ -81,8 +81,8 @@ func TestTheQuorumOfAnElection(t *testing.T) {
 		{5, 2, "ccrr", LeadNow},
 	} {
 		v := newView()
-		s := v.e.LeadState(v.Self)
-		s.N, s.Required, s.Lineage.Required, s.Asked = tc.n, tc.required, Required{tc.required, tc.required, 0}, keyOf(2, 2)
+		s := v.e.LeadState(v.LocalState)
+		s.N, s.Required, s.Lineage.Required, s.Asked = tc.n, tc.required, RequiredAcks{tc.required, tc.required, 0}, keyOf(2, 2)
 		for _, kind := range tc.peers {
 			v.slave.Accepted, v.slave.Complete = kind != 'r', kind != 'i'
 			s.Peers = append(s.Peers, *v.slave)
@@ -102,7 +102,7 @@ func TestANewMasterGetsTheTimeToFindItsSlaves(t *testing.T) {
 	v.Lineage.Epochs, v.Lineage.Promised = v.slave.Epochs, v.slave.Promised
 	for tick := range 10 {
 		v.pass(1)
-		if _, stands := v.e.DecideStand(v.Self); stands != (tick >= 8) {
+		if _, stands := v.e.DecideCandidacy(v.LocalState); stands != (tick >= 8) {
 			t.Errorf("%d s after the first answer of the new master, the node stands: %t", tick, stands)
 		}
 	}
@@ -115,7 +115,7 @@ func TestAnEmptyNodeLetsARestoredPeerBeTheFirstMaster(t *testing.T) {
 		v.master.Epochs, v.master.Promised, v.master.Ballot.Priority = nil, epochs.Key{}, priority
 		v.slave.Epochs, v.slave.Promised, v.slave.End = nil, epochs.Key{}, 0
 		v.pass(30)
-		if _, stands := v.e.DecideStand(v.Self); stands != wantStands {
+		if _, stands := v.e.DecideCandidacy(v.LocalState); stands != wantStands {
 			t.Errorf("beside a restored peer with the priority %d, the node stands: %t", priority, stands)
 		}
 	}
@@ -142,22 +142,22 @@ func TestVotes(t *testing.T) {
 		"other members":             {func() { r.Members = []int64{1, 2, 3} }, voteOtherMembers},
 		"after a start":             {starts, voteNotAwake},
 		"the last master is back":   {func() { starts(); r.WasMaster = true }, ""},
-		"an earlier master is back": {func() { starts(); r.WasMaster, r.Known = true, 0 }, voteNotAwake},
+		"an earlier master is back": {func() { starts(); r.WasMaster, r.KnownEpoch = true, 0 }, voteNotAwake},
 		"in a pause":                {func() { v.Now = v.Now.Add(5 * time.Second) }, voteNotAwake},
 		"after a pause":             {func() { v.Now = v.Now.Add(4 * time.Second); v.pass(8) }, voteNotAwake},
 		"isolated":                  {func() { v.slave = nil; v.pass(7) }, voteNotAwake},
-		"promised to another":       {func() { v.e.Promised(v.Self, 0); v.pass(8) }, voteOtherCandidate},
-		"promised long ago":         {func() { v.e.Promised(v.Self, 0); v.pass(9) }, ""},
-		"promised to the caller":    {func() { v.e.Promised(v.Self, 2) }, ""},
-		"it is a candidate":         {func() { v.e.Stands(v.Self) }, voteOtherCandidate},
-		"with a shorter log":        {func() { v.e.Stands(v.Self); v.End-- }, ""},
-		"but a higher number":       {func() { v.e.Stands(v.Self); v.End--; v.Lineage.Candidate.Number = 4 }, voteOtherCandidate},
+		"promised to another":       {func() { v.e.OnPromised(v.LocalState, 0); v.pass(8) }, voteOtherCandidate},
+		"promised long ago":         {func() { v.e.OnPromised(v.LocalState, 0); v.pass(9) }, ""},
+		"promised to the caller":    {func() { v.e.OnPromised(v.LocalState, 2) }, ""},
+		"it is a candidate":         {func() { v.e.OnCandidacy(v.LocalState) }, voteOtherCandidate},
+		"with a shorter log":        {func() { v.e.OnCandidacy(v.LocalState); v.End-- }, ""},
+		"but a higher number":       {func() { v.e.OnCandidacy(v.LocalState); v.End--; v.Lineage.Candidate.Number = 4 }, voteOtherCandidate},
 	} {
-		v, r = newView(), PromiseRequest{NodeID: 2, Epoch: keyOf(3, 3), Automatic: true, Known: 1, Members: []int64{0, 1, 2}}
+		v, r = newView(), PromiseRequest{NodeID: 2, Epoch: keyOf(3, 3), Automatic: true, KnownEpoch: 1, Members: []int64{0, 1, 2}}
 		v.master = nil
 		v.pass(9)
 		tc.change()
-		if got := v.e.Refuses(v.Self, r); got != tc.want {
+		if got := v.e.PromiseRefusal(v.LocalState, r); got != tc.want {
 			t.Errorf("%s: %q, want %q", name, got, tc.want)
 		}
 	}
@@ -172,8 +172,8 @@ func TestWhenASlaveIsACandidate(t *testing.T) {
 		"the lower id":             {func(*view) {}, first},
 		"a shorter log":            {func(v *view) { v.End-- }, second},
 		"a lower priority":         {func(v *view) { v.End++; v.slave.Ballot.Priority = 2 }, second},
-		"priority, near the best":  {func(v *view) { v.End -= nearBest; v.e.Priority = 2 }, first},
-		"priority, far behind":     {func(v *view) { v.End -= nearBest + 1; v.e.Priority = 2 }, second},
+		"priority, near the best":  {func(v *view) { v.End -= maxLagForPriority; v.e.Priority = 2 }, first},
+		"priority, far behind":     {func(v *view) { v.End -= maxLagForPriority + 1; v.e.Priority = 2 }, second},
 		"priority, an older epoch": {func(v *view) { v.slave.Epochs = epochs.History{entryOf(2, 0, 2)}; v.e.Priority = 2 }, second},
 		"the best has priority 0":  {func(v *view) { v.End, v.slave.Ballot.Priority = 0, 0 }, first},
 		"priority 0":               {func(v *view) { v.e.Priority = 0 }, not},
@@ -181,8 +181,8 @@ func TestWhenASlaveIsACandidate(t *testing.T) {
 		"not complete":             {func(v *view) { v.Lineage.Unclean = true }, not},
 		"stopping":                 {func(v *view) { v.Stopping = true }, not},
 		"no vote":                  {func(v *view) { v.slave.Ballot.Votes = false }, not},
-		"not agreed":               {func(v *view) { v.Lineage.Group = Group{} }, not},
-		"demoted":                  {func(v *view) { v.e.Demoted(v.Self) }, 24},
+		"not agreed":               {func(v *view) { v.Lineage.Group = Membership{} }, not},
+		"demoted":                  {func(v *view) { v.e.OnDemoted(v.LocalState) }, 24},
 		"the last master": {
 			func(v *view) { v.Lineage.Role = RoleSyncMaster; v.restart(); v.Lineage.Role = RoleSlave }, 1,
 		},
@@ -192,7 +192,7 @@ func TestWhenASlaveIsACandidate(t *testing.T) {
 		tc.change(v)
 		for ok := false; !ok && ticks < not; ticks++ {
 			v.pass(1)
-			_, ok = v.e.DecideStand(v.Self)
+			_, ok = v.e.DecideCandidacy(v.LocalState)
 		}
 		if ticks != tc.want {
 			t.Errorf("%s: after %d ticks, want %d", name, ticks, tc.want)
@@ -213,13 +213,13 @@ func TestACandidateTakesTheBestLog(t *testing.T) {
 		"without a promise": {func(a, _ *PeerState) { a.End++; a.Accepted = false }, None},
 	} {
 		v := newView()
-		s := v.e.LeadState(v.Self)
+		s := v.e.LeadState(v.LocalState)
 		v.slave.Accepted = true
 		s.Asked, s.Peers = keyOf(3, 3), []PeerState{*v.slave, *v.slave}
 		tc.change(&s.Peers[0], &s.Peers[1])
 		want := LeadDecision{Action: LeadCopy, From: tc.from}
 		if tc.from == None {
-			want = LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: Required{1, 1, 0}, Elected: true, Complete: true}
+			want = LeadDecision{Action: LeadNow, Epoch: s.Asked, Required: RequiredAcks{1, 1, 0}, Elected: true, Complete: true}
 		}
 		if d := DecideElected(s); d != want {
 			t.Errorf("%s: %+v", name, d)
@@ -239,7 +239,7 @@ func TestACandidateTruncatesOnlyForThePromisedLog(t *testing.T) {
 		"other epochs": {&PeerState{Epochs: list[:1], End: 50}, ReasonSourceChanged},
 		"no election":  {nil, ReasonLogDiverges},
 	} {
-		p := DecideAnswer(Own{Lineage: newView().Lineage, End: 100, Copying: true, Source: tc.source}, a)
+		p := DecideAnswer(SlaveState{Lineage: newView().Lineage, End: 100, Copying: true, Source: tc.source}, a)
 		if p.Reason != tc.reason || (p.Truncate && p.Keep && p.KeepFrom == 40) != (tc.reason == "") {
 			t.Errorf("%s: %+v", name, p)
 		}
@@ -261,7 +261,7 @@ func TestSuccessors(t *testing.T) {
 		v.leads()
 		tc.change(v)
 		v.pass(5)
-		if got := v.e.Successors(v.Self); !slices.Equal(got, tc.want) {
+		if got := v.e.Successors(v.LocalState); !slices.Equal(got, tc.want) {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}
 	}
@@ -280,7 +280,7 @@ func TestEquallyFullDisksCauseNoElection(t *testing.T) {
 			v.master = nil
 		}
 		v.pass(30)
-		if _, stands := v.e.DecideStand(v.Self); stands != tc.stands {
+		if _, stands := v.e.DecideCandidacy(v.LocalState); stands != tc.stands {
 			t.Errorf("%s: it is a candidate: %t", name, stands)
 		}
 	}

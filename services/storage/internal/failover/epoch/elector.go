@@ -17,8 +17,8 @@ const (
 // None stands for no node, in place of a node id or of the index of a peer.
 const None = -1
 
-// Failover is the configuration of an Elector.
-type Failover struct {
+// ElectorConfig is the configuration of an Elector.
+type ElectorConfig struct {
 	NodeID int64
 	// Peers are the addresses of the other nodes. The methods of Elector name a peer by its index here.
 	Peers              []string
@@ -33,13 +33,13 @@ type Failover struct {
 }
 
 // Interval is the time between two heartbeats.
-func (f Failover) Interval() time.Duration { return f.Timeout / 8 }
+func (f ElectorConfig) Interval() time.Duration { return f.Timeout / 8 }
 
 // Round is how long a candidate waits for promises, and how long an answer counts as current.
-func (f Failover) Round() time.Duration { return f.Timeout / 2 }
+func (f ElectorConfig) Round() time.Duration { return f.Timeout / 2 }
 
-// Self is the node of an Elector at one moment.
-type Self struct {
+// LocalState is the node of an Elector at one moment.
+type LocalState struct {
 	Now     time.Time
 	Lineage Lineage
 	End     int64
@@ -67,8 +67,8 @@ type Self struct {
 	ConfigSync ConfigSync
 }
 
-// Disk is how the appends of a log fare.
-type Disk struct {
+// DiskHealth is how the appends of a log fare.
+type DiskHealth struct {
 	// Full: the last append found no space. Busy: an append is under way, or a flush that a put waits for.
 	Full, Busy bool
 	// NearlyFull says that a slave has no space for the file that its log needs next.
@@ -79,8 +79,8 @@ type Disk struct {
 
 // Ballot is what a node with ha.failover adds to its answers.
 type Ballot struct {
-	// On is false, and so is all the rest, for a node without ha.failover.
-	On bool
+	// Enabled is false, and so is all the rest, for a node without ha.failover.
+	Enabled bool
 	// Members are the node ids of its ha.peers, nil where it does not know all. Agreed: see Elector.Agreed.
 	Members []int64
 	Agreed  bool
@@ -105,106 +105,108 @@ type Ballot struct {
 	SaveTime time.Duration
 }
 
-// contact is the last answer of a peer. Its times are those at which a heartbeat was sent; zero is never.
-type contact struct {
+// peerContact is the last answer of a peer. Its times are those at which a heartbeat was sent; zero is never.
+type peerContact struct {
 	PeerState
-	at       time.Time
-	ownEnd   int64     // of this node's log, then
-	upstream int64     // of this node, then
-	missed   bool      // a later heartbeat got no answer
-	foreign  bool      // or the answer of a node with an unrelated log
-	followed time.Time // it followed this node and kept up
-	served   time.Time // it served as master
-	epoch    int64     // of which it was master then
-	leaving  time.Time // it has announced its stop
-	died     time.Time // see ObserveDeath
+	at            time.Time
+	localEnd      int64     // of this node's log, then
+	upstream      int64     // of this node, then
+	missed        bool      // a later heartbeat got no answer
+	unrelatedLog  bool      // or the answer of a node with an unrelated log
+	followedAt    time.Time // it followed this node and kept up
+	servedAt      time.Time // it served as master
+	epoch         int64     // of which it was master then
+	stopAnnounced time.Time // it has announced its stop
+	diedAt        time.Time // see ObserveDeath
 }
 
 // Elector decides when a node is a candidate, whom it votes for, and when it cannot serve as master. It only decides
 // who tries: what is confirmed stays safe by the promises, whatever the clocks do. It has no clock, disk or network of
 // its own, forgets everything at a restart, and is not safe for concurrent use.
 type Elector struct {
-	Failover
+	ElectorConfig
 	rules disabledRules
-	peers []contact
+	peers []peerContact
 
-	started, ticked time.Time
-	responded       time.Time // the last answer of any peer
-	awake           time.Time // since when the node has run and reached peers without a break
-	opened          time.Time // the beginning of its epoch as master
-	served          time.Time // the last tick at which it served
-	futile          time.Time // the last tick at which lacksSlaves or isAsFullAsMaster
+	started, lastTick time.Time
+	lastResponse      time.Time // the last answer of any peer
+	awakeSince        time.Time // since when the node has run and reached peers without a break
+	writableAt        time.Time // the beginning of its epoch as master
+	servedAt          time.Time // the last tick at which it served
+	electionUselessAt time.Time // the last tick at which lacksSlaves or isAsFullAsMaster
 
-	stream           stream
-	disk             Disk
-	saveFailure      string    // see Probed
-	hadSpace, moving time.Time // the last ticks at which the disk was not full, and not stalled
+	stream                  streamProgress
+	disk                    DiskHealth
+	saveFailure             string    // see Probed
+	hadSpaceAt, diskMovedAt time.Time // the last ticks at which the disk was not full, and not stalled
 
-	promisedTo int64
-	promised   time.Time // also when it stepped down: silence counts from then
-	wasMaster  bool
-	standing   bool       // it is an automatic candidate
-	losses     int        // of elections in a row
-	tried      epochs.Key // the epoch of its last candidacy
-	slowest    slowSave
-	notBefore  time.Time
-	jitter     time.Duration
-	nextRelief time.Time
+	promisedTo   int64
+	promisedAt   time.Time // also when it stepped down: silence counts from then
+	wasMaster    bool
+	isCandidate  bool       // it is an automatic candidate
+	losses       int        // of elections in a row
+	lastTried    epochs.Key // the epoch of its last candidacy
+	slowestSave  slowSave
+	notBefore    time.Time
+	jitter       time.Duration
+	nextHandover time.Time
 
 	// Of a pair.
 	witness witnessContact
-	copies  copies
+	solo    soloState
 }
 
 // NewElector makes the Elector of a process that starts.
-func NewElector(f Failover, s Self) *Elector { return disabledRules(0).newElector(f, s) }
+func NewElector(f ElectorConfig, s LocalState) *Elector { return disabledRules(0).newElector(f, s) }
 
-func (w disabledRules) newElector(f Failover, s Self) *Elector {
+func (w disabledRules) newElector(f ElectorConfig, s LocalState) *Elector {
 	return &Elector{
-		Failover: f, rules: w, peers: make([]contact, len(f.Peers)), promisedTo: None, jitter: f.Jitter(f.Interval()),
-		started: s.Now, ticked: s.Now, awake: s.Now, hadSpace: s.Now, moving: s.Now,
+		ElectorConfig: f, rules: w, peers: make([]peerContact, len(f.Peers)), promisedTo: None, jitter: f.Jitter(f.Interval()),
+		started: s.Now, lastTick: s.Now, awakeSince: s.Now, hadSpaceAt: s.Now, diskMovedAt: s.Now,
 		// A master that has lost its log does not try first: puts would wait while it copies.
-		wasMaster: s.Lineage.Role.Master() && !s.Lineage.state(s.End).bereft(),
+		wasMaster: s.Lineage.Role.Master() && !s.Lineage.asPeerState(s.End).lacksLog(),
 	}
 }
 
 // within reports whether at most d has passed since t.
-func (s Self) within(d time.Duration, t time.Time) bool { return !t.IsZero() && s.Now.Sub(t) <= d }
+func (s LocalState) within(d time.Duration, t time.Time) bool {
+	return !t.IsZero() && s.Now.Sub(t) <= d
+}
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
 // Tick is called at every Interval. A longer gap means that the process was paused.
-func (e *Elector) Tick(s Self, d Disk) {
+func (e *Elector) Tick(s LocalState, d DiskHealth) {
 	paused := e.paused(s)
 	if paused {
-		e.awake = s.Now
+		e.awakeSince = s.Now
 	}
 	if !d.Full {
-		e.hadSpace = s.Now
+		e.hadSpaceAt = s.Now
 	}
 	if !d.Busy || !e.disk.Busy || d.Done != e.disk.Done || paused {
-		e.moving = s.Now
+		e.diskMovedAt = s.Now
 	}
 	e.observeStream(s)
-	e.ticked, e.disk = s.Now, d
+	e.lastTick, e.disk = s.Now, d
 	e.probeSlave(s)
 	if e.serves(s) {
-		e.served = s.Now
+		e.servedAt = s.Now
 	}
 	if (e.lacksSlaves(s) || e.isAsFullAsMaster(s)) && e.rules.enabled(ruleFutile) {
-		e.futile = s.Now
+		e.electionUselessAt = s.Now
 	}
 }
 
 // isAsFullAsMaster reports whether this node would refuse the puts that the master refuses. Its own appends do not show
 // that, as it gets only what the master has stored.
-func (e *Elector) isAsFullAsMaster(s Self) bool {
+func (e *Elector) isAsFullAsMaster(s LocalState) bool {
 	_, master := e.Master(s)
 	return e.disk.NearlyFull && master.Ballot.CannotServe == ReasonDiskFull
 }
 
 // lacksSlaves reports whether a master responds and too few other nodes can append. No other master would serve either.
-func (e *Elector) lacksSlaves(s Self) bool {
+func (e *Elector) lacksSlaves(s LocalState) bool {
 	master, slaves := false, 0
 	if e.diskFault() == "" {
 		slaves++
@@ -221,26 +223,26 @@ func (e *Elector) lacksSlaves(s Self) bool {
 	return master && slaves < e.Required
 }
 
-func (e *Elector) paused(s Self) bool { return !s.within(e.Round(), e.ticked) }
+func (e *Elector) paused(s LocalState) bool { return !s.within(e.Round(), e.lastTick) }
 
 // isolated reports whether no peer has responded for so long that the silence of the master says nothing about it. That
 // is less than Timeout, as links that were down together do not come back at the same moment.
-func (e *Elector) isolated(s Self) bool { return !s.within(e.Timeout*3/4, e.responded) }
+func (e *Elector) isolated(s LocalState) bool { return !s.within(e.Timeout*3/4, e.lastResponse) }
 
-// hears records an answer of a peer or of the witness.
-func (e *Elector) hears(s Self) {
+// recordResponse records an answer of a peer or of the witness.
+func (e *Elector) recordResponse(s LocalState) {
 	if e.isolated(s) {
-		e.awake = s.Now
+		e.awakeSince = s.Now
 	}
-	e.responded = s.Now
+	e.lastResponse = s.Now
 }
 
 // Observe takes the answer of a peer to a heartbeat that was sent at sent.
-func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
+func (e *Elector) Observe(s LocalState, peer int, sent time.Time, h PeerState) {
 	c := &e.peers[peer]
-	e.hears(s)
+	e.recordResponse(s)
 	if h.WritableMaster && h.Ballot.CannotServe == "" {
-		c.served, c.epoch = sent, h.HighestEpoch().Number
+		c.servedAt, c.epoch = sent, h.HighestEpoch().Number
 		if c.epoch >= s.Lineage.HighestEpoch().Number {
 			e.wasMaster, e.losses = false, 0
 		}
@@ -250,24 +252,24 @@ func (e *Elector) Observe(s Self, peer int, sent time.Time, h PeerState) {
 		e.notBefore = latest(e.notBefore, s.Now.Add(e.Timeout))
 	}
 	// A link says little: its bytes may be lost on the way, or find a full disk.
-	linked := h.Ballot.Follows || !h.Ballot.On && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
-	if linked && (h.End > c.End || h.End >= c.ownEnd && !s.FewInSync) {
-		c.followed = sent
+	linked := h.Ballot.Follows || !h.Ballot.Enabled && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
+	if linked && (h.End > c.End || h.End >= c.localEnd && !s.FewInSync) {
+		c.followedAt = sent
 	}
 	copying := h.Ballot.Candidate == s.Lineage.Promised.Number && h.End != c.End
 	if h.NodeID == e.promisedTo && copying && e.rules.enabled(ruleCopying) {
-		e.promised = latest(e.promised, sent)
+		e.promisedAt = latest(e.promisedAt, sent)
 	}
-	c.PeerState, c.at, c.ownEnd, c.upstream, c.missed, c.foreign = h, sent, s.End, s.Upstream, false, false
+	c.PeerState, c.at, c.localEnd, c.upstream, c.missed, c.unrelatedLog = h, sent, s.End, s.Upstream, false, false
 }
 
 // Responds reports whether the last answer of the peer is current.
-func (e *Elector) Responds(s Self, peer int) bool {
+func (e *Elector) Responds(s LocalState, peer int) bool {
 	return s.within(e.Round(), e.peers[peer].at) && !e.isDead(s, peer)
 }
 
-// Current returns the answers that are current.
-func (e *Elector) Current(s Self) []PeerState {
+// CurrentPeers returns the answers that are current.
+func (e *Elector) CurrentPeers(s LocalState) []PeerState {
 	states := make([]PeerState, 0, len(e.peers))
 	for i := range e.peers {
 		if e.Responds(s, i) {
@@ -279,11 +281,11 @@ func (e *Elector) Current(s Self) []PeerState {
 
 // Master returns the peer to follow and its last answer: the writable master of the newest epoch, also one that cannot
 // serve, as it may lack only slaves. It is None when no such peer was seen within Timeout, or it is dead.
-func (e *Elector) Master(s Self) (peer int, h PeerState) {
+func (e *Elector) Master(s LocalState) (peer int, h PeerState) {
 	peer = None
 	for i := range e.peers {
 		c := &e.peers[i]
-		lives := s.within(e.Timeout, latest(c.at, c.served)) && !e.isDead(s, i)
+		lives := s.within(e.Timeout, latest(c.at, c.servedAt)) && !e.isDead(s, i)
 		if c.WritableMaster && lives && c.HighestEpoch().Number > h.HighestEpoch().Number {
 			peer, h = i, c.PeerState
 		}
@@ -294,69 +296,69 @@ func (e *Elector) Master(s Self) (peer int, h PeerState) {
 // diskFault returns why the log takes no appends, "" when it does or has not failed for long.
 func (e *Elector) diskFault() string {
 	switch {
-	case e.ticked.Sub(e.moving) > e.StallTimeout:
+	case e.lastTick.Sub(e.diskMovedAt) > e.StallTimeout:
 		return ReasonDiskStalled
-	case e.ticked.Sub(e.hadSpace) > e.Timeout:
+	case e.lastTick.Sub(e.hadSpaceAt) > e.Timeout:
 		return ReasonDiskFull
 	}
 	return ""
 }
 
 // CannotServe returns why a writable master has not been able to confirm puts for Timeout; "" for every other node.
-func (e *Elector) CannotServe(s Self) string {
+func (e *Elector) CannotServe(s LocalState) string {
 	if !s.Writable || !e.rules.enabled(ruleAble) {
 		return ""
 	}
 	slaves := 0
 	for i := range e.peers {
-		if s.within(e.Timeout, e.peers[i].followed) || s.within(e.Timeout+e.slack(s, e.peers[i].NodeID), e.opened) {
+		if s.within(e.Timeout, e.peers[i].followedAt) || s.within(e.Timeout+e.slowDiskDelay(s, e.peers[i].NodeID), e.writableAt) {
 			slaves++
 		}
 	}
-	if slaves < e.Required && !e.copies.alone && !s.within(e.Timeout, e.stream.confirmed) {
+	if slaves < e.Required && !e.solo.alone && !s.within(e.Timeout, e.stream.confirmed) {
 		return ReasonTooFewSlaves
 	}
 	return e.diskFault()
 }
 
-func (e *Elector) serves(s Self) bool { return s.Writable && e.CannotServe(s) == "" }
+func (e *Elector) serves(s LocalState) bool { return s.Writable && e.CannotServe(s) == "" }
 
 // lastServed returns when a master other than node except was last known to serve an epoch that this node may follow.
 // A dead master does not count.
-func (e *Elector) lastServed(s Self, except int64) time.Time {
+func (e *Elector) lastServed(s LocalState, except int64) time.Time {
 	return e.lastServedBy(s, func(peer int) bool { return e.peers[peer].NodeID != except && !e.isDead(s, peer) })
 }
 
-func (e *Elector) lastServedBy(s Self, counts func(peer int) bool) (at time.Time) {
+func (e *Elector) lastServedBy(s LocalState, counts func(peer int) bool) (at time.Time) {
 	if e.serves(s) {
 		return s.Now
 	}
 	for i := range e.peers {
 		if c := &e.peers[i]; counts(i) && c.epoch >= s.Lineage.HighestEpoch().Number {
-			at = latest(at, c.served)
+			at = latest(at, c.servedAt)
 		}
 	}
 	return at
 }
 
 // Request adds to r what peers need for their votes.
-func (e *Elector) Request(s Self, r PromiseRequest) PromiseRequest {
-	r.Known, r.Members = s.Lineage.HighestEpoch().Number, e.members(s)
+func (e *Elector) Request(s LocalState, r PromiseRequest) PromiseRequest {
+	r.KnownEpoch, r.Members = s.Lineage.HighestEpoch().Number, e.members(s)
 	r.WasMaster, r.WritableMaster, r.Stopping = e.wasMaster, s.Writable, s.Stopping
 	return r
 }
 
 // Ballot returns what the node adds to its answer to r.
-func (e *Elector) Ballot(s Self, r PromiseRequest) Ballot {
+func (e *Elector) Ballot(s LocalState, r PromiseRequest) Ballot {
 	b := e.ballot(s, r)
-	b.Obstacle = e.obstacle(s)
+	b.Obstacle = e.takeoverObstacle(s)
 	return b
 }
 
 // ballot returns the part of a Ballot that elections depend on.
-func (e *Elector) ballot(s Self, r PromiseRequest) Ballot {
+func (e *Elector) ballot(s LocalState, r PromiseRequest) Ballot {
 	return Ballot{
-		On: true, Members: e.members(s), Agreed: e.Agreed(s), Votes: e.withholds(s, r) == "",
+		Enabled: true, Members: e.members(s), Agreed: e.MembersAgreed(s), Votes: e.voteRefusal(s, r) == "",
 		Follows: s.Upstream == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
 		Candidate: e.candidacy(s), Obstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
 		TablesBehind: s.ConfigSync.Behind, Alone: e.Alone(s), SaveTime: e.saveTime(s),
@@ -364,8 +366,8 @@ func (e *Elector) ballot(s Self, r PromiseRequest) Ballot {
 }
 
 // candidacy returns the number of the epoch that the node tries to begin, by itself or by an order; 0: none.
-func (e *Elector) candidacy(s Self) int64 {
-	if e.standing || s.Lineage.Role.Master() {
+func (e *Elector) candidacy(s LocalState) int64 {
+	if e.isCandidate || s.Lineage.Role.Master() {
 		return s.Lineage.Candidate.Number
 	}
 	return 0

@@ -90,16 +90,16 @@ type FollowAnswer struct {
 	WritableMaster bool
 	Path           []int64 // node ids from the upstream to the master, itself included
 	// Required and Elected come from the upstream's lineage.
-	Required Required
+	Required RequiredAcks
 	Elected  bool
 }
 
-// Tail says whether the slave's last stretch has the same bytes here.
-type Tail uint8
+// TailComparison says whether the slave's last stretch has the same bytes here.
+type TailComparison uint8
 
 // Answers.
 const (
-	TailUnknown Tail = iota // outside of the log, or not asked
+	TailUnknown TailComparison = iota // outside of the log, or not asked
 	TailEqual
 	TailDiffers
 )
@@ -114,7 +114,7 @@ type Upstream struct {
 	FileSize            int64
 	MaxFrame            int32
 	Path                []int64
-	Tail                Tail
+	Tail                TailComparison
 }
 
 // DecideFollow answers a FollowRequest; granting the link (token, frames) is the caller's. stepDown: the caller of the
@@ -129,7 +129,7 @@ func (w disabledRules) decideFollow(u Upstream, r FollowRequest) (FollowAnswer, 
 	}
 	a, down, no := w.checkEpochs(u, r)
 	if !no {
-		a = w.place(u, r)
+		a = w.resumeOffset(u, r)
 	}
 	return a, down
 }
@@ -149,13 +149,13 @@ func checkRequest(u Upstream, r FollowRequest) (FollowAnswer, bool) {
 			"If they have, correct DNS or the master's address, which leads the slave to itself", r.NodeID), true
 	case slices.Contains(r.Downstream, u.NodeID), slices.Contains(u.Path, r.NodeID):
 		return refuse(ReasonCycle, "node %d already follows node %d: let one of them follow the master", u.NodeID, r.NodeID), true
-	case r.First < 0 || r.End < r.First || CheckList(r.Epochs) != nil:
+	case r.First < 0 || r.End < r.First || CheckHistory(r.Epochs) != nil:
 		return refuse(ReasonBadRequest, "offsets or epochs of the request contradict themselves: check the slave's tandem/lineage file"), true
 	case r.unrelated(u):
 		return refuseUnrelated(u.Lineage.Epochs, r.Epochs), true
-	case epochOutOfRange(r.HighestEpoch().Number, Top(u.Lineage, nil)):
+	case epochOutOfRange(r.HighestEpoch().Number, HighestKnownEpoch(u.Lineage, nil)):
 		return refuse(ReasonEpochTooFar, "the slave knows of epoch %d, the upstream of none above %d: look at the epochs of all nodes with `tandemctl status`, then promote one of those with the highest",
-			r.HighestEpoch().Number, Top(u.Lineage, nil)), true
+			r.HighestEpoch().Number, HighestKnownEpoch(u.Lineage, nil)), true
 	case r.FileSize != 0 && r.FileSize != u.FileSize:
 		return refuse(ReasonFileSize, "log files here have %d bytes, the slave's %d: rebuild the slave in an empty folder", u.FileSize, r.FileSize), true
 	}
@@ -192,59 +192,59 @@ func (w disabledRules) outvoted(elected bool, list, theirs epochs.History) bool 
 	return elected && theirs.Last().Epoch < list.Last().Epoch && w.enabled(ruleElected)
 }
 
-// place finds the offset from which the slave can go on.
-func (w disabledRules) place(u Upstream, r FollowRequest) FollowAnswer {
+// resumeOffset finds the offset from which the slave can go on.
+func (w disabledRules) resumeOffset(u Upstream, r FollowRequest) FollowAnswer {
 	a := FollowAnswer{
 		Epochs: u.Lineage.Epochs, FileSize: u.FileSize, FrameSize: min(u.MaxFrame, r.MaxFrame), End: u.End, First: u.First,
 		WritableMaster: u.Lineage.Role.Master() && u.Writable, Path: u.Path,
 		Required: u.Lineage.Required, Elected: u.Lineage.Elected,
 	}
-	m := meet(u.Lineage.Epochs, u.First, u.End, r.Epochs, r.First, r.End, u.Tail, r.ComparedTo)
-	if m.compare {
+	m := findDivergence(u.Lineage.Epochs, u.First, u.End, r.Epochs, r.First, r.End, u.Tail, r.ComparedTo)
+	if m.needsChecksums {
 		a.Action, a.Offset = ActionCompare, m.at
 		return a
 	}
 	if w.merelyAhead(m, u.Lineage.Epochs, u.End, r.Epochs, r.End) && !u.Lineage.Role.Master() && w.enabled(ruleChainAhead) {
 		return refuse(ReasonAhead, "the slave ends at %d, this node, a slave itself, at %d: wait, or let it follow the master", r.End, u.End)
 	}
-	a.Action, a.Offset = m.act(u.First, r.First, r.End)
+	a.Action, a.Offset = m.slaveAction(u.First, r.First, r.End)
 	return a
 }
 
 // merelyAhead reports whether a slave's log extends the log of its upstream, which has not reached a newer epoch.
-func (w disabledRules) merelyAhead(m meeting, up epochs.History, upEnd int64, own epochs.History, end int64) bool {
+func (w disabledRules) merelyAhead(m divergence, up epochs.History, upEnd int64, own epochs.History, end int64) bool {
 	return m.at < end && m.at == upEnd && !Less(w.rank(own, end), w.rank(up, upEnd))
 }
 
-// meeting is where two logs part. at is exact; with compare it is an upper bound, and checksums find the offset below it.
-type meeting struct {
-	at      int64
-	compare bool
+// divergence is where two logs part. at is exact; with compare it is an upper bound, and checksums find the offset below it.
+type divergence struct {
+	at             int64
+	needsChecksums bool
 }
 
-// meet finds where a slave's log parts from its upstream's.
-func meet(
-	up epochs.History, upFirst, upEnd int64, own epochs.History, first, end int64, tail Tail, compared int64,
-) meeting {
+// findDivergence finds where a slave's log parts from its upstream's.
+func findDivergence(
+	up epochs.History, upFirst, upEnd int64, own epochs.History, first, end int64, tail TailComparison, compared int64,
+) divergence {
 	at, common := epochs.Divergence(up, upEnd, own, end)
 	known := common > 0 && (at != end || tail != TailDiffers)
 	switch {
 	case compared == NothingEqual:
-		return meeting{}
+		return divergence{}
 	case compared > 0 && (compared < at || tail != TailDiffers || at != end):
-		return meeting{at: min(at, compared)}
+		return divergence{at: min(at, compared)}
 	case known:
-		return meeting{at: at}
+		return divergence{at: at}
 	case at > max(upFirst, first):
-		return meeting{at: at, compare: true}
+		return divergence{at: at, needsChecksums: true}
 	case common > 0:
-		return meeting{at: at}
+		return divergence{at: at}
 	}
-	return meeting{} // no bytes that both hold: what cannot be compared is not common
+	return divergence{} // no bytes that both hold: what cannot be compared is not common
 }
 
-// act turns a meeting into what the slave does.
-func (m meeting) act(upFirst, first, end int64) (Action, int64) {
+// slaveAction turns a meeting into what the slave does.
+func (m divergence) slaveAction(upFirst, first, end int64) (Action, int64) {
 	switch {
 	case end <= first && end == upFirst:
 		return ActionStream, end

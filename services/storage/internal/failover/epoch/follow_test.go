@@ -113,7 +113,7 @@ func TestDecideFollow(t *testing.T) {
 // agreeing lets the slave check the answer: what a sound upstream says it takes as it is.
 func agreeing(t *testing.T, name string, u Upstream, r FollowRequest, a FollowAnswer) {
 	t.Helper()
-	own := Own{
+	own := SlaveState{
 		Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, First: r.First, End: r.End, FileSize: r.FileSize,
 		ComparedTo: r.ComparedTo,
 	}
@@ -139,8 +139,8 @@ func agreeing(t *testing.T, name string, u Upstream, r FollowRequest, a FollowAn
 	if p.Keep && (p.KeepFrom < r.First || p.KeepFrom >= r.End) || !p.Keep && p.Truncate {
 		t.Errorf("%s: keeps %t from %d of [%d, %d)", name, p.Keep, p.KeepFrom, r.First, r.End)
 	}
-	if want := int64(-1); u.Writable && p.Want != u.End || !u.Writable && p.Want != want {
-		t.Errorf("%s: wants %d", name, p.Want)
+	if want := int64(-1); u.Writable && p.CatchUpEnd != u.End || !u.Writable && p.CatchUpEnd != want {
+		t.Errorf("%s: wants %d", name, p.CatchUpEnd)
 	}
 }
 
@@ -148,30 +148,32 @@ func agreeing(t *testing.T, name string, u Upstream, r FollowRequest, a FollowAn
 func TestDecideAnswer(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
-		change func(o *Own, a *FollowAnswer)
+		change func(o *SlaveState, a *FollowAnswer)
 		reason string
 	}{
-		{"a truncation that is too deep", func(_ *Own, a *FollowAnswer) { a.Action, a.Offset = ActionTruncate, 300 }, ReasonBadAnswer},
-		{"a reset for nothing", func(_ *Own, a *FollowAnswer) { a.Action, a.Offset = ActionReset, 200 }, ReasonBadAnswer},
-		{"from elsewhere", func(_ *Own, a *FollowAnswer) { a.Offset = 799 }, ReasonBadAnswer},
-		{"no decision", func(_ *Own, a *FollowAnswer) { a.Action = ActionProgress }, ReasonBadAnswer},
-		{"bad list", func(_ *Own, a *FollowAnswer) { a.Epochs = epochs.History{entryOf(0, 0, 1)} }, ReasonBadAnswer},
-		{"no file size", func(_ *Own, a *FollowAnswer) { a.FileSize = 0 }, ReasonFileSize},
-		{"below the promise", func(o *Own, _ *FollowAnswer) { o.Lineage.Promised = keyOf(9, 9) }, ReasonStaleEpoch},
-		{"equal to the promise, other id", func(o *Own, _ *FollowAnswer) {
+		{"a truncation that is too deep", func(_ *SlaveState, a *FollowAnswer) { a.Action, a.Offset = ActionTruncate, 300 }, ReasonBadAnswer},
+		{"a reset for nothing", func(_ *SlaveState, a *FollowAnswer) { a.Action, a.Offset = ActionReset, 200 }, ReasonBadAnswer},
+		{"from elsewhere", func(_ *SlaveState, a *FollowAnswer) { a.Offset = 799 }, ReasonBadAnswer},
+		{"no decision", func(_ *SlaveState, a *FollowAnswer) { a.Action = ActionProgress }, ReasonBadAnswer},
+		{"bad list", func(_ *SlaveState, a *FollowAnswer) { a.Epochs = epochs.History{entryOf(0, 0, 1)} }, ReasonBadAnswer},
+		{"no file size", func(_ *SlaveState, a *FollowAnswer) { a.FileSize = 0 }, ReasonFileSize},
+		{"below the promise", func(o *SlaveState, _ *FollowAnswer) { o.Lineage.Promised = keyOf(9, 9) }, ReasonStaleEpoch},
+		{"equal to the promise, other id", func(o *SlaveState, _ *FollowAnswer) {
 			o.Lineage.Promised, o.Lineage.Epochs = keyOf(2, 9), o.Lineage.Epochs[:1]
 		}, ReasonStaleEpoch},
-		{"compare again", func(o *Own, a *FollowAnswer) { o.ComparedTo, a.Action, a.Offset = 700, ActionCompare, 800 }, ReasonBadAnswer},
-		{"compare beyond", func(_ *Own, a *FollowAnswer) { a.Action, a.Offset = ActionCompare, 900 }, ReasonBadAnswer},
-		{"a slave truncates one ahead", func(o *Own, a *FollowAnswer) {
+		{"compare again", func(o *SlaveState, a *FollowAnswer) { o.ComparedTo, a.Action, a.Offset = 700, ActionCompare, 800 }, ReasonBadAnswer},
+		{"compare beyond", func(_ *SlaveState, a *FollowAnswer) { a.Action, a.Offset = ActionCompare, 900 }, ReasonBadAnswer},
+		{"a slave truncates one ahead", func(o *SlaveState, a *FollowAnswer) {
 			o.End, a.WritableMaster, a.Action, a.Offset = 1100, false, ActionTruncate, 1000
 		}, ReasonAhead},
-		{"a copy that truncates", func(o *Own, a *FollowAnswer) { o.Copying, o.End, a.Action, a.Offset = true, 1100, ActionTruncate, 1000 }, ReasonLogDiverges},
-		{"revoked at once", func(_ *Own, a *FollowAnswer) { *a = FollowAnswer{Action: ActionRevoke, Reason: "STOPPED"} }, "STOPPED"},
+		{"a copy that truncates", func(o *SlaveState, a *FollowAnswer) {
+			o.Copying, o.End, a.Action, a.Offset = true, 1100, ActionTruncate, 1000
+		}, ReasonLogDiverges},
+		{"revoked at once", func(_ *SlaveState, a *FollowAnswer) { *a = FollowAnswer{Action: ActionRevoke, Reason: "STOPPED"} }, "STOPPED"},
 	} {
 		u, r := testUpstream(), testRequest()
 		a, _ := DecideFollow(u, r)
-		o := Own{Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, First: r.First, End: r.End, FileSize: r.FileSize}
+		o := SlaveState{Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, First: r.First, End: r.End, FileSize: r.FileSize}
 		tc.change(&o, &a)
 		if p := DecideAnswer(o, a); !p.Refused || p.Reason != tc.reason || p.Truncate || p.Reset {
 			t.Errorf("%s: %+v", tc.name, p)
@@ -182,7 +184,7 @@ func TestDecideAnswer(t *testing.T) {
 func TestPlanOfANewHistory(t *testing.T) {
 	u, r := testUpstream(), testRequest()
 	a, _ := DecideFollow(u, r)
-	o := Own{Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, First: r.First, End: r.End, FileSize: r.FileSize, Path: []int64{1}}
+	o := SlaveState{Lineage: Lineage{Role: RoleSlave, Epochs: r.Epochs, Promised: r.Promised}, First: r.First, End: r.End, FileSize: r.FileSize, Path: []int64{1}}
 	if p := DecideAnswer(o, a); p.DropLinks {
 		t.Error("links below are dropped though nothing changes")
 	}
@@ -206,7 +208,7 @@ func TestCopyIgnoresEmptyEpochs(t *testing.T) {
 	if a.Action != ActionStream || down {
 		t.Fatalf("%+v", a)
 	}
-	p := DecideAnswer(Own{Lineage: own, First: 200, End: 800, FileSize: testSize, Copying: true}, a)
+	p := DecideAnswer(SlaveState{Lineage: own, First: 200, End: 800, FileSize: testSize, Copying: true}, a)
 	if p.Refused || p.Next.Promised != keyOf(3, 3) || p.Next.Candidate != keyOf(4, 4) || p.Next.Role != RoleSyncMaster ||
 		!slices.Equal(p.Next.Epochs, u.Lineage.Epochs) {
 		t.Errorf("%+v", p)

@@ -6,21 +6,21 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// Forced is what a master remembers of its forced promotion. The operator has given up the nodes that were silent then,
+// ForcedPromotion is what a master remembers of its forced promotion. The operator has given up the nodes that were silent then,
 // and all that they had promised to each other. The zero value says that no node is given up.
-type Forced struct {
+type ForcedPromotion struct {
 	// Epoch is the epoch that the promotion began. The record has no meaning in any other epoch.
 	Epoch epochs.Key
 	// Survivors are the ids of the master and of each node that has promised or followed that epoch.
 	Survivors []int64
 }
 
-// ForcedBy returns the record of a promotion that is about to begin its epoch.
-func ForcedBy(s LeadState) Forced {
+// NewForcedPromotion returns the record of a promotion that is about to begin its epoch.
+func NewForcedPromotion(s LeadState) ForcedPromotion {
 	if !s.Promote || !s.Force {
-		return Forced{}
+		return ForcedPromotion{}
 	}
-	f := Forced{Epoch: s.Asked}.With(s.NodeID, s.N)
+	f := ForcedPromotion{Epoch: s.Asked}.With(s.NodeID, s.N)
 	for _, h := range s.Peers {
 		f = f.With(h.NodeID, s.N)
 	}
@@ -28,20 +28,20 @@ func ForcedBy(s LeadState) Forced {
 }
 
 // With returns the record once a node has joined, in a group of n nodes.
-func (f Forced) With(id int64, n int) Forced {
+func (f ForcedPromotion) With(id int64, n int) ForcedPromotion {
 	if f.Epoch.Number == 0 || slices.Contains(f.Survivors, id) {
 		return f
 	}
 	if len(f.Survivors)+1 >= n {
-		return Forced{}
+		return ForcedPromotion{}
 	}
-	return Forced{f.Epoch, append(slices.Clone(f.Survivors), id)}
+	return ForcedPromotion{f.Epoch, append(slices.Clone(f.Survivors), id)}
 }
 
 // DecideReplacement lets an empty node follow in the place of one that a forced promotion has given up, although too
-// few peers respond for DecideEmptyFollow. All survivors must respond, as any of them may know of a later epoch. A
+// few peers respond for DecideFollowWithoutPromise. All survivors must respond, as any of them may know of a later epoch. A
 // survivor that has lost its folder gets no such exception, because it may have promised a later epoch itself.
-func DecideReplacement(l Lineage, id int64, peers []PeerState) EmptyDecision {
+func DecideReplacement(l Lineage, id int64, peers []PeerState) FollowPermission {
 	cannotVouch := func(survivor int64) bool {
 		return !slices.ContainsFunc(peers, func(h PeerState) bool {
 			return h.NodeID == survivor && h.Promised.Number > 0 && h.Ballot.Candidate == 0
@@ -52,7 +52,7 @@ func DecideReplacement(l Lineage, id int64, peers []PeerState) EmptyDecision {
 			!slices.ContainsFunc(h.Survivors, cannotVouch)
 	}
 	if !slices.ContainsFunc(peers, hasGivenUp) {
-		return EmptyDecision{Next: l}
+		return FollowPermission{Next: l}
 	}
-	return DecideEmptyFollow(l, peers, len(peers)+1, len(peers)) // The group consists of the nodes that respond.
+	return DecideFollowWithoutPromise(l, peers, len(peers)+1, len(peers)) // The group consists of the nodes that respond.
 }

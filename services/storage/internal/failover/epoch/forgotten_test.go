@@ -26,7 +26,7 @@ func TestEmptiedNodesDoNotVouchForEachOther(t *testing.T) {
 		"all respond, and all but one are new":  {[]PeerState{emptied, emptied, emptied, current}, current.Promised},
 		"all but one respond, and most are new": {[]PeerState{emptied, emptied, current}, epochs.Key{}},
 	} {
-		d := DecideEmptyFollow(Lineage{Role: RoleSlave, Empty: true}, tc.peers, 5, 2)
+		d := DecideFollowWithoutPromise(Lineage{Role: RoleSlave, Empty: true}, tc.peers, 5, 2)
 		waits := tc.want == epochs.Key{}
 		if d.Follow == waits || d.Next.Promised != tc.want || waits && d.Missing != 1 {
 			t.Errorf("%s: %+v", name, d)

@@ -10,17 +10,17 @@ import (
 // ReasonNotAgreed says that no master has found the same members, ha.failover and its log on all nodes yet.
 const ReasonNotAgreed = "NOT_AGREED"
 
-// Group is the agreed members of a group with ha.failover. A quorum of them has every confirmed message. A quorum of a
+// Membership is the agreed members of a group with ha.failover. A quorum of them has every confirmed message. A quorum of a
 // changed ha.peers may not, so without an agreement it takes all nodes. Nodes compare ids, as each may reach its peers
 // by other addresses. For changes of ha.required see Required.
-type Group struct {
+type Membership struct {
 	// Peers is the PeersHash that the node ran with.
 	Peers uint64
 	// Members are the ids of all nodes, ascending.
 	Members []int64
 }
 
-func (g Group) agreed() bool { return len(g.Members) > 0 }
+func (g Membership) agreed() bool { return len(g.Members) > 0 }
 
 // PeersHash identifies the addresses of the other nodes, in any order. It is never 0.
 func PeersHash(peers []string) uint64 {
@@ -31,8 +31,8 @@ func PeersHash(peers []string) uint64 {
 
 func sameMembers(a, b []int64) bool { return len(a) > 0 && slices.Equal(a, b) }
 
-// fits reports whether members can be the ids of ha.peers, by the peers that have responded since the start.
-func (e *Elector) fits(members []int64) bool {
+// matchesMembers reports whether members can be the ids of ha.peers, by the peers that have responded since the start.
+func (e *Elector) matchesMembers(members []int64) bool {
 	for i := range e.peers {
 		if c := &e.peers[i]; !c.at.IsZero() && !slices.Contains(members, c.NodeID) {
 			return false
@@ -41,12 +41,12 @@ func (e *Elector) fits(members []int64) bool {
 	return len(members) == len(e.peers)+1 && slices.Contains(members, e.NodeID)
 }
 
-// Agreed reports whether a master has found that all nodes of this ha.peers have the same members and its log.
-func (e *Elector) Agreed(s Self) bool { return e.fits(s.Lineage.Group.Members) }
+// MembersAgreed reports whether a master has found that all nodes of this ha.peers have the same members and its log.
+func (e *Elector) MembersAgreed(s LocalState) bool { return e.matchesMembers(s.Lineage.Group.Members) }
 
 // members returns the ids of ha.peers, nil while they are not all known.
-func (e *Elector) members(s Self) []int64 {
-	if e.Agreed(s) {
+func (e *Elector) members(s LocalState) []int64 {
+	if e.MembersAgreed(s) {
 		return s.Lineage.Group.Members
 	}
 	ids := []int64{e.NodeID}
@@ -61,18 +61,18 @@ func (e *Elector) members(s Self) []int64 {
 	return ids
 }
 
-// DecideGroup returns the Group to save, and whether that is a change. A master agrees, its slaves take that from it.
+// DecideMembership returns the Group to save, and whether that is a change. A master agrees, its slaves take that from it.
 // everywhere: all slaves have confirmed the start of this master's epoch.
-func (e *Elector) DecideGroup(s Self, everywhere bool) (g Group, changed bool) {
+func (e *Elector) DecideMembership(s LocalState, everywhere bool) (g Membership, changed bool) {
 	members := s.Lineage.Group.Members
 	peer, master := e.Master(s)
 	switch {
 	case s.Writable:
-		if !e.Agreed(s) && everywhere && e.allFollow(s) {
+		if !e.MembersAgreed(s) && everywhere && e.allFollow(s) {
 			members = e.members(s)
 		}
 	case peer == None || master.Epochs.Last().Key() != s.Lineage.HighestEpoch():
-	case master.Ballot.Agreed && e.fits(master.Ballot.Members):
+	case master.Ballot.Agreed && e.matchesMembers(master.Ballot.Members):
 		members = master.Ballot.Members
 	case !slices.Equal(master.Ballot.Members, members):
 		members = nil
@@ -81,13 +81,13 @@ func (e *Elector) DecideGroup(s Self, everywhere bool) (g Group, changed bool) {
 	case slices.Equal(members, s.Lineage.Group.Members):
 		return s.Lineage.Group, false
 	case len(members) == 0:
-		return Group{}, true
+		return Membership{}, true
 	}
-	return Group{Peers: PeersHash(e.Peers), Members: members}, true
+	return Membership{Peers: PeersHash(e.Peers), Members: members}, true
 }
 
 // allFollow reports whether all peers are complete slaves of this node and have its members.
-func (e *Elector) allFollow(s Self) bool {
+func (e *Elector) allFollow(s LocalState) bool {
 	for i := range e.peers {
 		c := &e.peers[i]
 		if !e.Responds(s, i) || !c.Complete || !c.Ballot.Follows || !sameMembers(c.Ballot.Members, e.members(s)) {
@@ -104,13 +104,13 @@ func (w disabledRules) agreedQuorum(s LeadState) bool {
 	s.Peers = slices.DeleteFunc(slices.Clone(s.Peers), func(h PeerState) bool {
 		return !h.Ballot.Agreed || !sameMembers(h.Ballot.Members, s.Lineage.Group.Members)
 	})
-	_, waits := w.countNodes(s)
+	_, waits := w.waitForNodes(s)
 	return s.Agreed && (!waits || !w.enabled(ruleAgreedPeers))
 }
 
-// countMembers lets a node without an agreed quorum wait for all others, unless an operator promotes it.
-func (w disabledRules) countMembers(s LeadState) (LeadDecision, bool) {
-	nodes := s.nodes()
+// waitForMembers lets a node without an agreed quorum wait for all others, unless an operator promotes it.
+func (w disabledRules) waitForMembers(s LeadState) (LeadDecision, bool) {
+	nodes := s.countNodes()
 	if !s.Failover || s.Promote || nodes >= s.N || w.agreedQuorum(s) || !w.enabled(ruleAgree) {
 		return LeadDecision{}, false
 	}

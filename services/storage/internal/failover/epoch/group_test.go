@@ -28,12 +28,12 @@ func TestDecideGroup(t *testing.T) {
 		v := newView()
 		tc.change(v)
 		if !tc.before {
-			v.Lineage.Group = Group{}
+			v.Lineage.Group = Membership{}
 		}
 		v.pass(9)
-		g, changed := v.e.DecideGroup(v.Self, v.End == viewEnd)
+		g, changed := v.e.DecideMembership(v.LocalState, v.End == viewEnd)
 		v.Lineage.Group = g
-		if v.e.Agreed(v.Self) != tc.after || changed != (tc.before != tc.after) {
+		if v.e.MembersAgreed(v.LocalState) != tc.after || changed != (tc.before != tc.after) {
 			t.Errorf("%s: %+v, changed %t", name, g, changed)
 		}
 	}
@@ -48,10 +48,10 @@ func TestWhatEndsAnAgreement(t *testing.T) {
 		next Lineage
 		ends bool
 	}{
-		"peers in another order":     {Booted(l, Boot{Peers: PeersHash([]string{"node2", "node0"})}), false},
-		"other peers":                {Booted(l, Boot{Peers: PeersHash([]string{"node0", "node3"})}), true},
-		"failover is off":            {Booted(l, Boot{}), true},
-		"a restored lineage":         {Booted(l, Boot{Peers: l.Group.Peers, Restored: true}), true},
+		"peers in another order":     {AfterBoot(l, Boot{Peers: PeersHash([]string{"node2", "node0"})}), false},
+		"other peers":                {AfterBoot(l, Boot{Peers: PeersHash([]string{"node0", "node3"})}), true},
+		"failover is off":            {AfterBoot(l, Boot{}), true},
+		"a restored lineage":         {AfterBoot(l, Boot{Peers: l.Group.Peers, Restored: true}), true},
 		"a promise":                  {promised(0, 1, 2), false},
 		"to a node with others":      {promised(0, 1, 3), true},
 		"to a node without failover": {promised(), true},
@@ -77,7 +77,7 @@ func TestReadiness(t *testing.T) {
 		"peer off":        {func(v *view) { v.slave.Ballot = Ballot{} }, ReasonConfigDiffers, "node2 has no", true},
 		"peer differs":    {func(v *view) { v.slave.Ballot.Members[0] = 3 }, ReasonConfigDiffers, "[3 1 2]", true},
 		"peer not agreed": {func(v *view) { v.slave.Ballot.Agreed = false }, ReasonNotAgreed, "is new", true},
-		"not agreed":      {func(v *view) { v.Lineage.Group = Group{} }, ReasonNotAgreed, "is new", true},
+		"not agreed":      {func(v *view) { v.Lineage.Group = Membership{} }, ReasonNotAgreed, "is new", true},
 		"incomplete":      {func(v *view) { v.Lineage.Unclean = true }, ReasonNotComplete, "caught up", true},
 		"priority 0":      {func(v *view) { v.e.Priority = 0 }, ReasonPriorityZero, "ha.priority", true},
 		"stopping":        {func(v *view) { v.Stopping = true }, ReasonStopping, "start", true},
@@ -110,7 +110,7 @@ func TestReadiness(t *testing.T) {
 		v.slave.Ballot.Obstacle = ReasonPriorityZero
 		tc.change(v)
 		v.pass(9)
-		r, obstacle := v.e.Readiness(v.Self), ""
+		r, obstacle := v.e.Readiness(v.LocalState), ""
 		if tc.own {
 			obstacle = tc.reason
 		}
@@ -118,7 +118,7 @@ func TestReadiness(t *testing.T) {
 			(r.Silence > 0) != (tc.reason == ReasonNoMaster) {
 			t.Errorf("%s: %+v", name, r)
 		}
-		if b := v.e.Ballot(v.Self, PromiseRequest{}); b.Obstacle != obstacle {
+		if b := v.e.Ballot(v.LocalState, PromiseRequest{}); b.Obstacle != obstacle {
 			t.Errorf("%s: its ballot is %+v", name, b)
 		}
 	}

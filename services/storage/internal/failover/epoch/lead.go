@@ -32,15 +32,15 @@ type LeadState struct {
 	NeverResume bool
 	// Promote: an operator asks for it; otherwise a master starts. Force: allowDataLoss.
 	Promote, Force bool
-	// Floor is the number that a new epoch must exceed to be of the right generation, and for a standby to follow it.
-	Floor int64
+	// EpochFloor is the number that a new epoch must exceed to be of the right generation, and for a standby to follow it.
+	EpochFloor int64
 	// Asked is the epoch that Peers have been asked to promise; the zero value before that.
 	Asked epochs.Key
 	Peers []PeerState
 	// Diverged: a copy was tried, and the best-ranked log does not extend this one.
 	Diverged bool
-	// Waited: ha.startWait is over. Only an async master begins an epoch with fewer nodes after it.
-	Waited bool
+	// StartWaitOver: ha.startWait is over. Only an async master begins an epoch with fewer nodes after it.
+	StartWaitOver bool
 	// Failover is ha.failover. Agreed: so are the members of the group, see Elector.Agreed.
 	Failover, Agreed bool
 	// WitnessElects: the witness of a pair has elected the node for Asked, or would before that. WitnessEpoch is the
@@ -48,7 +48,7 @@ type LeadState struct {
 	WitnessElects bool
 	WitnessEpoch  int64
 	// Record is the pair's record as the node knows it, which names nodes by NodeID. WitnessSilent: it may be outdated.
-	Record        Record
+	Record        WitnessRecord
 	NodeID        int64
 	WitnessSilent bool
 }
@@ -76,9 +76,9 @@ const (
 type LeadDecision struct {
 	Action         LeadAction
 	From           int
-	Epoch          epochs.Key // of LeadAsk, LeadNow and LeadContinue; of LeadStepDown a peer's newer epoch
-	Required       Required   // of LeadNow, for the lineage
-	Elected        bool       // of LeadNow: most nodes have promised Epoch
+	Epoch          epochs.Key   // of LeadAsk, LeadNow and LeadContinue; of LeadStepDown a peer's newer epoch
+	Required       RequiredAcks // of LeadNow, for the lineage
+	Elected        bool         // of LeadNow: most nodes have promised Epoch
 	Reason, Remedy string
 	// Of LeadNow. Complete: the log surely has every confirmed message. Alone: the witness has elected the node.
 	Complete, Alone bool
@@ -95,7 +95,7 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if d, done := w.overtaken(s); done {
 		return d
 	}
-	if w.unreplaced(s) && !s.NeverResume {
+	if w.canResumeEpoch(s) && !s.NeverResume {
 		return LeadDecision{Action: LeadContinue, Epoch: s.Lineage.Promised}
 	}
 	if !s.Promote {
@@ -103,20 +103,20 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 			return d
 		}
 	}
-	if d, done := missingCopy(s); done { // before a copy fills the folder that the missing files are to return to
+	if d, done := waitForMissingLog(s); done { // before a copy fills the folder that the missing files are to return to
 		return d
 	}
 	if d, done := w.compareLogs(s); done {
 		return d
 	}
-	if d, done := lostLog(s); done {
+	if d, done := waitForLostLog(s); done {
 		return d
 	}
-	if d, done := w.countQuorum(s); done {
+	if d, done := w.waitForQuorum(s); done {
 		return d
 	}
 	if s.Asked.Number > 0 {
-		return s.leadNow(2*s.nodes() > s.N)
+		return s.leadNow(2*s.countNodes() > s.N)
 	}
 	return LeadDecision{Action: LeadAsk, Epoch: w.nextEpoch(s)}
 }
@@ -124,7 +124,7 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 // leadNow is the decision to begin the epoch that the peers were asked for.
 func (s LeadState) leadNow(elected bool) LeadDecision {
 	return LeadDecision{
-		Action: LeadNow, Epoch: s.Asked, Required: s.opened(), Elected: elected,
+		Action: LeadNow, Epoch: s.Asked, Required: s.newRequiredAcks(), Elected: elected,
 		Complete: s.hasAllConfirmed(), Alone: s.WitnessElects,
 	}
 }
@@ -142,8 +142,8 @@ func (w disabledRules) overtaken(s LeadState) (LeadDecision, bool) {
 	return LeadDecision{}, false
 }
 
-// nodes counts this node and the peers that have responded, or have promised once they were asked to.
-func (s LeadState) nodes() int {
+// countNodes counts this node and the peers that have responded, or have promised once they were asked to.
+func (s LeadState) countNodes() int {
 	nodes := 1
 	for _, h := range s.Peers {
 		if s.Asked.Number == 0 || h.Accepted {
@@ -153,39 +153,39 @@ func (s LeadState) nodes() int {
 	return nodes
 }
 
-// unreplaced reports whether a master could go on in its epoch: it was stopped cleanly, and no peer that responds
+// canResumeEpoch reports whether a master could go on in its epoch: it was stopped cleanly, and no peer that responds
 // knows of a master that was promoted meanwhile.
-func (w disabledRules) unreplaced(s LeadState) bool {
+func (w disabledRules) canResumeEpoch(s LeadState) bool {
 	l := s.Lineage
 	unchanged := s.Clean && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last().Key()
-	replaced := Outranked(l, s.Peers) || Contested(l, s.Peers)
+	replaced := Outranked(l, s.Peers) || HasEpochConflict(l, s.Peers)
 	return unchanged && !replaced && !s.Promote && !s.Failover && w.mayContinue(s)
 }
 
-// countQuorum lets the node wait until enough peers have responded, or have promised once they were asked to.
-func (w disabledRules) countQuorum(s LeadState) (LeadDecision, bool) {
+// waitForQuorum lets the node wait until enough peers have responded, or have promised once they were asked to.
+func (w disabledRules) waitForQuorum(s LeadState) (LeadDecision, bool) {
 	if s.WitnessElects {
 		return LeadDecision{}, false
 	}
-	if d, done := missingCopy(s); done {
+	if d, done := waitForMissingLog(s); done {
 		return d, true
 	}
-	if d, done := w.countPair(s); done {
+	if d, done := w.waitForPair(s); done {
 		return d, true
 	}
-	if d, done := w.countNodes(s); done {
+	if d, done := w.waitForNodes(s); done {
 		return d, true
 	}
-	if d, done := w.countInformed(s); done {
+	if d, done := w.waitForInformed(s); done {
 		return d, true
 	}
-	return w.countMembers(s)
+	return w.waitForMembers(s)
 }
 
-// countPair lets a node wait for all others where a master confirms alone, or may have done so.
-func (w disabledRules) countPair(s LeadState) (LeadDecision, bool) {
+// waitForPair lets a node wait for all others where a master confirms alone, or may have done so.
+func (w disabledRules) waitForPair(s LeadState) (LeadDecision, bool) {
 	witnessed := s.Failover && s.N == 2 || s.required().Witness != 0 && w.enabled(ruleBothNodes)
-	if !witnessed || s.Force || s.nodes() >= s.N {
+	if !witnessed || s.Force || s.countNodes() >= s.N {
 		return LeadDecision{}, false
 	}
 	return LeadDecision{
@@ -223,7 +223,7 @@ func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 	own := w.rank(s.Lineage.Epochs, s.End)
 	best, from := own, -1
 	for i, h := range s.Peers {
-		if r := w.rank(h.Epochs, h.End); Less(best, r) && (s.Promote || w.enabled(ruleStartOrder) || w.sameLast(s, h)) {
+		if r := w.rank(h.Epochs, h.End); Less(best, r) && (s.Promote || w.enabled(ruleStartOrder) || w.sameLastEpoch(s, h)) {
 			best, from = r, i
 		}
 	}
@@ -259,15 +259,15 @@ func Diverges(nodeID int64) LeadDecision {
 	}
 }
 
-func (w disabledRules) sameLast(s LeadState, h PeerState) bool {
+func (w disabledRules) sameLastEpoch(s LeadState, h PeerState) bool {
 	return h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
 }
 
-// lostLog refuses a node whose log lacks a file or more that was once durable, as when its disk is not mounted, while its peers
+// waitForLostLog refuses a node whose log lacks a file or more that was once durable, as when its disk is not mounted, while its peers
 // cannot rule out that another node has more: its slaves would be truncated to what it has left. Less than a file is the torn
 // tail of a crash.
-func lostLog(s LeadState) (LeadDecision, bool) {
-	gone := s.Lineage.Held - s.End
+func waitForLostLog(s LeadState) (LeadDecision, bool) {
+	gone := s.Lineage.DurableEnd - s.End
 	if gone <= 0 || s.End > s.First && gone < s.FileSize {
 		return LeadDecision{}, false
 	}
@@ -277,12 +277,12 @@ func lostLog(s LeadState) (LeadDecision, bool) {
 	return LeadDecision{
 		Action: LeadWait, Reason: ReasonLogLost,
 		Remedy: fmt.Sprintf("the log ends at %d and was durable up to %d: bring its files back; or start this node in an empty folder, as a slave "+
-			"of a node that has them. Only where no node has them: allowDataLoss goes on without them, for good", s.End, s.Lineage.Held),
+			"of a node that has them. Only where no node has them: allowDataLoss goes on without them, for good", s.End, s.Lineage.DurableEnd),
 	}, true
 }
 
-// countNodes lets the node wait until enough peers have responded that no acknowledged record can be missing.
-func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
+// waitForNodes lets the node wait until enough peers have responded that no acknowledged record can be missing.
+func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 	peers, complete, remember := 0, 0, 0
 	for _, h := range s.Peers {
 		if s.Asked.Number > 0 && !h.Accepted {
@@ -292,7 +292,7 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 		if h.Complete {
 			complete++
 		}
-		if !h.blank() {
+		if !h.hasNoEpochs() {
 			remember++
 		}
 	}
@@ -301,7 +301,7 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 	}
 	required := s.Required
 	if w.enabled(ruleLeast) {
-		required = s.required().Least
+		required = s.required().Min
 	}
 	need := max(1, s.N-required)
 	switch {
@@ -309,13 +309,13 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 		return LeadDecision{}, false
 	case !s.Sync:
 		// A peer that responds and does not promise is a candidate too, and would begin an epoch with the same number.
-		if s.Waited && peers == len(s.Peers) {
+		if s.StartWaitOver && peers == len(s.Peers) {
 			return LeadDecision{}, false
 		}
 		need = s.N
 	case complete >= need:
 		return LeadDecision{}, false
-	case s.NeverResume && w.unreplaced(s) && remember >= s.Required:
+	case s.NeverResume && w.canResumeEpoch(s) && remember >= s.Required:
 		// No promotion can have passed all these peers by, so this log still has every confirmed record.
 		return LeadDecision{}, false
 	case s.Promote && !w.enabled(ruleQuorum), !s.Promote && !w.enabled(ruleStartQuorum) && w.complete(s.Lineage):
@@ -337,7 +337,7 @@ func (w disabledRules) countNodes(s LeadState) (LeadDecision, bool) {
 // node recognises the promises made to it; 0 means that it needs one.
 func (w disabledRules) nextEpoch(s LeadState) epochs.Key {
 	c := s.Lineage.Candidate
-	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch, s.Floor)
+	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch, s.EpochFloor)
 	for _, h := range s.Peers {
 		if w.enabled(ruleMaxE) {
 			top = max(top, h.HighestEpoch().Number)

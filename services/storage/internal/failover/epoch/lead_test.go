@@ -8,7 +8,7 @@ import (
 
 // startingMaster is node 0 of three, which was master of epoch 1.
 func startingMaster(peers ...PeerState) LeadState {
-	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: Required{1, 1, 0}}
+	l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: RequiredAcks{1, 1, 0}}
 	return LeadState{Lineage: l, End: 100, Sync: true, N: 3, Required: 1, Peers: peers}
 }
 
@@ -38,9 +38,9 @@ func TestOnlyAgreedPeersMakeAQuorum(t *testing.T) {
 		ballot Ballot
 		reason string
 	}{
-		"agreed":           {Ballot{On: true, Agreed: true, Members: members}, ""},
-		"no longer agreed": {Ballot{On: true, Members: members}, ReasonNotAgreed},
-		"other members":    {Ballot{On: true, Agreed: true, Members: []int64{0, 1, 3}}, ReasonNotAgreed},
+		"agreed":           {Ballot{Enabled: true, Agreed: true, Members: members}, ""},
+		"no longer agreed": {Ballot{Enabled: true, Members: members}, ReasonNotAgreed},
+		"other members":    {Ballot{Enabled: true, Agreed: true, Members: []int64{0, 1, 3}}, ReasonNotAgreed},
 		"no failover":      {Ballot{}, ReasonNotAgreed},
 	} {
 		s := startingMaster(PeerState{Accepted: true, Complete: true, Ballot: tc.ballot})
@@ -79,7 +79,7 @@ func TestResumes(t *testing.T) {
 		"a newer promise":        {peer(PeerState{Promised: keyOf(2, 2)}), LeadStepDown},
 		"a master of its number": {peer(PeerState{Epochs: epochs.History{entryOf(1, 0, 9)}, WritableMaster: true}), LeadWait},
 		"a crash":                {func(s *LeadState) { s.Clean = false }, LeadAsk},
-		"a lower ha.required":    {func(s *LeadState) { s.Lineage.Required = Required{2, 2, 0} }, LeadWait},
+		"a lower ha.required":    {func(s *LeadState) { s.Lineage.Required = RequiredAcks{2, 2, 0} }, LeadWait},
 		"failover is new":        {func(s *LeadState) { s.Failover = true }, LeadWait},
 		"and all respond":        {func(s *LeadState) { s.Failover, s.Peers = true, []PeerState{same, same} }, LeadAsk},
 		"and it is promoted":     {func(s *LeadState) { s.Failover, s.Promote = true, true }, LeadAsk},

@@ -53,15 +53,15 @@ type Lineage struct {
 	SyncFlush bool
 	// Boot is the machine's boot id when this was saved.
 	Boot string
-	// Held is a flushed end of the log, bytes: less than this at a start means that something was lost, and stays known until
+	// DurableEnd is a flushed end of the log, bytes: less than this at a start means that something was lost, and stays known until
 	// the log is truncated on purpose, follows a master, or a new epoch begins on it as it is.
-	Held int64
+	DurableEnd int64
 	// Required is what the node knows of the values of ha.required that the group goes by.
-	Required Required
+	Required RequiredAcks
 	// Elected: most nodes have promised the last epoch of the list, so that no other of its number can confirm anything.
 	Elected bool
 	// Group is zero unless the members of a group with ha.failover are agreed.
-	Group Group
+	Group Membership
 	// Cluster, BrokerName and FileSize, bytes, of the store when this was saved; zero values: not known. Nothing here is decided by
 	// them; a start of another broker is refused by package lineagefile.
 	Cluster, BrokerName string
@@ -111,65 +111,65 @@ type Boot struct {
 
 // NewLineage returns the lineage of a node that has none on disk: new, or a folder that RocketMQ wrote.
 func NewLineage(b Boot) Lineage {
-	l := Lineage{Role: b.Role, Boot: b.ID, SyncFlush: b.SyncFlush, Held: b.End}
+	l := Lineage{Role: b.Role, Boot: b.ID, SyncFlush: b.SyncFlush, DurableEnd: b.End}
 	l.Empty = b.End <= b.First
 	l.Unclean = !l.Empty && !b.Clean || b.Lost
-	return l.knowsRequired(b.Required)
+	return l.withDefaultAcks(b.Required)
 }
 
-// knowsRequired takes the node's ha.required for what the group goes by where no node has said more: the lineage or the upstream is of
+// withDefaultAcks takes the node's ha.required for what the group goes by where no node has said more: the lineage or the upstream is of
 // release 1, or RocketMQ's.
-func (l Lineage) knowsRequired(required int) Lineage {
+func (l Lineage) withDefaultAcks(required int) Lineage {
 	if !l.Required.known() && !l.Empty {
-		l.Required = Required{Least: required, Most: required}
+		l.Required = RequiredAcks{Min: required, Max: required}
 	}
 	return l
 }
 
-// Booted returns the lineage after a start. A killed process loses nothing that was written; a machine that went down
+// AfterBoot returns the lineage after a start. A killed process loses nothing that was written; a machine that went down
 // loses, under async flush, what was not flushed. Mastership on disk beats the config, which only says which kind of master.
-func Booted(l Lineage, b Boot) Lineage {
+func AfterBoot(l Lineage, b Boot) Lineage {
 	if !b.Clean {
 		l.Writable = false
 		if !identity.SameRun(l.Boot, b.ID) && !l.SyncFlush {
 			l.Unclean = true
 		}
 	}
-	if b.End < l.Held || b.Lost {
+	if b.End < l.DurableEnd || b.Lost {
 		l.Unclean, l.Writable = true, false
 	}
-	if l.Held < b.Unfinished && !b.Lost { // a part of a record is no message that the group has to wait for
-		l.Held = min(l.Held, b.End)
+	if l.DurableEnd < b.Unfinished && !b.Lost { // a part of a record is no message that the group has to wait for
+		l.DurableEnd = min(l.DurableEnd, b.End)
 	}
 	if b.Restored {
 		l.Empty, l.Writable = true, false
-		l.Promised, l.Candidate, l.Required = epochs.Key{}, epochs.Key{}, Required{}
+		l.Promised, l.Candidate, l.Required = epochs.Key{}, epochs.Key{}, RequiredAcks{}
 	}
 	if b.Witness && l.Required.Witness != 0 && len(l.Group.Members) == 2 {
 		l.Group.Peers = b.Peers // the witness's record names nodes by id, so a new address is no more than a new disk
 	}
 	if b.Restored || l.Group.Peers != b.Peers {
-		l.Group = Group{}
+		l.Group = Membership{}
 	}
 	if l.Role.Master() && b.Role.Master() {
 		l.Role = b.Role
 	}
 	if b.Clean {
-		l.Held = max(l.Held, b.End)
+		l.DurableEnd = max(l.DurableEnd, b.End)
 	}
 	// A master that was alone stays safe from a loss of power until it follows or leads again.
 	l.Boot, l.SyncFlush = b.ID, b.SyncFlush || l.SyncFlush && b.Witness
-	return l.knowsRequired(b.Required)
+	return l.withDefaultAcks(b.Required)
 }
 
-// AsCareful reports whether a start from saved is at least as careful as one from next, so that next need not be written. An older
+// CanSkipSave reports whether a start from saved is at least as careful as one from next, so that next need not be written. An older
 // boot id makes every crash count as one of the machine; an async flush and a lower end were true before.
-func AsCareful(saved, next Lineage) bool {
-	if next.Held < saved.Held || saved.SyncFlush && !next.SyncFlush {
+func CanSkipSave(saved, next Lineage) bool {
+	if next.DurableEnd < saved.DurableEnd || saved.SyncFlush && !next.SyncFlush {
 		return false
 	}
-	saved.Held, saved.Boot, saved.SyncFlush = next.Held, next.Boot, next.SyncFlush
-	if !saved.Required.known() && next.Required.Least == next.Required.Most && next.Required.Witness == 0 {
+	saved.DurableEnd, saved.Boot, saved.SyncFlush = next.DurableEnd, next.Boot, next.SyncFlush
+	if !saved.Required.known() && next.Required.Min == next.Required.Max && next.Required.Witness == 0 {
 		saved.Required = next.Required // the next start takes it from the config again
 	}
 	if !next.Group.agreed() && saved.Required.Witness == 0 {
@@ -179,19 +179,19 @@ func AsCareful(saved, next Lineage) bool {
 	return reflect.DeepEqual(saved, next)
 }
 
-// Opened returns the lineage of a node that begins the epoch of d, a LeadNow, at the end of its log.
-func Opened(l Lineage, end int64, d LeadDecision, r Role) Lineage {
-	return disabledRules(0).opened(l, end, d, r)
+// AfterEpochStart returns the lineage of a node that begins the epoch of d, a LeadNow, at the end of its log.
+func AfterEpochStart(l Lineage, end int64, d LeadDecision, r Role) Lineage {
+	return disabledRules(0).afterEpochStart(l, end, d, r)
 }
 
-func (w disabledRules) opened(l Lineage, end int64, d LeadDecision, r Role) Lineage {
+func (w disabledRules) afterEpochStart(l Lineage, end int64, d LeadDecision, r Role) Lineage {
 	p := d.Epoch
 	l.Required, l.Elected = d.Required, d.Elected
 	l.Role, l.Writable = r, true
 	l.Epochs = w.appendEpoch(l.Epochs, end, p)
 	l.Promised, l.Candidate = p, epochs.Key{}
 	l.Empty, l.Unclean = false, false
-	l.Held = end
+	l.DurableEnd = end
 	return l
 }
 
@@ -202,14 +202,14 @@ func SteppedDown(l Lineage) Lineage {
 	return l
 }
 
-// Emptied returns the lineage of a node that is about to empty its log: it no longer has what it has confirmed.
-func Emptied(l Lineage) Lineage {
+// AfterLogReset returns the lineage of a node that is about to empty its log: it no longer has what it has confirmed.
+func AfterLogReset(l Lineage) Lineage {
 	l.Unclean = l.Unclean || !l.Empty
 	return l
 }
 
 // CaughtUp returns the lineage of a slave that holds, on its disk, all that a writable master had when it followed.
 func CaughtUp(l Lineage, end int64, required int) Lineage {
-	l.Empty, l.Unclean, l.Held = false, false, end
-	return l.knowsRequired(required)
+	l.Empty, l.Unclean, l.DurableEnd = false, false, end
+	return l.withDefaultAcks(required)
 }

@@ -25,15 +25,15 @@ type witnessContact struct {
 }
 
 // ObserveWitness takes the answer of the witness to a request that was sent at sent.
-func (e *Elector) ObserveWitness(s Self, sent time.Time, a WitnessAnswer) {
-	if !a.Record.Valid() || epochOutOfRange(a.Record.Epoch.Number, Top(s.Lineage, nil)) {
+func (e *Elector) ObserveWitness(s LocalState, sent time.Time, a WitnessAnswer) {
+	if !a.Record.Valid() || epochOutOfRange(a.Record.Epoch.Number, HighestKnownEpoch(s.Lineage, nil)) {
 		e.MissedWitness(ReasonNoWitness, "its record contradicts itself: start the witness on an empty folder")
 		return
 	}
-	e.hears(s)
+	e.recordResponse(s)
 	// An older record is a late answer, or the witness's disk was rolled back. A master then has it save the request again.
 	rolledBack := s.Writable && sent.After(e.witness.arrived)
-	if known := e.witness.Record; known.ID == a.Record.ID && known.follows(a.Record) && !rolledBack {
+	if known := e.witness.Record; known.ID == a.Record.ID && known.isNewerThan(a.Record) && !rolledBack {
 		a.Record = known
 	}
 	e.witness = witnessContact{WitnessAnswer: a, at: latest(sent, e.witness.at), arrived: s.Now}
@@ -44,18 +44,18 @@ func (e *Elector) MissedWitness(reason, remedy string) {
 	e.witness.reason, e.witness.remedy = reason, remedy
 }
 
-func (e *Elector) witnessResponds(s Self) bool { return s.within(e.Round(), e.witness.at) }
+func (e *Elector) witnessResponds(s LocalState) bool { return s.within(e.Round(), e.witness.at) }
 
 // record returns the last known record if it is the one that this node goes by, else the zero value.
-func (e *Elector) record(s Self) Record {
+func (e *Elector) record(s LocalState) WitnessRecord {
 	if r := e.witness.Record; r.ID == s.Lineage.Required.Witness || !e.rules.enabled(ruleOwnRecord) {
 		return r
 	}
-	return Record{}
+	return WitnessRecord{}
 }
 
 // witnessFault returns why the witness could neither elect this node nor let it go on alone; "": it could.
-func (e *Elector) witnessFault(s Self) string {
+func (e *Elector) witnessFault(s LocalState) string {
 	switch {
 	case e.Witness == "":
 		return ""
@@ -71,12 +71,12 @@ func (e *Elector) witnessFault(s Self) string {
 
 // usesWitness reports whether the node may act on the word of its witness. A node that has promised a master with
 // other members may not: that master's puts can be confirmed by other nodes.
-func (e *Elector) usesWitness(s Self) bool {
-	return e.record(s).ID != 0 && (e.Agreed(s) || !e.rules.enabled(ruleAgreedPair))
+func (e *Elector) usesWitness(s LocalState) bool {
+	return e.record(s).ID != 0 && (e.MembersAgreed(s) || !e.rules.enabled(ruleAgreedPair))
 }
 
 // witnessElects reports whether the witness has elected this node for the epoch asked, or would now for the zero key.
-func (e *Elector) witnessElects(s Self, asked epochs.Key) bool {
+func (e *Elector) witnessElects(s LocalState, asked epochs.Key) bool {
 	r := e.record(s)
 	switch {
 	case !e.usesWitness(s), !e.rules.complete(s.Lineage):
@@ -85,12 +85,12 @@ func (e *Elector) witnessElects(s Self, asked epochs.Key) bool {
 		return r.Epoch == asked
 	}
 	// A node with less than both have had runs on an earlier folder, or was replaced by another one with its id.
-	member := slices.Contains(r.Nodes, e.NodeID) && s.End >= r.Shared || !e.rules.enabled(ruleMember)
+	member := slices.Contains(r.Nodes, e.NodeID) && s.End >= r.SharedEnd || !e.rules.enabled(ruleMember)
 	return member && e.witness.Votes && e.witnessFault(s) == ""
 }
 
-// Witnessed returns state with what the witness says.
-func (e *Elector) Witnessed(s Self, state LeadState) LeadState {
+// WithWitnessVote returns state with what the witness says.
+func (e *Elector) WithWitnessVote(s LocalState, state LeadState) LeadState {
 	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.Asked), e.record(s).Epoch.Number
 	state.NodeID, state.WitnessSilent = e.NodeID, e.Witness != "" && !e.witnessResponds(s)
 	if r := e.witness.Record; r.ID == state.required().Witness { // an empty node has the id from its peer
@@ -101,26 +101,26 @@ func (e *Elector) Witnessed(s Self, state LeadState) LeadState {
 
 // ElectRequest returns what a candidate for an epoch asks the witness when its peer has not promised; false: the
 // witness would not elect it, or it could not serve alone.
-func (e *Elector) ElectRequest(s Self, candidate epochs.Key) (WitnessRequest, bool) {
-	r := e.look(s)
-	r.Action, r.Record.Epoch, r.Record.Shared = WitnessElect, candidate, e.sharedBefore(s)
+func (e *Elector) ElectRequest(s LocalState, candidate epochs.Key) (WitnessRequest, bool) {
+	r := e.readRequest(s)
+	r.Action, r.Record.Epoch, r.Record.SharedEnd = WitnessElect, candidate, e.initialSharedEnd(s)
 	return r, e.witnessElects(s, epochs.Key{}) && e.couldServeAlone(s)
 }
 
-// look returns a request that changes nothing. A master that gets no answers could not go on alone, and does not
+// readRequest returns a request that changes nothing. A master that gets no answers could not go on alone, and does not
 // hold up its successor.
-func (e *Elector) look(s Self) WitnessRequest {
+func (e *Elector) readRequest(s LocalState) WitnessRequest {
 	l := s.Lineage
 	return WitnessRequest{
 		NodeID: e.NodeID, Serves: e.serves(s) && e.witnessResponds(s), Timeout: e.Timeout,
 		MasterDead: !s.Writable && !e.masterDied(s).IsZero(),
-		Record:     Record{ID: e.record(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last().Key()},
+		Record:     WitnessRecord{ID: e.record(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last().Key()},
 	}
 }
 
 // WitnessOutranks reports whether the witness has saved another epoch in place of this master's epoch. The master
 // could never go on alone, and steps down.
-func (e *Elector) WitnessOutranks(s Self) bool {
+func (e *Elector) WitnessOutranks(s LocalState) bool {
 	saved, own := e.record(s).Epoch, s.Lineage.Epochs.Last().Key()
 	return s.Writable && saved.Number >= own.Number && saved != own
 }
@@ -137,7 +137,7 @@ type PairStatus struct {
 }
 
 // PairStatus returns the zero value without a witness.
-func (e *Elector) PairStatus(s Self) PairStatus {
+func (e *Elector) PairStatus(s LocalState) PairStatus {
 	reason := e.witnessFault(s)
 	return PairStatus{reason, e.witnessRemedy(reason), e.record(s).Nodes, e.Alone(s), e.witness.Machine}
 }
@@ -154,7 +154,7 @@ const remedyOtherNode = "start the other node. If that is lost for good, `tandem
 	"what only that node has; sends then need the witness with the pair's record, or a second node, which may be empty"
 
 // pairRemedy is witnessRemedy with the ways out for a pair that takes no puts.
-func (e *Elector) pairRemedy(s Self, reason string) string {
+func (e *Elector) pairRemedy(s LocalState, reason string) string {
 	fault := e.witnessFault(s)
 	switch {
 	case !e.absent(s, 0) || e.Alone(s):

@@ -20,23 +20,23 @@ type PromiseRequest struct {
 	Address, From string
 	// Identify says that the caller only asks which process answers.
 	Identify bool
-	// SaveNote has the peer save the note of the tables, which travels with the call, before it answers.
-	SaveNote bool
+	// SaveTableVersion has the peer save the note of the tables, which travels with the call, before it answers.
+	SaveTableVersion bool
 	// First is the first epoch of the caller's log; zero: it has none, or is of release 3.
 	First epochs.Entry
 	// Claim is zero unless the caller is a master, or about to be promoted.
-	Claim Claim
+	Claim MasterClaim
 	// Site is zero unless the caller knows of a standby.
-	Site SiteNote
-	// Apart is not sent. It says that the peer is of another site, and must not get the note of this site's tables.
-	Apart bool
+	Site SiteReport
+	// ToOtherSite is not sent. It says that the peer is of another site, and must not get the note of this site's tables.
+	ToOtherSite bool
 
 	// The other fields are set with ha.failover only, by Elector.Request.
 
 	// Automatic: the caller is a candidate by itself, and needs the peer's vote.
 	Automatic bool
-	// Known is the newest epoch that the caller has in its log or has promised.
-	Known int64
+	// KnownEpoch is the newest epoch that the caller has in its log or has promised.
+	KnownEpoch int64
 	// WasMaster: the caller was the last master and has not found another one. WritableMaster: it is the master.
 	WasMaster, WritableMaster bool
 	// Members are the node ids of the caller's ha.peers; nil: it does not know all.
@@ -53,17 +53,17 @@ type PeerState struct {
 	// End and First of its log, bytes.
 	End, First int64
 	Complete   bool
-	// Held is Lineage.Held; 0 for a peer of release 4.
-	Held int64
+	// DurableEnd is Lineage.Held; 0 for a peer of release 4.
+	DurableEnd int64
 	// Accepted: this call's promise is on the peer's disk. False when the peer has promised a newer one, or with number 0.
 	Accepted       bool
 	WritableMaster bool
 	HAAddress      string
 	FileSize       int64
 	Empty          bool
-	// Required is the peer's ha.required, InForce what it knows of the group's; zero: it is of release 1.
-	Required int
-	InForce  Required
+	// Required is the peer's ha.required, GroupAcks what it knows of the group's; zero: it is of release 1.
+	Required  int
+	GroupAcks RequiredAcks
 	// Process is the random number of the peer's process, and WitnessProcess the number of its witness's process. Clock
 	// is its time in ms since 1970. Each is 0 where it is not known.
 	Process, WitnessProcess uint64
@@ -72,10 +72,10 @@ type PeerState struct {
 	Ballot Ballot
 	// Unlisted: the caller's Claim concerns the peer, whose ha.peers lack the caller.
 	Unlisted bool
-	// Rival is the address of such a caller that confirms puts; "": none has called lately.
-	Rival string
+	// DivergentMaster is the address of such a caller that confirms puts; "": none has called lately.
+	DivergentMaster string
 	// Site is zero unless the peer knows of a standby. WithoutPeers says that its ha.peers name no other node.
-	Site         SiteNote
+	Site         SiteReport
 	WithoutPeers bool
 	// Survivors is Forced.Survivors of a master whose epoch was forced, and otherwise empty.
 	Survivors []int64
@@ -84,15 +84,15 @@ type PeerState struct {
 // HighestEpoch returns the newest epoch that the peer has in its log or has promised.
 func (h PeerState) HighestEpoch() epochs.Key { return higher(h.Epochs.Last().Key(), h.Promised) }
 
-// Check returns ErrBadList when the epochs contradict themselves or are beyond all bounds.
+// Check returns ErrBadHistory when the epochs contradict themselves or are beyond all bounds.
 func (h PeerState) Check() error {
 	if h.Promised.Number < 0 || h.Promised.Number > maxEpoch {
-		return ErrBadList.With("promise", h.Promised.Number)
+		return ErrBadHistory.With("promise", h.Promised.Number)
 	}
 	if h.Ballot.Candidate < 0 || h.Ballot.Candidate > maxEpoch {
-		return ErrBadList.With("candidate", h.Ballot.Candidate)
+		return ErrBadHistory.With("candidate", h.Ballot.Candidate)
 	}
-	return CheckList(h.Epochs)
+	return CheckHistory(h.Epochs)
 }
 
 // PromiseDecision is what a node does about a PromiseRequest: save Next, then step down or drop the links, then answer.
@@ -121,7 +121,7 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 	if p.Number <= 0 || p.ID == 0 {
 		return d
 	}
-	if d.TooFar = epochOutOfRange(p.Number, Top(l, peers)); d.TooFar {
+	if d.TooFar = epochOutOfRange(p.Number, HighestKnownEpoch(l, peers)); d.TooFar {
 		return d
 	}
 	if w.enabled(rulePromise) && w.enabled(ruleMaxE) {
@@ -144,13 +144,13 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 		d.DropLinks = true
 	}
 	if !slices.Equal(r.Members, l.Group.Members) {
-		d.Next.Group = Group{} // nodes that this one does not count may confirm the new master's puts
+		d.Next.Group = Membership{} // nodes that this one does not count may confirm the new master's puts
 	}
 	return d
 }
 
-// EmptyDecision says whether a node that has promised nothing may follow, and what it promises before it does.
-type EmptyDecision struct {
+// FollowPermission says whether a node that has promised nothing may follow, and what it promises before it does.
+type FollowPermission struct {
 	Follow bool
 	Next   Lineage
 	// Changed: Next has to be saved first.
@@ -159,21 +159,21 @@ type EmptyDecision struct {
 	Missing int
 }
 
-// DecideEmptyFollow decides whether a node without a promise may follow. It may have lost its disk and with it a promise, so
+// DecideFollowWithoutPromise decides whether a node without a promise may follow. It may have lost its disk and with it a promise, so
 // min(required + 1, n - 1) peers have to respond first, n being the size of the set and required the highest that one of them goes by.
 // Peers that may have forgotten too count only when all peers respond.
-func DecideEmptyFollow(l Lineage, peers []PeerState, n, required int) EmptyDecision {
-	return disabledRules(0).decideEmptyFollow(l, peers, n, required)
+func DecideFollowWithoutPromise(l Lineage, peers []PeerState, n, required int) FollowPermission {
+	return disabledRules(0).decideFollowWithoutPromise(l, peers, n, required)
 }
 
-func (w disabledRules) decideEmptyFollow(l Lineage, peers []PeerState, n, required int) EmptyDecision {
-	d := EmptyDecision{Follow: true, Next: l}
+func (w disabledRules) decideFollowWithoutPromise(l Lineage, peers []PeerState, n, required int) FollowPermission {
+	d := FollowPermission{Follow: true, Next: l}
 	if l.Promised.Number > 0 || !w.enabled(ruleEmpty) {
 		return d
 	}
 	counted, forgetful := 0, 0
 	for _, h := range peers {
-		required = max(required, h.InForce.Most)
+		required = max(required, h.GroupAcks.Max)
 		if h.Ballot.Candidate == 0 || !w.enabled(ruleUndecided) { // a candidate may count on the forgotten promise
 			counted++
 			if h.Empty && h.Promised.Number == 0 {

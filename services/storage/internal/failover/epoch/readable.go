@@ -6,18 +6,18 @@ type Progress struct {
 	Written, Flushed, Acked int64
 	// InSync counts the slaves in sync, Required those that a put needs.
 	InSync, Required int
-	// OwnStart is where the master's own epoch begins.
-	OwnStart int64
+	// EpochStart is where the master's own epoch begins.
+	EpochStart int64
 	// Sync: a sync master. SyncFlush: every put is flushed. Refuse: ha.refuseWithoutReplicas.
-	Sync, SyncFlush, Refuse bool
+	Sync, SyncFlush, NeedsReplicas bool
 }
 
-// Limit says which of a node's watermarks holds Readable back.
-type Limit uint8
+// ReadableLimit says which of a node's watermarks holds Readable back.
+type ReadableLimit uint8
 
 // Limits.
 const (
-	LimitWritten Limit = iota
+	LimitWritten ReadableLimit = iota
 	LimitFlushed
 	LimitAcked
 	// LimitInSync: nothing but more slaves in sync moves it.
@@ -26,18 +26,18 @@ const (
 
 // Readable returns how far readers may see on a writable master, and which watermark limits that. The caller only raises its own
 // watermark: when the result is lower, as after slaves have returned, it does not move.
-func Readable(p Progress) (int64, Limit) { return disabledRules(0).readable(p) }
+func Readable(p Progress) (int64, ReadableLimit) { return disabledRules(0).readable(p) }
 
-func (w disabledRules) readable(p Progress) (int64, Limit) {
+func (w disabledRules) readable(p Progress) (int64, ReadableLimit) {
 	n, by := p.Written, LimitWritten
 	switch {
 	case !p.Sync:
 	case p.InSync >= p.Required:
 		n, by = p.Acked, LimitAcked
-		if n < p.OwnStart && w.enabled(ruleOwnStart) {
+		if n < p.EpochStart && w.enabled(ruleOwnStart) {
 			n = 0
 		}
-	case p.Refuse:
+	case p.NeedsReplicas:
 		return 0, LimitInSync
 	}
 	if p.SyncFlush && p.Flushed < n && w.enabled(ruleFlushed) {
@@ -57,9 +57,9 @@ func Outranked(l Lineage, peers []PeerState) bool {
 	return false
 }
 
-// Contested reports whether a peer accepts writes in an epoch with this node's number and another id. Only a forced promotion can lead
+// HasEpochConflict reports whether a peer accepts writes in an epoch with this node's number and another id. Only a forced promotion can lead
 // to that; neither master may go on.
-func Contested(l Lineage, peers []PeerState) bool {
+func HasEpochConflict(l Lineage, peers []PeerState) bool {
 	for _, h := range peers {
 		if p, own := h.HighestEpoch(), l.HighestEpoch(); h.WritableMaster && p.Number == own.Number && p.ID != own.ID {
 			return true

@@ -63,9 +63,9 @@ type Readiness struct {
 	WithoutConfigSync []string
 }
 
-// differs reports whether the peer has no ha.failover, or other members.
-func (e *Elector) differs(h PeerState) bool {
-	return !h.Ballot.On || len(h.Ballot.Members) > 0 && !e.fits(h.Ballot.Members)
+// configDiffers reports whether the peer has no ha.failover, or other members.
+func (e *Elector) configDiffers(h PeerState) bool {
+	return !h.Ballot.Enabled || len(h.Ballot.Members) > 0 && !e.matchesMembers(h.Ballot.Members)
 }
 
 // diskFails reports whether the peer could confirm nothing to a new master.
@@ -73,15 +73,15 @@ func diskFails(h PeerState) bool {
 	return h.Ballot.Obstacle == ReasonDiskFull || h.Ballot.Obstacle == ReasonDiskStalled
 }
 
-// unlinked reports whether a master responds that this slave does not follow. What keeps it from that, such as a full
+// lacksMasterLink reports whether a master responds that this slave does not follow. What keeps it from that, such as a full
 // rollback folder, would keep it from following the next one too.
-func (e *Elector) unlinked(s Self) bool {
+func (e *Elector) lacksMasterLink(s LocalState) bool {
 	peer, _ := e.Master(s)
 	return peer != None && e.Responds(s, peer) && e.peers[peer].upstream == None && s.Upstream == None
 }
 
-// obstacle returns why this slave could not take over if the master were lost now.
-func (e *Elector) obstacle(s Self) string {
+// takeoverObstacle returns why this slave could not take over if the master were lost now.
+func (e *Elector) takeoverObstacle(s LocalState) string {
 	switch {
 	case e.saveFailure != "" && (s.Writable || e.diskFault() == ""):
 		return ReasonCannotSave
@@ -93,23 +93,23 @@ func (e *Elector) obstacle(s Self) string {
 		return ReasonStopping
 	case e.onlyCopyLost(s):
 		return ReasonOneCopy
-	case e.unlinked(s):
+	case e.lacksMasterLink(s):
 		return ReasonNotFollowing
 	case e.Priority == 0:
 		return ReasonPriorityZero
 	}
-	peers, members := e.Current(s), e.members(s)
-	differs := slices.ContainsFunc(peers, e.differs)
+	peers, members := e.CurrentPeers(s), e.members(s)
+	differs := slices.ContainsFunc(peers, e.configDiffers)
 	voters := slices.DeleteFunc(peers, func(h PeerState) bool {
 		return h.WritableMaster || !sameMembers(h.Ballot.Members, members) || diskFails(h) ||
 			h.Ballot.Obstacle == ReasonNotFollowing
 	})
 	switch {
-	case e.quorum(s, voters) && (s.Lineage.Complete() || len(voters) == len(e.peers)):
+	case e.hasQuorum(s, voters) && (s.Lineage.Complete() || len(voters) == len(e.peers)):
 		return ""
 	case differs:
 		return ReasonConfigDiffers
-	case !e.Agreed(s), slices.ContainsFunc(voters, func(h PeerState) bool { return h.Complete && !h.Ballot.Agreed }):
+	case !e.MembersAgreed(s), slices.ContainsFunc(voters, func(h PeerState) bool { return h.Complete && !h.Ballot.Agreed }):
 		return ReasonNotAgreed
 	case !s.Lineage.Complete():
 		return ReasonNotComplete
@@ -121,17 +121,17 @@ func (e *Elector) obstacle(s Self) string {
 	return ReasonOneCopy
 }
 
-// Missed records a heartbeat without an answer that counts. Elections go by time; Readiness shows it at once.
-func (e *Elector) Missed(peer int, unrelated bool) {
-	e.peers[peer].missed, e.peers[peer].foreign = true, unrelated
+// OnMissedHeartbeat records a heartbeat without an answer that counts. Elections go by time; Readiness shows it at once.
+func (e *Elector) OnMissedHeartbeat(peer int, unrelated bool) {
+	e.peers[peer].missed, e.peers[peer].unrelatedLog = true, unrelated
 }
 
-// Probed records why this node could not save a vote now, or "" if it could. Only Readiness depends on it.
-func (e *Elector) Probed(failure string) { e.saveFailure = failure }
+// OnSaveProbe records why this node could not save a vote now, or "" if it could. Only Readiness depends on it.
+func (e *Elector) OnSaveProbe(failure string) { e.saveFailure = failure }
 
-// unsavedVote returns why a node could not save its vote, or "" if all that respond could.
-func (e *Elector) unsavedVote(s Self) string {
-	obstacles := []string{e.obstacle(s)}
+// voteSaveFault returns why a node could not save its vote, or "" if all that respond could.
+func (e *Elector) voteSaveFault(s LocalState) string {
+	obstacles := []string{e.takeoverObstacle(s)}
 	for i := range e.peers {
 		if !e.absent(s, i) {
 			obstacles = append(obstacles, e.peers[i].Ballot.Obstacle)
@@ -145,14 +145,16 @@ func (e *Elector) unsavedVote(s Self) string {
 	return ""
 }
 
-func (e *Elector) absent(s Self, peer int) bool { return !e.Responds(s, peer) || e.peers[peer].missed }
+func (e *Elector) absent(s LocalState, peer int) bool {
+	return !e.Responds(s, peer) || e.peers[peer].missed
+}
 
 // Readiness says whether the group would survive the loss of its master, and if not, why.
-func (e *Elector) Readiness(s Self) Readiness {
-	r := Readiness{Obstacle: e.obstacle(s), Candidate: e.candidacy(s)}
-	served := latest(e.started, e.served, e.lastServed(s, None))
+func (e *Elector) Readiness(s LocalState) Readiness {
+	r := Readiness{Obstacle: e.takeoverObstacle(s), Candidate: e.candidacy(s)}
+	served := latest(e.started, e.servedAt, e.lastServed(s, None))
 	for i := range e.peers {
-		served = latest(served, e.peers[i].served)
+		served = latest(served, e.peers[i].servedAt)
 		if !e.absent(s, i) && e.peers[i].Ballot.ConfigSync == SyncDown {
 			r.WithoutConfigSync = append(r.WithoutConfigSync, e.Peers[i])
 		}
@@ -167,7 +169,7 @@ func (e *Elector) Readiness(s Self) Readiness {
 	for i := range e.peers {
 		switch c := &e.peers[i]; {
 		case e.absent(s, i):
-		case e.differs(c.PeerState):
+		case e.configDiffers(c.PeerState):
 			obstacles = append(obstacles, ReasonConfigDiffers)
 		case c.WritableMaster:
 		case c.Ballot.Obstacle == "" && !c.Ballot.Agreed && (s.Writable || master != None):
@@ -176,7 +178,7 @@ func (e *Elector) Readiness(s Self) Readiness {
 			obstacles = append(obstacles, c.Ballot.Obstacle)
 		}
 	}
-	r.GroupReason = cmp.Or(e.unsavedVote(s), rootCause(obstacles))
+	r.GroupReason = cmp.Or(e.voteSaveFault(s), rootCause(obstacles))
 	if s.Writable && e.Witness != "" {
 		r.GroupReason = e.pairReason(s, r.GroupReason)
 	}
@@ -198,11 +200,11 @@ func (e *Elector) Readiness(s Self) Readiness {
 }
 
 // pairReason adds what the master of a pair knows to the obstacle of its slave, whose last answer may be older.
-func (e *Elector) pairReason(s Self, obstacle string) string {
+func (e *Elector) pairReason(s LocalState, obstacle string) string {
 	if e.slaveKeepsUp(s) && e.usesWitness(s) && e.awaitsTables(s) {
 		return ReasonNoTables
 	}
-	if reason := cmp.Or(obstacle, e.witnessFault(s)); reason != "" || len(e.copies.asked.Nodes) == 2 && e.saved(s) {
+	if reason := cmp.Or(obstacle, e.witnessFault(s)); reason != "" || len(e.solo.request.Nodes) == 2 && e.witnessHasSaved(s) {
 		return reason
 	}
 	return ReasonOneCopy
@@ -210,7 +212,7 @@ func (e *Elector) pairReason(s Self, obstacle string) string {
 
 // slavesLackTables reports whether slaves have running config sync nodes, and none of them has current tables. Such
 // a node does not lead while the lost master may have the only ones.
-func (e *Elector) slavesLackTables(s Self) bool {
+func (e *Elector) slavesLackTables(s LocalState) bool {
 	up := !s.Writable && s.ConfigSync.State >= SyncUp
 	copied := up && s.ConfigSync.Tables.Changes > 0
 	for i := range e.peers {
@@ -238,7 +240,7 @@ func rootCause(obstacles []string) string {
 }
 
 // remedy says what to do about reason, and names the peers that something is wrong with.
-func (e *Elector) remedy(s Self, reason string) string {
+func (e *Elector) remedy(s LocalState, reason string) string {
 	if reason == "" {
 		return ""
 	}
@@ -257,13 +259,13 @@ func (e *Elector) remedy(s Self, reason string) string {
 	}
 	for i, addr := range e.Peers {
 		switch c := &e.peers[i]; {
-		case c.foreign:
+		case c.unrelatedLog:
 			parts = append(parts, addr+" has the log of another group ("+ReasonUnrelated+"): "+RemedyUnrelated)
 		case e.absent(s, i):
 			parts = append(parts, "no answer from "+addr)
-		case !c.Ballot.On:
+		case !c.Ballot.Enabled:
 			parts = append(parts, addr+" has no ha.failover")
-		case e.differs(c.PeerState):
+		case e.configDiffers(c.PeerState):
 			parts = append(parts, fmt.Sprintf("ha.peers of %s are the nodes %v", addr, c.Ballot.Members))
 		case diskFails(c.PeerState), c.Ballot.Obstacle == ReasonNotFollowing, c.Ballot.Obstacle == ReasonCannotSave:
 			parts = append(parts, addr+" reports "+c.Ballot.Obstacle)

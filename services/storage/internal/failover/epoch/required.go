@@ -8,72 +8,72 @@ import (
 // ReasonRequiredChanged is the reason when ha.required was changed and too few nodes know what that asks for.
 const ReasonRequiredChanged = "REQUIRED_CHANGED"
 
-// Required is what a node knows of the values of ha.required that its group goes by. Both are the same but for the time of a change.
+// RequiredAcks is what a node knows of the values of ha.required that its group goes by. Both are the same but for the time of a change.
 // The zero value: nothing is known, as of a node of release 1 or of one that has not followed yet.
 //
 //	raised  1 ─▶ 2    (1, 1)  the master reports Most to all nodes   (1, 2)  all nodes have all that was confirmed by 1     (2, 2)
 //	lowered 2 ─▶ 1    (2, 2)  Most + 1 nodes promise the new master  (1, 2)  no node has a Least above 1 any more           (1, 1)
-type Required struct {
-	// Least: every message that was answered PUT_OK, and that not all nodes have, was confirmed by so many slaves or more. So one
+type RequiredAcks struct {
+	// Min: every message that was answered PUT_OK, and that not all nodes have, was confirmed by so many slaves or more. So one
 	// of N - Least complete nodes has it.
-	Least int
-	// Most: no node of the group has a higher Least.
-	Most int
+	Min int
+	// Max: no node of the group has a higher Least.
+	Max int
 	// Witness is the id of the pair's record at its witness; 0: none. With one, a master may have confirmed messages
 	// alone, whatever Least says.
 	Witness uint64
 }
 
-func (r Required) known() bool { return r.Least > 0 }
+func (r RequiredAcks) known() bool { return r.Min > 0 }
 
-// with merges what two nodes know; what binds either of them binds.
-func (r Required) with(o Required) Required {
+// merge merges what two nodes know; what binds either of them binds.
+func (r RequiredAcks) merge(o RequiredAcks) RequiredAcks {
 	switch {
 	case !o.known():
 		return r
 	case !r.known():
 		return o
 	}
-	return Required{Least: min(r.Least, o.Least), Most: max(r.Most, o.Most), Witness: cmp.Or(r.Witness, o.Witness)}
+	return RequiredAcks{Min: min(r.Min, o.Min), Max: max(r.Max, o.Max), Witness: cmp.Or(r.Witness, o.Witness)}
 }
 
 // lowered returns what a node knows that has promised the epoch of a master whose ha.required is n; 0: not known.
-func (r Required) lowered(n int) Required {
+func (r RequiredAcks) lowered(n int) RequiredAcks {
 	if n > 0 && r.known() {
-		r.Least = min(r.Least, n)
+		r.Min = min(r.Min, n)
 	}
 	return r
 }
 
-// Follows returns what a node knows whose upstream reports o. The master of its epoch decides; a slave may know of an older
+// WithUpstream returns what a node knows whose upstream reports o. The master of its epoch decides; a slave may know of an older
 // decision than this node.
-func (r Required) Follows(o Required, master bool) Required {
+func (r RequiredAcks) WithUpstream(o RequiredAcks, master bool) RequiredAcks {
 	if master && o.known() {
 		return o
 	}
-	return r.with(o)
+	return r.merge(o)
 }
 
 // required returns what the node and the peers that have responded know together.
-func (s LeadState) required() Required {
+func (s LeadState) required() RequiredAcks {
 	r := s.Lineage.Required
 	for _, h := range s.Peers {
-		r = r.with(h.InForce)
+		r = r.merge(h.GroupAcks)
 	}
-	return r.with(Required{Least: s.Required, Most: s.Required})
+	return r.merge(RequiredAcks{Min: s.Required, Max: s.Required})
 }
 
 // mayContinue reports whether a master may confirm puts in its old epoch by its ha.required. Where another node goes by a higher one, that
 // node could become master without what this one confirms.
 func (w disabledRules) mayContinue(s LeadState) bool {
-	return !s.Sync || s.N == 1 || s.Required >= s.Lineage.Required.Most || !w.enabled(ruleLowered)
+	return !s.Sync || s.N == 1 || s.Required >= s.Lineage.Required.Max || !w.enabled(ruleLowered)
 }
 
-// opened returns what a new master goes by. After a forced promotion no other node counts.
-func (s LeadState) opened() Required {
+// newRequiredAcks returns what a new master goes by. After a forced promotion no other node counts.
+func (s LeadState) newRequiredAcks() RequiredAcks {
 	r := s.required()
 	if s.Force || s.N == 1 {
-		r.Most = max(r.Least, s.Required)
+		r.Max = max(r.Min, s.Required)
 		if !s.Failover {
 			r.Witness = 0
 		}
@@ -81,11 +81,11 @@ func (s LeadState) opened() Required {
 	return r
 }
 
-// countInformed makes a master whose ha.required is lower than the group's value wait until so many nodes know the
+// waitForInformed makes a master whose ha.required is lower than the group's value wait until so many nodes know the
 // lower value that the others are too few to become master by the higher one. A node that is not complete has to follow
 // a master first, and learns the value then.
-func (w disabledRules) countInformed(s LeadState) (LeadDecision, bool) {
-	most := min(s.required().Most, s.N-1)
+func (w disabledRules) waitForInformed(s LeadState) (LeadDecision, bool) {
+	most := min(s.required().Max, s.N-1)
 	if !s.Sync || s.Force || s.N == 1 || s.Required >= most || !w.enabled(ruleInformed) {
 		return LeadDecision{}, false
 	}
@@ -93,7 +93,7 @@ func (w disabledRules) countInformed(s LeadState) (LeadDecision, bool) {
 	for _, h := range s.Peers {
 		switch {
 		case s.Asked.Number > 0 && !h.Accepted:
-		case h.InForce.known() || !h.Complete:
+		case h.GroupAcks.known() || !h.Complete:
 			informed++
 		default:
 			old += fmt.Sprintf("; node %d runs an older version: upgrade it first", h.NodeID)
@@ -109,35 +109,35 @@ func (w disabledRules) countInformed(s LeadState) (LeadDecision, bool) {
 	}, true
 }
 
-// Watched returns the lineage of a writable master that has polled its peers, in a group of n nodes. everywhere: each of them has all that
+// AfterPeerPoll returns the lineage of a writable master that has polled its peers, in a group of n nodes. everywhere: each of them has all that
 // the log had when this master began to confirm puts by its own ha.required.
-func Watched(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {
-	return disabledRules(0).watched(l, required, n, peers, everywhere)
+func AfterPeerPoll(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {
+	return disabledRules(0).afterPeerPoll(l, required, n, peers, everywhere)
 }
 
-func (w disabledRules) watched(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {
+func (w disabledRules) afterPeerPoll(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {
 	r, last := l.Required, l.Epochs.Last().Key()
-	least, most := r.Least, r.Most // the highest Least and the lowest Most of all nodes
+	least, most := r.Min, r.Max // the highest Least and the lowest Most of all nodes
 	promised, informed := 1, 1
 	for _, h := range peers {
 		if h.Promised != last {
 			continue
 		}
 		promised++
-		if h.InForce.known() && h.Epochs.Last().Key() == last {
+		if h.GroupAcks.known() && h.Epochs.Last().Key() == last {
 			informed++
-			least, most = max(least, h.InForce.Least), min(most, h.InForce.Most)
+			least, most = max(least, h.GroupAcks.Min), min(most, h.GroupAcks.Max)
 		}
 	}
 	l.Elected = l.Elected || 2*promised > n
 	switch {
 	case l.Role != RoleSyncMaster || informed < n:
-	case r.Most < required:
-		l.Required.Most = required
-	case r.Least < required && (everywhere || !w.enabled(ruleEverywhere)) && (most >= required || !w.enabled(ruleMostFirst)):
-		l.Required.Least = required
-	case r.Most > required && least <= required:
-		l.Required.Most = required
+	case r.Max < required:
+		l.Required.Max = required
+	case r.Min < required && (everywhere || !w.enabled(ruleEverywhere)) && (most >= required || !w.enabled(ruleMostFirst)):
+		l.Required.Min = required
+	case r.Max > required && least <= required:
+		l.Required.Max = required
 	}
 	return l
 }

@@ -23,21 +23,21 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 		{"the same, one too few", 2, 1, nil, LeadWait, ReasonNotEnoughNodes, ""},
 		{"raised", 3, 2, nil, LeadAsk, "", ""},
 		{"raised, one too few by what was confirmed", 3, 1, nil, LeadWait, ReasonRequiredChanged, "ha.required was 2"},
-		{"a peer knows of a lower one", 2, 2, func(s *LeadState) { s.Peers[1].InForce.Least = 1 }, LeadWait, ReasonRequiredChanged, "ha.required was 1"},
+		{"a peer knows of a lower one", 2, 2, func(s *LeadState) { s.Peers[1].GroupAcks.Min = 1 }, LeadWait, ReasonRequiredChanged, "ha.required was 1"},
 		{"lowered", 1, 3, nil, LeadAsk, "", ""},
 		{"lowered, one too few", 1, 2, nil, LeadWait, ReasonNotEnoughNodes, ""},
-		{"lowered from 4, four know", 1, 3, func(s *LeadState) { s.Lineage.Required = Required{4, 4, 0} }, LeadWait, ReasonRequiredChanged, "5 have to know"},
-		{"lowered from 4, all know", 1, 4, func(s *LeadState) { s.Lineage.Required = Required{4, 4, 0} }, LeadAsk, "", ""},
-		{"lowered from more than there are", 1, 4, func(s *LeadState) { s.Peers[0].InForce.Most = 1 << 30 }, LeadAsk, "", ""},
+		{"lowered from 4, four know", 1, 3, func(s *LeadState) { s.Lineage.Required = RequiredAcks{4, 4, 0} }, LeadWait, ReasonRequiredChanged, "5 have to know"},
+		{"lowered from 4, all know", 1, 4, func(s *LeadState) { s.Lineage.Required = RequiredAcks{4, 4, 0} }, LeadAsk, "", ""},
+		{"lowered from more than there are", 1, 4, func(s *LeadState) { s.Peers[0].GroupAcks.Max = 1 << 30 }, LeadAsk, "", ""},
 		{"lowered, and one of all is of release 1", 1, 4, func(s *LeadState) {
-			s.Lineage.Required, s.Peers[0].InForce = Required{4, 4, 0}, Required{}
+			s.Lineage.Required, s.Peers[0].GroupAcks = RequiredAcks{4, 4, 0}, RequiredAcks{}
 		}, LeadWait, ReasonRequiredChanged, "node 1 runs an older version"},
 		{"lowered, and a new disk has nothing yet", 1, 4, func(s *LeadState) {
-			s.Lineage.Required, s.Peers[0].InForce, s.Peers[0].Complete = Required{4, 4, 0}, Required{}, false
+			s.Lineage.Required, s.Peers[0].GroupAcks, s.Peers[0].Complete = RequiredAcks{4, 4, 0}, RequiredAcks{}, false
 		}, LeadAsk, "", ""},
 		{"lowered by force", 1, 0, func(s *LeadState) { s.Force = true }, LeadAsk, "", ""},
-		{"an async master", 1, 0, func(s *LeadState) { s.Sync, s.Waited = false, true }, LeadAsk, "", ""},
-		{"others of release 1", 2, 2, func(s *LeadState) { s.Peers[0].InForce, s.Peers[1].InForce = Required{}, Required{} }, LeadAsk, "", ""},
+		{"an async master", 1, 0, func(s *LeadState) { s.Sync, s.StartWaitOver = false, true }, LeadAsk, "", ""},
+		{"others of release 1", 2, 2, func(s *LeadState) { s.Peers[0].GroupAcks, s.Peers[1].GroupAcks = RequiredAcks{}, RequiredAcks{} }, LeadAsk, "", ""},
 		{"clean stop, the same", 2, 0, func(s *LeadState) { s.Clean = true }, LeadContinue, "", ""},
 		{"clean stop, raised", 3, 0, func(s *LeadState) { s.Clean = true }, LeadContinue, "", ""},
 		{"clean stop, lowered", 1, 3, func(s *LeadState) { s.Clean = true }, LeadAsk, "", ""},
@@ -45,12 +45,12 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 		{"clean stop, lowered, alone", 1, 0, func(s *LeadState) { s.Clean, s.N = true, 1 }, LeadContinue, "", ""},
 	} {
 		s := LeadState{
-			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key(), Writable: true, Required: Required{2, 2, 0}},
+			Lineage: Lineage{Role: RoleSyncMaster, Epochs: list, Promised: list.Last().Key(), Writable: true, Required: RequiredAcks{2, 2, 0}},
 			End:     100, Sync: true, N: 5, Required: tc.required,
 		}
 		for i := range tc.peers {
 			s.Peers = append(s.Peers, PeerState{
-				NodeID: int64(i + 1), Epochs: list, Promised: list.Last().Key(), End: 100, Complete: true, Required: 2, InForce: Required{2, 2, 0},
+				NodeID: int64(i + 1), Epochs: list, Promised: list.Last().Key(), End: 100, Complete: true, Required: 2, GroupAcks: RequiredAcks{2, 2, 0},
 			})
 		}
 		if tc.change != nil {
@@ -64,20 +64,20 @@ func TestLeadingWithAnotherRequired(t *testing.T) {
 
 // TestWhatANewMasterGoesBy: the lowest of all that its peers report; by force, no other node counts.
 func TestWhatANewMasterGoesBy(t *testing.T) {
-	peer := PeerState{NodeID: 1, Complete: true, Accepted: true, InForce: Required{2, 4, 0}}
+	peer := PeerState{NodeID: 1, Complete: true, Accepted: true, GroupAcks: RequiredAcks{2, 4, 0}}
 	for _, tc := range []struct {
 		s    LeadState
-		want Required
+		want RequiredAcks
 	}{
-		{LeadState{N: 3, Required: 3, Lineage: Lineage{Required: Required{3, 3, 0}}}, Required{2, 4, 0}},
-		{LeadState{N: 3, Required: 1, Lineage: Lineage{Required: Required{3, 3, 0}}, Force: true}, Required{1, 1, 0}},
-		{LeadState{N: 3, Required: 3, Force: true}, Required{2, 3, 0}},
+		{LeadState{N: 3, Required: 3, Lineage: Lineage{Required: RequiredAcks{3, 3, 0}}}, RequiredAcks{2, 4, 0}},
+		{LeadState{N: 3, Required: 1, Lineage: Lineage{Required: RequiredAcks{3, 3, 0}}, Force: true}, RequiredAcks{1, 1, 0}},
+		{LeadState{N: 3, Required: 3, Force: true}, RequiredAcks{2, 3, 0}},
 	} {
 		tc.s.Asked, tc.s.Sync = keyOf(2, 2), true
 		tc.s.Peers = []PeerState{peer, {NodeID: 2, Complete: true, Accepted: true}}
-		tc.s.Peers[1].InForce = Required{4, 4, 0}
+		tc.s.Peers[1].GroupAcks = RequiredAcks{4, 4, 0}
 		d := DecideLead(tc.s)
-		if l := Opened(tc.s.Lineage, 0, d, RoleSyncMaster); d.Action != LeadNow || l.Required != tc.want {
+		if l := AfterEpochStart(tc.s.Lineage, 0, d, RoleSyncMaster); d.Action != LeadNow || l.Required != tc.want {
 			t.Errorf("%+v: %+v saves %v", tc.s, d, l.Required)
 		}
 	}
@@ -89,33 +89,33 @@ func TestWatched(t *testing.T) {
 	for _, tc := range []struct {
 		name       string
 		required   int
-		own        Required
-		a, b       Required
+		own        RequiredAcks
+		a, b       RequiredAcks
 		everywhere bool
-		want       Required
+		want       RequiredAcks
 	}{
-		{"the same", 1, Required{1, 1, 0}, Required{1, 1, 0}, Required{1, 1, 0}, true, Required{1, 1, 0}},
-		{"raised: all learn it first", 2, Required{1, 1, 0}, Required{1, 1, 0}, Required{1, 1, 0}, true, Required{1, 2, 0}},
-		{"raised: one has not learned it", 2, Required{1, 2, 0}, Required{1, 2, 0}, Required{1, 1, 0}, true, Required{1, 2, 0}},
-		{"raised: one lacks something", 2, Required{1, 2, 0}, Required{1, 2, 0}, Required{1, 2, 0}, false, Required{1, 2, 0}},
-		{"raised: it holds", 2, Required{1, 2, 0}, Required{1, 2, 0}, Required{1, 2, 0}, true, Required{2, 2, 0}},
-		{"lowered: one goes by the old one", 1, Required{1, 2, 0}, Required{1, 2, 0}, Required{2, 2, 0}, true, Required{1, 2, 0}},
-		{"lowered: it holds", 1, Required{1, 2, 0}, Required{1, 2, 0}, Required{1, 2, 0}, false, Required{1, 1, 0}},
-		{"one is of release 1", 2, Required{1, 2, 0}, Required{1, 2, 0}, Required{}, true, Required{1, 2, 0}},
+		{"the same", 1, RequiredAcks{1, 1, 0}, RequiredAcks{1, 1, 0}, RequiredAcks{1, 1, 0}, true, RequiredAcks{1, 1, 0}},
+		{"raised: all learn it first", 2, RequiredAcks{1, 1, 0}, RequiredAcks{1, 1, 0}, RequiredAcks{1, 1, 0}, true, RequiredAcks{1, 2, 0}},
+		{"raised: one has not learned it", 2, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{1, 1, 0}, true, RequiredAcks{1, 2, 0}},
+		{"raised: one lacks something", 2, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, false, RequiredAcks{1, 2, 0}},
+		{"raised: it holds", 2, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, true, RequiredAcks{2, 2, 0}},
+		{"lowered: one goes by the old one", 1, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{2, 2, 0}, true, RequiredAcks{1, 2, 0}},
+		{"lowered: it holds", 1, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, false, RequiredAcks{1, 1, 0}},
+		{"one is of release 1", 2, RequiredAcks{1, 2, 0}, RequiredAcks{1, 2, 0}, RequiredAcks{}, true, RequiredAcks{1, 2, 0}},
 	} {
 		l := Lineage{Role: RoleSyncMaster, Epochs: epochs.History{entryOf(3, 0, 3)}, Promised: last, Required: tc.own}
 		peers := []PeerState{
-			{NodeID: 1, Epochs: l.Epochs, Promised: last, InForce: tc.a}, {NodeID: 2, Epochs: l.Epochs, Promised: last, InForce: tc.b},
+			{NodeID: 1, Epochs: l.Epochs, Promised: last, GroupAcks: tc.a}, {NodeID: 2, Epochs: l.Epochs, Promised: last, GroupAcks: tc.b},
 		}
-		if got := Watched(l, tc.required, 3, peers, tc.everywhere); got.Required != tc.want || !got.Elected {
+		if got := AfterPeerPoll(l, tc.required, 3, peers, tc.everywhere); got.Required != tc.want || !got.Elected {
 			t.Errorf("%s: %+v", tc.name, got)
 		}
 		peers[1].Promised = keyOf(4, 4)
-		if got := Watched(l, tc.required, 3, peers, true); got.Required != tc.own {
+		if got := AfterPeerPoll(l, tc.required, 3, peers, true); got.Required != tc.own {
 			t.Errorf("%s, one has promised another: %+v", tc.name, got)
 		}
 		peers[0].Promised = keyOf(3, 9)
-		if got := Watched(l, tc.required, 3, peers, true); got.Elected {
+		if got := AfterPeerPoll(l, tc.required, 3, peers, true); got.Elected {
 			t.Errorf("%s: elected by itself", tc.name)
 		}
 	}
@@ -124,22 +124,22 @@ func TestWatched(t *testing.T) {
 // TestWhatASlaveLearns: the master decides, another slave may know less.
 func TestWhatASlaveLearns(t *testing.T) {
 	for _, tc := range []struct {
-		own, reported Required
+		own, reported RequiredAcks
 		master        bool
-		want          Required
+		want          RequiredAcks
 	}{
-		{Required{1, 2, 0}, Required{2, 2, 0}, true, Required{2, 2, 0}},
-		{Required{1, 2, 0}, Required{2, 2, 0}, false, Required{1, 2, 0}},
-		{Required{2, 2, 0}, Required{1, 3, 0}, false, Required{1, 3, 0}},
-		{Required{}, Required{1, 3, 0}, false, Required{1, 3, 0}},
-		{Required{1, 2, 0}, Required{}, true, Required{1, 2, 0}},
+		{RequiredAcks{1, 2, 0}, RequiredAcks{2, 2, 0}, true, RequiredAcks{2, 2, 0}},
+		{RequiredAcks{1, 2, 0}, RequiredAcks{2, 2, 0}, false, RequiredAcks{1, 2, 0}},
+		{RequiredAcks{2, 2, 0}, RequiredAcks{1, 3, 0}, false, RequiredAcks{1, 3, 0}},
+		{RequiredAcks{}, RequiredAcks{1, 3, 0}, false, RequiredAcks{1, 3, 0}},
+		{RequiredAcks{1, 2, 0}, RequiredAcks{}, true, RequiredAcks{1, 2, 0}},
 	} {
-		if got := tc.own.Follows(tc.reported, tc.master); got != tc.want {
+		if got := tc.own.WithUpstream(tc.reported, tc.master); got != tc.want {
 			t.Errorf("%+v: %v", tc, got)
 		}
 	}
-	l := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: Required{3, 3, 0}}
-	for required, want := range map[int]Required{0: {3, 3, 0}, 2: {2, 3, 0}, 4: {3, 3, 0}} {
+	l := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(1, 0, 1)}, Promised: keyOf(1, 1), Required: RequiredAcks{3, 3, 0}}
+	for required, want := range map[int]RequiredAcks{0: {3, 3, 0}, 2: {2, 3, 0}, 4: {3, 3, 0}} {
 		if d := DecidePromise(l, PromiseRequest{Epoch: keyOf(2, 2), Required: required}, nil); d.Next.Required != want {
 			t.Errorf("promised a master that requires %d: %v", required, d.Next.Required)
 		}
@@ -149,17 +149,17 @@ func TestWhatASlaveLearns(t *testing.T) {
 // TestRequiredOfAnOlderLineage is what the config says, from the first start on.
 func TestRequiredOfAnOlderLineage(t *testing.T) {
 	old := Lineage{Role: RoleSlave, Epochs: epochs.History{entryOf(1, 0, 1)}}
-	l := Booted(old, Boot{Clean: true, Required: 1})
-	if l = Booted(l, Boot{Clean: true, Required: 2}); l.Required != (Required{1, 1, 0}) {
+	l := AfterBoot(old, Boot{Clean: true, Required: 1})
+	if l = AfterBoot(l, Boot{Clean: true, Required: 2}); l.Required != (RequiredAcks{1, 1, 0}) {
 		t.Errorf("after a change: %v", l.Required)
 	}
-	if !AsCareful(old, Booted(old, Boot{Clean: true, Required: 1})) {
+	if !CanSkipSave(old, AfterBoot(old, Boot{Clean: true, Required: 1})) {
 		t.Error("a full disk keeps an older lineage from starting")
 	}
-	if l = Booted(l, Boot{Clean: true, Restored: true, Required: 2}); l.Required != (Required{}) {
+	if l = AfterBoot(l, Boot{Clean: true, Restored: true, Required: 2}); l.Required != (RequiredAcks{}) {
 		t.Errorf("an older copy of the lineage: %v", l.Required)
 	}
-	if l = CaughtUp(l, 0, 2); l.Required != (Required{2, 2, 0}) {
+	if l = CaughtUp(l, 0, 2); l.Required != (RequiredAcks{2, 2, 0}) {
 		t.Errorf("after following a master of release 1: %v", l.Required)
 	}
 }

@@ -169,7 +169,7 @@ func (s *simState) overLink(a simAct) bool {
 		}
 		s.report(a.a, v)
 	case "readable":
-		v, reported := min(u.r, n.end), n.lin.Required.Follows(u.lin.Required, u.writable)
+		v, reported := min(u.r, n.end), n.lin.Required.WithUpstream(u.lin.Required, u.writable)
 		if v <= n.r && reported == n.lin.Required {
 			return false
 		}
@@ -240,7 +240,7 @@ func (s *simState) watch(m int) bool {
 	if !n.up || !n.writable {
 		return false
 	}
-	next := s.w.watched(n.lin, n.required, s.c.nodes, s.poll(m), s.confirmed(m, s.c.nodes-1) >= n.begun)
+	next := s.w.afterPeerPoll(n.lin, n.required, s.c.nodes, s.poll(m), s.confirmed(m, s.c.nodes-1) >= n.begun)
 	changed := next.Required != n.lin.Required || next.Elected != n.lin.Elected
 	n.lin = next
 	return changed
@@ -280,7 +280,7 @@ func (s *simState) restart(i int) {
 	if n.lin.Role == RoleUnset {
 		n.lin = NewLineage(b)
 	} else {
-		n.lin = Booted(n.lin, b)
+		n.lin = AfterBoot(n.lin, b)
 	}
 	n.up, n.acks = true, n.newTracker()
 	n.r = min(n.ck, n.end)
@@ -351,7 +351,7 @@ func (s *simState) oneMaster() (m int, again bool) {
 		if !s.n[i].writable {
 			continue
 		}
-		if peers := s.poll(i); Outranked(s.n[i].lin, peers) || Contested(s.n[i].lin, peers) {
+		if peers := s.poll(i); Outranked(s.n[i].lin, peers) || HasEpochConflict(s.n[i].lin, peers) {
 			s.stepDown(i)
 			return -1, true
 		}
@@ -444,7 +444,7 @@ func (s *simState) settled(m int) {
 		all = all && same // else its rollback folder is too small
 	}
 	for i := range s.n {
-		if got := s.n[i].lin.Required; all && got != (Required{p.required, p.required, 0}) {
+		if got := s.n[i].lin.Required; all && got != (RequiredAcks{p.required, p.required, 0}) {
 			s.viol = fmt.Sprintf("P5: settled, but node %d goes by %v, the master's ha.required is %d", i, got, p.required)
 		}
 	}

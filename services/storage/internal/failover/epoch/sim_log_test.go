@@ -7,7 +7,7 @@ import (
 )
 
 // truncateTo is the log's Truncate or Reset after Rollback, in favour of what node u serves; false: what goes does not fit.
-func (s *simState) truncateTo(i, u int, p Plan) bool {
+func (s *simState) truncateTo(i, u int, p FollowPlan) bool {
 	n, t := &s.n[i], p.At
 	if p.Keep && n.end-p.KeepFrom > s.c.keep && s.w.enabled(ruleKeep) {
 		return false

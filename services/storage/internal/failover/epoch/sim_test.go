@@ -134,7 +134,7 @@ func newSim(w disabledRules, c simConfig) *simState {
 		n.up, n.link, n.acked, n.want = true, -1, -1, -1
 		n.acks = n.newTracker()
 		n.lin = Lineage{Role: RoleSlave, Epochs: list, Promised: list.Last().Key(), SyncFlush: n.sync, Boot: "0", Elected: true}
-		n.lin.Required = Required{c.required, c.required, 0}
+		n.lin.Required = RequiredAcks{c.required, c.required, 0}
 		if i > 0 {
 			n.link = 0
 			s.report(i, 0)
@@ -204,7 +204,7 @@ func (s *simState) ownState(j int) PeerState {
 	n := &s.n[j]
 	return PeerState{
 		NodeID: int64(j), Epochs: n.lin.Epochs, Promised: n.lin.Promised, First: n.first, End: n.end, Complete: s.w.complete(n.lin),
-		WritableMaster: n.writable, FileSize: 1 << 20, Empty: n.lin.Empty, Required: n.required, InForce: n.lin.Required,
+		WritableMaster: n.writable, FileSize: 1 << 20, Empty: n.lin.Empty, Required: n.required, GroupAcks: n.lin.Required,
 	}
 }
 
@@ -328,8 +328,8 @@ func (s *simState) leadNow(m int, d LeadDecision) {
 		n.synced = n.end
 	}
 	s.newLog = s.newLog || len(n.lin.Epochs) == 0
-	n.lin = s.w.opened(n.lin, n.end, d, RoleSyncMaster)
-	n.lin.Held = n.synced
+	n.lin = s.w.afterEpochStart(n.lin, n.end, d, RoleSyncMaster)
+	n.lin.DurableEnd = n.synced
 	if s.w.enabled(ruleDropNew) {
 		s.dropSlaves(m)
 	}
@@ -345,7 +345,7 @@ func (s *simState) copyLog(m, b int) bool {
 	l := CopyLineage(n.lin, n.end)
 	r := s.request(m, l)
 	a, _ := s.w.decideFollow(s.upstream(b), r)
-	plan := s.w.decideAnswer(Own{Lineage: n.lin, First: n.first, End: n.end, FileSize: 1 << 20, Copying: true}, a)
+	plan := s.w.decideAnswer(SlaveState{Lineage: n.lin, First: n.first, End: n.end, FileSize: 1 << 20, Copying: true}, a)
 	if plan.Refused || plan.Truncate || plan.Reset && !s.truncateTo(m, b, plan) {
 		return false
 	}
@@ -430,7 +430,7 @@ func (s *simState) follow(i, u, stop int) bool {
 	if !s.reach(i, u) || n.lin.Role.Master() || n.link >= 0 {
 		return false
 	}
-	e := s.w.decideEmptyFollow(n.lin, s.poll(i), s.c.nodes, n.required)
+	e := s.w.decideFollowWithoutPromise(n.lin, s.poll(i), s.c.nodes, n.required)
 	if !e.Follow {
 		return false
 	}
@@ -439,7 +439,7 @@ func (s *simState) follow(i, u, stop int) bool {
 	if down {
 		s.stepDown(u)
 	}
-	plan := s.w.decideAnswer(Own{Lineage: n.lin, First: n.first, End: n.end, FileSize: 1 << 20}, a)
+	plan := s.w.decideAnswer(SlaveState{Lineage: n.lin, First: n.first, End: n.end, FileSize: 1 << 20}, a)
 	if plan.Refused || plan.Compare {
 		return down || e.Changed
 	}
@@ -464,7 +464,7 @@ func (s *simState) follow(i, u, stop int) bool {
 		s.stopped(i, stop)
 		return true
 	}
-	n.link, n.acked, n.want = u, -1, plan.Want
+	n.link, n.acked, n.want = u, -1, plan.CatchUpEnd
 	s.caughtUp(i)
 	return true
 }
@@ -536,9 +536,9 @@ func (s *simState) inSync(m int) int {
 func (s *simState) progress(m int) Progress {
 	n := &s.n[m]
 	p := Progress{
-		Written: n.end, Flushed: n.synced, InSync: s.inSync(m), Required: n.required, OwnStart: s.ownStart(m),
+		Written: n.end, Flushed: n.synced, InSync: s.inSync(m), Required: n.required, EpochStart: s.ownStart(m),
 		Acked: s.confirmed(m, n.required),
-		Sync:  true, SyncFlush: n.sync, Refuse: s.c.refuse,
+		Sync:  true, SyncFlush: n.sync, NeedsReplicas: s.c.refuse,
 	}
 	return p
 }

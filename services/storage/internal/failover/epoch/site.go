@@ -21,14 +21,14 @@ type Site struct {
 	Joined bool
 }
 
-// SiteNote is what nodes tell each other about the sites, with each PromiseRequest and its answer.
-type SiteNote struct {
+// SiteReport is what nodes tell each other about the sites, with each PromiseRequest and its answer.
+type SiteReport struct {
 	Site
 	// Address is the sender's address, and is empty if there is no note. LogID is the id of its first epoch.
 	Address string
 	LogID   uint64
-	// Crosses says that the sender takes the receiver for a node of the other site.
-	Crosses bool
+	// CrossSite says that the sender takes the receiver for a node of the other site.
+	CrossSite bool
 	// Obstacle is why the sender does not copy the other site, and Archives says that it has an archive.
 	Obstacle string
 	Archives bool
@@ -59,22 +59,22 @@ func (s Site) Unused(l Lineage) bool {
 	return !s.Elsewhere && s.Joined && !l.Role.Master() && s.Outdates(l.Epochs)
 }
 
-// Moved returns the next generation, which belongs to the site that lacks this one.
-func (s Site) Moved(l Lineage, joined bool) Site {
+// Next returns the next generation, which belongs to the site that lacks this one.
+func (s Site) Next(l Lineage, joined bool) Site {
 	last := max(s.Generation, epochs.GenerationOf(l.HighestEpoch().Number))
 	return Site{Generation: last + 1, Elsewhere: !s.Elsewhere, Joined: joined}
 }
 
 // Learn returns what a node whose log ends at end knows after a note. A node without a history cannot tell by the log
 // whether the sender is of its group, so it believes only a sender that its configuration lists.
-func (s Site) Learn(l Lineage, end int64, n SiteNote, listed bool) Site {
+func (s Site) Learn(l Lineage, end int64, n SiteReport, listed bool) Site {
 	said, blank := n.Site, len(l.Epochs) == 0
-	said.Elsewhere = n.Elsewhere != n.Crosses
+	said.Elsewhere = n.Elsewhere != n.CrossSite
 	sameLog := !blank && n.LogID == l.Epochs.First().ID
 	switch {
 	case said.Generation >= epochs.GenerationOf(maxEpoch), said.Generation < epochs.GenerationOf(l.HighestEpoch().Number):
 	case !sameLog && (!listed || !blank && end > 0):
-	case !sameLog && n.Crosses && !said.Elsewhere: // The generation belongs to a log that this node does not have.
+	case !sameLog && n.CrossSite && !said.Elsewhere: // The generation belongs to a log that this node does not have.
 	case said.Generation > s.Generation:
 		return said
 	case said.Generation == s.Generation && said.Elsewhere == s.Elsewhere:
@@ -85,10 +85,10 @@ func (s Site) Learn(l Lineage, end int64, n SiteNote, listed bool) Site {
 
 // FencesNeeded returns how many of a site's n nodes must be fenced so that the others cannot elect a master.
 func FencesNeeded(master PeerState, n int) int {
-	if !master.Ballot.On {
+	if !master.Ballot.Enabled {
 		return 1
 	}
-	return min(n, max(master.Required, master.InForce.Most)+1)
+	return min(n, max(master.Required, master.GroupAcks.Max)+1)
 }
 
 // CopiesNeeded returns how many peers must have the entire log before their site gets the generation. They suffice to
@@ -102,6 +102,6 @@ func CopiesNeeded(n, confirmedBy int) int {
 
 // GenerationChanged makes the node count a master's silence anew, so that the node which an operator has chosen can
 // become the master before an election begins.
-func (e *Elector) GenerationChanged(s Self) {
-	e.awake, e.wasMaster, e.tried = s.Now, false, epochs.Key{}
+func (e *Elector) GenerationChanged(s LocalState) {
+	e.awakeSince, e.wasMaster, e.lastTried = s.Now, false, epochs.Key{}
 }

@@ -12,18 +12,18 @@ func TestWhoseNoteOfTheSitesCounts(t *testing.T) {
 	for name, c := range map[string]struct {
 		lineage    Lineage
 		end        int64
-		note       SiteNote
+		note       SiteReport
 		listed     bool
 		know, want Site
 	}{
-		"the standby":             {own, 9, SiteNote{Site: taken, LogID: 7, Crosses: true}, false, Site{}, fenced},
-		"a fenced peer":           {own, 9, SiteNote{Site: fenced, LogID: 7}, true, Site{}, fenced},
-		"a peer that is behind":   {own, 9, SiteNote{LogID: 7}, true, fenced, fenced},
-		"another log":             {own, 9, SiteNote{Site: taken, LogID: 8, Crosses: true}, true, Site{}, Site{}},
-		"a new log without bytes": {own, 0, SiteNote{Site: taken, LogID: 8, Crosses: true}, true, Site{}, fenced},
-		"an unlisted caller":      {Lineage{}, 0, SiteNote{Site: taken, LogID: 8, Crosses: true}, false, Site{}, Site{}},
-		"an emptied owner":        {Lineage{}, 0, SiteNote{Site: fenced, LogID: 8, Crosses: true}, true, Site{}, Site{}},
-		"beyond all bounds":       {own, 9, SiteNote{Site: Site{Generation: 1 << 50}, LogID: 7}, true, Site{}, Site{}},
+		"the standby":             {own, 9, SiteReport{Site: taken, LogID: 7, CrossSite: true}, false, Site{}, fenced},
+		"a fenced peer":           {own, 9, SiteReport{Site: fenced, LogID: 7}, true, Site{}, fenced},
+		"a peer that is behind":   {own, 9, SiteReport{LogID: 7}, true, fenced, fenced},
+		"another log":             {own, 9, SiteReport{Site: taken, LogID: 8, CrossSite: true}, true, Site{}, Site{}},
+		"a new log without bytes": {own, 0, SiteReport{Site: taken, LogID: 8, CrossSite: true}, true, Site{}, fenced},
+		"an unlisted caller":      {Lineage{}, 0, SiteReport{Site: taken, LogID: 8, CrossSite: true}, false, Site{}, Site{}},
+		"an emptied owner":        {Lineage{}, 0, SiteReport{Site: fenced, LogID: 8, CrossSite: true}, true, Site{}, Site{}},
+		"beyond all bounds":       {own, 9, SiteReport{Site: Site{Generation: 1 << 50}, LogID: 7}, true, Site{}, Site{}},
 	} {
 		if got := c.know.Learn(c.lineage, c.end, c.note, c.listed); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)

@@ -11,14 +11,14 @@ func TestASlaveWaitsLongerForASilentMasterThatConfirms(t *testing.T) {
 		v, ticks := newView(), 0
 		v.master = nil
 		for stands := false; !stands && ticks < 100; ticks++ {
-			if master, _ := v.e.Master(v.Self); master == None {
+			if master, _ := v.e.Master(v.LocalState); master == None {
 				t.Fatalf("%s: the slave gives its link up after %d ticks", name, ticks)
 			}
 			if v.End++; ticks < tc.growsFor {
 				v.Readable++
 			}
 			v.pass(1)
-			_, stands = v.e.DecideStand(v.Self)
+			_, stands = v.e.DecideCandidacy(v.LocalState)
 		}
 		if ticks != tc.want {
 			t.Errorf("%s: the slave is a candidate after %d ticks, want %d", name, ticks, tc.want)
@@ -34,11 +34,11 @@ func TestAMasterServesWhileItsSilentSlavesConfirm(t *testing.T) {
 		v.Readable++
 		v.pass(1)
 	}
-	if reason := v.e.CannotServe(v.Self); reason != "" {
+	if reason := v.e.CannotServe(v.LocalState); reason != "" {
 		t.Errorf("with confirmations, the master cannot serve: %s", reason)
 	}
 	v.pass(8)
-	if reason := v.e.CannotServe(v.Self); reason != ReasonTooFewSlaves {
+	if reason := v.e.CannotServe(v.LocalState); reason != ReasonTooFewSlaves {
 		t.Errorf("a timeout after the last confirmation, the reason is %q", reason)
 	}
 }

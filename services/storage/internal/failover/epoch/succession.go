@@ -12,8 +12,8 @@ type Succession struct {
 
 // Takeover is how a node comes to begin an epoch.
 type Takeover struct {
-	Lineage Lineage    // before the epoch begins
-	Led     epochs.Key // the last epoch of which the node is known to have been master
+	Lineage      Lineage    // before the epoch begins
+	LastLedEpoch epochs.Key // the last epoch of which the node is known to have been master
 	// Forced: no rule has checked its log. HandedOver: it has the end of the old master's log. Failover: ha.failover,
 	// under which only confirmed messages are readable. AllComplete: see the function.
 	Forced, HandedOver, Failover, AllComplete bool
@@ -30,13 +30,13 @@ func AllComplete(s LeadState) bool {
 	return all
 }
 
-// Succeeds returns what is known of the log of a new epoch.
-func Succeeds(t Takeover) Succession {
+// SuccessionOf returns what is known of the log of a new epoch.
+func SuccessionOf(t Takeover) Succession {
 	last := t.Lineage.Epochs.Last().Key()
 	if last.Number == 0 {
 		return Succession{}
 	}
-	same := t.Led == last && !t.Lineage.Empty
+	same := t.LastLedEpoch == last && !t.Lineage.Empty
 	ranksBest := !t.Forced && (t.Failover && t.AllConfirmed || t.AllComplete)
 	return Succession{last.Number, same && t.Lineage.Complete() || t.HandedOver || ranksBest, same}
 }

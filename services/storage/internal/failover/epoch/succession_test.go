@@ -15,22 +15,22 @@ func TestSucceeds(t *testing.T) {
 		Takeover
 		complete, sameNode bool
 	}{
-		"the master was killed":       {Takeover{Lineage: intact, Led: last}, true, true},
-		"its machine went down":       {Takeover{Lineage: unclean, Led: last}, false, true},
-		"it has copied a slave's log": {Takeover{Lineage: wiped, Led: last}, false, false},
-		"it led an earlier epoch":     {Takeover{Lineage: intact, Led: epochs.Key{Number: 2, ID: 22}}, false, false},
+		"the master was killed":       {Takeover{Lineage: intact, LastLedEpoch: last}, true, true},
+		"its machine went down":       {Takeover{Lineage: unclean, LastLedEpoch: last}, false, true},
+		"it has copied a slave's log": {Takeover{Lineage: wiped, LastLedEpoch: last}, false, false},
+		"it led an earlier epoch":     {Takeover{Lineage: intact, LastLedEpoch: epochs.Key{Number: 2, ID: 22}}, false, false},
 		"a slave without its master":  {Takeover{Lineage: intact}, false, false},
 		"a slave that all have seen":  {Takeover{Lineage: intact, AllComplete: true}, true, false},
 		"a planned change":            {Takeover{Lineage: intact, HandedOver: true}, true, false},
 		"an election":                 {Takeover{Lineage: intact, Failover: true, AllConfirmed: true}, true, false},
-		"all have lost power":         {Takeover{Lineage: unclean, Led: last, Failover: true}, false, true},
+		"all have lost power":         {Takeover{Lineage: unclean, LastLedEpoch: last, Failover: true}, false, true},
 		"a promotion by force":        {Takeover{Lineage: intact, Failover: true, AllConfirmed: true, Forced: true}, false, false},
 	} {
-		if got, want := Succeeds(c.Takeover), (Succession{3, c.complete, c.sameNode}); got != want {
+		if got, want := SuccessionOf(c.Takeover), (Succession{3, c.complete, c.sameNode}); got != want {
 			t.Errorf("%s: %+v, want %+v", name, got, want)
 		}
 	}
-	if got := Succeeds(Takeover{AllComplete: true}); got != (Succession{}) {
+	if got := SuccessionOf(Takeover{AllComplete: true}); got != (Succession{}) {
 		t.Errorf("a restored log: %+v", got)
 	}
 }

@@ -60,7 +60,7 @@ func (n *timedNode) runConfigSync() {
 	if !n.takesPuts() || s.down {
 		s.opening = w.step
 	}
-	p := SyncProbe{Answers: true, Process: s.process, Able: true, Serves: n.syncLeads()}
+	p := SyncProbe{Answers: true, Process: s.process, CanLead: true, Serves: n.syncLeads()}
 	if m := w.nodes[w.master]; p.Serves {
 		s.led = w.step
 	} else if p.Follows = !s.down && m.syncLeads() && n.reaches(m); p.Follows {
@@ -78,8 +78,8 @@ func (n *timedNode) runConfigSync() {
 		epoch = n.lin.Epochs.Last().Epoch
 	}
 	n.watch.Observe(n.now(), epoch, p)
-	if peers := n.e.DecideRelief(n.self()); n.failover && len(peers) > 0 {
-		n.e.Relieves(n.self())
+	if peers := n.e.DecideHandover(n.self()); n.failover && len(peers) > 0 {
+		n.e.OnHandoverAttempt(n.self())
 		n.relieve(peers)
 	}
 }
@@ -218,7 +218,7 @@ func (w *world) keepConfigSync() {
 	m, changes := w.nodes[w.master], w.count["change"]
 	can := func(n *timedNode) bool {
 		s := n.sync
-		return n.watch != nil && n.watch.failures < 2 && !n.watch.futile && !s.down && !s.stuck &&
+		return n.watch != nil && n.watch.failures < 2 && !n.watch.failedToLead && !s.down && !s.stuck &&
 			w.priority[n.id] > 0 && len(s.changes) >= len(m.sync.changes) && s.tables().covers(m.watch.State().Settled)
 	}
 	switch {
@@ -272,11 +272,11 @@ func TestSyncWatchWaitsLongerAfterEachFailure(t *testing.T) {
 	for i, want := range []time.Duration{10, 20, 40, 80} {
 		epoch := int64(i + 1)
 		until(epoch, SyncProbe{}, func(s ConfigSync) bool { return s.Overdue == epoch })
-		if got := until(0, SyncProbe{Answers: true, Able: true, Process: epoch}, steady); got != want*time.Second {
+		if got := until(0, SyncProbe{Answers: true, CanLead: true, Process: epoch}, steady); got != want*time.Second {
 			t.Errorf("steady %v after failure %d, want %v", got, epoch, want*time.Second)
 		}
 	}
-	if got := until(0, SyncProbe{Answers: true, Able: true, Follows: true}, steady); got != 10*time.Second {
+	if got := until(0, SyncProbe{Answers: true, CanLead: true, Follows: true}, steady); got != 10*time.Second {
 		t.Errorf("steady after %v with a leader to follow", got)
 	}
 }

@@ -87,7 +87,7 @@ var timedEvents = map[string]func(n *timedNode, arg int){
 	},
 	"demote": func(n *timedNode, _ int) {
 		if n.runs() && n.writable && !n.handOver() {
-			n.e.Demoted(n.self())
+			n.e.OnDemoted(n.self())
 			n.stepDown()
 			n.served = 0
 		}
@@ -197,7 +197,7 @@ func (w *world) keepQuorum() {
 func (w *world) canElect(quorum nodeSet, s settings) (can bool) {
 	absent := bits.OnesCount(uint(s.members &^ quorum))
 	for _, n := range w.nodes {
-		if s.members.has(n.id) && (n.settings != s || n.lin.Required.known() && n.lin.Required.Least < absent) {
+		if s.members.has(n.id) && (n.settings != s || n.lin.Required.known() && n.lin.Required.Min < absent) {
 			return false
 		}
 		if quorum.has(n.id) {
@@ -227,8 +227,8 @@ func (w *world) settle() {
 			}
 			if n.runs() && n.failover && n.e.witnessResponds(n.self()) && n.e.onlyCopyLost(n.self()) {
 				// The operator accepts the loss.
-				n.ownWitness().restart(Record{})
-				n.lin.Held = min(n.lin.Held, n.end())
+				n.ownWitness().restart(WitnessRecord{})
+				n.lin.DurableEnd = min(n.lin.DurableEnd, n.end())
 			}
 		}
 		if w.step-from > settleTicks*tickSteps {
@@ -240,7 +240,7 @@ func (w *world) settle() {
 // settled reports whether all members have what the master has confirmed, and could replace it.
 func (w *world) settled() bool {
 	m := w.nodes[w.master]
-	want := Required{Least: m.required, Most: m.required}
+	want := RequiredAcks{Min: m.required, Max: m.required}
 	if m.witness != 0 {
 		want.Witness = w.witnesses[m.witness].Record.ID
 	}
@@ -248,7 +248,7 @@ func (w *world) settled() bool {
 		if n.link != m.id || len(n.log) < m.readable || n.lin.Required != want {
 			return false
 		}
-		if obstacle := n.e.obstacle(n.self()); m.failover && obstacle != "" && obstacle != ReasonPriorityZero {
+		if obstacle := n.e.takeoverObstacle(n.self()); m.failover && obstacle != "" && obstacle != ReasonPriorityZero {
 			return false
 		}
 	}

@@ -18,7 +18,7 @@ func (n *timedNode) dropLinks() {
 	}
 }
 
-func (n *timedNode) follow(s Self) {
+func (n *timedNode) follow(s LocalState) {
 	peer, _ := n.e.Master(s)
 	if peer != None && n.peers[peer].id == n.link || n.link != None && !n.w.rules.enabled(ruleNewest) {
 		return
@@ -27,9 +27,9 @@ func (n *timedNode) follow(s Self) {
 	if peer == None || !n.reaches(n.peers[peer]) {
 		return
 	}
-	d := n.w.rules.decideEmptyFollow(n.lin, n.e.Current(s), len(n.peers)+1, n.required)
+	d := n.w.rules.decideFollowWithoutPromise(n.lin, n.e.CurrentPeers(s), len(n.peers)+1, n.required)
 	n.lin = d.Next
-	if d.Follow && n.connect(n.peers[peer], Own{}) {
+	if d.Follow && n.connect(n.peers[peer], SlaveState{}) {
 		n.note("follows")
 	}
 }
@@ -37,7 +37,7 @@ func (n *timedNode) follow(s Self) {
 func (n *timedNode) copyFrom(id int64, source *PeerState) {
 	u := n.w.nodes[id]
 	n.unlink()
-	if !n.reaches(u) || !n.connect(u, Own{Copying: true, Source: source}) {
+	if !n.reaches(u) || !n.connect(u, SlaveState{Copying: true, Source: source}) {
 		n.lose()
 		return
 	}
@@ -46,7 +46,7 @@ func (n *timedNode) copyFrom(id int64, source *PeerState) {
 }
 
 // connect is a Follow call and what the node does about its first answer.
-func (n *timedNode) connect(u *timedNode, o Own) bool {
+func (n *timedNode) connect(u *timedNode, o SlaveState) bool {
 	w, l := n.w, n.lin
 	if o.Copying {
 		l = CopyLineage(l, n.end())
@@ -75,13 +75,13 @@ func (n *timedNode) connect(u *timedNode, o Own) bool {
 		w.fail("P1: node %d streams from node %d, whose log differs", n.id, u.id)
 		return false
 	}
-	n.lin, n.link, n.want, n.linked = p.Next, u.id, p.Want, w.step
+	n.lin, n.link, n.want, n.linked = p.Next, u.id, p.CatchUpEnd, w.step
 	n.flushFirst(false)
 	n.giveUpAside()
 	return true
 }
 
-func (n *timedNode) truncate(p Plan) {
+func (n *timedNode) truncate(p FollowPlan) {
 	to := int(p.At / recordBytes)
 	if !p.Keep || p.KeepFrom > p.At {
 		n.w.fail("P4: node %d truncates what it has not kept", n.id)
@@ -146,7 +146,7 @@ func (n *timedNode) receive(u *timedNode) {
 		return
 	}
 	n.readable = max(n.readable, min(u.readable, len(n.log)))
-	n.lin.Required = n.lin.Required.Follows(u.lin.Required, u.writable)
+	n.lin.Required = n.lin.Required.WithUpstream(u.lin.Required, u.writable)
 	if (n.lin.Empty || n.lin.Unclean) && n.want >= 0 && n.end() >= n.want {
 		n.lin, n.synced = CaughtUp(n.lin, n.end(), n.required), len(n.log)
 		n.note("complete")
@@ -175,8 +175,8 @@ func (n *timedNode) serve() {
 	w, acked := n.w, n.confirmed(n.required)
 	p := Progress{
 		Written: n.end(), Flushed: int64(n.synced) * recordBytes, Acked: int64(acked) * recordBytes, Required: n.required,
-		OwnStart: n.lin.Epochs[len(n.lin.Epochs)-1].Start,
-		Sync:     true, SyncFlush: w.syncFlush.has(n.id), Refuse: w.rules.enabled(ruleRefuse),
+		EpochStart: n.lin.Epochs[len(n.lin.Epochs)-1].Start,
+		Sync:       true, SyncFlush: w.syncFlush.has(n.id), NeedsReplicas: w.rules.enabled(ruleRefuse),
 	}
 	if n.witness != 0 {
 		acked = n.confirmedInPair()
@@ -188,7 +188,7 @@ func (n *timedNode) serve() {
 	for to, _ := w.rules.readable(p); n.readable < int(to/recordBytes); n.readable++ {
 		n.show(n.log[n.readable], n.readable >= n.begun && n.readable < acked)
 	}
-	takes := w.step%tickSteps == 0 && n.appends() && n.clock >= n.drainEnd && (acked != None || !p.Refuse)
+	takes := w.step%tickSteps == 0 && n.appends() && n.clock >= n.drainEnd && (acked != None || !p.NeedsReplicas)
 	if takes && (!n.failover || n.e.CannotServe(n.self()) == "") {
 		n.put()
 	}

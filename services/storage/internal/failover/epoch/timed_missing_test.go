@@ -14,7 +14,7 @@ var missingEvents = map[string]func(n *timedNode, arg int){
 			return
 		}
 		n.loseFrom(n.synced)
-		n.lin.Held, n.aside = max(n.lin.Held, n.end()), slices.Clone(n.log)
+		n.lin.DurableEnd, n.aside = max(n.lin.DurableEnd, n.end()), slices.Clone(n.log)
 		n.synced = n.synced / 2 * (half % 2)
 		n.log = n.log[:n.synced]
 		n.start()
@@ -55,7 +55,7 @@ func (n *timedNode) limited(acked int) int {
 
 // checkSuccession checks P10 for the epoch that the node is about to begin.
 func (n *timedNode) checkSuccession(d LeadDecision) {
-	s := Succeeds(Takeover{Lineage: n.lin, Failover: n.failover, AllConfirmed: d.Complete})
+	s := SuccessionOf(Takeover{Lineage: n.lin, Failover: n.failover, AllConfirmed: d.Complete})
 	if !s.Complete {
 		n.note("in doubt")
 		return

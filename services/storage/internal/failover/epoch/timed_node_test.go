@@ -82,8 +82,8 @@ func (n *timedNode) reaches(p *timedNode) bool {
 	return n.runs() && p.runs() && !n.w.blocked[n.id][p.id] && !n.w.blocked[p.id][n.id]
 }
 
-func (n *timedNode) self() Self {
-	s := Self{
+func (n *timedNode) self() LocalState {
+	s := LocalState{
 		Now: n.now(), Lineage: n.lin, End: n.end(), Writable: n.writable, Upstream: int64(n.link), Stopping: n.stopsAt > 0,
 	}
 	if n.witness != 0 && n.writable {
@@ -102,7 +102,7 @@ func (n *timedNode) start() {
 		return
 	}
 	w := n.w
-	f := Failover{
+	f := ElectorConfig{
 		NodeID: int64(n.id), Required: n.required, Priority: w.priority[n.id], Timeout: timedTimeout,
 		StallTimeout: timedTimeout, Jitter: func(d time.Duration) time.Duration { return d * time.Duration(w.intN(64)) / 64 },
 	}
@@ -127,7 +127,7 @@ func (n *timedNode) start() {
 	if n.lin.Role == RoleUnset {
 		n.lin = NewLineage(b)
 	} else {
-		n.lin = Booted(n.lin, b)
+		n.lin = AfterBoot(n.lin, b)
 	}
 	n.up, n.beats, n.e = true, make([]call, len(n.peers)), w.rules.newElector(f, n.self())
 	n.nextTick = n.clock + f.Jitter(f.Interval())
@@ -156,7 +156,7 @@ func (n *timedNode) act() {
 	tick := n.clock >= n.nextTick
 	if tick {
 		n.nextTick += (1 + (n.clock-n.nextTick)/n.e.Interval()) * n.e.Interval()
-		n.e.Tick(n.self(), Disk{Full: n.full, Busy: n.stalled, Done: n.end()})
+		n.e.Tick(n.self(), DiskHealth{Full: n.full, Busy: n.stalled, Done: n.end()})
 	}
 	tick = tick || n.clock < n.hurriesUntil
 	observed := n.heartbeats(tick)
@@ -216,7 +216,7 @@ func (n *timedNode) answer(r PromiseRequest) PeerState {
 	h := PeerState{
 		NodeID: int64(n.id), Epochs: n.lin.Epochs, Promised: n.lin.Promised, End: n.end(), Accepted: accepted,
 		Complete: n.w.rules.complete(n.lin), WritableMaster: n.writable, Empty: n.lin.Empty, Required: n.required,
-		InForce: n.lin.Required, Held: n.lin.Held,
+		GroupAcks: n.lin.Required, DurableEnd: n.lin.DurableEnd,
 	}
 	if n.failover {
 		n.e.ObserveCall(n.self(), r)
@@ -226,7 +226,7 @@ func (n *timedNode) answer(r PromiseRequest) PeerState {
 }
 
 func (n *timedNode) promise(r PromiseRequest) bool {
-	if r.Automatic && (!n.failover || n.e.Refuses(n.self(), r) != "") {
+	if r.Automatic && (!n.failover || n.e.PromiseRefusal(n.self(), r) != "") {
 		n.note("refuses")
 		return false
 	}
@@ -240,7 +240,7 @@ func (n *timedNode) promise(r PromiseRequest) bool {
 	if d.DropLinks {
 		n.dropLinks()
 		n.phase, d.Next.Candidate = idle, epochs.Key{}
-		n.e.Promised(n.self(), r.NodeID)
+		n.e.OnPromised(n.self(), r.NodeID)
 	}
 	n.lin = d.Next
 	n.note("promises")
@@ -255,7 +255,7 @@ func (n *timedNode) stepDown() {
 
 func (n *timedNode) outranked() {
 	if n.writable {
-		n.e.Outranked(n.self())
+		n.e.OnOutranked(n.self())
 	}
 	n.stepDown()
 }
@@ -264,7 +264,7 @@ func (n *timedNode) outranked() {
 func (n *timedNode) decide(tick bool) {
 	s := n.self()
 	everywhere := n.writable && n.confirmed(len(n.peers)) >= n.begun
-	if g, changed := n.e.DecideGroup(s, everywhere); changed && n.failover {
+	if g, changed := n.e.DecideMembership(s, everywhere); changed && n.failover {
 		n.lin.Group, s.Lineage.Group = g, g
 		n.note("members")
 	}
@@ -272,13 +272,13 @@ func (n *timedNode) decide(tick bool) {
 		n.lin.Required.Witness, s.Lineage.Required.Witness = id, id
 		n.note("new record")
 	}
-	switch peers := n.e.Current(s); {
+	switch peers := n.e.CurrentPeers(s); {
 	case n.writable && (Outranked(n.lin, peers) || n.e.WitnessOutranks(s)):
 		n.outranked()
 	case n.writable:
-		n.lin = n.w.rules.watched(n.lin, n.required, len(n.peers)+1, peers, everywhere)
+		n.lin = n.w.rules.afterPeerPoll(n.lin, n.required, len(n.peers)+1, peers, everywhere)
 		if n.witness == 0 {
-			n.lin = Unwitnessed(n.lin, len(n.peers)+1, peers, everywhere)
+			n.lin = AfterWitnessRemoval(n.lin, len(n.peers)+1, peers, everywhere)
 		}
 	case n.phase != idle:
 	case n.lin.Role.Master():
@@ -286,7 +286,7 @@ func (n *timedNode) decide(tick bool) {
 			n.lead(epochs.Key{}, n.poll())
 		}
 	default:
-		if d, ok := n.e.DecideStand(s); ok && n.failover {
+		if d, ok := n.e.DecideCandidacy(s); ok && n.failover {
 			n.stand(d.Epoch, true)
 		} else {
 			n.follow(s)
@@ -307,7 +307,7 @@ func (n *timedNode) leadState(asked epochs.Key, peers []PeerState) LeadState {
 	s := n.e.LeadState(n.self())
 	s.Asked, s.Peers, s.FileSize = asked, peers, timedFile
 	s.Failover, s.Clean, s.Promote = n.failover, n.clean, n.promoted
-	return n.e.Witnessed(n.self(), s)
+	return n.e.WithWitnessVote(n.self(), s)
 }
 
 // lead is one attempt of a master that starts, or that an operator promotes.
@@ -332,7 +332,7 @@ func (n *timedNode) stand(epoch epochs.Key, automatic bool) {
 	n.dropLinks()
 	n.automatic = automatic
 	n.ask(epoch)
-	n.e.Stands(n.self())
+	n.e.OnCandidacy(n.self())
 }
 
 func (n *timedNode) ask(epoch epochs.Key) {
@@ -386,7 +386,7 @@ func (n *timedNode) elect(final bool) {
 		if final {
 			n.lose()
 		}
-	case !final && len(n.promises) < len(n.e.Current(n.self())):
+	case !final && len(n.promises) < len(n.e.CurrentPeers(n.self())):
 		n.deadline = min(n.deadline, n.clock+n.e.Interval())
 	case d.Action == LeadNow:
 		n.beginEpoch(d)
@@ -401,7 +401,7 @@ func (n *timedNode) lose() {
 	case n.lin.Role.Master():
 	case n.w.rules.enabled(ruleRelease):
 		n.lin.Candidate = epochs.Key{}
-		n.e.Lost(n.self())
+		n.e.OnElectionLost(n.self())
 		n.note("loses")
 	default:
 		n.stand(epochs.Key{Number: n.lin.Candidate.Number + 1}, n.automatic)
@@ -410,7 +410,7 @@ func (n *timedNode) lose() {
 
 func (n *timedNode) beginEpoch(d LeadDecision) {
 	n.checkSuccession(d)
-	n.lin, n.synced = n.w.rules.opened(n.lin, n.end(), d, RoleSyncMaster), len(n.log)
+	n.lin, n.synced = n.w.rules.afterEpochStart(n.lin, n.end(), d, RoleSyncMaster), len(n.log)
 	n.flushFirst(d.Alone)
 	n.acceptWrites()
 	n.note("epoch")
@@ -420,7 +420,7 @@ func (n *timedNode) beginEpoch(d LeadDecision) {
 
 func (n *timedNode) acceptWrites() {
 	n.dropLinks()
-	n.e.Opened(n.self())
+	n.e.OnWritable(n.self())
 	n.writable, n.promoted, n.clean, n.phase, n.begun = true, false, false, idle, len(n.log)
 	n.acked = [simMost]int{None, None, None, None, None}
 	n.aloneUpTo, n.ackedUpTo = 0, 0
@@ -467,8 +467,8 @@ func (n *timedNode) promote() {
 	s.Promote = true
 	if n.w.rules.decideLead(s).Action != LeadWait {
 		n.unlink()
-		if n.e.standing {
-			n.e.Lost(n.self())
+		if n.e.isCandidate {
+			n.e.OnElectionLost(n.self())
 		}
 		n.lin.Role, n.lin.Writable, n.promoted, n.clean = RoleSyncMaster, false, true, false
 		n.note("promoted")

@@ -81,22 +81,22 @@ func TestTheWitnessElectsNoNodeOnAnEarlierFolder(t *testing.T) {
 
 func TestWhatAMasterMayLoseIsNotShared(t *testing.T) {
 	for syncFlush, want := range map[bool]int64{false: 200, true: 100} {
-		var c copies
-		s := Self{Lineage: Lineage{SyncFlush: syncFlush}, Acked: 200, Flushed: 150}
+		var c soloState
+		s := LocalState{Lineage: Lineage{SyncFlush: syncFlush}, Acked: 200, Flushed: 150}
 		for _, end := range []int64{100, 200, 300} {
-			c.share(s, end)
+			c.recordSharedEnd(s, end)
 		}
-		if c.shared != want {
-			t.Errorf("sync flush %t: %d, want %d", syncFlush, c.shared, want)
+		if c.sharedEnd != want {
+			t.Errorf("sync flush %t: %d, want %d", syncFlush, c.sharedEnd, want)
 		}
 	}
 }
 
 // The record changes only with its nodes, so it may be much older than what the old master has confirmed.
 func TestANewMasterSharesWhatItHasFollowed(t *testing.T) {
-	e := &Elector{witness: witnessContact{WitnessAnswer: WitnessAnswer{Record: Record{Shared: 100}}}}
+	e := &Elector{witness: witnessContact{WitnessAnswer: WitnessAnswer{Record: WitnessRecord{SharedEnd: 100}}}}
 	for _, tc := range [][3]int64{{0, 300, 100}, {200, 300, 200}, {400, 300, 300}, {0, 50, 0}} {
-		if got := e.sharedBefore(Self{UpstreamReadable: tc[0], End: tc[1]}); got != tc[2] {
+		if got := e.initialSharedEnd(LocalState{UpstreamReadable: tc[0], End: tc[1]}); got != tc[2] {
 			t.Errorf("readable %d, end %d: %d, want %d", tc[0], tc[1], got, tc[2])
 		}
 	}

@@ -31,7 +31,7 @@ const (
 	timeoutSteps = 8 * tickSteps
 	timedTimeout = timeoutSteps * stepTime
 
-	recordBytes = nearBest / 4
+	recordBytes = maxLagForPriority / 4
 	timedFile   = 1 << 30
 )
 
@@ -138,7 +138,7 @@ func newWorld(rules disabledRules, c timedConfig) *world {
 func (n *timedNode) establish() {
 	list := epochs.History{entryOf(1, 0, 1)}
 	n.lin.Epochs, n.lin.Promised, n.lin.Elected, n.lin.Empty = list, list.Last().Key(), true, false
-	n.lin.Required = Required{n.required, n.required, 0}
+	n.lin.Required = RequiredAcks{n.required, n.required, 0}
 	if n.failover {
 		n.lin.Group.Peers = PeersHash(n.e.Peers)
 		for i := range simMost {
@@ -150,7 +150,7 @@ func (n *timedNode) establish() {
 	if n.witness != 0 {
 		n.establishPair()
 	}
-	n.e.awake, n.e.responded = n.now().Add(-2*timedTimeout), n.now()
+	n.e.awakeSince, n.e.lastResponse = n.now().Add(-2*timedTimeout), n.now()
 	if n.id == 0 {
 		n.lin.Writable, n.w.newest = true, 1
 		n.acceptWrites()

@@ -18,13 +18,13 @@ type timedWitness struct {
 
 func newTimedWitness(w *world) *timedWitness {
 	t := &timedWitness{w: w}
-	t.restart(Record{})
+	t.restart(WitnessRecord{})
 	return t
 }
 
 func (t *timedWitness) now() time.Time { return t.w.origin.Add(time.Duration(t.w.step) * stepTime) }
 
-func (t *timedWitness) restart(saved Record) {
+func (t *timedWitness) restart(saved WitnessRecord) {
 	t.Witness, t.down, t.paused = NewWitness(saved, t.now()), false, false
 	t.rules = t.w.rules
 }
@@ -47,7 +47,7 @@ var witnessEvents = map[string]func(n *timedNode, arg int){
 	"witness-pause": func(n *timedNode, _ int) { n.ownWitness().paused = true },
 	"witness-full":  func(n *timedNode, _ int) { n.ownWitness().full = true },
 	"witness-slow":  func(n *timedNode, ticks int) { n.ownWitness().slow = ticks * tickSteps },
-	"witness-wipe":  func(n *timedNode, _ int) { n.ownWitness().restart(Record{}) },
+	"witness-wipe":  func(n *timedNode, _ int) { n.ownWitness().restart(WitnessRecord{}) },
 	"witness-roll-back": func(n *timedNode, _ int) { // to the first record
 		r := n.ownWitness().Record
 		r.Number, r.Nodes = 0, []int64{0, 1}
@@ -80,7 +80,7 @@ func (n *timedNode) ownWitness() *timedWitness { return n.w.witnesses[max(n.witn
 
 func (n *timedNode) establishPair() {
 	t := n.ownWitness()
-	t.Record = Record{ID: 1, First: n.lin.Epochs.First(), Epoch: n.lin.Epochs.Last().Key(), Nodes: []int64{0, 1}}
+	t.Record = WitnessRecord{ID: 1, First: n.lin.Epochs.First(), Epoch: n.lin.Epochs.Last().Key(), Nodes: []int64{0, 1}}
 	n.lin.Required.Witness = 1
 	if n.id == 0 {
 		n.e.peers[0].NodeID, n.e.peers[0].at = 1, n.now()
@@ -90,7 +90,7 @@ func (n *timedNode) establishPair() {
 // beatWitness sends a heartbeat at a tick, or for a new request, unless one is under way.
 func (n *timedNode) beatWitness(tick bool) {
 	was := n.e.Alone(n.self())
-	asks := n.e.Steer(n.self())
+	asks := n.e.UpdateSoloMode(n.self())
 	if is := n.e.Alone(n.self()); is != was {
 		n.note(map[bool]string{true: "alone", false: "waits again"}[is])
 	}
@@ -104,7 +104,7 @@ func (n *timedNode) send(r WitnessRequest) *consult {
 	r.Address = strconv.Itoa(n.id)
 	c := &consult{from: n, e: n.e, to: n.ownWitness(), sent: n.clock, request: r, due: n.witnessArrival()}
 	w.consults = append(w.consults, c)
-	if r.Action != WitnessLook && w.chance(w.repeats) {
+	if r.Action != WitnessRead && w.chance(w.repeats) {
 		again := *c
 		again.e, again.due = nil, w.step+w.intN(8*timeoutSteps)
 		w.consults = append(w.consults, &again)
@@ -123,7 +123,7 @@ func (n *timedNode) witnessArrival() int {
 func (w *world) carryConsult(c *consult) bool {
 	n, t := c.from, c.to
 	if !c.answered && c.due <= w.step && !t.paused && w.step >= t.busyUntil {
-		if t.down || t.Taken(c.request) {
+		if t.down || t.ServesOtherPair(c.request) {
 			return true
 		}
 		w.ids++
@@ -207,7 +207,7 @@ func (n *timedNode) watchPair() {
 		return
 	}
 	if !n.runs() || !n.writable || !n.appends() || n.cutOff || n.deaf || t.down || t.paused || t.full || t.slow > 0 ||
-		n.e.witnessFault(n.self()) != "" || !n.e.Agreed(n.self()) || w.before != w.after || n.stopsAt > 0 {
+		n.e.witnessFault(n.self()) != "" || !n.e.MembersAgreed(n.self()) || w.before != w.after || n.stopsAt > 0 {
 		n.aloneSince = w.step
 	}
 	if w.step-n.aloneSince > 2*timeoutSteps && !n.reaches(n.peers[0]) {

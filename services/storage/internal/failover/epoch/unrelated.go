@@ -37,6 +37,6 @@ const remedyRestoredSlave = "this folder has messages that the upstream has neve
 
 // isRestoredBeyond reports whether a slave's log has no epochs, and begins where the upstream's log ends or later.
 // Neither epochs nor checksums can compare the two, but the slave cannot have copied its bytes from that log.
-func (o Own) isRestoredBeyond(a FollowAnswer) bool {
+func (o SlaveState) isRestoredBeyond(a FollowAnswer) bool {
 	return !o.Copying && o.ComparedTo != NothingEqual && len(o.Lineage.Epochs) == 0 && a.End <= o.First
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// Record is what a witness keeps for a pair. The zero value is none.
-type Record struct {
+// WitnessRecord is what a witness keeps for a pair. The zero value is none.
+type WitnessRecord struct {
 	// ID is chosen by the witness, so that no request from before a loss of the file fits a new record.
 	ID uint64
 	// First is the first epoch of the pair's log.
@@ -18,18 +18,18 @@ type Record struct {
 	Number int64
 	// Nodes have every confirmed message, unless they are not complete. Ascending; empty in a new record.
 	Nodes []int64
-	// Shared is an offset up to which both nodes have had the log, bytes; 0: not known.
-	Shared int64
+	// SharedEnd is an offset up to which both nodes have had the log, bytes; 0: not known.
+	SharedEnd int64
 }
 
 // Valid reports whether a pair can have led to the record.
-func (r Record) Valid() bool {
+func (r WitnessRecord) Valid() bool {
 	distinct := len(r.Nodes) < 2 || len(r.Nodes) == 2 && r.Nodes[0] < r.Nodes[1]
-	return distinct && r.Number >= 0 && r.Shared >= 0 && r.Epoch.Number >= 0 && r.Epoch.Number <= maxEpoch
+	return distinct && r.Number >= 0 && r.SharedEnd >= 0 && r.Epoch.Number >= 0 && r.Epoch.Number <= maxEpoch
 }
 
-// follows reports whether r is the result of a later request than old.
-func (r Record) follows(old Record) bool {
+// isNewerThan reports whether r is the result of a later request than old.
+func (r WitnessRecord) isNewerThan(old WitnessRecord) bool {
 	return r.Epoch.Number > old.Epoch.Number || r.Epoch == old.Epoch && r.Number > old.Number
 }
 
@@ -38,7 +38,7 @@ type WitnessAction int32
 
 // Actions.
 const (
-	WitnessLook  WitnessAction = iota // no change
+	WitnessRead  WitnessAction = iota // no change
 	WitnessRenew                      // a master asks for a record with a new id and without nodes
 	WitnessSave                       // a master asks to save the record
 	WitnessElect                      // a candidate asks to be the only node of a new epoch
@@ -52,7 +52,7 @@ type WitnessRequest struct {
 	Serves  bool
 	Timeout time.Duration
 	Action  WitnessAction
-	Record  Record
+	Record  WitnessRecord
 	// Process, Address and From are as in a PromiseRequest. Reached says that the peer has called this process.
 	Process       uint64
 	Address, From string
@@ -63,7 +63,7 @@ type WitnessRequest struct {
 
 // WitnessAnswer is the state of a witness after a request.
 type WitnessAnswer struct {
-	Record Record
+	Record WitnessRecord
 	// Votes: no other master has served for the caller's timeout, or that master is dead.
 	Votes bool
 	// Machine identifies the machine of the witness; "": not known.
@@ -75,7 +75,7 @@ type WitnessAnswer struct {
 // Witness decides for one pair. It has no clock and no disk, and is not safe for concurrent use.
 type Witness struct {
 	// Record is what the disk holds. The caller sets it after each save.
-	Record Record
+	Record WitnessRecord
 
 	rules   disabledRules
 	master  int64
@@ -85,17 +85,17 @@ type Witness struct {
 }
 
 // NewWitness makes the Witness of a process that has run since started. It counts a master's silence from then on.
-func NewWitness(saved Record, started time.Time) *Witness {
+func NewWitness(saved WitnessRecord, started time.Time) *Witness {
 	return &Witness{Record: saved, master: None, served: started}
 }
 
-// Taken reports whether the record belongs to another pair than the caller's, which has the same name.
-func (w *Witness) Taken(r WitnessRequest) bool {
+// ServesOtherPair reports whether the record belongs to another pair than the caller's, which has the same name.
+func (w *Witness) ServesOtherPair(r WitnessRequest) bool {
 	return w.Record.ID != 0 && r.Record.First.ID != 0 && r.Record.First != w.Record.First
 }
 
 // Decide takes a request that is not Taken, and returns the record to save before the answer. newID is random.
-func (w *Witness) Decide(now time.Time, r WitnessRequest, newID uint64) (next Record, changed bool) {
+func (w *Witness) Decide(now time.Time, r WitnessRequest, newID uint64) (next WitnessRecord, changed bool) {
 	old, next := w.Record, r.Record
 	if r.Serves && next.Epoch.Number >= old.Epoch.Number {
 		w.master, w.address, w.served = r.NodeID, r.Address, now
@@ -119,7 +119,7 @@ func (w *Witness) Decide(now time.Time, r WitnessRequest, newID uint64) (next Re
 		if !w.rules.enabled(ruleShrink) {
 			next.Nodes = old.Nodes
 		}
-	case WitnessLook:
+	case WitnessRead:
 	}
 	if !changed {
 		return old, false
@@ -128,7 +128,7 @@ func (w *Witness) Decide(now time.Time, r WitnessRequest, newID uint64) (next Re
 }
 
 // supersedes is Record.follows by the rules that are enabled.
-func (w disabledRules) supersedes(next, old Record) bool {
+func (w disabledRules) supersedes(next, old WitnessRecord) bool {
 	if next.Epoch == old.Epoch {
 		return next.Number > old.Number || !w.enabled(ruleNumber)
 	}

@@ -29,13 +29,13 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer close(m.ended)
 	var heartbeats sync.WaitGroup
 	defer heartbeats.Wait()
-	heartbeats.Go(func() { m.sites.runOutside(ctx) })
-	heartbeats.Go(func() { m.sites.runSites(ctx) })
+	heartbeats.Go(func() { m.sites.runMasterClaims(ctx) })
+	heartbeats.Go(func() { m.sites.watchOtherSite(ctx) })
 	if m.o.Failover {
 		heartbeats.Go(func() { m.runHeartbeats(ctx) })
-		heartbeats.Go(func() { m.runRelief(ctx) })
+		heartbeats.Go(func() { m.watchConfigSync(ctx) })
 	}
-	if m.o.Failover || m.o.Sites.declared() {
+	if m.o.Failover || m.o.Sites.hasStandby() {
 		heartbeats.Go(func() { m.probeSaves(ctx) })
 	}
 	for ctx.Err() == nil {
@@ -47,15 +47,15 @@ func (m *Manager) Run(ctx context.Context) error {
 			e.done <- m.handle(e.in)
 		case <-m.ticks:
 			m.tick()
-		case <-m.sites.news:
-			_ = m.sites.reviewSite() // What is not saved holds in memory, and is tried again.
+		case <-m.sites.reviewDue:
+			_ = m.sites.reconcile() // What is not saved holds in memory, and is tried again.
 		case <-m.task.done:
 			m.stopTask(nil)
 		case <-ctx.Done():
 		}
 	}
 	m.stopTask(ErrStopping)
-	return m.finish()
+	return m.shutDown()
 }
 
 // send returns when the actor has handled in. An error of ctx means that it has not.
@@ -82,24 +82,24 @@ func (m *Manager) handle(in input) (err error) {
 	case *promiseCall:
 		in.state, err = m.promise(in.request, in.peers)
 	case *followCall:
-		in.answer, err = m.admit(in.request, in.tail, in.follower)
+		in.answer, err = m.admitFollower(in.request, in.tail, in.follower)
 	case followerLeft:
-		m.release(in.follower)
+		m.removeFollower(in.follower)
 	case *holdCall:
 		in.hold, err = m.holdPuts(in.request)
 	case holdEnded:
 		m.endHold(in.hold)
 	case promoteCall:
-		err = m.claim(in)
+		err = m.beginPromotion(in)
 	case operatorLeft:
-		if m.order != nil {
-			m.order.force = false
+		if m.promotion != nil {
+			m.promotion.force = false
 			m.abandonChange(ErrHalfWay)
 		}
 	case *takeOverCall:
 		in.election, err = m.takeOver(in.from, in.caller)
 	case siteCall:
-		err = m.sites.handleSite(in, m.hold != nil)
+		err = m.sites.handleCall(in, m.hold != nil)
 	case *demoteCall:
 		in.result, err = m.demote()
 	default:
@@ -110,51 +110,51 @@ func (m *Manager) handle(in input) (err error) {
 
 // handleReport carries out what the task reports. It never stops the task, which waits for the answer.
 func (m *Manager) handleReport(in input) error {
-	next := m.lin
+	next := m.lineage
 	switch in := in.(type) {
 	case *leadQuery:
 		in.state = m.leadState()
 	case candidacy:
-		if m.lin.Promised != in.seen || !m.lin.Role.Master() {
+		if m.lineage.Promised != in.seen || !m.lineage.Role.Master() {
 			return errCandidacy
 		}
 		next.Candidate = in.key // a restart recognises the promises made to it
 		return m.save(next)
-	case won:
-		return m.lead(in)
-	case blocked:
+	case leadershipWon:
+		return m.becomeWritable(in)
+	case writesBlocked:
 		m.showBlocked(in.reason, in.remedy)
-	case yielded:
-		return m.yield()
-	case polled:
-		m.reached(in.round.From...)
-		m.update(func(s *State) { s.peersOmit = in.round.omitting })
-		return m.watch(in.round.Peers)
-	case flushesFirst:
+	case stepDownDecided:
+		return m.stepDownToSlave()
+	case peersPolled:
+		m.markReached(in.round.From...)
+		m.update(func(s *State) { s.unlistedByPeers = in.round.unlistedBy })
+		return m.applyPeerStates(in.round.Peers)
+	case syncFlushChange:
 		next.SyncFlush = m.o.SyncFlush || in.on
 		return m.save(next)
 	case *linkQuery:
-		*in = linkQuery{lineage: m.lin, downstream: m.downstream(), path: m.lastPath}
+		*in = linkQuery{lineage: m.lineage, downstream: m.downstream(), path: m.lastPath}
 	case promiseLearned:
 		next.Promised = in.key
 		return m.save(next)
 	case historyChanges:
 		m.dropFollowers(ErrHistoryChanged)
 		if in.reset {
-			return m.save(epoch.Emptied(next))
+			return m.save(epoch.AfterLogReset(next))
 		}
-	case linked:
-		m.clean, m.lastPath = false, in.path
+	case linkStarted:
+		m.cleanStop, m.lastPath = false, in.path
 		m.setPath(in.path)
-		in.next.Group = m.lin.Group // a tick may have changed it since the task asked
+		in.next.Group = m.lineage.Group // a tick may have changed it since the task asked
 		in.next.SyncFlush = m.o.SyncFlush
 		return m.save(in.next)
 	case linkEnded:
 		m.setPath(nil)
 	case caughtUp:
-		return m.save(epoch.CaughtUp(m.lin, in.flushed, m.o.Required))
+		return m.save(epoch.CaughtUp(m.lineage, in.flushed, m.o.Required))
 	case requiredLearned:
-		next.Required = next.Required.Follows(in.answer.Required, in.answer.WritableMaster)
+		next.Required = next.Required.WithUpstream(in.answer.Required, in.answer.WritableMaster)
 		return m.save(next)
 	default:
 		return fmt.Errorf("unknown input %T", in)
@@ -165,13 +165,13 @@ func (m *Manager) handleReport(in input) error {
 // startTask starts the task of the current role.
 func (m *Manager) startTask(ctx context.Context) {
 	m.setPath(nil)
-	el, master, begun := m.election, m.master.addr, m.begun
+	el, master, begun := m.election, m.master.addr, m.writeStart
 	run := func(ctx context.Context) { m.runSlave(ctx, master) }
 	switch {
 	case m.writable:
 		run = func(ctx context.Context) { m.runMaster(ctx, begun) }
 	case m.State().site.Elsewhere && el == nil:
-	case m.lin.Role.Master():
+	case m.lineage.Role.Master():
 		run = m.runStart
 	case el != nil:
 		run = func(ctx context.Context) { el.failure = m.runElection(ctx, el) }
@@ -194,13 +194,13 @@ func (m *Manager) stopTask(reason error) {
 		m.task = nil
 	}
 	if m.election != nil {
-		m.conclude(cmp.Or(reason, m.election.failure))
+		m.endElection(cmp.Or(reason, m.election.failure))
 	}
 }
 
 // setPath records the node ids from the upstream to the master; nil: there is no upstream.
 func (m *Manager) setPath(above []int64) {
-	m.path = append([]int64{m.o.NodeID}, above...)
+	m.upstreamPath = append([]int64{m.o.NodeID}, above...)
 	m.update(func(s *State) {
 		s.upstreamID = epoch.None
 		if len(above) > 0 {
@@ -209,15 +209,15 @@ func (m *Manager) setPath(above []int64) {
 	})
 }
 
-// finish ends all puts and links at the end of the process; the role stays.
-func (m *Manager) finish() error {
-	m.settle(ErrStopping)
+// shutDown ends all puts and links at the end of the process; the role stays.
+func (m *Manager) shutDown() error {
+	m.endPromotion(ErrStopping)
 	m.abandonChange(ErrStopping)
 	m.setWritable(false, ErrStopping.Reason, "start the storage again")
 	m.dropFollowers(ErrStopping)
 	m.log.SetAhead(false)
-	_ = m.sites.saveSite(m.State().site, 0) // On a full disk, the next start learns the generation from the other nodes.
-	return m.save(m.lin)
+	_ = m.sites.saveRecord(m.State().site, 0) // On a full disk, the next start learns the generation from the other nodes.
+	return m.save(m.lineage)
 }
 
 // stepDown makes the node a slave: durably first, then puts and links end. Unless the task asked for it, the caller
@@ -226,8 +226,8 @@ func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
 	if err := m.save(next); err != nil {
 		return err
 	}
-	m.clean = false
-	m.settle(reason)
+	m.cleanStop = false
+	m.endPromotion(reason)
 	m.abandonChange(reason)
 	m.setWritable(false, errdefs.ReasonOf(reason), "send to the master")
 	m.log.SetAhead(false)
@@ -237,10 +237,10 @@ func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
 	return nil
 }
 
-// yield steps down without a promise: a peer knows of a newer epoch, or the node has to be elected again.
-func (m *Manager) yield() error {
+// stepDownToSlave steps down without a promise: a peer knows of a newer epoch, or the node has to be elected again.
+func (m *Manager) stepDownToSlave() error {
 	if m.writable {
-		m.consult((*epoch.Elector).Outranked)
+		m.withElector((*epoch.Elector).OnOutranked)
 	}
-	return m.stepDown(epoch.SteppedDown(m.lin), ErrSteppedDown)
+	return m.stepDown(epoch.SteppedDown(m.lineage), ErrSteppedDown)
 }

@@ -20,7 +20,7 @@ func TestAnEnormousEpochIsNotPromised(t *testing.T) {
 		c := opened(t, 3)
 		for _, e := range []int64{math.MaxInt64, 1 << 62, 2 + epoch.MaxEpochJump} {
 			for _, n := range c.nodes {
-				if h, err := n.m.OnPromise(t.Context(), strange(e)); !errors.Is(err, mastership.ErrTooFar) || h.Accepted {
+				if h, err := n.m.OnPromise(t.Context(), strange(e)); !errors.Is(err, mastership.ErrEpochTooFar) || h.Accepted {
 					t.Errorf("node %d, epoch %d: %+v %v", n.o.NodeID, e, h, err)
 				}
 			}

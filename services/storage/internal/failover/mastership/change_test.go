@@ -16,7 +16,7 @@ import (
 )
 
 // promote has the node promoted and fails the test where that is an error.
-func (n *node) promote(force bool) mastership.Promoted {
+func (n *node) promote(force bool) mastership.PromoteResult {
 	n.c.t.Helper()
 	p, err := n.m.Promote(n.c.t.Context(), force)
 	if err != nil {
@@ -208,7 +208,7 @@ func TestALogThatGrowsBehindTheDrain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := opened(t, 3)
 		old, young := c.nodes[0], c.nodes[1]
-		old.o.HoldMost = time.Millisecond
+		old.o.MaxHoldTime = time.Millisecond
 		old.cleanStop()
 		old.start()
 		c.until("open", func() bool { return old.isWritable() && old.links.InSync() == 2 })
@@ -323,12 +323,12 @@ func TestAPromotionHalfWay(t *testing.T) {
 			return memfs.Action{}
 		})
 		_, err := young.m.Promote(t.Context(), false)
-		if e := errdefs.As(err); e == nil || e.Reason != mastership.HalfWay || !strings.Contains(e.Remedy, epoch.ReasonNotEnoughNodes) {
+		if e := errdefs.As(err); e == nil || e.Reason != mastership.ReasonHalfWay || !strings.Contains(e.Remedy, epoch.ReasonNotEnoughNodes) {
 			t.Fatalf("promoted alone: %v", err)
 		}
 		young.fs.SetHook(nil)
 		s := young.m.State()
-		if s.Writable || s.Role != epoch.RoleSyncMaster || s.Reason != mastership.HalfWay || s.Remedy == "" ||
+		if s.Writable || s.Role != epoch.RoleSyncMaster || s.Reason != mastership.ReasonHalfWay || s.Remedy == "" ||
 			errdefs.ReasonOf(young.m.Enter()) != "NOT_MASTER" {
 			t.Errorf("state %+v", s)
 		}

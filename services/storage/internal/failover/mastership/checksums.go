@@ -37,17 +37,17 @@ type Checksums struct{ log LogReader }
 func NewChecksums(log LogReader) Checksums { return Checksums{log} }
 
 // Range returns the CRC-32C of each stretch of [from, to), at most 65,536 of them, and how far they go.
-func (s Checksums) Range(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
-	if stretch < minBlockSize || stretch > maxBlockSize {
-		return nil, 0, errdefs.Invalid("stretch_size", "%d is not within %d and %d", stretch, minBlockSize, maxBlockSize)
+func (s Checksums) Range(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
+	if blockSize < minBlockSize || blockSize > maxBlockSize {
+		return nil, 0, errdefs.Invalid("stretch_size", "%d is not within %d and %d", blockSize, minBlockSize, maxBlockSize)
 	}
 	if first, end := s.log.FirstOffset(), s.log.End(); from < first || to > end || from > to {
 		return nil, 0, ErrRange.With("from", from).With("to", to).With("first", first).With("end", end)
 	}
-	to = min(to, from+maxChecksums*stretch)
-	sums := make([]uint32, 0, (to-from+stretch-1)/stretch)
+	to = min(to, from+maxChecksums*blockSize)
+	sums := make([]uint32, 0, (to-from+blockSize-1)/blockSize)
 	for at := from; at < to; {
-		next := min(to, at+stretch)
+		next := min(to, at+blockSize)
 		sum, err := s.sum(ctx, at, next)
 		if err != nil {
 			return nil, 0, err
@@ -87,7 +87,7 @@ func (s Checksums) ofTail(ctx context.Context, first, end int64) (sum uint32, si
 }
 
 // compareTail compares the last stretch of a slave with the same bytes here.
-func (s Checksums) compareTail(ctx context.Context, r epoch.FollowRequest) (epoch.Tail, error) {
+func (s Checksums) compareTail(ctx context.Context, r epoch.FollowRequest) (epoch.TailComparison, error) {
 	from := r.End - r.TailSize
 	if r.TailSize <= 0 || r.TailSize > maxBlockSize || from < s.log.FirstOffset() || r.End > s.log.End() {
 		return epoch.TailUnknown, nil
@@ -102,21 +102,21 @@ func (s Checksums) compareTail(ctx context.Context, r epoch.FollowRequest) (epoc
 }
 
 // checksumSource returns a peer's checksums of a range and how far they go.
-type checksumSource func(ctx context.Context, from, to, stretch int64) (sums []uint32, upTo int64, err error)
+type checksumSource func(ctx context.Context, from, to, blockSize int64) (sums []uint32, upTo int64, err error)
 
 // findDivergence returns the offset below which [from, to) is the same in both logs.
 func (s Checksums) findDivergence(ctx context.Context, from, to int64, ask checksumSource) (int64, error) {
-	c := epoch.NewCompare(from, to)
+	c := epoch.NewLogComparison(from, to)
 	for {
-		from, to, stretch, more := c.Next()
+		from, to, blockSize, more := c.Next()
 		if !more {
-			return c.Equal(), nil
+			return c.EqualUpTo(), nil
 		}
-		mine, _, err := s.Range(ctx, from, to, stretch)
+		mine, _, err := s.Range(ctx, from, to, blockSize)
 		if err != nil {
 			return 0, err
 		}
-		theirs, upTo, err := ask(ctx, from, to, stretch)
+		theirs, upTo, err := ask(ctx, from, to, blockSize)
 		if err != nil {
 			return 0, fmt.Errorf("ask for checksums: %w", err)
 		}

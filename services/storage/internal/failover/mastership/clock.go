@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// clocks has the clocks of the peers, so that one wrong clock deletes nothing. The zero value is ready for use.
-type clocks struct {
+// peerClocks has the clocks of the peers, so that one wrong clock deletes nothing. The zero value is ready for use.
+type peerClocks struct {
 	mu     sync.Mutex
 	byPeer map[string]clockReading
 }
@@ -15,8 +15,8 @@ type clocks struct {
 // clockReading is what a peer's clock has shown. It goes on by this node's monotonic clock.
 type clockReading struct{ shown, received time.Time }
 
-// note takes the clock in a peer's answer, in ms since 1970, or 0.
-func (c *clocks) note(peer string, clock int64) {
+// observe takes the clock in a peer's answer, in ms since 1970, or 0.
+func (c *peerClocks) observe(peer string, clock int64) {
 	if clock == 0 {
 		return
 	}
@@ -29,7 +29,7 @@ func (c *clocks) note(peer string, clock int64) {
 }
 
 // latest returns the latest time among the clocks of these peers, or the zero time.
-func (c *clocks) latest(peers ...string) (latest time.Time) {
+func (c *peerClocks) latest(peers ...string) (latest time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, peer := range peers {

@@ -20,7 +20,7 @@ const (
 
 // streamProgress sends Readable and the end of the log as they grow, and what required returns when that is new, until ctx ends; if this
 // node ended it, the reason is sent last. last is the first answer. send is called from this goroutine only.
-func streamProgress(ctx context.Context, log Log, required func() epoch.Required, last epoch.FollowAnswer, send func(epoch.FollowAnswer) error) error {
+func streamProgress(ctx context.Context, log Log, required func() epoch.RequiredAcks, last epoch.FollowAnswer, send func(epoch.FollowAnswer) error) error {
 	gap := time.NewTimer(0)
 	defer gap.Stop()
 	for {

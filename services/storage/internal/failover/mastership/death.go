@@ -9,37 +9,37 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// Lookout sees what the end of a peer's process does to the network.
-type Lookout interface {
+// DeathDetector sees what the end of a peer's process does to the network.
+type DeathDetector interface {
 	// AwaitClose returns true when a working connection to addr has ended, and false when ctx has.
 	AwaitClose(ctx context.Context, addr string) bool
 	// IsGone reports whether the last IP address of addr refuses a connection, or answers none within patience.
-	IsGone(ctx context.Context, addr string, patience time.Duration) bool
+	IsGone(ctx context.Context, addr string, timeout time.Duration) bool
 }
 
 // watchForDeath looks at the address of a peer whenever the connection to it ends, until ctx ends.
 func (m *Manager) watchForDeath(ctx context.Context, peer int) {
 	addr := m.o.Peers[peer]
-	for m.o.Lookout.AwaitClose(ctx, addr) {
-		looked, isGone := m.lookAfterClose(ctx, peer)
+	for m.o.DeathDetector.AwaitClose(ctx, addr) {
+		looked, isGone := m.probeAfterClose(ctx, peer)
 		if !isGone {
 			continue
 		}
 		m.slog.Info("peer is gone: it has closed its connections, and takes no new one", "peer", addr)
-		m.consult(func(e *epoch.Elector, _ epoch.Self) { e.ObserveDeath(peer, looked) })
+		m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { e.ObserveDeath(peer, looked) })
 		// Votes travel in the answers to heartbeats, and each voter sees the death at its own moment.
-		m.beatUntil(ctx, func(*epoch.Elector, epoch.Self) bool { return false })
+		m.heartbeatUntil(ctx, func(*epoch.Elector, epoch.LocalState) bool { return false })
 	}
 }
 
-// lookAfterClose looks several times, because the listener of a process that dies on a busy machine can outlast a look.
-func (m *Manager) lookAfterClose(ctx context.Context, peer int) (looked time.Time, isGone bool) {
+// probeAfterClose looks several times, because the listener of a process that dies on a busy machine can outlast a look.
+func (m *Manager) probeAfterClose(ctx context.Context, peer int) (looked time.Time, isGone bool) {
 	const mostLooks = 4
 	closed, suspect := time.Now(), true
 	for looks := 0; looks < mostLooks && suspect && !isGone; looks++ {
 		looked = time.Now()
-		m.consult(func(e *epoch.Elector, s epoch.Self) { suspect = !s.Stopping && e.CouldHaveDied(s, peer, closed) })
-		isGone = suspect && m.o.Lookout.IsGone(ctx, m.o.Peers[peer], m.elector.Interval())
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { suspect = !s.Stopping && e.CouldHaveDied(s, peer, closed) })
+		isGone = suspect && m.o.DeathDetector.IsGone(ctx, m.o.Peers[peer], m.elector.Interval())
 	}
 	return looked, isGone
 }
@@ -50,5 +50,5 @@ func (m *Manager) announceStop(ctx context.Context) {
 	// A handover that has failed may have used up the time of ctx.
 	ctx, cancel := context.WithTimeout(tracing.Untraced(context.WithoutCancel(ctx)), announceWait)
 	defer cancel()
-	m.set.ask(ctx, m.request(epochs.Key{}), func(round) {})
+	m.peers.askAll(ctx, m.promiseRequest(epochs.Key{}), func(pollResult) {})
 }

@@ -20,20 +20,20 @@ var (
 		"sends were held back too long and are taken again")
 )
 
-// hold keeps puts out of a writable master. The epoch goes on: links, acks and Readable stay.
-type hold struct {
-	over chan struct{} // closed when the node is not held any more
+// putHold keeps puts out of a writable master. The epoch goes on: links, acks and Readable stay.
+type putHold struct {
+	released chan struct{} // closed when the node is not held any more
 }
 
 // holdPuts returns when no put is on its way into the log any more; nil where a demotion finds no puts to hold.
-func (m *Manager) holdPuts(r *epoch.DrainRequest) (*hold, error) {
+func (m *Manager) holdPuts(r *epoch.DrainRequest) (*putHold, error) {
 	remedy := "this node is being demoted: promote another one"
 	switch {
 	case r != nil:
-		if reason, remedy := epoch.DecideDrain(m.lin, m.writable, *r); reason != "" {
+		if reason, remedy := epoch.DecideDrain(m.lineage, m.writable, *r); reason != "" {
 			return nil, ErrNotDrained.With("reason", reason).WithRemedy("%s", remedy)
 		}
-		if absent := m.State().Absent[r.NodeID]; absent != "" {
+		if absent := m.State().AbsentSlaves[r.NodeID]; absent != "" {
 			return nil, ErrNotDrained.With("reason", epoch.ReasonNotAtAddress).WithRemedy("%s", absent)
 		}
 		remedy = fmt.Sprintf("send again in a moment: node %d takes over", r.NodeID)
@@ -43,23 +43,23 @@ func (m *Manager) holdPuts(r *epoch.DrainRequest) (*hold, error) {
 	if m.hold != nil {
 		return nil, ErrNotDrained.With("reason", reasonHeld).WithRemedy("another change of the master is under way: look at Status, then try again")
 	}
-	m.gate.Lock()
-	defer m.gate.Unlock()
-	m.hold = &hold{over: make(chan struct{})}
+	m.appendGate.Lock()
+	defer m.appendGate.Unlock()
+	m.hold = &putHold{released: make(chan struct{})}
 	m.update(func(s *State) { s.Writable, s.Reason, s.Remedy = false, reasonHeld, remedy })
 	return m.hold, nil
 }
 
 // endHold takes puts again, unless the epoch has ended.
-func (m *Manager) endHold(h *hold) {
+func (m *Manager) endHold(h *putHold) {
 	if m.hold == h {
 		m.setWritable(true, "", "")
 		m.slog.Info("takes puts again")
 	}
 }
 
-// quiet waits, for a while, until what was put has been confirmed, and returns the end of a log that is held.
-func (m *Manager) quiet(ctx context.Context) int64 {
+// awaitPendingPuts waits, for a while, until what was put has been confirmed, and returns the end of a log that is held.
+func (m *Manager) awaitPendingPuts(ctx context.Context) int64 {
 	end := m.log.End()
 	if k := m.o.Required; m.o.MasterRole == epoch.RoleSyncMaster && k > 0 && m.acks.InSync() >= k {
 		// Puts that still wait then end with the epoch.
@@ -83,14 +83,14 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	}
 	defer m.notify(ctx, holdEnded{call.hold})
 	m.slog.Info("holds puts back", "for_node", r.NodeID)
-	if err := send(m.quiet(ctx)); err != nil {
+	if err := send(m.awaitPendingPuts(ctx)); err != nil {
 		return err
 	}
-	most := m.sites.holdMost(r.NodeID)
+	most := m.sites.maxHoldTime(r.NodeID)
 	late := time.NewTimer(most)
 	defer late.Stop()
 	select {
-	case <-call.hold.over:
+	case <-call.hold.released:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -37,66 +37,66 @@ type election struct {
 	done    chan error    // gets the outcome
 }
 
-// master is the writable master that the heartbeats have found; the zero value is none.
-type master struct {
+// knownMaster is the writable master that the heartbeats have found; the zero value is none.
+type knownMaster struct {
 	addr string
 	key  epochs.Key
 }
 
 // tick acts on what the heartbeats have found. What cannot be saved is tried again at a later tick.
 func (m *Manager) tick() {
-	m.agree()
+	m.saveAgreedMembers()
 	if m.o.Pair != nil {
-		m.takeUpRecord()
-		m.reportCopies()
+		m.saveWitnessRecordID()
+		m.logSoloChanges()
 	}
 	var (
 		peers  []epoch.PeerState
-		stand  epoch.Stand
+		stand  epoch.Candidacy
 		stands bool
-		found  master
+		found  knownMaster
 	)
-	m.consult(func(e *epoch.Elector, s epoch.Self) {
-		peers = e.Current(s)
-		stand, stands = e.DecideStand(s)
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
+		peers = e.CurrentPeers(s)
+		stand, stands = e.DecideCandidacy(s)
 		if peer, h := e.Master(s); peer != epoch.None {
-			found = master{m.o.Peers[peer], h.Epochs.Last().Key()}
+			found = knownMaster{m.o.Peers[peer], h.Epochs.Last().Key()}
 		} else if s.Upstream != epoch.None && s.Now.Sub(m.st.Upstream.LastReceive) < e.Round() {
 			found = m.master // only its heartbeats are late
 		}
 	})
 	was := m.master
 	m.master = found
-	if found.addr == "" && was.addr != "" && m.lin.Promised == was.key && !m.State().site.Elsewhere {
+	if found.addr == "" && was.addr != "" && m.lineage.Promised == was.key && !m.State().site.Elsewhere {
 		r, _ := m.Readiness()
 		m.slog.Warn("master lost", "master", was.addr, "silence", r.Silence, "last_epoch", was.key.Number)
 	}
 	switch {
 	case m.writable:
-		if m.watch(peers) == nil && !m.writable {
+		if m.applyPeerStates(peers) == nil && !m.writable {
 			m.stopTask(ErrSteppedDown)
 		}
 	case m.election != nil && found.key.Number >= m.election.key.Number:
 		m.stopTask(errMasterChanged)
-	case m.lin.Role.Master(), m.election != nil, m.State().site.Elsewhere:
+	case m.lineage.Role.Master(), m.election != nil, m.State().site.Elsewhere:
 	case stands && m.sites.hasAskedOtherSite():
-		m.stand(stand, false, trace.SpanContext{})
+		m.becomeCandidate(stand, false, trace.SpanContext{})
 	case found != was:
 		m.stopTask(errMasterChanged)
 	}
 }
 
-// agree saves a change of the agreed members.
-func (m *Manager) agree() {
-	next, changed, everywhere := m.lin, false, m.writable && m.everywhere()
-	m.consult(func(e *epoch.Elector, s epoch.Self) { next.Group, changed = e.DecideGroup(s, everywhere) })
+// saveAgreedMembers saves a change of the agreed members.
+func (m *Manager) saveAgreedMembers() {
+	next, changed, everywhere := m.lineage, false, m.writable && m.allPeersCaughtUp()
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { next.Group, changed = e.DecideMembership(s, everywhere) })
 	if changed && m.save(next) == nil {
 		m.slog.Info("agreed members changed", "members", next.Group.Members)
 	}
 }
 
-// stand makes the slave a candidate. caller is the span of the master that has asked for a planned change.
-func (m *Manager) stand(d epoch.Stand, planned bool, caller trace.SpanContext) *election {
+// becomeCandidate makes the slave a candidate. caller is the span of the master that has asked for a planned change.
+func (m *Manager) becomeCandidate(d epoch.Candidacy, planned bool, caller trace.SpanContext) *election {
 	m.stopTask(errCandidate)
 	m.dropFollowers(errCandidate)
 	r, _ := m.Readiness()
@@ -106,20 +106,20 @@ func (m *Manager) stand(d epoch.Stand, planned bool, caller trace.SpanContext) *
 	}
 	m.election = el
 	m.traceElection(caller, el)
-	next := m.lin
+	next := m.lineage
 	next.Candidate = el.key
 	if err := m.save(next); err != nil {
-		m.conclude(err)
+		m.endElection(err)
 		return el
 	}
-	m.consult((*epoch.Elector).Stands)
+	m.withElector((*epoch.Elector).OnCandidacy)
 	m.update(func(s *State) { s.Reason, s.Remedy, s.Master = errCandidate.Reason, errCandidate.Remedy, "" })
-	m.slog.Info("candidate for master", "epoch", el.key.Number, "planned", planned, "votes", d.Votes, "place", d.Place)
+	m.slog.Info("candidate for master", "epoch", el.key.Number, "planned", planned, "votes", d.Votes, "place", d.Position)
 	return el
 }
 
-// conclude ends the election; err is nil when the node accepts writes.
-func (m *Manager) conclude(err error) {
+// endElection ends the election; err is nil when the node accepts writes.
+func (m *Manager) endElection(err error) {
 	el := m.election
 	m.election = nil
 	el.done <- err
@@ -135,12 +135,12 @@ func (m *Manager) conclude(err error) {
 		m.slog.Info("yielded to another candidate", "epoch", el.key.Number)
 	default:
 		var pause time.Duration
-		m.consult(func(e *epoch.Elector, s epoch.Self) { pause = e.Lost(s) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { pause = e.OnElectionLost(s) })
 		m.metrics.elections.add("lost")
 		m.slog.Warn("election lost", "epoch", el.key.Number, "error", err, "next_try", pause)
 	}
-	if m.lin.Candidate == el.key {
-		_ = m.save(epoch.SteppedDown(m.lin)) // a candidacy that stays on the disk of a slave binds no node
+	if m.lineage.Candidate == el.key {
+		_ = m.save(epoch.SteppedDown(m.lineage)) // a candidacy that stays on the disk of a slave binds no node
 	}
 }
 
@@ -152,43 +152,43 @@ func (m *Manager) runElection(ctx context.Context, el *election) error {
 	if err := m.links.Prepare(ready); err != nil {
 		return fmt.Errorf("build queues: %w", err)
 	}
-	req := m.request(el.key)
+	req := m.promiseRequest(el.key)
 	req.Automatic = !el.planned
 	var deadline time.Duration
-	m.consult(func(e *epoch.Elector, s epoch.Self) { deadline = e.Deadline(s) })
-	r := m.collectPromises(ctx, req, deadline, func(r round) epoch.LeadDecision { return m.decideElected(el, r) })
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { deadline = e.PromiseTimeout(s) })
+	r := m.collectPromises(ctx, req, deadline, func(r pollResult) epoch.LeadDecision { return m.decideElected(el, r) })
 	for {
 		d := m.decideElected(el, r)
 		switch d.Action {
 		case epoch.LeadNow:
-			return m.openNow(ctx, won{decision: d, end: m.log.End()})
+			return m.beginEpoch(ctx, leadershipWon{decision: d, end: m.log.End()})
 		case epoch.LeadCopy:
-			if err := m.takeLog(ctx, r.From[d.From], r.Peers[d.From]); err != nil {
+			if err := m.copyBestLog(ctx, r.From[d.From], r.Peers[d.From]); err != nil {
 				return err
 			}
 		default:
-			return errTooFewPromises.WithMsg("%s%s", errTooFewPromises.Msg, r.Absent())
+			return errTooFewPromises.WithMsg("%s%s", errTooFewPromises.Msg, r.SilentSuffix())
 		}
 	}
 }
 
-func (m *Manager) decideElected(el *election, r round) epoch.LeadDecision {
+func (m *Manager) decideElected(el *election, r pollResult) epoch.LeadDecision {
 	var state epoch.LeadState
-	m.consult(func(e *epoch.Elector, s epoch.Self) { state = e.LeadState(s) })
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.LeadState(s) })
 	state.Asked, state.Peers = el.key, r.Peers
-	return epoch.DecideElected(m.witnessed(state))
+	return epoch.DecideElected(m.withWitnessVote(state))
 }
 
 // collectPromises asks all peers. With ha.failover, as those that have promised do not wait long, it does not wait for
 // peers that answer no heartbeats, and only briefly for the others once decide has enough. Where the peer of a
 // pair has not promised, it asks the witness.
 func (m *Manager) collectPromises(
-	ctx context.Context, req epoch.PromiseRequest, deadline time.Duration, decide func(round) epoch.LeadDecision,
-) round {
-	ctx, span := m.o.step(ctx, "collect promises", trace.WithAttributes(epochKey.Int64(req.Epoch.Number)))
+	ctx context.Context, req epoch.PromiseRequest, deadline time.Duration, decide func(pollResult) epoch.LeadDecision,
+) pollResult {
+	ctx, span := m.o.startStep(ctx, "collect promises", trace.WithAttributes(epochKey.Int64(req.Epoch.Number)))
 	defer span.End()
 	var alive []string
-	m.consult(func(e *epoch.Elector, s epoch.Self) {
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
 		for peer, addr := range m.o.Peers {
 			if e.Responds(s, peer) {
 				alive = append(alive, addr)
@@ -201,7 +201,7 @@ func (m *Manager) collectPromises(
 	}
 	asking, cancel := context.WithTimeout(ctx, forPeers)
 	defer cancel()
-	r := m.set.ask(asking, req, func(r round) {
+	r := m.peers.askAll(asking, req, func(r pollResult) {
 		if !m.o.Failover {
 			return
 		}
@@ -221,9 +221,9 @@ func (m *Manager) collectPromises(
 	return r
 }
 
-// takeLog makes this log equal to the log of a peer that has promised. It gives up when the log stands still for as
+// copyBestLog makes this log equal to the log of a peer that has promised. It gives up when the log stands still for as
 // long as the peers wait for the copy.
-func (m *Manager) takeLog(ctx context.Context, addr string, source epoch.PeerState) error {
+func (m *Manager) copyBestLog(ctx context.Context, addr string, source epoch.PeerState) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -235,7 +235,7 @@ func (m *Manager) takeLog(ctx context.Context, addr string, source epoch.PeerSta
 			}
 		}
 	})
-	err := m.session(ctx, addr, purpose{copying: true, source: &source})
+	err := m.runFollowSession(ctx, addr, followPurpose{copying: true, source: &source})
 	m.linkDown(err)
 	if errors.Is(err, errCopied) {
 		return nil

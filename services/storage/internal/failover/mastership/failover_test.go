@@ -224,7 +224,7 @@ func TestAMasterHandsOver(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := electing(t, 3, func(c *cluster) { c.nodes[2].o.Priority = 2 })
 		begun := time.Now()
-		c.nodes[0].m.Retire(t.Context())
+		c.nodes[0].m.PrepareStop(t.Context())
 		if m := c.served(); m != c.nodes[2] || time.Since(begun) > 0 {
 			t.Errorf("node %d is master after %v", m.o.NodeID, time.Since(begun))
 		}

@@ -461,12 +461,12 @@ func (n *node) Promise(ctx context.Context, addr string, p epoch.PromiseRequest)
 	return n.stateFrom(addr, h), err
 }
 
-func (n *node) RangeChecksum(ctx context.Context, addr string, from, to, stretch int64) ([]uint32, int64, error) {
+func (n *node) RangeChecksum(ctx context.Context, addr string, from, to, blockSize int64) ([]uint32, int64, error) {
 	u, err := n.call(addr)
 	if err != nil {
 		return nil, 0, err
 	}
-	return u.m.OnRangeChecksum(ctx, from, to, stretch)
+	return u.m.OnRangeChecksum(ctx, from, to, blockSize)
 }
 
 // Drain holds the call open as a gRPC stream does.

@@ -16,34 +16,34 @@ import (
 
 // follower is a slave with a link.
 type follower struct {
-	id         int64
-	address    string
-	downstream []int64
-	outside    bool               // none of the set
-	gone       <-chan struct{}    // closed with the raw connection
-	revoke     func(reason error) // ends the control stream
-	caller     clonecheck.Caller
-	verdict    clonecheck.Verdict // when the link began
-	process    uint64
-	ousted     []uint64 // processes of this node whose link was taken over, this one's in the end
+	id                int64
+	address           string
+	downstream        []int64
+	unlisted          bool               // none of the set
+	disconnected      <-chan struct{}    // closed with the raw connection
+	revoke            func(reason error) // ends the control stream
+	caller            clonecheck.Caller
+	verdict           clonecheck.Verdict // when the link began
+	process           uint64
+	replacedProcesses []uint64 // processes of this node whose link was taken over, this one's in the end
 }
 
-// counts reports whether the slave confirms puts.
-func (f *follower) counts() bool { return !f.outside && f.verdict != clonecheck.Absent }
+// confirmsPuts reports whether the slave confirms puts.
+func (f *follower) confirmsPuts() bool { return !f.unlisted && f.verdict != clonecheck.Absent }
 
-// duplicate returns a remedy if next is a second node with the brokerId of old, and "" if it may take the link over.
+// duplicateRemedy returns a remedy if next is a second node with the brokerId of old, and "" if it may take the link over.
 // The listed address decides. Where it cannot, a process that comes back after another one has taken its link shows
 // that both are running.
-func (m *Manager) duplicate(old, next *follower) string {
+func (m *Manager) duplicateRemedy(old, next *follower) string {
 	switch {
 	case next.verdict == clonecheck.Listed && next.caller.Address == old.caller.Address:
-	case next.verdict == clonecheck.Listed && !next.caller.Outside:
+	case next.verdict == clonecheck.Listed && !next.caller.Unlisted:
 	case old.address != next.address:
 		return "another node with this brokerId follows already from " + old.address +
 			": give each node its own, or wait until that link has ended"
-	case next.verdict == clonecheck.Absent && m.callers.Known(old.caller) == clonecheck.Listed:
+	case next.verdict == clonecheck.Absent && m.callers.CachedVerdict(old.caller) == clonecheck.Listed:
 		return next.verdict.Refusal(next.caller).Remedy
-	case next.process != 0 && slices.Contains(old.ousted, next.process):
+	case next.process != 0 && slices.Contains(old.replacedProcesses, next.process):
 		return fmt.Sprintf("two processes follow as brokerId %d at %s, from %s and from %s: one is a copy of the other. "+
 			"Stop it, or give it an empty folder, a brokerId and addresses of its own",
 			next.id, next.address, old.caller.Source, next.caller.Source)
@@ -53,7 +53,7 @@ func (m *Manager) duplicate(old, next *follower) string {
 
 // refuseDuplicate refuses a link, and shows that in Status for as long as the process asks again.
 func (m *Manager) refuseDuplicate(f *follower, remedy string) epoch.FollowAnswer {
-	m.callers.NoteRefusal(f.caller, remedy)
+	m.callers.RecordRefusal(f.caller, remedy)
 	return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: epoch.ReasonSameNode, Remedy: remedy}
 }
 
@@ -74,7 +74,7 @@ func (m *Manager) followersByID() []*follower {
 
 // OnFollow answers a slave and keeps its control stream until the link ends. send is called from this goroutine only.
 func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func(epoch.FollowAnswer) error) error {
-	tail, err := m.sums.compareTail(ctx, r)
+	tail, err := m.checksums.compareTail(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 	defer cancel(nil)
 	f := &follower{
 		id: r.NodeID, address: r.Address, downstream: r.Downstream, revoke: cancel, process: r.Process,
-		outside: m.sites.isRemote(r.Address) || !m.set.Has(ctx, r.Address, r.NodeID),
+		unlisted: m.sites.isRemote(r.Address) || !m.peers.Has(ctx, r.Address, r.NodeID),
 	}
 	f.caller, f.verdict = m.identifyFollower(ctx, r)
 	call := &followCall{request: r, tail: tail, follower: f}
@@ -91,7 +91,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 	}
 	a := call.answer
 	m.metrics.answers.add(a.Action.String(), a.Reason)
-	if f.gone == nil {
+	if f.disconnected == nil {
 		return send(a)
 	}
 	defer m.notify(ctx, followerLeft{f})
@@ -99,46 +99,46 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		return err
 	}
 	var wg sync.WaitGroup
-	joined := m.set.WaitJoined(ctx, !f.outside || m.sites.isRemote(r.Address), r.Address, r.NodeID, watchEvery)
+	joined := m.peers.WaitJoined(ctx, !f.unlisted || m.sites.isRemote(r.Address), r.Address, r.NodeID, peerPollInterval)
 	wg.Go(func() {
 		select {
-		case <-f.gone:
+		case <-f.disconnected:
 			cancel(ErrLinkEnded)
 		case <-joined:
 			cancel(ErrReplaced) // it asks again, and counts then
 		case <-ctx.Done():
 		}
 	})
-	wg.Go(func() { m.watchVerdict(ctx, f) })
-	err = streamProgress(ctx, m.log, m.required, a, send)
+	wg.Go(func() { m.watchFollowerIdentity(ctx, f) })
+	err = streamProgress(ctx, m.log, m.ackRequirement, a, send)
 	cancel(nil)
 	wg.Wait()
 	return err
 }
 
-// required is what this node knows of the values of ha.required that the group goes by.
-func (m *Manager) required() epoch.Required {
+// ackRequirement is what this node knows of the values of ha.required that the group goes by.
+func (m *Manager) ackRequirement() epoch.RequiredAcks {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.st.Lineage.Required
 }
 
-// admit decides on r and, where it may stream, grants the link.
-func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (epoch.FollowAnswer, error) {
+// admitFollower decides on r and, where it may stream, grants the link.
+func (m *Manager) admitFollower(r epoch.FollowRequest, tail epoch.TailComparison, f *follower) (epoch.FollowAnswer, error) {
 	if f.verdict == clonecheck.Duplicate {
 		return m.refuseDuplicate(f, f.verdict.Refusal(f.caller).Remedy), nil
 	}
 	a, down := epoch.DecideFollow(epoch.Upstream{
-		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID, Lineage: m.lin, Writable: m.writable,
-		End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(), MaxFrame: m.o.MaxFrame, Path: m.path, Tail: tail,
+		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID, Lineage: m.lineage, Writable: m.writable,
+		End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(), MaxFrame: m.o.MaxFrame, Path: m.upstreamPath, Tail: tail,
 	}, r)
-	if m.mustOutbid(f, r, a) {
+	if m.needsHigherEpoch(f, r, a) {
 		m.update(func(s *State) { s.outsideEpoch = max(s.outsideEpoch, r.HighestEpoch().Number) })
 		// Most nodes have promised this epoch, so the standby's epoch of the same number can confirm nothing.
-		down = down || m.writable && m.o.Failover && m.lin.Elected && m.o.Pair == nil && m.sites.isRemote(r.Address)
+		down = down || m.writable && m.o.Failover && m.lineage.Elected && m.o.Pair == nil && m.sites.isRemote(r.Address)
 	}
 	if down && f.verdict != clonecheck.Absent && !m.hasLeftGroup(f, r) {
-		if err := m.yield(); err != nil {
+		if err := m.stepDownToSlave(); err != nil {
 			return a, err
 		}
 		m.stopTask(ErrSteppedDown)
@@ -149,29 +149,29 @@ func (m *Manager) admit(r epoch.FollowRequest, tail epoch.Tail, f *follower) (ep
 	default:
 		return a, nil
 	}
-	if err := m.noteSurvivor(f); err != nil {
+	if err := m.recordSurvivor(f); err != nil {
 		return epoch.FollowAnswer{}, err
 	}
-	return m.grant(r, a, f), nil
+	return m.grantLink(r, a, f), nil
 }
 
-// mustOutbid reports whether a slave that is no peer, such as a standby, can follow only an epoch above its own. It may
+// needsHigherEpoch reports whether a slave that is no peer, such as a standby, can follow only an epoch above its own. It may
 // be the last node that knows of that epoch, and no candidate asks it, so the group would use the number a second time.
-func (m *Manager) mustOutbid(f *follower, r epoch.FollowRequest, a epoch.FollowAnswer) bool {
+func (m *Manager) needsHigherEpoch(f *follower, r epoch.FollowRequest, a epoch.FollowAnswer) bool {
 	refusedForEpoch := a.Reason == epoch.ReasonStaleEpoch || a.Reason == epoch.ReasonEpochConflict
-	sameLog := r.Epochs.First() == m.lin.Epochs.First() // An emptied or restored group must not overrule its standby.
-	return refusedForEpoch && sameLog && f.outside && f.verdict != clonecheck.Absent && !m.hasLeftGroup(f, r)
+	sameLog := r.Epochs.First() == m.lineage.Epochs.First() // An emptied or restored group must not overrule its standby.
+	return refusedForEpoch && sameLog && f.unlisted && f.verdict != clonecheck.Absent && !m.hasLeftGroup(f, r)
 }
 
-// grant gives a slave its link in place of the node's earlier one, and completes the answer a.
-func (m *Manager) grant(r epoch.FollowRequest, a epoch.FollowAnswer, f *follower) epoch.FollowAnswer {
+// grantLink gives a slave its link in place of the node's earlier one, and completes the answer a.
+func (m *Manager) grantLink(r epoch.FollowRequest, a epoch.FollowAnswer, f *follower) epoch.FollowAnswer {
 	if old := m.followers[r.NodeID]; old != nil {
-		if remedy := m.duplicate(old, f); remedy != "" {
+		if remedy := m.duplicateRemedy(old, f); remedy != "" {
 			return m.refuseDuplicate(f, remedy)
 		}
-		f.ousted = old.ousted
+		f.replacedProcesses = old.replacedProcesses
 		if old.process != r.Process {
-			f.ousted = append(f.ousted, old.process)
+			f.replacedProcesses = append(f.replacedProcesses, old.process)
 		}
 		old.revoke(ErrReplaced)
 		delete(m.followers, r.NodeID)
@@ -180,37 +180,37 @@ func (m *Manager) grant(r epoch.FollowRequest, a epoch.FollowAnswer, f *follower
 	a.TLS = r.TLS && m.o.TLS
 	token, gone, err := m.links.Grant(replication.Grant{
 		NodeID: r.NodeID, Address: r.Address, Start: a.Offset, Frame: int(a.FrameSize), Flushes: r.Flushes,
-		Outside: !f.counts(), TLS: a.TLS,
+		Outside: !f.confirmsPuts(), TLS: a.TLS,
 	})
 	if err != nil {
 		return epoch.FollowAnswer{Action: epoch.ActionRefuse, Reason: reasonOf(err), Remedy: remedyOf(err)}
 	}
-	if f.outside && !m.sites.isRemote(r.Address) {
+	if f.unlisted && !m.sites.isRemote(r.Address) {
 		m.slog.Warn("a slave that is not among ha.peers follows: no put is confirmed by it", "node", r.NodeID, "address", r.Address)
 	}
 	if f.verdict == clonecheck.Absent {
 		a.Reason = epoch.ReasonNotAtAddress
 	}
-	a.Token, f.gone = token, gone
+	a.Token, f.disconnected = token, gone
 	m.followers[r.NodeID] = f
-	m.reached(r.Address)
-	m.callers.NoteAdmission(f.caller)
-	m.showAbsence(f.id, f.verdict.Refusal(f.caller))
+	m.markReached(r.Address)
+	m.callers.RecordAdmission(f.caller)
+	m.showUnreachableSlave(f.id, f.verdict.Refusal(f.caller))
 	return a
 }
 
-// release forgets f and its link, unless another has taken its place.
-func (m *Manager) release(f *follower) {
+// removeFollower forgets f and its link, unless another has taken its place.
+func (m *Manager) removeFollower(f *follower) {
 	if m.followers[f.id] == f {
 		delete(m.followers, f.id)
 		m.links.Revoke(f.id, ErrLinkEnded)
-		m.showAbsence(f.id, nil)
+		m.showUnreachableSlave(f.id, nil)
 	}
 }
 
 // OnRangeChecksum returns the CRC-32C of each stretch of [from, to), at most 65,536 of them, and how far they go.
-func (m *Manager) OnRangeChecksum(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
-	return m.sums.Range(ctx, from, to, stretch)
+func (m *Manager) OnRangeChecksum(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
+	return m.checksums.Range(ctx, from, to, blockSize)
 }
 
 // dropFollowers ends all links to slaves and all puts that wait for them.
@@ -218,7 +218,7 @@ func (m *Manager) dropFollowers(reason error) {
 	for id, f := range m.followers {
 		f.revoke(reason)
 		delete(m.followers, id)
-		m.showAbsence(id, nil)
+		m.showUnreachableSlave(id, nil)
 	}
 	m.links.Shut(reason)
 }
@@ -226,5 +226,5 @@ func (m *Manager) dropFollowers(reason error) {
 // hasLeftGroup reports whether a slave is a standby that was promoted and then demoted. No election would ever outbid
 // its epoch, so a master that stepped down for it would do so again and again.
 func (m *Manager) hasLeftGroup(f *follower, r epoch.FollowRequest) bool {
-	return f.outside && epochs.GenerationOf(r.HighestEpoch().Number) > epochs.GenerationOf(m.lin.HighestEpoch().Number)
+	return f.unlisted && epochs.GenerationOf(r.HighestEpoch().Number) > epochs.GenerationOf(m.lineage.HighestEpoch().Number)
 }

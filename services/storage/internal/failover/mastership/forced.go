@@ -8,7 +8,7 @@ import (
 
 // loadForced reads what saveForced has saved. Without the record, empty nodes wait for the usual number of peers.
 func (m *Manager) loadForced() {
-	forced, err := m.saved.ReadForced()
+	forced, err := m.files.ReadForced()
 	if err != nil {
 		m.slog.Warn("the survivors of the forced promotion are not known", "error", err)
 	}
@@ -16,21 +16,21 @@ func (m *Manager) loadForced() {
 }
 
 // saveForced makes the record of a forced promotion durable, and then current.
-func (m *Manager) saveForced(next epoch.Forced) error {
+func (m *Manager) saveForced(next epoch.ForcedPromotion) error {
 	if old := m.State().forced; old.Epoch == next.Epoch && slices.Equal(old.Survivors, next.Survivors) {
 		return nil
 	}
-	if err := m.saved.WriteForced(next); err != nil {
+	if err := m.files.WriteForced(next); err != nil {
 		return err
 	}
 	m.update(func(s *State) { s.forced = next })
 	return nil
 }
 
-// noteSurvivor is called before a slave may follow, after which its promises count again.
-func (m *Manager) noteSurvivor(f *follower) error {
-	if !f.counts() {
+// recordSurvivor is called before a slave may follow, after which its promises count again.
+func (m *Manager) recordSurvivor(f *follower) error {
+	if !f.confirmsPuts() {
 		return nil
 	}
-	return m.saveForced(m.State().forced.With(f.id, m.set.N()))
+	return m.saveForced(m.State().forced.With(f.id, m.peers.Size()))
 }

@@ -31,7 +31,7 @@ func TestAForcedMasterGetsItsAddedSlave(t *testing.T) {
 			added.kill()
 			replace()
 			wait(5 * timeout)
-			if up := added.m.State().Upstream; up.Reason != mastership.ErrForgotten.Reason {
+			if up := added.m.State().Upstream; up.Reason != mastership.ErrTooFewPeers.Reason {
 				t.Errorf("the slave has lost its folder again, and its link is %+v", up)
 			}
 		})

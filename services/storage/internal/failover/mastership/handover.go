@@ -26,30 +26,30 @@ const (
 var ErrNotTakenOver = errdefs.New(errdefs.FailedPrecondition, "NOT_TAKEN_OVER", "this node does not take over").
 	WithRemedy("look at its Status: it has to follow the caller, with ha.failover, and reach a quorum")
 
-// Retire prepares the end of the process: the node is no candidate any more, and a master hands over until ctx ends.
+// PrepareStop prepares the end of the process: the node is no candidate any more, and a master hands over until ctx ends.
 // Without ha.failover it changes nothing.
-func (m *Manager) Retire(ctx context.Context) {
+func (m *Manager) PrepareStop(ctx context.Context) {
 	m.update(func(s *State) { s.stopping = true })
 	m.handOver(ctx)
 	if m.o.Pair != nil {
-		m.leave(ctx)
+		m.awaitSoloMaster(ctx)
 	}
 	if m.o.Failover {
 		m.announceStop(ctx)
 	}
 }
 
-// runRelief hands over whenever this node is a master whose config sync node stays away, until ctx ends.
-func (m *Manager) runRelief(ctx context.Context) {
+// watchConfigSync hands over whenever this node is a master whose config sync node stays away, until ctx ends.
+func (m *Manager) watchConfigSync(ctx context.Context) {
 	for backoff.Sleep(ctx, min(m.elector.Interval(), time.Second)) {
 		var successors []int
-		m.consult(func(e *epoch.Elector, s epoch.Self) { successors = e.DecideRelief(s) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { successors = e.DecideHandover(s) })
 		if len(successors) == 0 {
 			continue
 		}
 		m.slog.Warn("hands over, as the config sync node beside this master does not lead")
 		m.askSuccessors(ctx, successors)
-		m.consult((*epoch.Elector).Relieves)
+		m.withElector((*epoch.Elector).OnHandoverAttempt)
 	}
 }
 
@@ -65,24 +65,24 @@ func (m *Manager) handOver(ctx context.Context) string {
 // findSuccessors returns the slaves that may take over. In the first moments of an epoch, the slaves may not have
 // connected, and their last heartbeats do not show yet that they follow it, so the master asks them again.
 func (m *Manager) findSuccessors(ctx context.Context) (successors []int) {
-	m.beatUntil(ctx, func(e *epoch.Elector, s epoch.Self) bool {
+	m.heartbeatUntil(ctx, func(e *epoch.Elector, s epoch.LocalState) bool {
 		successors = e.Successors(s)
-		young := s.Writable && s.Now.Sub(m.st.changedAt) < 2*e.Interval()
+		young := s.Writable && s.Now.Sub(m.st.writableSince) < 2*e.Interval()
 		return len(successors) > 0 || !young
 	})
 	return successors
 }
 
-// beatUntil sends heartbeats in quick succession until settled returns true, for half a second at most.
-func (m *Manager) beatUntil(ctx context.Context, settled func(*epoch.Elector, epoch.Self) bool) {
+// heartbeatUntil sends heartbeats in quick succession until settled returns true, for half a second at most.
+func (m *Manager) heartbeatUntil(ctx context.Context, settled func(*epoch.Elector, epoch.LocalState) bool) {
 	const polls, pause = 20, 25 * time.Millisecond
 	for range polls {
 		done := true // Without ha.failover there are no heartbeats.
-		m.consult(func(e *epoch.Elector, s epoch.Self) { done = settled(e, s) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { done = settled(e, s) })
 		if done {
 			return
 		}
-		m.beatNow()
+		m.heartbeatNow()
 		if !backoff.Sleep(ctx, pause) {
 			return
 		}
@@ -94,7 +94,7 @@ func (m *Manager) beatUntil(ctx context.Context, settled func(*epoch.Elector, ep
 // the caller's time is left for the handover.
 func (m *Manager) awaitCoordinator(ctx context.Context) {
 	st := m.State()
-	wait := coordinatorWait - time.Since(st.changedAt)
+	wait := coordinatorWait - time.Since(st.writableSince)
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(deadline)/2)
 	}
@@ -108,7 +108,7 @@ func (m *Manager) awaitCoordinator(ctx context.Context) {
 
 // askSuccessors asks one slave after the other to take over, and returns the address of the one that did, or "".
 func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
-	if len(successors) == 0 || !m.State().leads {
+	if len(successors) == 0 || !m.State().isLeader {
 		return ""
 	}
 	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "hand over", trace.WithAttributes(m.o.nodeAttribute()))
@@ -117,11 +117,11 @@ func (m *Manager) askSuccessors(ctx context.Context, successors []int) string {
 	defer cancel()
 	begun := time.Now()
 	for _, peer := range successors {
-		if !m.State().leads || ctx.Err() != nil {
+		if !m.State().isLeader || ctx.Err() != nil {
 			break
 		}
 		addr := m.o.Peers[peer]
-		number, err := m.set.TakeOver(ctx, addr, m.drainRequest())
+		number, err := m.peers.TakeOver(ctx, addr, m.drainRequest())
 		if err == nil {
 			m.slog.Info("handed over", "to", addr, "epoch", number, "took", time.Since(begun))
 			return addr
@@ -138,7 +138,7 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 		return 0, err
 	}
 	// In a rolling restart, a peer that the quorum needs may have returned since the last heartbeat.
-	m.beatUntil(ctx, func(e *epoch.Elector, s epoch.Self) bool {
+	m.heartbeatUntil(ctx, func(e *epoch.Elector, s epoch.LocalState) bool {
 		_, ok := e.DecideTakeOver(s, r.Epoch)
 		return ok || s.Stopping
 	})
@@ -146,7 +146,7 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 		return 0, ErrNotTakenOver
 	}
 	up := m.State().Upstream
-	release, err := m.fetchRest(ctx, up.Address, up.End)
+	release, err := m.drainAndCatchUp(ctx, up.Address, up.End)
 	if err != nil {
 		return 0, err
 	}
@@ -163,8 +163,8 @@ func (m *Manager) OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, 
 	}
 }
 
-func (m *Manager) decideTakeOver(from epochs.Key) (d epoch.Stand, ok bool) {
-	m.consult(func(e *epoch.Elector, s epoch.Self) { d, ok = e.DecideTakeOver(s, from) })
+func (m *Manager) decideTakeOver(from epochs.Key) (d epoch.Candidacy, ok bool) {
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { d, ok = e.DecideTakeOver(s, from) })
 	return d, ok
 }
 
@@ -173,5 +173,5 @@ func (m *Manager) takeOver(from epochs.Key, caller trace.SpanContext) (*election
 	if !ok {
 		return nil, ErrNotTakenOver
 	}
-	return m.stand(d, true, caller), nil
+	return m.becomeCandidate(d, true, caller), nil
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAYoungEpochEndsAfterItsCoordinatorHasStarted(t *testing.T) {
-	stop := func(ctx context.Context, c *cluster) { c.nodes[2].m.Retire(ctx) }
+	stop := func(ctx context.Context, c *cluster) { c.nodes[2].m.PrepareStop(ctx) }
 	demote := func(ctx context.Context, c *cluster) { _, _ = c.nodes[2].m.Demote(ctx) }
 	promote := func(ctx context.Context, c *cluster) { _, _ = c.nodes[1].m.Promote(ctx, false) }
 	for name, tc := range map[string]struct {

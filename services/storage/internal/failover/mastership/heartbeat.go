@@ -16,56 +16,56 @@ import (
 // Heartbeats are sent, taken and answered beside the actor, which may wait for the disk. They only fill the Elector's
 // table; whatever follows from it is the actor's to do, at its next tick.
 
-// self returns the node as it is now. m.mu is held.
-func (m *Manager) self() epoch.Self {
+// electorInput returns the node as it is now. m.mu is held.
+func (m *Manager) electorInput() epoch.LocalState {
 	s := &m.st
-	self := epoch.Self{
+	self := epoch.LocalState{
 		Now: time.Now(), Lineage: s.Lineage, End: m.log.End(), Upstream: s.upstreamID,
 		Stopping:   s.stopping || m.o.Stopping(),
-		Writable:   s.leads && s.Lineage.Writable, // a step-down is saved before puts end
-		FewInSync:  s.leads && m.links.InSync() < m.o.Required,
+		Writable:   s.isLeader && s.Lineage.Writable, // a step-down is saved before puts end
+		FewInSync:  s.isLeader && m.links.InSync() < m.o.Required,
 		ConfigSync: m.o.ConfigSync(), UpstreamReadable: s.Upstream.Readable, Site: s.site.Site,
 		OutsideEpoch: s.outsideEpoch, Readable: m.log.Readable().Load(),
 	}
-	if s.leads && m.o.Pair != nil {
+	if s.isLeader && m.o.Pair != nil {
 		self.Acked, self.Flushed = m.o.Pair.Acks.Reported(), m.log.Flushed().Load()
 	}
 	return self
 }
 
-// consult calls f, which must not wait, with the Elector. Without ha.failover it does nothing.
-func (m *Manager) consult(f func(e *epoch.Elector, s epoch.Self)) {
+// withElector calls f, which must not wait, with the Elector. Without ha.failover it does nothing.
+func (m *Manager) withElector(f func(e *epoch.Elector, s epoch.LocalState)) {
 	if m.elector != nil {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		f(m.elector, m.self())
+		f(m.elector, m.electorInput())
 	}
 }
 
 // restartElectionTimer tells the Elector that a new generation has begun. m.mu is held.
 func (m *Manager) restartElectionTimer() {
 	if m.elector != nil {
-		m.elector.GenerationChanged(m.self())
+		m.elector.GenerationChanged(m.electorInput())
 	}
 }
 
 // Readiness says whether the group would survive the loss of its master. It returns false without ha.failover, and
 // while the standby has the generation.
 func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
-	m.consult(func(e *epoch.Elector, s epoch.Self) {
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
 		if on = !s.Site.Elsewhere; on {
 			r = e.Readiness(s)
-			r.MasterServes = r.MasterServes && m.st.rival.address == "" // Otherwise all proxies would send their clients away.
+			r.MasterServes = r.MasterServes && m.st.divergent.address == "" // Otherwise all proxies would send their clients away.
 		}
 	})
 	return r, on
 }
 
-// request asks a peer to promise key, or with the zero key for its state.
-func (m *Manager) request(key epochs.Key) epoch.PromiseRequest {
-	r := m.sites.claiming().Self
+// promiseRequest asks a peer to promise key, or with the zero key for its state.
+func (m *Manager) promiseRequest(key epochs.Key) epoch.PromiseRequest {
+	r := m.sites.peersWithClaim().Request
 	r.Epoch, r.First = key, m.State().Lineage.Epochs.First()
-	m.consult(func(e *epoch.Elector, s epoch.Self) { r = e.Request(s, r) })
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { r = e.Request(s, r) })
 	return r
 }
 
@@ -75,22 +75,22 @@ func (m *Manager) runHeartbeats(ctx context.Context) {
 	ctx = tracing.Untraced(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for peer := range m.beats {
-		wg.Go(func() { m.beat(ctx, peer) })
-		if m.o.Lookout != nil {
+	for peer := range m.heartbeatDue {
+		wg.Go(func() { m.heartbeatPeer(ctx, peer) })
+		if m.o.DeathDetector != nil {
 			wg.Go(func() { m.watchForDeath(ctx, peer) })
 		}
 	}
 	if m.o.Pair != nil {
-		wg.Go(func() { m.beatWitness(ctx) })
+		wg.Go(func() { m.heartbeatWitness(ctx) })
 	}
 	t := time.NewTicker(m.elector.Interval())
 	defer t.Stop()
 	for ctx.Err() == nil {
-		d := m.disk()
-		m.consult(func(e *epoch.Elector, s epoch.Self) { e.Tick(s, d) })
-		m.beatNow()
-		m.review()
+		d := m.diskHealth()
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.Tick(s, d) })
+		m.heartbeatNow()
+		m.refreshServing()
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -98,60 +98,60 @@ func (m *Manager) runHeartbeats(ctx context.Context) {
 	}
 }
 
-// lineageRoom is the free space that a save of the lineage is sure to find enough, bytes.
-const lineageRoom = 64 << 10
+// minFreeSpace is the free space that a save of the lineage is sure to find enough, bytes.
+const minFreeSpace = 64 << 10
 
-// disk says how the disk fares. A log goes on in its reserved file when the disk is full, and a master serves with
+// diskHealth says how the disk fares. A log goes on in its reserved file when the disk is full, and a master serves with
 // that; a slave could save no promise.
-func (m *Manager) disk() (d epoch.Disk) {
-	if d.Full, d.Busy, d.Done = m.log.Health(); !d.Full && !m.State().leads {
+func (m *Manager) diskHealth() (d epoch.DiskHealth) {
+	if d.Full, d.Busy, d.Done = m.log.Health(); !d.Full && !m.State().isLeader {
 		free, err := m.o.FS.FreeSpace(m.o.Root)
-		d.Full = err == nil && free < lineageRoom
+		d.Full = err == nil && free < minFreeSpace
 		d.NearlyFull = m.o.NearlyFull != nil && m.o.NearlyFull()
 	}
 	p, _ := m.PairStatus()
-	if st := m.State(); p.Alone || st.leads && st.Lineage.SyncFlush { // its puts wait for the flush
+	if st := m.State(); p.Alone || st.isLeader && st.Lineage.SyncFlush { // its puts wait for the flush
 		d.Done = m.log.Flushed().Load()
 		d.Busy = d.Busy || d.Done < m.log.End()
 	}
 	return d
 }
 
-// beatNow has a heartbeat sent to each peer and to the witness, after the one that is under way.
-func (m *Manager) beatNow() {
-	m.witnessBeat.Send()
-	for _, b := range m.beats {
+// heartbeatNow has a heartbeat sent to each peer and to the witness, after the one that is under way.
+func (m *Manager) heartbeatNow() {
+	m.witnessDue.Send()
+	for _, b := range m.heartbeatDue {
 		b.Send()
 	}
 }
 
-// beat sends the heartbeats to one peer.
-func (m *Manager) beat(ctx context.Context, peer int) {
+// heartbeatPeer sends the heartbeats to one peer.
+func (m *Manager) heartbeatPeer(ctx context.Context, peer int) {
 	addr := m.o.Peers[peer]
 	var failure loglevel.Failure
 	for {
 		select {
-		case <-m.beats[peer]:
+		case <-m.heartbeatDue[peer]:
 		case <-ctx.Done():
 			return
 		}
 		sent := time.Now()
 		call, cancel := context.WithTimeout(ctx, 2*m.elector.Interval())
-		h, err := m.set.Promise(call, addr, m.request(epochs.Key{}))
+		h, err := m.peers.Promise(call, addr, m.promiseRequest(epochs.Key{}))
 		cancel()
-		if err = cmp.Or(err, m.set.check(h)); err == nil {
-			m.set.Seen.Store(h.NodeID, true)
-			m.consult(func(e *epoch.Elector, s epoch.Self) { e.Observe(s, peer, sent, h) })
-			m.review()
+		if err = cmp.Or(err, m.peers.check(h)); err == nil {
+			m.peers.SeenIDs.Store(h.NodeID, true)
+			m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.Observe(s, peer, sent, h) })
+			m.refreshServing()
 		} else {
-			m.consult(func(e *epoch.Elector, _ epoch.Self) { e.Missed(peer, errors.Is(err, ErrUnrelated)) })
+			m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { e.OnMissedHeartbeat(peer, errors.Is(err, ErrUnrelated)) })
 		}
 		switch {
 		case err == nil && failure.Worked():
 			m.slog.Info("peer responds", "peer", addr, "node", h.NodeID)
 		case err != nil && ctx.Err() == nil:
 			level := failure.FailedWithin(m.warnAfter(peer), "")
-			m.slog.Log(ctx, level, "peer does not respond", "peer", addr, "error", brief(err))
+			m.slog.Log(ctx, level, "peer does not respond", "peer", addr, "error", summarizeError(err))
 		}
 	}
 }
@@ -162,7 +162,7 @@ const restartTime = time.Minute
 // warnAfter returns for how long a peer may be away without a warning.
 func (m *Manager) warnAfter(peer int) time.Duration {
 	planned := false
-	if m.consult(func(e *epoch.Elector, _ epoch.Self) { planned = e.HasAnnouncedStop(peer) }); planned {
+	if m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { planned = e.HasAnnouncedStop(peer) }); planned {
 		return restartTime
 	}
 	return loglevel.Patience
@@ -171,25 +171,25 @@ func (m *Manager) warnAfter(peer int) time.Duration {
 // onHeartbeat answers a heartbeat. One from a master that is new here is returned at once, so that the master has its
 // slaves without waiting for their next ones.
 func (m *Manager) onHeartbeat(r epoch.PromiseRequest) epoch.PeerState {
-	m.consult(func(e *epoch.Elector, s epoch.Self) {
-		if _, h := e.Master(s); r.WritableMaster && !s.Writable && r.Known > h.HighestEpoch().Number {
-			m.beatNow()
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
+		if _, h := e.Master(s); r.WritableMaster && !s.Writable && r.KnownEpoch > h.HighestEpoch().Number {
+			m.heartbeatNow()
 		}
 		e.ObserveCall(s, r)
 	})
 	if r.Stopping {
-		m.review()
+		m.refreshServing()
 	}
-	return m.ownState(r)
+	return m.localState(r)
 }
 
-// review publishes whether a master can serve, and has the actor look at the Elector.
-func (m *Manager) review() {
+// refreshServing publishes whether a master can serve, and has the actor look at the Elector.
+func (m *Manager) refreshServing() {
 	var was, is string
 	leads := false
-	m.consult(func(e *epoch.Elector, s epoch.Self) {
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
 		if m.o.Pair != nil {
-			m.steer(e, s)
+			m.updateSoloMode(e, s)
 		}
 		was, is, leads = m.st.cannotServe, e.CannotServe(s), s.Writable
 		if was != is {

@@ -16,16 +16,16 @@ import (
 
 // This file keeps a copy of a machine from acting as the node. Package callers has the rule.
 
-// identity is what the peers have shown this process about itself. The zero value is ready for use.
-type identity struct {
-	reached atomic.Bool // a peer has called this process, so the listed address leads here
+// cloneStatus is what the peers have shown this process about itself. The zero value is ready for use.
+type cloneStatus struct {
+	calledByPeer atomic.Bool // a peer has called this process, so the listed address leads here
 
 	mu       sync.Mutex
 	refusals map[string]*errdefs.Error // by the address of a peer that takes this process for a duplicate
 }
 
-// note takes the outcome of a call between this process and a peer. A refusal outlasts the peer's silence.
-func (id *identity) note(peer string, err error) {
+// observe takes the outcome of a call between this process and a peer. A refusal outlasts the peer's silence.
+func (id *cloneStatus) observe(peer string, err error) {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	if err == nil {
@@ -39,7 +39,7 @@ func (id *identity) note(peer string, err error) {
 }
 
 // refusal returns why a peer takes this process for a duplicate, or nil.
-func (id *identity) refusal() *errdefs.Error {
+func (id *cloneStatus) refusal() *errdefs.Error {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	if len(id.refusals) == 0 {
@@ -49,7 +49,7 @@ func (id *identity) refusal() *errdefs.Error {
 }
 
 // forgetRefusals lets an operator overrule peers that have fallen silent.
-func (id *identity) forgetRefusals() {
+func (id *cloneStatus) forgetRefusals() {
 	id.mu.Lock()
 	defer id.mu.Unlock()
 	clear(id.refusals)
@@ -63,85 +63,85 @@ type identifiedPeers struct {
 
 func (p identifiedPeers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error) {
 	m := p.m
-	r.Process, r.Address = m.process, m.o.Address
-	asked := m.callers.Ticket()
+	r.Process, r.Address = m.processID, m.o.Address
+	asked := m.callers.NextSequence()
 	h, err := p.Peers.Promise(ctx, addr, r)
 	m.callers.Observe(addr, asked, h, err)
 	if slices.Contains(m.o.Peers, addr) {
-		m.identity.note(addr, err)
-		m.witnesses.notePeer(h.WitnessProcess, m.o.FailoverTimeout)
-	} else if m.set.N() == 1 && m.sites.isRemote(addr) { // Only the other site can tell a node without peers that it is a copy.
-		m.identity.note(addr, err)
+		m.cloneStatus.observe(addr, err)
+		m.witnessCheck.observePeer(h.WitnessProcess, m.o.FailoverTimeout)
+	} else if m.peers.Size() == 1 && m.sites.isRemote(addr) { // Only the other site can tell a node without peers that it is a copy.
+		m.cloneStatus.observe(addr, err)
 	}
-	if m.sites.lists(addr) {
-		m.clocks.note(addr, h.Clock)
+	if m.sites.isConfigured(addr) {
+		m.clocks.observe(addr, h.Clock)
 	}
 	return h, err
 }
 
-// identifyCalls makes the Register of callers, and lets all calls of the peer set feed it.
-func (m *Manager) identifyCalls(calls Peers) {
+// setUpCloneCheck makes the Register of callers, and lets all calls of the peer set feed it.
+func (m *Manager) setUpCloneCheck(calls Peers) {
 	question := epoch.PromiseRequest{Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID, Identify: true}
 	m.callers = clonecheck.New(clonecheck.Options{
 		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
 			return calls.Promise(ctx, address, question)
 		},
-		MustAnswer: m.o.Failover, Lasts: m.o.backoff().Max + 2*m.set.Timeout, Log: m.slog,
+		MustAnswer: m.o.Failover, CallerTTL: m.o.backoff().Max + 2*m.peers.Timeout, Log: m.slog,
 	})
-	m.set.Peers = identifiedPeers{calls, m}
+	m.peers.Peers = identifiedPeers{calls, m}
 }
 
 // Duplicates returns the processes that call this node under the id of another running node.
 func (m *Manager) Duplicates() []clonecheck.Report { return m.callers.Duplicates() }
 
-// locate gives a caller its listed address. A member may advertise another one, and is then recognised by its id.
-func (m *Manager) locate(c clonecheck.Caller) clonecheck.Caller {
+// withListedAddress gives a caller its listed address. A member may advertise another one, and is then recognised by its id.
+func (m *Manager) withListedAddress(c clonecheck.Caller) clonecheck.Caller {
 	if slices.Contains(m.o.Peers, c.Address) {
 		return c
 	}
 	if listed := m.callers.AddressOf(c.NodeID, m.o.Peers); listed != "" {
 		c.Address = listed
 	} else {
-		c.Outside = true
+		c.Unlisted = true
 	}
 	return c
 }
 
 // checkProcess refuses each call of a duplicate, and the candidacy of a process that does not count.
 func (m *Manager) checkProcess(ctx context.Context, r epoch.PromiseRequest) error {
-	c := m.locate(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Process: r.Process, Source: r.From})
-	if c.Outside || c.Process == 0 {
+	c := m.withListedAddress(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Process: r.Process, Source: r.From})
+	if c.Unlisted || c.Process == 0 {
 		return nil
 	}
 	var verdict clonecheck.Verdict
 	switch {
 	case r.Epoch.Number > 0:
-		verdict = m.callers.Check(ctx, c, m.set.identifyWait())
+		verdict = m.callers.Check(ctx, c, m.peers.identifyWait())
 	case m.o.Failover: // This node's own heartbeats ask the address.
-		verdict = m.callers.Known(c)
+		verdict = m.callers.CachedVerdict(c)
 	default:
-		verdict = m.callers.Screen(ctx, c, m.set.identifyWait())
+		verdict = m.callers.CheckDuplicate(ctx, c, m.peers.identifyWait())
 	}
 	if verdict == clonecheck.Listed {
-		m.identity.reached.Store(true)
-		m.identity.note(c.Address, nil)
+		m.cloneStatus.calledByPeer.Store(true)
+		m.cloneStatus.observe(c.Address, nil)
 	}
 	return m.callers.Admit(c, verdict, r.Epoch.Number > 0)
 }
 
 // identifyFollower returns the process that asks for a link, and the verdict on it.
 func (m *Manager) identifyFollower(ctx context.Context, r epoch.FollowRequest) (clonecheck.Caller, clonecheck.Verdict) {
-	c := m.locate(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Source: r.From})
+	c := m.withListedAddress(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Source: r.From})
 	if r.Identifies && r.NodeID != m.o.NodeID && m.checkCaller(r.Cluster, r.BrokerName) == nil {
 		c.Process = r.Process
 	}
-	return c, m.callers.Check(ctx, c, m.set.identifyWait())
+	return c, m.callers.Check(ctx, c, m.peers.identifyWait())
 }
 
-// watchVerdict ends the link of a slave that has begun or ceased to count. The slave then asks again.
-func (m *Manager) watchVerdict(ctx context.Context, f *follower) {
+// watchFollowerIdentity ends the link of a slave that has begun or ceased to count. The slave then asks again.
+func (m *Manager) watchFollowerIdentity(ctx context.Context, f *follower) {
 	for pause := (backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pause.Wait(ctx); {
-		verdict := m.callers.Check(ctx, f.caller, m.set.identifyWait())
+		verdict := m.callers.Check(ctx, f.caller, m.peers.identifyWait())
 		if verdict == clonecheck.Duplicate || (verdict == clonecheck.Absent) != (f.verdict == clonecheck.Absent) {
 			f.revoke(ErrReplaced)
 			return
@@ -149,14 +149,14 @@ func (m *Manager) watchVerdict(ctx context.Context, f *follower) {
 	}
 }
 
-// showAbsence sets what Status says of a slave that does not answer at its address. A nil refusal removes that.
-func (m *Manager) showAbsence(nodeID int64, refusal *errdefs.Error) {
+// showUnreachableSlave sets what Status says of a slave that does not answer at its address. A nil refusal removes that.
+func (m *Manager) showUnreachableSlave(nodeID int64, refusal *errdefs.Error) {
 	m.update(func(s *State) {
 		absent := map[int64]string{} // Callers of State have the old map.
-		maps.Copy(absent, s.Absent)
+		maps.Copy(absent, s.AbsentSlaves)
 		if delete(absent, nodeID); refusal != nil {
 			absent[nodeID] = refusal.Remedy
 		}
-		s.Absent = absent
+		s.AbsentSlaves = absent
 	})
 }

@@ -57,7 +57,7 @@ func TestACloneOfAStoppedSlaveConfirmsNothing(t *testing.T) {
 		copied := slave.clone()
 		copied.start()
 		c.until("the copy follows", func() bool {
-			return master.m.State().Absent[1] != "" && copied.m.State().Upstream.NotReached
+			return master.m.State().AbsentSlaves[1] != "" && copied.m.State().Upstream.NotReached
 		})
 		if c.confirms() != nil {
 			t.Fatal("the copy has confirmed a put")

@@ -22,7 +22,7 @@ type (
 	// followCall asks for a link, followerLeft ends it.
 	followCall struct {
 		request  epoch.FollowRequest
-		tail     epoch.Tail
+		tail     epoch.TailComparison
 		follower *follower
 
 		answer epoch.FollowAnswer
@@ -32,14 +32,14 @@ type (
 	holdCall struct {
 		request *epoch.DrainRequest
 
-		hold *hold
+		hold *putHold
 	}
-	holdEnded struct{ hold *hold }
+	holdEnded struct{ hold *putHold }
 	// promoteCall makes the node a master that does not accept writes yet, unless its lineage has changed since seen.
 	promoteCall struct {
 		seen     epoch.Lineage
 		decision epoch.LeadDecision
-		order    *order
+		order    *promotion
 		caller   trace.SpanContext
 	}
 	// operatorLeft takes the force from a promotion that is waited for no longer.
@@ -54,11 +54,11 @@ type (
 	// siteCall has the actor act on the generation. With seize this site takes the next generation, with join it copies
 	// the other site, and the note of a node there may ask for the next generation.
 	siteCall struct {
-		seize, join bool
-		note        epoch.SiteNote
+		force, join bool
+		report      epoch.SiteReport
 	}
 	// demoteCall makes the node a slave.
-	demoteCall struct{ result Demoted }
+	demoteCall struct{ result DemoteResult }
 )
 
 // Reports of the task of a master.
@@ -67,23 +67,23 @@ type (
 	leadQuery struct{ state epoch.LeadState }
 	// candidacy is about to ask the peers to promise key. The node itself had promised seen.
 	candidacy struct{ seen, key epochs.Key }
-	// won may begin, or resume, the epoch of decision on a log that is durable up to end.
-	won struct {
+	// leadershipWon may begin, or resume, the epoch of decision on a log that is durable up to end.
+	leadershipWon struct {
 		decision  epoch.LeadDecision
 		end       int64
 		unreached []string // peers that a master has not asked before it resumes
 		// See epoch.Takeover.
 		forced, allComplete bool
-		survivors           epoch.Forced
+		survivors           epoch.ForcedPromotion
 	}
-	// blocked cannot accept writes yet.
-	blocked struct{ reason, remedy string }
-	// yielded does not become master by its start.
-	yielded struct{}
-	// polled has the states of a writable master's peers.
-	polled struct{ round round }
-	// flushesFirst confirms only what it has flushed from now on, or is about to end that.
-	flushesFirst struct{ on bool }
+	// writesBlocked cannot accept writes yet.
+	writesBlocked struct{ reason, remedy string }
+	// stepDownDecided does not become master by its start.
+	stepDownDecided struct{}
+	// peersPolled has the states of a writable master's peers.
+	peersPolled struct{ round pollResult }
+	// syncFlushChange confirms only what it has flushed from now on, or is about to end that.
+	syncFlushChange struct{ on bool }
 )
 
 // Reports of a task that follows or copies.
@@ -98,8 +98,8 @@ type (
 	promiseLearned struct{ key epochs.Key }
 	// historyChanges is about to truncate the log, or to take another list of epochs. With reset it empties the log.
 	historyChanges struct{ reset bool }
-	// linked is about to append what the upstream sends; path is what that named. linkEnded has stopped to.
-	linked struct {
+	// linkStarted is about to append what the upstream sends; path is what that named. linkEnded has stopped to.
+	linkStarted struct {
 		next epoch.Lineage
 		path []int64
 	}

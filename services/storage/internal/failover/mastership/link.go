@@ -33,8 +33,8 @@ type Gap struct {
 	At       time.Time
 }
 
-// neverMaster is the remedy of ErrNoUpstream where no log has begun.
-const neverMaster = "no node that responded has any history: start the one whose config makes it master (brokerRole SYNC_MASTER or ASYNC_MASTER); " +
+// remedyNoHistory is the remedy of ErrNoUpstream where no log has begun.
+const remedyNoHistory = "no node that responded has any history: start the one whose config makes it master (brokerRole SYNC_MASTER or ASYNC_MASTER); " +
 	"where no config does, `tandemctl promote NODE` makes a node the first master"
 
 // Errors.
@@ -45,8 +45,8 @@ var (
 	ErrNoUpstream = errdefs.New(errdefs.Unavailable, "NO_OPEN_MASTER", "no writable master is known").
 			WithRemedy("look at the peers with `tandemctl status`: start the master, or what it waits for; only if it will not come back, " +
 			"`tandemctl promote NODE` for the best of the others")
-	// ErrForgotten: too few peers have responded for a node without a promise to follow.
-	ErrForgotten = errdefs.New(errdefs.Unavailable, "TOO_FEW_PEERS_HEARD",
+	// ErrTooFewPeers: too few peers have responded for a node without a promise to follow.
+	ErrTooFewPeers = errdefs.New(errdefs.Unavailable, "TOO_FEW_PEERS_HEARD",
 		"an empty node follows only after enough of its peers have responded").
 		WithRemedy("start more of the nodes in ha.peers, or remove those that are lost for good from that list")
 	// ErrLegacyEpochs: a log with epochs cannot continue under a master that has none.

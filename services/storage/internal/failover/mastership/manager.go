@@ -25,63 +25,63 @@ type Manager struct {
 	log        Log
 	links      Links
 	acks       Acks // what confirms a put: links, or in a pair also a master that is alone
-	set        peerSet
+	peers      peerSet
 	replicator Replicator
-	saved      *statefile.File
-	sums       Checksums
+	files      *statefile.File
+	checksums  Checksums
 	slog       *slog.Logger
 	metrics    instruments
 	sites      *SiteController
 
-	// process is a random number. It distinguishes this node from one started on a copy of its folder and settings.
-	process   uint64
-	callers   *clonecheck.Register
-	identity  identity
-	witnesses witnesses
-	clocks    clocks
-	promoting atomic.Bool
+	// processID is a random number. It distinguishes this node from one started on a copy of its folder and settings.
+	processID    uint64
+	callers      *clonecheck.Registry
+	cloneStatus  cloneStatus
+	witnessCheck witnessCloneCheck
+	clocks       peerClocks
+	promoting    atomic.Bool
 
-	inbox chan envelope
-	ticks syncx.Wakeup   // the Elector knows something new
-	beats []syncx.Wakeup // by peer: a heartbeat is due
-	ended chan struct{}  // closed when Run has returned
+	inbox        chan envelope
+	ticks        syncx.Wakeup   // the Elector knows something new
+	heartbeatDue []syncx.Wakeup // by peer: a heartbeat is due
+	ended        chan struct{}  // closed when Run has returned
 
-	witnessBeat syncx.Wakeup // a heartbeat to the witness is due
-	goesAlone   syncx.Wakeup // the master is alone
+	witnessDue  syncx.Wakeup // a heartbeat to the witness is due
+	soloStarted syncx.Wakeup // the master is alone
 
-	gate    sync.RWMutex // held for reading during an append
-	refusal atomic.Pointer[errdefs.Error]
-	epochID atomic.Uint64
-	// handedOver is when this node last became the master in a planned change. It is nil if it never has.
-	handedOver atomic.Pointer[time.Time]
+	appendGate sync.RWMutex // held for reading during an append
+	putRefusal atomic.Pointer[errdefs.Error]
+	epochID    atomic.Uint64
+	// handedOverAt is when this node last became the master in a planned change. It is nil if it never has.
+	handedOverAt atomic.Pointer[time.Time]
 
 	mu       sync.Mutex // guards the following three; never held while waiting
 	st       State
 	nextRole syncx.Broadcast // see NextRole
 	elector  *epoch.Elector  // nil without ha.failover
 
-	opening       loglevel.Failure // of a master that does not accept writes yet
+	startFailure  loglevel.Failure // of a master that does not accept writes yet
 	tracedPromise atomic.Pointer[promiseTrace]
 	linkFailures  map[string]bool // owned by the task; see isNewLinkOutcome
 
 	// Owned by the actor.
-	lin         epoch.Lineage
-	led         epochs.Key // the last epoch of which this node is known to have been master
-	writable    bool
-	begun       int64 // end of the log when this process last began to accept writes
-	clean       bool  // the last stop was clean, and nothing has happened since
-	task        *task
-	path        []int64 // node ids from this node to the master, while there is a link
-	lastPath    []int64 // of the last upstream
-	followers   map[int64]*follower
-	hold        *hold  // puts are held back though the node is a writable master
-	order       *order // a promotion that is under way
-	election    *election
-	change      trace.Span // of the election or the promotion; nil: there is none
-	master      master
-	refusedVote logOnce
-	oneCopy     loglevel.Failure
-	copies      epoch.PairStatus // at the last tick
+	lineage        epoch.Lineage
+	lastLedEpoch   epochs.Key // the last epoch of which this node is known to have been master
+	writable       bool
+	writeStart     int64 // end of the log when this process last began to accept writes
+	cleanStop      bool  // the last stop was clean, and nothing has happened since
+	task           *task
+	upstreamPath   []int64 // node ids from this node to the master, while there is a link
+	lastPath       []int64 // of the last upstream
+	followers      map[int64]*follower
+	hold           *putHold   // puts are held back though the node is a writable master
+	promotion      *promotion // a promotion that is under way
+	election       *election
+	changeSpan     trace.Span // of the election or the promotion; nil: there is none
+	master         knownMaster
+	refusedVote    logOnce
+	soloWarning    loglevel.Failure
+	lastPairStatus epoch.PairStatus // at the last tick
 }
 
 // Open reads the lineage, takes stock of how the last run ended, and saves that: afterwards a second crash cannot hide
@@ -92,24 +92,24 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		return nil, err
 	}
 	m := &Manager{
-		o: o, log: log, links: links, set: o.set(calls), sums: NewChecksums(log), saved: statefile.New(o.FS, o.Root),
+		o: o, log: log, links: links, peers: o.newPeerSet(calls), checksums: NewChecksums(log), files: statefile.New(o.FS, o.Root),
 		slog:  o.Log.With("component", "role"),
-		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, clean: o.Recovery.Clean,
-		replicator: replicator, process: randomID(), ticks: syncx.NewWakeup(), st: State{upstreamID: epoch.None},
-		acks: links, witnessBeat: syncx.NewWakeup(), goesAlone: syncx.NewWakeup(), linkFailures: map[string]bool{},
+		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.Clean,
+		replicator: replicator, processID: randomID(), ticks: syncx.NewWakeup(), st: State{upstreamID: epoch.None},
+		acks: links, witnessDue: syncx.NewWakeup(), soloStarted: syncx.NewWakeup(), linkFailures: map[string]bool{},
 	}
 	if o.Pair != nil {
 		m.acks = o.Pair.Acks
 	}
-	m.set.Related = m.checkRelated
-	m.identifyCalls(calls)
+	m.peers.CheckSameLog = m.checkSameLog
+	m.setUpCloneCheck(calls)
 	m.sites = &SiteController{
-		node: m, o: o, log: log, links: links, saved: m.saved, slog: m.slog,
-		callers: m.callers, identity: &m.identity, promoting: &m.promoting, mu: &m.mu, st: &m.st,
-		news: syncx.NewWakeup(), firstCallsDone: make(chan struct{}),
+		node: m, o: o, log: log, links: links, files: m.files, slog: m.slog,
+		callers: m.callers, cloneStatus: &m.cloneStatus, promoting: &m.promoting, mu: &m.mu, st: &m.st,
+		reviewDue: syncx.NewWakeup(), firstCallsDone: make(chan struct{}),
 	}
-	m.set.Peers = sitePeers{m.set.Peers, m.sites}
-	m.sites.set = m.set
+	m.peers.Peers = sitePeers{m.peers.Peers, m.sites}
+	m.sites.peers = m.peers
 	next, err := m.load()
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	if err := m.saveStart(next); err != nil {
 		return nil, err
 	}
-	if err := m.sites.loadSite(); err != nil {
+	if err := m.sites.loadRecord(); err != nil {
 		return nil, err
 	}
 	m.loadForced()
@@ -125,13 +125,13 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		m.sites.loadPromotion()
 	}
 	if next.Role.Master() && next.Candidate.Number == 0 { // else a promotion was under way
-		m.led = next.Epochs.Last().Key()
+		m.lastLedEpoch = next.Epochs.Last().Key()
 	}
 	m.update(func(s *State) { s.Reason, s.Remedy = reasonStarting, "wait, or look at Status again" })
 	if o.Failover {
-		m.elector = epoch.NewElector(o.failover(), m.self())
+		m.elector = epoch.NewElector(o.electorConfig(), m.electorInput())
 		for range o.Peers {
-			m.beats = append(m.beats, syncx.NewWakeup())
+			m.heartbeatDue = append(m.heartbeatDue, syncx.NewWakeup())
 		}
 	}
 	m.metrics, err = newInstruments(o.Meter, m)
@@ -151,7 +151,7 @@ func (m *Manager) load() (epoch.Lineage, error) {
 	if m.o.Failover {
 		boot.Peers, boot.Witness = epoch.PeersHash(m.o.Peers), m.o.Pair != nil
 	}
-	l, found, backup, err := m.saved.Read()
+	l, found, backup, err := m.files.Read()
 	if err != nil {
 		return l, err
 	}
@@ -169,9 +169,9 @@ func (m *Manager) load() (epoch.Lineage, error) {
 		}
 	}
 	if lost := m.o.Recovery.Lost; lost > 0 {
-		l.Held = max(l.Held, boot.End+lost)
+		l.DurableEnd = max(l.DurableEnd, boot.End+lost)
 	}
-	l = epoch.Booted(l, boot)
+	l = epoch.AfterBoot(l, boot)
 	if l.Role.Master() != m.o.Role.Master() && !m.o.Failover {
 		m.slog.Info("the saved role holds, not the configured one; promote or demote to change it",
 			"role", l.Role.String(), "configured", m.o.Role.String())
@@ -187,35 +187,35 @@ func (m *Manager) load() (epoch.Lineage, error) {
 // nothing, accepts no writes and follows no node.
 func (m *Manager) saveStart(next epoch.Lineage) error {
 	err := m.save(next)
-	if err == nil || m.o.Recovery.Clean || m.o.Recovery.Lost > 0 || !m.saved.SaveOptional(err) {
+	if err == nil || m.o.Recovery.Clean || m.o.Recovery.Lost > 0 || !m.files.CanStartUnsaved(err) {
 		return err
 	}
 	m.slog.Warn("the disk is full: until there is space this node neither accepts writes nor follows", "error", err)
-	m.takes(next)
+	m.setLineage(next)
 	return nil
 }
 
 // save makes next durable, then current. After an error the file may hold either, and the old one stays current:
 // everything that next was to allow is left undone and tried again.
 func (m *Manager) save(next epoch.Lineage) error {
-	next.Held = max(next.Held, m.log.Flushed().Load())
+	next.DurableEnd = max(next.DurableEnd, m.log.Flushed().Load())
 	next.Cluster, next.BrokerName, next.FileSize = m.o.Cluster, m.o.BrokerName, m.log.FileSize()
 	begun := time.Now()
-	if err := m.saved.Write(next); err != nil {
+	if err := m.files.Write(next); err != nil {
 		return err
 	}
-	m.consult(func(e *epoch.Elector, s epoch.Self) { e.SavedIn(s, s.Now.Sub(begun)) })
-	m.takes(next)
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObserveSaveTime(s, s.Now.Sub(begun)) })
+	m.setLineage(next)
 	return nil
 }
 
-// takes makes next current. A master that becomes a slave refuses puts from the same moment on: setWritable comes only
+// setLineage makes next current. A master that becomes a slave refuses puts from the same moment on: setWritable comes only
 // after the appends that are under way.
-func (m *Manager) takes(next epoch.Lineage) {
-	if m.lin.Role != next.Role && m.lin.Role != epoch.RoleUnset {
-		m.slog.Info("role saved", "role", next.Role.String(), "was", m.lin.Role.String())
+func (m *Manager) setLineage(next epoch.Lineage) {
+	if m.lineage.Role != next.Role && m.lineage.Role != epoch.RoleUnset {
+		m.slog.Info("role saved", "role", next.Role.String(), "was", m.lineage.Role.String())
 	}
-	m.lin = next
+	m.lineage = next
 	m.update(func(s *State) {
 		s.Role, s.Lineage = next.Role, next
 		if s.Writable && !s.Role.Master() {

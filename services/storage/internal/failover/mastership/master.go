@@ -19,8 +19,8 @@ func (m *Manager) runMaster(ctx context.Context, begun int64) {
 	wg.Go(func() { m.completeChange(traced, begun) })
 	wg.Go(func() {
 		advanceReadable(ctx, m.log, m.acks, epoch.Progress{
-			Required: m.o.Required, OwnStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.o.SyncFlush,
-			Sync: l.Role == epoch.RoleSyncMaster && m.o.Required > 0, Refuse: m.o.RefuseWithoutReplicas,
+			Required: m.o.Required, EpochStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.o.SyncFlush,
+			Sync: l.Role == epoch.RoleSyncMaster && m.o.Required > 0, NeedsReplicas: m.o.RefuseWithoutReplicas,
 		})
 	})
 	if m.o.Pair != nil {
@@ -36,11 +36,11 @@ func (m *Manager) runMaster(ctx context.Context, begun int64) {
 // watchPeers polls the peers for a newer master, which does not contact this one by itself. It returns when the epoch
 // is over.
 func (m *Manager) watchPeers(ctx context.Context) {
-	t := time.NewTicker(watchEvery)
+	t := time.NewTicker(peerPollInterval)
 	defer t.Stop()
 	for ctx.Err() == nil {
-		_ = m.send(ctx, polled{m.sites.claiming().Poll(ctx)}) // tried again with the next answers
-		if !m.State().leads {
+		_ = m.send(ctx, peersPolled{m.sites.peersWithClaim().Poll(ctx)}) // tried again with the next answers
+		if !m.State().isLeader {
 			return
 		}
 		select {
@@ -50,22 +50,22 @@ func (m *Manager) watchPeers(ctx context.Context) {
 	}
 }
 
-// watch takes what the peers of a writable master say of newer epochs, of its own one, and of ha.required.
-func (m *Manager) watch(states []epoch.PeerState) error {
-	m.sites.learnRivals(states)
+// applyPeerStates takes what the peers of a writable master say of newer epochs, of its own one, and of ha.required.
+func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
+	m.sites.learnDivergentMasters(states)
 	replaced := false
-	m.consult(func(e *epoch.Elector, s epoch.Self) { replaced = e.WitnessOutranks(s) })
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { replaced = e.WitnessOutranks(s) })
 	switch {
-	case replaced, epoch.Outranked(m.lin, states):
-		return m.yield()
-	case !m.o.Failover && len(states) == 0 && m.identity.refusal() != nil: // A copy has started while it was cut off.
-		return m.yield()
-	case epoch.Contested(m.lin, states):
+	case replaced, epoch.Outranked(m.lineage, states):
+		return m.stepDownToSlave()
+	case !m.o.Failover && len(states) == 0 && m.cloneStatus.refusal() != nil: // A copy has started while it was cut off.
+		return m.stepDownToSlave()
+	case epoch.HasEpochConflict(m.lineage, states):
 		return m.stopWrites(epoch.ReasonEpochConflict, epoch.RemedyEpochConflict)
 	}
-	next := epoch.Watched(m.lin, m.o.Required, m.set.N(), states, m.everywhere())
+	next := epoch.AfterPeerPoll(m.lineage, m.o.Required, m.peers.Size(), states, m.allPeersCaughtUp())
 	if m.o.Pair == nil {
-		next = epoch.Unwitnessed(next, m.set.N(), states, m.everywhere())
+		next = epoch.AfterWitnessRemoval(next, m.peers.Size(), states, m.allPeersCaughtUp())
 	}
 	other := map[int64]int{}
 	for _, h := range states {
@@ -74,25 +74,27 @@ func (m *Manager) watch(states []epoch.PeerState) error {
 		}
 	}
 	m.update(func(s *State) { s.OtherRequired = other })
-	if next.Required == m.lin.Required && next.Elected == m.lin.Elected {
+	if next.Required == m.lineage.Required && next.Elected == m.lineage.Elected {
 		return nil
 	}
-	was := m.lin.Required
+	was := m.lineage.Required
 	if err := m.save(next); err != nil {
 		return err
 	}
-	if next.Required.Least != was.Least || next.Required.Most != was.Most {
-		m.slog.Info("ha.required in force", "least", next.Required.Least, "most", next.Required.Most, "configured", m.o.Required)
+	if next.Required.Min != was.Min || next.Required.Max != was.Max {
+		m.slog.Info("ha.required in force", "least", next.Required.Min, "most", next.Required.Max, "configured", m.o.Required)
 	}
 	return nil
 }
 
-// everywhere reports whether all peers have what was confirmed before this master began with its own configuration.
-func (m *Manager) everywhere() bool { return m.links.Acked(len(m.o.Peers)).Load() >= m.begun }
+// allPeersCaughtUp reports whether all peers have what was confirmed before this master began with its own configuration.
+func (m *Manager) allPeersCaughtUp() bool {
+	return m.links.Acked(len(m.o.Peers)).Load() >= m.writeStart
+}
 
 // stopWrites ends the epoch of a node that keeps the role of a master.
 func (m *Manager) stopWrites(reason, remedy string) error {
-	next := m.lin
+	next := m.lineage
 	next.Writable = false
 	if err := m.save(next); err != nil {
 		return err

@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	callTimeout = 3 * time.Second  // of a call to a peer
-	promiseMost = 24 * time.Second // that a master which starts or is promoted waits for promises
-	sumTimeout  = 30 * time.Second // of a RangeChecksum call
-	watchEvery  = 5 * time.Second  // between a writable master's polls of its peers
-	catchUpWait = 5 * time.Second  // for a node to be promoted to get close to the writable master
-	drainWait   = 2 * time.Second  // for waiting puts to end, and for the promoted node to have the rest
-	promoteWait = 10 * time.Second // for a promoted node to accept writes
-	stallAfter  = 30 * time.Second // without progress a link is called stalled
+	callTimeout      = 3 * time.Second  // of a call to a peer
+	maxPromiseWait   = 24 * time.Second // that a master which starts or is promoted waits for promises
+	checksumTimeout  = 30 * time.Second // of a RangeChecksum call
+	peerPollInterval = 5 * time.Second  // between a writable master's polls of its peers
+	catchUpWait      = 5 * time.Second  // for a node to be promoted to get close to the writable master
+	drainWait        = 2 * time.Second  // for waiting puts to end, and for the promoted node to have the rest
+	promoteWait      = 10 * time.Second // for a promoted node to accept writes
+	stallAfter       = 30 * time.Second // without progress a link is called stalled
 )
 
 // Recovery is what the recovery of the log found.
@@ -78,12 +78,12 @@ type Options struct {
 	Failover                      bool
 	Priority                      int
 	FailoverTimeout, FlushTimeout time.Duration
-	// Lookout shows the death of a peer. If it is nil, only silence does.
-	Lookout Lookout
+	// DeathDetector shows the death of a peer. If it is nil, only silence does.
+	DeathDetector DeathDetector
 	// Sites is zero unless the group knows its standby.
-	Sites Sites
+	Sites SiteOptions
 	// Pair is nil unless the group is a pair with a witness. It needs Failover.
-	Pair *Pair
+	Pair *PairOptions
 	// ConfigSync returns the state of the config sync node beside this one, without waiting; nil: there is none.
 	ConfigSync func() epoch.ConfigSync
 	// AwaitCoordinator waits until that node coordinates consumers in an epoch, or until ctx ends. It may be nil.
@@ -98,7 +98,7 @@ type Options struct {
 	Seeder    Seeder    // may be nil
 	Retention Retention // may be nil
 
-	HoldMost time.Duration // that a master holds puts back, 30 s
+	MaxHoldTime time.Duration // that a master holds puts back, 30 s
 
 	NewID  func() uint64
 	Log    *slog.Logger
@@ -110,7 +110,7 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	o.StartWait = cmp.Or(o.StartWait, 3*time.Second)
-	o.HoldMost = cmp.Or(o.HoldMost, 30*time.Second)
+	o.MaxHoldTime = cmp.Or(o.MaxHoldTime, 30*time.Second)
 	o.MaxFrame = cmp.Or(o.MaxFrame, 256<<10)
 	o.FailoverTimeout = cmp.Or(o.FailoverTimeout, 3*time.Second)
 	o.FlushTimeout = cmp.Or(o.FlushTimeout, 5*time.Second)
@@ -157,19 +157,19 @@ func (o Options) validate() error {
 	return nil
 }
 
-func (o Options) set(p Peers) peerSet {
+func (o Options) newPeerSet(p Peers) peerSet {
 	timeout := callTimeout
 	if o.Failover { // a silent peer must not hold up a slave for as long as its master waits for it
-		timeout = min(timeout, o.failover().Round())
+		timeout = min(timeout, o.electorConfig().Round())
 	}
 	return peerSet{
-		Peers: p, Others: o.Peers, Timeout: timeout, Seen: new(sync.Map),
-		Self: epoch.PromiseRequest{Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.confirmedBy()},
+		Peers: p, Addresses: o.Peers, Timeout: timeout, SeenIDs: new(sync.Map),
+		Request: epoch.PromiseRequest{Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.requiredAcks()},
 	}
 }
 
-// confirmedBy returns how many slaves confirm a put of this node as master; 0: it promises none.
-func (o Options) confirmedBy() int {
+// requiredAcks returns how many slaves confirm a put of this node as master; 0: it promises none.
+func (o Options) requiredAcks() int {
 	if o.MasterRole == epoch.RoleSyncMaster {
 		return o.Required
 	}
@@ -179,13 +179,13 @@ func (o Options) confirmedBy() int {
 func (o Options) backoff() backoff.Backoff {
 	b := backoff.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 	if o.Failover { // a master waits for its slaves for FailoverTimeout only
-		b.Max = min(b.Max, 2*o.failover().Interval())
+		b.Max = min(b.Max, 2*o.electorConfig().Interval())
 	}
 	return b
 }
 
-func (o Options) failover() epoch.Failover {
-	f := epoch.Failover{
+func (o Options) electorConfig() epoch.ElectorConfig {
+	f := epoch.ElectorConfig{
 		NodeID: o.NodeID, Peers: o.Peers, Required: o.Required, Priority: o.Priority,
 		Timeout: o.FailoverTimeout, StallTimeout: o.FlushTimeout, Jitter: rand.N[time.Duration],
 	}

@@ -41,7 +41,7 @@ func newInstruments(meter metric.Meter, m *Manager) (instruments, error) {
 		func() int64 { return m.State().Lineage.Epochs.Last().Epoch })
 	set.Gauge("storage.role.open", "{master}", "1 on a writable master, else 0.",
 		func() int64 { return instrument.OneIf(m.State().Writable && !m.o.Sites.Drill) })
-	m.sites.measureSites(set)
+	m.sites.registerGauges(set)
 	count := func(name, unit, about string, labels ...string) counter {
 		return counter{set.Counter(name, unit, about), labels}
 	}

@@ -19,8 +19,8 @@ const (
 	leavePause = 10 * time.Millisecond
 )
 
-// Pair is what a node needs whose pair has a witness.
-type Pair struct {
+// PairOptions is what a node needs whose pair has a witness.
+type PairOptions struct {
 	// Address is the witness's gRPC address, and Consult calls it.
 	Address string
 	Consult func(ctx context.Context, addr string, r epoch.WitnessRequest) (epoch.WitnessAnswer, error)
@@ -40,21 +40,21 @@ type PairAcks interface {
 
 // PairStatus says what the node knows of its witness; false without one.
 func (m *Manager) PairStatus() (p epoch.PairStatus, on bool) {
-	m.consult(func(e *epoch.Elector, s epoch.Self) { p = e.PairStatus(s) })
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { p = e.PairStatus(s) })
 	return p, m.o.Pair != nil
 }
 
-// beatWitness sends the heartbeats to the witness, which carry a master's requests.
-func (m *Manager) beatWitness(ctx context.Context) {
+// heartbeatWitness sends the heartbeats to the witness, which carry a master's requests.
+func (m *Manager) heartbeatWitness(ctx context.Context) {
 	var failure loglevel.Failure
 	for {
 		select {
-		case <-m.witnessBeat:
+		case <-m.witnessDue:
 		case <-ctx.Done():
 			return
 		}
 		var r epoch.WitnessRequest
-		m.consult(func(e *epoch.Elector, s epoch.Self) { r = e.WitnessRequest(s) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { r = e.WitnessRequest(s) })
 		reason, remedy := m.askWitness(ctx, r, m.elector.Round())
 		switch {
 		case ctx.Err() != nil:
@@ -64,7 +64,7 @@ func (m *Manager) beatWitness(ctx context.Context) {
 			m.slog.Log(ctx, failure.Failed(reason), "witness does not respond",
 				"witness", m.o.Pair.Address, "reason", reason, "remedy", remedy)
 		}
-		m.review()
+		m.refreshServing()
 	}
 }
 
@@ -76,11 +76,11 @@ func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest, most t
 	r.Cluster, r.BrokerName = m.o.Cluster, m.o.BrokerName
 	a, err := m.callWitness(ctx, r)
 	if err == nil {
-		m.consult(func(e *epoch.Elector, s epoch.Self) { e.ObserveWitness(s, sent, a) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.ObserveWitness(s, sent, a) })
 		return "", ""
 	}
 	reason, remedy = witnessFailure(err)
-	m.consult(func(e *epoch.Elector, _ epoch.Self) { e.MissedWitness(reason, remedy) })
+	m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { e.MissedWitness(reason, remedy) })
 	return reason, remedy
 }
 
@@ -94,49 +94,49 @@ func witnessFailure(err error) (reason, remedy string) {
 	case e != nil && slices.Contains(refusals, e.Reason):
 		return e.Reason, e.Remedy
 	case errdefs.ClassOf(err) == errdefs.Unauthenticated, errdefs.ClassOf(err) == errdefs.PermissionDenied:
-		return epoch.ReasonNoWitness, "it does not accept this node: give both the same rights.keyFile (" + brief(err) + ")"
+		return epoch.ReasonNoWitness, "it does not accept this node: give both the same rights.keyFile (" + summarizeError(err) + ")"
 	case errdefs.ClassOf(err) == errdefs.Unimplemented:
 		return epoch.ReasonNoWitness, "it is no storage, or of an older release: correct ha.witness, or upgrade it"
 	}
-	return epoch.ReasonNoWitness, "start it, and let this node reach it, with TLS on both or on neither (" + brief(err) + ")"
+	return epoch.ReasonNoWitness, "start it, and let this node reach it, with TLS on both or on neither (" + summarizeError(err) + ")"
 }
 
-// steer lets the Elector move a master between two copies and one. m.mu is held.
-func (m *Manager) steer(e *epoch.Elector, s epoch.Self) {
-	if e.Steer(s) {
-		m.witnessBeat.Send()
+// updateSoloMode lets the Elector move a master between two copies and one. m.mu is held.
+func (m *Manager) updateSoloMode(e *epoch.Elector, s epoch.LocalState) {
+	if e.UpdateSoloMode(s) {
+		m.witnessDue.Send()
 	}
 	alone := e.Alone(s)
 	m.o.Pair.Acks.SetAlone(alone)
 	if alone {
-		m.goesAlone.Send()
+		m.soloStarted.Send()
 	}
 }
 
-// reportCopies logs how the copies of a master's puts have changed since the last tick.
-func (m *Manager) reportCopies() {
-	was := m.copies
-	m.copies, _ = m.PairStatus()
-	if !m.writable || !m.copies.Alone {
-		m.oneCopy.Worked()
+// logSoloChanges logs how the copies of a master's puts have changed since the last tick.
+func (m *Manager) logSoloChanges() {
+	was := m.lastPairStatus
+	m.lastPairStatus, _ = m.PairStatus()
+	if !m.writable || !m.lastPairStatus.Alone {
+		m.soloWarning.Worked()
 	}
-	switch is := m.copies; {
+	switch is := m.lastPairStatus; {
 	case !m.writable:
 	case is.Alone:
-		m.slog.Log(context.Background(), m.oneCopy.FailedWithin(m.warnAfter(0), ""), "confirms alone",
+		m.slog.Log(context.Background(), m.soloWarning.FailedWithin(m.warnAfter(0), ""), "confirms alone",
 			"remedy", "bring the slave back: until then messages have one copy")
 	case was.Alone:
 		m.slog.Info("waits for its slave again")
 	}
-	if m.writable && len(m.copies.Nodes) == 2 && len(was.Nodes) == 1 {
+	if m.writable && len(m.lastPairStatus.Nodes) == 2 && len(was.Nodes) == 1 {
 		m.slog.Info("has two copies again")
 	}
 }
 
-// takeUpRecord saves the id of a record that the witness has made for this master. The slave learns it on its link.
-func (m *Manager) takeUpRecord() {
-	next, changed := m.lin, false
-	m.consult(func(e *epoch.Elector, s epoch.Self) { next.Required.Witness, changed = e.DecideRecord(s) })
+// saveWitnessRecordID saves the id of a record that the witness has made for this master. The slave learns it on its link.
+func (m *Manager) saveWitnessRecordID() {
+	next, changed := m.lineage, false
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { next.Required.Witness, changed = e.DecideRecord(s) })
 	if changed && m.save(next) == nil {
 		m.slog.Info("the witness has a new record of this pair", "witness", m.o.Pair.Address)
 	}
@@ -149,42 +149,42 @@ func (m *Manager) limitAcks(alone bool, end int64) {
 		return
 	}
 	m.o.Pair.Acks.Limit(end)
-	m.goesAlone.Send()
+	m.soloStarted.Send()
 }
 
 // confirmAlone confirms what is on this master's disk whenever it is alone, until ctx or the epoch ends.
 func (m *Manager) confirmAlone(ctx context.Context, confirmed *watermark.Mark) {
 	for {
 		select {
-		case <-m.goesAlone:
-			m.flushFirst(ctx, confirmed)
+		case <-m.soloStarted:
+			m.confirmFlushed(ctx, confirmed)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// flushFirst confirms only what is flushed, also where a returning slave is faster, until the master waits for its
+// confirmFlushed confirms only what is flushed, also where a returning slave is faster, until the master waits for its
 // slave again. The lineage says so meanwhile, so that the node is complete after a loss of power. One flush serves all
 // puts that wait.
-func (m *Manager) flushFirst(ctx context.Context, confirmed *watermark.Mark) {
+func (m *Manager) confirmFlushed(ctx context.Context, confirmed *watermark.Mark) {
 	acks, l := m.o.Pair.Acks, m.State().Lineage
 	acks.Limit(m.log.Flushed().Load())
 	// A lineage that holds no byte yet is saved again with the first ones, or an empty commitlog/ would look complete.
-	for saved := l.SyncFlush && l.Held > 0; ; {
+	for saved := l.SyncFlush && l.DurableEnd > 0; ; {
 		flushed, err := m.log.FlushNow(ctx)
 		if err != nil {
 			return // the log reports its own failure
 		}
 		acks.Limit(flushed)
 		alone := false
-		m.consult(func(e *epoch.Elector, s epoch.Self) { alone = e.ConfirmAlone(s, flushed) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { alone = e.ConfirmAlone(s, flushed) })
 		switch {
 		case alone:
 			confirmed.Advance(flushed)
 			// Until this is saved, a loss of power only makes the node wait for its peer.
-			saved = saved || m.send(ctx, flushesFirst{true}) == nil && flushed > 0
-		case m.send(ctx, flushesFirst{false}) == nil:
+			saved = saved || m.send(ctx, syncFlushChange{true}) == nil && flushed > 0
+		case m.send(ctx, syncFlushChange{false}) == nil:
 			acks.Limit(watermark.Max)
 			return
 		}
@@ -198,24 +198,24 @@ func (m *Manager) flushFirst(ctx context.Context, confirmed *watermark.Mark) {
 func (m *Manager) askToBeElected(ctx context.Context, key epochs.Key, most time.Duration) {
 	var r epoch.WitnessRequest
 	would := false
-	m.consult(func(e *epoch.Elector, s epoch.Self) { r, would = e.ElectRequest(s, key) })
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { r, would = e.ElectRequest(s, key) })
 	if would {
 		m.askWitness(ctx, r, most)
 	}
 }
 
-// witnessed adds the word of the witness to what a node decides on.
-func (m *Manager) witnessed(state epoch.LeadState) epoch.LeadState {
-	m.consult(func(e *epoch.Elector, s epoch.Self) { state = e.Witnessed(s, state) })
+// withWitnessVote adds the word of the witness to what a node decides on.
+func (m *Manager) withWitnessVote(state epoch.LeadState) epoch.LeadState {
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.WithWitnessVote(s, state) })
 	return state
 }
 
-// leave announces the stop of this slave, and keeps confirming puts until its master has gone on alone.
-func (m *Manager) leave(ctx context.Context) {
+// awaitSoloMaster announces the stop of this slave, and keeps confirming puts until its master has gone on alone.
+func (m *Manager) awaitSoloMaster(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaveWait)
 	defer cancel()
-	for !m.State().leads {
-		h, err := m.set.Promise(ctx, m.o.Peers[0], m.request(epochs.Key{}))
+	for !m.State().isLeader {
+		h, err := m.peers.Promise(ctx, m.o.Peers[0], m.promiseRequest(epochs.Key{}))
 		if err != nil || !h.WritableMaster || h.Ballot.Alone || m.o.neverAlone || !backoff.Sleep(ctx, leavePause) {
 			return
 		}

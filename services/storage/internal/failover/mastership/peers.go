@@ -16,56 +16,56 @@ import (
 // peerSet is the nodes of ha.peers as one of them sees it.
 type peerSet struct {
 	Peers
-	// Others are the gRPC addresses of the other nodes.
-	Others []string
-	// Self is what this node says of itself when it asks.
-	Self epoch.PromiseRequest
+	// Addresses are the gRPC addresses of the other nodes.
+	Addresses []string
+	// Request is what this node says of itself when it asks.
+	Request epoch.PromiseRequest
 	// Timeout of a call.
 	Timeout time.Duration
-	// Seen are the node ids of Others that have responded, for Has.
-	Seen *sync.Map
-	// Related returns an error for the answer of a node with the log of another group; nil: there is no such check.
-	Related func(epoch.PeerState) error
+	// SeenIDs are the node ids of Others that have responded, for Has.
+	SeenIDs *sync.Map
+	// CheckSameLog returns an error for the answer of a node with the log of another group; nil: there is no such check.
+	CheckSameLog func(epoch.PeerState) error
 }
 
-// N is the size of the set, this node included.
-func (s peerSet) N() int { return len(s.Others) + 1 }
+// Size is the size of the set, this node included.
+func (s peerSet) Size() int { return len(s.Addresses) + 1 }
 
-// within returns the set with a Timeout of at most d.
-func (s peerSet) within(d time.Duration) peerSet {
+// withTimeout returns the set with a Timeout of at most d.
+func (s peerSet) withTimeout(d time.Duration) peerSet {
 	s.Timeout = min(s.Timeout, d)
 	return s
 }
 
-// round is what the peers said to one PromiseRequest.
-type round struct {
+// pollResult is what the peers said to one PromiseRequest.
+type pollResult struct {
 	Peers  []epoch.PeerState
 	From   []string // their addresses
 	silent []string // addresses of the others, with what was wrong
-	// omitting are the silent peers whose ha.peers lack this master. Their epochs do not depose the master.
-	omitting []string
+	// unlistedBy are the silent peers whose ha.peers lack this master. Their epochs do not depose the master.
+	unlistedBy []string
 }
 
 // Poll asks all peers for their state.
-func (s peerSet) Poll(ctx context.Context) round {
+func (s peerSet) Poll(ctx context.Context) pollResult {
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), s.Timeout)
 	defer cancel()
-	return s.ask(ctx, s.Self, func(round) {})
+	return s.askAll(ctx, s.Request, func(pollResult) {})
 }
 
-// ask sends req to all peers at once. After each answer it calls progress, which may end ctx, with those so far.
-func (s peerSet) ask(ctx context.Context, req epoch.PromiseRequest, progress func(round)) (r round) {
-	states := make([]epoch.PeerState, len(s.Others))
-	errs := slices.Repeat([]error{ErrSilent}, len(s.Others))
+// askAll sends req to all peers at once. After each answer it calls progress, which may end ctx, with those so far.
+func (s peerSet) askAll(ctx context.Context, req epoch.PromiseRequest, progress func(pollResult)) (r pollResult) {
+	states := make([]epoch.PeerState, len(s.Addresses))
+	errs := slices.Repeat([]error{ErrSilent}, len(s.Addresses))
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for i, addr := range s.Others {
+	for i, addr := range s.Addresses {
 		wg.Go(func() {
 			h, err := s.Promise(ctx, addr, req)
 			mu.Lock()
 			defer mu.Unlock()
 			states[i], errs[i] = h, err
-			r = s.sort(req, states, errs)
+			r = s.classifyAnswers(req, states, errs)
 			progress(r)
 		})
 	}
@@ -73,55 +73,55 @@ func (s peerSet) ask(ctx context.Context, req epoch.PromiseRequest, progress fun
 	return r
 }
 
-// sort parts the answers that count from the others.
-func (s peerSet) sort(req epoch.PromiseRequest, states []epoch.PeerState, errs []error) round {
-	ids := []int64{s.Self.NodeID}
-	var r round
+// classifyAnswers parts the answers that count from the others.
+func (s peerSet) classifyAnswers(req epoch.PromiseRequest, states []epoch.PeerState, errs []error) pollResult {
+	ids := []int64{s.Request.NodeID}
+	var r pollResult
 	for i, h := range states {
 		err := errs[i]
 		if err == nil {
 			err = s.check(h)
 		}
 		if err == nil && h.Unlisted && req.Claim.Epoch.Number > 0 {
-			r.omitting, err = append(r.omitting, s.Others[i]), errNotListed
+			r.unlistedBy, err = append(r.unlistedBy, s.Addresses[i]), errNotListed
 		}
 		if err == nil && slices.Contains(ids, h.NodeID) {
 			err = fmt.Errorf("its node id %d is taken", h.NodeID)
 		}
 		if err != nil {
-			r.silent = append(r.silent, fmt.Sprintf("%s (%s)", s.Others[i], brief(err)))
+			r.silent = append(r.silent, fmt.Sprintf("%s (%s)", s.Addresses[i], summarizeError(err)))
 			continue
 		}
 		ids = append(ids, h.NodeID)
-		if s.Seen != nil {
-			s.Seen.Store(h.NodeID, true)
+		if s.SeenIDs != nil {
+			s.SeenIDs.Store(h.NodeID, true)
 		}
-		r.Peers, r.From = append(r.Peers, h), append(r.From, s.Others[i])
+		r.Peers, r.From = append(r.Peers, h), append(r.From, s.Addresses[i])
 	}
 	return r
 }
 
 // check returns why an answer does not count.
 func (s peerSet) check(h epoch.PeerState) error {
-	if err := h.Check(); err != nil || s.Related == nil {
+	if err := h.Check(); err != nil || s.CheckSameLog == nil {
 		return err
 	}
-	return s.Related(h)
+	return s.CheckSameLog(h)
 }
 
 // Has reports whether the node with this address and id is a member of the set. A member that uses another address is
 // recognised by its id once it has responded. Has polls the peers for a third of Timeout, as the node waits for an
 // answer meanwhile.
 func (s peerSet) Has(ctx context.Context, addr string, id int64) bool {
-	if len(s.Others) == 0 || slices.Contains(s.Others, addr) {
+	if len(s.Addresses) == 0 || slices.Contains(s.Addresses, addr) {
 		return true
 	}
-	if _, seen := s.Seen.Load(id); seen {
+	if _, seen := s.SeenIDs.Load(id); seen {
 		return true
 	}
 	s.Timeout /= 3
 	s.Poll(ctx)
-	_, seen := s.Seen.Load(id)
+	_, seen := s.SeenIDs.Load(id)
 	return seen
 }
 
@@ -148,22 +148,22 @@ func (s peerSet) WaitJoined(ctx context.Context, has bool, addr string, id int64
 }
 
 // Master returns the address of the writable master with the newest epoch, "" when there is none.
-func (r round) Master() string {
-	if i := r.master(); i >= 0 {
+func (r pollResult) Master() string {
+	if i := r.masterIndex(); i >= 0 {
 		return r.From[i]
 	}
 	return ""
 }
 
 // MasterEnd returns its end, bytes.
-func (r round) MasterEnd() int64 {
-	if i := r.master(); i >= 0 {
+func (r pollResult) MasterEnd() int64 {
+	if i := r.masterIndex(); i >= 0 {
 		return r.Peers[i].End
 	}
 	return 0
 }
 
-func (r round) master() int {
+func (r pollResult) masterIndex() int {
 	best := -1
 	for i, h := range r.Peers {
 		if h.WritableMaster && (best < 0 || h.HighestEpoch().Number > r.Peers[best].HighestEpoch().Number) {
@@ -174,22 +174,22 @@ func (r round) master() int {
 }
 
 // AllEmpty reports whether no peer that responded has any history.
-func (r round) AllEmpty() bool {
+func (r pollResult) AllEmpty() bool {
 	return !slices.ContainsFunc(r.Peers, func(h epoch.PeerState) bool { return !h.Empty })
 }
 
-// Absent names the peers that did not respond, for the end of a remedy.
-func (r round) Absent() string {
+// SilentSuffix names the peers that did not respond, for the end of a remedy.
+func (r pollResult) SilentSuffix() string {
 	if len(r.silent) == 0 {
 		return ""
 	}
 	return "; no answer from " + strings.Join(r.silent, ", ")
 }
 
-// brief says what is wrong with a peer: of one that is not reached why, and the remedy where that is more than to start
+// summarizeError says what is wrong with a peer: of one that is not reached why, and the remedy where that is more than to start
 // it.
-func brief(err error) string {
-	why := unreached(err)
+func summarizeError(err error) string {
+	why := unreachableCause(err)
 	switch {
 	case why == "":
 		return err.Error()
@@ -199,9 +199,9 @@ func brief(err error) string {
 	return why + ": " + errdefs.As(err).Remedy
 }
 
-// unreached says why a peer was not reached, by gRPC or on its raw port, which is the end of what the error says; ""
+// unreachableCause says why a peer was not reached, by gRPC or on its raw port, which is the end of what the error says; ""
 // for any other error.
-func unreached(err error) string {
+func unreachableCause(err error) string {
 	e := errdefs.As(err)
 	text := ""
 	switch {

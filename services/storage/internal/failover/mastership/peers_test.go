@@ -27,14 +27,14 @@ func (m mute) Promise(_ context.Context, addr string, _ epoch.PromiseRequest) (e
 func TestAbsent(t *testing.T) {
 	unreachable := errdefs.New(errdefs.Unavailable, "UNREACHABLE", "cannot reach the server: dial tcp a:1: connect: connection refused").
 		With("address", "a:1").WithRemedy("check the address")
-	s := peerSet{Others: []string{"a:1", "b:1", "c:1", "d:1"}, Timeout: 1 << 40, Peers: mute{errs: map[string]error{
+	s := peerSet{Addresses: []string{"a:1", "b:1", "c:1", "d:1"}, Timeout: 1 << 40, Peers: mute{errs: map[string]error{
 		"a:1": unreachable,
 		"b:1": unreachable.WithMsg("cannot reach the server: error reading server preface: EOF").WithRemedy("is it the raw port?"),
 		"c:1": errdefs.New(errdefs.FailedPrecondition, "WRONG_CLUSTER", "another cluster").With("cluster", "x").WithRemedy("check it"),
 		"d:1": errors.New("something else"),
 	}}}
 	want := "; no answer from a:1 (connection refused), b:1 (EOF: is it the raw port?), c:1 (another cluster (cluster=x); check it), d:1 (something else)"
-	if got := s.Poll(t.Context()).Absent(); got != want {
+	if got := s.Poll(t.Context()).SilentSuffix(); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
@@ -58,7 +58,7 @@ func TestHas(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := &shy{}
-		s := peerSet{Peers: p, Others: []string{"b:1", "c:1"}, Timeout: time.Second, Seen: new(sync.Map)}
+		s := peerSet{Peers: p, Addresses: []string{"b:1", "c:1"}, Timeout: time.Second, SeenIDs: new(sync.Map)}
 		if !s.Has(ctx, "c:1", 2) || !(peerSet{}).Has(ctx, "x:1", 9) {
 			t.Error("a member by its address, or any node where there is no set, is not known")
 		}

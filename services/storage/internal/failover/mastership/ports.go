@@ -90,7 +90,7 @@ type FollowStream interface {
 type Peers interface {
 	Promise(ctx context.Context, addr string, p epoch.PromiseRequest) (epoch.PeerState, error)
 	Follow(ctx context.Context, addr string, r epoch.FollowRequest) (FollowStream, error)
-	RangeChecksum(ctx context.Context, addr string, from, to, stretch int64) (sums []uint32, upTo int64, err error)
+	RangeChecksum(ctx context.Context, addr string, from, to, blockSize int64) (sums []uint32, upTo int64, err error)
 	// Drain returns the end of the master's log, which holds its puts back until release is called or ctx ends.
 	Drain(ctx context.Context, addr string, r epoch.DrainRequest) (end int64, release func(), err error)
 	// TakeOver returns the number of the epoch that the slave has begun in place of r's epoch.

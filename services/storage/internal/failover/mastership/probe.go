@@ -14,12 +14,12 @@ import (
 // probeSaves lets the Elector and the other site know whether this node could save a promise, until ctx ends.
 func (m *Manager) probeSaves(ctx context.Context) {
 	for failed := false; backoff.Sleep(ctx, statefile.ProbeInterval); {
-		err, failure := statefile.Probe(m.o.FS, m.saved.Dir()), ""
+		err, failure := statefile.Probe(m.o.FS, m.files.Dir()), ""
 		m.mu.Lock()
 		m.st.cannotSave = err != nil
 		m.mu.Unlock()
 		// A slave reports a full disk as such, and a master saves its promise in place of the old one.
-		full := errors.Is(err, vfs.ErrNoSpace) && (m.State().leads || m.disk().Full)
+		full := errors.Is(err, vfs.ErrNoSpace) && (m.State().isLeader || m.diskHealth().Full)
 		if err != nil && !full {
 			failure = fmt.Sprintf("%s cannot save its vote (%v)", m.o.Address, err)
 			if !failed {
@@ -27,6 +27,6 @@ func (m *Manager) probeSaves(ctx context.Context) {
 			}
 		}
 		failed = failure != ""
-		m.consult(func(e *epoch.Elector, _ epoch.Self) { e.Probed(failure) })
+		m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { e.OnSaveProbe(failure) })
 	}
 }

@@ -22,22 +22,22 @@ var ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongC
 var ErrUnrelated = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonUnrelated,
 	"the two nodes have the logs of different groups").WithRemedy(epoch.RemedyUnrelated)
 
-func unrelated(a, b epochs.Entry) error {
+func unrelatedLogsError(a, b epochs.Entry) error {
 	return ErrUnrelated.With("logs", fmt.Sprintf("%016x,%016x", a.ID, b.ID))
 }
 
-// checkRelated refuses the answer of a peer with the log of another group. A slave with allowDataLoss may follow it.
-func (m *Manager) checkRelated(h epoch.PeerState) error {
+// checkSameLog refuses the answer of a peer with the log of another group. A slave with allowDataLoss may follow it.
+func (m *Manager) checkSameLog(h epoch.PeerState) error {
 	own := m.State().Lineage
 	yields := m.o.AllowDataLoss && !own.Role.Master() && h.WritableMaster
 	if !yields && epoch.Unrelated(own.Epochs, m.log.End(), h.Epochs, h.End) {
-		return unrelated(own.Epochs.First(), h.Epochs.First())
+		return unrelatedLogsError(own.Epochs.First(), h.Epochs.First())
 	}
 	return nil
 }
 
-// ErrTooFar says that no promotion can have led to the epoch that a caller wants promised. Metadata: epoch, known.
-var ErrTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar,
+// ErrEpochTooFar says that no promotion can have led to the epoch that a caller wants promised. Metadata: epoch, known.
+var ErrEpochTooFar = errdefs.New(errdefs.OutOfRange, epoch.ReasonEpochTooFar,
 	"the epoch lies too far above every one that this node and its peers know of").
 	WithRemedy("find out who asks: a node of this group asks for one more than its peers know of. Then promote the node that is to be master")
 
@@ -59,18 +59,18 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
 		return h, err
 	}
-	if r.Site.Crosses && r.Process == m.process {
+	if r.Site.CrossSite && r.Process == m.processID {
 		return h, errdefs.Invalid("address", "leads to the caller itself").WithRemedy("correct DNS, or the address")
 	}
-	if err := m.sites.hearSite(ctx, r); err != nil {
+	if err := m.sites.receiveReport(ctx, r); err != nil {
 		return h, err
 	}
-	if r.Site.Crosses {
+	if r.Site.CrossSite {
 		m.sites.observeRemoteClaim(ctx, r)
-		return m.ownState(r), nil // The other site gets no promise.
+		return m.localState(r), nil // The other site gets no promise.
 	}
 	if r.Identify {
-		return epoch.PeerState{NodeID: m.o.NodeID, Process: m.process}, nil
+		return epoch.PeerState{NodeID: m.o.NodeID, Process: m.processID}, nil
 	}
 	if r.NodeID == m.o.NodeID {
 		return h, errdefs.Invalid("node_id", "%d is this node's too", r.NodeID)
@@ -78,7 +78,7 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	if err := m.checkProcess(ctx, r); err != nil {
 		return h, err
 	}
-	unlisted := m.sites.hearClaim(ctx, r)
+	unlisted := m.sites.observeClaim(ctx, r)
 	if m.o.Failover && r.Epoch.Number == 0 {
 		h = m.onHeartbeat(r)
 		h.Unlisted = unlisted
@@ -88,8 +88,8 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 		m.tracedPromise.Store(&promiseTrace{epoch: r.Epoch.Number, span: span})
 	}
 	call := &promiseCall{request: r}
-	if err = m.send(ctx, call); errors.Is(err, ErrTooFar) && m.set.N() > 1 {
-		set := m.set
+	if err = m.send(ctx, call); errors.Is(err, ErrEpochTooFar) && m.peers.Size() > 1 {
+		set := m.peers
 		set.Timeout /= 3 // of what the caller gives this node to answer
 		call.peers = set.Poll(ctx).Peers
 		err = m.send(ctx, call)
@@ -100,13 +100,13 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 
 // promise promises the epoch of r if the lineage and the peers' states allow it.
 func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h epoch.PeerState, err error) {
-	if r.Epoch.Number > 0 && m.lin.Epochs.Excludes(m.log.End(), r.First) {
-		return h, unrelated(r.First, m.lin.Epochs.First())
+	if r.Epoch.Number > 0 && m.lineage.Epochs.Excludes(m.log.End(), r.First) {
+		return h, unrelatedLogsError(r.First, m.lineage.Epochs.First())
 	}
 	refused := ""
 	if r.Automatic {
 		refused = "ha.failover is off"
-		m.consult(func(e *epoch.Elector, s epoch.Self) { refused = e.Refuses(s, r) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { refused = e.PromiseRefusal(s, r) })
 	}
 	if site := m.State().site; r.Epoch.Number > 0 && (site.Elsewhere || r.Epoch.Number < site.Floor()) {
 		refused = "the candidate's site does not have the newest generation"
@@ -115,19 +115,19 @@ func (m *Manager) promise(r epoch.PromiseRequest, peers []epoch.PeerState) (h ep
 		if m.refusedVote.ShouldLog(fmt.Sprint(r.NodeID, r.Epoch.Number), time.Now()) {
 			m.slog.Info("vote refused", "candidate", r.NodeID, "epoch", r.Epoch.Number, "reason", refused)
 		}
-		return m.ownState(r), nil
+		return m.localState(r), nil
 	}
-	d := epoch.DecidePromise(m.lin, r, peers)
+	d := epoch.DecidePromise(m.lineage, r, peers)
 	if d.TooFar {
-		return h, ErrTooFar.With("epoch", r.Epoch.Number).With("known", epoch.Top(m.lin, peers))
+		return h, ErrEpochTooFar.With("epoch", r.Epoch.Number).With("known", epoch.HighestKnownEpoch(m.lineage, peers))
 	}
 	if err := m.applyPromise(d); err != nil {
 		return h, err
 	}
 	if d.DropLinks {
-		m.consult(func(e *epoch.Elector, s epoch.Self) { e.Promised(s, r.NodeID) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { e.OnPromised(s, r.NodeID) })
 	}
-	h = m.ownState(r)
+	h = m.localState(r)
 	h.Accepted = d.Accepted
 	return h, nil
 }
@@ -153,23 +153,23 @@ func (m *Manager) applyPromise(d epoch.PromiseDecision) error {
 	return nil
 }
 
-// ownState returns what this node says of itself to the caller of r. It does not wait for the actor.
-func (m *Manager) ownState(r epoch.PromiseRequest) epoch.PeerState {
+// localState returns what this node says of itself to the caller of r. It does not wait for the actor.
+func (m *Manager) localState(r epoch.PromiseRequest) epoch.PeerState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s := m.self()
+	s := m.electorInput()
 	l := s.Lineage
 	h := epoch.PeerState{
 		NodeID: m.o.NodeID, Epochs: l.Epochs, Promised: l.Promised, End: s.End, First: m.log.FirstOffset(),
 		Complete: l.Complete(), WritableMaster: s.Writable, HAAddress: m.o.HAAddress, FileSize: m.log.FileSize(),
-		Empty: l.Empty, Required: m.o.Required, InForce: l.Required, Held: l.Held,
-		Process: m.process, WitnessProcess: m.witnesses.own(), Clock: s.Now.UnixMilli(),
+		Empty: l.Empty, Required: m.o.Required, GroupAcks: l.Required, DurableEnd: l.DurableEnd,
+		Process: m.processID, WitnessProcess: m.witnessCheck.localWitness(), Clock: s.Now.UnixMilli(),
 	}
-	if h.WithoutPeers = m.set.N() == 1; m.sites.agreesOnSites(r.Site) {
-		h.Site = m.sites.siteNote(r.Site.Address)
+	if h.WithoutPeers = m.peers.Size() == 1; m.sites.agreesOnSites(r.Site) {
+		h.Site = m.sites.reportFor(r.Site.Address)
 	}
-	if r := m.st.rival; s.Now.Sub(r.called) <= rivalLasts {
-		h.Rival = r.address
+	if r := m.st.divergent; s.Now.Sub(r.calledAt) <= divergentMasterTTL {
+		h.DivergentMaster = r.address
 	}
 	if m.st.forced.Epoch == l.HighestEpoch() {
 		h.Survivors = m.st.forced.Survivors

@@ -12,8 +12,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// HalfWay is the reason that a promoted node shows while it has asked its peers and does not accept writes yet.
-const HalfWay = "PROMOTION_HALF_WAY"
+// ReasonHalfWay is the reason that a promoted node shows while it has asked its peers and does not accept writes yet.
+const ReasonHalfWay = "PROMOTION_HALF_WAY"
 
 // Errors of Promote.
 var (
@@ -21,7 +21,7 @@ var (
 	ErrNotPromoted = errdefs.New(errdefs.FailedPrecondition, "NOT_PROMOTED",
 		"this node was not promoted, nothing has changed")
 	// ErrHalfWay: the node is a master that does not accept writes yet and goes on trying by itself. Metadata: reason.
-	ErrHalfWay = errdefs.New(errdefs.Unavailable, HalfWay,
+	ErrHalfWay = errdefs.New(errdefs.Unavailable, ReasonHalfWay,
 		"the promotion has begun and this node does not accept writes yet: sends are refused")
 	// ErrOvertaken: another order or another master came in between.
 	ErrOvertaken = errdefs.New(errdefs.Aborted, "PROMOTION_OVERTAKEN",
@@ -33,8 +33,8 @@ var (
 		WithRemedy("promote it when Status shows it in sync, or force it and lose what only the master has")
 )
 
-// order is a Promote from the moment at which the node is a master that does not accept writes yet.
-type order struct {
+// promotion is a Promote from the moment at which the node is a master that does not accept writes yet.
+type promotion struct {
 	// force: begin the epoch with the local log and with the peers that respond.
 	force bool
 	// planned: the old master has handed over.
@@ -42,8 +42,8 @@ type order struct {
 	done    chan error
 }
 
-// Promoted is what came of a Promote.
-type Promoted struct {
+// PromoteResult is what came of a Promote.
+type PromoteResult struct {
 	Epoch, Start int64 // of the epoch; Start in bytes
 	Role         epoch.Role
 	// AlreadyMaster: there was nothing to do. Planned: the old master has handed over.
@@ -52,89 +52,91 @@ type Promoted struct {
 
 // Promote makes this node the writable master by the rule of epoch.DecideLead; force is allowDataLoss for this call.
 // After ErrHalfWay the node goes on as a starting master does, also after a restart, but no longer by force.
-func (m *Manager) Promote(ctx context.Context, force bool) (Promoted, error) {
+func (m *Manager) Promote(ctx context.Context, force bool) (PromoteResult, error) {
 	return m.promote(ctx, force, false)
 }
 
 // Depose is a forced Promote that a standby carries out although it reaches a master that serves.
-func (m *Manager) Depose(ctx context.Context) (Promoted, error) { return m.promote(ctx, true, true) }
+func (m *Manager) Depose(ctx context.Context) (PromoteResult, error) {
+	return m.promote(ctx, true, true)
+}
 
-func (m *Manager) promote(ctx context.Context, force, depose bool) (_ Promoted, err error) {
+func (m *Manager) promote(ctx context.Context, force, depose bool) (_ PromoteResult, err error) {
 	ctx, span := tracing.StartEvent(ctx, m.o.Tracer, "promotion",
 		trace.WithAttributes(m.o.nodeAttribute(), attribute.Bool("tandem.change.forced", force)))
 	defer func() { tracing.End(span, err) }()
 	if !m.promoting.CompareAndSwap(false, true) {
-		return Promoted{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
+		return PromoteResult{}, ErrNotPromoted.With("reason", "PROMOTION_RUNNING").WithRemedy("wait until the promotion that runs has ended")
 	}
 	defer m.promoting.Store(false)
-	if st := m.State(); st.leads {
-		at := st.promoted()
+	if st := m.State(); st.isLeader {
+		at := st.promoteResult()
 		at.AlreadyMaster = true
 		return at, nil
 	}
-	if m.set.N() == 1 && m.o.MasterAddress != "" && !force {
-		return Promoted{}, ErrNotPromoted.With("reason", "NO_PEERS").
+	if m.peers.Size() == 1 && m.o.MasterAddress != "" && !force {
+		return PromoteResult{}, ErrNotPromoted.With("reason", "NO_PEERS").
 			WithRemedy("set ha.peers, so that the master at %s can hand over; or stop that one for good and force this", m.o.MasterAddress)
 	}
 	if err := m.sites.admitPromotion(ctx, force, depose); err != nil {
-		return Promoted{}, err
+		return PromoteResult{}, err
 	}
-	s, r, err := m.assess(ctx, force)
+	s, r, err := m.pollForPromotion(ctx, force)
 	if err != nil {
-		return Promoted{}, err
+		return PromoteResult{}, err
 	}
 	if !force {
 		if err := m.sites.checkListed(ctx, r); err != nil {
-			return Promoted{}, err
+			return PromoteResult{}, err
 		}
 	} else if m.sites.isUnlisted(r) {
 		return m.sites.forceUnlisted(ctx, s, r, depose)
 	}
 	planned := false
 	if addr := r.Master(); addr != "" && !s.Lineage.Role.Master() {
-		release, err := m.fetchRest(ctx, addr, r.MasterEnd())
+		release, err := m.drainAndCatchUp(ctx, addr, r.MasterEnd())
 		switch {
 		case err == nil:
 			planned = true
 			defer release()
-			if s, r, err = m.assess(ctx, force); err != nil {
-				return Promoted{}, err
+			if s, r, err = m.pollForPromotion(ctx, force); err != nil {
+				return PromoteResult{}, err
 			}
 		case !force:
-			return Promoted{}, err
+			return PromoteResult{}, err
 		default:
 			m.slog.Warn("the writable master does not hand over, forced", "master", addr, "error", err)
 		}
 	}
-	if err := m.placeOrder(ctx, s, r, planned); err != nil {
-		return Promoted{}, err
+	if err := m.runPromotion(ctx, s, r, planned); err != nil {
+		return PromoteResult{}, err
 	}
-	at := m.State().promoted()
+	at := m.State().promoteResult()
 	at.Planned = planned
 	return at, nil
 }
 
-// assess polls the peers and returns what a promotion is decided on.
-func (m *Manager) assess(ctx context.Context, force bool) (epoch.LeadState, round, error) {
-	set := m.set
-	set.Self.Claim.Address = m.o.Address
+// pollForPromotion polls the peers and returns what a promotion is decided on.
+func (m *Manager) pollForPromotion(ctx context.Context, force bool) (epoch.LeadState, pollResult, error) {
+	set := m.peers
+	set.Request.Claim.Address = m.o.Address
 	if force {
-		m.identity.forgetRefusals()
+		m.cloneStatus.forgetRefusals()
 	}
 	r := set.Poll(ctx)
-	if refusal := m.identity.refusal(); refusal != nil {
+	if refusal := m.cloneStatus.refusal(); refusal != nil {
 		return epoch.LeadState{}, r, ErrNotPromoted.With("reason", refusal.Reason).WithRemedy("%s", refusal.Remedy)
 	}
 	q := &leadQuery{}
 	err := m.send(ctx, q)
 	s := q.state
-	s.Promote, s.Force, s.Waited, s.Peers = true, force, true, r.Peers
+	s.Promote, s.Force, s.StartWaitOver, s.Peers = true, force, true, r.Peers
 	return s, r, err
 }
 
-// fetchRest has the writable master at addr hold its puts back and waits until this node has all of its log.
-func (m *Manager) fetchRest(ctx context.Context, addr string, end int64) (release func(), err error) {
-	_, span := m.o.step(ctx, "drain old master", trace.WithAttributes(tracing.Server(addr)...))
+// drainAndCatchUp has the writable master at addr hold its puts back and waits until this node has all of its log.
+func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (release func(), err error) {
+	_, span := m.o.startStep(ctx, "drain old master", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()
 	ctx = tracing.Untraced(ctx) // The call Drain ends by its cancellation, which would look like a failure.
 	if err := m.waitCaughtUp(ctx, end, catchUpWait); err != nil {
@@ -160,7 +162,7 @@ func (m *Manager) drain(ctx context.Context, addr string) (end int64, release fu
 	pause := m.o.backoff()
 	until := time.Now().Add(catchUpWait)
 	for {
-		end, release, err = m.set.Drain(ctx, addr, m.drainRequest())
+		end, release, err = m.peers.Drain(ctx, addr, m.drainRequest())
 		if e := errdefs.As(err); e == nil || e.Meta["reason"] != epoch.ReasonOtherEpoch || time.Now().After(until) || !pause.Wait(ctx) {
 			return end, release, err
 		}
@@ -197,13 +199,13 @@ func (m *Manager) waitCaughtUp(ctx context.Context, end int64, most time.Duratio
 	return nil
 }
 
-// placeOrder claims the role, if that was decided, and waits for the rest.
-func (m *Manager) placeOrder(ctx context.Context, s epoch.LeadState, r round, planned bool) error {
+// runPromotion claims the role, if that was decided, and waits for the rest.
+func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadState, r pollResult, planned bool) error {
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadWait {
-		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.Absent())
+		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.SilentSuffix())
 	}
-	o := &order{force: s.Force, planned: planned, done: make(chan error, 1)}
+	o := &promotion{force: s.Force, planned: planned, done: make(chan error, 1)}
 	call := promoteCall{seen: s.Lineage, decision: d, order: o, caller: trace.SpanContextFromContext(ctx)}
 	if err := m.send(ctx, call); err != nil {
 		return err
@@ -224,18 +226,18 @@ func (m *Manager) placeOrder(ctx context.Context, s epoch.LeadState, r round, pl
 	case <-ctx.Done():
 	}
 	m.notify(ctx, operatorLeft{})
-	if st := m.State(); !st.leads {
+	if st := m.State(); !st.isLeader {
 		return ErrHalfWay.With("reason", st.Reason).WithRemedy("%s", st.Remedy)
 	}
 	return nil
 }
 
-// claim saves the role of a master. From then on the node goes on as a master that starts.
-func (m *Manager) claim(c promoteCall) error {
-	if m.writable || m.lin.Promised != c.seen.Promised || m.lin.Epochs.Last().Key() != c.seen.Epochs.Last().Key() {
+// beginPromotion saves the role of a master. From then on the node goes on as a master that starts.
+func (m *Manager) beginPromotion(c promoteCall) error {
+	if m.writable || m.lineage.Promised != c.seen.Promised || m.lineage.Epochs.Last().Key() != c.seen.Epochs.Last().Key() {
 		return ErrNotPromoted.With("reason", errCandidacy.Reason).WithRemedy("look at Status, then promote again")
 	}
-	next := m.lin
+	next := m.lineage
 	next.Role, next.Writable = m.o.MasterRole, false
 	if c.decision.Action == epoch.LeadAsk {
 		next.Candidate = m.withID(c.decision.Epoch)
@@ -244,23 +246,23 @@ func (m *Manager) claim(c promoteCall) error {
 		return err
 	}
 	m.slog.Info("promotion begins", "force", c.order.force, "candidate_epoch", next.Candidate.Number)
-	m.clean, m.order = false, c.order
+	m.cleanStop, m.promotion = false, c.order
 	m.stopTask(ErrPromoting)
 	m.beginChange(c.caller, "operator", time.Now())
 	m.setWritable(false, ErrPromoting.Reason, "wait: this node is about to accept writes")
 	return nil
 }
 
-// settle ends the promotion that is under way, if any; err is nil when the node accepts writes.
-func (m *Manager) settle(err error) {
-	if m.order != nil {
-		m.order.done <- err
-		m.order = nil
+// endPromotion ends the promotion that is under way, if any; err is nil when the node accepts writes.
+func (m *Manager) endPromotion(err error) {
+	if m.promotion != nil {
+		m.promotion.done <- err
+		m.promotion = nil
 	}
 }
 
-// promoted describes the last epoch of a node that has become master.
-func (s State) promoted() Promoted {
+// promoteResult describes the last epoch of a node that has become master.
+func (s State) promoteResult() PromoteResult {
 	last := s.Lineage.Epochs[len(s.Lineage.Epochs)-1]
-	return Promoted{Epoch: last.Epoch, Start: last.Start, Role: s.Role}
+	return PromoteResult{Epoch: last.Epoch, Start: last.Start, Role: s.Role}
 }

@@ -8,21 +8,21 @@ import (
 
 // What most remedies come down to.
 const (
-	byItself = "none is needed: the link is made again by itself; where this repeats, "
-	ownLog   = "look at this node's log"
+	remedyReconnects = "none is needed: the link is made again by itself; where this repeats, "
+	remedyLocalLog   = "look at this node's log"
 )
 
-// general are the remedies of reasons whose errors name none.
-var general = map[string]string{
+// defaultRemedies are the remedies of reasons whose errors name none.
+var defaultRemedies = map[string]string{
 	// A change of the group.
 	"STEPPED_DOWN":       "none is needed: this node is about to follow the new master",
 	"DEMOTED":            "promote a node: until then no node takes sends",
 	"PROMOTING":          "wait: this node is about to accept writes",
 	"PROMISED":           "wait: a new master is about to accept writes. If none does, look at the Status of the peers",
-	"NEW_EPOCH":          byItself + "look at the Status of the peers",
+	"NEW_EPOCH":          remedyReconnects + "look at the Status of the peers",
 	"REPLACED":           "none is needed: a newer link of the same node took over. Where two take turns, give each node a brokerId of its own",
-	"REVOKED":            byItself + "look at the upstream's log",
-	"HISTORY_CHANGED":    byItself + "look at the upstream's Status",
+	"REVOKED":            remedyReconnects + "look at the upstream's log",
+	"HISTORY_CHANGED":    remedyReconnects + "look at the upstream's Status",
 	"NOT_OPEN":           "wait until this master accepts writes: its Status says what it waits for",
 	"CANDIDACY_ENDED":    "none is needed: it is tried again. Where this repeats, two nodes try to become master: demote one of them",
 	"NOT_MASTER":         "look at the Status of the peers",
@@ -36,7 +36,7 @@ var general = map[string]string{
 	"BAD_LINEAGE":        "restore tandem/lineage, or start the node as a slave in an empty folder",
 	"BAD_EPOCH_LIST":     "look at tandem/lineage of the node that sent it, and run the same version on both",
 	"BAD_CHECKSUMS":      "run the same version on both nodes",
-	"RANGE_OUTSIDE_LOG":  byItself + "compare the Status of both nodes",
+	"RANGE_OUTSIDE_LOG":  remedyReconnects + "compare the Status of both nodes",
 
 	// A master that cannot serve.
 	"TOO_FEW_SLAVES": "fewer than ha.required slaves follow this master: start them or a pair's witness, or look at " +
@@ -44,12 +44,12 @@ var general = map[string]string{
 	"DISK_STALLED": "look at this node's disk: a write has not ended within syncFlushTimeout",
 
 	// A link.
-	"LINK_ENDED":      byItself + "look at the upstream's log",
-	"LINK_BROKEN":     byItself + "look at the network between the nodes",
-	"LOG_CLOSED":      "none is needed after a truncation: the link is made again. Else the log has failed: " + ownLog,
+	"LINK_ENDED":      remedyReconnects + "look at the upstream's log",
+	"LINK_BROKEN":     remedyReconnects + "look at the network between the nodes",
+	"LOG_CLOSED":      "none is needed after a truncation: the link is made again. Else the log has failed: " + remedyLocalLog,
 	"UPSTREAM_SILENT": "look at the upstream and the network between: it may be stopped or overloaded",
 	"CONNECT_FAILED":  "check that the upstream runs, and its haAdvertise",
-	"APPEND_FAILED":   ownLog,
+	"APPEND_FAILED":   remedyLocalLog,
 
 	// The log of this node.
 	"DISK_FULL":           "free some space on this node's disk, or enlarge it: it goes on by itself",
@@ -61,18 +61,18 @@ var general = map[string]string{
 	"FILE_BUSY":           "none is needed: it is tried again when the readers are done",
 	"SYNC_FAILED":         "the disk has failed: replace it, then start this node in an empty folder",
 	"RECORD_TOO_LARGE":    "raise mappedFileSizeCommitLog, or lower maxMessageSize",
-	"OFFSET_GAP":          byItself + "compare both logs with `tandemctl verify`",
-	"OFFSET_OUT_OF_RANGE": byItself + "compare both logs with `tandemctl verify`",
+	"OFFSET_GAP":          remedyReconnects + "compare both logs with `tandemctl verify`",
+	"OFFSET_OUT_OF_RANGE": remedyReconnects + "compare both logs with `tandemctl verify`",
 	"LOG_CUTTING":         "none is needed: it is tried again after the truncation",
-	"ROLLBACK_STALE":      byItself + ownLog,
+	"ROLLBACK_STALE":      remedyReconnects + remedyLocalLog,
 }
 
 // Remedy is the remedy of a reason whose error names none; "" for one that is not known here.
-func Remedy(reason string) string { return general[reason] }
+func Remedy(reason string) string { return defaultRemedies[reason] }
 
 // reasonOf returns a word for Status for any error.
 func reasonOf(err error) string {
-	if e := relevant(err); e != nil && e.Reason != "" {
+	if e := mostRelevantError(err); e != nil && e.Reason != "" {
 		return e.Reason
 	}
 	return "FAILED"
@@ -83,19 +83,19 @@ func remedyOf(err error) string {
 	if err == nil {
 		return ""
 	}
-	if e := relevant(err); e != nil {
-		remedy := cmp.Or(e.Remedy, general[e.Reason], err.Error())
-		if why := unreached(e); why != "" { // no reason in Status says it
+	if e := mostRelevantError(err); e != nil {
+		remedy := cmp.Or(e.Remedy, defaultRemedies[e.Reason], err.Error())
+		if why := unreachableCause(e); why != "" { // no reason in Status says it
 			return why + ": " + remedy
 		}
 		return remedy
 	}
-	return err.Error() + ": " + ownLog
+	return err.Error() + ": " + remedyLocalLog
 }
 
-// relevant returns the error that an operator needs: a full disk's error where there is one in the chain, else the
+// mostRelevantError returns the error that an operator needs: a full disk's error where there is one in the chain, else the
 // outermost.
-func relevant(err error) *errdefs.Error {
+func mostRelevantError(err error) *errdefs.Error {
 	first := errdefs.As(err)
 	for e := first; e != nil; e = errdefs.As(e.Cause) {
 		if e.Class == errdefs.ResourceExhausted {

@@ -20,7 +20,7 @@ func TestRemedySaysWhyAPeerIsNotReached(t *testing.T) {
 			errdefs.New(errdefs.Unavailable, "CONNECT_FAILED", "cannot connect").Wrap(errors.New("dial tcp 10.0.0.1:10912: connect: connection refused")),
 			"connection refused: " + Remedy("CONNECT_FAILED"),
 		},
-		{ErrForgotten, ErrForgotten.Remedy},
+		{ErrTooFewPeers, ErrTooFewPeers.Remedy},
 	} {
 		if got := remedyOf(tc.err); got != tc.want {
 			t.Errorf("%v: got %q, want %q", tc.err, got, tc.want)

@@ -130,14 +130,14 @@ func (n *node) promiseTo(addr string, p epoch.PromiseRequest) epoch.PromiseReque
 
 func (n *node) stateFrom(addr string, h epoch.PeerState) epoch.PeerState {
 	if n.old(addr) {
-		h.Required, h.InForce = 0, epoch.Required{}
+		h.Required, h.GroupAcks = 0, epoch.RequiredAcks{}
 	}
 	return h
 }
 
 func (n *node) answerFrom(addr string, a epoch.FollowAnswer) epoch.FollowAnswer {
 	if n.old(addr) {
-		a.Required, a.Elected = epoch.Required{}, false
+		a.Required, a.Elected = epoch.RequiredAcks{}, false
 	}
 	return a
 }
@@ -147,7 +147,7 @@ func (c *cluster) goesBy(required int) {
 	c.t.Helper()
 	c.until("all nodes go by it", func() bool {
 		for _, n := range c.nodes {
-			if n.m.State().Lineage.Required != (epoch.Required{Least: required, Most: required}) {
+			if n.m.State().Lineage.Required != (epoch.RequiredAcks{Min: required, Max: required}) {
 				return false
 			}
 		}

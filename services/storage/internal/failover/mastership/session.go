@@ -16,21 +16,21 @@ import (
 // reasonRollbackFull is the reason of the log's error when a range does not fit into the rollback folder.
 const reasonRollbackFull = epoch.ReasonRollbackFull
 
-// errStartAnew makes a session ask again, for the entire log of its upstream.
-var errStartAnew = errors.New("a truncation would lose waiting messages")
+// errFullResync makes a session ask again, for the entire log of its upstream.
+var errFullResync = errors.New("a truncation would lose waiting messages")
 
-// refusal is an upstream's REFUSE or REVOKE, or a slave's own word against an answer.
-type refusal struct{ err *errdefs.Error }
+// linkRefusal is an upstream's REFUSE or REVOKE, or a slave's own word against an answer.
+type linkRefusal struct{ err *errdefs.Error }
 
-func (r *refusal) Error() string { return r.err.Error() }
-func (r *refusal) Unwrap() error { return r.err }
+func (r *linkRefusal) Error() string { return r.err.Error() }
+func (r *linkRefusal) Unwrap() error { return r.err }
 
 func refusalOf(reason, remedy string) error {
-	return &refusal{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
+	return &linkRefusal{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
 }
 
-// purpose is why a node is followed. The zero value: the config names it, master or not.
-type purpose struct {
+// followPurpose is why a node is followed. The zero value: the config names it, master or not.
+type followPurpose struct {
 	// master: it was the writable master when it was polled; a slave below it would confirm nothing to the next one.
 	master bool
 	// copying: a node that is about to be master fetches what it has more. source is epoch.Own.Source.
@@ -38,9 +38,9 @@ type purpose struct {
 	source  *epoch.PeerState
 }
 
-// session is one Follow to its end: ask, compare where the histories have no epochs in common, do what the answer asks
+// runFollowSession is one Follow to its end: ask, compare where the histories have no epochs in common, do what the answer asks
 // for, and stream.
-func (m *Manager) session(ctx context.Context, addr string, why purpose) (err error) {
+func (m *Manager) runFollowSession(ctx context.Context, addr string, why followPurpose) (err error) {
 	ctx, steps := m.traceLink(ctx, addr)
 	defer func() { steps.end(ctx, err) }()
 	ctx, cancel := context.WithCancel(ctx)
@@ -54,19 +54,19 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) (err er
 		if err := m.send(ctx, st); err != nil {
 			return err
 		}
-		own := epoch.Own{
+		own := epoch.SlaveState{
 			Lineage: st.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.fileSize(), ComparedTo: compared,
-			Copying: why.copying, Source: why.source, Path: st.path, StartAnew: startAnew,
+			Copying: why.copying, Source: why.source, Path: st.path, FullResync: startAnew,
 		}
 		steps.begin("handshake")
-		fs, a, err := m.ask(ctx, addr, own, st.downstream)
+		fs, a, err := m.sendFollow(ctx, addr, own, st.downstream)
 		if err != nil {
 			return err
 		}
 		steps.answered(own, a)
 		p := epoch.DecideAnswer(own, a)
 		if want := m.o.FileSize; !p.Refused && own.FileSize == 0 && want != 0 && a.FileSize != want {
-			p = epoch.Plan{Refused: true, Reason: epoch.ReasonFileSize, Remedy: fmt.Sprintf(
+			p = epoch.FollowPlan{Refused: true, Reason: epoch.ReasonFileSize, Remedy: fmt.Sprintf(
 				"mappedFileSizeCommitLog is %d here, and the upstream's files have %d bytes: set it to that, or leave it out to take that", want, a.FileSize)}
 		}
 		gone := why.master && !a.WritableMaster
@@ -86,12 +86,12 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) (err er
 			return ErrNoUpstream
 		case p.Compare:
 			steps.begin("compare", logRange(p.CompareFrom, p.CompareTo)...)
-			if compared, err = m.compare(ctx, addr, p); err != nil {
+			if compared, err = m.compareLogs(ctx, addr, p); err != nil {
 				return err
 			}
 			continue
 		}
-		if err = m.replicate(ctx, addr, fs, own, a, p, steps); !errors.Is(err, errStartAnew) {
+		if err = m.replicate(ctx, addr, fs, own, a, p, steps); !errors.Is(err, errFullResync) {
 			return err
 		}
 		startAnew = true
@@ -100,13 +100,13 @@ func (m *Manager) session(ctx context.Context, addr string, why purpose) (err er
 
 // replicate carries out the plan and streams. A node that empties its log is incomplete until it has caught up.
 func (m *Manager) replicate(
-	ctx context.Context, addr string, fs FollowStream, own epoch.Own, a epoch.FollowAnswer, p epoch.Plan, steps *linkTrace,
+	ctx context.Context, addr string, fs FollowStream, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan, steps *linkTrace,
 ) error {
 	if p.Reset {
-		p.Next = epoch.Emptied(p.Next)
+		p.Next = epoch.AfterLogReset(p.Next)
 	}
 	steps.beginPlan(own, p)
-	err := m.carryOut(ctx, own, a, p)
+	err := m.applyPlan(ctx, own, a, p)
 	if first := m.log.FirstOffset(); err == nil && first > 0 && first == m.log.End() && m.o.Seeder != nil {
 		err = m.o.Seeder.Seed(ctx, addr, first)
 	}
@@ -129,32 +129,32 @@ func (m *Manager) fileSize() int64 {
 	return m.log.FileSize()
 }
 
-// ask sends the Follow and takes the first answer.
-func (m *Manager) ask(ctx context.Context, addr string, own epoch.Own, below []int64) (FollowStream, epoch.FollowAnswer, error) {
+// sendFollow sends the Follow and takes the first answer.
+func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveState, below []int64) (FollowStream, epoch.FollowAnswer, error) {
 	l := own.Lineage
 	if own.Copying {
 		l = epoch.CopyLineage(l, own.End)
 	}
-	self := m.set.Self
+	self := m.peers.Request
 	req := epoch.FollowRequest{
 		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: m.o.Address, Downstream: below,
 		Epochs: l.Epochs, Promised: l.Promised, End: own.End, First: own.OfferedFirst(), FileSize: own.FileSize,
 		Identifies: true,
-		MaxFrame:   m.o.MaxFrame, Flushes: m.o.SyncFlush, ComparedTo: own.ComparedTo, Process: m.process, TLS: m.o.TLS,
+		MaxFrame:   m.o.MaxFrame, Flushes: m.o.SyncFlush, ComparedTo: own.ComparedTo, Process: m.processID, TLS: m.o.TLS,
 	}
 	var err error
-	if req.TailChecksum, req.TailSize, err = m.sums.ofTail(ctx, req.First, own.End); err != nil {
+	if req.TailChecksum, req.TailSize, err = m.checksums.ofTail(ctx, req.First, own.End); err != nil {
 		return nil, epoch.FollowAnswer{}, err
 	}
-	m.showLink(func(up *Upstream) { up.Address, up.State = addr, replication.LinkConnecting }, "")
-	fs, err := m.set.Follow(ctx, addr, req)
+	m.updateUpstream(func(up *Upstream) { up.Address, up.State = addr, replication.LinkConnecting }, "")
+	fs, err := m.peers.Follow(ctx, addr, req)
 	if err != nil {
 		return nil, epoch.FollowAnswer{}, fmt.Errorf("follow: %w", err)
 	}
-	late := time.AfterFunc(m.set.Timeout, fs.Close)
+	late := time.AfterFunc(m.peers.Timeout, fs.Close)
 	a, err := fs.Recv()
 	if !late.Stop() && err != nil {
-		err = ErrSilent.With("upstream", addr).With("after", m.set.Timeout)
+		err = ErrSilent.With("upstream", addr).With("after", m.peers.Timeout)
 	}
 	if err != nil {
 		fs.Close()
@@ -163,13 +163,13 @@ func (m *Manager) ask(ctx context.Context, addr string, own epoch.Own, below []i
 	return fs, a, nil
 }
 
-// carryOut does what the plan asks for: links below end, what goes is kept and synced, then truncated and synced, then
+// applyPlan does what the plan asks for: links below end, what goes is kept and synced, then truncated and synced, then
 // the list is saved. A crash anywhere leaves a state from which the next Follow comes to the same end.
-func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAnswer, p epoch.Plan) error {
+func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan) error {
 	if p.Truncate && m.o.Retention != nil {
 		resume := m.o.Retention.Pause()
 		defer resume()
-		if err := m.checkWaiting(p.At, a.First); err != nil {
+		if err := m.checkRemovedWaiting(p.At, a.First); err != nil {
 			return err
 		}
 	}
@@ -201,19 +201,19 @@ func (m *Manager) carryOut(ctx context.Context, own epoch.Own, a epoch.FollowAns
 	}
 	if p.Reset && 0 < own.End && own.End < p.At {
 		m.slog.Warn("the upstream has removed what this log lacks: it starts anew", "end", own.End, "first", p.At)
-		m.showLink(func(up *Upstream) { up.Gap = Gap{own.End, p.At, time.Now()} }, "")
+		m.updateUpstream(func(up *Upstream) { up.Gap = Gap{own.End, p.At, time.Now()} }, "")
 	}
 	if (p.Truncate || p.Reset) && own.End > own.First {
 		dropped := droppedBytes(own, p, kept)
 		m.slog.Warn("log truncated", "from", own.End, "to", p.At, "reset", p.Reset, "dropped_bytes", dropped, "upstream_epoch", a.Epochs.Last().Epoch)
-		m.showLink(func(up *Upstream) { up.Dropped += dropped }, "")
+		m.updateUpstream(func(up *Upstream) { up.Dropped += dropped }, "")
 	}
-	return m.send(ctx, linked{p.Next, a.Path})
+	return m.send(ctx, linkStarted{p.Next, a.Path})
 }
 
-// checkWaiting returns errStartAnew if a truncation would make a message wait again that this node has removed, and
+// checkRemovedWaiting returns errFullResync if a truncation would make a message wait again that this node has removed, and
 // that the upstream may still have. As the next master, this node would never deliver that message.
-func (m *Manager) checkWaiting(to, upstreamFirst int64) error {
+func (m *Manager) checkRemovedWaiting(to, upstreamFirst int64) error {
 	first := m.log.FirstOffset()
 	if first <= upstreamFirst {
 		return nil
@@ -223,11 +223,11 @@ func (m *Manager) checkWaiting(to, upstreamFirst int64) error {
 	}
 	m.slog.Warn("this node has removed messages that wait again after the truncation: it copies the upstream's log anew",
 		"first", first, "upstream_first", upstreamFirst)
-	return errStartAnew
+	return errFullResync
 }
 
 // droppedBytes returns how much of the log a truncation or a reset removes for good: all but what was kept.
-func droppedBytes(own epoch.Own, p epoch.Plan, kept bool) int64 {
+func droppedBytes(own epoch.SlaveState, p epoch.FollowPlan, kept bool) int64 {
 	from := own.First
 	if p.Truncate {
 		from = p.At
@@ -238,13 +238,13 @@ func droppedBytes(own epoch.Own, p epoch.Plan, kept bool) int64 {
 	return own.End - from
 }
 
-// compare finds by checksums how far this log and the log at addr are equal.
-func (m *Manager) compare(ctx context.Context, addr string, p epoch.Plan) (int64, error) {
+// compareLogs finds by checksums how far this log and the log at addr are equal.
+func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPlan) (int64, error) {
 	m.slog.Info("comparing logs", "upstream", addr, "from", p.CompareFrom, "to", p.CompareTo)
-	equal, err := m.sums.findDivergence(ctx, p.CompareFrom, p.CompareTo, func(ctx context.Context, from, to, stretch int64) ([]uint32, int64, error) {
-		ctx, cancel := context.WithTimeout(ctx, sumTimeout)
+	equal, err := m.checksums.findDivergence(ctx, p.CompareFrom, p.CompareTo, func(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
+		ctx, cancel := context.WithTimeout(ctx, checksumTimeout)
 		defer cancel()
-		return m.set.RangeChecksum(ctx, addr, from, to, stretch)
+		return m.peers.RangeChecksum(ctx, addr, from, to, blockSize)
 	})
 	if err != nil {
 		return 0, err
@@ -267,7 +267,7 @@ func (m *Manager) compare(ctx context.Context, addr string, p epoch.Plan) (int64
 	return epoch.NothingEqual, nil
 }
 
-func (m *Manager) truncate(p epoch.Plan) error {
+func (m *Manager) truncate(p epoch.FollowPlan) error {
 	if p.FileSize > 0 {
 		if err := m.log.Adopt(p.FileSize); err != nil {
 			return err
@@ -284,7 +284,7 @@ func (m *Manager) truncate(p epoch.Plan) error {
 
 // stream receives until the link ends, by whichever side, and returns why.
 func (m *Manager) stream(
-	ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.Plan, copying bool, steps *linkTrace,
+	ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.FollowPlan, copying bool, steps *linkTrace,
 ) error {
 	m.linkUp(addr, a)
 	m.slog.Info("following", "upstream", addr, "action", a.Action.String(), "from", m.log.End(), "upstream_end", a.End)
@@ -296,9 +296,9 @@ func (m *Manager) stream(
 	learned := watermark.New(a.Readable)
 	progress := func(epoch.FollowAnswer) {}
 	if !copying {
-		progress = m.followRequired(ctx, a.Required)
+		progress = m.requiredAcksSaver(ctx, a.Required)
 	}
-	wg.Go(func() { cancel(m.listen(fs, learned, progress)) })
+	wg.Go(func() { cancel(m.readControlStream(fs, learned, progress)) })
 	args := replication.StreamArgs{Addr: a.HAAddress, Token: &a.Token, Frame: int(a.FrameSize), TLS: a.TLS}
 	traceCatchUp := steps.catchUp(&args, a.End)
 	if copying {
@@ -310,7 +310,7 @@ func (m *Manager) stream(
 	}
 	return m.pull(ctx, args,
 		func(ctx context.Context) { followReadable(ctx, m.log, learned) },
-		func(ctx context.Context) { m.becomeComplete(ctx, p.Next, p.Want) },
+		func(ctx context.Context) { m.becomeComplete(ctx, p.Next, p.CatchUpEnd) },
 		m.watchStall, traceCatchUp)
 }
 
@@ -330,8 +330,8 @@ func (m *Manager) pull(ctx context.Context, args replication.StreamArgs, beside 
 	return err
 }
 
-// listen takes the later answers of an upstream, and passes them to progress; it returns why the control stream ended.
-func (m *Manager) listen(fs FollowStream, learned *watermark.Mark, progress func(epoch.FollowAnswer)) error {
+// readControlStream takes the later answers of an upstream, and passes them to progress; it returns why the control stream ended.
+func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, progress func(epoch.FollowAnswer)) error {
 	for {
 		a, err := fs.Recv()
 		if err != nil {
@@ -340,7 +340,7 @@ func (m *Manager) listen(fs FollowStream, learned *watermark.Mark, progress func
 		switch a.Action {
 		case epoch.ActionProgress:
 			learned.Advance(a.Readable)
-			m.showLink(func(up *Upstream) {
+			m.updateUpstream(func(up *Upstream) {
 				up.End, up.Readable, up.LastReceive = max(up.End, a.End), max(up.Readable, a.Readable), time.Now()
 				up.First = a.First
 			}, "")
@@ -353,9 +353,9 @@ func (m *Manager) listen(fs FollowStream, learned *watermark.Mark, progress func
 	}
 }
 
-// followRequired returns what saves each change of what the upstream says of ha.required; known is what was saved
+// requiredAcksSaver returns what saves each change of what the upstream says of ha.required; known is what was saved
 // before. On a full disk it tries again every second.
-func (m *Manager) followRequired(ctx context.Context, known epoch.Required) func(epoch.FollowAnswer) {
+func (m *Manager) requiredAcksSaver(ctx context.Context, known epoch.RequiredAcks) func(epoch.FollowAnswer) {
 	var failed time.Time
 	return func(a epoch.FollowAnswer) {
 		if a.Required == known || time.Since(failed) < time.Second {
@@ -381,7 +381,7 @@ func (m *Manager) watchStall(ctx context.Context) {
 			return
 		}
 		end := m.log.End()
-		m.showLink(func(up *Upstream) {
+		m.updateUpstream(func(up *Upstream) {
 			if end == last && end < up.End {
 				up.State, up.Reason, up.Remedy = replication.LinkStalled, "STALLED", "look at the network and at the upstream's Status; the link begins again by itself when it breaks"
 			} else {

@@ -22,29 +22,29 @@ import (
 // them. Any goroutine may learn of a new generation, and State then refuses puts and votes at once. This file has the
 // part that runs on the actor: it saves the generation, and ends the role that the generation rules out.
 type SiteController struct {
-	node      localNode
-	o         Options
-	log       Log
-	links     Links
-	set       peerSet
-	saved     *statefile.File
-	slog      *slog.Logger
-	callers   *clonecheck.Register
-	identity  *identity
-	promoting *atomic.Bool // It is true while a promotion or a change of the site runs.
+	node        localNode
+	o           Options
+	log         Log
+	links       Links
+	peers       peerSet
+	files       *statefile.File
+	slog        *slog.Logger
+	callers     *clonecheck.Registry
+	cloneStatus *cloneStatus
+	promoting   *atomic.Bool // It is true while a promotion or a change of the site runs.
 
 	// The node's lock and State are shared, so that a generation is compared with the epochs and published in one step.
 	mu *sync.Mutex
 	st *State
 
-	remotes        []*remote     // The list does not change after Open.
-	news           syncx.Wakeup  // It makes the actor call reviewSite.
+	remotes        []*remoteNode // The list does not change after Open.
+	reviewDue      syncx.Wakeup  // It makes the actor call reconcile.
 	firstCallsDone chan struct{} // It is closed when the first calls to the other site have ended.
 
 	// Only the actor uses the following.
-	savedRecord *statefile.SiteRecord // It is nil while the content of the file is not known.
-	role        siteRole              // at the last reviewSite
-	source      master                // the last master that was found at the other site
+	savedRecord      *statefile.SiteRecord // It is nil while the content of the file is not known.
+	role             siteRole              // at the last reconcile
+	lastRemoteMaster knownMaster           // the last master that was found at the other site
 }
 
 // localNode is what a SiteController needs from the Manager.
@@ -52,8 +52,8 @@ type localNode interface {
 	State() State
 	update(func(*State))
 	send(context.Context, input) error
-	fetchRest(ctx context.Context, addr string, end int64) (release func(), err error)
-	placeOrder(ctx context.Context, s epoch.LeadState, r round, planned bool) error
+	drainAndCatchUp(ctx context.Context, addr string, end int64) (release func(), err error)
+	runPromotion(ctx context.Context, s epoch.LeadState, r pollResult, planned bool) error
 
 	// The caller holds the lock.
 	publish()
@@ -69,17 +69,17 @@ type localNode interface {
 
 // siteState is the part of State that only the SiteController changes.
 type siteState struct {
-	site          statefile.SiteRecord
-	siteChangedAt time.Time // when the node last learned of a new generation
-	promotion     int64     // the number of the epoch with which a standby has become master, or 0
-	rival         rival
+	site           statefile.SiteRecord
+	siteChangedAt  time.Time // when the node last learned of a new generation
+	promotionEpoch int64     // the number of the epoch with which a standby has become master, or 0
+	divergent      divergentMaster
 }
 
 // saveAgeEvery is how often a copy saves the time at which it was last current.
 const saveAgeEvery = time.Minute
 
-// Sites is the configuration of a group that knows its standby. The zero value is a group without one.
-type Sites struct {
+// SiteOptions is the configuration of a group that knows its standby. The zero value is a group without one.
+type SiteOptions struct {
 	// Other has the gRPC addresses of the other site: the standby's address, or on the standby each node's.
 	Other []string
 	// Standby says that this node is the standby. With Drill it has no contact with the group, and Other is empty.
@@ -90,7 +90,7 @@ type Sites struct {
 	TablesObstacle func() string
 }
 
-func (s Sites) declared() bool { return s.Standby || len(s.Other) > 0 }
+func (s SiteOptions) hasStandby() bool { return s.Standby || len(s.Other) > 0 }
 
 const remedyEndDrill = "to end the drill, stop the standby, empty its data directory, and start it without the drill"
 
@@ -108,13 +108,13 @@ var (
 
 // siteRole is what decides the task of a node, beside its lineage.
 type siteRole struct {
-	generation int64
-	copies     bool
+	generation       int64
+	followsOtherSite bool
 }
 
-// loadSite reads the saved record, and adapts it to a node that has become the standby or has ceased to be it.
-func (c *SiteController) loadSite() error {
-	saved, err := c.saved.ReadSite()
+// loadRecord reads the saved record, and adapts it to a node that has become the standby or has ceased to be it.
+func (c *SiteController) loadRecord() error {
+	saved, err := c.files.ReadSite()
 	if err != nil {
 		return err
 	}
@@ -138,14 +138,14 @@ func (c *SiteController) loadSite() error {
 	c.savedRecord, c.role = &saved, siteRole{r.Generation, r.Copies(st.Lineage.Epochs, r.Standby)}
 	c.node.update(func(s *State) { s.site = r })
 	c.openRemotes(r.Replaced)
-	if r.Drill { // Otherwise the node starts on a full disk too, and reviewSite saves the record later.
-		return c.saveSite(r, 0)
+	if r.Drill { // Otherwise the node starts on a full disk too, and reconcile saves the record later.
+		return c.saveRecord(r, 0)
 	}
 	return nil
 }
 
-// saveSite makes r durable, unless it differs from the saved record only by at most slack in CurrentAt.
-func (c *SiteController) saveSite(r statefile.SiteRecord, slack time.Duration) error {
+// saveRecord makes r durable, unless it differs from the saved record only by at most slack in CurrentAt.
+func (c *SiteController) saveRecord(r statefile.SiteRecord, slack time.Duration) error {
 	if old := c.savedRecord; old != nil && r.CurrentAt.Sub(old.CurrentAt).Abs() <= slack {
 		rest := r
 		if rest.CurrentAt = old.CurrentAt; reflect.DeepEqual(rest, *old) {
@@ -153,7 +153,7 @@ func (c *SiteController) saveSite(r statefile.SiteRecord, slack time.Duration) e
 		}
 	}
 	c.savedRecord = nil // After a failure the file may hold either record.
-	switch err := c.saved.WriteSite(r); {
+	switch err := c.files.WriteSite(r); {
 	case errors.Is(err, vfs.ErrNoSpace):
 		return errSiteNotSaved.Wrap(err).WithRemedy("the disk of %s is full: free some space on it", c.o.Address)
 	case err != nil:
@@ -173,15 +173,15 @@ func (c *SiteController) withSite(r statefile.SiteRecord, site epoch.Site) state
 	return r
 }
 
-// takeSite makes a generation current, unless a later one is known. c.mu is held.
-func (c *SiteController) takeSite(site epoch.Site) {
+// adoptGeneration makes a generation current, unless a later one is known. c.mu is held.
+func (c *SiteController) adoptGeneration(site epoch.Site) {
 	was := c.st.site.Site
 	if site == was || site.Generation < was.Generation {
 		return
 	}
 	c.st.site = c.withSite(c.st.site, site)
 	c.node.publish()
-	c.news.Send()
+	c.reviewDue.Send()
 	if site.Generation > was.Generation {
 		c.st.siteChangedAt = time.Now()
 		c.slog.Info("a new generation begins", "generation", site.Generation, "at_this_site", !site.Elsewhere)
@@ -193,77 +193,77 @@ func (c *SiteController) takeSite(site epoch.Site) {
 // callRemotesNow ends the pause before the next call to each node of the other site.
 func (c *SiteController) callRemotesNow() {
 	for _, r := range c.remotes {
-		r.due.Send()
+		r.callDue.Send()
 	}
 }
 
-// decideSite saves a decision of this node before any other node can learn of it.
-func (c *SiteController) decideSite(site epoch.Site) error {
-	if err := c.saveSite(c.withSite(c.node.State().site, site), 0); err != nil {
+// commitGeneration saves a decision of this node before any other node can learn of it.
+func (c *SiteController) commitGeneration(site epoch.Site) error {
+	if err := c.saveRecord(c.withSite(c.node.State().site, site), 0); err != nil {
 		return err
 	}
-	c.node.update(func(*State) { c.takeSite(site) })
-	return c.reviewSite()
+	c.node.update(func(*State) { c.adoptGeneration(site) })
+	return c.reconcile()
 }
 
-// handleSite carries out a siteCall. isDrained says that this master holds its puts back.
-func (c *SiteController) handleSite(call siteCall, isDrained bool) error {
+// handleCall carries out a siteCall. isDrained says that this master holds its puts back.
+func (c *SiteController) handleCall(call siteCall, isDrained bool) error {
 	st := c.node.State()
 	site := st.site.Site
-	switch asked := call.note; {
-	case call.seize && site.Elsewhere:
-		return c.decideSite(site.Moved(st.Lineage, false))
-	case call.seize: // The other site may truncate its log for the unused generation, but must not for a forced one.
-		return c.decideSite(site.Moved(st.Lineage, true).Moved(st.Lineage, false))
+	switch asked := call.report; {
+	case call.force && site.Elsewhere:
+		return c.commitGeneration(site.Next(st.Lineage, false))
+	case call.force: // The other site may truncate its log for the unused generation, but must not for a forced one.
+		return c.commitGeneration(site.Next(st.Lineage, true).Next(st.Lineage, false))
 	case call.join && site.Elsewhere:
 		site.Joined = true
-		return c.decideSite(site)
+		return c.commitGeneration(site)
 	case isDrained && !site.Elsewhere &&
 		asked.SwitchEpoch == st.Lineage.Epochs.Last().ID && asked.SwitchEnd == c.log.End():
-		return c.decideSite(site.Moved(st.Lineage, true))
+		return c.commitGeneration(site.Next(st.Lineage, true))
 	}
-	return c.reviewSite()
+	return c.reconcile()
 }
 
-// reviewSite acts on what the node has learned. It ends the role also if the record cannot be saved.
-func (c *SiteController) reviewSite() error {
-	c.noteUnlistedSlave()
+// reconcile acts on what the node has learned. It ends the role also if the record cannot be saved.
+func (c *SiteController) reconcile() error {
+	c.recordUnlistedSlave()
 	st := c.node.State()
 	site := st.site
 	// An earlier copy of the folder has not asked, and cannot know whether the standby has used the generation.
 	if site.Standby && site.Asked == site.Generation && site.Unused(st.Lineage) && !c.promoting.Load() {
 		c.slog.Warn("a switch to this standby was interrupted, so the nodes serve again")
-		return c.decideSite(site.Moved(st.Lineage, true))
+		return c.commitGeneration(site.Next(st.Lineage, true))
 	}
 	source, role := c.remoteMaster(), siteRole{site.Generation, site.Copies(st.Lineage.Epochs, site.Standby)}
-	err := cmp.Or(c.saveSite(site, saveAgeEvery), c.endOutdatedRole(site.Site, source))
+	err := cmp.Or(c.saveRecord(site, saveAgeEvery), c.endOutdatedRole(site.Site, source))
 	switch {
-	case c.node.State().leads:
+	case c.node.State().isLeader:
 	case role != c.role:
 		c.node.stopTask(errSiteChanged)
 		c.node.dropFollowers(errSiteChanged)
 		c.node.update(func(s *State) { s.Master, s.Upstream.Address = "", "" })
-	case role.copies && source.addr != "" && source != c.source:
+	case role.followsOtherSite && source.addr != "" && source != c.lastRemoteMaster:
 		c.node.stopTask(errMasterChanged)
 	}
-	c.role, c.source = role, cmp.Or(source, c.source)
+	c.role, c.lastRemoteMaster = role, cmp.Or(source, c.lastRemoteMaster)
 	return err
 }
 
 // endOutdatedRole stops a master of an earlier generation, and one on a copy of a machine. A master without ha.failover
 // keeps its role during a planned switch, because no node would elect it again if the standby gave the generation back.
-func (c *SiteController) endOutdatedRole(site epoch.Site, source master) (err error) {
+func (c *SiteController) endOutdatedRole(site epoch.Site, source knownMaster) (err error) {
 	st := c.node.State()
-	outdated := site.Elsewhere || st.leads && site.Outdates(st.Lineage.Epochs)
+	outdated := site.Elsewhere || st.isLeader && site.Outdates(st.Lineage.Epochs)
 	replaced := site.Elsewhere && (c.o.Sites.Standby || !site.Joined || source.addr != "")
 	switch {
-	case st.leads && !outdated && c.isRefusedByOtherSite():
+	case st.isLeader && !outdated && c.isRefusedByOtherSite():
 		err = c.node.stopWrites(epoch.ReasonSameNode, "stop this process if it runs on a copy of a machine")
 	case !st.Lineage.Role.Master() || !outdated:
 		return nil
 	case c.o.Failover || replaced:
 		err = c.node.stepDown(epoch.SteppedDown(st.Lineage), errSiteChanged)
-	case st.leads:
+	case st.isLeader:
 		err = c.node.stopWrites(errSiteChanged.Reason, errSiteChanged.Remedy)
 	default:
 		return nil
@@ -276,15 +276,15 @@ func (c *SiteController) endOutdatedRole(site epoch.Site, source master) (err er
 
 // findUpstream returns the master that a node of the site that does not serve has to follow, or why there is none.
 func (c *SiteController) findUpstream(ctx context.Context) (address string, err error) {
-	if !c.o.Sites.declared() { // It may be that no node calls this one when the generation comes back.
-		c.set.Poll(ctx)
-		c.askSource(ctx, c.set)
+	if !c.o.Sites.hasStandby() { // It may be that no node calls this one when the generation comes back.
+		c.peers.Poll(ctx)
+		c.askUpstream(ctx, c.peers)
 	}
 	st, source := c.node.State(), c.remoteMaster()
 	switch {
 	case st.site.Drill:
 		return "", errDrill.WithRemedy("rehearse the promotion with `tandemctl promote %s --force`", c.o.Address)
-	case !c.o.Sites.declared():
+	case !c.o.Sites.hasStandby():
 		return "", refusalOf(epoch.ReasonFenced, remedyUnknownStandby)
 	case !st.site.Copies(st.Lineage.Epochs, st.site.Standby):
 		return "", refusalOf(epoch.ReasonFenced, fencedRemedy(c.o.Address, st.site.Standby))

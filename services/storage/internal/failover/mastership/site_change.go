@@ -18,12 +18,12 @@ import (
 const (
 	// prepareWait is how long a call without a deadline waits for its site to catch up.
 	prepareWait = 20 * time.Second
-	// switchAge is the age of a copy below which a switch has the master hold its puts back.
-	switchAge = 2 * time.Second
-	// switchHoldMost bounds that hold, as the link between the sites may break during it.
-	switchHoldMost = 4 * time.Second
-	// switchPatience is how long a node waits for a silent peer right after a switch, as sends wait meanwhile.
-	switchPatience = 500 * time.Millisecond
+	// maxSwitchLag is the age of a copy below which a switch has the master hold its puts back.
+	maxSwitchLag = 2 * time.Second
+	// maxSwitchHold bounds that hold, as the link between the sites may break during it.
+	maxSwitchHold = 4 * time.Second
+	// switchPeerTimeout is how long a node waits for a silent peer right after a switch, as sends wait meanwhile.
+	switchPeerTimeout = 500 * time.Millisecond
 )
 
 // Errors of Switch, Rejoin and Unfence.
@@ -40,8 +40,8 @@ var (
 		WithRemedy("start the other nodes of this site, and repeat the command")
 )
 
-// SiteChanged is what came of Switch, Rejoin or Unfence.
-type SiteChanged struct {
+// SiteChangeResult is what came of Switch, Rejoin or Unfence.
+type SiteChangeResult struct {
 	Master     string // its gRPC address
 	Generation int64
 	Epoch      int64 // of this node's log
@@ -52,8 +52,8 @@ func notChanged(reason, remedy string, args ...any) error {
 	return ErrSiteNotChanged.With("reason", reason).WithRemedy(remedy, args...)
 }
 
-// because gives an error the reason and the remedy of its cause.
-func because(e *errdefs.Error, cause error) error {
+// withCause gives an error the reason and the remedy of its cause.
+func withCause(e *errdefs.Error, cause error) error {
 	reason := reasonOf(cause)
 	if c := errdefs.As(cause); c != nil {
 		reason = cmp.Or(c.Meta["reason"], reason)
@@ -61,27 +61,27 @@ func because(e *errdefs.Error, cause error) error {
 	return e.With("reason", reason).WithRemedy("%s", remedyOf(cause))
 }
 
-func serves(h epoch.PeerState) bool { return h.WritableMaster && h.Ballot.CannotServe == "" }
+func isServingMaster(h epoch.PeerState) bool { return h.WritableMaster && h.Ballot.CannotServe == "" }
 
-func masterServes(e *errdefs.Error, addr string) error {
+func masterServesError(e *errdefs.Error, addr string) error {
 	return e.With("reason", "MASTER_SERVES").WithRemedy("the master %s responds and takes sends. "+
 		"`tandemctl standby switch` moves the master without a loss, and a drill leaves it alone. "+
 		"To stop it and give up what only it has, add --depose", addr)
 }
 
-// seize takes the next generation without the consent of the other site.
-func (c *SiteController) seize(ctx context.Context, refusal *errdefs.Error, depose bool) error {
-	c.identity.forgetRefusals()
-	if r := c.askOtherSite(ctx, 1, serves); len(r.From) > 0 && !depose {
-		return masterServes(refusal, r.From[0])
+// forceGeneration takes the next generation without the consent of the other site.
+func (c *SiteController) forceGeneration(ctx context.Context, refusal *errdefs.Error, depose bool) error {
+	c.cloneStatus.forgetRefusals()
+	if r := c.askOtherSite(ctx, 1, isServingMaster); len(r.From) > 0 && !depose {
+		return masterServesError(refusal, r.From[0])
 	}
-	if duplicate := c.identity.refusal(); duplicate != nil {
-		return because(refusal, duplicate)
+	if duplicate := c.cloneStatus.refusal(); duplicate != nil {
+		return withCause(refusal, duplicate)
 	}
 	if ctx.Err() != nil { // The other site had no time to answer.
 		return context.Cause(ctx)
 	}
-	return c.node.send(ctx, siteCall{seize: true})
+	return c.node.send(ctx, siteCall{force: true})
 }
 
 // remedyNoCopy is also for a standby on a restored folder, whose new log could not fence the old nodes.
@@ -105,26 +105,26 @@ func (c *SiteController) admitPromotion(ctx context.Context, force, depose bool)
 	case len(st.Lineage.Epochs) == 0:
 		return ErrNotPromoted.With("reason", "NO_COPY").WithRemedy(remedyNoCopy)
 	}
-	return c.seize(ctx, ErrNotPromoted, depose)
+	return c.forceGeneration(ctx, ErrNotPromoted, depose)
 }
 
 // changeSite runs an operator's order, in a span and apart from other orders.
 func (c *SiteController) changeSite(
-	ctx context.Context, name string, change func(context.Context) (SiteChanged, error),
-) (done SiteChanged, err error) {
+	ctx context.Context, name string, change func(context.Context) (SiteChangeResult, error),
+) (done SiteChangeResult, err error) {
 	ctx, span := tracing.StartEvent(ctx, c.o.Tracer, name, trace.WithAttributes(c.o.nodeAttribute()))
 	defer func() { tracing.End(span, err) }()
 	switch {
 	case c.o.Sites.Drill:
 		return done, errDrill
-	case !c.o.Sites.declared() && c.node.State().site.Generation == 0:
+	case !c.o.Sites.hasStandby() && c.node.State().site.Generation == 0:
 		return done, ErrNoStandby
-	case !c.o.Sites.declared() && (c.node.State().site.Unlisted || c.set.N() == 1 && c.o.MasterAddress != ""):
+	case !c.o.Sites.hasStandby() && (c.node.State().site.Unlisted || c.peers.Size() == 1 && c.o.MasterAddress != ""):
 		return done, notChanged(epoch.ReasonNotListed, "the broker group does not list this slave: name one of its nodes")
 	case !c.promoting.CompareAndSwap(false, true):
 		return done, notChanged("PROMOTION_RUNNING", "wait until the change that runs has ended, and repeat the command")
 	}
-	defer c.news.Send() // A generation that has stayed unused goes back.
+	defer c.reviewDue.Send() // A generation that has stayed unused goes back.
 	defer c.promoting.Store(false)
 	done, err = change(ctx)
 	st := c.node.State()
@@ -133,15 +133,15 @@ func (c *SiteController) changeSite(
 }
 
 // Unfence lets this node's site serve again with the data that it has.
-func (c *SiteController) Unfence(ctx context.Context, depose bool) (SiteChanged, error) {
-	return c.changeSite(ctx, "lift fence", func(ctx context.Context) (SiteChanged, error) {
+func (c *SiteController) Unfence(ctx context.Context, depose bool) (SiteChangeResult, error) {
+	return c.changeSite(ctx, "lift fence", func(ctx context.Context) (SiteChangeResult, error) {
 		fenced := c.node.State().site.Elsewhere
 		if c.o.Sites.Standby {
-			return SiteChanged{}, notChanged("OTHER_SITE", "this node is the standby: name one of the group's nodes")
+			return SiteChangeResult{}, notChanged("OTHER_SITE", "this node is the standby: name one of the group's nodes")
 		}
 		if fenced {
-			if err := c.seize(ctx, ErrSiteNotChanged, depose); err != nil {
-				return SiteChanged{}, err
+			if err := c.forceGeneration(ctx, ErrSiteNotChanged, depose); err != nil {
+				return SiteChangeResult{}, err
 			}
 		}
 		done, err := c.ensureMaster(ctx)
@@ -151,38 +151,38 @@ func (c *SiteController) Unfence(ctx context.Context, depose bool) (SiteChanged,
 }
 
 // Rejoin lets this node's site give up its own history, and returns when the node follows the other site's master.
-func (c *SiteController) Rejoin(ctx context.Context) (SiteChanged, error) {
-	return c.changeSite(ctx, "rejoin", func(ctx context.Context) (SiteChanged, error) {
+func (c *SiteController) Rejoin(ctx context.Context) (SiteChangeResult, error) {
+	return c.changeSite(ctx, "rejoin", func(ctx context.Context) (SiteChangeResult, error) {
 		st := c.node.State()
 		if !st.site.Elsewhere {
-			return SiteChanged{}, notChanged("NOT_FENCED", "this node's site may serve: name a node of the fenced site")
+			return SiteChangeResult{}, notChanged("NOT_FENCED", "this node's site may serve: name a node of the fenced site")
 		}
-		var source round
-		err := repeat(ctx, prepareDeadline(ctx), func() (err error) {
-			source, err = c.join(ctx)
+		var source pollResult
+		err := retryUntil(ctx, prepareDeadline(ctx), func() (err error) {
+			source, err = c.joinOtherSite(ctx)
 			return err
 		})
-		return SiteChanged{Master: source.Master(), Unchanged: !st.site.Fences(st.Lineage.Epochs)}, err
+		return SiteChangeResult{Master: source.Master(), Unchanged: !st.site.Fences(st.Lineage.Epochs)}, err
 	})
 }
 
 // Switch makes this node the master in place of the other site's master, which loses nothing.
-func (c *SiteController) Switch(ctx context.Context) (SiteChanged, error) {
-	return c.changeSite(ctx, "switch site", func(ctx context.Context) (SiteChanged, error) {
-		var source round
-		err := repeat(ctx, prepareDeadline(ctx), func() (err error) {
-			if source = (round{}); c.node.State().site.Elsewhere {
+func (c *SiteController) Switch(ctx context.Context) (SiteChangeResult, error) {
+	return c.changeSite(ctx, "switch site", func(ctx context.Context) (SiteChangeResult, error) {
+		var source pollResult
+		err := retryUntil(ctx, prepareDeadline(ctx), func() (err error) {
+			if source = (pollResult{}); c.node.State().site.Elsewhere {
 				source, err = c.prepareSwitch(ctx)
 			}
 			return err
 		})
 		switch st := c.node.State(); {
 		case err != nil:
-			return SiteChanged{}, err
+			return SiteChangeResult{}, err
 		case len(source.From) > 0:
-			return SiteChanged{Master: c.o.Address}, c.takeOverFrom(ctx, source.From[0], source.Peers[0])
+			return SiteChangeResult{Master: c.o.Address}, c.takeOverFrom(ctx, source.From[0], source.Peers[0])
 		case st.site.Standby && st.site.Unused(st.Lineage):
-			return SiteChanged{}, notChanged(errSiteChanged.Reason, "an earlier switch is unfinished: repeat the command. "+
+			return SiteChangeResult{}, notChanged(errSiteChanged.Reason, "an earlier switch is unfinished: repeat the command. "+
 				"If this standby runs on an older copy of its folder, use `tandemctl standby unfence` on a node")
 		}
 		return c.ensureMaster(ctx)
@@ -197,9 +197,9 @@ func prepareDeadline(ctx context.Context) time.Time {
 	return time.Now().Add(prepareWait)
 }
 
-// repeat calls try until it succeeds, and returns its last error once the time is over or waiting is of no use.
-func repeat(ctx context.Context, until time.Time, try func() error) error {
-	for pause := (backoff.Backoff{Min: 10 * time.Millisecond, Max: remoteEvery}); ; {
+// retryUntil calls try until it succeeds, and returns its last error once the time is over or waiting is of no use.
+func retryUntil(ctx context.Context, until time.Time, try func() error) error {
+	for pause := (backoff.Backoff{Min: 10 * time.Millisecond, Max: remoteInterval}); ; {
 		if err := try(); err == nil || needsOperator(err) || time.Now().After(until) || !pause.Wait(ctx) {
 			return err
 		}
@@ -211,8 +211,8 @@ func needsOperator(err error) bool {
 	return e != nil && (e.Reason == epoch.ReasonCannotSave || e.Meta["reason"] == reasonLostData)
 }
 
-// join lets this site copy the other one if that has a master. It returns the master once this node follows it.
-func (c *SiteController) join(ctx context.Context) (round, error) {
+// joinOtherSite lets this site copy the other one if that has a master. It returns the master once this node follows it.
+func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) {
 	r := c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool {
 		return h.WritableMaster && !c.node.State().site.Outdates(h.Epochs)
 	})
@@ -234,8 +234,8 @@ func (c *SiteController) join(ctx context.Context) (round, error) {
 }
 
 // prepareSwitch returns the other site's master if a switch can be expected to succeed now. Sends go on meanwhile.
-func (c *SiteController) prepareSwitch(ctx context.Context) (round, error) {
-	r, err := c.join(ctx)
+func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) {
+	r, err := c.joinOtherSite(ctx)
 	if err != nil {
 		return r, err
 	}
@@ -248,7 +248,7 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (round, error) {
 		return r, notChanged(reasonKeyMissing, "%s: %s", r.From[0], remedyKeyMissing)
 	case source.Site.Archives && !c.o.Sites.Archives:
 		return r, notChanged(reasonArchiveDiffers, remedyArchiveDiffers)
-	case !st.Lineage.Complete() || time.Since(st.site.CurrentAt) > switchAge:
+	case !st.Lineage.Complete() || time.Since(st.site.CurrentAt) > maxSwitchLag:
 		return r, notChanged(ErrBehind.Reason, "this node lacks %d bytes: repeat the command when it has caught up",
 			max(0, source.End-c.log.End()))
 	case tables.State == epoch.SyncDown || tables.Behind:
@@ -262,19 +262,19 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (round, error) {
 }
 
 // awaitCopies waits briefly until enough peers have this node's log up to end, and returns their states.
-func (c *SiteController) awaitCopies(ctx context.Context, end int64) (r round, err error) {
-	needed, last := epoch.CopiesNeeded(c.set.N(), c.o.confirmedBy()), c.node.State().Lineage.Epochs.Last().Key()
+func (c *SiteController) awaitCopies(ctx context.Context, end int64) (r pollResult, err error) {
+	needed, last := epoch.CopiesNeeded(c.peers.Size(), c.o.requiredAcks()), c.node.State().Lineage.Epochs.Last().Key()
 	if needed == 0 {
 		return r, nil
 	}
-	enough := func(r round) bool {
+	enough := func(r pollResult) bool {
 		lacks := func(h epoch.PeerState) bool { return !h.Complete || h.Epochs.Last().Key() != last || h.End < end }
 		return len(slices.DeleteFunc(slices.Clone(r.Peers), lacks)) >= needed
 	}
-	err = repeat(ctx, time.Now().Add(drainWait), func() error {
-		asking, cancel := context.WithTimeout(tracing.Untraced(ctx), remoteEvery)
+	err = retryUntil(ctx, time.Now().Add(drainWait), func() error {
+		asking, cancel := context.WithTimeout(tracing.Untraced(ctx), remoteInterval)
 		defer cancel()
-		r = c.set.ask(asking, c.set.Self, func(r round) {
+		r = c.peers.askAll(asking, c.peers.Request, func(r pollResult) {
 			if enough(r) {
 				cancel()
 			}
@@ -283,14 +283,14 @@ func (c *SiteController) awaitCopies(ctx context.Context, end int64) (r round, e
 			return nil
 		}
 		return notChanged(epoch.ReasonNotEnoughNodes, "%d nodes of this site must have caught up with the standby%s",
-			needed+1, r.Absent())
+			needed+1, r.SilentSuffix())
 	})
 	return r, err
 }
 
 // takeOverFrom is the part of a switch during which sends wait.
 func (c *SiteController) takeOverFrom(ctx context.Context, addr string, source epoch.PeerState) error {
-	release, err := c.node.fetchRest(ctx, addr, source.End)
+	release, err := c.node.drainAndCatchUp(ctx, addr, source.End)
 	if err != nil {
 		return notChanged(reasonOf(err), "%s has not handed over: repeat the command when this node is in sync", addr)
 	}
@@ -314,17 +314,17 @@ func (c *SiteController) takeOverFrom(ctx context.Context, addr string, source e
 func (c *SiteController) fenceOtherSite(
 	ctx context.Context, addr string, source epoch.PeerState, last epochs.Key, end int64,
 ) (err error) {
-	ctx, span := c.o.step(ctx, "fence other site", trace.WithAttributes(tracing.Server(addr)...))
+	ctx, span := c.o.startStep(ctx, "fence other site", trace.WithAttributes(tracing.Server(addr)...))
 	defer func() { tracing.End(span, err) }()
-	c.node.update(func(s *State) { s.site.Asked = s.site.Moved(s.Lineage, true).Generation })
+	c.node.update(func(s *State) { s.site.Asked = s.site.Next(s.Lineage, true).Generation })
 	if err := c.node.send(ctx, siteCall{}); err != nil {
 		return err
 	}
-	req := c.set.Self
+	req := c.peers.Request
 	req.Site.SwitchEpoch, req.Site.SwitchEnd = last.ID, end
 	call, cancel := context.WithTimeout(ctx, remoteTimeout)
 	defer cancel()
-	_, refusal := c.set.Promise(call, addr, req) // If the answer is lost, the next calls still bring the generation.
+	_, refusal := c.peers.Promise(call, addr, req) // If the answer is lost, the next calls still bring the generation.
 	if c.node.State().site.Elsewhere {
 		c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool { return h.Site.Elsewhere })
 	}
@@ -348,61 +348,61 @@ func (c *SiteController) fenceOtherSite(
 }
 
 // ensureMaster makes this node the master, unless its site has one.
-func (c *SiteController) ensureMaster(ctx context.Context) (SiteChanged, error) {
-	r := c.set.Poll(ctx)
-	switch st, i := c.node.State(), r.master(); {
-	case st.leads:
-		return SiteChanged{Master: c.o.Address, Unchanged: true}, nil
+func (c *SiteController) ensureMaster(ctx context.Context) (SiteChangeResult, error) {
+	r := c.peers.Poll(ctx)
+	switch st, i := c.node.State(), r.masterIndex(); {
+	case st.isLeader:
+		return SiteChangeResult{Master: c.o.Address, Unchanged: true}, nil
 	case i >= 0 && !st.site.Outdates(r.Peers[i].Epochs):
-		return SiteChanged{Master: r.From[i], Unchanged: true}, nil
-	case c.o.confirmedBy() == 0 && c.set.N() > 1 && !st.Role.Master() && !st.site.Outdates(st.Lineage.Epochs):
+		return SiteChangeResult{Master: r.From[i], Unchanged: true}, nil
+	case c.o.requiredAcks() == 0 && c.peers.Size() > 1 && !st.Role.Master() && !st.site.Outdates(st.Lineage.Epochs):
 		// An asynchronous master that is only cut off would go on beside this node.
-		return SiteChanged{}, notChanged(ErrNoUpstream.Reason, "this site serves already, but its master does not "+
-			"respond to this node: see `tandemctl status`%s", r.Absent())
+		return SiteChangeResult{}, notChanged(ErrNoUpstream.Reason, "this site serves already, but its master does not "+
+			"respond to this node: see `tandemctl status`%s", r.SilentSuffix())
 	}
-	return SiteChanged{Master: c.o.Address}, c.leadSite(ctx, r, false)
+	return SiteChangeResult{Master: c.o.Address}, c.leadSite(ctx, r, false)
 }
 
 // leadSite promotes this node among its peers, whose states r has.
-func (c *SiteController) leadSite(ctx context.Context, r round, planned bool) error {
+func (c *SiteController) leadSite(ctx context.Context, r pollResult, planned bool) error {
 	q := &leadQuery{}
 	err := cmp.Or(c.node.send(ctx, siteCall{}), c.node.send(ctx, q))
 	if err == nil {
 		s := q.state
-		s.Promote, s.Force, s.Waited, s.Peers = true, false, true, r.Peers
+		s.Promote, s.Force, s.StartWaitOver, s.Peers = true, false, true, r.Peers
 		s.Lineage.Role = c.o.MasterRole // A master copies a better log, where a slave would be refused.
-		err = c.node.placeOrder(ctx, s, r, planned)
+		err = c.node.runPromotion(ctx, s, r, planned)
 	}
-	if err != nil && !c.node.State().leads {
-		return because(ErrSiteWithoutMaster, err)
+	if err != nil && !c.node.State().isLeader {
+		return withCause(ErrSiteWithoutMaster, err)
 	}
 	return nil
 }
 
-// peerPatience returns how long a node that is about to lead or to follow waits for its peers.
-func (c *SiteController) peerPatience() time.Duration {
-	if st := c.node.State(); st.site.Joined && time.Since(st.siteChangedAt) < remoteMemory {
-		return switchPatience
+// peerTimeout returns how long a node that is about to lead or to follow waits for its peers.
+func (c *SiteController) peerTimeout() time.Duration {
+	if st := c.node.State(); st.site.Joined && time.Since(st.siteChangedAt) < remoteAnswerTTL {
+		return switchPeerTimeout
 	}
 	return callTimeout
 }
 
-// holdMost returns for how long puts are held back for the node with this id.
-func (c *SiteController) holdMost(id int64) time.Duration {
+// maxHoldTime returns for how long puts are held back for the node with this id.
+func (c *SiteController) maxHoldTime(id int64) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.remotes {
 		if r.responds() && r.state.NodeID == id && c.isRemote(r.address) {
-			return min(c.o.HoldMost, switchHoldMost)
+			return min(c.o.MaxHoldTime, maxSwitchHold)
 		}
 	}
-	return c.o.HoldMost
+	return c.o.MaxHoldTime
 }
 
 // settledConfigSync returns the state of the config sync node, after a short wait if it lacks noted changes.
 func (c *SiteController) settledConfigSync(ctx context.Context) epoch.ConfigSync {
 	for deadline := time.Now().Add(tablesWait); ; {
-		if s := c.o.ConfigSync(); !s.Behind || time.Now().After(deadline) || !backoff.Sleep(ctx, notePause) {
+		if s := c.o.ConfigSync(); !s.Behind || time.Now().After(deadline) || !backoff.Sleep(ctx, versionPollPause) {
 			return s
 		}
 	}

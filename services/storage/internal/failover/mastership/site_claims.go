@@ -19,23 +19,23 @@ import (
 // the group up, and the group's own master refuses puts for as long as these calls come.
 
 const (
-	// rivalLasts is how long a rival counts after its last call. One call may be lost.
-	rivalLasts = 2*watchEvery + callTimeout
-	// outsideEvery is the time between two calls to master.address.
-	outsideEvery = time.Second
+	// divergentMasterTTL is how long a rival counts after its last call. One call may be lost.
+	divergentMasterTTL = 2*peerPollInterval + callTimeout
+	// claimInterval is the time between two calls to master.address.
+	claimInterval = time.Second
 )
 
 var errNotListed = errors.New("its ha.peers lack this node")
 
-// rival is a master outside of ha.peers that confirms puts on this group's log. The zero value is none.
-type rival struct {
+// divergentMaster is a master outside of ha.peers that confirms puts on this group's log. The zero value is none.
+type divergentMaster struct {
 	address string
-	// learned is when this node last learned of it, called when the rival itself last called. A node passes on only the
+	// learnedAt is when this node last learned of it, called when the rival itself last called. A node passes on only the
 	// latter, so that two nodes cannot keep a report alive between them.
-	learned, called time.Time
+	learnedAt, calledAt time.Time
 }
 
-func (r rival) remedy() string {
+func (r divergentMaster) remedy() string {
 	return r.address + ", which is not among this node's ha.peers, was forced to be master and confirms sends. To keep " +
 		"its messages, stop this group or let it follow that node. To keep this group's messages, stop that node and " +
 		"move its folder away: sends go on here within a minute"
@@ -50,40 +50,40 @@ func notListedRemedy(nodes []string) string {
 // node that is configured as a master: if a group does not list that node, the group has dropped it.
 func (o Options) mayBeStandby() bool { return !o.Failover && !o.Role.Master() }
 
-// loadPromotion reads what notePromotion has saved. Without it the node claims its last epoch.
+// loadPromotion reads what savePromotion has saved. Without it the node claims its last epoch.
 func (c *SiteController) loadPromotion() {
-	number, err := c.saved.ReadPromotion()
+	number, err := c.files.ReadPromotion()
 	if err != nil {
 		c.slog.Warn("the epoch of the last promotion is not known", "error", err)
 	}
-	c.node.update(func(s *State) { s.promotion = number })
+	c.node.update(func(s *State) { s.promotionEpoch = number })
 }
 
-// notePromotion saves with which epoch this node has become master, before it begins the epoch next. restarts says
+// savePromotion saves with which epoch this node has become master, before it begins the epoch next. restarts says
 // that the node was the master of the last epoch too, and that no operator promotes it.
-func (c *SiteController) notePromotion(next epochs.Key, restarts bool) error {
+func (c *SiteController) savePromotion(next epochs.Key, restarts bool) error {
 	st := c.node.State()
-	was, number := st.promotion, next.Number
+	was, number := st.promotionEpoch, next.Number
 	if restarts {
 		number = cmp.Or(was, st.Lineage.Epochs.Last().Epoch)
 	}
 	if number == was || !c.o.mayBeStandby() {
 		return nil
 	}
-	if err := c.saved.WritePromotion(number); err != nil {
+	if err := c.files.WritePromotion(number); err != nil {
 		return err
 	}
-	c.node.update(func(s *State) { s.promotion = number })
+	c.node.update(func(s *State) { s.promotionEpoch = number })
 	return nil
 }
 
-// claiming returns the set as a master calls it.
-func (c *SiteController) claiming() peerSet {
-	set := c.set
+// peersWithClaim returns the set as a master calls it.
+func (c *SiteController) peersWithClaim() peerSet {
+	set := c.peers
 	if st := c.node.State(); c.o.mayBeStandby() && st.Role.Master() {
-		confirms := st.leads && c.links.InSync() >= c.o.confirmedBy()
-		set.Self.Claim = epoch.MasterClaim(st.Lineage, c.claimedEnd(st), st.promotion, c.o.Address, confirms)
-		set.Self.First = st.Lineage.Epochs.First()
+		confirms := st.isLeader && c.links.InSync() >= c.o.requiredAcks()
+		set.Request.Claim = epoch.NewMasterClaim(st.Lineage, c.claimedEnd(st), st.promotionEpoch, c.o.Address, confirms)
+		set.Request.First = st.Lineage.Epochs.First()
 	}
 	return set
 }
@@ -97,91 +97,91 @@ func (c *SiteController) claimedEnd(st State) int64 {
 	return c.log.End()
 }
 
-// hearClaim reports whether r has a claim of a node that this one does not list, and notes a rival.
-func (c *SiteController) hearClaim(ctx context.Context, r epoch.PromiseRequest) (unlisted bool) {
+// observeClaim reports whether r has a claim of a node that this one does not list, and notes a rival.
+func (c *SiteController) observeClaim(ctx context.Context, r epoch.PromiseRequest) (unlisted bool) {
 	own, claim := c.node.State().Lineage, r.Claim
 	switch {
-	case claim.Address == "" || !epoch.Concerns(own, r):
-	case c.set.N() == 1: // a slave without peers is of no other group, and a master is replaced by a promise
+	case claim.Address == "" || !epoch.ClaimApplies(own, r):
+	case c.peers.Size() == 1: // a slave without peers is of no other group, and a master is replaced by a promise
 		unlisted = own.Role.Master() && claim.Epoch.Number > 0
 	case own.Role.Master() || claim.Address != c.o.MasterAddress:
-		unlisted = !c.set.Has(ctx, claim.Address, r.NodeID)
+		unlisted = !c.peers.Has(ctx, claim.Address, r.NodeID)
 	}
 	if unlisted && claim.Confirms {
-		c.noteRival(claim.Address, true)
+		c.recordDivergentMaster(claim.Address, true)
 	}
 	return unlisted
 }
 
-func (c *SiteController) noteRival(address string, called bool) {
+func (c *SiteController) recordDivergentMaster(address string, called bool) {
 	c.node.update(func(s *State) {
-		if s.rival.address == "" {
+		if s.divergent.address == "" {
 			c.slog.Warn("a master outside of ha.peers confirms puts", "address", address)
 		}
-		if s.rival.address, s.rival.learned = address, time.Now(); called {
-			s.rival.called = s.rival.learned
+		if s.divergent.address, s.divergent.learnedAt = address, time.Now(); called {
+			s.divergent.calledAt = s.divergent.learnedAt
 		}
 	})
 }
 
-// learnRivals takes what the peers of a master have learned: a rival may know only one of them.
-func (c *SiteController) learnRivals(states []epoch.PeerState) {
+// learnDivergentMasters takes what the peers of a master have learned: a rival may know only one of them.
+func (c *SiteController) learnDivergentMasters(states []epoch.PeerState) {
 	for _, h := range states {
-		if h.Rival != "" && h.Rival != c.o.Address {
-			c.noteRival(h.Rival, false)
+		if h.DivergentMaster != "" && h.DivergentMaster != c.o.Address {
+			c.recordDivergentMaster(h.DivergentMaster, false)
 		}
 	}
 }
 
-// runOutside forgets a rival that is gone, and calls the group that this master has left, until ctx ends.
-func (c *SiteController) runOutside(ctx context.Context) {
+// runMasterClaims forgets a rival that is gone, and calls the group that this master has left, until ctx ends.
+func (c *SiteController) runMasterClaims(ctx context.Context) {
 	for {
 		c.node.update(func(s *State) {
-			if s.rival.address != "" && time.Since(s.rival.learned) > rivalLasts {
-				c.slog.Info("the master outside of ha.peers is gone", "address", s.rival.address)
-				s.rival = rival{}
+			if s.divergent.address != "" && time.Since(s.divergent.learnedAt) > divergentMasterTTL {
+				c.slog.Info("the master outside of ha.peers is gone", "address", s.divergent.address)
+				s.divergent = divergentMaster{}
 			}
 		})
-		c.callSource(ctx)
-		if !backoff.Sleep(ctx, outsideEvery) {
+		c.notifyOldUpstream(ctx)
+		if !backoff.Sleep(ctx, claimInterval) {
 			return
 		}
 	}
 }
 
-// callSource makes the claim of a promoted slave to the node that it has followed.
-func (c *SiteController) callSource(ctx context.Context) {
+// notifyOldUpstream makes the claim of a promoted slave to the node that it has followed.
+func (c *SiteController) notifyOldUpstream(ctx context.Context) {
 	var omits []string
-	if st := c.node.State(); st.leads && !c.o.Role.Master() {
-		switch h, ok := c.askSource(ctx, c.claiming()); {
+	if st := c.node.State(); st.isLeader && !c.o.Role.Master() {
+		switch h, ok := c.askUpstream(ctx, c.peersWithClaim()); {
 		case !ok:
 		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // it was forced in place of this one
-			c.noteRival(c.o.MasterAddress, false)
+			c.recordDivergentMaster(c.o.MasterAddress, false)
 		case h.WritableMaster, h.Unlisted:
 			omits = []string{c.o.MasterAddress}
 		}
 	}
-	c.node.update(func(s *State) { s.sourceOmits = omits })
+	c.node.update(func(s *State) { s.unlistedByUpstream = omits })
 }
 
-// askSource returns the state of the node at master.address, if that responds, has this log and is none of ha.peers.
-func (c *SiteController) askSource(ctx context.Context, set peerSet) (h epoch.PeerState, ok bool) {
+// askUpstream returns the state of the node at master.address, if that responds, has this log and is none of ha.peers.
+func (c *SiteController) askUpstream(ctx context.Context, set peerSet) (h epoch.PeerState, ok bool) {
 	addr := c.o.MasterAddress
 	if addr == "" || c.o.Legacy || slices.Contains(c.o.Peers, addr) {
 		return h, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, set.Timeout)
 	defer cancel()
-	h, err := set.Promise(ctx, addr, set.Self)
-	_, peer := set.Seen.Load(h.NodeID)
+	h, err := set.Promise(ctx, addr, set.Request)
+	_, peer := set.SeenIDs.Load(h.NodeID)
 	return h, err == nil && !peer && h.Epochs.First() == c.node.State().Lineage.Epochs.First()
 }
 
 // checkListed refuses the promotion of a node that the group would not follow. r is its poll of the peers.
-func (c *SiteController) checkListed(ctx context.Context, r round) error {
+func (c *SiteController) checkListed(ctx context.Context, r pollResult) error {
 	const orForce = ". Only where the group is lost for good: stop what is left of it, and force this"
 	for i, h := range r.Peers {
-		if h.Omits(c.o.NodeID) {
+		if h.DoesNotList(c.o.NodeID) {
 			return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers of %s lack this node, so "+
 				"the group would not follow it: add %s to ha.peers of all nodes, and restart them. If they list it "+
 				"by another address, it has not responded there in time: make it reachable, and promote again%s",
@@ -191,7 +191,7 @@ func (c *SiteController) checkListed(ctx context.Context, r round) error {
 	if r.Master() != "" {
 		return nil
 	}
-	if h, ok := c.askSource(ctx, c.set); ok && (h.WritableMaster || c.node.State().upstreamID == h.NodeID) {
+	if h, ok := c.askUpstream(ctx, c.peers); ok && (h.WritableMaster || c.node.State().upstreamID == h.NodeID) {
 		return ErrNotPromoted.With("reason", epoch.ReasonNotListed).WithRemedy("ha.peers lack %s, which this node "+
 			"follows, so its master cannot hand over: give the nodes of both the same ha.peers%s", c.o.MasterAddress, orForce)
 	}

@@ -30,8 +30,8 @@ const (
 		"is one of the broker group's nodes. Any other slave copies again when the nodes have a master"
 )
 
-// Remote is a node of the other site, as Status shows it.
-type Remote struct {
+// RemoteStatus is a node of the other site, as Status shows it.
+type RemoteStatus struct {
 	Address          string
 	Responds, Master bool
 	// Only a master sets the following. Lag is the time since the node last had all that the master had.
@@ -45,15 +45,15 @@ func (s State) Site() statefile.SiteRecord { return s.site }
 
 // Remotes describes the nodes of the other site. A replaced node that is no longer configured is left out, unless it
 // is a second master.
-func (c *SiteController) Remotes() (all []Remote) {
+func (c *SiteController) Remotes() (all []RemoteStatus) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.remotes {
-		out := Remote{Address: r.address, Responds: r.responds(), Master: r.responds() && r.state.WritableMaster}
-		if c.st.leads {
+		out := RemoteStatus{Address: r.address, Responds: r.responds(), Master: r.responds() && r.state.WritableMaster}
+		if c.st.isLeader {
 			out.LagBytes = max(0, c.log.End()-r.state.End)
-			out.Lag = min(time.Since(r.progress.currentAt), time.Since(c.st.changedAt))
-			out.Reason, out.Remedy = c.judgeRemote(r, out.Lag)
+			out.Lag = min(time.Since(r.progress.currentAt), time.Since(c.st.writableSince))
+			out.Reason, out.Remedy = c.diagnoseRemote(r, out.Lag)
 		}
 		if c.isRemote(r.address) || out.Reason == reasonTwoMasters {
 			all = append(all, out)
@@ -62,8 +62,8 @@ func (c *SiteController) Remotes() (all []Remote) {
 	return all
 }
 
-// judgeRemote returns what a master finds wrong with a node of the other site. c.mu is held.
-func (c *SiteController) judgeRemote(r *remote, lag time.Duration) (reason, remedy string) {
+// diagnoseRemote returns what a master finds wrong with a node of the other site. c.mu is held.
+func (c *SiteController) diagnoseRemote(r *remoteNode, lag time.Duration) (reason, remedy string) {
 	h, own := r.state, c.st.Lineage.Epochs
 	switch {
 	case errdefs.ReasonOf(r.err) == errDrill.Reason:
@@ -72,12 +72,12 @@ func (c *SiteController) judgeRemote(r *remote, lag time.Duration) (reason, reme
 		return reasonCannotSave, remedyCannotSave
 	case !r.responds():
 		return "STANDBY_MISSING", "let this master reach it, and then start it if it is down (" +
-			brief(cmp.Or(r.err, error(ErrSilent))) + ")"
+			summarizeError(cmp.Or(r.err, error(ErrSilent))) + ")"
 	case epoch.Unrelated(own, c.log.End(), h.Epochs, h.End):
 		return epoch.ReasonUnrelated, "it has another log than this master, as after a restore. Check that DNS " +
 			"leads to the right machine. If you no longer need that log, stop the node, empty its data directory, " +
 			"and start it"
-	case h.WritableMaster && h.Rival == "":
+	case h.WritableMaster && h.DivergentMaster == "":
 		return reasonTwoMasters, "both sites take sends: stop the site whose messages you can do without"
 	case h.Site.Obstacle == epoch.ReasonFenced:
 		return epoch.ReasonFenced, fencedRemedy(r.address, !c.o.Sites.Standby)
@@ -113,7 +113,7 @@ func (c *SiteController) standbyHasLostData() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	site := c.st.site
-	return site.Elsewhere && !site.Standby && slices.ContainsFunc(c.remotes, func(r *remote) bool {
+	return site.Elsewhere && !site.Standby && slices.ContainsFunc(c.remotes, func(r *remoteNode) bool {
 		isOlder := site.Outdates(r.state.Epochs) && !site.Outdates(c.st.Lineage.Epochs)
 		return c.isRemote(r.address) && r.err == nil && r.responds() && (len(r.state.Epochs) == 0 || isOlder)
 	})
@@ -121,7 +121,7 @@ func (c *SiteController) standbyHasLostData() bool {
 
 // silentSiteRemedy is for a node that finds no master at the site that has the generation.
 func (c *SiteController) silentSiteRemedy() string {
-	if !c.o.Sites.declared() {
+	if !c.o.Sites.hasStandby() {
 		return remedyUnknownStandby
 	}
 	command := "standby unfence " + c.o.Address
@@ -136,19 +136,19 @@ func (c *SiteController) silentSiteRemedy() string {
 		"Only if you know that it is down and stays down: `tandemctl %s`", strings.Join(c.o.Sites.Other, ", "), command)
 }
 
-// measureSites makes the gauges about the other site.
-func (c *SiteController) measureSites(set *instrument.Set) {
+// registerGauges makes the gauges about the other site.
+func (c *SiteController) registerGauges(set *instrument.Set) {
 	set.Gauge("storage.role.second_master", "{master}", "1 while this master knows of a second one, else 0.",
 		func() int64 {
-			st, isMaster := c.node.State(), func(r Remote) bool { return r.Reason == reasonTwoMasters }
-			return instrument.OneIf(st.leads && st.rival.address != "" || slices.ContainsFunc(c.Remotes(), isMaster))
+			st, isMaster := c.node.State(), func(r RemoteStatus) bool { return r.Reason == reasonTwoMasters }
+			return instrument.OneIf(st.isLeader && st.divergent.address != "" || slices.ContainsFunc(c.Remotes(), isMaster))
 		})
-	if !c.o.Sites.declared() {
+	if !c.o.Sites.hasStandby() {
 		return
 	}
 	set.Gauge("storage.standby.usable", "{site}", "0 while this master finds a fault at the other site, else 1.",
 		func() int64 {
-			return instrument.OneIf(!slices.ContainsFunc(c.Remotes(), func(r Remote) bool { return r.Reason != "" }))
+			return instrument.OneIf(!slices.ContainsFunc(c.Remotes(), func(r RemoteStatus) bool { return r.Reason != "" }))
 		})
 	set.Gauge("storage.standby.lag", "s", "Time since the other site last had all that this master had.",
 		func() (most int64) {

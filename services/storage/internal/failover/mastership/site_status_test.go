@@ -12,15 +12,15 @@ func (emptyLog) End() int64 { return 0 }
 func TestAStandbyIsLateOnlyIfItFallsBehind(t *testing.T) {
 	const written = 100 // bytes a second
 	for copied, want := range map[int64]string{written: "", written / 2: "STANDBY_LATE", 0: "STANDBY_LATE"} {
-		now, r := time.Now(), &remote{}
+		now, r := time.Now(), &remoteNode{}
 		r.state.Site.Address = "dr:1"
 		for second := range int64(100) {
 			now = now.Add(time.Second)
 			r.progress.observe(now, (second+1)*written, second*copied)
 		}
-		r.answered = now
+		r.answeredAt = now
 		sites := &SiteController{log: emptyLog{}, st: &State{}}
-		if got, _ := sites.judgeRemote(r, now.Sub(r.progress.currentAt)); got != want {
+		if got, _ := sites.diagnoseRemote(r, now.Sub(r.progress.currentAt)); got != want {
 			t.Errorf("a standby that copies %d bytes a second: %q, want %q", copied, got, want)
 		}
 	}

@@ -28,7 +28,7 @@ func (c *cluster) startSites(failover bool) *node {
 		n.o.Peers, n.o.Failover, n.o.Priority, n.o.Sites.Other = n.o.Peers[:2], failover, 3-i, []string{"3"}
 	}
 	standby := c.nodes[3]
-	standby.o.Sites = mastership.Sites{Standby: true, Other: standby.o.Peers[:3]}
+	standby.o.Sites = mastership.SiteOptions{Standby: true, Other: standby.o.Peers[:3]}
 	standby.o.Peers = nil
 	each("0123", (*node).start)(c)
 	c.onlyMaster().put("a|")
@@ -69,7 +69,7 @@ func (c *cluster) onlyMaster() *node {
 	return c.nodes[at]
 }
 
-func (c *cluster) changed(done mastership.SiteChanged, err error) mastership.SiteChanged {
+func (c *cluster) changed(done mastership.SiteChangeResult, err error) mastership.SiteChangeResult {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
@@ -158,7 +158,7 @@ func TestNodesAskTheStandbyBeforeTheirFirstElection(t *testing.T) {
 		each("012", (*node).kill)(c)
 		standby.promote(true)
 		standby.cleanStop()
-		standby.o.Sites, standby.o.Role, standby.o.NodeID = mastership.Sites{}, epoch.RoleAsyncMaster, 0
+		standby.o.Sites, standby.o.Role, standby.o.NodeID = mastership.SiteOptions{}, epoch.RoleAsyncMaster, 0
 		standby.start()
 		before := c.nodes[0].m.State().Lineage.Promised
 		each("012", (*node).start)(c)
@@ -276,7 +276,7 @@ func TestADrillLeavesTheGroupAlone(t *testing.T) {
 	withTwoSites(t, func(t *testing.T, c *cluster, standby *node) {
 		standby.cleanStop()
 		usual := standby.o.Sites
-		standby.o.Sites = mastership.Sites{Standby: true, Drill: true}
+		standby.o.Sites = mastership.SiteOptions{Standby: true, Drill: true}
 		standby.start()
 		standby.promote(true)
 		standby.put("test|")
@@ -348,7 +348,7 @@ func TestAStandbyThatHasTheGenerationRunsNoDrill(t *testing.T) {
 			t.Fatal(err)
 		}
 		standby.cleanStop()
-		standby.o.Sites = mastership.Sites{Standby: true, Drill: true}
+		standby.o.Sites = mastership.SiteOptions{Standby: true, Drill: true}
 		if err := standby.launch(); errdefs.ReasonOf(err) != "FOLDER_OF_MASTER" {
 			t.Errorf("the start of the drill: %v", err)
 		}

@@ -13,18 +13,18 @@ import (
 // A standby without ha.standby has the configuration of an ordinary slave. It asks its upstream whether the group lists
 // it, and saves the answer, because there is no node to ask when it is promoted.
 
-func (o Options) mayBeUnlisted() bool { return o.mayBeStandby() && !o.Legacy && !o.Sites.declared() }
+func (o Options) mayBeUnlisted() bool { return o.mayBeStandby() && !o.Legacy && !o.Sites.hasStandby() }
 
 // listingRequest asks a node whether its ha.peers have this one.
 func (c *SiteController) listingRequest() epoch.PromiseRequest {
-	r := c.set.Self
+	r := c.peers.Request
 	r.Claim.Address = c.o.Address
 	return r
 }
 
 // isOmittedBy interprets the answer of the node at addr to a listingRequest.
 func (c *SiteController) isOmittedBy(addr string, h epoch.PeerState) bool {
-	return h.Omits(c.o.NodeID) || h.WithoutPeers && slices.Contains(c.o.Peers, addr)
+	return h.DoesNotList(c.o.NodeID) || h.WithoutPeers && slices.Contains(c.o.Peers, addr)
 }
 
 // listingWatch is what watchListing keeps between its calls.
@@ -35,7 +35,7 @@ type listingWatch struct {
 
 // watchListing asks once for each link whether the upstream lists this node. If not, it measures the age of the copy.
 func (c *SiteController) watchListing(ctx context.Context, w *listingWatch) {
-	st, req, sent := c.node.State(), c.set.Self, time.Now()
+	st, req, sent := c.node.State(), c.peers.Request, time.Now()
 	up := st.Upstream
 	isNew := up.Connects != w.link
 	if !c.o.mayBeUnlisted() || st.Role.Master() || st.upstreamID == epoch.None || !isNew && !st.site.Unlisted {
@@ -46,7 +46,7 @@ func (c *SiteController) watchListing(ctx context.Context, w *listingWatch) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	h, err := c.set.Promise(ctx, up.Address, req)
+	h, err := c.peers.Promise(ctx, up.Address, req)
 	if err != nil {
 		return
 	}
@@ -55,59 +55,59 @@ func (c *SiteController) watchListing(ctx context.Context, w *listingWatch) {
 			w.link, s.site.Unlisted = up.Connects, c.isOmittedBy(up.Address, h)
 		}
 		if s.site.Unlisted && h.WritableMaster && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key() {
-			s.noteCurrent(w.progress.observe(sent, h.End, c.log.End()))
+			s.recordCaughtUp(w.progress.observe(sent, h.End, c.log.End()))
 		}
 	})
 }
 
 // isUnlisted decides by a poll of the peers, or else by what was saved, whether this node is a standby without the key.
-func (c *SiteController) isUnlisted(r round) bool {
+func (c *SiteController) isUnlisted(r pollResult) bool {
 	if !c.o.mayBeUnlisted() {
 		return false
 	}
-	if i := r.master(); i >= 0 {
+	if i := r.masterIndex(); i >= 0 {
 		return c.isOmittedBy(r.From[i], r.Peers[i])
 	}
-	omits := func(h epoch.PeerState) bool { return h.Omits(c.o.NodeID) }
+	omits := func(h epoch.PeerState) bool { return h.DoesNotList(c.o.NodeID) }
 	return c.node.State().site.Unlisted || slices.ContainsFunc(r.Peers, omits)
 }
 
 // forceUnlisted promotes such a standby in a new generation. It saves the addresses of the nodes that it replaces.
-func (c *SiteController) forceUnlisted(ctx context.Context, s epoch.LeadState, r round, depose bool) (Promoted, error) {
-	if i := slices.IndexFunc(r.Peers, serves); i >= 0 && !depose {
-		return Promoted{}, masterServes(ErrNotPromoted, r.From[i])
+func (c *SiteController) forceUnlisted(ctx context.Context, s epoch.LeadState, r pollResult, depose bool) (PromoteResult, error) {
+	if i := slices.IndexFunc(r.Peers, isServingMaster); i >= 0 && !depose {
+		return PromoteResult{}, masterServesError(ErrNotPromoted, r.From[i])
 	}
-	if h, ok := c.askSource(ctx, c.set); ok && serves(h) && !depose {
-		return Promoted{}, masterServes(ErrNotPromoted, c.o.MasterAddress)
+	if h, ok := c.askUpstream(ctx, c.peers); ok && isServingMaster(h) && !depose {
+		return PromoteResult{}, masterServesError(ErrNotPromoted, c.o.MasterAddress)
 	}
 	replaced := without(append(slices.Clone(c.o.Peers), c.o.MasterAddress), "")
 	c.node.update(func(st *State) { st.site.Unlisted, st.site.Replaced = true, replaced })
 	if err := c.node.send(ctx, siteCall{}); err != nil {
-		return Promoted{}, err
+		return PromoteResult{}, err
 	}
-	s.Floor = epochs.GenerationFloor(epochs.GenerationOf(epoch.Top(s.Lineage, r.Peers)) + 1)
-	if err := c.node.placeOrder(ctx, s, r, false); err != nil {
-		return Promoted{}, err
+	s.EpochFloor = epochs.GenerationFloor(epochs.GenerationOf(epoch.HighestKnownEpoch(s.Lineage, r.Peers)) + 1)
+	if err := c.node.runPromotion(ctx, s, r, false); err != nil {
+		return PromoteResult{}, err
 	}
-	return c.node.State().promoted(), nil
+	return c.node.State().promoteResult(), nil
 }
 
-// unlistedMemory is how long a node remembers an unlisted slave. No configuration says when that slave is given up.
-const unlistedMemory = 7 * 24 * time.Hour
+// unlistedSlaveTTL is how long a node remembers an unlisted slave. No configuration says when that slave is given up.
+const unlistedSlaveTTL = 7 * 24 * time.Hour
 
-// noteUnlistedSlave remembers a slave that may be a standby without the key, so that Status still names it after its
+// recordUnlistedSlave remembers a slave that may be a standby without the key, so that Status still names it after its
 // loss and a restart of this node.
-func (c *SiteController) noteUnlistedSlave() {
+func (c *SiteController) recordUnlistedSlave() {
 	known := c.node.State().site.UnlistedSlave
 	next := known
 	for _, f := range c.node.followersByID() {
-		if f.outside {
+		if f.unlisted {
 			next = statefile.SeenSlave{Address: f.address, Seen: time.Now().UTC().Truncate(time.Hour)}
 		} else if f.address == next.Address {
 			next = statefile.SeenSlave{}
 		}
 	}
-	if c.o.Sites.declared() || c.lists(next.Address) || time.Since(next.Seen) > unlistedMemory {
+	if c.o.Sites.hasStandby() || c.isConfigured(next.Address) || time.Since(next.Seen) > unlistedSlaveTTL {
 		next = statefile.SeenSlave{}
 	}
 	if next != known {

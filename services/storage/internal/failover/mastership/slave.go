@@ -69,12 +69,12 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 	}
 	err := error(ErrNoUpstream)
 	if addr := m.o.MasterAddress; addr != "" {
-		err = m.follow(ctx, addr, purpose{})
-		if ctx.Err() != nil || m.set.N() == 1 {
+		err = m.follow(ctx, addr, followPurpose{})
+		if ctx.Err() != nil || m.peers.Size() == 1 {
 			return err
 		}
 	}
-	r := m.set.within(m.sites.peerPatience()).Poll(ctx)
+	r := m.peers.withTimeout(m.sites.peerTimeout()).Poll(ctx)
 	addr := r.Master()
 	switch {
 	case addr != "" && addr != m.o.MasterAddress:
@@ -84,40 +84,40 @@ func (m *Manager) followOnce(ctx context.Context, master string) error {
 	}
 	if m.State().site.Unlisted {
 		return ErrNoUpstream.WithRemedy("this node is a standby, and its group may still take sends: run "+
-			"`tandemctl status` at the group's site, and repair the network%s", r.Absent())
+			"`tandemctl status` at the group's site, and repair the network%s", r.SilentSuffix())
 	}
 	if r.AllEmpty() && m.log.End() == 0 {
-		return ErrNoUpstream.WithRemedy("%s%s", neverMaster, r.Absent())
+		return ErrNoUpstream.WithRemedy("%s%s", remedyNoHistory, r.SilentSuffix())
 	}
-	return ErrNoUpstream.WithRemedy("%s%s", ErrNoUpstream.Remedy, r.Absent())
+	return ErrNoUpstream.WithRemedy("%s%s", ErrNoUpstream.Remedy, r.SilentSuffix())
 }
 
 // followMaster shows addr as the writable master, and follows it.
 func (m *Manager) followMaster(ctx context.Context, addr string) error {
-	m.showLink(func(*Upstream) {}, addr)
-	return m.follow(ctx, addr, purpose{master: true})
+	m.updateUpstream(func(*Upstream) {}, addr)
+	return m.follow(ctx, addr, followPurpose{master: true})
 }
 
 // follow holds one link to addr until it ends; never nil.
-func (m *Manager) follow(ctx context.Context, addr string, why purpose) error {
+func (m *Manager) follow(ctx context.Context, addr string, why followPurpose) error {
 	if l := m.State().Lineage; l.Promised.Number == 0 {
-		if err := m.pollFirst(ctx, l); err != nil {
+		if err := m.recoverPromise(ctx, l); err != nil {
 			return err
 		}
 	}
-	return m.session(ctx, addr, why)
+	return m.runFollowSession(ctx, addr, why)
 }
 
-// pollFirst lets a node that has promised nothing, and may have forgotten a promise, learn what binds it.
-func (m *Manager) pollFirst(ctx context.Context, l epoch.Lineage) error {
-	r := m.set.Poll(ctx)
-	d := epoch.DecideEmptyFollow(l, r.Peers, m.set.N(), m.o.Required)
+// recoverPromise lets a node that has promised nothing, and may have forgotten a promise, learn what binds it.
+func (m *Manager) recoverPromise(ctx context.Context, l epoch.Lineage) error {
+	r := m.peers.Poll(ctx)
+	d := epoch.DecideFollowWithoutPromise(l, r.Peers, m.peers.Size(), m.o.Required)
 	missing := d.Missing
 	if !d.Follow {
 		d = epoch.DecideReplacement(l, m.o.NodeID, r.Peers)
 	}
 	if !d.Follow {
-		return ErrForgotten.With("missing", missing).WithRemedy("%s%s", ErrForgotten.Remedy, r.Absent())
+		return ErrTooFewPeers.With("missing", missing).WithRemedy("%s%s", ErrTooFewPeers.Remedy, r.SilentSuffix())
 	}
 	if !d.Changed {
 		return nil
@@ -128,7 +128,7 @@ func (m *Manager) pollFirst(ctx context.Context, l epoch.Lineage) error {
 // copyLog fetches what the better-ranked log of node nodeID has more, as a slave would, up to the end that its node
 // names. Its list comes with it. An error of reason LOG_DIVERGES: that log does not extend this one.
 func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error {
-	err := m.session(ctx, addr, purpose{copying: true})
+	err := m.runFollowSession(ctx, addr, followPurpose{copying: true})
 	m.linkDown(err)
 	switch errdefs.ReasonOf(err) {
 	case errCopied.Reason:
@@ -191,7 +191,7 @@ func (m *Manager) followLegacy(ctx context.Context) error {
 	err := m.pull(ctx, args, traceConnect, func(ctx context.Context) { followReadable(ctx, m.log, learned) })
 	steps.end(ctx, err)
 	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // it can never be followed as it is
-		return &refusal{e}
+		return &linkRefusal{e}
 	}
 	return err
 }
@@ -202,7 +202,7 @@ func (m *Manager) linkUp(addr string, a epoch.FollowAnswer) {
 	if a.WritableMaster {
 		master = addr
 	}
-	m.showLink(func(up *Upstream) {
+	m.updateUpstream(func(up *Upstream) {
 		up.Address, up.State, up.End, up.Readable = addr, replication.LinkCatchingUp, a.End, a.Readable
 		up.First, up.LastReceive, up.Reason, up.Remedy = a.First, now, "", ""
 		up.NotReached = a.Reason == epoch.ReasonNotAtAddress
@@ -213,8 +213,8 @@ func (m *Manager) linkUp(addr string, a epoch.FollowAnswer) {
 // linkDown records why the link ended.
 func (m *Manager) linkDown(err error) {
 	state := replication.LinkDisconnected
-	if r := (*refusal)(nil); errors.As(err, &r) {
+	if r := (*linkRefusal)(nil); errors.As(err, &r) {
 		state = replication.LinkRefused
 	}
-	m.showLink(func(up *Upstream) { up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err) }, "")
+	m.updateUpstream(func(up *Upstream) { up.State, up.Reason, up.Remedy = state, reasonOf(err), remedyOf(err) }, "")
 }

@@ -300,7 +300,7 @@ func TestAnEmptySlaveHearsItsPeersFirst(t *testing.T) {
 		s.start()
 		wait(20e9)
 		up := s.m.State().Upstream
-		if up.Reason != mastership.ErrForgotten.Reason || len(s.log.text()) > 0 {
+		if up.Reason != mastership.ErrTooFewPeers.Reason || len(s.log.text()) > 0 {
 			t.Fatalf("link %+v log %q", up, s.log.text())
 		}
 		c.nodes[1].isolated.Store(false)
@@ -340,11 +340,11 @@ func TestCleanStopResumesAloneAndNamesUnreachedPeers(t *testing.T) {
 		if l := m.m.State().Lineage; !m.isWritable() || len(l.Epochs) != 1 {
 			t.Fatalf("state %+v", m.m.State())
 		}
-		if got := m.m.State().Unreached; !slices.Equal(got, []string{"1", "2"}) {
+		if got := m.m.State().UnreachedPeers; !slices.Equal(got, []string{"1", "2"}) {
 			t.Errorf("unreached: %v", got)
 		}
 		c.nodes[1].isolated.Store(false)
-		c.until("one peer is left", func() bool { return slices.Equal(m.m.State().Unreached, []string{"2"}) })
+		c.until("one peer is left", func() bool { return slices.Equal(m.m.State().UnreachedPeers, []string{"2"}) })
 		c.nodes[2].isolated.Store(false)
 		m.put("more|")
 		c.same("base|more|")

@@ -28,20 +28,20 @@ func (m *Manager) runStart(ctx context.Context) {
 	}
 	pause := m.o.backoff()
 	diverged := false
-	patience := callTimeout
+	timeout := callTimeout
 	if !m.o.Failover { // Otherwise the heartbeats say which peers are worth waiting for.
-		patience = m.sites.peerPatience()
+		timeout = m.sites.peerTimeout()
 	}
 	var once logOnce
-	defer m.opening.Worked()
+	defer m.startFailure.Worked()
 	for {
-		done, again, err := m.tryOpen(ctx, time.Since(begun) >= m.o.StartWait, diverged, &patience)
+		done, again, err := m.tryToLead(ctx, time.Since(begun) >= m.o.StartWait, diverged, &timeout)
 		diverged = errdefs.ReasonOf(err) == epoch.ReasonLogDiverges
 		switch {
 		case ctx.Err() != nil || done:
 			return
 		case err != nil:
-			_ = m.send(ctx, blocked{reasonOf(err), remedyOf(err)}) // fails only when the task ends
+			_ = m.send(ctx, writesBlocked{reasonOf(err), remedyOf(err)}) // fails only when the task ends
 			if time.Since(begun) >= loglevel.Patience && once.ShouldLog(err.Error(), time.Now()) {
 				m.slog.Warn("this master cannot accept writes yet", "error", err)
 			}
@@ -55,24 +55,24 @@ func (m *Manager) runStart(ctx context.Context) {
 	}
 }
 
-// tryOpen asks epoch what to do and does it. again: something has changed, decide anew at once. patience is how
+// tryToLead asks epoch what to do and does it. again: something has changed, decide anew at once. patience is how
 // long it waits for promises; each request doubles it, as the next one has to be saved on the same slow disks.
-func (m *Manager) tryOpen(
-	ctx context.Context, waited, diverged bool, patience *time.Duration,
+func (m *Manager) tryToLead(
+	ctx context.Context, waited, diverged bool, timeout *time.Duration,
 ) (done, again bool, err error) {
 	q := &leadQuery{}
 	if err := m.send(ctx, q); err != nil {
 		return false, false, err
 	}
 	s := q.state
-	var r round
+	var r pollResult
 	if epoch.DecideLead(s).Action != epoch.LeadStepDown { // else a silent peer would only hold up the election
-		r = m.sites.claiming().within(m.sites.peerPatience()).Poll(ctx)
-		if refusal := m.identity.refusal(); refusal != nil {
+		r = m.sites.peersWithClaim().withTimeout(m.sites.peerTimeout()).Poll(ctx)
+		if refusal := m.cloneStatus.refusal(); refusal != nil {
 			return false, false, refusal
 		}
 	}
-	s.Peers, s.Waited, s.Diverged = r.Peers, waited || s.Promote, diverged
+	s.Peers, s.StartWaitOver, s.Diverged = r.Peers, waited || s.Promote, diverged
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadAsk {
 		s.Asked = m.withID(d.Epoch)
@@ -80,12 +80,12 @@ func (m *Manager) tryOpen(
 			return false, false, err
 		}
 		s.Lineage.Candidate = s.Asked
-		decide := func(r round) epoch.LeadDecision {
+		decide := func(r pollResult) epoch.LeadDecision {
 			s.Peers = r.Peers
-			return epoch.DecideLead(m.witnessed(s))
+			return epoch.DecideLead(m.withWitnessVote(s))
 		}
-		r = m.collectPromises(ctx, m.request(s.Asked), *patience, decide)
-		*patience = min(2**patience, promiseMost)
+		r = m.collectPromises(ctx, m.promiseRequest(s.Asked), *timeout, decide)
+		*timeout = min(2**timeout, maxPromiseWait)
 		d = decide(r)
 	}
 	if ctx.Err() != nil {
@@ -94,33 +94,33 @@ func (m *Manager) tryOpen(
 	switch d.Action {
 	case epoch.LeadContinue:
 		if err = m.links.Prepare(ctx); err == nil {
-			err = m.send(ctx, won{decision: d, end: s.End, unreached: without(m.o.Peers, r.From...)})
+			err = m.send(ctx, leadershipWon{decision: d, end: s.End, unreached: without(m.o.Peers, r.From...)})
 		}
 		return err == nil, false, err
 	case epoch.LeadNow:
-		err := m.openNow(ctx, won{
-			decision: d, end: s.End, forced: s.Force, allComplete: epoch.AllComplete(s), survivors: epoch.ForcedBy(s),
+		err := m.beginEpoch(ctx, leadershipWon{
+			decision: d, end: s.End, forced: s.Force, allComplete: epoch.AllComplete(s), survivors: epoch.NewForcedPromotion(s),
 		})
 		if errors.Is(err, errCandidacy) {
 			return false, true, nil
 		}
 		return err == nil, false, err
 	case epoch.LeadCopy:
-		m.waits("COPYING", "wait: the best-ranked log is being copied from "+r.From[d.From])
+		m.showNotWritable("COPYING", "wait: the best-ranked log is being copied from "+r.From[d.From])
 		err := m.copyLog(ctx, r.From[d.From], r.Peers[d.From].NodeID)
 		return false, err == nil, err
 	case epoch.LeadStepDown:
-		err := m.send(ctx, yielded{})
+		err := m.send(ctx, stepDownDecided{})
 		return err == nil, false, err
 	default:
-		return false, false, m.send(ctx, blocked{d.Reason, d.Remedy + r.Absent()})
+		return false, false, m.send(ctx, writesBlocked{d.Reason, d.Remedy + r.SilentSuffix()})
 	}
 }
 
-// openNow begins the epoch of w at the end of the log. It first truncates a record that a slave's stream left
+// beginEpoch begins the epoch of w at the end of the log. It first truncates a record that a slave's stream left
 // incomplete: no other node has more of it, as this log ranks best.
-func (m *Manager) openNow(ctx context.Context, w won) (err error) {
-	_, span := m.o.step(ctx, "begin epoch", trace.WithAttributes(epochKey.Int64(w.decision.Epoch.Number)))
+func (m *Manager) beginEpoch(ctx context.Context, w leadershipWon) (err error) {
+	_, span := m.o.startStep(ctx, "begin epoch", trace.WithAttributes(epochKey.Int64(w.decision.Epoch.Number)))
 	defer func() { tracing.End(span, err) }()
 	complete, err := m.log.CompleteEnd()
 	if err == nil && complete < w.end {
@@ -154,49 +154,49 @@ func (m *Manager) withID(key epochs.Key) epochs.Key {
 // leadState returns what a start or a promotion is decided on, but for what the peers say.
 func (m *Manager) leadState() epoch.LeadState {
 	s := epoch.LeadState{
-		Lineage: m.lin, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
-		Sync: m.o.MasterRole == epoch.RoleSyncMaster, N: m.set.N(), Required: m.o.Required,
-		Clean: m.clean, Force: m.o.AllowDataLoss && !m.o.Failover, NodeID: m.o.NodeID,
+		Lineage: m.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),
+		Sync: m.o.MasterRole == epoch.RoleSyncMaster, N: m.peers.Size(), Required: m.o.Required,
+		Clean: m.cleanStop, Force: m.o.AllowDataLoss && !m.o.Failover, NodeID: m.o.NodeID,
 		NeverResume: m.o.NeverResume,
 	}
 	site := m.State().site
-	s.Floor, s.Clean = max(site.Floor(), m.State().outsideEpoch), s.Clean && !site.Outdates(m.lin.Epochs)
-	m.consult(func(e *epoch.Elector, self epoch.Self) { s.Failover, s.Agreed = true, e.Agreed(self) })
-	if m.order != nil {
-		s.Promote, s.Force = true, m.order.force
+	s.EpochFloor, s.Clean = max(site.Floor(), m.State().outsideEpoch), s.Clean && !site.Outdates(m.lineage.Epochs)
+	m.withElector(func(e *epoch.Elector, self epoch.LocalState) { s.Failover, s.Agreed = true, e.MembersAgreed(self) })
+	if m.promotion != nil {
+		s.Promote, s.Force = true, m.promotion.force
 	}
-	return m.witnessed(s)
+	return m.withWitnessVote(s)
 }
 
 // showBlocked says why a master does not accept writes.
 func (m *Manager) showBlocked(reason, remedy string) {
-	if m.order != nil {
-		reason, remedy = HalfWay, reason+": "+remedy+". It is tried again by itself; demote the node to give it up"
+	if m.promotion != nil {
+		reason, remedy = ReasonHalfWay, reason+": "+remedy+". It is tried again by itself; demote the node to give it up"
 	}
-	m.waits(reason, remedy)
+	m.showNotWritable(reason, remedy)
 }
 
-// lead begins an epoch, or goes on with the last one after a clean stop.
-func (m *Manager) lead(w won) error {
-	d, end, next := w.decision, w.end, m.lin
+// becomeWritable begins an epoch, or goes on with the last one after a clean stop.
+func (m *Manager) becomeWritable(w leadershipWon) error {
+	d, end, next := w.decision, w.end, m.lineage
 	site := m.State().site
 	if site.Elsewhere || d.Epoch.Number < site.Floor() {
 		return errCandidacy
 	}
-	w.forced = w.forced || site.Outdates(m.lin.Epochs) && !site.Joined // The other site may have had more.
+	w.forced = w.forced || site.Outdates(m.lineage.Epochs) && !site.Joined // The other site may have had more.
 	var succession *epoch.Succession
 	if d.Action == epoch.LeadNow {
-		if m.lin.Candidate != d.Epoch || m.log.End() != end {
+		if m.lineage.Candidate != d.Epoch || m.log.End() != end {
 			return errCandidacy
 		}
-		restarts := m.order == nil && m.led == m.lin.Epochs.Last().Key()
-		if err := errors.Join(m.sites.notePromotion(d.Epoch, restarts), m.saveForced(w.survivors)); err != nil {
+		restarts := m.promotion == nil && m.lastLedEpoch == m.lineage.Epochs.Last().Key()
+		if err := errors.Join(m.sites.savePromotion(d.Epoch, restarts), m.saveForced(w.survivors)); err != nil {
 			return err
 		}
 		m.dropFollowers(ErrNewEpoch)
-		next = epoch.Opened(m.lin, end, d, m.o.MasterRole)
-		succession = new(epoch.Succeeds(epoch.Takeover{
-			Lineage: m.lin, Led: m.led, Forced: w.forced, HandedOver: m.order != nil && m.order.planned,
+		next = epoch.AfterEpochStart(m.lineage, end, d, m.o.MasterRole)
+		succession = new(epoch.SuccessionOf(epoch.Takeover{
+			Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced, HandedOver: m.promotion != nil && m.promotion.planned,
 			Failover: m.o.Failover, AllComplete: w.allComplete, AllConfirmed: d.Complete,
 		}))
 	}
@@ -214,20 +214,20 @@ func (m *Manager) lead(w won) error {
 			"unreached_peers", w.unreached)
 	}
 	m.traceLead(d.Epoch, end)
-	m.update(func(s *State) { s.Unreached, s.Succession, s.changedAt = w.unreached, succession, time.Now() })
-	m.clean, m.begun, m.led = false, end, next.Epochs.Last().Key()
+	m.update(func(s *State) { s.UnreachedPeers, s.Succession, s.writableSince = w.unreached, succession, time.Now() })
+	m.cleanStop, m.writeStart, m.lastLedEpoch = false, end, next.Epochs.Last().Key()
 	m.setPath(nil)
 	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
 	m.log.SetAhead(true)
 	m.metrics.roles.add(next.Role.String())
-	m.consult((*epoch.Elector).Opened)
-	if m.order != nil && m.order.planned {
-		m.handedOver.Store(new(time.Now()))
+	m.withElector((*epoch.Elector).OnWritable)
+	if m.promotion != nil && m.promotion.planned {
+		m.handedOverAt.Store(new(time.Now()))
 	}
 	m.setWritable(true, "", "")
-	m.beatNow()
+	m.heartbeatNow()
 	if m.o.Pair != nil {
-		m.review() // a master that the witness has elected takes puts at once
+		m.refreshServing() // a master that the witness has elected takes puts at once
 	}
 	m.reportLead()
 	return nil
@@ -237,14 +237,14 @@ func (m *Manager) lead(w won) error {
 func (m *Manager) reportLead() {
 	m.sites.callRemotesNow()
 	switch {
-	case m.order != nil:
+	case m.promotion != nil:
 		m.metrics.masters.add("operator")
-		m.settle(nil)
+		m.endPromotion(nil)
 	case m.election != nil && m.election.planned:
 		m.metrics.masters.add("planned")
-		m.conclude(nil)
+		m.endElection(nil)
 	case m.election != nil:
 		m.metrics.masters.add("failover")
-		m.conclude(nil)
+		m.endElection(nil)
 	}
 }

@@ -51,25 +51,25 @@ type State struct {
 	// OtherRequired is ha.required of the peers that have another one than this node, by brokerId, at the last poll of
 	// a master.
 	OtherRequired map[int64]int
-	// Absent are the remedies for the slaves that follow and do not answer at their addresses, by brokerId.
-	Absent map[int64]string
-	// Unreached are the peers that a master has not reached since it resumed its epoch after a clean stop.
-	Unreached []string
+	// AbsentSlaves are the remedies for the slaves that follow and do not answer at their addresses, by brokerId.
+	AbsentSlaves map[int64]string
+	// UnreachedPeers are the peers that a master has not reached since it resumed its epoch after a clean stop.
+	UnreachedPeers []string
 	// Succession says how the last epoch began, on a writable master whose process has begun it; else nil.
 	Succession *epoch.Succession
 
 	siteState
-	leads        bool   // the node is master of the last epoch, whether or not it holds puts back
-	cannotServe  string // why such a master counts as silent
-	upstreamID   int64  // epoch.None without a link
-	outsideEpoch int64  // see epoch.Self
-	forced       epoch.Forced
-	stopping     bool
-	cannotSave   bool      // The last probe of the data directory has failed.
-	changeParent string    // see ChangeTrace
-	changedAt    time.Time // when the node last began to accept writes
+	isLeader          bool   // the node is master of the last epoch, whether or not it holds puts back
+	cannotServe       string // why such a master counts as silent
+	upstreamID        int64  // epoch.None without a link
+	outsideEpoch      int64  // see epoch.Self
+	forced            epoch.ForcedPromotion
+	stopping          bool
+	cannotSave        bool      // The last probe of the data directory has failed.
+	changeTraceParent string    // see ChangeTrace
+	writableSince     time.Time // when the node last began to accept writes
 	// The peers, and the node at master.address, that do not list this master.
-	peersOmit, sourceOmits []string
+	unlistedByPeers, unlistedByUpstream []string
 }
 
 // State returns a copy of the current state.
@@ -77,9 +77,9 @@ func (m *Manager) State() State {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.st
-	s.Reason, s.Remedy = s.why()
+	s.Reason, s.Remedy = s.reasonAndRemedy()
 	s.Writable = s.takesPuts()
-	if refusal := m.identity.refusal(); refusal != nil && !s.Writable {
+	if refusal := m.cloneStatus.refusal(); refusal != nil && !s.Writable {
 		s.Reason, s.Remedy = refusal.Reason, refusal.Remedy
 	}
 	if up := &s.Upstream; up.State == replication.LinkCatchingUp && m.log.End() >= up.End {
@@ -95,10 +95,10 @@ func (m *Manager) EpochID() uint64 { return m.epochID.Load() }
 func (m *Manager) update(f func(s *State)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	led, promised := m.st.leads, m.st.Lineage.Promised
+	led, promised := m.st.isLeader, m.st.Lineage.Promised
 	f(&m.st)
 	m.publish()
-	if led != m.st.leads || promised != m.st.Lineage.Promised {
+	if led != m.st.isLeader || promised != m.st.Lineage.Promised {
 		m.nextRole.Fire()
 	}
 }
@@ -112,7 +112,7 @@ func (m *Manager) NextRole() <-chan struct{} {
 
 // takesPuts: on a full disk puts are tried and answer DISK_FULL, which also shows when there is space again.
 func (s *State) takesPuts() bool {
-	return s.Writable && !s.site.Elsewhere && s.rival.address == "" &&
+	return s.Writable && !s.site.Elsewhere && s.divergent.address == "" &&
 		(s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
 }
 
@@ -121,29 +121,29 @@ func (m *Manager) publish() {
 	s := &m.st
 	m.epochID.Store(s.Lineage.Epochs.Last().ID)
 	if s.takesPuts() {
-		m.refusal.Store(nil)
+		m.putRefusal.Store(nil)
 		return
 	}
-	reason, remedy := s.why()
+	reason, remedy := s.reasonAndRemedy()
 	e := ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy)
 	if s.Master != "" && s.cannotServe == "" && !s.Writable && reason != ErrNoUpstream.Reason {
 		e = e.With("master", s.Master)
 	}
-	m.refusal.Store(e)
+	m.putRefusal.Store(e)
 }
 
-// why says why the node takes no puts, or what is wrong though it does. Of a slave that finds no master the link knows more.
-func (s *State) why() (reason, remedy string) {
+// reasonAndRemedy says why the node takes no puts, or what is wrong though it does. Of a slave that finds no master the link knows more.
+func (s *State) reasonAndRemedy() (reason, remedy string) {
 	switch {
 	case !s.Writable:
 	case s.site.Elsewhere:
 		return errSiteChanged.Reason, errSiteChanged.Remedy
-	case s.rival.address != "":
-		return epoch.ReasonOtherMaster, s.rival.remedy()
+	case s.divergent.address != "":
+		return epoch.ReasonOtherMaster, s.divergent.remedy()
 	case s.cannotServe != "":
 		return s.cannotServe, Remedy(s.cannotServe)
-	case len(s.peersOmit)+len(s.sourceOmits) > 0:
-		return epoch.ReasonNotListed, notListedRemedy(slices.Concat(s.peersOmit, s.sourceOmits))
+	case len(s.unlistedByPeers)+len(s.unlistedByUpstream) > 0:
+		return epoch.ReasonNotListed, notListedRemedy(slices.Concat(s.unlistedByPeers, s.unlistedByUpstream))
 	}
 	if s.Reason == ReasonSlave && (s.Upstream.Reason == ErrNoUpstream.Reason || s.Upstream.Reason == epoch.ReasonFenced) {
 		return s.Upstream.Reason, s.Upstream.Remedy
@@ -151,8 +151,8 @@ func (s *State) why() (reason, remedy string) {
 	return s.Reason, s.Remedy
 }
 
-// showLink changes what Status says of the link; master is the address of the writable master where it was learned.
-func (m *Manager) showLink(change func(up *Upstream), master string) {
+// updateUpstream changes what Status says of the link; master is the address of the writable master where it was learned.
+func (m *Manager) updateUpstream(change func(up *Upstream), master string) {
 	m.update(func(s *State) {
 		change(&s.Upstream)
 		if master != "" {
@@ -161,25 +161,25 @@ func (m *Manager) showLink(change func(up *Upstream), master string) {
 	})
 }
 
-// reached takes peers off the list of those that were not.
-func (m *Manager) reached(peers ...string) {
-	m.update(func(s *State) { s.Unreached = without(s.Unreached, peers...) })
+// markReached takes peers off the list of those that were not.
+func (m *Manager) markReached(peers ...string) {
+	m.update(func(s *State) { s.UnreachedPeers = without(s.UnreachedPeers, peers...) })
 }
 
 func without(all []string, these ...string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(these, s) })
 }
 
-// waits says why the node does not accept writes.
-func (m *Manager) waits(reason, remedy string) {
+// showNotWritable says why the node does not accept writes.
+func (m *Manager) showNotWritable(reason, remedy string) {
 	m.update(func(s *State) { s.Reason, s.Remedy = reason, remedy })
-	m.slog.Log(context.Background(), m.opening.Failed(reason), "puts are refused", "reason", reason, "remedy", remedy)
+	m.slog.Log(context.Background(), m.startFailure.Failed(reason), "puts are refused", "reason", reason, "remedy", remedy)
 }
 
 // CheckWritable returns nil on a writable master, else ErrNotMaster with reason, remedy and, where known, the master's
 // address.
 func (m *Manager) CheckWritable() error {
-	if e := m.refusal.Load(); e != nil {
+	if e := m.putRefusal.Load(); e != nil {
 		return e
 	}
 	return nil
@@ -188,16 +188,16 @@ func (m *Manager) CheckWritable() error {
 // Enter is CheckWritable for a caller that is about to append: until Leave, a step-down waits, so that nothing is
 // appended after it. Leave is called only after a nil.
 func (m *Manager) Enter() error {
-	e := m.refusal.Load() // before the gate, which an append on a stalled disk may block
+	e := m.putRefusal.Load() // before the gate, which an append on a stalled disk may block
 	if e == nil && m.o.Failover && m.acks.InSync() < m.o.Required {
 		e = errTooFewSlaves
 	}
 	if e == nil {
-		m.gate.RLock()
-		if e = m.refusal.Load(); e == nil {
+		m.appendGate.RLock()
+		if e = m.putRefusal.Load(); e == nil {
 			return nil
 		}
-		m.gate.RUnlock()
+		m.appendGate.RUnlock()
 	}
 	m.metrics.refused.add(e.Meta["reason"])
 	return e
@@ -208,30 +208,30 @@ const followTime = time.Second
 
 // ExpectsSlaves reports whether a planned change has just ended, so that the slaves are about to connect.
 func (m *Manager) ExpectsSlaves() bool {
-	at := m.handedOver.Load()
+	at := m.handedOverAt.Load()
 	return at != nil && time.Since(*at) < followTime
 }
 
 // Leave ends an Enter.
-func (m *Manager) Leave() { m.gate.RUnlock() }
+func (m *Manager) Leave() { m.appendGate.RUnlock() }
 
 // setWritable lets puts in or refuses them; before it refuses them it waits for the appends under way.
 func (m *Manager) setWritable(open bool, reason, remedy string) {
-	m.gate.Lock()
-	defer m.gate.Unlock()
+	m.appendGate.Lock()
+	defer m.appendGate.Unlock()
 	m.writable = open
 	if m.hold != nil {
-		close(m.hold.over)
+		close(m.hold.released)
 		m.hold = nil
 	}
 	m.update(func(s *State) {
 		s.Writable, s.Reason, s.Remedy = open, reason, remedy
-		s.leads = open
+		s.isLeader = open
 		if open {
 			s.Master, s.Upstream = m.o.Address, Upstream{}
 			return
 		}
-		s.Unreached, s.peersOmit, s.sourceOmits = nil, nil, nil
+		s.UnreachedPeers, s.unlistedByPeers, s.unlistedByUpstream = nil, nil, nil
 		if s.Master == m.o.Address {
 			s.Master = ""
 		}

@@ -25,8 +25,8 @@ func (o Options) nodeAttribute() attribute.KeyValue {
 }
 
 const (
-	// slavesPatience and writePatience bound how long the trace of a change stays open for slaves, and then for a write.
-	slavesPatience, writePatience = 10 * time.Second, 3 * time.Second
+	// slavesTraceTimeout and writeTraceTimeout bound how long the trace of a change stays open for slaves, and then for a write.
+	slavesTraceTimeout, writeTraceTimeout = 10 * time.Second, 3 * time.Second
 	// changeJoinable is how long other services may add their spans to the trace of a change.
 	changeJoinable = time.Minute
 )
@@ -43,7 +43,7 @@ func (m *Manager) beginChange(parent trace.SpanContext, cause string, began time
 	ctx, span := tracing.StartEvent(trace.ContextWithSpanContext(context.Background(), parent), m.o.Tracer,
 		"master change", trace.WithTimestamp(began), trace.WithAttributes(
 			m.o.nodeAttribute(), attribute.String("tandem.change.cause", cause)))
-	m.change = span
+	m.changeSpan = span
 	return ctx
 }
 
@@ -53,53 +53,53 @@ func (m *Manager) traceElection(parent trace.SpanContext, el *election) {
 		m.beginChange(parent, "planned", el.begun)
 	} else {
 		lastServed := el.begun.Add(-el.silence)
-		_, span := m.o.step(m.beginChange(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
+		_, span := m.o.startStep(m.beginChange(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
 		span.End()
 	}
-	m.change.SetAttributes(epochKey.Int64(el.key.Number))
+	m.changeSpan.SetAttributes(epochKey.Int64(el.key.Number))
 }
 
 // traceLead notes that the node is about to accept writes.
 func (m *Manager) traceLead(key epochs.Key, end int64) {
-	if m.change == nil { // A master that starts may wait for hours, so its span begins in retrospect.
+	if m.changeSpan == nil { // A master that starts may wait for hours, so its span begins in retrospect.
 		m.beginChange(trace.SpanContext{}, "start", m.task.begun)
 	}
-	m.change.SetAttributes(epochKey.Int64(key.Number), attribute.Int64("tandem.log.end", end))
-	parent := tracing.Parent(trace.ContextWithSpan(context.Background(), m.change))
-	m.update(func(s *State) { s.changeParent = parent })
+	m.changeSpan.SetAttributes(epochKey.Int64(key.Number), attribute.Int64("tandem.log.end", end))
+	parent := tracing.Parent(trace.ContextWithSpan(context.Background(), m.changeSpan))
+	m.update(func(s *State) { s.changeTraceParent = parent })
 }
 
 // ChangeTrace returns the W3C traceparent of the change that has just made this node master, or "".
 func (s State) ChangeTrace() string {
-	if time.Since(s.changedAt) > changeJoinable {
+	if time.Since(s.writableSince) > changeJoinable {
 		return ""
 	}
-	return s.changeParent
+	return s.changeTraceParent
 }
 
 // abandonChange ends the span of a change that has failed, if there is one.
 func (m *Manager) abandonChange(reason error) {
-	if m.change != nil {
-		tracing.End(m.change, reason)
-		m.change = nil
+	if m.changeSpan != nil {
+		tracing.End(m.changeSpan, reason)
+		m.changeSpan = nil
 	}
 }
 
 // withChange returns the context of a task that is about to start, with the span of the change that is under way.
 func (m *Manager) withChange(ctx context.Context) context.Context {
-	if m.change == nil {
+	if m.changeSpan == nil {
 		return ctx
 	}
-	ctx = trace.ContextWithSpan(ctx, m.change)
+	ctx = trace.ContextWithSpan(ctx, m.changeSpan)
 	if m.writable {
-		m.change = nil // completeChange ends it.
+		m.changeSpan = nil // completeChange ends it.
 	}
 	return ctx
 }
 
-// step starts a span within the change of ctx. A promotion may go on trying after its span has ended, and then neither
+// startStep starts a span within the change of ctx. A promotion may go on trying after its span has ended, and then neither
 // its steps nor their calls have spans.
-func (o Options) step(ctx context.Context, name string, opts ...trace.SpanStartOption) (context.Context, trace.Span) {
+func (o Options) startStep(ctx context.Context, name string, opts ...trace.SpanStartOption) (context.Context, trace.Span) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		ctx = tracing.Untraced(ctx)
 	}
@@ -118,11 +118,11 @@ func (m *Manager) completeChange(ctx context.Context, start int64) {
 		return
 	}
 	ready := time.Now()
-	if m.log.Written().WaitUntil(ctx, start+1, ready.Add(writePatience)) != nil {
+	if m.log.Written().WaitUntil(ctx, start+1, ready.Add(writeTraceTimeout)) != nil {
 		change.End(tracing.EndTime(change, ready))
 		return
 	}
-	_, span := m.o.step(ctx, "wait for first write", trace.WithTimestamp(ready))
+	_, span := m.o.startStep(ctx, "wait for first write", trace.WithTimestamp(ready))
 	span.End()
 	change.End()
 }
@@ -132,9 +132,9 @@ func (m *Manager) awaitSlaves(ctx context.Context) (err error) {
 	if !m.o.RefuseWithoutReplicas || m.o.MasterRole != epoch.RoleSyncMaster {
 		return nil
 	}
-	_, span := m.o.step(ctx, "wait for slaves to connect")
+	_, span := m.o.startStep(ctx, "wait for slaves to connect")
 	defer func() { tracing.End(span, err) }()
-	changes, deadline := m.acks.InSyncChanged(), time.Now().Add(slavesPatience)
+	changes, deadline := m.acks.InSyncChanged(), time.Now().Add(slavesTraceTimeout)
 	for seen := changes.Load(); m.acks.InSync() < m.o.Required; seen = changes.Load() {
 		if changes.WaitUntil(ctx, seen+1, deadline) != nil {
 			return errTooFewSlaves

@@ -51,14 +51,14 @@ func (t *linkTrace) describe(attributes ...attribute.KeyValue) {
 }
 
 // answered describes the upstream's answer to the handshake.
-func (t *linkTrace) answered(own epoch.Own, a epoch.FollowAnswer) {
+func (t *linkTrace) answered(own epoch.SlaveState, a epoch.FollowAnswer) {
 	t.epoch = a.Epochs.Last().Epoch
 	t.describe(attribute.String("tandem.link.action", a.Action.String()), attribute.Int64("tandem.log.end", own.End),
 		attribute.Int64("tandem.peer.log.end", a.End))
 }
 
 // beginPlan begins the step in which the node carries out what the upstream's answer asks for.
-func (t *linkTrace) beginPlan(own epoch.Own, p epoch.Plan) {
+func (t *linkTrace) beginPlan(own epoch.SlaveState, p epoch.FollowPlan) {
 	switch {
 	case p.Truncate:
 		t.begin("truncate", logRange(p.At, own.End)...)

@@ -22,24 +22,24 @@ type savedForced struct {
 }
 
 // ReadForced returns what WriteForced has saved, or the zero value.
-func (f *File) ReadForced() (epoch.Forced, error) {
+func (f *File) ReadForced() (epoch.ForcedPromotion, error) {
 	data, source, err := durable.ReadChecked(f.fsys, f.path+forcedSuffix)
 	if errors.Is(err, fs.ErrNotExist) || source == durable.Backup { // The backup lacks a survivor.
-		return epoch.Forced{}, nil
+		return epoch.ForcedPromotion{}, nil
 	}
 	var saved savedForced
 	if err == nil {
 		err = json.Unmarshal(data, &saved)
 	}
 	if err != nil {
-		return epoch.Forced{}, fmt.Errorf("read the record of the forced promotion: %w", err)
+		return epoch.ForcedPromotion{}, fmt.Errorf("read the record of the forced promotion: %w", err)
 	}
-	return epoch.Forced{Epoch: epochs.Key{Number: saved.Epoch, ID: saved.EpochID}, Survivors: saved.Survivors}, nil
+	return epoch.ForcedPromotion{Epoch: epochs.Key{Number: saved.Epoch, ID: saved.EpochID}, Survivors: saved.Survivors}, nil
 }
 
 // WriteForced replaces the saved record. If the new one cannot be written, as on a full disk, it is enough that the old
 // one is removed: a master without a record makes no exception for any node.
-func (f *File) WriteForced(r epoch.Forced) error {
+func (f *File) WriteForced(r epoch.ForcedPromotion) error {
 	data, err := json.Marshal(savedForced{r.Epoch.Number, r.Epoch.ID, r.Survivors})
 	if err == nil && len(r.Survivors) > 0 && durable.WriteChecked(f.fsys, f.path+forcedSuffix, data) == nil {
 		return nil

@@ -13,7 +13,7 @@ func TestANodeWithAFullDiskPromisesAndIsNoCandidate(t *testing.T) {
 	disk := memfs.New()
 	f := opened(t, disk)
 	next := sampleLineage()
-	next.Held = 200
+	next.DurableEnd = 200
 	if err := f.Write(next); err != nil {
 		t.Fatal(err)
 	}

@@ -52,7 +52,7 @@ func TestOwner(t *testing.T) {
 	check(a, ErrOtherBroker)
 	check(b, nil)
 	adopt(b, b)
-	if got, _, _, err := New(disk, "root").Read(); err != nil || got.Promised != l.Promised || got.Role != l.Role || got.Held != l.Held {
+	if got, _, _, err := New(disk, "root").Read(); err != nil || got.Promised != l.Promised || got.Role != l.Role || got.DurableEnd != l.DurableEnd {
 		t.Errorf("%+v is kept of %+v, %v", got, l, err)
 	}
 

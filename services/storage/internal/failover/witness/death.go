@@ -14,8 +14,8 @@ const locateEvery = 10 * time.Second
 
 // locateMaster asks again at the address of a master that did not answer there at its first call, as when the name of a
 // new container did not resolve yet. A later look needs the IP address.
-func (k *Keeper) locateMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) {
-	if !r.Serves || r.Action != epoch.WitnessLook || r.Process == 0 || p.callers.Known(callerOf(r)) == clonecheck.Listed {
+func (k *Service) locateMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) {
+	if !r.Serves || r.Action != epoch.WitnessRead || r.Process == 0 || p.callers.CachedVerdict(callerOf(r)) == clonecheck.Listed {
 		return
 	}
 	k.mu.Lock()
@@ -25,24 +25,24 @@ func (k *Keeper) locateMaster(ctx context.Context, p *pair, r epoch.WitnessReque
 	}
 	k.mu.Unlock()
 	if due {
-		ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), epoch.Failover{Timeout: r.Timeout}.Interval())
+		ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), epoch.ElectorConfig{Timeout: r.Timeout}.Interval())
 		defer cancel()
 		_, _ = k.identify(ctx, r.BrokerName, r.Address) // Without an answer, a crash of this master counts as a silence.
 	}
 }
 
-// lookAtMaster checks a caller's word that its master is dead. It returns when the look began that has confirmed this,
+// confirmMasterDeath checks a caller's word that its master is dead. It returns when the look began that has confirmed this,
 // or the zero time. The pair is not locked during the look, so that a living master can call.
-func (k *Keeper) lookAtMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) time.Time {
+func (k *Service) confirmMasterDeath(ctx context.Context, p *pair, r epoch.WitnessRequest) time.Time {
 	if !r.MasterDead || p.lock.Acquire(ctx) != nil {
 		return time.Time{}
 	}
 	looked, address := time.Now(), ""
 	if p.rules != nil {
-		address = p.rules.Suspect(looked, r)
+		address = p.rules.AddressToProbe(looked, r)
 	}
 	p.lock.Release()
-	if address == "" || !k.o.IsGone(ctx, address, epoch.Failover{Timeout: r.Timeout}.Interval()) {
+	if address == "" || !k.o.IsGone(ctx, address, epoch.ElectorConfig{Timeout: r.Timeout}.Interval()) {
 		return time.Time{}
 	}
 	return looked

@@ -23,7 +23,7 @@ func TestTheWitnessVotesAtOnceOnlyIfItSeesTheDeath(t *testing.T) {
 		r.o.IsGone = func(_ context.Context, address string, _ time.Duration) bool {
 			return located && gone && address == "master:1"
 		}
-		master, slave := request(epoch.WitnessLook, record.ID, 0), request(epoch.WitnessLook, record.ID, 0)
+		master, slave := request(epoch.WitnessRead, record.ID, 0), request(epoch.WitnessRead, record.ID, 0)
 		master.Serves, master.Address, master.Process, master.Timeout = true, "master:1", 7, time.Minute
 		slave.NodeID, slave.MasterDead, slave.Timeout = 1, true, time.Minute
 		expectVote := func(want bool, when string) {

@@ -20,8 +20,8 @@ const (
 var errOtherVersion = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonNoWitness,
 	"the pair's file is of another version").WithRemedy("run the version that wrote the file, or remove it")
 
-// saved is a record as FORMAT.md has it.
-type saved struct {
+// recordJSON is a record as FORMAT.md has it.
+type recordJSON struct {
 	Version    int     `json:"version"`
 	ID         uint64  `json:"id"`
 	FirstEpoch int64   `json:"firstEpoch"`
@@ -34,34 +34,34 @@ type saved struct {
 	Shared     int64   `json:"shared"`
 }
 
-func (k *Keeper) path(broker string) string { return filepath.Join(k.dir, broker+suffix) }
+func (k *Service) path(broker string) string { return filepath.Join(k.dir, broker+suffix) }
 
 // read returns the zero value where the pair has no file that can be trusted.
-func (k *Keeper) read(broker string) (epoch.Record, error) {
+func (k *Service) read(broker string) (epoch.WitnessRecord, error) {
 	data, source, err := durable.ReadChecked(k.o.FS, k.path(broker))
-	var s saved
+	var s recordJSON
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return epoch.Record{}, nil
+		return epoch.WitnessRecord{}, nil
 	case err != nil && !errors.Is(err, durable.ErrCorrupt):
-		return epoch.Record{}, err
+		return epoch.WitnessRecord{}, err
 	case err != nil, source == durable.Backup, json.Unmarshal(data, &s) != nil:
 		k.o.Log.Warn("the file of a pair is broken or gone: the pair gets a new one", "file", k.path(broker))
-		return epoch.Record{}, nil //nolint:nilerr // a new record is always safe
+		return epoch.WitnessRecord{}, nil //nolint:nilerr // a new record is always safe
 	case s.Version != version:
-		return epoch.Record{}, errOtherVersion.With("file", k.path(broker))
+		return epoch.WitnessRecord{}, errOtherVersion.With("file", k.path(broker))
 	}
-	return epoch.Record{
+	return epoch.WitnessRecord{
 		ID: s.ID, First: epochs.Entry{Epoch: s.FirstEpoch, Start: s.FirstStart, ID: s.FirstID},
-		Epoch: epochs.Key{Number: s.Epoch, ID: s.EpochID}, Number: s.Number, Nodes: s.Nodes, Shared: s.Shared,
+		Epoch: epochs.Key{Number: s.Epoch, ID: s.EpochID}, Number: s.Number, Nodes: s.Nodes, SharedEnd: s.Shared,
 	}, nil
 }
 
 // write makes r durable. After an error the file may hold r all the same, as if its request had come later.
-func (k *Keeper) write(broker string, r epoch.Record) error {
-	data, err := json.Marshal(saved{
+func (k *Service) write(broker string, r epoch.WitnessRecord) error {
+	data, err := json.Marshal(recordJSON{
 		version, r.ID, r.First.Epoch, r.First.Start, r.First.ID, r.Epoch.Number, r.Epoch.ID, r.Number, r.Nodes,
-		r.Shared,
+		r.SharedEnd,
 	})
 	if err == nil {
 		err = durable.MkdirAll(k.o.FS, k.dir)

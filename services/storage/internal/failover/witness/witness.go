@@ -28,8 +28,8 @@ import (
 const (
 	// maxPairs bounds the names that a witness remembers.
 	maxPairs = 1024
-	// room is the free space that a save is sure to find enough, bytes.
-	room = 64 << 10
+	// minFreeSpace is the free space that a save is sure to find enough, bytes.
+	minFreeSpace = 64 << 10
 )
 
 // Refusals. A node shows the reason and the remedy in its status.
@@ -60,12 +60,12 @@ type Options struct {
 	// Ask calls Promise at a node of a pair, to learn which process answers there.
 	Ask func(ctx context.Context, address string, r epoch.PromiseRequest) (epoch.PeerState, error)
 	// IsGone reports whether the IP address at which Ask has reached a node takes no connection any more.
-	IsGone func(ctx context.Context, address string, patience time.Duration) bool
+	IsGone func(ctx context.Context, address string, timeout time.Duration) bool
 	Log    *slog.Logger
 }
 
-// Keeper keeps the records of all pairs. All methods may be called concurrently.
-type Keeper struct {
+// Service keeps the records of all pairs. All methods may be called concurrently.
+type Service struct {
 	o       Options
 	dir     string
 	started time.Time
@@ -82,21 +82,21 @@ type Keeper struct {
 // Pair is what a witness knows of one pair.
 type Pair struct {
 	BrokerName string
-	Record     epoch.Record
+	Record     epoch.WitnessRecord
 	LastCall   time.Time // zero: none since the start
 }
 
 type pair struct {
 	Pair
-	callers *clonecheck.Register
+	callers *clonecheck.Registry
 	lock    syncx.Lock     // held while a call uses rules and the file
 	rules   *epoch.Witness // nil until the file is read
 	located time.Time      // when locateMaster has last asked; Keeper.mu guards it
 }
 
 // Open reads the records in the folder. It writes nothing.
-func Open(o Options) (*Keeper, error) {
-	k := &Keeper{
+func Open(o Options) (*Service, error) {
+	k := &Service{
 		o: o, dir: filepath.Join(o.Root, "tandem", "witness"), started: time.Now(),
 		pairs: map[string]*pair{}, probing: syncx.NewLock(), process: rand.Uint64() | 1,
 	}
@@ -114,16 +114,16 @@ func Open(o Options) (*Keeper, error) {
 }
 
 // pair returns the pair of a name, with add also a new one; nil where there are too many.
-func (k *Keeper) pair(name string, add bool) *pair {
+func (k *Service) pair(name string, add bool) *pair {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if add && k.pairs[name] == nil && len(k.pairs) < maxPairs {
-		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, callers: k.newRegister(name), lock: syncx.NewLock()}
+		k.pairs[name] = &pair{Pair: Pair{BrokerName: name}, callers: k.newCloneRegistry(name), lock: syncx.NewLock()}
 	}
 	return k.pairs[name]
 }
 
-func (k *Keeper) load(p *pair) error {
+func (k *Service) load(p *pair) error {
 	r, err := k.read(p.BrokerName)
 	if err != nil {
 		return err
@@ -136,14 +136,14 @@ func (k *Keeper) load(p *pair) error {
 }
 
 // publish makes a record current that the disk holds.
-func (k *Keeper) publish(p *pair, r epoch.Record) {
+func (k *Service) publish(p *pair, r epoch.WitnessRecord) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p.rules.Record, p.Record = r, r
 }
 
 // Pairs returns the pairs that have a record, by name.
-func (k *Keeper) Pairs() (all []Pair) {
+func (k *Service) Pairs() (all []Pair) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(k.pairs)) {
@@ -155,7 +155,7 @@ func (k *Keeper) Pairs() (all []Pair) {
 }
 
 // Consult answers a node. A change that it asks for and that the rules allow is on the disk before the answer.
-func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.WitnessAnswer, err error) {
+func (k *Service) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.WitnessAnswer, err error) {
 	if err := k.check(r); err != nil {
 		return a, err
 	}
@@ -167,17 +167,17 @@ func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.W
 		return a, err
 	}
 	k.locateMaster(ctx, p, r)
-	died := k.lookAtMaster(ctx, p, r)
+	died := k.confirmMasterDeath(ctx, p, r)
 	if p.lock.Acquire(ctx) != nil {
 		return a, context.Cause(ctx)
 	}
 	defer p.lock.Release()
-	if p.rules == nil || p.rules.Taken(r) { // an operator may have removed the other pair's file
+	if p.rules == nil || p.rules.ServesOtherPair(r) { // an operator may have removed the other pair's file
 		if err := k.load(p); err != nil {
 			return a, err
 		}
 	}
-	if p.rules.Taken(r) {
+	if p.rules.ServesOtherPair(r) {
 		return a, errTaken.WithRemedy("it serves another pair named %s: give each pair a brokerName of its own. "+
 			"If the other pair is gone, remove %s there", r.BrokerName, k.path(r.BrokerName))
 	}
@@ -192,7 +192,7 @@ func (k *Keeper) Consult(ctx context.Context, r epoch.WitnessRequest) (a epoch.W
 	return a, nil
 }
 
-func (k *Keeper) newRegister(brokerName string) *clonecheck.Register {
+func (k *Service) newCloneRegistry(brokerName string) *clonecheck.Registry {
 	return clonecheck.New(clonecheck.Options{
 		Identify: func(ctx context.Context, address string) (epoch.PeerState, error) {
 			return k.identify(ctx, brokerName, address)
@@ -201,7 +201,7 @@ func (k *Keeper) newRegister(brokerName string) *clonecheck.Register {
 	})
 }
 
-func (k *Keeper) identify(ctx context.Context, brokerName, address string) (epoch.PeerState, error) {
+func (k *Service) identify(ctx context.Context, brokerName, address string) (epoch.PeerState, error) {
 	question := epoch.PromiseRequest{Cluster: k.o.Cluster, BrokerName: brokerName, NodeID: epoch.None, Identify: true}
 	return k.o.Ask(ctx, address, question)
 }
@@ -216,11 +216,11 @@ func (p *pair) checkProcess(ctx context.Context, r epoch.WitnessRequest) error {
 	if r.Action == epoch.WitnessElect && !r.Reached {
 		return p.callers.Admit(c, p.callers.Check(ctx, c, r.Timeout/4), true)
 	}
-	return p.callers.Admit(c, p.callers.Screen(ctx, c, r.Timeout/8), false)
+	return p.callers.Admit(c, p.callers.CheckDuplicate(ctx, c, r.Timeout/8), false)
 }
 
 // check refuses a request whatever the record is.
-func (k *Keeper) check(r epoch.WitnessRequest) error {
+func (k *Service) check(r epoch.WitnessRequest) error {
 	switch {
 	case r.Cluster != k.o.Cluster:
 		return errWrongCluster.WithRemedy("it has brokerClusterName %s: give it the pair's, or name a witness of "+
@@ -234,7 +234,7 @@ func (k *Keeper) check(r epoch.WitnessRequest) error {
 }
 
 // apply saves what r changes. Otherwise it checks that it could, so that the pair warns in time.
-func (k *Keeper) apply(ctx context.Context, p *pair, r epoch.WitnessRequest) error {
+func (k *Service) apply(ctx context.Context, p *pair, r epoch.WitnessRequest) error {
 	now := time.Now()
 	k.mu.Lock()
 	p.LastCall = now
@@ -252,8 +252,8 @@ func (k *Keeper) apply(ctx context.Context, p *pair, r epoch.WitnessRequest) err
 }
 
 // probe returns the refusal that a save would meet.
-func (k *Keeper) probe(ctx context.Context) error {
-	if free, err := k.o.FS.FreeSpace(k.o.Root); err == nil && free < room {
+func (k *Service) probe(ctx context.Context) error {
+	if free, err := k.o.FS.FreeSpace(k.o.Root); err == nil && free < minFreeSpace {
 		return errDiskFull
 	}
 	if k.probing.Acquire(ctx) != nil {

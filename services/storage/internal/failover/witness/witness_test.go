@@ -23,7 +23,7 @@ var first = epochs.Entry{Epoch: 1, ID: 0xa1}
 
 // rig is a Keeper and the pair "a" that calls it.
 type rig struct {
-	*Keeper
+	*Service
 	t    *testing.T
 	disk *memfs.FS
 }
@@ -44,22 +44,22 @@ func (r rig) must(err error) {
 }
 
 func request(action epoch.WitnessAction, id uint64, number int64, nodes ...int64) epoch.WitnessRequest {
-	return epoch.WitnessRequest{Cluster: "c", BrokerName: "a", Action: action, Record: epoch.Record{
+	return epoch.WitnessRequest{Cluster: "c", BrokerName: "a", Action: action, Record: epoch.WitnessRecord{
 		ID: id, First: first, Epoch: epochs.Key{Number: 1, ID: first.ID}, Number: number, Nodes: nodes,
 	}}
 }
 
-func (r rig) ask(req epoch.WitnessRequest) epoch.Record {
+func (r rig) ask(req epoch.WitnessRequest) epoch.WitnessRecord {
 	r.t.Helper()
 	a, err := r.Consult(r.t.Context(), req)
 	r.must(err)
 	return a.Record
 }
 
-func (r rig) look() epoch.Record { return r.ask(request(epoch.WitnessLook, 0, 0)) }
+func (r rig) look() epoch.WitnessRecord { return r.ask(request(epoch.WitnessRead, 0, 0)) }
 
 // withBoth returns a witness whose record has both nodes.
-func withBoth(t *testing.T) (rig, epoch.Record) {
+func withBoth(t *testing.T) (rig, epoch.WitnessRecord) {
 	t.Helper()
 	r := open(t, memfs.New())
 	id := r.ask(request(epoch.WitnessRenew, 0, 0)).ID
@@ -70,8 +70,8 @@ func TestFormatExample(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
 	r := open(t, memfs.New())
 	r.must(err)
-	want := epoch.Record{
-		ID: 7, First: first, Epoch: epochs.Key{Number: 4, ID: 0xc4}, Number: 2, Nodes: []int64{0, 1}, Shared: 900,
+	want := epoch.WitnessRecord{
+		ID: 7, First: first, Epoch: epochs.Key{Number: 4, ID: 0xc4}, Number: 2, Nodes: []int64{0, 1}, SharedEnd: 900,
 	}
 	r.must(r.write("a", want))
 	written, _, err := durable.ReadChecked(r.disk, file)
@@ -152,7 +152,7 @@ func TestAFullDiskSavesNothing(t *testing.T) {
 	r, both := withBoth(t)
 	r.disk.SetQuota(r.disk.Used())
 	save := request(epoch.WitnessSave, both.ID, 2, 0)
-	for _, q := range []epoch.WitnessRequest{request(epoch.WitnessLook, both.ID, 0), save} {
+	for _, q := range []epoch.WitnessRequest{request(epoch.WitnessRead, both.ID, 0), save} {
 		if _, err := r.Consult(t.Context(), q); !errors.Is(err, errDiskFull) {
 			t.Errorf("action %d: %v", q.Action, err)
 		}
@@ -187,12 +187,12 @@ func TestAFailedWriteIsNotAnswered(t *testing.T) {
 
 func TestTheNumberOfPairsIsBounded(t *testing.T) {
 	r := open(t, memfs.New())
-	q := request(epoch.WitnessLook, 0, 0)
+	q := request(epoch.WitnessRead, 0, 0)
 	for i := range maxPairs {
 		q.BrokerName = "b" + strconv.Itoa(i)
 		r.ask(q)
 	}
-	if _, err := r.Consult(t.Context(), request(epoch.WitnessLook, 0, 0)); !errors.Is(err, errTooMany) {
+	if _, err := r.Consult(t.Context(), request(epoch.WitnessRead, 0, 0)); !errors.Is(err, errTooMany) {
 		t.Error(err)
 	}
 }

@@ -100,7 +100,7 @@ func TestATruncationThatTheLineageDoesNotKnow(t *testing.T) {
 		fsys, l := slave(t, all)
 		end := l.End()
 		lin := epoch.NewLineage(epoch.Boot{Role: epoch.RoleSlave, End: end})
-		lin.Held = end
+		lin.DurableEnd = end
 		data, err := lin.MarshalText()
 		must(t, err)
 		must(t, durable.MkdirAll(fsys, "/s/tandem"))

@@ -60,7 +60,7 @@ func (s *state) held() (end int64) {
 		end = s.flushed
 	}
 	if s.lineage != nil {
-		end = max(end, s.lineage.Held)
+		end = max(end, s.lineage.DurableEnd)
 	}
 	return end
 }

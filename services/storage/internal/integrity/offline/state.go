@@ -243,7 +243,7 @@ func (f *folder) judgeState() error {
 	if l == nil {
 		return nil
 	}
-	if err := f.judgeHeld(l.Held, end); err != nil {
+	if err := f.judgeHeld(l.DurableEnd, end); err != nil {
 		return err
 	}
 	for _, e := range l.Epochs {

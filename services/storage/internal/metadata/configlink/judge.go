@@ -65,7 +65,7 @@ func (o Options) judge(role Role, table topics.State, st *configsyncv1.StatusRes
 		unfit = broken
 	}
 	f.probe = epoch.SyncProbe{
-		Answers: true, Process: st.GetStartedAt().AsTime().UnixNano(), Able: own && unfit == "",
+		Answers: true, Process: st.GetStartedAt().AsTime().UnixNano(), CanLead: own && unfit == "",
 		Serves:  f.fixed || ours && st.GetOpen() && st.GetEpoch() == role.Epoch,
 		Follows: ours && follows, Tables: tables,
 	}

@@ -230,7 +230,7 @@ func (l *Link) AwaitCoordinator(ctx context.Context, number int64) {
 	for again := l.o.Address != ""; again; again = backoff.Sleep(ctx, probeSoon) {
 		st, err := l.o.Ask(tracing.Untraced(ctx))
 		probe := l.o.judge(Role{Epoch: number}, l.o.Table.State(), st, err).probe
-		if !probe.Able || probe.Serves && !st.GetCoordinatorStarting() {
+		if !probe.CanLead || probe.Serves && !st.GetCoordinatorStarting() {
 			return
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 func TestTwoWitnessesDifferFromARestart(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		var w witnesses
+		var w witnessCloneCheck
 		for i, step := range []struct {
 			own, peers uint64
 			seconds    int
@@ -23,11 +23,11 @@ func TestTwoWitnessesDifferFromARestart(t *testing.T) {
 			{2, 2, 1, false},
 		} {
 			for range step.seconds {
-				w.noteOwn(step.own)
-				w.notePeer(step.peers, 3*time.Second)
+				w.observeLocal(step.own)
+				w.observePeer(step.peers, 3*time.Second)
 				<-time.After(time.Second)
 			}
-			if got := w.noteOwn(step.own); got != step.isDouble {
+			if got := w.observeLocal(step.own); got != step.isDouble {
 				t.Errorf("step %d: two witnesses: %v", i, got)
 			}
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// ErrBadList is an epoch list that no storage can have written.
-var ErrBadList = errdefs.New(errdefs.InvalidArgument, "BAD_EPOCH_LIST", "the epoch list contradicts itself")
+// ErrBadHistory is an epoch list that no storage can have written.
+var ErrBadHistory = errdefs.New(errdefs.InvalidArgument, "BAD_EPOCH_LIST", "the epoch list contradicts itself")
 
 // maxEntries bounds a list: about one change of masters an hour for seven years.
 const maxEntries = 1 << 16
@@ -21,15 +21,15 @@ func higher(a, b epochs.Key) epochs.Key {
 	return a
 }
 
-// CheckList returns ErrBadList when numbers do not grow or are beyond all bounds, starts fall or an id is missing.
-func CheckList(l epochs.History) error {
+// CheckHistory returns ErrBadHistory when numbers do not grow or are beyond all bounds, starts fall or an id is missing.
+func CheckHistory(l epochs.History) error {
 	if len(l) > maxEntries {
-		return ErrBadList.WithMsg("the epoch list has %d entries, at most %d are legal", len(l), maxEntries)
+		return ErrBadHistory.WithMsg("the epoch list has %d entries, at most %d are legal", len(l), maxEntries)
 	}
 	prev := epochs.Entry{}
 	for i, e := range l {
 		if !e.MayFollow(prev) || e.Epoch > maxEpoch {
-			return ErrBadList.With("entry", i).With("epoch", e.Epoch).With("start", e.Start)
+			return ErrBadHistory.With("entry", i).With("epoch", e.Epoch).With("start", e.Start)
 		}
 		prev = e
 	}

@@ -17,15 +17,15 @@ func TestANoteNeedsAsManySlavesAsAPut(t *testing.T) {
 		spread := func(what string, number int64, onlyAlone bool, want error) {
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancel()
-			if err := master.SpreadNote(ctx, number, onlyAlone); !errors.Is(err, want) {
+			if err := master.ReplicateTableVersion(ctx, number, onlyAlone); !errors.Is(err, want) {
 				t.Errorf("%s: %v, want %v", what, err, want)
 			}
 		}
-		spread("another epoch", own+1, false, mastership.ErrNoteNotSafe)
-		spread("config sync takes the master for alone", own, true, mastership.ErrNoteNotSafe)
+		spread("another epoch", own+1, false, mastership.ErrVersionNotReplicated)
+		spread("config sync takes the master for alone", own, true, mastership.ErrVersionNotReplicated)
 		c.nodes[1].kill()
 		spread("one slave", own, false, nil)
 		c.nodes[2].kill()
-		spread("no slave", own, false, mastership.ErrNoteNotSafe)
+		spread("no slave", own, false, mastership.ErrVersionNotReplicated)
 	})
 }

@@ -28,24 +28,24 @@ type Options struct {
 	Identify func(ctx context.Context, address string) (epoch.PeerState, error)
 	// MustAnswer says that no caller counts before it has answered at its address.
 	MustAnswer bool
-	// Lasts is for how long after its last call a process is taken to be running.
-	Lasts time.Duration
-	Log   *slog.Logger
+	// CallerTTL is for how long after its last call a process is taken to be running.
+	CallerTTL time.Duration
+	Log       *slog.Logger
 }
 
-// Register remembers who has called, and who has answered at which address. It is safe for concurrent use.
-type Register struct {
+// Registry remembers who has called, and who has answered at which address. It is safe for concurrent use.
+type Registry struct {
 	o Options
 
-	mu      sync.Mutex // guards the following fields and each history; never held during a call
-	ticket  Ticket
-	answers map[string]answer
-	calls   map[Caller]*history
+	mu       sync.Mutex // guards the following fields and each history; never held during a call
+	sequence Sequence
+	answers  map[string]answer
+	calls    map[Caller]*callHistory
 }
 
-// history is what is known of the calls of one process.
-type history struct {
-	first    Ticket
+// callHistory is what is known of the calls of one process.
+type callHistory struct {
+	first    Sequence
 	last     time.Time
 	asked    bool // its address has been asked for its sake
 	refusals int  // since it last counted
@@ -59,20 +59,20 @@ type Report struct {
 }
 
 // New makes an empty Register.
-func New(o Options) *Register {
-	return &Register{o: o, answers: map[string]answer{}, calls: map[Caller]*history{}}
+func New(o Options) *Registry {
+	return &Registry{o: o, answers: map[string]answer{}, calls: map[Caller]*callHistory{}}
 }
 
-// Ticket is called before a question to an address. Observe needs the result.
-func (r *Register) Ticket() Ticket {
+// NextSequence is called before a question to an address. Observe needs the result.
+func (r *Registry) NextSequence() Sequence {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ticket++
-	return r.ticket
+	r.sequence++
+	return r.sequence
 }
 
 // Observe takes the outcome of a question to an address.
-func (r *Register) Observe(address string, asked Ticket, h epoch.PeerState, err error) {
+func (r *Registry) Observe(address string, asked Sequence, h epoch.PeerState, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last, known := r.answers[address]
@@ -80,7 +80,7 @@ func (r *Register) Observe(address string, asked Ticket, h epoch.PeerState, err 
 	case asked < last.asked:
 	case err == nil:
 		if !known {
-			makeRoom(r.answers, func(a, b answer) int { return cmp.Compare(a.asked, b.asked) })
+			evictOldest(r.answers, func(a, b answer) int { return cmp.Compare(a.asked, b.asked) })
 		}
 		r.answers[address] = answer{asked, h.NodeID, h.Process}
 	case !r.o.MustAnswer && (class == errdefs.Unauthenticated || class == errdefs.PermissionDenied):
@@ -88,15 +88,15 @@ func (r *Register) Observe(address string, asked Ticket, h epoch.PeerState, err 
 	}
 }
 
-// makeRoom removes the oldest entry of a map that is full.
-func makeRoom[K comparable, V any](all map[K]V, byAge func(a, b V) int) {
+// evictOldest removes the oldest entry of a map that is full.
+func evictOldest[K comparable, V any](all map[K]V, byAge func(a, b V) int) {
 	if len(all) >= maxEntries {
 		delete(all, slices.MinFunc(slices.Collect(maps.Keys(all)), func(a, b K) int { return byAge(all[a], all[b]) }))
 	}
 }
 
 // AddressOf returns the one of these addresses at which a node has last answered, or "".
-func (r *Register) AddressOf(nodeID int64, among []string) string {
+func (r *Registry) AddressOf(nodeID int64, among []string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, address := range among {
@@ -107,58 +107,58 @@ func (r *Register) AddressOf(nodeID int64, among []string) string {
 	return ""
 }
 
-// noteCall returns the history of a caller. r.mu is held.
-func (r *Register) noteCall(c Caller) *history {
+// recordCall returns the history of a caller. r.mu is held.
+func (r *Registry) recordCall(c Caller) *callHistory {
 	h := r.calls[c]
 	if h == nil {
-		makeRoom(r.calls, func(a, b *history) int { return a.last.Compare(b.last) })
-		r.ticket++
-		h = &history{first: r.ticket}
+		evictOldest(r.calls, func(a, b *callHistory) int { return a.last.Compare(b.last) })
+		r.sequence++
+		h = &callHistory{first: r.sequence}
 		r.calls[c] = h
 	}
 	h.last = time.Now()
 	return h
 }
 
-// Known notes a call, and judges it by the answers so far.
-func (r *Register) Known(c Caller) Verdict {
+// CachedVerdict notes a call, and judges it by the answers so far.
+func (r *Registry) CachedVerdict(c Caller) Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return judge(c, r.noteCall(c).first, r.answers[c.Address], r.o.MustAnswer)
+	return judge(c, r.recordCall(c).first, r.answers[c.Address], r.o.MustAnswer)
 }
 
 // Check is Known after a question to the caller's address, if the caller is new or would not count.
-func (r *Register) Check(ctx context.Context, c Caller, patience time.Duration) Verdict {
-	return r.checkIf(ctx, c, patience, Absent, Duplicate)
+func (r *Registry) Check(ctx context.Context, c Caller, timeout time.Duration) Verdict {
+	return r.checkIf(ctx, c, timeout, Absent, Duplicate)
 }
 
-// Screen is Check for a call that is served even if the caller is Absent. A silent address delays only its first call.
-func (r *Register) Screen(ctx context.Context, c Caller, patience time.Duration) Verdict {
-	return r.checkIf(ctx, c, patience, Duplicate)
+// CheckDuplicate is Check for a call that is served even if the caller is Absent. A silent address delays only its first call.
+func (r *Registry) CheckDuplicate(ctx context.Context, c Caller, timeout time.Duration) Verdict {
+	return r.checkIf(ctx, c, timeout, Duplicate)
 }
 
-func (r *Register) checkIf(ctx context.Context, c Caller, patience time.Duration, doubtful ...Verdict) Verdict {
-	verdict := r.Known(c)
-	if verdict == Listed || c.Process == 0 || !slices.Contains(doubtful, verdict) && !r.needsFirstQuestion(c) {
+func (r *Registry) checkIf(ctx context.Context, c Caller, timeout time.Duration, doubtful ...Verdict) Verdict {
+	verdict := r.CachedVerdict(c)
+	if verdict == Listed || c.Process == 0 || !slices.Contains(doubtful, verdict) && !r.needsFirstProbe(c) {
 		return verdict
 	}
-	call, cancel := context.WithTimeout(tracing.Untraced(ctx), patience)
+	call, cancel := context.WithTimeout(tracing.Untraced(ctx), timeout)
 	defer cancel()
-	asked := r.Ticket()
+	asked := r.NextSequence()
 	h, err := r.o.Identify(call, c.Address)
 	r.Observe(c.Address, asked, h, err)
 	r.mu.Lock()
-	r.noteCall(c).asked = ctx.Err() == nil
+	r.recordCall(c).asked = ctx.Err() == nil
 	r.mu.Unlock()
-	return r.Known(c)
+	return r.CachedVerdict(c)
 }
 
-// needsFirstQuestion reports whether the address of a caller has yet to be asked. An address that is in no list is
+// needsFirstProbe reports whether the address of a caller has yet to be asked. An address that is in no list is
 // asked only to decide between two processes.
-func (r *Register) needsFirstQuestion(c Caller) bool {
+func (r *Registry) needsFirstProbe(c Caller) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.noteCall(c).asked {
+	if r.recordCall(c).asked {
 		return false
 	}
 	for other, h := range r.calls {
@@ -166,46 +166,46 @@ func (r *Register) needsFirstQuestion(c Caller) bool {
 			return true
 		}
 	}
-	return !c.Outside
+	return !c.Unlisted
 }
 
-func (r *Register) isRunning(h *history) bool { return time.Since(h.last) <= r.o.Lasts }
+func (r *Registry) isRunning(h *callHistory) bool { return time.Since(h.last) <= r.o.CallerTTL }
 
-// NoteRefusal notes that a caller was refused as a duplicate.
-func (r *Register) NoteRefusal(c Caller, remedy string) {
+// RecordRefusal notes that a caller was refused as a duplicate.
+func (r *Registry) RecordRefusal(c Caller, remedy string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	h := r.noteCall(c)
+	h := r.recordCall(c)
 	h.remedy = remedy
 	if h.refusals++; h.refusals == reportAfter {
 		r.o.Log.Warn("two processes call as one node", "reason", epoch.ReasonSameNode, "node", c.NodeID, "remedy", remedy)
 	}
 }
 
-// NoteAdmission notes that a caller is no longer refused.
-func (r *Register) NoteAdmission(c Caller) {
+// RecordAdmission notes that a caller is no longer refused.
+func (r *Registry) RecordAdmission(c Caller) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.noteCall(c).refusals = 0
+	r.recordCall(c).refusals = 0
 }
 
 // Admit returns why a call is refused, or nil. A decisive call, such as a candidacy, needs a caller that counts.
-func (r *Register) Admit(c Caller, verdict Verdict, decisive bool) error {
+func (r *Registry) Admit(c Caller, verdict Verdict, decisive bool) error {
 	switch {
 	case verdict == Duplicate:
 		refusal := verdict.Refusal(c)
-		r.NoteRefusal(c, refusal.Remedy)
+		r.RecordRefusal(c, refusal.Remedy)
 		return refusal
 	case verdict == Absent && decisive:
 		return verdict.Refusal(c)
-	case verdict == Listed && !c.Outside:
-		r.NoteAdmission(c)
+	case verdict == Listed && !c.Unlisted:
+		r.RecordAdmission(c)
 	}
 	return nil
 }
 
 // Duplicates returns the refused processes that still call, by node id.
-func (r *Register) Duplicates() (all []Report) {
+func (r *Registry) Duplicates() (all []Report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for c, h := range r.calls {

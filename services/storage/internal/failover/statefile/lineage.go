@@ -21,12 +21,12 @@ type File struct {
 	fsys vfs.FS
 	path string
 
-	found, backup bool
+	found, fromBackup bool
 	// The last content that is known to be durable, and whether the file still holds it: after a write that failed it may hold
 	// either.
-	last epoch.Lineage
-	data []byte
-	sure bool
+	last        epoch.Lineage
+	data        []byte
+	matchesDisk bool
 }
 
 // New makes a File of the storage in the folder root.
@@ -60,16 +60,16 @@ func (f *File) read() (l epoch.Lineage, found, backup bool, err error) {
 		return l, false, false, epoch.ErrBadLineage.With("file", name).Wrap(err).
 			WithRemedy("restore the file, or start this node as a slave in an empty folder")
 	}
-	f.found, f.backup = true, source == durable.Backup
-	f.last, f.data, f.sure = l, data, !f.backup
-	return l, true, f.backup, nil
+	f.found, f.fromBackup = true, source == durable.Backup
+	f.last, f.data, f.matchesDisk = l, data, !f.fromBackup
+	return l, true, f.fromBackup, nil
 }
 
 // Write makes next durable; it writes nothing when the file has the same content. When the disk is full, Write also succeeds if the old
 // content makes the next start only more careful.
 func (f *File) Write(next epoch.Lineage) error {
 	err := f.write(next)
-	if vfs.IsScarce(err) && f.found && !f.backup && epoch.AsCareful(f.last, next) {
+	if vfs.IsScarce(err) && f.found && !f.fromBackup && epoch.CanSkipSave(f.last, next) {
 		return nil
 	}
 	return err
@@ -80,27 +80,27 @@ func (f *File) write(next epoch.Lineage) error {
 	if err != nil {
 		return fmt.Errorf("encode lineage: %w", err)
 	}
-	if f.sure && bytes.Equal(data, f.data) {
+	if f.matchesDisk && bytes.Equal(data, f.data) {
 		return nil
 	}
 	err = durable.WriteChecked(f.fsys, f.path, data)
 	// A node with a full disk still has to step down and to promise, or its peers could not take its log over. It is no
 	// candidate, as it could not begin an epoch.
-	if f.SaveOptional(err) && next.Candidate.Number == 0 && !epoch.AsCareful(f.last, next) {
+	if f.CanStartUnsaved(err) && next.Candidate.Number == 0 && !epoch.CanSkipSave(f.last, next) {
 		err = durable.OverwriteChecked(f.fsys, f.path, data)
 	}
 	if err == nil {
-		f.found, f.backup = true, false
-		f.last, f.data, f.sure = next.Clone(), data, true
+		f.found, f.fromBackup = true, false
+		f.last, f.data, f.matchesDisk = next.Clone(), data, true
 		return nil
 	}
-	f.sure = false
+	f.matchesDisk = false
 	return fmt.Errorf("save lineage: %w", err)
 }
 
-// SaveOptional reports whether the start may go on though Write has failed with err: the disk is full, the old file is intact, and the
+// CanStartUnsaved reports whether the start may go on though Write has failed with err: the disk is full, the old file is intact, and the
 // next start would compute the same lineage from it.
-func (f *File) SaveOptional(err error) bool { return vfs.IsScarce(err) && f.found && !f.backup }
+func (f *File) CanStartUnsaved(err error) bool { return vfs.IsScarce(err) && f.found && !f.fromBackup }
 
 // Dir returns the folder of the file. It may be called concurrently with the other methods.
 func (f *File) Dir() string { return filepath.Dir(f.path) }

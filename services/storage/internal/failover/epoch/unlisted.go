@@ -15,8 +15,8 @@ const (
 	ReasonOtherMaster = "OTHER_MASTER"
 )
 
-// Claim is what a master, or a node that is about to be promoted, says to nodes that may not list it.
-type Claim struct {
+// MasterClaim is what a master, or a node that is about to be promoted, says to nodes that may not list it.
+type MasterClaim struct {
 	// Address is the caller's; "": it claims nothing.
 	Address string
 	// Epoch is the one that the caller would lose by giving way; zero for a node that is about to be promoted.
@@ -25,31 +25,31 @@ type Claim struct {
 	Confirms bool
 }
 
-// MasterClaim returns the claim of a master whose log ends at end, and that was promoted with the epoch of that number;
+// NewMasterClaim returns the claim of a master whose log ends at end, and that was promoted with the epoch of that number;
 // 0: not known. It claims the first epoch since the promotion that has bytes, or else the last such epoch. A group that
 // has followed this epoch has only taken the master off its list, so the master gives way, whatever epochs its restarts
 // have begun since.
-func MasterClaim(l Lineage, end, promotion int64, address string, confirms bool) Claim {
+func NewMasterClaim(l Lineage, end, promotion int64, address string, confirms bool) MasterClaim {
 	l.Epochs = l.Epochs.Below(end)
 	i := slices.IndexFunc(l.Epochs, func(e epochs.Entry) bool { return e.Epoch >= promotion })
 	if i >= 0 && promotion > 0 {
 		l.Epochs = l.Epochs[:i+1]
 	}
 	if len(l.Epochs) == 0 {
-		return Claim{}
+		return MasterClaim{}
 	}
-	return Claim{Address: address, Epoch: l.Epochs.Last().Key(), Confirms: confirms}
+	return MasterClaim{Address: address, Epoch: l.Epochs.Last().Key(), Confirms: confirms}
 }
 
-// Concerns reports whether a node has to say if it lists the caller of r: the caller is about to be promoted, or is a
+// ClaimApplies reports whether a node has to say if it lists the caller of r: the caller is about to be promoted, or is a
 // master of this group's log whose epoch the node has not followed.
-func Concerns(l Lineage, r PromiseRequest) bool {
+func ClaimApplies(l Lineage, r PromiseRequest) bool {
 	c := r.Claim
 	return c.Address != "" && (c.Epoch.Number == 0 || l.Epochs.First() == r.First && !l.Epochs.Has(c.Epoch))
 }
 
-// Omits reports whether the peer's ha.peers lack the caller, which has this id. A peer of release 4 says so only by the
+// DoesNotList reports whether the peer's ha.peers lack the caller, which has this id. A peer of release 4 says so only by the
 // members in its ballot.
-func (h PeerState) Omits(id int64) bool {
+func (h PeerState) DoesNotList(id int64) bool {
 	return h.Unlisted || len(h.Ballot.Members) > 0 && !slices.Contains(h.Ballot.Members, id)
 }

@@ -27,7 +27,7 @@ func TestAMasterWaitsForTheLogThatOnlyItHad(t *testing.T) {
 		"async, killed":              {func(s *LeadState) { s.Sync = false }, LeadWait},
 	} {
 		s := startingMaster(PeerState{NodeID: 1, Epochs: epochs.History{entryOf(1, 0, 1)}, End: 100, Complete: true})
-		s.N, s.End, s.Waited, s.Lineage.Held, s.Lineage.Unclean = 2, 0, true, 100, true
+		s.N, s.End, s.StartWaitOver, s.Lineage.DurableEnd, s.Lineage.Unclean = 2, 0, true, 100, true
 		tc.change(&s)
 		if d := DecideLead(s); d.Action != tc.want || (d.Action == LeadWait) != (d.Reason == ReasonLogLost) {
 			t.Errorf("%s: %+v", name, d)
@@ -37,8 +37,8 @@ func TestAMasterWaitsForTheLogThatOnlyItHad(t *testing.T) {
 
 func TestOnlyAnUnfinishedRecordIsNotMissed(t *testing.T) {
 	for held, missed := range map[int64]bool{100: false, 149: false, 150: true} {
-		l := Booted(Lineage{Epochs: epochs.History{entryOf(1, 0, 1)}, Held: held}, Boot{Clean: true, End: 100, Unfinished: 150})
-		if l.state(100).short() != missed || l.Complete() != (held == 100) {
+		l := AfterBoot(Lineage{Epochs: epochs.History{entryOf(1, 0, 1)}, DurableEnd: held}, Boot{Clean: true, End: 100, Unfinished: 150})
+		if l.asPeerState(100).lostBytes() != missed || l.Complete() != (held == 100) {
 			t.Errorf("a log that was durable up to %d: %+v", held, l)
 		}
 	}

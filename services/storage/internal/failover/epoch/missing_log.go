@@ -8,62 +8,62 @@ import (
 // A node may come back without its folder, or with a shorter log, as when a disk is not mounted. The functions here
 // decide whether the other nodes can replace what it had. If they cannot, giving it up is left to the operator.
 
-// blank reports whether the node has no history: it is new, or has lost its lineage.
-func (h PeerState) blank() bool { return len(h.Epochs) == 0 }
+// hasNoEpochs reports whether the node has no history: it is new, or has lost its lineage.
+func (h PeerState) hasNoEpochs() bool { return len(h.Epochs) == 0 }
 
-// short reports whether the log lacks bytes that were on the node's disk. A loss of power takes none of those.
-func (h PeerState) short() bool { return !h.Complete && h.Held > h.End }
+// lostBytes reports whether the log lacks bytes that were on the node's disk. A loss of power takes none of those.
+func (h PeerState) lostBytes() bool { return !h.Complete && h.DurableEnd > h.End }
 
-func (h PeerState) bereft() bool { return h.blank() || h.short() }
+func (h PeerState) lacksLog() bool { return h.hasNoEpochs() || h.lostBytes() }
 
 func (h PeerState) rank() Rank { return disabledRules(0).rank(h.Epochs, h.End) }
 
-// state returns what this file needs to know of a node whose log ends at end.
-func (l Lineage) state(end int64) PeerState {
-	return PeerState{Epochs: l.Epochs, End: end, Held: l.Held, Complete: l.Complete(), Empty: l.Empty}
+// asPeerState returns what this file needs to know of a node whose log ends at end.
+func (l Lineage) asPeerState(end int64) PeerState {
+	return PeerState{Epochs: l.Epochs, End: end, DurableEnd: l.DurableEnd, Complete: l.Complete(), Empty: l.Empty}
 }
 
-// logs returns the states of this node and of its peers, this node's first.
-func (s LeadState) logs() []PeerState {
-	own := s.Lineage.state(s.End)
+// nodeStates returns the states of this node and of its peers, this node's first.
+func (s LeadState) nodeStates() []PeerState {
+	own := s.Lineage.asPeerState(s.End)
 	own.NodeID, own.Accepted = s.NodeID, true
 	return append([]PeerState{own}, s.Peers...)
 }
 
-// vouches reports whether no node but h has confirmed messages that h never had.
-func (r Record) vouches(h PeerState) bool {
+// isUpToDate reports whether no node but h has confirmed messages that h never had.
+func (r WitnessRecord) isUpToDate(h PeerState) bool {
 	return r.ID != 0 && (len(r.Nodes) == 0 || slices.Contains(r.Nodes, h.NodeID) || h.rank().Epoch > r.Epoch.Number)
 }
 
 // hasAllConfirmed reports whether the best log of the nodes that take part surely has every confirmed message. All
 // nodes together also elect a master where that is not sure, as after a loss of power everywhere.
 func (s LeadState) hasAllConfirmed() bool {
-	logs := slices.DeleteFunc(s.logs(), func(h PeerState) bool { return s.Asked.Number > 0 && !h.Accepted })
+	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool { return s.Asked.Number > 0 && !h.Accepted })
 	complete := slices.DeleteFunc(slices.Clone(logs), func(h PeerState) bool { return !h.Complete })
 	switch r := s.required(); {
-	case !slices.ContainsFunc(logs, func(h PeerState) bool { return h.End >= s.Record.Shared }): // a restored copy
+	case !slices.ContainsFunc(logs, func(h PeerState) bool { return h.End >= s.Record.SharedEnd }): // a restored copy
 		return false
 	case s.WitnessElects:
 		return true
-	case !s.Sync || len(complete) < max(1, s.N-r.Least):
+	case !s.Sync || len(complete) < max(1, s.N-r.Min):
 		return false
 	case r.Witness == 0:
 		return true
 	}
 	// What a master has confirmed alone was on its disk. An empty candidate has copied its peer's epochs by now.
-	intact := len(logs) == s.N && !slices.ContainsFunc(logs, func(h PeerState) bool { return h.bereft() || h.Empty })
-	return intact || !s.WitnessSilent && slices.ContainsFunc(complete, s.Record.vouches)
+	intact := len(logs) == s.N && !slices.ContainsFunc(logs, func(h PeerState) bool { return h.lacksLog() || h.Empty })
+	return intact || !s.WitnessSilent && slices.ContainsFunc(complete, s.Record.isUpToDate)
 }
 
-// missingCopy lets a node wait where a log is missing that may be the only one with some messages.
-func missingCopy(s LeadState) (LeadDecision, bool) {
+// waitForMissingLog lets a node wait where a log is missing that may be the only one with some messages.
+func waitForMissingLog(s LeadState) (LeadDecision, bool) {
 	writable := slices.ContainsFunc(s.Peers, func(h PeerState) bool { return h.WritableMaster })
 	if s.Force || s.WitnessElects || s.N == 1 || writable {
 		return LeadDecision{}, false
 	}
-	logs := s.logs()
+	logs := s.nodeStates()
 	for i, h := range logs {
-		if !h.bereft() {
+		if !h.lacksLog() {
 			continue
 		}
 		others := slices.Delete(slices.Clone(logs), i, i+1)
@@ -75,7 +75,7 @@ func missingCopy(s LeadState) (LeadDecision, bool) {
 			continue
 		}
 		d := LeadDecision{Action: LeadWait, Reason: ReasonNotEnoughNodes, Remedy: why + remedyMissingLog}
-		if h.short() {
+		if h.lostBytes() {
 			d.Reason = ReasonLogLost
 		}
 		return d, true
@@ -92,12 +92,12 @@ func (s LeadState) missingInPair(h PeerState, others []PeerState) string {
 		return ""
 	}
 	state := "is now empty"
-	if h.short() {
+	if h.lostBytes() {
 		state = fmt.Sprintf("now lacks its log from offset %d on", h.End)
 	}
-	alone := len(s.Record.Nodes) == 1 && !slices.ContainsFunc(others, s.Record.vouches)
+	alone := len(s.Record.Nodes) == 1 && !slices.ContainsFunc(others, s.Record.isUpToDate)
 	switch {
-	case len(others) > 0 && s.Record.restored(others[0], h):
+	case len(others) > 0 && s.Record.isPairRestored(others[0], h):
 	case alone && s.Record.Nodes[0] == h.NodeID:
 		return fmt.Sprintf("node %d has confirmed messages alone, and %s: start it on its folder", h.NodeID, state)
 	case len(others) == 0:
@@ -107,7 +107,7 @@ func (s LeadState) missingInPair(h PeerState, others []PeerState) string {
 	case s.WitnessSilent:
 		return fmt.Sprintf("node %d %s, and only the witness knows whether it has confirmed messages alone: "+
 			"start the witness, or that node on its folder", h.NodeID, state)
-	case s.Record.ID == 0 && h.short(): // an empty node without a record is how a pair is restored
+	case s.Record.ID == 0 && h.lostBytes(): // an empty node without a record is how a pair is restored
 		return fmt.Sprintf("node %d %s, and may have confirmed messages alone: start it on its folder", h.NodeID, state)
 	}
 	return ""
@@ -115,20 +115,20 @@ func (s LeadState) missingInPair(h PeerState, others []PeerState) string {
 
 // missingBytes says why a group waits for bytes that h has lost and that no log has; "": it does not.
 func (s LeadState) missingBytes(h PeerState, logs []PeerState) string {
-	if !h.short() {
+	if !h.lostBytes() {
 		return ""
 	}
 	// Without ha.failover a master takes puts also while it has no slave, and its readers see them.
 	starts := !s.Failover && !s.Promote && h.NodeID == s.NodeID
 	// After a crash Held lags behind what an async master has confirmed, so no log is sure to replace its own.
 	unsure := starts && !s.Sync && !s.Clean && s.End <= s.First
-	had := disabledRules(0).rank(h.Epochs.Below(h.Held), h.Held)
+	had := disabledRules(0).rank(h.Epochs.Below(h.DurableEnd), h.DurableEnd)
 	replaced := slices.ContainsFunc(logs, func(o PeerState) bool { return !Less(o.rank(), had) })
 	if replaced && !unsure || s.hasAllConfirmed() && !starts {
 		return ""
 	}
 	why := fmt.Sprintf("the log of node %d ends at %d and was durable up to %d, and no node that responds is sure to "+
-		"have the rest: start that node with its files", h.NodeID, h.End, h.Held)
+		"have the rest: start that node with its files", h.NodeID, h.End, h.DurableEnd)
 	if replaced || s.hasAllConfirmed() {
 		why += ", or promote the slave that has most"
 	}
@@ -136,16 +136,16 @@ func (s LeadState) missingBytes(h PeerState, logs []PeerState) string {
 }
 
 // missingLog returns what to do where the group waits for a missing log, by the last heartbeats; "": it does not.
-func (e *Elector) missingLog(s Self) string {
-	if s.Writable || !s.Lineage.state(s.End).bereft() && !slices.ContainsFunc(e.peers, contact.bereft) {
+func (e *Elector) missingLog(s LocalState) string {
+	if s.Writable || !s.Lineage.asPeerState(s.End).lacksLog() && !slices.ContainsFunc(e.peers, peerContact.lacksLog) {
 		return ""
 	}
 	state := e.LeadState(s)
-	state.Peers = e.Current(s)
-	d, _ := missingCopy(e.Witnessed(s, state))
+	state.Peers = e.CurrentPeers(s)
+	d, _ := waitForMissingLog(e.WithWitnessVote(s, state))
 	return d.Remedy
 }
 
 // onlyCopyLost is missingLog for a pair, whose nodes then neither vote nor are candidates. In a larger group a
 // candidate may reach nodes that a voter does not.
-func (e *Elector) onlyCopyLost(s Self) bool { return len(e.peers) == 1 && e.missingLog(s) != "" }
+func (e *Elector) onlyCopyLost(s LocalState) bool { return len(e.peers) == 1 && e.missingLog(s) != "" }

@@ -14,7 +14,7 @@ import (
 
 func TestJudge(t *testing.T) {
 	const firstCall, before, after = 5, 4, 6
-	member, outsider := Caller{NodeID: 1, Process: 7}, Caller{NodeID: 1, Process: 7, Outside: true}
+	member, outsider := Caller{NodeID: 1, Process: 7}, Caller{NodeID: 1, Process: 7, Unlisted: true}
 	for name, c := range map[string]struct {
 		caller     Caller
 		last       answer
@@ -43,7 +43,7 @@ func TestOnlyAnAnswerChangesAVerdict(t *testing.T) {
 		original, copied := Caller{Address: "a", Process: 1}, Caller{Address: "a", Process: 2}
 		there, failure := original, error(nil)
 		r := New(Options{
-			Lasts: time.Second, Log: slog.New(slog.DiscardHandler),
+			CallerTTL: time.Second, Log: slog.New(slog.DiscardHandler),
 			Identify: func(context.Context, string) (epoch.PeerState, error) {
 				return epoch.PeerState{Process: there.Process}, failure
 			},
@@ -72,8 +72,8 @@ func TestOnlyAnAnswerChangesAVerdict(t *testing.T) {
 func TestARegisterIsBounded(t *testing.T) {
 	r := New(Options{})
 	for i := range 2 * maxEntries {
-		r.Known(Caller{NodeID: int64(i)})
-		r.Observe(strconv.Itoa(i), r.Ticket(), epoch.PeerState{}, nil)
+		r.CachedVerdict(Caller{NodeID: int64(i)})
+		r.Observe(strconv.Itoa(i), r.NextSequence(), epoch.PeerState{}, nil)
 	}
 	if len(r.calls) != maxEntries || len(r.answers) != maxEntries {
 		t.Errorf("%d callers and %d addresses", len(r.calls), len(r.answers))

@@ -15,7 +15,7 @@ import (
 
 func sampleLineage() epoch.Lineage {
 	return epoch.Lineage{
-		Role: epoch.RoleSyncMaster, Epochs: epochs.History{{Epoch: 1, Start: 0, ID: 1}}, Promised: epochs.Key{Number: 1, ID: 1}, Writable: true, Boot: "a", Held: 100,
+		Role: epoch.RoleSyncMaster, Epochs: epochs.History{{Epoch: 1, Start: 0, ID: 1}}, Promised: epochs.Key{Number: 1, ID: 1}, Writable: true, Boot: "a", DurableEnd: 100,
 	}
 }
 
@@ -30,7 +30,7 @@ func opened(t *testing.T, fsys vfs.FS) *File {
 		t.Fatal(err)
 	}
 	f = New(fsys, "root")
-	if l, found, backup, err := f.Read(); err != nil || !found || backup || l.Held != 100 {
+	if l, found, backup, err := f.Read(); err != nil || !found || backup || l.DurableEnd != 100 {
 		t.Fatalf("read %+v %v %v %v", l, found, backup, err)
 	}
 	return f
@@ -57,7 +57,7 @@ func TestTheSameIsNotWrittenAgain(t *testing.T) {
 		t.Error(err)
 	}
 	next := epoch.SteppedDown(sampleLineage())
-	if err := f.Write(next); !errors.Is(err, vfs.ErrNoSpace) || !f.SaveOptional(err) {
+	if err := f.Write(next); !errors.Is(err, vfs.ErrNoSpace) || !f.CanStartUnsaved(err) {
 		t.Errorf("a step-down that is not on the disk: %v", err)
 	}
 	full(disk, false)
@@ -70,7 +70,7 @@ func TestTheSameIsNotWrittenAgain(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	if err := f.Write(next); !strings.Contains(fmt.Sprint(err), "disk on fire") || f.SaveOptional(err) {
+	if err := f.Write(next); !strings.Contains(fmt.Sprint(err), "disk on fire") || f.CanStartUnsaved(err) {
 		t.Fatalf("error %v", err)
 	}
 	disk.SetHook(nil)
@@ -87,10 +87,10 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		change func(l *epoch.Lineage)
 		ok     bool
 	}{
-		"a higher end":           {func(l *epoch.Lineage) { l.Held = 200 }, true},
+		"a higher end":           {func(l *epoch.Lineage) { l.DurableEnd = 200 }, true},
 		"another boot":           {func(l *epoch.Lineage) { l.Boot = "b" }, true},
 		"sync flush from now on": {func(l *epoch.Lineage) { l.SyncFlush = true }, true},
-		"a lower end":            {func(l *epoch.Lineage) { l.Held = 50 }, false},
+		"a lower end":            {func(l *epoch.Lineage) { l.DurableEnd = 50 }, false},
 		"a promise":              {func(l *epoch.Lineage) { l.Promised.Number = 2 }, false},
 		"a candidacy":            {func(l *epoch.Lineage) { l.Candidate = epochs.Key{Number: 2, ID: 2} }, false},
 		"an epoch":               {func(l *epoch.Lineage) { l.Epochs = append(l.Epochs, epochs.Entry{Epoch: 2, Start: 50, ID: 2}) }, false},
@@ -104,7 +104,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		full(disk, true)
 		next := sampleLineage()
 		tc.change(&next)
-		if tc.ok && !epoch.AsCareful(sampleLineage(), next) || epoch.AsCareful(epoch.Lineage{SyncFlush: true}, epoch.Lineage{}) {
+		if tc.ok && !epoch.CanSkipSave(sampleLineage(), next) || epoch.CanSkipSave(epoch.Lineage{SyncFlush: true}, epoch.Lineage{}) {
 			t.Errorf("%s: an async flush that the disk does not know of passes, or this does not", name)
 		}
 		if err := f.Write(next); (err == nil) != tc.ok || err != nil && errdefs.ReasonOf(err) != "DISK_FULL" {
@@ -115,7 +115,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 			t.Errorf("%s, with space: %v", name, err)
 		}
 		l, _, _, err := New(disk, "root").Read()
-		if err != nil || l.Held != next.Held || l.Boot != next.Boot || l.SyncFlush != next.SyncFlush {
+		if err != nil || l.DurableEnd != next.DurableEnd || l.Boot != next.Boot || l.SyncFlush != next.SyncFlush {
 			t.Errorf("%s: the disk has %+v, %v", name, l, err)
 		}
 	}

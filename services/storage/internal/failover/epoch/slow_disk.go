@@ -1,0 +1,71 @@
+package epoch
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tandemlog/tandem/services/internal/epochs"
+)
+
+// Each step of an election waits for a disk. A healthy disk changes none of the times; these rules keep a slow one from
+// failing every attempt.
+
+const (
+	// savesPerStep is how many saves' time a step may take: a node may have to end a candidacy or flush its log first.
+	savesPerStep = 3
+	// saveMemory is for how many timeouts a slow save is remembered.
+	saveMemory = 20
+)
+
+// slowSave is the slowest recent save of a node's lineage.
+type slowSave struct {
+	took time.Duration
+	at   time.Time
+}
+
+// ObserveSaveTime records how long a save of the lineage has taken.
+func (e *Elector) ObserveSaveTime(s LocalState, took time.Duration) {
+	if took >= e.saveTime(s) {
+		e.slowestSave = slowSave{took, s.Now}
+	}
+}
+
+func (e *Elector) saveTime(s LocalState) time.Duration {
+	if !s.within(saveMemory*e.Timeout, e.slowestSave.at) {
+		return 0
+	}
+	return e.slowestSave.took
+}
+
+// slowDiskDelay returns how much longer a step may take for the disk of the peer with this id, or with None of any peer. Only
+// saves that have ended count, and only of peers that respond, so no one waits longer for a stalled or lost node.
+func (e *Elector) slowDiskDelay(s LocalState, id int64) (most time.Duration) {
+	for i := range e.peers {
+		if c := &e.peers[i]; e.Responds(s, i) && (id == None || c.NodeID == id) {
+			most = max(most, c.Ballot.SaveTime)
+		}
+	}
+	return savesPerStep * min(most, savesPerStep*e.StallTimeout)
+}
+
+// promiseDue returns the time from which the silence of the candidate counts that this node has promised.
+func (e *Elector) promiseDue(s LocalState) time.Time {
+	if e.promisedAt.IsZero() || e.promisedTo == None {
+		return e.promisedAt
+	}
+	return e.promisedAt.Add(e.slowDiskDelay(s, e.promisedTo))
+}
+
+// nextCandidacyEpoch returns the epoch of a new candidacy; its id is 0 where it needs one. A candidate that has lost asks for the
+// same epoch again unless another one stands in its way. A peer or the witness may have saved it too late for the last
+// attempt, and then answers at once. To them this is no more than a candidate that has paused.
+func (e *Elector) nextCandidacyEpoch(s LocalState) epochs.Key {
+	other := func(k epochs.Key) bool { return k.Number >= e.lastTried.Number && k != e.lastTried }
+	contested := slices.ContainsFunc(e.CurrentPeers(s), func(h PeerState) bool {
+		return other(h.HighestEpoch()) || h.Ballot.Candidate >= e.lastTried.Number
+	})
+	if e.lastTried.Number > max(s.Lineage.HighestEpoch().Number, s.OutsideEpoch) && !contested && !other(e.record(s).Epoch) {
+		return e.lastTried
+	}
+	return epochs.Key{Number: e.highestEpoch(s) + 1}
+}

@@ -1,0 +1,80 @@
+package mastership
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// A witness calls no node by itself, so a copy of it does harm only if the nodes of a pair reach different processes.
+// One witness could then let the master go on alone, while the other one elects the slave.
+
+var errTwoWitnesses = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonSameNode,
+	"the nodes of the pair reach different witnesses").
+	WithRemedy("the other node reaches a copy of this witness, or this node does. Stop the copy, and let ha.witness " +
+		"lead both nodes to the same process")
+
+// witnessCloneCheck compares the witness of this node with the witness of its peer. The zero value is ready for use.
+type witnessCloneCheck struct {
+	mu           sync.Mutex
+	process      uint64    // that has last answered this node
+	answered     bool      // it has answered the last call, with the record that this node goes by
+	differsSince time.Time // since when the peer names another process; zero: it does not
+	isCloned     bool      // that has lasted too long for a restart of the witness
+}
+
+// observeLocal takes the process that has answered this node, or 0, and reports whether there are two witnesses.
+func (w *witnessCloneCheck) observeLocal(process uint64) (isDouble bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.answered = process != 0; w.answered && process != w.process {
+		w.process, w.differsSince, w.isCloned = process, time.Time{}, false
+	}
+	return w.answered && w.isCloned
+}
+
+// observePeer takes the process that has answered the peer, or 0.
+func (w *witnessCloneCheck) observePeer(process uint64, timeout time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case process == 0 || !w.answered:
+		w.differsSince = time.Time{}
+	case process == w.process:
+		w.differsSince, w.isCloned = time.Time{}, false
+	case w.differsSince.IsZero():
+		w.differsSince = time.Now()
+	case time.Since(w.differsSince) > timeout:
+		w.isCloned = true
+	}
+}
+
+// localWitness returns what this node tells its peer.
+func (w *witnessCloneCheck) localWitness() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.answered {
+		return 0
+	}
+	return w.process
+}
+
+// callWitness calls the witness in the name of this process. It fails where either of them may be a copy.
+func (m *Manager) callWitness(ctx context.Context, r epoch.WitnessRequest) (epoch.WitnessAnswer, error) {
+	if refusal := m.cloneStatus.refusal(); refusal != nil {
+		return epoch.WitnessAnswer{}, refusal
+	}
+	r.Process, r.Address, r.Reached = m.processID, m.o.Address, m.cloneStatus.calledByPeer.Load()
+	a, err := m.o.Pair.Consult(ctx, m.o.Pair.Address, r)
+	process := a.Process
+	if a.Record.ID == 0 || a.Record.ID != m.State().Lineage.Required.Witness {
+		process = 0 // While a witness is being replaced there are two, but only one has the pair's record.
+	}
+	if m.witnessCheck.observeLocal(process) {
+		return epoch.WitnessAnswer{}, errTwoWitnesses
+	}
+	return a, err
+}
