@@ -122,7 +122,7 @@ SCENES ?= all
 
 .PHONY: failover-scenes
 failover-scenes: build ## Automatic failover of three and five storages and of pairs with a witness, one kind of fault at a time (SCENES=kill,pause/5 FORM=broker LAYOUT=3,5,witness,mutual; all: 9 minutes).
-	@go run ./deploy/e2e/torture -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),all) -scenes $(SCENES)
+	@go run ./deploy/e2e/failover -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),all) -scenes $(SCENES)
 
 .PHONY: pauses
 pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling restart and in faults (SCENES=rolling,crashes,storage-crash,quick-restart,frozen-slave,silent-slave,silent-master SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq; Java 17, Maven, haproxy; 2 to 6 minutes for each scene).
@@ -134,15 +134,15 @@ procedures: build ## The manual's procedures, with the commands of its pages, on
 
 .PHONY: torture-ledger
 torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
-	@go run ./deploy/e2e/tortureledger -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
+	@go run ./deploy/e2e/ledgerfaults -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
 
 .PHONY: ledger-scenes
 ledger-scenes: build ## A ledger under load is upgraded from releases 1 to 5, and takes 20 million entries into 1 GiB (SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,purge).
-	@go run ./deploy/e2e/tortureledger -bin $(BIN) -scenes $(SCENES)
+	@go run ./deploy/e2e/ledgerfaults -bin $(BIN) -scenes $(SCENES)
 
 .PHONY: torture-proxy
 torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, dropped answers, restarts, an upgrade, the way to rights and TLS, and pairs without failover (DURATION=10m SCENES=faults,once,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n; LAYOUT=witness: faults and rolling on a pair with a witness).
-	@go run ./deploy/e2e/tortureproxy -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),3) -duration $(DURATION) -scenes $(SCENES) -seed $(or $(SEED),0)
+	@go run ./deploy/e2e/proxyfaults -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),3) -duration $(DURATION) -scenes $(SCENES) -seed $(or $(SEED),0)
 
 .PHONY: retention
 retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
@@ -175,8 +175,8 @@ KILLS ?= 100
 
 .PHONY: failover
 failover: build ## How soon the next leader acknowledges after a kill -9, and what the return of a cut-off follower does (KILLS=100).
-	@go run ./deploy/e2e/tortureledger -bin $(BIN) -kills $(KILLS)
-	@go run ./deploy/e2e/tortureledger -bin $(BIN) -isolate 1m
+	@go run ./deploy/e2e/ledgerfaults -bin $(BIN) -kills $(KILLS)
+	@go run ./deploy/e2e/ledgerfaults -bin $(BIN) -isolate 1m
 
 # Lint has vet. Tests wait for much of their time, so more of them run at once than a small machine has cores.
 GOTEST := go test -vet=off -shuffle=on
@@ -301,14 +301,14 @@ ci-processes:
 	@TANDEM_TEST_BIN=$(abspath $(BIN)) .ci/stage e2e go test -vet=off -count=1 -timeout 5m ./deploy/e2e/...
 	@.ci/stage admin-api $(MAKE) -o build admin-api
 	@.ci/stage console $(MAKE) -o build console
-	@.ci/stage failover go run ./deploy/e2e/torture -bin $(BIN) -form mixed -short -noisy -parallel 5
+	@.ci/stage failover go run ./deploy/e2e/failover -bin $(BIN) -form mixed -short -noisy -parallel 5
 	@.ci/stage delivery go run ./deploy/e2e/scale -bin $(BIN) -scenes delayed,waiting,transactions \
 	  -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
-	@.ci/stage torture-ledger go run ./deploy/e2e/tortureledger -bin $(BIN) -duration 60s
-	@.ci/stage torture-proxy-witness go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
+	@.ci/stage torture-ledger go run ./deploy/e2e/ledgerfaults -bin $(BIN) -duration 60s
+	@.ci/stage torture-proxy-witness go run ./deploy/e2e/proxyfaults -bin $(BIN) -form mixed -duration 60s -back 15s \
 	  -layout witness -scenes faults
-	@.ci/stage torture-proxy-once go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -scenes once
-	@.ci/stage torture-proxy go run ./deploy/e2e/tortureproxy -bin $(BIN) -form mixed -duration 60s -back 15s \
+	@.ci/stage torture-proxy-once go run ./deploy/e2e/proxyfaults -bin $(BIN) -form mixed -duration 60s -scenes once
+	@.ci/stage torture-proxy go run ./deploy/e2e/proxyfaults -bin $(BIN) -form mixed -duration 60s -back 15s \
 	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
 	@.ci/stage procedures $(MAKE) -o build procedures \
 	  SCENES=upgrade-standby,upgrade-old-settings,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger

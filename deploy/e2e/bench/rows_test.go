@@ -59,8 +59,8 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// fakeRig has one revision, and neither folders nor processes.
-func fakeRig(s settings) *testbed {
+// fakeTestbed has one revision, and neither folders nor processes.
+func fakeTestbed(s settings) *testbed {
 	r := &testbed{settings: s, began: time.Now()}
 	r.revisions = []*revision{{testbed: r, name: "this"}}
 	return r
@@ -78,7 +78,7 @@ func TestAPeerThatFailsIsLeftOut(t *testing.T) {
 	work := func(context.Context, *revision, string) figures {
 		return figures{perSecond: 1}
 	}
-	r := fakeRig(settings{rounds: 2})
+	r := fakeTestbed(settings{rounds: 2})
 	got, err := r.measure(t.Context(), []probe{
 		{"r", fail, besideLedger}, {"s", fail, besideLedger}, {"p", work, withClients},
 	})

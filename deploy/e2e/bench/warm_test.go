@@ -62,7 +62,7 @@ func TestWarmedCountsRounds(t *testing.T) {
 			return figures{cpuEach: next, clientCPU: 200}
 		}
 	}
-	got, err := fakeRig(settings{rounds: 1, warmUp: untilSteady}).measure(t.Context(), []probe{
+	got, err := fakeTestbed(settings{rounds: 1, warmUp: untilSteady}).measure(t.Context(), []probe{
 		{"settles", spends(900, 400, 380, 370), besideProxy}, {"swings", spends(100, 200), besideProxy},
 	})
 	if err != nil {

@@ -22,7 +22,7 @@
 //     export its tables to services/configsync/app/testdata/releaseN. A ledger whose members change keeps their
 //     addresses, which the test's nodes dial: give it the ports 1 to 5 of loopback, in a network namespace. A standby
 //     likewise keeps calling the nodes that it has replaced: give those ports that no test uses, such as 2900.
-//  5. Let deploy/e2e/procedures upgrade from it, and give the release before it a scene in deploy/e2e/tortureledger.
+//  5. Let deploy/e2e/procedures upgrade from it, and give the release before it a scene in deploy/e2e/ledgerfaults.
 //     CI builds only the last release, so a procedure that needs an earlier one gets a scene of its own.
 //     Add the release to CONTRIBUTING.md, and to the table in UPGRADE.md.
 //  6. In the next commit, raise the number in pkg/version and in the chart, and give it a row in UPGRADE.md.

@@ -13,7 +13,7 @@ import java.util.function.Supplier;
 /**
  * An application with two instances and one database, whose transactions are slow, retried, or left to the other
  * instance. A checker commits a half message if the database has its body, and else rolls it back. The kinds of
- * transactions and the events are described in tortureproxy/transactions.go.
+ * transactions and the events are described in proxyfaults/transactions.go.
  *
  * @param <M> a message of the client
  */

@@ -13,11 +13,11 @@
 //
 //   - the clients' history (all that use `internal/steady`, such as `kubernetes` and `archive`): skipped, reordered;
 //     the failed sends and the longest pause of each client.
-//   - that history and the stored messages (`tortureproxy`): also lost, repeated, stored twice, uncommitted,
+//   - that history and the stored messages (`proxyfaults`): also lost, repeated, stored twice, uncommitted,
 //     overlapping listeners, moved keys, retries, dead letters, resets and the reported lag.
-//   - the answers to numbered puts or appends (`torture`, `tortureledger`, `demo`): lost, stored twice, misplaced,
+//   - the answers to numbered puts or appends (`failover`, `ledgerfaults`, `demo`): lost, stored twice, misplaced,
 //     stored although refused; readers that skip or repeat.
-//   - delayed and transactional messages (`scale`, `torture`, `interop`): lost, early, stored twice, uncommitted.
+//   - delayed and transactional messages (`scale`, `failover`, `interop`): lost, early, stored twice, uncommitted.
 //   - all events of a cluster (sim): the checks that package sim lists.
 //
 // The loads that measure speed only count their messages. `parity` and the scenarios of `clients` compare what an

@@ -1,4 +1,4 @@
-// Command tortureproxy keeps a full account of messages while RocketMQ's official clients work through faults:
+// Command proxyfaults keeps a full account of messages while RocketMQ's official clients work through faults:
 // `make torture-proxy`.
 //
 // Two proxies stand before three storages with ha.failover and their config sync nodes. The clients reach the proxies
@@ -76,7 +76,7 @@
 //
 // These scenes of `make torture-proxy` have masters with one slave each, and no `ha.failover`.
 //
-//   - `pairs`: a sync and an async pair go through 17 steps (deploy/e2e/tortureproxy/steps.go) in a random order:
+//   - `pairs`: a sync and an async pair go through 17 steps (deploy/e2e/proxyfaults/steps.go) in a random order:
 //     nodes are down for up to 2 minutes, slaves are promoted, a group is retired and one restored, proxies stop and
 //     die, topics grow and shrink, groups are reset. Classic producers send sync, async, one-way and by key. Must
 //     hold: each confirmed message is accounted for, except the tail that a forced promotion or a restore gives up,

@@ -1,4 +1,4 @@
-// Command tortureledger runs whole ledgers as processes and mistreats them: three nodes are killed with -9 and stopped with SIGSTOP,
+// Command ledgerfaults runs whole ledgers as processes and mistreats them: three nodes are killed with -9 and stopped with SIGSTOP,
 // the links between them are cut, held in one direction or both, and delayed, one of them finds its disk full,
 // leadership is handed over, a member is removed and added again empty, and the log is purged, also beyond the end of a
 // node that is down. Members are wiped and killed while they rejoin, and nodes of an earlier group of the same name
