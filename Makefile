@@ -46,7 +46,7 @@ subtests = $(call either,$(foreach s,$(call items,$(2)),^Test$(1)$$$(if $(filter
 
 # $(call play,SUITE,RUN,FLAGS,PREFIX) plays scenes of deploy/e2e/SUITE; PREFIX is put before go test. The scenes are
 # listed first, which fails at once if a name matches none. With DRY=1 they are only listed.
-suite = go test -C deploy/e2e/$(1) -vet=off -count=1 -timeout 0 -run '$(or $(strip $(2)),$(error SCENES is empty))' -bin $(BIN) $(3)
+suite = go test -C deploy/e2e/$(1) -vet=off -count=1 -timeout 0 -run '$(or $(strip $(2)),$(error SCENES is empty))' -bin $(BIN) $(3) $(TESTFLAGS)
 play  = $(suite) -dry $(if $(filter 1,$(DRY)),,&& $(4) $(suite) -v)
 
 .PHONY: help
@@ -120,9 +120,10 @@ simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery a
 
 SCENES ?= all
 
+# In pause/5, the layout is the third level of the test's name, after the form.
 .PHONY: failover-scenes
 failover-scenes: build ## Automatic failover of three and five storages and of pairs with a witness, one kind of fault at a time (SCENES=kill,pause/5 FORM=broker LAYOUT=3,5,witness,mutual; all: 9 minutes).
-	@go run ./deploy/e2e/failover -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),all) -scenes $(SCENES)
+	@$(call play,failover,$(subst /,$$//^,$(call tests,$(SCENES))),-parallel 8 -form $(FORM) $(addprefix -layout=,$(filter-out all,$(LAYOUT))))
 
 .PHONY: pauses
 pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling restart and in faults (SCENES=rolling,crashes,storage-crash,quick-restart,frozen-slave,silent-slave,silent-master SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq; Java 17, Maven, haproxy; 2 to 6 minutes for each scene).
@@ -134,15 +135,15 @@ procedures: build ## The manual's procedures, with the commands of its pages, on
 
 .PHONY: torture-ledger
 torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).
-	@go run ./deploy/e2e/ledgerfaults -bin $(BIN) -duration $(DURATION) -seed $(or $(SEED),0)
+	@$(call play,ledgerfaults,$(call tests,faults),-duration $(DURATION) -seed $(or $(SEED),0))
 
 .PHONY: ledger-scenes
 ledger-scenes: build ## A ledger under load is upgraded from releases 1 to 5, and takes 20 million entries into 1 GiB (SCENES=upgrade1,upgrade2,upgrade3,upgrade4,upgrade5,purge).
-	@go run ./deploy/e2e/ledgerfaults -bin $(BIN) -scenes $(SCENES)
+	@$(call play,ledgerfaults,$(call tests,$(SCENES:all=upgrade1 upgrade2 upgrade3 upgrade4 upgrade5 purge)))
 
 .PHONY: torture-proxy
 torture-proxy: build ## A full account of messages while RocketMQ's gRPC and classic clients work through faults, dropped answers, restarts, an upgrade, the way to rights and TLS, and pairs without failover (DURATION=10m SCENES=faults,once,rolling,upgrade,secure,pairs,standin,slaveread FORM=broker SEED=n; LAYOUT=witness: faults and rolling on a pair with a witness).
-	@go run ./deploy/e2e/proxyfaults -bin $(BIN) -form $(FORM) -layout $(or $(LAYOUT),3) -duration $(DURATION) -scenes $(SCENES) -seed $(or $(SEED),0)
+	@$(call play,proxyfaults,$(call tests,$(SCENES)),-form $(FORM) -layout $(or $(LAYOUT),3) -duration $(DURATION) -seed $(or $(SEED),0))
 
 .PHONY: retention
 retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
@@ -175,8 +176,7 @@ KILLS ?= 100
 
 .PHONY: failover
 failover: build ## How soon the next leader acknowledges after a kill -9, and what the return of a cut-off follower does (KILLS=100).
-	@go run ./deploy/e2e/ledgerfaults -bin $(BIN) -kills $(KILLS)
-	@go run ./deploy/e2e/ledgerfaults -bin $(BIN) -isolate 1m
+	@$(call play,ledgerfaults,$(call tests,kill-leader isolate-follower),-kills $(KILLS) -duration 1m)
 
 # Lint has vet. Tests wait for much of their time, so more of them run at once than a small machine has cores.
 GOTEST := go test -vet=off -shuffle=on
@@ -301,15 +301,15 @@ ci-processes:
 	@TANDEM_TEST_BIN=$(abspath $(BIN)) .ci/stage e2e go test -vet=off -count=1 -timeout 5m ./deploy/e2e/...
 	@.ci/stage admin-api $(MAKE) -o build admin-api
 	@.ci/stage console $(MAKE) -o build console
-	@.ci/stage failover go run ./deploy/e2e/failover -bin $(BIN) -form mixed -short -noisy -parallel 5
+	@.ci/stage failover $(MAKE) -o build failover-scenes FORM=mixed TESTFLAGS='-short -slack 20s -parallel 5'
 	@.ci/stage delivery go run ./deploy/e2e/scale -bin $(BIN) -scenes delayed,waiting,transactions \
 	  -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
-	@.ci/stage torture-ledger go run ./deploy/e2e/ledgerfaults -bin $(BIN) -duration 60s
-	@.ci/stage torture-proxy-witness go run ./deploy/e2e/proxyfaults -bin $(BIN) -form mixed -duration 60s -back 15s \
-	  -layout witness -scenes faults
-	@.ci/stage torture-proxy-once go run ./deploy/e2e/proxyfaults -bin $(BIN) -form mixed -duration 60s -scenes once
-	@.ci/stage torture-proxy go run ./deploy/e2e/proxyfaults -bin $(BIN) -form mixed -duration 60s -back 15s \
-	  -scenes rolling,pairs -steps sync-master-down,async-forced,reset-back
+	@.ci/stage torture-ledger $(MAKE) -o build torture-ledger DURATION=60s
+	@.ci/stage torture-proxy-witness $(MAKE) -o build torture-proxy FORM=mixed DURATION=60s SCENES=faults LAYOUT=witness \
+	  TESTFLAGS='-slack 9s'
+	@.ci/stage torture-proxy-once $(MAKE) -o build torture-proxy FORM=mixed DURATION=60s SCENES=once
+	@.ci/stage torture-proxy $(MAKE) -o build torture-proxy FORM=mixed DURATION=60s SCENES=rolling,pairs \
+	  TESTFLAGS='-slack 9s -steps sync-master-down,async-forced,reset-back'
 	@.ci/stage procedures $(MAKE) -o build procedures \
 	  SCENES=upgrade-standby,upgrade-old-settings,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
 	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed FAILING=2

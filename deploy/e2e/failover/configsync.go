@@ -1,4 +1,4 @@
-package main
+package failover
 
 import (
 	"context"
@@ -71,7 +71,7 @@ func (t *trial) loseSyncs(h harm, ids ...int) (heal func()) {
 // expectMaster ends a change of the master that only this node may win.
 func (t *trial) expectMaster(old, want int) {
 	t.awaitSuccessor(old)
-	if got := t.role(0); got != want && t.ctx.Err() == nil && !t.noisy {
+	if got := t.role(0); got != want && t.ctx.Err() == nil && !noisy() {
 		t.bad.Add("n%d has become master, and only n%d has a config sync node", got, want)
 	}
 }
@@ -111,10 +111,10 @@ func syncAway(t *trial) {
 	t.step(undisturbed, func() {
 		heal := t.loseSyncs(dead, t.everyone()...)
 		t.awaitSyncs(t.everyone()...)
-		t.wait(pick(t, 6*t.syncTimeout, 2*t.syncTimeout))
+		t.wait(pick(6*t.syncTimeout, 2*t.syncTimeout))
 		heal()
 		t.awaitLeader()
-		t.wait(pick(t, 2*t.syncTimeout, 0))
+		t.wait(pick(2*t.syncTimeout, 0))
 	})
 }
 

@@ -1,4 +1,4 @@
-package main
+package failover
 
 import (
 	"context"
@@ -27,7 +27,7 @@ func crashes(t *trial) {
 	t.awaitGroup()
 	t.must(t.AddTopic(t.ctx, classicTopic, "NORMAL"))
 	var pauses []time.Duration
-	for range pick(t, 25, 2) {
+	for range pick(25, 2) {
 		t.step(bounds{changes: 1, pause: replaced}, func() {
 			t.wait(settleTime + rand.N(timeout/8))
 			pauses = append(pauses, t.crashUnderSends())
@@ -66,7 +66,7 @@ func (t *trial) crashUnderSends() time.Duration {
 	enough := confirmed.Progress().Events + 10
 	t.await("further sends at the proxy", func() bool { return confirmed.Progress().Events >= enough })
 	sends.Stop()
-	if failure != nil && !t.noisy {
+	if failure != nil && !noisy() {
 		t.bad.Add("a send has failed at a healthy proxy: %v", failure)
 	}
 	t.log.Printf("sends at the proxy have paused for %v", confirmed.Progress().Pause)

@@ -1,4 +1,4 @@
-// Command torture plays the scenes of automatic failover with real processes, sockets and signals. Each scene brings
+// Package failover has the scenes of automatic failover with real processes, sockets and signals. Each scene brings
 // one kind of fault to one broker group under load, and holds the group to bounds on time. Faults that overlap at
 // random are left to the simulation, deploy/e2e/sim.
 //
@@ -13,7 +13,7 @@
 // disturbed. The load is paced, so that scenes run side by side. With -form broker or mixed, all or some nodes are
 // brokers, and a fault of a storage hits the whole process.
 //
-// scenes.go and pairs.go list the scenes. Each step of a scene is held to bounds:
+// scenes_test.go lists the scenes: kill-all is TestKillAll/FORM/LAYOUT. Each step of a scene is held to bounds:
 //
 //   - how often the master changes: a probe puts to every node up to ten times a second, and notes who answers PUT_OK
 //   - the longest time without such an answer while N - required nodes are under no fault
@@ -76,7 +76,8 @@
 //
 // The bounds assume that the nodes get CPU time: eight scenes run side by side, so a busy machine or host breaks
 // them. `make ci` plays shorter scenes on one layout each, without `flap-slave`, `flap-all` and 0.1.0. It checks the
-// history as strictly, but allows 20 s more and one more change, as a busy machine stalls processes too.
+// history as strictly, but allows 20 s more and one more change, as a busy machine stalls processes too: these
+// are the flags -short and -slack 20s.
 //
 // # With a witness
 //
@@ -112,6 +113,5 @@
 //   - exactly the committed transactions are visible, once each, also those that were left to a check
 //   - retention keeps each log at maxLogSize
 //
-// The command exits with 0 only when everything held; otherwise the data folder is kept. faults.log, beside the logs of
-// a group's nodes, says what was done when; -v prints it.
-package main
+// faults.log, beside the logs of a group's nodes, says what was done when; -v prints it.
+package failover

@@ -1,10 +1,4 @@
-package main
-
-import (
-	"fmt"
-	"slices"
-	"strings"
-)
+package failover
 
 // layout is what a scene runs on.
 type layout string
@@ -27,19 +21,3 @@ var (
 
 // nodes is the number of nodes of a broker group.
 func (y layout) nodes() int { return map[layout]int{three: 3, five: 5, witnessed: 2, mutual: 2}[y] }
-
-// chooseLayouts returns the layouts of a list of names.
-func chooseLayouts(list string) (chosen []layout, err error) {
-	if list == "all" {
-		return allLayouts, nil
-	}
-	for name := range strings.SplitSeq(list, ",") {
-		if !slices.Contains(allLayouts, layout(name)) {
-			return nil, fmt.Errorf("there is no layout %q; there are all, or some of %v", name, allLayouts)
-		}
-		if !slices.Contains(chosen, layout(name)) {
-			chosen = append(chosen, layout(name))
-		}
-	}
-	return chosen, nil
-}

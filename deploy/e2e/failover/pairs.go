@@ -1,4 +1,4 @@
-package main
+package failover
 
 import (
 	"os"
@@ -14,30 +14,6 @@ import (
 
 // secured turns on what the other scenes leave out. Its log has room for more than the scene puts.
 var secured = settings{secure: true, flush: "SYNC_FLUSH", logSize: 24 << 20}
-
-// pairScenes are the scenes that need a witness, the longest first.
-func pairScenes() []scene {
-	return []scene{
-		{name: "lose-witness", on: onePair, settings: overLinks, play: loseWitness},
-		{name: "lose-two", on: onePair, ci: witnessed, play: loseTwo},
-		{name: "secure", on: onePair, ci: witnessed, settings: secured, play: func(t *trial) {
-			t.replace(replaced, 0, dead)
-			t.goAlone(dead)
-			t.restart(t.role(0))
-		}},
-		{name: "lose-slave", on: pairs, settings: overLinks, play: func(t *trial) {
-			t.goAlone(dead, dead, dead, frozen, isolated, rejected)
-		}},
-		{name: "lose-alone", on: onePair, ci: witnessed, play: loseAlone, then: force},
-		{name: "cut-link", on: pairs, ci: mutual, settings: overLinks, play: func(t *trial) {
-			t.goAlone(masterless, masterless)
-		}},
-		{name: "wipe-witness", on: onePair, play: wipeWitness},
-		{name: "add-witness", on: onePair, settings: settings{plain: true}, play: addWitness},
-		{name: "new-witness", on: onePair, play: replaceWitness},
-		{name: "grow", on: onePair, settings: settings{spare: 1}, play: grow},
-	}
-}
 
 // goAlone harms the slave until the master serves the clients without it; one step for each harm.
 func (t *trial) goAlone(harms ...harm) {
@@ -89,7 +65,7 @@ func loseTwo(t *trial) {
 		t.awaitAlone(t.role(0))
 		t.awaitClients()
 		began := time.Now()
-		t.suffer(dead, pick(t, 3*timeout, timeout*3/2), witnessID)
+		t.suffer(dead, pick(3*timeout, timeout*3/2), witnessID)
 		t.within("the pause of a master that is alone and loses its witness",
 			t.probes.pause([]span{{began, time.Now()}}), unnoticed)
 	})
@@ -97,7 +73,7 @@ func loseTwo(t *trial) {
 
 // onlyReads checks that a node confirms no put for longer than an election takes, and that it serves reads then.
 func (t *trial) onlyReads(id int) {
-	for began := time.Now(); time.Since(began) < pick(t, 3*timeout, timeout*3/2) && t.ctx.Err() == nil; {
+	for began := time.Now(); time.Since(began) < pick(3*timeout, timeout*3/2) && t.ctx.Err() == nil; {
 		if t.put(id, nil) != nil {
 			t.bad.Add("n%d has confirmed a put without its peer, and without the witness's consent", id)
 			return

@@ -1,8 +1,8 @@
-package main
+package failover
 
 import (
 	"math/rand/v2"
-	"slices"
+	"testing"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
@@ -11,7 +11,6 @@ import (
 
 // scene is what happens to one cluster with ha.failover.
 type scene struct {
-	name   string
 	play   func(*trial)
 	then   func(*trial) // after the check of the history, without load; may be nil
 	on     []layout     // nil: three and five nodes
@@ -38,61 +37,6 @@ var undisturbed = bounds{pause: unnoticed, sameEpoch: true}
 // overLinks are the settings of a scene that disturbs the network.
 var overLinks = settings{linked: true}
 
-// allScenes has the longest first. The scenes of pairs are of middle length.
-func allScenes() []scene {
-	all := groupScenes()
-	return slices.Insert(all, slices.IndexFunc(all, func(s scene) bool { return s.separate }), pairScenes()...)
-}
-
-func groupScenes() []scene {
-	return []scene{
-		{name: "kill", on: allLayouts, ci: three, play: kills},
-		{name: "flap-slave", settings: overLinks, play: func(t *trial) { t.flap(undisturbed, masterless, 33, t.role(1)) }},
-		{name: "flap-master", on: oneGroup, ci: three, settings: overLinks, play: func(t *trial) {
-			t.flap(bounds{changes: 1, pause: resigned}, isolated, 33, t.role(0))
-		}},
-		{name: "crash", on: threeVoters, settings: settings{configSync: true}, play: crashes},
-		{name: "any-order", on: threeVoters, play: endInAnyOrder},
-		{name: "cut-slave", ci: three, settings: overLinks, play: func(t *trial) {
-			t.step(undisturbed, func() { t.suffer(isolated, pick(t, time.Minute, 3*timeout), t.role(1)) })
-		}},
-		{name: "flap-all", settings: overLinks, play: func(t *trial) {
-			t.flap(bounds{pause: timeout}, isolated, 6, t.everyone()...)
-		}},
-		{name: "cut-master", on: oneGroup, ci: five, settings: overLinks, play: func(t *trial) {
-			t.replace(resigned, 4*timeout, isolated, rejected)
-		}},
-		{name: "one-way", on: oneGroup, ci: three, settings: overLinks, play: oneWay},
-		{name: "freeze", on: oneGroup, ci: three, play: func(t *trial) { t.replace(replaced, 30*time.Second, frozen) }},
-		{name: "required", on: []layout{five}, ci: five, play: changeRequired},
-		{name: "sync-away", ci: three, separate: true, play: syncAway},
-		{name: "sync-lost", on: oneGroup, ci: three, separate: true, play: syncLost},
-		{name: "sync-preferred", ci: three, separate: true, play: syncPreferred},
-		{name: "mixed", old: true, play: mixedVersions},
-		{name: "upgrade", old: true, play: upgrade},
-		{name: "full-disk", on: oneGroup, ci: three, settings: settings{smallDisk: true}, play: func(t *trial) {
-			t.replace(resigned, 0, diskFull)
-		}},
-		{name: "kill-two", on: []layout{five}, ci: five, play: killTwo},
-		{name: "kill-all", on: oneGroup, ci: three, play: func(t *trial) {
-			t.repeat(bounds{pause: replaced}, func() { t.suffer(dead, time.Second, t.everyone()...) })
-		}},
-		{name: "restart", on: oneGroup, ci: three, play: func(t *trial) {
-			t.repeat(bounds{changes: 1, pause: timeout}, func() { t.suffer(dead, rand.N(time.Second), t.role(0)) })
-		}},
-		{name: "pause", on: oneGroup, ci: three, play: func(t *trial) {
-			t.repeat(bounds{pause: 2*time.Second + unnoticed, sameEpoch: true}, func() {
-				t.suffer(frozen, pick(t, 2*time.Second, time.Second), t.role(0))
-				t.wait(timeout)
-			})
-		}},
-		{name: "rolling", on: allLayouts, ci: three, play: rollingRestart},
-		{name: "demote", on: oneGroup, ci: five, play: func(t *trial) {
-			t.repeat(handedOver, t.handOver)
-		}},
-	}
-}
-
 // handOver demotes the master, and waits for the next one.
 func (t *trial) handOver() {
 	old := t.role(0)
@@ -100,8 +44,9 @@ func (t *trial) handOver() {
 	t.awaitSuccessor(old)
 }
 
-func pick[V any](t *trial, full, short V) V {
-	if t.short {
+// pick returns the second value with -short.
+func pick[V any](full, short V) V {
+	if testing.Short() {
 		return short
 	}
 	return full
@@ -116,7 +61,7 @@ func (t *trial) everyone() (ids []int) {
 }
 
 func (t *trial) repeat(b bounds, do func()) {
-	for range pick(t, 5, 2) {
+	for range pick(5, 2) {
 		t.step(b, do)
 	}
 }
@@ -127,7 +72,7 @@ func (t *trial) replace(pause, lasts time.Duration, harms ...harm) {
 		t.step(bounds{changes: 1, pause: pause}, func() {
 			old := t.role(0)
 			defer t.inflict(h, old)()
-			t.wait(pick(t, lasts, 0))
+			t.wait(pick(lasts, 0))
 			t.awaitSuccessor(old)
 			t.awaitClients()
 		})
@@ -137,7 +82,7 @@ func (t *trial) replace(pause, lasts time.Duration, harms ...harm) {
 // flap begins and ends a fault every one and a half timeouts.
 func (t *trial) flap(b bounds, h harm, times int, ids ...int) {
 	t.step(b, func() {
-		for range pick(t, times, 3) {
+		for range pick(times, 3) {
 			t.suffer(h, timeout*3/2, ids...)
 			t.wait(timeout * 3 / 2)
 		}
@@ -149,7 +94,7 @@ func kills(t *trial) {
 	if t.witness != nil {
 		times = 20
 	}
-	for range pick(t, times, 5) {
+	for range pick(times, 5) {
 		t.awaitGroup()
 		t.wait(rand.N(timeout / 8)) // anywhere between two heartbeats
 		t.replace(replaced, 0, dead)
@@ -177,7 +122,7 @@ func oneWay(t *trial) {
 }
 
 func rollingRestart(t *trial) {
-	for range pick(t, 3, 1) {
+	for range pick(3, 1) {
 		for id := range t.Nodes {
 			t.restart(id)
 		}

@@ -1,4 +1,4 @@
-package main
+package failover
 
 import (
 	"context"
@@ -36,10 +36,9 @@ const (
 type trial struct {
 	*group
 	*outcome
-	ctx          context.Context //nolint:containedctx // the trial is one call
-	abort        context.CancelCauseFunc
-	short, noisy bool
-	log          *log.Logger // what was done when, beside the logs of the nodes
+	ctx   context.Context //nolint:containedctx // the trial is one call
+	abort context.CancelCauseFunc
+	log   *log.Logger // what was done when, beside the logs of the nodes
 
 	neighbour *trial // the other pair of the layout mutual
 
@@ -68,7 +67,6 @@ type outcome struct {
 	classicPauses      []time.Duration // of sends at a proxy, by step; most scenes have none
 	producers, readers time.Duration   // longest pause of any
 	changes, confirmed int
-	skipped            string // why
 }
 
 func newTrial(c *group, o *outcome, l *log.Logger) *trial {
@@ -265,7 +263,7 @@ func (t *trial) step(b bounds, do func()) {
 		epoch := t.promised()
 		do()
 		t.awaitGroup()
-		if now := t.promised(); b.sameEpoch && now > epoch && !t.noisy {
+		if now := t.promised(); b.sameEpoch && now > epoch && !noisy() {
 			t.bad.Add("step %d: epoch %d became %d", len(t.pauses)+1, epoch, now)
 		}
 	})
@@ -302,7 +300,7 @@ func (t *trial) judge(b bounds, changes int) {
 	t.producers, t.readers = max(t.producers, producers), max(t.readers, readers)
 	step := fmt.Sprintf("step %d", len(t.pauses))
 	t.log.Printf("%s: %d changes; pauses: group %v, producers %v, readers %v", step, changes, group, producers, readers)
-	if t.noisy {
+	if noisy() {
 		b.changes++
 	}
 	if changes > b.changes {
@@ -317,13 +315,11 @@ func (t *trial) judge(b bounds, changes int) {
 }
 
 func (t *trial) within(what string, took, bound time.Duration) {
-	if t.noisy {
-		bound += noise
-	}
+	bound += rig.Flags.Slack
 	if took > bound {
 		t.bad.Add("%s is %v, at most %v are allowed", what, took.Round(time.Millisecond), bound)
 	}
 }
 
-// noise is what a busy machine may add to any time.
-const noise = 20 * time.Second
+// noisy reports whether -slack has declared the machine busy. A stalled master may then be replaced without a fault.
+func noisy() bool { return rig.Flags.Slack > 0 }

@@ -1,4 +1,4 @@
-package main
+package failover
 
 import (
 	"context"
@@ -47,7 +47,7 @@ func (t *trial) addNeighbour(l *cluster.Launcher) {
 	l.Broker = "broker-b"
 	other := newTrial(newGroup(t.ctx, l, t.settings), &outcome{},
 		log.New(t.log.Writer(), t.log.Prefix()+l.Broker+" ", t.log.Flags()))
-	other.ctx, other.abort, other.short, other.noisy = t.ctx, t.abort, t.short, t.noisy
+	other.ctx, other.abort = t.ctx, t.abort
 	t.neighbour, other.neighbour = other, t
 	t.witness, other.witness = t.linkTo(other.Addrs[hostID]), other.linkTo(t.Addrs[hostID])
 	other.start()

@@ -1,4 +1,4 @@
-// Command ledgerfaults runs whole ledgers as processes and mistreats them: three nodes are killed with -9 and stopped with SIGSTOP,
+// Package ledgerfaults runs whole ledgers as processes and mistreats them: three nodes are killed with -9 and stopped with SIGSTOP,
 // the links between them are cut, held in one direction or both, and delayed, one of them finds its disk full,
 // leadership is handed over, a member is removed and added again empty, and the log is purged, also beyond the end of a
 // node that is down. Members are wiped and killed while they rejoin, and nodes of an earlier group of the same name
@@ -8,8 +8,8 @@
 //	             ▲     pair and way        ▲
 //	             └──────────▶ n2 ◀─────────┘
 //
-// A round is a few seconds of faults and at most 5,000 operations; then everything is healed, the nodes come to rest, and the
-// history is checked:
+// TestFaults plays rounds for -duration. A round is a few seconds of faults and at most 5,000 operations; then
+// everything is healed, the nodes come to rest, and the history is checked:
 //
 //   - what was acknowledged stands where it was said to, what was refused stands nowhere, and nothing stands twice
 //   - appends and reads (each sees everything acknowledged before it, on leader and followers) are linearizable: porcupine
@@ -21,12 +21,12 @@
 // seed is printed; -seed and -first repeat the plan of faults, not the same interleaving. The disk that is filled is a tmpfs; where
 // none may be mounted the summary says so.
 //
-// With -kills n it kills the leader n times under load instead, and tells how long it took until the next leader acknowledged an
-// append, as a ratio to the upper bound of the election timeout. With -isolate d it cuts a follower off for d, both ways and
-// each way by itself, and tells whether its return raised the term, moved the leader or disturbed an append. It exits with 0 only
-// when everything held; otherwise the data folder is kept.
+// TestKillLeader kills the leader -kills times under load, and reports how long it took until the next leader
+// acknowledged an append, as a ratio to the upper bound of the election timeout. TestIsolateFollower cuts a follower
+// off for -duration, both ways and each way by itself. Its return must not raise the term, move the leader or fail an
+// append.
 //
-// With -scenes it plays an operator's tasks instead, with the default times:
+// The other scenes play an operator's tasks, with the default times:
 //
 //	upgrade1, upgrade2  a group of that release is upgraded node by node, and no append fails. A change of members is
 //	                    refused until the last one is; then the group gets an id, and a member is replaced. It needs
@@ -37,4 +37,4 @@
 //	                    and the rate holds; the follower comes back by itself, and a restart is ready within 2 s
 //
 // What it does not do: it takes no power away from a disk (the simulations do), and it compares no throughput.
-package main
+package ledgerfaults

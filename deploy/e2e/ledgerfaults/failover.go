@@ -1,4 +1,4 @@
-package main
+package ledgerfaults
 
 import (
 	"context"
@@ -9,8 +9,6 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
@@ -95,24 +93,22 @@ func (c *group) following(ctx context.Context) {
 const goalP50, goalP99 = 2, 4
 
 // underLoad calls do with a fresh group that has the default times, and writers.
-func (t *torture) underLoad(ctx context.Context, do func(*group, *writers)) {
-	t.Stage("group", func(l *cluster.Launcher) {
-		w := &writers{c: newGroup(ctx, l, shipped, false)}
-		defer w.Cancel()
-		for i := range writerCount {
-			w.Go(ctx, func(ctx context.Context) { w.write(ctx, i%copies) })
-		}
-		do(w.c, w)
-	})
+func underLoad(ctx context.Context, r *rig.Run, do func(*group, *writers)) {
+	w := &writers{c: newGroup(ctx, r.Launcher(), shipped, false)}
+	defer w.Cancel()
+	for i := range writerCount {
+		w.Go(ctx, func(ctx context.Context) { w.write(ctx, i%copies) })
+	}
+	do(w.c, w)
 }
 
 // killLeaders kills the leader again and again.
-func (t *torture) killLeaders(ctx context.Context, c *group, w *writers, kills int) {
+func killLeaders(ctx context.Context, c *group, w *writers, kills int) {
 	var took []time.Duration
 	for i := range kills {
 		d := c.killOne(ctx, w)
 		took = append(took, d)
-		if t.Verbose || (i+1)%10 == 0 {
+		if (i+1)%10 == 0 {
 			fmt.Printf("kill %3d: %.2f s\n", i+1, d.Seconds())
 		}
 	}
@@ -143,9 +139,9 @@ func (c *group) killOne(ctx context.Context, w *writers) time.Duration {
 }
 
 // cutFollowers cuts a follower off under load, three ways one after the other.
-func (t *torture) cutFollowers(ctx context.Context, c *group, w *writers, away time.Duration) {
-	for _, k := range []rounds.Kind{isolate, deafen, mute} {
-		must.Hold(t.cutOne(ctx, c, w, k, away), "a follower that was cut off has disturbed the group")
+func cutFollowers(ctx context.Context, c *group, w *writers, away time.Duration) {
+	for _, k := range []faultKind{isolate, deafen, mute} {
+		must.Hold(cutOne(ctx, c, w, k, away), "a follower that was cut off has disturbed the group")
 	}
 	fmt.Printf("ISOLATE OK: a follower that was cut off for %v, three ways, came back\n", away)
 }
@@ -154,20 +150,20 @@ func (t *torture) cutFollowers(ctx context.Context, c *group, w *writers, away t
 const after = 10 * time.Second
 
 // watched returns the longest gap of a while in which nothing is done to the group.
-func (t *torture) watched(ctx context.Context, w *writers) time.Duration {
+func watched(ctx context.Context, w *writers) time.Duration {
 	w.reset()
 	backoff.Sleep(ctx, after)
 	acked, _ := w.reset()
 	return acked.Pause
 }
 
-func (t *torture) cutOne(ctx context.Context, c *group, w *writers, k rounds.Kind, away time.Duration) bool {
+func cutOne(ctx context.Context, c *group, w *writers, k faultKind, away time.Duration) bool {
 	c.following(ctx)
 	leader, before, ok := c.leader(ctx)
 	must.Hold(ok, "the leader does not answer")
 	cut := (leader + 1) % copies
-	usual, began := t.watched(ctx, w), time.Now()
-	links := c.disturb(rounds.Fault{Kind: k}, cut)
+	usual, began := watched(ctx, w), time.Now()
+	links := c.disturb(fault{Kind: k}, cut)
 	backoff.Sleep(ctx, away)
 	for _, p := range links {
 		p.Heal()

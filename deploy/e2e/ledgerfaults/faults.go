@@ -1,4 +1,4 @@
-package main
+package ledgerfaults
 
 import (
 	"context"
@@ -6,13 +6,12 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 	ledgerv1 "github.com/tandemlog/tandem/gen/tandem/ledger/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
-func (t *torture) inflict(ctx context.Context, f rounds.Fault) {
-	c, count := t.group, t.Faults.Count
+func (t *torture) inflict(ctx context.Context, f fault) {
+	c, count := t.group, t.faults.count
 	leader, term, _ := c.leader(ctx)
 	id := (leader + f.Role) % copies
 	if f.Kind == fullDisk && c.disk == nil {
@@ -97,12 +96,12 @@ func (t *torture) purge(ctx context.Context, id int) {
 		_, err = t.group.admin(id).Purge(ctx, &ledgerv1.PurgeRequest{Before: t.book.next()})
 	}
 	if err != nil { // other faults are in the way
-		t.Faults.Count("purges refused")
+		t.faults.count("purges refused")
 	}
 }
 
-func (c *group) kill(ctx context.Context, f rounds.Fault, id int) {
-	n := map[rounds.Kind]int{kill: 1, killTwo: 2, killAll: 3}[f.Kind]
+func (c *group) kill(ctx context.Context, f fault, id int) {
+	n := map[faultKind]int{kill: 1, killTwo: 2, killAll: 3}[f.Kind]
 	for i := range n {
 		c.nodes[(id+i)%copies].Kill()
 	}
@@ -119,7 +118,7 @@ func (c *group) start(id int) {
 }
 
 // disturb does to the links of a node what the fault says, and returns those to heal.
-func (c *group) disturb(f rounds.Fault, id int) []*faults.Link {
+func (c *group) disturb(f fault, id int) []*faults.Link {
 	var all []*faults.Link
 	for pair, p := range c.links {
 		away := pair[0] == id // it dialled

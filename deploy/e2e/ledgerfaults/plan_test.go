@@ -1,15 +1,12 @@
-package main
+package ledgerfaults
 
 import (
 	"reflect"
 	"testing"
-
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 )
 
 func TestPlanIsReplayable(t *testing.T) {
-	newPlan := func(seed uint64, round int) rounds.Plan { return new(torture).Plan(rounds.NewDice(seed, round)) }
-	kinds := map[rounds.Kind]int{}
+	kinds := map[faultKind]int{}
 	for round := range 200 {
 		p := newPlan(7, round)
 		if !reflect.DeepEqual(p, newPlan(7, round)) {

@@ -1,26 +1,35 @@
-package main
+package ledgerfaults
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 )
+
+// roundsOfLife is how many rounds a cluster lives.
+const roundsOfLife = 5
 
 // torture is a whole run.
 type torture struct {
-	*rounds.Run
-	errors              rounds.Tally // of appends, by reason
-	checked             int          // operations in linearizations
-	appends, reads      int          // acknowledged
-	open, openStood     int          // appends of unknown fate, and those of them that stand
-	entries, elections  int          // in the logs at the end of each cluster's life; terms that passed
+	*rig.Run
+	nextRound           int
+	faults              tally // by kind
+	errors              tally // of appends, by reason
+	checked             int   // operations in linearizations
+	appends, reads      int   // acknowledged
+	open, openStood     int   // appends of unknown fate, and those of them that stand
+	entries, elections  int   // in the logs at the end of each cluster's life; terms that passed
 	fullDiskUnavailable bool
 
 	// Of this life.
@@ -35,25 +44,57 @@ type torture struct {
 	diskLost  atomic.Bool                 // in this round
 }
 
-func (t *torture) Begin(ctx context.Context, l *cluster.Launcher, _ int) {
-	t.book, t.carried = newBook(), nil
-	t.group = newGroup(ctx, l, shortTimes, true)
+// playRounds plays one round at least, and more until so much time has passed. It ends at the first violation.
+func (t *torture) playRounds(ctx context.Context, first int, duration time.Duration) {
+	t.Say("seed %d", rig.Flags.Seed)
+	defer func() { t.Say("%d rounds; %s; faults: %v", t.nextRound-first, t.summary(), &t.faults) }()
+	end := t.Began.Add(duration)
+	for t.nextRound = first; t.nextRound == first || time.Now().Before(end); {
+		folder := fmt.Sprint("from-round-", t.nextRound)
+		must.In(fmt.Sprintf("a cluster's life (again: -seed %d -first %d)", rig.Flags.Seed, t.nextRound), func() {
+			t.Stage(folder, func(l *cluster.Launcher) { t.playLife(ctx, l, end) })
+		})
+		must.Do(os.RemoveAll(filepath.Join(t.Root, folder)))
+	}
 }
 
-func (t *torture) Round(ctx context.Context, round int, p rounds.Plan) (string, rig.Violations) {
-	v := t.check(ctx, round, p)
-	t.checked, t.appends, t.reads, t.carried = t.checked+v.checked, t.appends+v.appends, t.reads+v.reads, v.lateOrLost
-	return fmt.Sprintf("%4d appends, %4d reads, %2d open", v.appends, v.reads, len(v.lateOrLost)), v.bad
+// playLife plays rounds with one fresh cluster.
+func (t *torture) playLife(ctx context.Context, l *cluster.Launcher, end time.Time) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	t.book, t.carried = newBook(), nil
+	must.In("a fresh cluster", func() { t.group = newGroup(ctx, l, shortTimes, true) })
+	for {
+		round := t.nextRound
+		t.nextRound++
+		t.playRound(ctx, round)
+		if round%roundsOfLife == 0 || time.Now().After(end) {
+			break
+		}
+	}
+	must.In("VIOLATION at its end", func() { t.endLife(ctx) })
+}
+
+func (t *torture) playRound(ctx context.Context, round int) {
+	p := newPlan(rig.Flags.Seed, round)
+	must.In(fmt.Sprintf("round %d, with the plan of %v\nfailed", round, p), func() {
+		v := t.check(ctx, round, p)
+		must.Do(ctx.Err())
+		t.checked, t.appends, t.reads = t.checked+v.checked, t.appends+v.appends, t.reads+v.reads
+		t.carried = v.lateOrLost
+		t.Say("round %3d  %4d appends, %4d reads, %2d open", round, v.appends, v.reads, len(v.lateOrLost))
+		must.Hold(len(v.bad) == 0, "%d violations:\n%s", len(v.bad), strings.Join(v.bad[:min(len(v.bad), 20)], "\n"))
+	})
 }
 
 // check runs one plan and checks the history.
-func (t *torture) check(ctx context.Context, round int, p rounds.Plan) *verdict {
+func (t *torture) check(ctx context.Context, round int, p plan) *verdict {
 	c, b, h := t.group, t.book, newHistory(t.carried)
 	from := b.next()
 	t.diskLost.Store(false)
-	l := startLoad(ctx, c, h, t.errors.Count, t.Began, round, p.Lasts)
+	l := startLoad(ctx, c, h, t.errors.count, t.Began, round, p.Lasts)
 	defer l.Stop()
-	p.CarryOut(ctx, t.inflict)
+	p.carryOut(ctx, t.inflict)
 	must.Do(errors.Join(t.badLog, must.Try(c.heal))) // the load needs a healed group to end
 	if r := t.replacing.Swap(nil); r != nil {
 		must.Do(r.finish(ctx, restTime))
@@ -83,8 +124,8 @@ func (c *group) readAll(ctx context.Context, b *book, from, last int64) {
 	}
 }
 
-// End holds all logs against what was read before, stops the nodes and has their folders checked.
-func (t *torture) End(ctx context.Context) {
+// endLife holds all logs against what was read before, stops the nodes and has their folders checked.
+func (t *torture) endLife(ctx context.Context) {
 	c, b := t.group, t.book
 	floor := c.purged(ctx)
 	for id, n := range c.nodes {
@@ -100,7 +141,7 @@ func (t *torture) End(ctx context.Context) {
 	c.inspect(ctx)
 }
 
-func (t *torture) Summary() string {
+func (t *torture) summary() string {
 	disk := ""
 	if t.fullDiskUnavailable {
 		disk = "; NO DISK WAS FULL, as no tmpfs may be mounted here"
@@ -108,4 +149,31 @@ func (t *torture) Summary() string {
 	return fmt.Sprintf("%d operations linearizable (%d appends and %d reads acknowledged), %d appends of unknown fate, "+
 		"of which %d stand (errors of appends: %v); %d entries, %d terms%s",
 		t.checked, t.appends, t.reads, t.open, t.openStood, &t.errors, t.entries, t.elections, disk)
+}
+
+// tally counts by name. It is safe for concurrent use.
+type tally struct {
+	mu     sync.Mutex
+	counts map[string]int
+}
+
+// count adds one.
+func (t *tally) count(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.counts == nil {
+		t.counts = map[string]int{}
+	}
+	t.counts[name]++
+}
+
+func (t *tally) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var all []string
+	for name, n := range t.counts {
+		all = append(all, fmt.Sprint(name, " ", n))
+	}
+	slices.Sort(all)
+	return strings.Join(all, ", ")
 }

@@ -1,4 +1,4 @@
-package main
+package ledgerfaults
 
 import (
 	"context"
@@ -21,29 +21,6 @@ type scene struct {
 	*rig.Report
 	nodes  cluster.Ledger // the members
 	client *ledger.Client // was given the founders only
-}
-
-// play plays the scene of a name.
-func (s *scene) play(ctx context.Context, name string, size purgeSize) {
-	began := time.Now()
-	switch name {
-	case "upgrade1":
-		s.upgrade(ctx, "495fd2d", true)
-	case "upgrade2":
-		s.upgrade(ctx, "a6b26c9", true)
-	case "upgrade3":
-		s.upgrade(ctx, "49120c69", false)
-	case "upgrade4":
-		s.upgrade(ctx, "07bc0d2e", false)
-	case "upgrade5":
-		s.upgrade(ctx, "aca3a0a5", false)
-	case "purge":
-		s.purge(ctx, size)
-	default:
-		must.Fail("the scene has no steps")
-	}
-	_ = s.client.Close() // nothing is under way
-	s.Note(name+": played to its end", "%.0f s", time.Since(began).Seconds())
 }
 
 // found starts three nodes of the binary in a folder, and returns when they are ready.
@@ -112,7 +89,7 @@ func (s *scene) replace(ctx context.Context, i int) {
 // upgrade takes a group of an old release to this one, node by node and on the same folders. If the release has
 // fixed members, they cannot change until the last one is upgraded.
 func (s *scene) upgrade(ctx context.Context, commit string, fixedMembers bool) {
-	old := must.Get(cluster.BuildCommit(ctx, filepath.Join(s.Dir, commit), commit, "ledger"))
+	old := rig.Release(commit, "ledger")
 	s.found(ctx, old)
 	extra := s.spare(ctx, "extra")
 	load := rig.LedgerLoad{Client: s.client, Await: s.Await, PerStep: 200}

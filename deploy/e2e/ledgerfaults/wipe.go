@@ -1,4 +1,4 @@
-package main
+package ledgerfaults
 
 import (
 	"bytes"
@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rounds"
 	"github.com/tandemlog/tandem/pkg/backoff"
 )
 
@@ -31,7 +30,7 @@ func (c *group) wipe(id int) error {
 
 // loseDisk wipes a member. With a relapse it is killed when it has joined its leader, and again as soon as its disk has
 // the vote. The leader is killed with it then, so that this vote decides.
-func (c *group) loseDisk(ctx context.Context, f rounds.Fault, id int) error {
+func (c *group) loseDisk(ctx context.Context, f fault, id int) error {
 	if err := c.wipe(id); err != nil || f.Kind != relapse {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Command proxyfaults keeps a full account of messages while RocketMQ's official clients work through faults:
+// Package proxyfaults keeps a full account of messages while RocketMQ's official clients work through faults:
 // `make torture-proxy`.
 //
 // Two proxies stand before three storages with ha.failover and their config sync nodes. The clients reach the proxies
@@ -6,12 +6,12 @@
 // the classic clients for Java and Go reach them behind one address. All send normal, delayed, FIFO and transactional
 // messages to the same topics, and are members of the groups in load.go.
 //
-// This program tells them what to send; the body of a message tells a listener what to do with it: take its time,
+// The scene tells them what to send; the body of a message tells a listener what to do with it: take its time,
 // fail once, fail always, or end the process.
 //
 // The clients append to one file, history, a line for each event (judge.Event).
 //
-// This program also reads all that is stored. When the load pauses, each confirmed message must be, for each group:
+// The scene also reads all that is stored. When the load pauses, each confirmed message must be, for each group:
 // consumed, a dead letter after its own failures, filtered, skipped by a reset, in a hidden queue, or removed by
 // retention. The lag and the count of removed messages that Tandem reports must agree with that (judge.Inventory).
 //
@@ -26,6 +26,7 @@
 //	upgrade  a group of release 2 is upgraded node by node, with changes of the master in both directions
 //	secure   such a group is upgraded, gets rights and TLS, a new secret and a new cluster key; no send may fail
 //
+// The scene faults needs a -duration of about 4 minutes for one fault of each kind.
 // With -layout witness, faults and rolling have a pair with a witness in place of three nodes.
 //
 // With -form broker each node is one process, so a fault of one service is one of all three, and the upgrade turns the
@@ -87,4 +88,4 @@
 //     10 s; the new ones read the whole backlog; orderly ones wait; only the last 5 s come again.
 //   - `slaveread`: two backlogs with `slaveReadEnable`; kill -9 of the slave during the second. Must hold: 90 % of
 //     the first is read at the slave, by each protocol; no message is missed.
-package main
+package proxyfaults

@@ -1,4 +1,4 @@
-package main
+package proxyfaults
 
 import (
 	"cmp"
@@ -41,7 +41,7 @@ func (r *run) startPairs(ctx context.Context, _ *cluster.Launcher) {
 	var storages, syncs, proxies []string
 	for _, role := range []string{"SYNC_MASTER", "ASYNC_MASTER"} {
 		name := strings.ToLower(strings.TrimSuffix(role, "_MASTER"))
-		l := r.Run.Launcher(r.scene, name)
+		l := r.Run.Launcher(name)
 		l.Broker = name
 		b := &broker{Cluster: l.Group(2, append([]string{"ha.masterRole=" + role}, fileSettings...)...), name: name}
 		b.Nodes[0].Set(cluster.Storage, "brokerRole="+role)
@@ -95,7 +95,7 @@ func (r *run) nodes() (all []*cluster.Node) {
 
 // playPairs plays shuffled decks of steps. The pauses of the load do not count as its time.
 func (r *run) playPairs(ctx context.Context) {
-	seed := cmp.Or(r.seed, rand.Uint64N(1e6)+1)
+	seed := rig.Flags.Seed
 	p := &pairs{run: r, dice: rand.New(rand.NewPCG(seed, 0)), long: r.duration / 5}
 	p.writable = maps.Clone(r.facts.Readable)
 	p.short = max(p.long/10, 4*time.Second) // a slave stands in after 3 s

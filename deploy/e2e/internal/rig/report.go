@@ -82,21 +82,6 @@ func (v *Violations) Try(steps func()) {
 	}
 }
 
-// Verdict is "ok", or their number.
-func (v *Violations) Verdict() string {
-	if len(*v) == 0 {
-		return "ok"
-	}
-	return fmt.Sprintf("%d VIOLATIONS", len(*v))
-}
-
-// Print prints the first ones.
-func (v *Violations) Print() {
-	for _, one := range (*v)[:min(len(*v), 20)] {
-		fmt.Println("   VIOLATION:", one)
-	}
-}
-
 // Percentile returns the time that so many percent of the times do not exceed; 0 if there are none.
 func Percentile(times []time.Duration, percent int) time.Duration {
 	if len(times) == 0 {

@@ -1,9 +1,8 @@
-package main
+package failover
 
 import (
 	"io"
 	"log"
-	"strings"
 	"testing"
 	"time"
 )
@@ -41,20 +40,6 @@ func TestStepsAreHeldToTheirBounds(t *testing.T) {
 		}
 		tr.judge(bounds{changes: 1, pause: replaced}, tc.changes)
 		expect(t, &tr.history, tc.want)
-	}
-}
-
-func TestScenesAreChosenByNameAndLayout(t *testing.T) {
-	scenes, err := choose("pause/5,kill,required", []layout{three, five, mutual}, false)
-	var titles []string
-	for _, s := range scenes {
-		titles = append(titles, s.title())
-	}
-	if got := strings.Join(titles, " "); err != nil || got != "kill/3 kill/5 kill/mutual required/5 pause/5" {
-		t.Errorf("%s, %v", got, err)
-	}
-	if _, err := choose("kill,required/3", allLayouts, false); err == nil {
-		t.Error("a scene that does not exist was accepted")
 	}
 }
 

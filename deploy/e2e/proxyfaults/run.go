@@ -1,11 +1,8 @@
-package main
+package proxyfaults
 
 import (
 	"context"
-	"flag"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -23,7 +20,6 @@ const witnessed = "witness"
 
 type options struct {
 	steps, layout  string
-	seed           uint64
 	duration, back time.Duration
 }
 
@@ -57,34 +53,6 @@ type run struct {
 	open               []string    // what the last audit has left
 }
 
-func main() {
-	var o options
-	h := rig.New("torture-proxy").WithForm()
-	scenes := rig.ScenesFlag("all",
-		"faults", "once", "rolling", "upgrade", "secure", "pairs", "standin", "slaveread")
-	flag.StringVar(&o.layout, "layout", "3", "3 nodes, or witness: a pair with one, for the scenes faults and rolling")
-	flag.Uint64Var(&o.seed, "seed", 0, "of the steps of the scene pairs; 0: a random one")
-	flag.StringVar(&o.steps, "steps", "", "play only these steps of the scene pairs, by their names, joined by commas")
-	flag.DurationVar(&o.duration, "duration", 10*time.Minute, "time of the faults; one of each takes about 4 minutes")
-	flag.DurationVar(&o.back, "back", 6*time.Second,
-		"how soon classic producers must be back after a kill -9 of the master")
-	h.Main(func(ctx context.Context) {
-		h.Scenes(o.fitting(scenes()), func(scene string, l *cluster.Launcher) {
-			(&run{options: o, Run: h, scene: scene, dir: l.Dir, rate: 15}).play(ctx, l)
-		})
-	})
-}
-
-// fitting returns those of the scenes that can be played on the layout.
-func (o options) fitting(scenes []string) []string {
-	must.Hold(o.layout == "3" || o.layout == witnessed, "there is no layout %q; there are 3 and witness", o.layout)
-	if o.layout == witnessed {
-		scenes = slices.DeleteFunc(scenes, func(name string) bool { return name != "faults" && name != "rolling" })
-		must.Hold(len(scenes) > 0, "the layout witness has only the scenes faults and rolling")
-	}
-	return scenes
-}
-
 // script is what differs between scenes.
 type script struct {
 	start  func(context.Context, *cluster.Launcher)
@@ -94,7 +62,7 @@ type script struct {
 }
 
 // choose returns the script of the scene, and sets its groups, its load and its binaries.
-func (r *run) choose(ctx context.Context, l *cluster.Launcher) (s script) {
+func (r *run) choose(l *cluster.Launcher) (s script) {
 	r.groups, s = []group{push, simple, fifo, tx}, script{start: r.startGroup}
 	s.topics = []string{push.Topic, fifo.Topic, tx.Topic}
 	switch r.scene {
@@ -107,9 +75,8 @@ func (r *run) choose(ctx context.Context, l *cluster.Launcher) (s script) {
 		s.play, r.groups, r.load.work = r.playRolling, []group{fifo}, 500*time.Millisecond
 		r.rate, s.topics = 1, []string{fifo.Topic}
 	case "upgrade", "secure":
-		r.Say("building release 2, %s", release2)
 		l.Form = cluster.Services
-		l.Bin = must.Get(cluster.BuildCommit(ctx, filepath.Join(r.dir, release2), release2, "storage", "configsync", "proxy"))
+		l.Bin = rig.Release(release2, "storage", "configsync", "proxy")
 		s.play, r.load.work = r.playUpgrade, 20*time.Millisecond
 		if r.scene == "secure" {
 			s.play, r.load.Env = r.playSecure, credentialsOf(firstSecret)
@@ -129,12 +96,11 @@ func (r *run) choose(ctx context.Context, l *cluster.Launcher) (s script) {
 }
 
 func (r *run) play(ctx context.Context, l *cluster.Launcher) {
-	must.Do(os.MkdirAll(r.dir, 0o755))
 	r.load = &load{Load: steady.NewLoad(r.dir, "history"), numbers: map[string]int{}, kinds: map[message]string{}}
 	r.history, r.facts = r.load.History, judge.NewInventory(r.load.Journal, r.load.kind)
 	r.facts.Readable = map[string]int32{push.Topic: 4, fifo.Topic: 4, tx.Topic: 4}
 	r.commits, r.removedBeforeReset = newCommits(), map[group]int64{}
-	s := r.choose(ctx, l)
+	s := r.choose(l)
 	ctx, cancel := context.WithCancel(ctx)
 	defer r.stop(cancel)
 	s.start(ctx, l)
