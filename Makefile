@@ -49,26 +49,142 @@ subtests = $(call either,$(foreach s,$(call items,$(2)),^Test$(1)$$$(if $(filter
 suite = go test -C deploy/e2e/$(1) -vet=off -count=1 -timeout 0 -run '$(or $(strip $(2)),$(error SCENES is empty))' -bin $(BIN) $(3) $(TESTFLAGS)
 play  = $(suite) -dry $(if $(filter 1,$(DRY)),,&& $(4) $(suite) -v)
 
+##@ Every day
+
 .PHONY: help
 help: ## Show this list.
-	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", groups++ ? "\n" : "", substr($$0, 5) } \
+	  /^[a-z][a-z-]*:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## Build the static binaries into bin/.
 	@mkdir -p $(BIN)
 	@go build -ldflags '$(LDFLAGS)' -o $(BIN)/ $(addprefix ./services/,$(SERVICES))
 
-# A snapshot needs no tag and publishes nothing.
-.PHONY: dist
-dist: $(RELEASER) ## Archives for Linux on amd64 and arm64, and their checksums, in dist/ (needs git and micromamba).
-	@TANDEM_RELEASE=$(RELEASE) TANDEM_LDFLAGS='$(LDFLAGS)' \
-	  $(RELEASER)/bin/goreleaser release --snapshot --clean --parallelism 1 --timeout 1h
-	@rm -rf dist/*_linux_* dist/*.json dist/config.yaml $(BIN)/licenses
-	@ls dist/*
-
 .PHONY: demo
 demo: build ## The main job, start to end: a RocketMQ store replicated through kills, a consumer on both sides, a ledger's elections, all verified.
 	@go run ./deploy/e2e/demo -bin $(BIN)
+
+# Lint has vet. Tests wait for much of their time, so more of them run at once than a small machine has cores.
+GOTEST := go test -vet=off -shuffle=on
+
+# A regular expression that matches any word of a list.
+any = ($(call either,$(1)))
+
+# Tests mark themselves as heavy or as sequential with pkg/testkit/testmark.
+.PHONY: test
+test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.
+	@TANDEM_TEST_SKIP=heavy $(GOTEST) -short -p 4 -parallel 4 -timeout 9m $(PKGS)
+
+.PHONY: lint
+lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that the protos and pkg/ keep what the releases had, and that gen/ and go.mod are up to date.
+	$(BUF) lint
+	$(BUF) format --diff --exit-code
+	for image in proto/release*.binpb; do $(BUF) breaking --against $$image; done
+	.ci/exports $(APIDIFF)
+	@rm -rf .gen-check && $(BUF) generate -o .gen-check && diff -r gen .gen-check/gen >/dev/null || \
+	  { rm -rf .gen-check; echo 'gen/ does not match proto/: run make generate and commit'; exit 1; }
+	@$(MAKE) api-reference API_PAGES=.gen-check && diff -q --to-file $(API_PAGES) .gen-check/*.md || \
+	  { rm -rf .gen-check; echo 'the API reference does not match proto/: run make generate and commit'; exit 1; }
+	@rm -rf .gen-check
+	$(LINT) fmt --diff
+	$(LINT) run ./...
+	cd deploy/e2e/clients/programs/golang && $(abspath $(LINT)) run ./... && go mod tidy -diff
+	cd deploy/e2e/clients/programs/classicgo && $(abspath $(LINT)) run ./... && go mod tidy -diff && go mod tidy -diff -modfile next.mod
+	cd deploy/e2e/console && $(abspath $(LINT)) run ./... && go mod tidy -diff
+	cd services/tandemctl/internal/console && $(abspath $(WEBTOOLS))/node_modules/.bin/biome ci --error-on-warnings static
+	$(WEBTOOLS)/node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2024 --moduleDetection force \
+	  services/tandemctl/internal/console/static/console.js
+	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I .ci/exports deploy/e2e/clients/steady deploy/e2e/clients/programs/classic deploy/e2e/adminapi
+	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null .ci/exports deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py deploy/e2e/adminapi/*.py
+	go mod tidy -diff
+
+.PHONY: generate
+generate: $(BUF) ## Generate gen/ from proto/, and then the reference pages.
+	$(BUF) generate
+	@$(MAKE) api-reference reference
+
+API_PAGES := deploy/docs/reference
+api-page   = $(BUF) generate -o $(API_PAGES) --template \
+  '{"version": "v2", "plugins": [{"local": "$(PROTODOC)", "out": ".", "strategy": "all", "opt": "proto/reference.tmpl,$(1)"}]}'
+
+.PHONY: api-reference
+api-reference: $(BUF) $(PROTODOC)
+	@$(call api-page,admin-api.md) --path proto/tandem/admin
+	@$(call api-page,node-api.md) --path proto/tandem
+
+.PHONY: reference
+reference: ## Generate the reference pages for keys and commands, and the examples with every key, from the code.
+	@go test -vet=off -count=1 ./services/tandemctl/internal/reference -update
+
+.PHONY: clean
+clean: ## Remove what was built.
+	rm -rf $(BIN) $(TOOLS) dist .gen-check
+
+##@ More tests, and benchmarks
+
+.PHONY: test-long
+test-long: ## What make test shortens or skips: whole sweeps, planted faults, large files, installed programs.
+	@args=$$(.ci/long-tests); $(GOTEST) -timeout 15m $$args
+
+# One goroutine runs each test of these packages, so the race detector would only make them ten times as long.
+NO_RACE := archtest inflight failover/epoch consensus(/.*)? table(/.*)? archive archive/object check/folder \
+  filter aclimport position reference rocketmq/record rocketmq/fastjson testkit/release
+
+# By default the detector maps its own memory anew for each allocation above 64 KiB, which costs page faults.
+RACE_OPTIONS := atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608
+
+.PHONY: race
+race: build ## The tests of make test with the race detector, also the heaviest and those that run bin/ (needs a C compiler).
+	@pkgs=$$(go list $(PKGS) | grep -Ev '/(internal|pkg)/$(call any,$(NO_RACE))$$'); \
+	  CGO_ENABLED=1 GORACE='$(RACE_OPTIONS)' TANDEM_TEST_BIN=$(abspath $(BIN)) \
+	  TANDEM_TEST_SKIP=sequential $(GOTEST) -race -short -p 3 -timeout 30m $$pkgs
+
+# Sweeps are left out: pauses only make them long.
+.PHONY: delays
+delays: ## The service tests with pauses where goroutines meet, to find races (LATE=derived/dispatch: that task wakes up late).
+	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 20m -skip CrashPoints \
+	  $(if $(filter file,$(origin PKGS)),./services/*/app ./services/tandemctl/internal/cli ./pkg/client/...,$(PKGS))
+
+.PHONY: soak
+soak: ## The timing tests at full length (minutes instead of milliseconds).
+	TANDEM_SOAK=1 go test -count=1 -p 1 -timeout 60m ./services/storage/... ./services/configsync/... ./services/proxy/...
+
+.PHONY: fuzz
+fuzz: ## Each fuzz target for 30 s.
+	@for p in $$(go list $(PKGS)); do \
+	  for f in $$(go test -list '^Fuzz' $$p | grep '^Fuzz' || true); do go test -run '^$$' -fuzz "^$$f$$" -fuzztime 30s $$p; done; done
+
+.PHONY: bench
+bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit beside that revision, in one run (ROWS=3,15 ROUNDS=5; LOADS=live SERVERS=broker WARM=2 SUSTAIN=1m PROFILE=folder).
+	@go run ./deploy/e2e/bench -rows "$(ROWS)" -ref "$(REF)" -loads "$(LOADS)" -servers "$(SERVERS)" -profile "$(PROFILE)" \
+	  $(if $(WARM),-warm $(WARM)) $(if $(SUSTAIN),-sustain $(SUSTAIN)) $(if $(ROUNDS),-rounds $(ROUNDS))
+
+.PHONY: lint-deploy
+lint-deploy: build $(CHARTS) $(ACTIONS) ## Lint and render the Helm chart, have the programs check what it configures, and lint the shell scripts and the workflow (needs micromamba).
+	$(CHARTS)/bin/shellcheck .ci/run .ci/stage .ci/long-tests .ci/licenses $$(find deploy -name '*.sh')
+	$(ACTIONS)/bin/actionlint -shellcheck $(CHARTS)/bin/shellcheck .github/workflows/*.yaml
+	go test -count=1 ./deploy/e2e/kubernetes -run Chart -helm $(abspath $(CHARTS))/bin/helm -bin $(abspath $(BIN))
+
+DURATION ?= 10m
+
+REPLAY ?= $(if $(filter 1,$(ORDINARY)),0,1)
+
+# The changed runtime has all packages compiled anew, which takes less time without debugging information.
+.PHONY: simulate
+simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby FORM=broker,services DURATION=10m FAULTS=kill,hang ORDINARY=1 FORCED=1 TWICE=1 REPLAY=0).
+	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
+	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
+	  go test -c -vet=off $${overlay:+-gcflags=all=-dwarf=false} -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
+	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
+	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice) \
+	  $(if $(filter 1,$(ORDINARY)),-ordinary)
+
+.PHONY: simulate-mutants
+simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery and of confirmed changes in turn, and shows the check of the simulation that then fails (RULE=7, RULE=disaster or RULE=change).
+	@go run ./deploy/e2e/sim/mutants -out $(BIN)/mutants -only "$(RULE)" $$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)
+
+##@ End-to-end scenes (DRY=1 only lists them; TESTFLAGS=-keep passes flags to go test)
 
 .PHONY: interop
 interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 20 minutes).
@@ -99,24 +215,6 @@ CHROMIUM ?= chromium
 .PHONY: console
 console: build ## The web console in headless Chromium: each page, a failover, a resend, a login, 10,000 topics; screenshots in bin/screenshots (CHROMIUM=path).
 	go test -C deploy/e2e/console -count=1 -v -timeout 10m -chromium $(CHROMIUM) -bin $(abspath $(BIN)) -shots $(abspath $(BIN))/screenshots
-
-DURATION ?= 10m
-
-REPLAY ?= $(if $(filter 1,$(ORDINARY)),0,1)
-
-# The changed runtime has all packages compiled anew, which takes less time without debugging information.
-.PHONY: simulate
-simulate: ## Whole clusters under faults on a simulated network, disks and clock; the same command resumes (SEEDS=1-20 LAYOUT=3,5,witness,mutual,sync,async,standby FORM=broker,services DURATION=10m FAULTS=kill,hang ORDINARY=1 FORCED=1 TWICE=1 REPLAY=0).
-	@echo 'Building $(BIN)/sim.test; the first time takes about three minutes of CPU.'
-	@overlay=$(if $(filter 0,$(REPLAY)),,$$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)); \
-	  go test -c -vet=off $${overlay:+-gcflags=all=-dwarf=false} -ldflags=-w $$overlay -o $(BIN)/sim.test ./deploy/e2e/sim
-	@go run ./deploy/e2e/sim/run -program $(BIN)/sim.test -out $(BIN)/simulate -seeds $(or $(SEEDS),1) -layout $(or $(LAYOUT),all) \
-	  -form $(if $(filter file,$(origin FORM)),all,$(FORM)) -duration $(DURATION) -faults "$(FAULTS)" -forced $(or $(FORCED),0) $(if $(filter-out 0,$(TWICE)),-twice) \
-	  $(if $(filter 1,$(ORDINARY)),-ordinary)
-
-.PHONY: simulate-mutants
-simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery and of confirmed changes in turn, and shows the check of the simulation that then fails (RULE=7, RULE=disaster or RULE=change).
-	@go run ./deploy/e2e/sim/mutants -out $(BIN)/mutants -only "$(RULE)" $$(go run ./deploy/e2e/sim/replay/overlay $(BIN)/overlay)
 
 SCENES ?= all
 
@@ -178,100 +276,12 @@ KILLS ?= 100
 failover: build ## How soon the next leader acknowledges after a kill -9, and what the return of a cut-off follower does (KILLS=100).
 	@$(call play,ledgerfaults,$(call tests,kill-leader isolate-follower),-kills $(KILLS) -duration 1m)
 
-# Lint has vet. Tests wait for much of their time, so more of them run at once than a small machine has cores.
-GOTEST := go test -vet=off -shuffle=on
+##@ Continuous integration
 
-# A regular expression that matches any word of a list.
-any = ($(call either,$(1)))
+NIGHTLY := nightly-simulate nightly-procedures nightly-compose nightly-pauses
 
-# Tests mark themselves as heavy or as sequential with pkg/testkit/testmark.
-.PHONY: test
-test: ## Unit and service tests, with a sample of each sweep and without the heaviest; builds no program.
-	@TANDEM_TEST_SKIP=heavy $(GOTEST) -short -p 4 -parallel 4 -timeout 9m $(PKGS)
-
-.PHONY: test-long
-test-long: ## What make test shortens or skips: whole sweeps, planted faults, large files, installed programs.
-	@args=$$(.ci/long-tests); $(GOTEST) -timeout 15m $$args
-
-# One goroutine runs each test of these packages, so the race detector would only make them ten times as long.
-NO_RACE := archtest inflight failover/epoch consensus(/.*)? table(/.*)? archive archive/object check/folder \
-  filter aclimport position reference rocketmq/record rocketmq/fastjson testkit/release
-
-# By default the detector maps its own memory anew for each allocation above 64 KiB, which costs page faults.
-RACE_OPTIONS := atexit_sleep_ms=0 clear_shadow_mmap_threshold=8388608
-
-.PHONY: race
-race: build ## The tests of make test with the race detector, also the heaviest and those that run bin/ (needs a C compiler).
-	@pkgs=$$(go list $(PKGS) | grep -Ev '/(internal|pkg)/$(call any,$(NO_RACE))$$'); \
-	  CGO_ENABLED=1 GORACE='$(RACE_OPTIONS)' TANDEM_TEST_BIN=$(abspath $(BIN)) \
-	  TANDEM_TEST_SKIP=sequential $(GOTEST) -race -short -p 3 -timeout 30m $$pkgs
-
-# Sweeps are left out: pauses only make them long.
-.PHONY: delays
-delays: ## The service tests with pauses where goroutines meet, to find races (LATE=derived/dispatch: that task wakes up late).
-	go run ./deploy/e2e/delays -late '$(LATE)' -- -short -count=1 -shuffle=on -parallel 5 -timeout 20m -skip CrashPoints \
-	  $(if $(filter file,$(origin PKGS)),./services/*/app ./services/tandemctl/internal/cli ./pkg/client/...,$(PKGS))
-
-.PHONY: soak
-soak: ## The timing tests at full length (minutes instead of milliseconds).
-	TANDEM_SOAK=1 go test -count=1 -p 1 -timeout 60m ./services/storage/... ./services/configsync/... ./services/proxy/...
-
-.PHONY: fuzz
-fuzz: ## Each fuzz target for 30 s.
-	@for p in $$(go list $(PKGS)); do \
-	  for f in $$(go test -list '^Fuzz' $$p | grep '^Fuzz' || true); do go test -run '^$$' -fuzz "^$$f$$" -fuzztime 30s $$p; done; done
-
-.PHONY: bench
-bench: ## Speed beside RocketMQ, NATS and hashicorp/raft, or with REF=commit beside that revision, in one run (ROWS=3,15 ROUNDS=5; LOADS=live SERVERS=broker WARM=2 SUSTAIN=1m PROFILE=folder).
-	@go run ./deploy/e2e/bench -rows "$(ROWS)" -ref "$(REF)" -loads "$(LOADS)" -servers "$(SERVERS)" -profile "$(PROFILE)" \
-	  $(if $(WARM),-warm $(WARM)) $(if $(SUSTAIN),-sustain $(SUSTAIN)) $(if $(ROUNDS),-rounds $(ROUNDS))
-
-.PHONY: generate
-generate: $(BUF) ## Generate gen/ from proto/, and then the reference pages.
-	$(BUF) generate
-	@$(MAKE) api-reference reference
-
-API_PAGES := deploy/docs/reference
-api-page   = $(BUF) generate -o $(API_PAGES) --template \
-  '{"version": "v2", "plugins": [{"local": "$(PROTODOC)", "out": ".", "strategy": "all", "opt": "proto/reference.tmpl,$(1)"}]}'
-
-.PHONY: api-reference
-api-reference: $(BUF) $(PROTODOC)
-	@$(call api-page,admin-api.md) --path proto/tandem/admin
-	@$(call api-page,node-api.md) --path proto/tandem
-
-.PHONY: reference
-reference: ## Generate the reference pages for keys and commands, and the examples with every key, from the code.
-	@go test -vet=off -count=1 ./services/tandemctl/internal/reference -update
-
-.PHONY: lint
-lint: $(BUF) $(LINT) $(APIDIFF) $(PYTOOLS) $(WEBTOOLS) ## Lint protos and code; check that the protos and pkg/ keep what the releases had, and that gen/ and go.mod are up to date.
-	$(BUF) lint
-	$(BUF) format --diff --exit-code
-	for image in proto/release*.binpb; do $(BUF) breaking --against $$image; done
-	.ci/exports $(APIDIFF)
-	@rm -rf .gen-check && $(BUF) generate -o .gen-check && diff -r gen .gen-check/gen >/dev/null || \
-	  { rm -rf .gen-check; echo 'gen/ does not match proto/: run make generate and commit'; exit 1; }
-	@$(MAKE) api-reference API_PAGES=.gen-check && diff -q --to-file $(API_PAGES) .gen-check/*.md || \
-	  { rm -rf .gen-check; echo 'the API reference does not match proto/: run make generate and commit'; exit 1; }
-	@rm -rf .gen-check
-	$(LINT) fmt --diff
-	$(LINT) run ./...
-	cd deploy/e2e/clients/programs/golang && $(abspath $(LINT)) run ./... && go mod tidy -diff
-	cd deploy/e2e/clients/programs/classicgo && $(abspath $(LINT)) run ./... && go mod tidy -diff && go mod tidy -diff -modfile next.mod
-	cd deploy/e2e/console && $(abspath $(LINT)) run ./... && go mod tidy -diff
-	cd services/tandemctl/internal/console && $(abspath $(WEBTOOLS))/node_modules/.bin/biome ci --error-on-warnings static
-	$(WEBTOOLS)/node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --target es2024 --moduleDetection force \
-	  services/tandemctl/internal/console/static/console.js
-	$(PYTOOLS)/bin/ruff check -q --no-cache --line-length 120 --select E,F,W,B,I .ci/exports deploy/e2e/clients/steady deploy/e2e/clients/programs/classic deploy/e2e/adminapi
-	$(PYTOOLS)/bin/mypy --strict --ignore-missing-imports --cache-dir /dev/null .ci/exports deploy/e2e/clients/steady/steady.py deploy/e2e/clients/programs/classic/cpp_client.py deploy/e2e/adminapi/*.py
-	go mod tidy -diff
-
-.PHONY: lint-deploy
-lint-deploy: build $(CHARTS) $(ACTIONS) ## Lint and render the Helm chart, have the programs check what it configures, and lint the shell scripts and the workflow (needs micromamba).
-	$(CHARTS)/bin/shellcheck .ci/run .ci/stage .ci/long-tests .ci/licenses $$(find deploy -name '*.sh')
-	$(ACTIONS)/bin/actionlint -shellcheck $(CHARTS)/bin/shellcheck .github/workflows/*.yaml
-	go test -count=1 ./deploy/e2e/kubernetes -run Chart -helm $(abspath $(CHARTS))/bin/helm -bin $(abspath $(BIN))
+# A scene that lacks a tool fails here, where it would else be skipped.
+ci-code ci-system ci-processes $(NIGHTLY): export TANDEM_TEST_STRICT := 1
 
 # The stages run one after the other: on two cores, a busy neighbour makes a harness miss its bounds on time.
 .PHONY: ci
@@ -316,6 +326,30 @@ ci-processes:
 	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
 	@.ci/stage parity go run ./deploy/e2e/parity -bin $(BIN) -form broker -quick -seed 2 -count 24
+
+.PHONY: nightly $(NIGHTLY)
+nightly: ## What takes too long for ci: the four targets below, each also after another one has failed.
+	@code=0; for part in $(NIGHTLY); do .ci/stage $$part $(MAKE) $$part || code=1; done; exit $$code
+
+nightly-simulate: ## The simulation with three seeds that are made from today's date (SEEDS=1-20).
+	@today=$$(date -u +%y%m%d); $(MAKE) simulate SEEDS=$(or $(SEEDS),$${today}1-$${today}3)
+
+nightly-procedures: procedures ## All procedures.
+
+nightly-compose: images ## The images, and the demo in their containers.
+	@$(MAKE) compose-demo
+
+nightly-pauses: pauses ## All scenes of pauses, with brokers and with separate services.
+
+##@ Releases, deployments and tools
+
+# A snapshot needs no tag and publishes nothing.
+.PHONY: dist
+dist: $(RELEASER) ## Archives for Linux on amd64 and arm64, and their checksums, in dist/ (needs git and micromamba).
+	@TANDEM_RELEASE=$(RELEASE) TANDEM_LDFLAGS='$(LDFLAGS)' \
+	  $(RELEASER)/bin/goreleaser release --snapshot --clean --parallelism 1 --timeout 1h
+	@rm -rf dist/*_linux_* dist/*.json dist/config.yaml $(BIN)/licenses
+	@ls dist/*
 
 .PHONY: images
 images: ## Build the container images from bin/ (needs a Docker engine).
@@ -383,7 +417,3 @@ $(RELEASER):
 
 $(GRPCURL):
 	@GOBIN=$(CURDIR)/$(TOOLS) go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.3 && mv $(TOOLS)/grpcurl $@
-
-.PHONY: clean
-clean: ## Remove what was built.
-	rm -rf $(BIN) $(TOOLS) dist .gen-check

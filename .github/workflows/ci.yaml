@@ -14,6 +14,11 @@ concurrency:
 
 jobs:
   ci:
+    name: ${{ matrix.target }}
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [ci-code, ci-system]
     # This image has Maven, Python, Node, Cargo, a C compiler and Chromium.
     runs-on: ubuntu-24.04
     timeout-minutes: 120
@@ -34,4 +39,4 @@ jobs:
           init-shell: none
       - name: Allow the user namespaces in which tests get a network of their own
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: make ci
+      - run: make ${{ matrix.target }}
