@@ -2,23 +2,19 @@ package main
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 )
 
-// logBytes joins the files of a commitlog folder up to end.
-func logBytes(store string, end int64) []byte {
-	files := must.Get(os.ReadDir(filepath.Join(store, "commitlog")))
-	var all []byte
-	for _, f := range files {
-		b := must.Get(os.ReadFile(filepath.Join(store, "commitlog", f.Name())))
-		all = append(all, b...)
+// sameLogs fails unless two stores have all of the log up to end, and the same bytes.
+func sameLogs(a, b string, end int64) {
+	files, size := rig.LogFiles(a, 0, end), 0
+	for _, file := range files {
+		size += len(file)
 	}
-	must.Hold(int64(len(all)) >= end, "%s holds %d bytes, its log should end at %d", store, len(all), end)
-	return all[:end]
+	must.Hold(int64(size) == end, "%s holds %d bytes, its log should end at %d", a, size, end)
+	must.Dof(rig.CompareFiles(files, rig.LogFiles(b, 0, end)), "the logs of %s and %s", a, b)
 }
 
 // beginWith fails at the first queue of have that does not begin with want's units.

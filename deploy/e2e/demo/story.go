@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"os"
 	"path/filepath"
@@ -153,13 +152,10 @@ func (s *story) verify(ctx context.Context) {
 	for _, n := range s.cluster.names {
 		must.Get(s.cluster.admin(n).FlushNow(ctx, &storagev1.FlushNowRequest{}))
 	}
-	rmq := logBytes(filepath.Join(s.golden, "master"), s.taken)
-	first := logBytes(s.cluster.folder("master"), s.end)
 	for _, n := range s.cluster.names[1:] {
-		b := logBytes(s.cluster.folder(n), s.end)
-		must.Hold(bytes.Equal(b, first), "the files of %s differ from the master's", n)
+		sameLogs(s.cluster.folder("master"), s.cluster.folder(n), s.end)
 	}
-	must.Hold(bytes.Equal(first[:s.taken], rmq), "the first %d bytes are no longer what RocketMQ wrote", s.taken)
+	sameLogs(filepath.Join(s.golden, "master"), s.cluster.folder("master"), s.taken)
 	say("files of all three logs: the same %d bytes; the first %d are RocketMQ's own", s.end, s.taken)
 	built := rig.QueueUnits(filepath.Join(s.golden, "slave"), 0)
 	for _, n := range s.cluster.names[1:] {

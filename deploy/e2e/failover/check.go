@@ -1,12 +1,8 @@
 package failover
 
 import (
-	"bytes"
 	"context"
-	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
@@ -76,44 +72,7 @@ func (h *history) checkBytes(ctx context.Context, c *group, end int64) {
 			h.bad.Add("%s: the checksums of the log up to %d differ from those of n0", n.Name, end)
 		}
 	}
-	var log, units map[string][]byte
-	for id, n := range c.Nodes {
-		l := logFiles(n.Dir, from, end)
-		u := rig.QueueUnits(n.Dir, from)
-		if id == 0 {
-			log, units = l, u
-			continue
-		}
-		h.same(n.Name, "log file", log, l)
-		h.same(n.Name, "queue", units, u)
+	for _, n := range c.Nodes[1:] {
+		h.bad.Try(func() { must.Dof(rig.CompareStores(c.Nodes[0].Dir, n.Dir, from, end), "n0 and %s", n.Name) })
 	}
-}
-
-func (h *history) same(name, what string, want, got map[string][]byte) {
-	for k, b := range want {
-		if !bytes.Equal(b, got[k]) {
-			h.bad.Add("%s: %s %s has other bytes than on n0 (%d, %d)", name, what, k, len(got[k]), len(b))
-		}
-	}
-	for k := range got {
-		if _, ok := want[k]; !ok {
-			h.bad.Add("%s: %s %s is not on n0", name, what, k)
-		}
-	}
-}
-
-// logFiles returns the files of a log between two offsets.
-func logFiles(store string, from, end int64) map[string][]byte {
-	dir := filepath.Join(store, "commitlog")
-	files := must.Get(os.ReadDir(dir))
-	out := map[string][]byte{}
-	for _, f := range files {
-		base := must.Get(strconv.ParseInt(f.Name(), 10, 64))
-		if base < from || base >= end {
-			continue // about to be removed, or made ahead
-		}
-		b := must.Get(os.ReadFile(filepath.Join(dir, f.Name())))
-		out[f.Name()] = b[:min(int64(len(b)), end-base)]
-	}
-	return out
 }

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 )
 
 // Of a record only this much is known here: 4 bytes size, 4 bytes magic; a filler ends a file.
@@ -155,38 +156,14 @@ const unit = 20
 var filler = []byte{0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff}
 
 func sameFiles(a, b string) (t tally) {
-	fa := tree(a)
-	fb := tree(b)
-	queues := map[string]bool{}
-	for _, name := range slices.Sorted(maps.Keys(fa)) {
-		have, ok := fb[name]
-		must.Hold(ok, "%s has no %s, %s has", b, name, a)
-		if at := firstDifference(fa[name], have); at >= 0 {
-			must.Fail("%s: %s (%d bytes) and %s (%d bytes) differ first at byte %d", name, a, len(fa[name]), b, len(have), at)
-		}
-		t.logFiles++
+	files, queues := tree(a), map[string]bool{}
+	must.Dof(rig.CompareFiles(files, tree(b)), "%s and %s", a, b)
+	for name, file := range files {
 		queues[filepath.Dir(name)] = true
-		t.units += len(bytes.TrimRight(have, "\x00")) / unit
+		t.units += len(bytes.TrimRight(file, "\x00")) / unit
 	}
-	for _, name := range slices.Sorted(maps.Keys(fb)) {
-		_, ok := fa[name]
-		must.Hold(ok, "%s has no %s, %s has", a, name, b)
-	}
-	t.queues = len(queues)
+	t.logFiles, t.queues = len(files), len(queues)
 	return t
-}
-
-// firstDifference returns -1 where a and b are the same bytes.
-func firstDifference(a, b []byte) int {
-	for i := range min(len(a), len(b)) {
-		if a[i] != b[i] {
-			return i
-		}
-	}
-	if len(a) != len(b) {
-		return min(len(a), len(b))
-	}
-	return -1
 }
 
 // partOf compares what part has with the same places of full: its log from its first file to its last record, and every
@@ -197,15 +174,9 @@ func partOf(part, full string) (t tally) {
 	names := logFiles(w.dir)
 	must.Hold(len(names) > 0, "%s has no log files", part)
 	t.from, _ = strconv.ParseInt(names[0], 10, 64) // 20 digits
-	for start := t.from; start < t.end; start += w.size {
-		name := filepath.Join("commitlog", fmt.Sprintf("%020d", start))
-		p := must.Get(os.ReadFile(filepath.Join(part, name)))
-		f := must.Get(os.ReadFile(filepath.Join(full, name)))
-		n := min(w.size, t.end-start)
-		at := firstDifference(p[:n], f[:n])
-		must.Hold(at < 0, "%s: %s and %s differ first at byte %d", name, part, full, at)
-		t.logFiles++
-	}
+	files := rig.LogFiles(part, t.from, t.end)
+	must.Dof(rig.CompareFiles(files, rig.LogFiles(full, t.from, t.end)), "%s and %s", part, full)
+	t.logFiles = len(files)
 	t.partOfQueues(filepath.Join(part, "consumequeue"), filepath.Join(full, "consumequeue"))
 	return t
 }
