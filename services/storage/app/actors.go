@@ -20,7 +20,7 @@ func (a *app) actors(grpcLn, haLn net.Listener) []service.Actor {
 		{Name: "dispatch", Run: a.runDispatch},
 		{Name: "damage", Run: a.runInspector},
 		{Name: "dedup", Run: a.runRepeats},
-		{Name: "past", Run: a.past.Run},
+		{Name: "past", Run: a.archivedRange.Run},
 		{Name: "replication", Run: func(ctx context.Context) error { return a.master.Run(ctx, haLn) }},
 		{Name: "role", Run: a.role.Run},
 		{Name: "stalls", Run: a.watchStalls},

@@ -94,9 +94,9 @@ type app struct {
 	inProcess *rpc.InProcess
 	built     bool
 
-	configLink *configlink.Link
-	past       *archivedrange.Keeper
-	catalogue  *catalogue.Catalogue // nil: there is no archive
+	configLink    *configlink.Link
+	archivedRange *archivedrange.Tracker
+	catalogue     *catalogue.Catalogue // nil: there is no archive
 
 	unconfirmed  unconfirmed               // of the goroutine of retention
 	queuesBehind bool                      // the queues could not follow a truncation of the log
@@ -127,7 +127,7 @@ func (a *app) build() ([]service.Actor, error) {
 		a.openGuard, a.openCertificates,
 		a.openArrivals, a.openLog, a.openQueues, a.openReplication, a.openDialer, a.openTopics, a.openRepeats,
 		a.openConfigLink, a.openRole, a.openDelivery,
-		a.openPast, a.openArchive, a.openRetention, a.openWitness, a.openServer,
+		a.openArchivedRange, a.openArchive, a.openRetention, a.openWitness, a.openServer,
 	} {
 		if err := open(); err != nil {
 			return nil, err
@@ -452,11 +452,11 @@ func (a *app) openServer() error {
 		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Repairer: repairer,
 		Operator: a.role, Sites: a.role.Sites(),
 		Rollbacks: truncation.NewReader(a.fs, a.cfg.StorePathRootDir), Compose: a.status, Watched: a.configLink.Watched,
-		GiveUpTables: a.configLink.GiveUp, GiveUpPast: a.giveUpPast, NextRole: a.role.NextRole,
+		GiveUpTables: a.configLink.GiveUp, GiveUpArchive: a.giveUpArchive, NextRole: a.role.NextRole,
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,
-		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Notes: a.configLink, Master: a.role, Past: a.peers.Past})
+		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Notes: a.configLink, Master: a.role, ArchivedRange: a.peers.ArchivedRange})
 	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.Expiring})
 	return nil
 }

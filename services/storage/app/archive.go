@@ -69,19 +69,19 @@ func (a *app) openArchive() error {
 		return err
 	}
 	a.parents = parents.NewFinder(b, config, a.fs, c.StorePathRootDir)
-	a.parents.Memory = a.past
+	a.parents.Memory = a.archivedRange
 	a.env.Defer("archive", func(error) error { a.parents.Close(); b.Close(); return nil })
 	o := archiver.Options{
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
-		Tables: archiver.Saved{FS: a.fs, Root: c.StorePathRootDir}, Parents: a.parents, Suspect: a.inspector.Suspect,
+		Tables: archiver.FileTables{FS: a.fs, Root: c.StorePathRootDir}, Parents: a.parents, OnDamage: a.inspector.Suspect,
 		Interval: c.Archive.Interval, Keep: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
 		Window: time.Duration(c.Archive.RestoreWindow), Hour: c.Archive.Hour, BacklogRate: int64(c.Archive.BacklogRate),
-		Found: func() {
+		OnArchiveFound: func() {
 			if !noted.Load() { // After a failure, as on a full disk, the next listing tries again.
 				noted.Store(durable.WriteFile(a.fs, note, []byte(c.Archive.URL)) == nil)
 			}
 		},
-		Copies: a.copiesAtPeers, PeerTime: func() time.Time { return a.role.PeerTime() },
+		PeerCopies: a.copiesAtPeers, PeerTime: func() time.Time { return a.role.PeerTime() },
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
 	}
 	if a.syncConn != nil {
@@ -90,7 +90,7 @@ func (a *app) openArchive() error {
 	if err := a.openCatalogue(b, string(saved)); err != nil {
 		return err
 	}
-	o.ReadFailure, o.Past = a.catalogue.Failure, doubtedPast{a.past, a.catalogue}
+	o.ReadFailure, o.ArchivedRange = a.catalogue.Failure, rangeAndCatalogue{a.archivedRange, a.catalogue}
 	a.env.Logger.Info("the archive is on", "url", c.Archive.URL)
 	a.archiver, err = archiver.New(o)
 	return err
@@ -115,7 +115,7 @@ func (a *app) archived(due int64) int64 {
 	if a.archiver == nil || a.followsRocketMQ() {
 		return retention.None
 	}
-	return a.catalogue.Reach(a.archiver.Archived(due))
+	return a.catalogue.AwaitIndexed(a.archiver.Archived(due))
 }
 
 func (a *app) followsRocketMQ() bool { return a.cfg.Master.Legacy && !a.role.State().Role.Master() }
@@ -126,7 +126,7 @@ func (a *app) archiveStatus() *storagev1.ArchiveStatus {
 		return nil
 	}
 	status := a.archiver.Status()
-	status.FollowersWithoutUrl = a.peers.Past.FollowersWithoutArchive()
+	status.FollowersWithoutUrl = a.peers.ArchivedRange.FollowersWithoutArchive()
 	return status
 }
 
@@ -134,8 +134,8 @@ func (a *app) archiveStatus() *storagev1.ArchiveStatus {
 type archivedNode struct{ *app }
 
 // State takes the end of the queues for Readable, which itself may lie within a record.
-func (n archivedNode) State() archiver.State {
-	out := archiver.State{Written: n.log.Written()}
+func (n archivedNode) State() archiver.NodeState {
+	out := archiver.NodeState{Written: n.log.Written()}
 	out.Log = archive.Log{First: n.log.FirstOffset(), FileSize: n.log.FileSize()}
 	out.Log.Readable = max(n.dispatch.Dispatched().Load(), out.Log.First)
 	st := n.role.State()

@@ -25,7 +25,7 @@ func (a *app) openCatalogue(b bucket.Bucket, formerURL string) (err error) {
 		Sources: func(ctx context.Context, logID uint64) ([]catalogue.Source, error) {
 			return a.archiveSources(ctx, b, remote.Log{Cluster: c.BrokerClusterName, Broker: c.BrokerName, ID: logID})
 		},
-		Archived: a.past.Archived,
+		Archived: a.archivedRange.Archived,
 		Log:      a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "archive"),
 	})
 	if err == nil {

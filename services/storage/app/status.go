@@ -110,7 +110,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
 	out.TablesNote, out.Archive = a.configLink.Note(), a.archiveStatus()
 	out.GroupSize, out.Peers = int32(len(a.cfg.ownSite())), a.cfg.ownSite()
-	out.ArchivedPast, out.PastFailure = a.past.Note(), a.pastFailure()
+	out.ArchivedPast, out.PastFailure = a.archivedRange.Current(), a.missingArchiveFailure()
 	out.UnreachedPeers = st.UnreachedPeers
 	if s := st.Succession; st.Writable && s != nil {
 		out.Succession = &storagev1.Succession{

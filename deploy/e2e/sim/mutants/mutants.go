@@ -72,7 +72,7 @@ func mutantsOfDisasters() []mutant {
 		name:   "disaster: the archived past is not noted",
 		run:    run{1, "standby", "broker", "no-archive", 70 * time.Second},
 		checks: []judge.Check{judge.Skipped},
-		file:   storage + "tiered/archivedrange/keeper.go", after: "h lineage.List) bool {",
+		file:   storage + "tiered/archivedrange/tracker.go", after: "h epochs.History) bool {",
 		code: "return false",
 	}}
 }

@@ -39,8 +39,8 @@ type Admin struct {
 	GiveUpTables func(epoch int64, wasMaster bool)
 	Rollbacks    Rollbacks
 	Repairer     Repairer
-	// GiveUpPast gives up the archived messages that the master cannot find.
-	GiveUpPast func(ctx context.Context, validateOnly bool) (*storagev1.GiveUpArchivedPastResponse, error)
+	// GiveUpArchive gives up the archived messages that the master cannot find.
+	GiveUpArchive func(ctx context.Context, validateOnly bool) (*storagev1.GiveUpArchivedPastResponse, error)
 	// Compose composes one Status answer.
 	Compose func() *storagev1.StatusResponse
 	// Watched is called when a config sync node begins or ends to watch the status; it may be nil.

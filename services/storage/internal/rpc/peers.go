@@ -18,8 +18,8 @@ import (
 type Peers struct {
 	grpcx.Conns
 
-	Notes TablesNotes // nil: none
-	Past  *PastCarrier
+	Notes         TablesNotes // nil: none
+	ArchivedRange *ArchivedRangeCarrier
 
 	network     *network.Network
 	lastReached sync.Map // has the *net.TCPAddr at which each address has last answered.
@@ -78,7 +78,7 @@ func (p *Peers) Follow(ctx context.Context, addr string, r epoch.FollowRequest) 
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	s, err := p.Past.follow(ctx, c, followToWire(r))
+	s, err := p.ArchivedRange.follow(ctx, c, followToWire(r))
 	if err != nil {
 		cancel()
 		return nil, err

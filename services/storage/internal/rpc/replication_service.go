@@ -50,11 +50,11 @@ func exchange(n TablesNotes, note *storagev1.TablesNote) *storagev1.TablesNote {
 type Replication struct {
 	storagev1.UnimplementedReplicationServiceServer
 
-	Lineage Lineage
-	Starts  Starts      // nil: QueueStarts is not implemented
-	Notes   TablesNotes // nil: none
-	Master  NoteMaster
-	Past    *PastCarrier
+	Lineage       Lineage
+	Starts        Starts      // nil: QueueStarts is not implemented
+	Notes         TablesNotes // nil: none
+	Master        NoteMaster
+	ArchivedRange *ArchivedRangeCarrier
 }
 
 // Promise implements ReplicationService.
@@ -92,7 +92,7 @@ func (s *Replication) Follow(req *storagev1.FollowRequest, stream grpc.ServerStr
 		return err
 	}
 	r.From = sourceOf(stream.Context())
-	stream, stop := s.Past.sending(req, stream)
+	stream, stop := s.ArchivedRange.sending(req, stream)
 	defer stop()
 	return s.Lineage.OnFollow(stream.Context(), r, func(a epoch.FollowAnswer) error {
 		return stream.Send(answerToWire(a))

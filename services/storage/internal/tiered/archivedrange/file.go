@@ -16,13 +16,13 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// File has the note in a node's folder.
+// File has the archived range in a node's folder.
 const File = "tandem/archive.past"
 
-// unknownURL stands for the address in a note that was damaged.
+// unknownURL replaces the archive's address if the file was damaged.
 const unknownURL = "(unknown)"
 
-// Options of a Keeper.
+// Options configure a Tracker.
 type Options struct {
 	FS   vfs.FS
 	Root string
@@ -32,51 +32,51 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Open reads the note in a node's folder, if there is one.
-func Open(o Options) (*Keeper, error) {
-	k := &Keeper{o: o, saving: syncx.NewLock()}
+// Open reads the archived range from a node's folder, if it has one.
+func Open(o Options) (*Tracker, error) {
+	k := &Tracker{o: o, saving: syncx.NewLock()}
 	k.file.FS, k.file.Path = o.FS, filepath.Join(o.Root, File)
 	k.current.Store(newVersion(nil))
 	switch err := k.file.Load(&storagev1.ArchivedPast{}); {
 	case errors.Is(err, fs.ErrNotExist):
-		k.noteRestore()
+		k.adoptRestoredParents()
 	case errors.Is(err, durable.ErrCorrupt):
 		o.Logger.Warn("the note of the archived past is damaged, so all removed files count as archived",
 			"file", k.file.Path)
-		k.Assume(unknownURL, o.Log.First())
+		k.AssumeArchived(unknownURL, o.Log.First())
 	case err != nil:
 		return nil, err
 	default:
-		k.Learn(k.file.Saved)
+		k.Adopt(k.file.Saved)
 	}
 	return k, nil
 }
 
-// noteRestore notes the parents of a restored folder before its log has an epoch. An empty node may copy that log and
-// become its first master, and would otherwise begin the archive without them.
-func (k *Keeper) noteRestore() {
+// adoptRestoredParents records the parent archives of a restored folder before its log has an epoch. An empty node may
+// copy that log and become its first master, and would otherwise begin the archive without them.
+func (k *Tracker) adoptRestoredParents() {
 	list, _, err := durable.ReadChecked(k.o.FS, filepath.Join(k.o.Root, parents.File))
 	if err == nil { // The archiver reports a file that cannot be read.
 		_, err = parents.Parse(list)
 	}
 	if err == nil && k.o.URL != "" && len(k.o.Log.History()) == 0 {
-		k.Learn(&storagev1.ArchivedPast{Url: k.o.URL, Parents: string(list)})
+		k.Adopt(&storagev1.ArchivedPast{Url: k.o.URL, Parents: string(list)})
 	}
 }
 
-// Save makes the present note durable.
-func (k *Keeper) Save(ctx context.Context) error {
+// Save makes the current state durable.
+func (k *Tracker) Save(ctx context.Context) error {
 	return k.saving.Do(ctx, func() error {
-		if note := k.current.Load().note; note != k.file.Saved {
-			return k.file.Save(note)
+		if state := k.current.Load().state; state != k.file.Saved {
+			return k.file.Save(state)
 		}
 		return nil
 	})
 }
 
-// Run saves each change until ctx ends, so that replication does not wait for that. On a full disk, the note holds in
+// Run saves each change until ctx ends, so that replication does not wait for that. On a full disk, the state holds in
 // memory until there is room. It returns nil.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Tracker) Run(ctx context.Context) error {
 	for failing := false; ; {
 		changed, last := k.Changed(), ctx.Err() != nil
 		err := k.Save(context.WithoutCancel(ctx))

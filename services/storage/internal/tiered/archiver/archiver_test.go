@@ -124,7 +124,7 @@ func TestPointsFollowTheTables(t *testing.T) {
 		elapse(interval)
 		has(2, "0", "0", "a")
 		m.change(func() { m.offsets++ })
-		elapse(pointEvery - interval)
+		elapse(pointInterval - interval)
 		has(2, "0", "0", "a")
 		elapse(interval)
 		has(3, "0", "1", "a")
@@ -223,7 +223,7 @@ func TestAFrozenBucketHoldsTheFiles(t *testing.T) {
 func TestAStatusDoesNotWaitForADecision(t *testing.T) {
 	inWorld(t, func(w *world) {
 		m := w.newMaster().put(1).start()
-		if err := m.session.Load().look(func(*knowledge, archive.Log) { m.well() }); err != nil {
+		if err := m.session.Load().withInventory(func(*inventory, archive.Log) { m.well() }); err != nil {
 			w.Error(err)
 		}
 	})
@@ -242,7 +242,7 @@ func TestEachFailureIsLoggedOnce(t *testing.T) {
 				elapse(20 * time.Minute)
 				f := m.Status().GetFailure()
 				if f.GetReason() != e.Reason || f.GetMessage() != e.Msg || f.GetRemedy() != e.Remedy ||
-					m.lines("\n") != 1 || m.lines(e.Remedy) != 1 || m.o.Bucket.(*counted).failed.Load() < 40 {
+					m.lines("\n") != 1 || m.lines(e.Remedy) != 1 || m.o.Bucket.(*countingBucket).failed.Load() < 40 {
 					w.Errorf("%v\n%s", f, m.logged.String())
 				}
 				w.bucket.Set(buckettest.None)
@@ -406,12 +406,12 @@ func TestAnIdleGroupIsQuiet(t *testing.T) {
 func TestAQuietMasterLetsGoOfItsBuffers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		m := w.newMaster().put(perFile + 1)
-		a, err := New(Options{Node: m, Tables: m, Interval: interval, Found: func() {}, Log: slog.New(slog.DiscardHandler)})
+		a, err := New(Options{Node: m, Tables: m, Interval: interval, OnArchiveFound: func() {}, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			w.Fatal(err)
 		}
 		s := newSession(a, w.objects, m.State())
-		u, p := &uploader{session: s}, &packer{session: s, last: true}
+		u, p := &uploader{session: s}, &segmentWriter{session: s, stopping: true}
 		for _, holds := range []bool{true, true, false} {
 			if err := errors.Join(u.step(w.Context()), p.step(w.Context()), u.step(w.Context())); err != nil {
 				w.Fatal(err)
@@ -430,19 +430,19 @@ type notedPast struct{ to, doubts atomic.Int64 }
 
 func (p *notedPast) Archived() archive.Range              { return archive.Range{To: p.to.Load()} }
 func (p *notedPast) Extend(_ epochs.Key, r archive.Range) { p.to.Store(max(p.to.Load(), r.To)) }
-func (p *notedPast) Doubt()                               { p.doubts.Add(1) }
+func (p *notedPast) Recheck()                             { p.doubts.Add(1) }
 
 func TestAnIdleMasterNoticesAnEmptiedBucketAndRecordsNoGap(t *testing.T) {
 	inWorld(t, func(w *world) {
 		past := &notedPast{}
-		w.options.Past = past
+		w.options.ArchivedRange = past
 		m := w.newMaster().put(3 * perFile).start()
 		m.retain(2*fileSize, false)
 		elapse(time.Minute)
 		for key := range w.bucket.Objects() {
 			_ = w.bucket.Delete(w.Context(), key)
 		}
-		elapse((idleCheckEvery + 1) * interval)
+		elapse((idleMasterCheckIntervals + 1) * interval)
 		if gaps := w.all(archive.KindGap); len(gaps) > 0 || past.doubts.Load() != 1 {
 			w.Errorf("%d doubts, and the gaps %v", past.doubts.Load(), gaps)
 		}

@@ -1,5 +1,6 @@
-// Package archiver keeps a broker group's archive in object storage, by the rules of package archive.
-// ../../docs/ARCHIVE.md describes what an operator sees, and states the memory and the requests.
+// Package archiver keeps a broker group's archive in object storage, by the rules of package archive. New bytes go up
+// as small tails, and later as segments: an index, and packs of records. The service's docs/ARCHIVE.md describes what
+// an operator sees, and states the memory and the requests.
 //
 // A session lasts while the node has one log and one role. A master's session has six tasks, which share what they
 // know of the archive and wait for each other nowhere else:

@@ -16,123 +16,124 @@ import (
 )
 
 const (
-	// A mark permits deletions for a day, so three passes see it ripe. The first pass leaves a start alone.
+	// A deletion marker permits deletions for one day, in which three passes run. The first pass spares a starting
+	// node.
 	firstExpiry, expireEvery = 10 * time.Minute, 8 * time.Hour
-	// stretchSize is how many segments a pass holds at a time.
-	stretchSize = 256
-	// maxMarked bounds the names in all marks. What does not fit is marked days later.
+	// segmentsPerBatch is how many segments an expiry pass holds in memory at a time.
+	segmentsPerBatch = 256
+	// maxMarked bounds the names in all deletion markers. What does not fit is marked days later.
 	maxMarked = 1 << 20
 )
 
-// pass is one round of expiry. It reads only the segments that may have expired, which are the oldest ones that no pin
-// keeps and that do not rest, and those that replace tails.
-type pass struct {
+// expiryPass is one round of expiry. It reads only the segments that replace tails, and the segments that may have
+// expired: the oldest ones that are neither pinned nor in a retainedRange.
+type expiryPass struct {
 	*session
-	history  epochs.History
-	fileSize int64
-	topics   windowRetentions
-	shortest int64
+	history           epochs.History
+	fileSize          int64
+	topics            windowRetentions
+	shortestRetention int64
 	// windowStart is the oldest time that could be restored when the pass began.
 	windowStart int64
-	// deletable has the packs whose marks can be ripe within this pass. Only they are recorded as expired.
+	// deletable has the packs whose deletion markers can become due in this pass. Only they are recorded as expired.
 	deletable map[archive.Name]bool
-	// rest has all but the segments. tails are taken out of its names, and sorted by their ends.
-	rest  remote.Listing
-	tails []archive.Name
-	// Pins keep the segments up to pinned, and points those beyond needed.
-	pinned, needed int64
-	young          bool // a segment has been met that is within the shortest retention, and so is each later one
-	marked         int
-	damaged        error
-	cold, locked   tally
-	refusals       int // the deletions that were refused or left out since the last one that succeeded
+	// nonSegments lists all objects but the segments. The tails are moved from it to tails, and sorted by their ends.
+	nonSegments remote.Listing
+	tails       []archive.Name
+	// Pins keep the segments up to pinnedUpTo, and restore points keep the segments beyond neededFrom.
+	pinnedUpTo, neededFrom int64
+	reachedUnexpired       bool // the pass has met a segment within the shortest retention, so all later ones stay too
+	markedCount            int
+	damaged                error
+	cold, locked           errorCount
+	refusedDeletions       int // the deletions that were refused or left out since the last one that succeeded
 }
 
 func (s *session) expire(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.o.scaled(listingLife), errChanged)
+	ctx, cancel := context.WithTimeoutCause(ctx, s.o.scaled(listingMaxAge), errLogChanged)
 	defer cancel()
-	p := &pass{session: s, needed: archive.End, windowStart: s.oldestTime()}
+	p := &expiryPass{session: s, neededFrom: archive.End, windowStart: s.restoreWindowStart()}
 	var listed bool
-	err := s.look(func(k *knowledge, l archive.Log) {
-		p.history, p.fileSize, listed = l.History, l.FileSize, !k.listed.IsZero()
+	err := s.withInventory(func(k *inventory, l archive.Log) {
+		p.history, p.fileSize, listed = l.History, l.FileSize, !k.listedAt.IsZero()
 	})
 	if err != nil || !listed {
-		return errChanged
+		return errLogChanged
 	}
-	if p.topics.retentions, err = s.currentRetentions(ctx); err != nil { // The task of the points reports it.
-		return errChanged
+	if p.topics.retentions, err = s.currentRetentions(ctx); err != nil { // The pointWriter reports it.
+		return errLogChanged
 	}
-	p.shortest, _ = p.topics.bounds()
+	p.shortestRetention, _ = p.topics.bounds()
 	if err = p.run(ctx); ctx.Err() != nil {
-		return errChanged
+		return errLogChanged
 	}
 	if err == nil {
-		p.cold.addCold(p.rest)
-		s.note(coldInExpiry, p.cold)
-		p.noteLocked()
+		p.cold.addCold(p.nonSegments)
+		s.setWarning(coldInExpiry, p.cold)
+		p.warnOfLocked()
 	}
 	return cmp.Or(err, p.damaged)
 }
 
-func (p *pass) run(ctx context.Context) (err error) {
-	if p.rest, err = p.objects.ForExpiry(ctx, archive.Range{From: archive.End, To: archive.End}); err != nil {
+func (p *expiryPass) run(ctx context.Context) (err error) {
+	if p.nonSegments, err = p.objects.ForExpiry(ctx, archive.Range{From: archive.End, To: archive.End}); err != nil {
 		return err
 	}
-	if !p.rest.Leads(p.epoch) {
-		// The status is made from what the node knows, which an idle master does not renew.
-		return p.look(func(k *knowledge, _ archive.Log) { k.listed = time.Time{} })
+	if !p.nonSegments.Leads(p.epoch) {
+		// The status is made from the inventory, which an idle master would otherwise not refresh.
+		return p.withInventory(func(k *inventory, _ archive.Log) { k.listedAt = time.Time{} })
 	}
-	p.topics, err = p.withWindow(ctx, p.topics.retentions, p.rest.Contents, p.history)
+	p.topics, err = p.addWindowRetentions(ctx, p.topics.retentions, p.nonSegments.Contents, p.history)
 	if errors.Is(err, bucket.ErrCold) {
 		p.cold.add(err)
 	} else if err != nil {
 		return err
 	}
-	p.rests.renew(p.topics.exceptions(), p.windowStart)
-	if err := p.loadRecord(ctx); err != nil {
+	p.retained.prune(p.topics.exceptions(), p.windowStart)
+	if err := p.loadExpiryRecord(ctx); err != nil {
 		return err
 	}
-	p.rest.Names = slices.DeleteFunc(p.rest.Names, func(n archive.Name) bool {
+	p.nonSegments.Names = slices.DeleteFunc(p.nonSegments.Names, func(n archive.Name) bool {
 		switch n.Kind {
 		case archive.KindTail:
 			p.tails = append(p.tails, n)
 		case archive.KindPin:
 			if archive.Holds(n, now()) {
-				p.pinned = max(p.pinned, n.To)
+				p.pinnedUpTo = max(p.pinnedUpTo, n.To)
 			}
 		case archive.KindPoint:
-			p.needed = min(p.needed, n.From)
+			p.neededFrom = min(p.neededFrom, n.From)
 		default:
-			p.marked += len(p.rest.Marked[n])
+			p.markedCount += len(p.nonSegments.Marked[n])
 		}
 		return n.Kind == archive.KindTail
 	})
 	p.findDeletable()
-	err = p.decide(ctx, p.rest, func(n archive.Name) bool {
+	err = p.markAndDelete(ctx, p.nonSegments, func(n archive.Name) bool {
 		return n.Kind == archive.KindPoint || n.Kind == archive.KindMark || n.Kind == archive.KindPin ||
 			n.Kind == archive.KindExpired
 	})
-	for from := p.next(0); err == nil && from < archive.End; {
+	for from := p.nextCandidate(0); err == nil && from < archive.End; {
 		var to int64
-		to, err = p.stretch(ctx, from)
-		from = p.next(to)
+		to, err = p.expireBatch(ctx, from)
+		from = p.nextCandidate(to)
 	}
 	return err
 }
 
 // tailsAfter returns the tails that end beyond an offset.
-func (p *pass) tailsAfter(offset int64) []archive.Name {
+func (p *expiryPass) tailsAfter(offset int64) []archive.Name {
 	i, _ := slices.BinarySearchFunc(p.tails, offset, func(n archive.Name, offset int64) int {
 		return cmp.Or(cmp.Compare(n.To, offset), -1)
 	})
 	return p.tails[i:]
 }
 
-// next returns the first offset, from a given one on, after which something may be unneeded.
-func (p *pass) next(offset int64) int64 {
+// nextCandidate returns the first offset, from a given one on, after which an object may be unneeded.
+func (p *expiryPass) nextCandidate(offset int64) int64 {
 	next := archive.End
-	if !p.young {
-		next = p.rests.skip(max(offset, p.pinned))
+	if !p.reachedUnexpired {
+		next = p.retained.firstUnretained(max(offset, p.pinnedUpTo))
 	}
 	if tails := p.tailsAfter(offset); len(tails) > 0 {
 		next = min(next, tails[0].To-1)
@@ -140,9 +141,9 @@ func (p *pass) next(offset int64) int64 {
 	return next
 }
 
-// stretch expires the objects that end after an offset, and not after the one that it returns.
-func (p *pass) stretch(ctx context.Context, from int64) (to int64, err error) {
-	l := remote.Listing{Contents: p.rest.Contents, Sizes: map[archive.Name]int64{}, Damaged: map[archive.Name]error{}}
+// expireBatch expires the objects that end after an offset, and not after the offset that it returns.
+func (p *expiryPass) expireBatch(ctx context.Context, from int64) (to int64, err error) {
+	l := remote.Listing{Contents: p.nonSegments.Contents, Sizes: map[archive.Name]int64{}, Damaged: map[archive.Name]error{}}
 	l.Names, l.Packs = slices.Clone(l.Names), map[archive.Name][]archive.Pack{}
 	if to, err = p.readIndexes(ctx, &l, from); err != nil {
 		return 0, err
@@ -153,26 +154,26 @@ func (p *pass) stretch(ctx context.Context, from int64) (to int64, err error) {
 		}
 		return n.To <= to
 	})
-	if err == nil && from < p.needed {
-		l.Beside, err = p.beside(ctx, archive.Range{From: from, To: to})
+	if err == nil && from < p.neededFrom {
+		l.Beside, err = p.listNeighbours(ctx, archive.Range{From: from, To: to})
 	}
 	if err != nil {
 		return 0, err
 	}
-	if p.needed < archive.End { // Above the first offset of a point, a master may still write segments.
-		p.rests.learn(l.Contents, archive.Range{From: from, To: min(to, p.needed)}, p.windowStart)
+	if p.neededFrom < archive.End { // A master may still write segments above that offset.
+		p.retained.addListing(l.Contents, archive.Range{From: from, To: min(to, p.neededFrom)}, p.windowStart)
 	}
-	l.TrustColdIndexes() // They get no rest, so that the next pass reads them again.
+	l.TrustColdIndexes() // Their ranges are not cached, so the next pass reads these indexes again.
 	p.cold.addCold(l)
 	tails := p.tailsAfter(from)
 	for _, n := range tails[:len(tails)-len(p.tailsAfter(to))] {
-		l.Names, l.Sizes[n] = append(l.Names, n), p.rest.Sizes[n]
+		l.Names, l.Sizes[n] = append(l.Names, n), p.nonSegments.Sizes[n]
 	}
-	return to, p.decide(ctx, l, func(n archive.Name) bool { _, has := l.Sizes[n]; return has })
+	return to, p.markAndDelete(ctx, l, func(n archive.Name) bool { _, has := l.Sizes[n]; return has })
 }
 
-// beside returns the packs and indexes that end outside a stretch, and in its first or its last file.
-func (p *pass) beside(ctx context.Context, ends archive.Range) (names []archive.Name, err error) {
+// listNeighbours returns the packs and indexes that end outside a range, and in its first or its last file.
+func (p *expiryPass) listNeighbours(ctx context.Context, ends archive.Range) (names []archive.Name, err error) {
 	for _, kind := range []archive.Kind{archive.KindIndex, archive.KindPack} {
 		err = p.objects.List(ctx, kind, ends.From-ends.From%p.fileSize, func(n archive.Name, _ int64) bool {
 			near := n.From/p.fileSize <= ends.To/p.fileSize
@@ -189,11 +190,11 @@ func (p *pass) beside(ctx context.Context, ends archive.Range) (names []archive.
 }
 
 // readIndexes adds the indexes after an offset while they matter, and returns up to which offset it has them all.
-func (p *pass) readIndexes(ctx context.Context, l *remote.Listing, from int64) (to int64, err error) {
+func (p *expiryPass) readIndexes(ctx context.Context, l *remote.Listing, from int64) (to int64, err error) {
 	var indexes []archive.Name
 	to = archive.End
 	err = p.objects.List(ctx, archive.KindIndex, from, func(n archive.Name, size int64) bool {
-		if len(indexes) >= stretchSize && n.To > indexes[len(indexes)-1].To {
+		if len(indexes) >= segmentsPerBatch && n.To > indexes[len(indexes)-1].To {
 			to = n.To - 1
 			return false
 		}
@@ -203,7 +204,7 @@ func (p *pass) readIndexes(ctx context.Context, l *remote.Listing, from int64) (
 	for i := 0; err == nil && i < len(indexes); i++ {
 		n := indexes[i]
 		tails := p.tailsAfter(n.From)
-		mayExpire := !p.young && n.To > p.pinned && p.rests.skip(n.To-1) < n.To
+		mayExpire := !p.reachedUnexpired && n.To > p.pinnedUpTo && p.retained.firstUnretained(n.To-1) < n.To
 		matters := mayExpire || len(tails) > 0 && tails[0].To <= n.To
 		if !matters && n.To > from+1 && (i == 0 || n.To > indexes[i-1].To) {
 			return n.To - 1, nil
@@ -216,8 +217,8 @@ func (p *pass) readIndexes(ctx context.Context, l *remote.Listing, from int64) (
 	return to, err
 }
 
-// readPacks returns none for a damaged index. The rules then keep everything in its stretch.
-func (p *pass) readPacks(ctx context.Context, n archive.Name) ([]archive.Pack, error) {
+// readPacks returns the packs of an index, or none if it is damaged. Expiry then keeps everything in its range.
+func (p *expiryPass) readPacks(ctx context.Context, n archive.Name) ([]archive.Pack, error) {
 	index, err := p.objects.ReadIndex(ctx, n)
 	if errors.Is(err, object.ErrDamaged) || errors.Is(err, bucket.ErrNoObject) {
 		p.damaged = errDamagedIndex.With("key", p.objects.Key(n))
@@ -225,42 +226,43 @@ func (p *pass) readPacks(ctx context.Context, n archive.Name) ([]archive.Pack, e
 	}
 	packs := index.Packs()
 	for i, pack := range packs {
-		// One entry stands for all topics, which bounds the memory.
+		// One entry with the longest retention replaces the entries of all topics, which bounds the memory.
 		if len(pack.Topics) > 0 {
 			keep, age := p.topics.ofPack(pack), p.windowStart-pack.Newest
 			if age > keep && p.deletable[pack.Name] {
-				p.expired.AddPack(pack, p.pinned)
+				p.expired.AddPack(pack, p.pinnedUpTo)
 			}
 			packs[i].Topics = map[string]int64{"": keep}
-			p.young = p.young || age <= p.shortest
+			p.reachedUnexpired = p.reachedUnexpired || age <= p.shortestRetention
 		}
 	}
-	p.young = p.young || n.To > p.needed
+	p.reachedUnexpired = p.reachedUnexpired || n.To > p.neededFrom
 	return packs, err
 }
 
-// decide marks and deletes those objects of a listing that pass a test. The marks need not be added to what the node
-// knows, as they name nothing that covers the log beyond its floor alone.
-func (p *pass) decide(ctx context.Context, l remote.Listing, test func(archive.Name) bool) error {
-	l.Marked = marksOf(l.Marked, test)
-	// The window begins where it did when the indexes were read, or the rules could delete a pack that the record lacks.
+// markAndDelete expires those objects of a listing that pass a test. The inventory does not need the new deletion
+// markers, as they never name the only copy of bytes that the local log still needs in the archive.
+func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test func(archive.Name) bool) error {
+	l.Marked = filterMarkers(l.Marked, test)
+	// The restore window must begin where it did when the indexes were read. Otherwise a pack could be deleted without
+	// an entry in the record of expiry.
 	at := now()
 	policy := archive.Policy{Window: at - p.windowStart, Topics: map[string]int64{}, Hour: p.o.Hour.Milliseconds()}
 	mark, remove := l.Expire(p.history, policy, at)
 	other := func(n archive.Name) bool { return !test(n) }
 	// The oldest objects go first, as their locks end first.
 	slices.SortStableFunc(remove, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
-	p.refusals = 0
+	p.refusedDeletions = 0
 	remove = slices.DeleteFunc(remove, func(n archive.Name) bool {
 		return other(n) || n.Kind == archive.KindPack && !p.deletable[n]
 	})
-	if err := p.saveRecord(ctx, remove); err != nil {
+	if err := p.saveExpiryRecord(ctx, remove); err != nil {
 		return err
 	}
 	for _, n := range remove {
 		if n.Kind == archive.KindPack { // A pass can last for hours, and a longer retention must save what is left.
-			if topics, err := p.currentRetentions(ctx); err != nil || !maps.Equal(topics.own, p.topics.own) {
-				return errChanged
+			if topics, err := p.currentRetentions(ctx); err != nil || !maps.Equal(topics.overrides, p.topics.overrides) {
+				return errLogChanged
 			}
 		}
 		if err := p.delete(ctx, n, l.Sizes[n]); err != nil {
@@ -268,10 +270,10 @@ func (p *pass) decide(ctx context.Context, l remote.Listing, test func(archive.N
 		}
 	}
 	mark = slices.DeleteFunc(mark, other)
-	if mark = mark[:min(len(mark), max(maxMarked-p.marked, 0))]; len(mark) == 0 {
+	if mark = mark[:min(len(mark), max(maxMarked-p.markedCount, 0))]; len(mark) == 0 {
 		return nil
 	}
-	p.marked += len(mark)
+	p.markedCount += len(mark)
 	_, size, err := p.objects.Write(ctx, archive.Name{Kind: archive.KindMark, Epoch: p.epoch, Time: now()},
 		object.EncodeMark(mark))
 	if err == nil {

@@ -98,11 +98,11 @@ func TestExpiryKeepsOnlyThePacksWhoseIndexIsLost(t *testing.T) {
 			return n
 		}
 		write(archive.KindEpoch, 0, 0, object.EncodeHistory(m.history))
-		for i := range int64(stretchSize + 2) {
+		for i := range int64(segmentsPerBatch + 2) {
 			pack := archive.Pack{Name: write(archive.KindPack, i, i+1, nil), Topics: map[string]int64{"T": 1}}
 			write(archive.KindIndex, i, i+1, object.Index{{Range: pack.Name.Range, Packs: []object.Pack{{Pack: pack}}}}.Encode())
 		}
-		write(archive.KindPack, 0, stretchSize+2, nil)
+		write(archive.KindPack, 0, segmentsPerBatch+2, nil)
 		lost := write(archive.KindPack, fileSize, 2*fileSize, nil)
 		write(archive.KindPack, 2*fileSize, 3*fileSize, nil)
 		write(archive.KindGap, 2*fileSize, 3*fileSize, nil)

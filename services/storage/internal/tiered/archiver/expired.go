@@ -11,66 +11,67 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/object"
 )
 
-// recordAge is the age at which an unchanged record of expiry is written again. So no lifecycle rule for old objects
-// deletes the record, or makes it cold.
-const recordAge = 24 * time.Hour
+// expiryRecordMaxAge is the age at which an unchanged record of expiry is written again. So no lifecycle rule for old
+// objects deletes the record, or makes it cold.
+const expiryRecordMaxAge = 24 * time.Hour
 
-// expiryRecord is a master's copy of the record of expiry.
+// expiryRecord is a master's copy of the archive's record of what has expired.
 type expiryRecord struct {
 	archive.Expired
-	// joined has the records of other masters that it includes, and is nil before the first pass.
-	joined map[archive.Name]bool
+	// merged has the records of other masters that it includes, and is nil before the first pass.
+	merged map[archive.Name]bool
 	// saved is the body that the archive has, and time is when this master last tried to write one.
 	saved []byte
 	time  int64
 }
 
-// loadRecord reads the records of other masters, and notes whether this master's own record is due.
-func (p *pass) loadRecord(ctx context.Context) error {
+// loadExpiryRecord merges the records of other masters, and finds out whether this master's record must be written.
+func (p *expiryPass) loadExpiryRecord(ctx context.Context) error {
 	e, others := &p.expired, map[archive.Name]bool{}
-	complete := e.joined != nil
-	for _, n := range p.rest.Names {
+	complete := e.merged != nil
+	for _, n := range p.nonSegments.Names {
 		if n.Kind == archive.KindExpired && n.Epoch != p.epoch {
-			others[n], complete = true, complete && e.joined[n]
+			others[n], complete = true, complete && e.merged[n]
 		}
 	}
 	if !complete {
 		found, err := p.objects.Expired(ctx, p.history)
 		if err != nil {
 			return err
-		} else if found.Partial { // A new record would replace the cold one, and lack what that has.
+		} else if found.Partial { // A new record would replace the cold record, and lack its entries.
 			return bucket.ErrCold.With("folder", archive.KindExpired)
 		}
 		e.Join(found)
 	}
-	e.joined = others
-	listed := slices.ContainsFunc(p.rest.Names, func(n archive.Name) bool {
+	e.merged = others
+	listed := slices.ContainsFunc(p.nonSegments.Names, func(n archive.Name) bool {
 		return n.Kind == archive.KindExpired && n.Epoch == p.epoch && n.Time == e.time
 	})
-	if !listed || now()-e.time > p.o.scaled(recordAge).Milliseconds() {
+	if !listed || now()-e.time > p.o.scaled(expiryRecordMaxAge).Milliseconds() {
 		e.saved = nil
 	}
 	return nil
 }
 
-// findDeletable leaves out the pinned packs, and those with a young mark, which a longer retention may still save.
-func (p *pass) findDeletable() {
-	const markRipe = 24 * time.Hour
+// findDeletable finds the marked packs, except those that are pinned or were marked recently. A longer retention may
+// still save these.
+func (p *expiryPass) findDeletable() {
+	const markerDueAfter = 24 * time.Hour
 	p.deletable = map[archive.Name]bool{}
-	for mark, names := range p.rest.Marked {
-		if now()-mark.Time < p.o.scaled(markRipe-listingLife).Milliseconds() {
+	for mark, names := range p.nonSegments.Marked {
+		if now()-mark.Time < p.o.scaled(markerDueAfter-listingMaxAge).Milliseconds() {
 			continue
 		}
 		for _, n := range names {
-			if n.Kind == archive.KindPack && n.From >= p.pinned {
+			if n.Kind == archive.KindPack && n.From >= p.pinnedUpTo {
 				p.deletable[n] = true
 			}
 		}
 	}
 }
 
-// saveRecord adds the objects that are about to be deleted to the record, and writes it unless the archive has it.
-func (p *pass) saveRecord(ctx context.Context, deleted []archive.Name) error {
+// saveExpiryRecord adds the objects that are about to be deleted to the record, and uploads it if it has changed.
+func (p *expiryPass) saveExpiryRecord(ctx context.Context, deleted []archive.Name) error {
 	e := &p.expired
 	e.AddDeleted(deleted)
 	body := object.EncodeExpired(e.Expired)

@@ -16,38 +16,38 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// This file deals with objects that a bucket's own rules have made cold or have locked.
+// This file deals with objects that a bucket's own rules have locked, or have moved to cold storage.
 
 const (
 	// After maxRefusals refused deletions in a row, a pass tries only one in so many, until one succeeds.
 	maxRefusals = 100
-	// lockedShown outlasts the time that a locked object waits for its next mark to become ripe.
-	lockedShown = 48 * time.Hour
-	// copyEvery is the least time between two copies of an epoch object, and between an idle master's looks at it.
-	copyEvery = 24 * time.Hour
+	// lockedWarningTTL outlasts the time that a locked object waits for its next deletion marker to become due.
+	lockedWarningTTL = 48 * time.Hour
+	// epochCopyInterval is the least time between two copies of an epoch object, and between an idle master's checks.
+	epochCopyInterval = 24 * time.Hour
 )
 
-// noteSource is where the cause of a note is met, such as cold or locked objects.
-type noteSource int
+// warningKind is the cause of a warning in the status, such as cold or locked objects.
+type warningKind int
 
 const (
-	coldInExpiry noteSource = iota
+	coldInExpiry warningKind = iota
 	coldInListing
 	coldEpoch
 	lockedInExpiry
-	rivalHistory
-	noteSources
+	divergentHistory
+	warningKinds
 )
 
-// tally counts objects that have the same trouble, and keeps the error of the first.
-type tally struct {
+// errorCount counts objects that have the same problem, and keeps the error of the first.
+type errorCount struct {
 	first *errdefs.Error
 	count int
 }
 
-func (t *tally) add(err error) { t.first, t.count = cmp.Or(t.first, errdefs.As(err)), t.count+1 }
+func (t *errorCount) add(err error) { t.first, t.count = cmp.Or(t.first, errdefs.As(err)), t.count+1 }
 
-func (t *tally) addCold(l remote.Listing) {
+func (t *errorCount) addCold(l remote.Listing) {
 	for n, err := range l.Damaged {
 		if l.IsCold(n) {
 			t.add(err)
@@ -55,43 +55,43 @@ func (t *tally) addCold(l remote.Listing) {
 	}
 }
 
-// note replaces what the status says about a source, and logs trouble that is new.
-func (s *session) note(source noteSource, t tally) {
+// setWarning replaces the warning of a kind in the status, and logs it if it is new.
+func (s *session) setWarning(source warningKind, t errorCount) {
 	s.mu.Lock()
 	defer s.unlock()
-	was := s.notes[source]
-	if s.notes[source] = (failure{}); t.first == nil {
+	was := s.warnings[source]
+	if s.warnings[source] = (failure{}); t.first == nil {
 		return
 	}
 	e := t.first.With("objects", t.count)
-	if s.notes[source] = (failure{err: e, since: cmp.Or(was.since, time.Now())}); was.err == nil {
+	if s.warnings[source] = (failure{err: e, since: cmp.Or(was.since, time.Now())}); was.err == nil {
 		s.o.Log.Warn("the archive has cold or locked objects; uploads go on",
 			"reason", e.Reason, "error", cause(e), "remedy", e.Remedy)
 	}
 }
 
-// shownNotes returns one note for each reason.
-func (f *facts) shownNotes() (notes []*storagev1.ArchiveFailure) {
-	for _, n := range f.notes {
+// warningsToProto returns one warning for each reason.
+func (f *statusData) warningsToProto() (notes []*storagev1.ArchiveFailure) {
+	for _, n := range f.warnings {
 		if n.err != nil && (len(notes) == 0 || notes[len(notes)-1].GetReason() != n.err.Reason) {
-			notes = append(notes, n.shown())
+			notes = append(notes, n.toProto())
 		}
 	}
 	return notes
 }
 
 // delete removes an object unless the bucket has locked it. A locked object stays unneeded, so later passes try again.
-func (p *pass) delete(ctx context.Context, n archive.Name, size int64) error {
+func (p *expiryPass) delete(ctx context.Context, n archive.Name, size int64) error {
 	var err error = bucket.ErrLocked
-	if p.refusals < maxRefusals || p.refusals%maxRefusals == 0 {
+	if p.refusedDeletions < maxRefusals || p.refusedDeletions%maxRefusals == 0 {
 		err = p.objects.Delete(ctx, n)
 	}
 	switch {
 	case err == nil:
-		p.refusals = 0
-		p.deleted(n, size)
+		p.refusedDeletions = 0
+		p.subtractSize(n, size)
 	case errors.Is(err, bucket.ErrLocked):
-		p.refusals++
+		p.refusedDeletions++
 		p.locked.add(err)
 	default:
 		return err
@@ -99,28 +99,28 @@ func (p *pass) delete(ctx context.Context, n archive.Name, size int64) error {
 	return nil
 }
 
-// noteLocked keeps the note of an earlier pass until the locked objects have been tried again.
-func (p *pass) noteLocked() {
+// warnOfLocked keeps the warning of an earlier pass until the locked objects have been tried again.
+func (p *expiryPass) warnOfLocked() {
 	if p.locked.count > 0 {
 		p.lastLocked = time.Now()
-	} else if time.Since(p.lastLocked) < p.o.scaled(lockedShown) {
+	} else if time.Since(p.lastLocked) < p.o.scaled(lockedWarningTTL) {
 		return
 	}
-	p.note(lockedInExpiry, p.locked)
+	p.setWarning(lockedInExpiry, p.locked)
 }
 
 // readEpoch returns the history in the first object of an epoch that can be read. Without one, it returns nil and the
 // cold objects. Copies have earlier times than their originals, so the newest copy is tried first.
 func (s *session) readEpoch(
 	ctx context.Context, epochs []archive.Name, e epochs.Key,
-) (_ epochs.History, cold tally, _ error) {
+) (_ epochs.History, cold errorCount, _ error) {
 	for _, n := range epochs {
 		if n.Epoch != e {
 			continue
 		}
 		h, err := s.objects.ReadHistory(ctx, n)
 		if !remote.Unreadable(err) {
-			return h, tally{}, err
+			return h, errorCount{}, err
 		} else if errors.Is(err, bucket.ErrCold) {
 			cold.add(err)
 		}
@@ -128,25 +128,25 @@ func (s *session) readEpoch(
 	return nil, cold, nil
 }
 
-// epochKeeper is the task that copies the master's epoch object when it has turned cold. That object is as old as the
-// master's start, and both the next master and a restore of the latest state need it.
-type epochKeeper struct {
+// epochRefresher is the task that copies the master's epoch object when it has turned cold. That object is as old as
+// the master's start, and both the next master and a restore of the latest state need it.
+type epochRefresher struct {
 	*session
-	// point is the time of the newest point when the object was last read.
-	point, read, copied time.Time
+	// pointTime is the time of the newest restore point when the object was last read.
+	pointTime, readAt, copiedAt time.Time
 }
 
-func (e *epochKeeper) step(ctx context.Context) error {
-	if time.Since(e.read) < checkEvery*e.o.Interval {
+func (e *epochRefresher) step(ctx context.Context) error {
+	if time.Since(e.readAt) < masterCheckIntervals*e.o.Interval {
 		return nil
 	}
-	point := e.shown.Load().progress.point
-	if point.Equal(e.point) && time.Since(e.read) < copyEvery {
+	point := e.published.Load().progress.newestPoint
+	if point.Equal(e.pointTime) && time.Since(e.readAt) < epochCopyInterval {
 		return nil
 	}
 	var own []archive.Name
 	var history epochs.History
-	err := e.look(func(k *knowledge, l archive.Log) {
+	err := e.withInventory(func(k *inventory, l archive.Log) {
 		history = l.History
 		for _, n := range k.Names {
 			if n.Kind == archive.KindEpoch && n.Epoch == e.epoch {
@@ -162,17 +162,17 @@ func (e *epochKeeper) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if cold.count > 0 && time.Since(e.copied) >= copyEvery {
-		e.note(coldEpoch, cold)
+	if cold.count > 0 && time.Since(e.copiedAt) >= epochCopyInterval {
+		e.setWarning(coldEpoch, cold)
 		// A later time would move the beginning of the archive, which distinguishes gaps from its start.
 		n := archive.Name{Kind: archive.KindEpoch, Epoch: e.epoch, Time: own[0].Time - 1}
 		if err := e.write(ctx, n, object.EncodeHistory(history)); err != nil {
 			return err
 		}
-		e.copied = time.Now()
-	} else if time.Since(e.copied) >= copyEvery { // The note stays for a day, as the rule will meet other objects too.
-		e.note(coldEpoch, tally{})
+		e.copiedAt = time.Now()
+	} else if time.Since(e.copiedAt) >= epochCopyInterval { // The warning stays for a day, as other objects turn cold too.
+		e.setWarning(coldEpoch, errorCount{})
 	}
-	e.point, e.read = point, time.Now()
+	e.pointTime, e.readAt = point, time.Now()
 	return nil
 }

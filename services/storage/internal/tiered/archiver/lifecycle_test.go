@@ -125,7 +125,7 @@ func TestAnEmptiedArchiveIsCountedAgain(t *testing.T) {
 		for _, key := range w.keys() {
 			_ = w.bucket.Delete(w.Context(), key)
 		}
-		elapse(2 * idleCheckEvery * interval)
+		elapse(2 * idleMasterCheckIntervals * interval)
 		if got := m.well().GetSizeBytes(); got != w.size() {
 			w.Errorf("the status shows %d bytes, and the bucket has %d", got, w.size())
 		}

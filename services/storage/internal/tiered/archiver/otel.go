@@ -11,7 +11,7 @@ import (
 
 // instrument makes the instruments of this package, and has the bucket count its failures.
 func (a *Archiver) instrument() error {
-	set, b := instrument.New(a.o.Meter), &counted{Bucket: a.o.Bucket}
+	set, b := instrument.New(a.o.Meter), &countingBucket{Bucket: a.o.Bucket}
 	a.o.Bucket = b
 	set.Total("storage.archive.failed_requests", "{request}", "Requests to the archive that have failed.", b.failed.Load)
 	set.Gauge("storage.archive.failing", "{node}", "1 while something is wrong with the archive; Status says what.",
@@ -36,37 +36,37 @@ func (a *Archiver) onMaster(read func(*storagev1.ArchiveStatus) int64) func(inst
 	}
 }
 
-// counted is a bucket that counts the requests that fail, unless their caller has given up.
-type counted struct {
+// countingBucket is a bucket that counts the requests that fail, unless their caller has given up.
+type countingBucket struct {
 	bucket.Bucket
 	failed atomic.Int64
 }
 
-func (c *counted) note(ctx context.Context, err error) error {
+func (c *countingBucket) countFailure(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() == nil {
 		c.failed.Add(1)
 	}
 	return err
 }
 
-func (c *counted) Put(ctx context.Context, key string, data []byte) error {
-	return c.note(ctx, c.Bucket.Put(ctx, key, data))
+func (c *countingBucket) Put(ctx context.Context, key string, data []byte) error {
+	return c.countFailure(ctx, c.Bucket.Put(ctx, key, data))
 }
 
-func (c *counted) Get(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+func (c *countingBucket) Get(ctx context.Context, key string, offset, length int64) ([]byte, error) {
 	data, err := c.Bucket.Get(ctx, key, offset, length)
-	return data, c.note(ctx, err)
+	return data, c.countFailure(ctx, err)
 }
 
-func (c *counted) List(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
-	return c.note(ctx, c.Bucket.List(ctx, prefix, after, each))
+func (c *countingBucket) List(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
+	return c.countFailure(ctx, c.Bucket.List(ctx, prefix, after, each))
 }
 
-func (c *counted) Folders(ctx context.Context, parent string) ([]string, error) {
+func (c *countingBucket) Folders(ctx context.Context, parent string) ([]string, error) {
 	names, err := c.Bucket.Folders(ctx, parent)
-	return names, c.note(ctx, err)
+	return names, c.countFailure(ctx, err)
 }
 
-func (c *counted) Delete(ctx context.Context, key string) error {
-	return c.note(ctx, c.Bucket.Delete(ctx, key))
+func (c *countingBucket) Delete(ctx context.Context, key string) error {
+	return c.countFailure(ctx, c.Bucket.Delete(ctx, key))
 }

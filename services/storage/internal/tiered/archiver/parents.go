@@ -16,8 +16,9 @@ import (
 // pinEvery is the time between two renewals of the pins.
 const pinEvery = 24 * time.Hour
 
-// pinner is the task that makes a restored group's parents known, and on a master keeps their objects.
-type pinner struct {
+// parentPinner is the task that publishes from which archives a group was restored. On a master it also pins the
+// objects of those parents, so that they do not expire.
+type parentPinner struct {
 	*session
 	warned bool
 }
@@ -31,22 +32,22 @@ func (s *session) publishParents(ctx context.Context) error {
 	if s.o.Parents == nil {
 		return nil
 	}
-	return s.o.Parents.Publish(ctx, s.log(), s.first, now())
+	return s.o.Parents.Publish(ctx, s.log(), s.firstEpoch, now())
 }
 
-func (p *pinner) step(ctx context.Context) error {
-	if !p.master() { // The restored node may have lost its role before it reached the bucket.
+func (p *parentPinner) step(ctx context.Context) error {
+	if !p.isMaster() { // The restored node may have lost its role before it reached the bucket.
 		return p.publishParents(ctx)
 	}
-	// A group that cannot write its own archive is a drill, or has a failure that says more.
+	// A group that cannot write its own archive pins nothing: it is a restore drill, or reports that failure.
 	var begun, restored bool
-	err := p.look(func(k *knowledge, l archive.Log) {
-		begun, restored = k.began() != 0, l.First > 0
+	err := p.withInventory(func(k *inventory, l archive.Log) {
+		begun, restored = k.archiveStartTime() != 0, l.First > 0
 	})
 	if err != nil || !restored {
 		return err
 	} else if !begun {
-		return errChanged
+		return errLogChanged
 	}
 	found, err := p.o.Parents.Find(ctx, p.log())
 	if err != nil || len(found) == 0 {
@@ -54,8 +55,8 @@ func (p *pinner) step(ctx context.Context) error {
 	}
 	longest := p.longestRetention(ctx)
 	for _, parent := range found {
-		// Otherwise all its messages had expired when the window began, and the pin may lapse.
-		if p.oldestTime()-parent.Time <= longest {
+		// A pin may lapse if all messages of its parent had expired when the restore window began.
+		if p.restoreWindowStart()-parent.Time <= longest {
 			err = cmp.Or(err, p.pin(ctx, parent))
 		}
 	}
@@ -63,17 +64,17 @@ func (p *pinner) step(ctx context.Context) error {
 }
 
 // longestRetention returns the longest retention of any topic within the restore window. In doubt that is for ever.
-func (p *pinner) longestRetention(ctx context.Context) int64 {
+func (p *parentPinner) longestRetention(ctx context.Context) int64 {
 	present, err := p.currentRetentions(ctx)
 	if err != nil {
 		return archive.End
 	}
 	var history epochs.History
-	points, err := p.names(ctx, archive.KindPoint)
-	if cmp.Or(err, p.look(func(_ *knowledge, l archive.Log) { history = l.History })) != nil {
+	points, err := p.listKind(ctx, archive.KindPoint)
+	if cmp.Or(err, p.withInventory(func(_ *inventory, l archive.Log) { history = l.History })) != nil {
 		return archive.End
 	}
-	topics, err := p.withWindow(ctx, present, archive.Contents{Names: points}, history)
+	topics, err := p.addWindowRetentions(ctx, present, archive.Contents{Names: points}, history)
 	if err != nil {
 		return archive.End
 	}
@@ -84,8 +85,8 @@ func (p *pinner) longestRetention(ctx context.Context) int64 {
 	return longest
 }
 
-func (p *pinner) pin(ctx context.Context, parent parents.Found) error {
-	err := parent.Pin(ctx, p.first, now())
+func (p *parentPinner) pin(ctx context.Context, parent parents.Found) error {
+	err := parent.Pin(ctx, p.firstEpoch, now())
 	if !errors.Is(err, parents.ErrReadOnly) {
 		return err
 	}

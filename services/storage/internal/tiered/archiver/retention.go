@@ -16,53 +16,53 @@ import (
 )
 
 const (
-	// retentionsEvery is how often each node reads the topics. It is well below the age at which a mark is ripe.
-	retentionsEvery = time.Hour
+	// retentionRefreshInterval is how often each node reads the topics. A deletion marker becomes due much later.
+	retentionRefreshInterval = time.Hour
 	// retentionsWait is the longest that a segment waits for the topics.
 	retentionsWait = 3 * time.Second
 )
 
 // retentions say for how many milliseconds the archive keeps each topic. They do not change.
 type retentions struct {
-	// of has the versions of a current table, and is nil for one that may be outdated.
-	of *Versions
-	// topics has all that exist, and own those with a time other than usual.
-	topics map[string]time.Duration
-	own    map[string]int64
-	usual  int64
-	// unlisted says that topics need no entry, so that none counts as deleted.
-	unlisted bool
+	// versions identifies the topic table that was read. It is nil if that table may be outdated.
+	versions *TableVersions
+	// topics has all topics that exist, and overrides has those whose retention is not defaultKeep.
+	topics      map[string]time.Duration
+	overrides   map[string]int64
+	defaultKeep int64
+	// allowsUnlisted says that topics need no entry, so that none counts as deleted.
+	allowsUnlisted bool
 }
 
 func (a *Archiver) retentionsOf(topics map[string]time.Duration) *retentions {
-	r := &retentions{topics: topics, own: map[string]int64{}, usual: math.MaxInt64}
+	r := &retentions{topics: topics, overrides: map[string]int64{}, defaultKeep: math.MaxInt64}
 	if a.o.Keep != 0 {
-		r.usual = a.o.Keep.Milliseconds()
+		r.defaultKeep = a.o.Keep.Milliseconds()
 	}
-	_, isSaved := a.o.Tables.(Saved)
-	r.unlisted = isSaved && topics != nil // Before the first table, any topic may have a longer retention.
+	_, isSaved := a.o.Tables.(FileTables)
+	r.allowsUnlisted = isSaved && topics != nil // Before the first table, any topic may have a longer retention.
 	for name, keep := range topics {
 		if keep == rocketmq.Forever {
-			r.own[name] = math.MaxInt64
+			r.overrides[name] = math.MaxInt64
 		} else if keep != 0 {
-			r.own[name] = a.o.scaled(keep).Milliseconds()
+			r.overrides[name] = a.o.scaled(keep).Milliseconds()
 		}
 	}
 	return r
 }
 
-// noted returns the retention that an index notes for a topic.
-func (r *retentions) noted(topic string) int64 { return cmp.Or(r.own[topic], r.usual) }
+// ofTopic returns the retention that an index records for a topic.
+func (r *retentions) ofTopic(topic string) int64 { return cmp.Or(r.overrides[topic], r.defaultKeep) }
 
-// present returns the retention of a topic, unless it has been deleted.
-func (r *retentions) present(topic string) (int64, bool) {
+// ofExistingTopic returns the retention of a topic, unless it has been deleted.
+func (r *retentions) ofExistingTopic(topic string) (int64, bool) {
 	_, exists := r.topics[topic]
-	return r.noted(topic), exists || r.unlisted || rocketmq.IsInternalTopic(topic)
+	return r.ofTopic(topic), exists || r.allowsUnlisted || rocketmq.IsInternalTopic(topic)
 }
 
 // bounds returns the shortest and the longest retention.
 func (r *retentions) bounds() (shortest, longest int64) {
-	all := append(slices.Collect(maps.Values(r.own)), r.usual)
+	all := append(slices.Collect(maps.Values(r.overrides)), r.defaultKeep)
 	return slices.Min(all), slices.Max(all)
 }
 
@@ -87,31 +87,31 @@ func (s *session) currentRetentions(ctx context.Context) (*retentions, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r := s.retentions.Load(); r.of != nil && r.of.Names[0] == v.Names[0] && r.of.Process == v.Process {
+	if r := s.retentions.Load(); r.versions != nil && r.versions.TopicsAndGroups[0] == v.TopicsAndGroups[0] && r.versions.ProcessStart == v.ProcessStart {
 		return r, nil
 	}
 	r, err := s.readRetentions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	// The node must have led, and without a restart, during the export.
+	// The config sync node must have been the leader during the export, without a restart.
 	after, err := s.tableVersions(ctx)
-	if err != nil || after.Process != v.Process {
-		return nil, cmp.Or(err, errChanged)
+	if err != nil || after.ProcessStart != v.ProcessStart {
+		return nil, cmp.Or(err, errLogChanged)
 	}
-	if after.Names[0] == v.Names[0] {
-		r.of = &v
+	if after.TopicsAndGroups[0] == v.TopicsAndGroups[0] {
+		r.versions = &v
 	}
 	s.retentions.Store(r)
 	return r, nil
 }
 
-// likelyRetentions returns the newest retentions that can be had within a time, or else the last ones and false. They
-// decide no deletion: an outdated time only puts a topic into a pack that stays longer than it needs.
-func (s *session) likelyRetentions(ctx context.Context, wait time.Duration) (*retentions, bool) {
+// bestEffortRetentions returns the newest retentions that can be had within a time, or else the last ones and false.
+// They decide no deletion: an outdated time only puts a topic into a pack that stays longer than it needs.
+func (s *session) bestEffortRetentions(ctx context.Context, wait time.Duration) (*retentions, bool) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	if s.master() {
+	if s.isMaster() {
 		if r, err := s.currentRetentions(ctx); err == nil {
 			return r, true
 		}
@@ -124,57 +124,57 @@ func (s *session) likelyRetentions(ctx context.Context, wait time.Duration) (*re
 	return r, true
 }
 
-// followRetentions keeps [Archiver.HasExpired] current until ctx ends. The task of the points reports a missing table.
+// followRetentions keeps [Archiver.HasExpired] current until ctx ends. The pointWriter reports a missing table.
 func (s *session) followRetentions(ctx context.Context) {
 	retry := backoff.Backoff{Min: s.o.Interval, Max: max(s.o.Interval, time.Minute)}
 	for ctx.Err() == nil {
-		if _, ok := s.likelyRetentions(ctx, tablesTimeout); ok {
+		if _, ok := s.bestEffortRetentions(ctx, tablesTimeout); ok {
 			retry.Reset()
-			backoff.Sleep(ctx, retentionsEvery)
+			backoff.Sleep(ctx, retentionRefreshInterval)
 		} else {
 			retry.Wait(ctx)
 		}
 	}
 }
 
-// rest says that no pack or index that ends after From, and not after To, becomes unneeded before the restore
-// window begins at a time.
-type rest struct {
+// retainedRange says that the packs and indexes which end in (From, To] are needed at least until the restore window
+// begins at a given time.
+type retainedRange struct {
 	archive.Range
 	until int64
 }
 
-// rests spare expiry from reading, in each pass, the indexes between the shortest retention and the longest.
-type rests struct {
-	own map[string]int64 // the retentions for which they hold
-	all []rest           // sorted by their ends
+// retainedRanges is a cache that spares each expiry pass the indexes between the shortest retention and the longest.
+type retainedRanges struct {
+	overrides map[string]int64 // the retentions for which the ranges are valid
+	all       []retainedRange  // sorted by their ends
 }
 
-// renew drops the rests that are over, and all of them if the retentions have changed.
-func (r *rests) renew(own map[string]int64, now int64) {
-	if !maps.Equal(r.own, own) {
-		*r = rests{own: own}
+// prune drops the ranges whose time is over, and all of them if the retentions have changed.
+func (r *retainedRanges) prune(own map[string]int64, now int64) {
+	if !maps.Equal(r.overrides, own) {
+		*r = retainedRanges{overrides: own}
 	}
-	r.all = slices.DeleteFunc(r.all, func(x rest) bool { return x.until <= now })
+	r.all = slices.DeleteFunc(r.all, func(x retainedRange) bool { return x.until <= now })
 }
 
-func (r *rests) after(offset int64) int {
-	i, _ := slices.BinarySearchFunc(r.all, offset, func(x rest, offset int64) int {
+func (r *retainedRanges) indexAfter(offset int64) int {
+	i, _ := slices.BinarySearchFunc(r.all, offset, func(x retainedRange, offset int64) int {
 		return cmp.Or(cmp.Compare(x.To, offset), -1)
 	})
 	return i
 }
 
-// skip returns the first offset, from a given one on, right after which objects may be unneeded.
-func (r *rests) skip(offset int64) int64 {
-	for i := r.after(offset); i < len(r.all) && r.all[i].From <= offset; i++ {
+// firstUnretained returns the first offset, from a given one on, right after which objects may be unneeded.
+func (r *retainedRanges) firstUnretained(offset int64) int64 {
+	for i := r.indexAfter(offset); i < len(r.all) && r.all[i].From <= offset; i++ {
 		offset = r.all[i].To
 	}
 	return offset
 }
 
-// learn adds the rests of a listing, which has all segments that end within a range.
-func (r *rests) learn(c archive.Contents, ends archive.Range, now int64) {
+// addListing adds the retained ranges of a listing, which has all segments that end within a range.
+func (r *retainedRanges) addListing(c archive.Contents, ends archive.Range, now int64) {
 	due := map[archive.Name]int64{} // An index without packs, and a pack without an index, are due.
 	listed := map[archive.Name]bool{}
 	for _, n := range c.Names {
@@ -196,12 +196,12 @@ func (r *rests) learn(c archive.Contents, ends archive.Range, now int64) {
 	}
 	sorted := slices.Sorted(maps.Keys(until))
 	for i, to := range sorted {
-		x := rest{archive.Range{From: ends.From, To: to}, until[to]}
+		x := retainedRange{archive.Range{From: ends.From, To: to}, until[to]}
 		if ends.From = to; i == len(sorted)-1 {
 			x.To = ends.To
 		}
-		if to <= ends.To && x.until > now && r.skip(x.From) < x.To {
-			r.all = slices.Insert(r.all, r.after(x.To), x)
+		if to <= ends.To && x.until > now && r.firstUnretained(x.From) < x.To {
+			r.all = slices.Insert(r.all, r.indexAfter(x.To), x)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func TestThreeTopicsWithThreeTimesThatChangeMidway(t *testing.T) {
 		m.keep(map[string]int{"A": 50, "C": 9, "D": -1})
 		elapse(2 * time.Hour)
 		for topic, want := range map[string]time.Duration{"A": 50 * day, "B": 7 * day, "D": 0} {
-			if got, ok := m.retentions.Load().present(topic); ok != (want > 0) || ok && got != want.Milliseconds() {
+			if got, ok := m.retentions.Load().ofExistingTopic(topic); ok != (want > 0) || ok && got != want.Milliseconds() {
 				w.Errorf("%s is kept for %d ms, %v", topic, got, ok)
 			}
 		}
@@ -79,11 +79,11 @@ func TestThreeTopicsWithThreeTimesThatChangeMidway(t *testing.T) {
 }
 
 func TestNoRetentionIsKnownBeforeATableIsRead(t *testing.T) {
-	a := &Archiver{o: Options{Tables: Saved{}, Keep: time.Hour}}
-	if _, known := a.retentionsOf(nil).present("orders"); known {
+	a := &Archiver{o: Options{Tables: FileTables{}, Keep: time.Hour}}
+	if _, known := a.retentionsOf(nil).ofExistingTopic("orders"); known {
 		t.Error("the default counts although the topic may have a longer retention")
 	}
-	if keep, known := a.retentionsOf(map[string]time.Duration{}).present("orders"); !known || keep != 3_600_000 {
+	if keep, known := a.retentionsOf(map[string]time.Duration{}).ofExistingTopic("orders"); !known || keep != 3_600_000 {
 		t.Errorf("an empty table gives %d, %v", keep, known)
 	}
 }

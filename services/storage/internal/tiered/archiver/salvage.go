@@ -10,10 +10,10 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/remote"
 )
 
-// salvage keeps bytes out of a gap that have left the disk without a segment, but are archived as tails. Consumers read
-// no tails, so it packs those at the beginning of the gap. It returns up to where the gap has no tails, which is its
-// beginning if there were some.
-func (u *uploader) salvage(ctx context.Context, gap archive.Name, l archive.Log) (to int64, err error) {
+// salvageTails shrinks a gap whose bytes have left the disk without a segment, but are archived as tails. Consumers
+// read no tails, so it makes a segment from the tails at the gap's beginning, and returns that beginning. If there are
+// no such tails, it returns up to where the gap has none.
+func (u *uploader) salvageTails(ctx context.Context, gap archive.Name, l archive.Log) (to int64, err error) {
 	var names []archive.Name
 	err = u.objects.List(ctx, archive.KindTail, gap.From, func(n archive.Name, _ int64) bool {
 		if n.Epoch == gap.Epoch && n.Overlaps(gap.Range) && !slices.Contains(u.unreadableTails, n) {
@@ -31,15 +31,15 @@ func (u *uploader) salvage(ctx context.Context, gap archive.Name, l archive.Log)
 	index := archive.Name{Kind: archive.KindIndex, Range: covered[0], Epoch: gap.Epoch, Time: now()}
 	index.To = min(index.To, index.From-index.From%l.FileSize+l.FileSize)
 	log := &tailReader{ctx: ctx, objects: u.objects, tails: tails, rest: index.Range}
-	topics, _ := u.likelyRetentions(ctx, retentionsWait)
-	segment, err := u.objects.WriteSegment(ctx, index, log, topics.noted, &u.buffers.Buffers)
+	topics, _ := u.bestEffortRetentions(ctx, retentionsWait)
+	segment, err := u.objects.WriteSegment(ctx, index, log, topics.ofTopic, &u.buffers.Buffers)
 	if remote.Unreadable(log.err) {
 		u.unreadableTails = append(u.unreadableTails, log.tails[0].Object)
 		return gap.From, nil
 	} else if err != nil {
 		return gap.From, err
 	}
-	return gap.From, u.confirmed(confirmation{segment.Index, segment.Packs}, segment.Size)
+	return gap.From, u.recordUpload(uploadedObject{segment.Index, segment.Packs}, segment.Size)
 }
 
 // tailReader reads a range of the log from tails that cover it. After an error, the first tail is the one that failed.

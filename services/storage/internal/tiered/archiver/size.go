@@ -9,22 +9,22 @@ import (
 )
 
 const (
-	// pageSize is how many names a request lists, and freePages how many requests the count makes without a pause.
-	pageSize, freePages = 1000, 4
+	// pageSize is how many names a request lists, and pagesWithoutPause how many requests the count makes without a pause.
+	pageSize, pagesWithoutPause = 1000, 4
 	// idlePause is the time between the later requests while the log does not grow.
 	idlePause = 3 * time.Minute
 )
 
-// size is the bytes of the objects that a session has written, and of the older ones that it has counted.
-type size struct {
+// archiveSize is the bytes of the objects that a session has written, and of the older ones that it has counted.
+type archiveSize struct {
 	bytes int64
 	since int64  // objects from this time on are counted when they are written
 	last  string // the last name that is counted
 	done  bool
 }
 
-// count lists the whole archive once. It takes its time, as a year has millions of objects.
-func (s *session) count(ctx context.Context) error {
+// measureSize lists the whole archive once. It takes its time, as a year has millions of objects.
+func (s *session) measureSize(ctx context.Context) error {
 	s.mu.Lock()
 	at := s.size
 	s.unlock()
@@ -43,10 +43,10 @@ func (s *session) count(ctx context.Context) error {
 		}
 		s.size.last = key
 		s.unlock()
-		if listed++; listed%pageSize != 0 || listed < freePages*pageSize {
+		if listed++; listed%pageSize != 0 || listed < pagesWithoutPause*pageSize {
 			return true
 		}
-		s.report(taskCount, nil)
+		s.report(taskSize, nil)
 		pause, was := idlePause, readable
 		if readable = s.o.Node.State().Log.Readable; readable > was {
 			pause = s.o.Interval
@@ -59,8 +59,8 @@ func (s *session) count(ctx context.Context) error {
 	return err
 }
 
-// deleted subtracts an object that has been counted.
-func (s *session) deleted(n archive.Name, bytes int64) {
+// subtractSize takes a deleted object out of the archive's size, if it has been counted.
+func (s *session) subtractSize(n archive.Name, bytes int64) {
 	s.mu.Lock()
 	defer s.unlock()
 	if s.size.done || n.Time >= s.size.since || n.String() <= s.size.last {

@@ -25,7 +25,7 @@ var (
 	errNoTables = errdefs.New(errdefs.Unavailable, "ARCHIVE_NO_TABLES",
 		"the config sync node has no current tables, so topics, groups, offsets and accounts are not archived").
 		WithRemedy("start the config sync node beside this master; `tandemctl config status` says why it does not lead")
-	errDamagedMark = errdefs.New(errdefs.DataLoss, "ARCHIVE_MARK_DAMAGED",
+	errDamagedMarker = errdefs.New(errdefs.DataLoss, "ARCHIVE_MARK_DAMAGED",
 		"a list of objects that are to be deleted is damaged, so nothing is uploaded and no local file is removed").
 		WithRemedy("delete that object from the archive; the master deletes it by itself when it is three days old")
 	errDamagedIndex = errdefs.New(errdefs.DataLoss, "ARCHIVE_INDEX_DAMAGED",
@@ -36,8 +36,8 @@ var (
 )
 
 const (
-	// quietTime is how long a failure that comes and goes is not logged again.
-	quietTime = 10 * time.Minute
+	// logRepeatInterval is how long a failure that comes and goes is not logged again.
+	logRepeatInterval = 10 * time.Minute
 	// maxGaps bounds the gaps in a status, and maxSamples what is remembered of a backlog's age.
 	maxGaps, maxSamples = 16, 1024
 )
@@ -49,11 +49,11 @@ const (
 	taskUpload task = iota
 	taskPack
 	taskPoint
-	taskLead
-	taskMend
+	taskOtherMaster
+	taskRepair
 	taskParents
 	taskExpire
-	taskCount
+	taskSize
 	taskEpoch
 	tasks
 )
@@ -64,13 +64,13 @@ type failure struct {
 	logged bool // its reason has been logged, so the end of all failures is logged too
 }
 
-func (f failure) shown() *storagev1.ArchiveFailure {
+func (f failure) toProto() *storagev1.ArchiveFailure {
 	return &storagev1.ArchiveFailure{
-		Reason: f.err.Reason, Message: cause(f.err), Remedy: f.err.Remedy, Since: stamp(f.since),
+		Reason: f.err.Reason, Message: cause(f.err), Remedy: f.err.Remedy, Since: timestampOrNil(f.since),
 	}
 }
 
-// report notes how a task's last step went. It logs a reason that no task has had, and the end of all failures.
+// report records how a task's last step went. It logs a reason that no task has had, and the end of all failures.
 func (s *session) report(t task, err error) {
 	e := errdefs.As(err)
 	if e == nil && err != nil {
@@ -91,12 +91,12 @@ func (s *session) report(t task, err error) {
 	}
 	f := failure{e, cmp.Or(was.since, time.Now()), was.logged}
 	same := slices.IndexFunc(s.failures[:], func(f failure) bool { return f.err != nil && f.err.Reason == e.Reason })
-	last, _ := s.logged.Load(e.Reason)
+	last, _ := s.loggedAt.Load(e.Reason)
 	if at, _ := last.(time.Time); same >= 0 {
 		f.logged = s.failures[same].logged
-	} else if time.Since(at) >= quietTime {
+	} else if time.Since(at) >= logRepeatInterval {
 		f.logged = true
-		s.logged.Store(e.Reason, time.Now())
+		s.loggedAt.Store(e.Reason, time.Now())
 		s.o.Log.Warn("something is wrong with the archive", "reason", e.Reason, "error", cause(e), "remedy", e.Remedy)
 	}
 	s.failures[t] = f
@@ -104,24 +104,24 @@ func (s *session) report(t task, err error) {
 
 func cause(e *errdefs.Error) string { return e.WithRemedy("").Error() }
 
-// checkLead reports another master.
-func (s *session) checkLead() {
+// checkForOtherMaster reports a failure if another master has written to the archive.
+func (s *session) checkForOtherMaster() {
 	s.mu.Lock()
-	others := slices.DeleteFunc(s.known.Newest(), func(e epochs.Key) bool {
+	others := slices.DeleteFunc(s.inventory.Newest(), func(e epochs.Key) bool {
 		return e == s.epoch || e.Number < s.epoch.Number
 	})
-	s.progress.leads = s.known.Leads(s.epoch)
+	s.progress.isNewestMaster = s.inventory.Leads(s.epoch)
 	s.unlock()
 	if len(others) == 0 {
-		s.report(taskLead, nil)
+		s.report(taskOtherMaster, nil)
 	} else {
-		s.report(taskLead, errOtherMaster.With("epoch", s.epoch.Number).
+		s.report(taskOtherMaster, errOtherMaster.With("epoch", s.epoch.Number).
 			With("epoch_id", fmt.Sprintf("%016x", s.epoch.ID)).With("other_epoch", others[0].Number))
 	}
 }
 
-// began returns the time of the archive's first epoch object.
-func (k *knowledge) began() int64 {
+// archiveStartTime returns the time of the archive's first epoch object.
+func (k *inventory) archiveStartTime() int64 {
 	var first archive.Name
 	for _, n := range k.Names {
 		// Of two objects for one epoch, the writer may know only the later one.
@@ -133,12 +133,12 @@ func (k *knowledge) began() int64 {
 	return first.Time
 }
 
-// progress is how far a master has got. It is measured by the tasks, so a status costs little.
+// progress is how far a master has archived its log. The tasks measure it, so a status costs little.
 type progress struct {
-	measured, leads, pointWaits bool
-	complete, packed, start     int64
-	until, point                time.Time
-	gaps                        archive.Cover
+	measured, isNewestMaster, pointWaits bool
+	completeOffset, segmentsEnd, start   int64
+	completeUntil, newestPoint           time.Time
+	gaps                                 archive.Cover
 	// samples are the values of Readable that the archive has yet to reach.
 	samples []sample
 }
@@ -155,24 +155,24 @@ func (p *progress) sample(readable int64) {
 	p.samples = append(p.samples, sample{readable, time.Now()})
 }
 
-func (p *progress) measure(k *knowledge, l archive.Log) {
-	if k.listed.IsZero() {
+func (p *progress) measure(k *inventory, l archive.Log) {
+	if k.listedAt.IsZero() {
 		return
 	}
 	lasting, needed := k.Lasting(), archive.Range{From: k.Floor(l), To: l.Readable}
 	unpacked, _ := archive.CoverOf(l.History, lasting, archive.KindIndex, archive.KindGap).Lacks(needed)
-	p.packed = min(unpacked.From, l.Readable)
+	p.segmentsEnd = min(unpacked.From, l.Readable)
 	accounted := archive.CoverOf(l.History, lasting, archive.KindIndex, archive.KindTail, archive.KindGap)
 	lacking, _ := accounted.Lacks(needed)
-	p.measured, p.complete = true, min(lacking.From, l.Readable)
-	for len(p.samples) > 0 && p.samples[0].readable <= p.complete {
-		p.until, p.samples = p.samples[0].at, p.samples[1:]
+	p.measured, p.completeOffset = true, min(lacking.From, l.Readable)
+	for len(p.samples) > 0 && p.samples[0].readable <= p.completeOffset {
+		p.completeUntil, p.samples = p.samples[0].at, p.samples[1:]
 	}
-	if p.point = (time.Time{}); len(k.Points(l.History)) > 0 {
-		p.point = time.UnixMilli(k.Points(l.History)[0].Time)
+	if p.newestPoint = (time.Time{}); len(k.Points(l.History)) > 0 {
+		p.newestPoint = time.UnixMilli(k.Points(l.History)[0].Time)
 	}
 	p.start, p.gaps = 0, nil
-	began := k.began()
+	began := k.archiveStartTime()
 	for _, gap := range archive.CoverOf(l.History, k.Names, archive.KindGap) {
 		// A master at a new address repeats the first gap with a later time, until the old objects arrive.
 		if last := len(p.gaps) - 1; gap.Object.Time <= began || gap.To <= k.Had.From {
@@ -197,36 +197,36 @@ func (a *Archiver) Status() *storagev1.ArchiveStatus {
 	if s == nil {
 		return out
 	}
-	shown := s.shown.Load()
+	shown := s.published.Load()
 	if i := slices.IndexFunc(shown.failures[:], func(f failure) bool { return f.err != nil }); i >= 0 {
-		out.Failure = shown.failures[i].shown()
+		out.Failure = shown.failures[i].toProto()
 	}
-	out.Notes = shown.shownNotes()
+	out.Notes = shown.warningsToProto()
 	st, p := a.o.Node.State(), &shown.progress
-	if !s.master() || !s.lasts(st) {
+	if !s.isMaster() || !s.matches(st) {
 		return out
 	}
-	out.Uploads, out.Leads, out.SizeBytes = true, p.leads, shown.size.bytes
-	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.complete, p.start, stamp(p.point)
-	out.BehindBytes = max(st.Log.Readable-max(p.complete, st.Log.First), 0)
-	until := p.until
-	if p.measured && p.complete >= st.Log.Readable {
+	out.Uploads, out.Leads, out.SizeBytes = true, p.isNewestMaster, shown.size.bytes
+	out.CompleteOffset, out.StartOffset, out.NewestPoint = p.completeOffset, p.start, timestampOrNil(p.newestPoint)
+	out.BehindBytes = max(st.Log.Readable-max(p.completeOffset, st.Log.First), 0)
+	until := p.completeUntil
+	if p.measured && p.completeOffset >= st.Log.Readable {
 		until = time.Now()
 	}
-	out.CompleteUntil, out.Behind = stamp(until), durationpb.New(0)
+	out.CompleteUntil, out.Behind = timestampOrNil(until), durationpb.New(0)
 	if out.BehindBytes > 0 {
 		out.Behind = durationpb.New(time.Since(cmp.Or(until, s.began)))
 	}
 	for _, gap := range p.gaps[max(len(p.gaps)-maxGaps, 0):] {
 		if at := time.UnixMilli(gap.Object.Time); time.Since(at) <= a.o.Window {
-			out.Gaps = append(out.Gaps, &storagev1.ArchiveGap{FromOffset: gap.From, ToOffset: gap.To, Time: stamp(at)})
+			out.Gaps = append(out.Gaps, &storagev1.ArchiveGap{FromOffset: gap.From, ToOffset: gap.To, Time: timestampOrNil(at)})
 		}
 	}
 	return out
 }
 
-// stamp is nil for the zero time.
-func stamp(t time.Time) *timestamppb.Timestamp {
+// timestampOrNil converts a time, and returns nil for the zero time.
+func timestampOrNil(t time.Time) *timestamppb.Timestamp {
 	if t.IsZero() {
 		return nil
 	}

@@ -21,7 +21,7 @@ import (
 // Tables is where the topics, groups, offsets and accounts come from.
 type Tables interface {
 	// Versions fails unless the node leads in the storage's epoch, as only then its tables are current.
-	Versions(ctx context.Context, epoch int64) (Versions, error)
+	Versions(ctx context.Context, epoch int64) (TableVersions, error)
 	// Export returns tables as RocketMQ's files, by their names. The consumer offsets come with the progress of the
 	// groups, if there is any.
 	Export(ctx context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error)
@@ -29,19 +29,19 @@ type Tables interface {
 	Accounts(ctx context.Context) ([]byte, error)
 }
 
-// Versions change with the content of the tables.
-type Versions struct {
-	// Names stands for the topics and the groups.
-	Names   [2]uint64
-	Offsets uint64
-	// Starts changes when a group gets its first offset in a topic, or is reset.
+// TableVersions change with the content of the tables.
+type TableVersions struct {
+	// TopicsAndGroups has the checksums of those two tables.
+	TopicsAndGroups [2]uint64
+	Offsets         uint64
+	// GroupStarts changes when a group gets its first offset in a topic, or is reset.
 	Starts uint64
 	// Progress stands for what the groups have finished beyond their offsets.
 	Progress int64
 	// Accounts is empty unless the broker group keeps the accounts of its cluster, and there are some.
 	Accounts string
-	// Process changes when the node restarts.
-	Process int64
+	// ProcessStart changes when the node restarts.
+	ProcessStart int64
 }
 
 // ConfigSync is [Tables] for a storage with a config sync node beside it.
@@ -51,23 +51,23 @@ type ConfigSync struct {
 }
 
 // Versions implements [Tables].
-func (c ConfigSync) Versions(ctx context.Context, epoch int64) (Versions, error) {
+func (c ConfigSync) Versions(ctx context.Context, epoch int64) (TableVersions, error) {
 	// A trace in each interval would bury the traces of sends.
 	ctx = tracing.Untraced(ctx)
 	req := &configsyncv1.StatusRequest{WithProgress: true}
 	st, err := configsyncv1.NewConfigAdminServiceClient(c.Conn).Status(ctx, req)
 	switch {
 	case err != nil:
-		return Versions{}, err
+		return TableVersions{}, err
 	case st.GetCluster() != c.Cluster || st.GetBrokerName() != c.Broker:
-		return Versions{}, fmt.Errorf("it belongs to %s of cluster %s", st.GetBrokerName(), st.GetCluster())
+		return TableVersions{}, fmt.Errorf("it belongs to %s of cluster %s", st.GetBrokerName(), st.GetCluster())
 	case !st.GetOpen() || st.GetStorageAddress() != "" && st.GetEpoch() != epoch: // It may have a fixed role.
-		return Versions{}, fmt.Errorf("it does not lead in epoch %d", epoch)
+		return TableVersions{}, fmt.Errorf("it does not lead in epoch %d", epoch)
 	}
 	noted := tableversion.Versions(st)
-	v := Versions{
-		Names:   [2]uint64{noted.GetTopics().GetSum(), noted.GetGroups().GetSum()},
-		Offsets: noted.GetOffsets().GetSum(), Process: st.GetStartedAt().AsTime().UnixNano(),
+	v := TableVersions{
+		TopicsAndGroups: [2]uint64{noted.GetTopics().GetSum(), noted.GetGroups().GetSum()},
+		Offsets:         noted.GetOffsets().GetSum(), ProcessStart: st.GetStartedAt().AsTime().UnixNano(),
 		Starts: st.GetStartsSum(), Progress: st.GetProgressVersion(),
 	}
 	if r := st.GetRights(); st.GetKeepsAccounts() && r.GetDocumentId() != "" {
@@ -102,20 +102,22 @@ func (c ConfigSync) Accounts(ctx context.Context) ([]byte, error) {
 	return export.GetDocument(), err
 }
 
-// Saved is [Tables] for a storage without config sync. It reads the files in the folder, which nothing changes.
-type Saved struct {
+// FileTables is [Tables] for a storage without config sync. It reads the files in the folder, which nothing changes.
+type FileTables struct {
 	FS   vfs.FS
 	Root string
 }
 
 // Versions implements [Tables].
-func (Saved) Versions(context.Context, int64) (Versions, error) { return Versions{}, nil }
+func (FileTables) Versions(context.Context, int64) (TableVersions, error) {
+	return TableVersions{}, nil
+}
 
 // Accounts implements [Tables].
-func (Saved) Accounts(context.Context) ([]byte, error) { return nil, nil }
+func (FileTables) Accounts(context.Context) ([]byte, error) { return nil, nil }
 
 // Export implements [Tables]. A file that is missing is an empty table, as a restore needs all four.
-func (s Saved) Export(_ context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error) {
+func (s FileTables) Export(_ context.Context, kinds ...configsyncv1.Kind) (map[string][]byte, error) {
 	type table struct{ file, field string }
 	tables := map[configsyncv1.Kind]table{
 		configsyncv1.Kind_KIND_TOPICS:              {"topics.json", "topicConfigTable"},

@@ -22,11 +22,11 @@ const (
 	tailSize = 16 << 20
 	// readSize is how much of the log is read at a time.
 	readSize = 256 << 10
-	// checkEvery is after how many intervals a master that has something to write looks for another master.
-	checkEvery = 12
-	// idleCheckEvery is the same for an idle master, which would otherwise not notice that its bucket was emptied.
-	idleCheckEvery = 120
-	// maxCredit bounds the bytes that new messages save up for their packs.
+	// masterCheckIntervals is after how many intervals a master that has something to write looks for another master.
+	masterCheckIntervals = 12
+	// idleMasterCheckIntervals applies to an idle master, which must notice that its bucket was emptied.
+	idleMasterCheckIntervals = 120
+	// maxCredit bounds the bytes that may be read beyond the backlog's rate because the log has grown.
 	maxCredit = 256 << 20
 	// buffersAge is the time after which a task lets go of its buffers, so that a quiet node does not hold them.
 	buffersAge = time.Minute
@@ -47,12 +47,12 @@ func (b *buffers) expire() {
 // uploader is the task that lists, and writes the epoch, gaps and tails.
 type uploader struct {
 	*session
-	seen        int64 // Readable at the last step; what the archive lacks below it is a backlog
-	checked     time.Time
-	hasWritten  bool
-	damagedMark error
-	buffers     buffers
-	// unreadableTails are those that have failed to save their bytes from a gap.
+	lastReadable    int64 // Readable at the last step; what the archive lacks below it is a backlog
+	epochsCheckedAt time.Time
+	hasWritten      bool
+	damagedMarker   error
+	buffers         buffers
+	// unreadableTails are the tails that salvageTails could not read.
 	unreadableTails []archive.Name
 }
 
@@ -62,24 +62,24 @@ func (u *uploader) step(ctx context.Context) error {
 	backlog, err := u.prepare(ctx)
 	for err == nil {
 		var due []archive.Name
-		if due, err = u.uploads(); err != nil || len(due) == 0 {
+		if due, err = u.dueUploads(); err != nil || len(due) == 0 {
 			break
 		}
 		if due[len(due)-1].Kind == archive.KindIndex {
 			u.wakePack.Send()
 		}
 		n := due[0]
-		if n.Kind == archive.KindIndex || n.Kind == archive.KindTail && n.From >= u.seen {
+		if n.Kind == archive.KindIndex || n.Kind == archive.KindTail && n.From >= u.lastReadable {
 			break
 		}
-		if err = u.upload(ctx, n, backlog); err == nil && u.damagedMark == nil {
+		if err = u.upload(ctx, n, backlog); err == nil && u.damagedMarker == nil {
 			u.hasWritten = true
 			u.report(taskUpload, nil) // A backlog can make the step last for hours.
 			u.wakePoint.Send()
 		}
 	}
 	if err == nil {
-		return u.damagedMark
+		return u.damagedMarker
 	}
 	return err
 }
@@ -87,51 +87,51 @@ func (u *uploader) step(ctx context.Context) error {
 // prepare lists if there is something to decide and no fresh listing. It returns the offset at which the backlog ends.
 func (u *uploader) prepare(ctx context.Context) (backlog int64, err error) {
 	var busy, fresh, wanted bool
-	every := time.Duration(checkEvery)
-	backlog = u.seen
-	err = u.look(func(k *knowledge, l archive.Log) {
-		u.seen, wanted, u.wanted = l.Readable, u.wanted > 0, 0
+	every := time.Duration(masterCheckIntervals)
+	backlog = u.lastReadable
+	err = u.withInventory(func(k *inventory, l archive.Log) {
+		u.lastReadable, wanted, u.retentionWants = l.Readable, u.retentionWants > 0, 0
 		u.progress.sample(l.Readable)
 		u.progress.measure(k, l)
-		busy, fresh = len(k.Uploads(l, now())) > 0, k.fresh()
-		if u.failures[taskLead].err != nil { // An operator who has dismissed the other master looks at the status next.
+		busy, fresh = len(k.Uploads(l, now())) > 0, k.isFresh()
+		if u.failures[taskOtherMaster].err != nil { // The status must soon show that the other master is gone.
 			busy, every = true, 1
 		}
-		wanted = wanted || u.progress.pointWaits || k.listed.IsZero()
+		wanted = wanted || u.progress.pointWaits || k.listedAt.IsZero()
 	})
-	intervals := time.Since(u.checked) / u.o.Interval
-	if err == nil && (fresh && busy && intervals >= every || !busy && intervals >= idleCheckEvery) {
+	intervals := time.Since(u.epochsCheckedAt) / u.o.Interval
+	if err == nil && (fresh && busy && intervals >= every || !busy && intervals >= idleMasterCheckIntervals) {
 		var intact bool
 		intact, err = u.checkEpochs(ctx)
 		fresh, wanted = fresh && intact, wanted || !intact
 	}
-	if err == nil && (u.damagedMark != nil || !fresh && (busy || wanted)) {
+	if err == nil && (u.damagedMarker != nil || !fresh && (busy || wanted)) {
 		var damaged error
-		if damaged, err = u.list(ctx); err == nil {
-			u.checked, u.damagedMark = time.Now(), damaged
+		if damaged, err = u.refreshInventory(ctx); err == nil {
+			u.epochsCheckedAt, u.damagedMarker = time.Now(), damaged
 			u.wakePoint.Send()
 		}
 	}
 	if err == nil {
-		err = u.look(u.measure)
-		u.checkLead()
+		err = u.withInventory(u.updateProgress)
+		u.checkForOtherMaster()
 	}
 	return backlog, err
 }
 
 // checkEpochs learns of other masters. It reports false if the bucket has lost what the node knows it to have.
 func (u *uploader) checkEpochs(ctx context.Context) (intact bool, err error) {
-	epochs, err := u.names(ctx, archive.KindEpoch)
+	epochs, err := u.listKind(ctx, archive.KindEpoch)
 	if err != nil {
 		return false, err
 	}
-	u.checked = time.Now()
+	u.epochsCheckedAt = time.Now()
 	intact = slices.ContainsFunc(epochs, func(n archive.Name) bool { return n.Epoch == u.epoch })
-	return intact, u.look(func(k *knowledge, _ archive.Log) {
+	return intact, u.withInventory(func(k *inventory, _ archive.Log) {
 		k.Names = append(slices.DeleteFunc(k.Names, func(n archive.Name) bool { return n.Kind == archive.KindEpoch }),
 			epochs...)
 		if !intact {
-			k.listed = time.Time{}
+			k.listedAt = time.Time{}
 		}
 	})
 }
@@ -139,7 +139,7 @@ func (u *uploader) checkEpochs(ctx context.Context) (intact bool, err error) {
 func (u *uploader) upload(ctx context.Context, n archive.Name, backlog int64) error {
 	switch n.Kind {
 	case archive.KindEpoch:
-		return u.announce(ctx, n)
+		return u.uploadEpoch(ctx, n)
 	case archive.KindGap:
 		return u.recordGap(ctx, n)
 	default:
@@ -147,21 +147,21 @@ func (u *uploader) upload(ctx context.Context, n archive.Name, backlog int64) er
 	}
 }
 
-func (u *uploader) announce(ctx context.Context, n archive.Name) error {
+func (u *uploader) uploadEpoch(ctx context.Context, n archive.Name) error {
 	var history epochs.History
 	var emptied, ahead bool
 	seen := n
-	if err := u.look(func(k *knowledge, l archive.Log) {
-		if k.began() == 0 && u.hasWritten { // The bucket has lost objects that were counted.
-			u.size = size{since: n.Time}
+	if err := u.withInventory(func(k *inventory, l archive.Log) {
+		if k.archiveStartTime() == 0 && u.hasWritten { // The bucket has lost objects that were counted.
+			u.size = archiveSize{since: n.Time}
 		}
-		emptied = k.began() == 0 && k.Had.To > 0
+		emptied = k.archiveStartTime() == 0 && k.Had.To > 0
 		seen.Time, ahead = k.SeenAhead(n.Epoch, n.Time)
 		history, n.Time = l.History, k.Beginning(n.Epoch, u.began.UnixMilli(), n.Time)
 	}); err != nil {
 		return err
 	}
-	// A damaged list must not stop the archive. The task of the parents reports it.
+	// A damaged list of parents must not stop the archive. The parentPinner reports it.
 	if err := u.publishParents(ctx); err != nil && !errors.Is(err, parents.ErrDamaged) {
 		return err
 	}
@@ -173,11 +173,11 @@ func (u *uploader) announce(ctx context.Context, n archive.Name) error {
 	if err := u.write(ctx, n, object.EncodeHistory(history)); err != nil {
 		return err
 	}
-	u.o.Found()
+	u.o.OnArchiveFound()
 	if emptied {
-		u.o.Past.Doubt()
+		u.o.ArchivedRange.Recheck()
 	}
-	u.checkLead()
+	u.checkForOtherMaster()
 	return nil
 }
 
@@ -186,23 +186,24 @@ func (u *uploader) announce(ctx context.Context, n archive.Name) error {
 func (u *uploader) recordGap(ctx context.Context, n archive.Name) error {
 	var start, early bool
 	var log archive.Log
-	err := u.look(func(k *knowledge, l archive.Log) {
+	err := u.withInventory(func(k *inventory, l archive.Log) {
 		log = l
-		// Until the earlier epochs are readable, their points give no floor, and expired segments would look like a gap.
+		// Until the earlier epochs are readable, their restore points are ignored, and expired segments look like a
+		// gap.
 		early = l.Readable < l.History.Last().Start
-		untouched := u.untouched.Load()
+		untouched := u.firstBeforeRetention.Load()
 		if untouched < 0 {
 			untouched = l.First
 		}
 		start = n.From < untouched && (n.To <= k.Had.From || !k.hasMessages())
-		if n.Time = max(n.Time, k.began()+1); start {
-			n.To, n.Time = min(n.To, untouched), k.began()
+		if n.Time = max(n.Time, k.archiveStartTime()+1); start {
+			n.To, n.Time = min(n.To, untouched), k.archiveStartTime()
 		}
 	})
 	if err != nil || early {
-		return errChanged
+		return errLogChanged
 	}
-	if n.To, err = u.salvage(ctx, n, log); err != nil || n.To == n.From {
+	if n.To, err = u.salvageTails(ctx, n, log); err != nil || n.To == n.From {
 		return err
 	}
 	if err = u.write(ctx, n, nil); err == nil && !start {
@@ -215,7 +216,7 @@ func (u *uploader) recordGap(ctx context.Context, n archive.Name) error {
 
 // writeTail writes the first bytes of a tail's range, up to the end of a record.
 func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64) error {
-	log := &reader{session: u.session, ctx: ctx, at: n.From, paced: backlog}
+	log := &logReader{session: u.session, ctx: ctx, offset: n.From, pacedBelow: backlog}
 	var data []byte
 	for complete, all := 0, int(n.To-n.From); ; {
 		had := len(data)
@@ -235,81 +236,81 @@ func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64)
 			if err != nil {
 				return err
 			}
-			return u.confirmed(confirmation{name: n}, size)
+			return u.recordUpload(uploadedObject{name: n}, size)
 		}
 	}
 }
 
-// packer is the task that writes segments.
-type packer struct {
+// segmentWriter is the task that writes segments.
+type segmentWriter struct {
 	*session
-	failed  archive.Name // the last segment, unless it was written
-	last    bool         // the node stops, and has no time to ask for the topics
-	buffers buffers
-	mending mending
+	failed   archive.Name // the last segment, if its upload has failed
+	stopping bool         // the node stops, and has no time to ask for the topics
+	buffers  buffers
+	repairs  repairState
 }
 
-func (p *packer) step(ctx context.Context) error {
+func (p *segmentWriter) step(ctx context.Context) error {
 	p.buffers.expire()
-	p.mendArchive(ctx)
-	due, err := p.uploads()
+	p.repairArchive(ctx)
+	due, err := p.dueUploads()
 	if err != nil || len(due) == 0 || due[len(due)-1].Kind != archive.KindIndex {
 		return err
 	}
 	n := due[len(due)-1]
-	// The same name makes the same packs, so a repeat leaves none behind.
+	// A retry under the same name makes the same packs, so it leaves no orphans.
 	if f := p.failed; f.Epoch == n.Epoch && f.From == n.From && f.To <= n.To {
 		n = f
 	}
 	p.failed = n
-	log := &reader{session: p.session, ctx: ctx, at: n.From, paced: math.MaxInt64}
+	log := &logReader{session: p.session, ctx: ctx, offset: n.From, pacedBelow: math.MaxInt64}
 	topics := p.retentions.Load()
-	if !p.last {
-		topics, _ = p.likelyRetentions(ctx, retentionsWait)
+	if !p.stopping {
+		topics, _ = p.bestEffortRetentions(ctx, retentionsWait)
 	}
-	segment, err := p.objects.WriteSegment(ctx, n, log, topics.noted, &p.buffers.Buffers)
+	segment, err := p.objects.WriteSegment(ctx, n, log, topics.ofTopic, &p.buffers.Buffers)
 	if err != nil {
 		return err
 	}
 	p.failed = archive.Name{}
-	err = p.confirmed(confirmation{segment.Index, segment.Packs}, segment.Size)
+	err = p.recordUpload(uploadedObject{segment.Index, segment.Packs}, segment.Size)
 	for _, task := range []syncx.Wakeup{p.wakePack, p.wakeUpload, p.wakePoint} {
 		task.Send()
 	}
 	return err
 }
 
-// reader reads the session's log within one file. Below the offset paced, it keeps to the rate of a backlog.
-type reader struct {
+// logReader reads the session's log within one file. Below pacedBelow, it keeps to the rate of a backlog.
+type logReader struct {
 	*session
-	ctx       context.Context //nolint:containedctx // io.Reader has no place for it
-	at, paced int64
+	ctx                context.Context //nolint:containedctx // io.Reader has no place for it
+	offset, pacedBelow int64
 }
 
-func (r *reader) Read(b []byte) (int, error) {
+func (r *logReader) Read(b []byte) (int, error) {
 	b = b[:min(len(b), readSize)]
-	if r.at < r.paced {
-		pause := r.pacer.reserve(min(int64(len(b)), r.paced-r.at), r.o.Node.State().Log.Readable)
+	if r.offset < r.pacedBelow {
+		pause := r.pacer.reserve(min(int64(len(b)), r.pacedBelow-r.offset), r.o.Node.State().Log.Readable)
 		if pause > 0 && !backoff.Sleep(r.ctx, pause) {
 			return 0, r.ctx.Err()
 		}
 	}
-	err := r.o.Node.ReadAt(r.ctx, b, r.at)
+	err := r.o.Node.ReadAt(r.ctx, b, r.offset)
 	switch {
-	case r.written.Err() != nil, err != nil && r.at < r.o.Node.State().Log.First:
-		return 0, errChanged
+	case r.written.Err() != nil, err != nil && r.offset < r.o.Node.State().Log.First:
+		return 0, errLogChanged
 	case err != nil:
-		return 0, errUnreadable.With("offset", r.at).Wrap(err)
+		return 0, errUnreadable.With("offset", r.offset).Wrap(err)
 	}
-	r.at += int64(len(b))
+	r.offset += int64(len(b))
 	return len(b), nil
 }
 
-// pacer spreads reads over time. Each new byte of the log pays for one, so a backlog shrinks at any rate of sends.
+// pacer limits the rate of reads. Each new byte of the log allows one more, so a backlog shrinks at any rate of sends.
 type pacer struct {
 	mu                     sync.Mutex
 	rate, readable, credit int64
-	free                   time.Time
+	nextReadAt             time.Time
 }
 
 // reserve returns how long to wait before n bytes are read.
@@ -322,7 +323,7 @@ func (p *pacer) reserve(n, readable int64) time.Duration {
 	if p.rate == 0 || paid == n {
 		return 0
 	}
-	pause := max(time.Until(p.free), 0)
-	p.free = time.Now().Add(pause + time.Duration(n-paid)*time.Second/time.Duration(p.rate))
+	pause := max(time.Until(p.nextReadAt), 0)
+	p.nextReadAt = time.Now().Add(pause + time.Duration(n-paid)*time.Second/time.Duration(p.rate))
 	return pause
 }

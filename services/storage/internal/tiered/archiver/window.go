@@ -17,19 +17,19 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// A restore brings back the topics of its point, with the retentions of that time. So expiry obeys the table of each
+// A restore brings back the topics of its restore point, with the retentions of that time. So expiry obeys the table of each
 // point in the window. The file of a table contains its version, so that two points of an epoch with the same file
 // have no other table between them. A bisection therefore finds all tables by reading few points.
 
 // No topic has these names. They stand for the topics without an entry in the table, and for all topics.
 const unlistedTopics, allTopics = "", "*"
 
-// windowTables is what a master has read of the points in the restore window.
+// windowTables is what a master has read of the restore points in the restore window.
 type windowTables struct {
 	lock syncx.Lock // is held during the requests
-	// known has the points whose retentions are noted.
+	// known has the restore points whose retentions are in lastSeen.
 	known map[archive.Name]bool
-	// lastSeen has for each retention of each topic the time of the newest point with it.
+	// lastSeen has for each retention of each topic the time of the newest restore point with it.
 	lastSeen map[topicRetention]int64
 }
 
@@ -46,13 +46,13 @@ type windowRetentions struct {
 }
 
 // ofPack returns the longest retention among the topics of a pack. A deleted topic has at least the one that the index
-// notes.
+// records.
 func (r windowRetentions) ofPack(p archive.Pack) (longest int64) {
 	for topic, keep := range p.Topics {
-		if present, ok := r.present(topic); ok {
+		if present, ok := r.ofExistingTopic(topic); ok {
 			keep = present
 		}
-		if r.unlisted || rocketmq.IsInternalTopic(topic) {
+		if r.allowsUnlisted || rocketmq.IsInternalTopic(topic) {
 			keep = max(keep, r.earlier[unlistedTopics])
 		}
 		longest = max(longest, keep, r.earlier[topic], r.earlier[allTopics])
@@ -62,13 +62,13 @@ func (r windowRetentions) ofPack(p archive.Pack) (longest int64) {
 
 // exceptions returns the retentions that differ from the present default.
 func (r windowRetentions) exceptions() map[string]int64 {
-	all := maps.Clone(r.own)
+	all := maps.Clone(r.overrides)
 	maps.Copy(all, r.earlier)
 	return all
 }
 
-// oldestTime returns when the restore window begins. A clock that is ahead of all other nodes' does not shorten it.
-func (s *session) oldestTime() int64 {
+// restoreWindowStart returns when the restore window begins. A clock that is ahead of all other nodes' does not shorten it.
+func (s *session) restoreWindowStart() int64 {
 	at := now()
 	if s.o.PeerTime != nil {
 		if peers := s.o.PeerTime(); !peers.IsZero() {
@@ -78,9 +78,9 @@ func (s *session) oldestTime() int64 {
 	return at - s.o.Window.Milliseconds()
 }
 
-// withWindow adds the retentions of the window's points, which are among the contents, to the present ones.
+// addWindowRetentions adds the retentions of the window's points, which are among the contents, to the present ones.
 // After an error, the result keeps everything.
-func (s *session) withWindow(
+func (s *session) addWindowRetentions(
 	ctx context.Context, present *retentions, c archive.Contents, h epochs.History,
 ) (windowRetentions, error) {
 	w, result := &s.window, windowRetentions{present, map[string]int64{}}
@@ -90,7 +90,7 @@ func (s *session) withWindow(
 	}
 	defer w.lock.Release()
 	known, unread, oldest := map[archive.Name]bool{}, map[epochs.Key][]archive.Name{}, archive.End
-	for _, n := range c.PointsSince(h, s.oldestTime()) {
+	for _, n := range c.PointsSince(h, s.restoreWindowStart()) {
 		if oldest = min(oldest, n.Time); w.known[n] {
 			known[n] = true
 		} else {
@@ -100,12 +100,12 @@ func (s *session) withWindow(
 	w.known = known
 	for _, points := range unread {
 		slices.SortFunc(points, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
-		if err := s.bisect(ctx, points, map[archive.Name]uint64{}); err != nil {
+		if err := s.bisectPoints(ctx, points, map[archive.Name]uint64{}); err != nil {
 			return everything, err
 		}
 	}
 	for r, time := range w.lastSeen {
-		if keep, exists := present.present(r.topic); time < oldest {
+		if keep, exists := present.ofExistingTopic(r.topic); time < oldest {
 			delete(w.lastSeen, r)
 		} else if r.keep > keep || !exists && r.topic != unlistedTopics {
 			result.earlier[r.topic] = max(result.earlier[r.topic], r.keep)
@@ -114,21 +114,21 @@ func (s *session) withWindow(
 	return result, nil
 }
 
-// bisect notes the retentions of points that follow each other in one epoch. sums has the results of notePoint so far.
-func (s *session) bisect(ctx context.Context, points []archive.Name, sums map[archive.Name]uint64) (err error) {
+// bisectPoints collects the retentions of consecutive restore points of one epoch. sums caches their checksums.
+func (s *session) bisectPoints(ctx context.Context, points []archive.Name, sums map[archive.Name]uint64) (err error) {
 	first, last := points[0], points[len(points)-1]
 	for _, n := range []archive.Name{first, last} {
 		if _, read := sums[n]; !read {
-			if sums[n], err = s.notePoint(ctx, n); err != nil {
+			if sums[n], err = s.readPointRetentions(ctx, n); err != nil {
 				return err
 			}
 		}
 	}
 	if middle := len(points) / 2; len(points) > 2 && (sums[first] != sums[last] || sums[first] == 0) {
-		if err := s.bisect(ctx, points[:middle+1], sums); err != nil {
+		if err := s.bisectPoints(ctx, points[:middle+1], sums); err != nil {
 			return err
 		}
-		return s.bisect(ctx, points[middle:], sums)
+		return s.bisectPoints(ctx, points[middle:], sums)
 	}
 	for _, n := range points {
 		s.window.known[n] = true
@@ -136,9 +136,9 @@ func (s *session) bisect(ctx context.Context, points []archive.Name, sums map[ar
 	return nil
 }
 
-// notePoint notes the retentions of a point, and returns a sum of its topics. The sum is 0 for a point that no restore
-// can use.
-func (s *session) notePoint(ctx context.Context, n archive.Name) (uint64, error) {
+// readPointRetentions records the retentions of a restore point, and returns a checksum of its topics. The checksum is
+// 0 if no restore can use it.
+func (s *session) readPointRetentions(ctx context.Context, n archive.Name) (uint64, error) {
 	point, err := s.objects.ReadPoint(ctx, n)
 	if errors.Is(err, object.ErrDamaged) || errors.Is(err, bucket.ErrNoObject) {
 		return 0, nil
@@ -148,9 +148,9 @@ func (s *session) notePoint(ctx context.Context, n archive.Name) (uint64, error)
 	table := point.Tables[object.TopicsTable]
 	topics, _ := object.ParseTopics(table) // No node starts with a table that cannot be read.
 	r := s.retentionsOf(topics)
-	r.usual = cmp.Or(point.Notes.Keep, r.usual)
+	r.defaultKeep = cmp.Or(point.Notes.Keep, r.defaultKeep)
 	for _, topic := range append(slices.Collect(maps.Keys(topics)), unlistedTopics) {
-		seen := topicRetention{topic, r.noted(topic)}
+		seen := topicRetention{topic, r.ofTopic(topic)}
 		s.window.lastSeen[seen] = max(s.window.lastSeen[seen], n.Time)
 	}
 	return xxhash.Sum64(table) | 1, nil

@@ -68,8 +68,8 @@ func TestAShortLivedTableIsFoundWithFewReads(t *testing.T) {
 			elapse(interval)
 		}
 		m.stop()
-		s, points, before := m.next(m.State()), w.all(archive.KindPoint), w.bucket.Requests(buckettest.Get)
-		got := must(s.withWindow(w.Context(), m.retentions.Load(), archive.Contents{Names: points}, m.history))(w)
+		s, points, before := m.nextSession(m.State()), w.all(archive.KindPoint), w.bucket.Requests(buckettest.Get)
+		got := must(s.addWindowRetentions(w.Context(), m.retentions.Load(), archive.Contents{Names: points}, m.history))(w)
 		if reads := w.bucket.Requests(buckettest.Get) - before; got.earlier["T"] != (365*day).Milliseconds() ||
 			reads > 20 || len(points) < 200 {
 			w.Errorf("%d reads of %d points have found %v", reads, len(points), got.earlier)

@@ -132,7 +132,7 @@ func (n *node) follow(master *node) {
 
 func (n *node) start() *node {
 	o := n.w.options
-	o.Node, o.Tables, o.Found, o.Log = n, n, func() {}, slog.New(slog.NewTextHandler(&n.logged, nil))
+	o.Node, o.Tables, o.OnArchiveFound, o.Log = n, n, func() {}, slog.New(slog.NewTextHandler(&n.logged, nil))
 	a, err := New(o)
 	if err != nil {
 		n.w.Fatal(err)
@@ -176,11 +176,11 @@ func (n *node) retain(due int64, diskFull bool) (first int64) {
 	return first
 }
 
-func (n *node) State() State {
+func (n *node) State() NodeState {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := archive.Log{History: n.history, First: n.first, Readable: int64(len(n.data)) - n.unreadable, FileSize: fileSize}
-	return State{Log: l, Written: n.written, Master: n.master, Writable: n.master}
+	return NodeState{Log: l, Written: n.written, Master: n.master, Writable: n.master}
 }
 
 func (n *node) ReadAt(_ context.Context, b []byte, offset int64) error {
@@ -200,14 +200,14 @@ func (n *node) Starts(first int64) ([]object.Start, error) {
 	return []object.Start{{Topic: "T", Offset: first / recordSize}}, nil
 }
 
-func (n *node) Versions(context.Context, int64) (Versions, error) {
+func (n *node) Versions(context.Context, int64) (TableVersions, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.stale {
-		return Versions{}, errors.New("it does not lead")
+		return TableVersions{}, errors.New("it does not lead")
 	}
-	return Versions{
-		Names: [2]uint64{n.topics}, Offsets: n.offsets, Starts: n.starts, Progress: n.progress, Accounts: n.accounts,
+	return TableVersions{
+		TopicsAndGroups: [2]uint64{n.topics}, Offsets: n.offsets, Starts: n.starts, Progress: n.progress, Accounts: n.accounts,
 	}, nil
 }
 

@@ -15,26 +15,26 @@ const (
 	entryCost = 512
 	// maxWaiting bounds the entries that wait for room.
 	maxWaiting = 4096
-	// failurePause is how long a failure is the answer. It outlasts the pause of a caller that did not wait for it.
-	failurePause = 2 * time.Second
+	// failureTTL is how long a failed fetch is cached. It outlasts the retry pause of a caller that did not wait.
+	failureTTL = 2 * time.Second
 )
 
 // errPending says that a fetch is under way, or that there is no room to start it.
 var errPending = store.ErrArchiveUnavailable.WithRetry(50 * time.Millisecond)
 
-// key names an entry. The meaning of its numbers depends on the kind.
-type key struct {
-	kind  kind
+// cacheKey names an entry. The meaning of its numbers depends on the kind.
+type cacheKey struct {
+	kind  entryKind
 	id    uint64
 	at    int64
 	queue queueKey
 }
 
-type kind byte
+type entryKind byte
 
 const (
-	kindPage kind = iota
-	kindRows
+	kindPage entryKind = iota
+	kindRuns
 	kindIndex
 	kindMap
 	kindBlocks
@@ -46,31 +46,31 @@ const (
 
 // fetch says how to get a value. Its cost is the memory that it is expected to take, and load returns the real one.
 type fetch[T any] struct {
-	key  key
+	key  cacheKey
 	cost int64
 	load func(context.Context) (T, int64, error)
 }
 
-type entry struct {
+type cacheEntry struct {
 	fetch[any]
-	done  chan struct{} // closed when value and err are set
-	value any
-	err   error
-	until time.Time // the end of its lease, or of its failure
-	in    *list.List
-	place *list.Element
+	done    chan struct{} // closed when value and err are set
+	value   any
+	err     error
+	until   time.Time // the end of its lease, or of its failure
+	list    *list.List
+	element *list.Element
 }
 
 // cache runs fetches, and keeps their values within a number of bytes. An entry waits for room, runs, is leased, and is
 // then idle. Only idle entries are evicted, so more readers than fit take turns, and each has time to use its value.
 type cache struct {
-	limit   int64
-	fetches int
-	lease   time.Duration
+	limit      int64
+	maxFetches int
+	lease      time.Duration
 
 	mu                    sync.Mutex
 	spawn                 func(func(context.Context)) // nil unless the catalogue runs
-	entries               map[key]*entry
+	entries               map[cacheKey]*cacheEntry
 	waiting, leased, idle list.List
 	running               int
 	used, held            int64 // held is the part of used that is running or leased
@@ -82,7 +82,7 @@ func (c *cache) setSpawn(spawn func(func(context.Context))) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.spawn = spawn; spawn != nil {
-		c.entries = map[key]*entry{}
+		c.entries = map[cacheKey]*cacheEntry{}
 	} else if c.timer != nil {
 		c.timer.Stop()
 	}
@@ -109,16 +109,16 @@ func (f fetch[T]) boxed() fetch[any] {
 	return fetch[any]{f.key, f.cost + entryCost, func(ctx context.Context) (any, int64, error) { return f.load(ctx) }}
 }
 
-func (e *entry) finished() bool { return syncx.IsClosed(e.done) }
+func (e *cacheEntry) finished() bool { return syncx.IsClosed(e.done) }
 
-// request returns the entry for a fetch, or nil without room. What no reader waits for yet gets only half of the room.
-func (c *cache) request(f fetch[any], ahead bool) *entry {
+// request returns the entry for a fetch, or nil if the cache is full. Read-ahead may use only half of the cache.
+func (c *cache) request(f fetch[any], ahead bool) *cacheEntry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.entries[f.key]; e != nil {
 		if e.err == nil || time.Now().Before(e.until) {
-			if e.in == &c.idle {
-				c.idle.MoveToBack(e.place)
+			if e.list == &c.idle {
+				c.idle.MoveToBack(e.element)
 			}
 			return e
 		}
@@ -126,10 +126,10 @@ func (c *cache) request(f fetch[any], ahead bool) *entry {
 	}
 	c.advance()
 	if c.spawn == nil || c.waiting.Len() >= maxWaiting ||
-		ahead && (c.waiting.Len() > 0 || c.running >= c.fetches/2 || c.held+f.cost > c.limit/2) {
+		ahead && (c.waiting.Len() > 0 || c.running >= c.maxFetches/2 || c.held+f.cost > c.limit/2) {
 		return nil
 	}
-	e := &entry{fetch: f, done: make(chan struct{})}
+	e := &cacheEntry{fetch: f, done: make(chan struct{})}
 	c.entries[f.key] = e
 	e.move(&c.waiting)
 	c.advance()
@@ -137,10 +137,10 @@ func (c *cache) request(f fetch[any], ahead bool) *entry {
 }
 
 // release ends the lease of a value that its reader has used.
-func (c *cache) release(k key) {
+func (c *cache) release(k cacheKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e := c.entries[k]; e != nil && e.in == &c.leased {
+	if e := c.entries[k]; e != nil && e.list == &c.leased {
 		c.held -= e.cost
 		e.move(&c.idle)
 		c.advance()
@@ -153,7 +153,7 @@ func (c *cache) advance() {
 		c.held -= e.cost
 		e.move(&c.idle)
 	}
-	for e := front(&c.waiting); e != nil && c.spawn != nil && c.running < c.fetches; e = front(&c.waiting) {
+	for e := front(&c.waiting); e != nil && c.spawn != nil && c.running < c.maxFetches; e = front(&c.waiting) {
 		if c.limit > 0 && c.held > 0 && c.held+e.cost > c.limit {
 			c.advanceAfterLease()
 			break
@@ -182,13 +182,13 @@ func (c *cache) advanceAfterLease() {
 	}
 }
 
-func (c *cache) run(ctx context.Context, e *entry) {
+func (c *cache) run(ctx context.Context, e *cacheEntry) {
 	value, size, err := e.load(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.running, c.used, c.held = c.running-1, c.used-e.cost, c.held-e.cost
 	if e.load, e.value, e.err = nil, value, err; err != nil {
-		e.cost, e.until = entryCost, time.Now().Add(failurePause)
+		e.cost, e.until = entryCost, time.Now().Add(failureTTL)
 		e.move(&c.idle)
 	} else {
 		e.cost, e.until = size+entryCost, time.Now().Add(c.lease)
@@ -200,7 +200,7 @@ func (c *cache) run(ctx context.Context, e *entry) {
 	c.advance()
 }
 
-func (c *cache) evict(e *entry) {
+func (c *cache) evict(e *cacheEntry) {
 	e.move(nil)
 	c.used -= e.cost
 	delete(c.entries, e.key)
@@ -212,18 +212,18 @@ func (c *cache) size() int64 {
 	return c.used
 }
 
-func (e *entry) move(to *list.List) {
-	if e.in != nil {
-		e.in.Remove(e.place)
+func (e *cacheEntry) move(to *list.List) {
+	if e.list != nil {
+		e.list.Remove(e.element)
 	}
-	if e.in = to; to != nil {
-		e.place = to.PushBack(e)
+	if e.list = to; to != nil {
+		e.element = to.PushBack(e)
 	}
 }
 
-func front(l *list.List) (e *entry) {
+func front(l *list.List) (e *cacheEntry) {
 	if l.Len() > 0 {
-		e, _ = l.Front().Value.(*entry)
+		e, _ = l.Front().Value.(*cacheEntry)
 	}
 	return e
 }

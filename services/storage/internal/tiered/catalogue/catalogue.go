@@ -18,8 +18,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-// reachPatience is how long retention waits for the catalogue, before it tries again in its next round.
-const reachPatience = time.Second
+// indexWaitTimeout is how long retention waits for the catalogue, before it tries again in its next round.
+const indexWaitTimeout = time.Second
 
 // Node is the storage. First, EpochID and QueueFirst are called for every read.
 type Node interface {
@@ -70,29 +70,29 @@ type Catalogue struct {
 	o        Options
 	pageSize int
 	view     atomic.Pointer[view] // nil until it is loaded
-	// records has blocks, objects has pages, indexes and maps, and lists has what they say about one queue. calls keeps
-	// nothing: it has the reads that wait for the others.
+	// records caches blocks, objects caches pages, indexes and maps, and lists caches what they say about one queue.
+	// calls caches nothing: it runs the reads that wait for the other caches.
 	records, objects, lists, calls cache
 
-	// wake has the keeper look for work. urge also ends its long pause while the archive is behind.
-	wake, urge syncx.Wakeup
-	wanted     atomic.Pointer[want]
-	reload     atomic.Bool // a page could not be read
-	doubted    atomic.Bool // all pages are to be compared with the bucket
-	surveys    chan chan survey
-	fetched    atomic.Int64
+	// wake has the indexer look for work. wakeUrgently also ends its long pause while the archive is behind.
+	wake, wakeUrgently syncx.Wakeup
+	wanted             atomic.Pointer[retentionTarget]
+	reload             atomic.Bool // a page could not be read
+	recheckAll         atomic.Bool // all pages are to be compared with the bucket
+	reportRequests     chan chan missingReport
+	fetchedBytes       atomic.Int64
 
 	mu       sync.Mutex // guards the following, and is never held during a request
 	changed  syncx.Broadcast
-	missed   map[archive.Range]bool // the segments in which a read has missed an object
-	damaged  map[archive.Name]block // a block of each pack in which a read has met damage
-	trails   [2]map[position]trail  // the newer ones first
+	missed   map[archive.Range]bool     // the segments in which a read has missed an object
+	damaged  map[archive.Name]block     // a block of each pack in which a read has met damage
+	streaks  [2]map[blockEnd]readStreak // two generations, the newer one first
 	failures [tasks]failure
-	logged   map[string]time.Time
+	loggedAt map[string]time.Time
 }
 
-// want is the offset up to which retention waits for the catalogue. A later epoch may have a shorter log.
-type want struct {
+// retentionTarget is the offset up to which retention waits for the catalogue. A later epoch may have a shorter log.
+type retentionTarget struct {
 	offset int64
 	epoch  uint64
 }
@@ -102,15 +102,15 @@ func New(o Options) (*Catalogue, error) {
 	o.Log = o.Log.With("component", "catalogue")
 	c := &Catalogue{
 		o: o, pageSize: pageSize,
-		records: cache{limit: 64 << 20, fetches: 128, lease: 5 * time.Second},
-		objects: cache{limit: 32 << 20, fetches: 64}, lists: cache{limit: 32 << 20, fetches: 1024},
-		calls: cache{fetches: 4096}, surveys: make(chan chan survey),
-		wake: syncx.NewWakeup(), urge: syncx.NewWakeup(),
-		missed: map[archive.Range]bool{}, trails: [2]map[position]trail{{}, {}}, logged: map[string]time.Time{},
+		records: cache{limit: 64 << 20, maxFetches: 128, lease: 5 * time.Second},
+		objects: cache{limit: 32 << 20, maxFetches: 64}, lists: cache{limit: 32 << 20, maxFetches: 1024},
+		calls: cache{maxFetches: 4096}, reportRequests: make(chan chan missingReport),
+		wake: syncx.NewWakeup(), wakeUrgently: syncx.NewWakeup(),
+		missed: map[archive.Range]bool{}, streaks: [2]map[blockEnd]readStreak{{}, {}}, loggedAt: map[string]time.Time{},
 		damaged: map[archive.Name]block{},
 	}
 	set := instrument.New(o.Meter)
-	set.Total("storage.archive.read", "By", "Bytes of messages that were fetched from the archive.", c.fetched.Load)
+	set.Total("storage.archive.read", "By", "Bytes of messages that were fetched from the archive.", c.fetchedBytes.Load)
 	set.Gauge("storage.archive.cache", "By", "Memory for what is read from the archive.",
 		func() int64 { return c.records.size() + c.objects.size() + c.lists.size() })
 	return c, set.Err()
@@ -124,7 +124,7 @@ func (c *Catalogue) Run(ctx context.Context) error {
 		cache.setSpawn(func(f func(context.Context)) { running.Go(func() { f(ctx) }) })
 		defer cache.setSpawn(nil)
 	}
-	(&keeper{Catalogue: c, unchecked: archive.End}).run(ctx)
+	(&indexer{Catalogue: c, uncheckedFrom: archive.End}).run(ctx)
 	return nil
 }
 
@@ -142,54 +142,54 @@ func (c *Catalogue) publish(v *view) {
 	c.changed.Fire()
 }
 
-// nothing is the view of a log that has lost no file.
-var nothing = &view{}
+// emptyView is the view of a log that has lost no file.
+var emptyView = &view{}
 
-// viewUpTo returns the view if it knows the node's history up to an offset. Otherwise it wakes the keeper.
+// viewUpTo returns the view if it knows the node's history up to an offset. Otherwise it wakes the indexer.
 func (c *Catalogue) viewUpTo(offset int64) *view {
 	if offset == 0 {
-		return nothing
+		return emptyView
 	}
-	if v := c.view.Load(); v != nil && v.reach() >= offset && c.fits(v) {
+	if v := c.view.Load(); v != nil && v.indexedEnd() >= offset && c.matchesHistory(v) {
 		return v
 	}
 	c.wake.Send()
 	return nil
 }
 
-// fits reports whether the pages belong to the node's history. That changes only together with its last epoch.
-func (c *Catalogue) fits(v *view) bool {
+// matchesHistory reports whether the pages belong to the node's epoch history. Only a new epoch changes the answer.
+func (c *Catalogue) matchesHistory(v *view) bool {
 	if id := c.o.Node.EpochID(); len(v.pages) == 0 || id != 0 && id == v.epoch.Load() {
 		return true
 	}
 	h := c.o.Node.History()
-	if fingerprint(c.o.URL, h, v.reach()) != v.pages[len(v.pages)-1].history {
+	if fingerprint(c.o.URL, h, v.indexedEnd()) != v.pages[len(v.pages)-1].history {
 		return false
 	}
 	v.epoch.Store(h.Last().ID)
 	return true
 }
 
-// Reach returns how far retention may remove files, given that the archive has them up to an offset. It waits a moment
-// for the catalogue to get there, so that the messages of a file can be read as soon as the file is gone.
-func (c *Catalogue) Reach(offset int64) int64 {
+// AwaitIndexed returns how far retention may remove files, given that the archive has them up to an offset. It waits a
+// moment for the catalogue to get there, so that the messages of a file can be read as soon as the file is gone.
+func (c *Catalogue) AwaitIndexed(offset int64) int64 {
 	first := c.o.Node.First()
 	if offset <= first {
 		return offset
 	}
-	w := want{offset, c.o.Node.EpochID()}
+	w := retentionTarget{offset, c.o.Node.EpochID()}
 	if before := c.wanted.Swap(&w); before == nil || *before != w {
-		c.urge.Send()
+		c.wakeUrgently.Send()
 	}
-	patience := time.NewTimer(reachPatience)
+	patience := time.NewTimer(indexWaitTimeout)
 	defer patience.Stop()
 	for changed := c.Changed(); c.viewUpTo(offset) == nil; changed = c.Changed() {
 		select {
 		case <-changed:
 		case <-patience.C:
 			// A busy log asks for more in each round, so a slow catalogue might never get there in time.
-			if v := c.view.Load(); v != nil && c.fits(v) {
-				return min(max(first, v.reach()-v.reach()%c.o.Node.FileSize()), offset)
+			if v := c.view.Load(); v != nil && c.matchesHistory(v) {
+				return min(max(first, v.indexedEnd()-v.indexedEnd()%c.o.Node.FileSize()), offset)
 			}
 			return first
 		}
@@ -197,14 +197,14 @@ func (c *Catalogue) Reach(offset int64) int64 {
 	return offset
 }
 
-// extentOf returns what a view has of the queue that the node has in a log with a first offset.
-func (c *Catalogue) extentOf(v *view, q queueKey, first int64) (e extent, ok bool, err error) {
+// extentOf returns the archived part of a queue, given the first offset of the local log.
+func (c *Catalogue) extentOf(v *view, q queueKey, first int64) (e queueExtent, ok bool, err error) {
 	if e = v.extent(q); !e.live {
 		return e, false, nil
 	}
-	// The queue may have begun again in the local log, or in a gap. Rows of files that are still there show that too.
+	// The queue may have restarted at offset 0, in the local log or in a gap. Its archived part does not count then.
 	local, err := c.o.Node.QueueFirst(q.topic, q.id, first)
-	return e, e.first < local && (e.end <= local || e.last >= first), err
+	return e, e.first < local && (e.end <= local || e.lastRunAt >= first), err
 }
 
 // First implements store.Archive.
@@ -216,9 +216,9 @@ func (c *Catalogue) First(topic string, queueID int32) (int64, bool) {
 	}
 	e, ok, err := c.extentOf(v, queueKey{topic, queueID}, first)
 	if !ok {
-		e = extent{first: store.NotArchived, from: first}
+		e = queueExtent{first: store.NotArchived, firstRunAt: first}
 	}
-	if err != nil || e.first > 0 && v.doubt(archive.Range{To: e.from}) != nil {
+	if err != nil || e.first > 0 && v.checkIndexed(archive.Range{To: e.firstRunAt}) != nil {
 		return store.NotArchived, false
 	}
 	return e.first, true

@@ -120,7 +120,7 @@ func TestAReaderWaitsUntilTheGapIsRecorded(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		lost := w.put(qa, 10, false)
 		w.endFile()
-		if got := w.Reach(w.end()); got != w.first {
+		if got := w.AwaitIndexed(w.end()); got != w.first {
 			t.Errorf("retention may go to %d", got)
 		}
 		w.change(func() { w.first = w.end() }) // The disk is full.
@@ -172,7 +172,7 @@ func TestADamagedBlockIsFetchedTwiceAndReported(t *testing.T) {
 		}
 		w.wantFailure("ARCHIVE_DAMAGED")
 		restore()
-		pass(failurePause)
+		pass(failureTTL)
 		w.verify(qa)
 	})
 }
@@ -312,11 +312,11 @@ func TestThePacksOfAnUnfinishedUploadHoldNoReader(t *testing.T) {
 
 func TestRetentionFollowsACatalogueThatIsAlwaysLate(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.bucket.delay.Store(int64(2 * reachPatience))
+		w.bucket.delay.Store(int64(2 * indexWaitTimeout))
 		for range 3 {
 			want := w.end()
 			w.fill(1, 100, qa)
-			if got := w.Reach(w.end()); got != want {
+			if got := w.AwaitIndexed(w.end()); got != want {
 				t.Errorf("retention may go to %d, want %d", got, want)
 			}
 			pass(10 * time.Second)
@@ -329,7 +329,7 @@ func TestAParentThatBeginsToFailHoldsNoFile(t *testing.T) {
 		w.parentFails.Store(true)
 		pass(2 * sweepEvery)
 		w.fill(1, 100, qa)
-		w.Reach(w.end())
+		w.AwaitIndexed(w.end())
 		pass(time.Second)
 		w.remove(w.end()).verify(qa)
 		w.wantFailure("ARCHIVE_PARENT_FAILS")
@@ -353,7 +353,7 @@ func TestAMissingPackDoesNotHideWhatHoldsRetention(t *testing.T) {
 		w.wantFailure("ARCHIVE_OBJECT_MISSING")
 		w.fillDisk()
 		w.fill(1, 100, qa)
-		w.Reach(w.end())
+		w.AwaitIndexed(w.end())
 		pass(time.Minute)
 		w.wantFailure("ARCHIVE_CATALOGUE_FAILS")
 	})
@@ -393,7 +393,7 @@ func TestACrashOrAFullDiskAtAnyStepLosesNothing(t *testing.T) {
 			return memfs.Proceed
 		})
 		w.fill(3, 100, qa, qb)
-		w.Reach(w.end())
+		w.AwaitIndexed(w.end())
 		pass(time.Minute)
 		w.remove(w.end())
 		for file := range int64(5) {
@@ -432,13 +432,13 @@ func TestTheExampleOfTheFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	var s segment
-	s.setRows([]queueRow{
-		{queueKey{"T", 2}, row{at: 100, end: 1, newest: 99, keep: 10}},
-		{queueKey{"T", 1}, row{first: 7, end: 10, newest: 100, keep: 10, blocks: 1}},
+	s.setRuns([]queueRun{
+		{queueKey{"T", 2}, blockRun{logOffset: 100, end: 1, newest: 99, keep: 10}},
+		{queueKey{"T", 1}, blockRun{first: 7, end: 10, newest: 100, keep: 10, blocks: 1}},
 	})
 	_, text, _ := strings.Cut(string(page), "```hex rows\n")
 	text, _, _ = strings.Cut(text, "```")
-	if got := hex.EncodeToString(s.rows); got != strings.Join(strings.Fields(text), "") {
+	if got := hex.EncodeToString(s.runs); got != strings.Join(strings.Fields(text), "") {
 		t.Errorf("the rows are %s", got)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // This file deals with damaged blocks. No listing shows them, so the catalogue remembers where reads have met them.
 
-// maxDamagedPacks bounds that memory. A reader that waits at a further pack meets its damage again.
+// maxDamagedPacks bounds the damaged packs that are remembered. A waiting reader meets further damage again.
 const maxDamagedPacks = 1024
 
 // errGivenUp is a damaged block that an operator has given up. Readers skip it.
@@ -21,7 +21,7 @@ var errGivenUp = errors.New("the damaged block was given up")
 
 // readBlock returns the bytes of a block, or errGivenUp.
 func (c *Catalogue) readBlock(ctx context.Context, source Source, b block) ([]byte, error) {
-	data, err := twice(func() ([]byte, error) { return source.Archive.ReadPlace(ctx, b.pack, b.Place) })
+	data, err := retryIfDamaged(func() ([]byte, error) { return source.Archive.ReadPlace(ctx, b.pack, b.Place) })
 	if errors.Is(err, object.ErrDamaged) {
 		if isGivenUp(ctx, source, b) {
 			c.forgetDamage(b)
@@ -29,11 +29,11 @@ func (c *Catalogue) readBlock(ctx context.Context, source Source, b block) ([]by
 		}
 		c.rememberDamage(b)
 	}
-	c.noteFetch(ctx, b.pack, err)
+	c.observeFetch(ctx, b.pack, err)
 	return data, err
 }
 
-// isGivenUp reports whether a block has a gap of its own. In doubt it has none, so its readers try again.
+// isGivenUp reports whether the archive records a gap for a block. After an error it reports false, so readers retry.
 func isGivenUp(ctx context.Context, source Source, b block) bool {
 	start := archive.BlockGap(b.Log.From)
 	found := slices.Contains(source.GivenUp, start)
@@ -69,7 +69,7 @@ func (c *Catalogue) forgetDamage(b block) {
 
 // damagedBlocks returns the damaged blocks of each pack in which a read has met one that is still damaged and not given
 // up.
-func (k *keeper) damagedBlocks(ctx context.Context) (found []object.Block, _ error) {
+func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ error) {
 	k.mu.Lock()
 	blocks := maps.Clone(k.damaged)
 	k.mu.Unlock()
@@ -78,11 +78,11 @@ func (k *keeper) damagedBlocks(ctx context.Context) (found []object.Block, _ err
 		if err != nil && !errors.Is(err, errGivenUp) && !remote.Unreadable(err) {
 			return nil, err
 		}
-		if !errors.Is(err, object.ErrDamaged) || b.Log.From >= k.v.reach() {
+		if !errors.Is(err, object.ErrDamaged) || b.Log.From >= k.v.indexedEnd() {
 			k.forgetDamage(b)
 			continue
 		}
-		others, err := k.damagedBeside(ctx, b)
+		others, err := k.otherDamagedBlocks(ctx, b)
 		if err != nil {
 			return nil, err
 		}
@@ -91,16 +91,17 @@ func (k *keeper) damagedBlocks(ctx context.Context) (found []object.Block, _ err
 	return found, nil
 }
 
-// damagedBeside returns the other damaged blocks of a block's pack, so that one command is enough for all its queues.
-func (k *keeper) damagedBeside(ctx context.Context, met block) ([]object.Block, error) {
-	segments, err := k.segments(k.v.pages[k.v.pageAt(met.Log.From)])
-	i := slices.IndexFunc(segments, func(s segment) bool { return family(s.Object) == family(met.pack) })
+// otherDamagedBlocks returns the other damaged blocks of a block's pack, so that one command is enough for all its
+// queues.
+func (k *indexer) otherDamagedBlocks(ctx context.Context, met block) ([]object.Block, error) {
+	segments, err := k.readSegments(k.v.pages[k.v.pageAt(met.Log.From)])
+	i := slices.IndexFunc(segments, func(s segment) bool { return segmentName(s.Object) == segmentName(met.pack) })
 	if err != nil || i < 0 {
 		return nil, err
 	}
 	s, objects := segments[i], k.v.sourceAt(met.pack.From).Archive
 	index, err := objects.ReadIndex(ctx, s.Object)
-	if err != nil && !remote.Unreadable(err) { // A lost index must not keep the command from giving it up.
+	if err != nil && !remote.Unreadable(err) { // A lost index must not make `archive give-up` fail.
 		return nil, err
 	}
 	for _, part := range index {

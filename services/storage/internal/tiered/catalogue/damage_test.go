@@ -39,7 +39,7 @@ func TestADamagedBlockCanBeGivenUp(t *testing.T) {
 			of.gone = of.at/w.fileSize == 2
 		}
 		for range 2 { // The decision outlasts a restart.
-			pass(failurePause)
+			pass(failureTTL)
 			w.verify(qa)
 			w.verify(qb)
 			if data, err := w.Record(t.Context(), m.at); data != nil || err != nil {
@@ -59,7 +59,7 @@ func (w *world) giveUp() {
 	for _, r := range missing {
 		w.write(archive.PartsOf(w.history, archive.KindGap, r, 1)[0], nil)
 	}
-	pass(failurePause)
+	pass(failureTTL)
 }
 
 // damageBlocks changes the blocks that some queues have in the first file.

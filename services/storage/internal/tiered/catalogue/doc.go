@@ -1,5 +1,5 @@
 // Package catalogue finds and reads the records that only the archive has, on a master or a slave. It implements
-// store.Archive. ../../docs/ARCHIVE.md says what an operator sees, and states the memory and the requests.
+// store.Archive. The service's docs/ARCHIVE.md says what an operator sees, and states the memory and the requests.
 //
 // A read descends four levels:
 //
@@ -9,13 +9,13 @@
 //	index    which blocks a segment has                      in the bucket
 //	block    the records                                     in the bucket
 //
-// A view and its pages never change. One goroutine, the keeper, makes new ones. It adds segments until the catalogue
-// reaches the local log, and retention waits for that ([Catalogue.Reach]). It also sweeps: it finds out which packs
-// have expired, by the marks of expiry and by the reads that miss a pack. Readers share three bounded caches.
+// A view and its pages never change. One goroutine, the indexer, makes new ones. It adds segments until the catalogue
+// reaches the local log, and retention waits for that ([Catalogue.AwaitIndexed]). It also sweeps: it finds out which
+// packs have expired, by the deletion markers and by the reads that miss a pack. Readers share three bounded caches.
 //
 // It promises that a record belongs to the node's own history, and to the queue since that last began at 0. It reports
-// a message as absent only if it lies in a recorded gap, or is missing and has expired by a mark or by the record of
-// expiry. On any doubt, the reader has to wait, and the keeper looks for the missing objects until they are back.
+// a message as absent only if it lies in a recorded gap, or is missing and has expired by a deletion marker or by the record of
+// expiry. On any doubt, the reader has to wait, and the indexer looks for the missing objects until they are back.
 //
 // # Limits
 //

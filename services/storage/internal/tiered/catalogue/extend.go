@@ -19,38 +19,38 @@ import (
 )
 
 const (
-	// stretchSize is about how many segments are listed at a time, and readers how many indexes are read at a time.
-	stretchSize, readers = 1024, 8
-	// segmentCost is about what a segment takes in a page besides its rows.
+	// segmentsPerBatch is about how many segments are listed at a time, and parallelReads how many indexes are read.
+	segmentsPerBatch, parallelReads = 1024, 8
+	// segmentCost is about what a segment takes in a page besides its runs.
 	segmentCost = 160
 )
 
-// extend adds the next stretch of segments below an offset.
-func (k *keeper) extend(ctx context.Context, target int64) error {
-	from, source := k.v.reach(), k.v.sourceAt(k.v.reach())
+// extend adds the next batch of segments below an offset to the catalogue.
+func (k *indexer) extend(ctx context.Context, target int64) error {
+	from, source := k.v.indexedEnd(), k.v.sourceAt(k.v.indexedEnd())
 	if from == 0 {
 		k.setSwept(time.Now())
 	}
-	added, to, err := k.choose(ctx, source, archive.Range{From: from, To: min(target, source.To)})
+	added, to, err := k.chooseSegments(ctx, source, archive.Range{From: from, To: min(target, source.To)})
 	if err != nil {
 		return err
 	} else if to == from {
 		return ErrBehind.With("archived", from).With("needed", target)
 	}
-	check, err := k.newCheck(ctx, source, added)
+	check, err := k.newChecker(ctx, source, added)
 	if err != nil {
 		return err
 	}
-	w := &appender{keeper: k, next: k.v.clone(), page: page{Range: archive.Range{From: from, To: from}}}
+	w := &viewBuilder{indexer: k, next: k.v.clone(), page: page{Range: archive.Range{From: from, To: from}}}
 	if n := len(w.next.pages) - 1; n >= 0 && w.next.pages[n].size < int64(k.pageSize) {
 		w.page, w.next.pages = w.next.pages[n], w.next.pages[:n]
-		if w.segments, err = k.segments(w.page); err != nil {
+		if w.segments, err = k.readSegments(w.page); err != nil {
 			return err
 		}
 	}
-	for some := range slices.Chunk(added, readers) {
-		if err = check.all(ctx, some); err != nil {
-			// What has been read is kept, or a bucket that fails now and then would never let a stretch end.
+	for some := range slices.Chunk(added, parallelReads) {
+		if err = check.describeAll(ctx, some); err != nil {
+			// What has been read is kept, or a bucket that fails now and then would never let a batch end.
 			to = w.page.To
 			break
 		}
@@ -67,39 +67,40 @@ func (k *keeper) extend(ctx context.Context, target int64) error {
 	return err
 }
 
-// appender adds segments to a view that is not published yet.
-type appender struct {
-	*keeper
+// viewBuilder adds segments to a view that is not published yet.
+type viewBuilder struct {
+	*indexer
 	next     *view
 	page     page
 	segments []segment
 }
 
-func (w *appender) add(segments []segment) error {
+func (w *viewBuilder) add(segments []segment) error {
 	for i, s := range segments {
 		if w.page.size >= int64(w.pageSize) {
 			if err := w.flush(); err != nil {
 				return err
 			}
 		}
-		w.next.learn(&w.page, &s)
+		w.next.addSegment(&w.page, &s)
 		w.segments, w.page.To = append(w.segments, s), s.To
-		w.page.size += int64(len(s.rows) + 10*len(s.gone) + segmentCost)
-		segments[i].rows = nil
+		w.page.size += int64(len(s.runs) + 10*len(s.expiredPacks) + segmentCost)
+		segments[i].runs = nil
 	}
 	return nil
 }
 
-func (w *appender) flush() error {
-	err := w.write(&w.page, w.segments)
+func (w *viewBuilder) flush() error {
+	err := w.writePage(&w.page, w.segments)
 	w.next.pages = append(w.next.pages, w.page)
 	w.page, w.segments = page{Range: archive.Range{From: w.page.To, To: w.page.To}}, nil
 	return err
 }
 
-// floorOf returns the offset below which a source gets no further segments. That is the first offset of a point, or the
-// end of what the archive has had of the removed files. Points are listed before the segments, which are older.
-func (k *keeper) floorOf(ctx context.Context, source Source) (floor int64, err error) {
+// finalBelow returns the offset below which a source gets no further segments. That is the first offset of a restore
+// point, or the end of what the archive has had of the removed files. Points are listed before the segments, which are
+// older.
+func (k *indexer) finalBelow(ctx context.Context, source Source) (floor int64, err error) {
 	if source.History != nil {
 		return source.To, nil
 	}
@@ -115,9 +116,9 @@ func (k *keeper) floorOf(ctx context.Context, source Source) (floor int64, err e
 	return floor, err
 }
 
-// choose returns the segments at the beginning of a range, and up to where nothing else can come.
-func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (chosen []segment, to int64, err error) {
-	floor, err := k.floorOf(ctx, source)
+// chooseSegments returns the segments at the beginning of a range, and the offset up to which that list is final.
+func (k *indexer) chooseSegments(ctx context.Context, source Source, r archive.Range) (chosen []segment, to int64, err error) {
+	floor, err := k.finalBelow(ctx, source)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -128,7 +129,7 @@ func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (ch
 	var indexes []archive.Name
 	sizes, fileSize := map[archive.Name]int64{}, k.o.Node.FileSize()
 	err = source.Archive.List(ctx, archive.KindIndex, r.From, func(n archive.Name, size int64) bool {
-		if len(indexes) == stretchSize { // Only the end of a file is certain to divide no index.
+		if len(indexes) == segmentsPerBatch { // No segment crosses the end of a log file.
 			r.To = min(r.To, (n.To+fileSize-1)/fileSize*fileSize)
 		}
 		indexes, sizes[n] = append(indexes, n), size
@@ -164,15 +165,15 @@ func (k *keeper) choose(ctx context.Context, source Source, r archive.Range) (ch
 		to = hole.To
 	}
 	r.To = to
-	if chosen, err = withLost(ctx, source.Archive, h, r, chosen, absent); err == nil {
-		chosen, err = k.withHoles(ctx, source, r, chosen, absent)
+	if chosen, err = addLostIndexes(ctx, source.Archive, h, r, chosen, absent); err == nil {
+		chosen, err = k.addHoles(ctx, source, r, chosen, absent)
 	}
 	return chosen, to, err
 }
 
-// withLost adds the segments in a range that have packs, but neither an index nor a gap. Expiry deletes an index only
-// after its packs, so the bucket has lost it. The name of such an index has no sum.
-func withLost(
+// addLostIndexes adds the segments in a range that have packs, but neither an index nor a gap. Expiry deletes an index
+// only after its packs, so the bucket has lost it. The name of such an index has no sum.
+func addLostIndexes(
 	ctx context.Context, objects *remote.Archive, h epochs.History, r archive.Range,
 	chosen []segment, gaps archive.Cover,
 ) ([]segment, error) {
@@ -201,12 +202,12 @@ func withLost(
 	return chosen, err
 }
 
-// check compares segments with what a source has.
-type check struct {
-	*keeper
+// segmentChecker compares segments with what a source has.
+type segmentChecker struct {
+	*indexer
 	source Source
-	// listed has the ids of the packs, by the name of their index without its sum.
-	listed map[archive.Name][]uint64
+	// listedPacks has the ids of the packs, by the name of their index without its sum.
+	listedPacks map[archive.Name][]uint64
 	// These are fetched only if an object is missing. That is after the listing, so they explain each deletion.
 	marked  func() (map[uint64]bool, error)
 	gaps    func() (archive.Cover, error)
@@ -225,14 +226,14 @@ func fetchOnce[T any](ctx context.Context, request func() (T, error)) func() (T,
 	}
 }
 
-func family(n archive.Name) archive.Name {
+func segmentName(n archive.Name) archive.Name {
 	n.Kind, n.Sum = "", [16]byte{}
 	return n
 }
 
-// newCheck lists the packs of segments that are in the order of the log.
-func (k *keeper) newCheck(ctx context.Context, source Source, segments []segment) (*check, error) {
-	c := &check{keeper: k, source: source, listed: map[archive.Name][]uint64{}}
+// newChecker lists the packs of segments that are in the order of the log.
+func (k *indexer) newChecker(ctx context.Context, source Source, segments []segment) (*segmentChecker, error) {
+	c := &segmentChecker{indexer: k, source: source, listedPacks: map[archive.Name][]uint64{}}
 	c.marked = fetchOnce(ctx, func() (map[uint64]bool, error) { return k.markedIDs(ctx) })
 	c.gaps = fetchOnce(ctx, func() (archive.Cover, error) { return k.gapsOf(ctx, source, 0) })
 	c.expired = fetchOnce(ctx, func() (archive.Expired, error) {
@@ -246,42 +247,42 @@ func (k *keeper) newCheck(ctx context.Context, source Source, segments []segment
 		last = max(last, s.Object.To)
 	}
 	return c, source.Archive.List(ctx, archive.KindPack, segments[0].From, func(n archive.Name, _ int64) bool {
-		c.listed[family(n)] = append(c.listed[family(n)], idOf(n))
+		c.listedPacks[segmentName(n)] = append(c.listedPacks[segmentName(n)], idOf(n))
 		return n.To <= last
 	})
 }
 
-func (c *check) all(ctx context.Context, segments []segment) error {
+func (c *segmentChecker) describeAll(ctx context.Context, segments []segment) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readers)
+	g.SetLimit(parallelReads)
 	for i := range segments {
 		g.Go(func() error { return c.describe(ctx, &segments[i]) })
 	}
 	return g.Wait()
 }
 
-// describe makes the rows of a segment from its index. If an object fails for good, it notes the fault instead.
-func (c *check) describe(ctx context.Context, s *segment) error {
+// describe makes the runs of a segment from its index. If an object fails for good, it records the fault instead.
+func (c *segmentChecker) describe(ctx context.Context, s *segment) error {
 	if s.unlisted() {
 		s.fault = s.Object
 		return nil
 	}
 	objects, next := c.source.Archive, *s
-	next.packs, next.fault, next.cause = int64(len(c.listed[family(s.Object)])), archive.Name{}, causeMissing
+	next.packs, next.fault, next.cause = int64(len(c.listedPacks[segmentName(s.Object)])), archive.Name{}, causeMissing
 	failed := s.Object
-	index, err := twice(func() (object.Index, error) { return objects.ReadIndex(ctx, s.Object) })
+	index, err := retryIfDamaged(func() (object.Index, error) { return objects.ReadIndex(ctx, s.Object) })
 	if errors.Is(err, bucket.ErrNoObject) {
-		return c.withoutIndex(s, next)
+		return c.describeWithoutIndex(s, next)
 	} else if err == nil {
-		err = c.findGone(&next, index)
+		err = c.classifyMissingPacks(&next, index)
 	}
-	rows := map[queueKey][]queueRow{}
+	runs := map[queueKey][]queueRun{}
 	if err == nil {
 		failed, err = next.eachBlock(index, "", func(p *object.Pack) ([]byte, error) {
-			return twice(func() ([]byte, error) { return objects.ReadPlace(ctx, p.Name, p.Map) })
+			return retryIfDamaged(func() ([]byte, error) { return objects.ReadPlace(ctx, p.Name, p.Map) })
 		}, func(p *object.Pack, b object.Block) {
 			q := queueKey{b.Topic, b.Queue}
-			rows[q] = add(rows[q], b, p.Topics[b.Topic], slices.Contains(next.gone, idOf(p.Name)))
+			runs[q] = appendBlock(runs[q], b, p.Topics[b.Topic], slices.Contains(next.expiredPacks, idOf(p.Name)))
 		})
 	}
 	if remote.Unreadable(err) {
@@ -290,11 +291,11 @@ func (c *check) describe(ctx context.Context, s *segment) error {
 	} else if err != nil {
 		return err
 	}
-	var all []queueRow
-	for _, some := range rows {
+	var all []queueRun
+	for _, some := range runs {
 		all = append(all, some...)
 	}
-	next.setRows(all)
+	next.setRuns(all)
 	if next.fault.Kind == "" && index.MayHaveDamage() {
 		next.cause = causeRecords
 	}
@@ -302,22 +303,22 @@ func (c *check) describe(ctx context.Context, s *segment) error {
 	return nil
 }
 
-// findGone sorts the missing packs of a segment into the expired ones and a fault.
-func (c *check) findGone(s *segment, index object.Index) error {
-	before := s.gone
-	s.gone = nil
+// classifyMissingPacks finds out which missing packs of a segment have expired. Any other missing pack is a fault.
+func (c *segmentChecker) classifyMissingPacks(s *segment, index object.Index) error {
+	before := s.expiredPacks
+	s.expiredPacks = nil
 	for _, part := range index {
 		for _, p := range part.Packs {
 			id := idOf(p.Name)
-			if !part.Overlaps(s.Range) || slices.Contains(c.listed[family(p.Name)], id) {
+			if !part.Overlaps(s.Range) || slices.Contains(c.listedPacks[segmentName(p.Name)], id) {
 				continue
 			}
 			if slices.Contains(before, id) {
-				s.gone = append(s.gone, id)
-			} else if gone, err := c.explained(s, id, p.Pack); err != nil {
+				s.expiredPacks = append(s.expiredPacks, id)
+			} else if gone, err := c.isAbsenceExplained(s, id, p.Pack); err != nil {
 				return err
 			} else if gone {
-				s.gone = append(s.gone, id)
+				s.expiredPacks = append(s.expiredPacks, id)
 			} else {
 				s.fault = p.Name
 			}
@@ -326,9 +327,9 @@ func (c *check) findGone(s *segment, index object.Index) error {
 	return nil
 }
 
-// explained reports whether a missing object of a segment was marked or given up, or all its known contents have
-// expired.
-func (c *check) explained(s *segment, id uint64, contents ...archive.Pack) (bool, error) {
+// isAbsenceExplained reports whether a missing object of a segment was marked for deletion or given up, or all its
+// known contents have expired.
+func (c *segmentChecker) isAbsenceExplained(s *segment, id uint64, contents ...archive.Pack) (bool, error) {
 	if marked, err := c.marked(); err != nil || marked[id] {
 		return err == nil, err
 	}
@@ -340,24 +341,24 @@ func (c *check) explained(s *segment, id uint64, contents ...archive.Pack) (bool
 	return err == nil && len(contents) > 0 && !kept, err
 }
 
-// withoutIndex describes a segment whose index is missing. Expiry deletes an index only after all its packs.
-func (c *check) withoutIndex(s *segment, next segment) (err error) {
-	var rows []queueRow
+// describeWithoutIndex handles a segment whose index is missing. Expiry deletes an index only after all its packs.
+func (c *segmentChecker) describeWithoutIndex(s *segment, next segment) (err error) {
+	var runs []queueRun
 	var live []archive.Pack
-	s.eachRow(func(q queueKey, r row) {
+	s.eachRun(func(q queueKey, r blockRun) {
 		if r.blocks > 0 {
 			live = append(live, archive.Pack{Name: s.Object, Newest: r.newest, Topics: map[string]int64{q.topic: r.keep}})
 		}
 		r.blocks = 0
-		rows = append(rows, queueRow{q, r})
+		runs = append(runs, queueRun{q, r})
 	})
-	gone := len(rows) > 0 && len(live) == 0
+	gone := len(runs) > 0 && len(live) == 0
 	if !gone {
-		gone, err = c.explained(s, idOf(s.Object), live...)
+		gone, err = c.isAbsenceExplained(s, idOf(s.Object), live...)
 	}
 	if gone {
-		next.gone, next.packs = nil, 0
-		next.setRows(rows)
+		next.expiredPacks, next.packs = nil, 0
+		next.setRuns(runs)
 	} else {
 		next.fault = s.Object
 	}

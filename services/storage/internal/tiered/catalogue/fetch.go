@@ -17,13 +17,13 @@ type block struct {
 	pack archive.Name
 }
 
-func (b block) end() int64 { return b.First + b.Count }
-func (b block) key() key   { return key{kind: kindRecords, id: idOf(b.pack), at: b.At} }
+func (b block) end() int64    { return b.First + b.Count }
+func (b block) key() cacheKey { return cacheKey{kind: kindRecords, id: idOf(b.pack), at: b.At} }
 
 func sizeOf[T any](s []T) int64 { return int64(cap(s)) * int64(unsafe.Sizeof(s[0])) }
 
-// twice repeats a request whose answer is damaged, as that may have happened on the way.
-func twice[T any](request func() (T, error)) (T, error) {
+// retryIfDamaged repeats a request whose answer is damaged, as that may have happened on the way.
+func retryIfDamaged[T any](request func() (T, error)) (T, error) {
 	value, err := request()
 	if errors.Is(err, object.ErrDamaged) {
 		return request()
@@ -32,10 +32,10 @@ func twice[T any](request func() (T, error)) (T, error) {
 }
 
 func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
-	return fetch[[]segment]{key{kind: kindPage, id: p.serial}, p.size, func(context.Context) ([]segment, int64, error) {
+	return fetch[[]segment]{cacheKey{kind: kindPage, id: p.serial}, p.size, func(context.Context) ([]segment, int64, error) {
 		_, segments, err := r.readPage(p)
 		if err != nil {
-			if r.v == r.view.Load() { // The keeper loads the pages again, and builds what is broken.
+			if r.v == r.view.Load() { // The indexer loads the pages again, and builds what is broken.
 				r.reload.Store(true)
 				r.wake.Send()
 			}
@@ -45,24 +45,24 @@ func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
 	}}.get(ctx, &r.objects)
 }
 
-// rowsOf returns the rows of a queue in a page that have not expired, and belong to an extent.
-func (r reader) rowsOf(ctx context.Context, p page, q queueKey, e extent) ([]row, error) {
-	load := func(ctx context.Context) (rows []row, size int64, err error) {
+// runsOf returns the runs of a queue in a page that have not expired, and belong to an extent.
+func (r reader) runsOf(ctx context.Context, p page, q queueKey, e queueExtent) ([]blockRun, error) {
+	load := func(ctx context.Context) (runs []blockRun, size int64, err error) {
 		segments, err := r.segmentsOf(ctx, p)
 		for i := range segments {
-			segments[i].eachRow(func(of queueKey, row row) {
+			segments[i].eachRun(func(of queueKey, row blockRun) {
 				if row.segment = int32(i); of == q && row.blocks > 0 {
-					rows = append(rows, row)
+					runs = append(runs, row)
 				}
 			})
 		}
-		return rows, sizeOf(rows), err
+		return runs, sizeOf(runs), err
 	}
-	rows, err := fetch[[]row]{key: key{kind: kindRows, id: p.serial, queue: q}, load: load}.get(ctx, &r.lists)
-	for len(rows) > 0 && rows[0].at < e.from {
-		rows = rows[1:]
+	runs, err := fetch[[]blockRun]{key: cacheKey{kind: kindRuns, id: p.serial, queue: q}, load: load}.get(ctx, &r.lists)
+	for len(runs) > 0 && runs[0].logOffset < e.firstRunAt {
+		runs = runs[1:]
 	}
-	return rows, err
+	return runs, err
 }
 
 func (r reader) indexOf(ctx context.Context, s *segment) (object.Index, error) {
@@ -70,32 +70,32 @@ func (r reader) indexOf(ctx context.Context, s *segment) (object.Index, error) {
 	n, cost := s.Object, 4*s.size
 	source := r.v.sourceAt(s.From)
 	load := func(ctx context.Context) (object.Index, int64, error) {
-		index, err := twice(func() (object.Index, error) { return source.Archive.ReadIndex(ctx, n) })
-		if r.noteFetch(ctx, n, err); errors.Is(err, object.ErrDamaged) {
+		index, err := retryIfDamaged(func() (object.Index, error) { return source.Archive.ReadIndex(ctx, n) })
+		if r.observeFetch(ctx, n, err); errors.Is(err, object.ErrDamaged) {
 			err = faultOf(n, causeDamaged)
 		}
 		return index, cost, err
 	}
-	return fetch[object.Index]{key{kind: kindIndex, id: idOf(n)}, cost, load}.get(ctx, &r.objects)
+	return fetch[object.Index]{cacheKey{kind: kindIndex, id: idOf(n)}, cost, load}.get(ctx, &r.objects)
 }
 
 func (r reader) readPlace(ctx context.Context, pack archive.Name, p object.Place) ([]byte, error) {
-	data, err := twice(func() ([]byte, error) { return r.v.sourceAt(pack.From).Archive.ReadPlace(ctx, pack, p) })
-	r.noteFetch(ctx, pack, err)
+	data, err := retryIfDamaged(func() ([]byte, error) { return r.v.sourceAt(pack.From).Archive.ReadPlace(ctx, pack, p) })
+	r.observeFetch(ctx, pack, err)
 	return data, err
 }
 
 func (r reader) mapOf(ctx context.Context, p *object.Pack) ([]byte, error) {
 	n, place := p.Name, p.Map
-	return fetch[[]byte]{key{kind: kindMap, id: idOf(n)}, place.Size, func(ctx context.Context) ([]byte, int64, error) {
+	return fetch[[]byte]{cacheKey{kind: kindMap, id: idOf(n)}, place.Size, func(ctx context.Context) ([]byte, int64, error) {
 		data, err := r.readPlace(ctx, n, place)
 		return data, place.Size, err
 	}}.get(ctx, &r.objects)
 }
 
-// blocksOf returns the blocks of a row.
-func (r reader) blocksOf(ctx context.Context, q queueKey, of row) ([]block, error) {
-	p := r.v.pages[r.v.pageAt(of.at)]
+// blocksOf returns the blocks that a run consists of.
+func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]block, error) {
+	p := r.v.pages[r.v.pageAt(of.logOffset)]
 	load := func(ctx context.Context) (blocks []block, size int64, err error) {
 		segments, err := r.segmentsOf(ctx, p)
 		if err != nil {
@@ -108,7 +108,7 @@ func (r reader) blocksOf(ctx context.Context, q queueKey, of row) ([]block, erro
 		}
 		mapOf := func(p *object.Pack) ([]byte, error) { return r.mapOf(ctx, p) }
 		failed, err := s.eachBlock(index, q.topic, mapOf, func(p *object.Pack, b object.Block) {
-			if b.Topic == q.topic && b.Queue == q.id && b.Log.From >= of.at && len(blocks) < int(of.blocks) {
+			if b.Topic == q.topic && b.Queue == q.id && b.Log.From >= of.logOffset && len(blocks) < int(of.blocks) {
 				b.Topic = q.topic
 				blocks = append(blocks, block{b, p.Name})
 			}
@@ -118,7 +118,7 @@ func (r reader) blocksOf(ctx context.Context, q queueKey, of row) ([]block, erro
 		}
 		return blocks, sizeOf(blocks), err
 	}
-	return fetch[[]block]{key: key{kindBlocks, p.serial, of.at, q}, load: load}.get(ctx, &r.lists)
+	return fetch[[]block]{key: cacheKey{kindBlocks, p.serial, of.logOffset, q}, load: load}.get(ctx, &r.lists)
 }
 
 // eachBlock calls f for the blocks of queues within the segment, in the order of the log for each queue. With a topic,
@@ -153,14 +153,14 @@ func (s *segment) clip(part object.Part, p *object.Pack, mapOf func(*object.Pack
 	if s.From <= part.From && part.To <= s.To {
 		return p.Blocks()
 	}
-	if !slices.Contains(s.gone, idOf(p.Name)) {
+	if !slices.Contains(s.expiredPacks, idOf(p.Name)) {
 		data, err := mapOf(p)
 		if err != nil {
 			return nil, err
 		}
 		return p.BlocksWithin(data, s.Range)
 	}
-	// The map has expired, so only the first record of a block has a known place.
+	// The pack's map of records has expired, so only the first record of each block has a known log offset.
 	blocks, err := p.Blocks()
 	for i := range blocks {
 		blocks[i].Count = 1
@@ -168,22 +168,22 @@ func (s *segment) clip(part object.Part, p *object.Pack, mapOf func(*object.Pack
 	return slices.DeleteFunc(blocks, func(b object.Block) bool { return b.Log.From < s.From || b.Log.From >= s.To }), err
 }
 
-// contents is all records of a block, and the queue offset of the first one.
-type contents struct {
+// blockRecords is all records of a block, and the queue offset of the first one.
+type blockRecords struct {
 	first   int64
 	records [][]byte
 }
 
-func (r reader) fetchOf(b block) fetch[contents] {
+func (r reader) blockFetch(b block) fetch[blockRecords] {
 	// An allocation is rounded up by a quarter at most, and each record takes a slice.
 	cost := b.Size + b.Size/4 + b.Count*int64(unsafe.Sizeof([]byte(nil)))
-	return fetch[contents]{b.key(), cost, func(ctx context.Context) (all contents, size int64, err error) {
+	return fetch[blockRecords]{b.key(), cost, func(ctx context.Context) (all blockRecords, size int64, err error) {
 		data, err := r.readBlock(ctx, r.v.sourceAt(b.pack.From), b)
-		r.fetched.Add(int64(len(data)))
+		r.fetchedBytes.Add(int64(len(data)))
 		var v record.View
 		for rest := data; len(rest) > 0 && record.Decode(rest, &v) == nil; rest = rest[v.Size:] {
 			if len(all.records) == 0 {
-				all = contents{v.QueueOffset, make([][]byte, 0, min(b.Count, b.Size))}
+				all = blockRecords{v.QueueOffset, make([][]byte, 0, min(b.Count, b.Size))}
 			}
 			all.records = append(all.records, rest[:v.Size:v.Size])
 		}
@@ -193,7 +193,7 @@ func (r reader) fetchOf(b block) fetch[contents] {
 
 // recordsOf returns the records of a block from a queue offset on.
 func (r reader) recordsOf(ctx context.Context, b block, from int64) ([][]byte, error) {
-	all, err := r.fetchOf(b).get(ctx, &r.records)
+	all, err := r.blockFetch(b).get(ctx, &r.records)
 	if err != nil {
 		return nil, err
 	}

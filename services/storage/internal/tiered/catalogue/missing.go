@@ -14,8 +14,8 @@ import (
 // This file deals with parts of the log that the archive has had, and lacks without an explanation. Each such part is a
 // segment with a fault, so its readers wait while all others are served.
 
-// While objects are missing, the pause between two looks for them grows within these bounds.
-const shortestLook, longestLook = time.Second, time.Minute
+// While objects are missing, the pause between two searches for them grows within these bounds.
+const minSearchPause, maxSearchPause = time.Second, time.Minute
 
 // unlisted reports whether the segment stands for bytes for which the bucket has listed no index.
 func (s *segment) unlisted() bool { return s.Object.Sum == [16]byte{} }
@@ -42,15 +42,15 @@ func covers(c archive.Cover, r archive.Range) bool {
 	return !lacks
 }
 
-func (k *keeper) historyOf(source Source) epochs.History {
+func (k *indexer) historyOf(source Source) epochs.History {
 	if source.History == nil {
 		return k.history
 	}
 	return source.History
 }
 
-// gapsOf returns the ranges of a source, beyond an offset, in which a missing object holds no reader.
-func (k *keeper) gapsOf(ctx context.Context, source Source, from int64) (archive.Cover, error) {
+// gapsOf returns the ranges of a source, beyond an offset, in which a missing object makes no reader wait.
+func (k *indexer) gapsOf(ctx context.Context, source Source, from int64) (archive.Cover, error) {
 	var names []archive.Name
 	err := source.Archive.List(ctx, archive.KindGap, from, func(n archive.Name, _ int64) bool {
 		names = append(names, n)
@@ -63,8 +63,8 @@ func (k *keeper) gapsOf(ctx context.Context, source Source, from int64) (archive
 	return coverOf(nil, gaps), err
 }
 
-// withHoles adds a segment for each stretch of a range that has neither a segment nor a gap, and has not expired.
-func (k *keeper) withHoles(
+// addHoles adds a segment for each part of a range that has neither a segment nor a gap, and has not expired.
+func (k *indexer) addHoles(
 	ctx context.Context, source Source, r archive.Range, chosen []segment, gaps archive.Cover,
 ) ([]segment, error) {
 	if covers(coverOf(chosen, gaps), r) {
@@ -85,10 +85,10 @@ func (k *keeper) withHoles(
 }
 
 // chooseAll calls use with the segments that the sources list for a range. It returns how far they account for it.
-func (k *keeper) chooseAll(ctx context.Context, r archive.Range, use func(segment)) (int64, error) {
+func (k *indexer) chooseAll(ctx context.Context, r archive.Range, use func(segment)) (int64, error) {
 	for r.From < r.To {
 		source := k.v.sourceAt(r.From)
-		chosen, to, err := k.choose(ctx, source, r.Intersect(source.Range))
+		chosen, to, err := k.chooseSegments(ctx, source, r.Intersect(source.Range))
 		if err != nil || to == r.From {
 			return r.From, err
 		}
@@ -101,17 +101,17 @@ func (k *keeper) chooseAll(ctx context.Context, r archive.Range, use func(segmen
 }
 
 // faultyIn returns the segments of a faulty page that pass a test.
-func (k *keeper) faultyIn(p page, test func(*segment) bool) ([]segment, error) {
+func (k *indexer) faultyIn(p page, test func(*segment) bool) ([]segment, error) {
 	if !p.faulty {
 		return nil, nil
 	}
-	segments, err := k.segments(p)
+	segments, err := k.readSegments(p)
 	return slices.DeleteFunc(segments, func(s segment) bool { return !test(&s) }), err
 }
 
-// reconsider finds the first page for whose missing or damaged bytes the bucket now has other indexes, or an
+// dropOutdatedPages finds the first page for whose missing or damaged bytes the bucket now has other indexes, or an
 // explanation. It drops that page and the later ones, so that they are built again.
-func (k *keeper) reconsider(ctx context.Context) error {
+func (k *indexer) dropOutdatedPages(ctx context.Context) error {
 	for _, p := range k.v.pages {
 		faulty, err := k.faultyIn(p, (*segment).replaceable)
 		if err != nil {
@@ -128,8 +128,8 @@ func (k *keeper) reconsider(ctx context.Context) error {
 		unexplained := coverOf(now)
 		if slices.ContainsFunc(faulty, func(old segment) bool {
 			replaces := func(s segment) bool { return s.Overlaps(old.Range) && !s.unlisted() && s.Object != old.Object }
-			// The rows of a segment say more than a listing does, so the sweep decides whether they have expired.
-			explained := len(old.rows) == 0 && old.To <= to && !covers(unexplained, old.Range)
+			// The runs of a segment say more than a listing does, so the sweep decides whether they have expired.
+			explained := len(old.runs) == 0 && old.To <= to && !covers(unexplained, old.Range)
 			return explained || slices.ContainsFunc(now, replaces)
 		}) {
 			return k.load(ctx, p.From)
@@ -138,30 +138,30 @@ func (k *keeper) reconsider(ctx context.Context) error {
 	return nil
 }
 
-// planLook sets when the keeper looks for missing objects next.
-func (k *keeper) planLook(stepBegan time.Time) {
+// scheduleSearch sets when the indexer looks for missing objects next.
+func (k *indexer) scheduleSearch(stepBegan time.Time) {
 	if k.v == nil || !k.v.missing {
-		k.missingSince, k.nextLook = time.Time{}, time.Time{}
-	} else if !stepBegan.Before(k.nextLook) {
+		k.missingSince, k.nextSearch = time.Time{}, time.Time{}
+	} else if !stepBegan.Before(k.nextSearch) {
 		k.missingSince = cmp.Or(k.missingSince, stepBegan)
-		k.nextLook = time.Now().Add(lookPause(time.Since(k.missingSince), time.Since(stepBegan)))
+		k.nextSearch = time.Now().Add(searchPause(time.Since(k.missingSince), time.Since(stepBegan)))
 	}
 }
 
-// lookPause grows with the time for which objects have been missing. It grows beyond longestLook until the looks take a
-// tenth of the keeper's time, but not at once, because a slow look may only have had a request that timed out.
-func lookPause(missingFor, lookTook time.Duration) time.Duration {
-	return max(shortestLook, min(missingFor/8, max(longestLook, 10*lookTook), quietTime))
+// searchPause grows with the time for which objects have been missing. It grows beyond maxSearchPause until the searches
+// take a tenth of the indexer's time, but not at once, because a slow search may only have had a request that timed out.
+func searchPause(missingFor, searchTook time.Duration) time.Duration {
+	return max(minSearchPause, min(missingFor/8, max(maxSearchPause, 10*searchTook), quietTime))
 }
 
-// Doubt has all pages compared with the bucket, which may have lost objects. It does not wait.
-func (c *Catalogue) Doubt() {
-	c.doubted.Store(true)
+// Recheck has all pages compared with the bucket, which may have lost objects. It does not wait.
+func (c *Catalogue) Recheck() {
+	c.recheckAll.Store(true)
 	c.wake.Send()
 }
 
-// survey is the keeper's answer to [Catalogue.Missing].
-type survey struct {
+// missingReport is the indexer's answer to [Catalogue.Missing].
+type missingReport struct {
 	missing []archive.Range
 	size    int64
 	err     error
@@ -171,9 +171,9 @@ type survey struct {
 // without an explanation, and an [archive.BlockGap] for each damaged block of the packs in which a read has met one.
 // They are in the order of the log. The size counts the bytes of those ranges and blocks.
 func (c *Catalogue) Missing(ctx context.Context) (_ []archive.Range, size int64, _ error) {
-	answer := make(chan survey, 1)
+	answer := make(chan missingReport, 1)
 	select {
-	case c.surveys <- answer:
+	case c.reportRequests <- answer:
 	case <-ctx.Done():
 		return nil, 0, ctx.Err()
 	}
@@ -185,26 +185,26 @@ func (c *Catalogue) Missing(ctx context.Context) (_ []archive.Range, size int64,
 	}
 }
 
-func (k *keeper) survey(ctx context.Context) survey {
+func (k *indexer) findMissing(ctx context.Context) missingReport {
 	older := archive.Range{To: k.o.Node.First()}
 	if older.To == 0 {
-		return survey{}
+		return missingReport{}
 	}
-	k.doubted.Store(true)
-	if err := k.step(ctx); err != nil && (!errors.Is(err, ErrBehind) || k.unchecked != archive.End) {
-		return survey{err: err}
-	} else if k.v == nil || k.v.sources == nil || k.v.reach() < older.To {
-		return survey{err: ErrBehind}
+	k.recheckAll.Store(true)
+	if err := k.step(ctx); err != nil && (!errors.Is(err, ErrBehind) || k.uncheckedFrom != archive.End) {
+		return missingReport{err: err}
+	} else if k.v == nil || k.v.sources == nil || k.v.indexedEnd() < older.To {
+		return missingReport{err: ErrBehind}
 	}
 	damaged, err := k.damagedBlocks(ctx)
 	if err != nil {
-		return survey{err: err}
+		return missingReport{err: err}
 	}
 	var missing []segment
 	for _, p := range k.v.pages {
 		some, err := k.faultyIn(p, (*segment).missing)
 		if err != nil {
-			return survey{err: err}
+			return missingReport{err: err}
 		}
 		missing = append(missing, some...)
 	}
@@ -214,7 +214,7 @@ func (k *keeper) survey(ctx context.Context) survey {
 			missing = append(missing, s)
 		}
 	})
-	out := survey{missing: coverOf(missing).Within(older), err: err}
+	out := missingReport{missing: coverOf(missing).Within(older), err: err}
 	for _, r := range out.missing {
 		out.size += r.To - r.From
 	}

@@ -48,7 +48,7 @@ func TestObjectsMayComeBackInAnyOrder(t *testing.T) {
 			if seed%2 == 0 {
 				w.must(w.fs.RemoveAll(folder))
 			}
-			w.start().Doubt()
+			w.start().Recheck()
 			w.wantFailure("ARCHIVE_OBJECT_MISSING")
 			keys := slices.Sorted(maps.Keys(objects))
 			for _, i := range rand.New(rand.NewPCG(seed, 0)).Perm(len(keys)) {
@@ -56,7 +56,7 @@ func TestObjectsMayComeBackInAnyOrder(t *testing.T) {
 				w.must(w.bucket.Put(t.Context(), keys[i], objects[keys[i]]))
 				pass(5 * time.Second)
 			}
-			pass(longestLook)
+			pass(maxSearchPause)
 			w.wantFailure("")
 			w.verify(qa)
 		})
@@ -83,7 +83,7 @@ func TestAMissingPastHoldsNoLaterMessageAndEndsWithAGap(t *testing.T) {
 
 			w.write(archive.PartsOf(w.history, archive.KindGap, lost, 1)[0], nil)
 			w.each(func(m *message) { m.gone = m.at < lost.To })
-			pass(longestLook)
+			pass(maxSearchPause)
 			w.wantFailure("")
 			w.verify(qa)
 		})
@@ -122,7 +122,7 @@ func TestTheMendOfAFilesLastRecordIsNoticed(t *testing.T) {
 				w.pack(from, w.end())
 				pass(quietTime)
 				w.verify(qa)
-				if w.view.Load().mendable {
+				if w.view.Load().repairable {
 					t.Error("a filler counts as damage")
 				}
 			})
@@ -147,14 +147,14 @@ func TestAParentThatNeverAnsweredIsGivenUpWithoutARestart(t *testing.T) {
 }
 
 func TestASlowLookDoesNotHideObjectsThatReturnSoon(t *testing.T) {
-	for _, c := range []struct{ missingFor, lookTook, want time.Duration }{
+	for _, c := range []struct{ missingFor, searchTook, want time.Duration }{
 		{0, 0, time.Second},
 		{80 * time.Second, 30 * time.Second, 10 * time.Second},
 		{time.Hour, time.Second, time.Minute},
 		{time.Hour, 30 * time.Second, 5 * time.Minute},
 		{24 * time.Hour, time.Hour, quietTime},
 	} {
-		if got := lookPause(c.missingFor, c.lookTook); got != c.want {
+		if got := searchPause(c.missingFor, c.searchTook); got != c.want {
 			t.Errorf("the pause is %v for %+v", got, c)
 		}
 	}

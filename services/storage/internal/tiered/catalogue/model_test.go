@@ -75,7 +75,7 @@ func (p *play) step() {
 	default:
 	}
 	if offset := p.packed - p.packed%p.fileSize; p.IntN(3) == 0 {
-		p.Reach(offset) // Retention keeps the files after all.
+		p.AwaitIndexed(offset) // Retention keeps the files after all.
 	} else if offset > p.first {
 		p.remove(offset).point(p.packed)
 	}

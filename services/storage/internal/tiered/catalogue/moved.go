@@ -14,30 +14,30 @@ import (
 // in the bucket a segment that is not copied yet looks like an expired one. The pages for the former address tell the
 // two apart.
 
-// expectedFile has the expectation until the new address lacks nothing.
+// expectedFile keeps the expectedRanges until the archive's new address has all of them.
 const expectedFile = "expected"
 
-// expectation has the ranges of a log that had unexpired messages at the former address of its archive.
-type expectation struct {
+// expectedRanges are the ranges of a log that had unexpired messages at the former address of its archive.
+type expectedRanges struct {
 	Log    uint64     `json:"log"`
 	Ranges [][2]int64 `json:"ranges"`
 }
 
-func (e expectation) cover() (cover archive.Cover) {
+func (e expectedRanges) cover() (cover archive.Cover) {
 	for _, r := range e.Ranges {
 		cover = append(cover, archive.Piece{Range: archive.Range{From: r[0], To: r[1]}})
 	}
 	return cover
 }
 
-// loadExpectation reads the saved expectation, and adds what the pages for the former address have. The pages are given
+// loadExpectedRanges reads the saved ranges, and adds what the pages for the former address have. The pages are given
 // by their first offsets.
-func (k *keeper) loadExpectation(pages map[int64]page) error {
+func (k *indexer) loadExpectedRanges(pages map[int64]page) error {
 	data, err := durable.ReadFile(k.o.FS, filepath.Join(k.o.Folder, expectedFile))
 	if vfs.IsScarce(err) {
 		return errDisk.Wrap(err)
 	} else if log := k.history[0].ID; err != nil || json.Unmarshal(data, &k.expected) != nil || k.expected.Log != log {
-		k.expected = expectation{Log: log}
+		k.expected = expectedRanges{Log: log}
 	}
 	if k.o.FormerURL == "" || k.o.FormerURL == k.o.URL {
 		return nil
@@ -56,7 +56,7 @@ func (k *keeper) loadExpectation(pages map[int64]page) error {
 }
 
 // keptAtFormerURL leaves out the segments whose retention has passed, as they may have expired since the last sweep.
-func (k *keeper) keptAtFormerURL(pages map[int64]page) (kept archive.Cover, err error) {
+func (k *indexer) keptAtFormerURL(pages map[int64]page) (kept archive.Cover, err error) {
 	now := time.Now().UnixMilli()
 	for p, ok := pages[0]; ok; p, ok = pages[p.To] {
 		var segments []segment
@@ -67,7 +67,7 @@ func (k *keeper) keptAtFormerURL(pages map[int64]page) (kept archive.Cover, err 
 		}
 		for _, s := range segments {
 			var isKept bool
-			s.eachRow(func(_ queueKey, r row) { isKept = isKept || r.blocks > 0 && now-r.newest <= r.keep })
+			s.eachRun(func(_ queueKey, r blockRun) { isKept = isKept || r.blocks > 0 && now-r.newest <= r.keep })
 			if isKept {
 				kept = append(kept, s.Piece)
 			}
@@ -77,7 +77,7 @@ func (k *keeper) keptAtFormerURL(pages map[int64]page) (kept archive.Cover, err 
 }
 
 // withoutExpected takes the expected ranges out of the expired ones, below the offset up to which these are a guess.
-func (k *keeper) withoutExpected(expired archive.Cover, guessedBelow int64) (rest archive.Cover) {
+func (k *indexer) withoutExpected(expired archive.Cover, guessedBelow int64) (rest archive.Cover) {
 	var expected archive.Cover
 	for _, r := range k.expected.cover().Within(archive.Range{To: guessedBelow}) {
 		expected = append(expected, archive.Piece{Range: r})
@@ -90,9 +90,9 @@ func (k *keeper) withoutExpected(expired archive.Cover, guessedBelow int64) (res
 	return rest
 }
 
-// endExpectation forgets the expectation once the new address has met it, so that its ranges can expire.
-func (k *keeper) endExpectation() {
-	if n := len(k.expected.Ranges); n > 0 && !k.v.missing && k.v.reach() >= k.expected.Ranges[n-1][1] {
+// dropExpectedRanges forgets the expected ranges once the new address has them all, so that they can expire.
+func (k *indexer) dropExpectedRanges() {
+	if n := len(k.expected.Ranges); n > 0 && !k.v.missing && k.v.indexedEnd() >= k.expected.Ranges[n-1][1] {
 		k.expected.Ranges = nil
 		k.commit(k.v)
 	}

@@ -34,7 +34,7 @@ func (w *world) moveArchiveOfRelease5(lacking int64) map[string][]byte {
 	w.formerURL, w.url = w.url, "there"
 	for range 2 {
 		w.start()
-		pass(longestLook)
+		pass(maxSearchPause)
 		w.skipsNothing(qa)
 		w.wantFailure("ARCHIVE_OBJECT_MISSING")
 		w.formerURL = w.url
@@ -48,7 +48,7 @@ func TestAHalfCopiedArchiveOfRelease5SkipsNothing(t *testing.T) {
 			for key, data := range w.moveArchiveOfRelease5(lacking) {
 				w.must(w.bucket.Put(t.Context(), key, data))
 			}
-			pass(longestLook)
+			pass(maxSearchPause)
 			w.wantFailure("")
 			w.verify(qa)
 			if _, err := w.fs.Stat(filepath.Join(folder, "expected")); err == nil {
@@ -67,7 +67,7 @@ func TestWhatAMoveHasLostCanBeGivenUp(t *testing.T) {
 		}
 		w.write(archive.PartsOf(w.history, archive.KindGap, lost, 1)[0], nil)
 		w.each(func(m *message) { m.gone = m.at < lost.To })
-		pass(longestLook)
+		pass(maxSearchPause)
 		w.wantFailure("")
 		w.verify(qa)
 	})

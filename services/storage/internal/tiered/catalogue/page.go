@@ -26,12 +26,12 @@ type queueKey struct {
 	id    int32
 }
 
-// page is what memory has of a page. The pages follow each other from offset 0 on.
+// page describes a local file that lists the segments of a range of the log. The pages are contiguous from offset 0.
 type page struct {
 	archive.Range
 	// serial distinguishes the versions of a page, so that a reader of an older view does not read a newer one.
 	serial uint64
-	// history and parents are fingerprints of what the segments were chosen by.
+	// history and parents are fingerprints of the epoch history and the parent archives for which the page was built.
 	history, parents uint64
 	size             int64
 	// live says that it has records which may still exist, and faulty that a segment has a fault or damaged records.
@@ -43,25 +43,25 @@ type segment struct {
 	archive.Piece
 	// size is the bytes of the index, and packs the number of packs that the bucket has listed.
 	size, packs int64
-	// gone has the ids of the packs that have expired.
-	gone []uint64
+	// expiredPacks has the ids of the packs that have expired.
+	expiredPacks []uint64
 	// fault names an object that is unreadable without an explanation. Its kind is empty otherwise.
 	fault archive.Name
 	cause faultCause
-	// rows are encoded, by topic, queue and log offset. They are empty if the index has never been read.
-	rows []byte
+	// runs has the encoded blockRuns, sorted by topic, queue and log offset. It is empty if the index was never read.
+	runs []byte
 }
 
-// row is blocks of one queue in one segment whose queue offsets are consecutive.
-type row struct {
-	// at is the log offset of the first record, and first to end are the queue offsets.
-	at, first, end int64
-	newest         int64
-	// keep is the topic's retention as the index notes it.
+// blockRun is a series of blocks of one queue in one segment, with consecutive queue offsets.
+type blockRun struct {
+	// logOffset is the log offset of the first record, and first to end are the queue offsets.
+	logOffset, first, end int64
+	newest                int64
+	// keep is the topic's retention as the index records it.
 	keep int64
-	// blocks is 0 if they have expired. Such a row only shows where a queue has begun again.
+	// blocks is the number of blocks, or 0 if they have expired. An expired run only shows where a queue has restarted.
 	blocks int32
-	// segment is the position in the page. It is not stored.
+	// segment is the position of the run's segment in its page. It is not stored.
 	segment int32
 }
 
@@ -88,64 +88,64 @@ func appendNumbers(b []byte, numbers ...int64) []byte {
 	return b
 }
 
-func number(r *packed.Reader) int64 { return int64(r.Uvarint(math.MaxUint64)) }
+func readNumber(r *packed.Reader) int64 { return int64(r.Uvarint(math.MaxUint64)) }
 
-type queueRow struct {
+type queueRun struct {
 	queueKey
-	row
+	blockRun
 }
 
-// add appends a block to the rows, which are in the order of the log for each queue.
-func add(rows []queueRow, b object.Block, keep int64, gone bool) []queueRow {
+// appendBlock appends a block to the runs, which are in the order of the log for each queue.
+func appendBlock(runs []queueRun, b object.Block, keep int64, gone bool) []queueRun {
 	q, blocks := queueKey{b.Topic, b.Queue}, int32(1)
 	if gone {
 		blocks = 0
 	}
-	if len(rows) > 0 {
-		if r := &rows[len(rows)-1]; r.queueKey == q && r.end == b.First && (r.blocks == 0) == gone {
+	if len(runs) > 0 {
+		if r := &runs[len(runs)-1]; r.queueKey == q && r.end == b.First && (r.blocks == 0) == gone {
 			r.end, r.newest, r.keep, r.blocks = r.end+b.Count, max(r.newest, b.Newest), max(r.keep, keep), r.blocks+blocks
-			return rows
+			return runs
 		}
 	}
-	return append(rows, queueRow{q, row{b.Log.From, b.First, b.First + b.Count, b.Newest, keep, blocks, 0}})
+	return append(runs, queueRun{q, blockRun{b.Log.From, b.First, b.First + b.Count, b.Newest, keep, blocks, 0}})
 }
 
-// setRows encodes rows. A topic is left out where it repeats, and times are differences.
-func (s *segment) setRows(rows []queueRow) {
-	slices.SortFunc(rows, func(a, b queueRow) int {
-		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id), cmp.Compare(a.at, b.at))
+// setRuns encodes runs. A topic is left out where it repeats, and times are differences.
+func (s *segment) setRuns(runs []queueRun) {
+	slices.SortFunc(runs, func(a, b queueRun) int {
+		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id), cmp.Compare(a.logOffset, b.logOffset))
 	})
-	s.rows = nil
-	var last queueRow
-	for _, r := range rows {
+	s.runs = nil
+	var last queueRun
+	for _, r := range runs {
 		topic := r.topic
 		if topic == last.topic {
 			topic = ""
 		}
-		s.rows = appendNumbers(packed.AppendText(s.rows, topic),
-			int64(r.id), r.at-s.From, r.first, r.end-r.first, int64(r.blocks))
-		s.rows = binary.AppendVarint(binary.AppendVarint(s.rows, r.newest-last.newest), r.keep-last.keep)
+		s.runs = appendNumbers(packed.AppendText(s.runs, topic),
+			int64(r.id), r.logOffset-s.From, r.first, r.end-r.first, int64(r.blocks))
+		s.runs = binary.AppendVarint(binary.AppendVarint(s.runs, r.newest-last.newest), r.keep-last.keep)
 		last = r
 	}
 }
 
-// eachRow decodes the rows, whose page has passed its checksum.
-func (s *segment) eachRow(f func(queueKey, row)) {
+// eachRun decodes the runs, whose page has passed its checksum.
+func (s *segment) eachRun(f func(queueKey, blockRun)) {
 	var q queueKey
-	var r row
-	for in := packed.NewReader(s.rows, false); in.Left() > 0 && in.Err() == nil; {
+	var r blockRun
+	for in := packed.NewReader(s.runs, false); in.Left() > 0 && in.Err() == nil; {
 		if topic := in.Take(in.Count()); len(topic) > 0 {
 			q.topic = string(topic)
 		}
-		q.id, r.at, r.first = int32(number(in)), s.From+number(in), number(in)
-		r.end, r.blocks = r.first+number(in), int32(number(in))
+		q.id, r.logOffset, r.first = int32(readNumber(in)), s.From+readNumber(in), readNumber(in)
+		r.end, r.blocks = r.first+readNumber(in), int32(readNumber(in))
 		r.newest, r.keep = r.newest+in.Varint(), r.keep+in.Varint()
 		f(q, r)
 	}
 }
 
 func (s *segment) live() (live bool) {
-	s.eachRow(func(_ queueKey, r row) { live = live || r.blocks > 0 })
+	s.eachRun(func(_ queueKey, r blockRun) { live = live || r.blocks > 0 })
 	return live || s.fault.Kind != ""
 }
 
@@ -155,11 +155,11 @@ func (s *segment) append(b []byte) []byte {
 		fault = s.fault.String()
 	}
 	b = packed.AppendText(packed.AppendText(b, s.Object.String()), fault)
-	b = appendNumbers(b, int64(s.cause), s.From, s.To, s.size, s.packs, int64(len(s.gone)))
-	for _, id := range s.gone {
+	b = appendNumbers(b, int64(s.cause), s.From, s.To, s.size, s.packs, int64(len(s.expiredPacks)))
+	for _, id := range s.expiredPacks {
 		b = binary.AppendUvarint(b, id)
 	}
-	return append(appendNumbers(b, int64(len(s.rows))), s.rows...)
+	return append(appendNumbers(b, int64(len(s.runs))), s.runs...)
 }
 
 func parseSegment(r *packed.Reader) (s segment) {
@@ -168,11 +168,11 @@ func parseSegment(r *packed.Reader) (s segment) {
 		r.Fail(err)
 	}
 	s.fault, _ = archive.Parse(r.Text()) // The empty text is no name.
-	s.cause, s.From, s.To, s.size, s.packs = faultCause(number(r)), number(r), number(r), number(r), number(r)
+	s.cause, s.From, s.To, s.size, s.packs = faultCause(readNumber(r)), readNumber(r), readNumber(r), readNumber(r), readNumber(r)
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		s.gone = append(s.gone, r.Uvarint(math.MaxUint64))
+		s.expiredPacks = append(s.expiredPacks, r.Uvarint(math.MaxUint64))
 	}
-	s.rows = r.Take(r.Count())
+	s.runs = r.Take(r.Count())
 	return s
 }
 
@@ -185,8 +185,8 @@ func parsePageName(name string) (p page, ok bool) {
 	return p, err == nil && p.name() == name
 }
 
-// SavedReach returns the offset up to which the pages in a folder describe a log, for whichever address.
-func SavedReach(fsys vfs.FS, folder string) int64 {
+// SavedIndexedEnd returns the offset up to which the pages in a folder describe a log, for whichever address.
+func SavedIndexedEnd(fsys vfs.FS, folder string) int64 {
 	files, _ := fsys.ReadDir(folder) // Without the folder, there are no pages.
 	c := &Catalogue{o: Options{FS: fsys, Folder: folder}}
 	for _, f := range slices.Backward(files) {
@@ -219,10 +219,10 @@ func (c *Catalogue) readPage(p page) (page, []segment, error) {
 	body := data[:max(len(data)-4, 0)]
 	r := packed.NewReader(body, false)
 	if len(data) < 4 || crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(data[len(body):]) ||
-		number(r) != pageVersion || number(r) != p.From {
+		readNumber(r) != pageVersion || readNumber(r) != p.From {
 		return p, nil, durable.ErrCorrupt.With("file", file)
 	}
-	p.To, p.history, p.parents, p.size = number(r), uint64(number(r)), uint64(number(r)), int64(len(data))
+	p.To, p.history, p.parents, p.size = readNumber(r), uint64(readNumber(r)), uint64(readNumber(r)), int64(len(data))
 	var segments []segment
 	for r.Left() > 0 && r.Err() == nil {
 		segments = append(segments, parseSegment(r))

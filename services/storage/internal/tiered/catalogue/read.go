@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// A reader that has come through n blocks has n more fetched ahead, within these bounds.
+	// A consumer that has read n consecutive blocks gets n more fetched ahead, within these bounds.
 	aheadBlocks, aheadBytes = 32, 8 << 20
-	// maxTrails is how many blocks are entered before a reader's trail may be forgotten.
-	maxTrails = 8192
+	// maxStreaks is after how many further blocks a consumer's readStreak may be forgotten.
+	maxStreaks = 8192
 )
 
 var errNotLoaded = store.ErrArchiveUnavailable.WithMsg("the catalogue of the archive does not reach the local log yet")
@@ -29,22 +29,22 @@ type reader struct {
 	first int64
 }
 
-// ended returns a context with which a fetch is started, and not waited for.
-func ended() context.Context {
+// noWaitContext returns a context with which a fetch is started, and not waited for.
+func noWaitContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }
 
-// answer tries a call in memory. Otherwise it runs in the background, so that it takes all its steps even if the caller
-// does not wait.
-func answer[T any](ctx context.Context, c *Catalogue, k key, call func(context.Context, reader) (T, error)) (T, error) {
+// serveRead tries to answer a call from the caches. Otherwise it runs the call in the background, so that all its
+// fetches happen even if the caller does not wait.
+func serveRead[T any](ctx context.Context, c *Catalogue, k cacheKey, call func(context.Context, reader) (T, error)) (T, error) {
 	try := func(ctx context.Context) (value T, size int64, err error) {
 		for {
 			first := c.o.Node.First()
 			v := c.viewUpTo(first)
-			if v == nil || v != nothing && v.sources == nil {
-				c.urge.Send()
+			if v == nil || v != emptyView && v.sources == nil {
+				c.wakeUrgently.Send()
 				return value, 0, errNotLoaded
 			}
 			// A newer view may explain a failure, and may have what has left the log meanwhile.
@@ -55,7 +55,7 @@ func answer[T any](ctx context.Context, c *Catalogue, k key, call func(context.C
 		}
 	}
 	k.id = uint64(c.o.Node.First()) // An answer for an earlier first offset lacks messages.
-	value, _, err := try(ended())
+	value, _, err := try(noWaitContext())
 	if err == error(errPending) { //nolint:errorlint // Other errors have the same reason.
 		value, err = fetch[T]{key: k, load: try}.get(ctx, &c.calls)
 	}
@@ -71,14 +71,14 @@ func answer[T any](ctx context.Context, c *Catalogue, k key, call func(context.C
 // Read implements store.Archive.
 func (c *Catalogue) Read(ctx context.Context, topic string, queueID int32, offset int64) (store.Archived, error) {
 	q := queueKey{topic, queueID}
-	return answer(ctx, c, key{kind: kindRead, at: offset, queue: q},
+	return serveRead(ctx, c, cacheKey{kind: kindRead, at: offset, queue: q},
 		func(ctx context.Context, r reader) (store.Archived, error) {
 			for at := offset; ; {
-				b, ok, err := r.locate(ctx, q, at, math.MinInt64)
+				b, ok, err := r.findBlock(ctx, q, at, math.MinInt64)
 				if !ok {
 					return store.Archived{First: store.NotArchived}, err
 				}
-				r.follow(q, at, b)
+				r.trackReadAhead(q, at, b)
 				from := max(at, b.First)
 				if records, err := r.recordsOf(ctx, b, from); !errors.Is(err, errGivenUp) {
 					return store.Archived{First: from, Records: records}, err
@@ -91,10 +91,10 @@ func (c *Catalogue) Read(ctx context.Context, topic string, queueID int32, offse
 // Search implements store.Archive.
 func (c *Catalogue) Search(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, error) {
 	q := queueKey{topic, queueID}
-	return answer(ctx, c, key{kind: kindSearch, at: storeTime, queue: q},
+	return serveRead(ctx, c, cacheKey{kind: kindSearch, at: storeTime, queue: q},
 		func(ctx context.Context, r reader) (int64, error) {
 			for from := int64(0); ; {
-				b, ok, err := r.locate(ctx, q, from, storeTime)
+				b, ok, err := r.findBlock(ctx, q, from, storeTime)
 				if !ok {
 					return store.NotArchived, err
 				} else if b.Oldest >= storeTime {
@@ -112,7 +112,7 @@ func (c *Catalogue) Search(ctx context.Context, topic string, queueID int32, sto
 				}); i >= 0 {
 					return b.First + int64(i), nil
 				}
-				from = b.end() // Its later records were truncated.
+				from = b.end() // The block's later records were truncated.
 			}
 		})
 }
@@ -121,21 +121,21 @@ func (c *Catalogue) Search(ctx context.Context, topic string, queueID int32, sto
 func (c *Catalogue) Beyond(ctx context.Context, topic string, queueID int32, offset int64) (int64, error) {
 	q, r := queueKey{topic, queueID}, reader{Catalogue: c, first: c.o.Node.First()}
 	if r.v = c.viewUpTo(r.first); r.v == nil {
-		c.urge.Send()
+		c.wakeUrgently.Send()
 		return 0, errNotLoaded
 	}
 	e, ok, err := r.extentOf(r.v, q, r.first)
-	from, found := offset, row{first: store.NotArchived, at: r.first}
-	if err == nil && offset < r.v.reach() {
+	from, found := offset, blockRun{first: store.NotArchived, logOffset: r.first}
+	if err == nil && offset < r.v.indexedEnd() {
 		from, err = r.segmentStart(ctx, offset)
 	}
-	if err == nil && ok && e.last >= from {
-		var first row
-		if first, ok, err = r.find(ctx, q, e, func(r row) bool { return r.at >= from }); ok {
+	if err == nil && ok && e.lastRunAt >= from {
+		var first blockRun
+		if first, ok, err = r.findRun(ctx, q, e, func(r blockRun) bool { return r.logOffset >= from }); ok {
 			found = first
 		}
 	}
-	return found.first, cmp.Or(err, r.v.doubt(archive.Range{From: from, To: found.at}))
+	return found.first, cmp.Or(err, r.v.checkIndexed(archive.Range{From: from, To: found.logOffset}))
 }
 
 // segmentStart returns where the segment with a log offset begins. In a gap it returns the offset.
@@ -151,8 +151,8 @@ func (r reader) segmentStart(ctx context.Context, offset int64) (int64, error) {
 
 // Record implements store.Archive.
 func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
-	return answer(ctx, c, key{kind: kindRecord, at: offset}, func(ctx context.Context, r reader) ([]byte, error) {
-		if offset < 0 || offset >= r.v.reach() {
+	return serveRead(ctx, c, cacheKey{kind: kindRecord, at: offset}, func(ctx context.Context, r reader) ([]byte, error) {
+		if offset < 0 || offset >= r.v.indexedEnd() {
 			return nil, store.ErrNoRecord.With("offset", offset)
 		}
 		segments, err := r.segmentsOf(ctx, r.v.pages[r.v.pageAt(offset)])
@@ -164,7 +164,7 @@ func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
 		if !ok {
 			return nil, err
 		}
-		all, err := r.fetchOf(b).get(ctx, &r.records)
+		all, err := r.blockFetch(b).get(ctx, &r.records)
 		if errors.Is(err, errGivenUp) {
 			return nil, nil
 		}
@@ -197,7 +197,7 @@ func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b block,
 		}) {
 			continue
 		}
-		if slices.Contains(s.gone, idOf(p.Name)) {
+		if slices.Contains(s.expiredPacks, idOf(p.Name)) {
 			absent = nil
 			continue
 		}
@@ -213,21 +213,21 @@ func (r reader) blockAt(ctx context.Context, s *segment, offset int64) (b block,
 	return b, false, cmp.Or(failed, absent)
 }
 
-// locate returns the first block of a queue that has an offset from a given one on, and may have a record that was
+// findBlock returns the first block of a queue that has an offset from a given one on, and may have a record that was
 // stored at or after a time.
-func (r reader) locate(ctx context.Context, q queueKey, offset, time int64) (b block, ok bool, err error) {
-	var found row
+func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (b block, ok bool, err error) {
+	var found blockRun
 	e, ok, err := r.extentOf(r.v, q, r.first)
 	if ok && err == nil {
-		found, ok, err = r.find(ctx, q, e, func(r row) bool { return r.end > offset && r.newest >= time })
+		found, ok, err = r.findRun(ctx, q, e, func(r blockRun) bool { return r.end > offset && r.newest >= time })
 	}
 	if err != nil {
 		return b, false, err
 	} else if !ok {
-		return b, false, r.v.doubt(archive.Range{To: r.first})
+		return b, false, r.v.checkIndexed(archive.Range{To: r.first})
 	}
 	if found.first > offset {
-		if err := r.v.doubt(archive.Range{To: found.at}); err != nil {
+		if err := r.v.checkIndexed(archive.Range{To: found.logOffset}); err != nil {
 			return b, false, err
 		}
 	}
@@ -240,72 +240,72 @@ func (r reader) locate(ctx context.Context, q queueKey, offset, time int64) (b b
 	return b, false, err
 }
 
-// find returns the first row of a queue that passes a test, which all later rows pass too.
-func (r reader) find(ctx context.Context, q queueKey, e extent, test func(row) bool) (found row, ok bool, err error) {
-	for lo, hi := r.v.pageAt(e.from), r.v.pageAt(e.last)+1; lo < hi; {
+// findRun returns the first run of a queue that passes a test, which all later runs pass too.
+func (r reader) findRun(ctx context.Context, q queueKey, e queueExtent, test func(blockRun) bool) (found blockRun, ok bool, err error) {
+	for lo, hi := r.v.pageAt(e.firstRunAt), r.v.pageAt(e.lastRunAt)+1; lo < hi; {
 		mid := (lo + hi) / 2
-		var rows []row
+		var runs []blockRun
 		next := mid
-		for ; next < hi && len(rows) == 0; next++ { // A page without the queue decides nothing.
-			if rows, err = r.rowsOf(ctx, r.v.pages[next], q, e); err != nil {
+		for ; next < hi && len(runs) == 0; next++ { // A page without the queue decides nothing.
+			if runs, err = r.runsOf(ctx, r.v.pages[next], q, e); err != nil {
 				return found, false, err
 			}
 		}
-		switch i := slices.IndexFunc(rows, test); {
-		case len(rows) == 0:
+		switch i := slices.IndexFunc(runs, test); {
+		case len(runs) == 0:
 			hi = mid
 		case i < 0:
 			lo = next
 		case i > 0:
-			return rows[i], true, nil
+			return runs[i], true, nil
 		default:
-			found, ok, hi = rows[0], true, mid
+			found, ok, hi = runs[0], true, mid
 		}
 	}
 	return found, ok, nil
 }
 
-// position is a queue offset at which a block ends.
-type position struct {
+// blockEnd is a queue offset at which a block ends.
+type blockEnd struct {
 	queue  queueKey
 	offset int64
 }
 
-// trail is how a reader has come to a position: through so many blocks in a row, of which the last has a key.
-type trail struct {
+// readStreak says how many consecutive blocks a consumer has read, and has the cache key of the last one.
+type readStreak struct {
 	blocks int
-	last   key
+	last   cacheKey
 }
 
-// follow notes that a reader is at an offset of a block. One that has just left another block no longer needs that,
-// and gets the next ones fetched ahead.
-func (r reader) follow(q queueKey, offset int64, b block) {
-	from, to := position{q, offset}, position{q, b.end()}
+// trackReadAhead records that a consumer reads a block. If it has just finished the block before, that block is
+// released, and the next ones are fetched ahead.
+func (r reader) trackReadAhead(q queueKey, offset int64, b block) {
+	from, to := blockEnd{q, offset}, blockEnd{q, b.end()}
 	r.mu.Lock()
-	t, entered := r.trails[0][from]
+	t, entered := r.streaks[0][from]
 	if !entered {
-		t, entered = r.trails[1][from]
+		t, entered = r.streaks[1][from]
 	}
-	if len(r.trails[0]) >= maxTrails {
-		r.trails = [2]map[position]trail{{}, r.trails[0]}
+	if len(r.streaks[0]) >= maxStreaks {
+		r.streaks = [2]map[blockEnd]readStreak{{}, r.streaks[0]}
 	}
-	if _, noted := r.trails[0][to]; entered || !noted {
-		r.trails[0][to] = trail{min(t.blocks+1, aheadBlocks), b.key()}
+	if _, noted := r.streaks[0][to]; entered || !noted {
+		r.streaks[0][to] = readStreak{min(t.blocks+1, aheadBlocks), b.key()}
 	}
 	r.mu.Unlock()
 	if entered {
 		r.records.release(t.last)
-		r.records.request(r.fetchOf(b).boxed(), false) // It goes before those that can wait.
+		r.records.request(r.blockFetch(b).boxed(), false) // The current block is fetched before those that are read ahead.
 		r.fetchAhead(q, b, t.blocks)
 	}
 }
 
 // fetchAhead starts the fetches for some blocks after a given one, or for the pages and indexes that list them.
 func (r reader) fetchAhead(q queueKey, after block, blocks int) {
-	ctx, e, room := ended(), r.v.extent(q), int64(aheadBytes)
-	for _, p := range r.v.pages[r.v.pageAt(after.Log.From) : r.v.pageAt(e.last)+1] {
-		rows, err := r.rowsOf(ctx, p, q, e)
-		for _, row := range rows {
+	ctx, e, room := noWaitContext(), r.v.extent(q), int64(aheadBytes)
+	for _, p := range r.v.pages[r.v.pageAt(after.Log.From) : r.v.pageAt(e.lastRunAt)+1] {
+		runs, err := r.runsOf(ctx, p, q, e)
+		for _, row := range runs {
 			if row.end <= after.end() {
 				continue
 			}
@@ -316,7 +316,7 @@ func (r reader) fetchAhead(q queueKey, after block, blocks int) {
 			for _, b := range list {
 				if b.First >= after.end() {
 					blocks, room = blocks-1, room-b.Size
-					if blocks < 0 || room < 0 || r.records.request(r.fetchOf(b).boxed(), true) == nil {
+					if blocks < 0 || room < 0 || r.records.request(r.blockFetch(b).boxed(), true) == nil {
 						return
 					}
 				}

@@ -78,14 +78,14 @@ func TestMoreReadersThanFitAllAdvance(t *testing.T) {
 		var readers sync.WaitGroup
 		var size atomic.Int64
 		for _, q := range queues {
-			readers.Go(func() { size.Add(w.consume(ended(), q, 2, time.Second)) })
+			readers.Go(func() { size.Add(w.consume(noWaitContext(), q, 2, time.Second)) })
 		}
 		pass(10 * time.Second)
 		if used := w.records.size(); used > w.room {
 			t.Errorf("the cache has %d bytes", used)
 		}
 		readers.Wait()
-		if fetched := w.fetched.Load(); fetched > size.Load()*3/2 {
+		if fetched := w.fetchedBytes.Load(); fetched > size.Load()*3/2 {
 			t.Errorf("%d bytes were fetched for %d", fetched, size.Load())
 		}
 	})
@@ -114,7 +114,7 @@ func TestAFrozenFetchIsSharedOutlivesItsCallsAndHoldsUpNoOtherQueue(t *testing.T
 		w.verify(qb)
 		w.bucket.Set(buckettest.None)
 		synctest.Wait()
-		if got, err := w.Read(ended(), "a", 0, 0); err != nil || len(got.Records) == 0 {
+		if got, err := w.Read(noWaitContext(), "a", 0, 0); err != nil || len(got.Records) == 0 {
 			t.Errorf("%d records: %v", len(got.Records), err)
 		}
 	})
@@ -128,16 +128,16 @@ func BenchmarkAStartAfterAYear(b *testing.B) {
 	w.fs, w.folder, w.pageSize = vfs.OS(), b.TempDir(), pageSize
 	w.launch()
 	w.stop()
-	k := &keeper{Catalogue: w.Catalogue, history: w.history, v: &view{sources: make([]Source, 1)}}
-	pages := &appender{keeper: k, next: &view{queues: map[queueKey]int{}}}
+	k := &indexer{Catalogue: w.Catalogue, history: w.history, v: &view{sources: make([]Source, 1)}}
+	pages := &viewBuilder{indexer: k, next: &view{queues: map[queueKey]int{}}}
 	for i, n := range w.names(archive.KindIndex, 0, segments<<30) {
 		s, first := segment{Piece: archive.Piece{Range: n.Range, Object: n}, size: 80_000, packs: 32}, int64(i)*10_000
-		var rows []queueRow
+		var runs []queueRun
 		for j, q := range queues {
-			r := row{n.From + int64(j)<<10, first, first + 10_000, n.Time + int64(j), 1 << 35, 32, 0}
-			rows = append(rows, queueRow{q, r})
+			r := blockRun{n.From + int64(j)<<10, first, first + 10_000, n.Time + int64(j), 1 << 35, 32, 0}
+			runs = append(runs, queueRun{q, r})
 		}
-		s.setRows(rows)
+		s.setRuns(runs)
 		w.must(pages.add([]segment{s}))
 	}
 	w.must(pages.flush())

@@ -41,7 +41,7 @@ const (
 	causeMissing faultCause = iota
 	causeDamaged
 	causeCold
-	// causeRecords comes without a fault. The objects are sound, but some records were damaged before their upload.
+	// causeRecords comes without a fault. The objects are valid, but some records were damaged before their upload.
 	causeRecords
 )
 
@@ -74,16 +74,16 @@ const (
 	grace = 10 * time.Second
 	// quietTime is how long damage that a read has met is shown, and how long a reason is not logged again.
 	quietTime = 10 * time.Minute
-	// fetchShown is how long a reader's failed request is shown. It outlasts the timeout of the reader's next request.
+	// fetchFailureTTL is how long a reader's failed request is shown. It outlasts the timeout of the reader's next request.
 	// If the reader has left, no request shows that the bucket is back.
-	fetchShown = 90 * time.Second
+	fetchFailureTTL = 90 * time.Second
 )
 
 // task is a source of failures. The status shows the first one that has any.
 type task int
 
 const (
-	taskKeep   task = iota // it holds retention, so a fault that stays for months must not hide it
+	taskIndex  task = iota // this task blocks retention, so a lasting fault must not hide its failure
 	taskFault              // what the view has found
 	taskDamage             // a read has met damage
 	taskFetch
@@ -95,24 +95,24 @@ type failure struct {
 	since, last time.Time
 }
 
-func (f failure) shown(t task) bool {
+func (f failure) isShown(t task) bool {
 	if f.err == nil {
 		return false
 	}
 	lasts := f.last.Sub(f.since) >= grace
 	switch t {
-	case taskKeep:
+	case taskIndex:
 		return lasts
 	case taskDamage:
 		return time.Since(f.last) < quietTime
 	case taskFetch:
-		return lasts && time.Since(f.last) < fetchShown
+		return lasts && time.Since(f.last) < fetchFailureTTL
 	default:
 		return true
 	}
 }
 
-// report notes how a task's last step went.
+// report records how a task's last step went.
 func (c *Catalogue) report(t task, err error) {
 	e := errdefs.As(err)
 	if e == nil && err != nil {
@@ -127,9 +127,9 @@ func (c *Catalogue) report(t task, err error) {
 		*f = failure{e, cmp.Or(f.since, time.Now()), time.Now()}
 	}
 	// A lasting failure is logged once.
-	log := f.shown(t) && time.Since(c.logged[e.Reason]) > 2*quietTime
-	if f.shown(t) {
-		c.logged[e.Reason] = time.Now()
+	log := f.isShown(t) && time.Since(c.loggedAt[e.Reason]) > 2*quietTime
+	if f.isShown(t) {
+		c.loggedAt[e.Reason] = time.Now()
 	}
 	c.mu.Unlock()
 	if log {
@@ -138,8 +138,8 @@ func (c *Catalogue) report(t task, err error) {
 	}
 }
 
-// noteFetch takes the result of a reader's request for an object. The keeper finds out why one is missing.
-func (c *Catalogue) noteFetch(ctx context.Context, n archive.Name, err error) {
+// observeFetch takes the result of a reader's request for an object. The indexer finds out why one is missing.
+func (c *Catalogue) observeFetch(ctx context.Context, n archive.Name, err error) {
 	switch {
 	case ctx.Err() != nil:
 	case errors.Is(err, bucket.ErrNoObject):
@@ -160,7 +160,7 @@ func (c *Catalogue) Failure() *storagev1.ArchiveFailure {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for t, f := range c.failures {
-		if f.shown(task(t)) {
+		if f.isShown(task(t)) {
 			return &storagev1.ArchiveFailure{
 				Reason: f.err.Reason, Message: f.err.WithRemedy("").Error(), Remedy: f.err.Remedy,
 				Since: timestamppb.New(f.since),

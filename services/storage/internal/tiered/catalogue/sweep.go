@@ -18,23 +18,23 @@ const (
 	sweepEvery = time.Hour
 	// A mark permits deletions from its second day on, and stays for a day after the last one. These two times leave
 	// six hours for late calls and for clocks that differ.
-	markRipe, markOutlasts = 18 * time.Hour, 12 * time.Hour
+	markerDueAfter, markerOutlasts = 18 * time.Hour, 12 * time.Hour
 )
 
-// scaled returns how long a period of expiry lasts.
+// scaled converts a duration of expiry to real time; see Options.Hour.
 func (o *Options) scaled(d time.Duration) time.Duration {
 	return d / (time.Hour / cmp.Or(o.Hour, time.Hour))
 }
 
-// marked is a pack or an index that a mark names.
-type marked struct {
+// markedObject is a pack or an index that a deletion marker names.
+type markedObject struct {
 	archive.Range
 	id uint64
 }
 
-// readMarks lists the marks, and reads the new ones. One that cannot be read explains nothing.
-func (k *keeper) readMarks(ctx context.Context) error {
-	marks := map[archive.Name][]marked{}
+// readMarkers lists the deletion markers, and reads the new ones. An unreadable marker explains no missing object.
+func (k *indexer) readMarkers(ctx context.Context) error {
+	marks := map[archive.Name][]markedObject{}
 	for _, source := range k.v.sources {
 		var listed []archive.Name
 		err := source.Archive.List(ctx, archive.KindMark, remote.Everything, func(n archive.Name, _ int64) bool {
@@ -46,28 +46,28 @@ func (k *keeper) readMarks(ctx context.Context) error {
 		}
 		for _, mark := range listed {
 			var known bool
-			if marks[mark], known = k.marks[mark]; known {
+			if marks[mark], known = k.markers[mark]; known {
 				continue
 			}
-			body, err := twice(func() ([]byte, error) { return source.Archive.Read(ctx, mark) })
+			body, err := retryIfDamaged(func() ([]byte, error) { return source.Archive.Read(ctx, mark) })
 			if err != nil && !remote.Unreadable(err) {
 				return err
 			}
 			names, _ := object.ParseMark(body)
 			for _, n := range names {
 				if n.Kind == archive.KindPack || n.Kind == archive.KindIndex {
-					marks[mark] = append(marks[mark], marked{n.Range, idOf(n)})
+					marks[mark] = append(marks[mark], markedObject{n.Range, idOf(n)})
 				}
 			}
 		}
 	}
-	k.marks = marks
+	k.markers = marks
 	return nil
 }
 
-func (k *keeper) markedIDs(ctx context.Context) (map[uint64]bool, error) {
-	ids, err := map[uint64]bool{}, k.readMarks(ctx)
-	for _, all := range k.marks {
+func (k *indexer) markedIDs(ctx context.Context) (map[uint64]bool, error) {
+	ids, err := map[uint64]bool{}, k.readMarkers(ctx)
+	for _, all := range k.markers {
 		for _, m := range all {
 			ids[m.id] = true
 		}
@@ -76,8 +76,8 @@ func (k *keeper) markedIDs(ctx context.Context) (map[uint64]bool, error) {
 }
 
 // sweep checks the segments in which a read has missed an object. If it is due, it also checks those that have a fault
-// or a ripe mark, or all of them if marks may have come and gone since the last time.
-func (k *keeper) sweep(ctx context.Context, due bool) (err error) {
+// or a due deletion marker, or all of them if markers may have come and gone since the last time.
+func (k *indexer) sweep(ctx context.Context, due bool) (err error) {
 	began := time.Now()
 	k.mu.Lock()
 	missed := maps.Clone(k.missed)
@@ -90,44 +90,44 @@ func (k *keeper) sweep(ctx context.Context, due bool) (err error) {
 			maps.Copy(k.missed, missed)
 		}
 	}()
-	suspects := map[int][]marked{} // by the position of their page
-	suspect := func(m marked) {
+	suspects := map[int][]markedObject{} // by the position of their page
+	suspect := func(m markedObject) {
 		for i := k.v.pageAt(m.From); i < len(k.v.pages) && k.v.pages[i].From < m.To; i++ {
 			suspects[i] = append(suspects[i], m)
 		}
 	}
 	for r := range missed {
-		suspect(marked{Range: r})
+		suspect(markedObject{Range: r})
 	}
 	if due {
-		if err := k.readMarks(ctx); err != nil {
+		if err := k.readMarkers(ctx); err != nil {
 			return err
 		}
-		if k.unchecked == archive.End && time.Since(k.swept).Abs() > k.o.scaled(markOutlasts) {
-			k.unchecked = 0
+		if k.uncheckedFrom == archive.End && time.Since(k.sweptAt).Abs() > k.o.scaled(markerOutlasts) {
+			k.uncheckedFrom = 0
 		}
-		for mark, all := range k.marks {
-			for i := 0; i < len(all) && time.Since(time.UnixMilli(mark.Time)) >= k.o.scaled(markRipe); i++ {
+		for mark, all := range k.markers {
+			for i := 0; i < len(all) && time.Since(time.UnixMilli(mark.Time)) >= k.o.scaled(markerDueAfter); i++ {
 				suspect(all[i])
 			}
 		}
 	}
 	serial := k.serial
 	for i, p := range k.v.pages {
-		all := due && p.To > k.unchecked
+		all := due && p.To > k.uncheckedFrom
 		if err == nil && (all && p.live || due && p.faulty || len(suspects[i]) > 0) {
 			err = k.sweepPage(ctx, p, missed, func(s *segment) bool {
-				return all || s.fault.Kind != "" || slices.ContainsFunc(suspects[i], func(m marked) bool {
-					return m.Range == s.Object.Range && !slices.Contains(s.gone, m.id)
+				return all || s.fault.Kind != "" || slices.ContainsFunc(suspects[i], func(m markedObject) bool {
+					return m.Range == s.Object.Range && !slices.Contains(s.expiredPacks, m.id)
 				})
 			})
 		}
 		if err == nil && all {
-			k.unchecked = p.To
+			k.uncheckedFrom = p.To
 		}
 	}
 	if k.serial != serial {
-		err = errors.Join(err, k.loadSwept(ctx))
+		err = errors.Join(err, k.reloadAfterSweep(ctx))
 	}
 	if due && err == nil {
 		k.setSwept(began)
@@ -136,10 +136,10 @@ func (k *keeper) sweep(ctx context.Context, due bool) (err error) {
 }
 
 // sweepPage lists the packs of the suspect segments, and writes the page anew if one of them has changed.
-func (k *keeper) sweepPage(
+func (k *indexer) sweepPage(
 	ctx context.Context, p page, missed map[archive.Range]bool, suspect func(*segment) bool,
 ) error {
-	segments, err := k.segments(p)
+	segments, err := k.readSegments(p)
 	if err != nil {
 		return err
 	}
@@ -148,14 +148,14 @@ func (k *keeper) sweepPage(
 		some := slices.DeleteFunc(slices.Clone(segments), func(s segment) bool {
 			return !s.Overlaps(source.Range) || !suspect(&s) || !s.live() && !missed[s.Object.Range]
 		})
-		c, err := k.newCheck(ctx, source, some)
+		c, err := k.newChecker(ctx, source, some)
 		if err != nil {
 			return err
 		}
 		some = slices.DeleteFunc(some, func(s segment) bool {
-			return s.fault.Kind == "" && !missed[s.Object.Range] && s.packs == int64(len(c.listed[family(s.Object)]))
+			return s.fault.Kind == "" && !missed[s.Object.Range] && s.packs == int64(len(c.listedPacks[segmentName(s.Object)]))
 		})
-		if err := c.all(ctx, some); err != nil {
+		if err := c.describeAll(ctx, some); err != nil {
 			return err
 		}
 		for _, s := range some {
@@ -165,11 +165,11 @@ func (k *keeper) sweepPage(
 	if bytes.Equal(before, p.encode(segments)) {
 		return nil
 	}
-	return k.write(&p, segments)
+	return k.writePage(&p, segments)
 }
 
-// loadSwept makes the view from the changed pages, and then drops those at the beginning that have expired.
-func (k *keeper) loadSwept(ctx context.Context) error {
+// reloadAfterSweep makes the view from the changed pages, and then drops those at the beginning that have expired.
+func (k *indexer) reloadAfterSweep(ctx context.Context) error {
 	if err := k.load(ctx, archive.End); err != nil {
 		k.reload.Store(true)
 		return err
@@ -181,9 +181,9 @@ func (k *keeper) loadSwept(ctx context.Context) error {
 	}
 	v := k.v.clone()
 	v.pages = v.pages[first:]
-	segments, err := k.segments(v.pages[0])
+	segments, err := k.readSegments(v.pages[0])
 	if v.pages[0].From = 0; err == nil {
-		err = k.write(&v.pages[0], segments)
+		err = k.writePage(&v.pages[0], segments)
 	}
 	if err == nil {
 		k.commit(v)

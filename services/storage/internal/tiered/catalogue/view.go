@@ -13,35 +13,35 @@ import (
 // view is the catalogue at one moment. It does not change once it is published, except for epoch.
 type view struct {
 	pages []page
-	// queues has the position of each queue's extent, so that loading a row takes only one lookup.
+	// queues has the position of each queue's extent, so that loading a run takes only one lookup.
 	queues  map[queueKey]int
-	extents []extent
+	extents []queueExtent
 	// sources follow each other, and the last one is the group's own archive. They are nil until the bucket has answered.
 	sources []Source
-	// fault is the first one among the segments. A segment whose index has never been read may have any message:
-	// unreadFrom has the first offsets of these segments, and unread the fault of one.
-	fault, unread *errdefs.Error
-	unreadFrom    []int64
+	// fault is the first fault among the segments. A segment whose index has never been read may have any message:
+	// unreadFrom has the first offsets of these segments, and unreadErr the fault of one.
+	fault, unreadErr *errdefs.Error
+	unreadFrom       []int64
 	// missing says that one of the faults is a missing object, or a damaged one, which may be a file that is being
 	// copied.
 	missing bool
-	// mendable says that a segment has damaged records, so that a master may upload it again.
-	mendable bool
+	// repairable says that a segment has damaged records, so that a master may upload it again.
+	repairable bool
 	// epoch is the id of the last epoch of a history that the pages are known to fit.
 	epoch atomic.Uint64
 }
 
-// extent is what the archive has of a queue since that last began again.
-type extent struct {
+// queueExtent is what the archive has of a queue since the queue last restarted at offset 0.
+type queueExtent struct {
 	// first is the lowest queue offset that has not expired, and end follows the highest one.
 	first, end int64
-	// from and last are the log offsets of the rows that have these two.
-	from, last int64
-	live       bool
+	// firstRunAt and lastRunAt are the log offsets of the queue's first unexpired run and of its last run.
+	firstRunAt, lastRunAt int64
+	live                  bool
 }
 
-// reach returns the offset up to which the view knows the log.
-func (v *view) reach() int64 {
+// indexedEnd returns the offset up to which the view knows the log.
+func (v *view) indexedEnd() int64 {
 	if len(v.pages) == 0 {
 		return 0
 	}
@@ -60,15 +60,15 @@ func (v *view) sourceAt(offset int64) Source {
 func (v *view) clone() *view {
 	return &view{
 		pages: slices.Clone(v.pages), queues: maps.Clone(v.queues), extents: slices.Clone(v.extents),
-		sources: v.sources, missing: v.missing, mendable: v.mendable,
-		fault: v.fault, unread: v.unread, unreadFrom: slices.Clone(v.unreadFrom),
+		sources: v.sources, missing: v.missing, repairable: v.repairable,
+		fault: v.fault, unreadErr: v.unreadErr, unreadFrom: slices.Clone(v.unreadFrom),
 	}
 }
 
-// learn takes in the next segment of the log, which lies in a page.
-func (v *view) learn(p *page, s *segment) {
+// addSegment adds the next segment of the log, which lies in a page, to the view.
+func (v *view) addSegment(p *page, s *segment) {
 	if s.cause == causeRecords {
-		p.faulty, v.mendable = true, true
+		p.faulty, v.repairable = true, true
 	}
 	if s.fault.Kind != "" {
 		err := faultOf(s.fault, s.cause)
@@ -76,35 +76,35 @@ func (v *view) learn(p *page, s *segment) {
 			v.fault = err
 		}
 		v.missing = v.missing || s.cause != causeCold
-		if len(s.rows) == 0 {
-			v.unread, v.unreadFrom = err, append(v.unreadFrom, s.From)
+		if len(s.runs) == 0 {
+			v.unreadErr, v.unreadFrom = err, append(v.unreadFrom, s.From)
 		}
 	}
-	s.eachRow(func(q queueKey, r row) {
+	s.eachRun(func(q queueKey, r blockRun) {
 		i, known := v.queues[q]
 		if !known {
-			i, v.extents = len(v.extents), append(v.extents, extent{})
+			i, v.extents = len(v.extents), append(v.extents, queueExtent{})
 			v.queues[q] = i
 		}
 		e := &v.extents[i]
-		if !e.live || r.first < e.end { // An offset that goes back leaves the earlier messages to a deleted topic.
-			e.first, e.from, e.live = r.first, r.at, r.blocks > 0
+		if !e.live || r.first < e.end { // If the offset goes back, the earlier messages are of a deleted topic.
+			e.first, e.firstRunAt, e.live = r.first, r.logOffset, r.blocks > 0
 		}
-		e.end, e.last, p.live = r.end, r.at, p.live || r.blocks > 0
+		e.end, e.lastRunAt, p.live = r.end, r.logOffset, p.live || r.blocks > 0
 	})
 }
 
-// doubt returns an error if a range of the log has a segment of which the view knows nothing.
-func (v *view) doubt(r archive.Range) error {
+// checkIndexed returns an error if a range of the log has a segment of which the view knows nothing.
+func (v *view) checkIndexed(r archive.Range) error {
 	if i, _ := slices.BinarySearch(v.unreadFrom, r.From); i < len(v.unreadFrom) && v.unreadFrom[i] < r.To {
-		return v.unread
+		return v.unreadErr
 	}
 	return nil
 }
 
-func (v *view) extent(q queueKey) extent {
+func (v *view) extent(q queueKey) queueExtent {
 	if i, known := v.queues[q]; known {
 		return v.extents[i]
 	}
-	return extent{}
+	return queueExtent{}
 }

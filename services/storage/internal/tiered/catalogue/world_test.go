@@ -271,7 +271,7 @@ func (w *world) each(f func(*message)) {
 // remove removes the local files below an offset as retention does, which asks the catalogue first.
 func (w *world) remove(offset int64) *world {
 	w.t.Helper()
-	if got := w.Reach(offset); got != offset {
+	if got := w.AwaitIndexed(offset); got != offset {
 		w.t.Fatalf("the catalogue reaches %d of %d: %v", got, offset, w.failures)
 	}
 	w.change(func() { w.first = offset })

@@ -18,53 +18,53 @@ import (
 var errDrillOnlyReads = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_READ_ONLY",
 	"a drill does not change the archive").WithRemedy("run the command for the live broker group")
 
-// openPast reads the note of the log's archived past, which every node keeps, with or without archive.url.
-func (a *app) openPast() (err error) {
+// openArchivedRange reads the note of the log's archived past, which every node keeps, with or without archive.url.
+func (a *app) openArchivedRange() (err error) {
 	c := a.cfg
 	o := archivedrange.Options{FS: a.fs, Root: c.StorePathRootDir, Log: readingNode{a}, Logger: a.env.Logger}
 	if c.Archive.URL != "" {
 		o.URL = bucket.Config{URL: c.Archive.URL}.Portable()
 	}
-	if a.past, err = archivedrange.Open(o); err != nil {
+	if a.archivedRange, err = archivedrange.Open(o); err != nil {
 		return err
 	}
-	if a.past.Note() == nil {
-		a.inferPast()
+	if a.archivedRange.Current() == nil {
+		a.inferArchivedRange()
 	}
-	a.peers.Past = &rpc.PastCarrier{Notes: a.past, LacksArchive: c.Archive.URL == ""}
-	if noted := a.past.Note().GetUrl(); noted != "" && noted != o.URL {
+	a.peers.ArchivedRange = &rpc.ArchivedRangeCarrier{Tracker: a.archivedRange, LacksArchive: c.Archive.URL == ""}
+	if noted := a.archivedRange.Current().GetUrl(); noted != "" && noted != o.URL {
 		a.env.Logger.Warn("archive.url differs from the address at which the log was archived; "+
 			"consumers wait for any archived message that this node cannot find", "url", o.URL, "noted_url", noted)
 	}
 	if c.Archive.URL != "" {
 		return nil
 	}
-	a.store.SetArchive(archivedrange.Unreachable{Keeper: a.past})
+	a.store.SetArchive(archivedrange.UnconfiguredArchive{Tracker: a.archivedRange})
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "archive"))
 	set.Gauges("storage.archive.failing", "{node}", "1 while something is wrong with the archive; Status says what.",
 		func(observe instrument.Observe) {
-			if a.pastFailure() != nil {
+			if a.missingArchiveFailure() != nil {
 				observe(1)
 			}
 		})
 	return set.Err()
 }
 
-// inferPast makes the note for a folder of release 5. That release gave an archive up by a start without archive.url,
+// inferArchivedRange makes the note for a folder of release 5. That release gave an archive up by a start without archive.url,
 // and from then on removed files that its catalogue did not reach.
-func (a *app) inferPast() {
+func (a *app) inferArchivedRange() {
 	root := a.cfg.StorePathRootDir
 	url, err := durable.ReadFile(a.fs, filepath.Join(root, archiveNote))
 	if err != nil {
 		return
 	}
-	reach := catalogue.SavedReach(a.fs, filepath.Join(root, catalogueFolder))
+	reach := catalogue.SavedIndexedEnd(a.fs, filepath.Join(root, catalogueFolder))
 	if a.cfg.Archive.URL == "" && !a.lastMasterHasArchived(reach) {
-		a.past.GiveUp()
+		a.archivedRange.GiveUp()
 		a.env.Logger.Warn("an earlier release has archived this log, and the archive counts as turned off",
 			"url", string(url), "remedy", "if that is a mistake, set archive.url and restart the node")
 	} else if reach >= a.log.FirstOffset() {
-		a.past.Assume(bucket.Config{URL: string(url)}.Portable(), reach)
+		a.archivedRange.AssumeArchived(bucket.Config{URL: string(url)}.Portable(), reach)
 	}
 }
 
@@ -74,41 +74,41 @@ func (a *app) lastMasterHasArchived(reach int64) bool {
 	return a.cfg.HA.Failover && reach >= a.log.FirstOffset() && reach > a.role.State().Lineage.Epochs.Last().Start
 }
 
-// pastFailure is nil unless the node needs an archive.url for its older messages.
-func (a *app) pastFailure() *storagev1.ArchiveFailure {
+// missingArchiveFailure is nil unless the node needs an archive.url for its older messages.
+func (a *app) missingArchiveFailure() *storagev1.ArchiveFailure {
 	if a.cfg.Archive.URL != "" {
 		return nil
 	}
-	return archivedrange.Unreachable{Keeper: a.past}.Failure()
+	return archivedrange.UnconfiguredArchive{Tracker: a.archivedRange}.Failure()
 }
 
-// doubtedPast is archiver.Past.
-type doubtedPast struct {
-	*archivedrange.Keeper
+// rangeAndCatalogue is archiver.Past.
+type rangeAndCatalogue struct {
+	*archivedrange.Tracker
 
 	catalogue *catalogue.Catalogue
 }
 
-func (p doubtedPast) Doubt() { p.catalogue.Doubt() }
+func (p rangeAndCatalogue) Recheck() { p.catalogue.Recheck() }
 
-// giveUpPast answers GiveUpArchivedPast.
-func (a *app) giveUpPast(ctx context.Context, validateOnly bool) (*storagev1.GiveUpArchivedPastResponse, error) {
+// giveUpArchive answers GiveUpArchivedPast.
+func (a *app) giveUpArchive(ctx context.Context, validateOnly bool) (*storagev1.GiveUpArchivedPastResponse, error) {
 	if err := a.role.CheckWritable(); err != nil {
 		return nil, err
 	}
 	if a.archiver != nil {
 		return a.giveUpMissing(ctx, validateOnly)
 	}
-	out := &storagev1.GiveUpArchivedPastResponse{AbandonedUrl: a.past.Note().GetUrl()}
-	if older, exists := a.past.Older(); exists {
+	out := &storagev1.GiveUpArchivedPastResponse{AbandonedUrl: a.archivedRange.Current().GetUrl()}
+	if older, exists := a.archivedRange.BeforeLocalLog(); exists {
 		out.LogBytes = older.To - older.From
 	}
 	if validateOnly || out.GetAbandonedUrl() == "" {
 		return out, nil
 	}
-	a.past.GiveUp()
+	a.archivedRange.GiveUp()
 	a.env.Logger.WarnContext(ctx, "an operator has given the archive up", "url", out.GetAbandonedUrl())
-	return out, a.past.Save(ctx)
+	return out, a.archivedRange.Save(ctx)
 }
 
 func (a *app) giveUpMissing(ctx context.Context, validateOnly bool) (*storagev1.GiveUpArchivedPastResponse, error) {
@@ -128,6 +128,6 @@ func (a *app) giveUpMissing(ctx context.Context, validateOnly bool) (*storagev1.
 	}
 	a.env.Logger.WarnContext(ctx, "an operator has given up what the archive lacks",
 		"from", missing[0].From, "to", missing[len(missing)-1].To, "bytes", out.GetLogBytes())
-	a.catalogue.Doubt() // The catalogue takes the new gaps in.
+	a.catalogue.Recheck() // The catalogue takes the new gaps in.
 	return out, nil
 }

@@ -12,22 +12,22 @@ import (
 var errNotBegun = errdefs.New(errdefs.Unavailable, "ARCHIVE_NOT_BEGUN", "this node has not written to the archive yet").
 	WithRemedy("repeat the command; `tandemctl status` says what keeps the master from its archive")
 
-// Past is what a node remembers of its archive, wherever archive.url points now. No method waits.
-type Past interface {
+// RangeTracker is what a node remembers of its archive, wherever archive.url points now. No method waits.
+type RangeTracker interface {
 	// Archived returns the range of the log that the archive has had.
 	Archived() archive.Range
-	// Extend notes that the master of an epoch has seen a range in the archive.
+	// Extend records that the master of an epoch has seen a range in the archive.
 	Extend(epoch epochs.Key, seen archive.Range)
-	// Doubt says that the bucket has none of the earlier epochs, so it may have lost older messages too.
-	Doubt()
+	// Recheck says that the bucket has none of the earlier epochs, so it may have lost older messages too.
+	Recheck()
 }
 
-// measure updates the progress, and with it the node's note of its past. The caller holds the lock.
-func (s *session) measure(k *knowledge, l archive.Log) {
+// updateProgress measures the progress, and extends the node's archived range. The caller holds the lock.
+func (s *session) updateProgress(k *inventory, l archive.Log) {
 	p := &s.progress
 	p.measure(k, l)
-	if s.o.Past != nil && p.measured && k.began() != 0 && p.packed >= l.First {
-		s.o.Past.Extend(s.epoch, archive.Range{From: min(p.start, p.packed), To: p.packed})
+	if s.o.ArchivedRange != nil && p.measured && k.archiveStartTime() != 0 && p.segmentsEnd >= l.First {
+		s.o.ArchivedRange.Extend(s.epoch, archive.Range{From: min(p.start, p.segmentsEnd), To: p.segmentsEnd})
 	}
 }
 
@@ -35,12 +35,12 @@ func (s *session) measure(k *knowledge, l archive.Log) {
 // time at which the archive began, as an operator's decision needs no alert.
 func (a *Archiver) GiveUp(ctx context.Context, missing []archive.Range) error {
 	s := a.session.Load()
-	if s == nil || !s.master() {
+	if s == nil || !s.isMaster() {
 		return errNotBegun
 	}
 	var history epochs.History
 	var began int64
-	err := s.look(func(k *knowledge, l archive.Log) { history, began = l.History, k.began() })
+	err := s.withInventory(func(k *inventory, l archive.Log) { history, began = l.History, k.archiveStartTime() })
 	if err != nil || began == 0 {
 		return errNotBegun
 	}
@@ -68,7 +68,7 @@ func (a *Archiver) HasExpired(storeTime int64) bool {
 }
 
 // hasMessages reports whether a master has archived more than tails.
-func (k *knowledge) hasMessages() bool {
+func (k *inventory) hasMessages() bool {
 	return k.Had.From < k.Had.To || slices.ContainsFunc(k.Names, func(n archive.Name) bool {
 		return n.Kind == archive.KindPoint || n.Kind == archive.KindIndex
 	})

@@ -20,26 +20,26 @@ import (
 // sweptFile has the time of the last sweep, in Unix milliseconds.
 const sweptFile = "swept"
 
-// keeper is the goroutine that makes the views.
-type keeper struct {
+// indexer is the goroutine that builds the pages and publishes the views.
+type indexer struct {
 	*Catalogue
-	v       *view // the published one
+	v       *view // the published view
 	history epochs.History
 	serial  uint64
-	// marks has what the marks in the sources say about segments.
-	marks map[archive.Name][]marked
-	// swept is when the last complete sweep began. The pages beyond unchecked may have missed a mark.
-	swept     time.Time
-	unchecked int64
-	// missingSince and nextLook are zero unless objects are missing.
-	missingSince, nextLook time.Time
-	// failed says that the last step has failed. An operator may then copy a parent, or give it up.
-	failed bool
+	// markers has the packs and indexes that each deletion marker of the sources names.
+	markers map[archive.Name][]markedObject
+	// sweptAt is when the last complete sweep began. The pages beyond uncheckedFrom may have missed a deletion marker.
+	sweptAt       time.Time
+	uncheckedFrom int64
+	// missingSince and nextSearch are zero unless objects are missing.
+	missingSince, nextSearch time.Time
+	// lastStepFailed makes the next step find the sources again, as an operator may have copied a parent archive.
+	lastStepFailed bool
 	// expected has no ranges unless the archive is being moved.
-	expected expectation
+	expected expectedRanges
 }
 
-func (k *keeper) run(ctx context.Context) {
+func (k *indexer) run(ctx context.Context) {
 	retry := backoff.Backoff{Min: 100 * time.Millisecond, Max: 30 * time.Second}
 	var failing time.Time
 	for ctx.Err() == nil {
@@ -48,29 +48,29 @@ func (k *keeper) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		k.report(taskKeep, err)
-		k.failed = err != nil && !errors.Is(err, ErrBehind)
-		k.planLook(began)
-		pause, wake := retry.Next(), k.urge
+		k.report(taskIndex, err)
+		k.lastStepFailed = err != nil && !errors.Is(err, ErrBehind)
+		k.scheduleSearch(began)
+		pause, wake := retry.Next(), k.wakeUrgently
 		switch {
 		case err == nil:
 			retry.Reset()
 			pause, wake, failing = quietTime, k.wake, time.Time{}
 		case failing.IsZero():
 			failing = time.Now()
-		case errors.Is(err, ErrBehind): // It can last for ever, and an idle group has to get quiet.
+		case errors.Is(err, ErrBehind): // This can last for ever, so requests must become rare.
 			pause = max(pause, min(time.Since(failing)/2, quietTime))
 		}
 		if err != nil && !backoff.Sleep(ctx, min(pause, time.Second)) {
 			return
 		}
-		if pause -= time.Second; !k.nextLook.IsZero() {
-			pause = min(pause, time.Until(k.nextLook))
+		if pause -= time.Second; !k.nextSearch.IsZero() {
+			pause = min(pause, time.Until(k.nextSearch))
 		}
 		timer := time.NewTimer(pause)
 		select {
-		case answer := <-k.surveys:
-			answer <- k.survey(ctx)
+		case answer := <-k.reportRequests:
+			answer <- k.findMissing(ctx)
 		case <-timer.C:
 		case <-wake:
 		case <-ctx.Done():
@@ -80,7 +80,7 @@ func (k *keeper) run(ctx context.Context) {
 }
 
 // step does what is due. It makes no request if nothing is.
-func (k *keeper) step(ctx context.Context) error {
+func (k *indexer) step(ctx context.Context) error {
 	target := k.o.Node.First()
 	k.history = k.o.Node.History()
 	if w := k.wanted.Load(); w != nil && w.epoch == k.history.Last().ID {
@@ -91,7 +91,7 @@ func (k *keeper) step(ctx context.Context) error {
 	} else if len(k.history) == 0 {
 		return ErrBehind
 	}
-	if k.reload.Swap(false) || k.v == nil || !k.fits(k.v) {
+	if k.reload.Swap(false) || k.v == nil || !k.matchesHistory(k.v) {
 		if err := k.load(ctx, archive.End); err != nil {
 			k.reload.Store(true)
 			return err
@@ -100,18 +100,18 @@ func (k *keeper) step(ctx context.Context) error {
 	due := k.sweepIsDue()
 	known := k.v.sources != nil && k.v.sources[len(k.v.sources)-1].Log.ID == k.history[0].ID
 	var refresh error // The known sources stay in use, so that a parent which fails does not hold retention.
-	if due || !known || k.failed {
+	if due || !known || k.lastStepFailed {
 		if refresh = k.findSources(ctx); refresh != nil && !known {
 			return refresh
 		}
 	}
 	if due && refresh == nil {
-		if err := k.reconsider(ctx); err != nil {
+		if err := k.dropOutdatedPages(ctx); err != nil {
 			return err
 		}
 	}
 	var behind error
-	for behind == nil && k.v.reach() < target {
+	for behind == nil && k.v.indexedEnd() < target {
 		behind = k.extend(ctx, target)
 	}
 	if behind != nil && !errors.Is(behind, ErrBehind) {
@@ -120,26 +120,26 @@ func (k *keeper) step(ctx context.Context) error {
 	if err := k.sweep(ctx, due && refresh == nil); err != nil {
 		return err
 	}
-	k.endExpectation()
+	k.dropExpectedRanges()
 	return cmp.Or(refresh, behind)
 }
 
 // sweepIsDue reports whether the pages are to be compared with the bucket now.
-func (k *keeper) sweepIsDue() bool {
-	if k.doubted.Swap(false) {
-		k.unchecked = 0
+func (k *indexer) sweepIsDue() bool {
+	if k.recheckAll.Swap(false) {
+		k.uncheckedFrom = 0
 	}
 	pause := k.o.scaled(sweepEvery)
-	if k.v.fault != nil || k.v.mendable {
+	if k.v.fault != nil || k.v.repairable {
 		pause = quietTime / 2
 	}
-	return len(k.v.pages) > 0 && (time.Since(k.swept).Abs() >= pause || k.unchecked != archive.End ||
-		k.v.missing && !time.Now().Before(k.nextLook))
+	return len(k.v.pages) > 0 && (time.Since(k.sweptAt).Abs() >= pause || k.uncheckedFrom != archive.End ||
+		k.v.missing && !time.Now().Before(k.nextSearch))
 }
 
-// load makes the view from the newest pages that follow each other, as far as they are sound, fit the history and begin
+// load makes the view from the newest pages that follow each other, as far as they are valid, fit the history and begin
 // below an offset.
-func (k *keeper) load(ctx context.Context, below int64) error {
+func (k *indexer) load(ctx context.Context, below int64) error {
 	files, err := k.o.FS.ReadDir(k.o.Folder)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return errDisk.Wrap(err)
@@ -150,14 +150,14 @@ func (k *keeper) load(ctx context.Context, below int64) error {
 			newest[p.From], k.serial = p, max(k.serial, p.serial)
 		}
 	}
-	if err := k.loadExpectation(newest); err != nil {
+	if err := k.loadExpectedRanges(newest); err != nil {
 		return err
 	}
 	v := &view{queues: map[queueKey]int{}}
 	if k.v != nil {
 		v.sources = k.v.sources
 	}
-	for p, ok := newest[0]; ok && p.From < below && ctx.Err() == nil; p, ok = newest[v.reach()] {
+	for p, ok := newest[0]; ok && p.From < below && ctx.Err() == nil; p, ok = newest[v.indexedEnd()] {
 		p, segments, err := k.readPage(p)
 		if vfs.IsScarce(err) {
 			return errDisk.Wrap(err)
@@ -167,14 +167,14 @@ func (k *keeper) load(ctx context.Context, below int64) error {
 			break
 		}
 		for i := range segments {
-			v.learn(&p, &segments[i])
+			v.addSegment(&p, &segments[i])
 		}
 		v.pages = append(v.pages, p)
 	}
 	if k.v == nil {
 		text, _ := durable.ReadFile(k.o.FS, filepath.Join(k.o.Folder, sweptFile)) // Without it, all pages are checked.
 		ms, _ := strconv.ParseInt(string(text), 10, 64)
-		k.swept = time.UnixMilli(ms)
+		k.sweptAt = time.UnixMilli(ms)
 	}
 	if ctx.Err() == nil {
 		k.commit(v)
@@ -183,7 +183,7 @@ func (k *keeper) load(ctx context.Context, below int64) error {
 }
 
 // commit publishes a view, and removes the files that it does not need.
-func (k *keeper) commit(v *view) {
+func (k *indexer) commit(v *view) {
 	if k.v = v; v.fault == nil {
 		k.report(taskFault, nil)
 	} else {
@@ -203,13 +203,13 @@ func (k *keeper) commit(v *view) {
 }
 
 // findSources drops all pages if they were made for other parents.
-func (k *keeper) findSources(ctx context.Context) error {
+func (k *indexer) findSources(ctx context.Context) error {
 	sources, err := k.o.Sources(ctx, k.history[0].ID)
 	if err != nil {
 		return err
 	}
 	v := k.v.clone()
-	if len(v.pages) > 0 && v.pages[0].parents != parentsOf(sources) {
+	if len(v.pages) > 0 && v.pages[0].parents != parentsFingerprint(sources) {
 		v = &view{queues: map[queueKey]int{}}
 	}
 	v.sources = sources
@@ -217,23 +217,23 @@ func (k *keeper) findSources(ctx context.Context) error {
 	return nil
 }
 
-func parentsOf(sources []Source) (sum uint64) {
+func parentsFingerprint(sources []Source) (sum uint64) {
 	for _, s := range sources[:len(sources)-1] {
 		sum ^= fingerprint(fmt.Sprint(s.Log, s.Range), s.History, s.To)
 	}
 	return sum
 }
 
-// write makes a new version of a page, which counts from the next load on.
-func (k *keeper) write(p *page, segments []segment) error {
+// writePage makes a new version of a page, which counts from the next load on.
+func (k *indexer) writePage(p *page, segments []segment) error {
 	k.serial++
-	p.serial, p.history, p.parents = k.serial, fingerprint(k.o.URL, k.history, p.To), parentsOf(k.v.sources)
+	p.serial, p.history, p.parents = k.serial, fingerprint(k.o.URL, k.history, p.To), parentsFingerprint(k.v.sources)
 	data := p.encode(segments)
 	p.size = int64(len(data))
 	return k.writeFile(p.name(), data)
 }
 
-func (k *keeper) writeFile(name string, data []byte) error {
+func (k *indexer) writeFile(name string, data []byte) error {
 	err := durable.MkdirAll(k.o.FS, k.o.Folder)
 	if err == nil {
 		err = durable.WriteFile(k.o.FS, filepath.Join(k.o.Folder, name), data)
@@ -244,8 +244,8 @@ func (k *keeper) writeFile(name string, data []byte) error {
 	return nil
 }
 
-// segments reads a page of the view.
-func (k *keeper) segments(p page) ([]segment, error) {
+// readSegments reads a page of the view.
+func (k *indexer) readSegments(p page) ([]segment, error) {
 	_, segments, err := k.readPage(p)
 	if err != nil {
 		k.reload.Store(true)
@@ -254,8 +254,8 @@ func (k *keeper) segments(p page) ([]segment, error) {
 	return segments, nil
 }
 
-func (k *keeper) setSwept(at time.Time) {
-	k.swept, k.unchecked = at, archive.End
+func (k *indexer) setSwept(at time.Time) {
+	k.sweptAt, k.uncheckedFrom = at, archive.End
 	// An older time only makes the next start check more.
 	_ = k.writeFile(sweptFile, strconv.AppendInt(nil, at.UnixMilli(), 10))
 }

@@ -16,33 +16,33 @@ import (
 )
 
 // This file keeps damaged records out of the archive. An upload takes them from earlier uploads or from other nodes. If
-// no sound copy can be found, the upload goes on, as the rest of the log needs it. Its range is then a doubt, and the
+// no valid copy can be found, the upload goes on, as the rest of the log needs it. Its range is then suspect, and the
 // master uploads the objects again as soon as it has better bytes.
 
 const (
-	// maxDoubts bounds the ranges that wait. Beyond it, the next master finds the damaged ones in the indexes.
-	maxDoubts = 1 << 17
-	// longestMendPause is the longest time between two searches for a sound copy.
-	longestMendPause = 10 * time.Minute
+	// maxSuspectRanges bounds the ranges that wait for a repair. The next master finds further ones in the indexes.
+	maxSuspectRanges = 1 << 17
+	// maxRepairPause is the longest time between two searches for a valid copy.
+	maxRepairPause = 10 * time.Minute
 )
 
-// doubts are ranges of the log in which the archive may have wrong bytes. Each lies in one file, and divides no sound
-// record.
-type doubts struct {
+// suspectRanges are ranges of the log in which the archive may have wrong bytes. Each lies in one file, and divides no
+// sound record.
+type suspectRanges struct {
 	mu     sync.Mutex
 	ranges []archive.Range
 	urgent bool // a repair has added a range
 }
 
-func (d *doubts) add(urgent bool, ranges ...archive.Range) {
+func (d *suspectRanges) add(urgent bool, ranges ...archive.Range) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.ranges = append(d.ranges, ranges[:min(len(ranges), maxDoubts-len(d.ranges))]...)
+	d.ranges = append(d.ranges, ranges[:min(len(ranges), maxSuspectRanges-len(d.ranges))]...)
 	d.urgent = d.urgent || urgent
 }
 
 // take removes and returns all ranges, if they are due or urgent.
-func (d *doubts) take(due bool) (ranges []archive.Range) {
+func (d *suspectRanges) take(due bool) (ranges []archive.Range) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if due || d.urgent {
@@ -57,21 +57,21 @@ func (d *doubts) take(due bool) (ranges []archive.Range) {
 // Repaired says that complete records within one file of the log have been repaired. The master then compares the
 // archive with them, and uploads again what differs. The call does not wait.
 func (a *Archiver) Repaired(from, to int64) {
-	a.doubts.add(true, archive.Range{From: from, To: to})
+	a.suspects.add(true, archive.Range{From: from, To: to})
 	if s := a.session.Load(); s != nil {
 		s.wakePack.Send()
 	}
 }
 
 // Mend implements [object.Mender].
-func (r *reader) Mend(local object.Stretch) error {
+func (r *logReader) Mend(local object.Stretch) error {
 	damage := local.Damage()
 	if len(damage) == 0 {
 		return nil
 	}
 	for _, d := range damage {
-		if r.o.Suspect != nil {
-			r.o.Suspect(d.From)
+		if r.o.OnDamage != nil {
+			r.o.OnDamage(d.From)
 		}
 	}
 	uploaded, err := r.uploadsOf(r.ctx, local.Range())
@@ -81,15 +81,15 @@ func (r *reader) Mend(local object.Stretch) error {
 	if err != nil || len(damage) == 0 {
 		return err
 	}
-	if from := damage[0].From; r.o.Copies != nil {
-		for _, data := range r.o.Copies(r.ctx, from, damage[len(damage)-1].To) {
+	if from := damage[0].From; r.o.PeerCopies != nil {
+		for _, data := range r.o.PeerCopies(r.ctx, from, damage[len(damage)-1].To) {
 			local.Take(object.Stretch{From: from, Data: data}, damage...)
 		}
 	}
 	if r.written.Err() != nil { // The copies may be of the history that has replaced this one.
-		return errChanged
+		return errLogChanged
 	}
-	r.doubts.add(false, local.Damage()...)
+	r.suspects.add(false, local.Damage()...)
 	return nil
 }
 
@@ -97,7 +97,7 @@ func (r *reader) Mend(local object.Stretch) error {
 func (s *session) uploadsOf(ctx context.Context, r archive.Range) (archive.Cover, error) {
 	var names []archive.Name
 	var log archive.Log
-	err := s.look(func(_ *knowledge, l archive.Log) { log = l })
+	err := s.withInventory(func(_ *inventory, l archive.Log) { log = l })
 	for _, kind := range []archive.Kind{archive.KindTail, archive.KindIndex} {
 		if err != nil {
 			return nil, err
@@ -112,30 +112,30 @@ func (s *session) uploadsOf(ctx context.Context, r archive.Range) (archive.Cover
 	return archive.CoverOf(log.History, names, archive.KindTail, archive.KindIndex), err
 }
 
-// mending is the state of the packer's work on the doubts. No other task does that work, so that no segment with the
-// old bytes is under way meanwhile.
-type mending struct {
-	inherited bool // the indexes of earlier masters have been searched for damage
-	pause     time.Duration
-	notBefore time.Time
+// repairState is the state of the segmentWriter's repairs. No other task repairs, so no segment with the old bytes is
+// being uploaded meanwhile.
+type repairState struct {
+	indexesSearched bool // the indexes of earlier masters have been searched for damage
+	pause           time.Duration
+	notBefore       time.Time
 }
 
-// mendArchive settles the doubts that are due. Its failures hold up no other upload.
-func (p *packer) mendArchive(ctx context.Context) {
-	m := &p.mending
+// repairArchive repairs the suspect ranges that are due. Its failures hold up no other upload.
+func (p *segmentWriter) repairArchive(ctx context.Context) {
+	m := &p.repairs
 	var ready bool
 	var log archive.Log
-	_ = p.look(func(k *knowledge, l archive.Log) { // After the end of the session, the doubts wait for the next one.
-		log, ready = l, k.began() != 0 && l.Readable >= l.History.Last().Start
+	_ = p.withInventory(func(k *inventory, l archive.Log) { // If the session has ended, the next one repairs.
+		log, ready = l, k.archiveStartTime() != 0 && l.Readable >= l.History.Last().Start
 	})
-	if !ready || p.last {
+	if !ready || p.stopping {
 		return
 	}
-	if !m.inherited {
-		m.inherited = true
-		p.inheritDoubts(ctx)
+	if !m.indexesSearched {
+		m.indexesSearched = true
+		p.findSuspectsInIndexes(ctx)
 	}
-	due := p.doubts.take(!time.Now().Before(m.notBefore))
+	due := p.suspects.take(!time.Now().Before(m.notBefore))
 	if len(due) == 0 {
 		return
 	}
@@ -145,24 +145,24 @@ func (p *packer) mendArchive(ctx context.Context) {
 		if r.To = min(r.To, log.Readable); r.From < log.First || r.From >= r.To {
 			continue
 		}
-		if err = p.settle(ctx, r); err != nil {
-			p.doubts.add(false, due[i:]...)
+		if err = p.repairRange(ctx, r); err != nil {
+			p.suspects.add(false, due[i:]...)
 			break
 		}
 	}
-	if m.pause = min(max(2*m.pause, p.o.Interval), longestMendPause); err != nil {
+	if m.pause = min(max(2*m.pause, p.o.Interval), maxRepairPause); err != nil {
 		m.pause = min(m.pause, longestRetry)
 	}
 	m.notBefore = time.Now().Add(m.pause)
-	if ctx.Err() == nil && !errors.Is(err, errChanged) {
-		p.report(taskMend, err)
+	if ctx.Err() == nil && !errors.Is(err, errLogChanged) {
+		p.report(taskRepair, err)
 	}
 }
 
-// inheritDoubts adds the damage that the indexes of the local log show.
-func (p *packer) inheritDoubts(ctx context.Context) {
+// findSuspectsInIndexes adds the damaged ranges that the archive's indexes show within the local log.
+func (p *segmentWriter) findSuspectsInIndexes(ctx context.Context) {
 	var ranges []archive.Range
-	_ = p.look(func(k *knowledge, l archive.Log) { // The next session does the same.
+	_ = p.withInventory(func(k *inventory, l archive.Log) { // The next session does the same.
 		for _, index := range archive.CoverOf(l.History, k.Names, archive.KindIndex) {
 			for _, pack := range k.Packs[index.Object] {
 				for _, r := range pack.NoRecords {
@@ -173,15 +173,15 @@ func (p *packer) inheritDoubts(ctx context.Context) {
 			}
 		}
 	})
-	p.doubts.add(false, slices.DeleteFunc(ranges, func(r archive.Range) bool {
+	p.suspects.add(false, slices.DeleteFunc(ranges, func(r archive.Range) bool {
 		head := make([]byte, min(r.To-r.From, object.FillerHead))
 		return p.o.Node.ReadAt(ctx, head, r.From) == nil && object.IsFiller(head, r.To-r.From)
 	})...)
 }
 
-// readMended returns the best bytes that can be had for a range of the log.
-func (p *packer) readMended(ctx context.Context, r archive.Range) (object.Stretch, error) {
-	log := &reader{session: p.session, ctx: ctx, at: r.From}
+// readRepaired returns a range of the log, with damaged records replaced by valid copies where there are any.
+func (p *segmentWriter) readRepaired(ctx context.Context, r archive.Range) (object.Stretch, error) {
+	log := &logReader{session: p.session, ctx: ctx, offset: r.From}
 	local := object.Stretch{From: r.From, Data: make([]byte, r.To-r.From)}
 	if _, err := io.ReadFull(log, local.Data); err != nil {
 		return local, err
@@ -189,9 +189,9 @@ func (p *packer) readMended(ctx context.Context, r archive.Range) (object.Stretc
 	return local, log.Mend(local)
 }
 
-// settle uploads the objects again that differ from the sound records of a range.
-func (p *packer) settle(ctx context.Context, r archive.Range) error {
-	best, err := p.readMended(ctx, r)
+// repairRange uploads the objects again that differ from the valid records of a range.
+func (p *segmentWriter) repairRange(ctx context.Context, r archive.Range) error {
+	best, err := p.readRepaired(ctx, r)
 	if err != nil || slices.Contains(best.Damage(), r) {
 		return err
 	}
@@ -221,22 +221,22 @@ func (p *packer) settle(ctx context.Context, r archive.Range) error {
 }
 
 // uploadAgain writes a piece under a later time, so that readers prefer the new object. The old one expires as usual.
-func (p *packer) uploadAgain(ctx context.Context, piece archive.Piece) error {
+func (p *segmentWriter) uploadAgain(ctx context.Context, piece archive.Piece) error {
 	n := piece.Object
 	n.Range, n.Time = piece.Range, max(now(), n.Time+1)
 	p.o.Log.InfoContext(ctx, "repaired records are archived again", "kind", n.Kind, "from", n.From, "to", n.To)
 	if n.Kind == archive.KindTail {
-		tail, err := p.readMended(ctx, n.Range)
+		tail, err := p.readRepaired(ctx, n.Range)
 		if err != nil {
 			return err
 		}
 		return p.write(ctx, n, tail.Data)
 	}
-	topics, _ := p.likelyRetentions(ctx, retentionsWait)
-	log := &reader{session: p.session, ctx: ctx, at: n.From, paced: math.MaxInt64}
-	segment, err := p.objects.WriteSegment(ctx, n, log, topics.noted, &p.buffers.Buffers)
+	topics, _ := p.bestEffortRetentions(ctx, retentionsWait)
+	log := &logReader{session: p.session, ctx: ctx, offset: n.From, pacedBelow: math.MaxInt64}
+	segment, err := p.objects.WriteSegment(ctx, n, log, topics.ofTopic, &p.buffers.Buffers)
 	if err != nil {
 		return err
 	}
-	return p.confirmed(confirmation{segment.Index, segment.Packs}, segment.Size)
+	return p.recordUpload(uploadedObject{segment.Index, segment.Packs}, segment.Size)
 }

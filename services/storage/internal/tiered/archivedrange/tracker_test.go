@@ -39,7 +39,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func open(t *testing.T, fsys vfs.FS, log Log) *Keeper {
+func open(t *testing.T, fsys vfs.FS, log Log) *Tracker {
 	t.Helper()
 	must(t, durable.MkdirAll(fsys, "/tandem"))
 	k, err := Open(Options{FS: fsys, Root: "/", URL: "/a", Log: log, Logger: slog.New(slog.DiscardHandler)})
@@ -47,13 +47,13 @@ func open(t *testing.T, fsys vfs.FS, log Log) *Keeper {
 	return k
 }
 
-func wantWaiting(t *testing.T, k *Keeper, want bool) {
+func wantWaiting(t *testing.T, k *Tracker, want bool) {
 	t.Helper()
-	u := Unreachable{k}
+	u := UnconfiguredArchive{k}
 	_, known := u.First("T", 0)
 	_, err := u.Read(t.Context(), "T", 0, 0)
 	if known == want || errors.Is(err, store.ErrArchiveUnavailable) != want || (u.Failure() != nil) != want {
-		t.Errorf("with the note %v a read gets %v; it must wait: %t", k.Note(), err, want)
+		t.Errorf("with the note %v a read gets %v; it must wait: %t", k.Current(), err, want)
 	}
 }
 
@@ -116,8 +116,8 @@ func TestADamagedNoteGivesNothingUp(t *testing.T) {
 
 func TestAReadOfRecentMessagesDoesNotCopyTheHistory(t *testing.T) {
 	k := open(t, memfs.New(), newLog())
-	k.Assume("/a", 4096)
-	if allocations := testing.AllocsPerRun(100, func() { Unreachable{k}.First("T", 0) }); allocations > 0 {
+	k.AssumeArchived("/a", 4096)
+	if allocations := testing.AllocsPerRun(100, func() { UnconfiguredArchive{k}.First("T", 0) }); allocations > 0 {
 		t.Errorf("a read makes %v allocations", allocations)
 	}
 }
@@ -131,11 +131,11 @@ func TestAnEmptyNodeThatBeginsARestoredLogKnowsItsParents(t *testing.T) {
 	must(t, durable.WriteChecked(fsys, "/"+parents.File, list))
 	restored, copied := open(t, fsys, &testLog{first: 1024}), &testLog{}
 	k := open(t, memfs.New(), copied)
-	k.Learn(restored.Note())
+	k.Adopt(restored.Current())
 	*copied = *newLog()
 	wantWaiting(t, k, true)
 	k.Extend(copied.history.Last().Key(), archive.Range{From: 1024, To: 2048})
-	if note := k.Note(); note.GetLogId() != 0xab || note.GetParents() != string(list) {
-		t.Errorf("the first master has the note %v", note)
+	if state := k.Current(); state.GetLogId() != 0xab || state.GetParents() != string(list) {
+		t.Errorf("the first master has the note %v", state)
 	}
 }

@@ -38,7 +38,7 @@ func TestDamageIsTakenFromAnotherNode(t *testing.T) {
 				slave := m.copy(m.end())
 				var answers atomic.Bool
 				answers.Store(uploads == 1)
-				w.options.Copies = func(_ context.Context, from, to int64) [][]byte {
+				w.options.PeerCopies = func(_ context.Context, from, to int64) [][]byte {
 					if !answers.Load() {
 						return nil
 					}
@@ -48,7 +48,7 @@ func TestDamageIsTakenFromAnotherNode(t *testing.T) {
 				elapse(time.Minute)
 				m.well()
 				answers.Store(true)
-				elapse(longestMendPause)
+				elapse(maxRepairPause)
 				if w.restores(slave, 0); len(w.all(archive.KindIndex)) != uploads {
 					w.Errorf("the segments are %v", w.all(archive.KindIndex))
 				}

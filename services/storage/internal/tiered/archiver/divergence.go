@@ -12,29 +12,29 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// watchRivals keeps a note in the status while another site's history makes restores demand an epoch. It makes no
-// request unless a standby has been promoted. It leaves the failures of the bucket to the tasks.
-func (s *session) watchRivals(ctx context.Context) {
+// watchDivergentMasters keeps a warning in the status while another site's history makes restores demand an epoch. It
+// makes no request unless a standby has been promoted. It leaves the failures of the bucket to the tasks.
+func (s *session) watchDivergentMasters(ctx context.Context) {
 	if epochs.GenerationOf(s.epoch.Number) == 0 {
 		return
 	}
 	var next time.Time
 	var epochs []archive.Name
 	for backoff.Sleep(ctx, s.o.Interval) {
-		shown := s.shown.Load()
-		if shown.notes[rivalHistory].err == nil && (!shown.progress.leads || time.Now().Before(next)) {
+		shown := s.published.Load()
+		if shown.warnings[divergentHistory].err == nil && (!shown.progress.isNewestMaster || time.Now().Before(next)) {
 			continue
 		}
-		// An operator's choice adds an epoch object, and should end the note at once.
-		present, err := s.names(ctx, archive.KindEpoch)
+		// `tandemctl archive choose` adds an epoch object, which should end the warning at once.
+		present, err := s.listKind(ctx, archive.KindEpoch)
 		if err != nil || slices.Equal(present, epochs) && time.Now().Before(next) {
 			continue
 		}
-		c, err := s.listForRivals(ctx, present)
-		intervals := checkEvery
+		c, err := s.listForDivergence(ctx, present)
+		intervals := masterCheckIntervals
 		if err == nil {
-			if s.noteRivals(c); !c.SpansGenerations() {
-				intervals = idleCheckEvery
+			if s.warnOfDivergence(c); !c.SpansGenerations() {
+				intervals = idleMasterCheckIntervals
 			}
 		}
 		// A long listing is repeated less often, which bounds the rate of requests.
@@ -42,9 +42,10 @@ func (s *session) watchRivals(ctx context.Context) {
 	}
 }
 
-// listForRivals adds the points to the epochs, and the log of the restore window if another site has a point in it.
-func (s *session) listForRivals(ctx context.Context, epochs []archive.Name) (archive.Contents, error) {
-	points, err := s.names(ctx, archive.KindPoint)
+// listForDivergence adds the restore points to the epochs. If another site has written one, it also adds the indexes
+// and tails of the restore window.
+func (s *session) listForDivergence(ctx context.Context, epochs []archive.Name) (archive.Contents, error) {
+	points, err := s.listKind(ctx, archive.KindPoint)
 	c, first := archive.Contents{Names: slices.Concat(epochs, points)}, archive.End
 	if err != nil || !c.SpansGenerations() {
 		return c, err
@@ -62,14 +63,14 @@ func (s *session) listForRivals(ctx context.Context, epochs []archive.Name) (arc
 	return c, err
 }
 
-func (s *session) noteRivals(c archive.Contents) {
+func (s *session) warnOfDivergence(c archive.Contents) {
 	var history epochs.History
-	if s.look(func(_ *knowledge, l archive.Log) { history = l.History }) != nil {
+	if s.withInventory(func(_ *inventory, l archive.Log) { history = l.History }) != nil {
 		return
 	}
 	var note failure
 	if rivals := c.Rivals(history); len(rivals) > 0 && c.Leads(s.epoch) {
-		note.since = cmp.Or(s.shown.Load().notes[rivalHistory].since, time.Now())
+		note.since = cmp.Or(s.published.Load().warnings[divergentHistory].since, time.Now())
 		note.err = archive.ErrAmbiguous.With("other_epoch_id", fmt.Sprintf("%016x", rivals[0].ID)).
 			WithMsg("another master has written a second history, so a restore demands --epoch").
 			WithRemedy("stop the other master if it still serves; then keep this master's history with "+
@@ -77,5 +78,5 @@ func (s *session) noteRivals(c archive.Contents) {
 	}
 	s.mu.Lock()
 	defer s.unlock()
-	s.notes[rivalHistory] = note
+	s.warnings[divergentHistory] = note
 }

@@ -11,21 +11,21 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
-// PastNotes keeps the note of the log's archived past.
-type PastNotes interface {
-	Note() *storagev1.ArchivedPast
-	Learn(*storagev1.ArchivedPast)
+// ArchivedRangeTracker keeps the note of the log's archived past.
+type ArchivedRangeTracker interface {
+	Current() *storagev1.ArchivedPast
+	Adopt(*storagev1.ArchivedPast)
 	Changed() <-chan struct{}
 }
 
-// PastCarrier adds the note of the archived past to control streams, so that the rules of replication need not know
-// it. A nil PastCarrier leaves the streams as they are.
-type PastCarrier struct {
-	Notes PastNotes
+// ArchivedRangeCarrier adds the note of the archived past to control streams, so that the rules of replication need not know
+// it. A nil ArchivedRangeCarrier leaves the streams as they are.
+type ArchivedRangeCarrier struct {
+	Tracker ArchivedRangeTracker
 	// LacksArchive says that this node has no archive.url.
 	LacksArchive bool
 
-	lacking sync.Map // the address of each follower without archive.url, by its *pastSender
+	lacking sync.Map // the address of each follower without archive.url, by its *archivedRangeSender
 }
 
 type (
@@ -34,7 +34,7 @@ type (
 )
 
 // FollowersWithoutArchive returns the addresses of the followers that have no archive.url.
-func (c *PastCarrier) FollowersWithoutArchive() (addresses []string) {
+func (c *ArchivedRangeCarrier) FollowersWithoutArchive() (addresses []string) {
 	for _, value := range c.lacking.Range {
 		address, _ := value.(string)
 		addresses = append(addresses, address)
@@ -44,17 +44,17 @@ func (c *PastCarrier) FollowersWithoutArchive() (addresses []string) {
 }
 
 // sending returns a follower's stream with the notes added. The caller calls stop before its handler returns.
-func (c *PastCarrier) sending(req *storagev1.FollowRequest, stream followServer) (_ followServer, stop func()) {
+func (c *ArchivedRangeCarrier) sending(req *storagev1.FollowRequest, stream followServer) (_ followServer, stop func()) {
 	if c == nil {
 		return stream, func() {}
 	}
-	s := &pastSender{followServer: stream, notes: c.Notes}
+	s := &archivedRangeSender{followServer: stream, notes: c.Tracker}
 	if req.GetLacksArchive() {
 		c.lacking.Store(s, req.GetAddress())
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	var running sync.WaitGroup
-	changed := c.Notes.Changed()
+	changed := c.Tracker.Changed()
 	running.Go(func() { s.sendChanges(ctx, changed) })
 	return s, func() {
 		c.lacking.Delete(s)
@@ -63,28 +63,28 @@ func (c *PastCarrier) sending(req *storagev1.FollowRequest, stream followServer)
 	}
 }
 
-// pastSender is the upstream's end of a control stream.
-type pastSender struct {
+// archivedRangeSender is the upstream's end of a control stream.
+type archivedRangeSender struct {
 	followServer
 
-	notes PastNotes
+	notes ArchivedRangeTracker
 	mu    sync.Mutex                // orders the answers
 	last  *storagev1.FollowResponse // nil before the first answer
 }
 
 // Send adds the note to the answer that grants the link.
-func (s *pastSender) Send(resp *storagev1.FollowResponse) error {
+func (s *archivedRangeSender) Send(resp *storagev1.FollowResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last == nil && keepsLink(resp) {
-		resp.ArchivedPast = s.notes.Note()
+		resp.ArchivedPast = s.notes.Current()
 	}
 	s.last = resp
 	return s.followServer.Send(resp)
 }
 
 // sendChanges repeats the last answer with each new note, as an idle link has no other answers.
-func (s *pastSender) sendChanges(ctx context.Context, changed <-chan struct{}) {
+func (s *archivedRangeSender) sendChanges(ctx context.Context, changed <-chan struct{}) {
 	for {
 		select {
 		case <-changed:
@@ -95,7 +95,7 @@ func (s *pastSender) sendChanges(ctx context.Context, changed <-chan struct{}) {
 		s.mu.Lock()
 		if keepsLink(s.last) {
 			resp := proto.CloneOf(s.last)
-			resp.Action, resp.ArchivedPast = storagev1.FollowAction_FOLLOW_ACTION_PROGRESS, s.notes.Note()
+			resp.Action, resp.ArchivedPast = storagev1.FollowAction_FOLLOW_ACTION_PROGRESS, s.notes.Current()
 			_ = s.followServer.Send(resp) // A broken stream ends the link, and the next link begins with the note.
 		}
 		s.mu.Unlock()
@@ -113,7 +113,7 @@ func keepsLink(resp *storagev1.FollowResponse) bool {
 }
 
 // follow opens a control stream whose notes this node takes over.
-func (c *PastCarrier) follow(
+func (c *ArchivedRangeCarrier) follow(
 	ctx context.Context, upstream storagev1.ReplicationServiceClient, req *storagev1.FollowRequest,
 ) (followClient, error) {
 	if c == nil {
@@ -121,14 +121,14 @@ func (c *PastCarrier) follow(
 	}
 	req.LacksArchive = c.LacksArchive
 	stream, err := upstream.Follow(ctx, req)
-	return &pastReceiver{followClient: stream, notes: c.Notes}, err
+	return &pastReceiver{followClient: stream, notes: c.Tracker}, err
 }
 
 // pastReceiver is the follower's end of a control stream.
 type pastReceiver struct {
 	followClient
 
-	notes   PastNotes
+	notes   ArchivedRangeTracker
 	offered *storagev1.ArchivedPast
 }
 
@@ -136,7 +136,7 @@ type pastReceiver struct {
 // keeps its own note.
 func (r *pastReceiver) Recv() (*storagev1.FollowResponse, error) {
 	if r.offered != nil {
-		r.notes.Learn(r.offered)
+		r.notes.Adopt(r.offered)
 	}
 	resp, err := r.followClient.Recv()
 	r.offered = resp.GetArchivedPast()
@@ -147,5 +147,5 @@ func (r *pastReceiver) Recv() (*storagev1.FollowResponse, error) {
 func (s *Admin) GiveUpArchivedPast(
 	ctx context.Context, req *storagev1.GiveUpArchivedPastRequest,
 ) (*storagev1.GiveUpArchivedPastResponse, error) {
-	return s.GiveUpPast(ctx, req.GetValidateOnly())
+	return s.GiveUpArchive(ctx, req.GetValidateOnly())
 }

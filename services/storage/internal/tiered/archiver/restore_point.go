@@ -13,42 +13,42 @@ import (
 )
 
 const (
-	// pointEvery is the time between two points unless topics, groups or accounts change, or a group starts or is reset.
-	// Six intervals may be less.
-	pointEvery = 30 * time.Second
+	// pointInterval is the time between two restore points, unless six upload intervals are shorter. A point is taken
+	// sooner if topics, groups or accounts change, or if a consumer group starts or is reset.
+	pointInterval = 30 * time.Second
 	// tablesGrace is how long config sync may take to lead before that is a failure.
 	tablesGrace = 10 * time.Second
 	// tablesTimeout bounds the calls for one point.
 	tablesTimeout = time.Minute
 )
 
-// pointer is the task that takes and writes points.
-type pointer struct {
+// pointWriter is the task that takes and uploads restore points.
+type pointWriter struct {
 	*session
-	// last is the newest point that was taken, and versions are its tables'. body is nil once it is written.
+	// last is the newest restore point, and versions has the versions of its tables. body is nil once it is uploaded.
 	last     archive.Name
-	versions Versions
+	versions TableVersions
 	body     []byte
 
-	startsAt int64
-	starts   []object.Start
-	accounts []byte
-	failing  time.Time // since when no point can be taken
+	startsAt     int64
+	queueStarts  []object.Start
+	accounts     []byte
+	failingSince time.Time // since when no point can be taken
 }
 
-func (p *pointer) step(ctx context.Context) error {
+func (p *pointWriter) step(ctx context.Context) error {
 	if p.body != nil {
 		return p.writeIfCovered(ctx)
 	}
 	err := p.takeIfDue(ctx)
 	switch {
 	case err == nil:
-		p.failing = time.Time{}
-	case p.failing.IsZero():
-		p.failing = time.Now()
-		return errChanged
-	case time.Since(p.failing) < tablesGrace:
-		return errChanged
+		p.failingSince = time.Time{}
+	case p.failingSince.IsZero():
+		p.failingSince = time.Now()
+		return errLogChanged
+	case time.Since(p.failingSince) < tablesGrace:
+		return errLogChanged
 	default:
 		return err
 	}
@@ -59,15 +59,15 @@ func (p *pointer) step(ctx context.Context) error {
 	return p.writeIfCovered(ctx)
 }
 
-func (p *pointer) takeIfDue(ctx context.Context) error {
+func (p *pointWriter) takeIfDue(ctx context.Context) error {
 	age := time.Duration(now()-p.last.Time) * time.Millisecond
 	var listed, hasPoint bool
 	var log archive.Range
-	err := p.look(func(k *knowledge, l archive.Log) {
-		listed, log = !k.listed.IsZero(), archive.Range{From: max(l.First, k.Floor(l)), To: l.Readable}
+	err := p.withInventory(func(k *inventory, l archive.Log) {
+		listed, log = !k.listedAt.IsZero(), archive.Range{From: max(l.First, k.Floor(l)), To: l.Readable}
 		hasPoint = len(k.Points(l.History)) > 0 // The bucket may have been emptied.
 	})
-	// A clock that was set back must not stop the points. Half an interval lets each regular step through.
+	// A clock that was set back must not stop the restore points. Half an interval lets each regular step through.
 	if err != nil || !listed || age.Abs() < p.o.Interval/2 {
 		return err
 	}
@@ -78,25 +78,25 @@ func (p *pointer) takeIfDue(ctx context.Context) error {
 		return err
 	}
 	changed := log != p.last.Range || v.Offsets != p.versions.Offsets || v.Progress != p.versions.Progress
-	urgent := v.Names != p.versions.Names || v.Accounts != p.versions.Accounts || v.Starts != p.versions.Starts
-	if p.last.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointEvery, 6*p.o.Interval)) {
+	urgent := v.TopicsAndGroups != p.versions.TopicsAndGroups || v.Accounts != p.versions.Accounts || v.Starts != p.versions.Starts
+	if p.last.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointInterval, 6*p.o.Interval)) {
 		return nil
 	}
-	src := &source{pointer: p, ctx: ctx, now: v, point: object.Point{Tables: map[string][]byte{}}}
+	src := &pointBuilder{pointWriter: p, ctx: ctx, currentVersions: v, point: object.Point{Tables: map[string][]byte{}}}
 	n := archive.TakePoint(p.epoch, src)
 	if src.err != nil {
 		return src.err
 	}
-	// The node must have led, and without a restart, during all exports.
-	if after, err := p.tableVersions(ctx); err != nil || after.Process != v.Process {
-		return cmp.Or(err, errChanged)
+	// The config sync node must have been the leader during all exports, without a restart.
+	if after, err := p.tableVersions(ctx); err != nil || after.ProcessStart != v.ProcessStart {
+		return cmp.Or(err, errLogChanged)
 	}
 	p.last, p.versions, p.body, p.accounts = n, v, src.point.Encode(), src.point.Accounts
 	return nil
 }
 
 // tableVersions fails unless the tables are current.
-func (s *session) tableVersions(ctx context.Context) (Versions, error) {
+func (s *session) tableVersions(ctx context.Context) (TableVersions, error) {
 	v, err := s.o.Tables.Versions(ctx, s.epoch.Number)
 	if err != nil {
 		return v, errNoTables.Wrap(err)
@@ -104,12 +104,12 @@ func (s *session) tableVersions(ctx context.Context) (Versions, error) {
 	return v, nil
 }
 
-func (p *pointer) writeIfCovered(ctx context.Context) error {
+func (p *pointWriter) writeIfCovered(ctx context.Context) error {
 	var covered bool
-	err := p.look(func(k *knowledge, l archive.Log) {
-		covered = k.fresh() && k.MayWrite(l, p.last)
+	err := p.withInventory(func(k *inventory, l archive.Log) {
+		covered = k.isFresh() && k.MayWrite(l, p.last)
 		first := l.First
-		if l.First = p.last.From; !covered && k.fresh() && !k.MayRemove(l, first) {
+		if l.First = p.last.From; !covered && k.isFresh() && !k.MayRemove(l, first) {
 			p.last, p.body = archive.Name{}, nil // A part of its range is lost.
 		}
 		p.progress.pointWaits = !covered
@@ -124,19 +124,19 @@ func (p *pointer) writeIfCovered(ctx context.Context) error {
 	return nil
 }
 
-// source fills a point for [archive.TakePoint], and keeps the first error.
-type source struct {
-	*pointer
-	ctx   context.Context //nolint:containedctx // archive.Source has no place for it
-	now   Versions
-	point object.Point
-	err   error
+// pointBuilder fills a restore point for [archive.TakePoint], and keeps the first error.
+type pointBuilder struct {
+	*pointWriter
+	ctx             context.Context //nolint:containedctx // archive.Source has no place for it
+	currentVersions TableVersions
+	point           object.Point
+	err             error
 }
 
-func (s *source) First() (first int64) {
+func (s *pointBuilder) First() (first int64) {
 	var local int64
 	var floor archive.Name
-	s.err = s.look(func(k *knowledge, l archive.Log) {
+	s.err = s.withInventory(func(k *inventory, l archive.Log) {
 		local, first, s.point.FileSize = l.First, max(l.First, k.Floor(l)), l.FileSize
 		for _, n := range k.Points(l.History) {
 			s.point.Notes.Previous = cmp.Or(s.point.Notes.Previous, n.Time)
@@ -146,19 +146,19 @@ func (s *source) First() (first int64) {
 		}
 	})
 	if s.err != nil || first == s.startsAt {
-		s.point.Starts = s.starts
+		s.point.Starts = s.queueStarts
 		return first
 	}
 	s.point.Starts, s.err = s.findStarts(first, local, floor)
 	if s.err == nil {
-		s.startsAt, s.starts = first, s.point.Starts
+		s.startsAt, s.queueStarts = first, s.point.Starts
 	}
 	return first
 }
 
-// findStarts returns where the queues start at the first offset of a point. If the node has older files, the earlier
+// findStarts returns where the queues start at the first offset of a restore point. If the node has older files, the earlier
 // point with that offset spares it a search in every queue.
-func (s *source) findStarts(first, local int64, earlier archive.Name) ([]object.Start, error) {
+func (s *pointBuilder) findStarts(first, local int64, earlier archive.Name) ([]object.Start, error) {
 	if first > local {
 		if point, err := s.objects.ReadPoint(s.ctx, earlier); !remote.Unreadable(err) {
 			return point.Starts, err
@@ -172,21 +172,21 @@ func (s *source) findStarts(first, local int64, earlier archive.Name) ([]object.
 	return starts, nil
 }
 
-func (s *source) SaveOffsets() {
-	s.point.Notes.OffsetsTime, s.point.Notes.Keep = now(), s.retentions.Load().usual
+func (s *pointBuilder) SaveOffsets() {
+	s.point.Notes.OffsetsTime, s.point.Notes.Keep = now(), s.retentions.Load().defaultKeep
 	s.export(configsyncv1.Kind_KIND_CONSUMER_OFFSETS, configsyncv1.Kind_KIND_DELAY_OFFSETS)
 }
 
-func (s *source) Readable() (readable int64) {
-	s.err = cmp.Or(s.err, s.look(func(_ *knowledge, l archive.Log) { readable = l.Readable }))
+func (s *pointBuilder) Readable() (readable int64) {
+	s.err = cmp.Or(s.err, s.withInventory(func(_ *inventory, l archive.Log) { readable = l.Readable }))
 	return readable
 }
 
-func (s *source) SaveTables() {
+func (s *pointBuilder) SaveTables() {
 	s.export(configsyncv1.Kind_KIND_TOPICS, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS)
 	switch {
-	case s.err != nil, s.now.Accounts == "":
-	case s.now.Accounts == s.versions.Accounts: // Each export is a line in the audit log.
+	case s.err != nil, s.currentVersions.Accounts == "":
+	case s.currentVersions.Accounts == s.versions.Accounts: // Each export is a line in the audit log.
 		s.point.Accounts = s.accounts
 	default:
 		if s.point.Accounts, s.err = s.o.Tables.Accounts(s.ctx); s.err != nil {
@@ -195,9 +195,9 @@ func (s *source) SaveTables() {
 	}
 }
 
-func (s *source) Now() int64 { return now() }
+func (s *pointBuilder) Now() int64 { return now() }
 
-func (s *source) export(kinds ...configsyncv1.Kind) {
+func (s *pointBuilder) export(kinds ...configsyncv1.Kind) {
 	if s.err != nil {
 		return
 	}
