@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Errors of changes.
@@ -219,12 +220,10 @@ func (t *term) create(ctx context.Context, next *rights.Document) error {
 func (t *term) publish(base, next *rights.Document) error {
 	next.Version.Epoch = t.versionEpoch(next)
 	next.Version.Counter++
-	select {
-	case <-t.over:
+	if syncx.IsClosed(t.over) {
 		return ErrNoLeader
-	default:
-		return overtaken(t.copy.Publish(base, next))
 	}
+	return overtaken(t.copy.Publish(base, next))
 }
 
 func overtaken(err error) error {

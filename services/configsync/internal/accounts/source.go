@@ -8,6 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // This file supplies the versions of the accounts to package replica.
@@ -65,10 +66,8 @@ func (t *term) outcome(awaited error) error {
 		}
 		return unconfirmed
 	}
-	select {
-	case <-t.over: // Await may have seen the document of a later epoch.
+	if syncx.IsClosed(t.over) { // Await may have seen the document of a later epoch.
 		return ErrNotConfirmed
-	default:
-		return awaited
 	}
+	return awaited
 }

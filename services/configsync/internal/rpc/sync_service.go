@@ -19,6 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Role says what this node may do.
@@ -271,10 +272,8 @@ func (s *Sync) send(over <-chan struct{}, h *configsyncv1.TransferHeader, chunks
 		return send(h, nil)
 	}
 	for b := range chunks {
-		select {
-		case <-over:
+		if syncx.IsClosed(over) {
 			return errEpochOver
-		default:
 		}
 		if err := send(h, b); err != nil {
 			return err
@@ -315,12 +314,10 @@ func (s *Sync) Watch(req *configsyncv1.WatchRequest, stream grpc.ServerStreaming
 		}
 		return stream.Send(&configsyncv1.WatchResponse{Header: h, Chunk: b})
 	})
-	select {
-	case <-over:
+	if syncx.IsClosed(over) {
 		return errEpochOver
-	default:
-		return err
 	}
+	return err
 }
 
 func (s *Sync) watch(ctx context.Context, k entry.Kind, have *configsyncv1.TableVersion, epoch int64, over <-chan struct{}, send func(*configsyncv1.TransferHeader, []byte) error) error {

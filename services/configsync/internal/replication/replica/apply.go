@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Apply calls save, which makes an operator's change, and then Await. It also waits if save finds the change done
@@ -21,21 +22,12 @@ func (r *Replica) Apply(ctx context.Context, change Change, save func() error) e
 		return err
 	}
 	unconfirmed := errdefs.As(r.Await(ctx, change))
-	if unconfirmed == nil && isClosed(over) { // Await may have confirmed the tables of a later epoch.
+	if unconfirmed == nil && syncx.IsClosed(over) { // Await may have confirmed the tables of a later epoch.
 		unconfirmed = notConfirmedBy(r.o.Peers)
 	}
 	if unconfirmed == nil {
 		return err
 	}
 	_, _, follows := r.o.LeadingEpoch()
-	return unconfirmed.With("made", err == nil).With("leads", follows == nil && !isClosed(over))
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
+	return unconfirmed.With("made", err == nil).With("leads", follows == nil && !syncx.IsClosed(over))
 }

@@ -5,6 +5,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // awaitSafe waits for the peers' copies, and then for the storages to commit the versions. The storage has the last
@@ -20,7 +21,7 @@ func (r *Replica) awaitSafe(ctx context.Context, t target) error {
 		if err == nil {
 			return nil
 		}
-		if isClosed(t.over) || !backoff.Sleep(ctx, longestPause) {
+		if syncx.IsClosed(t.over) || !backoff.Sleep(ctx, longestPause) {
 			return notConfirmedBy(r.o.Peers).With("storage", err.Error())
 		}
 	}

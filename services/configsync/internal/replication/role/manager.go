@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Source says whether the node is master or slave.
@@ -315,9 +316,7 @@ func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 	if b.floor >= epoch || b.role.Master && b.role.Epoch >= epoch {
 		return nil
 	}
-	select {
-	case <-b.ended:
-	default:
+	if !syncx.IsClosed(b.ended) {
 		b.end() // The node then follows.
 	}
 	select {

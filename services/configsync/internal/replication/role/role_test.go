@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const peer = "peer:1"
@@ -154,15 +155,6 @@ func (n *node) promise(t *testing.T, epoch int64) <-chan struct{} {
 	return done
 }
 
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
 // TestPromiseAwaitsTheMastersChanges: the answered peer sees every change that the node took, and the node takes none after the answer,
 // also when it knew the epoch before.
 func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
@@ -213,12 +205,12 @@ func TestPromiseAwaitsTheSlavesTransfer(t *testing.T) {
 		synctest.Wait()
 		first := n.promise(t, 5)
 		again := n.promise(t, 5)
-		if closed(first) || closed(again) {
+		if syncx.IsClosed(first) || syncx.IsClosed(again) {
 			t.Error("the peer is answered while the slave takes what a lower epoch sent")
 		}
 		close(n.followed)
 		synctest.Wait()
-		if !closed(first) || !closed(again) {
+		if !syncx.IsClosed(first) || !syncx.IsClosed(again) {
 			t.Error("the peer is not answered")
 		}
 		if n.Floor() != 5 {
@@ -239,7 +231,7 @@ func TestPromiseEndsWithItsCaller(t *testing.T) {
 			t.Errorf("answered %v", err)
 		}
 		again := n.promise(t, 5)
-		if closed(again) {
+		if syncx.IsClosed(again) {
 			t.Error("answered")
 		}
 		close(n.followed)

@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // session is the period in which a slave follows one master.
@@ -22,7 +23,7 @@ type session struct {
 	s      *Syncer
 	master string // the master's address
 	client configsyncv1.ConfigSyncServiceClient
-	again  chan struct{} // a round is wanted soon
+	again  syncx.Wakeup // a round is wanted soon
 	end    context.CancelCauseFunc
 	// lineage is the epoch history of the master's log. It is nil if the master has no storage.
 	lineage epochs.History
@@ -35,7 +36,7 @@ type session struct {
 }
 
 func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient) *session {
-	return &session{s: s, master: master, client: c, again: make(chan struct{}, 1)}
+	return &session{s: s, master: master, client: c, again: syncx.NewWakeup()}
 }
 
 // run follows the master until that stops leading or answering, or ctx ends. It always returns an error.
@@ -131,14 +132,6 @@ func (se *session) rounds(ctx context.Context) {
 			se.end(err)
 			return
 		}
-	}
-}
-
-// want asks for a round soon.
-func (se *session) want() {
-	select {
-	case se.again <- struct{}{}:
-	default:
 	}
 }
 

@@ -199,7 +199,7 @@ func (s *Syncer) noteResponse(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if addr == s.master && time.Since(s.lastContact()) >= longSilence {
-		s.session.want()
+		s.session.again.Send()
 	}
 	delete(s.silentSince, addr)
 }

@@ -64,7 +64,7 @@ func (se *session) take(ctx context.Context, m *measurement, recv func() (part, 
 		st.Succeeded(ResultDelta)
 	}
 	if report.Ahead > 0 || report.OtherContent {
-		se.want() // The round lets the master notice the offsets that are ahead here.
+		se.again.Send() // The round lets the master notice the offsets that are ahead here.
 	}
 	return nil
 }

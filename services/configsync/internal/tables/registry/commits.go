@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // queueKey names a group's place in a queue.
@@ -24,12 +25,12 @@ type commits struct {
 	saved   atomic.Int64                   // the last round that is saved
 	sampled []sampledCaller                // the callers of pending commits whose traces are recorded
 
-	saver chan struct{} // serializes saves
+	saver syncx.Lock // serializes saves
 }
 
 func (c *commits) init() {
 	c.pending = map[queueKey]entry.QueueOffset{}
-	c.saver = make(chan struct{}, 1)
+	c.saver = syncx.NewLock()
 }
 
 // CommitResult counts what became of commits.
@@ -157,12 +158,10 @@ func (r *Registry) saveRound(ctx context.Context, round int64) error {
 	if c.saved.Load() >= round {
 		return nil
 	}
-	select {
-	case c.saver <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := c.saver.Acquire(ctx); err != nil {
+		return err
 	}
-	defer func() { <-c.saver }()
+	defer c.saver.Release()
 	if c.saved.Load() >= round {
 		return nil
 	}

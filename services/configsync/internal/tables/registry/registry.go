@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // commitInterval is the longest that a commit stays unsaved while the disk is well.
@@ -65,18 +65,17 @@ type Registry struct {
 
 	resigned atomic.Bool // The node has stopped leading.
 
-	faultOnce sync.Once
-	fault     atomic.Pointer[error]
-	faulted   chan struct{} // fires when a sync has failed
-	kick      chan struct{} // asks Run to write the JSON files now
-	closed    atomic.Bool
+	fault   atomic.Pointer[error]
+	faulted *syncx.Event // fires when a sync has failed
+	kick    syncx.Wakeup // asks Run to write the JSON files now
+	closed  atomic.Bool
 }
 
 // Open loads the tables of dir, which it makes if it is not there. It fails where a file is of an unknown shape, where
 // the folder is in use, or where the disk cannot be read. A table that is broken is no error of Open: see
 // CheckComplete.
 func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
-	r := &Registry{fsys: fsys, dir: dir, o: o.withDefaults(), faulted: make(chan struct{}), kick: make(chan struct{}, 1)}
+	r := &Registry{fsys: fsys, dir: dir, o: o.withDefaults(), faulted: syncx.NewEvent(), kick: syncx.NewWakeup()}
 	own := filepath.Join(dir, disk.OwnDir)
 	if err := durable.MkdirAll(fsys, own); err != nil {
 		return nil, fmt.Errorf("open registry: %w", err)
@@ -217,11 +216,9 @@ func (r *Registry) edit(ctx context.Context, kind entry.Kind, f func(*table.Edit
 
 // fail records the first fault and ends Run.
 func (r *Registry) fail(cause error) error {
-	r.faultOnce.Do(func() {
-		err := error(ErrFaulted.Wrap(cause))
-		r.fault.Store(&err)
-		close(r.faulted)
-	})
+	err := error(ErrFaulted.Wrap(cause))
+	r.fault.CompareAndSwap(nil, &err)
+	r.faulted.Fire()
 	return *r.fault.Load()
 }
 

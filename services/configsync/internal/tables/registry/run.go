@@ -21,7 +21,7 @@ func (r *Registry) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return r.last(context.WithoutCancel(ctx))
-		case <-r.faulted:
+		case <-r.faulted.Done():
 			return r.usable()
 		case <-commits.C:
 			err = r.saveCommits(ctx)

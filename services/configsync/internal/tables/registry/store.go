@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/journal"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
@@ -91,11 +92,9 @@ func (s *store) submit(ctx context.Context, c change) error {
 	}
 	// The previous writer may have saved this change already. Otherwise it is in one of the next batches.
 	for s.write(ctx) {
-		select {
-		case <-c.done:
+		if syncx.IsClosed(c.done) {
 			<-s.writer
 			return c.err
-		default:
 		}
 	}
 	<-s.writer
@@ -204,7 +203,7 @@ func (s *store) save(start, next *table.Table, healed bool) error {
 	s.table.Store(next)
 	if healed {
 		s.broken.Store(nil)
-		s.kick()
+		s.r.kick.Send()
 	}
 	s.revision.Advance(s.revision.Load() + 1)
 	return nil
@@ -216,17 +215,9 @@ func (s *store) record(start, next *table.Table, healed bool) error {
 		return err
 	}
 	if s.disk.Size() > maxSegment {
-		s.kick()
+		s.r.kick.Send()
 	}
 	return nil
-}
-
-// kick has Run write the files soon.
-func (s *store) kick() {
-	select {
-	case s.r.kick <- struct{}{}:
-	default:
-	}
 }
 
 // maxSegment is the size of a segment beyond which the file is written before its time.
