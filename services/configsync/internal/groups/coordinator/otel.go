@@ -1,9 +1,13 @@
 package coordinator
 
 import (
+	"context"
+
 	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
+	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/inflight"
 )
 
@@ -68,4 +72,13 @@ func (c *Coordinator) registerMetrics() error {
 	set.Gauge("configsync.coordinator.snapshot.unsaved", "{snapshot}", "1 while the disk has no room for it",
 		func() int64 { return instrument.OneIf(c.file.IsUnsaved()) })
 	return set.Err()
+}
+
+// traceStart starts the span for the time after a takeover in which consumers still wait for the coordinator.
+func (c *Coordinator) traceStart(ctx context.Context) trace.Span {
+	if c.o.TakeoverSpan != nil {
+		ctx = tracing.WithParent(ctx, c.o.TakeoverSpan())
+	}
+	_, span := c.o.Tracer.Step(ctx, "start coordinator")
+	return span
 }

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
@@ -228,4 +229,15 @@ func (g *Group) release(m *Member, name string) {
 // IsSubscribedOrWildcard reports whether the group subscribes to a lite topic, which a wildcard group does even without members.
 func (g *Group) IsSubscribedOrWildcard(name string) bool {
 	return g.settings.Wildcard || g.IsSubscribed(name)
+}
+
+// Split returns the parent and the name of the lite topic that has this light queue. It also takes the topic under
+// which a snapshot keeps a lite group itself, whose name is empty.
+func Split(topic string) (parent, name string, isLite bool) {
+	rest, isLite := strings.CutPrefix(topic, rocketmq.LiteQueuePrefix)
+	if !isLite {
+		return "", "", false
+	}
+	parent, name, isLite = strings.Cut(rest, "$")
+	return parent, name, isLite && parent != ""
 }

@@ -139,3 +139,25 @@ func (st *State) InOlderFormat(head *Snapshot, format byte) []byte {
 	}
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
+
+// readLite applies the rows that end a record.
+func (st *State) readLite(r *packed.Reader) {
+	st.Lite.Read(r, func(text string) bool {
+		isForeign := groupmeta.IsRangesText(text)
+		if isForeign {
+			if err := st.Meta.Delivered.ReadText(text); err != nil {
+				r.Fail(err)
+			}
+		}
+		return isForeign
+	})
+}
+
+// checkTopic checks the topic of a subscription. A lite group saves its callers under the name of a light queue whose
+// lite topic is empty.
+func checkTopic(topic string) error {
+	if parent, name, isLite := lite.Split(topic); isLite && name == "" {
+		return entry.ValidateTopicName(parent)
+	}
+	return entry.ValidateConsumedTopic(topic)
+}
