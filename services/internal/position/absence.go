@@ -3,7 +3,7 @@ package position
 import "time"
 
 // This file has the rules for a consumer that returns to a connection, and may meanwhile have read in the log of a
-// second master. Its basis cannot show that, because nothing has happened to the present log.
+// second master. Its validated epoch cannot show that, because nothing has happened to the present log.
 
 // pauseTime is the silence after which a consumer may have been elsewhere. It is longer than a proxy holds a pull, and
 // shorter than the 30 s after which clients give a pull up or ask for a new route.
@@ -24,22 +24,22 @@ const (
 
 // presence is what a connection knows about whether its consumer has stayed with it.
 type presence struct {
-	requestAt time.Time // of the last pull or commit, or of a query before the first pull
+	requestAt time.Time // the time of the last pull or commit, or of a query before the first pull
 	paused    bool      // the consumer was silent for pauseTime, and has not pulled since
 	// highest is the highest offset that the consumer has been accepted at or led to. After a seek backwards, a client
 	// still commits offsets up to there.
 	highest int64
 	// commitsByTimer says that the client's library commits every 5 s, however slow its application is.
 	commitsByTimer bool
-	// rewoundInTruncation is the history in which the consumer has last got an order after a mere pause.
+	// rewoundInTruncation is the log version in which the consumer has last got a correction after a mere pause.
 	rewoundInTruncation uint64
 
-	// absence and leftAt are for the claims, until the position is accepted or the consumer begins anew.
+	// absence and leftAt are for the position reports, until the position is accepted or the consumer begins anew.
 	absence Absence
 	leftAt  int64
 }
 
-// observeRequest notes the time of a pull or a commit.
+// observeRequest records the time of a pull or a commit.
 func (p *presence) observeRequest(now time.Time) {
 	p.paused = p.paused || !p.requestAt.IsZero() && now.Sub(p.requestAt) >= pauseTime
 	p.requestAt = now
@@ -75,9 +75,10 @@ func (p *Position) absenceBeforeCommit(offset int64) Absence {
 
 // absenceByPause judges a request whose offset fits this connection. The consumer may still have missed the last
 // answer, and have got other messages with those offsets. A consumer that may only be slow goes back for that once in
-// each history, because it would otherwise never advance.
+// each log version, because it would otherwise never advance.
 func (p *Position) absenceByPause() Absence {
-	if p.presence.paused && (p.presence.commitsByTimer || p.presence.rewoundInTruncation != p.origin.validated.TruncationID) {
+	if p.presence.paused &&
+		(p.presence.commitsByTimer || p.presence.rewoundInTruncation != p.origin.validated.TruncationID) {
 		return MaybeAbsent
 	}
 	return NotAbsent
@@ -101,7 +102,8 @@ func (p *Position) recordAbsence(absence Absence, offset int64) {
 	}
 }
 
-// settleAbsence notes what a verdict means for an absence. After an order, the absence ends when the consumer follows.
+// settleAbsence records what a verdict means for an absence. After a correction, the absence ends when the consumer
+// follows.
 func (p *Position) settleAbsence(verdict Verdict, history uint64) {
 	switch {
 	case verdict == Stay:

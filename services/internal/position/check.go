@@ -24,7 +24,7 @@ const (
 type ValidatedEpoch struct {
 	// Known is false if the consumer has brought its position along, as from another connection.
 	Known        bool
-	TruncationID uint64 `json:"History"` // History.ID
+	TruncationID uint64 `json:"History"` // LastTruncation.ID
 	Resets       uint32 // Group.Resets
 }
 
@@ -46,14 +46,14 @@ type Report struct {
 	Kind        Kind
 	Broadcaster string // the client id of a consumer that broadcasts; otherwise empty
 	Commits     bool   // it has sent a commit, which shows even before its heartbeat that it does not broadcast
-	// RetryLogEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is none.
-	// It belongs to the connection, so the caller of Position.Claim fills it in.
+	// RetryLogEnd is where the client's last retry that no slave has confirmed ends in the log, in bytes; 0: there is
+	// none. It belongs to the connection, so the caller of Position.Report fills it in.
 	RetryLogEnd int64
 	// Absence says whether the consumer has read elsewhere since this connection last served it. If so, it may lack the
 	// messages of the present log from LeftAt on.
 	Absence Absence
 	LeftAt  int64
-	// Conn belongs to the connection too; see Position.Visit.
+	// Conn belongs to the connection too; see Position.Connection.
 	Conn Connection
 	// Newcomer is Client.Newcomer.
 	Newcomer bool
@@ -70,7 +70,7 @@ func (c Report) keepsOwnOffsets() bool {
 // Verdict is what a consumer must do. The numbers are the same as on the wire.
 type Verdict int32
 
-// The verdicts. Move and Rewind are called orders.
+// The verdicts. Move and Rewind are called corrections.
 const (
 	// Stay lets the consumer go on where it is.
 	Stay Verdict = iota
@@ -84,19 +84,19 @@ const (
 
 func (v Verdict) isCorrection() bool { return v == Move || v == Rewind }
 
-// Answer is what a coordinator says to a Claim, or to a query for the group's offset.
+// Answer is what a coordinator says to a Report, or to a query for the group's offset.
 type Answer struct {
 	Verdict      Verdict // Stay for a query
-	Offset       int64   // Group.Offset, at which a consumer goes on after Move
+	Offset       int64   // Group.Offset, at which a consumer continues after Move
 	RewindTo     int64   // the offset at which a consumer goes on after Rewind
 	Resets       uint32  // Group.Resets
-	TruncationID uint64  // History.ID
-	// FromRelease3 marks the answer of a coordinator that knows neither claims nor truncations. It has only Offset and
-	// Resets.
+	TruncationID uint64  // LastTruncation.ID
+	// FromRelease3 marks the answer of a coordinator that knows neither position reports nor truncations. It has only
+	// Offset and Resets.
 	FromRelease3 bool
 }
 
-// validated returns the basis of a position that this answer accepts or offers.
+// validated returns the validated epoch of a position that this answer accepts or offers.
 func (a Answer) validated() ValidatedEpoch {
 	if a.FromRelease3 {
 		return ValidatedEpoch{}

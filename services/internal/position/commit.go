@@ -11,7 +11,7 @@ type commitState struct {
 	// lastExplicit is the offset below which a commit shows a seek backwards, or NoOffset if none is known. It is the last
 	// commit that came as a request of its own, or before that the group's offset when the consumer began.
 	lastExplicit int64
-	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old place may
+	// mayBeStale says that the consumer has been sent elsewhere on this connection, so commits from its old location may
 	// still come. Nothing shows when the last of them has come, so it stays set.
 	mayBeStale bool
 	// A rewind has taken the consumer from rewoundFrom back to rewoundTo. A push consumer never lowers its offset, so
@@ -33,7 +33,7 @@ func (c *commitState) recordRewind(from, to int64) {
 	c.rewoundTo, c.rewoundFrom = to, max(from, c.rewoundFrom)
 }
 
-// ObserveCommit notes a commit that comes as a request of its own (request 15), and reports whether it counts.
+// ObserveCommit records a commit that comes as a request of its own (request 15), and reports whether it counts.
 func (p *Position) ObserveCommit(from Client, offset int64, now time.Time) bool {
 	if p.location.hasPulled {
 		from.Kind = p.client.Kind // a pull shows the kind better than a commit does
@@ -54,8 +54,8 @@ func (p *Position) ObserveCommit(from Client, offset int64, now time.Time) bool 
 	return true
 }
 
-// ObserveCommitInPull notes the commit that a pull carries, after ObservePull, and reports whether it counts. Pulls can
-// overtake each other and the commits of ObserveCommit, so such a commit never lowers an earlier one.
+// ObserveCommitInPull records the commit that a pull carries, after ObservePull, and reports whether it counts. Pulls
+// can overtake each other and the commits of ObserveCommit, so such a commit never lowers an earlier one.
 func (p *Position) ObserveCommitInPull(offset int64) bool {
 	if p.isStaleCommit(offset) {
 		return false
@@ -64,8 +64,9 @@ func (p *Position) ObserveCommitInPull(offset int64) bool {
 	return true
 }
 
-// isStaleCommit reports whether a commit belongs to the place that an order has sent the consumer away from. When the
-// consumer has followed the order, such a commit shows itself by passing messages that it has not been given since.
+// isStaleCommit reports whether a commit belongs to the place that a correction has sent the consumer away from. When
+// the consumer has followed the correction, such a commit shows itself by passing messages that it has not been given
+// since.
 func (p *Position) isStaleCommit(offset int64) bool {
 	rewound := p.client.Kind == Push && p.commits.rewoundTo < offset && offset <= p.commits.rewoundFrom
 	return p.hasCorrection() || rewound || p.commits.mayBeStale && offset > p.location.next
@@ -80,8 +81,8 @@ func (p *Position) showsSeekBackwards(offset int64) bool {
 	case p.commits.lastExplicit != NoOffset:
 		return offset < p.commits.lastExplicit
 	}
-	// This is the first commit, so a seek may have come before it. The consumer is believed, unless a low commit may
-	// also be a late one: from before an order, or from a queue that another member has taken over.
+	// This is the first commit, so a seek may have come before it. The consumer is believed, unless a low commit may also
+	// be a late one: from before a correction, or from a queue that another member has taken over.
 	return !p.commits.mayBeStale && p.client.OnlyMember
 }
 
@@ -108,8 +109,8 @@ type Commit struct {
 	Lowers bool
 }
 
-// Commit returns the commit that is to be saved. There is one only in the state Accepted. It must go to the
-// coordinator that has made the last check, and a refusal is a reason for Doubt.
+// Commit returns the commit that is to be saved. There is one only in the state Accepted. It must go to the coordinator
+// that has made the last check, and a refusal is a reason for Invalidate.
 func (p *Position) Commit() (_ Commit, ok bool) {
 	if !p.HasCommit() || p.State() != Accepted {
 		return Commit{}, false
@@ -123,8 +124,9 @@ func (p *Position) HasCommit() bool { return p.commits.pending != NoOffset }
 // DropCommit drops the pending commit, as the proxy does if the coordinator refuses to check the position.
 func (p *Position) DropCommit() { p.commits.pending = NoOffset }
 
-// ObserveLoweredOffset notes that a commit with Lowers has been saved. resets is the new Group.Resets, or 0 if the commit has
-// lowered nothing. The consumer has made this reset itself, so the reset joins its basis and does not move it.
+// ObserveLoweredOffset records that a commit with Lowers has been saved. resets is the new Group.Resets, or 0 if the
+// commit has lowered nothing. The consumer has made this reset itself, so the reset joins its validated epoch and does
+// not move it.
 func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 	if p.commits.pending >= offset { // otherwise the application has meanwhile sought further back
 		p.commits.lowers = false
@@ -139,8 +141,8 @@ func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 	}
 }
 
-// ObserveOffsetSet notes that the client has set the group's offset and awaited the result, as tools and connectors do.
-// resets is as for ObserveLoweredOffset.
+// ObserveOffsetSet records that the client has set the group's offset and awaited the result, as tools and connectors
+// do. resets is as for ObserveLoweredOffset.
 func (p *Position) ObserveOffsetSet(offset int64, resets uint32) {
 	p.commits.pending, p.commits.lastExplicit = NoOffset, offset
 	p.ObserveLoweredOffset(offset, resets)

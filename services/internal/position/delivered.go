@@ -20,7 +20,7 @@ type Connection struct {
 // Progress is how far a connection has read in a queue.
 type Progress struct {
 	Conn         Connection
-	Broadcaster  string // a client id, or AllPlain; empty for the reach of the group
+	Broadcaster  string // a client id, or AllPlain; empty for the delivered range of the group
 	TruncationID uint64
 	Next         int64 // the offset after the messages that the consumer has been given
 }
@@ -32,18 +32,20 @@ type progress struct {
 	next         int64
 	accepted     bool // a check has accepted a pull
 	reported     bool // nothing of this has changed since the last report
-	wasReading   bool // Visit.Reading of that report
+	wasReading   bool // Connection.Reading of that report
 }
 
-// Connection returns the Visit of a claim. isOpen says that the connection is.
+// Connection returns the Connection of a position report. isOpen says that the connection is open.
 func (p *Position) Connection(by ConnectionID, isOpen bool, now time.Time) Connection {
 	reading := isOpen && p.location.hasPulled && now.Sub(p.activeAt) < pauseTime
 	return Connection{ID: by, Reading: reading, ArrivedAt: p.location.arrivedAt}
 }
 
-// recordAccepted notes that a check has accepted the place of a consumer that has pulled.
+// recordAccepted records that a check has accepted the place of a consumer that has pulled.
 func (p *Position) recordAccepted(history uint64) {
-	p.progress = progress{broadcaster: p.progress.broadcaster, truncationID: history, next: p.location.next, accepted: true}
+	p.progress = progress{
+		broadcaster: p.progress.broadcaster, truncationID: history, next: p.location.next, accepted: true,
+	}
 	if p.client.Broadcaster != "" { // A consumer that stops may pull once more after it has given up its name.
 		p.progress.broadcaster = p.client.Broadcaster
 	}
@@ -66,10 +68,10 @@ func (p *Position) TakeProgress(by ConnectionID, isOpen bool, now time.Time) (_ 
 	return Progress{Conn: conn, Broadcaster: known.broadcaster, TruncationID: known.truncationID, Next: known.next}, true
 }
 
-// RangeState says how exact a Reach is. The numbers are saved in snapshots.
+// RangeState says how exact a DeliveredRange is. The numbers are saved in snapshots.
 type RangeState uint8
 
-// The states of a Reach.
+// The states of a DeliveredRange.
 const (
 	// Untracked says that nothing is known.
 	Untracked RangeState = iota
@@ -81,21 +83,21 @@ const (
 	Lost
 )
 
-// DeliveredRange is how far the present log has led a group, or a broadcasting consumer, in a queue.
+// DeliveredRange is the range of a queue that the present log has delivered to a group or a broadcasting consumer.
 type DeliveredRange struct {
 	State        RangeState
 	TruncationID uint64
 	// From is where the consumer has begun to read without a gap. Next is the last offset that was reported.
 	From, Next int64
 	Reader     ConnectionID // the connection that is Reading; snapshots keep neither it nor Contested
-	// Contested says that By has not read on since it took over from a connection without a last report.
+	// Contested says that Reader has not read on since it took over from a connection without a last report.
 	Contested bool
 	// LostAt is the end that the log had when the reports were Lost, in bytes.
 	LostAt int64
 }
 
-// Advance returns the reach after a report, with the log at an offset. A connection that the consumer has left changes
-// little.
+// Advance returns the delivered range after a report, with the log at an offset. A connection that the consumer has
+// left changes little.
 func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	switch {
 	case r.State == Untracked || r.TruncationID != p.TruncationID:
@@ -118,7 +120,7 @@ func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	return r
 }
 
-// MarkLost returns the reach after its reports have ended, with the log at an offset.
+// MarkLost returns the delivered range after its reports have ended, with the log at an offset.
 func (r DeliveredRange) MarkLost(logEnd int64) DeliveredRange {
 	if r.State == Reading {
 		r.State, r.Reader, r.LostAt = Lost, ConnectionID{}, logEnd
@@ -126,7 +128,7 @@ func (r DeliveredRange) MarkLost(logEnd int64) DeliveredRange {
 	return r
 }
 
-// Merge returns the further one of the reaches that two coordinators have noted.
+// Merge returns the further one of the delivered ranges that two coordinators have recorded.
 func (r DeliveredRange) Merge(other DeliveredRange) DeliveredRange {
 	if other.Next > r.Next || other.Next == r.Next && other.State == Reading && r.State != Reading {
 		return other
@@ -134,7 +136,7 @@ func (r DeliveredRange) Merge(other DeliveredRange) DeliveredRange {
 	return r
 }
 
-// DeliveredAfter returns the reach of the claim's group or broadcaster after a verdict.
+// DeliveredAfter returns the delivered range of the report's group or broadcaster after a verdict.
 func (s Situation) DeliveredAfter(c Report, verdict Verdict) DeliveredRange {
 	old := s.Saved.Delivered
 	switch {
@@ -145,7 +147,9 @@ func (s Situation) DeliveredAfter(c Report, verdict Verdict) DeliveredRange {
 	case !c.Conn.Reading:
 		return old
 	}
-	next := DeliveredRange{State: Reading, TruncationID: s.Truncation.ID, From: s.rangeStart(old, c), Next: c.Next, Reader: c.Conn.ID}
+	next := DeliveredRange{
+		State: Reading, TruncationID: s.Truncation.ID, From: s.rangeStart(old, c), Next: c.Next, Reader: c.Conn.ID,
+	}
 	next.Contested = old.Contested || old.State == Lost || old.State == Reading && old.Reader != next.Reader
 	if old.TruncationID == next.TruncationID {
 		next.Next = max(next.Next, old.Next)
@@ -153,7 +157,8 @@ func (s Situation) DeliveredAfter(c Report, verdict Verdict) DeliveredRange {
 	return next
 }
 
-// rangeStart returns where a consumer has begun to read without a gap, which may be on the connection of a reach.
+// rangeStart returns where a consumer has begun to read without a gap, which may be on the connection of a delivered
+// range.
 func (s Situation) rangeStart(r DeliveredRange, c Report) int64 {
 	at := c.Conn.ArrivedAt
 	mayBeUnreported := r.State == Reading || r.State == Lost && at <= s.Saved.QueueEnds[r.LostAt]
@@ -164,7 +169,8 @@ func (s Situation) rangeStart(r DeliveredRange, c Report) int64 {
 	return at
 }
 
-// LostLogOffsets returns the offsets of the log that Memory.Ends must have beside the results of Points.
+// LostLogOffsets returns the offsets of the log that SavedState.QueueEnds must have beside the results of
+// NeededLogOffsets.
 func (s Situation) LostLogOffsets(c Report) (points []int64) {
 	for _, r := range [...]DeliveredRange{s.Saved.Delivered, s.Saved.UnnamedDelivered, s.Saved.SharedDelivered} {
 		if r.State == Lost && c.Next > r.Next && s.hasForeignOffset(c) {
@@ -180,7 +186,7 @@ func (s Situation) hasForeignOffset(c Report) bool {
 		(!c.Validated.Known || c.Absence == SurelyAbsent || s.hasUnknownEpoch(c))
 }
 
-// hasUnknownEpoch reports whether the claim's basis is of a history that the present log has never had.
+// hasUnknownEpoch reports whether the report's validated epoch is of a log version that the present log has never had.
 func (s Situation) hasUnknownEpoch(c Report) bool {
 	_, found := s.firstMissedTruncation(c)
 	return c.Validated.Known && !s.Truncation.precedesValidation(c) && !found
@@ -192,7 +198,7 @@ func (s Situation) arrivalOffset(c Report) int64 {
 	switch {
 	case !c.broadcasts() || c.Validated.Known && c.Absence != SurelyAbsent:
 		return c.Next
-	case unnamed.Reader != c.Conn.ID && unnamed.Next < s.deliveredRange(c).Next: // That reading is older than its last report.
+	case unnamed.Reader != c.Conn.ID && unnamed.Next < s.deliveredRange(c).Next: // The unnamed range is older.
 		return c.Conn.ArrivedAt
 	}
 	return s.rangeStart(unnamed, c) // It may have read on here before its heartbeat.
@@ -205,23 +211,23 @@ func (s Situation) exceedsDelivered(c Report) bool {
 	return r.State != Untracked && s.hasForeignOffset(c) && !isJudgedByNameLater && s.arrivalOffset(c) > r.Next
 }
 
-// comesFromUnknownLog reports whether the present log cannot have led a consumer to its offset.
+// comesFromUnknownLog reports whether the present log cannot have delivered the messages up to a consumer's offset.
 func (s Situation) comesFromUnknownLog(c Report) bool {
 	r := s.deliveredRange(c)
 	// After a truncation, the rules for that one know better where a consumer with lost reports has to go.
 	exceedsLoss := r.State == Lost && r.TruncationID == s.Truncation.ID && s.arrivalOffset(c) > s.Saved.QueueEnds[r.LostAt]
-	// Another connection to this log would have taken the reach over.
+	// Another connection to this log would have taken the delivered range over.
 	jumps := r.Reader == c.Conn.ID && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent && !s.AllCopiesFollow
 	return s.exceedsDelivered(c) && (r.State == Left || exceedsLoss || jumps)
 }
 
-// RevealsOtherLog reports whether a claim shows that its group has read in an unknown log. The group's other members
-// may follow when this one reads again, and the reach then says nothing about them.
+// RevealsOtherLog reports whether a position report shows that its group has read in an unknown log. The group's other
+// members may follow when this one reads again, and the delivered range then says nothing about them.
 func (s Situation) RevealsOtherLog(c Report) bool {
 	return s.commitsProgress(c) && c.Next > s.Group.Offset && s.comesFromUnknownLog(c)
 }
 
-// needsMasterToVerify reports whether a stand-in lacks the part of the log by which a brought offset is judged.
+// needsMasterToVerify reports whether an acting master lacks the part of the log by which a brought offset is judged.
 func (s Situation) needsMasterToVerify(c Report) bool {
 	return s.ActingMaster != nil && s.exceedsDelivered(c) && s.arrivalOffset(c) > s.ActingMaster.End
 }

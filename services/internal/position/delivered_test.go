@@ -10,7 +10,8 @@ func TestAnAbandonedConnectionDoesNotSayHowFarAConsumerHasRead(t *testing.T) {
 		return Report{Unfinished: offset, Next: offset, Kind: Push, Broadcaster: "a", Conn: conn}
 	}
 	s := Situation{Group: Group{Offset: NoOffset}, Saved: SavedState{
-		Broadcaster: BroadcasterState{Accepted: true}, Delivered: DeliveredRange{State: Reading, Next: 33}, QueueEnds: map[int64]int64{logEnd: queueEnd},
+		Broadcaster: BroadcasterState{Accepted: true}, Delivered: DeliveredRange{State: Reading, Next: 33},
+		QueueEnds: map[int64]int64{logEnd: queueEnd},
 	}}
 	abandoned := report(1, 33)
 	paused := Progress{Conn: Connection{ID: abandoned.Conn.ID}, Next: abandoned.Next}

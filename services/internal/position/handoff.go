@@ -9,9 +9,11 @@ import "time"
 type Handoff struct {
 	Unfinished int64 `json:"unfinished"`
 	Next       int64 `json:"next"` // the offset after the messages that the consumer has been given
-	// Validated is the basis of that place. It is not known unless the consumer has pulled there, and has no order.
+	// Validated is the validated epoch of that place. It is not known unless the consumer has pulled there, and has no
+	// correction.
 	Validated ValidatedEpoch `json:"basis"`
-	// Corrected is the basis of an order that the consumer has just been given, and may still be carrying out.
+	// Corrected is the validated epoch of a correction that the consumer has just been given, and may still be carrying
+	// out.
 	Corrected ValidatedEpoch `json:"ordered"`
 }
 
@@ -27,38 +29,40 @@ func (p *Position) Handoff(now time.Time) Handoff {
 	return t
 }
 
-// MayAdoptHandoff reports whether a trail could spare the consumer what an answer demands of it.
+// MayAdoptHandoff reports whether a handoff could spare the consumer what an answer demands of it.
 func (p *Position) MayAdoptHandoff(a Answer) bool {
 	isUnproven := p.origin.validated != a.validated() || p.presence.absence != NotAbsent
 	return a.Verdict != Stay && p.location.hasPulled && a.validated().Known && isUnproven
 }
 
-// AdoptHandoff takes the place of ApplyAnswer if the consumer's pull continues exactly where a trail ends, and that trail
-// has missed no reset and no truncation. The position then gets the trail's basis, and a check is due again. The caller
-// passes only trails at which no pull waits, as a consumer has one pull for each queue.
+// AdoptHandoff takes the place of ApplyAnswer if the consumer's pull continues exactly where a handoff ends, and that
+// handoff has missed no reset and no truncation. The position then gets the handoff's validated epoch, and a check is
+// due again. The caller passes only handoffs at which no pull waits, as a consumer has one pull for each queue.
 func (p *Position) AdoptHandoff(t Handoff, a Answer, checkID CheckID) bool {
-	if checkID != p.checks.invalidations || !p.MayAdoptHandoff(a) || t.Validated != a.validated() || t.Next != p.location.next {
+	if checkID != p.checks.invalidations || !p.MayAdoptHandoff(a) || t.Validated != a.validated() ||
+		t.Next != p.location.next {
 		return false
 	}
 	p.restartAt(min(t.Unfinished, t.Next), t.Validated)
 	p.origin.fromOtherConn = true
-	// What the consumer has committed on this connection may be from before the order that it has followed elsewhere.
+	// What the consumer has committed on this connection may be from before the correction that it has followed
+	// elsewhere.
 	p.commits.restart(NoOffset)
 	p.commits.mayBeStale = true
 	return true
 }
 
-// WasCorrectedElsewhere reports whether a trail shows that the consumer has got its present order on another connection. A
-// notice would stop it a second time.
+// WasCorrectedElsewhere reports whether a handoff shows that the consumer has got its present correction on another
+// connection. A notice would stop it a second time.
 func (p *Position) WasCorrectedElsewhere(t Handoff) bool {
 	return p.offer.validated.Known && (t.Validated == p.offer.validated || t.Corrected == p.offer.validated)
 }
 
-// observeReadElsewhere notes that the consumer is beyond the messages that this connection has given it. The checks since
-// its last pull have judged only the place that it had left, so their basis does not count.
+// observeReadElsewhere records that the consumer is beyond the messages that this connection has given it. The checks
+// since its last pull have judged only the place that it had left, so their validated epoch does not count.
 //
-// Even the basis of that pull says nothing about the log in which the consumer has read since: a deposed master may
-// still serve its own. A push consumer cannot have sought, so it is judged as if it had connected anew.
+// Even the validated epoch of that pull says nothing about the log in which the consumer has read since: a deposed
+// master may still serve its own. A push consumer cannot have sought, so it is judged as if it had connected anew.
 func (p *Position) observeReadElsewhere() {
 	switch {
 	case p.client.Kind != Plain && p.origin.validated != p.origin.lastUsed:

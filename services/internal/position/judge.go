@@ -1,7 +1,7 @@
 package position
 
-// MaxAbsence is how long after a reset or a truncation a consumer is expected back, where only the time can show whether
-// it has missed the event.
+// MaxAbsence is how long after a reset or a truncation a consumer is expected back, where only the time can show
+// whether it has missed the event.
 const MaxAbsence = 10 * 60 * second
 
 // Group is where a consumer group is in a queue.
@@ -10,12 +10,12 @@ type Group struct {
 	// Resets is how many resets the table of all offsets had seen at the last reset of this one; 0: there was none. So
 	// it grows with each reset of this offset, though not by one. A commit keeps it. On the wire it is "reset_epoch".
 	Resets uint32
-	// LastReset is nil if the coordinator has not yet been able to note the last reset. The group then counts as not
+	// LastReset is nil if the coordinator has not yet been able to record the last reset. The group then counts as not
 	// having moved since.
 	LastReset *ResetRecord
 }
 
-// ResetRecord is what the coordinator notes about a reset, before any commit can follow it.
+// ResetRecord is what the coordinator records about a reset, before any commit can follow it.
 type ResetRecord struct {
 	To  int64 // where the reset put the group
 	End int64 // the end that the queue had then
@@ -45,29 +45,31 @@ func (g Group) isCatchingUp() bool {
 
 // QueueTruncation is the last truncation of the log, as it concerns one queue.
 type QueueTruncation struct {
-	ID uint64 // History.ID; 0: there has been no truncation
-	// End is the end that the queue had at the history's point. Offsets from there on may name other messages now.
+	ID uint64 // LastTruncation.ID; 0: there has been no truncation
+	// End is the end that the queue had at the truncation. Offsets from there on may name other messages now.
 	End int64
-	// Recent says that the truncation, and all messages of the queue from End on, are younger than MaxAbsence.
-	// The messages count because a truncation may only be assumed, at the start of an epoch that began long ago (see
-	// Takeover.History). To rewind to there would repeat all that has been sent since.
+	// Recent says that the truncation, and all messages of the queue from End on, are younger than MaxAbsence. The
+	// messages count because a truncation may only be assumed, at the start of an epoch that began long ago (see
+	// Takeover.LastTruncation). To rewind to there would repeat all that has been sent since.
 	Recent bool
 }
 
-// Affects reports whether the verdict on a claim can depend on End and Recent. If it cannot, the coordinator need not
-// ask the storage for them.
+// Affects reports whether the verdict on a position report can depend on End and Recent. If it cannot, the coordinator
+// need not ask the storage for them.
 func (t QueueTruncation) Affects(c Report) bool {
 	return t.ID != 0 && !c.LookedUp && !t.precedesValidation(c)
 }
 
-// precedesValidation reports whether the claim has a basis, and no truncation has happened since it got that basis.
+// precedesValidation reports whether the position report has a validated epoch, and no truncation has happened since it
+// got that validated epoch.
 func (t QueueTruncation) precedesValidation(c Report) bool {
 	return c.Validated.Known && c.Validated.TruncationID == t.ID
 }
 
-// ActingMaster describes a slave that serves consumers while there is no master. Its log may be shorter than the master's.
+// ActingMaster describes a slave that serves consumers while there is no master. Its log may be shorter than the
+// master's.
 type ActingMaster struct {
-	End      int64 // of the queue at this slave
+	End      int64 // the end of the queue at this slave
 	Readable int64 // the offset of the log up to which this slave has messages, in bytes
 	// AfterCrash says that the last coordinator has not handed over its final state.
 	AfterCrash bool
@@ -80,15 +82,15 @@ type OtherLog uint8
 
 // The degrees of an OtherLog.
 const (
-	// NoOtherLog says that nothing points to one.
+	// NoOtherLog says that nothing points to a second log.
 	NoOtherLog OtherLog = iota
-	// SuspectedLog costs a consumer at most what it has read since its library's last commit.
+	// SuspectedLog says that one may exist. A consumer then repeats at most what it has read since its last commit.
 	SuspectedLog
 	// DeposedLog is the log from before the last truncation. Its master may still serve, or has within MaxAbsence.
 	DeposedLog
 )
 
-// Situation is all that the coordinator judges a claim by.
+// Situation is all that the coordinator judges a position report by.
 type Situation struct {
 	Group        Group
 	Truncation   QueueTruncation
@@ -104,8 +106,8 @@ type Situation struct {
 	StartMayBeLost bool
 	// NewStart is where a new group would begin. It counts only if RestartsAsNewGroup is true.
 	NewStart int64
-	// HasFollowedReset says that FollowsReset has been true since the last reset: for the claim's broadcaster, or else for
-	// its group.
+	// HasFollowedReset says that FollowsReset has been true since the last reset: for the report's broadcaster, or else
+	// for its group.
 	HasFollowedReset bool
 }
 
@@ -140,7 +142,7 @@ func (s Situation) FollowsReset(c Report, verdict Verdict) bool {
 // startsTooLate reports whether a consumer has taken its group for new, and has chosen a later start than the one that
 // the coordinator has fixed. A lost master may have started the group before the messages in between.
 func (s Situation) startsTooLate(c Report) bool {
-	refusedBefore := !c.LookedUp // by a stand-in, so the order holds at the next master too
+	refusedBefore := !c.LookedUp // by an acting master, so the correction holds at the next master too
 	uncertain := s.ActingMaster != nil || s.StartMayBeLost || refusedBefore
 	return c.Start != nil && uncertain && s.usesGroupOffset(c) && c.Next > s.Group.Offset
 }
@@ -153,14 +155,15 @@ func (s Situation) missedReset(c Report) bool {
 	if !g.WasReset() || isAtOffset || isOthersOffset {
 		return false
 	}
-	// A new master may have lost resets along with messages, so their numbers can be compared only within one history.
+	// A new master may have lost resets along with messages, so their numbers can be compared only within one log
+	// version.
 	if s.Truncation.precedesValidation(c) {
 		return c.Validated.Resets < g.Resets
 	}
 	return s.seemsToHaveMissedReset(c)
 }
 
-// seemsToHaveMissedReset infers the answer for a consumer that has no basis in the present history.
+// seemsToHaveMissedReset infers the answer for a consumer that has no validated epoch in the present log version.
 func (s Situation) seemsToHaveMissedReset(c Report) bool {
 	g := s.Group
 	if c.broadcasts() {
@@ -216,20 +219,21 @@ func (s Situation) missedTruncation(c Report) bool {
 	return t.ID != 0 && (t.Recent || s.Group.Offset <= t.End)
 }
 
-// mayLackRetry reports whether a stand-in's log may lack a retry that the consumer has stored at the master. Without a
-// basis the consumer comes from another connection, and what it has stored there is not known.
+// mayLackRetry reports whether an acting master's log may lack a retry that the consumer has stored at the master.
+// Without a validated epoch the consumer comes from another connection, and what it has stored there is not known.
 func (s Situation) mayLackRetry(c Report) bool {
 	return s.ActingMaster != nil &&
-		(s.ActingMaster.AtOtherSite || c.RetryLogEnd > s.ActingMaster.Readable || !c.Validated.Known && s.ActingMaster.AfterCrash)
+		(s.ActingMaster.AtOtherSite || c.RetryLogEnd > s.ActingMaster.Readable ||
+			!c.Validated.Known && s.ActingMaster.AfterCrash)
 }
 
-// awaitsHeartbeat reports whether the claim may come from a broadcasting consumer that has followed the reset, and has
-// then connected anew. Only its next heartbeat says who it is.
+// awaitsHeartbeat reports whether the position report may come from a broadcasting consumer that has followed the
+// reset, and has then connected anew. Only its next heartbeat says who it is.
 func (s Situation) awaitsHeartbeat(c Report) bool {
 	return s.AllBroadcast && s.Group.IsAtReset() && c.Kind == Push && !c.broadcasts() && !c.Validated.Known
 }
 
-// awaitsMaster reports whether the consumer has read messages that the stand-in lacks. If the master returns with
+// awaitsMaster reports whether the consumer has read messages that the acting master lacks. If the master returns with
 // them, the consumer need not move at all.
 func (s Situation) awaitsMaster(c Report) bool {
 	return s.ActingMaster != nil && c.Next > s.ActingMaster.End

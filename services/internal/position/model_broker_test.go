@@ -77,7 +77,8 @@ func (w *world) reset() {
 	}
 }
 
-// mayMissResetTo reports whether a reset would go back to the place of a consumer without a basis: see Limits.
+// mayMissResetTo reports whether a reset would go back to the place of a consumer without a validated epoch: see
+// Limits.
 func (w *world) mayMissResetTo(offset int64) bool {
 	report, _ := w.conn.position.Report()
 	atPlace := offset == w.next || offset == report.Next
@@ -107,7 +108,7 @@ func (w *world) handOver() {
 	w.beginSession(nil)
 }
 
-// loseMaster lets a slave stand in that may lack the last messages.
+// loseMaster lets a slave act as master that may lack the last messages.
 func (w *world) loseMaster() {
 	if w.standIn == nil {
 		w.beginSession(&position.ActingMaster{End: max(0, w.end()-w.rand.Int64N(4)), AfterCrash: w.chance(2)})
@@ -139,7 +140,7 @@ func (w *world) describe() position.Answer {
 	return position.Answer{Offset: w.group.Offset, Resets: w.group.Resets, TruncationID: w.history.ID}
 }
 
-// judge answers a claim.
+// judge answers a position report.
 func (w *world) judge(c position.Report) position.Answer {
 	a := w.describe()
 	s := position.Situation{

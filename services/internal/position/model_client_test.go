@@ -21,9 +21,9 @@ type consumer struct {
 	next     int64 // where it pulls
 	stored   int64 // what it commits
 	held     []delivery
-	// movedTo is where a push consumer goes on when it has waited after an order to move; NoOffset: it does not wait.
+	// movedTo is where a push consumer goes on when it has waited after a correction to move; NoOffset: it does not wait.
 	movedTo int64
-	orders  int // that it has obeyed
+	orders  int // the resets that the consumer has followed
 	// storedIsOld says that a pull consumer has been moved, and has finished no message at its new place yet.
 	storedIsOld bool
 }
@@ -32,7 +32,7 @@ type delivery struct {
 	*message
 	offset int64
 	round  int
-	orders int // that the consumer had obeyed before
+	orders int // that the consumer had followed before
 }
 
 // client returns what a request shows of the consumer. guess is its kind as far as the request alone shows it.
@@ -140,7 +140,7 @@ func (w *world) pull() {
 	c.holdsPull, c.lookup = true, position.Lookup{}
 }
 
-// sendCommit sends request 15. A consumer that waits after an order to move still commits its old offset.
+// sendCommit sends request 15. A consumer that waits after a correction to move still commits its old offset.
 func (w *world) sendCommit() {
 	if w.broadcasts || w.keepsOffsets || !w.hasQueue && w.movedTo == position.NoOffset {
 		return
@@ -187,8 +187,8 @@ func (w *world) finish() {
 	}
 }
 
-// obeyMove follows an order to move. A push consumer drops the queue and takes it up later. The others go on at once,
-// and still consume and commit what they have cached.
+// obeyMove follows a correction to move. A push consumer drops the queue and takes it up later. The others go on at
+// once, and still consume and commit what they have cached.
 func (w *world) obeyMove(to int64) {
 	w.note("is moved to %d", to)
 	if (w.keepsOffsets || w.broadcasts) && w.group.Resets == 0 {
@@ -212,7 +212,7 @@ func (w *world) obeyRewind(to int64) {
 	}
 }
 
-// continueAt lets a pull consumer follow an order. An application with its own offsets stores the new one at once.
+// continueAt lets a pull consumer follow a correction. An application with its own offsets stores the new one at once.
 func (w *world) goOnAt(offset int64) {
 	w.next, w.storedIsOld = offset, !w.keepsOffsets
 	for w.keepsOffsets && len(w.held) > 0 {

@@ -37,7 +37,7 @@ func (w *world) abandonPull() {
 
 // visitDeposedMaster lets the consumer read messages that the winner does not have.
 func (w *world) visitDeposedMaster() {
-	// See Limits: the application of a plain consumer may go anywhere after an order.
+	// See Limits: the application of a plain consumer may go anywhere after a correction.
 	state := w.conn.position.State()
 	mayChoose := w.kind == position.Plain && state != position.Accepted && state != position.Unchecked
 	if !w.hasDeposed || !w.hasQueue || w.next < w.truncatedEnd || mayChoose { // below that end, both logs agree
@@ -64,7 +64,8 @@ func (w *world) visitDeposedMaster() {
 	w.note("returns from the deposed master at %d, with %d stored", w.next, w.stored)
 }
 
-// waiveShadowed follows Limits: on a new connection, an offset within the reach looks like an ordinary restart.
+// waiveShadowed follows Limits: on a new connection, an offset within the delivered range looks like an ordinary
+// restart.
 func (w *world) waiveShadowed(c position.Report) {
 	if c.Validated.Known || w.kind == position.Push && !w.broadcasts {
 		return

@@ -16,7 +16,7 @@ func (w *world) connect() *connection {
 
 func (w *world) hangUp(c *connection) {
 	c.isClosed = true
-	if c.check != nil { // See Limits: a late claim of a connection that reads would be a second member's.
+	if c.check != nil { // See Limits: a late position report of a connection that reads would be a second member's.
 		c.check.report.Conn.Reading = false
 	}
 	w.report(c)
@@ -67,7 +67,8 @@ func (w *world) remember(s position.Situation, c position.Report, a position.Ans
 	if s.FollowsReset(c, a.Verdict) {
 		w.followed[c.Broadcaster], w.follower = w.group.ResetID(), c.Broadcaster
 	}
-	w.reaches[c.Broadcaster], w.reaches[c.SharedName()] = s.DeliveredAfter(c, a.Verdict), s.SharedDeliveredAfter(c, a.Verdict)
+	w.reaches[c.Broadcaster] = s.DeliveredAfter(c, a.Verdict)
+	w.reaches[c.SharedName()] = s.SharedDeliveredAfter(c, a.Verdict)
 	if c.Broadcaster != "" && a.Verdict == position.Stay && c.Conn.Reading && w.reaches[""].Reader == c.Conn.ID {
 		delete(w.reaches, "")
 	}

@@ -27,7 +27,7 @@ type connection struct {
 type check struct {
 	report  position.Report
 	checkID position.CheckID
-	answer  *position.Answer // nil: the coordinator has not got the claim yet
+	answer  *position.Answer // nil: the coordinator has not got the position report yet
 	session int
 }
 
@@ -38,7 +38,7 @@ type commit struct {
 
 // event gives an event to a position, and notes its transition.
 func (w *world) event(c *connection, name string, f func(*position.Position)) {
-	c.used = c.used || name != "doubt"
+	c.used = c.used || name != "invalidate"
 	from := c.position.State()
 	f(&c.position)
 	if to := c.position.State(); to != from {
@@ -50,12 +50,12 @@ func (w *world) announce() {
 	for _, c := range []*connection{w.conn, w.left} {
 		if c.unannounced {
 			c.unannounced = false
-			w.event(c, "doubt", (*position.Position).Invalidate)
+			w.event(c, "invalidate", (*position.Position).Invalidate)
 		}
 	}
 }
 
-// stepCheck takes the next step of a check: the claim, the verdict, or the answer.
+// stepCheck takes the next step of a check: the position report, the verdict, or the answer.
 func (w *world) stepCheck(c *connection) {
 	switch k := c.check; {
 	case k == nil:
@@ -100,7 +100,7 @@ func (w *world) stepCommit(c *connection) {
 	resets, refused := w.save(sent.Commit, sent.session)
 	switch {
 	case refused:
-		w.event(c, "doubt", (*position.Position).Invalidate)
+		w.event(c, "invalidate", (*position.Position).Invalidate)
 	case sent.Lowers && w.standIn == nil:
 		c.position.ObserveLoweredOffset(sent.Offset, resets)
 		if !c.queried { // see Limits: the first commit on a new connection is believed
@@ -122,7 +122,7 @@ func (w *world) servePull() {
 		w.obeyRewind(c.position.DeliverCorrection(w.now))
 	case state != position.Accepted:
 	case c.checkedBy != w.session: // the storage has the log of another epoch
-		w.event(c, "doubt", (*position.Position).Invalidate)
+		w.event(c, "invalidate", (*position.Position).Invalidate)
 	case w.next < w.end():
 		c.holdsPull = false
 		w.receive(min(w.next+1+w.rand.Int64N(3), w.end()))

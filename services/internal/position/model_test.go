@@ -49,7 +49,7 @@ func (w *world) checkOffset() {
 		w.fail("the group's offset %d is back below the reset to %d", w.group.Offset, w.floor)
 	}
 	for offset, m := range w.log[:w.group.Offset] {
-		// A consumer that keeps its cache after an order may commit a message that it has been given and not finished.
+		// A consumer that keeps its cache after a correction may commit a message that it has been given and not finished.
 		if !m.given || w.kind == position.Push && !m.finished {
 			w.fail("the group's offset %d has passed the message %d, which is owed", w.group.Offset, offset)
 		}

@@ -3,9 +3,10 @@ package position
 import "time"
 
 const (
-	// correctionTimeout is how long a consumer may go on with its old offset after it got an order to move. Most need 10 s.
+	// correctionTimeout is how long a consumer may go on with its old offset after it got a correction to move. Most need
+	// 10 s.
 	correctionTimeout = 15 * second
-	// queueDropDelay is how long after an order to move the Go client forgets the queue.
+	// queueDropDelay is how long after a correction to move the Go client forgets the queue.
 	queueDropDelay = 10*second + second/2
 )
 
@@ -20,16 +21,17 @@ const (
 )
 
 // offeredOffset is an offset from the coordinator at which the consumer may go on. A consumer that pulls there gets the
-// offer's basis. So the next check finds a reset or a truncation that has happened after the offer, and no earlier one.
+// offer's validated epoch. So the next check finds a reset or a truncation that has happened after the offer, and no
+// earlier one.
 type offeredOffset struct {
 	kind           offerKind
 	offset         int64 // NoOffset if a query has found none
 	validated      ValidatedEpoch
-	deliveredAt    time.Time      // when the consumer last got the order; zero: not yet
-	deliveredEpoch ValidatedEpoch // the basis that the order had then
+	deliveredAt    time.Time      // when the consumer last got the correction; zero: not yet
+	deliveredEpoch ValidatedEpoch // the validated epoch that the correction had then
 
-	// seen says that the application of a plain consumer has got the order in the answer to a pull. seenEpoch is the
-	// basis that the order had then; it may have been renewed since, for a later reset or truncation.
+	// seen says that the application of a plain consumer has got the correction in the answer to a pull. seenEpoch is the
+	// validated epoch that the correction had then; it may have been renewed since, for a later reset or truncation.
 	seen      bool
 	seenEpoch ValidatedEpoch
 }
@@ -40,14 +42,14 @@ func (o offeredOffset) isCorrection() bool {
 
 // isTakenBy reports whether a pull at an offset takes the offer up.
 func (o offeredOffset) isTakenBy(offset int64) bool {
-	// Before an order is delivered, a pull at its offset is chance, and the consumer still holds its old messages.
+	// Before a correction is delivered, a pull at its offset is chance, and the consumer still holds its old messages.
 	known := o.kind == queriedOffset || o.isCorrection() && !o.deliveredAt.IsZero()
 	return known && offset == o.offset
 }
 
-// setCorrection takes the verdict Move or Rewind. What the consumer has committed from its old place is dropped.
+// setCorrection applies the verdict Move or Rewind. What the consumer has committed from its old location is dropped.
 func (p *Position) setCorrection(kind offerKind, offset int64, validated ValidatedEpoch) {
-	if p.offer.kind != kind { // otherwise the order is only renewed, and keeps what is known of its delivery
+	if p.offer.kind != kind { // otherwise the correction is only renewed, and keeps what is known of its delivery
 		p.offer = offeredOffset{kind: kind}
 	}
 	p.offer.offset, p.offer.validated = offset, validated
@@ -55,8 +57,8 @@ func (p *Position) setCorrection(kind offerKind, offset int64, validated Validat
 	p.commits.restart(NoOffset)
 }
 
-// DeliverCorrection returns the offset at which the consumer must go on, and notes that the caller passes it on: in the
-// answer to a pull if the state is Moving or Rewinding, or in a notice if NeedsResetNotice says so.
+// DeliverCorrection returns the offset at which the consumer must go on, and records that the caller passes it on: in
+// the answer to a pull if the state is Moving or Rewinding, or in a notice if NeedsResetNotice says so.
 func (p *Position) DeliverCorrection(now time.Time) int64 {
 	p.offer.deliveredAt, p.offer.deliveredEpoch = now, p.offer.validated
 	if p.offer.isCorrection() && p.location.hasPulled && p.client.Kind == Plain { // such a consumer gets no notice
@@ -69,24 +71,24 @@ func (p *Position) DeliverCorrection(now time.Time) int64 {
 	return p.offer.offset
 }
 
-// recordMove notes that the consumer is sent to an offset. Until it shows up there, it may be at either place. Its
-// claims must cover both, or a second reset back to the old place would look as if it changed nothing.
+// recordMove records that the consumer is sent to an offset. Until it shows up there, it may be at either place. Its
+// position reports must cover both, or a second reset back to the old location would look as if it changed nothing.
 func (p *Position) recordMove(to int64) {
 	p.location.movedTo = max(p.location.movedTo, to)
 	if p.location.hasPulled { // otherwise it asks for the group's offset before it reads anything
 		p.commits.mayBeStale = true
-		// Without a basis, a pull consumer that is behind its group passes for one that has sought backwards.
+		// Without a validated epoch, a pull consumer that is behind its group passes for one that has sought backwards.
 		if p.origin.validated.Known || p.client.Kind == Push {
 			p.location.unfinished = min(p.location.unfinished, to)
 		}
 	}
-	if p.NeedsCheck() { // a claim that is under way names only the old place
+	if p.NeedsCheck() { // a position report that is under way names only the old location
 		p.Invalidate()
 	}
 }
 
-// NeedsResetNotice reports whether an order to move must be sent as a notice (request 220), because no pull has fetched it.
-// A push consumer does not pull while its cache is full. Only push consumers obey a notice.
+// NeedsResetNotice reports whether a correction to move must be sent as a notice (request 220), because no pull has
+// fetched it. A push consumer does not pull while its cache is full. Only push consumers obey a notice.
 func (p *Position) NeedsResetNotice(now time.Time) bool {
 	mayBePush := !p.location.hasPulled || p.client.Kind == Push
 	if p.offer.kind != moveCorrection || !mayBePush {
@@ -95,9 +97,9 @@ func (p *Position) NeedsResetNotice(now time.Time) bool {
 	if p.offer.deliveredAt.IsZero() {
 		return p.MayHoldQueue(now)
 	}
-	return p.activeAt.Sub(p.offer.deliveredAt) > correctionTimeout // it has got the order, and still goes on as before
+	return p.activeAt.Sub(p.offer.deliveredAt) > correctionTimeout // The consumer ignores the correction.
 }
 
-// IsDroppingQueue reports whether a Go client has yet to forget the queue after an order to move. It must not be given the
-// group's offset until then: it would take the queue up a second time, and consume it twice, side by side.
+// IsDroppingQueue reports whether a Go client has yet to forget the queue after a correction to move. It must not be
+// given the group's offset until then: it would take the queue up a second time, and consume it twice, side by side.
 func (p *Position) IsDroppingQueue(now time.Time) bool { return now.Sub(p.movedAt) < queueDropDelay }

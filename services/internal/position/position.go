@@ -5,7 +5,8 @@ import "time"
 // second is time.Second. A pure package takes only the types of package time.
 const second = time.Duration(1e9)
 
-// activityTimeout is how long after a pull or a commit a consumer counts as working on its queue. Clients commit every 5 s.
+// activityTimeout is how long after a pull or a commit a consumer counts as working on its queue. Clients commit every
+// 5 s.
 const activityTimeout = 12 * second
 
 // State says what the proxy does with the pulls and commits of a consumer. The package's documentation has a table of
@@ -19,7 +20,7 @@ const (
 	Waiting                 // the last verdict is Wait
 	Moving                  // the last verdict is Move, and the consumer has not followed it yet
 	Rewinding               // the last verdict is Rewind, and the consumer has not followed it yet
-	Rechecking              // a check is due, and the consumer has still not followed its last order
+	Rechecking              // a check is due, and the consumer has still not followed its last correction
 )
 
 // String returns the name of the state.
@@ -48,46 +49,47 @@ type Position struct {
 	commits  commitState   // what it wants the group's offset to be (commit.go)
 
 	presence presence // whether it has been elsewhere in between (absence.go)
-	progress progress // how far this log has led it (reach.go)
+	progress progress // what this log has delivered to it (delivered.go)
 
-	activeAt time.Time // of its last pull or commit; zero after it has unlocked the queue
-	movedAt  time.Time // when it last got an order to move
+	activeAt time.Time // the time of the last pull or commit; zero after an unlock
+	movedAt  time.Time // when it last got a correction to move
 }
 
 // location is where a consumer is in its queue.
 type location struct {
-	hasPulled  bool  // on this connection
+	hasPulled  bool  // the consumer has pulled on this connection
 	unfinished int64 // the lowest offset that it has not finished
-	arrivedAt  int64 // Visit.ArrivedAt
+	arrivedAt  int64 // Connection.ArrivedAt
 	lastPull   int64 // the offset of its last pull
 	next       int64 // the offset after the messages that it has been given
-	movedTo    int64 // the highest offset that an order has sent it to, until it shows up at a new place; otherwise 0
+	movedTo    int64 // the highest offset that a correction has sent it to, until it shows up at a new place; otherwise 0
 }
 
-// origin is what the next Claim says about how a consumer got to its place.
+// origin is what the next Report says about how a consumer got to its place.
 type origin struct {
 	validated ValidatedEpoch
-	// lastUsed is the basis that the position had when the consumer last showed that it was there.
+	// lastUsed is the validated epoch that the position had when the consumer last showed that it was there.
 	lastUsed ValidatedEpoch
 	lookedUp bool
 	start    *Start
-	// fromOtherConn says that the consumer has come with its position from another connection, and has not been moved since.
+	// fromOtherConn says that the consumer has come with its position from another connection, and has not been moved
+	// since.
 	fromOtherConn bool
 }
 
 // checkState has the result of the last check, and says whether it still holds.
 type checkState struct {
-	// invalidations counts the reasons for a check, and answered is the count for which the last answer was given. A count is
-	// needed because a doubt can arise while a check is under way.
+	// invalidations counts the reasons for a check, and answered is the count for which the last answer was given. A
+	// count is needed because the position can be invalidated while a check is under way.
 	invalidations, answered CheckID
 	verdict                 Verdict
 	// resets is Group.Resets as a coordinator has last reported it. hasResets is false if none has, or if the consumer
-	// has since gone to a place without a basis.
+	// has since gone to a place without a validated epoch.
 	resets    uint32
 	hasResets bool
 }
 
-// CheckID ties an Answer to the Claim that it answers.
+// CheckID ties an Answer to the Report that it answers.
 type CheckID int
 
 // New returns the position of a consumer of which nothing is known yet. It is Unchecked.
@@ -95,7 +97,8 @@ func New() Position {
 	return Position{checks: checkState{invalidations: 1}, commits: commitState{pending: NoOffset, lastExplicit: NoOffset}}
 }
 
-// State returns the present state. It follows from the last verdict, and from whether a doubt has arisen since.
+// State returns the present state. It follows from the last verdict, and from whether the position was invalidated
+// since.
 func (p *Position) State() State {
 	switch verdict := p.checks.verdict; {
 	case p.NeedsCheck() && verdict.isCorrection():
@@ -121,10 +124,10 @@ func (p *Position) hasCorrection() bool { return p.checks.verdict.isCorrection()
 // Invalidate makes a check due, and voids the answer to a check that is under way.
 func (p *Position) Invalidate() { p.checks.invalidations++ }
 
-// Report returns the question for the coordinator, and the ticket that ApplyAnswer needs.
+// Report returns the question for the coordinator, and the id that ApplyAnswer needs.
 func (p *Position) Report() (Report, CheckID) {
-	// The claim covers all that the verdict Stay would let through: the pending commit, even if the consumer has gone
-	// back since, and the offset of an order that the consumer may be about to follow.
+	// The position report covers all that the verdict Stay would let through: the pending commit, even if the consumer
+	// has gone back since, and the offset of a correction that the consumer may be about to follow.
 	next := max(p.location.unfinished, p.location.next, p.commits.pending, p.location.movedTo)
 	unfinished := p.location.unfinished
 	if p.client.Kind == Push && p.commits.pending == 0 { // Its pulls carry every commit except this one.
@@ -138,7 +141,8 @@ func (p *Position) Report() (Report, CheckID) {
 	}, p.checks.invalidations
 }
 
-// ApplyAnswer ends a check. It changes nothing and returns false if a doubt has arisen since the claim was made.
+// ApplyAnswer ends a check. It changes nothing and returns false if the position was invalidated since the position
+// report was made.
 func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
 	if checkID != p.checks.invalidations {
 		return false
@@ -162,13 +166,13 @@ func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
 }
 
 // missedResetAtRelease3 is the proxy's own judgement where the coordinator gives none: the group has been reset since
-// the last answer, or the consumer has not followed the order for an earlier reset.
+// the last answer, or the consumer has not followed the correction for an earlier reset.
 func (p *Position) missedResetAtRelease3(a Answer) bool {
 	wasReset := p.checks.hasResets && p.checks.resets != a.Resets
 	return a.Offset != NoOffset && (wasReset || p.hasCorrection())
 }
 
-// accept takes the verdict Stay.
+// accept applies the verdict Stay.
 func (p *Position) accept(a Answer) {
 	wasValidated := p.origin.validated.Known
 	choseItsPlace := p.origin.lookedUp || p.client.Kind == Plain
@@ -178,7 +182,7 @@ func (p *Position) accept(a Answer) {
 		p.commits.lastExplicit = max(p.commits.lastExplicit, a.Offset)
 	}
 	// A consumer that has only committed may hold any messages beyond its commit, and no check has covered those. So it
-	// gets its first basis only when it has pulled.
+	// gets its first validated epoch only when it has pulled.
 	if wasValidated || p.location.hasPulled {
 		p.origin.validated = a.validated()
 	}
@@ -197,11 +201,11 @@ func (p *Position) accept(a Answer) {
 // IsActive reports whether the consumer has lately pulled or committed, and has not unlocked the queue since.
 func (p *Position) IsActive(now time.Time) bool { return now.Sub(p.activeAt) < activityTimeout }
 
-// MayHoldQueue reports whether the consumer may be using the queue, so that a check or an order must not wait for its
-// next request. A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.
+// MayHoldQueue reports whether the consumer may be using the queue, so that a check or a correction must not wait for
+// its next request. A broadcasting consumer with a full cache neither pulls nor commits, so it always counts.
 func (p *Position) MayHoldQueue(now time.Time) bool {
 	return p.IsActive(now) || p.client.Broadcaster != ""
 }
 
-// ObserveUnlock notes that an orderly consumer has given the queue up.
+// ObserveUnlock records that an orderly consumer has given the queue up.
 func (p *Position) ObserveUnlock() { p.activeAt = time.Time{} }

@@ -52,7 +52,7 @@ func documentedTransitions(t *testing.T) map[transition]bool {
 		t.Fatal(err)
 	}
 	all := map[transition]bool{}
-	row := regexp.MustCompile(`(?m)^//\t([A-Z][\w, ]*\w) {2,}(answer|doubt|pull|query|commit) {2,}(\w+)`)
+	row := regexp.MustCompile(`(?m)^//\t([A-Z][\w, ]*\w) {2,}(answer|invalidate|pull|query|commit) {2,}(\w+)`)
 	for _, cells := range row.FindAllStringSubmatch(string(doc), -1) {
 		for from := range strings.SplitSeq(cells[1], ", ") {
 			all[transition{from, cells[2], cells[3]}] = true
@@ -67,7 +67,7 @@ func anyEvent(r *rand.Rand, p *position.Position) string {
 	switch r.IntN(8) {
 	case 0:
 		p.Invalidate()
-		return "doubt"
+		return "invalidate"
 	case 1:
 		p.ObserveQuery(position.Answer{Offset: offset}, offset, start)
 		return "query"

@@ -9,26 +9,26 @@ import (
 // is the only sign that an application has chosen an offset on purpose. The zero value is no lookup.
 type Lookup struct {
 	start  *Start // the end or a time, whichever it has looked up last; nil: neither
-	offset int64  // the answer to that
+	offset int64  // the offset that this lookup has returned
 	seeks  bool   // it has asked for the queue's first offset, as clients do to validate a seek
 	// unused has earlier answers that no pull has taken up, the newest first, each plus 1. The consumers of one process
 	// share a connection, and may all look their starts up before the first of them pulls.
 	unused [8]int64
 }
 
-// ObserveMaxOffset notes that the client was given the end of the queue.
+// ObserveMaxOffset records that the client was given the end of the queue.
 func (l *Lookup) ObserveMaxOffset(offset int64) {
 	l.keepAsUnused()
 	l.start, l.offset = &Start{}, offset
 }
 
-// ObserveTimeSearch notes that the client was given the offset for a time, in ms since 1970.
+// ObserveTimeSearch records that the client was given the offset for a time, in ms since 1970.
 func (l *Lookup) ObserveTimeSearch(timestamp, offset int64) {
 	l.keepAsUnused()
 	l.start, l.offset = &Start{Timestamp: &timestamp}, offset
 }
 
-// ObserveMinOffset notes that the client was given the first offset of the queue.
+// ObserveMinOffset records that the client was given the first offset of the queue.
 func (l *Lookup) ObserveMinOffset() { l.seeks = true }
 
 // ExplainsJump reports whether the lookup accounts for a jump to an offset.
@@ -36,12 +36,12 @@ func (l Lookup) ExplainsJump(offset int64) bool {
 	return l.seeks || l.start != nil && l.offset == offset
 }
 
-// ExplainsStart is Explains for the first pull of a broadcasting consumer.
+// ExplainsStart is ExplainsJump for the first pull of a broadcasting consumer.
 func (l Lookup) ExplainsStart(offset int64) bool {
 	return l.ExplainsJump(offset) || slices.Contains(l.unused[:], offset+1)
 }
 
-// keepAsUnused makes the last answer an unused one.
+// keepAsUnused adds the offset of the last lookup to those that no pull has used yet.
 func (l *Lookup) keepAsUnused() {
 	if l.start != nil {
 		copy(l.unused[1:], l.unused[:])
@@ -58,8 +58,9 @@ func (l Lookup) AfterJump(offset int64) Lookup {
 	return Lookup{unused: l.unused}
 }
 
-// ObserveQuery notes that the consumer has asked for the group's offset (request 14), and was given an offset or NoOffset.
-// A consumer that has pulled before may only be looking, so it counts as being there only when it pulls there.
+// ObserveQuery records that the consumer has asked for the group's offset (request 14), and was given an offset or
+// NoOffset. A consumer that has pulled before may only be looking, so it counts as being there only when it pulls
+// there.
 func (p *Position) ObserveQuery(a Answer, given int64, now time.Time) {
 	p.offer = offeredOffset{kind: queriedOffset, offset: given, validated: a.validated()}
 	p.commits.restart(given)
@@ -79,23 +80,23 @@ func (p *Position) Jumps(offset int64) bool {
 	return !p.location.hasPulled || offset != p.location.next && offset != p.location.lastPull
 }
 
-// ObservePull notes a pull at an offset. The lookup counts only if the pull Jumps.
+// ObservePull records a pull at an offset. The lookup counts only if the pull Jumps.
 //
 // The cases below are the ways in which a consumer begins anew for a known reason, the strongest reason first.
 func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now time.Time) {
 	p.presence.observeRequest(now)
-	if p.presence.paused { // The coordinator takes its reach for Left, even after a check during the pause.
+	if p.presence.paused { // The coordinator takes its delivered range for Left, even after a check during the pause.
 		p.Invalidate()
 	}
 	if p.Jumps(offset) {
 		p.location.arrivedAt = offset
 	}
 	switch {
-	case p.offer.isTakenBy(offset): // it goes where a query or an order has sent it
+	case p.offer.isTakenBy(offset): // it goes where a query or a correction has sent it
 		p.restartAt(offset, p.offer.validated)
-	case p.offer.seen && from.Kind == Plain: // its application knows of the order, and is free to go on elsewhere
+	case p.offer.seen && from.Kind == Plain: // its application knows of the correction, and is free to go on elsewhere
 		p.restartAt(offset, p.offer.seenEpoch)
-	case p.Jumps(offset) && lookup.ExplainsJump(offset), // it has sought
+	case p.Jumps(offset) && lookup.ExplainsJump(offset), // The application has sought.
 		!p.location.hasPulled && from.Broadcaster != "" && lookup.ExplainsStart(offset):
 		p.restartAtLookup(from, offset, lookup)
 	default:
@@ -106,7 +107,7 @@ func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now tim
 	p.location.hasPulled, p.location.lastPull, p.location.next = true, offset, offset
 }
 
-// continueAt notes a pull that follows neither an offer nor a lookup. An ordinary pull, which continues the last one,
+// continueAt records a pull that follows neither an offer nor a lookup. An ordinary pull, which continues the last one,
 // matches no case.
 func (p *Position) continueAt(offset int64) {
 	p.recordAbsence(p.absenceBeforePull(offset), offset)
@@ -114,7 +115,7 @@ func (p *Position) continueAt(offset int64) {
 	case !p.location.hasPulled: // the consumer brings its position from another connection
 		p.location.unfinished, p.origin.validated, p.origin.fromOtherConn = offset, ValidatedEpoch{}, true
 		p.Invalidate()
-	case p.hasCorrection(): // the order is to be repeated, and the group's offset may have changed since it was given
+	case p.hasCorrection(): // the correction is to be repeated, and the group's offset may have changed since it was given
 		p.Invalidate()
 	case jumps && offset > p.location.next: // it has returned from another connection, or its application skips messages
 		p.location.unfinished = offset
@@ -124,7 +125,7 @@ func (p *Position) continueAt(offset int64) {
 	}
 }
 
-// ObserveClient notes what has become known of the consumer, also while its pull is held.
+// ObserveClient records what has become known of the consumer, also while its pull is held.
 func (p *Position) ObserveClient(from Client) {
 	if from.Broadcaster != p.client.Broadcaster {
 		p.observeBroadcasterID()
@@ -140,9 +141,9 @@ func (p *Position) setClient(from Client) {
 	p.client = from
 }
 
-// observeBroadcasterID has the position checked again, as a heartbeat has shown who the broadcasting consumer is. Only by that name
-// can the coordinator know what the consumer has missed on earlier connections, so a basis that it has given to a
-// position from there does not count.
+// observeBroadcasterID has the position checked again, as a heartbeat has shown who the broadcasting consumer is. Only
+// by that name can the coordinator know what the consumer has missed on earlier connections, so a validated epoch that
+// it has given to a position from there does not count.
 func (p *Position) observeBroadcasterID() {
 	if p.origin.fromOtherConn && p.client.Broadcaster == "" {
 		p.origin.validated, p.origin.lastUsed = ValidatedEpoch{}, ValidatedEpoch{}
@@ -150,7 +151,7 @@ func (p *Position) observeBroadcasterID() {
 	p.Invalidate()
 }
 
-// restartAtLookup notes that the consumer begins anew at an offset that it has looked up.
+// restartAtLookup records that the consumer begins anew at an offset that it has looked up.
 func (p *Position) restartAtLookup(from Client, offset int64, lookup Lookup) {
 	beginsGroup := p.startsNewGroup(from, lookup)
 	p.restartAt(offset, ValidatedEpoch{})
@@ -158,7 +159,7 @@ func (p *Position) restartAtLookup(from Client, offset int64, lookup Lookup) {
 	if beginsGroup {
 		p.origin.start = lookup.start
 	}
-	// The next check accepts the choice whatever has happened, so it must not let a commit from the old place through.
+	// The next check accepts the choice whatever has happened, so it must not let a commit from the old location through.
 	if p.commits.pending > offset {
 		p.DropCommit()
 	}
@@ -171,7 +172,7 @@ func (p *Position) startsNewGroup(from Client, lookup Lookup) bool {
 	return foundNoOffset && !lookup.seeks && from.Kind != Plain && from.Broadcaster == ""
 }
 
-// restartAt notes that the consumer begins anew at an offset. That ends its order, if it has one.
+// restartAt records that the consumer begins anew at an offset. That ends its correction, if it has one.
 func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
 	if p.hasCorrection() {
 		p.commits.mayBeStale, p.origin.start = true, nil
@@ -194,7 +195,7 @@ func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
 	p.Invalidate()
 }
 
-// ObserveRead notes that the answer to a pull lets the consumer go on at an offset.
+// ObserveRead records that the answer to a pull lets the consumer go on at an offset.
 func (p *Position) ObserveRead(next int64) {
 	p.location.next, p.origin.lastUsed = next, p.origin.validated
 	p.progress.next, p.progress.reported = next, p.progress.reported && next == p.progress.next

@@ -8,13 +8,14 @@ import "slices"
 // MaxTruncations bounds the truncations that a coordinator remembers.
 const MaxTruncations = 64
 
-// ChainLink is a truncation that has ended a history.
+// ChainLink is a truncation that has ended a log version.
 type ChainLink struct {
-	PreviousID uint64 // the ID of the History that it has ended
-	LogOffset  int64  // the offset of the log, in bytes, up to which the present log is the same as in that history
+	PreviousID uint64 // the ID of the LastTruncation that it has ended
+	LogOffset  int64  // the offset of the log, in bytes, up to which the present log is the same as in that log version
 }
 
-// TruncationChain is the last truncations, the oldest first. A coordinator keeps it in its snapshots. It is never changed.
+// TruncationChain is the last truncations, the oldest first. A coordinator keeps it in its snapshots. It is never
+// changed.
 type TruncationChain []ChainLink
 
 // Extend returns the chain after a further truncation, which may reach back beyond earlier ones. A full chain keeps
@@ -38,10 +39,11 @@ func (c TruncationChain) last() ChainLink {
 	return c[len(c)-1]
 }
 
-// BroadcasterState is what a coordinator remembers of a broadcasting consumer in a queue, so that it outlasts the consumer's
-// connection. The zero value says that nothing is known.
+// BroadcasterState is what a coordinator remembers of a broadcasting consumer in a queue, so that it outlasts the
+// consumer's connection. The zero value says that nothing is known.
 type BroadcasterState struct {
-	// Accepted says that a position of the consumer has been accepted, and History in which history that was last.
+	// Accepted says that a position of the consumer has been accepted, and TruncationID in which log version that last
+	// happened.
 	Accepted     bool
 	TruncationID uint64
 	// RewoundFrom and RewoundTo are the offsets of its last rewind. A client never lowers the offset in its file, so it
@@ -54,7 +56,7 @@ func (r BroadcasterState) mayPredateRewind(offset int64) bool {
 	return r.RewoundTo < offset && offset <= r.RewoundFrom
 }
 
-// AfterRewind returns the reader after a further rewind.
+// AfterRewind returns the state after a further rewind.
 func (r BroadcasterState) AfterRewind(from, to int64) BroadcasterState {
 	if to < r.RewoundFrom { // the consumer may not have passed its earlier place either
 		to = min(to, r.RewoundTo)
@@ -66,20 +68,21 @@ func (r BroadcasterState) AfterRewind(from, to int64) BroadcasterState {
 // SavedState is what a coordinator remembers of truncations and of the consumers that have followed them.
 type SavedState struct {
 	Chain TruncationChain
-	// Broadcaster is about the claim's broadcaster. Unnamed has the rewinds of the group's consumers that no heartbeat had
-	// named yet; it is the Reader of the empty client id.
+	// Broadcaster is about the report's broadcaster. Unnamed has the rewinds of the group's consumers that no heartbeat
+	// had named yet; it is the BroadcasterState of the empty client id.
 	Broadcaster, Unnamed BroadcasterState
-	// Delivered is about the claim's broadcaster, or else about its group. UnnamedDelivered is the Reach of the empty client id.
+	// Delivered is about the report's broadcaster, or else about its group. UnnamedDelivered is the DeliveredRange of the
+	// empty client id.
 	Delivered, UnnamedDelivered DeliveredRange
-	// Shared has the rewinds, and SharedDelivered the reach, of all consumers with the claim's SharedName.
+	// Shared has the rewinds, and SharedDelivered the delivered range, of all consumers with the report's SharedName.
 	Shared          BroadcasterState
 	SharedDelivered DeliveredRange
-	// QueueEnds has the end that the queue had at each of the offsets that Situation.Points returns.
+	// QueueEnds has the end that the queue had at each of the offsets that Situation.NeededLogOffsets returns.
 	QueueEnds map[int64]int64
 }
 
-// NeededLogOffsets returns the offsets of the log to which a consumer may have to go back. Memory.Ends must have them all,
-// and must have the LostLogOffsets before this call.
+// NeededLogOffsets returns the offsets of the log to which a consumer may have to go back. SavedState.QueueEnds must
+// have them all, and must have the LostLogOffsets before this call.
 func (s Situation) NeededLogOffsets(c Report) []int64 {
 	points := append(s.rewindLogOffsets(c), s.newcomerLogOffsets(c)...)
 	if c.keepsOwnOffsets() && s.returnsFromOtherLog(c) {
@@ -88,8 +91,8 @@ func (s Situation) NeededLogOffsets(c Report) []int64 {
 	return points
 }
 
-// newcomerLogOffsets returns the points that may count for a newcomer once its heartbeat has shown that it broadcasts.
-// Only a push consumer waits for that, as RocketMQ serves all other consumers without a heartbeat.
+// newcomerLogOffsets returns the log offsets that may count for a newcomer once its heartbeat has shown that it
+// broadcasts. Only a push consumer waits for that, as RocketMQ serves all other consumers without a heartbeat.
 func (s Situation) newcomerLogOffsets(c Report) []int64 {
 	if !c.Newcomer || c.Kind != Push || c.Commits || c.Validated.Known || c.LookedUp || len(s.Saved.Chain) == 0 {
 		return nil
@@ -97,13 +100,15 @@ func (s Situation) newcomerLogOffsets(c Report) []int64 {
 	return []int64{s.Saved.Chain[0].LogOffset}
 }
 
-// awaitsClientID reports whether a newcomer may have to go further back than can be known before its heartbeat. If it read
-// on until then, it would get later messages before earlier ones.
+// awaitsClientID reports whether a newcomer may have to go further back than can be known before its heartbeat. If it
+// read on until then, it would get later messages before earlier ones.
 func (s Situation) awaitsClientID(c Report) bool {
-	return slices.ContainsFunc(s.newcomerLogOffsets(c), func(point int64) bool { return s.Saved.QueueEnds[point] < s.RewindTo(c) })
+	return slices.ContainsFunc(s.newcomerLogOffsets(c), func(point int64) bool {
+		return s.Saved.QueueEnds[point] < s.RewindTo(c)
+	})
 }
 
-// rewindLogOffsets returns the points that count for a consumer as the claim describes it.
+// rewindLogOffsets returns the log offsets of the truncations that the reporting consumer may have missed.
 func (s Situation) rewindLogOffsets(c Report) []int64 {
 	link, found := s.firstMissedTruncation(c)
 	_, isKnown := s.lastTruncationID(c)
@@ -121,8 +126,9 @@ func (s Situation) rewindLogOffsets(c Report) []int64 {
 	return nil
 }
 
-// RestartsAsNewGroup reports whether a consumer may be about to give its group a first offset that counts in another log. Where
-// that log parts from the present one is not known, so the consumer goes back to where a new group would begin.
+// RestartsAsNewGroup reports whether a consumer may be about to give its group a first offset that counts in another
+// log. Where that log parts from the present one is not known, so the consumer goes back to where a new group would
+// begin.
 func (s Situation) RestartsAsNewGroup(c Report) bool {
 	_, isCertain := s.firstMissedTruncation(c)
 	isFirstCommit := c.Commits && s.Group.Offset == NoOffset && c.Kind != Plain && !c.broadcasts()
@@ -163,9 +169,9 @@ func (s Situation) RewindTo(c Report) int64 {
 	return to
 }
 
-// FirstOffset returns the offset that a group without one has to get before the claim is judged, if there is any. A push
-// consumer is then moved there. After a rewind it would keep its old offset, and its commits would not count until it
-// has passed that, which may be never.
+// FirstOffset returns the offset that a group without one has to get before the position report is judged, if there is
+// any. A push consumer is then moved there. After a rewind it would keep its old offset, and its commits would not
+// count until it has passed that, which may be never.
 func (s Situation) FirstOffset(c Report) (_ int64, needed bool) {
 	if s.Group.Offset != NoOffset || c.Kind != Push || !c.Commits || c.broadcasts() || s.Judge(c) != Rewind {
 		return NoOffset, false
@@ -173,7 +179,7 @@ func (s Situation) FirstOffset(c Report) (_ int64, needed bool) {
 	return max(0, min(c.Unfinished, s.RewindTo(c))), true
 }
 
-// BroadcasterAfter returns the Reader of the claim's client id after a verdict.
+// BroadcasterAfter returns the BroadcasterState of the report's client id after a verdict.
 func (s Situation) BroadcasterAfter(c Report, verdict Verdict) BroadcasterState {
 	r := s.Saved.Broadcaster
 	switch {
@@ -185,7 +191,7 @@ func (s Situation) BroadcasterAfter(c Report, verdict Verdict) BroadcasterState 
 	return r
 }
 
-// lastTruncationID returns the history in which the consumer's position was last accepted, if that is known.
+// lastTruncationID returns the log version in which the consumer's position was last accepted, if that is known.
 func (s Situation) lastTruncationID(c Report) (_ uint64, known bool) {
 	if c.Validated.Known {
 		return c.Validated.TruncationID, true

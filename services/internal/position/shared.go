@@ -1,15 +1,15 @@
 package position
 
-// This file has the rules for consumers that the coordinator cannot tell apart: broadcasting ones that get a new client
-// id at each start, and plain ones. They are judged by what the present log has served all such members of their group.
+// This file has the rules for consumers that the coordinator cannot tell apart: broadcasting consumers that get a new
+// client id at each start, and plain pull consumers. They are judged by what the log has delivered to all of them.
 
-// The coordinator keeps its notes about such consumers under these names, in the place of a client id.
+// The coordinator keeps its state of such consumers under these names, in the place of a client id.
 const (
 	AllBroadcasters = "#broadcasters"
 	AllPlain        = "#plain"
 )
 
-// SharedName returns the name of the notes that the consumer may share with other members of its group.
+// SharedName returns the name of the saved state that the consumer may share with other members of its group.
 func (c Report) SharedName() string {
 	if c.Kind == Plain {
 		return AllPlain
@@ -20,17 +20,18 @@ func (c Report) SharedName() string {
 // Broadcasts reports whether the progress also counts for AllBroadcasters.
 func (p Progress) Broadcasts() bool { return p.Broadcaster != "" && p.Broadcaster != AllPlain }
 
-// SharedDeliveredAfter returns Memory.SharedDelivered after a verdict.
+// SharedDeliveredAfter returns SavedState.SharedDelivered after a verdict.
 func (s Situation) SharedDeliveredAfter(c Report, verdict Verdict) DeliveredRange {
 	if verdict != Stay || !c.Conn.Reading || !c.broadcasts() && c.Kind != Plain {
 		return s.Saved.SharedDelivered
 	}
 	c.Conn.ArrivedAt = min(c.Conn.ArrivedAt, s.arrivalOffset(c))
-	const noLogEnd = 0 // Only a connection that stops reading needs it.
+	const noLogEnd = 0 // The log's end matters only for a connection that stops reading.
 	return s.Saved.SharedDelivered.Advance(Progress{Conn: c.Conn, TruncationID: s.Truncation.ID, Next: c.Next}, noLogEnd)
 }
 
-// ReplacesBroadcaster reports whether the claim may come from the broadcasting consumer that has left a reach, under a new id.
+// ReplacesBroadcaster reports whether the position report may come from the broadcasting consumer that has left a
+// delivered range, under a new id.
 func (s Situation) ReplacesBroadcaster(c Report, earlier DeliveredRange) bool {
 	return s.hasNewClientID(c) && (earlier.State == Lost || earlier.State == Left && s.arrivalOffset(c) <= earlier.Next)
 }
@@ -40,7 +41,7 @@ func (s Situation) hasNewClientID(c Report) bool {
 	return c.broadcasts() && !c.Validated.Known && !c.LookedUp && !s.Saved.Broadcaster.Accepted
 }
 
-// broadcasterState returns the Reader whose rewinds may have left an old offset in the consumer's file.
+// broadcasterState returns the BroadcasterState whose rewinds may have left an old offset in the consumer's file.
 func (s Situation) broadcasterState(c Report) BroadcasterState {
 	if s.hasNewClientID(c) {
 		return s.Saved.Shared
@@ -48,7 +49,7 @@ func (s Situation) broadcasterState(c Report) BroadcasterState {
 	return s.Saved.Broadcaster
 }
 
-// deliveredRange returns the reach by which a consumer is judged.
+// deliveredRange returns the delivered range by which a consumer is judged.
 func (s Situation) deliveredRange(c Report) DeliveredRange {
 	mayBroadcast := c.Kind == Push && !c.Commits && !c.broadcasts()
 	if c.Kind == Plain || s.hasNewClientID(c) || mayBroadcast {
@@ -57,14 +58,14 @@ func (s Situation) deliveredRange(c Report) DeliveredRange {
 	return s.Saved.Delivered
 }
 
-// wasDelivered reports whether the log can have given a consumer without a basis its offset since the last truncation.
-// While that is recent, and a rewind therefore short, only reports count.
+// wasDelivered reports whether the log can have given a consumer without a validated epoch its offset since the last
+// truncation. While that is recent, and a rewind therefore short, only reports count.
 func (s Situation) wasDelivered(c Report) bool {
 	r, offset := s.deliveredRange(c), s.arrivalOffset(c)
 	switch {
 	case c.Validated.Known || c.Conn == Connection{} || r.State == Untracked || r.TruncationID != s.Truncation.ID:
 		return false
-	case !c.broadcasts() && s.Saved.Shared.mayPredateRewind(c.Unfinished): // Its name would show that too late.
+	case !c.broadcasts() && s.Saved.Shared.mayPredateRewind(c.Unfinished): // Its heartbeat would come too late.
 		return false
 	case offset > r.Next:
 		return !s.Truncation.Recent && !s.comesFromUnknownLog(c)

@@ -2,9 +2,9 @@ package position
 
 import configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 
-// This file translates claims, answers and progress to and from their gRPC messages. It has no rules.
+// This file translates position reports, answers and progress to and from their gRPC messages. It has no rules.
 
-// Proto returns the claim as the proxy sends it.
+// Proto returns the position report as the proxy sends it.
 func (c Report) Proto() *configsyncv1.PositionClaim {
 	m := &configsyncv1.PositionClaim{
 		Committed: c.Unfinished, Next: c.Next, Chosen: c.LookedUp, Kind: configsyncv1.PullerKind(c.Kind),
@@ -20,7 +20,7 @@ func (c Report) Proto() *configsyncv1.PositionClaim {
 	return m
 }
 
-// ReportFromProto returns the claim that the coordinator has received.
+// ReportFromProto returns the position report that the coordinator has received.
 func ReportFromProto(m *configsyncv1.PositionClaim) Report {
 	c := Report{
 		Unfinished: m.GetCommitted(), Next: m.GetNext(), LookedUp: m.GetChosen(), Kind: Kind(m.GetKind()),
@@ -61,7 +61,9 @@ func (v Connection) proto() *configsyncv1.PullerVisit {
 }
 
 func connectionFromProto(m *configsyncv1.PullerVisit) Connection {
-	return Connection{ID: ConnectionID{m.GetProxy(), m.GetConnection()}, Reading: m.GetReading(), ArrivedAt: m.GetArrivedAt()}
+	return Connection{
+		ID: ConnectionID{m.GetProxy(), m.GetConnection()}, Reading: m.GetReading(), ArrivedAt: m.GetArrivedAt(),
+	}
 }
 
 // Proto returns the progress of a group in a queue as the proxy sends it.
@@ -75,6 +77,7 @@ func (p Progress) Proto(group, topic string, queueID int32) *configsyncv1.QueueP
 // ProgressFromProto returns the progress that the coordinator has received.
 func ProgressFromProto(m *configsyncv1.QueueProgress) Progress {
 	return Progress{
-		Conn: connectionFromProto(m.GetVisit()), Broadcaster: m.GetBroadcaster(), TruncationID: m.GetHistory(), Next: m.GetNext(),
+		Conn: connectionFromProto(m.GetVisit()), Broadcaster: m.GetBroadcaster(), TruncationID: m.GetHistory(),
+		Next: m.GetNext(),
 	}
 }

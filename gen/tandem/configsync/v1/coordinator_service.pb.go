@@ -2471,7 +2471,7 @@ func (x *FetchSnapshotRequest) GetWantsRestored() bool {
 
 type FetchSnapshotResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The next bytes (services/configsync/internal/snapshot/FORMAT.md).
+	// The next bytes (services/configsync/internal/groups/snapshot/FORMAT.md).
 	Piece []byte `protobuf:"bytes,1,opt,name=piece,proto3" json:"piece,omitempty"`
 	// The pieces follow the bytes that the caller has.
 	Continues bool `protobuf:"varint,2,opt,name=continues,proto3" json:"continues,omitempty"`

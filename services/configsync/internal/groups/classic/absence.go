@@ -6,23 +6,24 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 )
 
-// This file has the pullers that no proxy reports at the moment, and that may be on their way to another proxy.
+// This file has the consumers that no proxy reports at the moment, and that may be on their way to another proxy.
 
-// Times, milliseconds.
+// These times are in milliseconds.
 const (
-	// lingerTime is how long the pullers of a lost proxy stay. A client asks for its routes every 30 s, its first
+	// lingerTime is how long the consumers of a lost proxy stay. A client asks for its routes every 30 s, its first
 	// question may go to the lost proxy, and its heartbeat follows the answer.
 	lingerTime = 70_000
-	// reconnectTimeout is how long a puller whose connection has ended may consume on another one before its next heartbeat.
+	// reconnectTimeout is how long a consumer whose connection has ended may consume on another one before its next
+	// heartbeat.
 	reconnectTimeout = 35_000
 )
 
-// lingeringMember is a puller of a lost proxy. It still counts as a member.
+// lingeringMember is a consumer of a lost proxy. It still counts as a member.
 type lingeringMember struct {
 	*configsyncv1.Puller
-	topics    []*pulledTopic // the topics of all pullers at that proxy
+	topics    []*pulledTopic // the topics of all consumers at that proxy
 	until     int64
-	inherited bool // the puller is from the roster of an earlier coordinator
+	inherited bool // the consumer comes from the member list of an earlier coordinator
 }
 
 // departure is the end of a membership. It is remembered for reconnectTimeout.
@@ -31,14 +32,14 @@ type departure struct {
 	unregistered bool // the client has said that it leaves; otherwise it may only have lost its connection
 }
 
-// keepLingering keeps a puller in its group, unless a later connection of the same process is kept already.
+// keepLingering keeps a consumer in its group, unless a later connection of the same process is kept already.
 func (g *group) keepLingering(l lingeringMember) {
 	if other, known := g.lingering[l.GetClientId()]; !known || !hasMoved(l.Puller, other.Puller) {
 		g.lingering[l.GetClientId()] = l
 	}
 }
 
-// recordDeparture notes that a client is no longer in the list of members.
+// recordDeparture records that a client is no longer in the list of members.
 func (g *group) recordDeparture(id string, now int64) {
 	if _, known := g.departed[id]; !known && len(g.departed) < maxCount {
 		g.departed[id] = departure{until: now + reconnectTimeout}
@@ -59,7 +60,7 @@ func (g *group) recordDepartures(members map[string]*configsyncv1.Puller, now in
 	})
 }
 
-// unregister notes that a client has left a group on purpose.
+// unregister records that a client has left a group on purpose.
 func (ps *Registry) unregister(name, id string, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -90,7 +91,7 @@ func (g *group) expectsReturn() bool {
 	return false
 }
 
-// expireAbsent forgets the pullers that have not returned, and reports whether the list of members may have changed.
+// expireAbsent forgets the consumers that have not returned, and reports whether the list of members may have changed.
 func (g *group) expireAbsent(now int64) bool {
 	lingered := len(g.lingering)
 	maps.DeleteFunc(g.lingering, func(_ string, l lingeringMember) bool { return now >= l.until })

@@ -10,14 +10,14 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// maxCount bounds the groups, and the pullers of all groups.
+// maxCount bounds the groups, and the consumers of all groups.
 const maxCount = 100_000
 
 // shortIDBytes is the longest client id that counts only once, in bytes.
 const shortIDBytes = 255
 
-// quotaWeight is how often a classic client counts against the bounds of members, locks and marks. A long id counts several
-// times, so that these bounds also hold for memory.
+// quotaWeight is how often a classic client counts against the bounds of members, locks and followers of resets. A long
+// id counts several times, so that these bounds also hold for memory.
 func quotaWeight(id string) int { return 1 + len(id)/(shortIDBytes+1) }
 
 func reportWeight(report *configsyncv1.PullerReport) (n int) {

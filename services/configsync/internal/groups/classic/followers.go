@@ -6,22 +6,22 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/groupmeta"
 )
 
-// ResetFollowers lists the broadcasting pullers that have followed the last reset of a queue, so that the reset can end, and
-// so that they can return under new client ids. The zero value is empty.
+// ResetFollowers lists the broadcasting consumers that have followed the last reset of a queue, so that the reset can
+// end, and so that they can return under new client ids. The zero value is empty.
 type ResetFollowers struct {
 	mu     sync.Mutex
 	queues map[groupmeta.Queue]*followedReset
 	weight int // the weight of all client ids
 }
 
-// followedReset is a reset that broadcasting pullers have followed.
+// followedReset is a reset that broadcasting consumers have followed.
 type followedReset struct {
 	resets  uint32 // the number of the reset
-	since   int64  // when the first puller followed it
+	since   int64  // when the first consumer followed it
 	clients map[string]bool
 }
 
-// Add notes that a client has followed a reset, unless too many clients are noted already.
+// Add records that a client has followed a reset, unless too many clients are recorded already.
 func (fs *ResetFollowers) Add(q groupmeta.Queue, resets uint32, client string, now int64) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -49,9 +49,11 @@ func (fs *ResetFollowers) drop(q groupmeta.Queue) {
 	}
 }
 
-// ContainsOrReplace reports whether a client is among the followers of a reset. It may take the place of one that it succeeds,
-// so each follower vouches for one new id only.
-func (fs *ResetFollowers) ContainsOrReplace(q groupmeta.Queue, resets uint32, client string, succeeds func(string) bool) bool {
+// ContainsOrReplace reports whether a client is among the followers of a reset. It may take the place of one that it
+// succeeds, so each follower vouches for one new id only.
+func (fs *ResetFollowers) ContainsOrReplace(
+	q groupmeta.Queue, resets uint32, client string, succeeds func(string) bool,
+) bool {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	reset := fs.queues[q]

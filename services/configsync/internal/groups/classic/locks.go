@@ -10,15 +10,16 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/snapshot"
 )
 
-// An orderly puller works on a queue while it has its lock. The last snapshot of a coordinator has all locks. After a
+// An orderly consumer works on a queue while it has its lock. The last snapshot of a coordinator has all locks. After a
 // crash the proxies name the locks that they know. Any other queue goes only to the client that is working on it, until
 // every lock that a client may hold has run out.
 
-// Times, milliseconds.
+// These times are in milliseconds.
 const (
 	// lockTimeout is how long a lock lasts, as in RocketMQ. A client renews it every 20 s, and trusts it for 30 s.
 	lockTimeout = snapshot.MaxLockAge
-	// lockRecoveryTime covers those 30 s, and the time for an old coordinator to notice that it no longer leads.
+	// lockRecoveryTime covers the 30 s for which a client trusts its lock, and the time for an old coordinator to notice
+	// that it no longer leads.
 	lockRecoveryTime = snapshot.MaxLockRecovery
 )
 
@@ -40,7 +41,7 @@ type queueLock struct {
 	owner   string // empty: the queue is known to be free
 	address string // the address of the owner's connection
 	until   int64
-	wanted  bool              // another puller has asked for the queue
+	wanted  bool              // another consumer has asked for the queue
 	stall   limits.StallTimer // watches the group's offset
 }
 
@@ -132,8 +133,8 @@ func (ps *Registry) setLock(g *group, key lockKey, owner, address string, until 
 	return true
 }
 
-// unlock frees a queue. It notifies the group if a puller was refused, because that puller would otherwise ask again
-// only after 20 s.
+// unlock frees a queue. It notifies the group if a consumer was refused, because that consumer would otherwise ask
+// again only after 20 s.
 func (ps *Registry) unlock(g *group, key lockKey) {
 	l := g.locks[key]
 	if l != nil {
@@ -165,7 +166,7 @@ func (ps *Registry) expireLocks(g *group, now int64) {
 	}
 }
 
-// reserve keeps a queue from other pullers while its last owner waits for a new route. Unlike a lock, a reservation
+// reserve keeps a queue from other consumers while its last owner waits for a new route. Unlike a lock, a reservation
 // gives the owner no right, so it does no harm if it comes from an outdated roster.
 func (g *group) reserve(key lockKey, owner string) {
 	if _, lingers := g.lingering[owner]; lingers {
@@ -209,7 +210,7 @@ func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
 	saved := &snapshot.Locks{RecoveryLeft: min(max(0, ps.locksUnknownUntil-now), snapshot.MaxLockRecovery)}
 	for name, g := range ps.groups {
 		for key, l := range g.locks {
-			if now < l.until { // A queue that is known to be free is saved too, or it would wait for the doubt to end.
+			if now < l.until { // A queue that is known to be free is saved too, or it would wait for the lock recovery.
 				saved.Held = append(saved.Held, snapshot.Lock{
 					Group: name, Topic: key.topic, QueueID: key.id,
 					ClientID: l.owner, Address: l.address, Age: now + lockTimeout - l.until,
@@ -220,7 +221,7 @@ func (ps *Registry) SaveLocks(now int64) *snapshot.Locks {
 	return saved
 }
 
-// ExtendLockRecovery adds milliseconds to the doubt after a crash.
+// ExtendLockRecovery adds milliseconds to the time after a crash in which clients may hold unknown locks.
 func (ps *Registry) ExtendLockRecovery(by int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

@@ -41,8 +41,8 @@ func hasMoved(from, to *configsyncv1.Puller) bool {
 	return sameProcess(a, b) && compareHeartbeats(a, b) < 0
 }
 
-// processes returns the newest connection of each process in a group, sorted. Unlike all, it has each of the processes
-// that share a client id.
+// processes returns the newest connection of each process in a group, sorted. Unlike consumersByID, it has each of the
+// processes that share a client id.
 func (g *group) processes() (list []*configsyncv1.Puller) {
 	connections := map[string][]*configsyncv1.Puller{}
 	for _, report := range g.reports {

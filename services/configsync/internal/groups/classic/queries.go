@@ -18,7 +18,7 @@ import (
 // maxLockedQueues bounds the locks in the description of a group.
 const maxLockedQueues = 10_000
 
-// Describe adds the pullers of a group to the group's description.
+// Describe adds the consumers of a group to the group's description.
 func (ps *Registry) Describe(name string, resp *configsyncv1.DescribeGroupResponse) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -44,7 +44,7 @@ func (ps *Registry) Describe(name string, resp *configsyncv1.DescribeGroupRespon
 	}
 }
 
-// Count returns how many pullers a group has.
+// Count returns how many consumers a group has.
 func (ps *Registry) Count(name string) int {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -54,7 +54,7 @@ func (ps *Registry) Count(name string) int {
 	return 0
 }
 
-// Filter returns the expression with which a puller of a group reads a topic, or "".
+// Filter returns the expression with which a consumer of a group reads a topic, or "".
 func (ps *Registry) Filter(name, topic string) string {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -70,8 +70,8 @@ func (ps *Registry) Filter(name, topic string) string {
 	return ""
 }
 
-// ObserveOffsets notes a group's offsets in the queues that a puller has just locked. A puller renews its locks every 20
-// s, so this shows where it has stalled.
+// ObserveOffsets records a group's offsets in the queues that a consumer has just locked. A consumer renews its locks
+// every 20 s, so this shows where it has stalled.
 func (ps *Registry) ObserveOffsets(name string, queues []*configsyncv1.TopicQueue, offsets *table.Table, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -109,7 +109,7 @@ func (ps *Registry) LockedQueues(name string, offsets *table.Table, now int64) (
 	return all
 }
 
-// MayRead reports whether a puller of a group has subscribed to a topic, or has not named all its topics.
+// MayRead reports whether a consumer of a group has subscribed to a topic, or has not named all its topics.
 func (ps *Registry) MayRead(name, topic string) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -119,14 +119,15 @@ func (ps *Registry) MayRead(name, topic string) bool {
 	}
 	isOfTopic := func(sub *configsyncv1.PullerSubscription) bool { return sub.GetTopic() == topic }
 	for _, p := range g.consumersByID() {
-		if all := p.GetSubscriptions(); len(all) == 0 || len(all) >= limits.MaxSubscriptions || slices.ContainsFunc(all, isOfTopic) {
+		all := p.GetSubscriptions()
+		if len(all) == 0 || len(all) >= limits.MaxSubscriptions || slices.ContainsFunc(all, isOfTopic) {
 			return true
 		}
 	}
 	return false
 }
 
-// MaySubscribe reports whether a group has pullers, and whether one of them may subscribe to a topic.
+// MaySubscribe reports whether a group has consumers, and whether one of them may subscribe to a topic.
 func (ps *Registry) MaySubscribe(name, topic string) (some, may bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -141,8 +142,8 @@ func (ps *Registry) MaySubscribe(name, topic string) (some, may bool) {
 	return some, may
 }
 
-// Topics returns the topics that pullers are known to subscribe to, by group. A list may name a topic several times.
-// It leaves out the groups whose pullers all broadcast, as they will never commit an offset.
+// Topics returns the topics that consumers are known to subscribe to, by group. A list may name a topic several times.
+// It leaves out the groups whose consumers all broadcast, as they will never commit an offset.
 func (ps *Registry) Topics() map[string][]string {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -160,7 +161,7 @@ func (ps *Registry) Topics() map[string][]string {
 	return all
 }
 
-// HasConsumers reports whether a group has pullers, and whether one of them reads the group's retry topic.
+// HasConsumers reports whether a group has consumers, and whether one of them reads the group's retry topic.
 func (ps *Registry) HasConsumers(name string) (some, retrying bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -190,7 +191,7 @@ func (ps *Registry) RetryReaders() map[string][]string {
 	return all
 }
 
-// ReadsRetryTopic reports whether the pullers of a group are served, and read the group's retry topic.
+// ReadsRetryTopic reports whether the consumers of a group are served, and read the group's retry topic.
 func (ps *Registry) ReadsRetryTopic(name string) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -198,7 +199,7 @@ func (ps *Registry) ReadsRetryTopic(name string) bool {
 	return g != nil && ps.OwnsGroup(name) && len(g.retriedTopics()) > 0
 }
 
-// retriedTopics returns the other topics of a puller that reads the retry topic. Only push consumers read that topic.
+// retriedTopics returns the other topics of a consumer that reads the retry topic. Only push consumers read that topic.
 func (g *group) retriedTopics() (topics []string) {
 	retry := rocketmq.RetryPrefix + g.name
 	for _, report := range g.reports {

@@ -12,18 +12,18 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 )
 
-// StartupWait is how long a new coordinator waits for the proxies to report their pullers and locks. A client that has
-// lost its connection shows itself with its next commit, within 5 s.
+// StartupWait is how long a new coordinator waits for the proxies to report their consumers and locks. A client that
+// has lost its connection shows itself with its next commit, within 5 s.
 const StartupWait = 6_000
 
-// Registry has the pullers of all groups. Its methods may be called concurrently.
+// Registry has the consumers of all groups. Its methods may be called concurrently.
 type Registry struct {
 	ResetFollowers ResetFollowers
 
 	hasSharingMembers func(group string) bool
 	log               *slog.Logger
-	ownedGroups       sync.Map // the names of the groups in which pullers came first
-	broadcasts        sync.Map // the names of the groups whose pullers all broadcast
+	ownedGroups       sync.Map // the names of the groups in which consumers came first
+	broadcasts        sync.Map // the names of the groups whose consumers all broadcast
 
 	mu           sync.Mutex // guards the following fields, with all groups and relays
 	groups       map[string]*group
@@ -37,7 +37,7 @@ type Registry struct {
 	ignoresRosters bool
 }
 
-// group is a consumer group that has pullers or locks.
+// group is a consumer group that has consumers or locks.
 type group struct {
 	name         string
 	reports      map[*proxyStream]*configsyncv1.PullerReport
@@ -46,9 +46,9 @@ type group struct {
 	locks        map[lockKey]*queueLock
 	reserved     map[lockKey]string       // the queues that wait for a lingering owner, with its client id
 	view         *configsyncv1.PullerView // replaced, never changed
-	resetEpoch   uint32                   // the number of the last reset since the group has pullers
-	awaitsLock   bool                     // a puller was refused a queue because of the doubt
-	hasBothKinds bool                     // the group has both pullers and sharing members
+	resetEpoch   uint32                   // the number of the last reset since the group has consumers
+	awaitsLock   bool                     // a consumer was refused a queue during the lock recovery
+	hasBothKinds bool                     // the group has both consumers and sharing members
 
 	roster          *configsyncv1.PullerRoster // replaced, never changed; nil: it has to be made anew
 	hasRoster       bool                       // a complete roster of the coordinator before has been inherited
@@ -56,25 +56,27 @@ type group struct {
 	ownersChanged   bool                       // a lock has changed its owner since the roster was published
 }
 
-// New returns an empty Registry. The function hasSharingMembers reports whether a group has sharing members. The Registry
-// calls it while it holds its own lock, so that lock comes before the locks of the coordinator's groups.
+// New returns an empty Registry. The function hasSharingMembers reports whether a group has sharing members. The
+// Registry calls it while it holds its own lock, so that lock comes before the locks of the coordinator's groups.
 func New(hasMembers func(string) bool, log *slog.Logger) *Registry {
-	return &Registry{hasSharingMembers: hasMembers, log: log, groups: map[string]*group{}, streams: map[*proxyStream]bool{}}
+	return &Registry{
+		hasSharingMembers: hasMembers, log: log, groups: map[string]*group{}, streams: map[*proxyStream]bool{},
+	}
 }
 
-// OwnsGroup reports whether a group belongs to its pullers, so that sharing members get nothing. It takes no lock.
+// OwnsGroup reports whether a group belongs to its consumers, so that sharing members get nothing. It takes no lock.
 func (ps *Registry) OwnsGroup(group string) bool {
 	_, served := ps.ownedGroups.Load(group)
 	return served
 }
 
-// AllBroadcast reports whether a group has only broadcasting pullers, which commit nothing. It takes no lock.
+// AllBroadcast reports whether a group has only broadcasting consumers, which commit nothing. It takes no lock.
 func (ps *Registry) AllBroadcast(group string) bool {
 	_, all := ps.broadcasts.Load(group)
 	return all
 }
 
-// AnnounceReset makes the proxies check the positions of a group's pullers after a reset.
+// AnnounceReset makes the proxies check the positions of a group's consumers after a reset.
 func (ps *Registry) AnnounceReset(name string, resetEpoch uint32, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -97,7 +99,7 @@ func (ps *Registry) group(name string) (*group, error) {
 	return ps.groups[name], nil
 }
 
-// applyReport replaces the pullers that a proxy has reported for a group.
+// applyReport replaces the consumers that a proxy has reported for a group.
 func (ps *Registry) applyReport(r *proxyStream, report *configsyncv1.PullerReport, now int64) error {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -137,7 +139,7 @@ func (ps *Registry) inheritFromReport(g *group, report *configsyncv1.PullerRepor
 	}
 }
 
-// consumersByID returns the pullers of a group by client id.
+// consumersByID returns the consumers of a group by client id.
 func (g *group) consumersByID() map[string]*configsyncv1.Puller {
 	all := map[string]*configsyncv1.Puller{}
 	for _, report := range g.reports {
@@ -157,7 +159,8 @@ func (g *group) consumersByID() map[string]*configsyncv1.Puller {
 	return all
 }
 
-// anyCommitsOffsets reports whether one of the pullers commits its offsets, which a broadcasting puller does not do.
+// anyCommitsOffsets reports whether one of the consumers commits its offsets, which a broadcasting consumer does not
+// do.
 func anyCommitsOffsets(consumers map[string]*configsyncv1.Puller) bool {
 	for _, p := range consumers {
 		if !p.GetBroadcasting() {
@@ -167,13 +170,13 @@ func anyCommitsOffsets(consumers map[string]*configsyncv1.Puller) bool {
 	return false
 }
 
-// update sends a group's view and roster after its pullers have changed.
+// update sends a group's view and roster after its consumers have changed.
 func (ps *Registry) update(g *group, now int64) {
 	ps.refreshView(g, now)
 	ps.publishRoster(g)
 }
 
-// refreshView decides who is served, and sends the view if it has changed.
+// refreshView decides which kind of consumers gets the group's messages, and sends the member list if it has changed.
 func (ps *Registry) refreshView(g *group, now int64) {
 	all, certain := g.consumersByID(), now >= StartupWait
 	commits := anyCommitsOffsets(all)
@@ -217,7 +220,7 @@ func (g *group) broadcastView() {
 	}
 }
 
-// Sweep forgets expired pullers and locks, and notices sharing members that have come or gone.
+// Sweep forgets expired consumers and locks, and notices sharing members that have come or gone.
 func (ps *Registry) Sweep(now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

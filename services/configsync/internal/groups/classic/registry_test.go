@@ -12,7 +12,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 )
 
-// pullRig plays pullers of the group G at given times.
+// pullRig plays consumers of the group G at given times.
 type pullRig struct {
 	*Registry
 	t       *testing.T

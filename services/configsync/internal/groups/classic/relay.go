@@ -22,7 +22,7 @@ type (
 type Session struct {
 	Identity *configsyncv1.Serving
 	Now      func() int64
-	// OnProgress takes a proxy's report of how far its pullers have read.
+	// OnProgress takes a proxy's report of how far its consumers have read.
 	OnProgress func(*configsyncv1.PullerProgress)
 	// Done is closed when the coordinator stops serving. The stream then ends with ErrDone.
 	Done    <-chan struct{}
@@ -36,11 +36,11 @@ type proxyStream struct {
 	pendingViews   map[string]*configsyncv1.PullerView // the views that are still to be sent, by group
 	wakeup         syncx.Wakeup
 	clientNotes    chan *configsyncv1.ClientNote
-	// noteBytes is the size of the notes that wait.
+	// noteBytes is the size of the client notes that wait.
 	noteBytes atomic.Int64
 }
 
-// maxNoteBytes bounds the notes that wait for one proxy.
+// maxNoteBytes bounds the client notes that wait for one proxy.
 const maxNoteBytes = 128 << 20
 
 // Relay serves the stream of a proxy until that stream or the session ends.
@@ -159,7 +159,7 @@ func (ps *Registry) takeViews(r *proxyStream) []*configsyncv1.PullerView {
 	return slices.Collect(maps.Values(r.pendingViews))
 }
 
-// forwardClientNote gives a note to all other proxies, except where too many notes wait already.
+// forwardClientNote passes a proxy's ClientNote to all other proxies, except where too many notes wait already.
 func (ps *Registry) forwardClientNote(from *proxyStream, note *configsyncv1.ClientNote) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()

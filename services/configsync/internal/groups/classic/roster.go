@@ -10,16 +10,17 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/groups/limits"
 )
 
-// Every proxy gets the roster of every group. When a coordinator is lost together with the proxy of a group's members,
-// the other proxies give the roster to the next coordinator, which keeps those members until they have a new route.
+// Every proxy gets the roster (members, topics and locks) of every group. When a coordinator is lost together with the
+// proxy of a group's members, the other proxies give the roster to the next coordinator, which keeps those members
+// until they have a new route.
 
-// maxRosterPart bounds each of the members, the topics and the locks in a roster, bytes.
+// maxRosterPart bounds each of the members, the topics and the locks in a roster, in bytes.
 const maxRosterPart = 1 << 20
 
 type pulledTopic = configsyncv1.PulledTopic
 
-// registerProxy notes which proxy a stream belongs to. The proxy has reported all its members by now, so the members that
-// only an inherited roster places there have left.
+// registerProxy records which proxy a stream belongs to. The proxy has reported all its members by now, so the members
+// that only an inherited roster places there have left.
 func (ps *Registry) registerProxy(r *proxyStream, proxy uint64, now int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -48,7 +49,7 @@ func (ps *Registry) isConnected(proxy uint64) bool {
 
 // IgnoreRosters is called before any proxy connects, after a forced change of the site. The earlier members have been
 // lost with their site, or are restarted with other addresses, so they would only keep queues from their successors.
-// The doubt about locks still protects a member that is working on an ordered queue.
+// The lock recovery still protects a member that is working on an ordered queue.
 func (ps *Registry) IgnoreRosters() {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -165,7 +166,7 @@ func trimToSize[M proto.Message](all []M) []M {
 	return all
 }
 
-// topics returns the different subscriptions of a group's pullers.
+// topics returns the different subscriptions of a group's consumers.
 func (g *group) topics() []*pulledTopic {
 	type key struct {
 		topic, expression string
@@ -180,7 +181,7 @@ func (g *group) topics() []*pulledTopic {
 	return slices.Collect(maps.Values(all))
 }
 
-// topicLists returns the topics of each proxy that has any. The pullers of a lost proxy share one list.
+// topicLists returns the topics of each proxy that has any. The consumers of a lost proxy share one list.
 func (g *group) topicLists() (lists [][]*pulledTopic) {
 	add := func(topics []*pulledTopic) {
 		if len(topics) > 0 && !slices.ContainsFunc(lists, func(l []*pulledTopic) bool { return &l[0] == &topics[0] }) {
@@ -196,8 +197,8 @@ func (g *group) topicLists() (lists [][]*pulledTopic) {
 	return lists
 }
 
-// subscribedTopics returns the topics of pullers as far as their shown subscriptions have them. A proxy of release 5 reports
-// no others.
+// subscribedTopics returns the topics of consumers as far as their shortened subscriptions name them. A proxy of
+// release 5 reports no others.
 func subscribedTopics(consumers []*configsyncv1.Puller) (topics []*pulledTopic) {
 	for _, p := range consumers {
 		if n := len(p.GetSubscriptions()); n == 0 || n >= limits.MaxSubscriptions {

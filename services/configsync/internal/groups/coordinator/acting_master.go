@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// actAfter is how long a node has had no master before it stands in; actAfterWithElections, where its group elects
-	// one.
+	// actAfter is how long a node has had no master before it acts as master; actAfterWithElections, where its group
+	// elects one.
 	actAfter, actAfterWithElections = 3 * time.Second, 8 * time.Second
 	// unknownGroupWait is how long after its start a node that has met no master hopes for one, which may know more
 	// consumer groups. After that it may well be the last node.
@@ -32,7 +32,7 @@ const (
 	// offsetsWait is how long a slave whose storage follows a new master waits for the offsets of that epoch. They come
 	// at once, unless the master's config sync node is down. With automatic failover, that master hands over sooner.
 	offsetsWait = 15 * time.Second
-	// actingCheckInterval is how often a stand-in looks whether it still is one.
+	// actingCheckInterval is how often an acting master checks whether a master has returned.
 	actingCheckInterval = 50 * time.Millisecond
 )
 
@@ -45,22 +45,22 @@ var errNoUnsubscription = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MAST
 	"the broker group has no master, and a slave cannot end a subscription to a lite topic").
 	WithRemedy("try again when it has one")
 
-// actingMaster serves consumers at a slave that has lost its master, from the first call of a consumer on. It may repeat
-// messages and never skips one, so it needs no election. Its commits stay ahead in its own table until a master adopts
-// them, and the next coordinator joins its snapshot with the master's. It gives no lock and no ordered message,
+// actingMaster serves consumers at a slave that has lost its master, from the first call of a consumer on. It may
+// repeat messages and never skips one, so it needs no election. Its commits stay ahead in its own table until a master
+// adopts them, and the next coordinator merges its snapshot with the master's. It gives no lock and no ordered message,
 // and lets no member store a retry or a dead letter.
 type actingMaster struct {
 	*session
 	stop func() // ends the session
 	// expiries is how many expiries both the table and the log had at the start. An offset in a lite topic may be of an
-	// earlier life once the table has more.
+	// earlier incarnation once the table has more.
 	expiries int64
 	// hasLed and slaveSince are the Coordinator's values at the start.
 	hasLed     bool
 	slaveSince time.Time
 }
 
-// ActingMaster describes this node if it stands in, or would at the call of a consumer. Otherwise it returns nil.
+// ActingMaster describes this node if it acts as master, or would at the call of a consumer. Otherwise it returns nil.
 func (c *Coordinator) ActingMaster() *configsyncv1.StandIn {
 	since := c.slaveSince.Load()
 	if since == nil || c.o.Storage == nil {
@@ -90,7 +90,7 @@ func (c *Coordinator) ActingMaster() *configsyncv1.StandIn {
 	return status
 }
 
-// canUseOffsets reports whether a stand-in can tell how far the saved offsets count in the node's log.
+// canUseOffsets reports whether an acting master can tell how far the saved offsets count in the node's log.
 func (c *Coordinator) canUseOffsets(role storageclient.Role) bool {
 	saved, epoch := c.o.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.Log.Last().Epoch
 	switch {
@@ -117,7 +117,7 @@ func (c *Coordinator) epochMismatchAge(epoch int64) time.Duration {
 	return 0
 }
 
-// actingMaster serves until there is a master or ctx ends. An error is a failure of the disk.
+// actAsMaster serves consumers until there is a master or ctx ends. An error is a failure of the disk.
 func (c *Coordinator) actAsMaster(ctx context.Context) error {
 	status := c.ActingMaster()
 	if status == nil {
@@ -186,7 +186,7 @@ func (am *actingMaster) capOffsets(ctx context.Context, saved *table.Table) erro
 	return nil
 }
 
-// CommitAhead saves valid commits at the stand-in with this number.
+// CommitAhead saves valid commits at the acting master with this number.
 func (c *Coordinator) CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error {
 	if am, isActing := c.currentServer().(*actingMaster); isActing && am.identity.GetSession() == id {
 		return am.commit(ctx, cs, true)
@@ -194,13 +194,13 @@ func (c *Coordinator) CommitAhead(ctx context.Context, id uint64, cs []table.Com
 	return ErrOtherSession
 }
 
-// keepsOrder is false, as the master or another stand-in may be serving too.
+// keepsOrder is false, as the master or another acting master may be serving too.
 func (*actingMaster) keepsOrder() bool { return false }
 
 // knowsRetention is false, as the master may have what this slave has removed, and the other way round.
 func (*actingMaster) knowsRetention() bool { return false }
 
-// hasSilentPeers is false, as a stand-in asks none. After a crash it doubts all who connect anew.
+// hasSilentPeers is false, as an acting master polls no peer.
 func (*actingMaster) hasSilentPeers() bool { return false }
 
 func (am *actingMaster) lacksLog(end int64) bool { return end > am.o.StorageRole().Readable }
@@ -253,7 +253,8 @@ func (am *actingMaster) admitUnknownGroup(ctx context.Context, group, topic stri
 	return nil
 }
 
-// hasSeenNoMaster reports whether the node has neither led nor seen a master since its start, so its tables may be very old.
+// hasSeenNoMaster reports whether the node has neither led nor seen a master since its start, so its tables may be very
+// old.
 func (am *actingMaster) hasSeenNoMaster() bool { return !am.hasLed && am.o.MasterLastSeen().IsZero() }
 
 // startNeedsMaster is true for an unknown group if the default rule would pass over messages, which consume.from may

@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// loseMaster restarts the node as a slave with a snapshot, and has it stand in.
+// loseMaster restarts the node as a slave with a snapshot, and has it act as master.
 func (r *rig) loseMaster(snapshot []byte) {
 	r.slave = true
 	r.restart(snapshot)

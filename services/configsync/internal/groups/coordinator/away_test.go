@@ -62,7 +62,7 @@ func (r *rig) lastSnapshot() []byte {
 	return r.c.file.Latest().Data
 }
 
-// inBothPlaces runs a test with the master's snapshot at the next coordinator, and with the stand-in's there.
+// inBothPlaces runs a test with the master's snapshot at the next coordinator, and with the acting master's there.
 func inBothPlaces(t *testing.T, f func(r *rig, lead func(masters, standIns []byte))) {
 	t.Run("the master returns", func(t *testing.T) {
 		simulate(t, func(r *rig) { f(r, r.masterReturns) })
@@ -190,8 +190,8 @@ func (s *timedStorage) Search(_ context.Context, _ string, _ int32, storeTime in
 	return offset, nil
 }
 
-// missMessages has a stand-in with ten old messages, and so many after its last snapshot from the master. Its group G
-// starts at the latest message.
+// missMessages has an acting master with ten old messages, and so many after its last snapshot from the master. Its
+// group G starts at the latest message.
 func (r *rig) missMessages(count int) *timedStorage {
 	r.stop()
 	s := &timedStorage{rig: r}

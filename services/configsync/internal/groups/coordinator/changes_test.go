@@ -100,7 +100,7 @@ func (w *walk) stepOthers(held []message) []message {
 // slaveCopy stands for a slave: it asks a snapshot for what it lacks, and saves the result.
 type slaveCopy struct {
 	file    *snapshot.File
-	fetched int // bytes
+	fetched int // in bytes
 }
 
 func (c *slaveCopy) follow(r *rig, master *snapshot.Snapshot) {

@@ -20,7 +20,7 @@ import (
 const (
 	maxBatch       = 1024
 	maxSettlements = 4096
-	maxID          = 255 // bytes
+	maxID          = 255 // in bytes
 	maxInvisible   = 7 * 24 * time.Hour
 )
 

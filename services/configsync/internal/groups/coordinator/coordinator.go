@@ -59,11 +59,11 @@ type Deletions interface {
 	Starts(topic string) []entry.QueueOffset
 	// Deleted reports whether a group was deleted, and neither created nor used since.
 	Deleted(group string) bool
-	// Use notes that a group is used.
+	// Use records that a group is used.
 	Use(ctx context.Context, group string) error
 }
 
-// Storage is the node's storage, see storage.Queues.
+// Storage is the node's storage, see storageclient.Queues.
 type Storage interface {
 	List(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
 	Below(ctx context.Context, offset int64) (ends storageclient.Ends, final bool, err error)
@@ -75,7 +75,7 @@ type Storage interface {
 	Put(ctx context.Context, m *storagev1.Message, acks int32) error
 }
 
-// Options of a Coordinator.
+// Options are the settings and dependencies of a Coordinator.
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
@@ -87,10 +87,10 @@ type Options struct {
 	Storage             Storage         // nil: none, and every call is refused
 	Expiry              *expiry.Expirer // nil: no lite topic expires
 	StorageRole         func() storageclient.Role
-	EpochHistories      func() []epochs.History // of the epochs that the offsets belong to
-	Peers               []string                // the other nodes
+	EpochHistories      func() []epochs.History // the histories of the offsets' epochs
+	Peers               []string                // the addresses of the other nodes
 	OtherSite           []string                // the nodes of the other site
-	Master              func() string           // whose offsets this node follows and has, or ""
+	Master              func() string           // the master whose offsets this node has, or ""
 	MasterLastSeen      func() time.Time        // when a master last responded to it; zero: none has
 	SilentPeers         func() []string         // the peers that did not respond when this node began to lead
 	Dial                func(addr string) (*grpc.ClientConn, error)
@@ -106,8 +106,9 @@ type Options struct {
 var (
 	errNoStorage = errdefs.New(errdefs.FailedPrecondition, "NO_STORAGE", "the coordinator needs a storage").
 			WithRemedy("set storage.address")
-	errStartingOrStopping = errdefs.New(errdefs.Unavailable, "COORDINATOR_CHANGING", "the coordinator is starting or stopping").
-				WithRemedy("try again")
+	errStartingOrStopping = errdefs.New(errdefs.Unavailable, "COORDINATOR_CHANGING",
+		"the coordinator is starting or stopping").
+		WithRemedy("try again")
 )
 
 // Coordinator implements CoordinatorService. All methods may be called concurrently, Run once.
@@ -116,21 +117,21 @@ type Coordinator struct {
 
 	o       Options
 	file    *snapshot.File
-	session atomic.Pointer[session] // nil while the node neither leads nor stands in
+	session atomic.Pointer[session] // nil while the node neither leads nor acts as master
 	events  [eventKinds]atomic.Int64
 	// savedCopy is the last snapshot that this node has saved as a follower, or nil.
 	savedCopy atomic.Pointer[snapshotVersion]
-	// oldPeerFetchedAt is when a peer that knows no marks last fetched a snapshot, in milliseconds since 1970.
+	// oldPeerFetchedAt is when a peer that knows no internal offsets last fetched a snapshot, in milliseconds since 1970.
 	oldPeerFetchedAt atomic.Int64
 
-	// expiryLock is held entirely while expiries are obeyed, and in part by each caller of WithExpiriesPaused. It is taken
-	// before the role is entered, and before a group is locked.
+	// expiryLock is held exclusively while expiries are applied, and shared by each caller of WithExpiriesPaused. It is
+	// taken before the role is entered, and before a group is locked.
 	expiryLock *semaphore.Weighted
 
 	slaveSince    atomic.Pointer[time.Time] // nil while the node leads
 	epochMismatch atomic.Pointer[epochMismatch]
-	hasLed        atomic.Bool  // since the start of the process
-	actingWanted  syncx.Wakeup // a consumer wants the node to stand in
+	hasLed        atomic.Bool  // the node has led since the start of the process
+	actingWanted  syncx.Wakeup // a consumer wants the node to act as master
 }
 
 // Open reads the snapshot in dir, which exists and is locked by this process.
@@ -165,7 +166,7 @@ func (c *Coordinator) runRole(ctx context.Context) error {
 	epoch, over, err := c.o.Role.LeadingEpoch()
 	if err != nil {
 		children.Go(func() {
-			_ = c.o.Role.LeadCount().Wait(ctx, led+1) // or ctx has ended
+			_ = c.o.Role.LeadCount().Wait(ctx, led+1) // It fails only when ctx has ended.
 			cancel()
 		})
 		c.slaveSince.Store(new(time.Now()))

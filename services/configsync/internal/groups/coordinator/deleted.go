@@ -10,7 +10,7 @@ import (
 
 // This file drops the state of deleted topics and groups, see package deletion.
 
-// Times, milliseconds.
+// These times are in milliseconds.
 const (
 	// readerTimeout is for how long after a request for messages a group counts as reading.
 	readerTimeout = 5000
@@ -19,7 +19,8 @@ const (
 	deletedTimeout = 30_000
 )
 
-// MayBeReading reports whether a group may have a running consumer of a stored topic. Any may while no coordinator serves.
+// MayBeReading reports whether a group may have a running consumer of a stored topic. It is true while no coordinator
+// serves.
 func (c *Coordinator) MayBeReading(name, stored string) (reads bool) {
 	s := c.session.Load()
 	if s == nil || s.classic.MayRead(name, stored) {
@@ -36,8 +37,8 @@ func (c *Coordinator) MayBeReading(name, stored string) (reads bool) {
 	return reads
 }
 
-// OffsetsRemoved drops what the coordinator knows of the places whose offsets these resets remove: the notes, and the
-// subscriptions in which no member waits.
+// OffsetsRemoved drops what the coordinator knows of the queues whose offsets these resets remove: the group metadata,
+// and the subscriptions in which no member waits.
 func (c *Coordinator) OffsetsRemoved(resets []table.Reset) {
 	s := c.session.Load()
 	if s == nil || len(resets) == 0 {
@@ -54,7 +55,7 @@ func (c *Coordinator) OffsetsRemoved(resets []table.Reset) {
 	s.saver.markDirty()
 }
 
-// isExpired reports whether a subscription whose floors are committed is to be dropped.
+// isExpired reports whether a subscription whose offsets are all committed is to be dropped.
 func (in *waitQueue) isExpired(now int64, open int) bool {
 	idle := now - in.usedAt
 	if idle > idleTimeout && open == 0 || idle > abandonTimeout {

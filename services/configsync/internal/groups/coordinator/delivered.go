@@ -14,10 +14,11 @@ import (
 // readableWait bounds the wait of a check for the last messages of the previous epoch.
 const readableWait = time.Second
 
-// markInheritedRangesLost ends the reaches that were Reading in a snapshot. A puller that is still connected is checked
-// again before it reads in a new epoch, and that renews its reach.
+// markInheritedRangesLost ends the delivered ranges that were Reading in a snapshot. A classic consumer that is still
+// connected is checked again before it reads in a new epoch, and that renews its delivered range.
 func (s *session) markInheritedRangesLost(ctx context.Context, from *snapshot.Snapshot) error {
-	if s.meta.Delivered.Len() == 0 || !s.owner.keepsOrder() { // Pullers may read on at a master that a stand-in has lost.
+	// An acting master cannot know who still reads at the real master.
+	if s.meta.Delivered.Len() == 0 || !s.owner.keepsOrder() {
 		return nil
 	}
 	if s.hasMissedGeneration(from) { // The other site's log may have parted from this one before its end.
@@ -37,7 +38,7 @@ func (s *session) markInheritedRangesLost(ctx context.Context, from *snapshot.Sn
 }
 
 // queueEndAt returns the end that a queue had at an offset of the log. A new master shows the last messages before its
-// epoch only after a moment, so an end below the offset that a puller wants is asked for again.
+// epoch only after a moment, so an end below the offset that a classic consumer wants is asked for again.
 func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted int64) (int64, error) {
 	if logEnd <= 0 { // To List, 0 means the complete log.
 		return 0, nil
@@ -52,7 +53,7 @@ func (s *session) queueEndAt(ctx context.Context, q groupQueue, logEnd, wanted i
 	return ends.Max(q.topic, q.id), err // It is too low while the archive cannot be read, which only repeats messages.
 }
 
-// sweepDelivered notices lost proxies.
+// sweepDelivered marks the delivered ranges at disconnected proxies as lost.
 func (s *session) sweepDelivered() {
 	role := s.o.StorageRole()
 	if s.owner.keepsOrder() && s.meta.Delivered.MarkDisconnectedLost(s.classic.ConnectedProxies(), role.Readable) {
@@ -60,13 +61,15 @@ func (s *session) sweepDelivered() {
 	}
 }
 
-func (s *session) updateDelivered(q groupQueue, broadcaster string, next func(position.DeliveredRange) position.DeliveredRange) {
+func (s *session) updateDelivered(
+	q groupQueue, broadcaster string, next func(position.DeliveredRange) position.DeliveredRange,
+) {
 	if s.meta.Delivered.Update(q.key(), broadcaster, next) {
 		s.saver.markDirty()
 	}
 }
 
-// applyProgress takes the report of a proxy.
+// applyProgress advances the delivered ranges by a proxy's report.
 func (s *session) applyProgress(report *configsyncv1.PullerProgress) {
 	logEnd := s.o.StorageRole().Readable
 	for _, m := range report.GetQueues() {
@@ -81,8 +84,10 @@ func (s *session) applyProgress(report *configsyncv1.PullerProgress) {
 	}
 }
 
-// recordDelivered notes what a verdict means for the reach of a puller.
-func (s *session) recordDelivered(q groupQueue, now position.Situation, report position.Report, verdict position.Verdict) {
+// recordDelivered records what a verdict means for the delivered range of a classic consumer.
+func (s *session) recordDelivered(
+	q groupQueue, now position.Situation, report position.Report, verdict position.Verdict,
+) {
 	if now.RevealsOtherLog(report) && s.meta.Delivered.RecordUnknownLog(q.group) {
 		s.o.Log.Info("a consumer brings an offset that this log has not given it, and goes back to its group's offset",
 			slog.String("group", q.group), slog.String("topic", q.topic), slog.Int64("offset", report.Next))
@@ -98,7 +103,7 @@ func (s *session) recordDelivered(q groupQueue, now position.Situation, report p
 	if report.Broadcaster == "" || verdict != position.Stay || !report.Conn.Reading {
 		return
 	}
-	// What the puller has read before its heartbeat now counts under its name.
+	// What the classic consumer has read before its heartbeat now counts under its name.
 	s.updateDelivered(q, "", func(unnamed position.DeliveredRange) position.DeliveredRange {
 		if unnamed.Reader == report.Conn.ID {
 			return position.DeliveredRange{}

@@ -9,7 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-// pullAt is the first claim on a connection of a proxy that reports progress. Without a name the puller commits.
+// pullAt is the first position report on a connection of a proxy that reports progress. Without a name the classic
+// consumer commits.
 func pullAt(connection uint64, name string, offset int64) *report {
 	c := broadcasterAt(name, offset)
 	c.Commits = name == ""
@@ -17,7 +18,7 @@ func pullAt(connection uint64, name string, offset int64) *report {
 	return c
 }
 
-// readTo has a claim accepted, and reports that its connection has read up to an offset.
+// readTo has a position report accepted, and reports that its connection has read up to an offset.
 func (r *rig) readTo(c *report, next int64, readsOn bool) {
 	r.t.Helper()
 	p := position.Progress{
@@ -40,7 +41,7 @@ func (r *rig) readTo20(readsOn bool) {
 	r.commit(15)
 }
 
-// disbelieves expects that the pullers of readTo20 are sent back from an offset.
+// disbelieves expects that the classic consumers of readTo20 are sent back from an offset.
 func (r *rig) disbelieves(offset int64) {
 	r.t.Helper()
 	r.verdict(move, pullAt(3, "", offset))
@@ -124,7 +125,7 @@ func TestOnlyReportsCountAfterALiftedFence(t *testing.T) {
 		r.liftFence()
 		r.rewinds(pullAt(5, "renamed", 25), 20)
 		r.disbelieves(21)
-		r.verdict(move, pullAt(3, "", 18)) // The reach of a group also covers what a member has dropped unconsumed.
+		r.verdict(move, pullAt(3, "", 18)) // The delivered range of a group also covers what a member has dropped unconsumed.
 	})
 }
 

@@ -14,12 +14,12 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// A rival is a master that has served from a log which the present one does not continue, as after a forced promotion
-// that has not prevailed. The present log was never truncated, but to the rival's consumers it is as if it had been.
-// Only the rival's snapshot shows that there was one.
+// A divergent master is a master that has served from a log which the present one does not continue, as after a forced
+// promotion that has not prevailed. The present log was never truncated, but to the divergent master's consumers it is
+// as if it had been. Only the divergent master's snapshot shows that there was one.
 
-// isDivergent reports whether a snapshot is of a history that the session neither has nor has ended, and whose epochs the
-// log lacks.
+// isDivergent reports whether a snapshot is of a log version that the session neither has nor has ended, and whose
+// epochs the log lacks.
 func (s *session) isDivergent(other *snapshot.Snapshot) bool {
 	id := other.Truncation.ID
 	if id == 0 || id == s.truncations.last.ID || other.Epoch() > s.epoch {
@@ -33,7 +33,8 @@ func (s *session) isDivergent(other *snapshot.Snapshot) bool {
 	return !slices.ContainsFunc(s.truncations.chain, func(link position.ChainLink) bool { return link.PreviousID == id })
 }
 
-// recordDivergences begins a new history for each rival among the snapshots, at the point where the logs part.
+// recordDivergences begins a new log version for each divergent master among the snapshots, at the point where the logs
+// part.
 func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 	for _, other := range all {
 		if !s.isDivergent(other) {
@@ -44,12 +45,12 @@ func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 			slog.Int64("epoch", other.Epoch()), slog.Int64("offset", at))
 		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: s.truncations.last.ID, LogOffset: at})
 		s.truncations.chain = s.truncations.chain.Extend(position.ChainLink{PreviousID: other.Truncation.ID, LogOffset: at})
-		// The id of the epoch may name the history that ends here.
+		// The id of the epoch may name the log version that ends here.
 		s.truncations.last = position.LastTruncation{ID: rand.Uint64() | 1, LogOffset: at, Time: time.Now().UnixMilli()}
 	}
 }
 
-// mergeRewinds adds the rewinds of broadcasting pullers from the snapshots that are not of the last epoch of a log.
+// mergeRewinds adds the rewinds of broadcasting consumers from the snapshots that are not of the last epoch of a log.
 func (s *session) mergeRewinds(all []*snapshot.Snapshot, log epochs.History) {
 	for _, other := range all {
 		if other.Data != nil && other.Epochs.Last() != log.Last() {
@@ -59,9 +60,9 @@ func (s *session) mergeRewinds(all []*snapshot.Snapshot, log epochs.History) {
 	}
 }
 
-// otherLog says whether the pullers of a group may lately have read in another log. A master that this session has
-// replaced can serve for as long as it is silent, and its pullers come over afterwards. Where masters are elected, a
-// peer is silent after every election, and cannot serve.
+// otherLog says whether the classic consumers of a group may lately have read in another log. A master that this
+// session has replaced can serve for as long as it is silent, and its classic consumers come over afterwards. Where
+// masters are elected, a peer is silent after every election, and cannot serve.
 func (s *session) otherLog(group string) position.OtherLog {
 	isRecent := func(ms int64) bool { return time.Since(time.UnixMilli(ms)) < position.MaxAbsence }
 	byHand, silent := !s.o.StorageRole().Failover, s.owner.hasSilentPeers()
@@ -76,8 +77,8 @@ func (s *session) otherLog(group string) position.OtherLog {
 
 func (ld *leader) hasSilentPeers() bool { return !ld.poll.IsComplete() }
 
-// findDivergentMaster fetches the snapshots of the silent peers until ctx ends. If a peer is a rival, it calls end, and that peer
-// stays silent for the rest of this session.
+// findDivergentMaster fetches the snapshots of the silent peers until ctx ends. If a peer is a divergent master, it
+// calls end, and that peer stays silent for the rest of this session.
 func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFunc) {
 	ld.poll.Pursue(ctx, ld.poll.Silent(), newBackoff(), func(ctx context.Context, peer string) bool {
 		other, err := ld.c.fetchAny(ctx, peer)
@@ -96,8 +97,8 @@ func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFun
 	})
 }
 
-// admitFollower keeps a rival from replacing its snapshot before the leader has seen it. The wait is bounded, as the
-// caller may be a node that the leader does not reach, or another peer may stay silent.
+// admitFollower keeps a divergent master from replacing its snapshot before the leader has seen it. The wait is
+// bounded, as the caller may be a node that the leader does not reach, or another peer may stay silent.
 func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.FetchSnapshotRequest) error {
 	ld, leads := c.currentServer().(*leader)
 	if !leads {

@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-// split plays a master that has 70 messages, and a rival that is promoted with some of them in an epoch. It returns
-// their last snapshots, and leaves the rig stopped with the master's log.
+// split plays a master that has 70 messages, and a divergent master that is promoted with some of them in an epoch. It
+// returns their last snapshots, and leaves the rig stopped with the master's log.
 func (r *rig) split(rival epochs.Entry) (own, rivals []byte) {
 	r.put("T", 0, 70)
 	r.commit(15)
@@ -41,7 +41,7 @@ func TestAGroupDoubtsNewConnectionsWhileAPeerIsSilent(t *testing.T) {
 		connected := r.verdict(stay, &report{Committed: 15, Next: 15})
 		r.verdict(stay, &report{Committed: 60, Next: 60, Basis: connected})
 
-		r.put("T", 1, 30) // the group has an offset there only at the rival
+		r.put("T", 1, 30) // the group has an offset there only at the divergent master
 		at := r.position(1, &report{Committed: 20, Next: 20, Commits: true})
 		r.check(at.GetVerdict() == rewind && at.GetRewindTo() == 0, "before the first commit in a queue: %v", at)
 		at = r.position(1, &report{Committed: 20, Next: 20, Kind: pushKind})

@@ -1,20 +1,21 @@
 // Package coordinator serves CoordinatorService: it shares the messages of topics among the members of groups, by the
-// rules of package inflight. ../../docs/COORDINATOR.md describes the behaviour.
+// rules of package inflight. ../../../docs/COORDINATOR.md describes the behaviour.
 //
-// A session lasts as long as the node leads in one epoch. It starts from the joined snapshots of all nodes,
-// follows the ends of the storage's queues over one stream, and once a second saves a snapshot and commits the floors.
-// Its last snapshot has all that it has answered, so a planned change loses nothing; replay.go has what follows a crash.
-// While the node does not lead, it copies the master's snapshots.
-// Package snapshot has the format and the file, and package notes has what is saved besides the messages in flight.
+// A session lasts as long as the node leads in one epoch. It starts from the merged snapshots of all nodes, follows the
+// ends of the storage's queues over one stream, and once a second saves a snapshot and commits each queue's floor,
+// which is its lowest unfinished offset. Its last snapshot has all that it has answered, so a planned change loses
+// nothing; replay.go has what follows a crash. While the node does not lead, it copies the master's snapshots. Package
+// snapshot has the format and the file, and package groupmeta has what is saved besides the messages in flight.
 //
-// A session is run by a leader (leader.go), or by a actingMaster (standin.go) at a slave that has no master. The interface
-// server (server.go) lists what the two do differently. A call that both serve begins with Coordinator.serving, and one
-// that needs a leader with Coordinator.leading.
+// A session is run by a leader (leader.go), or by an actingMaster (acting_master.go) at a slave that has no master. The
+// interface sessionOwner (owner.go) lists what the two do differently. A call that both serve begins with
+// Coordinator.serving, and one that needs a leader with Coordinator.leading.
 //
-// Pullers are classic consumers, which divide queues among themselves. Package pullers keeps their lists and locks.
-// The coordinator checks their positions against resets and truncations (position.go, by the rules of package
-// position), and holds offsets back for retries that no slave has (holds.go). When a group changes between pullers and
-// sharing members, its retries are copied to where the new kind reads them (leftovers.go).
+// Sharing members lease single messages. Classic consumers divide whole queues among themselves. Package classic
+// consumers keeps their lists and locks. The coordinator checks their positions against resets and truncations
+// (position.go, by the rules of package position), and holds offsets back for retries that no slave has (holds.go).
+// When a group changes between classic consumers and sharing members, its retries are copied to where the new kind
+// reads them (stranded_retries.go).
 //
 // Lite topics (lite.go) are ordered subscriptions that exist only while messages are in flight.
 //

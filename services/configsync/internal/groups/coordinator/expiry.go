@@ -24,11 +24,11 @@ import (
 const (
 	// orphanScanEvery is after how many rounds of the expiry the offsets without a queue are sought.
 	orphanScanEvery = 8
-	// expiryTimeout bounds the wait for the watch to bring an expiry.
+	// expiryTimeout bounds the wait until the storage reports an expiry.
 	expiryTimeout = 10 * time.Second
 	// removalTimeout bounds the removal of a deleted topic's lite topics. Later rounds do the rest.
 	removalTimeout = 2 * time.Minute
-	// exclusiveWeight is the weight of Coordinator.obeying that excludes all other holders.
+	// exclusiveWeight is the weight of Coordinator.expiryLock that excludes all other holders.
 	exclusiveWeight = math.MaxInt64
 )
 
@@ -44,7 +44,7 @@ func (ld *leader) expireLite(ctx context.Context) {
 	}
 }
 
-// TopicDeleted removes the lite topics of a topic that has just been deleted. The caller has left the role.
+// TopicDeleted removes the lite topics of a topic that has just been deleted. The caller has called Role.Leave.
 func (c *Coordinator) TopicDeleted(ctx context.Context, topic string) {
 	ld, err := c.leading()
 	if err != nil || c.o.Expiry == nil {
@@ -61,7 +61,7 @@ func (c *Coordinator) TopicDeleted(ctx context.Context, topic string) {
 }
 
 // FinishDeletion removes the lite topics that a crash has left of a deleted topic. It comes before the topic is created
-// again, as no round would remove them afterwards. The caller has not entered the role.
+// again, as no round would remove them afterwards. The caller has not called Role.Enter.
 func (c *Coordinator) FinishDeletion(ctx context.Context, topic string) error {
 	if c.o.Expiry == nil || !c.o.Expiry.Deletions.IsGone(topic) {
 		return nil
@@ -88,9 +88,9 @@ func (c *Coordinator) WithoutExpired(ctx context.Context, imported *table.Table)
 	return t, nil
 }
 
-// WithExpiriesPaused calls f while no expiry is obeyed, so that a later one removes the offsets that f has written. f
+// WithExpiriesPaused calls f while no expiry is applied, so that a later one removes the offsets that f has written. f
 // must both ask the storage about a lite topic and write its offset. Calls run concurrently, but must not be nested.
-// The caller has not entered the role.
+// The caller has not called Role.Enter.
 func (c *Coordinator) WithExpiriesPaused(ctx context.Context, f func() error) error {
 	return c.withExpiryLock(ctx, 1, f)
 }
@@ -123,23 +123,24 @@ func (ld *leader) AwaitExpiries(ctx context.Context, count int64) error {
 	return ld.expiries.WaitUntil(ctx, count, time.Now().Add(expiryTimeout))
 }
 
-// deferredUpdates has the news of lite topics that wait until the expiries before them are obeyed. Until then, offsets of an
-// earlier life could hide their messages.
+// deferredUpdates has the new bounds of lite topics, which wait until the expiries before them are applied. Until then,
+// offsets of an earlier incarnation could hide their messages.
 type deferredUpdates struct {
 	added syncx.Wakeup
 
 	mu      sync.Mutex
 	updates []deferredUpdate // the oldest first
-	busy    bool             // some are taken out, and not passed on yet
+	busy    bool             // an update was taken, and is not passed on yet
 }
 
-// deferredUpdate are the bounds of lite topics after so many expiries.
+// deferredUpdate has the bounds that lite topics had after a number of expiries.
 type deferredUpdate struct {
 	expiries int64
 	ends     storageclient.Ends
 }
 
-// deferLiteUpdates takes the lite topics out of an answer of the watch if they have to wait. Other topics never wait.
+// deferLiteUpdates takes the lite topics out of a storage's update if an expiry must be applied first. Other topics
+// never wait.
 func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
 	h, count := &ld.deferred, ends.Max(liteexpiry.Topic, 0)
 	h.mu.Lock()
@@ -160,10 +161,10 @@ func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
 	h.added.Send()
 }
 
-// deferLiteUpdates has nothing to do, as a stand-in hands out no message of a lite topic.
+// deferLiteUpdates has nothing to do, as an acting master hands out no message of a lite topic.
 func (*actingMaster) deferLiteUpdates(storageclient.Ends) {}
 
-// next returns the oldest news, after the news before them have been passed on.
+// next takes the oldest update. The caller has passed all earlier updates on.
 func (h *deferredUpdates) next() (news deferredUpdate, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -173,7 +174,7 @@ func (h *deferredUpdates) next() (news deferredUpdate, ok bool) {
 	return news, h.busy
 }
 
-// followExpiries obeys the expiries that the watch reports, and passes on what has waited for them.
+// followExpiries applies the expiries that the watch reports, and passes on what has waited for them.
 func (ld *leader) followExpiries(ctx context.Context) {
 	for {
 		select {
@@ -191,7 +192,7 @@ func (ld *leader) followExpiries(ctx context.Context) {
 	}
 }
 
-// applyExpiries tries until count expiries are obeyed. It reports false if ctx ends before.
+// applyExpiries tries until count expiries are applied. It reports false if ctx ends before.
 func (ld *leader) applyExpiries(ctx context.Context, count int64) bool {
 	applyExpiry := func(queues []string, remove func() error) error {
 		return ld.saver.committing.Do(ctx, func() error {
@@ -200,7 +201,9 @@ func (ld *leader) applyExpiries(ctx context.Context, count int64) bool {
 		})
 	}
 	for pause, logged := newBackoff(), false; ; logged = true {
-		err := ld.c.withExpiryLock(ctx, exclusiveWeight, func() error { return ld.o.Expiry.ApplyUpTo(ctx, count, applyExpiry) })
+		err := ld.c.withExpiryLock(ctx, exclusiveWeight, func() error {
+			return ld.o.Expiry.ApplyUpTo(ctx, count, applyExpiry)
+		})
 		if err == nil || !pause.Wait(ctx) {
 			return err == nil
 		}
@@ -217,7 +220,7 @@ func isOfLiteTopic(x snapshot.Subscription) bool {
 }
 
 // dropExpired takes out what a snapshot has of lite topics that have expired since a leader took it, at a time in ms
-// since 1970. An expiry that the table has not obeyed yet is left to followExpiries.
+// since 1970. An expiry that the table has not applied yet is left to followExpiries.
 func (s *session) dropExpired(ctx context.Context, st *snapshot.State, taken int64) error {
 	if s.o.Expiry == nil || !slices.ContainsFunc(st.Subscriptions, isOfLiteTopic) {
 		return nil

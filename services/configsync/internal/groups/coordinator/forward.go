@@ -31,8 +31,8 @@ type retryCopy struct {
 	offset int64
 }
 
-// forward copies a leftover, and commits the offset after it. A message is lag in one of the two topics at any time;
-// after a crash it can be in both.
+// forward copies stranded retries to the topic that the group now reads, and commits the offset after them. A message
+// is lag in one of the two topics at any time; after a crash it can be in both.
 func (ld *leader) forward(ctx context.Context, l strandedRetries) (err error) {
 	// A backlog in a retry topic goes on in the next round, so that other groups need not wait for it.
 	for began := time.Now(); err == nil && len(l.spans) > 0 && (l.inOriginTopic || time.Since(began) < saveInterval); {
@@ -48,7 +48,7 @@ func (ld *leader) forwardBatch(ctx context.Context, l *strandedRetries) error {
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 	copies, err := ld.readCopies(ctx, l)
-	if err != nil && len(copies) == 0 { // else the next round meets it again
+	if err != nil && len(copies) == 0 { // With copies, the next round meets the error again.
 		return err
 	}
 	at := l.commit
@@ -62,7 +62,7 @@ func (ld *leader) forwardBatch(ctx context.Context, l *strandedRetries) error {
 	return cmp.Or(err, ld.commit(ctx, []table.Commit{at}, true))
 }
 
-// readCopies takes the next messages out of a leftover.
+// readCopies takes the next messages out of the stranded retries, and returns their copies.
 func (ld *leader) readCopies(ctx context.Context, l *strandedRetries) (copies []retryCopy, _ error) {
 	for count, bytes := 0, 0; len(l.spans) > 0 && count < maxCopies && bytes < maxCopyBytes; {
 		span := &l.spans[0]
@@ -77,7 +77,7 @@ func (ld *leader) readCopies(ctx context.Context, l *strandedRetries) (copies []
 			return copies, err
 		}
 		if first := resp.GetMinQueueOffset(); span.From < first { // the commit would hide what retention has just taken
-			if len(copies) > 0 { // they are no loss once they are put
+			if len(copies) > 0 { // These copies must be stored before the loss is counted.
 				return copies, nil
 			}
 			at := entry.QueueOffset{Queue: l.commit.Queue, Offset: span.From, Resets: l.commit.Resets}

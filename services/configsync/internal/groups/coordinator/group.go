@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// Times, milliseconds.
+// These times are in milliseconds.
 const (
 	minute        = 60_000
 	memberTimeout = 2 * minute
@@ -27,16 +27,16 @@ type group struct {
 	s             *session
 	name          string
 	startLock     syncx.Lock // serializes the choice of start offsets, and the forwarding of retries
-	awaitedTopics []string   // the last topics that it asked for before they existed; starting guards it
+	awaitedTopics []string   // the last topics that it asked for before they existed; startLock guards it
 
 	mu               sync.Mutex // guards the following, with all members and subscriptions
 	members          map[string]*member
 	topics           map[string]*subscription
-	peak             int        // of len(topics), see lite.ShrinkMap
+	peak             int        // the highest len(topics), for lite.ShrinkMap
 	lite             *liteGroup // nil: no member reads lite topics
 	droppedTopics    []string   // the topics whose subscriptions were dropped since the last snapshot
 	usedAt           int64
-	selfCommitsUntil int64 // up to then it has a consumer that commits offsets itself
+	selfCommitsUntil int64 // until then, the group has a consumer that commits offsets itself
 	dropped          bool
 	// Deliveries after the first, and messages that filters have dropped, since the session knows the group.
 	retries, filtered int64
@@ -60,7 +60,7 @@ func (s *session) ensureGroup(name string) *group {
 	return s.groups[name]
 }
 
-// touchMember notes a call of a member.
+// touchMember records a call of a member.
 func (g *group) touchMember(id string, now int64) (*member, error) {
 	m := g.members[id]
 	if m == nil {
@@ -153,10 +153,10 @@ func (g *group) save(now int64, out *sweepResult) {
 	}
 }
 
-// ObserveCommit notes that a consumer commits offsets of a group by itself.
+// ObserveCommit records that a consumer commits offsets of a group by itself.
 func (c *Coordinator) ObserveCommit(name string) {
 	s := c.session.Load()
-	if s == nil || s.classic.OwnsGroup(name) { // while pullers are served, sharing members get nothing
+	if s == nil || s.classic.OwnsGroup(name) { // while classic consumers are served, sharing members get nothing
 		return
 	}
 	now := s.now()

@@ -73,7 +73,7 @@ type rig struct {
 	peerUp   time.Time      // when the peer begins to answer
 	silent   []string       // peers that do not respond
 	failover bool           // The broker group has automatic failover, and a send needs one slave.
-	followed epochs.History // the lineage that is saved for the offsets
+	followed epochs.History // the epoch history that is saved for the offsets
 	storage  Storage        // nil: the rig
 	// These count from the next start on.
 	slave      bool
@@ -145,9 +145,11 @@ func (r *rig) start() {
 	})
 	r.c, err = Open(r.fs, "/", Options{
 		Replica: copies, StartedEmpty: r.wasEmpty,
-		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r), Log: slog.New(slog.NewTextHandler(&r.logged, nil)),
+		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r),
+		Log:         slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
-		StorageRole: r.role, Master: func() string { return r.master }, MasterLastSeen: func() time.Time { return r.masterLost },
+		StorageRole: r.role, Master: func() string { return r.master },
+		MasterLastSeen: func() time.Time { return r.masterLost },
 		EpochHistories: func() []epochs.History { return []epochs.History{r.followed} },
 		Expiry:         r.expiry, Peers: r.silent, OtherSite: r.standby, SilentPeers: func() []string { return r.silent },
 		Dial: func(string) (*grpc.ClientConn, error) {
@@ -211,7 +213,7 @@ func (r *rig) snapshot() []byte {
 
 var errSlave = errors.New("this node is a slave")
 
-// ctx is that of a caller which knows of stand-ins.
+// ctx is that of a caller which knows of acting masters.
 func (r *rig) ctx() context.Context {
 	return metadata.NewIncomingContext(r.t.Context(), metadata.Pairs(grpcx.StandInHeader, "1"))
 }

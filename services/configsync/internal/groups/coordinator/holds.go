@@ -14,8 +14,8 @@ import (
 )
 
 // A group goes on past a failed message once its retry or dead letter is stored. If no slave has that copy, a slave
-// that becomes master would have the offset and lack the copy. So the offsets are first noted as table.Held: such a
-// master goes back to them. The marks go when a slave has caught up.
+// that becomes master would have the offset and lack the copy. So the offsets are first recorded as table.Held: such a
+// master goes back to them. These holds are removed when a slave has caught up.
 
 // confirmWait is how long a copy waits for a slave that is in sync, or for the disk of a master that is alone.
 const confirmWait = 300 * time.Millisecond
@@ -40,14 +40,14 @@ func (c *Coordinator) ConfirmCopy(
 	return &configsyncv1.ConfirmCopyResponse{Held: held}, err
 }
 
-// nextMasterHonorsHolds reports whether the next master would go back to Held marks. An elected master does not, as it has every
-// message that was readable. A master of release 3 does not know the marks.
+// nextMasterHonorsHolds reports whether the next master would go back to the held offsets. An elected master does not,
+// as it has every message that was readable. A master of release 3 does not know holds.
 func (ld *leader) nextMasterHonorsHolds() bool {
 	return !ld.o.StorageRole().Failover && time.Since(time.UnixMilli(ld.c.oldPeerFetchedAt.Load())) > 2*fetchTimeout
 }
 
-// holdUnlessConfirmed marks a group's offsets in a topic and its retry topics, unless a slave has the log up to an end
-// within a time, or no other node can become master.
+// holdUnlessConfirmed saves holds for a group's offsets in a topic and its retry topics, unless a slave has the log up
+// to an end within a time, or no other node can become master.
 func (ld *leader) holdUnlessConfirmed(
 	ctx context.Context, group, topic string, end int64, wait time.Duration,
 ) (held bool, _ error) {
@@ -56,7 +56,7 @@ func (ld *leader) holdUnlessConfirmed(
 	}
 	for deadline := time.Now().Add(wait); ; {
 		log, err := ld.o.Storage.Log(ctx)
-		end = min(end, log.Written) // a later one is in a log that is lost
+		end = min(end, log.Written) // A higher end belongs to a lost log.
 		switch {
 		case err != nil:
 			return false, storageError(err)
@@ -73,7 +73,7 @@ func (ld *leader) holdUnlessConfirmed(
 	}
 }
 
-// missingHolds returns Held marks for the group's offsets that have none. An existing mark stays, as it is lower.
+// missingHolds returns holds for the group's offsets that have none. An existing hold stays, as it is lower.
 func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 	stored := []string{rocketmq.RetryPrefix + group}
 	for source := range receipt.Sources {
@@ -87,7 +87,7 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 				offsets[id] = 0 // the group may not have committed there yet
 			}
 		} else if rocketmq.ParentOrSelf(topic) != topic {
-			offsets[0] = 0 // likewise
+			offsets[0] = 0 // The same holds in a lite topic.
 		}
 		for _, at := range ld.o.Tables.Offsets(topic, group) {
 			offsets[at.Queue] = max(at.Offset, 0)
@@ -103,8 +103,8 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 	return all
 }
 
-// releaseHolds removes the marks once a slave has every copy that they were made for. found says that the table has
-// Held marks, which an earlier coordinator may have written.
+// releaseHolds removes the holds once a slave has every copy that they were made for. found says that the table has
+// holds, which an earlier coordinator may have written.
 func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 	return ld.holds.lock.Do(ctx, func() error {
 		if ld.holds.heldUntil == 0 && !found {
@@ -127,8 +127,8 @@ func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 	})
 }
 
-// OffsetsForRestore returns the consumer offsets for a backup or a point. These copy the master's own log, so they need
-// no Held marks once its queues have the retries. A restore would otherwise go back to when the slaves were lost.
+// OffsetsForRestore returns the consumer offsets for a backup or a restore point. These copy the master's own log, so
+// they need no holds once its queues have the retries. A restore would otherwise go back to when the slaves were lost.
 func (c *Coordinator) OffsetsForRestore(ctx context.Context) *table.Table {
 	offsets := c.o.Tables.Snapshot(entry.ConsumerOffsets)
 	ld, err := c.leading()

@@ -30,15 +30,15 @@ func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
 	return at.Resets
 }
 
-// recordFirstRead notes where a push consumer begins in a queue in which its group has no offset. If that consumer is lost
-// before its first commit, nothing else shows which of the removed messages the group was meant to get.
+// recordFirstRead records where a push consumer begins in a queue in which its group has no offset. If that consumer is
+// lost before its first commit, nothing else shows which of the removed messages the group was meant to get.
 func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.QueueOffset, report position.Report) {
 	if at.Offset != entry.NoOffset || report.Kind != position.Push || report.Broadcaster != "" ||
 		!s.owner.knowsRetention() || s.meta.Losses.IsCounted(q.key(), at.Offset != entry.NoOffset) {
 		return
 	}
 	firsts, err := s.startOffsets(ctx, q.topic, earliest)
-	if err != nil { // The consumer reads all the same, and its first commit takes the note's place.
+	if err != nil { // The consumer reads all the same, and its first commit shows where it began.
 		return
 	}
 	if s.meta.Losses.StartCounting(q.key(), at.Resets, max(report.Unfinished, firsts[q.id])) {
@@ -70,11 +70,13 @@ func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
 		!sub.g.s.countsAllRemovedAsLost(sub.g.name, sub.topic()) {
 		begin = 0 // a retry topic or a lite topic from before the group's time
 	}
-	return sub.g.s.countRemoved(groupQueue{sub.g.name, sub.topicNames[q.source], q.id}, q.ResetEpoch(), begin, q.Unfinished)
+	return sub.g.s.countRemoved(groupQueue{sub.g.name, sub.topicNames[q.source], q.id}, q.ResetEpoch(), begin,
+		q.Unfinished)
 }
 
-// countsAllRemovedAsLost reports whether the removed messages of a lite topic were waiting for a group that subscribes to it by
-// name, however late. They were not if another group has got past them without a loss, as this group may then be new.
+// countsAllRemovedAsLost reports whether the removed messages of a lite topic were waiting for a group that subscribes
+// to it by name, however late. They were not if another group has got past them without a loss, as this group may then
+// be new.
 func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 	parent, liteTopic, isLite := rocketmq.SplitLiteQueue(topic)
 	config := s.o.Tables.Snapshot(entry.Groups).Group(name)
@@ -95,10 +97,12 @@ func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 	return true
 }
 
-// LagAndLoss returns how many messages a group has left in a queue with these bounds, and how many retention has removed
-// before the group finished them. It counts such messages when it first sees them. A node that does not lead goes by
-// the committed offset alone.
-func (c *Coordinator) LagAndLoss(name, topic string, at entry.QueueOffset, b storageclient.Bounds) (lag, removed int64) {
+// LagAndLoss returns how many messages a group has left in a queue with these bounds, and how many retention has
+// removed before the group finished them. It counts such messages when it first sees them. A node that does not lead
+// goes by the committed offset alone.
+func (c *Coordinator) LagAndLoss(
+	name, topic string, at entry.QueueOffset, b storageclient.Bounds,
+) (lag, removed int64) {
 	unfinished := func(from, to int64) int64 { return max(0, to-max(from, at.Offset)) }
 	lag, begin := unfinished(b.Min, b.Max), b.Min
 	if at.Offset == entry.NoOffset {
@@ -128,7 +132,8 @@ func (c *Coordinator) LagAndLoss(name, topic string, at entry.QueueOffset, b sto
 	return lag, s.countRemoved(q, at.Resets, begin, unfinished)
 }
 
-// skipArchiveGap counts as removed the offsets in a gap of the archive that a puller's group has not committed.
+// skipArchiveGap counts as removed the offsets in a gap of the archive that a classic consumer's group has not
+// committed.
 func (s *session) skipArchiveGap(q groupQueue, gap *configsyncv1.PassedGap) error {
 	first, begin, end := gap.GetMinQueueOffset(), gap.GetBegin(), gap.GetEnd()
 	if first < 0 || begin < first || end < begin || end > groupmeta.MaxCounted {

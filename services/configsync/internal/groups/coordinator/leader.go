@@ -25,8 +25,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// leader serves consumers while the node leads in one epoch. Only a leader writes to the log, creates topics and
-// resets offsets: see forward.go, leftovers.go, resend.go, marks.go and holds.go.
+// leader serves consumers while the node leads in one epoch. Only a leader writes to the log, creates topics and resets
+// offsets: see forward.go, stranded_retries.go, resend.go, resets.go and holds.go.
 type leader struct {
 	*session
 	c        *Coordinator
@@ -37,12 +37,12 @@ type leader struct {
 	inheritedVersions []int64       // the versions of the snapshots with which the session began
 
 	expiring syncx.Lock      // held while lite topics are chosen for an expiry
-	expiries *watermark.Mark // how many expiries the watch has brought
+	expiries *watermark.Mark // how many expiries the storage has reported
 	deferred deferredUpdates
 }
 
-// lead serves until ctx ends, which it does after over is closed, or until it finds a rival: the next session begins a
-// new history then. An error is a failure of the disk.
+// lead serves until ctx ends, which it does after the end of the epoch, or until it finds a divergent master: the next
+// session begins a new log version then. An error is a failure of the disk.
 func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{}) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -64,8 +64,8 @@ func (c *Coordinator) lead(ctx context.Context, epoch int64, over <-chan struct{
 	}
 }
 
-// oldLeaderOverlap returns for how much longer the last leader may serve, if it is among the silent peers. A master that was
-// wrongly taken for dead notices that only after the timeout and one heartbeat.
+// oldLeaderOverlap returns for how much longer the last leader may serve, if it is among the silent peers. A master
+// that was wrongly taken for dead notices that only after the timeout and one heartbeat.
 func (ld *leader) oldLeaderOverlap(failoverTimeout time.Duration, silent []string) time.Duration {
 	if len(silent) == 0 {
 		return 0
@@ -183,7 +183,7 @@ func (ld *leader) beginSnapshot(next, previous *snapshot.Snapshot) {
 	next.TakenAt = time.Now().UnixMilli()
 	next.Version = max(previous.Version+1, ld.takeover.snapshotStamp+1, next.TakenAt)
 	next.IsFinal = ld.saver.closed.Load()
-	// The version tells a stand-in which messages are older than every group that it does not know.
+	// The version tells an acting master which messages are older than every group that it does not know.
 	if readable := ld.o.StorageRole().Readable; readable != ld.readable && len(ld.o.Peers) > 0 {
 		ld.readable = readable
 		ld.saver.markDirty()
@@ -230,7 +230,7 @@ func (ld *leader) prepareClassicRead(ctx context.Context, q groupQueue, report *
 	return nil
 }
 
-// lastReset writes the marks if they are missing.
+// lastReset writes the record of the reset if it is missing.
 func (ld *leader) lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord {
 	if mark := ld.resetRecord(q, resets); mark != nil {
 		return mark
@@ -264,7 +264,7 @@ func (ld *leader) prepareCopy(
 // its log could lack the copy while its snapshot has the message as finished.
 //
 // A pair with a witness can change between one and two copies until the put, so only its storage knows what to wait
-// for. A caller that can leave this to the storage (mayDefault) gets storage.DefaultAcks. Clients up to release 3
+// for. A caller that can leave this to the storage (mayDefault) gets storageclient.DefaultAcks. Clients up to release 3
 // always name a number, and need the slave.
 func (ld *leader) copyAcks(ctx context.Context, mayDefault bool) (int32, error) {
 	log, err := ld.o.Storage.Log(ctx)

@@ -30,13 +30,13 @@ type waiter struct {
 	waitQueue *waitQueue
 	sub       *subscription // nil in a request for lite topics
 	req       *configsyncv1.LeaseRequest
-	member    *member // may be nil
+	member    *member // nil if the request has no client id
 	lease     *inflight.Lease
-	lite      liteCall // set in a request for lite topics, whose lease is only a pattern
+	lite      liteCall // set in a request for lite topics, for which lease is only a template
 	runs      []*configsyncv1.LeasedRun
 	isRepeat  bool          // the runs repeat the answer to an earlier request
-	leasedAt  time.Time     // when it got the runs
-	element   *list.Element // nil: it does not wait
+	leasedAt  time.Time     // when the call got its messages
+	element   *list.Element // its place in the wait queue; nil: the call does not wait
 	woken     chan struct{}
 }
 
@@ -86,7 +86,7 @@ func (c *Coordinator) lease(
 	return err
 }
 
-// leaseOrWait leases what there is, or lines the call up.
+// leaseOrWait leases the available messages, or puts the call into the wait queue.
 func (s *session) leaseOrWait(ctx context.Context, req *configsyncv1.LeaseRequest) (w *waiter, err error) {
 	if req.GetLite() {
 		return s.leaseLiteOrWait(req)
@@ -127,7 +127,7 @@ func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) 
 	return w, w.enqueue()
 }
 
-// enqueue makes a call wait. wake undoes it.
+// enqueue puts a call into the wait queue. wake takes it out again.
 func (w *waiter) enqueue() error {
 	in := w.waitQueue
 	if err := in.g.s.load.waiting.take("waiting_calls"); err != nil {
@@ -170,7 +170,7 @@ func (in *waitQueue) newLease(
 		Ordered:     req.GetOrdered() || in.config.ConsumeMessageOrderly,
 	}
 	dead, fits := deadLetterTopic(in.g.name)
-	if !fits || dead == topic { // there is no other place for them
+	if !fits || dead == topic { // Failed messages have no dead-letter topic to go to.
 		l.MaxAttempts = 0
 	}
 	if id := req.GetAttemptId(); id != "" {
@@ -210,7 +210,7 @@ func (w *waiter) reads(q *queue) bool {
 	return q.readable && (w.req.QueueId == nil || q.id == w.req.GetQueueId() || q.source != receipt.Original)
 }
 
-// take leases a message in doubt or a batch of others, and reports whether it got anything.
+// take leases a suspect message or a batch of others, and reports whether it got anything.
 func (w *waiter) take(now int64) bool {
 	sub, s := w.sub, w.sub.g.s
 	if s.saver.closed.Load() || w.lease.Blocked(now) || s.classic.OwnsGroup(sub.g.name) {
@@ -283,7 +283,7 @@ func (w *waiter) wait(ctx context.Context, d time.Duration) (err error) {
 	defer w.waitQueue.g.mu.Unlock()
 	w.wake()
 	if len(w.runs) > 0 {
-		err = nil // the last snapshot has them
+		err = nil // The final snapshot has these leases, so they are valid.
 	}
 	return cmp.Or(err, w.waitQueue.refusal)
 }
@@ -300,7 +300,7 @@ func (w *waiter) wake() {
 	w.element = nil
 	if w.member != nil {
 		w.member.waitingCalls--
-		w.member.Seen = max(w.member.Seen, in.g.s.now()-memberTimeout/2) // it stays until its next call
+		w.member.Seen = max(w.member.Seen, in.g.s.now()-memberTimeout/2) // Keep it until its next call.
 	}
 	if lg := w.lite.group; lg != nil {
 		lg.endCall(w)
@@ -371,7 +371,8 @@ func (sub *subscription) serveAfter(d time.Duration) {
 	})
 }
 
-// dueQueues appends the queues that may give something now, and returns the first time at which another one may.
+// dueQueues appends the queues that may have a message to lease now, and returns the first time at which another one
+// may.
 func (sub *subscription) dueQueues(now int64, ready []*queue) (_ []*queue, later int64) {
 	later = inflight.Never
 	limit := sub.g.s.load.openLimit()

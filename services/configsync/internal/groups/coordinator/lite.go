@@ -32,8 +32,8 @@ type liteGroup struct {
 	resent      *resend.LiteIndex          // nil: the group has no resent dead letters
 	calls       map[*lite.Member][]*waiter // the waiters by member, the oldest first
 	watches     map[*lite.Member]lossWatch
-	tables      [2]*table.Table // that the settings are from
-	nextWarning int64           // no warning about a limit is logged before
+	tables      [2]*table.Table // the tables from which the settings were taken
+	nextWarning int64           // the earliest time of the next warning about a limit
 
 	changes uint64 // the last value of state.Changes
 	// changedAt is the stamp of the last snapshot that may lack a change for which calls wait; 0: there was none.
@@ -134,7 +134,7 @@ func (lg *liteGroup) close() {
 	})
 }
 
-// refresh takes the settings of the group and of the parent topic.
+// refresh applies the settings of the group and of the parent topic.
 func (lg *liteGroup) refresh() {
 	s := lg.g.s
 	topics, groups := s.o.Tables.Snapshot(entry.Topics), s.o.Tables.Snapshot(entry.Groups)

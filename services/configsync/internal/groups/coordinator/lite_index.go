@@ -15,18 +15,18 @@ type liteIndex struct {
 	origin          lite.SnapshotOrigin // set before the session serves
 	open            quota               // counts the lite topics that have messages in flight
 	subscriptions   atomic.Int64        // counts the pairs of member and lite topic
-	peaks           [2]int64            // of these two counts, see hasShrunk
-	replicatedAfter atomic.Int64        // a snapshot after this stamp is known to be safe
+	peaks           [2]int64            // the highest values of these two counts, for hasShrunk
+	replicatedAfter atomic.Int64        // enough nodes have saved a snapshot after this stamp
 
 	mu      sync.RWMutex // guards parents, and is taken after a group's lock
 	parents map[string]*liteParent
 }
 
-// minShrinkPeak is the least number of lite topics whose end is worth a new base.
+// minShrinkPeak is the least number of lite topics whose removal is worth a new base snapshot.
 const minShrinkPeak = 256
 
-// hasShrunk reports whether most of many lite topics in flight, or of many subscriptions, have just gone. Without a
-// new base, an idle coordinator would keep their records for ever. Only the session's own goroutine calls it.
+// hasShrunk reports whether the number of lite topics in flight, or of subscriptions, has fallen sharply. Without a new
+// base, an idle coordinator would keep their records for ever. Only the session's own goroutine calls it.
 func (x *liteIndex) hasShrunk() (ended bool) {
 	for i, count := range [...]int64{x.open.Load(), x.subscriptions.Load()} {
 		if x.peaks[i] = max(x.peaks[i], count); x.peaks[i] >= max(minShrinkPeak, 4*count) {
@@ -39,7 +39,7 @@ func (x *liteIndex) hasShrunk() (ended bool) {
 // liteParent is what the session knows of the lite topics in a parent topic.
 type liteParent struct {
 	ends   lite.ShrinkingMap[storageclient.Bounds] // by lite topic
-	groups []*group                                // that are bound to it; the slice is not changed in place
+	groups []*group                                // the bound groups; the slice is never changed in place
 }
 
 // changeParent calls change with the index locked. A parent topic is known while it has a lite topic or a group.
@@ -98,7 +98,7 @@ func (s *session) liteReaders(parent, name string) (groups []string) {
 
 // liteUpdate is a change in the bounds of a lite topic.
 type liteUpdate struct {
-	topic, name string // of the light queue, and of the lite topic
+	topic, name string // the names of the light queue and of the lite topic
 	storageclient.Bounds
 	// firstBefore is the first offset that the session knew before, or else Min.
 	firstBefore int64

@@ -74,7 +74,8 @@ func TestALiteTopicThatHasJustExpiredHasLostNothing(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()
 		r.subscribe("m", "a")
-		_, removed := r.c.LagAndLoss("G", inT("a"), entry.QueueOffset{Offset: entry.NoOffset}, storageclient.Bounds{Min: 5, Max: 5})
+		_, removed := r.c.LagAndLoss("G", inT("a"), entry.QueueOffset{Offset: entry.NoOffset},
+			storageclient.Bounds{Min: 5, Max: 5})
 		r.check(removed == 0, "%d messages count as removed", removed)
 	})
 }

@@ -28,7 +28,7 @@ type liteCall struct {
 	lost   []string // the lite topics that other members have taken
 }
 
-// leaseLiteOrWait is enter for a request for lite topics.
+// leaseLiteOrWait is leaseOrWait for a request for lite topics.
 func (s *session) leaseLiteOrWait(req *configsyncv1.LeaseRequest) (w *waiter, err error) {
 	err = s.withLiteGroup(req.GetGroup(), req.GetTopic(), func(lg *liteGroup) (err error) {
 		w, err = lg.leaseOrWait(s.now(), req)
@@ -47,7 +47,7 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*wa
 		return nil, errRepeatLite
 	}
 	lg.addCaller(now, req.GetCaller())
-	if other := lg.attempts[w.lease.AttemptID]; other != nil { // as in enter
+	if other := lg.attempts[w.lease.AttemptID]; other != nil { // An earlier copy of the request must get nothing.
 		other.wake()
 	}
 	lg.repeatAttempt(now, w)
@@ -57,8 +57,8 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*wa
 	return w, w.enqueue()
 }
 
-// repeatAttempt gives a call what an earlier request with its attempt id still holds. That needs a search, which most calls
-// are spared. The attempt ids of the members are not in a snapshot, so a new session searches once for each.
+// repeatAttempt gives a call what an earlier request with its attempt id still holds. That needs a search, which most
+// calls are spared. The attempt ids of the members are not in a snapshot, so a new session searches once for each.
 func (lg *liteGroup) repeatAttempt(now int64, w *waiter) {
 	m := w.lite.member
 	if !w.lease.MayRepeat() || !w.req.GetRenew() && !m.MayHaveAttempt(w.lease.AttemptID, now) {
@@ -74,7 +74,7 @@ func (lg *liteGroup) repeatAttempt(now int64, w *waiter) {
 	}
 }
 
-// endCall follows the end of a call's wait.
+// endCall removes a call that has stopped waiting from its member's calls.
 func (lg *liteGroup) endCall(w *waiter) {
 	m := w.lite.member
 	m.Touch(lg.g.s.now())
@@ -91,7 +91,7 @@ func (lg *liteGroup) take(now int64, w *waiter) bool {
 	if s.saver.closed.Load() || !s.owner.keepsOrder() || w.lease.Blocked(now) || s.classic.OwnsGroup(lg.g.name) {
 		return len(w.lite.lost) > 0
 	}
-	var refused []string // they wait behind the others, which may be in flight already
+	var refused []string // These lite topics go to the end of the ready list, as too many are in flight.
 	room := int(cmp.Or(w.req.GetMaxMessages(), defaultBatch))
 	for ; room > 0 && len(refused) < maxBatch; lg.state.DropFirst(m) {
 		name, found := lg.state.FirstReady(m)
@@ -132,8 +132,8 @@ func (lg *liteGroup) requeue(now int64, m *lite.Member, names []string) {
 	}
 }
 
-// takeLite leases from a lite topic, and returns the room that the answer has left. isLeft says that the lite topic has
-// a message which needs an answer of its own.
+// takeLite leases from a lite topic, and returns how many more messages fit into the response. isLeft says that the
+// lite topic has a message which needs an answer of its own.
 func (w *waiter) takeLite(now int64, sub *subscription, room int) (_ int, isLeft bool) {
 	s, q := sub.g.s, sub.queues[0]
 	l := *w.lease // a lease is saved with its subscription, so each lite topic gets its own

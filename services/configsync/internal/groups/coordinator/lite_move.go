@@ -79,8 +79,8 @@ func (ld *leader) liteOffset(ctx context.Context, topic string, start *configsyn
 	return min(max(offset, b.Min), b.Max), err
 }
 
-// nextLiteOffset returns the first offset of a lite topic that a group has never handed out. While messages are in flight
-// it is beyond all offsets.
+// nextLiteOffset returns the first offset of a lite topic that a group has never handed out. While messages are in
+// flight it is beyond all offsets.
 func (ld *leader) nextLiteOffset(group, topic string) int64 {
 	reached := int64(math.MaxInt64)
 	isOpen := ld.withSubscription(group, topic, false, func(sub *subscription) {

@@ -10,8 +10,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 )
 
-// liteLinger is how long the subscription of a lite topic stays after its last use, milliseconds. The slaves must have
-// its offset before they get a snapshot without it.
+// liteLinger is how long the subscription of a lite topic stays after its last use, in milliseconds. The slaves must
+// have its offset before they get a snapshot without it.
 const liteLinger = 5000
 
 // isLite reports whether the subscription is to the light queue of a lite topic. That has no retry topics.
@@ -41,7 +41,7 @@ func (sub *subscription) startLite(callers []uint64) {
 	sub.setLiteBounds(s.lite.bounds(parent, name))
 }
 
-// endLite completes the end of the subscription of a lite topic.
+// endLite stops the timer of a dropped subscription, and offers its lite topic again if messages are unread.
 func (sub *subscription) endLite() {
 	if lg, name := sub.liteTopic(); lg != nil && sub.queues[0].Floor() < sub.queues[0].End() {
 		lg.state.Offer(name)
@@ -67,7 +67,8 @@ func (sub *subscription) serveLite(now int64) {
 	}
 }
 
-// schedule reports whether a lite topic may give something now. Otherwise it sets the timer for the time when it may.
+// schedule reports whether a lite topic may have a message to lease now. Otherwise it sets the timer for the time when
+// it may.
 func (sub *subscription) schedule(now int64) (isDue bool) {
 	at := sub.queues[0].NextDue(sub.g.s.load.openLimit())
 	if at > now && at != inflight.Never {

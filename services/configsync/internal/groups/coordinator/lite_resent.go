@@ -116,8 +116,8 @@ func (lg *liteGroup) offerNextResent(offset int64) {
 	}
 }
 
-// takeResent leases the first copy for the member's first ready lite topic if that copy is due. It returns the room
-// that the answer has left.
+// takeResent leases the first copy for the member's first ready lite topic if that copy is due. It returns how many
+// more messages fit into the response.
 func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int {
 	q := lg.resentQueue()
 	if q == nil {

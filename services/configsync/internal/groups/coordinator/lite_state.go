@@ -33,8 +33,8 @@ func (lg *liteGroup) saveIfChanged() (changedAt int64) {
 // writeWait is how long a change of subscriptions waits for the node's own disk.
 const writeWait = time.Second
 
-// awaitReplicated waits until this node, and as many peers as a send needs, have a snapshot after a stamp. It returns false
-// if that does not happen soon.
+// awaitReplicated waits until this node, and as many peers as a send needs, have a snapshot after a stamp. It returns
+// false if that does not happen soon.
 func (s *session) awaitReplicated(ctx context.Context, after int64) bool {
 	if !s.owner.keepsOrder() {
 		return false

@@ -122,7 +122,7 @@ func TestOrderedQueuesWaitForTheOtherSiteAfterAnUnfence(t *testing.T) {
 	})
 }
 
-// A stand-in starts an unknown group at the time that the version names, so a later time would skip messages.
+// An acting master starts an unknown group at the time that the version names, so a later time would skip messages.
 func TestFrequentSubscriptionsDoNotMoveTheVersionAheadOfTheClock(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.bind()

@@ -21,7 +21,8 @@ func checkSyncLite(req *configsyncv1.SyncLiteRequest) error {
 	start := req.GetStart()
 	err := cmp.Or(entry.ValidateGroupName(req.GetGroup()), entry.ValidateTopicName(req.GetTopic()),
 		checkClient(req.GetClientId(), true),
-		limits.Within("start.offset", start.GetOffset(), 0, math.MaxInt64), limits.Within("start.tail", start.GetTail(), 0, math.MaxInt64),
+		limits.Within("start.offset", start.GetOffset(), 0, math.MaxInt64),
+		limits.Within("start.tail", start.GetTail(), 0, math.MaxInt64),
 		limits.Within("start.timestamp", start.GetTimestamp(), 0, math.MaxInt64))
 	for _, age := range req.GetAges() {
 		err = cmp.Or(err, limits.Within("ages", age, 0, math.MaxInt64/4))
@@ -63,7 +64,7 @@ func (c *Coordinator) SyncLite(
 	return s.finishLiteChange(ctx, req, moves)
 }
 
-// finishLiteChange adds the lite topics of a request, and answers when the whole change is safe.
+// finishLiteChange adds the lite topics of a request, and answers when enough nodes have saved the change.
 func (s *session) finishLiteChange(
 	ctx context.Context, req *configsyncv1.SyncLiteRequest, moves map[string]*configsyncv1.LiteStart,
 ) (*configsyncv1.SyncLiteResponse, error) {
@@ -73,7 +74,7 @@ func (s *session) finishLiteChange(
 		for name := range moves {
 			lg.state.Offer(name)
 		}
-		if s.owner.keepsOrder() { // The master does not learn of a change at a stand-in.
+		if s.owner.keepsOrder() { // The master does not learn of a change at an acting master.
 			resp.Token, resp.Intact = m.Token(), m.IsIntact()
 		}
 		if req.GetListHeld() {
@@ -111,7 +112,8 @@ func isUnsubscription(req *configsyncv1.SyncLiteRequest) bool {
 
 func liteChangeOf(req *configsyncv1.SyncLiteRequest) lite.Change {
 	c := lite.Change{
-		Source: lite.ClientList, Add: req.GetAdd(), Remove: req.GetRemove(), Replace: req.GetReplace(), CopyID: req.GetCopyId(),
+		Source: lite.ClientList, Add: req.GetAdd(), Remove: req.GetRemove(), Replace: req.GetReplace(),
+		CopyID: req.GetCopyId(),
 	}
 	if req.GetAsked() {
 		c.Source = lite.Application

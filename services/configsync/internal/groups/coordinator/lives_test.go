@@ -23,7 +23,7 @@ type mortal struct {
 	*rig
 	otherCalls
 
-	created   int64 // when the present life of a began, ms since 1970
+	created   int64 // when the present incarnation of a began, ms since 1970
 	afterLook func()
 }
 

@@ -33,7 +33,7 @@ func (g *group) unlessDropped(f func(*group)) (called bool) {
 	return true
 }
 
-// useGroup calls f with a group locked. It creates the group if necessary, and notes that it is in use.
+// useGroup calls f with a group locked. It creates the group if necessary, and records that it is in use.
 func (s *session) useGroup(name string, f func(*group) error) (err error) {
 	use := func(g *group) {
 		g.usedAt = s.now()
@@ -63,7 +63,7 @@ func (s *session) withSubscription(name, topic string, create bool, f func(*subs
 	visit := func(g *group) {
 		sub := g.topics[topic]
 		if sub == nil && create {
-			sub, _ = g.subscribe(snapshot.Subscription{Topic: topic}) // It is nil at a limit.
+			sub, _ = g.subscribe(snapshot.Subscription{Topic: topic}) // At a limit, sub stays nil.
 		}
 		if found = sub != nil; found {
 			f(sub)
@@ -75,7 +75,7 @@ func (s *session) withSubscription(name, topic string, create bool, f func(*subs
 	return found
 }
 
-// withStartLock calls f while it holds only the lock group.starting, so this callback may do I/O.
+// withStartLock calls f while it holds only the lock group.startLock, so this callback may do I/O.
 func (s *session) withStartLock(ctx context.Context, name string, f func(*group) error) error {
 	var used *group
 	err := s.useGroup(name, func(g *group) error {

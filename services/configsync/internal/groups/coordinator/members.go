@@ -158,7 +158,7 @@ func (g *group) describe(
 		sub.refresh()
 		for _, q := range sub.queues {
 			sum := q.Summarize(now, held)
-			if sub.isLite() { // there may be very many
+			if sub.isLite() { // There may be too many lite topics to list.
 				continue
 			}
 			resp.Queues = append(resp.Queues, q.withProgress(now, &configsyncv1.GroupQueue{
@@ -197,7 +197,7 @@ func (c *Coordinator) Unsubscribed(name, topic string) bool {
 	return (hasClassic || hasMembers) && !isPulled && !isShared
 }
 
-// membersMaySubscribe is pullers.Registry.MaySubscribe for sharing members.
+// membersMaySubscribe is classic.Registry.MaySubscribe for sharing members.
 func (s *session) membersMaySubscribe(name, topic string) (some, may bool) {
 	s.withGroup(name, func(g *group) {
 		sub := g.topics[topic] // a member may ask for messages before its heartbeat names the topic

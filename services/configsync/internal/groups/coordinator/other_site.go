@@ -38,8 +38,9 @@ func (s *session) isOfLostSite(from *snapshot.Snapshot, role storageclient.Role)
 	return copiesOtherSite(role) || s.generationsSince(from) > 0 && !role.Site.GetSwitched()
 }
 
-// standbyNeverLed reports whether the standby has not led in the generation that lies between a snapshot and this session,
-// as after an interrupted switch. A leader saves a snapshot before its first call, so an older one there proves that.
+// standbyNeverLed reports whether the standby has not led in the generation that lies between a snapshot and this
+// session, as after an interrupted switch. A leader saves a snapshot before its first call, so an older one there
+// proves that.
 func (ld *leader) standbyNeverLed(ctx context.Context, from *snapshot.Snapshot) bool {
 	const thereAndBack = 2
 	before := epochs.GenerationOf(from.Epoch())
@@ -59,8 +60,8 @@ func (ld *leader) standbyNeverLed(ctx context.Context, from *snapshot.Snapshot) 
 }
 
 // rewindToSavedOffsets takes back the queues that begin beyond their saved offsets. A subscription knows only its own
-// retries, and the messages in between may have been passed by an earlier subscription or by a puller. A group whose
-// start is not among the offsets starts again, by startAtLostSite.
+// retries, and the messages in between may have been passed by an earlier subscription or by a classic consumer. A
+// group whose start is not among the offsets starts again, by startAtLostSite.
 func (s *session) rewindToSavedOffsets(st *snapshot.State, taken int64) {
 	st.Meta.SetOtherSiteLostAt(taken)
 	if now := time.Now(); taken > now.UnixMilli() { // This site's clock is behind, and dates the new messages.
@@ -80,7 +81,7 @@ func (s *session) rewindToSavedOffsets(st *snapshot.State, taken int64) {
 }
 
 // recordUntimedStart lets a standby know that a group is not new in a topic, before the offsets get there. Lite topics
-// are too many for such notes.
+// are too many to be recorded.
 func (s *session) recordUntimedStart(group, topic string) {
 	if _, _, isLite := lite.Split(topic); !isLite {
 		s.meta.SetUntimedStart(group, topic, time.Now().UnixMilli())

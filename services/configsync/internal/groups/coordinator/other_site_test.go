@@ -23,7 +23,7 @@ func snapshotOfOtherSite(t *testing.T, consume func(*rig)) (data []byte) {
 
 func TestASnapshotOfTheOtherSiteCountsOnlyFromTheOffsets(t *testing.T) {
 	data := snapshotOfOtherSite(t, func(r *rig) {
-		r.commit(2) // A puller has stored a retry of the message 1.
+		r.commit(2) // A classic consumer has stored a retry of the message 1.
 		all := r.expect(&request{}, 2, 3, 4)
 		r.ack(all[1:]...)
 		r.settle(later, 0, all[0])

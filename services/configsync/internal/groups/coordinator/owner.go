@@ -16,8 +16,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// sessionOwner is the *leader or the *actingMaster that runs a session. Its methods are all that the two do differently in the
-// calls that both serve. What a stand-in never does is a method of leader alone.
+// sessionOwner is the *leader or the *actingMaster that runs a session. Its methods are all that the two do differently
+// in the calls that both serve. What an acting master never does is a method of leader alone.
 type sessionOwner interface {
 	// keepsOrder reports whether the node is the only one that serves, so that it may give ordered messages and locks.
 	keepsOrder() bool
@@ -26,7 +26,7 @@ type sessionOwner interface {
 	// lacksLog reports whether the node lacks a part of its epoch's log before this offset.
 	lacksLog(end int64) bool
 
-	// deferLiteUpdates takes out of an answer of the watch what has to wait for an expiry of lite topics.
+	// deferLiteUpdates removes from a storage's update the lite topics that must wait for an expiry.
 	deferLiteUpdates(ends storageclient.Ends)
 
 	// commit commits offsets. With wait, they are saved when it returns.
@@ -47,21 +47,22 @@ type sessionOwner interface {
 	// prepareCopy says how a member stores a retry or a dead letter in a topic, or why it cannot.
 	prepareCopy(ctx context.Context, topic string, mayConfirm bool) (*configsyncv1.PrepareCopyResponse, error)
 
-	// prepareClassicRead makes the changes that come before a puller reads or commits in a queue. A query has no claim.
+	// prepareClassicRead makes the changes that come before a classic consumer reads or commits in a queue. A query has
+	// no position report.
 	prepareClassicRead(ctx context.Context, q groupQueue, report *configsyncv1.PositionClaim) error
-	// lastReset returns the marks of a group's last reset, which has this number, or nil if they are missing.
+	// lastReset returns the record of a group's last reset, which has this number, or nil if it is missing.
 	lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord
 	// hasSilentPeers reports whether a leader has yet to see the snapshot of a peer.
 	hasSilentPeers() bool
-	// describeQueue says how much a stand-in has of a queue. A leader returns nil.
+	// describeQueue says how much an acting master has of a queue. A leader returns nil.
 	describeQueue(ctx context.Context, q groupQueue) (*position.ActingMaster, error)
 }
 
-// ErrOtherSession refuses the commits of pullers whose positions another coordinator has checked.
+// ErrOtherSession refuses the commits of classic consumers whose positions another coordinator has checked.
 var ErrOtherSession = errdefs.New(errdefs.Aborted, "COORDINATOR_CHANGED",
 	"another coordinator has checked the positions").WithRemedy("have them checked again by QueryPosition")
 
-// leading returns the leader, or why there is none. The calls that a stand-in does not serve begin with it.
+// leading returns the leader, or why there is none. The calls that an acting master does not serve begin with it.
 func (c *Coordinator) leading() (*leader, error) {
 	_, over, err := c.o.Role.LeadingEpoch()
 	switch ld, leads := c.currentServer().(*leader); {
@@ -76,8 +77,9 @@ func (c *Coordinator) leading() (*leader, error) {
 	}
 }
 
-// serving returns the session of the leader, or a stand-in's session if the caller has chosen this node as one. The
-// calls that both serve begin with it. The first such call at a slave without a master makes the slave stand in.
+// serving returns the session of the leader, or an acting master's session if the caller has chosen this node as one.
+// The calls that both serve begin with it. The first such call at a slave without a master makes the slave act as
+// master.
 func (c *Coordinator) serving(ctx context.Context) (*session, error) {
 	ld, err := c.leading()
 	if err == nil {
@@ -101,7 +103,7 @@ func isIdle(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, node.IdleHeader)) > 0
 }
 
-// currentServer returns nil while the node neither leads nor stands in.
+// currentServer returns nil while the node neither leads nor acts as master.
 func (c *Coordinator) currentServer() sessionOwner {
 	if s := c.session.Load(); s != nil {
 		return s.owner
@@ -109,7 +111,7 @@ func (c *Coordinator) currentServer() sessionOwner {
 	return nil
 }
 
-// CheckSession returns nil if the coordinator with this number serves, and whether it stands in.
+// CheckSession returns nil if the coordinator with this number serves, and whether it acts as master.
 func (c *Coordinator) CheckSession(id uint64) (isActing bool, _ error) {
 	s := c.session.Load()
 	if s == nil || s.identity.GetSession() != id {

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	maxSnapshot = 1 << 30 // bytes
+	maxSnapshot = 1 << 30 // in bytes
 
 	// fetchWait is how long a fetch waits for a newer snapshot, and fetchTimeout is when its caller gives up.
 	fetchWait    = fetchTimeout - time.Second
@@ -71,7 +71,7 @@ func (c *Coordinator) FetchSnapshot(
 	}
 	seen := c.file.Changes().Load()
 	if req.GetWait() && !c.file.Latest().After(req.GetEpoch(), req.GetVersion()) {
-		_ = c.file.Changes().WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or there is none
+		_ = c.file.Changes().WaitUntil(stream.Context(), seen+1, time.Now().Add(fetchWait)) // or times out
 	}
 	if s := c.file.Latest(); s.After(req.GetEpoch(), req.GetVersion()) {
 		if err := s.Send(req, stream.Send); err != nil {
@@ -102,8 +102,8 @@ func (c *Coordinator) IsEstablished() bool {
 	return err == nil && (len(c.o.Peers) == 0 || c.o.Replica.FetchedSnapshot() > ld.takeover.snapshotStamp)
 }
 
-// fetch returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up after a silence.
-// It also takes the file of a restore from the peer.
+// fetch returns a peer's snapshot if that is later than an epoch and a version, else nil. It gives up if the peer is
+// silent for too long. It also takes the file of a restore from the peer.
 func (c *Coordinator) fetch(
 	ctx context.Context, addr string, epoch, version int64, silence time.Duration,
 ) (*snapshot.Snapshot, error) {
@@ -150,7 +150,7 @@ func (c *Coordinator) fetch(
 	return s, nil
 }
 
-// follow copies the master's snapshots until ctx ends, and stands in for a master that is lost.
+// follow copies the master's snapshots until ctx ends, and acts in place of a master that is lost.
 func (c *Coordinator) follow(ctx context.Context) error {
 	for {
 		if err := c.copyUntilNeeded(ctx); err != nil || ctx.Err() != nil {
@@ -162,8 +162,8 @@ func (c *Coordinator) follow(ctx context.Context) error {
 	}
 }
 
-// copyUntilNeeded copies snapshots until a consumer wants the node to stand in. That ends a fetch too, which a master
-// that hangs would hold up.
+// copyUntilNeeded copies snapshots until a consumer wants the node to act as master. That ends a fetch too, which a
+// master that hangs would hold up.
 func (c *Coordinator) copyUntilNeeded(ctx context.Context) error {
 	var children sync.WaitGroup
 	defer children.Wait()
@@ -238,7 +238,7 @@ func (c *Coordinator) fetchAny(ctx context.Context, peer string) (*snapshot.Snap
 	return c.fetch(ctx, peer, 0, 0, silence)
 }
 
-// ApplyReset lets the members and the pullers of a group follow a reset.
+// ApplyReset lets the members and the classic consumers of a group follow a reset.
 func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 	s := c.session.Load()
 	if s == nil {
@@ -257,7 +257,7 @@ func (c *Coordinator) ApplyReset(name string, resetEpoch uint32) {
 	})
 }
 
-// ReplicateReset is Moved that waits for the peers to save the reset. It returns those that have not.
+// ReplicateReset is ApplyReset that also waits for the peers to save the reset. It returns the peers that have not.
 func (c *Coordinator) ReplicateReset(ctx context.Context, r table.Reset, resetEpoch uint32) []string {
 	if c.o.Storage == nil {
 		return nil

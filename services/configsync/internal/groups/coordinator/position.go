@@ -20,19 +20,19 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-// Package position has the rules by which a puller's position is judged. This file gathers the facts for them, and
-// says where a group without an offset begins.
+// Package position has the rules by which a classic consumer's position is judged. This file gathers the facts for
+// them, and says where a group without an offset begins.
 
 type positionResponse = configsyncv1.QueryPositionResponse
 
-// truncations is what a session knows of other logs in which its pullers may have read.
+// truncations is what a session knows of other logs in which its classic consumers may have read.
 type truncations struct {
 	// These fields do not change once the session serves.
 	last         position.LastTruncation  // the last truncation
 	chain        position.TruncationChain // the truncations that have led to it
 	hasTruncated bool                     // the session has begun with a truncation
 
-	ends atomic.Pointer[storageclient.Ends] // the queues at history.At; nil: they are not known yet
+	ends atomic.Pointer[storageclient.Ends] // the queues at the last truncation; nil: they are not known yet
 
 	peerReturned atomic.Int64 // when the last silent peer responded, in ms since 1970; 0: none has
 }
@@ -76,7 +76,8 @@ func (c *Coordinator) QueryPosition(
 	return resp, err
 }
 
-// startClassicGroup fixes the start of a group that is new to a topic, by the place that its first puller has chosen.
+// startClassicGroup fixes the start of a group that is new to a topic, by the place that its first classic consumer has
+// chosen.
 func (s *session) startClassicGroup(ctx context.Context, q groupQueue, report *configsyncv1.PositionClaim) error {
 	if _, started := s.offsetIn(q); started || isRetry(q.topic) || report.GetBroadcaster() != "" {
 		return nil
@@ -92,8 +93,9 @@ func (s *session) startClassicGroup(ctx context.Context, q groupQueue, report *c
 	return s.withStartLock(ctx, q.group, func(g *group) error { return g.initOffsets(ctx, q.topic, from) })
 }
 
-// recordOldMessages notes the queues that a new group would not read from their start. Its puller has chosen a place in one
-// queue only, and the pullers of the others may come after its first commit. After a failure they read everything.
+// recordOldMessages records the queues that a new group would not read from their start. Its classic consumer has
+// chosen a place in one queue only, and the classic consumers of the others may come after its first commit. After a
+// failure they read everything.
 func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
 	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
 	var marks []table.Commit
@@ -143,14 +145,16 @@ func (s *session) offsetIn(q groupQueue) (at entry.QueueOffset, started bool) {
 	return at, started
 }
 
-// findStart completes the position of a group that has no offset in the queue. started: it has one in another queue.
+// findStart completes the position of a group that has no offset in the queue. With started, it has an offset in
+// another queue.
 func (s *session) findStart(ctx context.Context, q groupQueue, started bool, resp *positionResponse) error {
 	firsts, starts, err := s.firstsAndStarts(ctx, q.group, q.topic)
 	if err != nil && !errors.Is(err, errNoTopic) {
 		return err
 	}
 	resp.FirstOffset = firsts[q.id]
-	if resp.FirstOffsetUnknown, err = s.isFirstOffsetUnknown(ctx, q.topic, map[int32]int64{q.id: firsts[q.id]}); err != nil {
+	resp.FirstOffsetUnknown, err = s.isFirstOffsetUnknown(ctx, q.topic, map[int32]int64{q.id: firsts[q.id]})
+	if err != nil {
 		return err
 	}
 	resp.Started = started && !s.hasOldMessages(q, firsts[q.id])
@@ -180,7 +184,7 @@ func (s *session) newStart(ctx context.Context, q groupQueue) (int64, error) {
 	}
 }
 
-// checkPosition completes a response with the verdict on a claim.
+// checkPosition completes a response with the verdict on a position report.
 func (s *session) checkPosition(
 	ctx context.Context, q groupQueue, group position.Group, report position.Report, resp *positionResponse,
 ) (err error) {
@@ -217,8 +221,10 @@ func (s *session) checkPosition(
 	return nil
 }
 
-// recordVerdict notes which truncations and which reset a verdict shows a puller to have followed.
-func (s *session) recordVerdict(q groupQueue, now position.Situation, report position.Report, verdict position.Verdict) {
+// recordVerdict records which truncations and which reset a verdict shows a classic consumer to have followed.
+func (s *session) recordVerdict(
+	q groupQueue, now position.Situation, report position.Report, verdict position.Verdict,
+) {
 	readers, reset := &s.meta.Broadcasters, now.Group.ResetID()
 	changed := readers.Set(q.key(), report.Broadcaster, now.BroadcasterAfter(report, verdict))
 	if verdict == position.Rewind && report.Broadcaster != "" {
@@ -253,8 +259,11 @@ func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *p
 	now.AllBroadcast = now.AllBroadcast || report.Newcomer && followed(position.AllBroadcasters)
 }
 
-// loadSavedState completes a situation with what the session remembers of truncations, and of the claim's puller.
-func (s *session) loadSavedState(ctx context.Context, q groupQueue, report position.Report, now *position.Situation) error {
+// loadSavedState completes a situation with what the session remembers of truncations, and of the report's classic
+// consumer.
+func (s *session) loadSavedState(
+	ctx context.Context, q groupQueue, report position.Report, now *position.Situation,
+) error {
 	now.Saved = position.SavedState{
 		Chain: s.truncations.chain, QueueEnds: map[int64]int64{},
 		Broadcaster: s.meta.Broadcasters.Get(q.key(), report.Broadcaster), Unnamed: s.meta.Broadcasters.Get(q.key(), ""),
@@ -297,7 +306,7 @@ func (s *session) endsAt(ctx context.Context, topic string, point int64) (storag
 }
 
 // describeTruncation says what the last truncation has done to a queue. It asks the storage only where the verdict on
-// the claim can depend on the answer.
+// the position report can depend on the answer.
 func (s *session) describeTruncation(
 	ctx context.Context, q groupQueue, group position.Group, report position.Report,
 ) (position.QueueTruncation, error) {
@@ -309,8 +318,8 @@ func (s *session) describeTruncation(
 	if err != nil {
 		return t, err
 	}
-	// While the archive cannot say where the queue ended, the highest possible end only sends more pullers to their
-	// group's offset. So only a puller that may be rewound to that end waits.
+	// While the archive cannot say where the queue ended, the highest possible end only sends more classic consumers to
+	// their group's offset. So only a classic consumer that may be rewound to that end waits.
 	bounds := ends[q.topic][q.id]
 	var unknownEnd error
 	if t.End, unknownEnd = ends.KnownMax(q.topic, q.id); unknownEnd != nil {
@@ -332,9 +341,11 @@ func (s *session) describeTruncation(
 	return t, nil
 }
 
-// nextTruncation returns the history with which the session starts from a snapshot. To the pullers of the other site, a
-// lifted fence is a truncation even if this log has lost nothing.
-func (s *session) nextTruncation(from *snapshot.Snapshot, role storageclient.Role, hasOffsets bool) position.LastTruncation {
+// nextTruncation returns the last truncation with which the session starts from a snapshot. To the classic consumers of
+// the other site, a lifted fence is a truncation even if this log has lost nothing.
+func (s *session) nextTruncation(
+	from *snapshot.Snapshot, role storageclient.Role, hasOffsets bool,
+) position.LastTruncation {
 	last := s.epochs.Last()
 	t := position.Takeover{
 		EpochID: last.ID, EpochStart: last.Start,
@@ -348,8 +359,7 @@ func (s *session) nextTruncation(from *snapshot.Snapshot, role storageclient.Rol
 	return t.LastTruncation(time.Now())
 }
 
-// truncatedEnds returns the queues as they were at the point of the history. Ends that are too low only repeat
-// messages.
+// truncatedEnds returns the queues as they were at the last truncation. Ends that are too low only repeat messages.
 func (s *session) truncatedEnds(ctx context.Context) (storageclient.Ends, error) {
 	if ends := s.truncations.ends.Load(); ends != nil {
 		return *ends, nil
@@ -365,7 +375,7 @@ func (s *session) truncatedEnds(ctx context.Context) (storageclient.Ends, error)
 	return ends, nil
 }
 
-// groupAt returns a group's offset in a queue with the marks of its last reset.
+// groupAt returns a group's offset in a queue with the record of its last reset.
 func (s *session) groupAt(ctx context.Context, q groupQueue, at entry.QueueOffset) position.Group {
 	group := position.Group{Offset: at.Offset, Resets: at.Resets}
 	if !group.WasReset() {

@@ -38,7 +38,8 @@ func (r *rig) position(id int32, c *report) *positionResponse {
 	return at
 }
 
-// verdict expects one about a claim in queue 0, and returns the basis that the puller has afterwards.
+// verdict expects one about a position report in queue 0, and returns the basis that the classic consumer has
+// afterwards.
 func (r *rig) verdict(want configsyncv1.Verdict, c *report) *configsyncv1.PositionBasis {
 	r.t.Helper()
 	at := r.position(0, c)
@@ -262,7 +263,7 @@ func (s *oneReport) Recv() (*configsyncv1.RelayPullersRequest, error) {
 	return &configsyncv1.RelayPullersRequest{News: &configsyncv1.RelayPullersRequest_Report{Report: report}}, nil
 }
 
-// reportPuller makes a puller a member of the group G for about a minute.
+// reportPuller makes a classic consumer a member of the group G for about a minute.
 func (r *rig) reportPuller(p *configsyncv1.Puller) {
 	report := &configsyncv1.PullerReport{Group: "G", Pullers: []*configsyncv1.Puller{p}}
 	r.must(r.c.RelayPullers(&oneReport{report: report}))

@@ -98,7 +98,7 @@ func (s *session) progress(
 	return p
 }
 
-// committers has when consumers that are no members have last committed an offset, by group. Its lock is taken last.
+// committers records, by group, when a consumer that is not a member last committed an offset. Its lock is taken last.
 type committers struct {
 	mu    sync.Mutex
 	all   map[string]int64

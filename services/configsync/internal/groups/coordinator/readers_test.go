@@ -8,12 +8,12 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-// broadcasterAt is the claim of a broadcasting puller that has connected anew.
+// broadcasterAt is the position report of a broadcasting consumer that has connected anew.
 func broadcasterAt(id string, offset int64) *report {
 	return &report{Committed: offset, Next: offset, Kind: pushKind, Broadcaster: id}
 }
 
-// rewinds expects that a puller is sent back to an offset, and lets it arrive there.
+// rewinds expects that a classic consumer is sent back to an offset, and lets it arrive there.
 func (r *rig) rewinds(c *report, to int64) {
 	r.t.Helper()
 	at := r.position(0, c)

@@ -11,7 +11,7 @@ import (
 type receipts struct {
 	// The maps are by epoch, and do not change once the session serves.
 	issuers  map[int64]snapshot.ReceiptIssuer
-	unlisted map[int64]snapshot.ReceiptIssuer // the issuers that the lineage lacks
+	unlisted map[int64]snapshot.ReceiptIssuer // the issuers that the epoch history lacks
 
 	deliveries atomic.Uint64 // the number of the last delivery
 }

@@ -20,7 +20,7 @@ import (
 // clients) keep their latest ones and make them again at the next coordinator. Until all callers of a subscription
 // have done so, its ordered queues hand out nothing, and its leases may be of messages that are finished.
 
-// Times, milliseconds.
+// These times are in milliseconds.
 const (
 	// callerTimeout is how long a caller counts among a subscription's callers after its last call.
 	callerTimeout = 30_000
@@ -45,11 +45,11 @@ const maxCallers = 1024
 var errReplay = errdefs.New(errdefs.Unavailable, "REPLAY_REPORTS", "the coordinator has started after a crash").
 	WithRemedy("send the latest reports about ordered queues again, then repeat the call")
 
-// callers are those that serve the ordered queues of a subscription.
+// callers are the proxies and Go clients that serve the ordered queues of a subscription.
 type callers struct {
-	seen         map[uint64]int64 // the last call of each
-	awaited      []uint64         // those that have yet to repeat their reports
-	blockedUntil int64            // before this time its ordered queues give nothing
+	seen         map[uint64]int64 // the time of each caller's last call
+	awaited      []uint64         // the callers that have yet to repeat their reports
+	blockedUntil int64            // before this time its ordered queues lease nothing
 }
 
 func (c *callers) list() []uint64 { return slices.Sorted(maps.Keys(c.seen)) }
@@ -62,7 +62,7 @@ func (c *callers) wait() int64 {
 	return inflight.GracePeriod
 }
 
-// stopAwaiting notes that a caller has repeated its reports, and returns true if it was the last awaited one.
+// stopAwaiting records that a caller has repeated its reports, and returns true if it was the last awaited one.
 func (c *callers) stopAwaiting(caller uint64) (wasLast bool) {
 	i := slices.Index(c.awaited, caller)
 	if i >= 0 {
@@ -84,7 +84,7 @@ func (s *session) requireReplay(caller uint64) error {
 	return nil
 }
 
-// recordCaller notes a call. The callers of a lite topic count for its whole group.
+// recordCaller records a call. The callers of a lite topic count for its whole group.
 func (sub *subscription) recordCaller(now int64, id uint64) {
 	if lg, _ := sub.liteTopic(); lg != nil {
 		lg.addCaller(now, id)
@@ -106,8 +106,8 @@ func (in *waitQueue) addCaller(now int64, id uint64) {
 	c.seen[id] = now
 }
 
-// sweepCallers forgets the silent ones. A stand-in lets no ordered lease run out, so it keeps those that are awaited:
-// the next master must not trust leases whose reports they have taken with them.
+// sweepCallers forgets the silent callers. An acting master lets no ordered lease run out, so it keeps those that are
+// awaited: the next master must not trust leases whose reports they have taken with them.
 func (in *waitQueue) sweepCallers(now int64) {
 	maps.DeleteFunc(in.callers.seen, func(id uint64, at int64) bool {
 		kept := !in.g.s.owner.keepsOrder() && slices.Contains(in.callers.awaited, id)
@@ -140,7 +140,7 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 	}
 }
 
-// endReplay notes that a caller has repeated the reports that it has.
+// endReplay records that a caller has repeated the reports that it has.
 func (s *session) endReplay(caller uint64, complete bool) {
 	if caller == unknownCaller || !s.recovering() {
 		return
@@ -175,8 +175,10 @@ func (sub *subscription) endReplay(caller uint64) {
 	sub.serve(sub.g.s.now())
 }
 
-// recoverDelivery takes what a report says about a delivery that the snapshot lacks.
-func (sub *subscription) recoverDelivery(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, replay bool) {
+// recoverDelivery applies what a report says about a delivery that the snapshot lacks.
+func (sub *subscription) recoverDelivery(
+	q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, replay bool,
+) {
 	now, c := sub.g.s.now(), &sub.callers
 	switch x.GetOutcome() {
 	case configsyncv1.Outcome_OUTCOME_SENT:
@@ -206,9 +208,10 @@ func acknowledgesLite(x *configsyncv1.Settlement) bool {
 	return x.GetOutcome() == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED && isAboutLiteTopic(x)
 }
 
-// reportsBeforeExpiry returns the indexes of the reports that may be about an earlier life of a lite topic. As reports
-// about lost deliveries, they would finish the present life's messages at their offsets. Such a report is about a
-// message that lies before the last obeyed expiry in the log, and before the first message of the present life.
+// reportsBeforeExpiry returns the indexes of the reports that may be about an earlier incarnation of a lite topic. As
+// reports about lost deliveries, they would finish the present incarnation's messages at their offsets. Such a report
+// is about a message that lies before the last applied expiry in the log, and before the first message of the present
+// incarnation.
 func (s *session) reportsBeforeExpiry(ctx context.Context, all []*configsyncv1.Settlement) map[int]bool {
 	applied := s.appliedExpiries()
 	if applied == 0 {
@@ -230,7 +233,7 @@ func (s *session) reportsBeforeExpiry(ctx context.Context, all []*configsyncv1.S
 }
 
 // logOffsetFrom returns where in the log the first message is that a topic's only queue has from an offset on. It is
-// beyond all positions if the storage shows none: a report that is doubted needlessly only has a message repeated.
+// beyond all positions if the storage shows none: a report that is ignored needlessly only causes a duplicate.
 func (s *session) logOffsetFrom(ctx context.Context, topic string, offset int64) int64 {
 	for {
 		resp, err := s.o.Storage.Get(ctx, &storagev1.GetRequest{Topic: topic, QueueOffset: offset, MaxMessages: 1})

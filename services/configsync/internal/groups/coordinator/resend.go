@@ -59,7 +59,7 @@ func (ld resender) PrepareQueue(ctx context.Context, group string, m *storagev1.
 }
 
 // Consumers goes by the group's members, or by its last members if it has none. If the group returns with the other
-// kind of members, the copies follow it like any retries (leftovers.go).
+// kind of members, the copies follow it like any retries (stranded_retries.go).
 func (ld resender) Consumers(name string) *resend.Consumers {
 	r := &resend.Consumers{
 		Group: name, Offsets: map[string]bool{}, LiteParent: ld.liteParentOf(name),

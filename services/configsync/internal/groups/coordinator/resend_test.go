@@ -79,7 +79,8 @@ func (k *keeper) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.G
 }
 
 func (k *keeper) resend(offsets ...int64) ([]*configsyncv1.ResendResult, error) {
-	resp, err := k.c.ResendDeadLetters(k.t.Context(), &configsyncv1.ResendDeadLettersRequest{Group: "G", QueueOffsets: offsets})
+	resp, err := k.c.ResendDeadLetters(k.t.Context(),
+		&configsyncv1.ResendDeadLettersRequest{Group: "G", QueueOffsets: offsets})
 	return resp.GetResults(), err
 }
 

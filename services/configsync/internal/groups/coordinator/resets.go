@@ -14,19 +14,20 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// This file keeps what the coordinator notes about resets; holds.go has the other kind of table.Mark.
+// This file records resets as internal offsets. holds.go has the other kind of internal offsets.
 
-// rescanInterval is how often the complete table is searched. That repeats what has failed, and reaches new pullers.
+// rescanInterval is how often the complete table is searched. That repeats what has failed, and reaches new classic
+// consumers.
 const rescanInterval = 30 * time.Second
 
-// holdState is the state behind the marks of a leader.
+// holdState is what a leader knows about the offsets that it holds back (holds.go).
 type holdState struct {
-	lock syncx.Lock // held while marks are written; it guards heldUntil
-	// heldUntil is how far a slave must have the log before the Held marks go, bytes; 0: there are none.
+	lock syncx.Lock // held while internal offsets are written; it guards heldUntil
+	// heldUntil is how far a slave must have the log before the holds are removed, in bytes; 0: there are none.
 	heldUntil int64
 }
 
-// writeResets saves marks, or removes offsets.
+// writeResets saves internal offsets, or removes offsets.
 func (ld *leader) writeResets(ctx context.Context, all []table.Reset) error {
 	if len(all) == 0 {
 		return nil
@@ -37,8 +38,8 @@ func (ld *leader) writeResets(ctx context.Context, all []table.Reset) error {
 	})
 }
 
-// resetRecord returns the marks of a group's last reset in a queue, or nil if they are missing. Marks are written as
-// resets, so marks that belong to a reset have a higher number than it has.
+// resetRecord returns the record of a group's last reset in a queue, or nil if it is missing. A record is itself
+// written as a reset, so its number is higher than the number of the reset that it describes.
 func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord {
 	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
 	to, _ := offsets.Mark(table.ResetTo(q.topic, q.group)).Get(q.id)
@@ -49,8 +50,8 @@ func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord
 	return &position.ResetRecord{To: to.Offset, End: end.Offset}
 }
 
-// recordResets notes the resets of a group in a topic that have no marks yet. That is before the first commit of a puller
-// can follow them. A failure only prolongs the doubt about pullers that connect anew.
+// recordResets records the resets of a group in a topic that have no record yet. That is before the first commit of a
+// classic consumer can follow them. A failure only means that consumers which connect anew may be moved needlessly.
 func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 	err := ld.holds.lock.Do(ctx, func() error {
 		unmarked := slices.DeleteFunc(ld.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
@@ -78,7 +79,7 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 	}
 }
 
-// maintainOffsets looks after resets and marks while the node leads.
+// maintainOffsets announces resets and releases holds while the node leads.
 func (ld *leader) maintainOffsets(ctx context.Context) {
 	var sc offsetScanner
 	for backoff.Sleep(ctx, saveInterval) {
@@ -94,8 +95,8 @@ func (ld *leader) maintainOffsets(ctx context.Context) {
 
 // offsetScanner chooses the entries of the table of offsets that a scan has to look at.
 type offsetScanner struct {
-	version      entry.Version // of the table at the last scan
-	epoch        uint32        // its reset epoch
+	version      entry.Version // the table's version at the last scan
+	epoch        uint32        // the table's reset epoch at the last scan
 	lastFullScan time.Time     // when all entries were last chosen
 }
 
@@ -112,8 +113,8 @@ func (sc *offsetScanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[t
 	return offsets.Ascend(""), before.epoch
 }
 
-// scanResets tells pullers of the resets that came by an import or from a peer, and offers the lite topics that were reset
-// after the reset epoch seen. It reports whether an offset is held.
+// scanResets tells classic consumers of the resets that came by an import or from a peer, and offers the lite topics
+// that were reset after the reset epoch seen. It reports whether an offset is held.
 func (ld *leader) scanResets(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 	for e := range entries {
 		held = held || e.Holds()
@@ -130,7 +131,7 @@ func (ld *leader) scanResets(entries iter.Seq[table.Entry], seen uint32) (held b
 	return held
 }
 
-// endBroadcastResets removes the offsets that were only there to tell broadcasting pullers of a reset.
+// endBroadcastResets removes the offsets that were only there to tell broadcasting consumers of a reset.
 func (ld *leader) endBroadcastResets(ctx context.Context) error {
 	var all []table.Reset
 	for key, resets := range ld.classic.ResetFollowers.Expire(ld.now() - position.MaxAbsence.Milliseconds()) {

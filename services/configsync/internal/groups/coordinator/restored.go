@@ -134,7 +134,7 @@ func (ld *leader) adoptTruncations(before *snapshot.Progress, logEnd int64) {
 	ld.meta.Broadcasters.MergeUnknown(&before.Broadcasters)
 }
 
-// recordRestore keeps what lostStartSince needs.
+// recordRestore saves the time and the log end of a restore, and which groups had consume.from=latest then.
 func (ld *leader) recordRestore(readAt, logEnd int64) {
 	ld.meta.SetRestore(groupmeta.Restore{OffsetsReadAt: readAt, LogEnd: logEnd})
 	for group := range ld.o.Tables.Snapshot(entry.Groups).Ascend("") {
@@ -145,9 +145,9 @@ func (ld *leader) recordRestore(readAt, logEnd int64) {
 }
 
 // lostStartSince returns the time since which a group may have had a start that a restore has lost. The group's entry
-// proves nothing, as that may have been lost and created again. So the doubt ends only if an operator has chosen the
-// end of the queues since the restore, or when retention has removed messages that such a group would have been owed.
-// A start that was lost with the other site is known from that site's snapshot.
+// proves nothing, as that may have been lost and created again. So this precaution ends only if an operator has chosen
+// the end of the queues since the restore, or when retention has removed messages that such a group would have been
+// owed. A start that was lost with the other site is known from that site's snapshot.
 func (s *session) lostStartSince(group, topic string) (_ int64, mayBeLost bool) {
 	if started, found := s.startAtLostSite(group, topic); found {
 		return started, true
@@ -160,7 +160,7 @@ func (s *session) lostStartSince(group, topic string) (_ int64, mayBeLost bool) 
 	return restore.OffsetsReadAt, !isChosen && s.o.StorageRole().First <= restore.LogEnd
 }
 
-// notAfter returns a beginning that also has the local messages since a time.
+// notAfter returns a start that also includes the local messages since a time.
 func (b groupStart) notAfter(since int64) groupStart {
 	if b.since == nil || since < *b.since {
 		b.since, b.local = &since, true

@@ -88,7 +88,9 @@ func TestProgressThatARestoreMustNotBelieve(t *testing.T) {
 			return r.c.ExportProgress()
 		},
 		"the log lacks a dead letter": func(r *rig) []byte {
-			r.c.session.Load().withSubscription("G", "T", false, func(sub *subscription) { sub.retryLogEnd = r.log.Readable + 1 })
+			r.c.session.Load().withSubscription("G", "T", false, func(sub *subscription) {
+				sub.retryLogEnd = r.log.Readable + 1
+			})
 			return r.c.ExportProgress()
 		},
 		"it cannot be read": func(r *rig) []byte { return append(r.c.ExportProgress(), 9) },

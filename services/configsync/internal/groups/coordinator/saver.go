@@ -47,8 +47,8 @@ func (s *saver) saveSoon() {
 	s.saveWanted.Send()
 }
 
-// checkOpen returns nil when the changes that a call has made are in the last snapshot, if the session should end now.
-// Otherwise the caller makes them again at the next coordinator.
+// checkOpen returns an error once the final snapshot has begun, as that may lack a call's changes. The caller then
+// repeats them at the next coordinator.
 func (s *saver) checkOpen() error {
 	if s.closed.Load() {
 		return errStartingOrStopping

@@ -15,13 +15,14 @@ func (r *rig) liftFence() {
 	r.changeSite(2, true)
 }
 
-// chosen marks the offset of a claim as looked up.
+// chosen marks the offset of a position report as looked up.
 func chosen(c *report) *report {
 	c.Chosen = true
 	return c
 }
 
-// followsRewind expects that a puller is sent back to an offset, and lets it read from there to another one and stop.
+// followsRewind expects that a classic consumer is sent back to an offset, and lets it read from there to another one
+// and stop.
 func (r *rig) followsRewind(c *report, to, next int64) {
 	r.t.Helper()
 	at := r.position(0, c)
@@ -31,7 +32,8 @@ func (r *rig) followsRewind(c *report, to, next int64) {
 	r.readTo(c, next, false)
 }
 
-// withOwnOffsets runs a test for both kinds of pull consumers. jobAt returns the first claim on a new connection.
+// withOwnOffsets runs a test for both kinds of pull consumers. jobAt returns the first position report on a new
+// connection.
 func withOwnOffsets(t *testing.T, f func(r *rig, jobAt func(int64) *report)) {
 	for name, kind := range map[string]position.Kind{"plain": position.Plain, "lite": position.MaySeek} {
 		t.Run(name, func(t *testing.T) {

@@ -26,12 +26,12 @@ import (
 
 const saveInterval = time.Second
 
-// session is the state of all groups while the node leads in one epoch, or stands in for its master. It has what a
-// leader and a stand-in do alike.
+// session is the state of all groups while the node leads in one epoch, or acts as master. It has what a leader and an
+// acting master do alike.
 type session struct {
 	o      *Options
 	events *[eventKinds]atomic.Int64
-	owner  sessionOwner // the leader or the stand-in that runs this session
+	owner  sessionOwner // the leader or the acting master that runs this session
 
 	// These fields do not change once the session serves.
 	epoch      int64
@@ -76,11 +76,12 @@ func newSession(c *Coordinator, by sessionOwner, epoch int64, over, done <-chan 
 	return s
 }
 
-// now is the time of package inflight, by the monotonic clock.
+// now returns the milliseconds since the start of the session by the monotonic clock, beginning at 1.
 func (s *session) now() int64 { return time.Since(s.began).Milliseconds() + 1 }
 
-// run serves until ctx ends, and leaves a last snapshot for the next coordinator. The caller sweeps once before it shows
-// the session to consumers: after a crash, the snapshot that the session began with must not pass for the last state.
+// run serves until ctx ends, and leaves a last snapshot for the next coordinator. The caller sweeps once before it
+// shows the session to consumers: after a crash, the snapshot that the session began with must not pass for the last
+// state.
 func (s *session) run(ctx context.Context) error {
 	tick := time.NewTicker(saveInterval)
 	defer tick.Stop()
@@ -109,7 +110,7 @@ func (s *session) close(ctx context.Context) error {
 	return s.sweep(ctx)
 }
 
-// sweep forgets what has expired, saves what has changed, and commits the floors.
+// sweep forgets what has expired, saves what has changed, and commits each queue's lowest unfinished offset.
 func (s *session) sweep(ctx context.Context) error {
 	if err := s.saver.committing.Acquire(context.WithoutCancel(ctx)); err != nil {
 		return err
@@ -121,11 +122,11 @@ func (s *session) sweep(ctx context.Context) error {
 	s.meta.Losses.LogNew(s.o.Log)
 	s.committers.sweep(s.now(), out.mixed)
 	if err == nil && len(out.floors) > 0 {
-		if err := s.owner.commit(ctx, out.floors, false); err != nil { // the next sweep has them again
+		if err := s.owner.commit(ctx, out.floors, false); err != nil { // The next sweep tries again.
 			s.o.Log.Debug("the floors of groups are not committed", slog.Any("error", err))
 		}
 	}
-	s.classic.Sweep(s.now()) // after the floors, at which pullers take a group over
+	s.classic.Sweep(s.now()) // It comes after the commits, as classic consumers go on from those offsets.
 	return err
 }
 
@@ -182,9 +183,9 @@ func (s *session) allGroups() []*group {
 // sweepResult is what a sweep collects.
 type sweepResult struct {
 	saving bool   // a snapshot is taken
-	isBase bool   // its record is a new base
-	record []byte // its subscriptions
-	lite   []byte // its rows about the lite topics of members
+	isBase bool   // the snapshot is a new base, with the complete state
+	record []byte // the encoded subscriptions
+	lite   []byte // the encoded lite topics of the members
 	floors []table.Commit
 	mixed  []string
 	open   int64
@@ -224,7 +225,7 @@ func (s *session) watchQueues(ctx context.Context) {
 
 // storageError keeps a failure of the storage from looking like one of this node.
 func storageError(err error) *errdefs.Error {
-	if errors.Is(err, storageclient.ErrArchiveUnavailable) { // the storage is there
+	if errors.Is(err, storageclient.ErrArchiveUnavailable) { // The storage itself is reachable.
 		return errdefs.As(err)
 	}
 	e := storageclient.ErrUnreachable.WithMsg("%s: %v", storageclient.ErrUnreachable.Msg, err)

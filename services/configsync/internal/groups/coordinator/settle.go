@@ -101,7 +101,9 @@ func (s *session) withQueue(handle string, f func(queueFinder, *inflight.Queue))
 }
 
 // Settle implements CoordinatorService.
-func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
+func (c *Coordinator) Settle(
+	ctx context.Context, req *configsyncv1.SettleRequest,
+) (*configsyncv1.SettleResponse, error) {
 	s, err := c.serving(ctx)
 	if err = cmp.Or(err, checkSettle(req)); err == nil && req.GetReplay() == 0 {
 		err = s.requireReplay(req.GetCaller())
@@ -131,7 +133,7 @@ func (c *Coordinator) Settle(ctx context.Context, req *configsyncv1.SettleReques
 	return resp, s.saver.checkOpen()
 }
 
-// settleAll applies the reports that resp does not refuse yet. The outlived ones restore no lost delivery.
+// settleAll applies the reports that resp does not refuse yet. Reports from before an expiry restore no lost delivery.
 func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, outlived map[int]bool) {
 	all := settleIterator{s: s, req: req, resp: resp, beforeExpiry: outlived, index: -1}
 	for more := all.next(); more; {
@@ -238,26 +240,28 @@ func (c *queueFinder) settle(
 	return q.Ordered(), nil
 }
 
-// settleBeforeReset takes a report about a delivery from before a reset.
-func (c *queueFinder) settleBeforeReset(q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, recovering bool) {
+// settleBeforeReset applies a report about a delivery from before a reset.
+func (c *queueFinder) settleBeforeReset(
+	q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, recovering bool,
+) {
 	if x.GetOutcome() >= configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED {
 		q.AcknowledgeBeforeReset(c.s.now(), r.QueueOffset, r.Delivery)
 	}
 	if recovering {
 		q.ObserveLostBeforeReset(c.s.now(), r.Delivery)
-		q.BlockUntil(c.sub.callers.blockedUntil) // The end of a known batch says nothing about a later one that the crash has lost.
+		q.BlockUntil(c.sub.callers.blockedUntil) // The crash may have lost a later batch too.
 	}
 }
 
-// lacksCopy reports whether a report finishes a message whose copy is not in this node's log. Marks do not cover that:
-// a caller repeats its reports at a slave that has never got the marks.
+// lacksCopy reports whether a report finishes a message whose copy is not in this node's log. Holds do not cover that:
+// a caller repeats its reports at a slave that has never got the holds.
 func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
 	end := x.GetCopyEnd()
 	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].SharedLogEnd || s.owner.lacksLog(end))
 }
 
-// observeLostMessage takes a report about a message that a truncation or a restore has removed. A restored node cannot check its
-// seal, but the caller has the right to hold the group's queue anyway.
+// observeLostMessage applies a report about a message that a truncation or a restore has removed. A restored node
+// cannot verify the receipt, but the caller has the right to hold the group's queue anyway.
 func (s *session) observeLostMessage(r receipt.Receipt) {
 	if r.Group == "" || s.now() >= recoveryTime { // A malformed handle has no group.
 		return
@@ -328,13 +332,13 @@ func (c *queueFinder) skip(
 	q *inflight.Queue, r receipt.Receipt, req *configsyncv1.SkipRequest, resp *configsyncv1.SkipResponse,
 ) {
 	switch s := c.s; {
-	case r.Epoch != s.epoch, // it may have read other messages
+	case r.Epoch != s.epoch, // The caller may have read other messages at these offsets.
 		!s.owner.knowsRetention() && req.GetMinQueueOffset() > 0: // this slave may have what the master had removed
 		for offset := r.QueueOffset; offset < min(req.GetEnd(), r.QueueOffset+maxBatch); offset++ {
 			q.Return(offset, r.Delivery, false)
 		}
 	default:
-		if first := min(req.GetMinQueueOffset(), q.End()); first > q.Floor() { // the watch has yet to show it
+		if first := min(req.GetMinQueueOffset(), q.End()); first > q.Floor() { // The known bounds are outdated.
 			c.sub.setBounds(c.sub.topicNames[r.Source], map[int32]storageclient.Bounds{r.QueueID: {Min: first, Max: q.End()}})
 		}
 		finished := q.Next() - int64(q.OpenCount())

@@ -22,7 +22,7 @@ const (
 	latest   = configsyncv1.StartPosition_START_POSITION_LATEST
 	// localFirst is the first message in the storage's log. Only earliest reaches into the archive.
 	localFirst = configsyncv1.StartPosition(-1)
-	// recentBytes of the log stand for what RocketMQ takes to be in memory.
+	// recentBytes is the size of the log's tail that stands for what RocketMQ takes to be in memory.
 	recentBytes = 4 << 30
 )
 
@@ -60,7 +60,9 @@ func (s *session) useSubscription(
 	if err := s.useGroup(name, use); err != nil || found {
 		return err
 	}
-	err := s.withStartLock(ctx, name, func(g *group) error { return g.initOffsets(ctx, topic, groupStart{position: start}) })
+	err := s.withStartLock(ctx, name, func(g *group) error {
+		return g.initOffsets(ctx, topic, groupStart{position: start})
+	})
 	if err != nil {
 		return err
 	}
@@ -98,9 +100,10 @@ type groupStart struct {
 	since *int64
 	// local says that since is a precaution and no wish of the group, so it does not reach into the archive.
 	local bool
-	// chosen has the offsets at which a puller has begun already, by queue.
+	// chosen has the offsets at which a classic consumer has begun already, by queue.
 	chosen map[int32]int64
-	// leavesOldQueues leaves the group new to the queues that recordOldMessages has noted, as their pullers choose a place.
+	// leavesOldQueues leaves the group new to the queues that recordOldMessages has recorded, as their classic consumers
+	// choose a place.
 	leavesOldQueues bool
 }
 
@@ -167,7 +170,9 @@ func (s *session) startPosition(group string, asked configsyncv1.StartPosition) 
 }
 
 // startOffsets returns the first offsets of a new group, by queue; queue 0 is always among them.
-func (s *session) startOffsets(ctx context.Context, topic string, start configsyncv1.StartPosition) (map[int32]int64, error) {
+func (s *session) startOffsets(
+	ctx context.Context, topic string, start configsyncv1.StartPosition,
+) (map[int32]int64, error) {
 	ends, err := s.o.Storage.List(ctx, topic, 0)
 	if err != nil {
 		return nil, storageError(err)
@@ -188,7 +193,7 @@ func (s *session) startOffsets(ctx context.Context, topic string, start configsy
 		starts[deleted.Queue] = deleted.Offset
 	}
 	for id, b := range ends[topic] {
-		first := starts[id] // of the topic as it was last created
+		first := starts[id] // This is the first offset since the topic was last created.
 		young := b.Local() <= first && old.Max(topic, id) <= first
 		switch {
 		case start == earliest:
@@ -203,7 +208,8 @@ func (s *session) startOffsets(ctx context.Context, topic string, start configsy
 	return starts, nil
 }
 
-// exactStartOffsets is starts for offsets that are saved. One that is too low would count expired messages as lost.
+// exactStartOffsets is startOffsets for offsets that will be saved. An offset that is too low would count expired
+// messages as lost.
 func (s *session) exactStartOffsets(
 	ctx context.Context, topic string, start configsyncv1.StartPosition,
 ) (map[int32]int64, error) {
@@ -232,8 +238,11 @@ func (s *session) isFirstOffsetUnknown(ctx context.Context, topic string, firsts
 	return false, nil
 }
 
-// rewindStarts lowers starts to the first messages that were stored since a time, but not to a deleted topic's messages.
-func (s *session) rewindStarts(ctx context.Context, topic string, starts map[int32]int64, since int64, local bool) error {
+// rewindStarts lowers starts to the first messages that were stored since a time, but not to a deleted topic's
+// messages.
+func (s *session) rewindStarts(
+	ctx context.Context, topic string, starts map[int32]int64, since int64, local bool,
+) error {
 	limit, search := earliest, s.o.Storage.Search
 	if local {
 		limit, search = localFirst, s.o.Storage.SearchLocal

@@ -18,20 +18,20 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// The two kinds of consumers keep retries in different places. This file finds those that the kind which has a group
-// now would not read; forward.go copies them.
+// The two kinds of consumers keep retries in different places. This file finds the retries that a group's present kind
+// would not read; forward.go copies them.
 //
 //	%RETRY%group                                          ─▶ sharing members: %RETRY%group_topic
-//	%RETRY%group_topic, and the failed messages of topic  ─▶ pullers:         %RETRY%group
+//	%RETRY%group_topic, and the failed messages of topic  ─▶ classic consumers:         %RETRY%group
 
-// strandedRetries is such retries in one queue.
+// strandedRetries are the retries in one queue that the group's present kind of consumers would not read.
 type strandedRetries struct {
-	commit table.Commit // of the offset after them
+	commit table.Commit // commits the offset after the retries
 	spans  []inflight.Span
 	// target returns the topic for the copy of a message that is a retry of origin; "": it belongs to another group.
 	target        func(origin string) string
-	origin        string // of a message that names none
-	inOriginTopic bool   // the queue is one of origin itself
+	origin        string // the original topic, for a message that names none
+	inOriginTopic bool   // the queue belongs to the topic origin itself
 }
 
 // failurePause is the time after which a group's retries are tried again.
@@ -71,15 +71,15 @@ func (ld *leader) forwardAll(ctx context.Context, name string, find func() []str
 	})
 }
 
-// forwardToClassic forwards the failed messages of a queue that a puller is about to take up. If that fails, it begins at
-// the first of them. So it does in an ordered queue.
+// forwardToClassic forwards the failed messages of a queue that a classic consumer is about to take up. If that fails,
+// or if the queue is ordered, the consumer begins at the first failed message.
 func (ld *leader) forwardToClassic(ctx context.Context, name, topic string, id int32) {
 	find := func() (failed []strandedRetries) {
 		ld.withGroup(name, func(g *group) { failed = g.failedMessages(topic, id) })
 		return failed
 	}
 	if len(find()) > 0 && ld.classic.ReadsRetryTopic(name) {
-		_ = ld.forwardAll(ctx, name, find) // logged
+		_ = ld.forwardAll(ctx, name, find) // forwardAll logs the error.
 	}
 }
 
@@ -96,11 +96,12 @@ func (g *group) failedMessages(topic string, id int32) []strandedRetries {
 	}
 	return []strandedRetries{{
 		commit: table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: next, Guard: true, Resets: q.ResetEpoch()},
-		spans:  spans, origin: topic, inOriginTopic: true, target: func(string) string { return rocketmq.RetryPrefix + g.name },
+		spans:  spans, origin: topic, inOriginTopic: true,
+		target: func(string) string { return rocketmq.RetryPrefix + g.name },
 	}}
 }
 
-// retriesOfSharing returns what the retry topics of these topics have for a group.
+// retriesOfSharing returns the retries that a group's sharing members have left for these topics.
 func (ld *leader) retriesOfSharing(name string, topics []string) (all []strandedRetries) {
 	for _, topic := range topics {
 		for _, source := range [...]receipt.Source{receipt.Retry, receipt.RetryV2} {
@@ -108,7 +109,7 @@ func (ld *leader) retriesOfSharing(name string, topics []string) (all []stranded
 			if ld.o.Tables.Snapshot(entry.Topics).Topic(stored) == nil {
 				continue
 			}
-			// The pullers of group a_b have the same retry topic as the sharing members of group a in topic b.
+			// The classic consumers of group a_b have the same retry topic as the sharing members of group a in topic b.
 			namesake := ld.o.Tables.Snapshot(entry.Groups).Group(name + "_" + topic)
 			if namesake != nil && len(ld.o.Tables.Offsets(stored, name)) == 0 {
 				continue
@@ -125,7 +126,7 @@ func (ld *leader) retriesOfSharing(name string, topics []string) (all []stranded
 	return all
 }
 
-// retriesOfClassic returns what %RETRY%group has, if the group now belongs to its sharing members.
+// retriesOfClassic returns the unread retries in %RETRY%group, if the group now belongs to its sharing members.
 func (ld *leader) retriesOfClassic(name string) []strandedRetries {
 	stored := rocketmq.RetryPrefix + name
 	if ld.now() < classic.StartupWait || ld.classic.OwnsGroup(name) || !ld.hasMembers(name) {
@@ -137,7 +138,7 @@ func (ld *leader) retriesOfClassic(name string) []strandedRetries {
 		case !reads && strings.HasSuffix(name, "_"+origin): // see retriesOfSharing
 			return ""
 		case entry.ValidateTopicName(origin) != nil || len(to) > rocketmq.MaxRetryTopic, // no member could get it
-			// A client chooses the origin, and must not reach the pullers of another group by it.
+			// A client chooses the origin, and must not reach the classic consumers of another group by it.
 			!reads && ld.o.Tables.Snapshot(entry.Groups).Group(name+"_"+origin) != nil:
 			to, _ = deadLetterTopic(name)
 		}

@@ -29,22 +29,22 @@ type subscription struct {
 	topicNames [receipt.Sources]string // names of the topics
 	queues     []*queue                // by source and id
 	nextQueue  int                     // index of the queue that the next lease begins with
-	// aloneFirst alternates, so that messages in doubt and all others do not keep each other out.
+	// aloneFirst alternates, so that suspect messages and all others do not keep each other out.
 	aloneFirst bool
 	// onlyRetries leaves out the queues of the topic itself, in which the group has not started.
 	onlyRetries bool
 
 	filter            string
 	hasFilter         bool  // filter is set
-	filterMatched     bool  // it has passed a message
-	nextFilterWarning int64 // no other filter is logged before
+	filterMatched     bool  // the filter has passed a message
+	nextFilterWarning int64 // the earliest time of the next warning about a changed filter
 
-	nextWarning int64 // no warning about its queues is logged before
+	nextWarning int64 // the earliest time of the next warning about the queues
 
-	// retryLogEnd is where the last retry or dead letter that has finished a message ends in the log, bytes.
+	// retryLogEnd is where the last retry or dead letter that has finished a message ends in the log, in bytes.
 	retryLogEnd int64
 
-	tables   [3]*table.Table // that the settings are from
+	tables   [3]*table.Table // the tables from which the settings were taken
 	maySpill bool
 }
 
@@ -53,9 +53,9 @@ type queue struct {
 	source    receipt.Source
 	id        int32
 	readable  bool
-	committed int64             // in the saved table
-	first     int64             // at a stand-in: the first offset that its storage has
-	stall     limits.StallTimer // of its floor
+	committed int64             // the group's offset in the saved table
+	first     int64             // at an acting master: the first offset that its storage has
+	stall     limits.StallTimer // for how long the lowest unfinished offset has not moved
 }
 
 // saved returns the queue as a snapshot lists it.
@@ -149,7 +149,7 @@ func (sub *subscription) queue(source receipt.Source, id int32) *queue {
 	return sub.queues[i]
 }
 
-// setBounds takes news of a stored topic.
+// setBounds applies the new first and last offsets of a stored topic's queues.
 func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.Bounds) {
 	source := receipt.Source(slices.Index(sub.topicNames[:], topic))
 	if source == receipt.Original && sub.onlyRetries {
@@ -173,7 +173,7 @@ func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.
 	}
 }
 
-// refresh takes changes of the tables: settings, permissions and resets. It comes before each use of the queues.
+// refresh applies changes of the tables: settings, permissions and resets. It comes before each use of the queues.
 func (sub *subscription) refresh() {
 	s, name := sub.g.s, sub.g.name
 	topics, groups := s.o.Tables.Snapshot(entry.Topics), s.o.Tables.Snapshot(entry.Groups)

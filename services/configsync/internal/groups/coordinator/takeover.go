@@ -27,10 +27,10 @@ const pollInterval = 10 * time.Millisecond
 
 // foundSnapshots is the snapshots that a session starts from.
 type foundSnapshots struct {
-	newest *snapshot.Snapshot   // it knows most of what leaders have done
-	others []*snapshot.Snapshot // of the same epoch; they may have what stand-ins have done
-	all    []*snapshot.Snapshot // of any epoch
-	silent []string             // the peers that can hide a newer snapshot, or a rival's
+	newest *snapshot.Snapshot   // the snapshot that knows most of what leaders have done
+	others []*snapshot.Snapshot // its epoch's other snapshots, which may come from acting masters
+	all    []*snapshot.Snapshot // the snapshots of all epochs
+	silent []string             // the peers that can hide a newer snapshot, or a divergent master's
 	// incomplete says that a master may have served consumers after the newest snapshot.
 	incomplete bool
 }
@@ -40,13 +40,13 @@ type takeover struct {
 	snapshotStamp   int64    // the stamp of the snapshot that the session began with
 	replayFrom      int64    // the version from which on that snapshot may lack reports
 	crashed         bool     // that snapshot was not the last state of its coordinator
-	overlap         int64    // milliseconds by which the waits after a crash begin later; see leader.overlap
+	overlap         int64    // milliseconds by which the waits after a crash begin later; see oldLeaderOverlap
 	standbyNeverLed bool     // the other site has had a generation since, and has given it back unused
 	replayed        sync.Map // the callers that have repeated their reports since then
 }
 
-// beginWith notes the snapshot of a session. If the last master may have gone on without this node, a stand-in's
-// snapshot lacks the reports that this master has taken meanwhile, however new its stamp is.
+// beginWith records the snapshot of a session. If the last master may have gone on without this node, an acting
+// master's snapshot lacks the reports that this master has taken meanwhile, however new its stamp is.
 func (t *takeover) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
 	t.snapshotStamp, t.replayFrom = from.Stamp(), from.Stamp()
 	if !role.Continues(from.Epoch()) {
@@ -54,7 +54,7 @@ func (t *takeover) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
 	}
 }
 
-// restore starts the session from snapshots, as far as they count in the present log. s.lineage is set.
+// restore starts the session from snapshots, as far as they count in the present log. s.epochs must be set.
 func (s *session) restore(ctx context.Context, role storageclient.Role, found foundSnapshots) error {
 	from := found.newest
 	hasOffsets := s.o.Tables.Snapshot(entry.ConsumerOffsets).Len() > 0
@@ -63,7 +63,9 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	s.saver.markDirty()
 	shared := s.sharedLogEnd(from)
 	for _, e := range s.epochs {
-		s.receipts.issuers[e.Epoch] = snapshot.ReceiptIssuer{Key: s.receiptKey(e), SharedLogEnd: s.epochs.Shared(e.Epoch, nil)}
+		s.receipts.issuers[e.Epoch] = snapshot.ReceiptIssuer{
+			Key: s.receiptKey(e), SharedLogEnd: s.epochs.Shared(e.Epoch, nil),
+		}
 	}
 	if from.Data == nil {
 		// A group's start is saved before it gets a message, so without offsets no member can hold one.
@@ -92,7 +94,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	if err := s.truncate(ctx, state.Subscriptions, shared); err != nil {
 		return err
 	}
-	// A stand-in obeys no expiry, so its snapshot knows only as much of them as the version that it began with.
+	// An acting master applies no expiry, so its snapshot knows only as much of them as the version that it began with.
 	if err := s.dropExpired(ctx, state, min(from.TakenAt, from.Version)); err != nil {
 		return err
 	}
@@ -106,7 +108,7 @@ func (s *session) restore(ctx context.Context, role storageclient.Role, found fo
 	s.lite.origin = s.liteOriginOf(found)
 	s.resumeAll(state, missedGeneration)
 	s.resumeLite(&state.Lite)
-	if from.LastDelivery > 0 { // far above the numbers that a crash has lost, or that other sessions from this snapshot use
+	if from.LastDelivery > 0 { // Skip the numbers that a crash has lost, or that other sessions may use.
 		s.receipts.deliveries.Store(from.LastDelivery + 1<<32 + rand.Uint64N(1<<40))
 	}
 	return nil
@@ -129,20 +131,23 @@ func (s *session) resumeAll(from *snapshot.State, missedGeneration bool) {
 }
 
 // mergeSnapshots adds the progress in the other snapshots of an epoch to the state of its newest one.
-func (s *session) mergeSnapshots(newest *snapshot.State, others []*snapshot.Snapshot, shared int64, role storageclient.Role) {
+func (s *session) mergeSnapshots(
+	newest *snapshot.State, others []*snapshot.Snapshot, shared int64, role storageclient.Role,
+) {
 	for _, from := range others {
 		other := s.stateInLog(from, shared, role)
 		s.meta.StartTimes.Merge(&other.Meta.StartTimes)
 		if from.IsFromActingMaster() {
 			s.mergeClassicState(other)
 		}
-		// No stand-in serves lite topics, and what an older snapshot has of one may be of its earlier life.
+		// No acting master serves lite topics, and what an older snapshot has of one may be of its earlier incarnation.
 		other.Subscriptions = slices.DeleteFunc(other.Subscriptions, isOfLiteTopic)
 		newest.Merge(other, s.hasOffsets)
 	}
 }
 
-// mergeClassicState adds what a stand-in knows of pullers, which would otherwise seem to come from an unknown log.
+// mergeClassicState adds what an acting master knows of classic consumers, which would otherwise seem to come from an
+// unknown log.
 func (s *session) mergeClassicState(standIn *snapshot.State) {
 	s.meta.Delivered.Merge(&standIn.Meta.Delivered)
 	s.meta.Broadcasters.MergeUnknown(&standIn.Meta.Broadcasters)
@@ -153,8 +158,8 @@ func (s *session) sharedLogEnd(other *snapshot.Snapshot) int64 {
 	return s.epochs.Shared(other.Epoch(), []epochs.History{other.Epochs})
 }
 
-// inheritTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins. That
-// one may lie before the last epoch, if no snapshot has come from the epochs in between.
+// inheritTruncations takes over what a snapshot knows of truncations, and adds the one with which the session begins.
+// That one may lie before the last epoch, if no snapshot has come from the epochs in between.
 func (s *session) inheritTruncations(from *snapshot.Snapshot, shared int64) {
 	s.truncations.chain = from.Chain
 	if s.truncations.hasTruncated = s.truncations.last != from.Truncation; s.truncations.hasTruncated {
@@ -183,11 +188,11 @@ func (s *session) stateInLog(from *snapshot.Snapshot, shared int64, role storage
 }
 
 // undoLostCopies takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter that
-// has finished one of their messages. Held marks guard the offsets, but a snapshot can be newer than the table.
+// has finished one of their messages. Holds guard the offsets, but a snapshot can be newer than the table.
 func (s *session) undoLostCopies(st *snapshot.State, shared int64, role storageclient.Role) {
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
-		// With elections a quorum has each copy, so the next master has it even if this stand-in does not.
+		// With elections a quorum has each copy, so the next master has it even if this acting master does not.
 		if x.RetryLogEnd <= shared && (role.Failover && !copiesOtherSite(role) || !s.owner.lacksLog(x.RetryLogEnd)) {
 			continue
 		}
@@ -212,12 +217,14 @@ func (s *session) hasOffsets(group, topic string) bool {
 // maxUnlisted bounds the epochs without a message whose receipts still count.
 const maxUnlisted = 64
 
-// inheritIssuers lets the receipts of a snapshot's epochs count that the lineage lacks. Each change of the master of an
-// idle log drops one there, and members may hold a batch over several.
+// inheritIssuers keeps the receipts valid whose epochs the epoch history lacks. That history drops each epoch without
+// messages, and a member may hold a batch over several such epochs.
 func (s *session) inheritIssuers(from *snapshot.Snapshot, shared int64) {
 	s.receipts.unlisted = map[int64]snapshot.ReceiptIssuer{}
 	if _, listed := s.receipts.issuers[from.Epoch()]; !listed {
-		s.receipts.unlisted[from.Epoch()] = snapshot.ReceiptIssuer{Key: s.receiptKey(from.Epochs.Last()), SharedLogEnd: shared}
+		s.receipts.unlisted[from.Epoch()] = snapshot.ReceiptIssuer{
+			Key: s.receiptKey(from.Epochs.Last()), SharedLogEnd: shared,
+		}
 	}
 	for epoch, by := range from.UnlistedEpochs {
 		if _, listed := s.receipts.issuers[epoch]; !listed {
@@ -254,7 +261,8 @@ func (s *session) resume(x snapshot.Subscription, members map[string]*inflight.M
 	}
 }
 
-// receiptKey derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do not.
+// receiptKey derives the key of receipts from an epoch's random id, which later masters know and a proxy's clients do
+// not.
 func (s *session) receiptKey(e epochs.Entry) uint64 {
 	return xxhash.Sum64(fmt.Appendln(nil, s.o.Cluster, s.o.BrokerName, e.Epoch, e.ID))
 }

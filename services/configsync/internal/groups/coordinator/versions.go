@@ -48,7 +48,8 @@ func (c *Coordinator) GetSavedSnapshot(
 	return resp, nil
 }
 
-// peerSavedVersion asks a peer which snapshot it has saved. A peer of release 5 cannot say, so the fetches count in its place.
+// peerSavedVersion asks a peer which snapshot it has saved. A peer of release 5 cannot say, so the fetches count in its
+// place.
 func (c *Coordinator) peerSavedVersion(ctx context.Context, peer string, _ int64) (replica.Version, error) {
 	conn, err := c.o.Dial(peer)
 	if err != nil {

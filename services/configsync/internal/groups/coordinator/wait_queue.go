@@ -26,7 +26,7 @@ type waitQueue struct {
 	readQueues int32
 	refusal    error // why the group may not read
 
-	writer       *inflight.Writer // nil: no snapshot has the intake
+	writer       *inflight.Writer // nil: no snapshot has this subscription yet
 	savedCallers []uint64
 }
 
@@ -37,7 +37,7 @@ func (in *waitQueue) setConfig(groups *table.Table) {
 	}
 }
 
-// setRefusal notes why the group may not read a topic with so many read queues, if there is a cause.
+// setRefusal stores the number of read queues, and the reason why the group may not read the topic, if there is one.
 func (in *waitQueue) setRefusal(topic string, queues int32) {
 	name := in.g.name
 	in.readQueues, in.refusal = queues, nil
@@ -81,7 +81,7 @@ func (in *waitQueue) saveQueues(now int64, topic string, queues []*queue, copyEn
 	}
 }
 
-// recordDropped has the next snapshot drop a topic.
+// recordDropped makes the next snapshot drop a subscription, and frees its quota.
 func (in *waitQueue) recordDropped(topic string) {
 	if in.writer != nil {
 		in.g.droppedTopics = append(in.g.droppedTopics, topic)

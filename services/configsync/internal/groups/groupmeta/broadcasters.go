@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-// maxConsumers bounds the readers of all groups, and their reaches. Beyond it, the oldest tenth is forgotten.
+// maxConsumers bounds the readers of all groups, and their delivered ranges. Beyond it, the oldest tenth is forgotten.
 const maxConsumers = 200_000
 
 // Broadcasters remembers which truncations each broadcasting consumer has followed in each queue. Such a consumer
@@ -27,7 +27,8 @@ type broadcasterEntry struct {
 func today() int64 { return time.Now().Unix() / (24 * 60 * 60) }
 
 func (x broadcasterEntry) append(b []byte) []byte {
-	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.checkedDay), byte(instrument.OneIf(x.Accepted))), x.TruncationID)
+	b = binary.AppendUvarint(append(binary.AppendVarint(b, x.checkedDay), byte(instrument.OneIf(x.Accepted))),
+		x.TruncationID)
 	return binary.AppendVarint(binary.AppendVarint(b, x.RewoundFrom), x.RewoundTo)
 }
 
@@ -42,14 +43,14 @@ func (rs *Broadcasters) Get(q Queue, client string) position.BroadcasterState {
 	return rs.load(consumerKey(q, client)).BroadcasterState
 }
 
-// Set notes the result of checking a consumer's position.
+// Set records the result of checking a consumer's position.
 func (rs *Broadcasters) Set(q Queue, client string, r position.BroadcasterState) (changed bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	return rs.set(consumerKey(q, client), r)
 }
 
-// AddRewind notes a rewind under a name that several consumers share.
+// AddRewind records a rewind under a name that several consumers share.
 func (rs *Broadcasters) AddRewind(q Queue, name string, from, to int64) (changed bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -57,7 +58,7 @@ func (rs *Broadcasters) AddRewind(q Queue, name string, from, to int64) (changed
 	return rs.set(key, rs.all[key].AfterRewind(from, to))
 }
 
-// set replaces a note. The caller holds the lock.
+// set replaces an entry. The caller holds the lock.
 func (rs *Broadcasters) set(key hash, r position.BroadcasterState) (changed bool) {
 	next := broadcasterEntry{r, today()}
 	if r == (position.BroadcasterState{}) || rs.all[key] == next {

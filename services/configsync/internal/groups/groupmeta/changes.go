@@ -10,15 +10,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/packed"
 )
 
-// encodable is a key or a value of notes.
+// encodable is a key or a value of a trackedMap.
 type encodable[T any] interface {
 	comparable
 	append(b []byte) []byte
 	read(r *packed.Reader) T // ignores its receiver
 }
 
-// trackedMap is a map that knows which keys have changed since the last snapshot. The callers of put, remove and evictOldest
-// hold its lock. The zero value is empty.
+// trackedMap is a map that knows which keys have changed since the last snapshot. The callers of put, remove and
+// evictOldest hold its lock. The zero value is empty.
 type trackedMap[K encodable[K], V encodable[V]] struct {
 	mu      sync.Mutex
 	all     map[K]V
@@ -60,7 +60,7 @@ func (n *trackedMap[K, V]) markChanged(key K) {
 	n.changed[key] = true
 }
 
-// evictOldest forgets the oldest tenth of the notes if there are limit of them.
+// evictOldest forgets the oldest tenth of the entries if their number has reached the limit.
 func (n *trackedMap[K, V]) evictOldest(limit int, time func(V) int64) {
 	if len(n.all) < limit {
 		return
@@ -71,7 +71,7 @@ func (n *trackedMap[K, V]) evictOldest(limit int, time func(V) int64) {
 	}
 	slices.Sort(times)
 	oldestKept := times[limit/10]
-	ties := limit/10 - slices.Index(times, oldestKept) // So many notes of that same time go too.
+	ties := limit/10 - slices.Index(times, oldestKept) // So many entries of that time go too.
 	for key, value := range n.all {
 		if at := time(value); at < oldestKept {
 			n.remove(key)
@@ -82,7 +82,7 @@ func (n *trackedMap[K, V]) evictOldest(limit int, time func(V) int64) {
 	}
 }
 
-// save appends the notes that have changed, or all of them, and then the keys that were removed.
+// save appends the entries that have changed, or all of them, and then the keys that were removed.
 func (n *trackedMap[K, V]) save(b []byte, isBase bool) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -105,7 +105,7 @@ func (n *trackedMap[K, V]) save(b []byte, isBase bool) []byte {
 	return b
 }
 
-// rows returns the encoded key and value of each note.
+// rows returns the encoded key and value of each entry.
 func (n *trackedMap[K, V]) rows() (rows [][]byte) {
 	for key, value := range n.all {
 		rows = append(rows, value.append(key.append(nil)))
@@ -141,21 +141,22 @@ func (n *trackedMap[K, V]) readRow(r *packed.Reader) {
 	n.all[key] = value.read(r)
 }
 
-// AppendAll appends the number of notes and each note, as the older formats and the progress for a restore have them.
+// AppendAll appends the number of entries and each entry, as the older formats and the progress for a restore have
+// them.
 func (n *trackedMap[K, V]) AppendAll(b []byte) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return appendRows(binary.AppendUvarint(b, uint64(len(n.all))), n.rows())
 }
 
-// ReadAll adds the notes that AppendAll has written.
+// ReadAll adds the entries that AppendAll has written.
 func (n *trackedMap[K, V]) ReadAll(r *packed.Reader) {
 	for count := r.Count(); count > 0 && r.Err() == nil; count-- {
 		n.readRow(r)
 	}
 }
 
-// Len returns the number of notes.
+// Len returns the number of entries.
 func (n *trackedMap[K, V]) Len() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -13,16 +13,16 @@ import (
 // LostProxyTime is for how long a proxy may still serve pulls after its stream has ended.
 const LostProxyTime = 10 * time.Second
 
-// DeliveredRanges remembers how far the log has led each group, and each broadcasting consumer, in each queue. The zero value
-// is empty.
+// DeliveredRanges remembers which offsets were delivered to each group, and to each broadcasting consumer, in each
+// queue. The zero value is empty.
 type DeliveredRanges struct {
 	trackedMap[hash, rangeEntry]
 
-	// proxies has the last sign of life of each proxy at which a reach may be position.Reading. The lock of the notes
-	// guards it.
+	// proxies has the last sign of life of each proxy at which a delivered range may be position.Reading. The lock of the
+	// map guards it.
 	proxies map[uint64]time.Time
-	// unknownLogAt has the groups of which a member has come from an unknown log within position.MaxAbsence, and when it did.
-	// The same lock guards it. Each of these groups has a reach, which bounds their number.
+	// unknownLogAt has the groups of which a member has come from an unknown log within position.MaxAbsence, and when it
+	// did. The same lock guards it. Each of these groups has a delivered range, which bounds their number.
 	unknownLogAt map[string]time.Time
 }
 
@@ -43,17 +43,20 @@ func (rangeEntry) read(r *packed.Reader) rangeEntry {
 	}}
 }
 
-// Get returns the reach of a broadcasting consumer. With an empty client id, it returns the reach of the group.
+// Get returns the delivered range of a broadcasting consumer. With an empty client id, it returns the delivered range
+// of the group.
 func (rs *DeliveredRanges) Get(q Queue, client string) position.DeliveredRange {
 	return rs.load(consumerKey(q, client)).DeliveredRange
 }
 
-// Update replaces the reach that Get returns by the result of next.
-func (rs *DeliveredRanges) Update(q Queue, client string, next func(position.DeliveredRange) position.DeliveredRange) (changed bool) {
+// Update replaces the delivered range that Get returns by the result of next.
+func (rs *DeliveredRanges) Update(
+	q Queue, client string, next func(position.DeliveredRange) position.DeliveredRange,
+) (changed bool) {
 	return rs.update(consumerKey(q, client), next)
 }
 
-// update replaces a reach by what next returns, and reports whether that has changed it.
+// update replaces a delivered range by what next returns, and reports whether that has changed it.
 func (rs *DeliveredRanges) update(key hash, next func(position.DeliveredRange) position.DeliveredRange) (changed bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -76,8 +79,8 @@ func (rs *DeliveredRanges) update(key hash, next func(position.DeliveredRange) p
 	return true
 }
 
-// RecordUnknownLog notes that a member of a group has come from an unknown log, and reports whether it is the first such
-// member.
+// RecordUnknownLog records that a member of a group has come from an unknown log, and reports whether it is the first
+// such member.
 func (rs *DeliveredRanges) RecordUnknownLog(group string) (isFirst bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -97,14 +100,14 @@ func (rs *DeliveredRanges) HasReadUnknownLog(group string) bool {
 	return time.Since(rs.unknownLogAt[group]) < position.MaxAbsence
 }
 
-// Merge adds the reaches that a stand-in has noted.
+// Merge adds the delivered ranges that an acting master has recorded.
 func (rs *DeliveredRanges) Merge(others *DeliveredRanges) {
 	for key, other := range others.all {
 		rs.update(key, func(r position.DeliveredRange) position.DeliveredRange { return r.Merge(other.DeliveredRange) })
 	}
 }
 
-// MarkDisconnectedLost ends the reaches at the proxies that have been without a stream for LostProxyTime.
+// MarkDisconnectedLost ends the delivered ranges at the proxies that have been without a stream for LostProxyTime.
 func (rs *DeliveredRanges) MarkDisconnectedLost(connected map[uint64]bool, logEnd int64) (changed bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -118,7 +121,7 @@ func (rs *DeliveredRanges) MarkDisconnectedLost(connected map[uint64]bool, logEn
 	return changed
 }
 
-// markLost ends the reaches at a proxy. The caller holds the lock.
+// markLost ends the delivered ranges at a proxy. The caller holds the lock.
 func (rs *DeliveredRanges) markLost(proxy uint64, logEnd int64) (changed bool) {
 	delete(rs.proxies, proxy)
 	for key, x := range rs.all {
@@ -130,14 +133,14 @@ func (rs *DeliveredRanges) markLost(proxy uint64, logEnd int64) (changed bool) {
 	return changed
 }
 
-// MarkInheritedLost ends the reaches that a snapshot has as position.Reading. They belong to no proxy.
+// MarkInheritedLost ends the delivered ranges that a snapshot has as position.Reading. They belong to no proxy.
 func (rs *DeliveredRanges) MarkInheritedLost(logEnd int64) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.markLost(0, logEnd)
 }
 
-// FinalizeAll takes the last report of each reach for its final one.
+// FinalizeAll treats the last reported offset of each delivered range as final.
 func (rs *DeliveredRanges) FinalizeAll() {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -74,12 +74,13 @@ func (n *Metadata) HasUntimedStart(group, topic string) bool {
 	return n.StartTimes.Get(group, untimedPrefix+topic) > 0
 }
 
-// SetFollowedReset notes that a consumer has followed a reset. The empty client id stands for the group's pull consumers.
+// SetFollowedReset records that a consumer has followed a reset. The empty client id stands for the group's pull
+// consumers.
 func (rs *Broadcasters) SetFollowedReset(q Queue, client string, reset uint64) (changed bool) {
 	return rs.Set(q, resetPrefix+client, position.BroadcasterState{Accepted: true, TruncationID: reset})
 }
 
-// HasFollowedReset reports whether SetFollowedReset has last noted this reset.
+// HasFollowedReset reports whether SetFollowedReset has last recorded this reset.
 func (rs *Broadcasters) HasFollowedReset(q Queue, client string, reset uint64) bool {
 	return rs.Get(q, resetPrefix+client) == position.BroadcasterState{Accepted: true, TruncationID: reset}
 }
@@ -87,7 +88,7 @@ func (rs *Broadcasters) HasFollowedReset(q Queue, client string, reset uint64) b
 // IsRangesText reports whether the name of a lite group in a snapshot is a result of SaveText.
 func IsRangesText(name string) bool { return strings.HasPrefix(name, rangesPrefix) }
 
-// SaveText encodes the changed reaches as text, or all reaches for a base. It returns "" if there are none.
+// SaveText encodes the changed delivered ranges as text, or all ranges for a base. It returns "" if there are none.
 func (rs *DeliveredRanges) SaveText(isBase bool) string {
 	const noChanges = "\x00\x00"
 	changes := rs.save(nil, isBase)

@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/packed"
 )
 
-// maxFilterCounts bounds the pairs of group and topic that have a tally.
+// maxFilterCounts bounds the pairs of group and topic that have a filterCount.
 const maxFilterCounts = 100_000
 
 // filterCount is what the filters of a group have dropped in a topic.
@@ -42,7 +42,7 @@ type FilterCounts struct {
 	trackedMap[groupTopic, filterCount]
 }
 
-// Add counts messages that a filter has dropped, and notes whether it has passed any.
+// Add counts messages that a filter has dropped, and records whether it has passed any.
 func (ts *FilterCounts) Add(group, topic, filter string, missed int64, matched bool) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
@@ -62,7 +62,7 @@ func (ts *FilterCounts) Filter(group, topic string) string {
 	return ts.load(groupTopic{group, topic}).filter
 }
 
-// Describe returns the tallies of a group, sorted by topic.
+// Describe returns the filter counts of a group, sorted by topic.
 func (ts *FilterCounts) Describe(group string) (all []*configsyncv1.GroupTally) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()

@@ -29,12 +29,12 @@ func (loss) read(r *packed.Reader) loss {
 	return loss{uint32(r.Uvarint(math.MaxUint32)), int64(r.Uvarint(MaxCounted)), int64(r.Uvarint(MaxCounted))}
 }
 
-// RetentionLosses counts the messages that retention has removed before a group finished them. It also covers the groups that
-// commit offsets by themselves.
+// RetentionLosses counts the messages that retention has removed before a group finished them. It also covers the
+// groups that commit offsets by themselves.
 type RetentionLosses struct {
 	trackedMap[Queue, loss]
 
-	unlogged map[[2]string]int64 // the messages that Report has not logged yet, by group and topic
+	unlogged map[[2]string]int64 // the messages that LogNew has not logged yet, by group and topic
 }
 
 // Count adds the unfinished messages below the offset begin that were not counted yet. It returns the queue's total,
@@ -61,7 +61,7 @@ func (l *RetentionLosses) Count(
 }
 
 // IsCounted reports whether it is known from which offset on a group is meant to get the messages of a queue. It drops
-// the note of Begin once the group has an offset.
+// the entry of StartCounting once the group has an offset.
 func (l *RetentionLosses) IsCounted(q Queue, hasOffset bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,7 +84,8 @@ func (l *RetentionLosses) LogNew(log *slog.Logger) {
 	}
 }
 
-// StartCounting notes the offset from which a group is meant to get the messages of a queue, unless the queue has a count.
+// StartCounting records the offset from which a group is meant to get the messages of a queue, unless the queue has a
+// count.
 func (l *RetentionLosses) StartCounting(q Queue, resetEpoch uint32, offset int64) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -2,7 +2,7 @@ package groupmeta
 
 import "github.com/tandemlog/tandem/pkg/packed"
 
-// Metadata has the notes of every kind. The zero value is empty.
+// Metadata is all that a coordinator saves about groups besides their messages in flight. The zero value is empty.
 type Metadata struct {
 	Losses       RetentionLosses
 	Filters      FilterCounts
@@ -11,8 +11,8 @@ type Metadata struct {
 	StartTimes   StartTimes
 }
 
-// Save appends the notes that have changed since its last call, or all notes for a base. It leaves out the reaches,
-// which have another place in a record.
+// Save appends the entries that have changed since its last call, or all entries for a base snapshot. It leaves out the
+// delivered ranges, which have another place in a record.
 func (n *Metadata) Save(b []byte, isBase bool) []byte {
 	b = n.Filters.save(n.Losses.save(b, isBase), isBase)
 	return n.StartTimes.save(n.Broadcasters.save(b, isBase), isBase)
@@ -26,7 +26,7 @@ func (n *Metadata) Read(r *packed.Reader) {
 	n.StartTimes.read(r)
 }
 
-// AppendOldFormat appends the notes that the formats 2 and 3 of a snapshot have.
+// AppendOldFormat appends the entries that the formats 2 and 3 of a snapshot have.
 func (n *Metadata) AppendOldFormat(b []byte) []byte {
 	return appendRows(n.Losses.AppendAll(b), n.Filters.rows())
 }
@@ -39,7 +39,7 @@ func (n *Metadata) ReadOldFormat(r *packed.Reader) {
 	}
 }
 
-// Inherit makes empty notes go on from the notes of a snapshot, which must not be used afterwards.
+// Inherit fills empty metadata from the metadata of a snapshot, which must not be used afterwards.
 func (n *Metadata) Inherit(from *Metadata) {
 	n.Losses.all, n.Filters.all = from.Losses.all, from.Filters.all
 	n.Broadcasters.all, n.Delivered.all = from.Broadcasters.all, from.Delivered.all

@@ -24,14 +24,14 @@ func (startedAt) read(r *packed.Reader) startedAt { return startedAt(r.Varint())
 // Get returns when a group has started in a topic, or 0 if that is not known.
 func (ts *StartTimes) Get(group, topic string) int64 { return int64(ts.load(startKey(group, topic))) }
 
-// Set notes when a group has started in a topic.
+// Set records when a group has started in a topic.
 func (ts *StartTimes) Set(group, topic string, at int64) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	ts.add(startKey(group, topic), startedAt(at))
 }
 
-// add notes a time. The caller holds the lock.
+// add records a time. The caller holds the lock.
 func (ts *StartTimes) add(key hash, at startedAt) {
 	ts.evictOldest(MaxStartTimes, func(at startedAt) int64 {
 		if at < 0 {

@@ -18,15 +18,16 @@ func (q *Queue) head() queueHead {
 // savedQueue says how a queue differs from what was written of it. With the zero value all of it is written.
 type savedQueue struct {
 	head queueHead
-	// The open offsets from below on are all new. So a message that is finished between two snapshots is never noted.
+	// The open offsets from below on are all new. So a message that is finished between two snapshots is never recorded.
 	below   int64
 	changed []int64 // offsets that were written as open; unsorted, and with repeats
 }
 
-// spareChanges is by how many the noted changes may outnumber the open offsets. Beyond it the whole queue is cheaper.
+// spareChanges is by how many the recorded changes may outnumber the open offsets. Beyond it the whole queue is
+// cheaper.
 const spareChanges = 1024
 
-// markChanged notes that an open offset or its lease changes, or that the offset is finished.
+// markChanged records that an open offset or its lease changes, or that the offset is finished.
 func (q *Queue) markChanged(e *entry) {
 	if e.lease != nil {
 		e.lease.markChanged()
@@ -41,7 +42,7 @@ func (q *Queue) markChanged(e *entry) {
 	}
 }
 
-// markChanged notes that the lease changes.
+// markChanged records that the lease changes.
 func (l *Lease) markChanged() {
 	if l.writer != nil && !l.changed {
 		l.changed, l.writer.leases = true, append(l.writer.leases, l)
@@ -79,7 +80,8 @@ func (w *Writer) Changed() bool {
 	return len(w.leases) > 0 || slices.ContainsFunc(w.members, savedMember.changed)
 }
 
-// AppendLeasesAndMembers follows the changed queues. It appends the changed leases and members that these have not brought along.
+// AppendLeasesAndMembers follows the changed queues. It appends the changed leases and members that these have not
+// brought along.
 func (w *Writer) AppendLeasesAndMembers(b []byte) []byte {
 	leases := slices.DeleteFunc(w.leases, func(l *Lease) bool { return !l.changed })
 	b, w.leases = appendNumbers(b, int64(len(leases))), nil

@@ -11,7 +11,7 @@ import (
 // Flags of a saved offset; its phase stands above them.
 const (
 	hasLease    = 1 << iota
-	newDelivery // another one than the last that was written
+	newDelivery // its delivery differs from the last one that was written
 	hasHistory  // excused attempts and the level of suspicion follow
 	isCounted
 	phaseShift = iota
@@ -41,12 +41,13 @@ func bits(all ...bool) (n int64) {
 // what has changed since the last time. A queue has one such writer at most. The zero value has written nothing.
 type Writer struct {
 	Now int64
-	// OldFormat selects the formats 2 and 3. They have no changes, so the writer is used once and leaves no trace in a queue.
+	// OldFormat selects the formats 2 and 3. They have no changes, so the writer is used once and leaves no trace in a
+	// queue.
 	OldFormat bool
 
 	numbers map[*Member]int64
 	members []savedMember // by number, from 1 on
-	leases  []*Lease      // that have changed since they were written
+	leases  []*Lease      // the leases that have changed since they were written
 }
 
 // Append appends what has changed in q.
@@ -141,7 +142,7 @@ func (w *Writer) appendMember(b []byte, m *Member) []byte {
 // in the packed reader.
 type Reader struct {
 	*packed.Reader
-	OldFormat bool  // as in Writer
+	OldFormat bool  // selects the formats 2 and 3
 	WrittenAt int64 // the writer's Now
 
 	Now, Age int64 // Age is the time since the snapshot
@@ -219,7 +220,7 @@ func (r *Reader) entry(at *entryCursor) entry {
 	return e
 }
 
-// lease reads a lease into the one that has its delivery.
+// lease reads a lease. It updates the known lease with the same delivery number, if there is one.
 func (r *Reader) lease() *Lease {
 	delivery := r.Uvarint(math.MaxUint64)
 	l := r.leases[delivery]
@@ -274,7 +275,7 @@ func (r *Reader) readMember(m *Member) {
 	}
 }
 
-// Finish follows the last Read, if there was no error.
+// Finish completes the queues and leases. It must be called after the last Read, unless that has failed.
 func (r *Reader) Finish() {
 	for q := range r.queues {
 		q.open = slices.DeleteFunc(q.open, func(e entry) bool { return e.phase == finished })

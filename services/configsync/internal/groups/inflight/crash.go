@@ -1,16 +1,16 @@
 package inflight
 
 // After a crash the snapshot lacks the last second. In an ordered queue that matters: a member may hold a batch that
-// the snapshot does not know, or have finished one that it shows as held. This file takes such news, until the queue
-// hands out messages again.
+// the snapshot does not know, or have finished one that it shows as held. This file applies the reports about such
+// batches, until the queue hands out messages again.
 
 // maxGap bounds the offsets that a report about an unknown delivery opens.
 const maxGap = 10_000
 
-// BlockUntil keeps an ordered queue from giving anything before a time.
+// BlockUntil keeps an ordered queue from leasing any message before a time.
 func (q *Queue) BlockUntil(until int64) { q.blockedUntil = max(q.blockedUntil, until) }
 
-// TrustLeases is called when all reports that the last crash has lost were made again.
+// TrustLeases ends the wait after a crash. It is called when all reports that the crash has lost were made again.
 func (q *Queue) TrustLeases(hold int64) {
 	if q.heldAtReset == 0 { // Otherwise the queue also waits for a batch from before a reset.
 		q.blockedUntil = min(q.blockedUntil, hold)
@@ -44,8 +44,8 @@ func (q *Queue) ShortenWaitIfSingle(since int64) {
 	}
 }
 
-// openLostOffset opens the offsets up to one that a lost delivery had. The ones before it are probably finished, but only
-// their own reports may say so.
+// openLostOffset opens the offsets up to one that a lost delivery had. The ones before it are probably finished, but
+// only their own reports may say so.
 func (q *Queue) openLostOffset(offset int64) *entry {
 	if q.hasLeased || offset-q.next > maxGap {
 		return nil
@@ -57,8 +57,8 @@ func (q *Queue) openLostOffset(offset int64) *entry {
 	return nil
 }
 
-// AdoptLostDelivery leases an offset on the terms of an ordered delivery that the snapshot may lack. Sent follows. trusted says
-// that Trust was called.
+// AdoptLostDelivery leases an offset on the terms of an ordered delivery that the snapshot may lack. MarkSent follows.
+// trusted says that TrustLeases was called.
 func (q *Queue) AdoptLostDelivery(now int64, l *Lease, offset int64, trusted bool) {
 	if l.Delivery < q.lastDelivery {
 		return
@@ -101,8 +101,8 @@ func (q *Queue) AcknowledgeLost(offset int64, delivery uint64) bool {
 	return true
 }
 
-// ObserveLostBeforeReset takes any report about a delivery from before a reset. If the snapshot may lack that delivery, the size of
-// its batch is unknown, so the queue waits until such reports stop.
+// ObserveLostBeforeReset takes any report about a delivery from before a reset. If the snapshot may lack that delivery,
+// the size of its batch is unknown, so the queue waits until such reports stop.
 func (q *Queue) ObserveLostBeforeReset(now int64, delivery uint64) {
 	if !q.hasLeased && delivery != q.lastDelivery {
 		q.BlockForLostBatch(now)

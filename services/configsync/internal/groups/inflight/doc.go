@@ -1,6 +1,6 @@
 // Package inflight has the rules by which the members of a group share one queue, and the snapshot of that state.
 //
-//	          Take            Sent               Acknowledge
+//	          Take          MarkSent             Acknowledge
 //	next ──────────▶ leased ────────▶ invisible ────────────▶ finished
 //	                  ▲  │ Return         │ its time is over
 //	             Take │  ▼                ▼
@@ -12,8 +12,8 @@
 // Only a message's own failures count toward its limit of attempts. A delivery that ends without a report may have
 // failed through another message, so it is excused. If that keeps happening, the message goes alone: expiry.go.
 //
-// A queue notes what changes in it, so that saving it costs no more than the work that was done: changes.go. Whatever
-// changes an open offset or a lease calls touch.
+// A queue records what changes in it, so that saving it costs no more than the work that was done: changes.go. Whatever
+// changes an open offset or a lease calls markChanged.
 //
 // Times are milliseconds of the caller's clock, above 0.
 //

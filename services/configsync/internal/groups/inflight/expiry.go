@@ -2,7 +2,7 @@ package inflight
 
 import "math"
 
-// Times, milliseconds.
+// These times are in milliseconds.
 const (
 	// Never is later than any time.
 	Never = math.MaxInt64
@@ -113,20 +113,22 @@ func (e *entry) handleTimeout(now int64, firstInOrder bool) {
 	}
 }
 
-// addUnexplainedFailure notes a delivery that has failed for an unknown cause, and reports whether the message is to be set apart.
-// Until then the likelier cause is an outage of its member, after which all messages should come again in batches.
+// addUnexplainedFailure records a delivery that has failed for an unknown cause, and reports whether the message is to
+// be set apart. Until then the likelier cause is an outage of its member, after which all messages should come again in
+// batches.
 func (e *entry) addUnexplainedFailure() bool {
 	const fewest, most = 2, 4
 	e.unexplained = min(e.unexplained+1, most)
-	if e.lease.autoRenews() { // Each doubt may be a crash of the member's process.
+	if e.lease.autoRenews() { // Each such failure may be a crash of the member's process.
 		return e.unexplained >= fewest
 	}
 	// These deliveries come on top of the limit of attempts, so they stay a small share of it.
 	return int32(e.unexplained) >= min(max(e.lease.MaxAttempts/4, fewest), most)
 }
 
-// endIsolation follows the success of an isolated message that had so many failures, as at the end of an outage. The due
-// messages that have failed no more often may share an answer again. Each may do so once, as one of them can be bad.
+// endIsolation follows the success of an isolated message that had so many failures, as at the end of an outage. The
+// due messages that have failed no more often may share an answer again. Each may do so once, as one of them can be
+// bad.
 func (q *Queue) endIsolation(failures int32) {
 	i, _ := q.search(q.waiting[alone].from)
 	for left := q.waiting[alone].count; left > 0; i++ {
@@ -143,8 +145,9 @@ func (q *Queue) endIsolation(failures int32) {
 	}
 }
 
-// postponedWithBatch reports whether a message has had its last attempt in a batch of which more is unfinished. Its member
-// may have put it off untried. That happens unless the attempt before was put off too, as this one is then made alone.
+// postponedWithBatch reports whether a message has had its last attempt in a batch of which more is unfinished. Its
+// member may have put it off untried. That happens unless the attempt before was put off too, as this one is then made
+// alone.
 func (e *entry) postponedWithBatch() bool {
 	l := e.lease
 	return l != nil && !l.autoRenews() && l.exhaustsAttempts(e) && l.sent-l.acknowledged > 1

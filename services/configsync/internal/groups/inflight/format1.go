@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// graceOnly is the flag of format 1 for an offset that is invisible for Grace after loading. That format has no
+// graceOnly is the flag of format 1 for an offset that is invisible for GracePeriod after loading. That format has no
 // members, so it cannot tell how long a renewed or ordered lease lasts.
 const graceOnly = 4
 

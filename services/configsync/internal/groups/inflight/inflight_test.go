@@ -38,7 +38,7 @@ func (r *rig) newLease() *Lease {
 	return &l
 }
 
-// take leases as a coordinator does: a message in doubt alone, or else a batch.
+// take leases as a coordinator does: a suspect message alone, or else a batch.
 func (r *rig) take(room int) []Run {
 	l := r.newLease()
 	if l.Blocked(r.now) {
@@ -130,12 +130,21 @@ func TestWhenAMessageIsDueAgain(t *testing.T) {
 		state              State
 		attempts, failures int32
 	}{
-		"never sent":   {func(*rig) {}, UnsentTimeout, Held, 0, 0},
-		"prolonged":    {func(r *rig) { r.Prolong(r.now+5, 0, 1) }, UnsentTimeout + 5, Held, 0, 0},
-		"sent":         {func(r *rig) { r.MarkSent(r.now, 0, 1, true) }, invisible, Held, 1, 1},
-		"sent twice":   {func(r *rig) { r.MarkSent(r.now, 0, 1, true); r.MarkSent(r.now+5, 0, 1, true) }, invisible, Held, 1, 1},
-		"postponed":    {func(r *rig) { r.MarkSent(r.now, 0, 1, true); r.Postpone(r.now, 0, 1, r.now+7) }, 7, Postponed, 1, 1},
-		"sent is late": {func(r *rig) { r.Postpone(r.now, 0, 1, r.now+7); r.MarkSent(r.now, 0, 1, true) }, 7, Postponed, 1, 1},
+		"never sent": {func(*rig) {}, UnsentTimeout, Held, 0, 0},
+		"prolonged":  {func(r *rig) { r.Prolong(r.now+5, 0, 1) }, UnsentTimeout + 5, Held, 0, 0},
+		"sent":       {func(r *rig) { r.MarkSent(r.now, 0, 1, true) }, invisible, Held, 1, 1},
+		"sent twice": {func(r *rig) {
+			r.MarkSent(r.now, 0, 1, true)
+			r.MarkSent(r.now+5, 0, 1, true)
+		}, invisible, Held, 1, 1},
+		"postponed": {func(r *rig) {
+			r.MarkSent(r.now, 0, 1, true)
+			r.Postpone(r.now, 0, 1, r.now+7)
+		}, 7, Postponed, 1, 1},
+		"sent is late": {func(r *rig) {
+			r.Postpone(r.now, 0, 1, r.now+7)
+			r.MarkSent(r.now, 0, 1, true)
+		}, 7, Postponed, 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, 1, Lease{})

@@ -5,14 +5,14 @@ import "container/list"
 // Member is a consumer. Its owner keeps the exported fields up to date.
 type Member struct {
 	ID   string
-	Seen int64 // its last call
+	Seen int64 // the time of its last call
 	Left bool
 
 	// A member that renews its leases fetches ahead and works them off in order. These fields say how far it is.
 	leases         list.List     // of *Lease: those that hold messages, the oldest first
 	firstCached    *list.Element // the first of them that it has not been seen to work on
-	reportedAt     int64         // its last report
-	deliveredCount int64         // messages that it ever got
+	reportedAt     int64         // the time of its last report
+	deliveredCount int64         // how many messages it has ever got
 	startedCount   int64         // how many of these came up to the latest lease that it has reported about
 	held           int
 	holdsOnlyOne   bool   // it held exactly one message when it last got or reported one
@@ -39,21 +39,21 @@ type Lease struct {
 	isBrief        bool  // see Queue.ShortenRecoveryWait
 	isLastAndBrief bool  // see Queue.ShortenWaitIfSingle
 
-	held, sent, acknowledged int32 // messages
+	held, sent, acknowledged int32 // numbers of messages
 	activeAt                 int64 // when it was sent, or last known to be worked on
 	arriveBy                 int64 // it ends then, unless it is known to have arrived; 0: it has
 	uncertainSince           int64 // a crash may have lost reports about it; 0: none was lost
-	position                 int64 // Member.handed at its start
-	leasedAt                 int64 // 0: by an earlier coordinator
+	position                 int64 // Member.deliveredCount at the start of the lease
+	leasedAt                 int64 // 0: an earlier coordinator has given the lease
 	element                  *list.Element
 
-	writer  *Writer // that has saved it; nil: none has
-	changed bool    // since then
+	writer  *Writer // the writer that has saved the lease, or nil
+	changed bool    // the lease has changed since it was saved
 }
 
 func (l *Lease) autoRenews() bool { return l.Timeout > 0 }
 
-// addMessage notes that the lease has got a message.
+// addMessage records that the lease has got a message.
 func (l *Lease) addMessage() {
 	l.held++
 	if !l.autoRenews() {
@@ -70,7 +70,7 @@ func (l *Lease) addMessage() {
 	m.holdsOnlyOne = m.held == 1
 }
 
-// releaseMessage undoes hold.
+// releaseMessage records that the lease holds one message less.
 func (l *Lease) releaseMessage() {
 	l.held--
 	if !l.autoRenews() {
@@ -86,9 +86,9 @@ func (l *Lease) releaseMessage() {
 	}
 }
 
-// recordReport notes that the member has acknowledged or postponed a message, which the lease has released. The member has
-// the whole lease then, and has begun the older ones. Answers that were on their way together may have overtaken each
-// other, so they say nothing about each other.
+// recordReport records that the member has acknowledged or postponed a message, which the lease has released. The
+// member has the whole lease then, and has begun the older ones. Answers that were on their way together may have
+// overtaken each other, so they say nothing about each other.
 func (l *Lease) recordReport(now int64) {
 	l.reported, l.begun, l.arriveBy, l.activeAt = true, true, 0, now
 	if l.isBrief && l.uncertainSince > 0 {
@@ -122,8 +122,8 @@ func (l *Lease) idleSince() int64 {
 	return max(l.activeAt, l.Member.reportedAt)
 }
 
-// MayRepeat reports whether Repeat can find anything for the lease. It spares most requests of a renewing member a
-// scan of all open offsets.
+// MayRepeat reports whether RepeatAttempt can find anything for the lease. It spares most requests of a renewing member
+// a scan of all open offsets.
 func (l *Lease) MayRepeat() bool {
 	if !l.autoRenews() {
 		return l.AttemptID != 0

@@ -3,7 +3,7 @@ package inflight
 // State is where a message stands. The numbers match the proto's MessageState.
 type State uint8
 
-// States.
+// The states of a message.
 const (
 	Waiting State = iota + 1
 	Held
@@ -16,9 +16,9 @@ const (
 // Progress is how far the group has got with a message.
 type Progress struct {
 	State       State
-	Attempts    int32 // deliveries
+	Attempts    int32 // the number of deliveries
 	Failures    int32 // the deliveries that have ended, and count toward the limit
-	MaxAttempts int32 // of its latest delivery; 0: no limit, or unknown
+	MaxAttempts int32 // the limit of its latest delivery; 0: no limit, or unknown
 	Holder      string
 	DueIn       int64
 	Renewed     bool // the holder's calls prolong DueIn

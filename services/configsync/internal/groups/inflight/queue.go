@@ -9,7 +9,7 @@ type phase uint8
 
 const (
 	leased    phase = iota // not sent yet
-	repeated               // likewise, but two requests have it, so that neither may give it back
+	repeated               // not sent yet, and two requests have it, so that neither may give it back
 	sent                   // its attempt is counted
 	moving                 // on its way to another topic
 	postponed              // counted, and its time is fixed
@@ -47,10 +47,10 @@ type Queue struct {
 	ordered      bool
 	lastDelivery uint64 // the last delivery
 
-	begin, end     int64         // of what is readable
+	begin, end     int64         // the range of readable offsets
 	nextDeadline   int64         // before this time no further entry becomes due
 	waiting        [2]dueEntries // the due entries: those for a batch, and those that go alone
-	blockedUntil   int64         // before this time an ordered queue gives nothing
+	blockedUntil   int64         // before this time an ordered queue leases nothing
 	lostBatchUntil int64         // the same while a member may be at work on a batch of a lost log
 	pausedUntil    int64         // before this time no queue gives anything, as its messages wait for the archive
 	pauseLength    int64         // the length of the last such pause
@@ -71,7 +71,7 @@ type dueEntries struct {
 
 func (q *Queue) dueEntriesOf(e *entry) *dueEntries { return &q.waiting[min(e.suspicion, alone)] }
 
-// track and leave count an entry in and out, with its lease and among the due ones.
+// track counts an entry among the messages of its lease, or among the due entries. untrack undoes that.
 func (q *Queue) track(e *entry) {
 	switch b := q.dueEntriesOf(e); {
 	case e.phase == due && b.count == 0:
@@ -136,8 +136,8 @@ func (q *Queue) ResetEpoch() uint32 { return q.resetEpoch }
 // waitAfterReset is how long an ordered queue waits for the next report about a batch from before a reset.
 const waitAfterReset = 10_000
 
-// SyncCommitted takes the group's committed offset. With another reset epoch the queue starts there anew. A member works
-// its ordered batch off all the same, and the replay must not run beside that.
+// SyncCommitted takes the group's committed offset. With another reset epoch the queue starts there anew. A member
+// works its ordered batch off all the same, and the replay must not run beside that.
 func (q *Queue) SyncCommitted(now int64, resetEpoch uint32, offset int64) {
 	if resetEpoch != q.resetEpoch {
 		for i := range q.open {
@@ -153,9 +153,9 @@ func (q *Queue) SyncCommitted(now int64, resetEpoch uint32, offset int64) {
 	q.finishBelow(offset)
 }
 
-// AcknowledgeBeforeReset takes the report that a member has finished a message of a delivery from before a reset. The queue is free
-// when each message of the batch was reported. Reports can come twice, so a queue from a snapshot, which lacks the
-// batch's offsets, waits until they stop.
+// AcknowledgeBeforeReset takes the report that a member has finished a message of a delivery from before a reset. The
+// queue is free when each message of the batch was reported. Reports can come twice, so a queue from a snapshot, which
+// lacks the batch's offsets, waits until they stop.
 func (q *Queue) AcknowledgeBeforeReset(now, offset int64, delivery uint64) {
 	if q.heldAtReset == 0 || delivery != q.lastDelivery {
 		return
@@ -196,14 +196,14 @@ func (q *Queue) finishBelow(offset int64) {
 	}
 }
 
-// BlockForLostBatch notes that a member has messages that the log has lost. It works them off all the same, so an ordered queue
-// waits as after a reset.
+// BlockForLostBatch records that a member has messages that the log has lost. It works them off all the same, so an
+// ordered queue waits as after a reset.
 func (q *Queue) BlockForLostBatch(now int64) { q.lostBatchUntil = now + waitAfterReset }
 
 // The bounds of a pause, in milliseconds.
 const shortestPause, longestPause = 10, 500
 
-// Pause makes the queue give nothing for a moment, because its messages wait for the archive. Receives then wait for
+// Pause makes the queue lease nothing for a moment, because its messages wait for the archive. Receives then wait for
 // the other queues. A pause that follows closely on another is twice as long.
 func (q *Queue) Pause(now int64) {
 	switch {
@@ -263,7 +263,7 @@ func (q *Queue) closeGap(from, to int) {
 	}
 }
 
-// RecheckDeadlines is called when a member has left.
+// RecheckDeadlines makes the next lease compute all deadlines again, as is needed when a member has left.
 func (q *Queue) RecheckDeadlines() { q.nextDeadline = 0 }
 
 // Summary describes the open offsets.
@@ -272,7 +272,7 @@ type Summary struct {
 	LockedBy                    string
 }
 
-// Summarize also adds to held how many messages each member holds.
+// Summarize counts the invisible and the due messages. It also adds to held how many messages each member holds.
 func (q *Queue) Summarize(now int64, held map[string]int32) (s Summary) {
 	for i := range q.open {
 		e := &q.open[i]

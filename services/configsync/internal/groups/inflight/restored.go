@@ -20,8 +20,8 @@ func (q *Queue) AppendProgress(b []byte, now int64) []byte {
 	return b
 }
 
-// ReadProgress reads what AppendProgress has written at a time of the reader's clock, which may be negative. The
-// result continues a reset epoch, and is meant for [Queue.Join]. Errors are in the reader.
+// ReadProgress reads what AppendProgress has written at a time of the reader's clock, which may be negative. The result
+// continues a reset epoch, and is meant for [Queue.Merge]. Errors are in the reader.
 func ReadProgress(from *packed.Reader, written int64, resetEpoch uint32) Queue {
 	r := Reader{Reader: from}
 	q := Queue{resetEpoch: resetEpoch, next: r.number(maxSaved), ordered: r.number(1) == 1}

@@ -8,7 +8,7 @@ import (
 // remaining returns when a time ends of which so much was left at the snapshot.
 func (r *Reader) remaining(left int64) int64 { return r.Now + max(0, left-max(r.Age, 0)) }
 
-// Resume follows Finish. It moves the times of the queues from the writer's clock, which showed Written at the
+// Resume follows Finish. It moves the times of the queues from the writer's clock, which showed WrittenAt at the
 // snapshot, to the clock that shows Now. The leases go to their members, the oldest first.
 func (r *Reader) Resume() {
 	for q := range r.queues {

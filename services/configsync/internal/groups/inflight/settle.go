@@ -2,10 +2,10 @@ package inflight
 
 import "math"
 
-// Result says what a report about a delivery has met.
+// Result says what effect a report about a delivery has had.
 type Result uint8
 
-// Results.
+// The results of a report.
 const (
 	Applied    Result = iota
 	Unchanged         // the message is finished, or the report was made before
@@ -25,7 +25,8 @@ func (q *Queue) currentEntry(offset int64, delivery uint64) (*entry, Result) {
 	}
 }
 
-// countAttempt counts the attempt of the current delivery, unless that was done. A report may come after its lease has ended.
+// countAttempt counts the attempt of the current delivery, unless that was done. A report may come after its lease has
+// ended.
 func (e *entry) countAttempt() bool {
 	if e.counted || e.phase == moving {
 		return false
@@ -46,8 +47,8 @@ func (q *Queue) Prolong(now, offset int64, delivery uint64) {
 	}
 }
 
-// MarkSent counts the attempt and begins the invisible time. Unless arrived, the lease ends after Arrival or needs a call
-// of Arrived or a report by its member.
+// MarkSent counts the attempt and begins the invisible time. Unless arrived, the lease ends after ArrivalTimeout, if
+// neither MarkArrived nor a report by its member comes first.
 func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) Result {
 	e, result := q.currentEntry(offset, delivery)
 	if e == nil {
@@ -66,7 +67,7 @@ func (q *Queue) MarkSent(now, offset int64, delivery uint64, arrived bool) Resul
 	return result
 }
 
-// MarkArrived notes that the member has got a delivery.
+// MarkArrived records that the member has got a delivery.
 func (q *Queue) MarkArrived(offset int64, delivery uint64) {
 	if e, _ := q.currentEntry(offset, delivery); e != nil {
 		e.lease.arriveBy = 0
@@ -91,7 +92,7 @@ func (q *Queue) Return(offset int64, delivery uint64, leftOut bool) Result {
 	return Unchanged
 }
 
-// Postpone sets the time at which a message is due again. It may overtake Sent.
+// Postpone sets the time at which a message is due again. It may overtake MarkSent.
 func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result {
 	e, result := q.currentEntry(offset, delivery)
 	if e == nil {
@@ -121,7 +122,7 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result
 	return Applied
 }
 
-// MayFinish returns what Acknowledge would. In an ordered queue only the current delivery may finish a message.
+// MayFinish predicts the result of Acknowledge. In an ordered queue only the current delivery may finish a message.
 func (q *Queue) MayFinish(offset int64, delivery uint64) Result {
 	if _, result := q.currentEntry(offset, delivery); result != Superseded || q.ordered {
 		return result
@@ -152,8 +153,8 @@ func (q *Queue) Acknowledge(now, offset int64, delivery uint64) Result {
 // KeepOrder makes a queue ordered before its first lease.
 func (q *Queue) KeepOrder() { q.ordered = true }
 
-// Suspend puts off all that a delivery holds, given one of its offsets. That is no failure of these messages, so no
-// attempt counts, and they come again together. It may overtake Sent.
+// Suspend postpones all messages that a delivery holds, given one of its offsets. That is no failure of these messages,
+// so no attempt counts, and they come again together. It may overtake MarkSent.
 func (q *Queue) Suspend(now, offset int64, delivery uint64, until int64) Result {
 	named, result := q.currentEntry(offset, delivery)
 	if named == nil {

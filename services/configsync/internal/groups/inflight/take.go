@@ -5,7 +5,7 @@ import "slices"
 // Action says what to do with leased messages. The numbers match the proto's LeaseAction.
 type Action uint8
 
-// Actions.
+// The actions for leased messages.
 const (
 	Deliver Action = iota + 1
 	DeadLetter
@@ -72,7 +72,7 @@ func (q *Queue) RepeatAttempt(now int64, l *Lease) (runs []Run) {
 	return runs
 }
 
-// NextDue returns a time before which Take and TakeAlone give nothing, unless the queue is changed.
+// NextDue returns a time before which Take and TakeAlone lease nothing, unless the queue is changed.
 func (q *Queue) NextDue(maxOpen int32) int64 { return max(q.nextDue(maxOpen), q.pausedUntil) }
 
 func (q *Queue) nextDue(maxOpen int32) int64 {
@@ -97,7 +97,7 @@ func (q *Queue) newAvailable(maxOpen int32) int {
 	return int(max(0, min(q.end-q.next, int64(maxOpen)-int64(len(q.open)))))
 }
 
-// ready reports whether the queue may give something to a lease now.
+// ready reports whether the queue may have a message for a lease now.
 func (q *Queue) ready(now int64, l *Lease) bool {
 	q.ordered = l.Ordered || q.ordered && len(q.open) > 0
 	q.expire(now)
@@ -152,7 +152,8 @@ func (q *Queue) TakeAlone(now int64, l *Lease) []Run {
 	return nil
 }
 
-// leaseAlone gives a due entry to an empty lease, unless the entry has to wait for the member's trial of another suspect.
+// leaseAlone gives a due entry to an empty lease, unless the entry has to wait for the member's trial of another
+// suspect.
 func (q *Queue) leaseAlone(now int64, l *Lease, e *entry) []Run {
 	switch {
 	case l.exhaustsAttempts(e):

@@ -54,14 +54,14 @@ func Duration(ms int64) *durationpb.Duration {
 // StallTimer measures for how long an offset has not moved. Its times are milliseconds above 0.
 type StallTimer struct{ offset, since int64 }
 
-// Observe notes the offset at a time.
+// Observe records the offset at a time.
 func (s *StallTimer) Observe(offset, now int64) {
 	if s.since == 0 || s.offset != offset {
 		*s = StallTimer{offset, now}
 	}
 }
 
-// Elapsed returns for how long Watch has seen this offset.
+// Elapsed returns for how long Observe has seen this offset.
 func (s *StallTimer) Elapsed(offset, now int64) *durationpb.Duration {
 	if s.since == 0 || s.offset != offset {
 		return Duration(0)

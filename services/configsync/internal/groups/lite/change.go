@@ -35,8 +35,8 @@ const (
 	ProxyCopy
 )
 
-// Change is a call that changes or repeats the subscriptions of a member. It takes two steps, Begin and Finish, so that
-// the coordinator can move offsets while neither the old nor the new holder gets the lite topic.
+// Change is a call that changes or repeats the subscriptions of a member. It takes two steps, BeginChange and
+// FinishChange, so that the coordinator can move offsets while neither the old nor the new holder gets the lite topic.
 type Change struct {
 	Source      Source
 	Add, Remove []string
@@ -44,12 +44,12 @@ type Change struct {
 	Replace bool
 	// CopyID names the proxy's copy through which the change comes; 0: there is none.
 	CopyID uint64
-	// Ages has the names of a Copy that are from the proxy's backlog, with the time since their change.
+	// Ages has the names of a ProxyCopy that are from the proxy's backlog, with the time since their change.
 	Ages map[string]int64
 }
 
-// BeginChange ends the subscriptions that a change ends, also for other members. It returns the lite topics that the group's
-// settings now rewind to their first message. After an error nothing has changed.
+// BeginChange ends the subscriptions that a change ends, also for other members. It returns the lite topics that the
+// group's settings now rewind to their first message. After an error nothing has changed.
 func (g *Group) BeginChange(m *Member, c Change, now int64) (rewound []string, _ error) {
 	added := make(map[string]bool, len(c.Add))
 	for _, name := range c.Add {
@@ -133,7 +133,8 @@ func (g *Group) subscribeFromBacklog(m *Member, name string, since, now int64) {
 	}
 }
 
-// reassert takes a repetition. That may have been made before a takeover, so it takes nothing from the holder.
+// reassert applies a subscription that a client or proxy repeats. It may be from before a takeover, so it takes nothing
+// from the holder.
 func (g *Group) reassert(m *Member, name string, now int64) {
 	if m.hasLost(name) {
 		g.announceLoss(m, name, m.lost.All[name], now)
@@ -142,11 +143,12 @@ func (g *Group) reassert(m *Member, name string, now int64) {
 	}
 }
 
-// resolveWaiting ends the state Waiting after a member has listed a lite topic. That member keeps the lite topic if it is
-// the holder, and gets it if the holder's client has stopped.
+// resolveWaiting ends the state Waiting after a member has listed a lite topic. That member keeps the lite topic if it
+// is the holder, and gets it if the holder's client has stopped.
 func (g *Group) resolveWaiting(m *Member, name string, now int64) {
 	all := g.subscribers.All[name]
-	if len(all) > 1 && m.subscribes(name) && !g.o.Origin.IsActingMaster && (all[0] == m || now-all[0].lastSeen > listInterval) {
+	if len(all) > 1 && m.subscribes(name) && !g.o.Origin.IsActingMaster &&
+		(all[0] == m || now-all[0].lastSeen > listInterval) {
 		g.evictOthers(m, name, m.topics.All[name].since, now)
 	}
 }

@@ -19,10 +19,11 @@
 // # The server
 //
 // The coordinator of a broker group runs at its master, and has one [Group] for each lite group. It saves the changes
-// in snapshots, which the slaves copy. While there is no master, a slave stands in, and hands out no lite messages.
+// in snapshots, which the slaves copy. While there is no master, a slave acts as master, and hands out no lite
+// messages.
 //
 // A change is safe when the master and as many slaves as a send needs have a snapshot with it. The coordinator waits
-// for that before it answers a [Change]. These are steps 1 and 2 of package replica. The storages do not note the
+// for that before it answers a [Change]. These are steps 1 and 2 of package replica. The storages do not record the
 // versions of snapshots, so there is no step 3, and the next coordinator may miss a safe change (see Limits).
 //
 // If a change does not become safe in time, it is in effect all the same, and the answer depends on its kind:
@@ -34,7 +35,7 @@
 // A proxy passes the client's calls on to all broker groups, and has three things for each member:
 //
 //   - The backlog has the successful changes that are not safe at a broker group. The proxy delivers them later, with
-//     their ages. A broker group that was down for longer than an election gets [Group.Held] from another one.
+//     their ages. A broker group that was down for longer than an election gets [Group.HeldTopics] from another one.
 //   - The copy has the member's lite topics, as far as the proxy has seen them. The proxy repeats it at a coordinator
 //     whose record of the member is not intact ([Member.IsIntact]). trust.go says which copy counts.
 //   - The watch runs at the proxy that has the member's stream. It turns [Member.LostSince] into notices, even if
@@ -43,8 +44,8 @@
 // Four terms say how far the coordinator relies on its record of a member, and on the proxies' copies:
 //
 //   - A record is intact if it has inherited all safe changes from the previous coordinator. It needs no copy.
-//   - A record is exact if it has inherited all changes, as after a planned change of the master. At first, a proxy
-//     may then receive with the previous coordinator's token ([Member.Accepts]).
+//   - A record is exact if it has inherited all changes, as after a planned change of the master. At first, a proxy may
+//     then receive with the previous coordinator's token ([Member.AcceptsToken]).
 //   - A member is changing for [QuietTime] after it has given a lite topic up. Some copies may still have that name.
 //   - A copy is trusted if it may add lite topics. A copy that has missed a recent unsubscription is not trusted.
 //
@@ -93,9 +94,9 @@
 //   - If the takeover was safe, b is still Holding and a is still Lost, even if all proxies have crashed too. The
 //     member a gets its notice again, and an outdated list of a cannot take the lite topic back.
 //   - If b has got no answer yet, its proxy makes the call again at the next coordinator, or subscribeLite fails.
-//   - If the takeover has succeeded without being safe, as at a stand-in, a may be Holding again. The proxy of b then
-//     delivers its backlog, which repeats the takeover. If the backlog is lost, the next list of b makes b Waiting.
-//     The next list of a decides: b gets the lite topic if a has dropped it, and otherwise b gets a notice.
+//   - If the takeover has succeeded without being safe, as at an acting master, a may be Holding again. The proxy of b
+//     then delivers its backlog, which repeats the takeover. If the backlog is lost, the next list of b makes b
+//     Waiting. The next list of a decides: b gets the lite topic if a has dropped it, and otherwise b gets a notice.
 //
 // The holder gets messages again 3 s after the start of the next coordinator, or after 15 s if a proxy has crashed
 // too. That pause keeps the order of messages that were in flight, and is not a rule of this package.
@@ -103,7 +104,7 @@
 // # Limits
 //
 // A member must not get a lite topic that it has given up. So subscriptions are dropped where a snapshot may lack
-// confirmed unsubscriptions (see [Origin]):
+// confirmed unsubscriptions (see [SnapshotOrigin]):
 //
 //   - After a restore or a forced change of the site, all members wait up to 30 s for their next list.
 //   - After the crash of a master of release 5, or while most nodes are silent, a member that has lately given a lite

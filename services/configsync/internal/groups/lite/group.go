@@ -82,7 +82,7 @@ func (g *Group) Members() int { return len(g.members.All) }
 // Find returns a member, or nil.
 func (g *Group) Find(id string) *Member { return g.members.All[id] }
 
-// Join returns a member, a new one if need be, and notes that it has called.
+// Join returns a member, a new one if need be, and records that it has called.
 func (g *Group) Join(id string, now int64) *Member {
 	m := g.Find(id)
 	if m == nil {
@@ -164,7 +164,8 @@ func (g *Group) IsSubscribed(name string) bool { return len(g.subscribers.All[na
 // Subscribed returns the lite topics that members have subscribed to, in any order.
 func (g *Group) Subscribed() iter.Seq[string] { return maps.Keys(g.subscribers.All) }
 
-// HeldTopics returns the lite topics in which a member is Holding, and the ages of these subscriptions where they are known.
+// HeldTopics returns the lite topics in which a member is Holding, and the ages of these subscriptions where they are
+// known.
 func (g *Group) HeldTopics(m *Member, now int64) (names []string, ages map[string]int64) {
 	ages = map[string]int64{}
 	for name, sub := range m.topics.All {
@@ -226,7 +227,8 @@ func (g *Group) release(m *Member, name string) {
 	}
 }
 
-// IsSubscribedOrWildcard reports whether the group subscribes to a lite topic, which a wildcard group does even without members.
+// IsSubscribedOrWildcard reports whether the group subscribes to a lite topic, which a wildcard group does even without
+// members.
 func (g *Group) IsSubscribedOrWildcard(name string) bool {
 	return g.settings.Wildcard || g.IsSubscribed(name)
 }

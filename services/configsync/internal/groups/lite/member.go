@@ -12,8 +12,8 @@ type Member struct {
 	id          string
 	recordID    uint32 // a random number for this record
 	changeCount uint32 // counts the changes that the application has asked for
-	isExact     bool   // see Origin.IsExact
-	isIntact    bool   // see IsIntact
+	isExact     bool   // the record has inherited all changes
+	isIntact    bool   // the record has inherited all replicated changes
 	lastSeen    int64  // the time of its last call
 
 	topics    ShrinkingMap[subscription] // the lite topics in which it is Holding or Waiting
@@ -44,7 +44,7 @@ const unknownTime = math.MinInt64 / 2
 // IsIntact reports whether the record has inherited all safe changes, so that no proxy needs to repeat its copy.
 func (m *Member) IsIntact() bool { return m.isIntact }
 
-// Touch notes that the member is making a call.
+// Touch records that the member is making a call.
 func (m *Member) Touch(now int64) { m.lastSeen = now }
 
 // Count returns the number of the member's subscriptions.
@@ -81,5 +81,5 @@ func (m *Member) MayHaveAttempt(id uint64, now int64) bool {
 	return !m.leasesSearched && now <= firstMinute || slices.Contains(m.attempts[:], id)
 }
 
-// MarkLeasesSearched notes that the leases were searched for an attempt id of the member.
+// MarkLeasesSearched records that the leases were searched for an attempt id of the member.
 func (m *Member) MarkLeasesSearched() { m.leasesSearched = true }

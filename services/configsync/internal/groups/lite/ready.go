@@ -1,6 +1,6 @@
 package lite
 
-// A lite topic that may have something to give is put on the ready lists of its holders. A receive looks at nothing
+// A lite topic that may have a message to deliver is put on the ready lists of its holders. A receive looks at nothing
 // else, so idle lite topics cost it no time.
 
 // offers is what a group keeps beside the ready lists of its members.

@@ -9,8 +9,8 @@ import (
 type SnapshotOrigin struct {
 	// HasCrashed says that the snapshot was not the last state of its coordinator.
 	HasCrashed bool
-	// WasSoleCoordinator says that no other coordinator can have taken changes beside that one. It is unrelated to the master
-	// of a pair that confirms sends alone.
+	// WasSoleCoordinator says that no other coordinator can have taken changes beside that one. It is unrelated to the
+	// master of a pair that confirms sends alone.
 	WasSoleCoordinator bool
 	// LacksHistory says that any number of confirmed changes may be missing, as after a restore or a forced change of
 	// the site.

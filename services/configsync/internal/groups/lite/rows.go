@@ -39,9 +39,9 @@ func changingText(trusted uint64) string { return "0" + strconv.FormatUint(trust
 // changeLog is what has changed in a group since the last snapshot.
 type changeLog struct {
 	rows         []byte
-	member       *Member // that the last row is about
+	member       *Member // the member that the last row is about
 	isInSnapshot bool    // a snapshot has the group
-	count        uint64  // of all changes
+	count        uint64  // the number of all changes
 }
 
 func (l *changeLog) record(m *Member, kind rowKind, text string) {

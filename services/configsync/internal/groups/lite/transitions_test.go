@@ -94,7 +94,8 @@ func (s *server) play(event, id string) (isCall bool) {
 	case "copy":
 		s.apply(id, Change{Source: ProxyCopy, Add: pick(s.random, x, x, nil), Replace: true, CopyID: 1})
 	case "backlog":
-		s.apply(id, pick(s.random, Change{Source: ProxyCopy, Add: x, Ages: ages}, Change{Source: ProxyCopy, Remove: x, Ages: ages}))
+		s.apply(id, pick(s.random, Change{Source: ProxyCopy, Add: x, Ages: ages},
+			Change{Source: ProxyCopy, Remove: x, Ages: ages}))
 	case "leave":
 		s.Leave(s.Join(id, s.now))
 	case "time":

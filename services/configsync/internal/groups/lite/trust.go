@@ -13,7 +13,7 @@ import (
 // that no list of the client has renewed.
 const QuietTime = 90_000
 
-// Values of Member.trusted that are not the id of a copy.
+// Values of Member.trustedCopy that are not the id of a copy.
 const (
 	anyCopy uint64 = 0
 	noCopy  uint64 = math.MaxUint64
@@ -23,7 +23,7 @@ func (m *Member) trustsCopy(copyID uint64) bool {
 	return m.trustedCopy == anyCopy || m.trustedCopy == copyID
 }
 
-// updateTrust notes which copy knows all removals of a member, after a change has made its own removals.
+// updateTrust records which copy knows all removals of a member, after a change has made its own removals.
 func (g *Group) updateTrust(m *Member, c Change, now int64) {
 	through := cmp.Or(c.CopyID, noCopy)
 	switch {
@@ -41,7 +41,7 @@ func (g *Group) updateTrust(m *Member, c Change, now int64) {
 	}
 }
 
-// markChanging notes that a member is changing, and which copy is trusted.
+// markChanging records that a member is changing, and which copy is trusted.
 func (g *Group) markChanging(m *Member, trusted uint64, since int64) {
 	if m.lastRemovalAt == 0 || m.trustedCopy != trusted {
 		g.log.record(m, rowChanging, changingText(trusted))

@@ -14,7 +14,7 @@ import (
 )
 
 // Which dead letters were resent is kept in the storage's log, with the dead letters and their copies. So a change of
-// the master, a truncation, a backup and retention treat all three alike. FORMAT.md has the notes:
+// the master, a truncation, a backup and retention treat all three alike. FORMAT.md has the journal entries:
 //
 //	Topic:        begin                  end: these were sent
 //	retry topic:         copy copy copy
@@ -22,7 +22,7 @@ import (
 // Each copy names its dead letter. Where a crash has left a begin without its end, the copies are looked for.
 
 const (
-	// Topic has the notes.
+	// Topic holds the journal of resends.
 	Topic = rocketmq.RetryPrefix + "CID_RMQ_SYS_TANDEM_RESENT"
 	// copyWindow is the time after a begin in which all its copies are stored, with room for a clock that is set.
 	copyWindow = 6 * copyTimeout
@@ -67,7 +67,7 @@ type Log struct {
 	storage Storage
 
 	lock       syncx.Lock // guards the following fields, also during I/O
-	next       int64      // the queue offset of the first unread note
+	next       int64      // the queue offset of the first unread journal entry
 	sent       map[deadQueue]offsetSet
 	unfinished map[string]*journalEntry // the begins without an end, by id; the search goes on at their Begin
 }
@@ -79,7 +79,9 @@ type Storage interface {
 
 // NewLog returns a Log that has read nothing yet.
 func NewLog(storage Storage) *Log {
-	return &Log{storage: storage, lock: syncx.NewLock(), sent: map[deadQueue]offsetSet{}, unfinished: map[string]*journalEntry{}}
+	return &Log{
+		storage: storage, lock: syncx.NewLock(), sent: map[deadQueue]offsetSet{}, unfinished: map[string]*journalEntry{},
+	}
 }
 
 // Describe adds to each queue how many of its dead letters were not resent. If the queues are of only one group, and
@@ -100,7 +102,7 @@ func (l *Log) Describe(ctx context.Context, group string, queues []*configsyncv1
 	})
 }
 
-// read applies a message of Topic. It ignores a message that is not a note.
+// read applies a message of Topic. It ignores a message that is not a journal entry.
 func (l *Log) read(body []byte, stored int64) {
 	n := &journalEntry{storedAt: stored}
 	if json.Unmarshal(body, n) == nil {
@@ -124,8 +126,8 @@ func (l *Log) markResent(at deadQueue, begin, end int64) { l.sent[at] = l.sent[a
 // resentFormat is the value of rocketmq.PropertyResent.
 const resentFormat = "%d:%d"
 
-// update reads the new notes, and looks for the copies of a group's unfinished calls. An empty name stands for all
-// groups. The caller holds the lock.
+// update reads the new journal entries, and looks for the copies of a group's unfinished calls. An empty name stands
+// for all groups. The caller holds the lock.
 func (l *Log) update(ctx context.Context, group string) error {
 	err := l.scanQueue(ctx, Topic, 0, &l.next, func(m *storagev1.StoredMessage) bool {
 		l.read(m.GetMessage().GetBody(), m.GetStoreTimestamp())
@@ -142,7 +144,8 @@ func (l *Log) update(ctx context.Context, group string) error {
 	return err
 }
 
-// findCopies searches the retry queues of a begin. It removes from the note each queue that can get no further copy.
+// findCopies searches the retry queues of a begin entry. It removes from the entry each queue that can get no further
+// copy.
 func (l *Log) findCopies(ctx context.Context, n *journalEntry) error {
 	for key, next := range n.Begin {
 		topic, queue := splitBeginKey(key)
@@ -151,7 +154,7 @@ func (l *Log) findCopies(ctx context.Context, n *journalEntry) error {
 			var id int32
 			var offset int64
 			mark := m.GetMessage().GetProperties()[rocketmq.PropertyResent]
-			// A later retry of a copy has the mark too, and may come from another broker group.
+			// A later retry of a copy has this property too, and may come from another broker group.
 			if _, err := fmt.Sscanf(mark, resentFormat, &id, &offset); err == nil && m.GetReconsumeTimes() == 0 {
 				l.markResent(deadQueue{n.Group, id}, offset, offset+1)
 			}

@@ -92,7 +92,8 @@ func (c Consumers) keepPriority(r *deadLetter, origin string) {
 	t := c.TopicTable.Topic(origin)
 	priority, ok := rocketmq.ParsePriority(r.copy.GetProperties()[rocketmq.PropertyPriority])
 	if ok && !c.Classic && t != nil && rocketmq.TopicType(t.Attributes) == rocketmq.TypePriority {
-		r.priorityLevels, r.copy.QueueId = t.ReadQueues, new(rocketmq.PriorityQueue(priority, min(t.ReadQueues, t.WriteQueues)))
+		r.priorityLevels = t.ReadQueues
+		r.copy.QueueId = new(rocketmq.PriorityQueue(priority, min(t.ReadQueues, t.WriteQueues)))
 	}
 }
 

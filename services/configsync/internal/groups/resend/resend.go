@@ -37,7 +37,7 @@ type deadLetter struct {
 	*configsyncv1.ResendResult
 	offset         int64
 	copy           *storagev1.Message // nil: there is nothing to send
-	priorityLevels int32              // how many queues the retry topic needs for the priorities; 0: the copy has no priority
+	priorityLevels int32              // how many queues the retry topic needs; 0: the copy has no priority
 }
 
 func (r *deadLetter) refuse(format string, args ...any) {
@@ -75,7 +75,8 @@ func (l *Log) Resend(
 	ctx context.Context, master Master, req *configsyncv1.ResendDeadLettersRequest,
 ) (*configsyncv1.ResendDeadLettersResponse, error) {
 	s := &sender{l, master}
-	err := cmp.Or(entry.ValidateGroupName(req.GetGroup()), limits.Within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
+	err := cmp.Or(entry.ValidateGroupName(req.GetGroup()),
+		limits.Within("queue_id", req.GetQueueId(), 0, entry.MaxQueues-1),
 		limits.Within("queue_offsets", len(req.GetQueueOffsets()), 1, maxResends))
 	least := int64(0)
 	for _, offset := range req.GetQueueOffsets() {
@@ -148,7 +149,8 @@ func (s *sender) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r *dea
 	return true
 }
 
-// putCopies stores the copies in order. Slaves confirm only the notes, which also confirms all earlier messages.
+// putCopies stores the copies in order. Slaves confirm only the journal entries, which also confirms all earlier
+// messages.
 func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*deadLetter) error {
 	n := &journalEntry{ID: rand.Text(), Group: req.GetGroup(), Queue: req.GetQueueId(), Begin: map[string]int64{}}
 	if !slices.ContainsFunc(all, func(r *deadLetter) bool { return r.copy != nil }) {
@@ -187,7 +189,7 @@ func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLett
 	return nil
 }
 
-// prepareQueue makes the queue of a copy ready, and enters the end of that queue in the begin.
+// prepareQueue makes the queue of a copy ready, and enters the end of that queue in the begin entry.
 func (s *sender) prepareQueue(ctx context.Context, n *journalEntry, r *deadLetter) (err error) {
 	key := beginKey(r.GetTopic(), r.copy.GetQueueId())
 	if _, prepared := n.Begin[key]; !prepared && r.copy != nil {
@@ -201,14 +203,14 @@ func (s *sender) putEntry(ctx context.Context, n *journalEntry, acks int32) erro
 	if err != nil {
 		return err
 	}
-	if err := s.master.CheckLeading(); err != nil { // The log may have lost the copies that the note is about.
+	if err := s.master.CheckLeading(); err != nil { // The log may have lost the copies that the entry is about.
 		return err
 	}
 	return s.master.Put(ctx, &storagev1.Message{Topic: Topic, QueueId: new(int32(0)), Body: body}, acks)
 }
 
-// begin stores a begin, and reads the notes up to it. After that, all earlier copies are known, including the copies
-// that slaves had not confirmed or that were not in their queue yet.
+// begin stores the begin entry of a call, and reads the journal up to it. After that, all earlier copies are known,
+// including the copies that slaves had not confirmed or that were not in their queue yet.
 func (s *sender) begin(ctx context.Context, n *journalEntry, acks int32) error {
 	err := s.master.EnsureTopic(ctx, Topic)
 	if err == nil {

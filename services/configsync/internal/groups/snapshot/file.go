@@ -14,8 +14,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/watermark"
 )
 
-// File keeps the node's newest snapshot in memory and on disk. Only one goroutine at a time may call Keep, Retry and
-// SaveRestored.
+// File keeps the node's newest snapshot in memory and on disk. Only one goroutine at a time may call Save, RetrySave
+// and SaveRestored.
 type File struct {
 	fsys vfs.FS
 	path string

@@ -30,7 +30,8 @@ func (s *Snapshot) appendHead(b []byte, format byte) []byte {
 	if format == 2 {
 		return b
 	}
-	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.Truncation.ID), s.Truncation.LogOffset), s.Truncation.Time)
+	b = binary.AppendVarint(binary.AppendVarint(binary.AppendUvarint(b, s.Truncation.ID), s.Truncation.LogOffset),
+		s.Truncation.Time)
 	if s.IsFinal {
 		b = s.Locks.append(b)
 	}

@@ -31,7 +31,7 @@ func EncodeProgress(chain position.TruncationChain, history uint64, n *groupmeta
 		return nil
 	}
 	b := appendChain(binary.AppendUvarint([]byte{progressFormat}, uint64(time.Now().UnixMilli())), chain)
-	if len(chain) > 0 { // Without these notes, each broadcasting consumer would go back to the oldest truncation.
+	if len(chain) > 0 { // Without this state, each broadcasting consumer would go back to the oldest truncation.
 		b = n.Broadcasters.AppendAll(binary.AppendUvarint(b, history))
 	}
 	return append(n.Losses.AppendAll(b), queues...)

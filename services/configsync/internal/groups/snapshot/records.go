@@ -20,7 +20,7 @@ const magic = "TDIF"
 // Format is the format that this release writes. The releases 2, 3 and 4 write the formats 1, 2 and 3.
 const Format = 4
 
-// InternalOffsetsFormat is the format of the first release that knows the marks among the offsets.
+// InternalOffsetsFormat is the format of the first release that knows internal offsets.
 const InternalOffsetsFormat = 3
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -18,7 +18,7 @@ func (f *File) restoredPath() string {
 	return filepath.Join(filepath.Dir(f.path), newfolder.ConsumersName)
 }
 
-// DerivesFromLeader reports whether a leader has taken the snapshot, or the one with which its stand-in began.
+// DerivesFromLeader reports whether a leader has taken the snapshot, or the one with which its acting master began.
 func (s *Snapshot) DerivesFromLeader() bool { return s.Version > 0 }
 
 // ReadRestored returns the file that a restore has left for the first leader, unless a leader has taken it over.
@@ -67,7 +67,8 @@ func (f *File) OfferRestored(data []byte) {
 
 // SaveRestored writes the offered file, if there is one. After a failure, it stays in memory for the next call.
 func (f *File) SaveRestored() {
-	if offered := f.peerRestoreFile.Load(); offered != nil && durable.WriteFile(f.fsys, f.restoredPath(), *offered) == nil {
+	offered := f.peerRestoreFile.Load()
+	if offered != nil && durable.WriteFile(f.fsys, f.restoredPath(), *offered) == nil {
 		f.hasRestore.Store(true)
 		f.peerRestoreFile.Store(nil)
 	}

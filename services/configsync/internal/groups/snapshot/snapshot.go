@@ -11,10 +11,10 @@ import (
 // Snapshot is the encoded state of all groups, with the head of its last record. It does not change once it is written.
 // The zero value stands for no snapshot.
 type Snapshot struct {
-	// Version is the time at which a leader took the snapshot, or a little more so that versions grow. A stand-in keeps
-	// the version that it began with, because it has learned nothing newer from a leader.
+	// Version is the time at which a leader took the snapshot, or a little more so that versions grow. An acting master
+	// keeps the version that it began with, because it has learned nothing newer from a leader.
 	Version int64
-	// TakenAt is the time of the snapshot in ms since 1970. In a stand-in's snapshot it is above the version.
+	// TakenAt is the time of the snapshot in ms since 1970. In an acting master's snapshot it is above the version.
 	TakenAt int64
 	// Epochs ends with the epoch in which the snapshot was taken.
 	Epochs epochs.History
@@ -22,12 +22,13 @@ type Snapshot struct {
 	IsFinal bool
 	// LastDelivery is the last delivery number that the coordinator had used.
 	LastDelivery uint64
-	// UnlistedEpochs has the epochs whose receipts count although the lineage lacks them, because they wrote no message.
+	// UnlistedEpochs has the epochs whose receipts count although the epoch history lacks them, because they wrote no
+	// message.
 	UnlistedEpochs map[int64]ReceiptIssuer
 	// Truncation and Chain describe the last truncation of the log, and the earlier truncations.
 	Truncation position.LastTruncation
 	Chain      position.TruncationChain
-	// Locks has the locks of classic consumers. Only a last snapshot has them.
+	// Locks has the locks of classic consumers. Only a final snapshot has them.
 	Locks *Locks
 	// Clock is the time since the coordinator's start, in ms.
 	Clock int64
@@ -59,7 +60,7 @@ type Lock struct {
 	Age               int64 // ms since the last renewal
 }
 
-// The highest values of Locks.Doubt and Lock.Age that the nodes of all releases read.
+// The highest values of Locks.RecoveryLeft and Lock.Age that the nodes of all releases read.
 const (
 	MaxLockRecovery = 35_000
 	MaxLockAge      = 60_000
@@ -80,15 +81,16 @@ func (s *Snapshot) Compare(other *Snapshot) int {
 		cmp.Compare(s.TakenAt, other.TakenAt), cmp.Compare(s.format(), other.format()))
 }
 
-// IsFromActingMaster reports whether a stand-in has taken the snapshot.
+// IsFromActingMaster reports whether an acting master has taken the snapshot.
 func (s *Snapshot) IsFromActingMaster() bool { return s.TakenAt > s.Version }
 
 // Stamp returns the number by which callers know which of their reports the snapshot contains. It grows with each
-// snapshot of a leader or a stand-in.
+// snapshot of a leader or an acting master.
 func (s *Snapshot) Stamp() int64 { return max(s.Version, s.TakenAt) }
 
-// Precedes reports whether the snapshot is from an earlier epoch of a log, and not from a rival's epoch with the same
-// number. A lineage drops an epoch without messages. Such an epoch looks like a rival's if it has begun a history.
+// Precedes reports whether the snapshot is from an earlier epoch of a log, and not from a divergent master's epoch with
+// the same number. An epoch history drops an epoch without messages. Such an epoch looks like a divergent master's if
+// it has begun with a truncation.
 func (s *Snapshot) Precedes(log epochs.History) bool {
 	own, last := s.Epochs.Last(), log.Last()
 	return own.Epoch < last.Epoch && (slices.Contains(log, own) || own.Start == last.Start && own.ID != s.Truncation.ID)

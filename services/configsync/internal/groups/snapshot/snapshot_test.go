@@ -30,7 +30,8 @@ func example(version int64) (base, changed *Snapshot) {
 	q.Acknowledge(1, 11, 9)
 	base = &Snapshot{
 		Version: version, TakenAt: 1000, LastDelivery: 9, Epochs: epochs.History{{Epoch: 2, Start: 0, ID: 7}}, Clock: 1,
-		Truncation: position.LastTruncation{ID: 7, LogOffset: 0, Time: 900}, Chain: position.TruncationChain{{PreviousID: 0, LogOffset: 0}},
+		Truncation: position.LastTruncation{ID: 7, LogOffset: 0, Time: 900},
+		Chain:      position.TruncationChain{{PreviousID: 0, LogOffset: 0}},
 	}
 	// No names are known that have the short hashes of the example, so the notes are read from their bytes.
 	var n groupmeta.Metadata

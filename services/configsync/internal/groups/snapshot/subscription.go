@@ -25,7 +25,7 @@ type Subscription struct {
 	// Queues are sorted by source and id.
 	Queues []Queue
 
-	reader *inflight.Reader // has read the queues, and knows their leases
+	reader *inflight.Reader // the reader of the queues, which knows their leases
 }
 
 // Queue is a queue of a subscription.

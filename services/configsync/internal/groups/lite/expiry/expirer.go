@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// batchSize is how many lite topics expire in one step. New lite messages wait while it is obeyed.
+	// batchSize is how many lite topics expire in one step. New lite messages wait while it is applied.
 	batchSize = 2048
-	// batchRecords is how many records are obeyed in one change of the table. A record has up to about 200 names.
+	// batchRecords is how many records are applied in one change of the table. A record has up to about 200 names.
 	batchRecords = 64
 )
 
@@ -30,7 +30,7 @@ type Tables interface {
 	ExpireLite(ctx context.Context, queues []string, count int64) error
 }
 
-// Storage is the node's storage, see storage.Queues.
+// Storage is the node's storage, see storageclient.Queues.
 type Storage interface {
 	IdleLite(
 		ctx context.Context, parent string, before int64, size int32, token string,
@@ -53,11 +53,12 @@ type Coordinator interface {
 	LiteParents() []string
 	// DescribeLite returns the end of a lite topic, and the groups in which a member has subscribed to it.
 	DescribeLite(parent, name string) (end int64, subscribers []string)
-	// AwaitExpiries returns when it watches the queues, and has called Follow for so many expiries.
+	// AwaitExpiries returns when it watches the queues, and has called ApplyUpTo for so many expiries.
 	AwaitExpiries(ctx context.Context, count int64) error
 }
 
-// Expirer carries expiries out. Its methods may be called concurrently, but only one of Round and RemoveAll at a time.
+// Expirer carries expiries out. Its methods may be called concurrently, but only one of RunRound and RemoveAll at a
+// time.
 type Expirer struct {
 	Tables    Tables
 	Storage   Storage
@@ -75,8 +76,8 @@ func (e *Expirer) offsets() *table.Table { return e.Tables.Snapshot(entry.Consum
 // AppliedCount returns the number of expiries whose offsets are removed.
 func (e *Expirer) AppliedCount() int64 { return e.offsets().LiteExpiries() }
 
-// ApplyUpTo obeys the expiries up to count. obey has to drop what the coordinator knows of the queues, and to call remove
-// when no commit for them is under way.
+// ApplyUpTo applies the expiries up to count. The function apply has to drop what the coordinator knows of the queues,
+// and to call remove when no commit for them is under way.
 func (e *Expirer) ApplyUpTo(
 	ctx context.Context, count int64, apply func(queues []string, remove func() error) error,
 ) error {
@@ -161,7 +162,7 @@ func (e *Expirer) RemoveAll(ctx context.Context, c Coordinator, parent string, d
 	})
 }
 
-// expire removes the lite topics of a parent that have been idle since before, ms, and that judge chooses.
+// expire removes the lite topics of a parent that have been idle since the time before, and that isExpired selects.
 func (e *Expirer) expire(
 	ctx context.Context, c Coordinator, parent string, before int64, thorough bool, isExpired func(*storagev1.Queue) bool,
 ) error {
@@ -189,7 +190,7 @@ func (e *Expirer) expire(
 	return err
 }
 
-// expireBatch expires the queues that judge chooses, and waits until their offsets are removed.
+// expireBatch expires the queues that isExpired selects, and waits until their offsets are removed.
 func (e *Expirer) expireBatch(
 	ctx context.Context, c Coordinator, queues []*storagev1.Queue, isExpired func(*storagev1.Queue) bool,
 ) error {
@@ -252,7 +253,7 @@ func (w *wildcardGroups) of(groups *table.Table, parent string) []string {
 	return w.byParent[parent]
 }
 
-// describe collects what decides about a queue. The offsets that a deleted group has left behind do not count. A
+// describe collects the state of a lite topic. The offsets that a deleted group has left behind do not count. A
 // wildcard group subscribes to every lite topic that has a queue, also while it has no member.
 func (e *Expirer) describe(c Coordinator, q *storagev1.Queue, wildcards []string) TopicState {
 	l := TopicState{

@@ -59,7 +59,7 @@ func (n *node) expirer() *Expirer {
 
 func queueOf(name string) string { return rocketmq.LiteQueue("p", name) }
 
-// tableOf returns a table of an epoch that has obeyed so many expiries, with offsets of the group g by topic.
+// tableOf returns a table of an epoch that has applied so many expiries, with offsets of the group g by topic.
 func tableOf(epoch, applied int64, offsets map[string]int64) *table.Table {
 	e := table.New(entry.ConsumerOffsets).Edit(epoch, 0)
 	if applied > 0 {

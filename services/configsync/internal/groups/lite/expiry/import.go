@@ -8,8 +8,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// FilterImport returns a table of consumer offsets without the offsets that may be of an earlier life of a lite topic, as
-// they would hide its messages. An expiry that the local table has not obeyed yet is left to Follow.
+// FilterImport returns a table of consumer offsets without the offsets that may be of an earlier incarnation of a lite
+// topic, as they would hide its messages. An expiry that the local table has not applied yet is left to ApplyUpTo.
 func (e *Expirer) FilterImport(ctx context.Context, imported *table.Table) (*table.Table, error) {
 	queues := liteQueuesOf(imported)
 	if len(queues) == 0 {

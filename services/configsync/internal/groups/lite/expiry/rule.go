@@ -21,18 +21,18 @@ func TimeToLive(attribute, minute time.Duration) time.Duration {
 	return max(attribute/time.Minute, minTTLMinutes) * minute
 }
 
-// TopicState is what decides about a lite topic.
+// TopicState has the facts that decide whether a lite topic expires.
 type TopicState struct {
-	Min, Max int64         // of its queue; both are 0 if it has none
-	Idle     time.Duration // since its last message
+	Min, Max int64         // the bounds of its queue; both are 0 if it has none
+	Idle     time.Duration // the time since its last message
 	// Offsets has the offset of each group that has one, and Subscribers the groups that subscribe to it.
 	Offsets     map[string]int64
 	Subscribers []string
 }
 
-// Expires reports whether the lite topic has been idle for its life, and no group that has an offset or a subscriber
-// in it has unread messages. Offsets without a queue go as well, unless a subscriber waits for the first message
-// and they would hide none.
+// Expires reports whether the lite topic has been idle for its time to live, and no group that has an offset or a
+// subscriber in it has unread messages. Offsets without a queue go as well, unless a subscriber waits for the first
+// message and they would hide none.
 func (l TopicState) Expires(life time.Duration) bool {
 	if life <= 0 || l.Idle < life {
 		return false

@@ -48,7 +48,7 @@ func TestExpires(t *testing.T) {
 // walk is a lite topic with two groups, a leader's table and older copies of it.
 type walk struct {
 	*testing.T
-	queue    []int // the messages of the present life
+	queue    []int // the messages of the present incarnation
 	sent     int
 	expiries int64
 	epoch    int64
@@ -170,7 +170,7 @@ func TestASlaveKeepsNoOffsetThatItHadAheadOverAnExpiry(t *testing.T) {
 	e.Commit(table.Commit{Topic: walkQueue, Group: "g", Offset: 5})
 	ahead, _ := e.Done()
 	full := ahead.Full()
-	full.To = w.offsets.Version() // as a stand-in saves it
+	full.To = w.offsets.Version() // as an acting master saves it
 	slave, _, err := table.Follow(w.offsets, full, table.FollowOptions{})
 	if err != nil || slave.Len() != 2 {
 		t.Fatalf("the slave has %d entries, %v", slave.Len(), err)
