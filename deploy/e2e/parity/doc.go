@@ -11,7 +11,7 @@
 //	-quick               leaves out the scenarios that wait for long
 //	-ref commit          plays that revision of Tandem in place of the one in -bin
 //
-// It starts one node of each server and brings about no faults: the torture harnesses do. Needs java 17 and mvn.
+// It starts one node of each server and brings about no faults: other suites do. Needs java 17 and mvn.
 //
 // # Scenarios
 //
