@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -37,30 +38,19 @@ type Broker struct {
 	ends          ends
 	finalReports  finalReports
 
-	used    once
-	reports chan struct{} // capacity 1: groups or finalReports has some
+	used    *syncx.Event
+	reports syncx.Wakeup // groups or finalReports has some
 	notes   chan *configsyncv1.ClientNote
 
 	sends sendQueue
 }
 
-// once is an event that goroutines can wait for: the first call of fire closes done.
-type once struct {
-	done chan struct{}
-	fire func()
-}
-
-func newOnce() once {
-	done := make(chan struct{})
-	return once{done, sync.OnceFunc(func() { close(done) })}
-}
-
 func newBroker(s *Server, routed *route.Broker) *Broker {
 	b := &Broker{
-		Broker: routed, s: s, used: newOnce(),
-		reports: make(chan struct{}, 1), notes: make(chan *configsyncv1.ClientNote),
+		Broker: routed, s: s, used: syncx.NewEvent(),
+		reports: syncx.NewWakeup(), notes: make(chan *configsyncv1.ClientNote),
 	}
-	b.commits, b.ends.used, b.ends.queues = newCommits(b), newOnce(), map[queue]*end{}
+	b.commits, b.ends.used, b.ends.queues = newCommits(b), syncx.NewEvent(), map[queue]*end{}
 	b.added = addedProperties(s.o.ClusterName)
 	b.serving.Store(&coordinator.Serving{})
 	b.locate(s.o)
@@ -69,21 +59,14 @@ func newBroker(s *Server, routed *route.Broker) *Broker {
 
 func (s *Server) useCoordinators() {
 	for _, b := range s.brokers {
-		b.used.fire()
-	}
-}
-
-func nudge(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
+		b.used.Fire()
 	}
 }
 
 // keep calls follow again and again, from the first use until ctx ends.
-func (b *Broker) keep(ctx context.Context, used once, what string, follow func() error) {
+func (b *Broker) keep(ctx context.Context, used *syncx.Event, what string, follow func() error) {
 	select {
-	case <-used.done:
+	case <-used.Done():
 	case <-ctx.Done():
 	}
 	for pause := (backoff.Backoff{Min: 20 * time.Millisecond, Max: time.Second}); ctx.Err() == nil; pause.Wait(ctx) {
@@ -159,7 +142,7 @@ func (b *Broker) awaitUse(ctx context.Context) {
 		}
 	})
 	select {
-	case <-b.used.done:
+	case <-b.used.Done():
 	case <-ctx.Done():
 	}
 }
@@ -172,7 +155,7 @@ func (b *Broker) awaitRoster(stream coordinator.PullerStream, _ *coordinator.Ser
 			return err
 		}
 		if news.GetRoster() != nil {
-			b.used.fire()
+			b.used.Fire()
 			return nil
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // maxNote is the largest frame that goes to another proxy, bytes. With its recipient's id it fits into a message that
@@ -90,7 +91,7 @@ func (s *Server) recipient(id string, question *frame.Command) *conn {
 	found = slices.Clone(found)
 	cs.mu.Unlock()
 	for _, c := range slices.Backward(found) {
-		if !isClosed(c.closed) && (reply || c.caller().May(rights.Sub, rights.Group(question.Fields["consumerGroup"]))) {
+		if !syncx.IsClosed(c.closed) && (reply || c.caller().May(rights.Sub, rights.Group(question.Fields["consumerGroup"]))) {
 			return c
 		}
 	}

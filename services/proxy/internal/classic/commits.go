@@ -35,15 +35,15 @@ var errUnchecked = errors.New("the positions have changed")
 // commits takes offsets to the coordinator of a broker group.
 type commits struct {
 	broker   *Broker
-	due      chan struct{} // capacity 1
-	flushing syncx.Lock    // held during a flush
+	due      syncx.Wakeup
+	flushing syncx.Lock // held during a flush
 
 	mu      sync.Mutex
 	pending map[*cursor]bool
 }
 
 func newCommits(b *Broker) *commits {
-	return &commits{broker: b, due: make(chan struct{}, 1), flushing: syncx.NewLock(), pending: map[*cursor]bool{}}
+	return &commits{broker: b, due: syncx.NewWakeup(), flushing: syncx.NewLock(), pending: map[*cursor]bool{}}
 }
 
 // add has cursors checked soon, and their last commits made. An unchanged one is made too: a crash may have lost it.
@@ -53,7 +53,7 @@ func (cs *commits) add(cursors ...*cursor) {
 	for _, c := range cursors[:min(len(cursors), maxPending-len(cs.pending))] {
 		cs.pending[c] = true
 	}
-	nudge(cs.due)
+	cs.due.Send()
 }
 
 func (cs *commits) run(ctx context.Context) {

@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/pkg/turn"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
@@ -88,7 +89,7 @@ type conn struct {
 	out      *[]byte // frames that the writer has not taken yet
 	unsent   int     // bytes of those, and of the ones that it has
 	writing  bool
-	progress signal             // a request has ended, or bytes have left
+	progress syncx.Broadcast    // a request has ended, or bytes have left
 	pulls    map[*pull]struct{} // that may wait
 	encoding frame.Encoding
 	opaque   int32                 // of the last request to the client
@@ -96,23 +97,6 @@ type conn struct {
 	places
 	producer producer
 	who      access.Caller // of the last request that has said something of the client
-}
-
-// signal wakes those that wait for the next change. The lock of its owner guards it.
-type signal struct{ ch chan struct{} }
-
-func (s *signal) next() <-chan struct{} {
-	if s.ch == nil {
-		s.ch = make(chan struct{})
-	}
-	return s.ch
-}
-
-func (s *signal) fire() {
-	if s.ch != nil {
-		close(s.ch)
-		s.ch = nil
-	}
 }
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
@@ -331,7 +315,7 @@ func (c *conn) finish(cost int, r *Request) {
 	}
 	c.count(-cost)
 	c.running--
-	c.progress.fire()
+	c.progress.Fire()
 }
 
 // await waits until done, which is called with the lock, is true. It returns false if end is closed before.
@@ -342,7 +326,7 @@ func (c *conn) await(end <-chan struct{}, done func() bool) bool {
 			c.mu.Unlock()
 			return true
 		}
-		progress := c.progress.next()
+		progress := c.progress.Next()
 		c.mu.Unlock()
 		select {
 		case <-progress:

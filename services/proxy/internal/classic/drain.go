@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // This file moves the clients of a stopping proxy to another one without failing a send.
@@ -57,7 +58,7 @@ func (c *conn) admit(k *RequestType, r *Request) bool {
 		l.version = r.Version
 	}
 	switch {
-	case !isClosed(c.s.stopping) || k.inOrder:
+	case !syncx.IsClosed(c.s.stopping) || k.inOrder:
 	case l.ending && !r.mayBeOneWay():
 		return false
 	case l.version >= firstGoAway && !r.OneWay():
@@ -79,7 +80,7 @@ func (c *conn) admit(k *RequestType, r *Request) bool {
 func (c *conn) mayEnd(r *Request) {
 	if l := &c.leaving; l.seeking && l.owed == 0 && r.sends() {
 		l.ending = true
-		c.progress.fire()
+		c.progress.Fire()
 	}
 }
 
@@ -128,7 +129,7 @@ func (c *conn) awaitFor(limit time.Duration, done func() bool) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		over = true
-		c.progress.fire()
+		c.progress.Fire()
 	}).Stop()
 	c.await(c.closed, func() bool { return done() || over })
 }

@@ -17,7 +17,7 @@ func TestAConnectionOutlastsALateGoAway(t *testing.T) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.leaving.sentAway = true
-			c.progress.fire()
+			c.progress.Fire()
 		})
 		began := time.Now()
 		c.drain()

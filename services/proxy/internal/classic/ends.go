@@ -7,6 +7,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // muteAfter is after how many changes in a row that no pull has waited for a queue is muted, so that its senders do not
@@ -16,7 +17,7 @@ const muteAfter = 16
 
 // ends follows the bounds of a broker group's queues, for the pulls that wait there.
 type ends struct {
-	used once
+	used *syncx.Event
 
 	mu     sync.Mutex // guards the following, with each end and follower
 	queues map[queue]*end
@@ -49,7 +50,7 @@ type bounds struct{ min, max int64 }
 
 // bounds returns the bounds of a queue, and whether a later change pokes its pulls.
 func (e *ends) bounds(x *end) (_ bounds, live bool) {
-	e.used.fire()
+	e.used.Fire()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return x.bounds, e.live
@@ -103,14 +104,14 @@ type follower struct {
 	ends    *ends
 	resume  func([]*pull)
 	mutings map[queue]bool // that have not been sent to the storage yet
-	due     chan struct{}  // capacity 1: mutings has some
+	due     syncx.Wakeup   // mutings has some
 }
 
 // follow begins a stream. resume gets the pulls that its reports have woken.
 func (e *ends) follow(resume func([]*pull)) *follower {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.stream = &follower{ends: e, resume: resume, mutings: map[queue]bool{}, due: make(chan struct{}, 1)}
+	e.stream = &follower{ends: e, resume: resume, mutings: map[queue]bool{}, due: syncx.NewWakeup()}
 	return e.stream
 }
 
@@ -151,7 +152,7 @@ func (f *follower) note(queues []*storagev1.Queue, more bool) (woken []*pull) {
 // setMuted needs the lock.
 func (f *follower) setMuted(q queue, muted bool) {
 	f.mutings[q] = muted
-	nudge(f.due)
+	f.due.Send()
 }
 
 // NextMuting implements node.Follower.

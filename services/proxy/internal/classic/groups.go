@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
@@ -36,7 +37,7 @@ type group struct {
 	presences map[*conn]*presence
 	views     map[*Broker]*view
 	locks     map[lockedQueue]heldLock
-	changed   signal // a view has come
+	changed   syncx.Broadcast // a view has come
 }
 
 // view is the last that a coordinator has sent.
@@ -81,7 +82,7 @@ func (gs *groups) enter(c *conn, name string) (*presence, error) {
 	if p := c.presences[name]; p != nil {
 		return p, nil
 	}
-	if isClosed(c.closed) {
+	if syncx.IsClosed(c.closed) {
 		return nil, errGone
 	}
 	if !c.take(presenceCost) {
@@ -106,7 +107,7 @@ func (gs *groups) enter(c *conn, name string) (*presence, error) {
 func (gs *groups) touch(name string) {
 	for b, names := range gs.dirty {
 		names[name] = true
-		nudge(b.reports)
+		b.reports.Send()
 	}
 }
 
@@ -330,7 +331,7 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 			break
 		}
 	}
-	return ids, p.changed.next(), nil
+	return ids, p.changed.Next(), nil
 }
 
 // viewed takes a coordinator's view of a group, and returns the connections that a reset may have moved.
@@ -347,7 +348,7 @@ func (gs *groups) viewed(b *Broker, news *configsyncv1.PullerView) (moved []*con
 		v.served = !news.GetExcluded()
 	}
 	g.views[b] = v
-	g.changed.fire()
+	g.changed.Fire()
 	for c, p := range g.presences {
 		p.dropKept()
 		if before.GetExcluded() != news.GetExcluded() {

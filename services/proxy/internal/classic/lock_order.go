@@ -2,7 +2,8 @@ package classic
 
 import (
 	"context"
-	"sync"
+
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // A client does not wait for the answer to an unlock, and may lock the same queue again at once. The unlock first waits
@@ -10,9 +11,8 @@ import (
 
 // unlocking is an unlock that is under way.
 type unlocking struct {
-	group, broker string // may be read when decoded is closed.
-	decoded       chan struct{}
-	markDecoded   func()
+	group, broker string // may be read when decoded has fired.
+	decoded       *syncx.Event
 	ended         chan struct{}
 }
 
@@ -24,13 +24,12 @@ type lockOrder struct {
 
 // orderLocks is called by the connection's reader for each lock and unlock.
 func (c *conn) orderLocks(r *Request) {
-	for len(c.unlocks) > 0 && isClosed(c.unlocks[0].ended) {
+	for len(c.unlocks) > 0 && syncx.IsClosed(c.unlocks[0].ended) {
 		c.unlocks = c.unlocks[1:]
 	}
 	r.locks = &lockOrder{earlier: c.unlocks}
 	if r.Code == unlockQueues {
-		u := &unlocking{decoded: make(chan struct{}), ended: make(chan struct{})}
-		u.markDecoded = sync.OnceFunc(func() { close(u.decoded) })
+		u := &unlocking{decoded: syncx.NewEvent(), ended: make(chan struct{})}
 		r.locks.own, c.unlocks = u, append(c.unlocks, u)
 	}
 }
@@ -39,11 +38,11 @@ func (c *conn) orderLocks(r *Request) {
 func (o *lockOrder) await(ctx context.Context, group, broker string) error {
 	if o.own != nil {
 		o.own.group, o.own.broker = group, broker
-		o.own.markDecoded()
+		o.own.decoded.Fire()
 		return nil
 	}
 	for _, u := range o.earlier {
-		<-u.decoded // An unlock waits for nothing before that.
+		<-u.decoded.Done() // An unlock waits for nothing before that.
 		if u.group != group || u.broker != broker {
 			continue
 		}
@@ -59,7 +58,7 @@ func (o *lockOrder) await(ctx context.Context, group, broker string) error {
 // end is called when the request is answered. The order is nil for other requests.
 func (o *lockOrder) end() {
 	if o != nil && o.own != nil {
-		o.own.markDecoded()
+		o.own.decoded.Fire()
 		close(o.own.ended)
 	}
 }

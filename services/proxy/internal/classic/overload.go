@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -153,7 +154,7 @@ var overloadedHeader = frame.NewTemplate(frame.Command{
 func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if isClosed(c.closed) || c.leaving.mute {
+	if syncx.IsClosed(c.closed) || c.leaving.mute {
 		return false
 	}
 	c.out = grown(c.out, headerRoom)
@@ -244,7 +245,7 @@ func (r *Request) sendBroker() *Broker {
 func (s *Server) makeLanes() {
 	for _, b := range s.brokers {
 		b.sends.lane = semaphore.NewWeighted(s.laneSize())
-		b.sends.line.front, b.sends.line.room = make(chan struct{}, 1), make(chan struct{}, 1)
+		b.sends.line.front, b.sends.line.room = make(chan struct{}, 1), syncx.NewWakeup()
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -206,7 +207,7 @@ func (s *Server) hold(p *pull) (Answer, error) {
 		if p.borrowed {
 			return Answer{}, errMustWait
 		}
-		if time.Now().Before(p.until) && !isClosed(s.stopping) && !isClosed(p.conn.closed) {
+		if time.Now().Before(p.until) && !syncx.IsClosed(s.stopping) && !syncx.IsClosed(p.conn.closed) {
 			return Answer{}, p.pause(0)
 		}
 		return p.answer(p.cursor, pullNotFound, nil), nil
@@ -256,9 +257,9 @@ func (s *Server) holdOn(p *pull) (Answer, error) {
 // interruption returns why a pull must not wait any longer, or nil.
 func (p *pull) interruption() error {
 	switch {
-	case isClosed(p.conn.closed):
+	case syncx.IsClosed(p.conn.closed):
 		return errGone
-	case isClosed(p.conn.s.stopping):
+	case syncx.IsClosed(p.conn.s.stopping):
 		return errStopping // an error makes the client pause, so that its next pull is not lost with the connection
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/services/internal/position"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // This file tells the coordinators how far the connections have read. They recognise an offset of another log by that.
@@ -57,7 +58,9 @@ func (c *cursor) visit(claim position.Report) (v position.Connection) {
 	c.conn.mu.Unlock()
 	isKnownPlace := claim.Validated.Known && claim.Absence == position.NotAbsent
 	if !lookedUp || isKnownPlace || c.pulls.Load() > 0 {
-		c.with(func(p *position.Position) { v = p.Connection(c.conn.visitor(), !isClosed(c.conn.closed), time.Now()) })
+		c.with(func(p *position.Position) {
+			v = p.Connection(c.conn.visitor(), !syncx.IsClosed(c.conn.closed), time.Now())
+		})
 	}
 	return v
 }
@@ -71,7 +74,7 @@ func (m *member) namesOffsets(topic string) bool {
 func (c *cursor) takeProgress(now time.Time) *configsyncv1.QueueProgress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	progress, changed := c.position.TakeProgress(c.conn.visitor(), !isClosed(c.conn.closed), now)
+	progress, changed := c.position.TakeProgress(c.conn.visitor(), !syncx.IsClosed(c.conn.closed), now)
 	if !changed {
 		return nil
 	}
@@ -84,7 +87,7 @@ func (c *conn) reportEnd() {
 	for _, cursor := range c.cursorsOf(nil, "") {
 		if report := cursor.takeProgress(now); report != nil {
 			cursor.broker.finalReports.add(report)
-			nudge(cursor.broker.reports)
+			cursor.broker.reports.Send()
 		}
 	}
 }

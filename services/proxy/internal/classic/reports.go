@@ -26,7 +26,7 @@ func (gs *groups) connected(b *Broker) {
 	for name := range gs.all {
 		gs.dirty[b][name] = true
 	}
-	nudge(b.reports)
+	b.reports.Send()
 }
 
 func (gs *groups) disconnected(b *Broker) {

@@ -59,7 +59,6 @@ type Answer struct {
 	Code   Code
 	Remark string
 	Fields map[string]string
-	list   []frame.Field // further fields
 	Body   []byte
 	pulled bool // its fields are the offsets of the request's pull
 	parked bool // there is no answer yet

@@ -21,6 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/turn"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
@@ -287,7 +288,7 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 			results, err = b.divert(ctx, t, queueID, batch)
 			break
 		}
-		if refusal != nil || try == oneWayTries || b.Gone() || isClosed(b.s.stopping) {
+		if refusal != nil || try == oneWayTries || b.Gone() || syncx.IsClosed(b.s.stopping) {
 			break
 		}
 		var cancel context.CancelFunc

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // maxAnsweredIDs keeps the answer to a batch within a frame. No batch of the default maxMessageSize has more messages.
@@ -74,7 +75,7 @@ func (x *sending) answerStored(a Answer) (mustWrite bool) {
 	handle := x.recallHandle()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if isClosed(c.closed) || c.leaving.mute {
+	if syncx.IsClosed(c.closed) || c.leaving.mute {
 		return false
 	}
 	c.out = grown(c.out, headerRoom+len(ids))

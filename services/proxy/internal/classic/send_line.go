@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"sync/atomic"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // When a broker group's queue of sends is full, the readers wait in a line, and further sends collect in their sockets.
@@ -17,7 +19,7 @@ const framesPerTurn = 32
 type sendLine struct {
 	length atomic.Int64
 	front  chan struct{} // has an element while a reader is the first.
-	room   chan struct{} // wakes that reader.
+	room   syncx.Wakeup  // wakes that reader.
 	stored recentCount
 }
 
@@ -106,9 +108,6 @@ func (b *Broker) awaitRoom(patience time.Duration) bool {
 // offerRoom wakes the first reader of the line, if that may go on.
 func (b *Broker) offerRoom() {
 	if line := &b.sends.line; line.length.Load() > 0 && b.hasRoom() {
-		select {
-		case line.room <- struct{}{}:
-		default:
-		}
+		line.room.Send()
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/instrument"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/placement"
 )
@@ -133,7 +134,7 @@ func (s *Server) serve(nc net.Conn, port Port) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Half of the memory is left to the requests of those that are connected.
-	if full := int64(len(s.conns)+1)*connCost > s.o.MaxMemory/2; full || s.turnsAway || isClosed(s.stopping) {
+	if full := int64(len(s.conns)+1)*connCost > s.o.MaxMemory/2; full || s.turnsAway || syncx.IsClosed(s.stopping) {
 		if full {
 			s.core.Limits.Reach(core.LimitRequests)
 			s.logFailure("Connect", c, errBusy)
@@ -204,15 +205,6 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-func isClosed(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
-	}
-}
-
 // bounded returns the context of a request. It does not end with the connection: a one-way send outlives that.
 func bounded() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(tracing.Untraced(context.Background()), requestTime)
@@ -242,7 +234,7 @@ func (s *Server) report(k *RequestType, r *Request, a Answer, err error) Answer 
 	}
 	outcome := core.Outcome{Method: k.Name, Code: a.Code.String()}
 	s.core.Measure(context.Background(), outcome, time.Since(r.began))
-	if err != nil && !isClosed(s.stopping) && !errors.Is(err, errQuiet) {
+	if err != nil && !syncx.IsClosed(s.stopping) && !errors.Is(err, errQuiet) {
 		s.log(outcome, r.conn, err, levelOf(err))
 	}
 	return a
@@ -283,7 +275,7 @@ func (s *Server) carryOut(ctx context.Context, k *RequestType, r *Request) (a An
 // logFailure logs an error that no answer has, unless it is nil. An outage is no warning here, as each change of the
 // master brings one, and the polls of the broker group warn if it lasts.
 func (s *Server) logFailure(what string, c *conn, err error) {
-	if err == nil || isClosed(s.stopping) {
+	if err == nil || syncx.IsClosed(s.stopping) {
 		return
 	}
 	level := levelOf(err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Sizes, bytes.
@@ -65,7 +66,7 @@ func (c *conn) answer(r *Request, a Answer) (mustWrite bool) {
 	}
 	return c.queue(&frame.Command{
 		Encoding: r.Encoding, Code: int32(a.Code), Opaque: r.Opaque, Flag: frame.FlagResponse,
-		Remark: a.Remark, Fields: a.Fields, List: a.list,
+		Remark: a.Remark, Fields: a.Fields,
 	}, a.Body)
 }
 
@@ -78,7 +79,7 @@ func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
 	copy(frames, header)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if isClosed(c.closed) || c.leaving.mute {
+	if syncx.IsClosed(c.closed) || c.leaving.mute {
 		return false
 	}
 	c.closeChunk()
@@ -90,7 +91,7 @@ func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
 func (c *conn) push(code int32, fields map[string]string, body []byte, to chan parcel) (opaque int32, sent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.unsent >= maxBacklog || isClosed(c.closed) {
+	if c.unsent >= maxBacklog || syncx.IsClosed(c.closed) {
 		return 0, false
 	}
 	c.opaque++
@@ -110,7 +111,7 @@ func (c *conn) push(code int32, fields map[string]string, body []byte, to chan p
 
 // queue needs the lock, and reports whether the caller must see that write runs.
 func (c *conn) queue(header *frame.Command, body []byte) (mustWrite bool) {
-	if isClosed(c.closed) || c.leaving.mute {
+	if syncx.IsClosed(c.closed) || c.leaving.mute {
 		return false
 	}
 	header.Language, header.Version = frame.Java, remoting.Version // clients judge a broker's abilities by it
@@ -122,7 +123,7 @@ func (c *conn) queue(header *frame.Command, body []byte) (mustWrite bool) {
 
 // queuePulled is queue for the answer to a pull.
 func (c *conn) queuePulled(r *Request, a Answer) (mustWrite bool) {
-	if isClosed(c.closed) || c.leaving.mute {
+	if syncx.IsClosed(c.closed) || c.leaving.mute {
 		return false
 	}
 	c.out = grown(c.out, headerRoom+len(a.Body))
@@ -218,6 +219,6 @@ func (c *conn) advance(n int) []byte {
 		c.taken = c.nextChunk()
 	}
 	c.writing = len(c.taken.frames) > 0
-	c.progress.fire()
+	c.progress.Fire()
 	return c.taken.frames[:min(len(c.taken.frames), piece)]
 }
