@@ -44,17 +44,17 @@ type entryData struct {
 	Decision  string   `json:"decision"`
 }
 
-// twoWords are RocketMQ's words for the values of a flag.
-type twoWords struct{ field, no, yes string }
+// flagWords are RocketMQ's words for the values of a flag.
+type flagWords struct{ field, no, yes string }
 
 var (
-	userType   = twoWords{"userType", "Normal", "Super"}
-	userStatus = twoWords{"userStatus", "enable", "disable"}
-	policyType = twoWords{"policyType", "Custom", "Default"}
-	decision   = twoWords{"decision", "Allow", "Deny"}
+	userType   = flagWords{"userType", "Normal", "Super"}
+	userStatus = flagWords{"userStatus", "enable", "disable"}
+	policyType = flagWords{"policyType", "Custom", "Default"}
+	decision   = flagWords{"decision", "Allow", "Deny"}
 )
 
-func (w twoWords) of(flag bool) string {
+func (w flagWords) word(flag bool) string {
 	if flag {
 		return w.yes
 	}
@@ -62,7 +62,7 @@ func (w twoWords) of(flag bool) string {
 }
 
 // parseFlag reads one of two words; nil for none.
-func parseFlag(r *request, w twoWords, text string) *bool {
+func parseFlag(r *request, w flagWords, text string) *bool {
 	switch text = strings.TrimSpace(text); {
 	case text == "":
 		return nil
@@ -211,8 +211,8 @@ func (h *Handlers) accounts() ([]rights.Account, error) {
 	}
 }
 
-// shown returns what show makes of the accounts that it does not leave out.
-func shown[T any](h *Handlers, show func(*rights.Account) (T, bool)) ([]T, error) {
+// mapAccounts returns what show makes of the accounts that it does not leave out.
+func mapAccounts[T any](h *Handlers, show func(*rights.Account) (T, bool)) ([]T, error) {
 	all, err := h.accounts()
 	found := []T{} // the Dashboard fails at null
 	for i := range all {
@@ -238,32 +238,32 @@ func firstAnswer[T any](found []T, err error) (answer, error) {
 	return classic.JSONAnswer(found[0])
 }
 
-func shownUser(a *rights.Account) userData {
-	return userData{Username: a.Name, UserType: userType.of(a.Super), UserStatus: userStatus.of(a.Disabled)}
+func userDataOf(a *rights.Account) userData {
+	return userData{Username: a.Name, UserType: userType.word(a.Super), UserStatus: userStatus.word(a.Disabled)}
 }
 
 func (h *Handlers) getUser(_ context.Context, r *request) (answer, error) {
 	name := r.Text("username")
-	found, err := shown(h, func(a *rights.Account) (userData, bool) { return shownUser(a), a.Name == name })
+	found, err := mapAccounts(h, func(a *rights.Account) (userData, bool) { return userDataOf(a), a.Name == name })
 	return firstAnswer(found, cmp.Or(err, r.Err))
 }
 
 func (h *Handlers) listUsers(_ context.Context, r *request) (answer, error) {
-	return listAnswer(shown(h, func(a *rights.Account) (userData, bool) {
-		return shownUser(a), strings.Contains(a.Name, r.Fields["filter"])
+	return listAnswer(mapAccounts(h, func(a *rights.Account) (userData, bool) {
+		return userDataOf(a), strings.Contains(a.Name, r.Fields["filter"])
 	}))
 }
 
-// shownACL has the rules whose resource contains a text.
-func shownACL(a *rights.Account, text string) (acl aclData, some bool) {
+// aclDataOf has the rules whose resource contains a text.
+func aclDataOf(a *rights.Account, text string) (acl aclData, some bool) {
 	acl.Subject = subjectPrefix + a.Name
 	for _, isDefault := range []bool{false, true} {
-		p := policyData{PolicyType: policyType.of(isDefault)}
+		p := policyData{PolicyType: policyType.word(isDefault)}
 		for _, rule := range a.Rules {
 			if rule.Default != isDefault || !strings.Contains(rule.Resource.String(), text) {
 				continue
 			}
-			e := entryData{Resource: rule.Resource.String(), Actions: rule.Actions.Names(), Decision: decision.of(rule.Deny)}
+			e := entryData{Resource: rule.Resource.String(), Actions: rule.Actions.Names(), Decision: decision.word(rule.Deny)}
 			for _, source := range rule.Sources {
 				if source.IsSingleIP() {
 					e.SourceIPs = append(e.SourceIPs, source.Addr().String())
@@ -282,18 +282,18 @@ func shownACL(a *rights.Account, text string) (acl aclData, some bool) {
 
 func (h *Handlers) getACL(_ context.Context, r *request) (answer, error) {
 	name := parseSubject(r, r.Fields["subject"])
-	found, err := shown(h, func(a *rights.Account) (aclData, bool) {
+	found, err := mapAccounts(h, func(a *rights.Account) (aclData, bool) {
 		if a.Name != name {
 			return aclData{}, false
 		}
-		return shownACL(a, "")
+		return aclDataOf(a, "")
 	})
 	return firstAnswer(found, cmp.Or(err, r.Err))
 }
 
 func (h *Handlers) listACLs(_ context.Context, r *request) (answer, error) {
-	return listAnswer(shown(h, func(a *rights.Account) (aclData, bool) {
-		acl, some := shownACL(a, r.Fields["resourceFilter"])
+	return listAnswer(mapAccounts(h, func(a *rights.Account) (aclData, bool) {
+		acl, some := aclDataOf(a, r.Fields["resourceFilter"])
 		return acl, some && strings.Contains(acl.Subject, r.Fields["subjectFilter"])
 	}))
 }

@@ -19,8 +19,8 @@ import (
 // notMeasured stands for a figure that Tandem does not have, where tools fail without a number.
 const notMeasured = "-1"
 
-// unmeasured are such figures of the runtime info: the exporter drops all of it if one is missing.
-var unmeasured = []string{
+// unmeasuredFigures are such figures of the runtime info: the exporter drops all of it if one is missing.
+var unmeasuredFigures = []string{
 	"sendThreadPoolQueueSize", "sendThreadPoolQueueCapacity", "sendThreadPoolQueueHeadWaitTimeMills",
 	"pullThreadPoolQueueSize", "pullThreadPoolQueueCapacity", "pullThreadPoolQueueHeadWaitTimeMills",
 	"queryThreadPoolQueueSize", "queryThreadPoolQueueCapacity", "queryThreadPoolQueueHeadWaitTimeMills",
@@ -51,7 +51,7 @@ func (h *Handlers) runtimeInfo(ctx context.Context, r *request) (answer, error) 
 	table := map[string]string{
 		"brokerVersionDesc": "Tandem", "brokerVersion": itoa(int32(remoting.Version)), "putMessageDistributeTime": "null",
 	}
-	for _, name := range unmeasured {
+	for _, name := range unmeasuredFigures {
 		table[name] = notMeasured
 	}
 	for _, name := range [...]string{"put", "getTransferred", "getTransfered", "getFound", "getMiss", "getTotal"} {
@@ -60,7 +60,7 @@ func (h *Handlers) runtimeInfo(ctx context.Context, r *request) (answer, error) 
 	if active && len(brokers) == 1 {
 		err := describeLog(ctx, brokers[0], table)
 		if err == nil {
-			err = unlessUncounted(describeTraffic(ctx, brokers[0], table))
+			err = ignoreUncounted(describeTraffic(ctx, brokers[0], table))
 		}
 		active = err == nil
 		r.LogFailure("RuntimeInfo", err)
@@ -74,19 +74,19 @@ func describeLog(ctx context.Context, b *broker, table map[string]string) error 
 	if err != nil {
 		return err
 	}
-	marks, used, free := st.GetWatermarks(), float64(st.GetDiskUsed()), float64(st.GetDiskFree())
+	watermarks, used, free := st.GetWatermarks(), float64(st.GetDiskUsed()), float64(st.GetDiskFree())
 	maps.Copy(table, map[string]string{
 		"brokerVersionDesc": strings.TrimSuffix("Tandem_"+strings.SplitN(st.GetVersion(), " ", 2)[0], "_"),
 		"bootTimestamp":     itoa(st.GetStartedAt().AsTime().UnixMilli()), "earliestMessageTimeStamp": notMeasured,
-		"commitLogMinOffset": itoa(marks.GetFirstOffset()), "commitLogMaxOffset": itoa(marks.GetWrittenOffset()),
-		"dispatchBehindBytes":      itoa(max(0, marks.GetWrittenOffset()-marks.GetDispatchedOffset())),
-		"remainHowManyDataToFlush": itoa(max(0, marks.GetWrittenOffset()-marks.GetFlushedOffset())) + " B",
+		"commitLogMinOffset": itoa(watermarks.GetFirstOffset()), "commitLogMaxOffset": itoa(watermarks.GetWrittenOffset()),
+		"dispatchBehindBytes":      itoa(max(0, watermarks.GetWrittenOffset()-watermarks.GetDispatchedOffset())),
+		"remainHowManyDataToFlush": itoa(max(0, watermarks.GetWrittenOffset()-watermarks.GetFlushedOffset())) + " B",
 	})
 	if used > 0 {
 		table["commitLogDiskRatio"] = fmt.Sprintf("%.4f", used/(used+free))
 		table["commitLogDirCapacity"] = fmt.Sprintf("Total : %.3f GiB, Free : %.3f GiB.", (used+free)/(1<<30), free/(1<<30))
 	}
-	first, err := b.StoredAt(ctx, marks.GetFirstOffset())
+	first, err := b.StoredAt(ctx, watermarks.GetFirstOffset())
 	if err == nil { // an empty log has none
 		table["earliestMessageTimeStamp"] = itoa(first.GetStoreTimestamp())
 	}
@@ -102,7 +102,7 @@ func describeTraffic(ctx context.Context, b *broker, table map[string]string) er
 	if err != nil {
 		return err
 	}
-	rates := func(t *storagev1.GetTrafficResponse, of unit) string {
+	rates := func(t *storagev1.GetTrafficResponse, of trafficUnit) string {
 		return fmt.Sprintf("%.2f %.2f %.2f",
 			perSecond(t.GetTenSeconds(), of), perSecond(t.GetMinute(), of), perSecond(t.GetTenMinutes(), of))
 	}

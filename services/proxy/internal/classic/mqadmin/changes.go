@@ -36,14 +36,14 @@ func changeEachBroker(r *request, change func(*broker) error) (answer, error) {
 	return answer{}, r.Err
 }
 
-func unlessMissing(err error) error {
+func ignoreNotFound(err error) error {
 	if errdefs.ClassOf(err) == errdefs.NotFound {
 		return nil
 	}
 	return err
 }
 
-// checkCreateOrUpdate is unlessMissing for a request that then creates or updates the resource, and checks that right.
+// checkCreateOrUpdate is ignoreNotFound for a request that then creates or updates the resource, and checks that right.
 func checkCreateOrUpdate(r *request, err error, on rights.Resource) error {
 	if err == nil {
 		return r.Caller.Check(rights.Update, on)
@@ -114,7 +114,7 @@ func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) 
 func (h *Handlers) deleteTopic(ctx context.Context, r *request) (answer, error) {
 	name := r.Topic("topic")
 	return changeEachBroker(r, func(b *broker) error {
-		return unlessMissing(b.Tables().DeleteTopicWithBacklog(ctx, name, config.Condition{}))
+		return ignoreNotFound(b.Tables().DeleteTopicWithBacklog(ctx, name, config.Condition{}))
 	})
 }
 
@@ -130,7 +130,7 @@ func (h *Handlers) deleteRoute(ctx context.Context, r *request) (answer, error) 
 			return classic.Refuse(classic.SystemError,
 				"the topic %s keeps its route while %s has it; delete it there", name, b.Name)
 		}
-		return unlessMissing(err)
+		return ignoreNotFound(err)
 	})...)
 }
 
@@ -146,8 +146,8 @@ type groupData struct {
 	Attributes                                                  map[string]string
 }
 
-// group returns the settings, and the names of those that the tool has sent: RocketMQ 4 knows fewer.
-func (d *groupData) group() (g *config.Group, fields []string) {
+// toConfig returns the settings, and the names of those that the tool has sent: RocketMQ 4 knows fewer.
+func (d *groupData) toConfig() (g *config.Group, fields []string) {
 	g = &config.Group{
 		Name: d.GroupName, ConsumeEnable: d.ConsumeEnable, ConsumeFromMinEnable: d.ConsumeFromMinEnable,
 		ConsumeBroadcastEnable: d.ConsumeBroadcastEnable, NotifyConsumerIdsChangedEnable: d.NotifyConsumerIdsChangedEnable,
@@ -171,23 +171,23 @@ func (d *groupData) group() (g *config.Group, fields []string) {
 	return g, fields
 }
 
-// checkEffect refuses the settings that Tandem does not obey, unless they have their default or stay as they are.
-func (d *groupData) checkEffect(before *config.Group) error {
+// refuseIneffective refuses the settings that Tandem does not obey, unless they have their default or stay as they are.
+func (d *groupData) refuseIneffective(before *config.Group) error {
 	const noEffect = "would have no effect: "
 	switch {
-	case changed(d.NotifyConsumerIdsChangedEnable, true, before.GetNotifyConsumerIdsChangedEnable(), before != nil):
+	case isNewValue(d.NotifyConsumerIdsChangedEnable, true, before.GetNotifyConsumerIdsChangedEnable(), before != nil):
 		return errdefs.Invalid("notifyConsumerIdsChangedEnable", noEffect+"members are always notified").
 			WithRemedy("leave it true")
-	case changed(d.BrokerID, 0, before.GetBrokerId(), before != nil):
+	case isNewValue(d.BrokerID, 0, before.GetBrokerId(), before != nil):
 		return errdefs.Invalid("brokerId", noEffect+"the proxy chooses the node to read from").WithRemedy("leave it at 0")
-	case changed(d.GroupSysFlag, 0, before.GetGroupSysFlag(), before != nil):
+	case isNewValue(d.GroupSysFlag, 0, before.GetGroupSysFlag(), before != nil):
 		return errdefs.Invalid("groupSysFlag", noEffect+"no such flag is known").WithRemedy("leave it at 0")
 	}
 	return nil
 }
 
-// changed reports whether a tool has sent another value than the default, and than the one that a group has.
-func changed[T comparable](sent *T, standard, has T, exists bool) bool {
+// isNewValue reports whether a tool has sent another value than the default, and than the one that a group has.
+func isNewValue[T comparable](sent *T, standard, has T, exists bool) bool {
 	return sent != nil && *sent != standard && (!exists || *sent != has)
 }
 
@@ -195,13 +195,13 @@ func (h *Handlers) updateGroup(ctx context.Context, r *request) (answer, error) 
 	var data groupData
 	r.DecodeBody(&data)
 	r.Fail(core.CheckGroup(data.GroupName))
-	g, fields := data.group()
+	g, fields := data.toConfig()
 	return changeEachBroker(r, func(b *broker) error {
 		before, err := b.Tables().Groups().Get(ctx, g.GetName())
 		if err = checkCreateOrUpdate(r, err, rights.Group(g.GetName())); err == nil {
 			g.Attributes, err = changeAttributes(before.GetAttributes(), data.Attributes, rocketmq.GroupAttributes())
 		}
-		if err = cmp.Or(err, data.checkEffect(before)); err == nil {
+		if err = cmp.Or(err, data.refuseIneffective(before)); err == nil {
 			_, err = b.Tables().Groups().Update(ctx, g, fields, true, config.Condition{Etag: before.GetEtag()})
 		}
 		return err
@@ -211,7 +211,7 @@ func (h *Handlers) updateGroup(ctx context.Context, r *request) (answer, error) 
 func (h *Handlers) deleteGroup(ctx context.Context, r *request) (answer, error) {
 	name, withOffsets := r.Group("groupName"), r.Fields["cleanOffset"] == "true" || r.Fields["removeOffset"] == "true"
 	return changeEachBroker(r, func(b *broker) error {
-		if err := unlessMissing(b.Tables().Groups().Delete(ctx, name, config.Condition{})); err != nil || !withOffsets {
+		if err := ignoreNotFound(b.Tables().Groups().Delete(ctx, name, config.Condition{})); err != nil || !withOffsets {
 			return err
 		}
 		err := b.Tables().Offsets().Remove(ctx, name)
@@ -238,7 +238,7 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 	if id >= 0 {
 		req.QueueId = new(int32(min(id, math.MaxInt32)))
 	}
-	shares, err := h.shares(ctx, r, req.GetTopic())
+	shares, err := h.queueData(ctx, r, req.GetTopic())
 	if err != nil {
 		return answer{}, err
 	}
@@ -248,7 +248,7 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 	}
 	var table classic.OffsetTable
 	for b := range shares {
-		offsets, err := resetAt(ctx, b, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
+		offsets, err := resetAtBroker(ctx, b, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
 		if err != nil {
 			return answer{}, err
 		}
@@ -259,8 +259,8 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 	return table.Answer(""), nil
 }
 
-// resetAt returns the offsets that hold afterwards. Without force, none is moved forward.
-func resetAt(ctx context.Context, b *broker, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
+// resetAtBroker returns the offsets that hold afterwards. Without force, none is moved forward.
+func resetAtBroker(ctx context.Context, b *broker, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
 	req.DryRun = !force
 	offsets, err := b.Tables().Offsets().Reset(ctx, req)
 	if errdefs.ClassOf(err) == errdefs.NotFound { // neither messages nor offsets
@@ -288,8 +288,8 @@ type groupForbidden struct {
 	Readable bool   `json:"readable"`
 }
 
-// forbid says whether a group may read a topic, after it has changed that if the request has the field readable.
-func (h *Handlers) forbid(ctx context.Context, r *request) (answer, error) {
+// updateGroupForbidden says whether a group may read a topic, after it has changed that if the request has the field readable.
+func (h *Handlers) updateGroupForbidden(ctx context.Context, r *request) (answer, error) {
 	state, wish := groupForbidden{r.Group("group"), r.TopicToRead("topic"), true}, r.Fields["readable"]
 	if wish != "" && wish != "true" && wish != "false" {
 		r.Fail(errdefs.Invalid("readable", "%.64q is neither true nor false", wish))
@@ -299,7 +299,7 @@ func (h *Handlers) forbid(ctx context.Context, r *request) (answer, error) {
 		topics := slices.Clone(before.GetForbiddenTopics())
 		if wish == "" {
 			state.Readable = state.Readable && !slices.Contains(topics, state.Topic)
-			return unlessMissing(err)
+			return ignoreNotFound(err)
 		}
 		if err = checkCreateOrUpdate(r, err, rights.Group(state.Group)); err != nil {
 			return err

@@ -20,12 +20,12 @@ import (
 // unknownVersion is shown by tools as HIGHER_VERSION.
 const unknownVersion = math.MaxInt16
 
-func connection(id, address, language string, version int32) object {
+func connectionJSON(id, address, language string, version int32) object {
 	return object{"clientId": id, "clientAddr": address, "language": language, "version": version}
 }
 
-// shownSubscription has the tags too: by them tools tell a message that was consumed from one that was filtered.
-func shownSubscription(topic, expression string, sql bool) object {
+// subscriptionJSON has the tags too: by them tools tell a message that was consumed from one that was filtered.
+func subscriptionJSON(topic, expression string, sql bool) object {
 	kind, tags := "SQL92", []string{}
 	if !sql {
 		kind = "TAG"
@@ -38,9 +38,9 @@ func shownSubscription(topic, expression string, sql bool) object {
 	return object{"topic": topic, "subString": expression, "expressionType": kind, "tagsSet": tags}
 }
 
-// describe returns the members of a group at the first coordinator that has any. Each has all classic members, and the
+// describeGroup returns the members of a group at the first coordinator that has any. Each has all classic members, and the
 // gRPC members that read a topic of its broker group.
-func (h *Handlers) describe(ctx context.Context, group string) (d *configsyncv1.DescribeGroupResponse, err error) {
+func (h *Handlers) describeGroup(ctx context.Context, group string) (d *configsyncv1.DescribeGroupResponse, err error) {
 	for _, b := range h.server.ReachableBrokers() {
 		if d, err = b.Coordinator.Describe(ctx, group); err != nil || len(d.GetMembers()) > 0 {
 			break
@@ -55,42 +55,42 @@ func (h *Handlers) consumerConnections(ctx context.Context, r *request) (answer,
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	described, err := h.describe(ctx, group)
+	described, err := h.describeGroup(ctx, group)
 	sees := func(topic string) bool { return r.Caller.SeesIn(group, topic) }
 	switch {
 	case err != nil:
 		return answer{}, err
 	case len(described.GetPullers()) > 0:
-		return classic.JSONAnswer(shownPullers(described.GetPullers(), sees))
+		return classic.JSONAnswer(classicConsumersJSON(described.GetPullers(), sees))
 	case len(described.GetMembers()) > 0:
-		return classic.JSONAnswer(shownMembers(described.GetMembers(), sees))
+		return classic.JSONAnswer(grpcConsumersJSON(described.GetMembers(), sees))
 	}
 	return answer{Code: classic.ConsumerNotOnline, Remark: fmt.Sprintf("the consumer group[%s] not online", group)}, nil
 }
 
-func shownPullers(pullers []*configsyncv1.Puller, sees func(topic string) bool) object {
+func classicConsumersJSON(consumers []*configsyncv1.Puller, sees func(topic string) bool) object {
 	connections, subscriptions, model := []object{}, object{}, "CLUSTERING"
-	for _, p := range pullers {
-		connections = append(connections, connection(p.GetClientId(), p.GetAddress(), p.GetLanguage(), p.GetVersion()))
+	for _, p := range consumers {
+		connections = append(connections, connectionJSON(p.GetClientId(), p.GetAddress(), p.GetLanguage(), p.GetVersion()))
 		for _, sub := range p.GetSubscriptions() {
 			if sees(sub.GetTopic()) {
-				subscriptions[sub.GetTopic()] = shownSubscription(sub.GetTopic(), sub.GetExpression(), sub.GetSql())
+				subscriptions[sub.GetTopic()] = subscriptionJSON(sub.GetTopic(), sub.GetExpression(), sub.GetSql())
 			}
 		}
 	}
-	if pullers[0].GetBroadcasting() {
+	if consumers[0].GetBroadcasting() {
 		model = "BROADCASTING"
 	}
 	return object{
 		"connectionSet": connections, "subscriptionTable": subscriptions, "messageModel": model,
-		"consumeType": pullers[0].GetConsumeType(), "consumeFromWhere": pullers[0].GetConsumeFrom(),
+		"consumeType": consumers[0].GetConsumeType(), "consumeFromWhere": consumers[0].GetConsumeFrom(),
 	}
 }
 
-func shownMembers(members []*configsyncv1.GroupMember, sees func(topic string) bool) object {
+func grpcConsumersJSON(members []*configsyncv1.GroupMember, sees func(topic string) bool) object {
 	connections, subscriptions := []object{}, object{}
 	for _, m := range members {
-		connections = append(connections, connection(m.GetClientId(), m.GetAddress(), "OTHER", unknownVersion))
+		connections = append(connections, connectionJSON(m.GetClientId(), m.GetAddress(), "OTHER", unknownVersion))
 		for _, sub := range m.GetSubscriptions() {
 			if sees(sub.GetTopic()) {
 				subscriptions[sub.GetTopic()] = object{"topic": sub.GetTopic(), "subString": sub.GetFilter()}
@@ -120,11 +120,11 @@ func (h *Handlers) askMember(ctx context.Context, r *request, fields map[string]
 }
 
 func (h *Handlers) isGRPCMember(ctx context.Context, group, id string) bool {
-	described, err := h.describe(ctx, group)
+	described, err := h.describeGroup(ctx, group)
 	member := func(m *configsyncv1.GroupMember) bool { return m.GetClientId() == id }
-	puller := func(p *configsyncv1.Puller) bool { return p.GetClientId() == id }
+	isClassic := func(p *configsyncv1.Puller) bool { return p.GetClientId() == id }
 	return err == nil && slices.ContainsFunc(described.GetMembers(), member) &&
-		!slices.ContainsFunc(described.GetPullers(), puller)
+		!slices.ContainsFunc(described.GetPullers(), isClassic)
 }
 
 // checkSeesTopics refuses a caller that may not see all topics of a group's classic members.
@@ -133,7 +133,7 @@ func (h *Handlers) checkSeesTopics(ctx context.Context, r *request) error {
 	if r.Err != nil || r.Caller.MayWatch() {
 		return r.Err
 	}
-	described, err := h.describe(ctx, group)
+	described, err := h.describeGroup(ctx, group)
 	for _, p := range described.GetPullers() {
 		for _, sub := range p.GetSubscriptions() {
 			if topic := rights.Topic(sub.GetTopic()); !maySee(r, topic) {

@@ -42,21 +42,21 @@ func (h *Handlers) consumeStats(ctx context.Context, r *request) (answer, error)
 			return nil, err
 		}
 		if !withDropped {
-			maps.DeleteFunc(byTopic, isDropped)
+			maps.DeleteFunc(byTopic, isUnsubscribed)
 		}
-		return h.progressAt(ctx, r, b, group, byTopic, pulled)
+		return h.groupProgress(ctx, r, b, group, byTopic, pulled)
 	})
 	if err := cmp.Or(errs...); err != nil {
 		return answer{}, err
 	}
 	tps, err := meanRate(ctx, brokers, readMessages, topic, group)
-	return answer{Body: statsBody(slices.Concat(rows...), tps)}, err
+	return answer{Body: consumeStatsBody(slices.Concat(rows...), tps)}, err
 }
 
 // topicLags has the rows of a group's lag, by topic.
 type topicLags = map[string][]*config.Lag
 
-func isDropped(_ string, lags []*config.Lag) bool {
+func isUnsubscribed(_ string, lags []*config.Lag) bool {
 	return slices.ContainsFunc(lags, (*config.Lag).GetUnsubscribed)
 }
 
@@ -78,9 +78,9 @@ func lagsByTopic(ctx context.Context, b *broker, group string, topics []string) 
 	return byTopic, err
 }
 
-// lagsAt returns where a group stands in every read queue of its topics, as RocketMQ lists them: tools take an empty
+// queueLags returns where a group stands in every read queue of its topics, as RocketMQ lists them: tools take an empty
 // answer for an error, and connectors begin at these offsets. Tools also fail at a topic that has no route.
-func (h *Handlers) lagsAt(
+func (h *Handlers) queueLags(
 	ctx context.Context, r *request, b *broker, group string, byTopic topicLags,
 ) (all []*config.Lag, _ error) {
 	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
@@ -160,8 +160,8 @@ type queueProgress struct {
 	Pulled     int64 `json:"pullOffset"`
 }
 
-// statsBody returns RocketMQ's ConsumeStats.
-func statsBody(rows []queueProgress, tps float64) []byte {
+// consumeStatsBody returns RocketMQ's ConsumeStats.
+func consumeStatsBody(rows []queueProgress, tps float64) []byte {
 	var table classic.OffsetTable
 	for _, row := range rows {
 		table.Add(row.queue, row)
@@ -176,11 +176,11 @@ func (h *Handlers) lazyPulledOffsets(ctx context.Context, group string) pulledOf
 	return sync.OnceValue(func() map[classic.MessageQueue]int64 { return h.server.PulledOffsets(ctx, group) })
 }
 
-// progressAt returns how far a group has got in all read queues of some topics.
-func (h *Handlers) progressAt(
+// groupProgress returns how far a group has got in all read queues of some topics.
+func (h *Handlers) groupProgress(
 	ctx context.Context, r *request, b *broker, group string, byTopic topicLags, pulled pulledOffsets,
 ) (rows []queueProgress, _ error) {
-	lags, err := h.lagsAt(ctx, r, b, group, byTopic)
+	lags, err := h.queueLags(ctx, r, b, group, byTopic)
 	if err != nil {
 		return nil, err
 	}
@@ -251,7 +251,7 @@ func addStoreTimes(ctx context.Context, b *broker, rows []queueProgress) error {
 			return m.GetHeads(ctx, req)
 		})
 		if err != nil {
-			return unlessUncounted(err)
+			return ignoreUncounted(err)
 		}
 		for i, head := range resp.GetHeads()[:min(len(part), len(resp.GetHeads()))] {
 			part[i].LastStored = head.GetStoreTimestamp()
@@ -261,8 +261,8 @@ func addStoreTimes(ctx context.Context, b *broker, rows []queueProgress) error {
 }
 
 const (
-	// brokerStatsTime bounds the work on brokerConsumeStats, for which mqadmin waits 50 s.
-	brokerStatsTime = 30 * time.Second
+	// brokerStatsTimeout bounds the work on brokerConsumeStats, for which mqadmin waits 50 s.
+	brokerStatsTimeout = 30 * time.Second
 	// parallelGroups bounds the consumer groups that it looks at side by side.
 	parallelGroups = 8
 )
@@ -279,7 +279,7 @@ func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, 
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), brokerStatsTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), brokerStatsTimeout)
 	defer cancel()
 	go func() { // a stopping proxy closes the connection, and must not wait for the answer
 		select {
@@ -344,7 +344,7 @@ func lagsByGroup(ctx context.Context, b *broker, onlyOrdered bool) (map[string]t
 func (h *Handlers) groupStats(
 	ctx context.Context, r *request, b *broker, group string, lags topicLags,
 ) (g groupStats, _ error) {
-	rows, err := h.progressAt(ctx, r, b, group, lags, h.lazyPulledOffsets(ctx, group))
+	rows, err := h.groupProgress(ctx, r, b, group, lags, h.lazyPulledOffsets(ctx, group))
 	if err != nil {
 		return g, err
 	}
@@ -359,7 +359,7 @@ func (h *Handlers) groupStats(
 		if err != nil {
 			return g, err
 		}
-		bodies = append(bodies, statsBody(byTopic[topic], tps))
+		bodies = append(bodies, consumeStatsBody(byTopic[topic], tps))
 	}
 	name, _ := json.Marshal(group) // a string
 	g.text = fmt.Appendf(nil, "{%s:[%s]}", name, bytes.Join(bodies, []byte(",")))

@@ -28,15 +28,15 @@ func (h *Handlers) liteRequests() []classic.RequestType {
 	return []classic.RequestType{
 		{
 			Code: 200074, Name: "GET_BROKER_LITE_INFO", Handler: h.brokerLiteInfo,
-			Right: getCluster.And(filtered), About: "`getBrokerLiteInfo`",
+			Right: getCluster.And(answerIsFiltered), About: "`getBrokerLiteInfo`",
 		},
 		{
 			Code: 200075, Name: "GET_PARENT_TOPIC_INFO", Handler: h.parentTopicInfo,
-			Right: classic.OnTopic(authz.See).And(filtered), About: "`getParentTopicInfo`",
+			Right: classic.OnTopic(authz.See).And(answerIsFiltered), About: "`getParentTopicInfo`",
 		},
 		{
 			Code: 200076, Name: "GET_LITE_TOPIC_INFO", Handler: h.liteTopicInfo,
-			Right: onParent.And(filtered), About: "`getLiteTopicInfo`",
+			Right: onParent.And(answerIsFiltered), About: "`getLiteTopicInfo`",
 		},
 		{
 			Code: 200077, Name: "GET_LITE_CLIENT_INFO", Handler: h.liteClientInfo,
@@ -97,8 +97,8 @@ func listQueues(
 	})
 }
 
-// expiryMinutes returns the expiry of a parent's lite topics as RocketMQ has it: -1 means never.
-func expiryMinutes(t *config.Topic) int64 {
+// liteExpiryMinutes returns the expiry of a parent's lite topics as RocketMQ has it: -1 means never.
+func liteExpiryMinutes(t *config.Topic) int64 {
 	if d := rocketmq.LiteExpiration(t.GetAttributes()); d > 0 {
 		return int64(d / time.Minute)
 	}
@@ -113,7 +113,7 @@ func (h *Handlers) brokerLiteInfo(ctx context.Context, r *request) (answer, erro
 	expiries := map[string]int64{}
 	err := b.Tables().Topics().List(ctx, "", func(t *config.Topic) error {
 		if rocketmq.TopicType(t.GetAttributes()) == rocketmq.TypeLite && maySee(r, rights.Topic(t.GetName())) {
-			expiries[t.GetName()] = expiryMinutes(t)
+			expiries[t.GetName()] = liteExpiryMinutes(t)
 		}
 		return nil
 	})
@@ -156,7 +156,7 @@ func (h *Handlers) parentTopicInfo(ctx context.Context, r *request) (answer, err
 		return answer{}, err
 	}
 	return classic.JSONAnswer(object{
-		"topic": parent, "ttl": expiryMinutes(t), "groups": append([]string{}, groups[parent]...), "lmqNum": -1,
+		"topic": parent, "ttl": liteExpiryMinutes(t), "groups": append([]string{}, groups[parent]...), "lmqNum": -1,
 		"liteTopicCount": resp.GetLiteCount(),
 	})
 }
@@ -263,8 +263,8 @@ func (h *Handlers) liteGroupInfo(ctx context.Context, r *request) (answer, error
 		info["earliestUnconsumedTimestamp"] = oldestStored(delayed[0])
 	}
 	if name == "" {
-		info["lagCountTopK"] = shownLags(row.GetLite().GetLargest(), most)
-		info["lagTimestampTopK"] = shownLags(row.GetLite().GetMostDelayed(), most)
+		info["lagCountTopK"] = liteLagsJSON(row.GetLite().GetLargest(), most)
+		info["lagTimestampTopK"] = liteLagsJSON(row.GetLite().GetMostDelayed(), most)
 	} else if row.GetLite().GetTopics() > 0 {
 		info["liteTopicOffsetWrapper"] = object{
 			"brokerOffset": row.GetMaxOffset(), "consumerOffset": row.GetMaxOffset() - row.GetLag(),
@@ -280,7 +280,7 @@ func oldestStored(t *configsyncv1.LiteTopicLag) int64 {
 	return t.GetOldestStored().AsTime().UnixMilli()
 }
 
-func shownLags(topics []*configsyncv1.LiteTopicLag, most int64) []object {
+func liteLagsJSON(topics []*configsyncv1.LiteTopicLag, most int64) []object {
 	all := []object{}
 	for _, t := range topics[:min(int64(len(topics)), most)] {
 		all = append(all, object{

@@ -32,14 +32,14 @@ const (
 const (
 	// maxMessages bounds the messages of a query in each broker group, and of one read.
 	maxMessages = 1024
-	// maxFound bounds the records in the answer to a query, bytes. Clients take no frame above 16 MiB.
-	maxFound = 15 << 20
-	// foundPage is what one call to a storage returns, bytes.
-	foundPage = 2 << 20
-	// leastByID is the number of messages that RocketMQ returns for an id, whatever the client asks for.
-	leastByID = 32
-	// widestStep bounds the messages of a queue that a search for a tag goes back at a time.
-	widestStep = 1 << 14
+	// maxAnswerBytes bounds the records in the answer to a query, bytes. Clients take no frame above 16 MiB.
+	maxAnswerBytes = 15 << 20
+	// pageBytes is what one call to a storage returns, bytes.
+	pageBytes = 2 << 20
+	// minMessagesByID is the number of messages that RocketMQ returns for an id, whatever the client asks for.
+	minMessagesByID = 32
+	// maxTagScanStep bounds the messages of a queue that a search for a tag goes back at a time.
+	maxTagScanStep = 1 << 14
 )
 
 // query is a search for the newest messages of a topic with a key, an id or a tag.
@@ -47,24 +47,24 @@ type query struct {
 	topic, key string
 	index      string
 	from, to   int64 // store times, both included
-	most       int   // messages in each broker group
-	room       int   // bytes that the answer may still take; its first message may have more
+	limit      int   // messages in each broker group
+	bytesLeft  int   // bytes that the answer may still take; its first message may have more
 }
 
 func parseQuery(r *request, room int) *query {
 	q := &query{
 		topic: r.Topic("topic"), key: r.Text("key"), index: r.Fields["indexType"],
 		from: max(0, r.NumberOr("beginTimestamp", 0)), to: cmp.Or(max(0, r.NumberOr("endTimestamp", 0)), math.MaxInt64),
-		most: int(min(r.Number("maxNum", 1, math.MaxInt32), maxMessages)), room: min(room, maxFound),
+		limit: int(min(r.Number("maxNum", 1, math.MaxInt32), maxMessages)), bytesLeft: min(room, maxAnswerBytes),
 	}
 	if r.Fields["_UNIQUE_KEY_QUERY"] == "true" {
-		q.index, q.most = indexOfIDs, max(q.most, leastByID)
+		q.index, q.limit = indexOfIDs, max(q.limit, minMessagesByID)
 	}
 	return q
 }
 
-// byKey answers a query.
-func (h *Handlers) byKey(ctx context.Context, r *request) (answer, error) {
+// queryMessages answers a query.
+func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error) {
 	room, err := awaitQuota(ctx, r)
 	if err != nil {
 		return answer{}, err
@@ -86,7 +86,7 @@ func (h *Handlers) byKey(ctx context.Context, r *request) (answer, error) {
 			}
 		}
 		records := r.Encode(b, found...)
-		body, q.room = append(body, records...), q.room-len(records)
+		body, q.bytesLeft = append(body, records...), q.bytesLeft-len(records)
 	}
 	r.Caller.Received(len(body))
 	a := answer{Body: body, Fields: map[string]string{"indexLastUpdateTimestamp": "0", "indexLastUpdatePhyoffset": "0"}}
@@ -99,16 +99,16 @@ func (h *Handlers) byKey(ctx context.Context, r *request) (answer, error) {
 // find returns what a broker group has, the newest first.
 func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
 	_, share, err := b.QueueData(ctx, q.topic, classic.AnyQueues)
-	if errors.Is(err, route.ErrNoTopic) || q.to < q.from || q.room <= 0 {
+	if errors.Is(err, route.ErrNoTopic) || q.to < q.from || q.bytesLeft <= 0 {
 		return nil, nil
 	}
-	best := &newest{query: q, reserve: r.Reserve}
+	best := &newestMessages{query: q, reserve: r.Reserve}
 	if q.index != indexOfTags {
-		err = best.byIndex(ctx, b)
+		err = best.searchIndex(ctx, b)
 		return best.messages, err
 	}
 	for id := int32(0); id < share.Searchable && err == nil; id++ {
-		err = best.byTag(ctx, b, id)
+		err = best.searchTag(ctx, b, id)
 	}
 	if err != nil && ctx.Err() != nil {
 		err = classic.Refuse(classic.SystemError,
@@ -117,8 +117,8 @@ func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.Stor
 	return best.messages, err
 }
 
-// newest keeps the newest messages that fit into the answer to a query.
-type newest struct {
+// newestMessages keeps the newest messages that fit into the answer to a query.
+type newestMessages struct {
 	*query
 	reserve  func(size int) error
 	reserved int                     // bytes of records
@@ -126,12 +126,12 @@ type newest struct {
 	dropped  bool                    // a message has not fitted, so no older one is wanted
 }
 
-func (n *newest) add(found []*client.StoredMessage) error {
+func (n *newestMessages) add(found []*client.StoredMessage) error {
 	n.messages = append(n.messages, found...)
 	slices.SortFunc(n.messages, func(a, b *client.StoredMessage) int { return cmp.Compare(b.GetOffset(), a.GetOffset()) })
 	size := 0
 	for i, m := range n.messages {
-		if i == n.most || i > 0 && size+int(m.GetSize()) > n.room {
+		if i == n.limit || i > 0 && size+int(m.GetSize()) > n.bytesLeft {
 			n.messages, n.dropped = slices.Delete(n.messages, i, len(n.messages)), true
 			break
 		}
@@ -142,12 +142,12 @@ func (n *newest) add(found []*client.StoredMessage) error {
 	return n.reserve(3 * more) // decoded, encoded and in the answer
 }
 
-func (n *newest) full() bool { return n.dropped || len(n.messages) == n.most }
+func (n *newestMessages) full() bool { return n.dropped || len(n.messages) == n.limit }
 
-func (n *newest) byIndex(ctx context.Context, b *broker) error {
+func (n *newestMessages) searchIndex(ctx context.Context, b *broker) error {
 	req := &storagev1.GetByKeyRequest{
 		Topic: n.topic, Key: n.key, Unique: n.index == indexOfIDs, FromTimestamp: n.from, ToTimestamp: n.to,
-		MaxMessages: int32(n.most), MaxBytes: int32(min(n.room, foundPage)),
+		MaxMessages: int32(n.limit), MaxBytes: int32(min(n.bytesLeft, pageBytes)),
 	}
 	for {
 		resp, err := classic.AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByKeyResponse, error) {
@@ -162,32 +162,32 @@ func (n *newest) byIndex(ctx context.Context, b *broker) error {
 	}
 }
 
-// byTag goes back through a queue in growing steps, until older messages would not be kept.
-func (n *newest) byTag(ctx context.Context, b *broker, id int32) error {
+// searchTag goes back through a queue in growing steps, until older messages would not be kept.
+func (n *newestMessages) searchTag(ctx context.Context, b *broker, id int32) error {
 	q := queue{n.topic, id}
 	first, err := b.SearchOffset(ctx, n.topic, id, n.from)
 	if err != nil {
 		return err
 	}
 	last, err := b.SearchOffset(ctx, n.topic, id, min(n.to, math.MaxInt64-1)+1)
-	for end, step := last.GetQueueOffset(), int64(n.most); err == nil && end > first.GetQueueOffset(); {
+	for end, step := last.GetQueueOffset(), int64(n.limit); err == nil && end > first.GetQueueOffset(); {
 		start := max(end-step, first.GetQueueOffset())
 		var enough bool
 		if enough, err = n.addTagged(ctx, b, q, start, end); enough {
 			break
 		}
-		end, step = start, min(2*step, widestStep)
+		end, step = start, min(2*step, maxTagScanStep)
 	}
 	return err
 }
 
 // addTagged adds the messages with the tag from start up to end, and reports whether the first was too old to be kept.
-func (n *newest) addTagged(ctx context.Context, b *broker, q queue, start, end int64) (enough bool, _ error) {
+func (n *newestMessages) addTagged(ctx context.Context, b *broker, q queue, start, end int64) (enough bool, _ error) {
 	oldest, tags := int64(math.MaxInt64), classic.StorageTagFilter(n.key)
 	for start < end {
 		resp, err := b.GetMessages(ctx, &storagev1.GetRequest{
 			Topic: q.topic, QueueId: q.id, QueueOffset: start, TagFilter: tags,
-			MaxMessages: int32(min(end-start, maxMessages)), MaxBytes: foundPage,
+			MaxMessages: int32(min(end-start, maxMessages)), MaxBytes: pageBytes,
 		})
 		found := slices.DeleteFunc(resp.GetMessages(), func(m *client.StoredMessage) bool {
 			return m.GetQueueOffset() >= end || m.GetMessage().GetProperties()[record.PropertyTags] != n.key
@@ -252,7 +252,7 @@ func awaitQuota(ctx context.Context, r *request) (int, error) {
 	return max(room, 1), err
 }
 
-func (h *Handlers) byOffset(ctx context.Context, r *request) (answer, error) {
+func (h *Handlers) viewMessage(ctx context.Context, r *request) (answer, error) {
 	if _, err := awaitQuota(ctx, r); err != nil {
 		return answer{}, err
 	}
@@ -261,8 +261,8 @@ func (h *Handlers) byOffset(ctx context.Context, r *request) (answer, error) {
 	return answer{Body: record}, err
 }
 
-// resumeCheck puts a transaction that was given up as a new half message, about which its producer group is asked.
-func (h *Handlers) resumeCheck(ctx context.Context, r *request) (answer, error) {
+// resumeHalfMessageCheck puts a transaction that was given up as a new half message, about which its producer group is asked.
+func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answer, error) {
 	b, offset := r.Broker(), offsetOfID(r, "msgId")
 	if r.Err != nil {
 		return answer{}, r.Err

@@ -18,8 +18,8 @@ import (
 
 func (h *Handlers) orderRequest() classic.RequestType {
 	return classic.RequestType{
-		Code: 101, Name: "GET_KV_CONFIG", Handler: h.getOrder,
-		Right: onKey(), About: "`updateOrderConf -m get`, `updateTopic -o -b`: get an ordered topic's write queues",
+		Code: 101, Name: "GET_KV_CONFIG", Handler: h.getOrderConfig,
+		Right: onTopicInKey(), About: "`updateOrderConf -m get`, `updateTopic -o -b`: get an ordered topic's write queues",
 	}
 }
 
@@ -40,13 +40,13 @@ func (h *Handlers) routeRequests() []classic.RequestType {
 			About: "`updateBrokerConfig`: set `brokerPermission`; other keys are refused",
 		},
 		{
-			Code: 100, Name: "PUT_KV_CONFIG", Handler: h.putOrder, Changes: true,
-			Right: onKey().And(ifChanged), Command: "topic update --order",
+			Code: 100, Name: "PUT_KV_CONFIG", Handler: h.putOrderConfig, Changes: true,
+			Right: onTopicInKey().And(ifChanged), Command: "topic update --order",
 			About: "`updateTopic -o`, `updateOrderConf`: mark a topic as ordered; the value must list its write queues",
 		},
 		{
-			Code: 102, Name: "DELETE_KV_CONFIG", Handler: h.deleteOrder, Changes: true,
-			Right: onKey().And(ifChanged), Command: "topic update --order=false",
+			Code: 102, Name: "DELETE_KV_CONFIG", Handler: h.deleteOrderConfig, Changes: true,
+			Right: onTopicInKey().And(ifChanged), Command: "topic update --order=false",
 			About: "`deleteTopic`, `updateOrderConf -m delete`: mark a topic as not ordered",
 		},
 	}
@@ -97,7 +97,7 @@ func (h *Handlers) namedBroker(r *request) *route.Broker {
 // producers go on counting the queues of a broker that is down. Here routes do that for each topic that has `order`.
 const orderNamespace = "ORDER_TOPIC_CONFIG"
 
-func onKey() classic.Right {
+func onTopicInKey() classic.Right {
 	return classic.Right{Text: "any right on the topic", Check: func(r *request) error {
 		return r.RequireTopic(authz.See, r.Fields["key"])
 	}}
@@ -132,7 +132,7 @@ func writeQueues(t route.Topic) (items []string) {
 	return items
 }
 
-func (h *Handlers) getOrder(ctx context.Context, r *request) (answer, error) {
+func (h *Handlers) getOrderConfig(ctx context.Context, r *request) (answer, error) {
 	t, err := h.orderedTopic(ctx, r)
 	switch {
 	case err != nil && !errors.Is(err, route.ErrNoTopic):
@@ -143,7 +143,7 @@ func (h *Handlers) getOrder(ctx context.Context, r *request) (answer, error) {
 	return answer{Fields: map[string]string{"value": strings.Join(writeQueues(t), ";")}}, nil
 }
 
-func (h *Handlers) putOrder(ctx context.Context, r *request) (answer, error) {
+func (h *Handlers) putOrderConfig(ctx context.Context, r *request) (answer, error) {
 	t, err := h.orderedTopic(ctx, r)
 	if err != nil {
 		return answer{}, err
@@ -159,7 +159,7 @@ func (h *Handlers) putOrder(ctx context.Context, r *request) (answer, error) {
 	return answer{}, setOrder(ctx, r, t, true)
 }
 
-func (h *Handlers) deleteOrder(ctx context.Context, r *request) (answer, error) {
+func (h *Handlers) deleteOrderConfig(ctx context.Context, r *request) (answer, error) {
 	t, err := h.orderedTopic(ctx, r)
 	switch {
 	case errors.Is(err, route.ErrNoTopic): // `deleteTopic` has just removed it

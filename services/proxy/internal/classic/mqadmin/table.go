@@ -10,12 +10,12 @@ import (
 
 // Requests lists the requests of tools. TestTheSupportPage of package classic makes a page of the manual from them.
 func (h *Handlers) Requests() []classic.RequestType {
-	return slices.Concat(h.messageRequests(), h.brokerRequests(), h.toolRequests(), h.changeRequests(),
+	return slices.Concat(h.messageRequests(), h.brokerRequests(), h.queryRequests(), h.changeRequests(),
 		h.routeRequests(), h.accountRequests(), h.liteRequests(), unsupportedRequests())
 }
 
-// filtered describes an answer that leaves out the names which the caller may not see.
-const filtered = "the answer is filtered"
+// answerIsFiltered describes an answer that leaves out the names which the caller may not see.
+const answerIsFiltered = "the answer is filtered"
 
 const createOrUpdate = rights.Create | rights.Update
 
@@ -40,11 +40,11 @@ func maySee(r *request, on rights.Resource) bool { return r.Caller.May(authz.See
 func (h *Handlers) messageRequests() []classic.RequestType {
 	return []classic.RequestType{
 		{
-			Code: 12, Name: "QUERY_MESSAGE", Handler: h.byKey,
+			Code: 12, Name: "QUERY_MESSAGE", Handler: h.queryMessages,
 			Right: classic.OnTopic(classic.SubOrGet), About: "`queryMsgByKey`, `queryMsgByUniqueKey`: search by key, id or tag",
 		},
 		{
-			Code: 33, Name: "VIEW_MESSAGE_BY_ID", Handler: h.byOffset,
+			Code: 33, Name: "VIEW_MESSAGE_BY_ID", Handler: h.viewMessage,
 			Right: classic.AnyAccount.And("Sub or Get on the message's topic"), About: "`queryMsgById`",
 		},
 	}
@@ -80,7 +80,7 @@ func (h *Handlers) brokerRequests() []classic.RequestType {
 	}
 }
 
-func (h *Handlers) toolRequests() []classic.RequestType {
+func (h *Handlers) queryRequests() []classic.RequestType {
 	return []classic.RequestType{
 		h.orderRequest(),
 		{
@@ -93,15 +93,15 @@ func (h *Handlers) toolRequests() []classic.RequestType {
 		},
 		{
 			Code: 206, Name: "GET_ALL_TOPIC_LIST_FROM_NAMESERVER", Handler: h.topicList,
-			Right: classic.AnyAccount.And(filtered), About: "`topicList`",
+			Right: classic.AnyAccount.And(answerIsFiltered), About: "`topicList`",
 		},
 		{
 			Code: 21, Name: "GET_ALL_TOPIC_CONFIG", Handler: h.topicTable,
-			Right: classic.AnyAccount.And(filtered), About: "get the settings of all topics",
+			Right: classic.AnyAccount.And(answerIsFiltered), About: "get the settings of all topics",
 		},
 		{
 			Code: 201, Name: "GET_ALL_SUBSCRIPTIONGROUP_CONFIG", Handler: h.groupTable,
-			Right: classic.AnyAccount.And(filtered), About: "get the settings of all consumer groups",
+			Right: classic.AnyAccount.And(answerIsFiltered), About: "get the settings of all consumer groups",
 		},
 		{
 			Code: 351, Name: "GET_TOPIC_CONFIG", Handler: h.topicConfig,
@@ -113,16 +113,16 @@ func (h *Handlers) toolRequests() []classic.RequestType {
 		},
 		{
 			Code: 208, Name: "GET_CONSUME_STATS", Handler: h.consumeStats,
-			Right: classic.OnGroup(authz.See, "consumerGroup").And(filtered),
+			Right: classic.OnGroup(authz.See, "consumerGroup").And(answerIsFiltered),
 			About: "`consumerProgress`, connectors: get a group's offsets and lag",
 		},
 		{
 			Code: 300, Name: "QUERY_TOPIC_CONSUME_BY_WHO", Handler: h.groupsOfTopic,
-			Right: classic.OnTopic(authz.See).And(filtered), About: "list the groups that have offsets in a topic",
+			Right: classic.OnTopic(authz.See).And(answerIsFiltered), About: "list the groups that have offsets in a topic",
 		},
 		{
 			Code: 203, Name: "GET_CONSUMER_CONNECTION_LIST", Handler: h.consumerConnections,
-			Right: classic.OnGroup(authz.See, "consumerGroup").And(filtered),
+			Right: classic.OnGroup(authz.See, "consumerGroup").And(answerIsFiltered),
 			About: "`consumerConnection`: list a consumer group's members on all proxies",
 		},
 		{
@@ -169,7 +169,7 @@ func (h *Handlers) changeRequests() []classic.RequestType {
 			About: "`deleteSubGroup`; the offsets stay unless you add `-r true`", Command: "group delete",
 		},
 		{
-			Code: 353, Name: "UPDATE_AND_GET_GROUP_FORBIDDEN", Handler: h.forbid, Changes: true,
+			Code: 353, Name: "UPDATE_AND_GET_GROUP_FORBIDDEN", Handler: h.updateGroupForbidden, Changes: true,
 			Right: classic.OnGroup(rights.Update, "group"),
 			About: "set, lift or show a ban on a group's push consumers reading a topic", Command: "group update",
 		},
@@ -184,7 +184,7 @@ func (h *Handlers) changeRequests() []classic.RequestType {
 			About: "`queryMsgById -g -d`, or a resend in the Dashboard: hand a message to a classic consumer",
 		},
 		{
-			Code: 323, Name: "RESUME_CHECK_HALF_MESSAGE", Handler: h.resumeCheck, Changes: true,
+			Code: 323, Name: "RESUME_CHECK_HALF_MESSAGE", Handler: h.resumeHalfMessageCheck, Changes: true,
 			Right: classic.AnyAccount.And("Update on the message's topic"),
 			About: "restart the checks of a transaction that Tandem has given up on",
 		},

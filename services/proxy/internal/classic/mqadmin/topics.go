@@ -21,8 +21,8 @@ import (
 
 // This file has the requests of tools that change nothing. Tools ask each address of a route and add the answers up.
 
-// maxTimed bounds the queues of an answer for which a message is read to give its time.
-const maxTimed = 256
+// maxTimestampedQueues bounds the queues of an answer for which a message is read to give its time.
+const maxTimestampedQueues = 256
 
 func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) {
 	brokers := object{}
@@ -122,8 +122,8 @@ func filterTable(file []byte, shown func(name string) bool) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// shares returns what the broker groups of a request have of its topic, at least one.
-func (h *Handlers) shares(ctx context.Context, r *request, topic string) (map[*broker]route.Share, error) {
+// queueData returns what the broker groups of a request have of its topic, at least one.
+func (h *Handlers) queueData(ctx context.Context, r *request, topic string) (map[*broker]route.Share, error) {
 	brokers := r.Brokers()
 	if r.Err != nil {
 		return nil, r.Err
@@ -142,7 +142,7 @@ func (h *Handlers) shares(ctx context.Context, r *request, topic string) (map[*b
 }
 
 func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) {
-	shares, err := h.shares(ctx, r, r.Text("topic"))
+	shares, err := h.queueData(ctx, r, r.Text("topic"))
 	if err != nil {
 		return answer{}, err
 	}
@@ -158,7 +158,7 @@ func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) 
 
 func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 	topic := r.Text("topic")
-	shares, err := h.shares(ctx, r, topic)
+	shares, err := h.queueData(ctx, r, topic)
 	if err != nil {
 		return answer{}, err
 	}
@@ -167,7 +167,7 @@ func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 		ends, err := queueBounds(ctx, b, topic)
 		for id := range max(share.Config.GetReadQueues(), share.Config.GetWriteQueues()) {
 			var last int64
-			if err == nil && id < maxTimed {
+			if err == nil && id < maxTimestampedQueues {
 				last, err = b.StoreTime(ctx, topic, id, ends[id].max-1)
 			}
 			table.Add(b.Queue(topic, id),

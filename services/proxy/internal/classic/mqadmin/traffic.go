@@ -19,8 +19,8 @@ const (
 	sentBackMessages = storagev1.TrafficKind_TRAFFIC_KIND_SENT_BACK
 )
 
-// unit is one of the getters of a count.
-type unit = func(*storagev1.TrafficCount) int64
+// trafficUnit is one of the getters of a count.
+type trafficUnit = func(*storagev1.TrafficCount) int64
 
 func getTraffic(
 	ctx context.Context, b *broker, kind storagev1.TrafficKind, topic, group string,
@@ -30,20 +30,20 @@ func getTraffic(
 	})
 }
 
-// unlessUncounted drops the errors of a storage that is too old to count, or has no room for a name.
-func unlessUncounted(err error) error {
+// ignoreUncounted drops the errors of a storage that is too old to count, or has no room for a name.
+func ignoreUncounted(err error) error {
 	if errdefs.ClassOf(err) == errdefs.Unimplemented || errdefs.ReasonOf(err) == "TRAFFIC_NOT_COUNTED" {
 		return nil
 	}
 	return err
 }
 
-func perSecond(w *storagev1.TrafficWindow, of unit) float64 {
+func perSecond(w *storagev1.TrafficWindow, of trafficUnit) float64 {
 	return float64(of(w.GetCount())) / max(w.GetLength().AsDuration().Seconds(), 1)
 }
 
 // parseStatistic returns what RocketMQ's name of a statistic and its key ask for.
-func parseStatistic(r *request) (kind storagev1.TrafficKind, topic, group string, of unit) {
+func parseStatistic(r *request) (kind storagev1.TrafficKind, topic, group string, of trafficUnit) {
 	name, key := r.Text("statsName"), r.Text("statsKey")
 	what, bySize := strings.CutSuffix(name, "_SIZE")
 	of = (*storagev1.TrafficCount).GetBytes
@@ -97,7 +97,7 @@ func meanRate(
 ) (float64, error) {
 	rates, errs := route.AskAll(brokers, func(b *broker) (float64, error) {
 		t, err := getTraffic(ctx, b, kind, topic, group)
-		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), unlessUncounted(err)
+		return perSecond(t.GetMinute(), (*storagev1.TrafficCount).GetMessages), ignoreUncounted(err)
 	})
 	if err := cmp.Or(errs...); err != nil {
 		return 0, err
