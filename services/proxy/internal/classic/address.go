@@ -14,14 +14,16 @@ import (
 
 // address returns the host:port at which the client of a connection reaches a broker group.
 func (c *conn) address(b *Broker) string {
-	if b.advertised == "" || c.internal() {
+	if b.advertised == "" || c.isOnInternalPort() {
 		return c.storeHost(b).String()
 	}
 	return b.advertised
 }
 
-// internal reports whether the client has connected to one of Options.InternalPorts.
-func (c *conn) internal() bool { return slices.Contains(c.s.o.InternalPorts, int(c.local.Port())) }
+// isOnInternalPort reports whether the client has connected to one of Options.InternalPorts.
+func (c *conn) isOnInternalPort() bool {
+	return slices.Contains(c.s.o.InternalPorts, int(c.local.Port()))
+}
 
 // Addresses returns the host:port at which clients reach each broker group, as far as that follows from the options and
 // from the address that the proxy listens on.
@@ -42,17 +44,17 @@ func (s *Server) Advertises(broker string) bool { return s.broker(broker).advert
 // storeHost is address as records and message ids hold it. Tools connect there to read a message by its id.
 func (c *conn) storeHost(b *Broker) netip.AddrPort {
 	ip := c.local.Addr()
-	if c.internal() {
+	if c.isOnInternalPort() {
 		return netip.AddrPortFrom(ip, cmp.Or(c.s.o.Ports[b.Name], c.local.Port()))
 	}
-	if found, ok := c.s.resolved.Load(b.host); ok {
+	if found, ok := c.s.resolvedHosts.Load(b.host); ok {
 		ip, _ = found.(netip.Addr)
 	}
 	return netip.AddrPortFrom(ip, cmp.Or(b.port, c.local.Port()))
 }
 
-// locate sets where clients reach the broker group. Its own port comes before the port of the common address.
-func (b *Broker) locate(o Options) {
+// setAddress sets where clients reach the broker group. Its own port comes before the port of the common address.
+func (b *Broker) setAddress(o Options) {
 	addr, own := o.Advertise[b.Name]
 	host, port, _ := net.SplitHostPort(cmp.Or(addr, o.Advertise[""])) // checked, or empty
 	number, _ := strconv.ParseUint(port, 10, 16)
@@ -64,7 +66,7 @@ func (b *Broker) locate(o Options) {
 		b.advertised = net.JoinHostPort(host, itoa(int(b.port)))
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
-		b.s.resolved.Store(host, ip)
+		b.s.resolvedHosts.Store(host, ip)
 	}
 }
 
@@ -74,7 +76,7 @@ func (s *Server) resolveHosts(ctx context.Context) {
 	for ctx.Err() == nil && len(s.o.Advertise) > 0 {
 		for _, b := range s.brokers {
 			if ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", b.host); err == nil && len(ips) > 0 {
-				s.resolved.Store(b.host, ips[0].Unmap())
+				s.resolvedHosts.Store(b.host, ips[0].Unmap())
 			}
 		}
 		backoff.Sleep(ctx, time.Minute)
@@ -98,7 +100,7 @@ func (r *Request) Brokers() []*Broker {
 		return s.brokers
 	}
 	name := cmp.Or(r.Field("bname"), r.Field("n"), r.Field("brokerName"))
-	if b := cmp.Or(s.broker(name), r.conn.only); b != nil && (name == "" || name == b.Name) {
+	if b := cmp.Or(s.broker(name), r.conn.portBroker); b != nil && (name == "" || name == b.Name) {
 		return []*Broker{b}
 	}
 	if name != "" {

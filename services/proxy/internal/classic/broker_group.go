@@ -23,48 +23,48 @@ import (
 // Broker is a broker group, with what this proxy follows of it.
 type Broker struct {
 	*route.Broker
-	s          *Server
-	advertised string // host:port; empty: the address that the client has connected to
-	host       string
-	port       uint16 // 0: the port that the client has connected to
-	added      []byte // the properties that records get on their way to a client
+	s               *Server
+	advertised      string // host:port; empty: the address that the client has connected to
+	host            string
+	port            uint16 // 0: the port that the client has connected to
+	addedProperties []byte // the properties that records get on their way to a client
 
 	serving atomic.Pointer[coordinator.Serving] // its last coordinator
-	// shortIDs is set for the stream after one that the coordinator has ended at a long client id, as release 4 does.
-	shortIDs atomic.Bool
-	// changingSince is when the last coordinator said that it stops; nil: it has not.
-	changingSince atomic.Pointer[time.Time]
-	commits       *commits
-	ends          ends
+	// needsShortIDs is set for the stream after one that the coordinator has ended at a long client id, as release 4 does.
+	needsShortIDs atomic.Bool
+	// handoverSince is when the last coordinator said that it stops; nil: it has not.
+	handoverSince atomic.Pointer[time.Time]
+	commits       *committer
+	ends          queueEnds
 	finalReports  finalReports
 
-	used    *syncx.Event
-	reports syncx.Wakeup // groups or finalReports has some
-	notes   chan *configsyncv1.ClientNote
+	firstUse       *syncx.Event
+	reportsDue     syncx.Wakeup // groups or finalReports has some
+	toOtherProxies chan *configsyncv1.ClientNote
 
-	sends sendQueue
+	sends inFlightSends
 }
 
 func newBroker(s *Server, routed *route.Broker) *Broker {
 	b := &Broker{
-		Broker: routed, s: s, used: syncx.NewEvent(),
-		reports: syncx.NewWakeup(), notes: make(chan *configsyncv1.ClientNote),
+		Broker: routed, s: s, firstUse: syncx.NewEvent(),
+		reportsDue: syncx.NewWakeup(), toOtherProxies: make(chan *configsyncv1.ClientNote),
 	}
-	b.commits, b.ends.used, b.ends.queues = newCommits(b), syncx.NewEvent(), map[queue]*end{}
-	b.added = addedProperties(s.o.ClusterName)
+	b.commits, b.ends.firstUse, b.ends.queues = newCommitter(b), syncx.NewEvent(), map[queue]*queueEnd{}
+	b.addedProperties = addedProperties(s.o.ClusterName)
 	b.serving.Store(&coordinator.Serving{})
-	b.locate(s.o)
+	b.setAddress(s.o)
 	return b
 }
 
-func (s *Server) useCoordinators() {
+func (s *Server) connectCoordinators() {
 	for _, b := range s.brokers {
-		b.used.Fire()
+		b.firstUse.Fire()
 	}
 }
 
-// keep calls follow again and again, from the first use until ctx ends.
-func (b *Broker) keep(ctx context.Context, used *syncx.Event, what string, follow func() error) {
+// keepStream calls follow again and again, from the first use until ctx ends.
+func (b *Broker) keepStream(ctx context.Context, used *syncx.Event, what string, follow func() error) {
 	select {
 	case <-used.Done():
 	case <-ctx.Done():
@@ -84,54 +84,54 @@ func (b *Broker) keep(ctx context.Context, used *syncx.Event, what string, follo
 	}
 }
 
-// relay keeps the coordinator up to date with the members at this proxy, and takes its views of their groups.
-func (b *Broker) relay(ctx context.Context) {
+// relayMembers keeps the coordinator up to date with the members at this proxy, and takes its views of their groups.
+func (b *Broker) relayMembers(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
-	b.awaitUse(ctx)
-	b.keep(ctx, b.used, "RelayPullers", func() error {
+	b.awaitFirstUse(ctx)
+	b.keepStream(ctx, b.firstUse, "RelayPullers", func() error {
 		return b.Coordinator.ServePullers(ctx, func(stream coordinator.PullerStream, by *coordinator.Serving) error {
 			if !proto.Equal(b.serving.Swap(by), by) {
 				b.ends.restart()
 			}
 			for _, c := range b.s.connections() { // this coordinator may have another log, or a reset was missed
-				c.doubtAll(b, "")
+				c.invalidatePositions(b, "")
 			}
-			b.changingSince.Store(nil)
-			rosters := b.s.groups.keptRosters(b)
-			b.s.groups.connected(b)
-			defer b.s.groups.disconnected(b)
+			b.handoverSince.Store(nil)
+			rosters := b.s.groups.earlierRosters(b)
+			b.s.groups.streamOpened(b)
+			defer b.s.groups.streamClosed(b)
 			var sender sync.WaitGroup
 			defer sender.Wait()
 			ended := make(chan struct{})
 			defer close(ended)
-			sender.Go(func() { b.report(stream, rosters, ended) })
+			sender.Go(func() { b.runReporter(stream, rosters, ended) })
 			for {
 				news, err := stream.Recv()
 				switch {
 				case err != nil:
-					b.shortIDs.Store(refusesID(err))
+					b.needsShortIDs.Store(isClientIDRefusal(err))
 					if errdefs.ReasonOf(grpcx.FromStatus(err)) == "COORDINATOR_CHANGING" {
-						b.changingSince.Store(new(time.Now()))
+						b.handoverSince.Store(new(time.Now()))
 					}
 					return err
 				case news.GetRoster() != nil:
-					b.s.groups.takeRoster(b, news.GetRoster())
+					b.s.groups.applyRoster(b, news.GetRoster())
 				case news.GetView() != nil:
-					for _, c := range b.s.groups.viewed(b, news.GetView()) {
-						c.doubtAll(b, news.GetView().GetGroup())
+					for _, c := range b.s.groups.applyView(b, news.GetView()) {
+						c.invalidatePositions(b, news.GetView().GetGroup())
 					}
 				case news.GetNote() != nil:
-					b.noted(news.GetNote(), &work)
+					b.handleRelayedFrame(news.GetNote(), &work)
 				}
 			}
 		})
 	})
 }
 
-// awaitUse returns when this proxy has a classic client, or a roster shows that another proxy has a consumer. Until
+// awaitFirstUse returns when this proxy has a classic client, or a roster shows that another proxy has a consumer. Until
 // then no consumer needs the coordinator, so failures are not reported, and no slave is made to stand in.
-func (b *Broker) awaitUse(ctx context.Context) {
+func (b *Broker) awaitFirstUse(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(ctx, node.IdleHeader, "1"))
@@ -142,41 +142,43 @@ func (b *Broker) awaitUse(ctx context.Context) {
 		}
 	})
 	select {
-	case <-b.used.Done():
+	case <-b.firstUse.Done():
 	case <-ctx.Done():
 	}
 }
 
 func (b *Broker) awaitRoster(stream coordinator.PullerStream, _ *coordinator.Serving) error {
-	_ = b.introduce(stream) // Recv says why the stream has ended
+	_ = b.sendProxyID(stream) // Recv says why the stream has ended
 	for {
 		news, err := stream.Recv()
 		if err != nil {
 			return err
 		}
 		if news.GetRoster() != nil {
-			b.used.Fire()
+			b.firstUse.Fire()
 			return nil
 		}
 	}
 }
 
-// refusesID reports whether a coordinator has refused the id of a client.
-func refusesID(err error) bool {
+// isClientIDRefusal reports whether a coordinator has refused the id of a client.
+func isClientIDRefusal(err error) bool {
 	e := errdefs.As(grpcx.FromStatus(err))
 	return e != nil && e.Class == errdefs.InvalidArgument && e.Field == "client_id"
 }
 
-// mayName reports whether a report may name a client. One that is left out waits, and the others are served.
-func (b *Broker) mayName(id string) bool { return len(id) <= maxID || !b.shortIDs.Load() }
+// mayReportClient reports whether a report may name a client. One that is left out waits, and the others are served.
+func (b *Broker) mayReportClient(id string) bool {
+	return len(id) <= maxIDLength || !b.needsShortIDs.Load()
+}
 
 type relayRequest = configsyncv1.RelayPullersRequest
 
-// report sends until the stream has ended; its receiver learns why. It begins with all that the proxy knows.
-func (b *Broker) report(stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{}) {
+// runReporter sends until the stream has ended; its receiver learns why. It begins with all that the proxy knows.
+func (b *Broker) runReporter(stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{}) {
 	err := b.sendReports(stream)
 	if err == nil {
-		err = b.introduce(stream)
+		err = b.sendProxyID(stream)
 	}
 	for _, roster := range rosters {
 		if err == nil {
@@ -189,22 +191,22 @@ func (b *Broker) report(stream coordinator.PullerStream, rosters []*configsyncv1
 		select {
 		case <-tick.C:
 			err = sendProgress(stream, b.takeProgress())
-		case <-b.reports:
+		case <-b.reportsDue:
 			err = b.sendReports(stream)
-		case note := <-b.notes:
-			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Note{Note: note}})
+		case relayed := <-b.toOtherProxies:
+			err = stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Note{Note: relayed}})
 		case <-ended:
 			return
 		}
 	}
 }
 
-func (b *Broker) introduce(stream coordinator.PullerStream) error {
-	return stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Proxy{Proxy: b.s.groups.proxy}})
+func (b *Broker) sendProxyID(stream coordinator.PullerStream) error {
+	return stream.Send(&relayRequest{News: &configsyncv1.RelayPullersRequest_Proxy{Proxy: b.s.groups.proxyID}})
 }
 
 func (b *Broker) sendReports(stream coordinator.PullerStream) error {
-	reports := b.s.groups.take(b)
+	reports := b.s.groups.takeReports(b)
 	// The last progress of a member comes before the report that lets another member take its queues.
 	final := b.finalReports.take()
 	if err := sendProgress(stream, final); err != nil {

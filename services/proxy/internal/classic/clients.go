@@ -21,61 +21,61 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// maxNote is the largest frame that goes to another proxy, bytes. With its recipient's id it fits into a message that
+// maxRelayedFrame is the largest frame that goes to another proxy, bytes. With its recipient's id it fits into a message that
 // a coordinator takes.
-const maxNote = grpcx.DefaultMaxMessage - 2*rocketmq.MaxClassicClientID
+const maxRelayedFrame = grpcx.DefaultMaxMessage - 2*rocketmq.MaxClassicClientID
 
-// parcel is a frame that is passed on.
-type parcel struct {
+// relayedFrame is a frame that is passed on.
+type relayedFrame struct {
 	*frame.Command
 	body []byte
 }
 
 // clients finds a client by its id, also at another proxy.
 type clients struct {
-	mu      sync.Mutex
-	byID    named
-	byOwnID named // by access.Caller.Own, under which it gets replies
-	ids     map[*conn]clientIDs
-	awaited map[string]chan parcel // answers from other proxies, by the name that they are sent to
+	mu             sync.Mutex
+	byID           connsByName
+	byReplyID      connsByName // by access.Caller.Own, under which it gets replies
+	ids            map[*conn]clientIDs
+	pendingAnswers map[string]chan relayedFrame // answers from other proxies, by the name that they are sent to
 }
 
-type clientIDs struct{ chosen, own string }
+type clientIDs struct{ clientID, replyID string }
 
-// named has connections by a name, the newest last.
-type named map[string][]*conn
+// connsByName has connections by a name, the newest last.
+type connsByName map[string][]*conn
 
-func (n named) remove(name string, c *conn) {
+func (n connsByName) remove(name string, c *conn) {
 	if n[name] = slices.DeleteFunc(n[name], func(x *conn) bool { return x == c }); len(n[name]) == 0 {
 		delete(n, name)
 	}
 }
 
 func newClients() *clients {
-	return &clients{byID: named{}, byOwnID: named{}, ids: map[*conn]clientIDs{}, awaited: map[string]chan parcel{}}
+	return &clients{byID: connsByName{}, byReplyID: connsByName{}, ids: map[*conn]clientIDs{}, pendingAnswers: map[string]chan relayedFrame{}}
 }
 
-// introduce notes the id of a request's client, and returns the id for its replies. A connection keeps its first.
-func (s *Server) introduce(r *Request, id string) (own string) {
-	r.speaksForClient()
+// registerClient notes the id of a request's client, and returns the id for its replies. A connection keeps its first.
+func (s *Server) registerClient(r *Request, id string) (own string) {
+	r.rememberCaller()
 	cs, c, own := s.clients, r.conn, r.Caller.Own(id)
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if _, known := cs.ids[c]; !known {
-		cs.ids[c], cs.byID[id], cs.byOwnID[own] = clientIDs{id, own}, append(cs.byID[id], c), append(cs.byOwnID[own], c)
-		s.useCoordinators()
+		cs.ids[c], cs.byID[id], cs.byReplyID[own] = clientIDs{id, own}, append(cs.byID[id], c), append(cs.byReplyID[own], c)
+		s.connectCoordinators()
 	}
-	if cs.ids[c].chosen != id { // it passes on the request of another client
+	if cs.ids[c].clientID != id { // it passes on the request of another client
 		return id
 	}
-	return cs.ids[c].own
+	return cs.ids[c].replyID
 }
 
 func (cs *clients) remove(c *conn) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	cs.byID.remove(cs.ids[c].chosen, c)
-	cs.byOwnID.remove(cs.ids[c].own, c)
+	cs.byID.remove(cs.ids[c].clientID, c)
+	cs.byReplyID.remove(cs.ids[c].replyID, c)
 	delete(cs.ids, c)
 }
 
@@ -86,7 +86,7 @@ func (s *Server) recipient(id string, question *frame.Command) *conn {
 	cs.mu.Lock()
 	found := cs.byID[id]
 	if reply {
-		found = cs.byOwnID[id]
+		found = cs.byReplyID[id]
 	}
 	found = slices.Clone(found)
 	cs.mu.Unlock()
@@ -103,11 +103,11 @@ func (s *Server) HasClient(id string, header *frame.Command) bool {
 	return s.recipient(id, header) != nil
 }
 
-// ofOwnID returns the connections of a client, by the id for its replies.
-func (cs *clients) ofOwnID(id string) []*conn {
+// connsByReplyID returns the connections of a client, by the id for its replies.
+func (cs *clients) connsByReplyID(id string) []*conn {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	return slices.Clone(cs.byOwnID[id])
+	return slices.Clone(cs.byReplyID[id])
 }
 
 func (cs *clients) all() map[*conn]clientIDs {
@@ -120,51 +120,51 @@ func errUnreachable(id string) error {
 	return Refuse(SystemError, "the client %.255q is not connected, or has not answered", id)
 }
 
-// askOthers sends a request through a coordinator to all other proxies, with the name for the answers as its remark.
+// askOtherProxies sends a request through a coordinator to all other proxies, with the name for the answers as its remark.
 // It is for a client, or with an empty id for the proxies themselves. The caller calls done in any case.
-func (b *Broker) askOthers(ctx context.Context, id string, question parcel) (_ <-chan parcel, done func(), _ error) {
-	cs, answers := b.s.clients, make(chan parcel, 16)
+func (b *Broker) askOtherProxies(ctx context.Context, id string, question relayedFrame) (_ <-chan relayedFrame, done func(), _ error) {
+	cs, answers := b.s.clients, make(chan relayedFrame, 16)
 	question.Remark = rand.Text()
 	cs.mu.Lock()
-	cs.awaited[question.Remark] = answers
+	cs.pendingAnswers[question.Remark] = answers
 	cs.mu.Unlock()
 	return answers, func() {
 		cs.mu.Lock()
 		defer cs.mu.Unlock()
-		delete(cs.awaited, question.Remark)
-	}, b.pass(ctx, id, question)
+		delete(cs.pendingAnswers, question.Remark)
+	}, b.sendToOtherProxies(ctx, id, question)
 }
 
 // AskClient sends a request to a client at any proxy, and returns its answer.
 func (s *Server) AskClient(ctx context.Context, id string, header *frame.Command, body []byte) (Answer, error) {
-	a, err := s.ask(ctx, id, parcel{header, body})
+	a, err := s.forwardToClient(ctx, id, relayedFrame{header, body})
 	if err != nil {
 		return Answer{}, err
 	}
 	return Answer{Code: Code(a.Code), Remark: a.Remark, Body: a.body}, nil
 }
 
-func (s *Server) ask(ctx context.Context, id string, question parcel) (parcel, error) {
+func (s *Server) forwardToClient(ctx context.Context, id string, question relayedFrame) (relayedFrame, error) {
 	if c := s.recipient(id, question.Command); c != nil {
-		return c.ask(ctx, id, question)
+		return c.askClient(ctx, id, question)
 	}
-	answers, done, err := s.ReachableBrokers()[0].askOthers(ctx, id, question)
+	answers, done, err := s.ReachableBrokers()[0].askOtherProxies(ctx, id, question)
 	defer done()
 	if err != nil {
-		return parcel{}, err
+		return relayedFrame{}, err
 	}
 	select {
 	case a := <-answers:
 		return a, nil
 	case <-ctx.Done():
-		return parcel{}, errUnreachable(id)
+		return relayedFrame{}, errUnreachable(id)
 	}
 }
 
-func (c *conn) ask(ctx context.Context, id string, question parcel) (parcel, error) {
-	answers := make(chan parcel, 1)
-	if opaque, sent := c.push(question.Code, question.Fields, question.body, answers); sent {
-		defer c.answered(parcel{Command: &frame.Command{Opaque: opaque}}) // forgets the question
+func (c *conn) askClient(ctx context.Context, id string, question relayedFrame) (relayedFrame, error) {
+	answers := make(chan relayedFrame, 1)
+	if opaque, sent := c.pushRequest(question.Code, question.Fields, question.body, answers); sent {
+		defer c.deliverAnswer(relayedFrame{Command: &frame.Command{Opaque: opaque}}) // forgets the question
 		select {
 		case a := <-answers:
 			return a, nil
@@ -172,73 +172,73 @@ func (c *conn) ask(ctx context.Context, id string, question parcel) (parcel, err
 		case <-ctx.Done():
 		}
 	}
-	return parcel{}, errUnreachable(id)
+	return relayedFrame{}, errUnreachable(id)
 }
 
-// answered takes the client's answer to a request.
-func (c *conn) answered(a parcel) {
+// deliverAnswer takes the client's answer to a request.
+func (c *conn) deliverAnswer(a relayedFrame) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if to := c.awaited[a.Opaque]; to != nil {
-		delete(c.awaited, a.Opaque)
+	if to := c.pendingAnswers[a.Opaque]; to != nil {
+		delete(c.pendingAnswers, a.Opaque)
 		to <- a
 	}
 }
 
-// pass sends a frame to the other proxies.
-func (b *Broker) pass(ctx context.Context, to string, p parcel) error {
+// sendToOtherProxies sends a frame to the other proxies.
+func (b *Broker) sendToOtherProxies(ctx context.Context, to string, p relayedFrame) error {
 	content := append(frame.Append(nil, p.Command, len(p.body)), p.body...)
-	if len(content) > maxNote {
-		return errdefs.Invalid("body", "has %d bytes; %d can go to a client of another proxy", len(content), maxNote)
+	if len(content) > maxRelayedFrame {
+		return errdefs.Invalid("body", "has %d bytes; %d can go to a client of another proxy", len(content), maxRelayedFrame)
 	}
-	b.s.useCoordinators()
+	b.s.connectCoordinators()
 	select {
-	case b.notes <- &configsyncv1.ClientNote{ClientId: to, Content: content}:
+	case b.toOtherProxies <- &configsyncv1.ClientNote{ClientId: to, Content: content}:
 		return nil
 	case <-ctx.Done():
 		return errUnreachable(to)
 	}
 }
 
-// noted takes a frame from another proxy. Most are for neither this proxy nor its clients.
-func (b *Broker) noted(note *configsyncv1.ClientNote, work *sync.WaitGroup) {
-	cs, id, content := b.s.clients, note.GetClientId(), note.GetContent()
+// handleRelayedFrame takes a frame from another proxy. Most are for neither this proxy nor its clients.
+func (b *Broker) handleRelayedFrame(relayed *configsyncv1.ClientNote, work *sync.WaitGroup) {
+	cs, id, content := b.s.clients, relayed.GetClientId(), relayed.GetContent()
 	if len(content) == 0 {
-		b.s.takeDeparture(note)
+		b.s.applyDeparture(relayed)
 		return
 	}
-	header, size, err := remoting.ReadHeader(bytes.NewReader(content), maxNote)
+	header, size, err := remoting.ReadHeader(bytes.NewReader(content), maxRelayedFrame)
 	if err != nil || size > len(content) {
 		return
 	}
-	p := parcel{header, content[len(content)-size:]}
+	p := relayedFrame{header, content[len(content)-size:]}
 	if header.Response() {
 		cs.mu.Lock()
 		defer cs.mu.Unlock()
 		select {
-		case cs.awaited[id] <- p:
+		case cs.pendingAnswers[id] <- p:
 		default:
 		}
-	} else if header.Code == askTrails {
-		work.Go(func() { b.nameTrails(p) })
+	} else if header.Code == cursorQueryCode {
+		work.Go(func() { b.answerCursorQuery(p) })
 	} else if id == "" {
-		work.Go(func() { b.nameProducers(header) })
+		work.Go(func() { b.answerProducerQuery(header) })
 	} else if c := b.s.recipient(id, header); c != nil {
 		work.Go(func() {
-			ctx, cancel := bounded()
+			ctx, cancel := requestContext()
 			defer cancel()
-			a, err := c.ask(ctx, id, p)
+			a, err := c.askClient(ctx, id, p)
 			if err == nil {
-				err = b.pass(ctx, header.Remark, a)
+				err = b.sendToOtherProxies(ctx, header.Remark, a)
 			}
 			b.s.logFailure("Relay", c, err)
 		})
 	}
 }
 
-// reply passes the reply to a request on to the client that waits for it.
-func (s *Server) reply(ctx context.Context, r *Request) (Answer, error) {
-	n, now := r.sendNames(), itoa(time.Now().UnixMilli())
+// forwardReply passes the reply to a request on to the client that waits for it.
+func (s *Server) forwardReply(ctx context.Context, r *Request) (Answer, error) {
+	n, now := r.sendFields(), itoa(time.Now().UnixMilli())
 	r.Fail(checkProperties(r.Fields[n.properties]))
 	replyTo := sendgroup.DecodeProperties([]byte(r.Fields[n.properties]))[propReplyTo]
 	if CheckClientID(replyTo) != nil {
@@ -257,7 +257,7 @@ func (s *Server) reply(ctx context.Context, r *Request) (Answer, error) {
 	if err := r.Caller.Send(ctx, 1, len(r.Body)+len(r.Fields[n.properties])); err != nil {
 		return Answer{}, err
 	}
-	a, err := s.ask(ctx, replyTo, parcel{&frame.Command{Code: pushReply, Fields: fields}, r.Body})
+	a, err := s.forwardToClient(ctx, replyTo, relayedFrame{&frame.Command{Code: pushReply, Fields: fields}, r.Body})
 	if err == nil && Code(a.Code) != success {
 		err = Refuse(SystemError, "the client has refused the reply: %.256s", a.Remark)
 	}

@@ -18,7 +18,7 @@ type Code int32
 
 // The codes that the proxy uses.
 const (
-	silence           Code = -1 // no answer is sent
+	noAnswer          Code = -1 // no answer is sent
 	success           Code = 0
 	SystemError       Code = 1
 	systemBusy        Code = 2
@@ -43,7 +43,7 @@ const (
 )
 
 var codeNames = map[Code]string{
-	silence: "NO_ANSWER", success: "SUCCESS", SystemError: "SYSTEM_ERROR", NotSupported: "REQUEST_CODE_NOT_SUPPORTED",
+	noAnswer: "NO_ANSWER", success: "SUCCESS", SystemError: "SYSTEM_ERROR", NotSupported: "REQUEST_CODE_NOT_SUPPORTED",
 	flushDiskTimeout: "FLUSH_DISK_TIMEOUT", slaveNotAvailable: "SLAVE_NOT_AVAILABLE",
 	flushSlaveTimeout: "FLUSH_SLAVE_TIMEOUT", messageIllegal: "MESSAGE_ILLEGAL", notAvailable: "SERVICE_NOT_AVAILABLE",
 	NoPermission: "NO_PERMISSION", TopicNotExist: "TOPIC_NOT_EXIST", pullNotFound: "PULL_NOT_FOUND",
@@ -65,8 +65,8 @@ var (
 	errBusy = errdefs.New(errdefs.ResourceExhausted, "PROXY_FULL", "classic clients hold the memory of this proxy").
 		WithRemedy("try again; add proxies, or raise their memory limit")
 	errStopping = grpcx.ErrDraining
-	// errQuiet marks the errors that belong to normal operation, and are not logged.
-	errQuiet = errors.New("try again")
+	// errNotLogged marks the errors that belong to normal operation, and are not logged.
+	errNotLogged = errors.New("try again")
 )
 
 // refusalError is an error with a code of the protocol.
@@ -82,7 +82,7 @@ func Refuse(c Code, format string, args ...any) error {
 	return &refusalError{c, fmt.Sprintf(format, args...)}
 }
 
-func errNoAdmin(instead string) error {
+func errAdminDisabled(instead string) error {
 	if instead != "" {
 		instead = ", or use `tandemctl " + instead + "`"
 	}
@@ -115,8 +115,8 @@ func codeOf(err error) Code {
 	return SystemError
 }
 
-// sendCode is codeOf for a send. All clients try again after SERVICE_NOT_AVAILABLE, and none after MESSAGE_ILLEGAL.
-func sendCode(_ *Request, err error) Code {
+// sendErrorCode is codeOf for a send. All clients try again after SERVICE_NOT_AVAILABLE, and none after MESSAGE_ILLEGAL.
+func sendErrorCode(_ *Request, err error) Code {
 	c := codeOf(err)
 	switch {
 	case errdefs.ReasonOf(err) == core.ErrTopicName.Reason:
@@ -133,22 +133,22 @@ func sendCode(_ *Request, err error) Code {
 	return c
 }
 
-// silentToGo gives the Go client no answer in place of an error. It ignores the code, and would drop all its queues
+// noAnswerForGoClient gives the Go client no answer in place of an error. It ignores the code, and would drop all its queues
 // or count a failed message as sent back; after a timeout it does neither.
-func silentToGo(r *Request, err error) Code {
+func noAnswerForGoClient(r *Request, err error) Code {
 	if r.fromGo() {
-		return silence
+		return noAnswer
 	}
 	return codeOf(err)
 }
 
-// sendBackCode is silentToGo, but lets the Go client give up a message that retention has removed. If its listener
+// sendBackErrorCode is noAnswerForGoClient, but lets the Go client give up a message that retention has removed. If its listener
 // never succeeded, it would else repeat that message for ever, and commit nothing behind it.
-func sendBackCode(r *Request, err error) Code {
+func sendBackErrorCode(r *Request, err error) Code {
 	if errdefs.ReasonOf(err) == "OFFSET_OUT_OF_RANGE" {
 		return SystemError
 	}
-	return silentToGo(r, err)
+	return noAnswerForGoClient(r, err)
 }
 
 // successWithoutOffset makes clients ask again later. After an error code the Java client 4 would begin at the start

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	// commitPause gathers the commits that come with pulls.
-	commitPause = 200 * time.Millisecond
-	// maxPending bounds the commits that wait for a config sync node. Clients repeat theirs every 5 s.
-	maxPending = 1 << 18
+	// commitInterval gathers the commits that come with pulls.
+	commitInterval = 200 * time.Millisecond
+	// maxPendingCommits bounds the commits that wait for a config sync node. Clients repeat theirs every 5 s.
+	maxPendingCommits = 1 << 18
 	// parallelChecks bounds the positions that one flush has checked at a time.
 	parallelChecks = 16
 )
@@ -32,8 +32,8 @@ const (
 // errUnchecked says that the positions of some commits have to be checked again first.
 var errUnchecked = errors.New("the positions have changed")
 
-// commits takes offsets to the coordinator of a broker group.
-type commits struct {
+// committer takes offsets to the coordinator of a broker group.
+type committer struct {
 	broker   *Broker
 	due      syncx.Wakeup
 	flushing syncx.Lock // held during a flush
@@ -42,38 +42,38 @@ type commits struct {
 	pending map[*cursor]bool
 }
 
-func newCommits(b *Broker) *commits {
-	return &commits{broker: b, due: syncx.NewWakeup(), flushing: syncx.NewLock(), pending: map[*cursor]bool{}}
+func newCommitter(b *Broker) *committer {
+	return &committer{broker: b, due: syncx.NewWakeup(), flushing: syncx.NewLock(), pending: map[*cursor]bool{}}
 }
 
 // add has cursors checked soon, and their last commits made. An unchanged one is made too: a crash may have lost it.
-func (cs *commits) add(cursors ...*cursor) {
+func (cs *committer) add(cursors ...*cursor) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for _, c := range cursors[:min(len(cursors), maxPending-len(cs.pending))] {
+	for _, c := range cursors[:min(len(cursors), maxPendingCommits-len(cs.pending))] {
 		cs.pending[c] = true
 	}
 	cs.due.Send()
 }
 
-func (cs *commits) run(ctx context.Context) {
+func (cs *committer) run(ctx context.Context) {
 	for {
 		select {
 		case <-cs.due:
 		case <-ctx.Done():
 			return
 		}
-		call, cancel := context.WithTimeout(ctx, requestTime)
+		call, cancel := context.WithTimeout(ctx, requestTimeout)
 		if err := cs.flush(call); ctx.Err() == nil {
 			cs.broker.LogFailure("Commit", err)
 		}
 		cancel()
-		backoff.Sleep(ctx, commitPause)
+		backoff.Sleep(ctx, commitInterval)
 	}
 }
 
 // flush returns nil when no commit that was added before is left to be made.
-func (cs *commits) flush(ctx context.Context) error {
+func (cs *committer) flush(ctx context.Context) error {
 	if err := cs.flushing.Acquire(ctx); err != nil {
 		return err
 	}
@@ -90,11 +90,11 @@ func (cs *commits) flush(ctx context.Context) error {
 }
 
 // commit checks cursors and makes their commits. It returns an error only where another try may help.
-func (cs *commits) commit(ctx context.Context, cursors []*cursor, durable bool) error {
+func (cs *committer) commit(ctx context.Context, cursors []*cursor, durable bool) error {
 	for part := range slices.Chunk(cursors, config.MaxCommits) {
 		err := errUnchecked
-		for pause := (backoff.Backoff{Min: time.Millisecond, Max: commitPause}); errors.Is(err, errUnchecked); {
-			if err = cs.check(ctx, part); err == nil {
+		for pause := (backoff.Backoff{Min: time.Millisecond, Max: commitInterval}); errors.Is(err, errUnchecked); {
+			if err = cs.checkPositions(ctx, part); err == nil {
 				err = cs.commitChecked(ctx, part, durable)
 			}
 			if errors.Is(err, errUnchecked) && !pause.Wait(ctx) {
@@ -108,20 +108,20 @@ func (cs *commits) commit(ctx context.Context, cursors []*cursor, durable bool) 
 	return nil
 }
 
-func (cs *commits) check(ctx context.Context, cursors []*cursor) error {
+func (cs *committer) checkPositions(ctx context.Context, cursors []*cursor) error {
 	var checks errgroup.Group
 	checks.SetLimit(parallelChecks)
 	for _, c := range cursors {
 		due := false
-		c.with(func(p *position.Position) { due = p.NeedsCheck() })
+		c.withPosition(func(p *position.Position) { due = p.NeedsCheck() })
 		if !due {
 			continue
 		}
 		checks.Go(func() error {
-			err := c.check(ctx)
-			if err != nil && !passing(ctx, err) { // it must not hold up the others
+			err := c.checkPosition(ctx)
+			if err != nil && !isTransient(ctx, err) { // it must not hold up the others
 				cs.broker.s.logFailure("Commit", c.conn, err)
-				c.with((*position.Position).DropCommit)
+				c.withPosition((*position.Position).DropCommit)
 				return nil
 			}
 			return err
@@ -130,27 +130,27 @@ func (cs *commits) check(ctx context.Context, cursors []*cursor) error {
 	return checks.Wait()
 }
 
-// passing reports whether another try may help.
-func passing(ctx context.Context, err error) bool {
-	return ctx.Err() != nil || outage(err)
+// isTransient reports whether another try may help.
+func isTransient(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || isOutage(err)
 }
 
-// outage reports whether a broker group has no node that can answer just now.
-func outage(err error) bool {
+// isOutage reports whether a broker group has no node that can answer just now.
+func isOutage(err error) bool {
 	return err != nil && (core.Outage(err) || errdefs.ReasonOf(err) == config.ErrNoMaster.Reason)
 }
 
 // pendingCommit is a commit that is to be made.
 type pendingCommit struct {
 	*cursor
-	offset *config.Offset
-	by     *coordinator.Serving
-	lower  bool
+	offset       *config.Offset
+	serving      *coordinator.Serving
+	lowersOffset bool
 }
 
-// pending returns the commit of a cursor, or nil if none is to be made now. needsCheck says that there is a commit
+// pendingCommit returns the commit of a cursor, or nil if none is to be made now. needsCheck says that there is a commit
 // whose position has to be checked first.
-func (c *cursor) pending() (_ *pendingCommit, needsCheck bool) {
+func (c *cursor) pendingCommit() (_ *pendingCommit, needsCheck bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	commit, ok := c.position.Commit()
@@ -164,28 +164,28 @@ func (c *cursor) pending() (_ *pendingCommit, needsCheck bool) {
 	return &pendingCommit{c, offset, c.checkedBy, lower}, false
 }
 
-func (cs *commits) commitChecked(ctx context.Context, cursors []*cursor, durable bool) (failure error) {
+func (cs *committer) commitChecked(ctx context.Context, cursors []*cursor, durable bool) (failure error) {
 	bySession := map[uint64][]*pendingCommit{}
 	for _, c := range cursors {
-		switch p, needsCheck := c.pending(); {
+		switch p, needsCheck := c.pendingCommit(); {
 		case needsCheck:
 			failure = errUnchecked
 		case p == nil:
-		case p.lower: // a check meanwhile would take the new reset epoch for another client's reset
-			err := c.checking.Do(ctx, func() error { return cs.send(ctx, []*pendingCommit{p}, true) })
-			failure = worse(failure, err)
+		case p.lowersOffset: // a check meanwhile would take the new reset epoch for another client's reset
+			err := c.checkLock.Do(ctx, func() error { return cs.send(ctx, []*pendingCommit{p}, true) })
+			failure = worseError(failure, err)
 		default:
-			bySession[p.by.GetSession()] = append(bySession[p.by.GetSession()], p)
+			bySession[p.serving.GetSession()] = append(bySession[p.serving.GetSession()], p)
 		}
 	}
 	for _, all := range bySession {
-		failure = worse(failure, cs.send(ctx, all, durable))
+		failure = worseError(failure, cs.send(ctx, all, durable))
 	}
 	return failure
 }
 
-// worse prefers an outage to positions that only have to be checked again.
-func worse(a, b error) error {
+// worseError prefers an outage to positions that only have to be checked again.
+func worseError(a, b error) error {
 	if b == nil || a != nil && !errors.Is(a, errUnchecked) {
 		return a
 	}
@@ -193,25 +193,25 @@ func worse(a, b error) error {
 }
 
 // send makes commits that one coordinator has checked. One refused offset fails a call, so halves are tried.
-func (cs *commits) send(ctx context.Context, all []*pendingCommit, durable bool) error {
+func (cs *committer) send(ctx context.Context, all []*pendingCommit, durable bool) error {
 	first := all[0]
-	req := &configsyncv1.CommitBatchRequest{Durable: durable, Session: first.by.GetSession(), Lower: first.lower}
+	req := &configsyncv1.CommitBatchRequest{Durable: durable, Session: first.serving.GetSession(), Lower: first.lowersOffset}
 	for _, p := range all {
 		req.Offsets = append(req.Offsets, p.offset)
 	}
 	resp, err := cs.broker.Coordinator.Commit(ctx, req)
 	switch n, reason := len(all), errdefs.ReasonOf(err); {
-	case err == nil && first.lower:
-		first.with(func(p *position.Position) { p.ObserveLoweredOffset(first.offset.GetOffset(), resp.GetResetEpoch()) })
-	case err == nil, passing(ctx, err):
+	case err == nil && first.lowersOffset:
+		first.withPosition(func(p *position.Position) { p.ObserveLoweredOffset(first.offset.GetOffset(), resp.GetResetEpoch()) })
+	case err == nil, isTransient(ctx, err):
 		return err
 	case reason == "COORDINATOR_CHANGED", reason == "OFFSET_WAS_RESET" && n == 1:
 		for _, p := range all {
-			p.with((*position.Position).Invalidate)
+			p.withPosition((*position.Position).Invalidate)
 		}
 		return errUnchecked
 	case n > 1:
-		return worse(cs.send(ctx, all[:n/2], durable), cs.send(ctx, all[n/2:], durable))
+		return worseError(cs.send(ctx, all[:n/2], durable), cs.send(ctx, all[n/2:], durable))
 	default:
 		cs.broker.s.logFailure("Commit", first.conn, err)
 	}
@@ -225,7 +225,7 @@ func (s *Server) saveOffsets(ctx context.Context, c *conn, group string) {
 	defer all.Wait()
 	for _, b := range s.brokers {
 		cursors := slices.DeleteFunc(c.cursorsOf(b, group), func(c *cursor) (idle bool) {
-			c.with(func(p *position.Position) { idle = !p.HasCommit() })
+			c.withPosition(func(p *position.Position) { idle = !p.HasCommit() })
 			return idle
 		})
 		if len(cursors) > 0 {

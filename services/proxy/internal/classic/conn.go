@@ -24,8 +24,8 @@ import (
 const (
 	// IdleTimeout is RocketMQ's; clients call every 30 s.
 	IdleTimeout = 2 * time.Minute
-	// stallTime is how long a frame may take to arrive, and a piece of the answers to leave.
-	stallTime = 30 * time.Second
+	// stallTimeout is how long a frame may take to arrive, and a piece of the answers to leave.
+	stallTimeout = 30 * time.Second
 )
 
 // Sizes, bytes.
@@ -34,12 +34,12 @@ const (
 	connCost    = readBuffer + 8<<10 // with the stack of its reader
 	requestCost = 8 << 10            // the stack of its goroutine
 	fieldCost   = 64                 // besides its text
-	piece       = 256 << 10
+	ioChunkSize = 256 << 10
 	// smallHeader bounds the headers that are parsed with memory of the connection, and for a send without a map.
 	smallHeader = 2 << 10
-	// A connection with pullBacklog of unwritten answers reads no messages, and with maxBacklog no requests.
-	pullBacklog = 1 << 20
-	maxBacklog  = 16 << 20
+	// A connection with maxUnsentForPulls of unwritten answers reads no messages, and with maxUnsent no requests.
+	maxUnsentForPulls = 1 << 20
+	maxUnsent         = 16 << 20
 )
 
 // parallelReads bounds the pulls of a connection that read at the storage at a time.
@@ -47,67 +47,67 @@ const parallelReads = 8
 
 // conn is the connection of a client.
 type conn struct {
-	s       *Server
-	nc      net.Conn
-	socket  *socket // nil unless nc is plain TCP
-	only    *Broker // the broker group of its port; nil: any
-	vip     bool    // see Port
-	local   netip.AddrPort
-	from    netip.AddrPort
-	remote  string       // from as text, or empty
-	parser  frame.Parser // of the reader
-	source  source       // of the reader
-	group   sendGroup    // of the reader
-	lane    uint32       // see node.Put
-	unlocks []*unlocking // of the reader; their requests share the list, so no entry is ever changed
-	backlog backlog
-	peer    *access.Peer
-	reads   chan struct{}
-	closed  chan struct{}
-	close   func()
-	stalled *time.Timer // closes the connection; it runs during a write
+	s          *Server
+	nc         net.Conn
+	socket     *socket // nil unless nc is plain TCP
+	portBroker *Broker // the broker group of its port; nil: any
+	vip        bool    // see Port
+	local      netip.AddrPort
+	from       netip.AddrPort
+	remote     string           // from as text, or empty
+	parser     frame.Parser     // of the reader
+	source     socketReader     // of the reader
+	sendGroup  sendGroup        // of the reader
+	id         uint32           // see node.Put
+	unlocks    []*pendingUnlock // of the reader; their requests share the list, so no entry is ever changed
+	backlog    backlog
+	peer       *access.Peer
+	readSlots  chan struct{}
+	closed     chan struct{}
+	close      func()
+	writeTimer *time.Timer // closes the connection; it runs during a write
 
-	routeDenied, routeUnknown atomic.Int64 // when a route was last denied, and last not known; Unix ns
-	goRoutes                  goRoutes
+	routeDeniedAt, routeUnknownAt atomic.Int64 // when a route was last denied, and last not known; Unix ns
+	goRoutes                      goRouteHistory
 
-	lines turn.Lines // of its sends
+	sendOrder turn.Lines // of its sends
 	// abandonSends ends the sends that the client waits for. The others outlive the connection.
-	awaitedSends, otherSends sharedContexts
-	abandonSends             context.CancelFunc
+	awaitedSends, oneWaySends sharedContexts
+	abandonSends              context.CancelFunc
 
-	presences   map[string]*presence // by consumer group; groups.mu guards it and heartbeatAt
-	heartbeatAt time.Time            // of the last heartbeat
+	memberships map[string]*membership // by consumer group; groups.mu guards it and heartbeatAt
+	heartbeatAt time.Time              // of the last heartbeat
 
-	mu       sync.Mutex // guards the following
-	held     int64      // bytes of the budget
-	waiting  int64      // bytes of the budget of what waits
-	running  int        // requests
-	leaving  leaving
-	routing  routing
-	taken    chunk   // frames that the writer has taken and not written yet
-	before   []chunk // frames that leave before out
-	out      *[]byte // frames that the writer has not taken yet
-	unsent   int     // bytes of those, and of the ones that it has
-	writing  bool
-	progress syncx.Broadcast    // a request has ended, or bytes have left
-	pulls    map[*pull]struct{} // that may wait
-	encoding frame.Encoding
-	opaque   int32                 // of the last request to the client
-	awaited  map[int32]chan parcel // by opaque
-	places
-	producer producer
-	who      access.Caller // of the last request that has said something of the client
+	mu             sync.Mutex // guards the following
+	heldBytes      int64      // bytes of the budget
+	parkedBytes    int64      // bytes of the budget of what waits
+	running        int        // requests
+	draining       drainState
+	routing        routeState
+	currentChunk   chunk   // frames that the writer has taken and not written yet
+	queuedChunks   []chunk // frames that leave before out
+	out            *[]byte // frames that the writer has not taken yet
+	unsent         int     // bytes of those, and of the ones that it has
+	writing        bool
+	progress       syncx.Broadcast    // a request has ended, or bytes have left
+	pulls          map[*pull]struct{} // that may wait
+	encoding       frame.Encoding
+	opaque         int32                       // of the last request to the client
+	pendingAnswers map[int32]chan relayedFrame // by opaque
+	consumeState
+	producer   producer
+	lastCaller access.Caller // of the last request that has said something of the client
 }
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
-		s: s, nc: nc, socket: socketOf(nc), only: s.broker(port.Broker), vip: port.VIP, lane: s.accepted.Add(1),
+		s: s, nc: nc, socket: socketOf(nc), portBroker: s.broker(port.Broker), vip: port.VIP, id: s.accepted.Add(1),
 		local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
-		reads: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
+		readSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())
 	awaited, abandon := context.WithCancel(untraced)
-	c.awaitedSends, c.otherSends = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
+	c.awaitedSends, c.oneWaySends = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
 	c.abandonSends = abandon
 	if c.from.IsValid() {
 		c.remote = c.from.String()
@@ -123,8 +123,8 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 		close(c.closed)
 		_ = nc.Close() // nothing more is owed to the client
 	})
-	c.stalled = time.AfterFunc(stallTime, c.close)
-	c.stalled.Stop()
+	c.writeTimer = time.AfterFunc(stallTimeout, c.close)
+	c.writeTimer.Stop()
 	return c
 }
 
@@ -132,14 +132,14 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 func (c *conn) caller() access.Caller {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.who
+	return c.lastCaller
 }
 
-// speaksForClient records the request's account as the account of the connection's client.
-func (r *Request) speaksForClient() {
+// rememberCaller records the request's account as the account of the connection's client.
+func (r *Request) rememberCaller() {
 	r.conn.mu.Lock()
 	defer r.conn.mu.Unlock()
-	r.conn.who = r.Caller
+	r.conn.lastCaller = r.Caller
 }
 
 func addrOf(a net.Addr) netip.AddrPort {
@@ -147,40 +147,40 @@ func addrOf(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(p.Addr().Unmap().WithZone(""), p.Port())
 }
 
-// take reports whether the connection may hold n more bytes. One connection gets a quarter of the budget, or room for
+// chargeMemory reports whether the connection may hold n more bytes. One connection gets a quarter of the budget, or room for
 // one frame where that is more.
-func (c *conn) take(n int) bool {
+func (c *conn) chargeMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	most := c.s.o.MaxMemory
-	if n > 0 && c.held+int64(n) > max(most/4, 2*int64(c.s.o.MaxBody)) {
+	if n > 0 && c.heldBytes+int64(n) > max(most/4, 2*int64(c.s.o.MaxBody)) {
 		return false
 	}
 	if n > 0 && c.s.memory.Load()+int64(n) > most {
 		c.s.core.Limits.Reach(core.LimitRequests)
 		return false
 	}
-	c.count(n)
+	c.countMemory(n)
 	return true
 }
 
-// count needs the lock.
-func (c *conn) count(n int) {
-	c.held += int64(n)
+// countMemory needs the lock.
+func (c *conn) countMemory(n int) {
+	c.heldBytes += int64(n)
 	c.s.memory.Add(int64(n))
 }
 
 // run reads requests until the connection ends, and then forgets the client.
 func (c *conn) run() {
 	c.s.memory.Add(connCost)
-	c.source = source{conn: c, watchdog: time.AfterFunc(IdleTimeout, c.close)}
+	c.source = socketReader{conn: c, watchdog: time.AfterFunc(IdleTimeout, c.close)}
 	in := bufio.NewReaderSize(&c.source, readBuffer)
 	var err error
 	for err == nil {
-		c.source.inFrame, c.source.hurried = false, false
+		c.source.inFrame, c.source.frameTimerSet = false, false
 		if err = c.awaitFrame(in); err == nil {
 			c.source.inFrame = true
-			err = c.next(in)
+			err = c.serveFrame(in)
 		}
 	}
 	c.startSends()
@@ -189,9 +189,9 @@ func (c *conn) run() {
 		c.s.logFailure("Frame", c, err)
 	}
 	c.close()
-	c.wake()
-	c.reportEnd()
-	c.s.forget(c)
+	c.wakePulls()
+	c.reportFinalProgress()
+	c.s.forgetClient(c)
 	// The Java client closes its connection when its time for a send is over. That send must not wait for a master.
 	if slices.ContainsFunc(c.s.brokers, func(b *Broker) bool { return !b.Up() }) {
 		c.abandonSends()
@@ -202,47 +202,47 @@ func (c *conn) run() {
 	c.s.clients.remove(c)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.s.memory.Add(-connCost - c.held)
-	c.s.core.Waiting.Give(c.waiting)
+	c.s.memory.Add(-connCost - c.heldBytes)
+	c.s.core.Waiting.Give(c.parkedBytes)
 }
 
-// next reads a frame and starts the work on it.
-func (c *conn) next(in *bufio.Reader) error {
+// serveFrame reads a frame and starts the work on it.
+func (c *conn) serveFrame(in *bufio.Reader) error {
 	r := &Request{conn: c}
-	cost, err := c.read(in, r)
+	cost, err := c.readFrame(in, r)
 	if err != nil {
-		r.lane.leave()
+		r.reservation.release()
 		return err
 	}
 	header := r.Command
 	if header.Response() {
-		c.answered(parcel{header, r.Body})
-		c.take(-cost)
+		c.deliverAnswer(relayedFrame{header, r.Body})
+		c.chargeMemory(-cost)
 		return nil
 	}
-	k := c.s.kindOf(header.Code)
+	k := c.s.requestType(header.Code)
 	c.mu.Lock()
-	if c.unsent >= maxBacklog {
+	if c.unsent >= maxUnsent {
 		c.mu.Unlock()
 		c.source.beforeWait()
-		if !c.await(c.closed, func() bool { return c.unsent < maxBacklog }) {
-			r.lane.leave()
+		if !c.await(c.closed, func() bool { return c.unsent < maxUnsent }) {
+			r.reservation.release()
 			return net.ErrClosed
 		}
 		c.mu.Lock()
 	}
 	c.encoding = header.Encoding
 	c.running++
-	c.routing.noteRequest(r)
+	c.routing.observeRequest(r)
 	admitted := c.admit(k, r)
 	c.mu.Unlock()
 	if !admitted {
-		r.lane.leave()
-		c.finish(cost, nil)
+		r.reservation.release()
+		c.finishRequest(cost, nil)
 		return nil
 	}
-	if r.sends() {
-		c.takeSend(k, r, cost)
+	if r.isSend() {
+		c.beginSend(k, r, cost)
 		return nil
 	}
 	if isPull(r.Code) && r.refused == nil {
@@ -252,46 +252,46 @@ func (c *conn) next(in *bufio.Reader) error {
 	if r.Code == lockQueues || r.Code == unlockQueues {
 		c.orderLocks(r)
 	}
-	r.byTool = r.commitsForTool()
-	if k.inOrder && !r.byTool || !k.IsSupported() || r.refused != nil {
-		if c.work(k, r, cost) {
+	r.toolCommit = r.isToolCommit()
+	if k.inOrder && !r.toolCommit || !k.IsSupported() || r.refused != nil {
+		if c.serveRequest(k, r, cost) {
 			go c.writeSoon(r.refused != nil)
 		}
 		return nil
 	}
 	c.s.workers.run(func() {
-		if c.work(k, r, cost) {
-			c.gather()
+		if c.serveRequest(k, r, cost) {
+			c.yieldForAnswers()
 			c.write()
 		}
 	})
 	return nil
 }
 
-// work carries a request out, and reports whether the caller must see that write runs.
-func (c *conn) work(k *RequestType, r *Request, cost int) (mustWrite bool) {
+// serveRequest carries a request out, and reports whether the caller must see that write runs.
+func (c *conn) serveRequest(k *RequestType, r *Request, cost int) (mustWrite bool) {
 	a := c.s.handle(k, r)
 	if a.parked {
 		c.park(r.pull, cost)
 		return false
 	}
-	defer c.finish(cost, r)
+	defer c.finishRequest(cost, r)
 	defer r.release()
-	r.turn.End()
+	r.ticket.End()
 	return c.answer(r, a)
 }
 
 // release gives back what a request has held beside its frame.
 func (r *Request) release() {
 	r.locks.end()
-	release(r.buffer)
-	if r.decoded > 0 {
-		r.conn.take(-r.decoded)
+	releaseBuffer(r.buffer)
+	if r.reservedBytes > 0 {
+		r.conn.chargeMemory(-r.reservedBytes)
 	}
 	if r.pull != nil {
 		r.pull.release()
 	}
-	r.lane.leave()
+	r.reservation.release()
 }
 
 // spawn runs work of the connection that has taken memory, as it does a request. Only a request calls it.
@@ -301,19 +301,19 @@ func (c *conn) spawn(cost int, work func()) {
 	c.running++
 	go func() {
 		work()
-		c.finish(cost, nil)
+		c.finishRequest(cost, nil)
 	}()
 }
 
-// finish ends the work on r, or for nil work that no client waits for.
-func (c *conn) finish(cost int, r *Request) {
+// finishRequest ends the work on r, or for nil work that no client waits for.
+func (c *conn) finishRequest(cost int, r *Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r != nil && !r.OneWay() {
-		c.leaving.owed--
-		c.mayEnd(r)
+		c.draining.unanswered--
+		c.endIfBetweenSends(r)
 	}
-	c.count(-cost)
+	c.countMemory(-cost)
 	c.running--
 	c.progress.Fire()
 }
@@ -336,4 +336,4 @@ func (c *conn) await(end <-chan struct{}, done func() bool) bool {
 	}
 }
 
-var errGone = errors.Join(errQuiet, net.ErrClosed)
+var errConnClosed = errors.Join(errNotLogged, net.ErrClosed)

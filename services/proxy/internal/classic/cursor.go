@@ -23,9 +23,9 @@ import (
 const (
 	cursorCost = 768 // bytes
 	lookupCost = 256
-	// noticeDelay lets a pull bring an order to move to its client first: after request 220, clients stop all their
+	// resetNoticeDelay lets a pull bring an order to move to its client first: after request 220, clients stop all their
 	// queues for 10 s.
-	noticeDelay = time.Second
+	resetNoticeDelay = time.Second
 )
 
 type groupQueue struct {
@@ -37,30 +37,30 @@ type groupQueue struct {
 // cursor is the position of a connection in a queue.
 type cursor struct {
 	groupQueue
-	conn      *conn
-	end       *end // of its queue; nil until findEnd
-	endFound  sync.Once
-	notifying atomic.Bool
-	unpacks   atomic.Bool  // its last read had bodies to unpack
-	pulls     atomic.Int32 // that have not been answered yet
-	checking  syncx.Lock   // held during a check, and while a commit lowers the offset
+	conn         *conn
+	end          *queueEnd // of its queue; nil until findQueueEnd
+	endFound     sync.Once
+	rebalanceDue atomic.Bool
+	hadGzip      atomic.Bool  // its last read had bodies to unpack
+	pulls        atomic.Int32 // that have not been answered yet
+	checkLock    syncx.Lock   // held during a check, and while a commit lowers the offset
 
 	mu        sync.Mutex // guards the following fields; no other lock is taken under it
 	position  position.Position
 	checkedBy *coordinator.Serving // the coordinator of the last check; nil: there was none
 	permit    route.ReadPermit
-	kept      keptStanding
+	cached    cachedMemberState
 	pulledAt  time.Time // of the last pull
 	fromCPP   bool      // the client is the C++ library, which reads notices in a format of its own
 }
 
-// places is what a connection knows of its client's queues. The connection's lock guards it.
-type places struct {
+// consumeState is what a connection knows of its client's queues. The connection's lock guards it.
+type consumeState struct {
 	cursors map[groupQueue]*cursor
 	lookups map[groupQueue]position.Lookup // the keys have no group
-	// copyEnds has the end in the log of the last retry that no slave had. The keys have no queue.
-	copyEnds  map[groupQueue]int64
-	noticeDue bool
+	// retryLogEnds has the end in the log of the last retry that no slave had. The keys have no queue.
+	retryLogEnds map[groupQueue]int64
+	noticeDue    bool
 }
 
 func (c *conn) cursor(q groupQueue) (*cursor, error) {
@@ -68,8 +68,8 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 		return found, nil
 	}
 	// A pull that has messages is not refused for those that wait, as long as sends keep half of their memory.
-	waiting := c.takeWaiting(cursorCost)
-	if !waiting && (c.s.memory.Load() > c.s.o.MaxMemory/2 || !c.take(cursorCost)) {
+	waiting := c.chargeParkedMemory(cursorCost)
+	if !waiting && (c.s.memory.Load() > c.s.o.MaxMemory/2 || !c.chargeMemory(cursorCost)) {
 		c.s.core.Limits.Reach(core.LimitWaiting)
 		return nil, errBusy
 	}
@@ -80,12 +80,12 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	}
 	switch {
 	case c.cursors[q] == nil:
-		c.cursors[q] = &cursor{groupQueue: q, conn: c, checking: syncx.NewLock(), position: position.New()}
+		c.cursors[q] = &cursor{groupQueue: q, conn: c, checkLock: syncx.NewLock(), position: position.New()}
 	case waiting:
-		c.waiting -= cursorCost
+		c.parkedBytes -= cursorCost
 		c.s.core.Waiting.Give(cursorCost)
 	default:
-		c.count(-cursorCost)
+		c.countMemory(-cursorCost)
 	}
 	return c.cursors[q], nil
 }
@@ -109,23 +109,23 @@ func (c *conn) cursorsOf(b *Broker, group string) (all []*cursor) {
 	return all
 }
 
-// findEnd is called only for a pull that the tables have allowed. A commit may name any queue, and an end is kept for
+// findQueueEnd is called only for a pull that the tables have allowed. A commit may name any queue, and an end is kept for
 // as long as the proxy runs.
-func (c *cursor) findEnd() {
+func (c *cursor) findQueueEnd() {
 	c.endFound.Do(func() { c.end = c.broker.ends.find(c.queue) })
 }
 
-// with calls f under the cursor's lock.
-func (c *cursor) with(f func(*position.Position)) {
+// withPosition calls f under the cursor's lock.
+func (c *cursor) withPosition(f func(*position.Position)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f(&c.position)
 }
 
-// noteLookup changes what a connection has looked up in a queue. Without memory for that, the client is checked as if
+// recordLookup changes what a connection has looked up in a queue. Without memory for that, the client is checked as if
 // it had looked nothing up.
-func (c *conn) noteLookup(b *Broker, q queue, change func(*position.Lookup)) {
-	if !c.take(lookupCost) {
+func (c *conn) recordLookup(b *Broker, q queue, change func(*position.Lookup)) {
+	if !c.chargeMemory(lookupCost) {
 		return
 	}
 	c.mu.Lock()
@@ -133,7 +133,7 @@ func (c *conn) noteLookup(b *Broker, q queue, change func(*position.Lookup)) {
 	key := groupQueue{broker: b, queue: q}
 	lookup, known := c.lookups[key]
 	if known {
-		c.count(-lookupCost)
+		c.countMemory(-lookupCost)
 	}
 	if c.lookups == nil {
 		c.lookups = map[groupQueue]position.Lookup{}
@@ -152,20 +152,20 @@ func (c *conn) takeLookup(b *Broker, q queue, offset int64) position.Lookup {
 		c.lookups[key] = rest
 	} else if known {
 		delete(c.lookups, key)
-		c.count(-lookupCost)
+		c.countMemory(-lookupCost)
 	}
 	return lookup
 }
 
-// sender is what a request and the heartbeat show of a client.
-type sender struct {
+// consumerInfo is what a request and the heartbeat show of a client.
+type consumerInfo struct {
 	position.Client
 	cpp bool
 }
 
-// sender describes the client of a request. guess is its kind as far as the request alone shows it.
-func (r *Request) sender(st standing, guess position.Kind) sender {
-	from := sender{Client: position.Client{Kind: guess, Newcomer: st.newcomer}, cpp: r.Language == frame.CPP}
+// consumerInfo describes the client of a request. guess is its kind as far as the request alone shows it.
+func (r *Request) consumerInfo(st memberState, guess position.Kind) consumerInfo {
+	from := consumerInfo{Client: position.Client{Kind: guess, Newcomer: st.newcomer}, cpp: r.Language == frame.CPP}
 	switch m := st.member; {
 	case m == nil:
 		return from
@@ -177,12 +177,12 @@ func (r *Request) sender(st standing, guess position.Kind) sender {
 	if st.member.GetBroadcasting() {
 		from.Broadcaster = st.member.GetClientId()
 	}
-	from.OnlyMember = st.alone
+	from.OnlyMember = st.onlyMember
 	return from
 }
 
-// notePull notes a pull, and the commit in it unless that is negative.
-func (c *cursor) notePull(from sender, offset, commit int64) {
+// observePull notes a pull, and the commit in it unless that is negative.
+func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
 	var lookup position.Lookup
 	now := time.Now()
 	c.mu.Lock()
@@ -203,8 +203,8 @@ func (c *cursor) notePull(from sender, offset, commit int64) {
 	}
 }
 
-// noteCommit notes a request 15 of a consumer.
-func (c *cursor) noteCommit(from sender, offset int64) {
+// observeCommit notes a request 15 of a consumer.
+func (c *cursor) observeCommit(from consumerInfo, offset int64) {
 	now := time.Now()
 	c.mu.Lock()
 	c.fromCPP = from.cpp
@@ -215,66 +215,66 @@ func (c *cursor) noteCommit(from sender, offset int64) {
 		c.broker.commits.add(c)
 	}
 	if needsNotice {
-		c.conn.noticeMoves()
+		c.conn.scheduleResetNotices()
 	}
 }
 
-// check returns nil when the coordinator has judged the position as it is.
-func (c *cursor) check(ctx context.Context) error {
-	return c.checking.Do(ctx, func() error {
+// checkPosition returns nil when the coordinator has judged the position as it is.
+func (c *cursor) checkPosition(ctx context.Context) error {
+	return c.checkLock.Do(ctx, func() error {
 		for {
 			c.mu.Lock()
 			due := c.position.NeedsCheck()
-			claim, ticket := c.position.Report()
+			report, checkID := c.position.Report()
 			c.mu.Unlock()
 			if !due {
 				return nil
 			}
-			if err := c.ask(ctx, claim, ticket); err != nil {
+			if err := c.askCoordinator(ctx, report, checkID); err != nil {
 				return err
 			}
 		}
 	})
 }
 
-// ask has the coordinator judge a claim, and gives its answer to the position.
-func (c *cursor) ask(ctx context.Context, claim position.Report, ticket position.CheckID) error {
-	if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && claim.Broadcaster == "" {
+// askCoordinator has the coordinator judge a claim, and gives its answer to the position.
+func (c *cursor) askCoordinator(ctx context.Context, report position.Report, checkID position.CheckID) error {
+	if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && report.Broadcaster == "" {
 		s.logFailure("MarkHistory", c.conn, s.core.MarkHistory(ctx, c.broker.Broker, c.topic, c.group))
 	}
-	claim.RetryLogEnd, claim.Conn = c.conn.copyEnd(c.broker, c.group), c.visit(claim)
-	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, claim.Proto())
+	report.RetryLogEnd, report.Conn = c.conn.retryLogEnd(c.broker, c.group), c.describeConn(report)
+	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, report.Proto())
 	if err != nil {
 		return err
 	}
 	answer := position.AnswerFromProto(at)
-	if c.followTrail(ctx, answer, ticket) {
+	if c.adoptHandoff(ctx, answer, checkID) {
 		return nil
 	}
-	c.with(func(p *position.Position) {
-		if p.ApplyAnswer(answer, ticket) {
-			c.checkedBy = c.broker.servingOf(at)
+	c.withPosition(func(p *position.Position) {
+		if p.ApplyAnswer(answer, checkID) {
+			c.checkedBy = c.broker.coordinatorOf(at)
 		}
 	})
 	if answer.Verdict == position.Move || answer.FromRelease3 { // for release 3, the position may have found a move
-		c.conn.noticeMoves()
-		c.conn.wake()
+		c.conn.scheduleResetNotices()
+		c.conn.wakePulls()
 	}
 	return nil
 }
 
-// servingOf returns the coordinator that has answered; one of release 3 says that only in its stream.
-func (b *Broker) servingOf(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
+// coordinatorOf returns the coordinator that has answered; one of release 3 says that only in its stream.
+func (b *Broker) coordinatorOf(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
 	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.serving.Load().GetEpoch()})
 }
 
-// doubtAll has the positions of a connection checked again: at once where the client is working on the queue, else when
+// invalidatePositions has the positions of a connection checked again: at once where the client is working on the queue, else when
 // it comes back to it. The arguments are as for cursorsOf.
-func (c *conn) doubtAll(b *Broker, group string) {
+func (c *conn) invalidatePositions(b *Broker, group string) {
 	now := time.Now()
 	for _, cursor := range c.cursorsOf(b, group) {
 		urgent := false
-		cursor.with(func(p *position.Position) {
+		cursor.withPosition(func(p *position.Position) {
 			p.Invalidate()
 			urgent = p.MayHoldQueue(now)
 		})
@@ -282,46 +282,46 @@ func (c *conn) doubtAll(b *Broker, group string) {
 			b.commits.add(cursor)
 		}
 	}
-	c.wake()
+	c.wakePulls()
 }
 
-func (c *conn) copyEnd(b *Broker, group string) int64 {
+func (c *conn) retryLogEnd(b *Broker, group string) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.copyEnds[groupQueue{broker: b, group: group}]
+	return c.retryLogEnds[groupQueue{broker: b, group: group}]
 }
 
-// noteCopy notes the end of a retry that no slave is known to have.
-func (c *conn) noteCopy(b *Broker, group string, end int64) {
+// recordRetryLogEnd notes the end of a retry that no slave is known to have.
+func (c *conn) recordRetryLogEnd(b *Broker, group string, end int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.copyEnds == nil {
-		c.copyEnds = map[groupQueue]int64{}
+	if c.retryLogEnds == nil {
+		c.retryLogEnds = map[groupQueue]int64{}
 	}
 	key := groupQueue{broker: b, group: group}
-	if c.copyEnds[key] == 0 {
-		c.count(lookupCost)
+	if c.retryLogEnds[key] == 0 {
+		c.countMemory(lookupCost)
 	}
-	c.copyEnds[key] = max(c.copyEnds[key], end)
+	c.retryLogEnds[key] = max(c.retryLogEnds[key], end)
 }
 
-// noticeMoves soon tells the client of the moves that no pull has brought it.
-func (c *conn) noticeMoves() {
+// scheduleResetNotices soon tells the client of the moves that no pull has brought it.
+func (c *conn) scheduleResetNotices() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.noticeDue {
 		c.noticeDue = true
-		time.AfterFunc(noticeDelay, c.sendNotices)
+		time.AfterFunc(resetNoticeDelay, c.sendResetNotices)
 	}
 }
 
-// movedQueue is a queue with its new offset, as the C++ client reads it.
-type movedQueue struct {
+// resetQueue is a queue with its new offset, as the C++ client reads it.
+type resetQueue struct {
 	MessageQueue
 	Offset int64 `json:"offset"`
 }
 
-func (c *conn) sendNotices() {
+func (c *conn) sendResetNotices() {
 	c.mu.Lock()
 	c.noticeDue = false
 	c.mu.Unlock()
@@ -329,13 +329,13 @@ func (c *conn) sendNotices() {
 		group, topic string
 		cpp          bool
 	}
-	due := c.cursorsToNotice()
-	now, all := time.Now(), map[subject][]movedQueue{}
+	due := c.cursorsNeedingNotice()
+	now, all := time.Now(), map[subject][]resetQueue{}
 	for _, cursor := range due {
-		cursor.with(func(p *position.Position) {
+		cursor.withPosition(func(p *position.Position) {
 			if p.NeedsResetNotice(now) {
 				of := subject{cursor.group, cursor.topic, cursor.fromCPP}
-				all[of] = append(all[of], movedQueue{cursor.messageQueue(), p.DeliverCorrection(now)})
+				all[of] = append(all[of], resetQueue{cursor.messageQueue(), p.DeliverCorrection(now)})
 			}
 		})
 	}
@@ -349,6 +349,6 @@ func (c *conn) sendNotices() {
 			body, _ = json.Marshal(object{"offsetTable": queues}) // strings and numbers
 		}
 		fields := map[string]string{"group": of.group, "topic": of.topic, "timestamp": "0", "isForce": "true"}
-		c.push(resetClient, fields, body, nil)
+		c.pushRequest(resetClient, fields, body, nil)
 	}
 }

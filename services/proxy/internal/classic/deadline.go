@@ -10,94 +10,96 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-// sendTimes keeps the work on a send within the time of its client. All tries of a Java client's send share that
+// sendDeadlines keeps the work on a send within the time of its client. All tries of a Java client's send share that
 // time, and only the message's id shows that a request is a further try, which may come on another connection.
-type sendTimes struct {
+type sendDeadlines struct {
 	timeout time.Duration // the clients' sendMsgTimeout
 
-	mu     sync.Mutex
-	failed map[string]time.Time // by id: when the first try came; kept until the client's time is over
-	count  atomic.Int64         // len(failed)
+	mu         sync.Mutex
+	firstTries map[string]time.Time // by id: when the first try came; kept until the client's time is over
+	count      atomic.Int64         // len(failed)
 }
 
 // deadline returns when a try that has come now must be answered, and when the first try of its message came.
-func (s *sendTimes) deadline(r *Request, now time.Time) (deadline, first time.Time) {
+func (s *sendDeadlines) deadline(r *Request, now time.Time) (deadline, first time.Time) {
 	first = now
 	if s.count.Load() > 0 {
 		s.mu.Lock()
-		if at, ok := s.failed[r.sharedID()]; ok && now.Sub(at) < s.timeout {
+		if at, ok := s.firstTries[r.javaMessageID()]; ok && now.Sub(at) < s.timeout {
 			first = at
 		}
 		s.mu.Unlock()
 	}
 	// The first try leaves a little for another broker group. Each later one leaves half of the rest for its answer.
 	left := first.Add(s.timeout).Sub(now)
-	return now.Add(max(left-s.reserve(), left/2)), first
+	return now.Add(max(left-s.margin(), left/2)), first
 }
 
-func (s *sendTimes) reserve() time.Duration { return min(s.timeout/6, 500*time.Millisecond) }
+func (s *sendDeadlines) margin() time.Duration { return min(s.timeout/6, 500*time.Millisecond) }
 
-// fail notes a try that was not answered with success. One that took no time to speak of leaves the next all of it, so
+// recordFailure notes a try that was not answered with success. One that took no time to speak of leaves the next all of it, so
 // no more ids are kept than requests have waited.
-func (s *sendTimes) fail(r *Request, first time.Time) {
-	id, took := r.sharedID(), time.Since(first)
-	if id == "" || took < s.reserve()/4 {
+func (s *sendDeadlines) recordFailure(r *Request, first time.Time) {
+	id, took := r.javaMessageID(), time.Since(first)
+	if id == "" || took < s.margin()/4 {
 		return
 	}
 	id = strings.Clone(id) // not the whole header
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failed[id].Equal(first) {
+	if s.firstTries[id].Equal(first) {
 		return
 	}
-	if s.failed == nil {
-		s.failed = map[string]time.Time{}
+	if s.firstTries == nil {
+		s.firstTries = map[string]time.Time{}
 	}
-	s.failed[id] = first
-	s.count.Store(int64(len(s.failed)))
+	s.firstTries[id] = first
+	s.count.Store(int64(len(s.firstTries)))
 	time.AfterFunc(s.timeout-took, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.failed[id].Equal(first) {
-			delete(s.failed, id)
-			s.count.Store(int64(len(s.failed)))
+		if s.firstTries[id].Equal(first) {
+			delete(s.firstTries, id)
+			s.count.Store(int64(len(s.firstTries)))
 		}
 	})
 }
 
-// sharedID returns the id of a send whose tries share their time, else "". Other clients give each try its own.
-func (r *Request) sharedID() string {
-	if id := r.uniqueKey(); r.Language == frame.Java && len(id) <= maxID {
+// javaMessageID returns the id of a send whose tries share their time, else "". Other clients give each try its own.
+func (r *Request) javaMessageID() string {
+	if id := r.uniqueKey(); r.Language == frame.Java && len(id) <= maxIDLength {
 		return id
 	}
 	return ""
 }
 
-// boundedFor returns the context of a request that is no send.
-func (s *Server) boundedFor(r *Request) (context.Context, context.CancelFunc) {
+// contextFor returns the context of a request that is no send.
+func (s *Server) contextFor(r *Request) (context.Context, context.CancelFunc) {
 	if r.Code == pullMessage || r.Code == litePull {
-		return s.boundedPull(), func() {}
+		return s.pullContext(), func() {}
 	}
-	return bounded()
+	return requestContext()
 }
 
-// boundedSend returns the context of a send. One that its client waits for has the client's time.
-func (s *Server) boundedSend(r *Request) context.Context {
+// sendContext returns the context of a send. One that its client waits for has the client's time.
+func (s *Server) sendContext(r *Request) context.Context {
 	now := r.began
 	if r.OneWay() {
-		return r.conn.otherSends.within(now, max(requestTime, s.sendTimes.timeout-s.sendTimes.reserve()))
+		return r.conn.oneWaySends.withTimeout(now, max(requestTimeout, s.sendDeadlines.timeout-s.sendDeadlines.margin()))
 	}
 	contexts := &r.conn.awaitedSends
 	if r.mayBeOneWay() { // its client may close the connection at once
-		contexts = &r.conn.otherSends
+		contexts = &r.conn.oneWaySends
 	}
 	var deadline time.Time
-	deadline, r.firstTry = s.sendTimes.deadline(r, now)
-	return contexts.within(now, deadline.Sub(now))
+	deadline, r.firstTry = s.sendDeadlines.deadline(r, now)
+	return contexts.withTimeout(now, deadline.Sub(now))
 }
 
-// boundedPull is bounded for a step of a pull, which is too short to pay for a timer of its own.
-func (s *Server) boundedPull() context.Context { return s.pullTimes.within(time.Now(), requestTime) }
+// pullContext is bounded for a step of a pull, which is too short to pay for a timer of its own.
+func (s *Server) pullContext() context.Context {
+	return s.pullContexts.withTimeout(time.Now(), requestTimeout)
+}
 
 // sharedContexts lets the requests that come at about the same time share a context, and so a timer.
 type sharedContexts struct {
@@ -111,8 +113,8 @@ type sharedContext struct {
 	deadline time.Time
 }
 
-// within returns a context that ends after limit, or up to a 64th of it earlier.
-func (s *sharedContexts) within(now time.Time, limit time.Duration) context.Context {
+// withTimeout returns a context that ends after limit, or up to a 64th of it earlier.
+func (s *sharedContexts) withTimeout(now time.Time, limit time.Duration) context.Context {
 	deadline := now.Add(limit)
 	if last := s.last.Load(); last != nil && !last.deadline.After(deadline) && deadline.Sub(last.deadline) < limit/64 {
 		return last.ctx

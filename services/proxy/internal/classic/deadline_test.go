@@ -14,13 +14,13 @@ func TestSendsOfAMomentShareAContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 640 * time.Millisecond
 		contexts := &sharedContexts{parent: t.Context()}
-		first := contexts.within(time.Now(), limit)
+		first := contexts.withTimeout(time.Now(), limit)
 		pass(9 * time.Millisecond)
-		if contexts.within(time.Now(), limit) != first {
+		if contexts.withTimeout(time.Now(), limit) != first {
 			t.Error("a send of the same moment has a context of its own")
 		}
 		for _, own := range []time.Duration{limit + 2*time.Millisecond, limit / 2} {
-			if deadline, _ := contexts.within(time.Now(), own).Deadline(); time.Until(deadline) != own {
+			if deadline, _ := contexts.withTimeout(time.Now(), own).Deadline(); time.Until(deadline) != own {
 				t.Errorf("a send of %v gets %v", own, time.Until(deadline))
 			}
 		}
@@ -29,7 +29,7 @@ func TestSendsOfAMomentShareAContext(t *testing.T) {
 
 func TestAllTriesOfASendAreAnsweredWithinItsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		times, began := &sendTimes{timeout: 3 * time.Second}, time.Now()
+		times, began := &sendDeadlines{timeout: 3 * time.Second}, time.Now()
 		r := &Request{Command: &frame.Command{Code: sendWithShortNames, Fields: map[string]string{"i": "UNIQ_KEY\x01id"}}}
 		for try := range 3 {
 			deadline, first := times.deadline(r, time.Now())
@@ -37,11 +37,11 @@ func TestAllTriesOfASendAreAnsweredWithinItsTime(t *testing.T) {
 				t.Errorf("try %d ends after %v", try, deadline.Sub(began))
 			}
 			pass(time.Until(deadline))
-			times.fail(r, first)
+			times.recordFailure(r, first)
 		}
 		pass(time.Second)
-		if deadline, _ := times.deadline(r, time.Now()); time.Until(deadline) != 2500*time.Millisecond || len(times.failed) > 0 {
-			t.Errorf("a later send of the message gets %v, and %d are kept", time.Until(deadline), len(times.failed))
+		if deadline, _ := times.deadline(r, time.Now()); time.Until(deadline) != 2500*time.Millisecond || len(times.firstTries) > 0 {
+			t.Errorf("a later send of the message gets %v, and %d are kept", time.Until(deadline), len(times.firstTries))
 		}
 	})
 }

@@ -17,22 +17,22 @@ import (
 // present connection that it leaves a group. This file keeps the old connections from speaking for it.
 
 const (
-	// silenceTime is RocketMQ's: a member without a heartbeat for so long has left. silenceStep is how often that is
+	// memberTimeout is RocketMQ's: a member without a heartbeat for so long has left. memberCheckInterval is how often that is
 	// checked.
-	silenceTime, silenceStep = 2 * time.Minute, 5 * time.Second
-	// departureTime bounds the wait for a coordinator that is to pass a departure on.
-	departureTime = 500 * time.Millisecond
+	memberTimeout, memberCheckInterval = 2 * time.Minute, 5 * time.Second
+	// departureTimeout bounds the wait for a coordinator that is to pass a departure on.
+	departureTimeout = 500 * time.Millisecond
 )
 
 // announceDeparture tells the coordinators and the other proxies that a client has left a group. If that fails, a
-// member still ends after silenceTime.
-func (s *Server) announceDeparture(note *configsyncv1.ClientNote) {
-	s.useCoordinators()
-	ctx, cancel := context.WithTimeout(context.Background(), departureTime)
+// member still ends after memberTimeout.
+func (s *Server) announceDeparture(relayed *configsyncv1.ClientNote) {
+	s.connectCoordinators()
+	ctx, cancel := context.WithTimeout(context.Background(), departureTimeout)
 	defer cancel()
 	route.DoAll(s.brokers, func(b *Broker) error {
 		select {
-		case b.notes <- note:
+		case b.toOtherProxies <- relayed:
 		case <-s.stopping:
 		case <-ctx.Done():
 		}
@@ -40,66 +40,66 @@ func (s *Server) announceDeparture(note *configsyncv1.ClientNote) {
 	})
 }
 
-// depart calls announceDeparture without delaying the answer to a request.
-func (c *conn) depart(note *configsyncv1.ClientNote) {
-	if id := note.GetClientId(); CheckClientID(id) == nil && utf8.ValidString(id) && c.take(requestCost) {
-		c.spawn(requestCost, func() { c.s.announceDeparture(note) })
+// announceDepartureAsync calls announceDeparture without delaying the answer to a request.
+func (c *conn) announceDepartureAsync(relayed *configsyncv1.ClientNote) {
+	if id := relayed.GetClientId(); CheckClientID(id) == nil && utf8.ValidString(id) && c.chargeMemory(requestCost) {
+		c.spawn(requestCost, func() { c.s.announceDeparture(relayed) })
 	}
 }
 
-// leaveEverywhere ends a client's membership at the other proxies, if the caller may be a member of the group.
-func (r *Request) leaveEverywhere(id, group string) {
+// leaveAtOtherProxies ends a client's membership at the other proxies, if the caller may be a member of the group.
+func (r *Request) leaveAtOtherProxies(id, group string) {
 	if core.CheckGroup(group) == nil && r.Caller.May(rights.Sub, rights.Group(group)) {
-		r.conn.depart(&configsyncv1.ClientNote{ClientId: id, LeftGroup: group})
+		r.conn.announceDepartureAsync(&configsyncv1.ClientNote{ClientId: id, LeftGroup: group})
 	}
 }
 
-// takeDeparture carries out the announcement of another proxy.
-func (s *Server) takeDeparture(note *configsyncv1.ClientNote) {
-	if group := note.GetLeftGroup(); group != "" {
-		s.groups.suspend(group, note.GetClientId())
+// applyDeparture carries out the announcement of another proxy.
+func (s *Server) applyDeparture(relayed *configsyncv1.ClientNote) {
+	if group := relayed.GetLeftGroup(); group != "" {
+		s.groups.suspendMember(group, relayed.GetClientId())
 	}
-	if group := note.GetLeftProducerGroup(); group != "" { // the client would ignore checks, and they would count
-		for _, c := range s.clients.ofOwnID(note.GetClientId()) {
-			s.leaveProducers(c, group)
+	if group := relayed.GetLeftProducerGroup(); group != "" { // the client would ignore checks, and they would count
+		for _, c := range s.clients.connsByReplyID(relayed.GetClientId()) {
+			s.leaveProducerGroup(c, group)
 		}
 	}
 }
 
-func (s *Server) leaveProducers(c *conn, group string) {
-	s.changeProducers(c, func(groups []string) []string {
+func (s *Server) leaveProducerGroup(c *conn, group string) {
+	s.changeProducerGroups(c, func(groups []string) []string {
 		return slices.DeleteFunc(groups, func(g string) bool { return g == group })
 	})
 }
 
-// suspend stops reporting a client id as a member of a group. Another process with that id is notified of the change,
+// suspendMember stops reporting a client id as a member of a group. Another process with that id is notified of the change,
 // and its request for the list makes it a member again.
-func (gs *groups) suspend(name, id string) {
+func (gs *groups) suspendMember(name, id string) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	if g := gs.all[name]; g != nil {
-		for _, p := range g.presences {
+		for _, p := range g.memberships {
 			if p.member != nil && p.member.GetClientId() == id {
 				p.suspended = true
-				p.dropKept()
-				gs.touch(name)
+				p.dropCachedState()
+				gs.markDirty(name)
 			}
 		}
 	}
 }
 
-// noteUse notes that the client of a presence acts as a member. It needs the lock.
-func (gs *groups) noteUse(p *presence, now time.Time) {
+// recordActivity notes that the client of a presence acts as a member. It needs the lock.
+func (gs *groups) recordActivity(p *membership, now time.Time) {
 	if p.suspended {
-		gs.touch(p.name)
+		gs.markDirty(p.name)
 	}
-	p.usedAt, p.suspended = now, false
+	p.activeAt, p.suspended = now, false
 }
 
-// watchSilence suspends the members that do not use their connections any more, until ctx ends.
-func (gs *groups) watchSilence(ctx context.Context) {
+// watchSilentMembers suspends the members that do not use their connections any more, until ctx ends.
+func (gs *groups) watchSilentMembers(ctx context.Context) {
 	for ctx.Err() == nil {
-		backoff.Sleep(ctx, silenceStep)
+		backoff.Sleep(ctx, memberCheckInterval)
 		gs.suspendSilent(time.Now())
 	}
 }
@@ -108,11 +108,11 @@ func (gs *groups) suspendSilent(now time.Time) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	for name, g := range gs.all {
-		for _, p := range g.presences {
-			if p.member != nil && !p.suspended && now.Sub(p.usedAt) >= silenceTime {
+		for _, p := range g.memberships {
+			if p.member != nil && !p.suspended && now.Sub(p.activeAt) >= memberTimeout {
 				p.suspended = true
-				p.dropKept()
-				gs.touch(name)
+				p.dropCachedState()
+				gs.markDirty(name)
 			}
 		}
 	}

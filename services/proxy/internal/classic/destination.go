@@ -14,32 +14,32 @@ import (
 
 // This file chooses the proxy that a route names, and knows which clients may still have a route to this one.
 
-// routeLife is how long a client may use a route. Clients ask for a new one every 30 s, and may need a second try.
-const routeLife = 33 * time.Second
+// routeLifetime is how long a client may use a route. Clients ask for a new one every 30 s, and may need a second try.
+const routeLifetime = 33 * time.Second
 
-// routing is what is known of the routes of a connection's client. The connection's lock guards it.
-type routing struct {
-	// named has, by placement.Choice.Other, when a route last named a proxy or the client last showed that it has one.
-	named map[string]time.Time
-	// used says that a request has followed a route here since named was last read. It spares each message the clock.
-	used bool
-	vip  bool
+// routeState is what is known of the routes of a connection's client. The connection's lock guards it.
+type routeState struct {
+	// routedAt has, by placement.Choice.Other, when a route last named a proxy or the client last showed that it has one.
+	routedAt map[string]time.Time
+	// routeUsed says that a request has followed a route here since named was last read. It spares each message the clock.
+	routeUsed bool
+	vip       bool
 	// hasSent and hasPulled hold for the connection's lifetime.
 	hasSent, hasPulled bool
 
-	java javaRoutes
+	java javaRouteHistory
 }
 
-// noteRequest notes the requests that clients make only at the proxy that their route names. Heartbeats count, as a
+// observeRequest notes the requests that clients make only at the proxy that their route names. Heartbeats count, as a
 // producer that rarely sends shows its route in no other way.
-func (r *routing) noteRequest(req *Request) {
+func (r *routeState) observeRequest(req *Request) {
 	switch {
-	case req.sends():
-		r.used, r.hasSent = true, true
+	case req.isSend():
+		r.routeUsed, r.hasSent = true, true
 	case req.Code == pullMessage, req.Code == litePull:
-		r.used, r.hasPulled = true, true
+		r.routeUsed, r.hasPulled = true, true
 	case req.Code == heartbeatCode:
-		r.used = true
+		r.routeUsed = true
 	}
 }
 
@@ -47,8 +47,8 @@ func (r *routing) noteRequest(req *Request) {
 // takes that back.
 func (s *Server) HandOver(addresses map[string]string) { s.successor.Store(&addresses) }
 
-// destination returns the proxy at which the client is to reach a broker group.
-func (c *conn) destination(v *placement.View, b *Broker) placement.Choice {
+// chooseProxy returns the proxy at which the client is to reach a broker group.
+func (c *conn) chooseProxy(v *placement.View, b *Broker) placement.Choice {
 	return v.Choose(c.placementClient(b), b.Name, c.address(b))
 }
 
@@ -57,7 +57,7 @@ func (c *conn) placementClient(b *Broker) placement.Client {
 	_, secured := c.nc.(*tls.Conn)
 	remote := c.nc.RemoteAddr()
 	client := placement.Client{
-		From: c.from.Addr(), Local: c.local, Advertised: b.advertised != "" && !c.internal(), TLS: secured,
+		From: c.from.Addr(), Local: c.local, Advertised: b.advertised != "" && !c.isOnInternalPort(), TLS: secured,
 		Forwarded: grpcx.TCPPeer(remote).String() != remote.String(),
 	}
 	if c.vip {
@@ -76,7 +76,7 @@ func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	c.routing.vip = r.usesVIPChannel()
 	c.mu.Unlock()
 	view := c.s.o.View(ctx)
-	chosen := c.destination(view, b)
+	chosen := c.chooseProxy(view, b)
 	if master, found := view.SilentMaster(c.placementClient(b), b.Name); found && c.goRoutes.prefersMaster() {
 		chosen = master
 	}
@@ -85,30 +85,30 @@ func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.routing.note(chosen.Other)
+	c.routing.recordRoute(chosen.Other)
 	return chosen.Address
 }
 
-func (r *routing) note(proxy string) {
-	if r.named == nil {
-		r.named = map[string]time.Time{}
+func (r *routeState) recordRoute(proxy string) {
+	if r.routedAt == nil {
+		r.routedAt = map[string]time.Time{}
 	}
-	r.named[proxy] = time.Now()
+	r.routedAt[proxy] = time.Now()
 }
 
-// addNamed adds to a set the proxies that the client's routes may name.
-func (c *conn) addNamed(proxies map[string]bool) {
+// addRoutedProxies adds to a set the proxies that the client's routes may name.
+func (c *conn) addRoutedProxies(proxies map[string]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.routing.used {
-		c.routing.used = false
-		c.routing.note("")
+	if c.routing.routeUsed {
+		c.routing.routeUsed = false
+		c.routing.recordRoute("")
 	}
-	for proxy, at := range c.routing.named {
-		if time.Since(at) < routeLife {
+	for proxy, at := range c.routing.routedAt {
+		if time.Since(at) < routeLifetime {
 			proxies[proxy] = true
 		} else {
-			delete(c.routing.named, proxy)
+			delete(c.routing.routedAt, proxy)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func (c *conn) addNamed(proxies map[string]bool) {
 func (s *Server) NamedProxies() []string {
 	proxies := map[string]bool{}
 	for _, c := range s.connections() {
-		c.addNamed(proxies)
+		c.addRoutedProxies(proxies)
 	}
 	delete(proxies, "")
 	return slices.Sorted(maps.Keys(proxies))
@@ -129,9 +129,9 @@ func (s *Server) Moving(v *placement.View) (count int) {
 	proxies := map[string]bool{}
 	for _, c := range s.connections() {
 		clear(proxies)
-		c.addNamed(proxies)
+		c.addRoutedProxies(proxies)
 		if proxies[""] && slices.ContainsFunc(s.brokers, func(b *Broker) bool {
-			return (c.only == nil || c.only == b) && c.destination(v, b).Other != ""
+			return (c.portBroker == nil || c.portBroker == b) && c.chooseProxy(v, b).Other != ""
 		}) {
 			count++
 		}

@@ -17,18 +17,18 @@ import (
 // the client closes it: a one-way send that was under way is still stored.
 
 const (
-	// moveTime is how long a producer's connection is kept for GO_AWAY, and for a good moment to end it.
-	moveTime = 500 * time.Millisecond
-	// lastWriteTime is what the last answers get to leave, and the client to close the connection.
-	lastWriteTime = 500 * time.Millisecond
+	// goAwayGrace is how long a producer's connection is kept for GO_AWAY, and for a good moment to end it.
+	goAwayGrace = 500 * time.Millisecond
+	// lastWriteTimeout is what the last answers get to leave, and the client to close the connection.
+	lastWriteTimeout = 500 * time.Millisecond
 )
 
 // Versions of the Java client (RocketMQ: MQVersion).
 const (
-	firstWithVIP    = 137 // 3.5.8
-	firstJava4      = 233 // 4.1.0; lower numbers are of other clients that call themselves Java
-	firstWithoutVIP = 315 // 4.5.1
-	firstGoAway     = 477 // 5.3.2
+	firstVIPVersion    = 137 // 3.5.8
+	firstJava4Version  = 233 // 4.1.0; lower numbers are of other clients that call themselves Java
+	firstNonVIPVersion = 315 // 4.5.1
+	firstGoAwayVersion = 477 // 5.3.2
 )
 
 // The Java client 4 does not notice that the server has closed its connection: requests that it was just writing would
@@ -38,47 +38,47 @@ const brokenFrame = "\x7f\xff\xff\xff"
 
 var errGoAway = errors.New("the proxy is stopping; connect again")
 
-// leaving is what drain must know of a connection. The connection's lock guards it.
-type leaving struct {
-	version  int32 // of a Java client, else 0
-	produces bool  // it has sent messages
-	waits    bool  // it has sent some for whose answer it waited
-	owed     int   // requests that are running and will be answered
-	sentAway bool  // it has got GO_AWAY
-	seeking  bool  // the next send that leaves nothing owed sets ending
-	ending   bool  // requests that want an answer are dropped: the client repeats them on its next connection
-	mute     bool  // nothing more is written
+// drainState is what drain must know of a connection. The connection's lock guards it.
+type drainState struct {
+	javaVersion   int32 // of a Java client, else 0
+	hasSent       bool  // it has sent messages
+	awaitsAnswers bool  // it has sent some for whose answer it waited
+	unanswered    int   // requests that are running and will be answered
+	gotGoAway     bool  // it has got GO_AWAY
+	endAfterSend  bool  // the next send that leaves nothing owed sets ending
+	ending        bool  // requests that want an answer are dropped: the client repeats them on its next connection
+	writesClosed  bool  // nothing more is written
 }
 
 // admit reports whether a request is worked on, and refuses it where a stopping proxy does. It needs the lock.
 func (c *conn) admit(k *RequestType, r *Request) bool {
-	l := &c.leaving
-	l.produces = l.produces || r.sends()
+	l := &c.draining
+	l.hasSent = l.hasSent || r.isSend()
 	if r.Language == frame.Java {
-		l.version = r.Version
+		l.javaVersion = r.Version
 	}
 	switch {
 	case !syncx.IsClosed(c.s.stopping) || k.inOrder:
 	case l.ending && !r.mayBeOneWay():
 		return false
-	case l.version >= firstGoAway && !r.OneWay():
-		r.refused, l.sentAway = errGoAway, true
+	case l.javaVersion >= firstGoAwayVersion && !r.OneWay():
+		r.refused, l.gotGoAway = errGoAway, true
 	case !slices.ContainsFunc(ProducerRequests(), func(p RequestType) bool { return p.Code == k.Code }):
 		r.refused = errStopping
 	}
 	if r.OneWay() {
-		c.mayEnd(r)
+		c.endIfBetweenSends(r)
 	} else {
-		l.owed++
-		l.waits = l.waits || r.sends()
+		l.unanswered++
+		l.awaitsAnswers = l.awaitsAnswers || r.isSend()
 	}
 	return true
 }
 
-// mayEnd is called when a client is done with a request: it has written a one-way request, or gets an answer. It needs
+// endIfBetweenSends is called when a client is done with a request: it has written a one-way request, or gets an answer. It needs
 // the lock.
-func (c *conn) mayEnd(r *Request) {
-	if l := &c.leaving; l.seeking && l.owed == 0 && r.sends() {
+func (c *conn) endIfBetweenSends(r *Request) {
+	if l := &c.draining; l.endAfterSend && l.unanswered == 0 && r.isSend() {
 		l.ending = true
 		c.progress.Fire()
 	}
@@ -88,33 +88,33 @@ func (c *conn) mayEnd(r *Request) {
 func (c *conn) drain() {
 	defer c.close()
 	defer c.abandonSends()
-	c.wake()
+	c.wakePulls()
 	c.mu.Lock()
-	was := c.leaving
+	was := c.draining
 	c.mu.Unlock()
-	if was.produces && was.version >= firstGoAway {
-		c.awaitFor(moveTime, func() bool { return false })
+	if was.hasSent && was.javaVersion >= firstGoAwayVersion {
+		c.awaitFor(goAwayGrace, func() bool { return false })
 	}
-	c.awaitFor(moveTime, func() bool {
-		c.leaving.seeking, was = true, c.leaving
-		return c.leaving.ending || c.leaving.sentAway || !c.leaving.produces
+	c.awaitFor(goAwayGrace, func() bool {
+		c.draining.endAfterSend, was = true, c.draining
+		return c.draining.ending || c.draining.gotGoAway || !c.draining.hasSent
 	})
-	if was.produces && was.sentAway { // the client fails its request if it sees the end before it has acted on GO_AWAY
-		c.awaitFor(moveTime, func() bool { return false })
+	if was.hasSent && was.gotGoAway { // the client fails its request if it sees the end before it has acted on GO_AWAY
+		c.awaitFor(goAwayGrace, func() bool { return false })
 	}
-	c.awaitFor(requestTime, func() bool {
-		c.leaving.ending = true
-		return c.leaving.owed == 0
+	c.awaitFor(requestTimeout, func() bool {
+		c.draining.ending = true
+		return c.draining.unanswered == 0
 	})
-	defer time.AfterFunc(lastWriteTime, c.close).Stop()
+	defer time.AfterFunc(lastWriteTimeout, c.close).Stop()
 	written := c.await(c.closed, func() bool {
-		c.leaving.mute, was = !c.writing, c.leaving
-		return c.leaving.mute
+		c.draining.writesClosed, was = !c.writing, c.draining
+		return c.draining.writesClosed
 	})
-	if !written || !was.produces {
+	if !written || !was.hasSent {
 		return
 	}
-	if was.waits && firstJava4 <= was.version && was.version < firstGoAway {
+	if was.awaitsAnswers && firstJava4Version <= was.javaVersion && was.javaVersion < firstGoAwayVersion {
 		_, _ = c.nc.Write([]byte(brokenFrame)) // a failure ends the reader too
 	}
 	if grpcx.CloseWrite(c.nc) == nil {

@@ -10,35 +10,35 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// muteAfter is after how many changes in a row that no pull has waited for a queue is muted, so that its senders do not
+// muteAfterChanges is after how many changes in a row that no pull has waited for a queue is muted, so that its senders do not
 // pay for further reports. The next pull that may wait takes that back. It may then be parked at an outdated end, but
 // the storage reports the present end at once.
-const muteAfter = 16
+const muteAfterChanges = 16
 
-// ends follows the bounds of a broker group's queues, for the pulls that wait there.
-type ends struct {
-	used *syncx.Event
+// queueEnds follows the bounds of a broker group's queues, for the pulls that wait there.
+type queueEnds struct {
+	firstUse *syncx.Event
 
 	mu     sync.Mutex // guards the following, with each end and follower
-	queues map[queue]*end
+	queues map[queue]*queueEnd
 	live   bool               // the bounds come from the present master
-	stream *follower          // nil: there is none
+	stream *queueFollower     // nil: there is none
 	cancel context.CancelFunc // of the stream
 }
 
-// end is what is known of one queue. It is never replaced, so cursors keep it.
-type end struct {
+// queueEnd is what is known of one queue. It is never replaced, so cursors keep it.
+type queueEnd struct {
 	bounds
-	pulls    map[*pull]struct{} // that are poked at each change
-	unwanted int                // the changes since a pull was last there
+	pulls            map[*pull]struct{} // that are poked at each change
+	unwatchedChanges int                // the changes since a pull was last there
 }
 
-func (x *end) muted() bool { return x.unwanted >= muteAfter }
+func (x *queueEnd) muted() bool { return x.unwatchedChanges >= muteAfterChanges }
 
-// claim pokes all pulls, and appends those that the caller has to resume.
-func (x *end) claim(woken []*pull) []*pull {
+// markPullsWoken pokes all pulls, and appends those that the caller has to resume.
+func (x *queueEnd) markPullsWoken(woken []*pull) []*pull {
 	for p := range x.pulls {
-		if p.claim() {
+		if p.markWoken() {
 			woken = append(woken, p)
 		}
 	}
@@ -49,15 +49,15 @@ func (x *end) claim(woken []*pull) []*pull {
 type bounds struct{ min, max int64 }
 
 // bounds returns the bounds of a queue, and whether a later change pokes its pulls.
-func (e *ends) bounds(x *end) (_ bounds, live bool) {
-	e.used.Fire()
+func (e *queueEnds) bounds(x *queueEnd) (_ bounds, live bool) {
+	e.firstUse.Fire()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return x.bounds, e.live
 }
 
 // watch has a pull poked at each change of its queue, until forget.
-func (e *ends) watch(p *pull) {
+func (e *queueEnds) watch(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	x := p.cursor.end
@@ -67,31 +67,31 @@ func (e *ends) watch(p *pull) {
 	if x.pulls == nil {
 		x.pulls = map[*pull]struct{}{}
 	}
-	x.pulls[p], x.unwanted = struct{}{}, 0
+	x.pulls[p], x.unwatchedChanges = struct{}{}, 0
 }
 
-func (e *ends) forget(p *pull) {
+func (e *queueEnds) unwatch(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(p.cursor.end.pulls, p)
 }
 
 // find is of for a caller without the lock.
-func (e *ends) find(q queue) *end {
+func (e *queueEnds) find(q queue) *queueEnd {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.of(q)
+	return e.findLocked(q)
 }
 
-func (e *ends) of(q queue) *end {
+func (e *queueEnds) findLocked(q queue) *queueEnd {
 	if e.queues[q] == nil {
-		e.queues[q] = &end{}
+		e.queues[q] = &queueEnd{}
 	}
 	return e.queues[q]
 }
 
 // restart ends the stream: an earlier master may keep it open, and never get another message.
-func (e *ends) restart() {
+func (e *queueEnds) restart() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.cancel != nil {
@@ -99,31 +99,31 @@ func (e *ends) restart() {
 	}
 }
 
-// follower is the node.Follower of one stream.
-type follower struct {
-	ends    *ends
-	resume  func([]*pull)
-	mutings map[queue]bool // that have not been sent to the storage yet
-	due     syncx.Wakeup   // mutings has some
+// queueFollower is the node.Follower of one stream.
+type queueFollower struct {
+	ends         *queueEnds
+	resume       func([]*pull)
+	pendingMutes map[queue]bool // that have not been sent to the storage yet
+	due          syncx.Wakeup   // mutings has some
 }
 
 // follow begins a stream. resume gets the pulls that its reports have woken.
-func (e *ends) follow(resume func([]*pull)) *follower {
+func (e *queueEnds) follow(resume func([]*pull)) *queueFollower {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.stream = &follower{ends: e, resume: resume, mutings: map[queue]bool{}, due: syncx.NewWakeup()}
+	e.stream = &queueFollower{ends: e, resume: resume, pendingMutes: map[queue]bool{}, due: syncx.NewWakeup()}
 	return e.stream
 }
 
 // Changed implements node.Follower.
-func (f *follower) Changed(queues []*storagev1.Queue, more bool) {
-	if woken := f.note(queues, more); len(woken) > 0 {
+func (f *queueFollower) Changed(queues []*storagev1.Queue, more bool) {
+	if woken := f.applyBounds(queues, more); len(woken) > 0 {
 		f.resume(woken)
 	}
 }
 
-// note takes new bounds, and returns the pulls that they wake. With the first complete list all pulls look again.
-func (f *follower) note(queues []*storagev1.Queue, more bool) (woken []*pull) {
+// applyBounds takes new bounds, and returns the pulls that they wake. With the first complete list all pulls look again.
+func (f *queueFollower) applyBounds(queues []*storagev1.Queue, more bool) (woken []*pull) {
 	e := f.ends
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -132,10 +132,10 @@ func (f *follower) note(queues []*storagev1.Queue, more bool) (woken []*pull) {
 	}
 	for _, q := range queues {
 		name := queue{q.GetTopic(), q.GetQueueId()}
-		x := e.of(name)
-		x.bounds, woken = bounds{client.Oldest(q), q.GetMaxQueueOffset()}, x.claim(woken)
+		x := e.findLocked(name)
+		x.bounds, woken = bounds{client.Oldest(q), q.GetMaxQueueOffset()}, x.markPullsWoken(woken)
 		if len(x.pulls) == 0 && !x.muted() {
-			if x.unwanted++; x.muted() {
+			if x.unwatchedChanges++; x.muted() {
 				f.setMuted(name, true)
 			}
 		}
@@ -143,20 +143,20 @@ func (f *follower) note(queues []*storagev1.Queue, more bool) (woken []*pull) {
 	if !e.live && !more {
 		e.live = true
 		for _, x := range e.queues {
-			woken = x.claim(woken)
+			woken = x.markPullsWoken(woken)
 		}
 	}
 	return woken
 }
 
 // setMuted needs the lock.
-func (f *follower) setMuted(q queue, muted bool) {
-	f.mutings[q] = muted
+func (f *queueFollower) setMuted(q queue, muted bool) {
+	f.pendingMutes[q] = muted
 	f.due.Send()
 }
 
 // NextMuting implements node.Follower.
-func (f *follower) NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error) {
+func (f *queueFollower) NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error) {
 	for {
 		if req := f.takeMuting(); req != nil {
 			return req, nil
@@ -169,29 +169,29 @@ func (f *follower) NextMuting(ctx context.Context) (*storagev1.FollowQueuesReque
 	}
 }
 
-func (f *follower) takeMuting() *storagev1.FollowQueuesRequest {
+func (f *queueFollower) takeMuting() *storagev1.FollowQueuesRequest {
 	f.ends.mu.Lock()
 	defer f.ends.mu.Unlock()
-	for q, muted := range f.mutings {
-		delete(f.mutings, q)
+	for q, muted := range f.pendingMutes {
+		delete(f.pendingMutes, q)
 		return &storagev1.FollowQueuesRequest{Topic: q.topic, QueueId: q.id, Muted: muted}
 	}
 	return nil
 }
 
 // End implements node.Follower. It forgets the bounds, as the next master may lack a queue.
-func (f *follower) End() {
+func (f *queueFollower) End() {
 	e := f.ends
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.live, e.stream = false, nil
 	for _, x := range e.queues {
-		x.bounds, x.unwanted = bounds{}, 0
+		x.bounds, x.unwatchedChanges = bounds{}, 0
 	}
 }
 
-func (b *Broker) watchEnds(ctx context.Context) {
-	b.keep(ctx, b.ends.used, "WatchQueues", func() error {
+func (b *Broker) watchQueueEnds(ctx context.Context) {
+	b.keepStream(ctx, b.ends.firstUse, "WatchQueues", func() error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		b.ends.mu.Lock()

@@ -8,19 +8,19 @@ import (
 )
 
 func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
-	e, q, woken := &ends{queues: map[queue]*end{}}, queue{"T", 0}, 0
+	e, q, woken := &queueEnds{queues: map[queue]*queueEnd{}}, queue{"T", 0}, 0
 	f := e.follow(func(pulls []*pull) { woken += len(pulls) })
 	grow := func() {
-		for n := range int64(2 * muteAfter) {
+		for n := range int64(2 * muteAfterChanges) {
 			f.Changed([]*storagev1.Queue{{Topic: "T", MaxQueueOffset: n}}, false)
 		}
 	}
 	if grow(); !f.takeMuting().GetMuted() {
 		t.Error("a queue without pulls is not muted")
 	}
-	p := &pull{groupQueue: groupQueue{queue: q}, parking: parking{cursor: &cursor{end: e.find(q)}}}
+	p := &pull{groupQueue: groupQueue{queue: q}, parkState: parkState{cursor: &cursor{end: e.find(q)}}}
 	e.watch(p)
-	p.state.Store(parked)
+	p.state.Store(stateParked)
 	grow()
 	if req := f.takeMuting(); req == nil || req.GetMuted() || woken != 1 {
 		t.Errorf("with a pull the request is %v, and %d pulls are woken", req, woken)
@@ -33,7 +33,7 @@ func TestAQueueIsMutedOnlyWhileNoPullWaitsThere(t *testing.T) {
 
 // A query or a commit of an offset makes a cursor for any name, and an end would outlive its connection.
 func TestACursorWithoutAPullLeavesNoEnd(t *testing.T) {
-	b := &Broker{ends: ends{queues: map[queue]*end{}}}
+	b := &Broker{ends: queueEnds{queues: map[queue]*queueEnd{}}}
 	c := &conn{s: &Server{core: new(core.Core), o: Options{MaxMemory: 1 << 20}}}
 	if _, err := c.cursor(groupQueue{b, "G", queue{"unknown", 0}}); err != nil || len(b.ends.queues) > 0 {
 		t.Errorf("the broker group keeps %d ends, and the error is %v", len(b.ends.queues), err)

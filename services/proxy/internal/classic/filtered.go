@@ -12,63 +12,63 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 )
 
-// filteredScan is how many messages a pull with an SQL92 filter looks at unless its answer is full before. RocketMQ
+// maxFilteredScan is how many messages a pull with an SQL92 filter looks at unless its answer is full before. RocketMQ
 // looks at as many. A client has one pull under way for a queue, so this number bounds its speed.
-const filteredScan = 800
+const maxFilteredScan = 800
 
-// sieve collects the messages that pass a selector, over several reads.
-type sieve struct {
-	selector *filter.Selector
-	most     int // messages
-	room     int // bytes; the first message may have more
+// filterScan collects the messages that pass a selector, over several reads.
+type filterScan struct {
+	selector    *filter.Selector
+	maxMessages int // messages
+	bytesLeft   int // bytes; the first message may have more
 
-	kept           *storagev1.GetResponse
+	matched        *storagev1.GetResponse
 	count, scanned int
 	full           bool
 }
 
-// readFiltered repeats a read until its answer is full, or filteredScan messages were looked at. It returns copies of
+// readFiltered repeats a read until its answer is full, or maxFilteredScan messages were looked at. It returns copies of
 // the messages that pass.
 func readFiltered(
 	ctx context.Context, req *storagev1.GetRequest, selector *filter.Selector,
 	read func(*storagev1.GetRequest) (node.Records, error),
 ) (node.Records, error) {
-	s := sieve{selector: selector, most: int(req.GetMaxMessages()), room: int(req.GetMaxBytes())}
+	s := filterScan{selector: selector, maxMessages: int(req.GetMaxMessages()), bytesLeft: int(req.GetMaxBytes())}
 	for {
 		got, err := read(req)
 		found := err == nil && got.GetStatus() == storagev1.GetStatus_GET_STATUS_FOUND
-		if !found && s.kept != nil {
+		if !found && s.matched != nil {
 			break // the next pull meets the same failure
 		}
 		if err == nil {
 			err = s.add(got.GetResponse)
-			release(got.Buffer)
+			releaseBuffer(got.Buffer)
 		}
 		if err != nil {
 			return node.Records{}, err
 		}
-		next := s.kept.GetNextQueueOffset()
-		hasMore := found && next > req.GetQueueOffset() && next < s.kept.GetMaxQueueOffset()
-		if !hasMore || s.full || s.scanned >= filteredScan || ctx.Err() != nil {
+		next := s.matched.GetNextQueueOffset()
+		hasMore := found && next > req.GetQueueOffset() && next < s.matched.GetMaxQueueOffset()
+		if !hasMore || s.full || s.scanned >= maxFilteredScan || ctx.Err() != nil {
 			break
 		}
 		req = proto.CloneOf(req)
-		req.QueueOffset, req.MaxMessages = next, s.nextRead()
+		req.QueueOffset, req.MaxMessages = next, s.nextReadSize()
 	}
-	return node.Records{GetResponse: s.kept}, nil //nolint:nilerr // after a failure, what was read before is the answer
+	return node.Records{GetResponse: s.matched}, nil //nolint:nilerr // after a failure, what was read before is the answer
 }
 
-// nextRead returns how many messages would fill the answer if they passed as often as the earlier ones.
-func (s *sieve) nextRead() int32 {
-	return int32(max(1, min((s.most-s.count)*s.scanned/max(s.count, 1), filteredScan-s.scanned)))
+// nextReadSize returns how many messages would fill the answer if they passed as often as the earlier ones.
+func (s *filterScan) nextReadSize() int32 {
+	return int32(max(1, min((s.maxMessages-s.count)*s.scanned/max(s.count, 1), maxFilteredScan-s.scanned)))
 }
 
 // add takes the result of a read. The next offset of kept becomes the first one that the answer does not cover.
-func (s *sieve) add(resp *storagev1.GetResponse) error {
-	if s.kept == nil {
-		s.kept = &storagev1.GetResponse{Status: resp.GetStatus(), Gap: resp.GetGap()}
+func (s *filterScan) add(resp *storagev1.GetResponse) error {
+	if s.matched == nil {
+		s.matched = &storagev1.GetResponse{Status: resp.GetStatus(), Gap: resp.GetGap()}
 	}
-	k, i := s.kept, -1
+	k, i := s.matched, -1
 	k.NextQueueOffset, k.MinQueueOffset, k.MaxQueueOffset =
 		resp.GetNextQueueOffset(), resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()
 	cut := false
@@ -82,17 +82,17 @@ func (s *sieve) add(resp *storagev1.GetResponse) error {
 			return
 		}
 		size := max(len(raw), len(v.Body)+len(v.Properties))
-		if s.count == s.most || s.count > 0 && size > s.room {
+		if s.count == s.maxMessages || s.count > 0 && size > s.bytesLeft {
 			k.NextQueueOffset, cut = v.QueueOffset, true
 			return
 		}
-		s.count, s.room = s.count+1, s.room-size
+		s.count, s.bytesLeft = s.count+1, s.bytesLeft-size
 		if raw != nil {
 			k.Records = append(k.Records, bytes.Clone(raw))
 		} else {
 			k.Messages = append(k.Messages, resp.GetMessages()[i-len(resp.GetRecords())])
 		}
 	})
-	s.full = cut || s.count == s.most || s.room <= 0
+	s.full = cut || s.count == s.maxMessages || s.bytesLeft <= 0
 	return err
 }

@@ -22,10 +22,10 @@ func TestAFilteredPullAdvancesAsFarAsRocketMQs(t *testing.T) {
 		bytes     int32
 		mostPulls int
 	}{
-		"two":          {func(at int64) bool { return at%2000 == 1999 }, 1 << 20, stored / filteredScan},
-		"one in 40":    {func(at int64) bool { return at%40 == 0 }, 1 << 20, stored / filteredScan},
+		"two":          {func(at int64) bool { return at%2000 == 1999 }, 1 << 20, stored / maxFilteredScan},
+		"one in 40":    {func(at int64) bool { return at%40 == 0 }, 1 << 20, stored / maxFilteredScan},
 		"all":          {func(int64) bool { return true }, 1 << 20, stored / 32},
-		"a dense part": {func(at int64) bool { return at/100 == 5 }, 1 << 20, 4 + stored/filteredScan},
+		"a dense part": {func(at int64) bool { return at/100 == 5 }, 1 << 20, 4 + stored/maxFilteredScan},
 		"few bytes":    {func(at int64) bool { return at%100 == 0 }, 1, stored/100 + 1},
 	} {
 		var records [][]byte

@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// heartbeatTime is how long a client can take to send its next heartbeat. The Java client 4 and the Go client do
+	// heartbeatTimeout is how long a client can take to send its next heartbeat. The Java client 4 and the Go client do
 	// not send one when they connect anew.
-	heartbeatTime = 35 * time.Second
-	// presenceCost is the memory of a connection's place in a group, bytes.
-	presenceCost = 2 << 10
+	heartbeatTimeout = 35 * time.Second
+	// membershipCost is the memory of a connection's place in a group, bytes.
+	membershipCost = 2 << 10
 )
 
 // groups are the consumer groups that have a client at this proxy. Its lock is taken before a connection's lock.
 type groups struct {
 	brokers []*Broker
-	proxy   uint64 // the number by which the coordinators know this proxy
+	proxyID uint64 // the number by which the coordinators know this proxy
 
 	mu      sync.Mutex // guards the following, with all groups and presences
 	all     map[string]*group
@@ -33,42 +33,42 @@ type groups struct {
 }
 
 type group struct {
-	name      string
-	presences map[*conn]*presence
-	views     map[*Broker]*view
-	locks     map[lockedQueue]heldLock
-	changed   syncx.Broadcast // a view has come
+	name        string
+	memberships map[*conn]*membership
+	views       map[*Broker]*groupView
+	locks       map[lockedQueue]heldLock
+	changed     syncx.Broadcast // a view has come
 }
 
-// view is the last that a coordinator has sent.
-type view struct {
+// groupView is the last that a coordinator has sent.
+type groupView struct {
 	*configsyncv1.PullerView
-	current bool // its stream is still open
-	served  bool // of the last view that was certain
+	current       bool // its stream is still open
+	servesClassic bool // of the last view that was certain
 }
 
-// presence is what a connection has to do with a group.
-type presence struct {
+// membership is what a connection has to do with a group.
+type membership struct {
 	*group
 	member       *member                        // nil: no heartbeat has named the group
 	heartbeats   *configsyncv1.PullerHeartbeats // of the member; replaced, never changed
-	usedAt       time.Time                      // when the client last acted as a member on this connection
+	activeAt     time.Time                      // when the client last acted as a member on this connection
 	suspended    bool                           // the member is not reported until it does so again
-	unnamed      unnamed
+	unidentified unidentifiedClient
 	awaitsFilter bool      // a pull waits for a roster
-	keptBy       []*cursor // these keep its standing
+	cachedIn     []*cursor // these keep its standing
 }
 
-// unnamed describes a client that pulls or commits before a heartbeat on its connection has named the group.
-type unnamed struct {
-	until    time.Time // by when the heartbeat is due
-	request  int32     // the number of the first such request
-	hasMoved bool      // it can be a member that has come from another connection
+// unidentifiedClient describes a client that pulls or commits before a heartbeat on its connection has named the group.
+type unidentifiedClient struct {
+	until        time.Time // by when the heartbeat is due
+	firstRequest int32     // the number of the first such request
+	hasMoved     bool      // it can be a member that has come from another connection
 }
 
 func newGroups(brokers []*Broker) *groups {
 	gs := &groups{
-		brokers: brokers, proxy: rand.Uint64() | 1, all: map[string]*group{},
+		brokers: brokers, proxyID: rand.Uint64() | 1, all: map[string]*group{},
 		dirty: map[*Broker]map[string]bool{}, rosters: map[*Broker]map[string]*roster{},
 	}
 	for _, b := range brokers {
@@ -77,37 +77,37 @@ func newGroups(brokers []*Broker) *groups {
 	return gs
 }
 
-// enter returns the presence of a connection in a group, a new one if need be. It needs the lock.
-func (gs *groups) enter(c *conn, name string) (*presence, error) {
-	if p := c.presences[name]; p != nil {
+// ensureMembership returns the presence of a connection in a group, a new one if need be. It needs the lock.
+func (gs *groups) ensureMembership(c *conn, name string) (*membership, error) {
+	if p := c.memberships[name]; p != nil {
 		return p, nil
 	}
 	if syncx.IsClosed(c.closed) {
-		return nil, errGone
+		return nil, errConnClosed
 	}
-	if !c.take(presenceCost) {
+	if !c.chargeMemory(membershipCost) {
 		return nil, errBusy
 	}
 	g := gs.all[name]
 	if g == nil {
-		g = &group{name: name, presences: map[*conn]*presence{}, views: map[*Broker]*view{}}
+		g = &group{name: name, memberships: map[*conn]*membership{}, views: map[*Broker]*groupView{}}
 		gs.all[name] = g
-		gs.touch(name)
-		c.s.useCoordinators()
+		gs.markDirty(name)
+		c.s.connectCoordinators()
 	}
-	if c.presences == nil {
-		c.presences = map[string]*presence{}
+	if c.memberships == nil {
+		c.memberships = map[string]*membership{}
 	}
-	p := &presence{group: g}
-	c.presences[name], g.presences[c] = p, p
+	p := &membership{group: g}
+	c.memberships[name], g.memberships[c] = p, p
 	return p, nil
 }
 
-// touch has a group reported to all coordinators. It needs the lock.
-func (gs *groups) touch(name string) {
+// markDirty has a group reported to all coordinators. It needs the lock.
+func (gs *groups) markDirty(name string) {
 	for b, names := range gs.dirty {
 		names[name] = true
-		b.reports.Send()
+		b.reportsDue.Send()
 	}
 }
 
@@ -118,25 +118,25 @@ func (gs *groups) heartbeat(c *conn, request int32, members map[string]*member) 
 	defer gs.mu.Unlock()
 	growth := 0
 	for name, m := range members {
-		if _, err := gs.enter(c, name); err != nil {
+		if _, err := gs.ensureMembership(c, name); err != nil {
 			return nil, nil, err
 		}
 		growth += m.size()
 	}
-	for _, p := range c.presences {
+	for _, p := range c.memberships {
 		growth -= p.member.size()
 	}
-	if !c.take(growth) {
+	if !c.chargeMemory(growth) {
 		return nil, nil, errBusy
 	}
 	now := time.Now()
-	for name, p := range c.presences {
+	for name, p := range c.memberships {
 		before, m := p.member, members[name]
-		if m == nil && (before != nil || now.Before(p.unnamed.until)) {
+		if m == nil && (before != nil || now.Before(p.unidentified.until)) {
 			left = append(left, name)
 		}
-		if gs.setMember(p, m, request, now) || !c.isIntroduced(now) {
-			gs.touch(name)
+		if gs.setMember(p, m, request, now) || !c.hasRecentHeartbeat(now) {
+			gs.markDirty(name)
 		}
 		if before != nil || m == nil {
 			continue
@@ -145,34 +145,36 @@ func (gs *groups) heartbeat(c *conn, request int32, members map[string]*member) 
 			joined = append(joined, name)
 		}
 		// The Java client 5 now and then misses the first notice while it starts, and would wait for 20 s.
-		time.AfterFunc(time.Second, func() { c.notify(name) })
+		time.AfterFunc(time.Second, func() { c.notifyRebalance(name) })
 	}
 	c.heartbeatAt = now
-	c.wake()
+	c.wakePulls()
 	return joined, left, nil
 }
 
 // setMember takes the member of a heartbeat, or nil, and reports whether that is news. It needs the lock.
-func (gs *groups) setMember(p *presence, m *member, request int32, now time.Time) bool {
-	p.dropKept()
+func (gs *groups) setMember(p *membership, m *member, request int32, now time.Time) bool {
+	p.dropCachedState()
 	before, earlier := p.member, p.heartbeats
-	p.member, p.unnamed = m, unnamed{}
+	p.member, p.unidentified = m, unidentifiedClient{}
 	if m == nil {
 		p.heartbeats = nil
 		return before != nil
 	}
-	gs.noteUse(p, now)
+	gs.recordActivity(p, now)
 	p.heartbeats = gs.nextHeartbeats(p, m, request)
 	return before == nil || !proto.Equal(before.Puller, m.Puller) || len(before.topics) != len(m.topics) ||
 		earlier.GetVersion() != p.heartbeats.GetVersion() || earlier.GetOutdated() != p.heartbeats.GetOutdated()
 }
 
-// isIntroduced reports whether the client sends its heartbeats on this connection. It needs the lock of groups.
-func (c *conn) isIntroduced(now time.Time) bool { return now.Sub(c.heartbeatAt) < heartbeatTime }
+// hasRecentHeartbeat reports whether the client sends its heartbeats on this connection. It needs the lock of groups.
+func (c *conn) hasRecentHeartbeat(now time.Time) bool {
+	return now.Sub(c.heartbeatAt) < heartbeatTimeout
+}
 
-// notify has the client divide the queues of a group anew.
-func (c *conn) notify(group string) {
-	c.push(membersChanged, map[string]string{"consumerGroup": group}, nil, nil)
+// notifyRebalance has the client divide the queues of a group anew.
+func (c *conn) notifyRebalance(group string) {
+	c.pushRequest(membersChanged, map[string]string{"consumerGroup": group}, nil, nil)
 }
 
 // membersAt returns the members that use a connection, by group.
@@ -180,7 +182,7 @@ func (gs *groups) membersAt(c *conn) map[string]*member {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	found := map[string]*member{}
-	for name, p := range c.presences {
+	for name, p := range c.memberships {
 		if p.member != nil {
 			found[name] = p.member
 		}
@@ -194,7 +196,7 @@ func (gs *groups) connectionsOf(name string) map[*conn]*member {
 	defer gs.mu.Unlock()
 	found := map[*conn]*member{}
 	if g := gs.all[name]; g != nil {
-		for c, p := range g.presences {
+		for c, p := range g.memberships {
 			found[c] = p.member
 		}
 	}
@@ -204,84 +206,84 @@ func (gs *groups) connectionsOf(name string) map[*conn]*member {
 func (gs *groups) leave(c *conn, name string) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	if p := c.presences[name]; p != nil {
-		c.take(-presenceCost - p.member.size())
+	if p := c.memberships[name]; p != nil {
+		c.chargeMemory(-membershipCost - p.member.size())
 		gs.remove(c, p)
 	}
 }
 
-func (gs *groups) closed(c *conn) {
+func (gs *groups) removeConn(c *conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	for _, p := range c.presences {
+	for _, p := range c.memberships {
 		gs.remove(c, p)
 	}
 }
 
-func (gs *groups) remove(c *conn, p *presence) {
-	p.dropKept()
-	delete(c.presences, p.name)
-	delete(p.presences, c)
-	if len(p.presences) == 0 {
+func (gs *groups) remove(c *conn, p *membership) {
+	p.dropCachedState()
+	delete(c.memberships, p.name)
+	delete(p.memberships, c)
+	if len(p.memberships) == 0 {
 		delete(gs.all, p.name)
 	}
-	gs.touch(p.name)
+	gs.markDirty(p.name)
 }
 
-// standing is what a request needs to know of its sender.
-type standing struct {
+// memberState is what a request needs to know of its sender.
+type memberState struct {
 	*group
-	member     *member                        // may be nil
-	heartbeats *configsyncv1.PullerHeartbeats // of the member
-	introduced bool
-	excluded   bool          // sharing members have the group
-	newcomer   bool          // see position.Client
-	alone      bool          // it is the only member
-	subscribed *subscription // the member's, for the topic of the cursor that keeps this standing
+	member        *member                        // may be nil
+	heartbeats    *configsyncv1.PullerHeartbeats // of the member
+	hasHeartbeat  bool
+	blockedByGRPC bool          // sharing members have the group
+	newcomer      bool          // see position.Client
+	onlyMember    bool          // it is the only member
+	subscription  *subscription // the member's, for the topic of the cursor that keeps this standing
 }
 
-// standing returns the standing of a request's connection in a group. consumes says that the client acts as a member.
-func (gs *groups) standing(r *Request, name string, consumes bool) (standing, error) {
+// memberState returns the standing of a request's connection in a group. consumes says that the client acts as a member.
+func (gs *groups) memberState(r *Request, name string, consumes bool) (memberState, error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	p, err := gs.enter(r.conn, name)
+	p, err := gs.ensureMembership(r.conn, name)
 	if err != nil {
-		return standing{}, err
+		return memberState{}, err
 	}
-	introduced := r.conn.isIntroduced(r.began)
+	hasHeartbeat := r.conn.hasRecentHeartbeat(r.began)
 	if consumes {
-		gs.noteUse(p, r.began)
+		gs.recordActivity(p, r.began)
 	}
-	if consumes && p.member == nil && !introduced && p.unnamed.until.IsZero() {
+	if consumes && p.member == nil && !hasHeartbeat && p.unidentified.until.IsZero() {
 		gs.awaitHeartbeat(p, r.Opaque)
 	}
-	excluded := p.excluded() && (p.member == nil || !p.member.GetBroadcasting())
-	alone := p.member != nil && p.hasOnly(p.member.GetClientId())
-	newcomer := r.began.Before(p.unnamed.until) && !p.unnamed.hasMoved
-	st := standing{p.group, p.member, p.heartbeats, introduced, excluded, newcomer, alone, nil}
-	if consumes && introduced && p.member != nil && r.pull != nil && r.pull.cursor != nil {
-		p.keepIn(r.pull.cursor, st, r.began)
+	excluded := p.isBlockedByGRPC() && (p.member == nil || !p.member.GetBroadcasting())
+	alone := p.member != nil && p.isOnlyMember(p.member.GetClientId())
+	newcomer := r.began.Before(p.unidentified.until) && !p.unidentified.hasMoved
+	st := memberState{p.group, p.member, p.heartbeats, hasHeartbeat, excluded, newcomer, alone, nil}
+	if consumes && hasHeartbeat && p.member != nil && r.pull != nil && r.pull.cursor != nil {
+		p.cacheState(r.pull.cursor, st, r.began)
 	}
 	return st, nil
 }
 
 // awaitHeartbeat has a presence reported as unnamed until its heartbeat is overdue. It needs the lock.
-func (gs *groups) awaitHeartbeat(p *presence, request int32) {
+func (gs *groups) awaitHeartbeat(p *membership, request int32) {
 	name := p.name
-	p.unnamed = unnamed{until: time.Now().Add(heartbeatTime), request: request}
-	gs.explain(p)
-	gs.touch(name)
-	time.AfterFunc(heartbeatTime, func() {
+	p.unidentified = unidentifiedClient{until: time.Now().Add(heartbeatTimeout), firstRequest: request}
+	gs.matchMovedMember(p)
+	gs.markDirty(name)
+	time.AfterFunc(heartbeatTimeout, func() {
 		gs.mu.Lock()
 		defer gs.mu.Unlock()
 		if gs.all[name] != nil {
-			gs.touch(name)
+			gs.markDirty(name)
 		}
 	})
 }
 
-// hasOnly reports whether the coordinators know of no other member than this one.
-func (g *group) hasOnly(id string) bool {
+// isOnlyMember reports whether the coordinators know of no other member than this one.
+func (g *group) isOnlyMember(id string) bool {
 	for _, v := range g.views {
 		if ids := v.GetClientIds(); len(ids) > 1 || len(ids) == 1 && ids[0] != id {
 			return false
@@ -290,16 +292,16 @@ func (g *group) hasOnly(id string) bool {
 	return len(g.views) > 0
 }
 
-// isFor reports whether routes name the connection's port for a broker group. A client has a connection for each port.
-func (c *conn) isFor(b *Broker) bool {
-	if c.only != nil {
-		return c.only == b
+// servesBroker reports whether routes name the connection's port for a broker group. A client has a connection for each port.
+func (c *conn) servesBroker(b *Broker) bool {
+	if c.portBroker != nil {
+		return c.portBroker == b
 	}
 	_, hasPort := c.s.o.Ports[b.Name]
 	return !hasPort
 }
 
-func (g *group) excluded() bool {
+func (g *group) isBlockedByGRPC() bool {
 	for _, v := range g.views {
 		if v.GetExcluded() {
 			return true
@@ -314,12 +316,12 @@ func (g *group) excluded() bool {
 func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan struct{}, _ error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	p, err := gs.enter(c, name)
+	p, err := gs.ensureMembership(c, name)
 	if err != nil {
 		return nil, nil, err
 	}
-	gs.noteUse(p, time.Now())
-	if p.excluded() {
+	gs.recordActivity(p, time.Now())
+	if p.isBlockedByGRPC() {
 		return nil, nil, Refuse(NoPermission,
 			"the group %s is consumed by gRPC clients; classic ones get messages when the last of these has left", name)
 	}
@@ -334,28 +336,28 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 	return ids, p.changed.Next(), nil
 }
 
-// viewed takes a coordinator's view of a group, and returns the connections that a reset may have moved.
-func (gs *groups) viewed(b *Broker, news *configsyncv1.PullerView) (moved []*conn) {
+// applyView takes a coordinator's view of a group, and returns the connections that a reset may have moved.
+func (gs *groups) applyView(b *Broker, news *configsyncv1.PullerView) (moved []*conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g := gs.all[news.GetGroup()]
 	if g == nil {
 		return nil
 	}
-	before := cmp.Or(g.views[b], &view{})
-	v := &view{PullerView: news, current: true, served: before.served}
+	before := cmp.Or(g.views[b], &groupView{})
+	v := &groupView{PullerView: news, current: true, servesClassic: before.servesClassic}
 	if news.GetCertain() {
-		v.served = !news.GetExcluded()
+		v.servesClassic = !news.GetExcluded()
 	}
 	g.views[b] = v
 	g.changed.Fire()
-	for c, p := range g.presences {
-		p.dropKept()
+	for c, p := range g.memberships {
+		p.dropCachedState()
 		if before.GetExcluded() != news.GetExcluded() {
-			c.wake()
+			c.wakePulls()
 		}
-		if (p.member != nil || !p.unnamed.until.IsZero()) && news.GetCertain() {
-			c.notify(g.name)
+		if (p.member != nil || !p.unidentified.until.IsZero()) && news.GetCertain() {
+			c.notifyRebalance(g.name)
 		}
 		if before.GetResetEpoch() != news.GetResetEpoch() {
 			moved = append(moved, c)

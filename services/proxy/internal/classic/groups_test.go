@@ -13,13 +13,13 @@ import (
 // A coordinator of release 4 ends the stream at a long id, which must not keep it from the proxy's other members.
 func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 	b, now := new(Broker), time.Now()
-	g := &group{presences: map[*conn]*presence{}, views: map[*Broker]*view{b: {}}, locks: map[lockedQueue]heldLock{}}
+	g := &group{memberships: map[*conn]*membership{}, views: map[*Broker]*groupView{b: {}}, locks: map[lockedQueue]heldLock{}}
 	for i, id := range []string{"short", strings.Repeat("i", 256)} {
-		g.presences[&conn{only: b}] = &presence{member: &member{Puller: &configsyncv1.Puller{ClientId: id}}}
+		g.memberships[&conn{portBroker: b}] = &membership{member: &member{Puller: &configsyncv1.Puller{ClientId: id}}}
 		g.locks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{owner: id, at: now}
 	}
 	for field, want := range map[string]int{"client_id": 1, "group": 2} {
-		b.shortIDs.Store(refusesID(grpcx.ToStatus(errdefs.Invalid(field, "is too long"))))
+		b.needsShortIDs.Store(isClientIDRefusal(grpcx.ToStatus(errdefs.Invalid(field, "is too long"))))
 		if r := g.report(b, now); len(r.GetPullers()) != want || len(r.GetLocks()) != want {
 			t.Errorf("after a refusal of %s the report is %v", field, r)
 		}
@@ -29,16 +29,16 @@ func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 func TestAConnectionThatAMemberHasLeftDoesNotKeepItForEver(t *testing.T) {
 	b, now := new(Broker), time.Now()
 	gs, g := newGroups(nil), &group{name: "G"}
-	p := &presence{group: g, member: &member{Puller: &configsyncv1.Puller{ClientId: "a"}}, usedAt: now}
-	gs.all["G"], g.presences = g, map[*conn]*presence{{only: b}: p}
+	p := &membership{group: g, member: &member{Puller: &configsyncv1.Puller{ClientId: "a"}}, activeAt: now}
+	gs.all["G"], g.memberships = g, map[*conn]*membership{{portBroker: b}: p}
 	isReportedAfter := func(silence time.Duration) bool {
 		gs.suspendSilent(now.Add(silence))
 		return len(g.report(b, now).GetPullers()) == 1
 	}
-	if !isReportedAfter(silenceTime-1) || isReportedAfter(silenceTime) {
+	if !isReportedAfter(memberTimeout-1) || isReportedAfter(memberTimeout) {
 		t.Error("the member does not end after silenceTime")
 	}
-	if gs.noteUse(p, now.Add(silenceTime)); !isReportedAfter(silenceTime) {
+	if gs.recordActivity(p, now.Add(memberTimeout)); !isReportedAfter(memberTimeout) {
 		t.Error("the member has returned, and is not reported")
 	}
 }
@@ -52,18 +52,18 @@ func TestOnlyAFreshLockIsRenewedDuringAHandover(t *testing.T) {
 	}{
 		"a handover":         {heldLock{"a", "here", now}, &now, true},
 		"a crash":            {heldLock{"a", "here", now}, nil, false},
-		"a long handover":    {heldLock{"a", "here", now}, new(now.Add(-bridgeTime)), false},
-		"an old lock":        {heldLock{"a", "here", now.Add(-bridgedAge)}, &now, false},
+		"a long handover":    {heldLock{"a", "here", now}, new(now.Add(-localRenewalWindow)), false},
+		"an old lock":        {heldLock{"a", "here", now.Add(-maxLocalRenewalAge)}, &now, false},
 		"another owner":      {heldLock{"b", "here", now}, &now, false},
 		"another connection": {heldLock{"a", "there", now}, &now, false},
 	} {
 		b, gs := new(Broker), newGroups(nil)
-		b.changingSince.Store(c.changing)
+		b.handoverSince.Store(c.changing)
 		gs.all["G"] = &group{locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: c.held}}
 		req := &configsyncv1.LockQueuesRequest{
 			Group: "G", ClientId: "a", Address: "here", Renewal: true, Queues: []*configsyncv1.TopicQueue{{Topic: "T"}},
 		}
-		if gs.mayBridge(b, req, now) != c.want {
+		if gs.mayRenewLocally(b, req, now) != c.want {
 			t.Errorf("%s: want %v", name, c.want)
 		}
 	}
@@ -74,13 +74,13 @@ func TestALockThatHasPassedOnElsewhereIsNotReported(t *testing.T) {
 		b := new(Broker)
 		gs := newGroups([]*Broker{b})
 		gs.all["G"] = &group{
-			name: "G", views: map[*Broker]*view{b: {}},
+			name: "G", views: map[*Broker]*groupView{b: {}},
 			locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: {"a", "here", time.Now()}},
 		}
 		lock := &configsyncv1.QueueLock{ClientId: owner, Queue: &configsyncv1.TopicQueue{Topic: "T"}}
-		gs.takeRoster(b, &configsyncv1.PullerRoster{Group: "G", Proxies: []uint64{1}, Locks: []*configsyncv1.QueueLock{lock}})
-		gs.connected(b)
-		if got := gs.take(b)[0].GetLocks(); len(got) != want {
+		gs.applyRoster(b, &configsyncv1.PullerRoster{Group: "G", Proxies: []uint64{1}, Locks: []*configsyncv1.QueueLock{lock}})
+		gs.streamOpened(b)
+		if got := gs.takeReports(b)[0].GetLocks(); len(got) != want {
 			t.Errorf("%s owns the queue, and the proxy reports %v", owner, got)
 		}
 	}

@@ -24,8 +24,8 @@ const (
 // activeConsumer is the consumeType of a client whose application pulls.
 const activeConsumer = "CONSUME_ACTIVELY"
 
-// maxShown bounds the subscriptions of a member that the coordinator gets.
-const maxShown = 32
+// maxReportedSubscriptions bounds the subscriptions of a member that the coordinator gets.
+const maxReportedSubscriptions = 32
 
 // heartbeatData is the body of a heartbeat.
 type heartbeatData struct {
@@ -36,7 +36,7 @@ type heartbeatData struct {
 
 type consumerData struct {
 	GroupName                                   string
-	ConsumeType, MessageModel, ConsumeFromWhere enum
+	ConsumeType, MessageModel, ConsumeFromWhere javaEnum
 	Subscriptions                               []subscriptionData `json:"subscriptionDataSet"`
 }
 
@@ -45,12 +45,12 @@ type subscriptionData struct {
 	SubVersion                       json.Number
 }
 
-// enum is a name of Java's, or its number as some clients write it.
-type enum string
+// javaEnum is a name of Java's, or its number as some clients write it.
+type javaEnum string
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (e *enum) UnmarshalJSON(text []byte) error {
-	*e = enum(strings.ToUpper(strings.Trim(string(text), `"`)))
+func (e *javaEnum) UnmarshalJSON(text []byte) error {
+	*e = javaEnum(strings.ToUpper(strings.Trim(string(text), `"`)))
 	return nil
 }
 
@@ -58,7 +58,7 @@ func (e *enum) UnmarshalJSON(text []byte) error {
 type member struct {
 	*configsyncv1.Puller
 	topics map[string]*subscription
-	who    access.Caller
+	caller access.Caller
 }
 
 // parseHeartbeat returns a heartbeat, and its consumers by group.
@@ -70,15 +70,15 @@ func (r *Request) parseHeartbeat() (data heartbeatData, members map[string]*memb
 		if r.Err != nil || core.CheckGroup(c.GroupName) != nil { // its pulls report a wrong name, and others go on
 			continue
 		}
-		if c, ok := r.permitted(c); ok {
-			members[c.GroupName] = r.member(data.ClientID, c)
+		if c, ok := r.permittedPart(c); ok {
+			members[c.GroupName] = r.newMember(data.ClientID, c)
 		}
 	}
 	return data, members
 }
 
-func (r *Request) member(id string, c consumerData) *member {
-	m := &member{who: r.Caller, topics: map[string]*subscription{}, Puller: &configsyncv1.Puller{
+func (r *Request) newMember(id string, c consumerData) *member {
+	m := &member{caller: r.Caller, topics: map[string]*subscription{}, Puller: &configsyncv1.Puller{
 		ClientId: id, Address: r.conn.remote, Language: r.Language.String(), Version: r.Version,
 		Broadcasting: c.MessageModel == "BROADCASTING" || c.MessageModel == "0",
 		ConsumeType:  "CONSUME_PASSIVELY", ConsumeFrom: fromLast,
@@ -100,7 +100,7 @@ func (r *Request) member(id string, c consumerData) *member {
 		sub := newSubscription(data.SubString, data.ExpressionType)
 		sub.version, _ = data.SubVersion.Int64() // 0 where there is none
 		m.topics[data.Topic] = sub
-		if len(m.GetSubscriptions()) < maxShown {
+		if len(m.GetSubscriptions()) < maxReportedSubscriptions {
 			m.Subscriptions = append(m.Subscriptions, &configsyncv1.PullerSubscription{
 				Topic: data.Topic, Expression: fmt.Sprintf("%.256s", data.SubString), Sql: sub.sql,
 			})
@@ -131,13 +131,13 @@ func (s *Server) heartbeat(_ context.Context, r *Request) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	s.introduce(r, data.ClientID)
-	defer s.review(c) // a change may have come since the check
+	s.registerClient(r, data.ClientID)
+	defer s.dropDeniedMembers(c) // a change may have come since the check
 	c.mu.Lock()
 	c.producer.language, c.producer.version = r.Language.String(), r.Version
 	c.mu.Unlock()
 	// It adds to the groups: a heartbeat that was made before a producer started can come after its first send.
-	s.changeProducers(c, func(groups []string) []string {
+	s.changeProducerGroups(c, func(groups []string) []string {
 		for _, p := range data.Producers {
 			if IsProducerGroup(p.GroupName) {
 				groups = append(groups, p.GroupName)
@@ -146,22 +146,22 @@ func (s *Server) heartbeat(_ context.Context, r *Request) (Answer, error) {
 		return groups
 	})
 	for _, group := range left {
-		r.leaveEverywhere(data.ClientID, group)
+		r.leaveAtOtherProxies(data.ClientID, group)
 	}
-	if len(joined) > 0 && c.take(requestCost) {
-		c.spawn(requestCost, func() { s.prepare(c, joined) })
+	if len(joined) > 0 && c.chargeMemory(requestCost) {
+		c.spawn(requestCost, func() { s.createGroups(c, joined) })
 	}
 	return Answer{}, nil
 }
 
-// prepare creates groups and their retry topics, as tools list groups by these.
-func (s *Server) prepare(c *conn, groups []string) {
-	ctx, cancel := bounded()
+// createGroups creates groups and their retry topics, as tools list groups by these.
+func (s *Server) createGroups(c *conn, groups []string) {
+	ctx, cancel := requestContext()
 	defer cancel()
 	route.DoAll(s.brokers, func(b *Broker) error {
 		for _, name := range groups {
 			if !b.Leaderless() && name != toolsGroup && ctx.Err() == nil {
-				_, _, err := s.retryTopic(ctx, b, name)
+				_, _, err := s.ensureRetryTopic(ctx, b, name)
 				s.logFailure("CreateGroup", c, err) // a pull creates the group too, and a retry the topic
 			}
 		}
@@ -176,26 +176,26 @@ func (s *Server) unregister(ctx context.Context, r *Request) (Answer, error) {
 		return Answer{}, r.Err
 	}
 	if group := r.Fields["producerGroup"]; group != "" {
-		s.leaveProducers(r.conn, group)
+		s.leaveProducerGroup(r.conn, group)
 		if IsProducerGroup(group) {
-			r.conn.depart(&configsyncv1.ClientNote{ClientId: r.Caller.Own(id), LeftProducerGroup: group})
+			r.conn.announceDepartureAsync(&configsyncv1.ClientNote{ClientId: r.Caller.Own(id), LeftProducerGroup: group})
 		}
 	}
 	if group := r.Fields["consumerGroup"]; group != "" {
 		s.saveOffsets(ctx, r.conn, group)
 		s.groups.leave(r.conn, group)
-		r.leaveEverywhere(id, group)
+		r.leaveAtOtherProxies(id, group)
 	}
 	return Answer{}, nil
 }
 
-// forget takes the client of a closed connection out of its groups.
-func (s *Server) forget(c *conn) {
+// forgetClient takes the client of a closed connection out of its groups.
+func (s *Server) forgetClient(c *conn) {
 	s.forgetProducer(c)
-	ctx, cancel := bounded()
+	ctx, cancel := requestContext()
 	defer cancel()
 	s.saveOffsets(ctx, c, "")
-	s.groups.closed(c)
+	s.groups.removeConn(c)
 }
 
 // checkSubscription refuses a filter that cannot be used, which keeps its consumer from starting.

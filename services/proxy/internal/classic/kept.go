@@ -35,46 +35,46 @@ func (p *pull) isPermitted() bool {
 	return true
 }
 
-// keptStanding is the standing of a member whose heartbeats come on the cursor's connection.
-type keptStanding struct {
-	standing
+// cachedMemberState is the standing of a member whose heartbeats come on the cursor's connection.
+type cachedMemberState struct {
+	memberState
 	until time.Time // it holds for the pulls that have come before this time
 }
 
-// standing is groups.standing for a pull.
-func (p *pull) standing(consumes bool) (standing, error) {
+// memberState is groups.standing for a pull.
+func (p *pull) memberState(consumes bool) (memberState, error) {
 	if c := p.cursor; c != nil {
 		c.mu.Lock()
-		kept := c.kept
+		kept := c.cached
 		c.mu.Unlock()
 		if p.r.began.Before(kept.until) {
-			return kept.standing, nil
+			return kept.memberState, nil
 		}
 	}
-	return p.conn.s.groups.standing(p.r, p.group, consumes)
+	return p.conn.s.groups.memberState(p.r, p.group, consumes)
 }
 
-// keepIn lets a cursor keep a standing until the member's use has to be noted again, or its heartbeat is overdue. It
+// cacheState lets a cursor keep a standing until the member's use has to be noted again, or its heartbeat is overdue. It
 // needs the lock of groups.
-func (p *presence) keepIn(c *cursor, st standing, now time.Time) {
-	st.subscribed = st.member.topics[c.topic]
-	left := min(silenceStep, heartbeatTime-now.Sub(c.conn.heartbeatAt))
+func (p *membership) cacheState(c *cursor, st memberState, now time.Time) {
+	st.subscription = st.member.topics[c.topic]
+	left := min(memberCheckInterval, heartbeatTimeout-now.Sub(c.conn.heartbeatAt))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.kept.member == nil {
-		p.keptBy = append(p.keptBy, c)
+	if c.cached.member == nil {
+		p.cachedIn = append(p.cachedIn, c)
 	}
-	c.kept = keptStanding{st, now.Add(left)}
+	c.cached = cachedMemberState{st, now.Add(left)}
 }
 
-// dropKept is called at each change of a standing, before pulls are woken for it. It needs the lock of groups.
-func (p *presence) dropKept() {
-	for _, c := range p.keptBy {
+// dropCachedState is called at each change of a standing, before pulls are woken for it. It needs the lock of groups.
+func (p *membership) dropCachedState() {
+	for _, c := range p.cachedIn {
 		c.mu.Lock()
-		c.kept = keptStanding{}
+		c.cached = cachedMemberState{}
 		c.mu.Unlock()
 	}
-	p.keptBy = p.keptBy[:0]
+	p.cachedIn = p.cachedIn[:0]
 }
 
 // checkForbidden refuses a pull of a topic that the group may not read. As in RocketMQ, that holds only for a pull
@@ -87,15 +87,15 @@ func checkForbidden(group *config.Group, p *pull) error {
 		"see `tandemctl group get %[1]s`, and `tandemctl group update %[1]s --forbidden-topics`", p.group, p.topic)
 }
 
-// forbiddenSince refuses a pull that was forbidden while it waited. Where the tables do not answer, the pull goes on.
-func (s *Server) forbiddenSince(p *pull) error {
+// recheckForbidden refuses a pull that was forbidden while it waited. Where the tables do not answer, the pull goes on.
+func (s *Server) recheckForbidden(p *pull) error {
 	if p.isPermitted() {
 		return nil
 	}
-	if p.borrowed {
+	if p.mustNotBlock {
 		return errMustWait
 	}
-	ctx := s.boundedPull()
+	ctx := s.pullContext()
 	if p.broker.RefusesReads(ctx) {
 		return route.ErrClosed.With("broker", p.broker.Name)
 	}

@@ -50,8 +50,8 @@ func liteTopicOf(m *node.Message) string {
 	return m.Property(rocketmq.PropertyLiteTopic)
 }
 
-// doubtsType reports whether enterLiteTopics would look the topic up again.
-func doubtsType(t route.Topic, messages []node.Message) bool {
+// needsTypeLookup reports whether addLiteQueues would look the topic up again.
+func needsTypeLookup(t route.Topic, messages []node.Message) bool {
 	for i := 0; i < len(messages) && t.Type != rocketmq.TypeLite; i++ {
 		if liteTopicOf(&messages[i]) != "" {
 			return true
@@ -60,9 +60,9 @@ func doubtsType(t route.Topic, messages []node.Message) bool {
 	return false
 }
 
-// enterLiteTopics names the light queue in each message that has a lite topic. In a topic of another type than LITE,
+// addLiteQueues names the light queue in each message that has a lite topic. In a topic of another type than LITE,
 // the lite topic is a property like any other.
-func (s *Server) enterLiteTopics(ctx context.Context, t route.Topic, messages []node.Message) error {
+func (s *Server) addLiteQueues(ctx context.Context, t route.Topic, messages []node.Message) error {
 	for i := range messages {
 		m := &messages[i]
 		name := liteTopicOf(m)
@@ -83,10 +83,10 @@ func (s *Server) enterLiteTopics(ctx context.Context, t route.Topic, messages []
 	return nil
 }
 
-// takePriority notes the priority of a single message in its batch. As in RocketMQ, a message that waits or has a
+// applyPriority notes the priority of a single message in its batch. As in RocketMQ, a message that waits or has a
 // message group loses its priority, and a list of messages stays in the producer's queue. So does a message for an
 // ordered topic.
-func takePriority(t route.Topic, batch *route.Batch) {
+func applyPriority(t route.Topic, batch *route.Batch) {
 	m := &batch.Messages[0]
 	priority, ok := rocketmq.ParsePriority(m.Property(rocketmq.PropertyPriority))
 	switch {

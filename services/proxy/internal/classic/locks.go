@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// lockTime is the coordinator's.
-	lockTime = time.Minute
-	// lockRequestTime bounds the work on a lock or an unlock. The Java client waits 1 s, and then closes its
+	// lockLifetime is the coordinator's.
+	lockLifetime = time.Minute
+	// lockRequestTimeout bounds the work on a lock or an unlock. The Java client waits 1 s, and then closes its
 	// connection.
-	lockRequestTime = 800 * time.Millisecond
-	// For bridgeTime after a coordinator has said that it stops, the proxy itself renews a lock that is younger than
-	// bridgedAge. The client trusts that for 30 s. The next coordinator keeps the lock for lockTime, or if it has not
+	lockRequestTimeout = 800 * time.Millisecond
+	// For localRenewalWindow after a coordinator has said that it stops, the proxy itself renews a lock that is younger than
+	// maxLocalRenewalAge. The client trusts that for 30 s. The next coordinator keeps the lock for lockLifetime, or if it has not
 	// learned of it, gives the queue to no other member for 35 s.
-	bridgeTime, bridgedAge = 3 * time.Second, 25 * time.Second
+	localRenewalWindow, maxLocalRenewalAge = 3 * time.Second, 25 * time.Second
 )
 
 type lockedQueue struct {
@@ -73,15 +73,15 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 	}
 	if !r.OneWay() {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, lockRequestTime)
+		ctx, cancel = context.WithTimeout(ctx, lockRequestTimeout)
 		defer cancel()
 	}
 	if err := r.locks.await(ctx, body.ConsumerGroup, name); err != nil {
 		return nil, err
 	}
 	b := s.broker(name)
-	req.Renewal = r.conn.worksOn(b, req)
-	if st, err := s.groups.standing(r, body.ConsumerGroup, false); err == nil { // an unlock outlives its connection
+	req.Renewal = r.conn.isLockRenewal(b, req)
+	if st, err := s.groups.memberState(r, body.ConsumerGroup, false); err == nil { // an unlock outlives its connection
 		req.Heartbeats, req.Moved = st.heartbeats, st.member == nil
 	}
 	if unlock { // the next owner begins at the offsets of this one
@@ -90,16 +90,16 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 		}
 	}
 	queues, err := b.Coordinator.LockQueues(ctx, req)
-	if err != nil && passing(ctx, err) && r.fromGo() && s.groups.mayBridge(b, req, time.Now()) {
+	if err != nil && isTransient(ctx, err) && r.fromGo() && s.groups.mayRenewLocally(b, req, time.Now()) {
 		return body.MQSet, nil
 	}
 	if errdefs.ReasonOf(err) == "LOCKS_UNKNOWN" {
-		err = errors.Join(err, errQuiet)
+		err = errors.Join(err, errNotLogged)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.groups.locked(b, req, queues)
+	s.groups.recordLocks(b, req, queues)
 	held := []MessageQueue{}
 	for _, q := range queues {
 		held = append(held, MessageQueue{name, q.GetQueueId(), q.GetTopic()})
@@ -107,13 +107,13 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 	return held, nil
 }
 
-// worksOn reports whether the client has had the locks of a request before, and notes an unlock. Clients take queues
+// isLockRenewal reports whether the client has had the locks of a request before, and notes an unlock. Clients take queues
 // one by one, and before they pull; they renew all at once.
-func (c *conn) worksOn(b *Broker, req *configsyncv1.LockQueuesRequest) bool {
+func (c *conn) isLockRenewal(b *Broker, req *configsyncv1.LockQueuesRequest) bool {
 	works, now := len(req.GetQueues()) > 1, time.Now()
 	for _, q := range req.GetQueues() {
 		if cursor := c.findCursor(groupQueue{b, req.GetGroup(), queue{q.GetTopic(), q.GetQueueId()}}); cursor != nil {
-			cursor.with(func(p *position.Position) {
+			cursor.withPosition(func(p *position.Position) {
 				works = works || p.IsActive(now)
 				if req.GetUnlock() {
 					p.ObserveUnlock()
@@ -124,8 +124,8 @@ func (c *conn) worksOn(b *Broker, req *configsyncv1.LockQueuesRequest) bool {
 	return works
 }
 
-// locked notes which of the queues that a member has asked about it holds now.
-func (gs *groups) locked(b *Broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
+// recordLocks notes which of the queues that a member has asked about it holds now.
+func (gs *groups) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g, now := gs.all[req.GetGroup()], time.Now()
@@ -146,13 +146,13 @@ func (gs *groups) locked(b *Broker, req *configsyncv1.LockQueuesRequest, held []
 	}
 }
 
-// orderly reports whether members of a group hold locks through this proxy.
-func (gs *groups) orderly(name string) bool {
+// isOrderly reports whether members of a group hold locks through this proxy.
+func (gs *groups) isOrderly(name string) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	if g := gs.all[name]; g != nil {
 		for _, held := range g.locks {
-			if time.Since(held.at) < lockTime {
+			if time.Since(held.at) < lockLifetime {
 				return true
 			}
 		}
@@ -160,18 +160,18 @@ func (gs *groups) orderly(name string) bool {
 	return false
 }
 
-// mayBridge reports whether the proxy may renew locks while one coordinator hands over to the next. After a failed
+// mayRenewLocally reports whether the proxy may renew locks while one coordinator hands over to the next. After a failed
 // renewal the Go client would stop its queue for 3 s.
-func (gs *groups) mayBridge(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
+func (gs *groups) mayRenewLocally(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	g, since := gs.all[req.GetGroup()], b.changingSince.Load()
-	if g == nil || since == nil || now.Sub(*since) >= bridgeTime || !req.GetRenewal() || req.GetUnlock() {
+	g, since := gs.all[req.GetGroup()], b.handoverSince.Load()
+	if g == nil || since == nil || now.Sub(*since) >= localRenewalWindow || !req.GetRenewal() || req.GetUnlock() {
 		return false
 	}
 	for _, q := range req.GetQueues() {
 		held := g.locks[lockedQueue{b, queue{q.GetTopic(), q.GetQueueId()}}]
-		if held.owner != req.GetClientId() || held.address != req.GetAddress() || now.Sub(held.at) >= bridgedAge {
+		if held.owner != req.GetClientId() || held.address != req.GetAddress() || now.Sub(held.at) >= maxLocalRenewalAge {
 			return false
 		}
 	}

@@ -14,14 +14,14 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// viewTime is how long a request waits for the coordinator's list. A client asks for each topic in turn, and is
+// memberListTimeout is how long a request waits for the coordinator's list. A client asks for each topic in turn, and is
 // notified when the list is known.
-const viewTime = time.Second
+const memberListTimeout = time.Second
 
-var errMembersUnknown = fmt.Errorf("the members of the group are not all known yet: %w", errQuiet)
+var errMembersUnknown = fmt.Errorf("the members of the group are not all known yet: %w", errNotLogged)
 
 func (s *Server) memberIDs(c *conn, group string) ([]string, error) {
-	late := time.NewTimer(viewTime)
+	late := time.NewTimer(memberListTimeout)
 	defer late.Stop()
 	for {
 		ids, changed, err := s.groups.members(c, group)
@@ -36,8 +36,8 @@ func (s *Server) memberIDs(c *conn, group string) ([]string, error) {
 	}
 }
 
-// members answers with the list by which clients divide the queues. After an error they keep those that they have.
-func (s *Server) members(_ context.Context, r *Request) (Answer, error) {
+// listMembers answers with the list by which clients divide the queues. After an error they keep those that they have.
+func (s *Server) listMembers(_ context.Context, r *Request) (Answer, error) {
 	group := r.Group("consumerGroup")
 	if r.Err != nil {
 		return Answer{}, r.Err
@@ -51,15 +51,15 @@ func (s *Server) members(_ context.Context, r *Request) (Answer, error) {
 
 type assignmentRequest struct{ Topic, ConsumerGroup, ClientID, StrategyName, MessageModel string }
 
-// assignment divides the queues for a client that does not do it itself, and has it pull them.
-func (s *Server) assignment(ctx context.Context, r *Request) (Answer, error) {
+// queryAssignment divides the queues for a client that does not do it itself, and has it pull them.
+func (s *Server) queryAssignment(ctx context.Context, r *Request) (Answer, error) {
 	var body assignmentRequest
 	r.DecodeBody(&body)
 	r.Fail(cmp.Or(core.CheckGroup(body.ConsumerGroup), CheckClientID(body.ClientID)))
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
-	t, fallback, err := s.routed(ctx, body.Topic)
+	t, fallback, err := s.topicForRoute(ctx, body.Topic)
 	if isRetry(body.Topic) && body.Topic != rocketmq.RetryPrefix+body.ConsumerGroup { // no pull would create it
 		fallback = nil
 	}
@@ -83,7 +83,7 @@ func (s *Server) assignment(ctx context.Context, r *Request) (Answer, error) {
 			all = append(all, MessageQueue{b.Name, id, body.Topic})
 		}
 	}
-	mine, err := divide(all, slices.Index(ids, body.ClientID), len(ids), body.StrategyName)
+	mine, err := allocateQueues(all, slices.Index(ids, body.ClientID), len(ids), body.StrategyName)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -94,8 +94,8 @@ func (s *Server) assignment(ctx context.Context, r *Request) (Answer, error) {
 	return JSONAnswer(object{"messageQueueAssignments": assignments})
 }
 
-// divide returns the queues of the i-th of n members, as the clients' strategy of that name does.
-func divide(all []MessageQueue, i, n int, strategy string) (mine []MessageQueue, _ error) {
+// allocateQueues returns the queues of the i-th of n members, as the clients' strategy of that name does.
+func allocateQueues(all []MessageQueue, i, n int, strategy string) (mine []MessageQueue, _ error) {
 	switch {
 	case i < 0:
 		return nil, errMembersUnknown

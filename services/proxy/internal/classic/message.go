@@ -15,11 +15,11 @@ import (
 
 // Properties (RocketMQ: MessageConst).
 const (
-	propProducers = "PGROUP"
-	propOriginID  = "ORIGIN_MESSAGE_ID"
-	propReplyTo   = "REPLY_TO_CLIENT"
-	propRegion    = "MSG_REGION"
-	propCluster   = "CLUSTER"
+	propProducerGroup = "PGROUP"
+	propOriginID      = "ORIGIN_MESSAGE_ID"
+	propReplyTo       = "REPLY_TO_CLIENT"
+	propRegion        = "MSG_REGION"
+	propCluster       = "CLUSTER"
 	// propReceipt is of one delivery in POP mode. A client would acknowledge a message that is sent on by the old one.
 	propReceipt = "POP_CK"
 

@@ -20,19 +20,19 @@ func (r *Request) groupQueue() groupQueue {
 	return groupQueue{r.Broker(), r.Group("consumerGroup"), r.queue()}
 }
 
-// unknownToCPP is the offset by which the C++ client learns that it must ask again later. It takes -1 and every error
+// cppUnknownOffset is the offset by which the C++ client learns that it must ask again later. It takes -1 and every error
 // code for "the group is new", and crashes on a success without an offset.
-const unknownToCPP = -2
+const cppUnknownOffset = -2
 
 var (
-	errDropping = errors.New("the client has yet to drop this queue")
+	errDroppingQueue = errors.New("the client has yet to drop this queue")
 	// RocketMQ's clients ask only a master for the end of a queue, so such a group waits there too.
 	errStartNeedsMaster = errdefs.New(errdefs.Unavailable, "GROUP_WAITS_FOR_MASTER",
 		"the broker group has no master, and the slave does not know where the consumer group is to start").
 		WithRemedy("start the master, or promote a slave")
-	errFirstUnknown = client.ErrArchiveUnavailable.
-			WithMsg("the group starts at the first message, and the storage has not read where its archive begins").
-			WithRemedy("the client asks again; `tandemctl status` says whether the archive fails")
+	errFirstOffsetUnknown = client.ErrArchiveUnavailable.
+				WithMsg("the group starts at the first message, and the storage has not read where its archive begins").
+				WithRemedy("the client asks again; `tandemctl status` says whether the archive fails")
 )
 
 // queryOffset says where a client takes a queue up. After QUERY_NOT_FOUND it goes by its consumeFromWhere.
@@ -41,7 +41,7 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
-	st, err := s.groups.standing(r, q.group, false)
+	st, err := s.groups.memberState(r, q.group, false)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -50,9 +50,9 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 		return Answer{}, err
 	}
 	dropping := false
-	cursor.with(func(p *position.Position) { dropping = p.IsDroppingQueue(time.Now()) })
+	cursor.withPosition(func(p *position.Position) { dropping = p.IsDroppingQueue(time.Now()) })
 	if dropping && r.fromGo() {
-		return Answer{}, errors.Join(errDropping, errQuiet)
+		return Answer{}, errors.Join(errDroppingQueue, errNotLogged)
 	}
 	at, err := s.groupOffset(ctx, q, st.member != nil)
 	if err != nil {
@@ -70,7 +70,7 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	case at.GetStartNeedsMaster() && from == fromLast && st.member != nil:
 		return Answer{}, errStartNeedsMaster.With("group", q.group)
 	case atFirst && at.GetFirstOffsetUnknown():
-		return Answer{}, errFirstUnknown.With("topic", q.topic)
+		return Answer{}, errFirstOffsetUnknown.With("topic", q.topic)
 	case atFirst:
 		offset = at.GetFirstOffset()
 	case from == fromLast && at.InsteadOfEnd != nil:
@@ -78,7 +78,7 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	default:
 		offset = position.NoOffset
 	}
-	cursor.with(func(p *position.Position) { p.ObserveQuery(position.AnswerFromProto(at), offset, time.Now()) })
+	cursor.withPosition(func(p *position.Position) { p.ObserveQuery(position.AnswerFromProto(at), offset, time.Now()) })
 	if offset < 0 {
 		return Answer{Code: QueryNotFound, Remark: "the group has no offset in this queue"}, nil
 	}
@@ -109,10 +109,12 @@ func (s *Server) groupOffset(
 }
 
 // awaitsCommit reports whether a request is a commit whose sender waits for the result, as tools do.
-func (r *Request) awaitsCommit() bool { return r.Code == updateOffset && !r.OneWay() && !r.unmarked() }
+func (r *Request) awaitsCommit() bool {
+	return r.Code == updateOffset && !r.OneWay() && !r.omitsOneWayFlag()
+}
 
-// commitsForTool reports whether a request is a commit whose sender awaits the answer and is no push consumer.
-func (r *Request) commitsForTool() bool {
+// isToolCommit reports whether a request is a commit whose sender awaits the answer and is no push consumer.
+func (r *Request) isToolCommit() bool {
 	if !r.awaitsCommit() {
 		return false
 	}
@@ -122,22 +124,22 @@ func (r *Request) commitsForTool() bool {
 
 // commit takes an offset. A consumer's commit is carried out in order, so the client's next request comes after it.
 func (s *Server) commit(ctx context.Context, r *Request) (Answer, error) {
-	q, offset := r.groupQueue(), r.Number("commitOffset", unknownToCPP, math.MaxInt64)
+	q, offset := r.groupQueue(), r.Number("commitOffset", cppUnknownOffset, math.MaxInt64)
 	if r.Err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
 		return Answer{}, r.Err
 	}
 	// For 30 s after the loss of a connection, this is all that the Java client 4 and the Go client send. At a VIP
 	// port no heartbeat will ever say whose commits they are.
-	st, err := s.groups.standing(r, q.group, !r.awaitsCommit() && !r.conn.vip)
+	st, err := s.groups.memberState(r, q.group, !r.awaitsCommit() && !r.conn.vip)
 	if err != nil {
 		return Answer{}, err
 	}
-	if r.byTool {
+	if r.toolCommit {
 		return Answer{}, s.commitForTool(ctx, r.conn, q, offset)
 	}
 	cursor, err := r.conn.cursor(q)
 	if err == nil {
-		cursor.noteCommit(r.sender(st, position.MaySeek), offset)
+		cursor.observeCommit(r.consumerInfo(st, position.MaySeek), offset)
 	}
 	return Answer{}, err
 }
@@ -164,17 +166,17 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 		_, err := send()
 		return err
 	}
-	return cursor.checking.Do(ctx, func() error { // a connector reads the queue too, and knows where it is
+	return cursor.checkLock.Do(ctx, func() error { // a connector reads the queue too, and knows where it is
 		resp, err := send()
 		if err == nil {
-			cursor.with(func(p *position.Position) { p.ObserveOffsetSet(offset, resp.GetResetEpoch()) })
+			cursor.withPosition(func(p *position.Position) { p.ObserveOffsetSet(offset, resp.GetResetEpoch()) })
 		}
 		return err
 	})
 }
 
-// search searches the queue that a request names.
-func (r *Request) search(ctx context.Context, from int64) (*storagev1.SearchOffsetResponse, error) {
+// searchOffset searches the queue that a request names.
+func (r *Request) searchOffset(ctx context.Context, from int64) (*storagev1.SearchOffsetResponse, error) {
 	b, q := r.Broker(), r.queue()
 	if r.Err != nil {
 		return nil, r.Err
@@ -185,22 +187,22 @@ func (r *Request) search(ctx context.Context, from int64) (*storagev1.SearchOffs
 func (s *Server) searchOffset(ctx context.Context, r *Request) (Answer, error) {
 	at := r.Number("timestamp", math.MinInt64, math.MaxInt64)
 	if !strings.EqualFold(r.Fields["boundaryType"], "upper") {
-		resp, err := r.search(ctx, at)
+		resp, err := r.searchOffset(ctx, at)
 		if err == nil {
-			r.conn.noteLookup(r.Broker(), r.queue(), func(l *position.Lookup) {
+			r.conn.recordLookup(r.Broker(), r.queue(), func(l *position.Lookup) {
 				l.ObserveTimeSearch(at, resp.GetQueueOffset())
 			})
 		}
 		return offsetAnswer(resp.GetQueueOffset()), err
 	}
-	resp, err := r.search(ctx, min(at, math.MaxInt64-1)+1) // the last message up to that time
+	resp, err := r.searchOffset(ctx, min(at, math.MaxInt64-1)+1) // the last message up to that time
 	return offsetAnswer(max(resp.GetQueueOffset()-1, resp.GetMinQueueOffset())), err
 }
 
 func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
-	resp, err := r.search(ctx, math.MaxInt64)
+	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.noteLookup(r.Broker(), r.queue(), func(l *position.Lookup) {
+		r.conn.recordLookup(r.Broker(), r.queue(), func(l *position.Lookup) {
 			l.ObserveMaxOffset(resp.GetMaxQueueOffset())
 		})
 	}
@@ -208,15 +210,15 @@ func (s *Server) maxOffset(ctx context.Context, r *Request) (Answer, error) {
 }
 
 func (s *Server) minOffset(ctx context.Context, r *Request) (Answer, error) {
-	resp, err := r.search(ctx, math.MaxInt64)
+	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err == nil {
-		r.conn.noteLookup(r.Broker(), r.queue(), (*position.Lookup).ObserveMinOffset)
+		r.conn.recordLookup(r.Broker(), r.queue(), (*position.Lookup).ObserveMinOffset)
 	}
 	return offsetAnswer(resp.GetMinQueueOffset()), err
 }
 
 func (s *Server) earliestTime(ctx context.Context, r *Request) (Answer, error) {
-	resp, err := r.search(ctx, math.MaxInt64)
+	resp, err := r.searchOffset(ctx, math.MaxInt64)
 	if err != nil {
 		return Answer{}, err
 	}

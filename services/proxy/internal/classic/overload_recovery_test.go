@@ -19,7 +19,7 @@ func (c steadyClient) Read([]byte) (int, error) {
 func TestRefusalsEndWhenTheProxyWaitsForItsClient(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := &conn{s: overloadServer(), backlog: newBacklog()}
-		c.backlog.heldBack = c.s.patience() + 2*idleRead
+		c.backlog.heldBack = c.s.maxSendDelay() + 2*idleRead
 		in := bufio.NewReader(steadyClient{idleRead / 2})
 		var err error
 		for range 10 {

@@ -18,7 +18,7 @@ func overloadServer() *Server {
 	for _, name := range []string{"a", "b"} {
 		s.brokers = append(s.brokers, &Broker{s: s, Broker: &route.Broker{Name: name}})
 	}
-	s.makeLanes()
+	s.initSendLimits()
 	return s
 }
 
@@ -63,7 +63,7 @@ func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
 
 func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
 	const senders, size = 64, 4 << 20
-	const atOnce = laneBytes / size
+	const atOnce = maxBodyBudget / size
 	for storing, want := range map[time.Duration]int{
 		100 * time.Millisecond: senders, 700 * time.Millisecond: 3 * atOnce,
 	} {
@@ -73,9 +73,9 @@ func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
 				go func() {
 					if r, err := largeSend(s, "a", size); err == nil {
 						admitted <- time.Now()
-						r.lane.arrived()
+						r.reservation.bodyArrived()
 						<-time.After(storing)
-						r.lane.leave()
+						r.reservation.release()
 					}
 				}()
 			}
@@ -98,11 +98,11 @@ func TestLargeBodiesForASlowBrokerGroupDelayNoOther(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		s, began := overloadServer(), time.Now()
 		for _, group := range []string{"a", "b"} {
-			r, err := largeSend(s, group, laneBytes)
+			r, err := largeSend(s, group, maxBodyBudget)
 			if err != nil || time.Since(began) > 0 {
 				t.Errorf("the send for %s: %v after %v", group, err, time.Since(began))
 			}
-			defer r.lane.leave()
+			defer r.reservation.release()
 		}
 	})
 }
@@ -116,12 +116,12 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 		since      time.Duration
 		want       error
 	}{
-		"many and slow":           {2 * leastUnderWay, time.Second, true, true, 0, grpcx.ErrOverloaded},
-		"many and fast":           {2 * leastUnderWay, time.Millisecond, true, true, 0, nil},
-		"few and slow":            {leastUnderWay, time.Second, true, true, 0, nil},
-		"without a master":        {2 * leastUnderWay, time.Second, true, false, 0, nil},
-		"after a failover":        {2 * leastUnderWay, time.Second, false, true, 0, nil},
-		"a burst after idle time": {2 * leastUnderWay, time.Second, true, true, time.Minute, nil},
+		"many and slow":           {2 * minInFlightLimit, time.Second, true, true, 0, grpcx.ErrOverloaded},
+		"many and fast":           {2 * minInFlightLimit, time.Millisecond, true, true, 0, nil},
+		"few and slow":            {minInFlightLimit, time.Second, true, true, 0, nil},
+		"without a master":        {2 * minInFlightLimit, time.Second, true, false, 0, nil},
+		"after a failover":        {2 * minInFlightLimit, time.Second, false, true, 0, nil},
+		"a burst after idle time": {2 * minInFlightLimit, time.Second, true, true, time.Minute, nil},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			s, r := overloadServer(), sendBornAt(time.Now(), 0)
@@ -130,13 +130,13 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 			began := time.Now()
 			for range 10 {
 				if c.othersPass {
-					b.leaveQueue(time.Now(), true)
+					b.finishSend(time.Now(), true)
 				}
 				<-time.After(c.took / 10)
 			}
-			b.sends.length.Store(c.length)
-			b.leaveQueue(began, c.stored)
-			b.leaveQueue(began, c.stored)
+			b.sends.count.Store(c.length)
+			b.finishSend(began, c.stored)
+			b.finishSend(began, c.stored)
 			<-time.After(c.since)
 			if err := r.conn.admitSend(r, 1); !errors.Is(err, c.want) {
 				t.Errorf("%s: %v", name, err)
@@ -146,11 +146,11 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 }
 
 func TestSendsThatPileUpLeaveMemoryToPulls(t *testing.T) {
-	const fitting = 4 * leastUnderWay
+	const fitting = 4 * minInFlightLimit
 	b := &Broker{s: &Server{o: Options{SendTimeout: time.Hour, MaxMemory: fitting * requestCost}}}
 	b.sends.storedAt.Store(time.Now().UnixNano())
 	for length, want := range map[int64]bool{fitting / 2: false, fitting/2 + 1: true} {
-		if b.sends.length.Store(length); b.queueIsFull() != want {
+		if b.sends.count.Store(length); b.hasTooManySends() != want {
 			t.Errorf("with %d sends the queue is full: %v", length, !want)
 		}
 	}

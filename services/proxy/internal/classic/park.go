@@ -27,7 +27,7 @@ var (
 	// errParked says that a request is not answered yet, and leaves its goroutine.
 	errParked = errors.New("the pull is parked")
 	// Clients pause for a second or more after this error.
-	errNoWaiting = errBusy.WithMsg("too many pulls wait at this proxy")
+	errTooManyParked = errBusy.WithMsg("too many pulls wait at this proxy")
 )
 
 // continuationError is errParked for a pull that does not wait to be poked, and says who goes on with it.
@@ -36,7 +36,7 @@ type continuationError uint8
 const (
 	errMustWait   continuationError = iota + 1 // a worker, as the next step may take long
 	errMustUnpack                              // a worker, with the records that the pull has read
-	errJoins                                   // the joint read that the pull has joined
+	errSharesRead                              // the joint read that the pull has joined
 )
 
 func (continuationError) Error() string { return "the pull goes on elsewhere" }
@@ -44,33 +44,33 @@ func (continuationError) Unwrap() error { return errParked }
 
 // The states of a pull that may wait.
 const (
-	looking int32 = iota
-	parked
-	poked // since it last began to look
+	stateRunning int32 = iota
+	stateParked
+	stateWoken // since it last began to look
 )
 
-// parking is what a pull needs to wait.
-type parking struct {
-	state   atomic.Int32
-	goesOn  continuationError // of its last step; 0: none
-	cursor  *cursor
-	until   time.Time // when the client's time is over
-	timer   *time.Timer
-	charged int // bytes of the budget of what waits
+// parkState is what a pull needs to wait.
+type parkState struct {
+	state        atomic.Int32
+	continuation continuationError // of its last step; 0: none
+	cursor       *cursor
+	deadline     time.Time // when the client's time is over
+	timer        *time.Timer
+	chargedBytes int // bytes of the budget of what waits
 }
 
-// poke has the pull look again. Any lock may be held but the lock of wakeups.
-func (p *pull) poke() {
-	if p.claim() {
+// wake has the pull look again. Any lock may be held but the lock of wakeups.
+func (p *pull) wake() {
+	if p.markWoken() {
 		p.conn.s.wakeups.Add([]*pull{p})
 	}
 }
 
-// claim is poke for a caller that resumes the pull itself if the result is true.
-func (p *pull) claim() bool { return p.state.Swap(poked) == parked }
+// markWoken is poke for a caller that resumes the pull itself if the result is true.
+func (p *pull) markWoken() bool { return p.state.Swap(stateWoken) == stateParked }
 
-// listen has the pull poked by all changes that it depends on, until release.
-func (p *pull) listen() {
+// watchChanges has the pull poked by all changes that it depends on, until release.
+func (p *pull) watchChanges() {
 	c := p.conn
 	p.broker.ends.watch(p)
 	c.mu.Lock()
@@ -83,23 +83,23 @@ func (p *pull) listen() {
 
 // release undoes listen and pause.
 func (p *pull) release() {
-	if !p.admitted || p.hold == 0 && p.timer == nil {
+	if !p.admitted || p.holdTime == 0 && p.timer == nil {
 		return
 	}
 	if p.timer != nil {
 		p.timer.Stop()
 	}
-	p.broker.ends.forget(p)
+	p.broker.ends.unwatch(p)
 	c := p.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.pulls, p)
-	c.waiting -= int64(p.charged)
-	c.s.core.Waiting.Give(int64(p.charged))
+	c.parkedBytes -= int64(p.chargedBytes)
+	c.s.core.Waiting.Give(int64(p.chargedBytes))
 }
 
-// pause prepares the pull to be parked for so long at most, and returns errParked unless there is no memory for that.
-func (p *pull) pause(d time.Duration) error {
+// parkFor prepares the pull to be parked for so long at most, and returns errParked unless there is no memory for that.
+func (p *pull) parkFor(d time.Duration) error {
 	if p.timer != nil {
 		p.timer.Reset(d)
 		return errParked
@@ -111,65 +111,65 @@ func (p *pull) pause(d time.Duration) error {
 	if r.Caller.Caller != nil {
 		cost += signedCost
 	}
-	if !p.conn.takeWaiting(cost) {
+	if !p.conn.chargeParkedMemory(cost) {
 		p.conn.s.core.Limits.Reach(core.LimitWaiting)
-		return errNoWaiting
+		return errTooManyParked
 	}
-	p.charged, p.timer = cost, time.AfterFunc(d, p.poke)
+	p.chargedBytes, p.timer = cost, time.AfterFunc(d, p.wake)
 	return errParked
 }
 
-// takeWaiting reports whether the connection may hold n more bytes of the budget of what waits. It gets half at most.
-func (c *conn) takeWaiting(n int) bool {
+// chargeParkedMemory reports whether the connection may hold n more bytes of the budget of what waits. It gets half at most.
+func (c *conn) chargeParkedMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	budget := &c.s.core.Waiting
-	if c.waiting+int64(n) > budget.Most()/2 || !budget.Take(int64(n)) {
+	if c.parkedBytes+int64(n) > budget.Most()/2 || !budget.Take(int64(n)) {
 		return false
 	}
-	c.waiting += int64(n)
+	c.parkedBytes += int64(n)
 	return true
 }
 
 // park passes on a pull that has no answer yet. One that waits for messages gives back the memory that it has held as a
 // running request. Nothing of the pull may be used afterwards.
 func (c *conn) park(p *pull, cost int) {
-	if p.goesOn == errMustWait || p.goesOn == errMustUnpack {
-		p.borrowed, p.round = false, nil
+	if p.continuation == errMustWait || p.continuation == errMustUnpack {
+		p.mustNotBlock, p.round = false, nil
 		c.s.runResumed(func() {
-			if c.work(p.r.kind, p.r, cost) {
+			if c.serveRequest(p.r.kind, p.r, cost) {
 				c.flush()
 			}
 		})
 		return
 	}
-	if held := cost + p.r.decoded; held > 0 {
-		c.take(-held)
-		p.r.decoded = 0
+	if held := cost + p.r.reservedBytes; held > 0 {
+		c.chargeMemory(-held)
+		p.r.reservedBytes = 0
 	}
-	if p.goesOn != errJoins && !p.state.CompareAndSwap(looking, parked) {
+	if p.continuation != errSharesRead && !p.state.CompareAndSwap(stateRunning, stateParked) {
 		c.s.wakeups.Add([]*pull{p})
 	}
 }
 
 // runResumed gives the work on a pull to a worker, and counts the worker's stack.
 func (s *Server) runResumed(work func()) {
-	s.resumed.Add(requestCost)
+	s.resumedBytes.Add(requestCost)
 	s.workers.run(func() {
 		work()
-		s.resumed.Add(-requestCost)
+		s.resumedBytes.Add(-requestCost)
 	})
 }
 
-// isCrowded reports whether the workers of pulls hold so much memory that further pulls are resumed only slowly.
-func (s *Server) isCrowded() bool { return s.resumed.Load() > s.o.MaxMemory/4 }
+// isResumeThrottled reports whether the workers of pulls hold so much memory that further pulls are resumed only slowly.
+func (s *Server) isResumeThrottled() bool { return s.resumedBytes.Load() > s.o.MaxMemory/4 }
 
-// wake has the held pulls of the connection look again.
-func (c *conn) wake() {
+// wakePulls has the held pulls of the connection look again.
+func (c *conn) wakePulls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for p := range c.pulls {
-		p.poke()
+		p.wake()
 	}
 }
 
@@ -178,20 +178,20 @@ func (c *conn) wake() {
 type wakeups struct {
 	suspend.Queue[[]*pull]
 
-	helpers atomic.Int32 // the workers that carry out a round
+	busyWorkers atomic.Int32 // the workers that carry out a round
 }
 
 // setUp tells the queue how to resume the pulls of a server.
 func (w *wakeups) setUp(s *Server) {
 	w.Round = resumedAtOnce
 	w.Resume = func(pulls []*pull, last bool) int {
-		if last || !w.delegate(s, pulls) {
+		if last || !w.resumeOnWorker(s, pulls) {
 			resumeAll(pulls)
 		}
 		return len(pulls)
 	}
 	w.Pause = func() {
-		if s.isCrowded() {
+		if s.isResumeThrottled() {
 			<-time.After(memoryPause)
 		} else {
 			runtime.Gosched()
@@ -199,15 +199,15 @@ func (w *wakeups) setUp(s *Server) {
 	}
 }
 
-// delegate gives a large round to a worker, as long as rounds take less than half of the processors.
-func (w *wakeups) delegate(s *Server, pulls []*pull) bool {
-	if len(pulls) < resumedAtOnce || int(w.helpers.Load())+1 >= runtime.GOMAXPROCS(0)/2 {
+// resumeOnWorker gives a large round to a worker, as long as rounds take less than half of the processors.
+func (w *wakeups) resumeOnWorker(s *Server, pulls []*pull) bool {
+	if len(pulls) < resumedAtOnce || int(w.busyWorkers.Load())+1 >= runtime.GOMAXPROCS(0)/2 {
 		return false
 	}
-	w.helpers.Add(1)
+	w.busyWorkers.Add(1)
 	s.workers.run(func() {
 		resumeAll(pulls)
-		w.helpers.Add(-1)
+		w.busyWorkers.Add(-1)
 	})
 	return true
 }
@@ -215,7 +215,7 @@ func (w *wakeups) delegate(s *Server, pulls []*pull) bool {
 // resumeWoken carries out the first round of claimed pulls on the caller's goroutine, and queues the others.
 func (s *Server) resumeWoken(pulls []*pull) {
 	own := min(len(pulls), roundSize)
-	if s.isCrowded() {
+	if s.isResumeThrottled() {
 		own = 0
 	}
 	for later := range slices.Chunk(pulls[own:], roundSize) {

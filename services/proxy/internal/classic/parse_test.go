@@ -89,7 +89,7 @@ func TestGzipBecomesZlib(t *testing.T) {
 	w := gzip.NewWriter(&packed)
 	w.Write([]byte("text"))
 	w.Close()
-	body, flag := readable(packed.Bytes(), 1)
+	body, flag := gzipToZlib(packed.Bytes(), 1)
 	r, err := zlib.NewReader(bytes.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func TestGzipBecomesZlib(t *testing.T) {
 	if text, err := io.ReadAll(r); err != nil || string(text) != "text" || flag != 1 {
 		t.Errorf("%q, flag %d, %v", text, flag, err)
 	}
-	if body, flag := readable(packed.Bytes()[:12], 1); len(body) != 12 || flag != 0 {
+	if body, flag := gzipToZlib(packed.Bytes()[:12], 1); len(body) != 12 || flag != 0 {
 		t.Errorf("a broken body is %q, flag %d", body, flag)
 	}
 }
@@ -129,7 +129,7 @@ func FuzzHeartbeat(f *testing.F) {
 		_, members := heartbeatOf(body)
 		for name, m := range members {
 			if _, err := proto.Marshal(m.Puller); err != nil || !utf8.ValidString(name) ||
-				CheckClientID(m.GetClientId()) != nil || len(m.GetSubscriptions()) > maxShown {
+				CheckClientID(m.GetClientId()) != nil || len(m.GetSubscriptions()) > maxReportedSubscriptions {
 				t.Fatalf("%q: %v, %v", name, m, err)
 			}
 			for _, sub := range m.topics {
@@ -151,7 +151,7 @@ func TestQueuesAreDividedAsClientsDo(t *testing.T) {
 	}{{"AVG", 3, "01|23|4|"}, {"AVG", 7, "0|1|2|3|4|||"}, {"AVG_BY_CIRCLE", 2, "024|13|"}} {
 		got := ""
 		for i := range tc.members {
-			mine, _ := divide(all, i, tc.members, tc.strategy)
+			mine, _ := allocateQueues(all, i, tc.members, tc.strategy)
 			for _, q := range mine {
 				got += itoa(q.QueueID)
 			}

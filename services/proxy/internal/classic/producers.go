@@ -10,8 +10,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-// gatherTime is how long the other proxies have to name their producers. No proxy knows how many there are.
-const gatherTime = 300 * time.Millisecond
+// producerQueryTimeout is how long the other proxies have to name their producers. No proxy knows how many there are.
+const producerQueryTimeout = 300 * time.Millisecond
 
 // ProducerInfo is a connection in a producer group.
 type ProducerInfo struct {
@@ -22,14 +22,14 @@ type ProducerInfo struct {
 	Version  int32  `json:"version"`
 }
 
-// producersHere returns the connections of a producer group at this proxy. An empty name means all groups.
-func (s *Server) producersHere(group string) (found []ProducerInfo) {
+// localProducers returns the connections of a producer group at this proxy. An empty name means all groups.
+func (s *Server) localProducers(group string) (found []ProducerInfo) {
 	for c, id := range s.clients.all() {
 		c.mu.Lock()
 		p := c.producer
 		for _, name := range p.groups {
 			if group == "" || name == group {
-				found = append(found, ProducerInfo{name, id.chosen, c.remote, cmp.Or(p.language, "OTHER"), p.version})
+				found = append(found, ProducerInfo{name, id.clientID, c.remote, cmp.Or(p.language, "OTHER"), p.version})
 			}
 		}
 		c.mu.Unlock()
@@ -37,31 +37,31 @@ func (s *Server) producersHere(group string) (found []ProducerInfo) {
 	return found
 }
 
-// nameProducers answers the Producers of another proxy.
-func (b *Broker) nameProducers(question *frame.Command) {
-	if found := b.s.producersHere(question.Fields["producerGroup"]); len(found) > 0 {
+// answerProducerQuery answers the Producers of another proxy.
+func (b *Broker) answerProducerQuery(question *frame.Command) {
+	if found := b.s.localProducers(question.Fields["producerGroup"]); len(found) > 0 {
 		b.answerProxy(question, found)
 	}
 }
 
 // answerProxy sends the answer to a question of another proxy, as JSON.
 func (b *Broker) answerProxy(question *frame.Command, found any) {
-	ctx, cancel := bounded()
+	ctx, cancel := requestContext()
 	defer cancel()
 	body, err := json.Marshal(found)
 	if err == nil {
-		err = b.pass(ctx, question.Remark, parcel{&frame.Command{Flag: frame.FlagResponse}, body})
+		err = b.sendToOtherProxies(ctx, question.Remark, relayedFrame{&frame.Command{Flag: frame.FlagResponse}, body})
 	}
 	b.LogFailure("Relay", err)
 }
 
-// Producers is producersHere for all proxies.
+// Producers is localProducers for all proxies.
 func (s *Server) Producers(ctx context.Context, r *Request, group string) ([]ProducerInfo, error) {
 	question := &frame.Command{Code: r.Code, Fields: map[string]string{"producerGroup": group}}
-	answers, done, err := s.ReachableBrokers()[0].askOthers(ctx, "", parcel{Command: question})
+	answers, done, err := s.ReachableBrokers()[0].askOtherProxies(ctx, "", relayedFrame{Command: question})
 	defer done()
-	found := s.producersHere(group)
-	for over := time.After(gatherTime); err == nil; {
+	found := s.localProducers(group)
+	for over := time.After(producerQueryTimeout); err == nil; {
 		select {
 		case a := <-answers:
 			var more []ProducerInfo

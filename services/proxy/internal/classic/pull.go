@@ -31,12 +31,12 @@ const (
 	maxHold = 25 * time.Second
 	// briefHold replaces maxHold after ShortenPulls.
 	briefHold = time.Second
-	// leastPullRoom is what a pull that may have more bytes is cut down to while memory is short.
-	leastPullRoom = 256 << 10
+	// minPullBytes is what a pull that may have more bytes is cut down to while memory is short.
+	minPullBytes = 256 << 10
 	// toolsGroup is the group of mqadmin's reads. It is in no table.
 	toolsGroup = "TOOLS_CONSUMER"
-	// movedTime is after what the Java client 4 has dropped a queue whose offset has moved, and can take it up again.
-	movedTime = 11 * time.Second
+	// queueDropDelay is after what the Java client 4 has dropped a queue whose offset has moved, and can take it up again.
+	queueDropDelay = 11 * time.Second
 	// outagePause is how long a held pull waits before it asks a broker group again that has not answered.
 	outagePause = 250 * time.Millisecond
 	// A held pull whose messages wait for the archive asks again after pauses that grow between these two.
@@ -45,32 +45,32 @@ const (
 	archiveWait = 500 * time.Millisecond
 )
 
-var errNotYet = fmt.Errorf(
+var errPullNotReady = fmt.Errorf(
 	"the group is consumed by gRPC clients, its filter is not known yet, or its position cannot be judged yet: %w",
-	errQuiet)
+	errNotLogged)
 
 // pull is one request for messages. Whoever reads or wakes it carries it out. A step that would hold that goroutine up
 // returns errMustWait, and a worker then repeats the step.
 type pull struct {
 	groupQueue
-	r            *Request
-	conn         *conn
-	asked, next  int64 // the client's offset, and the first that has not been looked at
-	most, bytes  int32
-	hold         time.Duration
-	subscription *subscription // nil: the heartbeat's subscription counts
-	version      int64
-	bounds       bounds
-	kind         position.Kind // as far as the request shows it
-	commit       int64         // the offset that it commits, or -1
-	wantsSQL     bool          // its type of expression is not TAG
-	admitted     bool          // the tables have allowed it, and its cursor counts it
-	unnamed      bool          // its cursor has not seen a heartbeat of the client yet
-	borrowed     bool          // it runs on a goroutine that must not wait
-	now          time.Time     // when it last began to run
-	archivePause time.Duration // until the next look; 0 unless the last read has waited for the archive
-	parking
-	reading
+	r                     *Request
+	conn                  *conn
+	askedOffset, next     int64 // the client's offset, and the first that has not been looked at
+	maxMessages, maxBytes int32
+	holdTime              time.Duration
+	subscription          *subscription // nil: the heartbeat's subscription counts
+	subVersion            int64
+	bounds                bounds
+	kind                  position.Kind // as far as the request shows it
+	commit                int64         // the offset that it commits, or -1
+	wantsSQL              bool          // its type of expression is not TAG
+	admitted              bool          // the tables have allowed it, and its cursor counts it
+	unidentified          bool          // its cursor has not seen a heartbeat of the client yet
+	mustNotBlock          bool          // it runs on a goroutine that must not wait
+	now                   time.Time     // when it last began to run
+	archivePause          time.Duration // until the next look; 0 unless the last read has waited for the archive
+	parkState
+	readState
 }
 
 func isPull(code int32) bool { return code == pullMessage || code == litePull }
@@ -83,7 +83,7 @@ func (c *conn) startPull(k *RequestType, r *Request, cost int) {
 			r.List[i].Value = strings.Clone(f.Value)
 		}
 	}
-	if c.work(k, r, cost) {
+	if c.serveRequest(k, r, cost) {
 		c.flush()
 	}
 }
@@ -91,14 +91,14 @@ func (c *conn) startPull(k *RequestType, r *Request, cost int) {
 func (r *Request) parsePull() *pull {
 	p := &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.Broker(), r.Group("consumerGroup"), r.queue()}}
 	flags := r.Int32("sysFlag")
-	p.asked, p.version = r.Number("queueOffset", -1, math.MaxInt64), r.NumberOr("subVersion", 0)
-	p.next, p.most = max(p.asked, 0), min(int32(r.Number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
-	p.bytes = r.conn.s.o.MaxPulledBytes
+	p.askedOffset, p.subVersion = r.Number("queueOffset", -1, math.MaxInt64), r.NumberOr("subVersion", 0)
+	p.next, p.maxMessages = max(p.askedOffset, 0), min(int32(r.Number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
+	p.maxBytes = r.conn.s.o.MaxPulledBytes
 	if asked := r.NumberOr("maxMsgBytes", 0); asked > 0 {
-		p.bytes = int32(min(asked, int64(p.bytes)))
+		p.maxBytes = int32(min(asked, int64(p.maxBytes)))
 	}
 	if flags&pullMayWait != 0 {
-		p.hold = time.Duration(min(max(r.NumberOr("suspendTimeoutMillis", 0), 0), maxHold.Milliseconds())) * time.Millisecond
+		p.holdTime = time.Duration(min(max(r.NumberOr("suspendTimeoutMillis", 0), 0), maxHold.Milliseconds())) * time.Millisecond
 	}
 	expressionType := r.Field("expressionType")
 	p.wantsSQL = expressionType != "" && expressionType != "TAG"
@@ -137,42 +137,42 @@ func (s *Server) pull(_ context.Context, r *Request) (Answer, error) {
 		p.group, p.topic = strings.Clone(p.group), strings.Clone(p.topic)
 	}
 	r.pull, r.Fields, r.List, r.Remark, r.Body = p, nil, nil, "", nil
-	p.borrowed, p.now = true, r.began
-	return p.ended(s.admitPull(p))
+	p.mustNotBlock, p.now = true, r.began
+	return p.endStep(s.admitPull(p))
 }
 
 // admitPull checks a new pull against the tables, notes it in its cursor, and takes the first look.
 func (s *Server) admitPull(p *pull) (Answer, error) {
 	if !p.isPermitted() {
-		if p.borrowed {
+		if p.mustNotBlock {
 			return Answer{}, errMustWait
 		}
-		if err := s.mayPull(s.boundedPull(), p); err != nil {
+		if err := s.checkPull(s.pullContext(), p); err != nil {
 			return Answer{}, err
 		}
 		p.now = time.Now()
 	}
-	st, err := p.standing(p.hold > 0)
+	st, err := p.memberState(p.holdTime > 0)
 	if err == nil && p.cursor == nil {
 		p.cursor, err = p.conn.cursor(p.groupQueue)
 	}
 	if err != nil {
 		return Answer{}, err
 	}
-	p.cursor.findEnd()
+	p.cursor.findQueueEnd()
 	p.cursor.pulls.Add(1)
-	p.cursor.notePull(p.r.sender(st, p.kind), p.next, p.commit)
-	p.admitted, p.unnamed, p.until = true, st.member == nil, p.now.Add(p.hold)
-	if p.hold > 0 {
-		p.listen()
+	p.cursor.observePull(p.r.consumerInfo(st, p.kind), p.next, p.commit)
+	p.admitted, p.unidentified, p.deadline = true, st.member == nil, p.now.Add(p.holdTime)
+	if p.holdTime > 0 {
+		p.watchChanges()
 	}
-	return s.hold(p)
+	return s.readOrPark(p)
 }
 
-// ended passes the result of a look on, and notes the end of the pull before its client can send the next one.
-func (p *pull) ended(a Answer, err error) (Answer, error) {
-	p.goesOn, _ = errors.AsType[continuationError](err)
-	if p.goesOn != errJoins && p.goesOn != errMustUnpack {
+// endStep passes the result of a look on, and notes the end of the pull before its client can send the next one.
+func (p *pull) endStep(a Answer, err error) (Answer, error) {
+	p.continuation, _ = errors.AsType[continuationError](err)
+	if p.continuation != errSharesRead && p.continuation != errMustUnpack {
 		p.endRead()
 	}
 	if p.admitted && !errors.Is(err, errParked) {
@@ -186,14 +186,14 @@ func (p *pull) ended(a Answer, err error) (Answer, error) {
 func (s *Server) ShortenPulls() {
 	s.holdsBriefly.Store(true)
 	for _, c := range s.connections() {
-		c.wake()
+		c.wakePulls()
 	}
 }
 
-// hold looks for messages. It returns errParked if there are none and the client has time left.
-func (s *Server) hold(p *pull) (Answer, error) {
-	if s.holdsBriefly.Load() && p.hold > briefHold {
-		p.until = p.r.began.Add(briefHold)
+// readOrPark looks for messages. It returns errParked if there are none and the client has time left.
+func (s *Server) readOrPark(p *pull) (Answer, error) {
+	if s.holdsBriefly.Load() && p.holdTime > briefHold {
+		p.deadline = p.r.began.Add(briefHold)
 	}
 	known, live := p.broker.ends.bounds(p.cursor.end)
 	if live {
@@ -202,26 +202,26 @@ func (s *Server) hold(p *pull) (Answer, error) {
 	if err := p.r.stillAuthorized(); err != nil { // a change of rights wakes it
 		return Answer{}, err
 	}
-	idle := live && p.hold > 0 && known.max == p.next
-	if !idle && !p.withinQuota(p.until) {
-		if p.borrowed {
+	idle := live && p.holdTime > 0 && known.max == p.next
+	if !idle && !p.withinQuota(p.deadline) {
+		if p.mustNotBlock {
 			return Answer{}, errMustWait
 		}
-		if time.Now().Before(p.until) && !syncx.IsClosed(s.stopping) && !syncx.IsClosed(p.conn.closed) {
-			return Answer{}, p.pause(0)
+		if time.Now().Before(p.deadline) && !syncx.IsClosed(s.stopping) && !syncx.IsClosed(p.conn.closed) {
+			return Answer{}, p.parkFor(0)
 		}
 		return p.answer(p.cursor, pullNotFound, nil), nil
 	}
-	c, body, err := s.look(p, p.cursor, idle)
+	c, body, err := s.readOnce(p, p.cursor, idle)
 	if c == success || errors.Is(err, errParked) {
 		return p.answer(p.cursor, c, body), err
 	}
-	wait := time.Until(p.until)
+	wait := time.Until(p.deadline)
 	// After an error clients pause for up to 3 s, although a slave may serve in a moment.
-	if p.hold > requestTime && outage(err) {
+	if p.holdTime > requestTimeout && isOutage(err) {
 		s.logFailure(p.r.kind.Name, p.conn, err)
 		wait = min(wait, outagePause)
-	} else if waits := p.hold > 0 && (c == pullNotFound || errors.Is(err, errNotYet)); !waits {
+	} else if waits := p.holdTime > 0 && (c == pullNotFound || errors.Is(err, errPullNotReady)); !waits {
 		return p.answer(p.cursor, c, body), err
 	}
 	if err := p.interruption(); err != nil {
@@ -230,59 +230,59 @@ func (s *Server) hold(p *pull) (Answer, error) {
 	if p.archivePause > 0 { // nothing pokes the pull when the archive has answered
 		wait = min(wait, p.archivePause)
 	}
-	return Answer{}, p.pause(wait)
+	return Answer{}, p.parkFor(wait)
 }
 
-// holdOn goes on with a pull that was parked, or has changed its goroutine.
-func (s *Server) holdOn(p *pull) (Answer, error) {
+// resumePull goes on with a pull that was parked, or has changed its goroutine.
+func (s *Server) resumePull(p *pull) (Answer, error) {
 	p.now = time.Now()
 	if !p.admitted {
 		return s.admitPull(p)
 	}
 	if p.timer == nil { // it has not waited for messages yet
-		return s.hold(p)
+		return s.readOrPark(p)
 	}
 	if err := p.interruption(); err != nil {
 		return Answer{}, err
 	}
-	if !p.now.Before(p.until) && p.fetched == nil {
+	if !p.now.Before(p.deadline) && p.fetched == nil {
 		return p.answer(p.cursor, pullNotFound, nil), nil
 	}
-	if err := s.forbiddenSince(p); err != nil {
+	if err := s.recheckForbidden(p); err != nil {
 		return Answer{}, err
 	}
-	return s.hold(p)
+	return s.readOrPark(p)
 }
 
 // interruption returns why a pull must not wait any longer, or nil.
 func (p *pull) interruption() error {
 	switch {
 	case syncx.IsClosed(p.conn.closed):
-		return errGone
+		return errConnClosed
 	case syncx.IsClosed(p.conn.s.stopping):
 		return errStopping // an error makes the client pause, so that its next pull is not lost with the connection
 	}
 	return nil
 }
 
-// quotaStep is how long a pull waits for its quota before it looks at its right and its connection again.
-const quotaStep = 250 * time.Millisecond
+// quotaPollInterval is how long a pull waits for its quota before it looks at its right and its connection again.
+const quotaPollInterval = 250 * time.Millisecond
 
 // withinQuota waits a moment for the account's quota, and bounds the next read by what is left of it.
 func (p *pull) withinQuota(until time.Time) bool {
-	var patience time.Duration
-	if !p.borrowed {
-		patience = min(time.Until(until), quotaStep)
+	var timeout time.Duration
+	if !p.mustNotBlock {
+		timeout = min(time.Until(until), quotaPollInterval)
 	}
-	room, _ := p.r.Caller.AwaitReceive(context.Background(), patience) // only a context fails it
+	room, _ := p.r.Caller.AwaitReceive(context.Background(), timeout) // only a context fails it
 	if room > 0 {
-		p.bytes = int32(min(int(p.bytes), room))
+		p.maxBytes = int32(min(int(p.maxBytes), room))
 	}
 	return room > 0
 }
 
-// mayPull checks a pull against the tables.
-func (s *Server) mayPull(ctx context.Context, p *pull) error {
+// checkPull checks a pull against the tables.
+func (s *Server) checkPull(ctx context.Context, p *pull) error {
 	b, name := p.broker, p.group
 	if name != toolsGroup {
 		group, err := s.core.GroupAt(ctx, b.Broker, name)
@@ -300,7 +300,7 @@ func (s *Server) mayPull(ctx context.Context, p *pull) error {
 		if b.Leaderless() {
 			return nil // the pull waits at an empty queue
 		}
-		_, _, err = s.retryTopic(ctx, b, name)
+		_, _, err = s.ensureRetryTopic(ctx, b, name)
 	case err == nil && id >= share.Readable && b.RefusesReads(ctx):
 		err = route.ErrClosed.With("broker", b.Name)
 	case err == nil && id >= share.Readable:
@@ -318,17 +318,17 @@ func (p *pull) checkGroup(group *config.Group) error {
 	return checkForbidden(group, p)
 }
 
-// look reads once, unless the queue is known to have nothing new.
-func (s *Server) look(p *pull, cursor *cursor, idle bool) (Code, []byte, error) {
-	st, err := p.standing(false)
+// readOnce reads once, unless the queue is known to have nothing new.
+func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, error) {
+	st, err := p.memberState(false)
 	if err != nil {
 		return SystemError, nil, err
 	}
-	if p.unnamed { // A heartbeat or a roster may have woken the pull.
-		p.unnamed = st.member == nil
-		cursor.with(func(at *position.Position) { at.ObserveClient(p.r.sender(st, p.kind).Client) })
+	if p.unidentified { // A heartbeat or a roster may have woken the pull.
+		p.unidentified = st.member == nil
+		cursor.withPosition(func(at *position.Position) { at.ObserveClient(p.r.consumerInfo(st, p.kind).Client) })
 	}
-	by, state, err := p.place(cursor)
+	by, state, err := p.checkPosition(cursor)
 	sub := p.filter(st)
 	switch {
 	case err != nil:
@@ -337,8 +337,8 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (Code, []byte, error) 
 		return pullOffsetMoved, nil, nil
 	case state == position.Rewinding: // clients go on at the offset in any answer, and keep what they hold
 		return pullRetry, nil, nil
-	case sub == nil || st.excluded || state == position.Waiting:
-		return SystemError, nil, errNotYet
+	case sub == nil || st.blockedByGRPC || state == position.Waiting:
+		return SystemError, nil, errPullNotReady
 	case idle:
 		return pullNotFound, nil, nil
 	}
@@ -346,9 +346,9 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (Code, []byte, error) 
 	if errors.Is(err, errParked) {
 		return c, nil, err
 	}
-	cursor.with(func(at *position.Position) {
+	cursor.withPosition(func(at *position.Position) {
 		// A lite pull consumer abandons its held pull at a seek, so the answer to that pull does not move it.
-		if p.kind != position.MaySeek || !at.Jumps(max(p.asked, 0)) {
+		if p.kind != position.MaySeek || !at.Jumps(max(p.askedOffset, 0)) {
 			at.ObserveRead(p.next)
 		}
 		if errors.Is(err, coordinator.ErrOtherLog) {
@@ -363,9 +363,9 @@ func (s *Server) look(p *pull, cursor *cursor, idle bool) (Code, []byte, error) 
 	return c, body, err
 }
 
-// place has the position of a pull checked if that is due. It returns the coordinator that has checked it, and its
+// checkPosition has the position of a pull checked if that is due. It returns the coordinator that has checked it, and its
 // state. For a client that has an order, it sets p.next to the order's offset.
-func (p *pull) place(cursor *cursor) (by *coordinator.Serving, state position.State, _ error) {
+func (p *pull) checkPosition(cursor *cursor) (by *coordinator.Serving, state position.State, _ error) {
 	if p.group == toolsGroup {
 		return p.broker.serving.Load(), position.Accepted, nil
 	}
@@ -380,11 +380,11 @@ func (p *pull) place(cursor *cursor) (by *coordinator.Serving, state position.St
 		if !due {
 			return by, state, nil
 		}
-		if p.borrowed {
+		if p.mustNotBlock {
 			return nil, state, errMustWait
 		}
-		ctx, cancel := bounded()
-		err := cursor.check(ctx)
+		ctx, cancel := requestContext()
+		err := cursor.checkPosition(ctx)
 		cancel()
 		if err != nil {
 			return nil, state, err
@@ -393,13 +393,13 @@ func (p *pull) place(cursor *cursor) (by *coordinator.Serving, state position.St
 }
 
 // filter returns the subscription of a pull, or nil while it must wait for the client's heartbeat.
-func (p *pull) filter(st standing) *subscription {
+func (p *pull) filter(st memberState) *subscription {
 	if p.subscription != nil {
 		return p.subscription
 	}
 	// The pulls of the Go client always say TAG, and have no version.
-	isSQL, mayHaveChanged := p.wantsSQL, p.r.fromGo() && !st.introduced
-	own := st.subscribed
+	isSQL, mayHaveChanged := p.wantsSQL, p.r.fromGo() && !st.hasHeartbeat
+	own := st.subscription
 	if own == nil && st.member != nil {
 		own = st.member.topics[p.topic]
 	}
@@ -407,28 +407,28 @@ func (p *pull) filter(st standing) *subscription {
 		own = nil
 	}
 	switch {
-	case own != nil && own.version >= p.version && (own.sql || !mayHaveChanged):
+	case own != nil && own.version >= p.subVersion && (own.sql || !mayHaveChanged):
 		return own
 	case !isSQL && (own != nil || !p.r.fromGo()):
-		return everything
-	case own != nil && st.introduced: // the heartbeat with a new expression is on its way
+		return matchAll
+	case own != nil && st.hasHeartbeat: // the heartbeat with a new expression is on its way
 		return nil
 	}
 	shared := p.conn.s.groups.sharedFilter(p, isSQL)
-	if shared == nil && !isSQL && st.introduced {
-		return everything
+	if shared == nil && !isSQL && st.hasHeartbeat {
+		return matchAll
 	}
 	return shared
 }
 
 func (p *pull) answer(cursor *cursor, c Code, body []byte) Answer {
-	if c == pullOffsetMoved && cursor.notifying.CompareAndSwap(false, true) {
-		time.AfterFunc(movedTime, func() {
-			cursor.notifying.Store(false)
-			cursor.conn.notify(cursor.group)
+	if c == pullOffsetMoved && cursor.rebalanceDue.CompareAndSwap(false, true) {
+		time.AfterFunc(queueDropDelay, func() {
+			cursor.rebalanceDue.Store(false)
+			cursor.conn.notifyRebalance(cursor.group)
 		})
 	}
-	return Answer{Code: c, Body: body, pulled: true}
+	return Answer{Code: c, Body: body, isPull: true}
 }
 
 // pullAnswers has the header for each code of an answer that is no failure.

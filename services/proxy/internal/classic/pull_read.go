@@ -10,16 +10,16 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
-// reading is what a pull holds during a read. That is one step, unless the pull joins others or has bodies to unpack.
-type reading struct {
-	room    int      // bytes of the connection's budget
-	hasSlot bool     // it counts among the parallelReads of its connection
-	round   *round   // in which it may read together with others; nil: it reads alone
-	fetched *fetched // the result of a read that was made for it
+// readState is what a pull holds during a read. That is one step, unless the pull joins others or has bodies to unpack.
+type readState struct {
+	reservedBytes int         // bytes of the connection's budget
+	hasSlot       bool        // it counts among the parallelReads of its connection
+	round         *wakeRound  // in which it may read together with others; nil: it reads alone
+	fetched       *readResult // the result of a read that was made for it
 }
 
-// fetched is the result of a read.
-type fetched struct {
+// readResult is the result of a read.
+type readResult struct {
 	key     readKey
 	records node.Records
 	err     error
@@ -29,19 +29,19 @@ type fetched struct {
 func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ Code, body []byte, count int, _ error) {
 	e := p.conn.encoder(p.broker)
 	e.onlyIPv4 = p.r.Language == frame.CPP
-	got, err := p.fetch(sub, by, e.room())
+	got, err := p.fetch(sub, by, e.bufferRoom())
 	if err != nil {
 		return SystemError, nil, 0, err
 	}
 	unpacks := mayNeedUnpacking(got.GetResponse)
-	if p.cursor.unpacks.Store(unpacks); unpacks && p.borrowed {
-		if !p.trySlot() {
+	if p.cursor.hadGzip.Store(unpacks); unpacks && p.mustNotBlock {
+		if !p.tryReadSlot() {
 			return SystemError, nil, 0, errMustWait
 		}
-		p.fetched = &fetched{key: p.readKey(sub, by), records: got}
+		p.fetched = &readResult{key: p.readKey(sub, by), records: got}
 		return SystemError, nil, 0, errMustUnpack
 	}
-	if by.StandIn != nil && lacks(got.GetResponse, p.next) { // the master may have more messages than its slave
+	if by.StandIn != nil && lacksOffset(got.GetResponse, p.next) { // the master may have more messages than its slave
 		return pullNotFound, nil, 0, nil
 	}
 	body, buffer, count, err := e.body(got)
@@ -49,7 +49,7 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ Code, body []
 	case err != nil:
 		return SystemError, nil, 0, err
 	case count == 0: // a pull that goes on waiting holds no buffer
-		release(buffer)
+		releaseBuffer(buffer)
 		return p.advance(got.GetResponse, 0), nil, 0, nil
 	}
 	p.r.buffer = buffer
@@ -58,40 +58,40 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ Code, body []
 
 // fetch returns the next records that pass a subscription, if the caller may see them.
 func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Room) (node.Records, error) {
-	if p.borrowed && sub.sql { // it may have to look at many messages
+	if p.mustNotBlock && sub.sql { // it may have to look at many messages
 		return node.Records{}, errMustWait
 	}
 	selector, err := sub.selector()
 	if err != nil {
 		return node.Records{}, err
 	}
-	ctx, from := p.conn.s.boundedPull(), p.broker.Node.Consumer
-	if err := p.takeRoom(ctx); err != nil {
+	ctx, from := p.conn.s.pullContext(), p.broker.Node.Consumer
+	if err := p.reserveMemory(ctx); err != nil {
 		return node.Records{}, err
 	}
 	switch key := p.readKey(sub, by); {
 	case selector != nil:
-		return readFiltered(ctx, p.request(key), selector, func(req *storagev1.GetRequest) (node.Records, error) {
-			return p.checked(from.Scan(ctx, by, req, room))
+		return readFiltered(ctx, p.storageRequest(key), selector, func(req *storagev1.GetRequest) (node.Records, error) {
+			return p.checkRights(from.Scan(ctx, by, req, room))
 		})
 	case p.fetched != nil && p.fetched.key == key:
-		return p.checked(p.fetched.records, p.fetched.err)
-	case !p.borrowed:
-		return p.checked(from.Read(ctx, by, p.request(key), room))
+		return p.checkRights(p.fetched.records, p.fetched.err)
+	case !p.mustNotBlock:
+		return p.checkRights(from.Read(ctx, by, p.storageRequest(key), room))
 	case p.round != nil && by.StandIn == nil && p.round.join(p, key, by):
-		return node.Records{}, errJoins
-	case p.cursor.unpacks.Load(): // without a free slot, the records would be read twice
+		return node.Records{}, errSharesRead
+	case p.cursor.hadGzip.Load(): // without a free slot, the records would be read twice
 		return node.Records{}, errMustWait
 	default:
-		if got, ok := from.ReadAtOnce(ctx, by, p.request(key), room); ok {
-			return p.checked(got, nil)
+		if got, ok := from.ReadAtOnce(ctx, by, p.storageRequest(key), room); ok {
+			return p.checkRights(got, nil)
 		}
 		return node.Records{}, errMustWait
 	}
 }
 
-// checked passes the result of a read on, unless the caller must not see one of its messages.
-func (p *pull) checked(got node.Records, err error) (node.Records, error) {
+// checkRights passes the result of a read on, unless the caller must not see one of its messages.
+func (p *pull) checkRights(got node.Records, err error) (node.Records, error) {
 	if err == nil {
 		err = p.r.checkPulled(p.topic, got.GetResponse)
 	}
@@ -100,7 +100,7 @@ func (p *pull) checked(got node.Records, err error) (node.Records, error) {
 
 // readKey has all on which the answer to a read depends.
 type readKey struct {
-	end           *end // names the broker group and the queue
+	end           *queueEnd // names the broker group and the queue
 	epochID       uint64
 	epoch, offset int64
 	tags          string
@@ -108,18 +108,18 @@ type readKey struct {
 }
 
 func (p *pull) readKey(sub *subscription, by *coordinator.Serving) readKey {
-	return readKey{p.cursor.end, by.GetEpochId(), by.GetEpoch(), p.next, sub.tags, p.most, min(p.bytes, int32(p.room))}
+	return readKey{p.cursor.end, by.GetEpochId(), by.GetEpoch(), p.next, sub.tags, p.maxMessages, min(p.maxBytes, int32(p.reservedBytes))}
 }
 
-func (p *pull) request(key readKey) *storagev1.GetRequest {
+func (p *pull) storageRequest(key readKey) *storagev1.GetRequest {
 	return &storagev1.GetRequest{
 		Topic: p.topic, QueueId: p.id, QueueOffset: key.offset, MaxMessages: key.count, MaxBytes: key.bytes,
-		TagFilter: key.tags, Group: countedGroup(p.group), ArchiveWaitMs: p.archiveWait(),
+		TagFilter: key.tags, Group: trafficGroup(p.group), ArchiveWaitMs: p.archiveWait(),
 	}
 }
 
-// lacks reports whether a read has found that the queue does not have an offset.
-func lacks(resp *storagev1.GetResponse, offset int64) bool {
+// lacksOffset reports whether a read has found that the queue does not have an offset.
+func lacksOffset(resp *storagev1.GetResponse, offset int64) bool {
 	return offset < resp.GetMinQueueOffset() || offset > resp.GetMaxQueueOffset() || resp.GetGap()
 }
 
@@ -128,7 +128,7 @@ var noWaitMs, archiveWaitMs = int32(0), int32(archiveWait / time.Millisecond)
 // archiveWait says how long the storage is to wait for the archive. A held pull is parked instead, so that it keeps no
 // other pull of its connection from reading. Another pull would be repeated at once after an early answer.
 func (p *pull) archiveWait() *int32 {
-	if p.hold > 0 {
+	if p.holdTime > 0 {
 		return &noWaitMs
 	}
 	return &archiveWaitMs
@@ -149,34 +149,34 @@ func (p *pull) advance(resp *storagev1.GetResponse, count int) Code {
 		if p.next != from {
 			return pullOffsetMoved
 		}
-	case p.next < p.bounds.max || p.hold == 0:
+	case p.next < p.bounds.max || p.holdTime == 0:
 		return pullRetry
 	}
 	return pullNotFound
 }
 
-// takeRoom takes memory for the messages of a read, when the client has read most of its answers. A read that cannot
+// reserveMemory takes memory for the messages of a read, when the client has read most of its answers. A read that cannot
 // wait needs no slot, so cold reads do not hold it up.
-func (p *pull) takeRoom(ctx context.Context) error {
-	if p.room > 0 {
+func (p *pull) reserveMemory(ctx context.Context) error {
+	if p.reservedBytes > 0 {
 		return nil
 	}
 	c, giveUp, failure := p.conn, alreadyClosed, error(errMustWait)
-	if !p.borrowed {
+	if !p.mustNotBlock {
 		select {
-		case c.reads <- struct{}{}:
+		case c.readSlots <- struct{}{}:
 			p.hasSlot, giveUp, failure = true, ctx.Done(), errBusy
 		case <-ctx.Done():
 			return errBusy.WithMsg("the pulls of this connection are not answered in time")
 		}
 	}
 	switch {
-	case !c.await(giveUp, func() bool { return c.unsent < pullBacklog }):
+	case !c.await(giveUp, func() bool { return c.unsent < maxUnsentForPulls }):
 		return failure
-	case p.bytes > leastPullRoom && c.take(int(p.bytes)):
-		p.room = int(p.bytes)
-	case c.take(leastPullRoom):
-		p.room = leastPullRoom
+	case p.maxBytes > minPullBytes && c.chargeMemory(int(p.maxBytes)):
+		p.reservedBytes = int(p.maxBytes)
+	case c.chargeMemory(minPullBytes):
+		p.reservedBytes = minPullBytes
 	default:
 		return failure
 	}
@@ -190,11 +190,11 @@ var alreadyClosed = func() <-chan struct{} {
 	return ch
 }()
 
-// trySlot reports whether the pull may keep its room beyond this step.
-func (p *pull) trySlot() bool {
+// tryReadSlot reports whether the pull may keep its room beyond this step.
+func (p *pull) tryReadSlot() bool {
 	if !p.hasSlot {
 		select {
-		case p.conn.reads <- struct{}{}:
+		case p.conn.readSlots <- struct{}{}:
 			p.hasSlot = true
 		default:
 		}
@@ -204,17 +204,17 @@ func (p *pull) trySlot() bool {
 
 // endRead gives back what the pull has held for a read.
 func (p *pull) endRead() {
-	if p.room > 0 {
-		p.conn.take(-p.room)
+	if p.reservedBytes > 0 {
+		p.conn.chargeMemory(-p.reservedBytes)
 	}
 	if p.hasSlot {
-		<-p.conn.reads
+		<-p.conn.readSlots
 	}
-	p.reading = reading{}
+	p.readState = readState{}
 }
 
-// countedGroup returns the group for which the messages of a pull count. What tools look at is not consumed.
-func countedGroup(name string) string {
+// trafficGroup returns the group for which the messages of a pull count. What tools look at is not consumed.
+func trafficGroup(name string) string {
 	if name == toolsGroup {
 		return ""
 	}

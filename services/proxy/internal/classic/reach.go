@@ -43,30 +43,30 @@ func (f *finalReports) take() (all []*configsyncv1.QueueProgress) {
 	return all
 }
 
-func (c *conn) visitor() position.ConnectionID {
-	return position.ConnectionID{Proxy: c.s.groups.proxy, Connection: uint64(c.lane)}
+func (c *conn) connectionID() position.ConnectionID {
+	return position.ConnectionID{Proxy: c.s.groups.proxyID, Connection: uint64(c.id)}
 }
 
-// visit returns the Visit of a claim. It is zero for a commit after a lookup, as an application may commit an offset
+// describeConn returns the Visit of a claim. It is zero for a commit after a lookup, as an application may commit an offset
 // that it has looked up without ever pulling there. A plain pull consumer may do that with any offset.
-func (c *cursor) visit(claim position.Report) (v position.Connection) {
-	if c.pulls.Load() == 0 && c.conn.s.groups.membersAt(c.conn)[c.group].namesOffsets(c.topic) {
+func (c *cursor) describeConn(report position.Report) (v position.Connection) {
+	if c.pulls.Load() == 0 && c.conn.s.groups.membersAt(c.conn)[c.group].isPlainPullConsumer(c.topic) {
 		return v
 	}
 	c.conn.mu.Lock()
-	lookedUp := c.conn.lookups[groupQueue{broker: c.broker, queue: c.queue}].ExplainsJump(claim.Next)
+	lookedUp := c.conn.lookups[groupQueue{broker: c.broker, queue: c.queue}].ExplainsJump(report.Next)
 	c.conn.mu.Unlock()
-	isKnownPlace := claim.Validated.Known && claim.Absence == position.NotAbsent
+	isKnownPlace := report.Validated.Known && report.Absence == position.NotAbsent
 	if !lookedUp || isKnownPlace || c.pulls.Load() > 0 {
-		c.with(func(p *position.Position) {
-			v = p.Connection(c.conn.visitor(), !syncx.IsClosed(c.conn.closed), time.Now())
+		c.withPosition(func(p *position.Position) {
+			v = p.Connection(c.conn.connectionID(), !syncx.IsClosed(c.conn.closed), time.Now())
 		})
 	}
 	return v
 }
 
-// namesOffsets reports whether a heartbeat shows a plain pull consumer of Java's. Only its topics have no version.
-func (m *member) namesOffsets(topic string) bool {
+// isPlainPullConsumer reports whether a heartbeat shows a plain pull consumer of Java's. Only its topics have no version.
+func (m *member) isPlainPullConsumer(topic string) bool {
 	return m != nil && m.GetConsumeType() == activeConsumer && m.topics[topic] != nil && m.topics[topic].version == 0
 }
 
@@ -74,20 +74,20 @@ func (m *member) namesOffsets(topic string) bool {
 func (c *cursor) takeProgress(now time.Time) *configsyncv1.QueueProgress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	progress, changed := c.position.TakeProgress(c.conn.visitor(), !syncx.IsClosed(c.conn.closed), now)
+	progress, changed := c.position.TakeProgress(c.conn.connectionID(), !syncx.IsClosed(c.conn.closed), now)
 	if !changed {
 		return nil
 	}
 	return progress.Proto(c.group, c.topic, c.id)
 }
 
-// reportEnd has the last progress of a closed connection sent at once.
-func (c *conn) reportEnd() {
+// reportFinalProgress has the last progress of a closed connection sent at once.
+func (c *conn) reportFinalProgress() {
 	now := time.Now()
 	for _, cursor := range c.cursorsOf(nil, "") {
 		if report := cursor.takeProgress(now); report != nil {
 			cursor.broker.finalReports.add(report)
-			cursor.broker.reports.Send()
+			cursor.broker.reportsDue.Send()
 		}
 	}
 }
@@ -119,7 +119,7 @@ func sendProgress(stream coordinator.PullerStream, all []*configsyncv1.QueueProg
 // a broadcasting consumer that starts at the end of a queue would seem to come from another log.
 func (c *conn) takeVIPLookup(b *Broker, q queue, offset int64) (lookup position.Lookup) {
 	c.mu.Lock()
-	usesVIP := firstWithVIP <= c.leaving.version && c.leaving.version < firstWithoutVIP
+	usesVIP := firstVIPVersion <= c.draining.javaVersion && c.draining.javaVersion < firstNonVIPVersion
 	c.mu.Unlock()
 	if !usesVIP {
 		return lookup

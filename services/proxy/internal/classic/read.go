@@ -17,8 +17,8 @@ import (
 // longestFrame is the most that is passed over, bytes. Greater lengths are the first bytes of TLS or of a text.
 const longestFrame = 256 << 20
 
-// read reads a frame into r, and returns how much memory it has taken.
-func (c *conn) read(in *bufio.Reader, r *Request) (cost int, _ error) {
+// readFrame reads a frame into r, and returns how much memory it has taken.
+func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
 	maxFrame := max(frame.DefaultMaxFrame, 2*c.s.o.MaxBody)
 	first, err := in.Peek(frame.PrefixSize)
 	if err != nil {
@@ -40,9 +40,9 @@ func (c *conn) read(in *bufio.Reader, r *Request) (cost int, _ error) {
 			r.Command, err = c.parseHeader(r, p.Encoding, start[frame.PrefixSize:])
 			_, _ = in.Discard(size) // they are in the buffer
 		}
-	case c.take(2 * p.Header):
+	case c.chargeMemory(2 * p.Header):
 		r.Command, _, err = remoting.ReadHeader(in, max(maxFrame, longestFrame))
-		c.take(-2 * p.Header)
+		c.chargeMemory(-2 * p.Header)
 	default:
 		r.refused = errBusy
 	}
@@ -53,12 +53,12 @@ func (c *conn) read(in *bufio.Reader, r *Request) (cost int, _ error) {
 	if err != nil {
 		return 0, err
 	}
-	if r.sends() && !r.Response() {
+	if r.isSend() && !r.Response() {
 		if r.refused = c.admitSend(r, p.Body); r.refused != nil {
-			return 0, c.skip(in, p.Body)
+			return 0, c.skipBody(in, p.Body)
 		}
 	}
-	defer r.lane.arrived()
+	defer r.reservation.bodyArrived()
 	return c.readBody(in, r, p.Body)
 }
 
@@ -78,7 +78,7 @@ func (c *conn) parseHeader(r *Request, e frame.Encoding, text []byte) (*frame.Co
 	}
 	switch {
 	case isSend(header.Code) && !header.Response():
-		r.send = newSending()
+		r.send = newPendingSend()
 		r.send.header = header
 		r.send.header.List = c.parser.ListIn(r.send.fields[:0])
 		return &r.send.header, nil
@@ -100,17 +100,17 @@ func (c *conn) readBody(in *bufio.Reader, r *Request, size int) (cost int, err e
 		need += fieldCost + len(f.Name) + len(f.Value)
 	}
 	for {
-		n := min(size-len(r.Body), max(piece, len(r.Body)))
-		if r.lane != nil && len(r.Body) > 0 { // growing step by step would copy the body twice
+		n := min(size-len(r.Body), max(ioChunkSize, len(r.Body)))
+		if r.reservation != nil && len(r.Body) > 0 { // growing step by step would copy the body twice
 			n = size - len(r.Body)
 		}
 		need += n
-		if !c.take(need) {
-			err = c.skip(in, size-len(r.Body))
+		if !c.chargeMemory(need) {
+			err = c.skipBody(in, size-len(r.Body))
 			r.Body, r.refused = nil, errBusy
 			return cost, err
 		}
-		if r.sends() && !r.Response() && 0 < size && size <= readerBody {
+		if r.isSend() && !r.Response() && 0 < size && size <= maxInlineBody {
 			r.pooledBody = takeBody(size)
 			r.Body = (*r.pooledBody)[:0:size]
 		}
@@ -122,14 +122,14 @@ func (c *conn) readBody(in *bufio.Reader, r *Request, size int) (cost int, err e
 	}
 }
 
-// skip passes over the body of a request that is refused.
-func (c *conn) skip(in *bufio.Reader, size int) error {
+// skipBody passes over the body of a request that is refused.
+func (c *conn) skipBody(in *bufio.Reader, size int) error {
 	if size <= 2*readBuffer {
 		_, err := in.Discard(size)
 		return err
 	}
-	buffer := grown(nil, piece) // the reader's own buffer would take a system call for each 8 KiB
-	defer release(buffer)
+	buffer := growBuffer(nil, ioChunkSize) // the reader's own buffer would take a system call for each 8 KiB
+	defer releaseBuffer(buffer)
 	// The first read that reaches the connection is an ordinary one, as the parser of the PROXY protocol has a buffer
 	// too.
 	for emptied := false; size > 0; {
@@ -138,7 +138,7 @@ func (c *conn) skip(in *bufio.Reader, size int) error {
 			read = c.socket.discard
 		}
 		emptied = reaches
-		n, err := read((*buffer)[:min(size, piece)])
+		n, err := read((*buffer)[:min(size, ioChunkSize)])
 		if size -= n; size > 0 && err != nil {
 			return err
 		}

@@ -30,19 +30,21 @@ func addedProperties(cluster string) []byte {
 	return record.AppendProperty(record.AppendProperty(nil, propCluster, cluster), propRegion, region)
 }
 
-func (c *conn) encoder(b *Broker) *encoder { return &encoder{host: c.storeHost(b), added: b.added} }
+func (c *conn) encoder(b *Broker) *encoder {
+	return &encoder{host: c.storeHost(b), added: b.addedProperties}
+}
 
 // Encode returns stored messages as records for the request's client.
 func (r *Request) Encode(b *Broker, messages ...*client.StoredMessage) []byte {
 	e := r.conn.encoder(b)
 	for _, m := range messages {
-		e.add(viewOf(m))
+		e.add(recordViewOf(m))
 	}
 	return e.out
 }
 
-// room is what body needs in the buffer of a read.
-func (e *encoder) room() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }
+// bufferRoom is what body needs in the buffer of a read.
+func (e *encoder) bufferRoom() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }
 
 // body returns the records of a read, and their number. Records are patched where they lie, or copied once if they have
 // come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
@@ -53,13 +55,13 @@ func (e *encoder) body(got node.Records) (body []byte, buffer *[]byte, count int
 	}
 	buffer, inPlace := got.Buffer, got.Buffer != nil
 	if !inPlace {
-		buffer = grown(nil, headerRoom+size)
+		buffer = growBuffer(nil, headerRoom+size)
 	}
 	e.out = (*buffer)[:headerRoom]
 	first := &e.out[0]
 	err := eachRecord(got.GetResponse, func(raw []byte, v *record.View) {
 		count++
-		if raw != nil && e.patches(v) {
+		if raw != nil && e.canPatch(v) {
 			e.out = record.AppendPatched(e.out, raw, v, e.host, e.added)
 			return
 		}
@@ -69,7 +71,7 @@ func (e *encoder) body(got node.Records) (body []byte, buffer *[]byte, count int
 		e.add(v)
 	})
 	if first != &e.out[0] {
-		release(buffer)
+		releaseBuffer(buffer)
 		buffer = nil
 	}
 	return e.out[headerRoom:], buffer, count, err
@@ -85,7 +87,7 @@ func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View))
 		f(raw, &v)
 	}
 	for _, m := range resp.GetMessages() {
-		f(nil, viewOf(m))
+		f(nil, recordViewOf(m))
 	}
 	return nil
 }
@@ -101,21 +103,21 @@ func mayNeedUnpacking(resp *storagev1.GetResponse) bool {
 	return len(resp.GetMessages()) > 0
 }
 
-// patches reports whether record.AppendPatched gives a client the same message as add, which encodes it anew.
-func (e *encoder) patches(v *record.View) bool {
+// canPatch reports whether record.AppendPatched gives a client the same message as add, which encodes it anew.
+func (e *encoder) canPatch(v *record.View) bool {
 	return record.Patchable(v, e.host, len(e.added)) && !isGzip(v.Body, v.SysFlag) &&
-		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasKept(v)
+		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasKeptProperties(v)
 }
 
-// hasKept reports whether a record is a retry or a dead letter that may have properties with record.KeptPrefix.
-func hasKept(v *record.View) bool {
+// hasKeptProperties reports whether a record is a retry or a dead letter that may have properties with record.KeptPrefix.
+func hasKeptProperties(v *record.View) bool {
 	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(record.KeptPrefix))
 }
 
 // add encodes a record anew.
 func (e *encoder) add(v *record.View) {
 	e.props = e.props[:0]
-	kept := hasKept(v)
+	kept := hasKeptProperties(v)
 	record.EachProperty(v.Properties, func(name, value []byte) bool {
 		if kept && len(name) > len(record.KeptPrefix) {
 			name = bytes.TrimPrefix(name, []byte(record.KeptPrefix))
@@ -134,7 +136,7 @@ func (e *encoder) add(v *record.View) {
 	if e.onlyIPv4 && !born.Addr().Unmap().Is4() {
 		born = netip.AddrPortFrom(netip.IPv4Unspecified(), born.Port())
 	}
-	body, sysFlag := readable(v.Body, v.SysFlag)
+	body, sysFlag := gzipToZlib(v.Body, v.SysFlag)
 	e.out = record.Append(e.out, &record.Draft{
 		Topic: string(v.Topic), QueueID: v.QueueID, Flag: v.Flag, SysFlag: sysFlag, Body: body, Properties: e.props,
 		BornTimestamp: v.BornTimestamp, BornHost: born, StoreHost: e.host, ReconsumeTimes: v.ReconsumeTimes,
@@ -147,9 +149,9 @@ func isGzip(body []byte, sysFlag int32) bool {
 	return sysFlag&record.SysFlagCompressed != 0 && bytes.HasPrefix(body, []byte{0x1f, 0x8b})
 }
 
-// readable turns the gzip of a gRPC producer into zlib: classic clients pass over a message that they cannot unpack.
+// gzipToZlib turns the gzip of a gRPC producer into zlib: classic clients pass over a message that they cannot unpack.
 // A body that is broken, or above maxUnpacked, is delivered as it is stored.
-func readable(body []byte, sysFlag int32) ([]byte, int32) {
+func gzipToZlib(body []byte, sysFlag int32) ([]byte, int32) {
 	const codecFlags, maxUnpacked = 0x700, 16 << 20
 	if !isGzip(body, sysFlag) {
 		return body, sysFlag
@@ -165,8 +167,8 @@ func readable(body []byte, sysFlag int32) ([]byte, int32) {
 	return body, sysFlag &^ record.SysFlagCompressed
 }
 
-// viewOf returns a message that the storage has decoded as a record.
-func viewOf(stored *client.StoredMessage) *record.View {
+// recordViewOf returns a message that the storage has decoded as a record.
+func recordViewOf(stored *client.StoredMessage) *record.View {
 	m := stored.GetMessage()
 	born, _ := netip.ParseAddrPort(stored.GetBornHost()) // a record need not have one
 	v := &record.View{

@@ -81,7 +81,7 @@ func TestPatchingAndEncodingGiveTheSameBytes(t *testing.T) {
 			want.add(&views[i])
 		}
 		overGRPC := node.Records{GetResponse: &storagev1.GetResponse{Records: records}}
-		for _, got := range []node.Records{overGRPC, inOneBuffer(records, views, settings.room())} {
+		for _, got := range []node.Records{overGRPC, inOneBuffer(records, views, settings.bufferRoom())} {
 			e := settings
 			body, buffer, count, err := e.body(got)
 			if err != nil || count != len(records) || !bytes.Equal(body, want.out) {

@@ -13,29 +13,29 @@ import (
 // This file makes what the proxy reports of its groups to the coordinators.
 
 const (
-	// maxDetailed bounds the members of a report that have their subscriptions in it.
-	maxDetailed = 100
+	// maxDetailedMembers bounds the members of a report that have their subscriptions in it.
+	maxDetailedMembers = 100
 	// maxTopicBytes bounds the topics of a report with their expressions.
 	maxTopicBytes = 256 << 10
 )
 
-func (gs *groups) connected(b *Broker) {
+func (gs *groups) streamOpened(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	gs.dirty[b] = map[string]bool{}
 	for name := range gs.all {
 		gs.dirty[b][name] = true
 	}
-	b.reports.Send()
+	b.reportsDue.Send()
 }
 
-func (gs *groups) disconnected(b *Broker) {
+func (gs *groups) streamClosed(b *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	delete(gs.dirty, b)
 	for _, r := range gs.rosters[b] {
-		if r.lost.IsZero() {
-			r.lost = time.Now()
+		if r.streamEndedAt.IsZero() {
+			r.streamEndedAt = time.Now()
 		}
 	}
 	for _, g := range gs.all {
@@ -45,15 +45,15 @@ func (gs *groups) disconnected(b *Broker) {
 	}
 }
 
-// take returns the reports that are due at a coordinator.
-func (gs *groups) take(b *Broker) (reports []*configsyncv1.PullerReport) {
+// takeReports returns the reports that are due at a coordinator.
+func (gs *groups) takeReports(b *Broker) (reports []*configsyncv1.PullerReport) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	defer clear(gs.dirty[b])
 	for name := range gs.dirty[b] {
 		if g := gs.all[name]; g != nil {
 			report := g.report(b, time.Now())
-			report.Locks = withoutPassedLocks(report.GetLocks(), gs.rosters[b][name])
+			report.Locks = withoutReassignedLocks(report.GetLocks(), gs.rosters[b][name])
 			reports = append(reports, report)
 		} else {
 			reports = append(reports, &configsyncv1.PullerReport{Group: name, Closed: true})
@@ -62,9 +62,9 @@ func (gs *groups) take(b *Broker) (reports []*configsyncv1.PullerReport) {
 	return reports
 }
 
-// withoutPassedLocks leaves out the locks for which a roster, if there is one, has another owner. A member that has
+// withoutReassignedLocks leaves out the locks for which a roster, if there is one, has another owner. A member that has
 // moved gives its queues up through its new proxy, and the next coordinator must not give them back to it.
-func withoutPassedLocks(locks []*configsyncv1.QueueLock, r *roster) []*configsyncv1.QueueLock {
+func withoutReassignedLocks(locks []*configsyncv1.QueueLock, r *roster) []*configsyncv1.QueueLock {
 	if r == nil || len(locks) == 0 {
 		return locks
 	}
@@ -81,26 +81,26 @@ func withoutPassedLocks(locks []*configsyncv1.QueueLock, r *roster) []*configsyn
 func (g *group) report(b *Broker, now time.Time) *configsyncv1.PullerReport {
 	v := g.views[b]
 	report := &configsyncv1.PullerReport{Group: g.name, NeedsView: v == nil, Topics: g.topics(), Moved: true}
-	for c, p := range g.presences {
-		if now.Before(p.unnamed.until) {
-			report.Incomplete, report.Moved = true, report.GetMoved() && p.unnamed.hasMoved
+	for c, p := range g.memberships {
+		if now.Before(p.unidentified.until) {
+			report.Incomplete, report.Moved = true, report.GetMoved() && p.unidentified.hasMoved
 		}
-		if p.member == nil || p.suspended || !b.mayName(p.member.GetClientId()) {
+		if p.member == nil || p.suspended || !b.mayReportClient(p.member.GetClientId()) {
 			continue
 		}
-		puller := proto.CloneOf(p.member.Puller)
-		puller.Elsewhere, puller.Heartbeats = !c.isFor(b), p.heartbeats
-		if len(report.GetPullers()) >= maxDetailed {
-			puller.Subscriptions = nil
+		consumer := proto.CloneOf(p.member.Puller)
+		consumer.Elsewhere, consumer.Heartbeats = !c.servesBroker(b), p.heartbeats
+		if len(report.GetPullers()) >= maxDetailedMembers {
+			consumer.Subscriptions = nil
 		}
-		report.Pullers = append(report.Pullers, puller)
+		report.Pullers = append(report.Pullers, consumer)
 	}
 	if v == nil || v.current {
 		return report
 	}
-	report.Served = v.served
+	report.Served = v.servesClassic
 	for q, held := range g.locks {
-		if age := now.Sub(held.at); q.broker == b && age < lockTime && b.mayName(held.owner) {
+		if age := now.Sub(held.at); q.broker == b && age < lockLifetime && b.mayReportClient(held.owner) {
 			report.Locks = append(report.Locks, &configsyncv1.QueueLock{
 				ClientId: held.owner, Queue: &configsyncv1.TopicQueue{Topic: q.topic, QueueId: q.id}, Age: durationpb.New(age),
 				Address: held.address,
@@ -113,7 +113,7 @@ func (g *group) report(b *Broker, now time.Time) *configsyncv1.PullerReport {
 // topics returns the different subscriptions of the members that are reported.
 func (g *group) topics() (topics []*configsyncv1.PulledTopic) {
 	seen, size := map[[2]string]bool{}, 0
-	for _, p := range g.presences {
+	for _, p := range g.memberships {
 		if p.member == nil || p.suspended {
 			continue
 		}

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	maxQueueID = 1<<16 - 2
-	maxID      = 255 // of a message, and of a client at a coordinator of release 4; bytes
-	valueCost  = 128 // what an object or a further value of JSON may take when it is decoded, bytes
+	maxQueueID    = 1<<16 - 2
+	maxIDLength   = 255 // of a message, and of a client at a coordinator of release 4; bytes
+	jsonValueCost = 128 // what an object or a further value of JSON may take when it is decoded, bytes
 	// TraceTopic is the topic to which clients write their message traces.
 	TraceTopic = "RMQ_SYS_TRACE_TOPIC"
 )
@@ -29,24 +29,24 @@ const (
 // Request is a frame from a client. Its methods that read a field note the first fault in err.
 type Request struct {
 	*frame.Command
-	Body    []byte
-	conn    *conn
-	buffer  *[]byte // for the body of its answer; see grown
-	decoded int     // bytes of the budget that reserve has taken
-	refused error   // why it is not carried out
-	Err     error
-	byTool  bool // a commit that waits for the coordinator, and so is not carried out in order
+	Body          []byte
+	conn          *conn
+	buffer        *[]byte // for the body of its answer; see grown
+	reservedBytes int     // bytes of the budget that reserve has taken
+	refused       error   // why it is not carried out
+	Err           error
+	toolCommit    bool // a commit that waits for the coordinator, and so is not carried out in order
 
-	turn     turn.Turn // of a send
+	ticket   turn.Turn // of a send
 	firstTry time.Time // when the first try of that send came
 
-	send       *sending
+	send       *pendingSend
 	pooledBody *[]byte // holds the body of a send; nil: it has memory of its own
 
-	lane  *lanePlace // of a send with a large body
-	pull  *pull      // of a pull
-	locks *lockOrder // of a lock or an unlock
-	began time.Time
+	reservation *bodyReservation // of a send with a large body
+	pull        *pull            // of a pull
+	locks       *lockOrder       // of a lock or an unlock
+	began       time.Time
 
 	kind    *RequestType
 	Caller  access.Caller
@@ -60,7 +60,7 @@ type Answer struct {
 	Remark string
 	Fields map[string]string
 	Body   []byte
-	pulled bool // its fields are the offsets of the request's pull
+	isPull bool // its fields are the offsets of the request's pull
 	parked bool // there is no answer yet
 }
 
@@ -126,17 +126,17 @@ func (r *Request) queue() queue {
 
 // Reserve takes memory for what a request's body becomes, until the request is answered.
 func (r *Request) Reserve(size int) error {
-	if !r.conn.take(size) {
+	if !r.conn.chargeMemory(size) {
 		return errBusy
 	}
-	r.decoded += size
+	r.reservedBytes += size
 	return nil
 }
 
 // DecodeBody reads a body of JSON.
 func (r *Request) DecodeBody(into any) {
 	values := bytes.Count(r.Body, []byte("{")) + bytes.Count(r.Body, []byte(","))
-	if err := r.Reserve(len(r.Body) + valueCost*values); err != nil {
+	if err := r.Reserve(len(r.Body) + jsonValueCost*values); err != nil {
 		r.Fail(err)
 		return
 	}
@@ -151,11 +151,11 @@ func (r *Request) Disconnected() <-chan struct{} { return r.conn.closed }
 // fromGo reports whether the Go client asks, which takes some errors for results.
 func (r *Request) fromGo() bool { return r.Language == frame.Go }
 
-// unmarked reports whether the client is one that does not mark its one-way requests: Go's, or the C++ library.
-func (r *Request) unmarked() bool { return r.fromGo() || r.Language == frame.CPP }
+// omitsOneWayFlag reports whether the client is one that does not mark its one-way requests: Go's, or the C++ library.
+func (r *Request) omitsOneWayFlag() bool { return r.fromGo() || r.Language == frame.CPP }
 
 // mayBeOneWay reports whether the client may not learn of a failure.
-func (r *Request) mayBeOneWay() bool { return r.OneWay() || r.unmarked() && r.sends() }
+func (r *Request) mayBeOneWay() bool { return r.OneWay() || r.omitsOneWayFlag() && r.isSend() }
 
 // checkTopic also takes the system topics that classic clients write to.
 func checkTopic(name string) error {

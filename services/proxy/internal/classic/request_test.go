@@ -12,8 +12,8 @@ func TestABodyCountsWithWhatItDecodesTo(t *testing.T) {
 		r := &Request{conn: c, Body: []byte(`{"consumerDataSet":[` + strings.Repeat("{},", groups) + "{}]}")}
 		var data heartbeatData
 		r.DecodeBody(&data)
-		if !errors.Is(r.Err, want) || c.held != int64(r.decoded) || r.decoded < 100*len(data.Consumers) {
-			t.Errorf("%d groups: %v; %d are decoded and count with %d bytes", groups, r.Err, len(data.Consumers), c.held)
+		if !errors.Is(r.Err, want) || c.heldBytes != int64(r.reservedBytes) || r.reservedBytes < 100*len(data.Consumers) {
+			t.Errorf("%d groups: %v; %d are decoded and count with %d bytes", groups, r.Err, len(data.Consumers), c.heldBytes)
 		}
 	}
 }

@@ -31,14 +31,14 @@ const (
 	// firstRetryLevel is the delay level of a first retry, 10 s; each further one has the next.
 	firstRetryLevel = 3
 	defaultRetries  = 16
-	// copyTime bounds the put of a copy, and leaves a request time to confirm one that no slave has answered for.
-	copyTime = 1500 * time.Millisecond
-	// homeTime bounds the search for the original of a copy.
-	homeTime = time.Second
+	// retryPutTimeout bounds the put of a copy, and leaves a request time to confirm one that no slave has answered for.
+	retryPutTimeout = 1500 * time.Millisecond
+	// originSearchTimeout bounds the search for the original of a copy.
+	originSearchTimeout = time.Second
 )
 
-// retryTopic creates a group and its retry topic where they are missing.
-func (s *Server) retryTopic(ctx context.Context, b *Broker, name string) (*config.Group, string, error) {
+// ensureRetryTopic creates a group and its retry topic where they are missing.
+func (s *Server) ensureRetryTopic(ctx context.Context, b *Broker, name string) (*config.Group, string, error) {
 	if err := core.CheckGroup(name); err != nil {
 		return nil, "", err
 	}
@@ -70,13 +70,13 @@ func (s *Server) retryQueue(ctx context.Context, b *Broker, topic string, asked 
 	return rand.Int32N(max(min(asked, share.Readable, share.Writable), 1))
 }
 
-// retry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it is
+// storeRetry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it is
 // exhausted. The limit of retries is the client's, and without one the group's.
-func (s *Server) retry(
+func (s *Server) storeRetry(
 	ctx context.Context, c *conn, b *Broker, name string, m *client.Message,
 	exhausted func(limit int64) bool, limit int64,
 ) (*client.Result, error) {
-	group, topic, err := s.retryTopic(ctx, b, name)
+	group, topic, err := s.ensureRetryTopic(ctx, b, name)
 	if err != nil {
 		return nil, err
 	}
@@ -88,31 +88,31 @@ func (s *Server) retry(
 	if limit < 0 {
 		limit = math.MaxInt64
 	}
-	disarm(m.GetProperties())
+	dropControlProperties(m.GetProperties())
 	rocketmq.DropFalseOrigins(m.GetProperties())
 	record.Fit(m.GetProperties())
 	m.Topic = topic
 	if queues := retryQueues(group); queues > 0 && !exhausted(limit) {
-		return b.putCopy(ctx, c, name, s.retryQueue(ctx, b, topic, queues), m)
+		return b.putRetry(ctx, c, name, s.retryQueue(ctx, b, topic, queues), m)
 	}
 	m.Topic = rocketmq.DeadLetterPrefix + name
 	delete(m.GetProperties(), record.PropertyDelay)
 	if err := b.EnsureTopic(ctx, m.GetTopic(), 1); err != nil {
 		return nil, err
 	}
-	return b.putCopy(ctx, c, name, 0, m)
+	return b.putRetry(ctx, c, name, 0, m)
 }
 
-// disarm takes from the properties of a copy all that steers a put, except its delay level.
-func disarm(props map[string]string) {
+// dropControlProperties takes from the properties of a copy all that steers a put, except its delay level.
+func dropControlProperties(props map[string]string) {
 	record.Keep(props, props)
 	maps.DeleteFunc(props, func(name, _ string) bool { return name != record.PropertyDelay && record.SteersPut(name) })
 }
 
-// retrySent is retry for a copy that the client has made, whose attempts include the retry that it asks for. The Java
+// storeClientRetry is retry for a copy that the client has made, whose attempts include the retry that it asks for. The Java
 // client names them only in its first try to send it, so later tries are judged by the delay level. An orderly
 // consumer sends only what it has given up.
-func (s *Server) retrySent(
+func (s *Server) storeClientRetry(
 	ctx context.Context, c *conn, b *Broker, group string, m *client.Message, limit int64,
 ) (*client.Result, error) {
 	level, _ := strconv.ParseInt(m.GetProperties()[record.PropertyDelay], 10, 16) // 0 without one
@@ -120,24 +120,24 @@ func (s *Server) retrySent(
 	if failed && m.GetReconsumeTimes() == 0 && level >= firstRetryLevel {
 		m.ReconsumeTimes = int32(level - firstRetryLevel + 1)
 	}
-	b, err := s.homeOf(ctx, m, b)
+	b, err := s.brokerOfOriginal(ctx, m, b)
 	if err != nil {
 		return nil, err
 	}
-	return s.retry(ctx, c, b, group, m, func(limit int64) bool {
-		return int64(m.GetReconsumeTimes()) > limit || failed && s.groups.orderly(group)
+	return s.storeRetry(ctx, c, b, group, m, func(limit int64) bool {
+		return int64(m.GetReconsumeTimes()) > limit || failed && s.groups.isOrderly(group)
 	}, limit)
 }
 
-// homeOf returns the broker group that has the original of a copy and a master, else the one that the client has chosen
+// brokerOfOriginal returns the broker group that has the original of a copy and a master, else the one that the client has chosen
 // at random. Only there does a new master that lacks the copy go back to the original. After an error the client
 // tries again, and nothing is stored yet.
-func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *Broker) (*Broker, error) {
+func (s *Server) brokerOfOriginal(ctx context.Context, m *client.Message, chosen *Broker) (*Broker, error) {
 	props := m.GetProperties()
 	req := &storagev1.GetByKeyRequest{
 		Topic: props[rocketmq.PropertyRetryTopic], Key: props[record.PropertyUniqueKey], Unique: true, MaxMessages: 1,
 	}
-	ctx, cancel := context.WithTimeout(ctx, homeTime)
+	ctx, cancel := context.WithTimeout(ctx, originSearchTimeout)
 	defer cancel()
 	var home atomic.Pointer[Broker]
 	errs := route.DoAll(s.brokers, func(b *Broker) error {
@@ -150,7 +150,7 @@ func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *Broker) 
 		if len(found.GetMessages()) > 0 && home.CompareAndSwap(nil, b) {
 			cancel()
 		}
-		if ctx.Err() != nil || outage(err) { // other errors last, as where there is no index
+		if ctx.Err() != nil || isOutage(err) { // other errors last, as where there is no index
 			return err
 		}
 		return nil
@@ -164,16 +164,16 @@ func (s *Server) homeOf(ctx context.Context, m *client.Message, chosen *Broker) 
 	return chosen, nil
 }
 
-// putCopy stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
+// putRetry stores a retry or a dead letter of a group. After an error the client stores another copy, so one that is
 // stored and readable is a success, also without a slave.
-func (b *Broker) putCopy(
+func (b *Broker) putRetry(
 	ctx context.Context, c *conn, group string, queueID int32, m *client.Message,
 ) (*client.Result, error) {
 	origin := m.GetProperties()[rocketmq.PropertyRetryTopic]
 	if checkTopic(origin) != nil {
 		origin = m.GetTopic()
 	}
-	put, cancel := context.WithTimeout(tracing.Untraced(ctx), copyTime) // The copy keeps its message's trace context.
+	put, cancel := context.WithTimeout(tracing.Untraced(ctx), retryPutTimeout) // The copy keeps its message's trace context.
 	defer cancel()
 	results, err := b.StoreBatch(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageOf(m)}},
 		b.serving.Load().StandIn != nil)
@@ -190,10 +190,10 @@ func (b *Broker) putCopy(
 		return nil, err
 	}
 	if held || err != nil {
-		c.noteCopy(b, group, result.GetOffset()+int64(result.GetSize()))
+		c.recordRetryLogEnd(b, group, result.GetOffset()+int64(result.GetSize()))
 	}
 	if err != nil { // the coordinator learns of the copy before it takes the client's next commit
-		c.doubtAll(b, group)
+		c.invalidatePositions(b, group)
 	}
 	result.Status, result.Reason = client.StatusOK, ""
 	return result, nil
@@ -214,7 +214,7 @@ func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
 	props := map[string]string{}
 	maps.Copy(props, m.GetProperties())
 	id := record.OffsetMessageID(r.conn.storeHost(b), offset)
-	if !names(r.Fields["originMsgId"], stored) { // a later master has put another message there
+	if !idMatches(r.Fields["originMsgId"], stored) { // a later master has put another message there
 		return Answer{}, errdefs.Invalid("offset", "the message at %d is %s, not %.64q",
 			offset, cmp.Or(props[record.PropertyUniqueKey], id), r.Fields["originMsgId"])
 	}
@@ -228,15 +228,15 @@ func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
 	if err := s.core.CheckRetry(ctx, r.Caller, group); err != nil {
 		return Answer{}, err
 	}
-	_, err = s.retry(ctx, r.conn, b, group, &client.Message{
+	_, err = s.storeRetry(ctx, r.conn, b, group, &client.Message{
 		Body: m.GetBody(), Properties: props, Flag: m.GetFlag(), SysFlag: m.GetSysFlag() & BodyFlags,
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(), ReconsumeTimes: int32(attempts + 1),
 	}, func(limit int64) bool { return level < 0 || attempts >= limit }, limit)
 	return Answer{}, err
 }
 
-// names reports whether an id can belong to a message: it is empty, the message's own, or made of its offset.
-func names(id string, m *client.StoredMessage) bool {
+// idMatches reports whether an id can belong to a message: it is empty, the message's own, or made of its offset.
+func idMatches(id string, m *client.StoredMessage) bool {
 	const offsetDigits = 16
 	byOffset := m.GetOffsetMessageId()
 	return id == "" || id == m.GetMessage().GetProperties()[record.PropertyUniqueKey] ||
@@ -262,7 +262,7 @@ func (r *Request) MessageAt(
 		return nil, err
 	}
 	topic := RealTopic(stored)
-	if err := cmp.Or(r.needFound(anyOf, topic, offset), checkTopic(topic)); err != nil {
+	if err := cmp.Or(r.requireStoredTopic(anyOf, topic, offset), checkTopic(topic)); err != nil {
 		return nil, err
 	}
 	if anyOf&rights.Sub != 0 {

@@ -41,18 +41,18 @@ func actionWords(anyOf rights.Action) string {
 var (
 	AnyAccount = Right{"an account", func(r *Request) error { return r.Caller.Authenticate() }}
 	// A reply is not stored, so the topic that it names proves nothing.
-	aReplier = Right{"Pub on the topic CLUSTER_REPLY_TOPIC", func(r *Request) error {
+	replyRight = Right{"Pub on the topic CLUSTER_REPLY_TOPIC", func(r *Request) error {
 		return r.Require(rights.Pub, rights.Topic(r.conn.s.o.ClusterName+ReplyTopicSuffix))
 	}}
 )
 
 // Rights on the names of particular requests.
 var (
-	aRouter = Right{"any right on the topic", (*Request).checkRoute}
-	aSender = Right{"Pub on the topic; also Create if the send creates the topic", func(r *Request) error {
-		return r.RequireTopic(rights.Pub, r.Field(r.sendNames().topic))
+	routeRight = Right{"any right on the topic", (*Request).checkRoute}
+	sendRight  = Right{"Pub on the topic; also Create if the send creates the topic", func(r *Request) error {
+		return r.RequireTopic(rights.Pub, r.Field(r.sendFields().topic))
 	}}
-	aPuller = Right{
+	pullRight = Right{
 		"Sub on the group and on the topic; for TOOLS_CONSUMER, Sub or Get on the topic",
 		func(r *Request) error {
 			group, topic := r.Field("consumerGroup"), r.Field("topic")
@@ -65,7 +65,7 @@ var (
 			return r.RequireBoth(rights.Sub, group, topic)
 		},
 	}
-	aLocker = Right{"Sub on the group and on each topic", func(r *Request) error {
+	lockRight = Right{"Sub on the group and on each topic", func(r *Request) error {
 		var body lockRequest
 		return r.RequireInBody(&body, func() error {
 			err := r.RequireGroup(rights.Sub, body.ConsumerGroup)
@@ -75,7 +75,7 @@ var (
 			return err
 		})
 	}}
-	anAssignee = Right{"Sub on the group and on the topic", func(r *Request) error {
+	assignmentRight = Right{"Sub on the group and on the topic", func(r *Request) error {
 		var body assignmentRequest
 		return r.RequireInBody(&body, func() error { return r.RequireBoth(rights.Sub, body.ConsumerGroup, body.Topic) })
 	}}
@@ -169,8 +169,8 @@ func (r *Request) RequireBoth(anyOf rights.Action, group, topic string) error {
 	return r.RequireTopic(anyOf, topic)
 }
 
-// needLightQueues checks Pub on each light queue that the messages enter. The storage does not, as a node calls it.
-func (r *Request) needLightQueues(messages []node.Message) error {
+// requireLightQueues checks Pub on each light queue that the messages enter. The storage does not, as a node calls it.
+func (r *Request) requireLightQueues(messages []node.Message) error {
 	if r.Caller.Unrestricted() {
 		return nil
 	}
@@ -229,8 +229,8 @@ func (r *Request) checkPulled(topic string, resp *storagev1.GetResponse) (denial
 	return cmp.Or(err, denial)
 }
 
-// needFound is RequireTopic for the topic of a stored message, which a denial does not reveal.
-func (r *Request) needFound(anyOf rights.Action, topic string, offset int64) error {
+// requireStoredTopic is RequireTopic for the topic of a stored message, which a denial does not reveal.
+func (r *Request) requireStoredTopic(anyOf rights.Action, topic string, offset int64) error {
 	anyOf, on := access.OfTopic(anyOf, topic)
 	return r.Caller.CheckFound(anyOf, on, "the topic of the message at offset "+itoa(offset))
 }
@@ -244,7 +244,7 @@ func (r *Request) checkRoute() error {
 	}
 	err := r.Caller.CheckRoute(name)
 	if errdefs.ClassOf(err) == errdefs.PermissionDenied {
-		r.conn.noteDeniedRoute()
+		r.conn.recordDeniedRoute()
 	}
 	return access.OrInvalid(err, checkReadTopic(name))
 }
@@ -255,8 +255,8 @@ func (r *Request) audit(err error) { r.Caller.AuditCall(strings.Join(r.Audited, 
 // AllowsChanges reports whether tools may change something. Where rights are enforced, they alone decide.
 func (s *Server) AllowsChanges() bool { return s.o.AllowAdmin || s.core.Gate.Enforces() }
 
-// permitted returns the part of a heartbeat that the caller may register. One denied group must not end the others.
-func (r *Request) permitted(c consumerData) (_ consumerData, ok bool) {
+// permittedPart returns the part of a heartbeat that the caller may register. One denied group must not end the others.
+func (r *Request) permittedPart(c consumerData) (_ consumerData, ok bool) {
 	if c.GroupName == toolsGroup && r.Caller.Caller != nil { // tools are no members, and need no right on their group
 		return c, r.Caller.Strict().May(rights.Sub, rights.Group(toolsGroup))
 	}
@@ -273,8 +273,8 @@ func (r *Request) permitted(c consumerData) (_ consumerData, ok bool) {
 	return c, true
 }
 
-// followRights takes from the connections what a change has taken from their accounts, until ctx ends.
-func (s *Server) followRights(ctx context.Context) {
+// watchRights takes from the connections what a change has taken from their accounts, until ctx ends.
+func (s *Server) watchRights(ctx context.Context) {
 	for changed := s.core.Gate.Changed(); ; {
 		select {
 		case <-changed:
@@ -283,19 +283,19 @@ func (s *Server) followRights(ctx context.Context) {
 		}
 		changed = s.core.Gate.Changed()
 		for _, c := range s.connections() {
-			s.review(c)
-			c.wake()
+			s.dropDeniedMembers(c)
+			c.wakePulls()
 		}
 	}
 }
 
-// review ends the memberships that a connection may no longer have, so that others get their queues.
-func (s *Server) review(c *conn) {
+// dropDeniedMembers ends the memberships that a connection may no longer have, so that others get their queues.
+func (s *Server) dropDeniedMembers(c *conn) {
 	if !s.core.Gate.Enforces() {
 		return
 	}
 	for name, m := range s.groups.membersAt(c) {
-		if !m.who.May(rights.Sub, rights.Group(name)) {
+		if !m.caller.May(rights.Sub, rights.Group(name)) {
 			s.groups.leave(c, name)
 		}
 	}

@@ -14,15 +14,15 @@ import (
 // A client uses a new route at once, and sends its next heartbeat up to 30 s later. Until then the proxy knows it only
 // from the roster of its group, which the coordinators send to all proxies.
 
-// rosterTime is how long a roster is kept after its stream has ended. No coordinator keeps an absent member for longer.
-const rosterTime = 70 * time.Second
+// rosterLifetime is how long a roster is kept after its stream has ended. No coordinator keeps an absent member for longer.
+const rosterLifetime = 70 * time.Second
 
 // roster is the last roster that a coordinator has sent of a group. The lock of groups guards it.
 type roster struct {
 	*configsyncv1.PullerRoster
-	received time.Time
-	lost     time.Time                // when its stream ended; zero while that is open
-	filters  map[string]*subscription // the results of filter, by topic
+	received      time.Time
+	streamEndedAt time.Time                // when its stream ended; zero while that is open
+	filters       map[string]*subscription // the results of filter, by topic
 }
 
 // filter returns the filter that all members have for a topic, or nil if there is no such filter.
@@ -43,7 +43,7 @@ func (r *roster) filter(topic string) *subscription {
 	if found == nil {
 		return nil
 	}
-	sub := everything
+	sub := matchAll
 	if found.GetSql() {
 		sub = newSubscription(found.GetExpression(), "SQL92")
 	}
@@ -55,7 +55,7 @@ func (r *roster) filter(topic string) *subscription {
 func (r *roster) hasFilterOf(version int64) bool {
 	isUnlisted := func(t *configsyncv1.PulledTopic) bool { return t.GetTopic() == "" }
 	isAsNew := func(m *configsyncv1.RosterMember) bool { return m.GetPuller().GetHeartbeats().GetVersion() >= version }
-	return r.lost.IsZero() && r.GetComplete() && !slices.ContainsFunc(r.GetTopics(), isUnlisted) &&
+	return r.streamEndedAt.IsZero() && r.GetComplete() && !slices.ContainsFunc(r.GetTopics(), isUnlisted) &&
 		slices.ContainsFunc(r.GetMembers(), isAsNew)
 }
 
@@ -68,11 +68,11 @@ func (r *roster) hasLaterVersion(m *member, version int64) bool {
 	})
 }
 
-// aged returns a roster whose stream has ended, with the time for which each member has not been reported.
-func (r *roster) aged(now time.Time) *configsyncv1.PullerRoster {
+// withAbsences returns a roster whose stream has ended, with the time for which each member has not been reported.
+func (r *roster) withAbsences(now time.Time) *configsyncv1.PullerRoster {
 	aged := proto.CloneOf(r.PullerRoster)
 	for _, m := range aged.GetMembers() {
-		since := r.lost
+		since := r.streamEndedAt
 		if m.GetAbsence() != nil {
 			since = r.received.Add(-m.GetAbsence().AsDuration())
 		}
@@ -81,8 +81,8 @@ func (r *roster) aged(now time.Time) *configsyncv1.PullerRoster {
 	return aged
 }
 
-// takeRoster keeps a coordinator's roster of a group.
-func (gs *groups) takeRoster(b *Broker, news *configsyncv1.PullerRoster) {
+// applyRoster keeps a coordinator's roster of a group.
+func (gs *groups) applyRoster(b *Broker, news *configsyncv1.PullerRoster) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	name := news.GetGroup()
@@ -92,23 +92,23 @@ func (gs *groups) takeRoster(b *Broker, news *configsyncv1.PullerRoster) {
 	}
 	gs.rosters[b][name] = &roster{PullerRoster: news, received: time.Now(), filters: map[string]*subscription{}}
 	if g := gs.all[name]; g != nil {
-		for c, p := range g.presences {
-			if gs.explain(p) || p.awaitsFilter {
+		for c, p := range g.memberships {
+			if gs.matchMovedMember(p) || p.awaitsFilter {
 				p.awaitsFilter = false
-				c.wake()
+				c.wakePulls()
 			}
 		}
 	}
 }
 
-// keptRosters returns the rosters from earlier streams, for a coordinator to which the proxy has just connected.
-func (gs *groups) keptRosters(b *Broker) (kept []*configsyncv1.PullerRoster) {
+// earlierRosters returns the rosters from earlier streams, for a coordinator to which the proxy has just connected.
+func (gs *groups) earlierRosters(b *Broker) (kept []*configsyncv1.PullerRoster) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(gs.rosters[b], func(_ string, r *roster) bool { return now.Sub(r.lost) >= rosterTime })
+	maps.DeleteFunc(gs.rosters[b], func(_ string, r *roster) bool { return now.Sub(r.streamEndedAt) >= rosterLifetime })
 	for _, r := range gs.rosters[b] {
-		kept = append(kept, r.aged(now))
+		kept = append(kept, r.withAbsences(now))
 	}
 	return kept
 }
@@ -120,9 +120,9 @@ func (gs *groups) rosterOf(name string) (found *roster, from *Broker) {
 	for _, b := range gs.brokers {
 		switch r := gs.rosters[b][name]; {
 		case r == nil:
-		case r.lost.IsZero():
+		case r.streamEndedAt.IsZero():
 			return r, b
-		case from == nil && time.Since(r.lost) < rosterTime: // a coordinator of release 5 never replaces it
+		case from == nil && time.Since(r.streamEndedAt) < rosterLifetime: // a coordinator of release 5 never replaces it
 			found, from = r, b
 		}
 	}
@@ -138,34 +138,34 @@ func (gs *groups) sharedFilter(p *pull, mustBeSQL bool) *subscription {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, _ := gs.rosterOf(p.group)
-	if sub := r.filter(p.topic); sub != nil && (sub.sql && r.hasFilterOf(p.version) || !sub.sql && !mustBeSQL) {
+	if sub := r.filter(p.topic); sub != nil && (sub.sql && r.hasFilterOf(p.subVersion) || !sub.sql && !mustBeSQL) {
 		return sub
 	}
-	if at := p.conn.presences[p.group]; at != nil {
+	if at := p.conn.memberships[p.group]; at != nil {
 		at.awaitsFilter = true
 	}
 	return nil
 }
 
-// explain looks for a member that the client of an unnamed presence can be. A process numbers the requests on all its
+// matchMovedMember looks for a member that the client of an unnamed presence can be. A process numbers the requests on all its
 // connections with one counter, so that member's last heartbeat has a lower number. It needs the lock.
-func (gs *groups) explain(p *presence) (newlyFound bool) {
-	if p.unnamed.hasMoved || !time.Now().Before(p.unnamed.until) {
+func (gs *groups) matchMovedMember(p *membership) (newlyFound bool) {
+	if p.unidentified.hasMoved || !time.Now().Before(p.unidentified.until) {
 		return false
 	}
 	r, _ := gs.rosterOf(p.name)
 	if slices.ContainsFunc(r.GetMembers(), func(m *configsyncv1.RosterMember) bool {
-		return p.unnamed.request-m.GetPuller().GetHeartbeats().GetLastRequest() > 0
+		return p.unidentified.firstRequest-m.GetPuller().GetHeartbeats().GetLastRequest() > 0
 	}) {
-		p.unnamed.hasMoved = true
-		gs.touch(p.name)
+		p.unidentified.hasMoved = true
+		gs.markDirty(p.name)
 	}
-	return p.unnamed.hasMoved
+	return p.unidentified.hasMoved
 }
 
 // nextHeartbeats returns what the heartbeats of a presence show after a further one. It needs the lock.
-func (gs *groups) nextHeartbeats(p *presence, m *member, request int32) *configsyncv1.PullerHeartbeats {
-	next := &configsyncv1.PullerHeartbeats{Proxy: gs.proxy, FirstRequest: request, LastRequest: request}
+func (gs *groups) nextHeartbeats(p *membership, m *member, request int32) *configsyncv1.PullerHeartbeats {
+	next := &configsyncv1.PullerHeartbeats{Proxy: gs.proxyID, FirstRequest: request, LastRequest: request}
 	for _, sub := range m.topics {
 		next.Version = max(next.GetVersion(), sub.version)
 	}
@@ -178,7 +178,7 @@ func (gs *groups) nextHeartbeats(p *presence, m *member, request int32) *configs
 }
 
 // isOutdated reports whether a member may have changed its subscriptions since its last heartbeat on this connection.
-func (gs *groups) isOutdated(st standing) bool {
+func (gs *groups) isOutdated(st memberState) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	r, _ := gs.rosterOf(st.name)
@@ -192,7 +192,7 @@ func (gs *groups) otherProxies(name string) (n int, through *Broker) {
 	defer gs.mu.Unlock()
 	r, through := gs.rosterOf(name)
 	for _, proxy := range r.GetProxies() {
-		if proxy != gs.proxy {
+		if proxy != gs.proxyID {
 			n++
 		}
 	}

@@ -12,11 +12,11 @@ import (
 func movedPull() (*pull, *roster) {
 	b := new(Broker)
 	gs := newGroups([]*Broker{b})
-	puller := &configsyncv1.Puller{
+	consumer := &configsyncv1.Puller{
 		ClientId: "a", Address: "there", Heartbeats: &configsyncv1.PullerHeartbeats{Version: 10},
 	}
-	gs.takeRoster(b, &configsyncv1.PullerRoster{
-		Group: "G", Complete: true, Proxies: []uint64{2}, Members: []*configsyncv1.RosterMember{{Puller: puller}},
+	gs.applyRoster(b, &configsyncv1.PullerRoster{
+		Group: "G", Complete: true, Proxies: []uint64{2}, Members: []*configsyncv1.RosterMember{{Puller: consumer}},
 		Topics: []*configsyncv1.PulledTopic{{Topic: "T", Sql: true, Expression: "n > 1"}},
 	})
 	return &pull{
@@ -29,14 +29,14 @@ func TestAPullWaitsIfTheRosterMayLackItsFilter(t *testing.T) {
 	for name, change := range map[string]func(*pull, *roster){
 		"a member is missing":  func(_ *pull, r *roster) { r.Complete = false },
 		"topics are missing":   func(_ *pull, r *roster) { r.Topics = append(r.Topics, &configsyncv1.PulledTopic{}) },
-		"the stream has ended": func(_ *pull, r *roster) { r.lost = time.Now() },
-		"the pull is newer":    func(p *pull, _ *roster) { p.version = 11 },
+		"the stream has ended": func(_ *pull, r *roster) { r.streamEndedAt = time.Now() },
+		"the pull is newer":    func(p *pull, _ *roster) { p.subVersion = 11 },
 	} {
 		p, r := movedPull()
-		if p.filter(standing{}) == nil {
+		if p.filter(memberState{}) == nil {
 			t.Fatal("the pull waits although the roster has its filter")
 		}
-		if change(p, r); p.filter(standing{}) != nil {
+		if change(p, r); p.filter(memberState{}) != nil {
 			t.Errorf("%s, and the pull gets the roster's filter", name)
 		}
 	}
@@ -49,7 +49,7 @@ func TestAClientThatReturnsDoesNotGetTheFilterThatItHasReplaced(t *testing.T) {
 		topics: map[string]*subscription{"T": newSubscription("n > 5", "SQL92")},
 	}
 	for version, want := range map[int64]string{9: "n > 1", 11: "n > 5"} {
-		st := standing{group: &group{name: "G"}, member: m, heartbeats: &configsyncv1.PullerHeartbeats{Version: version}}
+		st := memberState{group: &group{name: "G"}, member: m, heartbeats: &configsyncv1.PullerHeartbeats{Version: version}}
 		if got := p.filter(st); got == nil || got.expression != want {
 			t.Errorf("after a heartbeat with version %d the filter is %+v, want %q", version, got, want)
 		}
@@ -58,8 +58,8 @@ func TestAClientThatReturnsDoesNotGetTheFilterThatItHasReplaced(t *testing.T) {
 
 func TestARosterThatNoCoordinatorReplacesExpires(t *testing.T) {
 	p, r := movedPull()
-	for age, want := range map[time.Duration]int{0: 1, rosterTime: 0} {
-		r.lost = time.Now().Add(-age)
+	for age, want := range map[time.Duration]int{0: 1, rosterLifetime: 0} {
+		r.streamEndedAt = time.Now().Add(-age)
 		if got, _ := p.conn.s.groups.otherProxies("G"); got != want {
 			t.Errorf("after %v, %d proxies are asked, want %d", age, got, want)
 		}

@@ -33,26 +33,26 @@ func (s *Server) route(ctx context.Context, r *Request) (Answer, error) {
 	if r.usesVIPChannel() && s.o.OldClient != nil {
 		s.o.OldClient()
 	}
-	if r.fromGo() && r.conn.goRoutes.withholds(name, r.Opaque, s.isolationNow()) {
-		return Answer{}, r.conn.outwaitGoClient()
+	if r.fromGo() && r.conn.goRoutes.withholdsRoute(name, r.Opaque, s.isolationNow()) {
+		return Answer{}, r.conn.awaitGoClientTimeout()
 	}
-	if r.staysWithNameServer() && r.conn.withholdFromJava(name, s.isolationNow()) {
-		r.conn.routeUnknown.Store(time.Now().UnixNano())
+	if r.staysWithNameServer() && r.conn.withholdJavaRoute(name, s.isolationNow()) {
+		r.conn.routeUnknownAt.Store(time.Now().UnixNano())
 		return Answer{}, errRouteWithheld
 	}
-	t, fallback, err := s.routed(ctx, name)
+	t, fallback, err := s.topicForRoute(ctx, name)
 	if err == nil {
 		t, err = s.core.ForRoute(ctx, t)
 	}
 	switch template := name == rocketmq.TopicAutoCreate; {
-	case template && recently(&r.conn.routeUnknown):
+	case template && failedRecently(&r.conn.routeUnknownAt):
 		return Answer{}, errTemplateWithheld
-	case template && err != nil && recently(&r.conn.routeDenied):
-		fallback = queuesOf(1, permReadWrite|permInherit)
+	case template && err != nil && failedRecently(&r.conn.routeDeniedAt):
+		fallback = topicWithQueues(1, permReadWrite|permInherit)
 	case errors.Is(err, route.ErrNoTopic): // producers ask before each first send to a topic
 		return Answer{Code: TopicNotExist, Remark: remarkOf(err)}, nil
 	case err != nil:
-		r.conn.routeUnknown.Store(time.Now().UnixNano())
+		r.conn.routeUnknownAt.Store(time.Now().UnixNano())
 		return Answer{}, err
 	}
 	var brokers, queues []object
@@ -76,7 +76,7 @@ func (s *Server) route(ctx context.Context, r *Request) (Answer, error) {
 
 // usesVIPChannel reports whether the client, with its defaults, connects to the port two below a route's.
 func (r *Request) usesVIPChannel() bool {
-	return r.Language == frame.Java && firstWithVIP <= r.Version && r.Version < firstWithoutVIP
+	return r.Language == frame.Java && firstVIPVersion <= r.Version && r.Version < firstNonVIPVersion
 }
 
 // permOf returns the permission of a share in a route. A consumer sends to its retry topic where its message lies.
@@ -89,22 +89,24 @@ func permOf(t route.Topic, share route.Share) int32 {
 
 // A producer hides why it has got no route, and asks for TBW102's route in its place. After a denial it gets one, so
 // that it sends and its application sees the denial. After an outage it gets none: the topic may exist and be ordered,
-// and keys would go to other queues. fallbackTime is how long after the failure that holds for a connection.
-const fallbackTime = 5 * time.Second
+// and keys would go to other queues. routeFailureWindow is how long after the failure that holds for a connection.
+const routeFailureWindow = 5 * time.Second
 
-var errTemplateWithheld = errors.Join(errQuiet, errors.New("the route that was asked for before is not known"))
+var errTemplateWithheld = errors.Join(errNotLogged, errors.New("the route that was asked for before is not known"))
 
-func (c *conn) noteDeniedRoute() { c.routeDenied.Store(time.Now().UnixNano()) }
+func (c *conn) recordDeniedRoute() { c.routeDeniedAt.Store(time.Now().UnixNano()) }
 
-func recently(at *atomic.Int64) bool { return time.Since(time.Unix(0, at.Load())) < fallbackTime }
+func failedRecently(at *atomic.Int64) bool {
+	return time.Since(time.Unix(0, at.Load())) < routeFailureWindow
+}
 
-// routed returns a topic, and the entry for the broker groups that lack it; nil: they have no queue of it.
-func (s *Server) routed(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
+// topicForRoute returns a topic, and the entry for the broker groups that lack it; nil: they have no queue of it.
+func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
 	switch {
 	case name == rocketmq.TopicAutoCreate && s.o.CreateTopics:
-		return s.core.Template(ctx, queuesOf(s.o.Queues, permReadWrite|permInherit)), nil, nil
+		return s.core.Template(ctx, topicWithQueues(s.o.Queues, permReadWrite|permInherit)), nil, nil
 	case name == s.o.ClusterName+ReplyTopicSuffix:
-		return t, queuesOf(1, permReadWrite), nil
+		return t, topicWithQueues(1, permReadWrite), nil
 	}
 	if err = checkReadTopic(name); err != nil {
 		err = route.ErrNoTopic.WithMsg("%v", err)
@@ -115,17 +117,17 @@ func (s *Server) routed(ctx context.Context, name string) (t route.Topic, fallba
 	switch {
 	// A consumer asks for its retry topic before its first heartbeat creates that, and again only after 30 s.
 	case isRetry(name) && (err == nil || missing && checkTopic(name) == nil):
-		return t, queuesOf(1, permReadWrite), nil
+		return t, topicWithQueues(1, permReadWrite), nil
 	// RocketMQ has topics of these names, by which createTopic of the Java client finds the brokers.
 	case missing && (name == s.o.ClusterName || s.broker(name) != nil):
-		return t, queuesOf(1, permReadWrite), nil
+		return t, topicWithQueues(1, permReadWrite), nil
 	}
 	return t, nil, err
 }
 
 func isRetry(topic string) bool { return strings.HasPrefix(topic, rocketmq.RetryPrefix) }
 
-func queuesOf(n, perm int32) *config.Topic {
+func topicWithQueues(n, perm int32) *config.Topic {
 	return &config.Topic{ReadQueues: n, WriteQueues: n, Perm: &perm}
 }
 

@@ -29,49 +29,49 @@ import (
 // propGoShardingKey is what the Go client's hash selector chooses a queue by.
 const propGoShardingKey = "SHARDING_KEY"
 
-// sendNames are the names of a send's fields.
-type sendNames struct {
+// sendFields are the names of a send's fields.
+type sendFieldNames struct {
 	group, topic, queues, queueID, sysFlag, born, flag, properties, attempts, maxAttempts, batch string
 }
 
 var (
-	shortNames = &sendNames{"a", "b", "d", "e", "f", "g", "h", "i", "j", "l", "m"}
-	longNames  = &sendNames{
+	shortNames = &sendFieldNames{"a", "b", "d", "e", "f", "g", "h", "i", "j", "l", "m"}
+	longNames  = &sendFieldNames{
 		"producerGroup", "topic", "defaultTopicQueueNums", "queueId", "sysFlag", "bornTimestamp", "flag", "properties",
 		"reconsumeTimes", "maxReconsumeTimes", "batch",
 	}
 )
 
-func (r *Request) sendNames() *sendNames {
+func (r *Request) sendFields() *sendFieldNames {
 	if r.Code == sendWithLongNames || r.Code == replyWithLongNames {
 		return longNames
 	}
 	return shortNames
 }
 
-// sends reports whether a request stores messages of a producer.
-func (r *Request) sends() bool { return isSend(r.Code) }
+// isSend reports whether a request stores messages of a producer.
+func (r *Request) isSend() bool { return isSend(r.Code) }
 
 func isSend(code int32) bool {
 	return code == sendWithLongNames || code == sendWithShortNames || code == sendBatch
 }
 
-// takeTurn is called by the connection's reader, so the sends to a queue are stored in their order of arrival.
-func (r *Request) takeTurn() {
-	n := r.sendNames()
+// takeOrderingTicket is called by the connection's reader, so the sends to a queue are stored in their order of arrival.
+func (r *Request) takeOrderingTicket() {
+	n := r.sendFields()
 	q := turn.Queue{Broker: cmp.Or(r.Field("n"), r.Field("bname")), Topic: r.Field(n.topic), ID: r.Field(n.queueID)}
-	r.conn.lines.Take(q, &r.turn)
+	r.conn.sendOrder.Take(q, &r.ticket)
 }
 
 // isBatch reports whether the body of a send is a list of messages.
 func (r *Request) isBatch() bool {
-	batch := r.Field(r.sendNames().batch)
+	batch := r.Field(r.sendFields().batch)
 	return r.Code == sendBatch || batch == "true" || batch == "1" // the C++ library writes 1
 }
 
 // messages reads the messages of a send. A single one is appended to the empty list.
 func (r *Request) messages(messages []node.Message) []node.Message {
-	n, err := r.sendNames(), error(nil)
+	n, err := r.sendFields(), error(nil)
 	if len(r.Body) > r.conn.s.o.MaxBody {
 		r.Fail(r.conn.s.errBodySize(len(r.Body)))
 		return nil
@@ -98,7 +98,7 @@ func (r *Request) messages(messages []node.Message) []node.Message {
 
 // sentProperties returns the properties of a send. A consumer's copy of a message may have grown beyond the limit.
 func (r *Request) sentProperties() string {
-	n := r.sendNames()
+	n := r.sendFields()
 	text := r.Field(n.properties)
 	if len(text) <= record.MaxProperties || len(text) > 2*record.MaxProperties || !isRetry(r.Field(n.topic)) {
 		return text
@@ -110,7 +110,7 @@ func (r *Request) sentProperties() string {
 
 // uniqueKey returns the id that the client has given a send, which for a batch is no message's; "": none.
 func (r *Request) uniqueKey() (id string) {
-	for pair := range strings.SplitSeq(r.Field(r.sendNames().properties), "\x02") {
+	for pair := range strings.SplitSeq(r.Field(r.sendFields().properties), "\x02") {
 		if value, ok := strings.CutPrefix(pair, record.PropertyUniqueKey+"\x01"); ok {
 			id = value
 		}
@@ -118,10 +118,10 @@ func (r *Request) uniqueKey() (id string) {
 	return id
 }
 
-// sending is a send on its way through the steps check, locate, prepare and store. It is stored in the queue that the
+// pendingSend is a send on its way through the steps check, locate, prepare and store. It is stored in the queue that the
 // client has chosen, unless its lite topic has another home. The type of the topic is not checked, as a broker of
 // RocketMQ does not check it for these clients.
-type sending struct {
+type pendingSend struct {
 	*Request
 	cost int             // is what its frame has taken of the budget.
 	ctx  context.Context //nolint:containedctx // No goroutine waits for a usual send.
@@ -137,7 +137,7 @@ type sending struct {
 	batch   route.Batch
 	try     node.Try
 	results []*client.Result
-	homing
+	liteRouting
 
 	// This is the memory for the header and the message of a usual send.
 	header frame.Command
@@ -145,67 +145,67 @@ type sending struct {
 	single [1]node.Message
 }
 
-var sendings = sync.Pool{New: func() any { return new(sending) }}
+var sendPool = sync.Pool{New: func() any { return new(pendingSend) }}
 
-func newSending() *sending { return sendings.Get().(*sending) } //nolint:errcheck // The pool holds nothing else.
+func newPendingSend() *pendingSend { return sendPool.Get().(*pendingSend) } //nolint:errcheck // The pool holds nothing else.
 
 // recycle frees an answered send that no storage has, or that one has confirmed. After any other outcome, a storage
 // that hangs may still read its messages.
-func (x *sending) recycle() {
+func (x *pendingSend) recycle() {
 	releaseBody(x.pooledBody)
-	*x = sending{}
-	sendings.Put(x)
+	*x = pendingSend{}
+	sendPool.Put(x)
 }
 
 // readSend reads the fields and the messages of a send. It does not wait, and the answer comes later.
 func (*Server) readSend(_ context.Context, r *Request) (Answer, error) {
-	x, n := r.send, r.sendNames()
+	x, n := r.send, r.sendFields()
 	x.to, x.messages, x.queueID = r.Broker(), r.messages(x.single[:0]), r.Int32(n.queueID)
 	x.queues, x.maxAttempts = r.NumberOr(n.queues, 0), r.NumberOr(n.maxAttempts, -1)
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
 	dropLiteQueues(x.messages)
-	return Answer{}, r.needLightQueues(x.messages)
+	return Answer{}, r.requireLightQueues(x.messages)
 }
 
 // isSentBack reports whether the send is the retry of a consumer whose send back has failed.
-func (x *sending) isSentBack() bool { return len(x.messages) == 1 && isRetry(x.messages[0].Topic) }
+func (x *pendingSend) isSentBack() bool { return len(x.messages) == 1 && isRetry(x.messages[0].Topic) }
 
-// locate waits for the sender's quota, and finds the topic and the queue.
-func (x *sending) locate() error {
+// findDestination waits for the sender's quota, and finds the topic and the queue.
+func (x *pendingSend) findDestination() error {
 	s := x.conn.s
 	if err := s.core.CheckCopies(x.ctx, x.Caller, x.messages...); err != nil {
 		return err
 	}
-	err := x.Caller.Send(x.ctx, len(x.messages), len(x.Body)+len(x.Field(x.sendNames().properties)))
+	err := x.Caller.Send(x.ctx, len(x.messages), len(x.Body)+len(x.Field(x.sendFields().properties)))
 	if err != nil || x.isSentBack() {
 		return err
 	}
 	x.topic, x.queueID, x.refusal = s.destination(x.ctx, x.Caller, x.to, x.messages[0].Topic, x.queueID, x.queues)
-	if x.refusal == nil || x.OneWay() || x.mayBeOneWay() && outage(x.refusal) {
-		return x.goHome()
+	if x.refusal == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.refusal) {
+		return x.routeToHome()
 	}
 	return x.refusal
 }
 
 // prepare gives the messages the form in which they are stored in their topic.
-func (x *sending) prepare() error {
+func (x *pendingSend) prepare() error {
 	if x.isSentBack() {
 		return nil
 	}
 	s, first, batch := x.conn.s, &x.messages[0], &x.batch
-	x.markSentOn(x.topic, x.to, x.messages)
-	*batch = route.Batch{Messages: x.messages, Listed: x.isBatch(), Turn: &x.turn, Lane: x.conn.lane}
-	if x.isHomed {
-		batch.Turn = &x.homeTurn
+	x.markForwarded(x.topic, x.to, x.messages)
+	*batch = route.Batch{Messages: x.messages, Listed: x.isBatch(), Turn: &x.ticket, Lane: x.conn.id}
+	if x.hasHome {
+		batch.Turn = &x.homeTicket
 	}
-	asked := wishesOf(first)
+	asked := sendOptionsOf(first)
 	batch.Timed, batch.Half = asked.timed && !batch.Listed, asked.half && !batch.Listed
 	if asked.priority {
-		takePriority(x.topic, batch)
+		applyPriority(x.topic, batch)
 	}
-	if err := s.enterLiteTopics(x.ctx, x.topic, x.messages); err != nil {
+	if err := s.addLiteQueues(x.ctx, x.topic, x.messages); err != nil {
 		return err
 	}
 	if batch.HasPriority {
@@ -213,22 +213,22 @@ func (x *sending) prepare() error {
 		x.queueID = share.PriorityQueue(batch.Priority)
 	}
 	if batch.Half {
-		x.speaksForClient()
-		s.beginTransaction(x.conn, first, x.Field(x.sendNames().group))
+		x.rememberCaller()
+		s.beginTransaction(x.conn, first, x.Field(x.sendFields().group))
 	}
 	// The client may not have sent a heartbeat yet.
 	if id := asked.replyTo; id != "" && len(id) <= rocketmq.MaxClassicClientID {
-		first.SetProperty(propReplyTo, s.introduce(x.Request, id)) // The reply repeats it.
+		first.SetProperty(propReplyTo, s.registerClient(x.Request, id)) // The reply repeats it.
 	}
 	return nil
 }
 
 // store puts the batch, and keeps the results unless the send is one-way. It does not wait after a confirmed first try.
-func (x *sending) store() error {
+func (x *pendingSend) store() error {
 	b := x.to
 	if x.isSentBack() {
 		group := strings.TrimPrefix(x.messages[0].Topic, rocketmq.RetryPrefix)
-		result, err := b.s.retrySent(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
+		result, err := b.s.storeClientRetry(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
 		x.results = []*client.Result{result}
 		return err
 	}
@@ -258,7 +258,7 @@ func (b *Broker) divert(
 	ctx context.Context, t route.Topic, queueID int32, batch route.Batch,
 ) ([]*client.Result, error) {
 	batch.Turn.End()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	defer cancel()
 	results, err := b.s.core.Divert(ctx, t, b.Broker, queueID, batch)
 	if err == nil {
@@ -267,7 +267,7 @@ func (b *Broker) divert(
 	return results, err
 }
 
-// oneWayTries of requestTime each outlast an election.
+// oneWayTries of requestTimeout each outlast an election.
 const oneWayTries = 3
 
 // putOneWay stores a batch whose client learns of no failure, and so repeats nothing. What b cannot take, or refuses,
@@ -292,7 +292,7 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 			break
 		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), requestTime) //nolint:fatcontext // twice at most
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), requestTimeout) //nolint:fatcontext // twice at most
 		defer cancel()
 	}
 	if err == nil && !client.Stored(results[0].GetStatus()) {
@@ -301,13 +301,13 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 	return err
 }
 
-// wishes is what the properties of a message ask of the proxy.
-type wishes struct {
+// sendOptions is what the properties of a message ask of the proxy.
+type sendOptions struct {
 	timed, half, priority bool
 	replyTo               string
 }
 
-func wishesOf(m *node.Message) (w wishes) {
+func sendOptionsOf(m *node.Message) (w sendOptions) {
 	record.EachProperty(m.Properties, func(name, value []byte) bool {
 		switch string(name) {
 		case record.PropertyTimerDeliverMs, record.PropertyTimerDelayMs, record.PropertyTimerDelaySec:
@@ -380,10 +380,10 @@ func (b *Broker) StoreBatch(
 	began := batch.Began()
 	if !batch.Started.Unclaimed() { // A send that the reader has started is in the queue already.
 		began = time.Now()
-		b.sends.length.Add(1)
+		b.sends.count.Add(1)
 	}
 	results, err := b.Put(ctx, queueID, batch, elsewhere)
-	b.leaveQueue(began, err == nil && results[0].GetStatus() == client.StatusOK)
+	b.finishSend(began, err == nil && results[0].GetStatus() == client.StatusOK)
 	if e := errdefs.As(err); e != nil && strings.HasSuffix(e.Field, "[DELAY]") && e.Meta["max"] != "" {
 		m := batch.Messages[0]
 		if level, invalid := strconv.ParseInt(m.Property(record.PropertyDelay), 10, 32); invalid == nil {

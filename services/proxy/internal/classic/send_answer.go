@@ -53,7 +53,7 @@ func PutError(r *client.Result) error {
 }
 
 // answerStored queues the answer to a send that is in the log, and reports whether the caller must see that write runs.
-func (x *sending) answerStored(a Answer) (mustWrite bool) {
+func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 	c, first, template := x.conn, x.results[0], sendOK
 	if a.Code != success {
 		template = storedTemplate(a)
@@ -75,15 +75,15 @@ func (x *sending) answerStored(a Answer) (mustWrite bool) {
 	handle := x.recallHandle()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if syncx.IsClosed(c.closed) || c.leaving.mute {
+	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
 		return false
 	}
-	c.out = grown(c.out, headerRoom+len(ids))
+	c.out = growBuffer(c.out, headerRoom+len(ids))
 	before := len(*c.out)
 	*c.out = template.Append(*c.out, x.Encoding, x.Opaque, 0, frame.Bytes(ids[:len(ids)-1]),
 		frame.Number(int64(first.GetQueueId())), frame.Number(max(0, first.GetQueueOffset())),
 		textUnlessEmpty(id), textUnlessEmpty(handle))
-	return c.queued(len(*c.out) - before)
+	return c.countQueued(len(*c.out) - before)
 }
 
 func textUnlessEmpty(text string) frame.Value {
@@ -95,7 +95,7 @@ func textUnlessEmpty(text string) frame.Value {
 
 // recallHandle returns the handle of a timed message, or "". Clients read the broker group from RocketMQ's form, where
 // the last word is a message id.
-func (x *sending) recallHandle() string {
+func (x *pendingSend) recallHandle() string {
 	handle := x.results[0].GetRecallHandle()
 	if handle == "" {
 		return ""

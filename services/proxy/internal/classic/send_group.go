@@ -15,8 +15,8 @@ import (
 // starts them together. Whoever learns that they are confirmed answers them together. Only a send that has to wait for
 // something else, or that has failed, gets a goroutine. It then reaches the log in a group all the same.
 
-// readerBody bounds the body of a send that the reader checks, bytes. A larger one would hold up other requests.
-const readerBody = 128 << 10
+// maxInlineBody bounds the body of a send that the reader checks, bytes. A larger one would hold up other requests.
+const maxInlineBody = 128 << 10
 
 // sendGroup is the sends that a reader has checked and not started yet. Only that reader uses it.
 type sendGroup struct {
@@ -27,25 +27,25 @@ type sendGroup struct {
 	mustWrite bool
 }
 
-// takeSend begins the work on a send, and does not wait.
-func (c *conn) takeSend(k *RequestType, r *Request, cost int) {
+// beginSend begins the work on a send, and does not wait.
+func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 	if r.send == nil { // Its header is unusually large.
-		r.send = newSending()
+		r.send = newPendingSend()
 	}
 	x := r.send
 	x.Request, x.cost, r.kind, r.began = r, cost, k, time.Now()
 	if errors.Is(r.refused, grpcx.ErrOverloaded) {
-		c.group.mustWrite = x.shed() || c.group.mustWrite
+		c.sendGroup.mustWrite = x.refuseOverloaded() || c.sendGroup.mustWrite
 		return
 	}
-	r.takeTurn()
-	if len(r.Body) > readerBody {
-		c.s.workers.run(func() { x.carryOn(x.check, x.locate, x.prepare, x.store) })
+	r.takeOrderingTicket()
+	if len(r.Body) > maxInlineBody {
+		c.s.workers.run(func() { x.runSteps(x.check, x.findDestination, x.prepare, x.store) })
 		return
 	}
 	err := x.check()
-	if err == nil && !c.locateAtOnce(x) {
-		c.s.workers.run(func() { x.carryOn(x.locate, x.prepare, x.store) })
+	if err == nil && !c.tryFindDestination(x) {
+		c.s.workers.run(func() { x.runSteps(x.findDestination, x.prepare, x.store) })
 		return
 	}
 	if err == nil {
@@ -53,25 +53,25 @@ func (c *conn) takeSend(k *RequestType, r *Request, cost int) {
 	}
 	switch {
 	case err != nil:
-		if x.end(err) {
+		if x.finish(err) {
 			go c.writeSoon(true)
 		}
 	case x.to.Prepare(x.ctx, x.queueID, &x.batch, &x.try):
 		x.try.Owner = x
-		x.to.sends.length.Add(1)
-		c.group.tries = append(c.group.tries, &x.try)
+		x.to.sends.count.Add(1)
+		c.sendGroup.tries = append(c.sendGroup.tries, &x.try)
 	default:
-		c.s.workers.run(func() { x.carryOn(x.store) })
+		c.s.workers.run(func() { x.runSteps(x.store) })
 	}
 }
 
-// locateAtOnce takes the place of locate if neither that nor prepare would wait or refuse, and reports that.
-func (c *conn) locateAtOnce(x *sending) bool {
-	g, name := &c.group, x.messages[0].Topic
+// tryFindDestination takes the place of locate if neither that nor prepare would wait or refuse, and reports that.
+func (c *conn) tryFindDestination(x *pendingSend) bool {
+	g, name := &c.sendGroup, x.messages[0].Topic
 	if rights.IsCopy(name) || isRetry(name) || x.Caller.HasQuota() || x.to.Down() {
 		return false
 	}
-	c.sendTo(x.to)
+	c.switchSendGroup(x.to)
 	if g.topic.Name != name {
 		var cached bool
 		if g.topic, cached = c.s.core.CachedTopicAt(x.to.Broker, name); !cached {
@@ -79,30 +79,30 @@ func (c *conn) locateAtOnce(x *sending) bool {
 		}
 	}
 	share, there := g.topic.At(x.to.Broker)
-	if !there || x.queueID < 0 || x.queueID >= g.topic.Accepting(share) || doubtsType(g.topic, x.messages) {
+	if !there || x.queueID < 0 || x.queueID >= g.topic.Accepting(share) || needsTypeLookup(g.topic, x.messages) {
 		return false
 	}
 	x.topic = g.topic
-	if c.s.core.NeedsHomes(x.topic) && !x.goHomeAtOnce() {
+	if c.s.core.NeedsHomes(x.topic) && !x.tryRouteToHome() {
 		return false
 	}
-	c.sendTo(x.to)
+	c.switchSendGroup(x.to)
 	return true
 }
 
-// sendTo starts the sends that the reader has checked, unless they are for this broker group too.
-func (c *conn) sendTo(b *Broker) {
-	if c.group.to != b {
+// switchSendGroup starts the sends that the reader has checked, unless they are for this broker group too.
+func (c *conn) switchSendGroup(b *Broker) {
+	if c.sendGroup.to != b {
 		c.startSends()
-		c.group.to = b
+		c.sendGroup.to = b
 	}
 }
 
 // startSends starts the sends that the reader has checked. The reader calls it before it waits for anything.
 func (c *conn) startSends() {
-	g := &c.group
+	g := &c.sendGroup
 	if len(g.tries) > 0 {
-		g.to.Node.Start(c.lane, c, g.tries)
+		g.to.Node.Start(c.id, c, g.tries)
 		g.tries = slices.Delete(g.tries, 0, len(g.tries))
 	}
 	if g.mustWrite {
@@ -115,12 +115,12 @@ func (c *conn) startSends() {
 func (c *conn) Tried(tries []*node.Try) {
 	mustWrite := false
 	for _, try := range tries {
-		x := try.Owner.(*sending) //nolint:errcheck // takeSend has set it.
+		x := try.Owner.(*pendingSend) //nolint:errcheck // beginSend has set it.
 		if !try.Confirmed() {
-			c.s.workers.run(func() { x.carryOn(x.store) })
+			c.s.workers.run(func() { x.runSteps(x.store) })
 			continue
 		}
-		mustWrite = x.end(x.store()) || mustWrite
+		mustWrite = x.finish(x.store()) || mustWrite
 		x.recycle()
 	}
 	if mustWrite {
@@ -128,42 +128,42 @@ func (c *conn) Tried(tries []*node.Try) {
 	}
 }
 
-// carryOn takes the remaining steps of a send in a goroutine that may wait, and answers it.
-func (x *sending) carryOn(steps ...func() error) {
+// runSteps takes the remaining steps of a send in a goroutine that may wait, and answers it.
+func (x *pendingSend) runSteps(steps ...func() error) {
 	var err error
 	for i := 0; i < len(steps) && err == nil; i++ {
 		err = steps[i]()
 	}
-	if c := x.conn; x.end(err) {
-		c.gather()
+	if c := x.conn; x.finish(err) {
+		c.yieldForAnswers()
 		c.write()
 	}
 }
 
 // check is the first step of a send. It checks the right, and reads the request by readSend.
-func (x *sending) check() error {
+func (x *pendingSend) check() error {
 	s := x.conn.s
-	x.ctx = x.startSpan(s.boundedSend(x.Request))
-	_, err := s.carryOut(x.ctx, x.kind, x.Request)
+	x.ctx = x.startSpan(s.sendContext(x.Request))
+	_, err := s.dispatch(x.ctx, x.kind, x.Request)
 	return err
 }
 
-// end measures and answers a send, and reports whether the caller must see that write runs.
-func (x *sending) end(err error) (mustWrite bool) {
+// finish measures and answers a send, and reports whether the caller must see that write runs.
+func (x *pendingSend) finish(err error) (mustWrite bool) {
 	c, r := x.conn, x.Request
 	var a Answer
 	if err == nil && !r.OneWay() {
 		a, err = statusOf(x.worstResult())
 	}
 	if (err != nil || a.Code != success) && !r.OneWay() {
-		c.s.sendTimes.fail(r, r.firstTry)
+		c.s.sendDeadlines.recordFailure(r, r.firstTry)
 	}
 	x.endSpan(a, err)
-	a = c.s.report(r.kind, r, a, err)
-	defer c.finish(x.cost, r)
+	a = c.s.recordOutcome(r.kind, r, a, err)
+	defer c.finishRequest(x.cost, r)
 	defer r.release()
-	r.turn.End()
-	x.homeTurn.End()
+	r.ticket.End()
+	x.homeTicket.End()
 	if err != nil || r.OneWay() {
 		return c.answer(r, a)
 	}

@@ -12,15 +12,15 @@ import (
 // A reader's turn then admits or refuses all of them with one read and one write. If each send were refused on its
 // arrival, the refusals of many clients would take most of the CPU.
 
-// framesPerTurn bounds the requests on which one wait in the line decides.
-const framesPerTurn = 32
+// framesPerAdmission bounds the requests on which one wait in the line decides.
+const framesPerAdmission = 32
 
-// sendLine is the readers that wait for room in a sendQueue.
-type sendLine struct {
-	length atomic.Int64
-	front  chan struct{} // has an element while a reader is the first.
-	room   syncx.Wakeup  // wakes that reader.
-	stored recentCount
+// readerWaitQueue is the readers that wait for room in a inFlightSends.
+type readerWaitQueue struct {
+	length    atomic.Int64
+	headLock  chan struct{} // has an element while a reader is the first.
+	roomFreed syncx.Wakeup  // wakes that reader.
+	stored    recentCount
 }
 
 // recentCount counts the events of the last two periods that had any.
@@ -36,58 +36,58 @@ func (c *recentCount) add(now, period int64) {
 
 func (c *recentCount) sum() int64 { return c.previous.Load() + c.current.Load() }
 
-// lineTurn is the outcome of a reader's last wait in a line.
-type lineTurn struct {
+// admission is the outcome of a reader's last wait in a line.
+type admission struct {
 	frames  int // is the number of requests for which the outcome holds.
 	refused bool
 }
 
-// passLine reports whether a send may join the queue of a crowded broker group.
-func (c *conn) passLine(b *Broker, left time.Duration) bool {
-	if c.only == nil && len(c.s.brokers) > 1 { // A wait would hold up the sends to other broker groups.
-		return !b.queueIsFull() && (b.sends.line.length.Load() == 0 || b.hasRoom())
+// awaitAdmission reports whether a send may join the queue of a crowded broker group.
+func (c *conn) awaitAdmission(b *Broker, left time.Duration) bool {
+	if c.portBroker == nil && len(c.s.brokers) > 1 { // A wait would hold up the sends to other broker groups.
+		return !b.hasTooManySends() && (b.sends.waitQueue.length.Load() == 0 || b.hasRoom())
 	}
-	turn := &c.backlog.turn
-	if turn.frames == 0 {
+	outcome := &c.backlog.admission
+	if outcome.frames == 0 {
 		c.startSends()
 		began := time.Now()
-		admitted := b.awaitRoom(min(left, c.s.lineWait())) || b.isStalled()
-		*turn = lineTurn{frames: framesPerTurn, refused: !admitted}
+		admitted := b.awaitRoom(min(left, c.s.admissionTimeout())) || b.isStalled()
+		*outcome = admission{frames: framesPerAdmission, refused: !admitted}
 		c.backlog.heldBack += time.Since(began)
-		c.backlog.line = &b.sends.line
+		c.backlog.waitQueue = &b.sends.waitQueue
 	}
-	return !turn.refused
+	return !outcome.refused
 }
 
-// lineWait is the longest wait in a line.
-func (s *Server) lineWait() time.Duration { return s.patience() * 2 / 3 }
+// admissionTimeout is the longest wait in a line.
+func (s *Server) admissionTimeout() time.Duration { return s.maxSendDelay() * 2 / 3 }
 
-// hasLine reports whether new sends must go through the line.
-func (b *Broker) hasLine() bool {
-	return b.queueIsFull() || (b.sends.line.length.Load() > 0 || !b.hasRoom()) && !b.isStalled()
+// isOverloaded reports whether new sends must go through the line.
+func (b *Broker) isOverloaded() bool {
+	return b.hasTooManySends() || (b.sends.waitQueue.length.Load() > 0 || !b.hasRoom()) && !b.isStalled()
 }
 
 // isStalled reports whether sends wait for a master or for a disk that hangs, which is no overload.
 func (b *Broker) isStalled() bool {
-	return b.Down() || time.Now().UnixNano()-b.sends.storedAt.Load() >= int64(b.s.lineWait())
+	return b.Down() || time.Now().UnixNano()-b.sends.storedAt.Load() >= int64(b.s.admissionTimeout())
 }
 
-// hasRoom reports whether the queue has no more sends than were lately stored within longWait. The time that a send has
+// hasRoom reports whether the queue has no more sends than were lately stored within slowSendLatency. The time that a send has
 // taken would tell too late, when thousands have joined behind it.
 func (b *Broker) hasRoom() bool {
-	length := b.sends.length.Load()
-	return length <= leastUnderWay || length <= min(b.sends.line.stored.sum(), b.s.mostUnderWay())
+	length := b.sends.count.Load()
+	return length <= minInFlightLimit || length <= min(b.sends.waitQueue.stored.sum(), b.s.maxInFlight())
 }
 
 // awaitRoom waits in the line, and reports whether there was room in time.
-func (b *Broker) awaitRoom(patience time.Duration) bool {
-	line, timer := &b.sends.line, time.NewTimer(patience)
+func (b *Broker) awaitRoom(timeout time.Duration) bool {
+	waiters, timer := &b.sends.waitQueue, time.NewTimer(timeout)
 	defer timer.Stop()
-	line.length.Add(1)
-	defer line.length.Add(-1)
+	waiters.length.Add(1)
+	defer waiters.length.Add(-1)
 	select {
-	case line.front <- struct{}{}:
-		defer func() { <-line.front }()
+	case waiters.headLock <- struct{}{}:
+		defer func() { <-waiters.headLock }()
 	case <-timer.C:
 		return false
 	}
@@ -95,7 +95,7 @@ func (b *Broker) awaitRoom(patience time.Duration) bool {
 	runtime.Gosched()
 	for !b.hasRoom() {
 		select {
-		case <-line.room:
+		case <-waiters.roomFreed:
 		case <-b.s.stopping: // The drain must see the send, to answer it.
 			return true
 		case <-timer.C:
@@ -105,9 +105,9 @@ func (b *Broker) awaitRoom(patience time.Duration) bool {
 	return true
 }
 
-// offerRoom wakes the first reader of the line, if that may go on.
-func (b *Broker) offerRoom() {
-	if line := &b.sends.line; line.length.Load() > 0 && b.hasRoom() {
-		line.room.Send()
+// wakeFirstReader wakes the first reader of the line, if that may go on.
+func (b *Broker) wakeFirstReader() {
+	if waiters := &b.sends.waitQueue; waiters.length.Load() > 0 && b.hasRoom() {
+		waiters.roomFreed.Send()
 	}
 }

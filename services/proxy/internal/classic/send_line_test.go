@@ -17,8 +17,8 @@ import (
 // fullBroker returns a broker group whose queue has one send too many.
 func fullBroker() *Broker {
 	b := overloadServer().brokers[0]
-	b.sends.length.Store(leastUnderWay + 1)
-	b.sends.took.Store(int64(time.Second))
+	b.sends.count.Store(minInFlightLimit + 1)
+	b.sends.lastLatency.Store(int64(time.Second))
 	b.sends.storedAt.Store(time.Now().UnixNano())
 	return b
 }
@@ -35,23 +35,23 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const wait = 100 * time.Millisecond
 		b := fullBroker()
-		c := &conn{s: b.s, only: b, backlog: newBacklog()}
-		time.AfterFunc(wait, func() { b.leaveQueue(time.Now().Add(-time.Second), true) })
+		c := &conn{s: b.s, portBroker: b, backlog: newBacklog()}
+		time.AfterFunc(wait, func() { b.finishSend(time.Now().Add(-time.Second), true) })
 		for _, want := range []time.Duration{wait, 0, 0} {
 			if took, err := offer(c); took != want || err != nil {
 				t.Fatalf("%v after %v, want room after %v", err, took, want)
 			}
 			synctest.Wait()
-			b.sends.length.Add(1)
+			b.sends.count.Add(1)
 		}
-		c.backlog.waited(2 * idleRead)
-		time.AfterFunc(wait, func() { b.leaveQueue(time.Now(), true) })
+		c.backlog.recordIdle(2 * idleRead)
+		time.AfterFunc(wait, func() { b.finishSend(time.Now(), true) })
 		for _, want := range []time.Duration{b.s.o.SendTimeout * 2 / 5, 0, 0} {
 			if took, err := offer(c); took != want || !errors.Is(err, grpcx.ErrOverloaded) {
 				t.Fatalf("%v after %v, want a refusal after %v", err, took, want)
 			}
 		}
-		b.sends.length.Store(0)
+		b.sends.count.Store(0)
 		if took, err := offer(c); took != 0 || err != nil {
 			t.Errorf("after the overload: %v after %v", err, took)
 		}
@@ -68,7 +68,7 @@ func TestAConnectionForSeveralBrokerGroupsWaitsInNoLine(t *testing.T) {
 }
 
 func TestARefusedBodyIsPassedOverExactly(t *testing.T) {
-	const size = 3*piece + 5
+	const size = 3*ioChunkSize + 5
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -86,10 +86,10 @@ func TestARefusedBodyIsPassedOverExactly(t *testing.T) {
 	}
 	defer nc.Close()
 	c := &conn{nc: nc, socket: socketOf(nc)}
-	c.source = source{conn: c, watchdog: time.NewTimer(time.Hour)}
+	c.source = socketReader{conn: c, watchdog: time.NewTimer(time.Hour)}
 	in := bufio.NewReaderSize(&c.source, readBuffer)
 	_, err = in.Peek(1)
-	err = errors.Join(err, c.skip(in, size))
+	err = errors.Join(err, c.skipBody(in, size))
 	if rest, _ := io.ReadAll(in); err != nil || c.socket == nil || string(rest) != "next" {
 		t.Errorf("%.20q remains, %v", rest, err)
 	}
@@ -103,14 +103,14 @@ func TestTheQueueHasRoomForWhatWasStoredLately(t *testing.T) {
 		b := overloadServer().brokers[0]
 		for _, step := range []struct{ stored, room int64 }{{0, 1024}, {3000, 3000}, {2000, 5000}, {1, 2001}, {1, 1024}} {
 			for range step.stored {
-				b.leaveQueue(time.Now(), true)
+				b.finishSend(time.Now(), true)
 			}
 			for _, length := range []int64{step.room, step.room + 1} {
-				if b.sends.length.Store(length); b.hasRoom() != (length == step.room) {
+				if b.sends.count.Store(length); b.hasRoom() != (length == step.room) {
 					t.Errorf("%+v: room beside %d sends: %v", step, length, b.hasRoom())
 				}
 			}
-			<-time.After(time.Duration(b.s.longWait()))
+			<-time.After(time.Duration(b.s.slowSendLatency()))
 		}
 	})
 }
@@ -118,8 +118,8 @@ func TestTheQueueHasRoomForWhatWasStoredLately(t *testing.T) {
 func TestNoSendIsRefusedWhileTheStorageStandsStill(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		b := fullBroker()
-		for _, want := range []time.Duration{b.s.lineWait(), 0} {
-			if took, err := offer(&conn{s: b.s, only: b, backlog: newBacklog()}); took != want || err != nil {
+		for _, want := range []time.Duration{b.s.admissionTimeout(), 0} {
+			if took, err := offer(&conn{s: b.s, portBroker: b, backlog: newBacklog()}); took != want || err != nil {
 				t.Errorf("%v after %v, want an admission after %v", err, took, want)
 			}
 		}

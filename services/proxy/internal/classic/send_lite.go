@@ -26,16 +26,16 @@ const (
 	homeSeparator = "@home:"
 )
 
-// homing is the state of a send to a parent topic in a cluster of several broker groups.
-type homing struct {
-	isHomed, isRedirected bool
-	homeTurn              turn.Turn
+// liteRouting is the state of a send to a parent topic in a cluster of several broker groups.
+type liteRouting struct {
+	hasHome, isRedirected bool
+	homeTicket            turn.Turn
 	// homes has the share for each message of a batch whose messages have different homes, and is otherwise nil.
 	homes []route.Share
 }
 
-// goHomeAtOnce takes the place of goHome if that would not wait and all messages have one home, and reports that.
-func (x *sending) goHomeAtOnce() bool {
+// tryRouteToHome takes the place of routeToHome if that would not wait and all messages have one home, and reports that.
+func (x *pendingSend) tryRouteToHome() bool {
 	var home route.Share
 	for i := range x.messages {
 		share, cached := x.conn.s.core.CachedLiteHome(x.topic, liteTopicOf(&x.messages[i]))
@@ -44,17 +44,17 @@ func (x *sending) goHomeAtOnce() bool {
 		}
 		home = share
 	}
-	if home.Down() || x.turn.Behind() {
+	if home.Down() || x.ticket.Behind() {
 		return false
 	}
 	x.redirect(home)
 	return true
 }
 
-// goHome makes the home of the messages the destination of a send to a parent topic.
-func (x *sending) goHome() error {
+// routeToHome makes the home of the messages the destination of a send to a parent topic.
+func (x *pendingSend) routeToHome() error {
 	s := x.conn.s
-	if len(s.brokers) > 1 && doubtsType(x.topic, x.messages) {
+	if len(s.brokers) > 1 && needsTypeLookup(x.topic, x.messages) {
 		if t, err := s.core.Current(x.ctx, x.messages[0].Topic); err == nil { // prepare reports a failure.
 			x.topic = t
 		}
@@ -64,7 +64,7 @@ func (x *sending) goHome() error {
 	}
 	homes, err := x.findHomes()
 	if err == nil {
-		err = x.turn.Await(x.ctx, nil)
+		err = x.ticket.Await(x.ctx, nil)
 	}
 	if err != nil {
 		return err
@@ -79,22 +79,22 @@ func (x *sending) goHome() error {
 }
 
 // findHomes returns the share for each message. A message without a legal lite topic stays where it was sent.
-func (x *sending) findHomes() ([]route.Share, error) {
-	places := map[string][]int{}
+func (x *pendingSend) findHomes() ([]route.Share, error) {
+	indexesByName := map[string][]int{}
 	for i := range x.messages {
 		name := liteTopicOf(&x.messages[i])
-		places[name] = append(places[name], i)
+		indexesByName[name] = append(indexesByName[name], i)
 	}
 	homes := make([]route.Share, len(x.messages))
 	searches, ctx := errgroup.WithContext(x.ctx)
 	searches.SetLimit(searchesAtOnce)
-	for name, indexes := range places {
+	for name, indexes := range indexesByName {
 		searches.Go(func() error {
 			home, there := x.topic.At(x.to.Broker)
 			err := x.refusal
 			if rocketmq.CheckLiteTopic(name) == nil {
 				home, err = x.conn.s.core.LiteHome(ctx, x.topic, name)
-			} else if !there && err == nil { // The lookup in goHome has found the topic deleted there.
+			} else if !there && err == nil { // The lookup in routeToHome has found the topic deleted there.
 				err = route.ErrNoTopic.With("topic", x.topic.Name)
 			}
 			for _, i := range indexes {
@@ -107,19 +107,19 @@ func (x *sending) findHomes() ([]route.Share, error) {
 }
 
 // redirect moves a send that is the first of its line to the line of its home.
-func (x *sending) redirect(home route.Share) {
-	x.isHomed, x.isRedirected = true, home.Broker != x.to.Broker
+func (x *pendingSend) redirect(home route.Share) {
+	x.hasHome, x.isRedirected = true, home.Broker != x.to.Broker
 	x.to, x.queueID = x.conn.s.broker(home.Name), x.queueAt(home)
-	x.joinLine(home, &x.homeTurn)
-	x.turn.End()
+	x.takeHomeTicket(home, &x.homeTicket)
+	x.ticket.End()
 }
 
-func (x *sending) joinLine(home route.Share, t *turn.Turn) {
-	x.conn.lines.Take(turn.Queue{Broker: home.Name, Topic: x.topic.Name, ID: rocketmq.TypeLite}, t)
+func (x *pendingSend) takeHomeTicket(home route.Share, t *turn.Turn) {
+	x.conn.sendOrder.Take(turn.Queue{Broker: home.Name, Topic: x.topic.Name, ID: rocketmq.TypeLite}, t)
 }
 
 // queueAt returns the parent's queue at a home. The sends to one queue of the client stay together there.
-func (x *sending) queueAt(home route.Share) int32 {
+func (x *pendingSend) queueAt(home route.Share) int32 {
 	queueID := max(x.queueID, 0)
 	if home.Broker == x.to.Broker && queueID < x.topic.Accepting(home) {
 		return queueID
@@ -129,29 +129,29 @@ func (x *sending) queueAt(home route.Share) int32 {
 
 // batchPart is the messages of a batch that have the same home.
 type batchPart struct {
-	home   route.Share
-	batch  route.Batch
-	places []int // are the indexes of its messages in the send.
+	home    route.Share
+	batch   route.Batch
+	indexes []int // are the indexes of its messages in the send.
 }
 
 // splitByHome makes a part for each home, and moves the parts to the lines of their homes.
-func (x *sending) splitByHome() (parts []*batchPart) {
+func (x *pendingSend) splitByHome() (parts []*batchPart) {
 	for i, home := range x.homes {
 		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.home.Broker == home.Broker })
 		if at < 0 {
 			batch := route.Batch{Listed: true, Lane: x.batch.Lane, Turn: new(turn.Turn)}
-			x.joinLine(home, batch.Turn)
+			x.takeHomeTicket(home, batch.Turn)
 			at, parts = len(parts), append(parts, &batchPart{home: home, batch: batch})
 		}
 		p := parts[at]
-		p.batch.Messages, p.places = append(p.batch.Messages, x.messages[i]), append(p.places, i)
+		p.batch.Messages, p.indexes = append(p.batch.Messages, x.messages[i]), append(p.indexes, i)
 	}
-	x.turn.End()
+	x.ticket.End()
 	return parts
 }
 
 // storeAtHomes stores a batch whose messages have different homes. The send succeeds only if all parts do.
-func (x *sending) storeAtHomes() error {
+func (x *pendingSend) storeAtHomes() error {
 	// The client repeats the whole batch after a failure, and each repeat would store the other parts again.
 	if i := slices.IndexFunc(x.homes, route.Share.Gone); i >= 0 && !x.OneWay() {
 		return client.ErrNoMaster.WithMsg("the broker group %s has no master", x.homes[i].Name).
@@ -169,7 +169,7 @@ func (x *sending) storeAtHomes() error {
 			return err
 		}
 		for i, result := range results {
-			x.results[p.places[i]] = result
+			x.results[p.indexes[i]] = result
 		}
 		_, err = statusOf(results[0])
 		return err
@@ -177,7 +177,7 @@ func (x *sending) storeAtHomes() error {
 }
 
 // worstResult returns the result whose status is the status of the send.
-func (x *sending) worstResult() *client.Result {
+func (x *pendingSend) worstResult() *client.Result {
 	for i := range x.homes {
 		if x.results[i].GetStatus() != client.StatusOK {
 			return x.results[i]
@@ -187,7 +187,7 @@ func (x *sending) worstResult() *client.Result {
 }
 
 // transactionID returns the id by which the client ends the transaction of a half message.
-func (x *sending) transactionID() string {
+func (x *pendingSend) transactionID() string {
 	if x.isRedirected {
 		return x.results[0].GetMessageId() + homeSeparator + x.to.Name
 	}

@@ -25,8 +25,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/placement"
 )
 
-// requestTime bounds the work on a request. Clients wait 3 s, and the Java client then closes its connection.
-const requestTime = 2500 * time.Millisecond
+// requestTimeout bounds the work on a request. Clients wait 3 s, and the Java client then closes its connection.
+const requestTimeout = 2500 * time.Millisecond
 
 // Options are the settings of a Server.
 type Options struct {
@@ -71,43 +71,43 @@ type Port struct {
 
 // Server serves connections. Its methods may be called concurrently, Run once.
 type Server struct {
-	o        Options
-	core     *core.Core
-	requests map[int32]*RequestType
-	brokers  []*Broker
-	groups   *groups
-	clients  *clients
-	memory   atomic.Int64 // bytes
-	resumed  atomic.Int64 // bytes of the pulls that run after a wait
-	wakeups  wakeups
-	workers  workers
-	pacer    grpcx.Pacer
-	resolved sync.Map // the host of an advertised address -> netip.Addr
+	o             Options
+	core          *core.Core
+	requests      map[int32]*RequestType
+	brokers       []*Broker
+	groups        *groups
+	clients       *clients
+	memory        atomic.Int64 // bytes
+	resumedBytes  atomic.Int64 // bytes of the pulls that run after a wait
+	wakeups       wakeups
+	workers       workers
+	pacer         grpcx.Pacer
+	resolvedHosts sync.Map // the host of an advertised address -> netip.Addr
 
-	accepted  atomic.Uint32 // counts connections
-	sendTimes sendTimes
-	pullTimes sharedContexts                    // see boundedPull
-	successor atomic.Pointer[map[string]string] // see HandOver
+	accepted      atomic.Uint32 // counts connections
+	sendDeadlines sendDeadlines
+	pullContexts  sharedContexts                    // see pullContext
+	successor     atomic.Pointer[map[string]string] // see HandOver
 
 	holdsBriefly atomic.Bool // see ShortenPulls
 
-	stopping  chan struct{} // closed when Run begins to stop
-	mu        sync.Mutex    // guards conns, and the closing of stopping
-	conns     map[*conn]bool
-	turnsAway bool // see TurnAway
-	readers   sync.WaitGroup
+	stopping     chan struct{} // closed when Run begins to stop
+	mu           sync.Mutex    // guards conns, and the closing of stopping
+	conns        map[*conn]bool
+	refusesConns bool // see TurnAway
+	readers      sync.WaitGroup
 }
 
 // New makes a server for the requests of producers and consumers. It fails if a request declares no right.
 func New(o Options, c *core.Core) (*Server, error) {
 	s := &Server{o: o, core: c, stopping: make(chan struct{}), conns: map[*conn]bool{}}
-	s.sendTimes.timeout = o.SendTimeout
+	s.sendDeadlines.timeout = o.SendTimeout
 	s.wakeups.setUp(s)
 	for _, b := range c.Brokers() {
 		s.brokers = append(s.brokers, newBroker(s, b))
 	}
-	s.makeLanes()
-	s.pullTimes = sharedContexts{parent: tracing.Untraced(context.Background())}
+	s.initSendLimits()
+	s.pullContexts = sharedContexts{parent: tracing.Untraced(context.Background())}
 	s.groups, s.clients = newGroups(s.brokers), newClients()
 	set := instrument.New(o.Meter)
 	set.Gauge("proxy.classic.connections", "{connection}", "Connections of classic clients", func() int64 {
@@ -134,7 +134,7 @@ func (s *Server) serve(nc net.Conn, port Port) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// Half of the memory is left to the requests of those that are connected.
-	if full := int64(len(s.conns)+1)*connCost > s.o.MaxMemory/2; full || s.turnsAway || syncx.IsClosed(s.stopping) {
+	if full := int64(len(s.conns)+1)*connCost > s.o.MaxMemory/2; full || s.refusesConns || syncx.IsClosed(s.stopping) {
 		if full {
 			s.core.Limits.Reach(core.LimitRequests)
 			s.logFailure("Connect", c, errBusy)
@@ -184,11 +184,11 @@ func (s *Server) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
 	var all sync.WaitGroup
 	all.Go(func() { s.resolveHosts(ctx) })
-	all.Go(func() { s.followRights(ctx) })
-	all.Go(func() { s.groups.watchSilence(ctx) })
+	all.Go(func() { s.watchRights(ctx) })
+	all.Go(func() { s.groups.watchSilentMembers(ctx) })
 	for _, b := range s.brokers {
-		all.Go(func() { b.relay(ctx) })
-		all.Go(func() { b.watchEnds(ctx) })
+		all.Go(func() { b.relayMembers(ctx) })
+		all.Go(func() { b.watchQueueEnds(ctx) })
 		all.Go(func() { b.commits.run(ctx) })
 	}
 	<-ctx.Done()
@@ -205,24 +205,24 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// bounded returns the context of a request. It does not end with the connection: a one-way send outlives that.
-func bounded() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(tracing.Untraced(context.Background()), requestTime)
+// requestContext returns the context of a request. It does not end with the connection: a one-way send outlives that.
+func requestContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(tracing.Untraced(context.Background()), requestTimeout)
 }
 
 // handle carries out a request that is no send.
 func (s *Server) handle(k *RequestType, r *Request) (a Answer) {
 	var err error
 	if r.pull != nil {
-		a, err = r.pull.ended(s.holdOn(r.pull))
+		a, err = r.pull.endStep(s.resumePull(r.pull))
 	} else {
-		a, err = s.begin(k, r)
+		a, err = s.beginRequest(k, r)
 	}
-	return s.report(k, r, a, err)
+	return s.recordOutcome(k, r, a, err)
 }
 
-// report measures and logs the outcome of a request, and returns its answer.
-func (s *Server) report(k *RequestType, r *Request, a Answer, err error) Answer {
+// recordOutcome measures and logs the outcome of a request, and returns its answer.
+func (s *Server) recordOutcome(k *RequestType, r *Request, a Answer, err error) Answer {
 	switch {
 	case err == nil:
 	case errors.Is(err, errParked):
@@ -230,26 +230,26 @@ func (s *Server) report(k *RequestType, r *Request, a Answer, err error) Answer 
 	case errors.Is(r.refused, errGoAway):
 		a = Answer{Code: goAway, Remark: remarkOf(err)}
 	default:
-		a = k.failed(r, err)
+		a = k.errorAnswer(r, err)
 	}
 	outcome := core.Outcome{Method: k.Name, Code: a.Code.String()}
 	s.core.Measure(context.Background(), outcome, time.Since(r.began))
-	if err != nil && !syncx.IsClosed(s.stopping) && !errors.Is(err, errQuiet) {
+	if err != nil && !syncx.IsClosed(s.stopping) && !errors.Is(err, errNotLogged) {
 		s.log(outcome, r.conn, err, levelOf(err))
 	}
 	return a
 }
 
-// begin gives a request its context, and carries it out.
-func (s *Server) begin(k *RequestType, r *Request) (Answer, error) {
+// beginRequest gives a request its context, and carries it out.
+func (s *Server) beginRequest(k *RequestType, r *Request) (Answer, error) {
 	r.began = time.Now()
-	ctx, cancel := s.boundedFor(r)
+	ctx, cancel := s.contextFor(r)
 	defer cancel()
-	return s.carryOut(ctx, k, r)
+	return s.dispatch(ctx, k, r)
 }
 
-// carryOut checks the right of a request, and calls its handler.
-func (s *Server) carryOut(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
+// dispatch checks the right of a request, and calls its handler.
+func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
 	err := r.refused
 	if err == nil {
 		r.kind, r.Caller = k, r.conn.peer.ByFields(k.Name, r.Command, r.Body)
@@ -260,7 +260,7 @@ func (s *Server) carryOut(ctx context.Context, k *RequestType, r *Request) (a An
 	case !k.IsSupported():
 		err = k.Refusal(r.Code)
 	case k.Changes && !s.AllowsChanges():
-		err = errNoAdmin(k.Command)
+		err = errAdminDisabled(k.Command)
 	case k.Changes:
 		ctx, span := r.StartChangeSpan(ctx)
 		a, err = k.handle(s, ctx, r)

@@ -23,7 +23,7 @@ type subscription struct {
 	selector func() (*filter.Selector, error)
 }
 
-var everything = newSubscription("", "")
+var matchAll = newSubscription("", "")
 
 func newSubscription(expression, kind string) *subscription {
 	sub := &subscription{expression: expression, sql: kind != "" && kind != "TAG"}
@@ -40,7 +40,7 @@ func newSubscription(expression, kind string) *subscription {
 		}
 		return selector, nil
 	})
-	if !sub.sql && storageTakes(expression) {
+	if !sub.sql && storageAcceptsTags(expression) {
 		sub.tags = expression
 	}
 	return sub
@@ -52,7 +52,7 @@ func StorageTagFilter(expression string) string { return newSubscription(express
 // subscriptionOfPull is newSubscription for the strings of a header, which it does not keep.
 func subscriptionOfPull(expression, kind string) *subscription {
 	if expression == "*" && (kind == "" || kind == "TAG") {
-		return everything
+		return matchAll
 	}
 	const longestKind = 128 // bytes; an error shows less of it
 	return newSubscription(strings.Clone(expression), strings.Clone(kind[:min(len(kind), longestKind)]))
@@ -66,8 +66,8 @@ func (s *subscription) size() int {
 	return 16 * len(s.expression)
 }
 
-// storageTakes reports whether the storage reads a tag expression as clients do, which trim only ASCII from tags.
-func storageTakes(expression string) bool {
+// storageAcceptsTags reports whether the storage reads a tag expression as clients do, which trim only ASCII from tags.
+func storageAcceptsTags(expression string) bool {
 	if _, err := record.ParseTagFilter(expression); err != nil || len(expression) > maxStorageTags {
 		return false
 	}

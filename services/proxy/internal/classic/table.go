@@ -16,8 +16,8 @@ type RequestType struct {
 	// Handler takes the place of handle in other packages. A request with neither is not supported.
 	Handler func(context.Context, *Request) (Answer, error)
 	Right   Right
-	// failure chooses the code for an error; nil: codeOf.
-	failure func(*Request, error) Code
+	// errorCode chooses the code for an error; nil: codeOf.
+	errorCode func(*Request, error) Code
 	// inOrder: the connection's reader carries it out, so it must not wait. A stopping proxy still does.
 	inOrder bool
 	// Changes: it needs Options.AllowAdmin unless rights are enforced, and is written to the audit log.
@@ -52,7 +52,7 @@ func ProducerRequests() []RequestType {
 	return []RequestType{
 		{
 			Code: 105, Name: "GET_ROUTEINFO_BY_TOPIC", handle: (*Server).route,
-			Right: aRouter, About: "get the queues of a topic",
+			Right: routeRight, About: "get the queues of a topic",
 		},
 		{
 			Code: heartbeatCode, Name: "HEART_BEAT", handle: (*Server).heartbeat, inOrder: true,
@@ -64,16 +64,16 @@ func ProducerRequests() []RequestType {
 			Right: AnyAccount, About: "remove a client from a group",
 		},
 		{
-			Code: sendWithLongNames, Name: "SEND_MESSAGE", handle: (*Server).readSend, failure: sendCode,
-			Right: aSender, About: "send a message",
+			Code: sendWithLongNames, Name: "SEND_MESSAGE", handle: (*Server).readSend, errorCode: sendErrorCode,
+			Right: sendRight, About: "send a message",
 		},
 		{
-			Code: sendWithShortNames, Name: "SEND_MESSAGE_V2", handle: (*Server).readSend, failure: sendCode,
-			Right: aSender, About: "send a message",
+			Code: sendWithShortNames, Name: "SEND_MESSAGE_V2", handle: (*Server).readSend, errorCode: sendErrorCode,
+			Right: sendRight, About: "send a message",
 		},
 		{
-			Code: sendBatch, Name: "SEND_BATCH_MESSAGE", handle: (*Server).readSend, failure: sendCode,
-			Right: aSender, About: "send a batch",
+			Code: sendBatch, Name: "SEND_BATCH_MESSAGE", handle: (*Server).readSend, errorCode: sendErrorCode,
+			Right: sendRight, About: "send a batch",
 		},
 		{
 			Code: 37, Name: "END_TRANSACTION", handle: (*Server).endTransaction,
@@ -84,12 +84,12 @@ func ProducerRequests() []RequestType {
 			Right: OnTopic(rights.Pub), About: "recall a timed message",
 		},
 		{
-			Code: replyWithLongNames, Name: "SEND_REPLY_MESSAGE", handle: (*Server).reply,
-			Right: aReplier, About: "send a reply, which is not stored",
+			Code: replyWithLongNames, Name: "SEND_REPLY_MESSAGE", handle: (*Server).forwardReply,
+			Right: replyRight, About: "send a reply, which is not stored",
 		},
 		{
-			Code: 325, Name: "SEND_REPLY_MESSAGE_V2", handle: (*Server).reply,
-			Right: aReplier, About: "send a reply, which is not stored",
+			Code: 325, Name: "SEND_REPLY_MESSAGE_V2", handle: (*Server).forwardReply,
+			Right: replyRight, About: "send a reply, which is not stored",
 		},
 	}
 }
@@ -97,13 +97,13 @@ func ProducerRequests() []RequestType {
 // ConsumerRequests lists the requests of consumers.
 func ConsumerRequests() []RequestType {
 	return []RequestType{
-		{Code: pullMessage, Name: "PULL_MESSAGE", handle: (*Server).pull, About: "pull, with long polling", Right: aPuller},
+		{Code: pullMessage, Name: "PULL_MESSAGE", handle: (*Server).pull, About: "pull, with long polling", Right: pullRight},
 		{
 			Code: litePull, Name: "LITE_PULL_MESSAGE", handle: (*Server).pull,
-			Right: aPuller, About: "pull, with long polling",
+			Right: pullRight, About: "pull, with long polling",
 		},
 		{
-			Code: 14, Name: "QUERY_CONSUMER_OFFSET", handle: (*Server).queryOffset, failure: successWithoutOffset,
+			Code: 14, Name: "QUERY_CONSUMER_OFFSET", handle: (*Server).queryOffset, errorCode: successWithoutOffset,
 			Right: OnGroupAndTopic(SubOrGet, "consumerGroup"),
 			About: "get a consumer group's offset",
 		},
@@ -129,27 +129,27 @@ func ConsumerRequests() []RequestType {
 			Right: OnTopic(SubOrGet), About: "get the store time of a queue's oldest message",
 		},
 		{
-			Code: 36, Name: "CONSUMER_SEND_MSG_BACK", handle: (*Server).sendBack, failure: sendBackCode,
+			Code: 36, Name: "CONSUMER_SEND_MSG_BACK", handle: (*Server).sendBack, errorCode: sendBackErrorCode,
 			Right: OnGroup(rights.Sub, "group").And("Sub on the message's topic"),
 			About: "retry a message later, or make it a dead letter",
 		},
 		{
-			Code: 38, Name: "GET_CONSUMER_LIST_BY_GROUP", handle: (*Server).members, failure: silentToGo,
+			Code: 38, Name: "GET_CONSUMER_LIST_BY_GROUP", handle: (*Server).listMembers, errorCode: noAnswerForGoClient,
 			Right: OnGroup(SubOrGet, "consumerGroup"),
 			About: "list a consumer group's members on all proxies",
 		},
 		{
 			Code: lockQueues, Name: "LOCK_BATCH_MQ", handle: (*Server).lock,
-			Right: aLocker, About: "lock queues, for orderly consumers",
+			Right: lockRight, About: "lock queues, for orderly consumers",
 		},
-		{Code: unlockQueues, Name: "UNLOCK_BATCH_MQ", handle: (*Server).unlock, About: "unlock queues", Right: aLocker},
+		{Code: unlockQueues, Name: "UNLOCK_BATCH_MQ", handle: (*Server).unlock, About: "unlock queues", Right: lockRight},
 		{
 			Code: 46, Name: "CHECK_CLIENT_CONFIG", handle: (*Server).checkSubscription,
 			Right: AnyAccount, About: "check an SQL92 filter",
 		},
 		{
-			Code: 400, Name: "QUERY_ASSIGNMENT", handle: (*Server).assignment,
-			Right: anAssignee, About: "get the queues assigned to a consumer in pull mode",
+			Code: 400, Name: "QUERY_ASSIGNMENT", handle: (*Server).queryAssignment,
+			Right: assignmentRight, About: "get the queues assigned to a consumer in pull mode",
 		},
 	}
 }
@@ -171,8 +171,8 @@ func (s *Server) Register(types []RequestType) error {
 	return nil
 }
 
-// unknown stands for all codes that the table lacks, so that clients cannot add labels to the metrics.
-var unknown = &RequestType{
+// unknownRequest stands for all codes that the table lacks, so that clients cannot add labels to the metrics.
+var unknownRequest = &RequestType{
 	Name: "UNKNOWN_REQUEST", Right: AnyAccount, Replacement: "`tandemctl --help` lists the commands",
 }
 
@@ -184,21 +184,21 @@ func (k *RequestType) Refusal(code int32) error {
 	return Refuse(NotSupported, "request type %d not supported: %s", code, k.Replacement)
 }
 
-func (s *Server) kindOf(code int32) *RequestType {
+func (s *Server) requestType(code int32) *RequestType {
 	if k := s.requests[code]; k != nil {
 		return k
 	}
-	return unknown
+	return unknownRequest
 }
 
-// failed returns the answer for an error.
-func (k *RequestType) failed(r *Request, err error) Answer {
+// errorAnswer returns the answer for an error.
+func (k *RequestType) errorAnswer(r *Request, err error) Answer {
 	a := Answer{Code: codeOf(err), Remark: remarkOf(err)}
-	if k.failure != nil {
-		a.Code = k.failure(r, err)
+	if k.errorCode != nil {
+		a.Code = k.errorCode(r, err)
 	}
 	if a.Code == success && r.Language == frame.CPP { // see successWithoutOffset
-		a.Fields = offsetAnswer(unknownToCPP).Fields
+		a.Fields = offsetAnswer(cppUnknownOffset).Fields
 	}
 	return a
 }

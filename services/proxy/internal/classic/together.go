@@ -12,30 +12,30 @@ import (
 // roundSize bounds the pulls of a round, and so for how long it keeps a processor.
 const roundSize = 128
 
-// round has the joint reads of pulls that were woken together. One goroutine uses it.
-type round struct{ reads []*jointRead }
+// wakeRound has the joint reads of pulls that were woken together. One goroutine uses it.
+type wakeRound struct{ reads []*sharedRead }
 
-// jointRead is one read for several pulls. The first of them holds the memory for it.
-type jointRead struct {
-	fetched
-	by    *coordinator.Serving
-	req   *storagev1.GetRequest
-	pulls []*pull
+// sharedRead is one read for several pulls. The first of them holds the memory for it.
+type sharedRead struct {
+	readResult
+	serving *coordinator.Serving
+	req     *storagev1.GetRequest
+	pulls   []*pull
 }
 
 // resumeAll goes on with pulls that were woken. The pulls of a queue stand side by side. It does not wait.
 func resumeAll(pulls []*pull) {
-	var r round
+	var r wakeRound
 	var answers flusher
 	defer answers.flush()
-	var previous *end
+	var previous *queueEnd
 	for i, p := range pulls {
 		at := p.cursor.end
 		if at == previous || i+1 < len(pulls) && pulls[i+1].cursor.end == at {
 			p.round = &r
 		}
 		previous = at
-		p.state.Store(looking)
+		p.state.Store(stateRunning)
 		answers.resume(p)
 		if i+1 == len(pulls) || pulls[i+1].cursor.end != at {
 			r.startReads(&answers)
@@ -44,72 +44,72 @@ func resumeAll(pulls []*pull) {
 }
 
 // join adds a pull to the read for its key. It returns false if that would be one read too many for its connection.
-func (r *round) join(p *pull, key readKey, by *coordinator.Serving) bool {
+func (r *wakeRound) join(p *pull, key readKey, by *coordinator.Serving) bool {
 	for _, j := range r.reads {
 		if j.key != key {
 			continue
 		}
-		if group := countedGroup(p.group); group != "" {
+		if group := trafficGroup(p.group); group != "" {
 			j.req.FurtherGroups = append(j.req.FurtherGroups, group)
 		}
 		j.pulls = append(j.pulls, p)
 		p.endRead()
 		return true
 	}
-	if !p.trySlot() {
+	if !p.tryReadSlot() {
 		return false
 	}
-	r.reads = append(r.reads, &jointRead{fetched: fetched{key: key}, by: by, req: p.request(key), pulls: []*pull{p}})
+	r.reads = append(r.reads, &sharedRead{readResult: readResult{key: key}, serving: by, req: p.storageRequest(key), pulls: []*pull{p}})
 	return true
 }
 
 // startReads carries out the joint reads from memory, and gives each of the others to a worker.
-func (r *round) startReads(answers *flusher) {
+func (r *wakeRound) startReads(answers *flusher) {
 	for _, j := range r.reads {
 		b := j.pulls[0].broker
-		ctx := b.s.boundedPull()
-		if got, ok := b.Node.ReadAtOnce(ctx, j.by, j.req, node.Room{}); ok {
+		ctx := b.s.pullContext()
+		if got, ok := b.Node.ReadAtOnce(ctx, j.serving, j.req, node.Room{}); ok {
 			j.records = got
-			j.handOut(answers)
+			j.resumePulls(answers)
 			continue
 		}
 		b.s.runResumed(func() {
 			var answers flusher
 			defer answers.flush()
-			j.records, j.err = b.Node.Scan(ctx, j.by, j.req, node.Room{})
-			j.handOut(&answers)
+			j.records, j.err = b.Node.Scan(ctx, j.serving, j.req, node.Room{})
+			j.resumePulls(&answers)
 		})
 	}
 	r.reads = nil
 }
 
-// handOut goes on with the pulls of a read that has ended. Each checks again what may have changed meanwhile.
-func (j *jointRead) handOut(answers *flusher) {
+// resumePulls goes on with the pulls of a read that has ended. Each checks again what may have changed meanwhile.
+func (j *sharedRead) resumePulls(answers *flusher) {
 	j.records.Buffer = nil // no pull may patch the shared records, or reuse their buffer
 	for _, p := range j.pulls {
-		p.round, p.fetched = nil, &j.fetched
+		p.round, p.fetched = nil, &j.readResult
 		answers.resume(p)
 	}
 }
 
 // flusher lets successive answers for the same connection share a write.
-type flusher struct{ due *conn }
+type flusher struct{ unflushed *conn }
 
 // resume goes on with a pull, as far as that needs no wait.
 func (f *flusher) resume(p *pull) {
 	c := p.conn
-	if f.due != c {
+	if f.unflushed != c {
 		f.flush()
 	}
-	p.borrowed = true
-	if c.work(p.r.kind, p.r, 0) {
-		f.due = c
+	p.mustNotBlock = true
+	if c.serveRequest(p.r.kind, p.r, 0) {
+		f.unflushed = c
 	}
 }
 
 func (f *flusher) flush() {
-	if f.due != nil {
-		f.due.flush()
-		f.due = nil
+	if f.unflushed != nil {
+		f.unflushed.flush()
+		f.unflushed = nil
 	}
 }

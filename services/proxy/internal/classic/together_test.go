@@ -13,23 +13,23 @@ func TestOnlyEqualPullsShareARead(t *testing.T) {
 		"epoch":    func(_ *pull, _ *subscription, by *coordinator.Serving) { by.Epoch++ },
 		"epoch id": func(_ *pull, _ *subscription, by *coordinator.Serving) { by.EpochId++ },
 		"tags":     func(_ *pull, sub *subscription, _ *coordinator.Serving) { sub.tags = "a" },
-		"queue":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.cursor.end = new(end) },
+		"queue":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.cursor.end = new(queueEnd) },
 		"offset":   func(p *pull, _ *subscription, _ *coordinator.Serving) { p.next++ },
-		"count":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.most++ },
-		"bytes":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.bytes++ },
+		"count":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.maxMessages++ },
+		"bytes":    func(p *pull, _ *subscription, _ *coordinator.Serving) { p.maxBytes++ },
 	} {
-		r, at, c := new(round), new(end), &conn{s: new(Server), reads: make(chan struct{}, parallelReads)}
+		r, at, c := new(wakeRound), new(queueEnd), &conn{s: new(Server), readSlots: make(chan struct{}, parallelReads)}
 		for _, group := range []string{"first", "second"} {
 			p, sub, by := &pull{conn: c}, new(subscription), new(coordinator.Serving)
-			p.group, p.cursor, p.room = group, &cursor{end: at}, leastPullRoom
+			p.group, p.cursor, p.reservedBytes = group, &cursor{end: at}, minPullBytes
 			if group == "second" {
 				change(p, sub, by)
 			}
 			r.join(p, p.readKey(sub, by), by)
 		}
 		shared := len(r.reads) == 1 && slices.Equal(r.reads[0].req.GetFurtherGroups(), []string{"second"})
-		if shared != (name == "group") || len(c.reads) != len(r.reads) {
-			t.Errorf("with another %s there are %d reads in %d slots", name, len(r.reads), len(c.reads))
+		if shared != (name == "group") || len(c.readSlots) != len(r.reads) {
+			t.Errorf("with another %s there are %d reads in %d slots", name, len(r.reads), len(c.readSlots))
 		}
 	}
 }

@@ -19,7 +19,7 @@ var serverSpan = []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindServer
 
 // startSpan begins a trace for a send, or goes on with the application's trace. For a send that is not recorded it
 // returns ctx, which is untraced.
-func (x *sending) startSpan(ctx context.Context) context.Context {
+func (x *pendingSend) startSpan(ctx context.Context) context.Context {
 	tracer := x.conn.s.o.Tracer
 	if tracer == nil {
 		return ctx
@@ -37,14 +37,14 @@ func (x *sending) startSpan(ctx context.Context) context.Context {
 }
 
 // endSpan ends the span of a recorded send with its outcome.
-func (x *sending) endSpan(a Answer, err error) {
+func (x *pendingSend) endSpan(a Answer, err error) {
 	r, span := x.Request, x.span
 	if span == nil {
 		return
 	}
 	span.SetAttributes(attribute.String("messaging.system", "rocketmq"),
 		attribute.String("messaging.operation.name", "send"), attribute.String("messaging.operation.type", "send"),
-		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendNames().topic))),
+		attribute.String("messaging.destination.name", fmt.Sprintf("%.127s", r.Field(r.sendFields().topic))),
 		attribute.String("messaging.message.id", fmt.Sprintf("%.128s", r.uniqueKey())))
 	EndSpan(span, a, err)
 }
@@ -70,7 +70,7 @@ func EndSpan(span trace.Span, a Answer, err error) {
 // firstProperties returns the properties of a send's first message, or "" if they are malformed or too long.
 func (r *Request) firstProperties() string {
 	if !r.isBatch() {
-		if text := r.Field(r.sendNames().properties); len(text) <= record.MaxProperties {
+		if text := r.Field(r.sendFields().properties); len(text) <= record.MaxProperties {
 			return text
 		}
 		return ""

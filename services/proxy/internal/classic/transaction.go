@@ -19,20 +19,20 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// innerProducers is the group that every Java client has for its own sends.
-const innerProducers = "CLIENT_INNER_PRODUCER"
+// innerProducerGroup is the group that every Java client has for its own sends.
+const innerProducerGroup = "CLIENT_INNER_PRODUCER"
 
 // producer is what a connection has said of its producers. The connection's lock guards it.
 type producer struct {
-	id       string // in its half messages; the client's own is not known before its first heartbeat
-	groups   []string
-	known    *core.Producer
-	language string
-	version  int32
+	id         string // in its half messages; the client's own is not known before its first heartbeat
+	groups     []string
+	registered *core.Producer
+	language   string
+	version    int32
 }
 
-// changeProducers replaces the producer groups about whose transactions a connection is asked, and returns its id.
-func (s *Server) changeProducers(c *conn, change func(groups []string) []string) string {
+// changeProducerGroups replaces the producer groups about whose transactions a connection is asked, and returns its id.
+func (s *Server) changeProducerGroups(c *conn, change func(groups []string) []string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := &c.producer
@@ -40,11 +40,11 @@ func (s *Server) changeProducers(c *conn, change func(groups []string) []string)
 	if groups = groups[:min(len(groups), core.MaxTopics)]; slices.Equal(groups, p.groups) {
 		return p.id
 	}
-	before := p.known
-	p.id, p.groups, p.known = cmp.Or(p.id, "classic-"+rand.Text()), groups, nil
+	before := p.registered
+	p.id, p.groups, p.registered = cmp.Or(p.id, "classic-"+rand.Text()), groups, nil
 	if len(groups) > 0 {
-		p.known = &core.Producer{ID: p.id, Ask: c.check}
-		s.core.Producers.Add(p.known, groups)
+		p.registered = &core.Producer{ID: p.id, Ask: c.checkTransaction}
+		s.core.Producers.Add(p.registered, groups)
 	}
 	if before != nil {
 		s.core.Producers.Remove(before)
@@ -53,34 +53,34 @@ func (s *Server) changeProducers(c *conn, change func(groups []string) []string)
 }
 
 func (s *Server) forgetProducer(c *conn) {
-	s.changeProducers(c, func([]string) []string { return nil })
+	s.changeProducerGroups(c, func([]string) []string { return nil })
 }
 
 // IsProducerGroup reports whether a name is a legal producer group of an application.
 func IsProducerGroup(group string) bool {
 	at, _ := rocketmq.Illegal(group)
-	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducers
+	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducerGroup
 }
 
 // beginTransaction makes a half message one that this connection is asked about first. A message that was consumed and
 // is sent on still names the group of its first producer, and only that group can answer for it.
 func (s *Server) beginTransaction(c *conn, m *node.Message, own string) {
 	own = strings.Clone(own) // it is kept, and not the whole header
-	if group := cmp.Or(m.Property(propProducers), own); group == own && IsProducerGroup(own) {
-		m.SetProperty(propProducers, own)
+	if group := cmp.Or(m.Property(propProducerGroup), own); group == own && IsProducerGroup(own) {
+		m.SetProperty(propProducerGroup, own)
 		// The Go client keeps the level of a consumed message when it begins a transaction with it.
 		if m.Property(record.PropertyConsumed) != "" && m.Property(record.PropertyDelay) != "" && m.ReconsumeTimes == 0 {
 			m.SetProperty(record.PropertyDelay, "0")
 		}
-		m.SetProperty(rocketmq.PropertySender, s.changeProducers(c, func(gs []string) []string { return append(gs, own) }))
+		m.SetProperty(rocketmq.PropertySender, s.changeProducerGroups(c, func(gs []string) []string { return append(gs, own) }))
 	}
 }
 
-// check asks the client about a transaction.
-func (c *conn) check(from *route.Broker, check *client.Check) bool {
+// checkTransaction asks the client about a transaction.
+func (c *conn) checkTransaction(from *route.Broker, check *client.Check) bool {
 	half, b := check.GetMessage(), c.s.broker(from.Name)
 	c.mu.Lock()
-	has := slices.Contains(c.producer.groups, half.GetMessage().GetProperties()[propProducers])
+	has := slices.Contains(c.producer.groups, half.GetMessage().GetProperties()[propProducerGroup])
 	language := c.producer.language
 	c.mu.Unlock()
 	if !has { // the client would ignore it, and the check would count
@@ -91,8 +91,8 @@ func (c *conn) check(from *route.Broker, check *client.Check) bool {
 	}
 	e, id := c.encoder(b), half.GetMessage().GetProperties()[record.PropertyUniqueKey]
 	e.onlyIPv4 = language == frame.CPP.String()
-	e.add(viewOf(half))
-	_, sent := c.push(checkTransaction, map[string]string{
+	e.add(recordViewOf(half))
+	_, sent := c.pushRequest(checkTransaction, map[string]string{
 		"tranStateTableOffset": itoa(half.GetQueueOffset()), "commitLogOffset": itoa(half.GetOffset()),
 		"msgId": id, "transactionId": id, "offsetMsgId": record.OffsetMessageID(e.host, half.GetOffset()),
 		"topic": half.GetMessage().GetTopic(), "bname": b.Name,
@@ -120,7 +120,7 @@ func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error)
 	if !r.Caller.Unrestricted() { // older clients name no topic, and newer ones leave out its namespace
 		half, err := b.StoredAt(ctx, offset)
 		if err == nil {
-			err = r.needFound(rights.Pub, RealTopic(half), offset)
+			err = r.requireStoredTopic(rights.Pub, RealTopic(half), offset)
 		}
 		if err != nil {
 			return Answer{}, err

@@ -12,7 +12,7 @@ import (
 func (s *Server) TurnAway(on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.turnsAway = on; !on {
+	if s.refusesConns = on; !on {
 		return
 	}
 	for c := range s.conns {
@@ -39,7 +39,7 @@ func (s *Server) ReconnectProducers() {
 	}
 	for _, c := range s.connections() {
 		c.mu.Lock()
-		if c.routing.hasSent && !c.routing.hasPulled && c.running == 0 && !c.writing && !c.internal() {
+		if c.routing.hasSent && !c.routing.hasPulled && c.running == 0 && !c.writing && !c.isOnInternalPort() {
 			go c.close() // TLS may block
 		}
 		c.mu.Unlock()
@@ -49,20 +49,20 @@ func (s *Server) ReconnectProducers() {
 const (
 	// goRouteTimeout is a little more than the time after which the Go client asks its next name server.
 	goRouteTimeout = 7 * time.Second
-	// skippedRound is a pause between two requests which shows that another name server has answered a round of them.
-	skippedRound = 55 * time.Second
-	// fullTurn is the time within which a client with other name servers shows such a pause, and then shows it again.
-	fullTurn = 2 * time.Minute
-	// startRequests is more requests than a starting process makes until it has tried each name server once. A process
+	// skippedRoundGap is a pause between two requests which shows that another name server has answered a round of them.
+	skippedRoundGap = 55 * time.Second
+	// nameServerCycle is the time within which a client with other name servers shows such a pause, and then shows it again.
+	nameServerCycle = 2 * time.Minute
+	// maxStartupRequests is more requests than a starting process makes until it has tried each name server once. A process
 	// numbers all its requests with one counter.
-	startRequests = 8
+	maxStartupRequests = 8
 )
 
-var errRouteWithheld = errors.Join(errQuiet, errors.New("this proxy reaches too few nodes to know the route"))
+var errRouteWithheld = errors.Join(errNotLogged, errors.New("this proxy reaches too few nodes to know the route"))
 
-// outwaitGoClient returns an error once the client has turned to its next name server. After a timely error, a producer
+// awaitGoClientTimeout returns an error once the client has turned to its next name server. After a timely error, a producer
 // without a route would take TBW102's route there, and so send its keys to other queues.
-func (c *conn) outwaitGoClient() error {
+func (c *conn) awaitGoClientTimeout() error {
 	select {
 	case <-time.After(goRouteTimeout):
 	case <-c.closed:
@@ -81,31 +81,31 @@ func (s *Server) isolationNow() isolation {
 	return isolation{at: time.Now(), recent: s.core.RecentlyIsolated(), alone: s.core.Alone()}
 }
 
-// goRoutes is what a Go client's requests for routes show about it. That client asks all its name servers in turn, so
+// goRouteHistory is what a Go client's requests for routes show about it. That client asks all its name servers in turn, so
 // it does not stay away from an isolated proxy.
-type goRoutes struct {
+type goRouteHistory struct {
 	mu                          sync.Mutex
 	predatesIsolation, consumes bool
-	// cameRunning says that the first request came early in the present isolation, from a process that was at work.
-	cameRunning bool
+	// arrivedRunning says that the first request came early in the present isolation, from a process that was at work.
+	arrivedRunning bool
 	// These are the times of the first and the last request since the proxy is alone, and of the last skipped round.
 	first, last, skipped time.Time
 }
 
-// withholds notes a request, and reports whether the client is better off without this proxy's route.
-func (g *goRoutes) withholds(topic string, number int32, now isolation) bool {
+// withholdsRoute notes a request, and reports whether the client is better off without this proxy's route.
+func (g *goRouteHistory) withholdsRoute(topic string, number int32, now isolation) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.consumes = g.consumes || isRetry(topic)
 	g.predatesIsolation = g.predatesIsolation || !now.recent
-	isStarting := 0 <= number && number < startRequests
-	g.cameRunning = now.recent && (g.cameRunning || g.last.IsZero() && !isStarting)
+	isStarting := 0 <= number && number < maxStartupRequests
+	g.arrivedRunning = now.recent && (g.arrivedRunning || g.last.IsZero() && !isStarting)
 	switch {
 	case !now.alone:
 		g.first, g.skipped = time.Time{}, time.Time{}
 	case g.first.IsZero():
 		g.first = now.at
-	case now.at.Sub(g.last) >= skippedRound:
+	case now.at.Sub(g.last) >= skippedRoundGap:
 		g.skipped = now.at
 	}
 	g.last = now.at
@@ -114,21 +114,21 @@ func (g *goRoutes) withholds(topic string, number int32, now isolation) bool {
 
 // hasBetterRoute is true for a producer with a route from before the isolation, and for any client that reaches a name
 // server which this proxy does not. It needs the lock.
-func (g *goRoutes) hasBetterRoute(now isolation) bool {
-	return now.recent && g.predatesIsolation && !g.consumes || now.at.Sub(g.skipped) < fullTurn
+func (g *goRouteHistory) hasBetterRoute(now isolation) bool {
+	return now.recent && g.predatesIsolation && !g.consumes || now.at.Sub(g.skipped) < nameServerCycle
 }
 
 // prefersMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The client is
 // probably a producer that asks here in its turn. It is not refused, because its process may be starting a consumer.
-func (g *goRoutes) prefersMaster() bool {
+func (g *goRouteHistory) prefersMaster() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.cameRunning && !g.consumes
+	return g.arrivedRunning && !g.consumes
 }
 
 // isWorthKeeping reports whether the connection shows, or may soon show, that its client has a better route.
-func (g *goRoutes) isWorthKeeping(now isolation) bool {
+func (g *goRouteHistory) isWorthKeeping(now isolation) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.hasBetterRoute(now) || now.at.Sub(g.first) < fullTurn
+	return g.hasBetterRoute(now) || now.at.Sub(g.first) < nameServerCycle
 }

@@ -23,14 +23,14 @@ func TestWhichGoClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 		"a broadcast at the last node":       {"orders", []int{-60, 30, 60, 90, 120}, []int{-60, 120}},
 		"the other name servers fail later":  {retry, []int{30, 120, 150, 180, 210, 240}, []int{30, 240}},
 	} {
-		g, began := &goRoutes{}, time.Now()
+		g, began := &goRouteHistory{}, time.Now()
 		var served []int
 		for second := -60; second < 400; second++ {
 			now := isolation{began.Add(time.Duration(second) * time.Second), 0 <= second && second < 120, second >= 15}
 			if second > 0 && second%30 == 15 && !g.isWorthKeeping(now) {
-				g = &goRoutes{}
+				g = &goRouteHistory{}
 			}
-			if slices.Contains(tc.asks, second) && !g.withholds(tc.topic, 1, now) {
+			if slices.Contains(tc.asks, second) && !g.withholdsRoute(tc.topic, 1, now) {
 				served = append(served, second)
 			}
 		}
@@ -53,8 +53,8 @@ func TestWhichGoClientsAreSentToASilentMaster(t *testing.T) {
 		"a push consumer":              {500, "%RETRY%billing", early, false},
 		"a process that starts":        {3, "refunds", early, false},
 	} {
-		var g goRoutes
-		withheld := g.withholds("orders", tc.firstNumber, early) || g.withholds(tc.secondTopic, 600, tc.then)
+		var g goRouteHistory
+		withheld := g.withholdsRoute("orders", tc.firstNumber, early) || g.withholdsRoute(tc.secondTopic, 600, tc.then)
 		if withheld || g.prefersMaster() != tc.want {
 			t.Errorf("%s: withheld %t, sent to the master %t", name, withheld, g.prefersMaster())
 		}
@@ -80,7 +80,7 @@ func TestOnlyProducersBehindABalancerAreMadeToReconnect(t *testing.T) {
 			c := &conn{s: s, running: tc.running, close: func() { closed = true }}
 			s.conns = map[*conn]bool{c: true}
 			for _, code := range tc.codes {
-				c.routing.noteRequest(&Request{Command: &frame.Command{Code: code}})
+				c.routing.observeRequest(&Request{Command: &frame.Command{Code: code}})
 			}
 			s.ReconnectProducers()
 			if synctest.Wait(); closed != tc.closed {

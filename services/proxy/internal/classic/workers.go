@@ -10,8 +10,8 @@ import (
 const (
 	// maxIdleWorkers bounds the goroutines that wait for work. No budget counts their stacks.
 	maxIdleWorkers = 256
-	// workerTime is how long a goroutine waits for work at most.
-	workerTime = time.Second
+	// workerIdleTimeout is how long a goroutine waits for work at most.
+	workerIdleTimeout = time.Second
 )
 
 // workers reuses goroutines, as a new one needs a larger stack before it can carry out a request. The zero value is
@@ -40,28 +40,28 @@ func (w *workers) work(f func()) {
 	for next := make(chan func(), 1); f != nil; f = <-next {
 		grpcx.GrowStack() // the collector shrinks the stacks of idle goroutines
 		f()
-		if !w.rest(next) {
+		if !w.becomeIdle(next) {
 			return
 		}
 	}
 }
 
-// rest reports whether a goroutine may wait for more work on that channel.
-func (w *workers) rest(next chan func()) bool {
+// becomeIdle reports whether a goroutine may wait for more work on that channel.
+func (w *workers) becomeIdle(next chan func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stopped || len(w.idle) >= maxIdleWorkers {
 		return false
 	}
 	if w.timer == nil {
-		w.timer = time.AfterFunc(workerTime, w.dismiss)
+		w.timer = time.AfterFunc(workerIdleTimeout, w.stopIdle)
 	}
 	w.idle = append(w.idle, next)
 	return true
 }
 
-// dismiss ends the goroutines that wait for work.
-func (w *workers) dismiss() {
+// stopIdle ends the goroutines that wait for work.
+func (w *workers) stopIdle() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, next := range w.idle {
@@ -75,5 +75,5 @@ func (w *workers) stop() {
 	w.mu.Lock()
 	w.stopped = true
 	w.mu.Unlock()
-	w.dismiss()
+	w.stopIdle()
 }

@@ -33,7 +33,7 @@ func TestWorkersRunAllAtOnceAndFewStay(t *testing.T) {
 				t.Errorf("%d goroutines stay", n)
 			}
 		}
-		<-time.After(2 * workerTime)
+		<-time.After(2 * workerIdleTimeout)
 		if n := idle(); n != 0 {
 			t.Errorf("%d goroutines stay without work", n)
 		}

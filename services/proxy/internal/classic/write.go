@@ -28,9 +28,9 @@ type chunk struct {
 	buffer *[]byte
 }
 
-// grown returns a buffer with the bytes of b, which may be nil, and room for n more. Buffers come from gRPC's pool:
+// growBuffer returns a buffer with the bytes of b, which may be nil, and room for n more. Buffers come from gRPC's pool:
 // allocating them would be most of what a pull costs.
-func grown(b *[]byte, n int) *[]byte {
+func growBuffer(b *[]byte, n int) *[]byte {
 	var have []byte
 	if b != nil {
 		have = *b
@@ -40,12 +40,12 @@ func grown(b *[]byte, n int) *[]byte {
 	}
 	larger := mem.DefaultBufferPool().Get(max(len(have)+n, 2*len(have)))
 	*larger = append((*larger)[:0], have...)
-	release(b)
+	releaseBuffer(b)
 	return larger
 }
 
-// release returns a buffer, which may be nil, to the pool.
-func release(b *[]byte) {
+// releaseBuffer returns a buffer, which may be nil, to the pool.
+func releaseBuffer(b *[]byte) {
 	if b != nil {
 		mem.DefaultBufferPool().Put(b)
 	}
@@ -53,7 +53,7 @@ func release(b *[]byte) {
 
 // answer queues the answer to a request, and reports whether the caller must see that write runs.
 func (c *conn) answer(r *Request, a Answer) (mustWrite bool) {
-	if r.OneWay() || a.Code == silence {
+	if r.OneWay() || a.Code == noAnswer {
 		return false
 	}
 	if r.buffer != nil && len(a.Body) >= max(largeBody, cap(*r.buffer)/4) { // the budget counts only the body
@@ -61,10 +61,10 @@ func (c *conn) answer(r *Request, a Answer) (mustWrite bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if a.pulled {
-		return c.queuePulled(r, a)
+	if a.isPull {
+		return c.queuePullAnswer(r, a)
 	}
-	return c.queue(&frame.Command{
+	return c.queueFrame(&frame.Command{
 		Encoding: r.Encoding, Code: int32(a.Code), Opaque: r.Opaque, Flag: frame.FlagResponse,
 		Remark: a.Remark, Fields: a.Fields,
 	}, a.Body)
@@ -79,63 +79,63 @@ func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
 	copy(frames, header)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if syncx.IsClosed(c.closed) || c.leaving.mute {
+	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
 		return false
 	}
 	c.closeChunk()
-	c.before, r.buffer = append(c.before, chunk{frames, r.buffer}), nil
-	return c.queued(len(frames))
+	c.queuedChunks, r.buffer = append(c.queuedChunks, chunk{frames, r.buffer}), nil
+	return c.countQueued(len(frames))
 }
 
-// push sends a request to the client, unless that is not reading. The answer goes to the channel; nil: none is wanted.
-func (c *conn) push(code int32, fields map[string]string, body []byte, to chan parcel) (opaque int32, sent bool) {
+// pushRequest sends a request to the client, unless that is not reading. The answer goes to the channel; nil: none is wanted.
+func (c *conn) pushRequest(code int32, fields map[string]string, body []byte, to chan relayedFrame) (opaque int32, sent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.unsent >= maxBacklog || syncx.IsClosed(c.closed) {
+	if c.unsent >= maxUnsent || syncx.IsClosed(c.closed) {
 		return 0, false
 	}
 	c.opaque++
 	header := &frame.Command{Encoding: c.encoding, Code: code, Opaque: c.opaque, Fields: fields, Flag: frame.FlagOneWay}
 	if to != nil {
 		header.Flag = 0
-		if c.awaited == nil {
-			c.awaited = map[int32]chan parcel{}
+		if c.pendingAnswers == nil {
+			c.pendingAnswers = map[int32]chan relayedFrame{}
 		}
-		c.awaited[c.opaque] = to
+		c.pendingAnswers[c.opaque] = to
 	}
-	if c.queue(header, body) {
+	if c.queueFrame(header, body) {
 		go c.write()
 	}
 	return c.opaque, true
 }
 
-// queue needs the lock, and reports whether the caller must see that write runs.
-func (c *conn) queue(header *frame.Command, body []byte) (mustWrite bool) {
-	if syncx.IsClosed(c.closed) || c.leaving.mute {
+// queueFrame needs the lock, and reports whether the caller must see that write runs.
+func (c *conn) queueFrame(header *frame.Command, body []byte) (mustWrite bool) {
+	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
 		return false
 	}
 	header.Language, header.Version = frame.Java, remoting.Version // clients judge a broker's abilities by it
-	c.out = grown(c.out, headerRoom+len(body))
+	c.out = growBuffer(c.out, headerRoom+len(body))
 	before := len(*c.out)
 	*c.out = append(frame.Append(*c.out, header, len(body)), body...)
-	return c.queued(len(*c.out) - before)
+	return c.countQueued(len(*c.out) - before)
 }
 
-// queuePulled is queue for the answer to a pull.
-func (c *conn) queuePulled(r *Request, a Answer) (mustWrite bool) {
-	if syncx.IsClosed(c.closed) || c.leaving.mute {
+// queuePullAnswer is queue for the answer to a pull.
+func (c *conn) queuePullAnswer(r *Request, a Answer) (mustWrite bool) {
+	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
 		return false
 	}
-	c.out = grown(c.out, headerRoom+len(a.Body))
+	c.out = growBuffer(c.out, headerRoom+len(a.Body))
 	before := len(*c.out)
 	*c.out = append(r.pull.appendHeader(*c.out, a), a.Body...)
-	return c.queued(len(*c.out) - before)
+	return c.countQueued(len(*c.out) - before)
 }
 
-// queued counts the bytes of a frame. It needs the lock, and reports whether the caller must see that write runs.
-func (c *conn) queued(n int) (mustWrite bool) {
+// countQueued counts the bytes of a frame. It needs the lock, and reports whether the caller must see that write runs.
+func (c *conn) countQueued(n int) (mustWrite bool) {
 	c.unsent += n
-	c.count(n)
+	c.countMemory(n)
 	mustWrite, c.writing = !c.writing, true
 	return mustWrite
 }
@@ -143,25 +143,25 @@ func (c *conn) queued(n int) (mustWrite bool) {
 // closeChunk lets no further frame join the ones in out. It needs the lock.
 func (c *conn) closeChunk() {
 	if c.out != nil {
-		c.before, c.out = append(c.before, chunk{*c.out, c.out}), nil
+		c.queuedChunks, c.out = append(c.queuedChunks, chunk{*c.out, c.out}), nil
 	}
 }
 
 // nextChunk takes the oldest frames that are queued, if any. It needs the lock.
 func (c *conn) nextChunk() (next chunk) {
-	if len(c.before) == 0 {
+	if len(c.queuedChunks) == 0 {
 		c.closeChunk()
 	}
-	if len(c.before) > 0 {
-		next = c.before[0]
-		c.before = slices.Delete(c.before, 0, 1)
+	if len(c.queuedChunks) > 0 {
+		next = c.queuedChunks[0]
+		c.queuedChunks = slices.Delete(c.queuedChunks, 0, 1)
 	}
 	return next
 }
 
-// gather lets requests that are ready to run queue their answers first. One report of a slave confirms many sends, and
+// yieldForAnswers lets requests that are ready to run queue their answers first. One report of a slave confirms many sends, and
 // a write for each would cost more than the send.
-func (c *conn) gather() {
+func (c *conn) yieldForAnswers() {
 	c.mu.Lock()
 	others := c.running > 0 && c.unsent < headerRoom
 	c.mu.Unlock()
@@ -185,11 +185,11 @@ func (c *conn) flush() {
 		go c.write()
 		return
 	}
-	out := c.advance(0)
+	out := c.advanceWrite(0)
 	for round := 1; len(out) > 0; round++ {
 		n := c.socket.tryWrite(out)
 		full := n < len(out)
-		if out = c.advance(n); len(out) > 0 && (full || round == flushRounds) {
+		if out = c.advanceWrite(n); len(out) > 0 && (full || round == flushRounds) {
 			go c.write()
 			return
 		}
@@ -198,27 +198,27 @@ func (c *conn) flush() {
 
 // write sends what is queued, until there is no more.
 func (c *conn) write() {
-	for out := c.advance(0); len(out) > 0; out = c.advance(len(out)) {
-		c.stalled.Reset(stallTime)
+	for out := c.advanceWrite(0); len(out) > 0; out = c.advanceWrite(len(out)) {
+		c.writeTimer.Reset(stallTimeout)
 		if _, err := c.nc.Write(out); err != nil {
 			c.close()
 		}
-		c.stalled.Stop()
+		c.writeTimer.Stop()
 	}
 }
 
-// advance notes that n bytes have left, and returns the next piece to write. If that is empty, the caller is no longer
+// advanceWrite notes that n bytes have left, and returns the next piece to write. If that is empty, the caller is no longer
 // the connection's writer.
-func (c *conn) advance(n int) []byte {
+func (c *conn) advanceWrite(n int) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.count(-n)
+	c.countMemory(-n)
 	c.unsent -= n
-	if c.taken.frames = c.taken.frames[n:]; len(c.taken.frames) == 0 {
-		release(c.taken.buffer)
-		c.taken = c.nextChunk()
+	if c.currentChunk.frames = c.currentChunk.frames[n:]; len(c.currentChunk.frames) == 0 {
+		releaseBuffer(c.currentChunk.buffer)
+		c.currentChunk = c.nextChunk()
 	}
-	c.writing = len(c.taken.frames) > 0
+	c.writing = len(c.currentChunk.frames) > 0
 	c.progress.Fire()
-	return c.taken.frames[:min(len(c.taken.frames), piece)]
+	return c.currentChunk.frames[:min(len(c.currentChunk.frames), ioChunkSize)]
 }

@@ -25,15 +25,15 @@ func TestFlushDoesNotWaitForAClientThatDoesNotRead(t *testing.T) {
 	}
 	defer nc.Close()
 	want := bytes.Repeat([]byte("eleven byte"), 1<<20)
-	c := &conn{s: new(Server), nc: nc, socket: socketOf(nc), stalled: time.NewTimer(stallTime), close: func() {}}
-	c.before = []chunk{{frames: want[:5]}, {frames: want[5:]}}
-	c.queued(len(want))
+	c := &conn{s: new(Server), nc: nc, socket: socketOf(nc), writeTimer: time.NewTimer(stallTimeout), close: func() {}}
+	c.queuedChunks = []chunk{{frames: want[:5]}, {frames: want[5:]}}
+	c.countQueued(len(want))
 	c.flush()
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(client, got); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("the client has read other bytes: %v", err)
 	}
-	if c.await(nil, func() bool { return !c.writing }); c.held != 0 {
-		t.Errorf("the connection still holds %d bytes", c.held)
+	if c.await(nil, func() bool { return !c.writing }); c.heldBytes != 0 {
+		t.Errorf("the connection still holds %d bytes", c.heldBytes)
 	}
 }
