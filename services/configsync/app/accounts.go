@@ -18,8 +18,8 @@ func (a *app) openAccounts() error {
 			TLS: c.TLS.TLS(), FS: a.fs, Copy: filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir, follow.CopyName),
 			Network: a.env.Machine.Network, Log: a.env.Logger,
 		},
-		Peers: c.others(), Role: a.role, Replica: a.replica, Dial: a.conns.Get, LogID: a.logID,
-		Group: slices.Concat(c.Peers, c.Standby), CopiedSite: a.copiedSite, HandingSite: a.handingSite, Drill: c.Drill,
+		Peers: c.otherPeers(), Role: a.role, Replica: a.replica, Dial: a.conns.Get, LogID: a.logID,
+		Group: slices.Concat(c.Peers, c.Standby), UpstreamSite: a.upstreamSite, PreviousSite: a.previousSite, Drill: c.Drill,
 	})
 	configsyncv1.RegisterRightsServiceServer(a.server, a.accounts)
 	return nil

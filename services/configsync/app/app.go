@@ -42,31 +42,31 @@ type app struct {
 	env *service.Env
 	fs  vfs.FS
 
-	registry *registry.Registry
-	conns    *grpcx.Conns
-	source   source
-	queues   *storageclient.Queues // nil without a storage
-	logID    *epochfile.LogID      // nil without a storage
-	syncer   *syncer.Syncer
-	role     *role.Manager
-	replica  *replica.Replica
-	masters  *role.Upstream
-	marks    *deletion.Marks
-	groups   *coordinator.Coordinator
-	offsets  *offset.Service
-	sync     *rpc.Sync
-	gate     *rpc.UpgradeGate
-	rights   *authz.Guard
-	certs    *certwatch.Watcher
-	accounts *accounts.Keeper
-	server   *grpcx.Server
+	registry    *registry.Registry
+	conns       *grpcx.Conns
+	source      roleSource
+	queues      *storageclient.Queues // nil without a storage
+	logID       *epochfile.LogID      // nil without a storage
+	syncer      *syncer.Syncer
+	role        *role.Manager
+	replica     *replica.Replica
+	upstream    *role.Upstream
+	deleter     *deletion.Marks
+	groups      *coordinator.Coordinator
+	offsets     *offset.Service
+	sync        *rpc.Sync
+	upgradeGate *rpc.UpgradeGate
+	rights      *authz.Guard
+	certs       *certwatch.Watcher
+	accounts    *accounts.Service
+	server      *grpcx.Server
 
 	registrar *register.Registrar // nil without name servers
 	remoting  []service.Actor     // what RocketMQ's slaves and name servers need
 }
 
-// source says the node's role: its storage, or the configuration.
-type source interface {
+// roleSource says the node's role: its storage, or the configuration.
+type roleSource interface {
 	role.Source
 	Run(ctx context.Context) error
 }
@@ -103,9 +103,9 @@ func (a *app) build() ([]service.Actor, error) {
 		{Name: "accounts", Run: a.accounts.Follow},
 		{Name: "accounts leader", Run: a.accounts.Run},
 		{Name: "coordinator", Run: a.groups.Run}, // stops before the server, from which peers fetch its last snapshot
-		{Name: "upgrade gate", Run: a.gate.Run},
+		{Name: "upgrade gate", Run: a.upgradeGate.Run},
 		{Name: "offsets", Run: a.offsets.Run},
-		{Name: "deleted topics", Run: (&deletion.Cleaner{Marks: a.marks, Consumers: a.groups, Log: a.env.Logger}).Run},
+		{Name: "deleted topics", Run: (&deletion.Cleaner{Deleter: a.deleter, Consumers: a.groups, Log: a.env.Logger}).Run},
 	}, a.remoting...), nil
 }
 
@@ -133,7 +133,7 @@ func (a *app) openTables() error {
 	}
 	a.registry, err = registry.Open(a.fs, dir, registry.Options{
 		SaveInterval: a.cfg.FlushConsumerOffsetInterval, MaxQueues: int32(a.cfg.MaxTopicQueueNums),
-		RouteGrace: a.cfg.RouteGraceTime, LightCopy: a.cfg.EnableLmq, OfSlave: a.cfg.BrokerID != 0,
+		RouteGrace: a.cfg.RouteGraceTime, WriteLMQCopy: a.cfg.EnableLmq, WasSlave: a.cfg.BrokerID != 0,
 		Logger: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "registry"), Tracer: a.tracer(),
 	})
 	if err != nil {
@@ -152,7 +152,7 @@ func (a *app) openTables() error {
 func (a *app) openConns() error {
 	dialer, err := grpcx.NewDialer(grpcx.ClientOptions{
 		Credentials: a.rights.Credentials(), Network: a.env.Machine.Network,
-		TLS: a.cfg.TLS.TLS(), MaxBackoff: replica.Reconnect, Log: a.env.Logger, Providers: a.providers(),
+		TLS: a.cfg.TLS.TLS(), MaxBackoff: replica.MaxReconnectPause, Log: a.env.Logger, Providers: a.providers(),
 	})
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func (a *app) openConns() error {
 func (a *app) openStorage() error {
 	c := a.cfg
 	if c.Storage.Address == "" {
-		a.source = storageclient.NewStatic(c.BrokerRole != slave, c.Epoch)
+		a.source = storageclient.NewStaticRole(c.BrokerRole != slave, c.Epoch)
 		return nil
 	}
 	conn, err := a.conns.Get(c.Storage.Address)
@@ -185,19 +185,19 @@ func (a *app) openStorage() error {
 func (a *app) openRole() error {
 	c := a.cfg
 	dir := filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir) // the registry has it locked
-	lineages := epochfile.OpenHistories(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
+	histories := epochfile.OpenHistories(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
 	o := syncer.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.others(),
-		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.Floor() },
-		SaveLineage: lineages.Follow, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
-		LogID: a.logID, Tracer: a.tracer(), CopiedSite: a.copiedSite,
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.otherPeers(),
+		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.MinEpoch() },
+		SaveHistory: histories.SaveOfMaster, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
+		LogID: a.logID, Tracer: a.tracer(), UpstreamSite: a.upstreamSite,
 	}
 	if a.queues != nil {
 		o.HasLog = a.queues.HasLog
 	}
-	o.Connects = a.connects
+	o.IsReachable = a.isReachable
 	a.syncer = syncer.New(o, a.registry, a.client)
-	if err := a.newMasters(); err != nil {
+	if err := a.openUpstream(); err != nil {
 		return err
 	}
 	epochs, err := epochfile.OpenPromised(a.fs, dir)
@@ -205,10 +205,10 @@ func (a *app) openRole() error {
 		return err
 	}
 	a.role = role.New(role.Options{
-		Address: c.Advertise, Peers: c.others(), StartWait: c.StartWait, Lineages: lineages, Log: a.env.Logger,
-		Probe: a.queues != nil, // without a storage a node becomes master only at its start
-		Lacks: a.lacks, Tracer: a.tracer(), OtherSite: c.siteKeys().OtherSite(),
-	}, a.source, a.registry, a.syncer, a.masters, epochs, a.roleQueues())
+		Address: c.Advertise, Peers: c.otherPeers(), StartWait: c.StartWait, Histories: histories, Log: a.env.Logger,
+		Probe:          a.queues != nil, // without a storage a node becomes master only at its start
+		MissingChanges: a.missingChanges, Tracer: a.tracer(), OtherSite: c.siteKeys().OtherSite(),
+	}, a.source, a.registry, a.syncer, a.upstream, epochs, a.roleQueues())
 	set := instrument.New(a.env.MeterProvider.Meter(scope + "role"))
 	set.Gauge("configsync.leading", "{node}", "1 on the node that leads its broker group, else 0", func() int64 {
 		_, _, err := a.role.LeadingEpoch()
@@ -219,20 +219,20 @@ func (a *app) openRole() error {
 
 func (a *app) openCoordinator() (err error) {
 	c := a.cfg
-	a.marks = &deletion.Marks{Tables: a.registry, Role: a.role}
+	a.deleter = &deletion.Marks{Tables: a.registry, Role: a.role}
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
-		StorageRole: a.source.Role, Peers: c.others(), Master: a.syncer.CurrentMaster, Dial: a.conns.Get,
-		SilentPeers: a.role.Silent, Deletions: a.marks, Replica: a.replica,
-		NodeID: c.BrokerID, MasterLastSeen: a.syncer.Lost, LogID: a.logID, EpochHistories: a.role.Lineages,
+		StorageRole: a.source.Role, Peers: c.otherPeers(), Master: a.syncer.CurrentMaster, Dial: a.conns.Get,
+		SilentPeers: a.role.SilentPeers, Deletions: a.deleter, Replica: a.replica,
+		NodeID: c.BrokerID, MasterLastSeen: a.syncer.LastMasterContact, LogID: a.logID, EpochHistories: a.role.Histories,
 		StartWait: c.StartWait, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "coordinator"),
 		Tracer: a.tracer(), TakeoverSpan: a.role.ClaimTakeoverSpan, OtherSite: c.siteKeys().OtherSite(),
 		StartedEmpty: a.registry.Snapshot(entry.Topics).Version().IsZero() && !c.Master.Legacy,
 	}
 	if a.queues != nil {
-		o.Storage, a.marks.List, a.marks.HasWaitingRetries = a.queues, a.queues.List, a.queues.HasWaitingRetries
+		o.Storage, a.deleter.List, a.deleter.HasWaitingRetries = a.queues, a.queues.List, a.queues.HasWaitingRetries
 		o.Expiry = &expiry.Expirer{
-			Tables: a.registry, Storage: a.queues, Deletions: a.marks, Minute: c.LiteExpiryMinute, Log: a.env.Logger,
+			Tables: a.registry, Storage: a.queues, Deletions: a.deleter, Minute: c.LiteExpiryMinute, Log: a.env.Logger,
 		}
 	}
 	a.groups, err = coordinator.Open(a.fs, filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir), o)
@@ -286,7 +286,7 @@ func (a *app) openServer() error {
 	if a.queues != nil {
 		queues = a.queues
 	}
-	a.sync = rpc.NewSync(rpc.Self{
+	a.sync = rpc.NewSync(rpc.NodeIdentity{
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID, Address: a.cfg.Advertise,
 		LogID: a.logID,
 	}, a.registry, a.role, a.role)
@@ -296,22 +296,22 @@ func (a *app) openServer() error {
 	}
 	configsyncv1.RegisterConfigSyncServiceServer(a.server, a.sync)
 	discovery := rpc.NewDiscovery(a.describe)
-	a.gate = a.newGate(discovery)
-	topics := rpc.NewTopic(a.registry, a.marks.DeleteTopic, a.role)
-	topics.Source, topics.LiteGate, topics.Keeps = a.topicSource, a.gate.Check, a.queues.Keeps
-	topics.Deleted, topics.FinishDeletion = a.groups.TopicDeleted, a.groups.FinishDeletion
-	topics.DropBacklog, topics.IsGone, a.marks.Moved = a.marks.DropBacklog, a.marks.IsGone, a.groups.ApplyReset
+	a.upgradeGate = a.newGate(discovery)
+	topics := rpc.NewTopicService(a.registry, a.deleter.DeleteTopic, a.role)
+	topics.Source, topics.LiteGate, topics.CheckRetention = a.topicSource, a.upgradeGate.Check, a.queues.CheckRetention
+	topics.OnDeleted, topics.FinishDeletion = a.groups.TopicDeleted, a.groups.FinishDeletion
+	topics.DropBacklog, topics.IsGone, a.deleter.ApplyReset = a.deleter.DropBacklog, a.deleter.IsGone, a.groups.ApplyReset
 	topics.Replica, topics.HasOlderProxy = a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterTopicServiceServer(a.server, topics)
-	groups := rpc.NewGroup(a.registry, a.marks.DeleteGroup, a.role)
-	groups.LiteGate, groups.Replica, groups.HasOlderProxy = a.gate.Check, a.replica, discovery.HasOlderProxy
+	groups := rpc.NewGroupService(a.registry, a.deleter.DeleteGroup, a.role)
+	groups.LiteGate, groups.Replica, groups.HasOlderProxy = a.upgradeGate.Check, a.replica, discovery.HasOlderProxy
 	configsyncv1.RegisterSubscriptionGroupServiceServer(a.server, groups)
-	a.offsets = offset.New(a.registry, a.registry, a.marks, a.role, queues)
+	a.offsets = offset.New(a.registry, a.registry, a.deleter, a.role, queues)
 	a.offsets.Coordinator, a.offsets.Replica = a.groups, a.replica
 	configsyncv1.RegisterCoordinatorServiceServer(a.server, a.groups)
 	configsyncv1.RegisterOffsetServiceServer(a.server, a.offsets)
-	admin := rpc.NewAdmin(a.registry, a.role, a.masters, a.status)
-	admin.LiteGate, admin.Progress, admin.Replica = a.gate.Check, a.groups, a.replica
+	admin := rpc.NewAdmin(a.registry, a.role, a.upstream, a.status)
+	admin.LiteGate, admin.Progress, admin.Replica = a.upgradeGate.Check, a.groups, a.replica
 	admin.WithoutExpired, admin.WithExpiriesPaused = a.groups.WithoutExpired, a.groups.WithExpiriesPaused
 	configsyncv1.RegisterConfigAdminServiceServer(a.server, admin)
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery)

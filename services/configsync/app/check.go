@@ -120,7 +120,7 @@ func report(out io.Writer, asJSON bool, in *disk.Inspection) error {
 	l := checkLine{
 		Kind: in.Kind.String(), Complete: in.Broken == nil, Source: in.Source.String(), Entries: in.Entries, Version: in.Version.String(), Foreign: in.Foreign,
 	}
-	l.Note = in.Light.String()
+	l.Note = in.LMQ.String()
 	if in.Broken != nil {
 		l.Why = in.Broken.Error()
 	}

@@ -156,7 +156,7 @@ func (c *Config) checkTLS() error {
 	return c.TLS.Validate("")
 }
 
-// others are the peers without this node.
-func (c *Config) others() []string {
+// otherPeers are the peers without this node.
+func (c *Config) otherPeers() []string {
 	return slices.DeleteFunc(slices.Clone(c.ownSite()), func(p string) bool { return p == c.Advertise })
 }

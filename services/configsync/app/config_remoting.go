@@ -85,7 +85,7 @@ func (c *Config) checkRemoting() error {
 		if err := identity.CheckAddress(a.key, a.addr); err != nil {
 			return err
 		}
-		if _, err := vip(a.addr); err != nil {
+		if _, err := vipChannelAddress(a.addr); err != nil {
 			return errdefs.Invalid(a.key, "%v", err)
 		}
 	}
@@ -108,7 +108,7 @@ func (c *Config) checkNameServers() error {
 	if r.HAServerAddr == "" {
 		return errdefs.Invalid("remoting.haServerAddr", "is empty; slaves that find this node need the raw address of its storage")
 	}
-	return r.checkList()
+	return r.checkNameServerList()
 }
 
 func (r *Remoting) checkProxy() error {
@@ -119,10 +119,10 @@ func (r *Remoting) checkProxy() error {
 	case len(r.NameServers) == 0:
 		return errdefs.Invalid("remoting.nameServers", "is empty; remoting.proxyAddr is registered there")
 	}
-	return cmp.Or(checkReachable("remoting.proxyAddr", r.ProxyAddr), r.checkList())
+	return cmp.Or(checkReachable("remoting.proxyAddr", r.ProxyAddr), r.checkNameServerList())
 }
 
-func (r *Remoting) checkList() error {
+func (r *Remoting) checkNameServerList() error {
 	seen := map[string]bool{}
 	for i, ns := range r.NameServers {
 		field := fmt.Sprintf("remoting.nameServers[%d]", i)
@@ -150,8 +150,8 @@ func checkReachable(key, addr string) error {
 	return nil
 }
 
-// vip returns the address two ports below: RocketMQ's slaves ask for topics there.
-func vip(addr string) (string, error) {
+// vipChannelAddress returns the address two ports below: RocketMQ's slaves ask for topics there.
+func vipChannelAddress(addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return "", err

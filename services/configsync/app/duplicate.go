@@ -28,10 +28,10 @@ func (a *app) watchStorage(ctx context.Context) error {
 	defer cancel()
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	if hasStorage && !a.answersItself(first, watcher) {
+	if hasStorage && !a.ownsItsAddress(first, watcher) {
 		asking.Go(func() {
 			for pause := (backoff.Backoff{Min: firstAnswerWait, Max: 2 * time.Second}); pause.Wait(ctx); {
-				if a.answersItself(ctx, watcher) {
+				if a.ownsItsAddress(ctx, watcher) {
 					return
 				}
 			}
@@ -40,8 +40,8 @@ func (a *app) watchStorage(ctx context.Context) error {
 	return a.source.Run(ctx)
 }
 
-// answersItself asks the advertised address once, and tells the watcher who has answered. Silence changes nothing.
-func (a *app) answersItself(ctx context.Context, watcher *storageclient.Watcher) bool {
+// ownsItsAddress asks the advertised address once, and tells the watcher who has answered. Silence changes nothing.
+func (a *app) ownsItsAddress(ctx context.Context, watcher *storageclient.Watcher) bool {
 	c := a.cfg
 	conn, err := a.conns.Get(c.Advertise)
 	if err != nil {

@@ -30,7 +30,7 @@ func (w *world) elect() {
 	if epoch, _, err := w.nodes[1].parts().role.LeadingEpoch(); epoch != w.epoch {
 		w.t.Errorf("node 1 does not lead in epoch %d after %v: %v", w.epoch, followTime, err)
 	}
-	if epoch := w.nodes[2].parts().syncer.Following(); epoch != w.epoch {
+	if epoch := w.nodes[2].parts().syncer.FollowedEpoch(); epoch != w.epoch {
 		w.t.Errorf("node 2 follows epoch %d after %v, not %d", epoch, followTime, w.epoch)
 	}
 }
@@ -129,8 +129,8 @@ func TestSlaveAwaitsThePoll(t *testing.T) {
 		w.nodes[1].role.set(storageclient.Role{Master: true, Epoch: 2, Lineage: l})
 		w.nodes[1].start()
 		<-time.After(5 * time.Second)
-		if v := old.registry.Snapshot(entry.ConsumerOffsets).Version(); old.syncer.Following() != 2 || v.State != 1 {
-			w.t.Errorf("it follows epoch %d, with offsets at %v", old.syncer.Following(), v)
+		if v := old.registry.Snapshot(entry.ConsumerOffsets).Version(); old.syncer.FollowedEpoch() != 2 || v.State != 1 {
+			w.t.Errorf("it follows epoch %d, with offsets at %v", old.syncer.FollowedEpoch(), v)
 		}
 		w.net.deaf[0].Store(false)
 		<-time.After(20 * time.Second)

@@ -40,7 +40,7 @@ type fakeStorage struct {
 	// retries answers ListRetries; nil: the storage is of release 3.
 	retries func() (*storagev1.ListRetriesResponse, error)
 
-	// note answers NoteTables. If it is nil, the storage confirms no tables.
+	// note answers CommitVersions. If it is nil, the storage confirms no tables.
 	note func() error
 
 	traceParent string // the span of the change of the master

@@ -13,10 +13,10 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/role"
 )
 
-func (a *app) newMasters() error {
+func (a *app) openUpstream() error {
 	c := a.cfg
 	if !c.Master.Legacy {
-		a.masters = role.NewUpstream(nil, a.syncer)
+		a.upstream = role.NewUpstream(nil, a.syncer)
 		return nil
 	}
 	credentials, err := c.Master.credentials()
@@ -35,7 +35,7 @@ func (a *app) newMasters() error {
 	if c.Storage.Address != "" {
 		o.Permit = func() error { return role.PermitJavaMaster(a.source.Role()) }
 	}
-	a.masters = role.NewUpstream(follow.New(o, a.registry), a.syncer)
+	a.upstream = role.NewUpstream(follow.New(o, a.registry), a.syncer)
 	return nil
 }
 
@@ -46,7 +46,7 @@ func (a *app) openRemoting() error {
 		a.openRegistrar()
 		return nil
 	}
-	below, err := vip(c.Listen)
+	below, err := vipChannelAddress(c.Listen)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (a *app) openRemoting() error {
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "remoting/serve"),
 	}
 	if a.cfg.Storage.Address != "" {
-		o.Flushed = a.flushed
+		o.FlushedOffset = a.flushedOffset
 	}
 	server, err := serve.New(o, a.registry, a.role)
 	if err != nil {
@@ -88,8 +88,8 @@ func (a *app) openRegistrar() {
 	a.remoting = append(a.remoting, service.Actor{Name: "name servers", Run: a.registrar.Run})
 }
 
-// flushed is the end of the log that is on the storage's disk.
-func (a *app) flushed(ctx context.Context) (int64, error) {
+// flushedOffset is the end of the log that is on the storage's disk.
+func (a *app) flushedOffset(ctx context.Context) (int64, error) {
 	conn, err := a.conns.Get(a.cfg.Storage.Address)
 	if err != nil {
 		return 0, err

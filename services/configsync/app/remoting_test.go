@@ -405,7 +405,7 @@ func TestJavaSlavesOfATandemPair(t *testing.T) {
 
 func below(t testing.TB, addr string) string {
 	t.Helper()
-	out, err := vip(addr)
+	out, err := vipChannelAddress(addr)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,8 @@ import (
 // openReplica supplies the tables. The accounts and the coordinator supply their versions when they are opened.
 func (a *app) openReplica() error {
 	a.replica = replica.New(replica.Options{
-		Peers: a.cfg.others(), LeadingEpoch: a.role.LeadingEpoch, StorageRole: a.source.Role, Tracer: a.tracer(),
-		NoteTables: a.noteTables,
+		Peers: a.cfg.otherPeers(), LeadingEpoch: a.role.LeadingEpoch, StorageRole: a.source.Role, Tracer: a.tracer(),
+		CommitVersions: a.commitVersions,
 	})
 	a.replica.Supply(replica.Topics, a.syncer.Source(entry.Topics))
 	a.replica.Supply(replica.Groups, a.syncer.Source(entry.Groups))
@@ -21,7 +21,7 @@ func (a *app) openReplica() error {
 	return nil
 }
 
-func (a *app) noteTables(ctx context.Context, req *storagev1.NoteTablesRequest) error {
+func (a *app) commitVersions(ctx context.Context, req *storagev1.NoteTablesRequest) error {
 	conn, err := a.conns.Get(a.cfg.Storage.Address)
 	if err == nil {
 		_, err = storagev1.NewReplicationServiceClient(conn).NoteTables(ctx, req)

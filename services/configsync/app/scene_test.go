@@ -95,7 +95,7 @@ type simParts struct {
 	syncer   *syncer.Syncer
 	role     *role.Manager
 	sync     *rpc.Sync
-	topics   *rpc.Topic
+	topics   *rpc.TopicService
 	cancel   context.CancelFunc
 	done     sync.WaitGroup
 }
@@ -106,7 +106,7 @@ func (n *simNode) parts() *simParts { return n.live.Load() }
 // start starts the node's process on what its disk has.
 func (n *simNode) start() {
 	addrs := []string{"node0:1", "node1:1", "node2:1"}
-	self := rpc.Self{Cluster: "c", BrokerName: "b", NodeID: int64(n.id), Address: addrs[n.id]}
+	self := rpc.NodeIdentity{Cluster: "c", BrokerName: "b", NodeID: int64(n.id), Address: addrs[n.id]}
 	peers := slices.Delete(slices.Clone(addrs), n.id, n.id+1)
 	log := slog.New(slog.NewTextHandler(&n.w.log, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", n.id)
 	tables, err := registry.Open(n.fs, "/config", registry.Options{})
@@ -117,7 +117,7 @@ func (n *simNode) start() {
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	lineages := epochfile.OpenHistories(n.fs, "/config/tandem", tables.HasOffsetsOf, log)
+	histories := epochfile.OpenHistories(n.fs, "/config/tandem", tables.HasOffsetsOf, log)
 	dial := func(addr string) (configsyncv1.ConfigSyncServiceClient, error) {
 		if i := slices.Index(addrs, addr); i >= 0 {
 			return &simClient{n.w.net, n.id, i}, nil
@@ -128,12 +128,12 @@ func (n *simNode) start() {
 	p := &simParts{registry: tables, cancel: cancel}
 	p.syncer = syncer.New(syncer.Options{
 		Cluster: self.Cluster, BrokerName: self.BrokerName, NodeID: self.NodeID, Address: self.Address, Peers: peers,
-		Epoch: func() int64 { return p.role.Floor() }, SaveLineage: lineages.Follow, Log: log,
+		Epoch: func() int64 { return p.role.MinEpoch() }, SaveHistory: histories.SaveOfMaster, Log: log,
 	}, tables, dial)
 	p.role = role.New(role.Options{
-		Address: self.Address, Peers: peers, StartWait: 3 * time.Second, Lineages: lineages, Log: log, Probe: true,
+		Address: self.Address, Peers: peers, StartWait: 3 * time.Second, Histories: histories, Log: log, Probe: true,
 	}, n.role, tables, p.syncer, p.syncer, epochs, simQueues{})
-	p.sync, p.topics = rpc.NewSync(self, tables, p.role, p.role), rpc.NewTopic(tables, tables.DeleteTopic, p.role)
+	p.sync, p.topics = rpc.NewSync(self, tables, p.role, p.role), rpc.NewTopicService(tables, tables.DeleteTopic, p.role)
 	p.done.Go(func() { _ = tables.Run(ctx) }) // both fail when the node is killed
 	p.done.Go(func() { _ = p.role.Run(ctx) })
 	n.live.Store(p)

@@ -59,16 +59,16 @@ func (a *app) markDrill() error {
 	return nil
 }
 
-// copiedSite returns the nodes of the other site while the storage copies that site.
-func (a *app) copiedSite() []string {
+// upstreamSite returns the nodes of the other site while the storage copies that site.
+func (a *app) upstreamSite() []string {
 	if a.source.Role().Site.GetCopies() {
 		return a.cfg.siteKeys().OtherSite()
 	}
 	return nil
 }
 
-// handingSite returns the nodes of the other site if that has handed over to this master. They have the last changes.
-func (a *app) handingSite() []string {
+// previousSite returns the nodes of the other site if that has handed over to this master. They have the last changes.
+func (a *app) previousSite() []string {
 	if a.source.Role().Site.GetSwitched() {
 		return a.cfg.siteKeys().OtherSite()
 	}

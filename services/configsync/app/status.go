@@ -35,12 +35,12 @@ func (a *app) status() *configsyncv1.StatusResponse {
 	out := &configsyncv1.StatusResponse{
 		Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeId: a.cfg.BrokerID,
 		Master: st.Master, Open: st.Writable, Reason: st.Reason, Remedy: st.Remedy, Epoch: st.Epoch,
-		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.Unsaved()),
+		MasterAddress: st.MasterAddress, Address: a.cfg.Advertise, UnsavedCommits: int64(a.registry.UnsavedCommits()),
 		Watchers: a.sync.Watchers(), PeersUnheard: st.Unpolled, StorageAddress: a.cfg.Storage.Address,
 		StartedAt: timestamppb.New(a.env.Machine.Started), Version: a.env.Version, Rights: a.rights.Status(),
 		ExpiringCertificates: a.certs.Expiring(),
 		StandIn:              a.groups.ActingMaster(), LogId: a.logID.Get(),
-		Unfollowed: st.Writable && !a.sync.Followed(), KeepsAccounts: a.accounts.Keeps(),
+		Unfollowed: st.Writable && !a.sync.HasFollowers(), KeepsAccounts: a.accounts.OwnsAccounts(),
 		CoordinatorStarting: st.Writable && !a.groups.IsEstablished(), Drill: a.cfg.Drill,
 	}
 	mixed := a.groups.MixedGroups()
@@ -57,14 +57,14 @@ func (a *app) status() *configsyncv1.StatusResponse {
 	return out
 }
 
-// lacks returns which committed changes of the tables this node lacks.
-func (a *app) lacks() tableversion.Lacks {
-	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.Keeps()}
+// missingChanges returns which committed changes of the tables this node lacks.
+func (a *app) missingChanges() tableversion.Lacks {
+	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.OwnsAccounts()}
 	for _, k := range entry.Kinds() {
 		own.Kinds = append(own.Kinds,
 			&configsyncv1.KindStatus{Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k))})
 	}
-	return tableversion.Compare(tableversion.Versions(own), a.source.Role().Noted)
+	return tableversion.Compare(tableversion.Versions(own), a.source.Role().CommittedVersions)
 }
 
 // topicSource says how far the node's topics can be trusted. A storage that is linked to a master has the latest
@@ -73,9 +73,9 @@ func (a *app) topicSource() configsyncv1.TableSource {
 	if _, _, err := a.role.LeadingEpoch(); err == nil {
 		return configsyncv1.TableSource_TABLE_SOURCE_MASTER
 	}
-	inTouch := a.role.LeadCount().Load() > 0 || !a.masters.State(entry.Topics).LastSuccess.IsZero() ||
+	inTouch := a.role.LeadCount().Load() > 0 || !a.upstream.State(entry.Topics).LastSuccess.IsZero() ||
 		a.source.Role().Upstream != ""
-	if !inTouch || a.lacks().Topics {
+	if !inTouch || a.missingChanges().Topics {
 		return configsyncv1.TableSource_TABLE_SOURCE_STALE_COPY
 	}
 	return configsyncv1.TableSource_TABLE_SOURCE_COPY
@@ -93,11 +93,11 @@ func (a *app) describe() *clusterv1.Node {
 }
 
 func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
-	sync, disk := a.masters.State(k), a.registry.State(k)
+	sync, disk := a.upstream.State(k), a.registry.State(k)
 	out := &configsyncv1.KindStatus{
 		Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k)),
-		LastSuccess: stamp(sync.LastSuccess), LastFailure: stamp(sync.LastFailure), Refused: sync.Refused, Rounds: sync.Rounds,
-		SavedAt: stamp(disk.LastSave),
+		LastSuccess: timestampOf(sync.LastSuccess), LastFailure: timestampOf(sync.LastFailure), Refused: sync.Refused, Rounds: sync.Rounds,
+		SavedAt: timestampOf(disk.LastSave),
 	}
 	err := sync.LastError
 	switch {
@@ -129,8 +129,8 @@ func (a *app) kindStatus(k entry.Kind, leads bool) *configsyncv1.KindStatus {
 	return out
 }
 
-// stamp converts a time, and returns nil for the zero time.
-func stamp(t time.Time) *timestamppb.Timestamp {
+// timestampOf converts a time, and returns nil for the zero time.
+func timestampOf(t time.Time) *timestamppb.Timestamp {
 	if t.IsZero() {
 		return nil
 	}

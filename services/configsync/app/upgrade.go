@@ -11,7 +11,7 @@ import (
 // newGate returns what keeps lite topics out until the cluster is upgraded.
 func (a *app) newGate(self *rpc.Discovery) *rpc.UpgradeGate {
 	return &rpc.UpgradeGate{
-		Peers: a.cfg.others(), Self: self.Known, Describe: a.describeOther,
+		Peers: a.cfg.otherPeers(), Self: self.Known, Describe: a.describeOther,
 		InUse: func() bool { return rpc.HasLiteEntries(a.registry.Snapshot) },
 	}
 }

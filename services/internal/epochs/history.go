@@ -87,8 +87,8 @@ func (l History) LogID(end int64) uint64 {
 }
 
 // Find returns the history that ends with an epoch, or nil.
-func Find(lists []History, epoch int64) History {
-	for _, l := range lists {
+func Find(histories []History, epoch int64) History {
+	for _, l := range histories {
 		if len(l) > 0 && l.Last().Epoch == epoch {
 			return l
 		}

@@ -7,12 +7,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/rights"
 )
 
-func versionTo(v rights.Version) *configsyncv1.RightsVersion {
+func versionToProto(v rights.Version) *configsyncv1.RightsVersion {
 	return &configsyncv1.RightsVersion{Id: v.ID, Epoch: v.Epoch, Counter: v.Counter}
 }
 
-// accountTo converts an account, without its secrets.
-func accountTo(a *rights.Account) *configsyncv1.Account {
+// accountToProto converts an account, without its secrets.
+func accountToProto(a *rights.Account) *configsyncv1.Account {
 	out := &configsyncv1.Account{
 		Name: a.Name, Super: a.Super, Disabled: a.Disabled, CertificateNames: a.Certificates,
 		HasSecret: len(a.Secret) > 0, HasPreviousSecret: len(a.OldSecret) > 0,
@@ -24,12 +24,12 @@ func accountTo(a *rights.Account) *configsyncv1.Account {
 		out.PreviousSecretUntil = timestamppb.New(a.OldUntil)
 	}
 	for _, r := range a.Rules {
-		out.Rules = append(out.Rules, ruleTo(r))
+		out.Rules = append(out.Rules, ruleToProto(r))
 	}
 	return out
 }
 
-func ruleTo(r rights.Rule) *configsyncv1.Rule {
+func ruleToProto(r rights.Rule) *configsyncv1.Rule {
 	out := &configsyncv1.Rule{
 		Resource: r.Resource.String(), Actions: r.Actions.Names(), Deny: r.Deny,
 		DefaultPolicy: r.Default,
@@ -44,7 +44,7 @@ func ruleTo(r rights.Rule) *configsyncv1.Rule {
 	return out
 }
 
-func ruleFrom(r *configsyncv1.Rule) (rule rights.Rule, err error) {
+func ruleFromProto(r *configsyncv1.Rule) (rule rights.Rule, err error) {
 	rule = rights.Rule{Default: r.GetDefaultPolicy(), Deny: r.GetDeny()}
 	if rule.Resource, err = rights.ParseResource(r.GetResource()); err != nil {
 		return rule, err

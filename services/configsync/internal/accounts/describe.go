@@ -18,9 +18,9 @@ func describe(c *configsyncv1.RightsChange) string {
 	switch {
 	case c.GetCreate() != nil:
 		a := c.GetCreate().GetAccount()
-		what, details = "create", settings(a)+describeRules(a.GetRules())
+		what, details = "create", describeSettings(a)+describeRules(a.GetRules())
 	case c.GetUpdate() != nil:
-		what, details = "update", updates(c.GetUpdate())
+		what, details = "update", describeUpdate(c.GetUpdate())
 	case c.GetDelete() != nil:
 		what = "delete"
 	case c.GetSetSecret() != nil && c.GetSetSecret().GetSecret() == "":
@@ -38,7 +38,7 @@ func describe(c *configsyncv1.RightsChange) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxDescription)], "")
 }
 
-func settings(a *configsyncv1.Account) string {
+func describeSettings(a *configsyncv1.Account) string {
 	q := a.GetQuota()
 	u := &configsyncv1.UpdateAccount{
 		Super: unlessZero(a.GetSuper()), Disabled: unlessZero(a.GetDisabled()),
@@ -48,7 +48,7 @@ func settings(a *configsyncv1.Account) string {
 	if names := a.GetCertificateNames(); len(names) > 0 {
 		u.CertificateNames = &configsyncv1.CertificateNames{Names: names}
 	}
-	return updates(u)
+	return describeUpdate(u)
 }
 
 func unlessZero[T comparable](value T) *T {
@@ -58,16 +58,16 @@ func unlessZero[T comparable](value T) *T {
 	return &value
 }
 
-func updates(u *configsyncv1.UpdateAccount) string {
-	text := field("super", u.Super) + field("disabled", u.Disabled) + field("send_messages", u.SendMessages) +
-		field("send_bytes", u.SendBytes) + field("receive_bytes", u.ReceiveBytes)
+func describeUpdate(u *configsyncv1.UpdateAccount) string {
+	text := describeField("super", u.Super) + describeField("disabled", u.Disabled) + describeField("send_messages", u.SendMessages) +
+		describeField("send_bytes", u.SendBytes) + describeField("receive_bytes", u.ReceiveBytes)
 	if u.GetCertificateNames() != nil {
-		text += field("certificates", new(u.GetCertificateNames().GetNames()))
+		text += describeField("certificates", new(u.GetCertificateNames().GetNames()))
 	}
 	return text
 }
 
-func field[T any](name string, value *T) string {
+func describeField[T any](name string, value *T) string {
 	if value == nil {
 		return ""
 	}
@@ -81,7 +81,7 @@ func describeRules(rules []*configsyncv1.Rule) string {
 		if len(all.GetActions()) == 0 {
 			all.Actions = rights.All.Names()
 		}
-		if rule, err := ruleFrom(all); err == nil {
+		if rule, err := ruleFromProto(all); err == nil {
 			text.WriteString(" [" + rule.String() + "]")
 		} else if r.GetResource() == "" {
 			text.WriteString(" [every rule]")

@@ -14,7 +14,7 @@ const maxSecret = 1024 // bytes
 
 // editor applies changes to a document that no other goroutine sees.
 type editor struct {
-	d    *rights.Document
+	doc  *rights.Document
 	keys *rights.Keys
 	now  time.Time
 }
@@ -26,20 +26,20 @@ func (e editor) applyAll(changes []*configsyncv1.RightsChange) ([]bool, error) {
 	}
 	changed := make([]bool, len(changes))
 	for i, c := range changes {
-		before := e.state(c.GetAccount())
+		before := e.encodedAccount(c.GetAccount())
 		if err := e.apply(c); err != nil {
 			if cause := errdefs.As(err); cause != nil && len(changes) > 1 {
 				err = cause.With("account", c.GetAccount())
 			}
 			return nil, err
 		}
-		changed[i] = e.state(c.GetAccount()) != before
+		changed[i] = e.encodedAccount(c.GetAccount()) != before
 	}
 	return changed, nil
 }
 
-func (e editor) state(name string) string {
-	a, _ := e.d.Account(name) // It is nil if there is no such account.
+func (e editor) encodedAccount(name string) string {
+	a, _ := e.doc.Account(name) // It is nil if there is no such account.
 	return encode(a)
 }
 
@@ -60,10 +60,10 @@ func (e editor) apply(c *configsyncv1.RightsChange) error {
 	case c.GetCreate() != nil:
 		return e.create(c.GetAccount(), c.GetCreate())
 	case c.GetDelete() != nil:
-		e.d.Remove(c.GetAccount())
+		e.doc.Remove(c.GetAccount())
 		return nil
 	}
-	a, err := e.d.Account(c.GetAccount())
+	a, err := e.doc.Account(c.GetAccount())
 	switch {
 	case err != nil:
 		return err
@@ -92,7 +92,7 @@ func (e editor) create(name string, c *configsyncv1.CreateAccount) error {
 	if err := putRules(&a, from.GetRules()); err != nil {
 		return err
 	}
-	if present, err := e.d.Account(name); err == nil {
+	if present, err := e.doc.Account(name); err == nil {
 		same := *present
 		secret, _ := e.keys.Unseal(name, same.Secret)
 		same.Secret, same.OldSecret, same.OldUntil = nil, nil, (time.Time{})
@@ -106,21 +106,21 @@ func (e editor) create(name string, c *configsyncv1.CreateAccount) error {
 	if c.GetSecret() != "" {
 		a.SetSecret(e.keys, c.GetSecret(), false, time.Time{})
 	}
-	return e.d.Add(a)
+	return e.doc.Add(a)
 }
 
 func update(a *rights.Account, u *configsyncv1.UpdateAccount) {
-	set(&a.Super, u.Super)
-	set(&a.Disabled, u.Disabled)
-	set(&a.Quota.SendMessages, u.SendMessages)
-	set(&a.Quota.SendBytes, u.SendBytes)
-	set(&a.Quota.ReceiveBytes, u.ReceiveBytes)
+	setIfGiven(&a.Super, u.Super)
+	setIfGiven(&a.Disabled, u.Disabled)
+	setIfGiven(&a.Quota.SendMessages, u.SendMessages)
+	setIfGiven(&a.Quota.SendBytes, u.SendBytes)
+	setIfGiven(&a.Quota.ReceiveBytes, u.ReceiveBytes)
 	if u.GetCertificateNames() != nil {
 		a.Certificates = u.GetCertificateNames().GetNames()
 	}
 }
 
-func set[T any](field, to *T) {
+func setIfGiven[T any](field, to *T) {
 	if to != nil {
 		*field = *to
 	}
@@ -151,7 +151,7 @@ func putRules(a *rights.Account, rules []*configsyncv1.Rule) error {
 
 func eachRule(rules []*configsyncv1.Rule, f func(rights.Rule) error) error {
 	for _, r := range rules {
-		rule, err := ruleFrom(r)
+		rule, err := ruleFromProto(r)
 		if err == nil {
 			err = f(rule)
 		}

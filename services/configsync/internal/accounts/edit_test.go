@@ -124,7 +124,7 @@ func TestAnImportNamesWhomItLetsIn(t *testing.T) {
 		return d
 	}
 	resp := &configsyncv1.ImportRightsResponse{}
-	noteRevived(document(true, "new"), document(false, "old"), keys, resp)
+	listRestoredAccess(document(true, "new"), document(false, "old"), keys, resp)
 	if got := fmt.Sprint(resp.GetEnabled(), resp.GetOtherSecrets()); got != "[left] [leaked]" {
 		t.Errorf("enabled and with another secret: %s", got)
 	}

@@ -21,8 +21,8 @@ import (
 
 const (
 	maxFollowers = 4096
-	// forgotten is the silence after which a follower no longer counts, although its stream is open.
-	forgotten = 10 * time.Second
+	// followerTimeout is the silence after which a follower no longer counts, although its stream is open.
+	followerTimeout = 10 * time.Second
 )
 
 var errTooManyFollowers = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_FOLLOWERS",
@@ -36,19 +36,19 @@ type followers struct {
 
 // follower is the last report on a stream. The report is never changed.
 type follower struct {
-	report  *configsyncv1.ProcessRights
-	denials []*authzv1.Denial
-	at      time.Time
+	report     *configsyncv1.ProcessRights
+	denials    []*authzv1.Denial
+	reportedAt time.Time
 }
 
-func (t *followers) note(f *follower, req *configsyncv1.FollowRightsRequest) error {
+func (t *followers) record(f *follower, req *configsyncv1.FollowRightsRequest) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, known := t.all[f]; !known && len(t.all) == maxFollowers {
 		return errTooManyFollowers
 	}
 	t.all[f] = struct{}{}
-	f.report, f.at = req.GetCaller(), time.Now()
+	f.report, f.reportedAt = req.GetCaller(), time.Now()
 	if len(f.report.GetDenials()) > 0 {
 		f.denials, f.report.Denials = f.report.GetDenials(), nil
 	}
@@ -66,7 +66,7 @@ func (t *followers) list(withDenials bool) (all []*configsyncv1.ProcessRights) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for f := range t.all {
-		if time.Since(f.at) > forgotten {
+		if time.Since(f.reportedAt) > followerTimeout {
 			continue
 		}
 		report := f.report
@@ -83,7 +83,7 @@ func (t *followers) list(withDenials bool) (all []*configsyncv1.ProcessRights) {
 }
 
 // FollowRights implements RightsService.
-func (k *Keeper) FollowRights(
+func (k *Service) FollowRights(
 	stream grpc.BidiStreamingServer[configsyncv1.FollowRightsRequest, configsyncv1.FollowRightsResponse],
 ) error {
 	f := &follower{}
@@ -98,7 +98,7 @@ func (k *Keeper) FollowRights(
 		if req.GetCaller().GetService() == "" {
 			return errdefs.Invalid("caller", "is empty")
 		}
-		if err := k.followers.note(f, req); err != nil {
+		if err := k.followers.record(f, req); err != nil {
 			return err
 		}
 		offer, err := k.awaitOffer(stream.Context(), req.GetCaller(), first)
@@ -112,7 +112,7 @@ func (k *Keeper) FollowRights(
 }
 
 // awaitOffer returns when there is a document for the caller, or after follow.Wait.
-func (k *Keeper) awaitOffer(
+func (k *Service) awaitOffer(
 	ctx context.Context, caller *configsyncv1.ProcessRights, atOnce bool,
 ) (*configsyncv1.RightsOffer, error) {
 	enough := time.NewTimer(follow.Wait)
@@ -134,14 +134,14 @@ func (k *Keeper) awaitOffer(
 	}
 }
 
-func (k *Keeper) offer(to *configsyncv1.ProcessRights) *configsyncv1.RightsOffer {
-	offer := &configsyncv1.RightsOffer{KnownEpoch: k.KnownEpoch(), Others: k.others}
+func (k *Service) offer(to *configsyncv1.ProcessRights) *configsyncv1.RightsOffer {
+	offer := &configsyncv1.RightsOffer{KnownEpoch: k.KnownEpoch(), Others: k.otherSources}
 	_, offer.Leads = k.Home()
 	if k.isHome {
 		offer.Home = k.o.Follow.Group
 	}
-	if d, file := k.copy.Current(); d != nil {
-		offer.Version = versionTo(d.Version)
+	if d, file := k.local.Current(); d != nil {
+		offer.Version = versionToProto(d.Version)
 		if follow.Wants(follow.VersionIn(to), to.GetDamaged(), d.Version) {
 			offer.Document = file
 		}
@@ -150,7 +150,7 @@ func (k *Keeper) offer(to *configsyncv1.ProcessRights) *configsyncv1.RightsOffer
 }
 
 // FetchRights implements RightsService.
-func (k *Keeper) FetchRights(
+func (k *Service) FetchRights(
 	ctx context.Context, req *configsyncv1.FetchRightsRequest,
 ) (*configsyncv1.FetchRightsResponse, error) {
 	if addr := req.GetCaller().GetAddress(); !k.isOfGroup(addr) {
@@ -162,17 +162,17 @@ func (k *Keeper) FetchRights(
 	if err := k.o.Role.Promise(ctx, req.GetCaller().GetAddress(), req.GetLeadingEpoch()); err != nil {
 		return nil, err
 	}
-	knows := errors.Is(k.checkNew(survey{}), ErrLost)
+	knows := errors.Is(k.checkNoEarlierDocument(pollResult{}), ErrLost)
 	return &configsyncv1.FetchRightsResponse{Offer: k.offer(req.GetCaller()), KnowsOfDocument: knows}, nil
 }
 
 // ListProcesses implements RightsService.
-func (k *Keeper) ListProcesses(
+func (k *Service) ListProcesses(
 	_ context.Context, req *configsyncv1.ListProcessesRequest,
 ) (*configsyncv1.ListProcessesResponse, error) {
-	self := k.copy.Report()
+	self := k.local.Report()
 	if req.GetWithDenials() {
-		self.Denials = k.copy.Denials()
+		self.Denials = k.local.Denials()
 	}
 	return &configsyncv1.ListProcessesResponse{
 		Processes:          append([]*configsyncv1.ProcessRights{self}, k.followers.list(req.GetWithDenials())...),

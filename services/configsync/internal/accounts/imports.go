@@ -17,7 +17,7 @@ import (
 )
 
 // ImportRights implements RightsService.
-func (k *Keeper) ImportRights(
+func (k *Service) ImportRights(
 	ctx context.Context, req *configsyncv1.ImportRightsRequest,
 ) (*configsyncv1.ImportRightsResponse, error) {
 	actor, err := actorOf(ctx, req.GetOnBehalfOf())
@@ -33,7 +33,7 @@ func (k *Keeper) ImportRights(
 	if err != nil {
 		return nil, err
 	}
-	t, err := k.begin(ctx)
+	t, err := k.beginTx(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -45,16 +45,16 @@ func (k *Keeper) ImportRights(
 	}
 	t.end()
 	if err == nil && !req.GetDryRun() && next.Version.ID != "" {
-		err = t.outcome(k.o.Replica.Await(ctx, replica.AccountChange))
+		err = t.confirmationError(k.o.Replica.Await(ctx, replica.AccountChange))
 	}
 	if err != nil {
 		return nil, err
 	}
-	resp.Version = versionTo(next.Version)
+	resp.Version = versionToProto(next.Version)
 	return resp, nil
 }
 
-func (k *Keeper) readExport(file []byte) (*rights.Document, error) {
+func (k *Service) readExport(file []byte) (*rights.Document, error) {
 	d, err := rights.DecodeFile(file)
 	if err != nil {
 		return nil, errdefs.Invalid("document", "is no intact export").Wrap(err)
@@ -74,7 +74,7 @@ func (k *Keeper) readExport(file []byte) (*rights.Document, error) {
 
 // importFrom merges an export into a version that every process with this document's id accepts. So an import also ends
 // the states in which changes are refused.
-func (t *term) importFrom(
+func (t *leaderTx) importFrom(
 	ctx context.Context, from *rights.Document, req *configsyncv1.ImportRightsRequest,
 	resp *configsyncv1.ImportRightsResponse,
 ) (*rights.Document, error) {
@@ -87,11 +87,11 @@ func (t *term) importFrom(
 		base = &rights.Document{Version: from.Version}
 	}
 	resp.HomeWasEmpty = idOf(held) == ""
-	if newest := t.newest(base.Version); newest.ID == from.Version.ID && newest.Counter > from.Version.Counter {
+	if newest := t.newestVersion(base.Version); newest.ID == from.Version.ID && newest.Counter > from.Version.Counter {
 		resp.LaterChanges = newest.Counter - from.Version.Counter
 	}
 	if req.GetReplace() {
-		noteRevived(base, from, t.guard.Keys(), resp)
+		listRestoredAccess(base, from, t.guard.Keys(), resp)
 	}
 	next, _, err := base.Change(func(d *rights.Document) error {
 		merge(d, from, req.GetReplace(), resp)
@@ -101,18 +101,18 @@ func (t *term) importFrom(
 	if err != nil || req.GetDryRun() {
 		return base, err
 	}
-	t.outrank(next, from.Version)
+	t.raiseVersion(next, from.Version)
 	if err := t.publish(held, next); err != nil {
 		return nil, err
 	}
-	t.polled = t.epoch
+	t.polledEpoch = t.epoch
 	return next, nil
 }
 
-// outrank makes this group the home of d. Unless d is this group's newest version already, its next one begins an epoch
+// raiseVersion makes this group the home of d. Unless d is this group's newest version already, its next one begins an epoch
 // above all known ones: a process that is away may have more versions of those.
-func (t *term) outrank(d *rights.Document, imported rights.Version) {
-	newest := t.newest(d.Version)
+func (t *leaderTx) raiseVersion(d *rights.Document, imported rights.Version) {
+	newest := t.newestVersion(d.Version)
 	if imported.ID == newest.ID && imported.Compare(newest) > 0 {
 		newest = imported
 	}
@@ -122,8 +122,8 @@ func (t *term) outrank(d *rights.Document, imported rights.Version) {
 	d.Home, d.Version.Counter = t.o.Follow.Group, max(d.Version.Counter, newest.Counter)
 }
 
-// newest returns the highest of a version and those that other processes have of the same accounts.
-func (t *term) newest(own rights.Version) rights.Version {
+// newestVersion returns the highest of a version and those that other processes have of the same accounts.
+func (t *leaderTx) newestVersion(own rights.Version) rights.Version {
 	for _, p := range t.followers.list(false) {
 		if v := follow.VersionIn(p); v != nil && v.ID == own.ID && v.Compare(own) > 0 {
 			own = *v
@@ -132,8 +132,8 @@ func (t *term) newest(own rights.Version) rights.Version {
 	return own
 }
 
-// noteRevived lists the accounts of d that the import would enable, or to which it would add a secret.
-func noteRevived(d, from *rights.Document, keys *rights.Keys, resp *configsyncv1.ImportRightsResponse) {
+// listRestoredAccess lists the accounts of d that the import would enable, or to which it would add a secret.
+func listRestoredAccess(d, from *rights.Document, keys *rights.Keys, resp *configsyncv1.ImportRightsResponse) {
 	before, after := rights.Compile(d, keys), rights.Compile(from, keys)
 	for _, a := range d.Accounts {
 		next, err := after.ByName(a.Name)

@@ -36,39 +36,39 @@ type Options struct {
 	Peers  []string // the other nodes of this broker group
 	Role   Role
 	LogID  *epochfile.LogID
-	// Group has the nodes of both sites. CopiedSite returns the other site's nodes while this node copies that site,
-	// and HandingSite while it leads after a planned switch. Both may be nil.
-	Group                   []string
-	CopiedSite, HandingSite func() []string
+	// Group has the nodes of both sites. UpstreamSite returns the other site's nodes while this node copies that site,
+	// and PreviousSite while it leads after a planned switch. Both may be nil.
+	Group                      []string
+	UpstreamSite, PreviousSite func() []string
 	// Drill keeps the node from changing accounts, which the processes of the live cluster might take from it.
 	Drill   bool
 	Replica *replica.Replica
 	Dial    func(addr string) (*grpc.ClientConn, error)
 }
 
-// Keeper holds the accounts of one config sync node. Run is called once; the other methods may be called concurrently.
-type Keeper struct {
+// Service holds the accounts of one config sync node. Run is called once; the other methods may be called concurrently.
+type Service struct {
 	configsyncv1.UnimplementedRightsServiceServer
 
-	o      Options
-	guard  *authz.Guard
-	copy   *follow.Follower
-	isHome bool
-	others []string // the other nodes from which followers can get the accounts
+	o            Options
+	guard        *authz.Guard
+	local        *follow.Follower
+	isHome       bool
+	otherSources []string // the other nodes from which followers can get the accounts
 
 	followers followers
 	stopped   chan struct{}
 
-	sealed atomic.Pointer[rights.Snapshot] // the last snapshot whose secrets were all sealed with the first key
+	lastFullySealed atomic.Pointer[rights.Snapshot] // the last snapshot whose secrets were all sealed with the first key
 
-	turn chan struct{} // held while the leader works on the document; guards the next field
-	// polled is the epoch in which this node has taken the newest copy of its peers.
-	polled int64
+	txLock chan struct{} // held while the leader works on the document; guards the next field
+	// polledEpoch is the epoch in which this node has taken the newest copy of its peers.
+	polledEpoch int64
 }
 
 // Open installs the node's saved copy.
-func Open(o Options) *Keeper {
-	k := &Keeper{o: o, guard: o.Follow.Guard, stopped: make(chan struct{}), turn: make(chan struct{}, 1)}
+func Open(o Options) *Service {
+	k := &Service{o: o, guard: o.Follow.Guard, stopped: make(chan struct{}), txLock: make(chan struct{}, 1)}
 	k.followers = followers{all: map[*follower]struct{}{}}
 	s, f := o.Follow.Section, o.Follow
 	ours := func(addr string) bool { return addr == f.Address || k.isOfGroup(addr) }
@@ -77,46 +77,46 @@ func Open(o Options) *Keeper {
 	} else {
 		k.isHome = s.File == "" && (len(s.Source) == 0 || slices.ContainsFunc(s.Source, ours))
 	}
-	f.Known, k.others = s.Home, slices.Concat(o.Peers, s.Home)
+	f.Known, k.otherSources = s.Home, slices.Concat(o.Peers, s.Home)
 	if k.isHome {
-		f.Known, k.others, f.Section.Source, f.Section.File = o.Peers, o.Peers, nil, ""
-		f.AlsoKnown = o.CopiedSite
+		f.Known, k.otherSources, f.Section.Source, f.Section.File = o.Peers, o.Peers, nil, ""
+		f.AlsoKnown = o.UpstreamSite
 	}
 	f.OnlyListed, f.Role = k.isHome, k
-	k.copy = follow.Open(f)
+	k.local = follow.Open(f)
 	o.Replica.Supply(replica.Accounts, replica.Source{Own: k.ownVersion, SavedAt: k.savedAt})
 	return k
 }
 
-func (k *Keeper) isOfGroup(addr string) bool {
+func (k *Service) isOfGroup(addr string) bool {
 	return slices.Contains(k.o.Peers, addr) || slices.Contains(k.o.Group, addr)
 }
 
 // Follow keeps the node's copy until ctx ends.
-func (k *Keeper) Follow(ctx context.Context) error { return k.copy.Run(ctx) }
+func (k *Service) Follow(ctx context.Context) error { return k.local.Run(ctx) }
 
 // KnownEpoch implements follow.Role.
-func (k *Keeper) KnownEpoch() int64 { return k.o.Role.Epoch() }
+func (k *Service) KnownEpoch() int64 { return k.o.Role.Epoch() }
 
 // Home implements follow.Role.
-func (k *Keeper) Home() (isHome, leads bool) {
+func (k *Service) Home() (isHome, leads bool) {
 	_, _, err := k.o.Role.LeadingEpoch()
 	return k.isHome, k.isHome && err == nil && !k.o.Drill
 }
 
-// Keeps reports whether rights are on, and this node belongs to the broker group that keeps the accounts.
-func (k *Keeper) Keeps() bool { return k.guard.On() && k.isHome }
+// OwnsAccounts reports whether rights are on, and this node belongs to the broker group that keeps the accounts.
+func (k *Service) OwnsAccounts() bool { return k.guard.On() && k.isHome }
 
 const (
 	upkeepInterval = 100 * time.Millisecond
-	// patience is how long the leader's failures are put down to a group that is still starting.
-	patience = 5 * time.Second
+	// startupGrace is how long the leader's failures are put down to a group that is still starting.
+	startupGrace = 5 * time.Second
 )
 
 // Run does the leader's work that no call asks for, until ctx ends. The streams of the followers end with it.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Service) Run(ctx context.Context) error {
 	defer close(k.stopped)
-	if !k.Keeps() {
+	if !k.OwnsAccounts() {
 		<-ctx.Done()
 		return nil
 	}
@@ -129,17 +129,17 @@ func (k *Keeper) Run(ctx context.Context) error {
 		if err == nil {
 			pause.Reset()
 			worked = time.Now()
-		} else if errdefs.ClassOf(err) == errdefs.Unavailable && time.Since(worked) < patience {
+		} else if errdefs.ClassOf(err) == errdefs.Unavailable && time.Since(worked) < startupGrace {
 			err = nil
 		}
-		k.copy.SetProblem(err)
+		k.local.SetProblem(err)
 	}
 	return nil
 }
 
 // upkeep takes over, ends overlaps of secrets, and seals secrets again after a change of the cluster key.
-func (k *Keeper) upkeep(ctx context.Context) error {
-	t, err := k.begin(ctx)
+func (k *Service) upkeep(ctx context.Context) error {
+	t, err := k.beginTx(ctx)
 	if err != nil {
 		return err
 	}
@@ -163,15 +163,15 @@ func (k *Keeper) upkeep(ctx context.Context) error {
 	})
 	if err == nil && changed {
 		err = t.publish(d, next)
-		k.self().AuditChange(what, err)
+		k.auditCaller().AuditChange(what, err)
 	}
 	return err
 }
 
 // sealedWithOtherKey reports whether a secret is sealed with another of the cluster keys than the first.
-func (k *Keeper) sealedWithOtherKey() bool {
+func (k *Service) sealedWithOtherKey() bool {
 	snapshot, keys := k.guard.Snapshot(), k.guard.Keys()
-	if snapshot.Document() == nil || len(keys.IDs()) == 1 || snapshot == k.sealed.Load() {
+	if snapshot.Document() == nil || len(keys.IDs()) == 1 || snapshot == k.lastFullySealed.Load() {
 		return false
 	}
 	_, other, _ := snapshot.Document().Change(func(d *rights.Document) error { // a valid document stays valid
@@ -179,13 +179,13 @@ func (k *Keeper) sealedWithOtherKey() bool {
 		return nil
 	})
 	if !other {
-		k.sealed.Store(snapshot)
+		k.lastFullySealed.Store(snapshot)
 	}
 	return other
 }
 
-// self is this node as the audit log names it.
-func (k *Keeper) self() *authz.Caller {
+// auditCaller is this node as the audit log names it.
+func (k *Service) auditCaller() *authz.Caller {
 	proof := authz.ByToken(k.guard.Keys().NodeToken())
 	return k.guard.NewCaller("upkeep", netip.AddrPort{}, rights.NodeName, proof).Strict()
 }

@@ -45,55 +45,55 @@ var (
 var errDrill = errdefs.New(errdefs.FailedPrecondition, "STANDBY_IN_DRILL", "accounts cannot be changed in a drill").
 	WithRemedy("use an account that the live cluster had when the drill began")
 
-const pollTime = time.Second
+const pollTimeout = time.Second
 
-// term is the leader's exclusive access to the document, within one epoch.
-type term struct {
-	*Keeper
+// leaderTx is the leader's exclusive access to the document, within one epoch.
+type leaderTx struct {
+	*Service
 
-	epoch int64
-	over  <-chan struct{}
+	epoch      int64
+	epochEnded <-chan struct{}
 }
 
-// begin waits for exclusive access to the document. The caller must call end.
-func (k *Keeper) begin(ctx context.Context) (*term, error) {
+// beginTx waits for exclusive access to the document. The caller must call end.
+func (k *Service) beginTx(ctx context.Context) (*leaderTx, error) {
 	select {
-	case k.turn <- struct{}{}:
+	case k.txLock <- struct{}{}:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	t := &term{Keeper: k}
+	t := &leaderTx{Service: k}
 	var err error
-	if t.epoch, t.over, err = k.o.Role.LeadingEpoch(); err != nil {
+	if t.epoch, t.epochEnded, err = k.o.Role.LeadingEpoch(); err != nil {
 		t.end()
 		return nil, ErrNoLeader
 	}
 	return t, nil
 }
 
-func (t *term) end() { <-t.turn }
+func (t *leaderTx) end() { <-t.txLock }
 
-// survey is what the peers have answered.
-type survey struct {
-	missing []string
-	copies  int    // peers that have this node's document, in any version
-	lost    string // a peer that knows of an earlier document
+// pollResult is what the peers have answered.
+type pollResult struct {
+	missing         []string
+	copies          int    // peers that have this node's document, in any version
+	peerWithHistory string // a peer that knows of an earlier document
 }
 
 // takeNewest has the peers promise the epoch, and takes their newest copy.
-func (t *term) takeNewest(ctx context.Context) (s survey) {
-	ctx, cancel := context.WithTimeout(ctx, pollTime)
+func (t *leaderTx) takeNewest(ctx context.Context) (s pollResult) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	asked := t.o.Peers
-	if t.o.HandingSite != nil {
-		asked = slices.Concat(t.o.HandingSite(), asked)
+	if t.o.PreviousSite != nil {
+		asked = slices.Concat(t.o.PreviousSite(), asked)
 	}
 	fetch := func(ctx context.Context, peer string) (*configsyncv1.FetchRightsResponse, error) {
 		return t.fetch(ctx, peer, t.epoch)
 	}
 	for _, a := range replica.Gather(ctx, replica.NewPoll(asked), fetch) {
 		offer := a.Value.GetOffer()
-		take := func() bool { return len(offer.GetDocument()) == 0 || t.copy.Take(offer.GetDocument()) == nil }
+		take := func() bool { return len(offer.GetDocument()) == 0 || t.local.Take(offer.GetDocument()) == nil }
 		switch id := offer.GetVersion().GetId(); {
 		case !slices.Contains(t.o.Peers, a.Peer):
 			take() // The other site counts for no quorum, so a refused document changes nothing.
@@ -102,7 +102,7 @@ func (t *term) takeNewest(ctx context.Context) (s survey) {
 		case id != "" && id == idOf(t.guard.Document()):
 			s.copies++
 		case a.Value.GetKnowsOfDocument():
-			s.lost = a.Peer
+			s.peerWithHistory = a.Peer
 		}
 	}
 	return s
@@ -116,44 +116,46 @@ func idOf(d *rights.Document) string {
 }
 
 // takeOver returns nil when this node has every confirmed change.
-func (t *term) takeOver(ctx context.Context) (survey, error) {
+func (t *leaderTx) takeOver(ctx context.Context) (pollResult, error) {
 	acks, isKnown := t.o.Replica.RequiredPeers()
 	if !isKnown {
-		return survey{}, ErrNoLeader
+		return pollResult{}, ErrNoLeader
 	}
 	s := t.takeNewest(ctx)
 	switch {
 	case len(s.missing) == 0:
 	case idOf(t.guard.Document()) == "": // any node may have lost its disk, and a missing one have the only copy
-		return s, s.tooFew()
+		return s, s.tooFewError()
 	case acks == 0: // a change of the master may lose changes then, as it may lose messages
 	case s.copies < len(t.o.Peers)-acks:
-		return s, s.tooFew()
+		return s, s.tooFewError()
 	}
 	return s, nil
 }
 
-func (s survey) tooFew() error { return ErrPeersMissing.With("missing", strings.Join(s.missing, ",")) }
+func (s pollResult) tooFewError() error {
+	return ErrPeersMissing.With("missing", strings.Join(s.missing, ","))
+}
 
 // document returns what the next change builds on. Its ID is empty if there are no accounts yet.
-func (t *term) document(ctx context.Context) (*rights.Document, error) {
+func (t *leaderTx) document(ctx context.Context) (*rights.Document, error) {
 	d := t.guard.Document()
-	if t.polled != t.epoch || d == nil || d.Home == t.o.Follow.Group && d.Version.Epoch < t.versionEpoch(d) {
+	if t.polledEpoch != t.epoch || d == nil || d.Home == t.o.Follow.Group && d.Version.Epoch < t.versionEpoch(d) {
 		s, err := t.takeOver(ctx)
 		if d = t.guard.Document(); err == nil && idOf(d) == "" {
-			err = t.checkNew(s)
+			err = t.checkNoEarlierDocument(s)
 		}
 		if err != nil {
 			return nil, err
 		}
-		t.polled = t.epoch
+		t.polledEpoch = t.epoch
 	}
 	switch {
 	case d == nil:
 		empty := &rights.Document{Accounts: []rights.Account{}}
-		return empty, overtaken(t.copy.Publish(nil, empty))
+		return empty, noLeaderIfOvertaken(t.local.Publish(nil, empty))
 	case d.Version.ID == "":
-		return d, t.checkNew(survey{})
+		return d, t.checkNoEarlierDocument(pollResult{})
 	case d.Home != t.o.Follow.Group:
 		return nil, ErrOtherHome.With("home", d.Home)
 	case d.Version.Epoch > t.versionEpoch(d):
@@ -169,12 +171,12 @@ func (t *term) document(ctx context.Context) (*rights.Document, error) {
 }
 
 // versionEpoch is the epoch of the versions that this leader makes of d.
-func (t *term) versionEpoch(d *rights.Document) uint64 {
+func (t *leaderTx) versionEpoch(d *rights.Document) uint64 {
 	return d.EpochBase + uint64(t.epoch)
 }
 
 // checkFollowers fails where a change would not reach a process, as when the home was restored from a backup.
-func (k *Keeper) checkFollowers(d *rights.Document) error {
+func (k *Service) checkFollowers(d *rights.Document) error {
 	for _, p := range k.followers.list(false) {
 		if v := follow.VersionIn(p); v != nil && v.ID == d.Version.ID && v.Compare(d.Version) > 0 {
 			return follow.ErrOlder.WithMsg("%s %s has a newer version of the accounts than their home",
@@ -184,12 +186,12 @@ func (k *Keeper) checkFollowers(d *rights.Document) error {
 	return nil
 }
 
-// checkNew fails where a new document would compete with an earlier one.
-func (k *Keeper) checkNew(s survey) error {
-	if s.lost != "" {
-		return ErrLost.With("known_to", s.lost)
+// checkNoEarlierDocument fails where a new document would compete with an earlier one.
+func (k *Service) checkNoEarlierDocument(s pollResult) error {
+	if s.peerWithHistory != "" {
+		return ErrLost.With("known_to", s.peerWithHistory)
 	}
-	for _, p := range append(k.followers.list(false), k.copy.Report()) {
+	for _, p := range append(k.followers.list(false), k.local.Report()) {
 		switch who := p.GetService() + " " + p.GetAddress(); {
 		case p.GetSeveralHomes():
 			return follow.ErrSeveralHomes.With("known_to", who)
@@ -201,15 +203,15 @@ func (k *Keeper) checkNew(s survey) error {
 }
 
 // create gives an ID to the first document that has accounts.
-func (t *term) create(ctx context.Context, next *rights.Document) error {
+func (t *leaderTx) create(ctx context.Context, next *rights.Document) error {
 	s := t.takeNewest(ctx)
-	switch err := t.checkNew(s); {
+	switch err := t.checkNoEarlierDocument(s); {
 	case idOf(t.guard.Document()) != "":
-		return overtaken(follow.ErrOvertaken)
+		return noLeaderIfOvertaken(follow.ErrOvertaken)
 	case err != nil:
 		return err
 	case len(s.missing) > 0:
-		return errdefs.As(s.tooFew()).WithMsg("the first account needs all config sync nodes of the home, with rights on")
+		return errdefs.As(s.tooFewError()).WithMsg("the first account needs all config sync nodes of the home, with rights on")
 	}
 	next.Version.ID, next.Home = strings.ToLower(rand.Text()[:12]), t.o.Follow.Group
 	t.o.Follow.Log.Info("this broker group keeps the accounts from now on", slog.String("id", next.Version.ID))
@@ -217,16 +219,16 @@ func (t *term) create(ctx context.Context, next *rights.Document) error {
 }
 
 // publish gives next the version after its own, and puts it in the place of base.
-func (t *term) publish(base, next *rights.Document) error {
+func (t *leaderTx) publish(base, next *rights.Document) error {
 	next.Version.Epoch = t.versionEpoch(next)
 	next.Version.Counter++
-	if syncx.IsClosed(t.over) {
+	if syncx.IsClosed(t.epochEnded) {
 		return ErrNoLeader
 	}
-	return overtaken(t.copy.Publish(base, next))
+	return noLeaderIfOvertaken(t.local.Publish(base, next))
 }
 
-func overtaken(err error) error {
+func noLeaderIfOvertaken(err error) error {
 	if errors.Is(err, follow.ErrOvertaken) {
 		return ErrNoLeader.Wrap(err)
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // WhoAmI implements RightsService.
-func (k *Keeper) WhoAmI(ctx context.Context, _ *configsyncv1.WhoAmIRequest) (*configsyncv1.WhoAmIResponse, error) {
+func (k *Service) WhoAmI(ctx context.Context, _ *configsyncv1.WhoAmIRequest) (*configsyncv1.WhoAmIResponse, error) {
 	id := authz.From(ctx).Identity()
 	if id == nil { // it was removed a moment ago
 		return nil, rights.ErrBadCredentials
@@ -31,42 +31,42 @@ func (k *Keeper) WhoAmI(ctx context.Context, _ *configsyncv1.WhoAmIRequest) (*co
 	}
 	if d := k.guard.Document(); d != nil {
 		if a, err := d.Account(id.Name()); err == nil {
-			resp.Account = accountTo(a)
+			resp.Account = accountToProto(a)
 		}
 	}
 	return resp, nil
 }
 
 // ListAccounts implements RightsService.
-func (k *Keeper) ListAccounts(
+func (k *Service) ListAccounts(
 	_ context.Context, req *configsyncv1.ListAccountsRequest,
 ) (*configsyncv1.ListAccountsResponse, error) {
 	d := k.guard.Document()
 	if d == nil {
 		return nil, rights.ErrNotLoaded
 	}
-	resp := &configsyncv1.ListAccountsResponse{Version: versionTo(d.Version)}
+	resp := &configsyncv1.ListAccountsResponse{Version: versionToProto(d.Version)}
 	for i := range d.Accounts {
 		if a := &d.Accounts[i]; req.GetName() == "" || a.Name == req.GetName() {
-			resp.Accounts = append(resp.Accounts, accountTo(a))
+			resp.Accounts = append(resp.Accounts, accountToProto(a))
 		}
 	}
 	return resp, nil
 }
 
 // ExportRights implements RightsService.
-func (k *Keeper) ExportRights(
+func (k *Service) ExportRights(
 	context.Context, *configsyncv1.ExportRightsRequest,
 ) (*configsyncv1.ExportRightsResponse, error) {
-	d, file := k.copy.Current()
+	d, file := k.local.Current()
 	if d == nil {
 		return nil, rights.ErrNotLoaded
 	}
-	return &configsyncv1.ExportRightsResponse{Document: file, Version: versionTo(d.Version)}, nil
+	return &configsyncv1.ExportRightsResponse{Document: file, Version: versionToProto(d.Version)}, nil
 }
 
 // ExplainRight implements RightsService.
-func (k *Keeper) ExplainRight(
+func (k *Service) ExplainRight(
 	ctx context.Context, req *configsyncv1.ExplainRightRequest,
 ) (*configsyncv1.ExplainRightResponse, error) {
 	caller, name := authz.From(ctx), req.GetAccount()
@@ -78,7 +78,7 @@ func (k *Keeper) ExplainRight(
 			return nil, err
 		}
 	}
-	action, on, from, err := question(req)
+	action, on, from, err := parseExplainRequest(req)
 	d := k.guard.Document()
 	if err != nil {
 		return nil, err
@@ -92,11 +92,11 @@ func (k *Keeper) ExplainRight(
 		}
 	}
 	resp := explain(a, rights.IdentityOf(a).Decide(from, action, on), on)
-	resp.Version = versionTo(d.Version)
+	resp.Version = versionToProto(d.Version)
 	return resp, nil
 }
 
-func question(
+func parseExplainRequest(
 	req *configsyncv1.ExplainRightRequest,
 ) (action rights.Action, on rights.Resource, from netip.Addr, err error) {
 	if action, err = rights.ParseActions(req.GetAction()); err != nil {
@@ -129,7 +129,7 @@ func explain(a *rights.Account, d rights.Decision, asked rights.Resource) *confi
 	case a.Super:
 		resp.Explanation = "the account is Super"
 	case d.Rule != nil:
-		resp.Rule, resp.Explanation = ruleTo(*d.Rule), fmt.Sprintf("the most specific rule is %q", d.Rule.String())
+		resp.Rule, resp.Explanation = ruleToProto(*d.Rule), fmt.Sprintf("the most specific rule is %q", d.Rule.String())
 	default:
 		resp.Explanation = "no rule matches"
 	}
@@ -156,7 +156,7 @@ func actorOf(ctx context.Context, named *configsyncv1.Actor) (*configsyncv1.Acto
 }
 
 // ChangeRights implements RightsService.
-func (k *Keeper) ChangeRights(
+func (k *Service) ChangeRights(
 	ctx context.Context, req *configsyncv1.ChangeRightsRequest,
 ) (*configsyncv1.ChangeRightsResponse, error) {
 	actor, err := actorOf(ctx, req.GetOnBehalfOf())
@@ -168,7 +168,7 @@ func (k *Keeper) ChangeRights(
 		on.OnBehalfOf, on.Forwarded = actor, true
 		return forward(ctx, k, req.GetForwarded(), configsyncv1.RightsServiceClient.ChangeRights, on)
 	}
-	t, err := k.begin(ctx)
+	t, err := k.beginTx(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -178,10 +178,10 @@ func (k *Keeper) ChangeRights(
 	}
 	t.end()
 	if err == nil && !req.GetDryRun() && next.Version.ID != "" {
-		err = t.outcome(k.o.Replica.Await(ctx, replica.AccountChange))
+		err = t.confirmationError(k.o.Replica.Await(ctx, replica.AccountChange))
 	}
 	if errdefs.ClassOf(err) == errdefs.AlreadyExists && !req.GetDryRun() {
-		if unconfirmed := errdefs.As(t.outcome(k.o.Replica.Await(ctx, replica.ExistingAccount))); unconfirmed != nil {
+		if unconfirmed := errdefs.As(t.confirmationError(k.o.Replica.Await(ctx, replica.ExistingAccount))); unconfirmed != nil {
 			err = unconfirmed.WithMsg("this call has changed nothing: the account exists, but a failover may undo that").
 				With("refusal", errdefs.ReasonOf(err)).
 				WithRemedy("start the other config sync nodes, and repeat the call. The account keeps its first " +
@@ -191,10 +191,10 @@ func (k *Keeper) ChangeRights(
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.ChangeRightsResponse{Version: versionTo(next.Version), Changed: changed}, nil
+	return &configsyncv1.ChangeRightsResponse{Version: versionToProto(next.Version), Changed: changed}, nil
 }
 
-func (t *term) change(ctx context.Context, req *configsyncv1.ChangeRightsRequest) (*rights.Document, []bool, error) {
+func (t *leaderTx) change(ctx context.Context, req *configsyncv1.ChangeRightsRequest) (*rights.Document, []bool, error) {
 	d, err := t.document(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -248,13 +248,13 @@ type versioned interface {
 // forward passes a change on to the home's leader. It returns when this node has the change too, so that the caller
 // reads what it wrote.
 func forward[Q any, R versioned](
-	ctx context.Context, k *Keeper, again bool,
+	ctx context.Context, k *Service, again bool,
 	call func(configsyncv1.RightsServiceClient, context.Context, Q, ...grpc.CallOption) (R, error), req Q,
 ) (resp R, _ error) {
 	if k.o.Drill {
 		return resp, errDrill
 	}
-	leader := k.copy.Leader()
+	leader := k.local.Leader()
 	if again || leader == "" {
 		return resp, ErrNoLeader
 	}
@@ -271,7 +271,7 @@ func forward[Q any, R versioned](
 	made, late := rights.Version{ID: v.GetId(), Epoch: v.GetEpoch(), Counter: v.GetCounter()}, time.After(catchUpTime)
 	for {
 		changed := k.guard.Changed()
-		if !made.Replaces(follow.VersionIn(k.copy.Report())) {
+		if !made.Replaces(follow.VersionIn(k.local.Report())) {
 			return resp, nil
 		}
 		select {

@@ -14,14 +14,14 @@ import (
 // This file supplies the versions of the accounts to package replica.
 
 func replicaVersion(v rights.Version) replica.Version {
-	return replica.Version{Series: v.ID, Epoch: int64(v.Epoch), Counter: int64(v.Counter)}
+	return replica.Version{DocumentID: v.ID, Epoch: int64(v.Epoch), Counter: int64(v.Counter)}
 }
 
 // ownVersion is called only after a change, so there is a document.
-func (k *Keeper) ownVersion() replica.Version { return replicaVersion(k.guard.Document().Version) }
+func (k *Service) ownVersion() replica.Version { return replicaVersion(k.guard.Document().Version) }
 
 // savedAt returns the zero version for a peer that has not saved its document, or that knows of a later leader.
-func (k *Keeper) savedAt(ctx context.Context, peer string, epoch int64) (none replica.Version, _ error) {
+func (k *Service) savedAt(ctx context.Context, peer string, epoch int64) (none replica.Version, _ error) {
 	conn, err := k.o.Dial(peer)
 	if err != nil {
 		return none, err
@@ -48,17 +48,17 @@ func confirmedVersion(report *configsyncv1.ProcessRights, knownEpoch, epoch int6
 }
 
 // fetch has a peer promise an epoch. The answer has the peer's document if that is newer than the local one.
-func (k *Keeper) fetch(ctx context.Context, peer string, epoch int64) (*configsyncv1.FetchRightsResponse, error) {
+func (k *Service) fetch(ctx context.Context, peer string, epoch int64) (*configsyncv1.FetchRightsResponse, error) {
 	conn, err := k.o.Dial(peer)
 	if err != nil {
 		return nil, err
 	}
 	return configsyncv1.NewRightsServiceClient(conn).FetchRights(ctx,
-		&configsyncv1.FetchRightsRequest{Caller: k.copy.Report(), LeadingEpoch: epoch, LogId: k.o.LogID.Get()})
+		&configsyncv1.FetchRightsRequest{Caller: k.local.Report(), LeadingEpoch: epoch, LogId: k.o.LogID.Get()})
 }
 
-// outcome turns the result of Await into the error of a change in this epoch. Accounts have a reason of their own.
-func (t *term) outcome(awaited error) error {
+// confirmationError turns the result of Await into the error of a change in this epoch. Accounts have a reason of their own.
+func (t *leaderTx) confirmationError(awaited error) error {
 	if e := errdefs.As(awaited); e != nil {
 		unconfirmed := ErrNotConfirmed
 		for key, value := range e.Meta {
@@ -66,7 +66,7 @@ func (t *term) outcome(awaited error) error {
 		}
 		return unconfirmed
 	}
-	if syncx.IsClosed(t.over) { // Await may have seen the document of a later epoch.
+	if syncx.IsClosed(t.epochEnded) { // Await may have seen the document of a later epoch.
 		return ErrNotConfirmed
 	}
 	return awaited

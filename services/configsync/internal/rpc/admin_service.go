@@ -37,8 +37,8 @@ type Peers interface {
 	Round(ctx context.Context) error
 }
 
-// Progress is what consumer groups have done beyond their offsets, see package coordinator.
-type Progress interface {
+// GroupProgress is what consumer groups have done beyond their offsets, see package coordinator.
+type GroupProgress interface {
 	ProgressVersions() (starts uint64, progress int64)
 	ExportProgress() []byte
 	OffsetsForRestore(ctx context.Context) *table.Table
@@ -54,7 +54,7 @@ type Admin struct {
 	// LiteGate refuses to import lite entries while that is not safe. It may be nil.
 	LiteGate func(context.Context) error
 	// Progress and Replica may be nil.
-	Progress Progress
+	Progress GroupProgress
 	Replica  *replica.Replica
 
 	tables AdminTables
@@ -72,10 +72,10 @@ func NewAdmin(t AdminTables, r Role, p Peers, status func() *configsyncv1.Status
 	return &Admin{tables: t, role: r, peers: p, status: status}
 }
 
-// piece is the size of one piece of a file, and maxFile is the largest size of a file.
+// exportChunkBytes is the size of one piece of a file, and maxImportBytes is the largest size of a file.
 const (
-	piece   = 1 << 20
-	maxFile = 128 << 20
+	exportChunkBytes = 1 << 20
+	maxImportBytes   = 128 << 20
 )
 
 // Status implements ConfigAdminService.
@@ -120,7 +120,7 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 		if k == entry.ConsumerOffsets && req.GetWithProgress() && s.Progress != nil {
 			exported = s.Progress.OffsetsForRestore(stream.Context())
 		}
-		for data := range slices.Chunk(jsonfile.AppendFile(nil, exported), piece) {
+		for data := range slices.Chunk(jsonfile.AppendFile(nil, exported), exportChunkBytes) {
 			if err := stream.Send(&configsyncv1.ExportResponse{Kind: syncer.KindToProto(k), FileName: k.File(), Data: data}); err != nil {
 				return err
 			}
@@ -130,7 +130,7 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 		return nil
 	}
 	// The progress is read after the offsets, so that it is not from before a reset that they have.
-	for data := range slices.Chunk(s.Progress.ExportProgress(), piece) {
+	for data := range slices.Chunk(s.Progress.ExportProgress(), exportChunkBytes) {
 		if err := stream.Send(&configsyncv1.ExportResponse{FileName: progressFile, Data: data}); err != nil {
 			return err
 		}
@@ -140,7 +140,7 @@ func (s *Admin) Export(req *configsyncv1.ExportRequest, stream grpc.ServerStream
 
 // Import implements ConfigAdminService.
 func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, configsyncv1.ImportResponse]) error {
-	if err := s.role.Enter(); err != nil && !s.mayHeal() {
+	if err := s.role.Enter(); err != nil && !s.needsRepair() {
 		return err
 	} else if err == nil {
 		s.role.Leave() // This check only refuses the call before its files are sent.
@@ -149,7 +149,7 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 	if err != nil {
 		return err
 	}
-	if err := s.passGate(stream.Context(), tables); err != nil {
+	if err := s.checkLiteGate(stream.Context(), tables); err != nil {
 		return err
 	}
 	resp := &configsyncv1.ImportResponse{}
@@ -160,7 +160,7 @@ func (s *Admin) Import(stream grpc.ClientStreamingServer[configsyncv1.ImportRequ
 		}
 		return s.WithExpiriesPaused(stream.Context(), importAll) // An expiry would miss the imported offsets.
 	}
-	if o.DryRun || s.mayHeal() { // A node with a broken table does not lead yet, so no peer could copy its repair.
+	if o.DryRun || s.needsRepair() { // A node with a broken table does not lead yet, so no peer could copy its repair.
 		err = save()
 	} else {
 		err = s.Replica.Apply(stream.Context(), replica.Import, save)
@@ -177,7 +177,7 @@ func (s *Admin) importAll(
 ) (err error) {
 	if err := s.role.Enter(); err == nil {
 		defer s.role.Leave()
-	} else if !s.mayHeal() || !o.Replace {
+	} else if !s.needsRepair() || !o.Replace {
 		return err
 	}
 	for _, t := range tables {
@@ -205,11 +205,11 @@ func (s *Admin) offsetsToImport(ctx context.Context, t *table.Table) (_ *table.T
 			return nil, err
 		}
 	}
-	return t.WithMarksOf(s.tables.Snapshot(t.Kind()))
+	return t.WithInternalOffsetsOf(s.tables.Snapshot(t.Kind()))
 }
 
-// mayHeal reports whether the node does not accept changes because a table is broken: an import may repair it.
-func (s *Admin) mayHeal() bool {
+// needsRepair reports whether the node does not accept changes because a table is broken: an import may repair it.
+func (s *Admin) needsRepair() bool {
 	if _, _, err := s.role.LeadingEpoch(); err == nil {
 		return false
 	}
@@ -242,8 +242,8 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 		if err != nil {
 			return nil, o, err
 		}
-		if files[k] = append(files[k], req.GetData()...); len(files[k]) > maxFile {
-			return nil, o, errdefs.Invalid("data", "%s is larger than %d MiB", k.File(), maxFile>>20)
+		if files[k] = append(files[k], req.GetData()...); len(files[k]) > maxImportBytes {
+			return nil, o, errdefs.Invalid("data", "%s is larger than %d MiB", k.File(), maxImportBytes>>20)
 		}
 	}
 	if len(files) == 0 {
@@ -255,7 +255,7 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 		if !ok {
 			continue
 		}
-		t, err := imported(k, data)
+		t, err := decodeImport(k, data)
 		if err != nil {
 			return nil, o, err
 		}
@@ -264,10 +264,10 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 	return tables, o, nil
 }
 
-// imported reads and checks an imported file. The tables of a RocketMQ master, and the files that a node starts on, are
+// decodeImport reads and checks an imported file. The tables of a RocketMQ master, and the files that a node starts on, are
 // checked less strictly.
-func imported(k entry.Kind, data []byte) (*table.Table, error) {
-	t, err := jsonfile.DecodeForeign(k, data)
+func decodeImport(k entry.Kind, data []byte) (*table.Table, error) {
+	t, err := jsonfile.DecodeFromBroker(k, data)
 	if err == nil {
 		for e := range t.Ascend("") {
 			if err = entry.ValidateImported(e.Key, e.Value); err != nil {

@@ -52,8 +52,8 @@ func page[M proto.Message](
 	return out, "", nil
 }
 
-// underField prefixes the field of an error with the field of the request that it lies in.
-func underField(field string, err error) error {
+// withParentField prefixes the field of an error with the field of the request that it lies in.
+func withParentField(field string, err error) error {
 	e := errdefs.As(err)
 	if e == nil || e.Field == "" || e.Class != errdefs.InvalidArgument || strings.HasPrefix(e.Field, field) || e.Field == "update_mask" {
 		return err
@@ -99,8 +99,8 @@ var filterTypes = map[configsyncv1.TopicFilterType]string{
 // readable.
 const graceSlack = time.Second
 
-// topicOf is the wire form of a topic.
-func topicOf(e table.Entry) *configsyncv1.Topic {
+// topicToProto is the wire form of a topic.
+func topicToProto(e table.Entry) *configsyncv1.Topic {
 	c, ok := e.Value.(*entry.TopicConfig)
 	if !ok {
 		return nil
@@ -108,13 +108,13 @@ func topicOf(e table.Entry) *configsyncv1.Topic {
 	perm := int32(c.Perm)
 	t := &configsyncv1.Topic{
 		Name: c.Name, ReadQueues: c.ReadQueues, WriteQueues: c.WriteQueues, Perm: &perm, SysFlag: c.SysFlag, Order: c.Order,
-		Attributes: maps.Clone(c.Attributes), UnknownJson: unknownJSON(c.WithoutNotes().Unknown), Etag: e.Etag(),
+		Attributes: maps.Clone(c.Attributes), UnknownJson: unknownJSON(c.WithoutInternalFields().Unknown), Etag: e.Etag(),
 		FilterType: configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_SINGLE_TAG,
 	}
-	if queues, end := c.Grace(); queues > 0 && time.Since(time.UnixMilli(end)) < graceSlack {
+	if queues, end := c.GracePeriod(); queues > 0 && time.Since(time.UnixMilli(end)) < graceSlack {
 		t.Grace = &configsyncv1.Grace{WriteQueues: queues, End: timestamppb.New(time.UnixMilli(end))}
 	}
-	for _, n := range c.Elsewhere() {
+	for _, n := range c.RemoteQueues() {
 		t.Elsewhere = append(t.Elsewhere, &configsyncv1.Elsewhere{
 			Broker: n.Broker, ReadQueues: n.ReadQueues, WriteQueues: n.WriteQueues, Perm: n.Perm, Ordered: n.Ordered,
 			DisplacedLiteTopics: n.Displaced,
@@ -126,8 +126,8 @@ func topicOf(e table.Entry) *configsyncv1.Topic {
 	return t
 }
 
-// groupOf is the wire form of a group of the table t.
-func groupOf(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup {
+// groupToProto is the wire form of a group of the table t.
+func groupToProto(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup {
 	g, ok := e.Value.(*entry.GroupConfig)
 	if !ok {
 		return nil

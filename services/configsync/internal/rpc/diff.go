@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	defaultDiffs = 1000
-	diffsAnswer  = 256     // the most differences in one answer
-	bytesAnswer  = 1 << 20 // the size after which an answer ends earlier
+	defaultDiffs       = 1000
+	maxDiffsPerAnswer  = 256     // the most differences in one answer
+	maxDiffAnswerBytes = 1 << 20 // the size after which an answer ends earlier
 )
 
 // Diff implements ConfigAdminService.
@@ -35,9 +35,9 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 	case req.GetLimit() < 0:
 		return errdefs.Invalid("limit", "%d is negative", req.GetLimit())
 	}
-	d := &differ{stream: stream, left: defaultDiffs}
+	d := &differ{stream: stream, remaining: defaultDiffs}
 	if req.GetLimit() > 0 {
-		d.left = int(req.GetLimit())
+		d.remaining = int(req.GetLimit())
 	}
 	if err := s.tables.Flush(stream.Context()); err != nil {
 		return err
@@ -51,24 +51,24 @@ func (s *Admin) Diff(req *configsyncv1.DiffRequest, stream grpc.ServerStreamingS
 		if err != nil {
 			return err
 		}
-		sum, err := d.kind(s.tables.Snapshot(k), there)
+		sum, err := d.diffTable(s.tables.Snapshot(k), there)
 		if err != nil {
 			return err
 		}
 		summaries = append(summaries, sum)
 	}
-	return stream.Send(&configsyncv1.DiffResponse{Differences: d.next, Summaries: summaries})
+	return stream.Send(&configsyncv1.DiffResponse{Differences: d.pending, Summaries: summaries})
 }
 
 // differ lists differences in answers of some size and counts the rest.
 type differ struct {
-	stream grpc.ServerStreamingServer[configsyncv1.DiffResponse]
-	left   int // how many differences may still be listed
-	next   []*configsyncv1.Difference
-	bytes  int // the size of the next answer
+	stream    grpc.ServerStreamingServer[configsyncv1.DiffResponse]
+	remaining int // how many differences may still be listed
+	pending   []*configsyncv1.Difference
+	bytes     int // the size of the next answer
 }
 
-func (d *differ) kind(here, there *table.Table) (*configsyncv1.DiffSummary, error) {
+func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary, error) {
 	sum := &configsyncv1.DiffSummary{Kind: syncer.KindToProto(here.Kind()), Here: syncer.TableVersionToProto(here), There: syncer.TableVersionToProto(there)}
 	differing := map[string]bool{}
 	for x := range table.Diff(here, there) {
@@ -85,17 +85,17 @@ func (d *differ) kind(here, there *table.Table) (*configsyncv1.DiffSummary, erro
 				sum.Different++
 			}
 		}
-		if d.left == 0 {
+		if d.remaining == 0 {
 			continue
 		}
-		d.left--
-		d.next = append(d.next, differenceOf(x))
+		d.remaining--
+		d.pending = append(d.pending, differenceOf(x))
 		d.bytes += len(x.Key) + len(x.Left) + len(x.Right)
-		if len(d.next) == diffsAnswer || d.bytes >= bytesAnswer {
-			if err := d.stream.Send(&configsyncv1.DiffResponse{Differences: d.next}); err != nil {
+		if len(d.pending) == maxDiffsPerAnswer || d.bytes >= maxDiffAnswerBytes {
+			if err := d.stream.Send(&configsyncv1.DiffResponse{Differences: d.pending}); err != nil {
 				return nil, err
 			}
-			d.next, d.bytes = nil, 0
+			d.pending, d.bytes = nil, 0
 		}
 	}
 	sum.Same = int64(here.Len()) - sum.GetOnlyHere() - sum.GetDifferent()

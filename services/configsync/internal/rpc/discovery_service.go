@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// keepReports is how long a proxy that has fallen silent is still listed.
-	keepReports = 2 * time.Minute
-	// maxReports bounds the reports of all proxies, bytes; each counts as leastReport or more.
-	maxReports  = 2 << 20
-	leastReport = 1 << 10
+	// reportTTL is how long a proxy that has fallen silent is still listed.
+	reportTTL = 2 * time.Minute
+	// maxReportBytes bounds the reports of all proxies, bytes; each counts as minReportBytes or more.
+	maxReportBytes = 2 << 20
+	minReportBytes = 1 << 10
 )
 
 var errTooManyProxies = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_PROXIES",
@@ -86,13 +86,13 @@ func (d *Discovery) Announce(_ context.Context, req *clusterv1.AnnounceRequest) 
 	if p.GetListen() == "" {
 		return nil, errdefs.Invalid("proxy.listen", "is empty")
 	}
-	id, r := proxyID{p.GetHost(), p.GetListen()}, proxyReport{p, time.Now(), max(proto.Size(p), leastReport)}
+	id, r := proxyID{p.GetHost(), p.GetListen()}, proxyReport{p, time.Now(), max(proto.Size(p), minReportBytes)}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if old := d.reports[id].proxy; old.GetStopped() && proto.Equal(old.GetStartedAt(), p.GetStartedAt()) {
 		return &clusterv1.AnnounceResponse{}, nil // The proxy's report of its stop has come first.
 	}
-	fits := func() bool { return d.bytes-d.reports[id].bytes+r.bytes <= maxReports }
+	fits := func() bool { return d.bytes-d.reports[id].bytes+r.bytes <= maxReportBytes }
 	if !fits() {
 		d.expire()
 		if !fits() {
@@ -106,7 +106,7 @@ func (d *Discovery) Announce(_ context.Context, req *clusterv1.AnnounceRequest) 
 
 func (d *Discovery) expire() {
 	for id, r := range d.reports {
-		if time.Since(r.at) > keepReports {
+		if time.Since(r.at) > reportTTL {
 			d.bytes -= r.bytes
 			delete(d.reports, id)
 		}

@@ -18,7 +18,7 @@ func TestReportsOfProxiesAreBoundedAndExpire(t *testing.T) {
 			_, err := d.Announce(t.Context(), &clusterv1.AnnounceRequest{Proxy: p})
 			return err
 		}
-		for i := range maxReports / leastReport {
+		for i := range maxReportBytes / minReportBytes {
 			if err := announce(i, false); err != nil {
 				t.Fatal(err)
 			}
@@ -26,7 +26,7 @@ func TestReportsOfProxiesAreBoundedAndExpire(t *testing.T) {
 		if err := announce("one more", false); !errors.Is(err, errTooManyProxies) {
 			t.Errorf("one more: %v", err)
 		}
-		<-time.After(keepReports)
+		<-time.After(reportTTL)
 		if err := errors.Join(announce(0, true), announce(0, false)); err != nil {
 			t.Errorf("a known one: %v", err)
 		}

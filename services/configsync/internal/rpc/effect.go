@@ -71,15 +71,15 @@ func retentionOf(name string, config any) time.Duration {
 }
 
 // checkRetention refuses a topic's new retention if the broker group cannot keep it.
-func (s *entries[C, M]) checkRetention(ctx context.Context, name string, old table.Entry, next C) error {
+func (s *entryService[C, M]) checkRetention(ctx context.Context, name string, old table.Entry, next C) error {
 	retention := retentionOf(name, next)
-	if s.Keeps == nil || retention == 0 || retention == retentionOf(name, old.Value) {
+	if s.CheckRetention == nil || retention == 0 || retention == retentionOf(name, old.Value) {
 		return nil
 	}
 	if _, _, err := s.role.LeadingEpoch(); err != nil { // the caller goes on to the leader
 		return err
 	}
-	return s.Keeps(ctx, retention)
+	return s.CheckRetention(ctx, retention)
 }
 
 // misspelt returns the known name from which a name differs by a slip, such as the plus sign of mqadmin.

@@ -32,24 +32,24 @@ type message interface {
 	GetName() string
 }
 
-// field is a field that an update mask can name: its name in the message M, and how it is copied to the config C.
-type field[C any, M message] struct {
-	name string
-	to   func(c C, m M) error
+// maskField is a field that an update mask can name: its name in the message M, and how it is copied to the config C.
+type maskField[C any, M message] struct {
+	name   string
+	copyTo func(c C, m M) error
 }
 
-// plain is a field that needs no check of its own.
-func plain[C any, M message](name string, to func(C, M)) field[C, M] {
-	return field[C, M]{name, func(c C, m M) error {
+// plainField is a field that needs no check of its own.
+func plainField[C any, M message](name string, to func(C, M)) maskField[C, M] {
+	return maskField[C, M]{name, func(c C, m M) error {
 		to(c, m)
 		return nil
 	}}
 }
 
-// apply copies the fields that the paths name into the config, or without paths the fields that the request has set.
-func apply[C any, M message](fields []field[C, M], c C, m M, paths []string) error {
+// applyMask copies the fields that the paths name into the config, or without paths the fields that the request has set.
+func applyMask[C any, M message](fields []maskField[C, M], c C, m M, paths []string) error {
 	for _, p := range paths {
-		if p != "*" && !slices.ContainsFunc(fields, func(f field[C, M]) bool { return f.name == p }) {
+		if p != "*" && !slices.ContainsFunc(fields, func(f maskField[C, M]) bool { return f.name == p }) {
 			var names []string
 			for _, f := range fields {
 				names = append(names, f.name)
@@ -62,7 +62,7 @@ func apply[C any, M message](fields []field[C, M], c C, m M, paths []string) err
 	for _, f := range fields {
 		named := slices.Contains(paths, f.name) || slices.Contains(paths, "*")
 		if named || len(paths) == 0 && r.Has(r.Descriptor().Fields().ByName(protoreflect.Name(f.name))) {
-			if err := f.to(c, m); err != nil {
+			if err := f.copyTo(c, m); err != nil {
 				return err
 			}
 		}
@@ -70,15 +70,15 @@ func apply[C any, M message](fields []field[C, M], c C, m M, paths []string) err
 	return nil
 }
 
-// entries is what the services of topics and of groups have alike: a table of configs C, which are M on the wire.
-type entries[C interface{ Clone() C }, M message] struct {
-	what     string // the entry's field in requests
-	kind     entry.Kind
-	resource func(name string) rights.Resource
-	fields   []field[C, M]
-	fresh    func(name string) C
-	role     Role
-	snapshot func(entry.Kind) *table.Table
+// entryService is what the services of topics and of groups have alike: a table of configs C, which are M on the wire.
+type entryService[C interface{ Clone() C }, M message] struct {
+	fieldName string // the entry's field in requests
+	kind      entry.Kind
+	resource  func(name string) rights.Resource
+	fields    []maskField[C, M]
+	newConfig func(name string) C
+	role      Role
+	snapshot  func(entry.Kind) *table.Table
 	// save stores the config that the request m and its update mask have made.
 	save   func(_ context.Context, _ C, m M, paths []string, _ registry.Condition) (table.Entry, error)
 	remove Remove
@@ -89,15 +89,15 @@ type entries[C interface{ Clone() C }, M message] struct {
 	HasOlderProxy func() bool
 	// LiteGate refuses to make an entry a lite one while that is not safe. It may be nil.
 	LiteGate func(context.Context) error
-	// Keeps refuses a topic's retention that the broker group cannot keep. It may be nil.
-	Keeps func(context.Context, time.Duration) error
+	// CheckRetention refuses a topic's retention that the broker group cannot keep. It may be nil.
+	CheckRetention func(context.Context, time.Duration) error
 }
 
-func (s *entries[C, M]) version() *configsyncv1.DataVersion {
+func (s *entryService[C, M]) version() *configsyncv1.DataVersion {
 	return syncer.VersionToProto(s.snapshot(s.kind).Version())
 }
 
-func (s *entries[C, M]) create(
+func (s *entryService[C, M]) create(
 	ctx context.Context, m M, ifVersion *configsyncv1.DataVersion, creator configsyncv1.Creator,
 ) (e table.Entry, err error) {
 	c, change := condition(0, ifVersion), s.change
@@ -114,7 +114,7 @@ func (s *entries[C, M]) create(
 
 // isForClient reports whether a creation may be an automatic one. A proxy of release 5 names no creator, and nothing
 // else distinguishes its calls from an operator's calls.
-func (s *entries[C, M]) isForClient(creator configsyncv1.Creator) bool {
+func (s *entryService[C, M]) isForClient(creator configsyncv1.Creator) bool {
 	if creator == configsyncv1.Creator_CREATOR_UNSPECIFIED {
 		return s.HasOlderProxy != nil && s.HasOlderProxy()
 	}
@@ -122,19 +122,19 @@ func (s *entries[C, M]) isForClient(creator configsyncv1.Creator) bool {
 }
 
 // put makes a config of a request, over the old one if there is one, and puts it in.
-func (s *entries[C, M]) put(ctx context.Context, m M, old table.Entry, paths []string, c registry.Condition,
+func (s *entryService[C, M]) put(ctx context.Context, m M, old table.Entry, paths []string, c registry.Condition,
 ) (table.Entry, error) {
 	if !m.ProtoReflect().IsValid() {
-		return table.Entry{}, errdefs.Invalid(s.what, "is missing")
+		return table.Entry{}, errdefs.Invalid(s.fieldName, "is missing")
 	}
-	next := s.fresh(m.GetName())
+	next := s.newConfig(m.GetName())
 	if have, ok := old.Value.(C); ok {
 		next = have.Clone()
 	}
-	if err := apply(s.fields, next, m, paths); err != nil {
-		return table.Entry{}, underField(s.what, err)
+	if err := applyMask(s.fields, next, m, paths); err != nil {
+		return table.Entry{}, withParentField(s.fieldName, err)
 	}
-	if err := s.passGate(ctx, old, next); err != nil {
+	if err := s.checkLiteGate(ctx, old, next); err != nil {
 		return table.Entry{}, err
 	}
 	if err := s.checkRetention(ctx, m.GetName(), old, next); err != nil {
@@ -145,10 +145,10 @@ func (s *entries[C, M]) put(ctx context.Context, m M, old table.Entry, paths []s
 	}
 	defer s.role.Leave()
 	e, err := s.save(ctx, next, m, paths, c)
-	return e, underField(s.what, err)
+	return e, withParentField(s.fieldName, err)
 }
 
-func (s *entries[C, M]) delete(ctx context.Context, name string, c registry.Condition) error {
+func (s *entryService[C, M]) delete(ctx context.Context, name string, c registry.Condition) error {
 	if err := s.role.Enter(); err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (s *entries[C, M]) delete(ctx context.Context, name string, c registry.Cond
 	return s.remove(ctx, name, c)
 }
 
-func (s *entries[C, M]) get(ctx context.Context, name string) (table.Entry, *configsyncv1.DataVersion, error) {
+func (s *entryService[C, M]) get(ctx context.Context, name string) (table.Entry, *configsyncv1.DataVersion, error) {
 	if err := s.role.Serves(ctx); err != nil {
 		return table.Entry{}, nil, err
 	}
@@ -167,27 +167,27 @@ func (s *entries[C, M]) get(ctx context.Context, name string) (table.Entry, *con
 	e, ok := t.Get(name)
 	if !ok && t.Version().IsZero() {
 		if _, _, follows := s.role.LeadingEpoch(); follows != nil {
-			return e, nil, errNotCopied.With(s.what, name)
+			return e, nil, errNotCopied.With(s.fieldName, name)
 		}
 	}
 	if !ok {
-		return e, nil, registry.NotFound(s.kind, name).With(s.what, name).WithField("name")
+		return e, nil, registry.NotFound(s.kind, name).With(s.fieldName, name).WithField("name")
 	}
 	return e, syncer.VersionToProto(t.Version()), nil
 }
 
 // visible returns a function that reports whether the caller may see an entry.
-func (s *entries[C, M]) visible(ctx context.Context) func(name string) bool {
+func (s *entryService[C, M]) visible(ctx context.Context) func(name string) bool {
 	who := authz.From(ctx)
 	who.Checks()
 	return func(name string) bool { return who.May(authz.See, s.resource(name)) }
 }
 
-// maxUpdates bounds the attempts of an update that conflicts with concurrent ones.
-const maxUpdates = 16
+// maxUpdateAttempts bounds the attempts of an update that conflicts with concurrent ones.
+const maxUpdateAttempts = 16
 
 // update changes an entry, and waits until that is confirmed. asked has the caller's preconditions.
-func (s *entries[C, M]) update(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
+func (s *entryService[C, M]) update(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (e table.Entry, err error) {
 	err = s.Replica.Apply(ctx, s.change, func() error {
 		e, err = s.rewrite(ctx, m, paths, allowMissing, asked)
@@ -197,19 +197,19 @@ func (s *entries[C, M]) update(ctx context.Context, m M, paths []string, allowMi
 }
 
 // rewrite reads an entry, changes it, and puts it back if it is still the one that was read. Otherwise it begins anew.
-func (s *entries[C, M]) rewrite(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
+func (s *entryService[C, M]) rewrite(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (table.Entry, error) {
 	for try := 1; ; try++ {
 		t := s.snapshot(s.kind)
 		old, exists := t.Get(m.GetName())
 		if !exists && !allowMissing {
-			return table.Entry{}, registry.NotFound(s.kind, m.GetName()).With(s.what, m.GetName()).WithField(s.what + ".name")
+			return table.Entry{}, registry.NotFound(s.kind, m.GetName()).With(s.fieldName, m.GetName()).WithField(s.fieldName + ".name")
 		}
 		c := asked
 		if exists {
 			etag := t.Etag(old)
 			if asked.Etag != nil && *asked.Etag != etag {
-				return table.Entry{}, registry.OtherEtag(s.kind, m.GetName()).With("have", etag).With("want", *asked.Etag)
+				return table.Entry{}, registry.EtagMismatch(s.kind, m.GetName()).With("have", etag).With("want", *asked.Etag)
 			}
 			c.Update, c.Etag = true, &etag
 		} else {
@@ -224,7 +224,7 @@ func (s *entries[C, M]) rewrite(ctx context.Context, m M, paths []string, allowM
 		e, err := s.put(ctx, m, old, paths, c)
 		overtaken := errors.Is(err, registry.ErrPrecondition) || errors.Is(err, registry.ErrExists) ||
 			errors.Is(err, registry.ErrNotFound)
-		if !overtaken || asked.Etag != nil || asked.Version != nil || try == maxUpdates {
+		if !overtaken || asked.Etag != nil || asked.Version != nil || try == maxUpdateAttempts {
 			return e, err
 		}
 	}

@@ -31,8 +31,8 @@ func HasLiteEntries(snapshot func(entry.Kind) *table.Table) bool {
 	return false
 }
 
-// passGate asks LiteGate if a change makes an entry a lite one. An entry that is one already stays changeable.
-func (s *entries[C, M]) passGate(ctx context.Context, old table.Entry, next C) error {
+// checkLiteGate asks LiteGate if a change makes an entry a lite one. An entry that is one already stays changeable.
+func (s *entryService[C, M]) checkLiteGate(ctx context.Context, old table.Entry, next C) error {
 	if s.LiteGate == nil || !isLite(next) || isLite(old.Value) {
 		return nil
 	}
@@ -42,9 +42,9 @@ func (s *entries[C, M]) passGate(ctx context.Context, old table.Entry, next C) e
 	return s.LiteGate(ctx)
 }
 
-// passGate asks LiteGate if an import makes an entry a lite one. An import that repairs a table is not held up.
-func (s *Admin) passGate(ctx context.Context, imported []*table.Table) error {
-	if s.LiteGate == nil || s.mayHeal() {
+// checkLiteGate asks LiteGate if an import makes an entry a lite one. An import that repairs a table is not held up.
+func (s *Admin) checkLiteGate(ctx context.Context, imported []*table.Table) error {
+	if s.LiteGate == nil || s.needsRepair() {
 		return nil
 	}
 	for _, t := range imported {

@@ -22,17 +22,17 @@ type Groups interface {
 	PutGroupForbidding(_ context.Context, _ *entry.GroupConfig, topics []string, _ registry.Condition) (table.Entry, error)
 }
 
-// Group implements SubscriptionGroupService.
-type Group struct {
+// GroupService implements SubscriptionGroupService.
+type GroupService struct {
 	configsyncv1.UnimplementedSubscriptionGroupServiceServer
 
-	entries[*groupConfig, *wireGroup]
+	entryService[*groupConfig, *wireGroup]
 }
 
-// NewGroup makes the service.
-func NewGroup(t Groups, remove Remove, r Role) *Group {
-	return &Group{entries: entries[*groupConfig, *wireGroup]{
-		what: "group", kind: entry.Groups, resource: rights.Group, fields: groupFields, fresh: entry.NewGroup,
+// NewGroupService makes the service.
+func NewGroupService(t Groups, remove Remove, r Role) *GroupService {
+	return &GroupService{entryService: entryService[*groupConfig, *wireGroup]{
+		fieldName: "group", kind: entry.Groups, resource: rights.Group, fields: groupFields, newConfig: entry.NewGroup,
 		role: r, snapshot: t.Snapshot, remove: remove, change: replica.GroupChange,
 		save: func(ctx context.Context, c *groupConfig, g *wireGroup, paths []string, asked registry.Condition) (table.Entry, error) {
 			// The mask "*" removes no forbidden topic: a client of an earlier release does not know the field.
@@ -53,25 +53,25 @@ type (
 const forbiddenTopics = "forbidden_topics"
 
 // groupFields copy the fields of a request to a group's config, under the names of an update mask.
-var groupFields = []field[*groupConfig, *wireGroup]{
-	plain("consume_enable", func(c *groupConfig, g *wireGroup) { c.ConsumeEnable = g.GetConsumeEnable() }),
-	plain("consume_from_min_enable",
+var groupFields = []maskField[*groupConfig, *wireGroup]{
+	plainField("consume_enable", func(c *groupConfig, g *wireGroup) { c.ConsumeEnable = g.GetConsumeEnable() }),
+	plainField("consume_from_min_enable",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeFromMinEnable = g.GetConsumeFromMinEnable() }),
-	plain("consume_broadcast_enable",
+	plainField("consume_broadcast_enable",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeBroadcastEnable = g.GetConsumeBroadcastEnable() }),
-	plain("notify_consumer_ids_changed_enable",
+	plainField("notify_consumer_ids_changed_enable",
 		func(c *groupConfig, g *wireGroup) { c.NotifyConsumerIDsChanged = g.GetNotifyConsumerIdsChangedEnable() }),
-	plain("retry_queues", func(c *groupConfig, g *wireGroup) { c.RetryQueues = g.GetRetryQueues() }),
-	plain("retry_max_times", func(c *groupConfig, g *wireGroup) { c.RetryMax = g.GetRetryMaxTimes() }),
-	plain("broker_id", func(c *groupConfig, g *wireGroup) { c.BrokerID = g.GetBrokerId() }),
-	plain("which_broker_when_consume_slowly",
+	plainField("retry_queues", func(c *groupConfig, g *wireGroup) { c.RetryQueues = g.GetRetryQueues() }),
+	plainField("retry_max_times", func(c *groupConfig, g *wireGroup) { c.RetryMax = g.GetRetryMaxTimes() }),
+	plainField("broker_id", func(c *groupConfig, g *wireGroup) { c.BrokerID = g.GetBrokerId() }),
+	plainField("which_broker_when_consume_slowly",
 		func(c *groupConfig, g *wireGroup) { c.SlowBrokerID = g.GetWhichBrokerWhenConsumeSlowly() }),
-	plain("consume_message_orderly",
+	plainField("consume_message_orderly",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeMessageOrderly = g.GetConsumeMessageOrderly() }),
-	plain("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
-	plain("consume_timeout_minutes",
+	plainField("group_sys_flag", func(c *groupConfig, g *wireGroup) { c.SysFlag = g.GetGroupSysFlag() }),
+	plainField("consume_timeout_minutes",
 		func(c *groupConfig, g *wireGroup) { c.ConsumeTimeoutMinutes = g.GetConsumeTimeoutMinutes() }),
-	plain(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // They are no part of the entry; save sets them.
+	plainField(forbiddenTopics, func(*groupConfig, *wireGroup) {}), // They are no part of the entry; save sets them.
 	{"attributes", func(c *groupConfig, g *wireGroup) error {
 		if isLiteFromLatest(g.GetAttributes()) && !isLiteFromLatest(c.Attributes) { // an imported group stays changeable
 			return errdefs.Invalid("attributes", "consume.from=latest would have no effect, as a lite group "+
@@ -97,30 +97,32 @@ func isLiteFromLatest(attributes map[string]string) bool {
 	return attributes[rocketmq.AttributeLiteParent] != "" && attributes["consume.from"] == "latest"
 }
 
-// wire returns a group with the topics that are forbidden to it now.
-func (s *Group) wire(e table.Entry) *wireGroup { return groupOf(s.snapshot(entry.Groups), e) }
+// toProto returns a group with the topics that are forbidden to it now.
+func (s *GroupService) toProto(e table.Entry) *wireGroup {
+	return groupToProto(s.snapshot(entry.Groups), e)
+}
 
 // CreateSubscriptionGroup implements SubscriptionGroupService.
-func (s *Group) CreateSubscriptionGroup(ctx context.Context, req *configsyncv1.CreateSubscriptionGroupRequest) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
+func (s *GroupService) CreateSubscriptionGroup(ctx context.Context, req *configsyncv1.CreateSubscriptionGroupRequest) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
 	e, err := s.create(ctx, req.GetGroup(), req.GetIfTableVersion(), req.GetCreator())
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.CreateSubscriptionGroupResponse{Group: s.wire(e), TableVersion: s.version()}, nil
+	return &configsyncv1.CreateSubscriptionGroupResponse{Group: s.toProto(e), TableVersion: s.version()}, nil
 }
 
 // UpdateSubscriptionGroup implements SubscriptionGroupService.
-func (s *Group) UpdateSubscriptionGroup(ctx context.Context, req *configsyncv1.UpdateSubscriptionGroupRequest) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
+func (s *GroupService) UpdateSubscriptionGroup(ctx context.Context, req *configsyncv1.UpdateSubscriptionGroupRequest) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
 	asked := condition(req.GetIfEtag(), req.GetIfTableVersion())
 	e, err := s.update(ctx, req.GetGroup(), req.GetUpdateMask().GetPaths(), req.GetAllowMissing(), asked)
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: s.wire(e), TableVersion: s.version()}, nil
+	return &configsyncv1.UpdateSubscriptionGroupResponse{Group: s.toProto(e), TableVersion: s.version()}, nil
 }
 
 // DeleteSubscriptionGroup implements SubscriptionGroupService.
-func (s *Group) DeleteSubscriptionGroup(ctx context.Context, req *configsyncv1.DeleteSubscriptionGroupRequest) (*configsyncv1.DeleteSubscriptionGroupResponse, error) {
+func (s *GroupService) DeleteSubscriptionGroup(ctx context.Context, req *configsyncv1.DeleteSubscriptionGroupRequest) (*configsyncv1.DeleteSubscriptionGroupResponse, error) {
 	err := s.Replica.Apply(ctx, replica.GroupDeletion, func() error {
 		return s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion()))
 	})
@@ -131,22 +133,22 @@ func (s *Group) DeleteSubscriptionGroup(ctx context.Context, req *configsyncv1.D
 }
 
 // GetSubscriptionGroup implements SubscriptionGroupService.
-func (s *Group) GetSubscriptionGroup(ctx context.Context, req *configsyncv1.GetSubscriptionGroupRequest) (*configsyncv1.GetSubscriptionGroupResponse, error) {
+func (s *GroupService) GetSubscriptionGroup(ctx context.Context, req *configsyncv1.GetSubscriptionGroupRequest) (*configsyncv1.GetSubscriptionGroupResponse, error) {
 	e, version, err := s.get(ctx, req.GetName())
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.GetSubscriptionGroupResponse{Group: s.wire(e), TableVersion: version}, nil
+	return &configsyncv1.GetSubscriptionGroupResponse{Group: s.toProto(e), TableVersion: version}, nil
 }
 
 // ListSubscriptionGroups implements SubscriptionGroupService.
-func (s *Group) ListSubscriptionGroups(ctx context.Context, req *configsyncv1.ListSubscriptionGroupsRequest) (*configsyncv1.ListSubscriptionGroupsResponse, error) {
+func (s *GroupService) ListSubscriptionGroups(ctx context.Context, req *configsyncv1.ListSubscriptionGroupsRequest) (*configsyncv1.ListSubscriptionGroupsResponse, error) {
 	if err := s.role.Serves(ctx); err != nil {
 		return nil, err
 	}
 	t := s.snapshot(entry.Groups)
 	groups, next, err := page(t, s.visible(ctx), req,
-		func(e table.Entry) *wireGroup { return groupOf(t, e) })
+		func(e table.Entry) *wireGroup { return groupToProto(t, e) })
 	if err != nil {
 		return nil, err
 	}

@@ -33,8 +33,8 @@ type Role interface {
 	Serves(ctx context.Context) error
 }
 
-// Succession takes what peers report about epochs and offsets.
-type Succession interface {
+// PeerEpochs takes what peers report about epochs and offsets.
+type PeerEpochs interface {
 	// Epoch is the highest epoch that the node knows of.
 	Epoch() int64
 	// Promise ends this node's epoch if it is lower. PollSoon schedules a poll of a peer whose offsets differ.
@@ -42,8 +42,8 @@ type Succession interface {
 	PollSoon(peer string)
 	// IsPeer reports whether Promise and PollSoon heed a caller.
 	IsPeer(addr string) bool
-	// Lineages returns the histories of the epochs that the node's offsets belong to.
-	Lineages() []epochs.History
+	// Histories returns the histories of the epochs that the node's offsets belong to.
+	Histories() []epochs.History
 }
 
 // SyncTables are the node's tables as others follow them.
@@ -51,12 +51,12 @@ type SyncTables interface {
 	Snapshot(k entry.Kind) *table.Table
 	CheckComplete(k entry.Kind) error
 	Changes(k entry.Kind) *watermark.Mark
-	Fetch(k entry.Kind, have entry.Version, sum uint64) (registry.Reply, error)
+	Fetch(k entry.Kind, have entry.Version, sum uint64) (registry.FetchResult, error)
 	SampledChanges(k entry.Kind, from, to entry.Version) []tabletrace.Change
 }
 
-// Self is who this node is.
-type Self struct {
+// NodeIdentity is who this node is.
+type NodeIdentity struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Address             string
@@ -76,18 +76,18 @@ type Sync struct {
 	// LogEnd returns the end of the storage's log. It is set before the service is used, unless there is no storage.
 	LogEnd func(context.Context) (int64, error)
 
-	self     Self
+	self     NodeIdentity
 	tables   SyncTables
 	role     Role
-	next     Succession
+	peers    PeerEpochs
 	watchers atomic.Int32
 	// followers counts the watch streams of other config sync nodes. The storage beside this node has one too.
 	followers atomic.Int32
 }
 
 // NewSync makes the service.
-func NewSync(self Self, t SyncTables, r Role, n Succession) *Sync {
-	return &Sync{Awaited: watermark.New(0), self: self, tables: t, role: r, next: n}
+func NewSync(self NodeIdentity, t SyncTables, r Role, n PeerEpochs) *Sync {
+	return &Sync{Awaited: watermark.New(0), self: self, tables: t, role: r, peers: n}
 }
 
 // Errors.
@@ -111,7 +111,7 @@ func (s *Sync) admit(c *configsyncv1.Caller) (epoch int64, over <-chan struct{},
 	epoch, over, err = s.role.LeadingEpoch()
 	switch {
 	case c.GetAnyRole():
-		return max(epoch, s.next.Epoch()), nil, nil
+		return max(epoch, s.peers.Epoch()), nil, nil
 	case err == nil && c.GetEpoch() > epoch:
 		return 0, nil, errStaleEpoch.With("epoch", epoch).With("known", c.GetEpoch())
 	}
@@ -125,7 +125,7 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 		return nil, err
 	}
 	if c.GetOpening() {
-		if err := s.next.Promise(ctx, c.GetAddress(), c.GetEpoch()); err != nil {
+		if err := s.peers.Promise(ctx, c.GetAddress(), c.GetEpoch()); err != nil {
 			return nil, err
 		}
 	}
@@ -148,17 +148,17 @@ func (s *Sync) Check(ctx context.Context, req *configsyncv1.CheckRequest) (*conf
 		if withDelta && check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED {
 			s.addDelta(k, v, check)
 		}
-		if check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT && k.Offsets() && resp.GetLeading() {
-			s.next.PollSoon(c.GetAddress())
+		if check.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT && k.HasOffsets() && resp.GetLeading() {
+			s.peers.PollSoon(c.GetAddress())
 		}
 		resp.Kinds = append(resp.Kinds, check)
-		offsets = offsets || k.Offsets()
+		offsets = offsets || k.HasOffsets()
 	}
 	if offsets && c.GetAnyRole() { // This is read last, as a history is saved before a table gets its epoch.
-		resp.Lineages, resp.PollsCaller = syncer.HistoriesToProto(s.next.Lineages()), s.next.IsPeer(c.GetAddress())
+		resp.Lineages, resp.PollsCaller = syncer.HistoriesToProto(s.peers.Histories()), s.peers.IsPeer(c.GetAddress())
 	}
 	if req.GetOffsetsAhead() && resp.GetLeading() {
-		s.next.PollSoon(c.GetAddress())
+		s.peers.PollSoon(c.GetAddress())
 	}
 	return resp, nil
 }
@@ -184,8 +184,8 @@ func (s *Sync) check(k entry.Kind, v *configsyncv1.TableVersion) *configsyncv1.K
 	return out
 }
 
-// maxLittle bounds a delta that comes with the answer of Check.
-const maxLittle = 64 << 10
+// maxInlineDelta bounds a delta that comes with the answer of Check.
+const maxInlineDelta = 64 << 10
 
 // addDelta puts what changed after version v into an answer, if the delta is small.
 func (s *Sync) addDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configsyncv1.KindCheck) {
@@ -195,7 +195,7 @@ func (s *Sync) addDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configs
 		return // Fetch will report it
 	}
 	for b := range r.Chunks {
-		if chunk.Last(b) && len(b) <= maxLittle {
+		if chunk.IsLast(b) && len(b) <= maxInlineDelta {
 			out.Delta, out.Trace = b, syncer.ChangesToProto(s.tables.SampledChanges(k, have, r.Version), time.Now())
 			out.Version = &configsyncv1.TableVersion{Kind: v.GetKind(), DataVersion: syncer.VersionToProto(r.Version), Sum: r.Sum}
 		}
@@ -228,7 +228,7 @@ func (s *Sync) Fetch(req *configsyncv1.FetchRequest, stream grpc.ServerStreaming
 // needsLogEnd reports whether a caller must keep a table behind its copy of the log. A consumer offset passes a failed
 // message once its retry is stored, and neither confirmations nor held offsets cover a follower outside the peers.
 func (s *Sync) needsLogEnd(c *configsyncv1.Caller, k entry.Kind) bool {
-	return k == entry.ConsumerOffsets && s.LogEnd != nil && !c.GetAnyRole() && !s.next.IsPeer(c.GetAddress())
+	return k == entry.ConsumerOffsets && s.LogEnd != nil && !c.GetAnyRole() && !s.peers.IsPeer(c.GetAddress())
 }
 
 // addLogEnd completes a header, if there is one. The table was read before, so its retries lie below that end.
@@ -244,7 +244,7 @@ func (s *Sync) addLogEnd(
 // transfer returns the chunks that turn the caller's table into the node's.
 func (s *Sync) transfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int64) (*configsyncv1.TransferHeader, iter.Seq[[]byte], error) {
 	version, sum := syncer.VersionFromProto(have.GetDataVersion()), have.GetSum()
-	if t := s.tables.Snapshot(k); k.Offsets() && have != nil && t.Version().Equal(version) {
+	if t := s.tables.Snapshot(k); k.HasOffsets() && have != nil && t.Version().Equal(version) {
 		// The caller's offsets may be higher. Check finds that out; sending the complete table again would not help.
 		sum = t.Sum()
 	}
@@ -351,5 +351,5 @@ func (s *Sync) watch(ctx context.Context, k entry.Kind, have *configsyncv1.Table
 // Watchers is the number of watch streams.
 func (s *Sync) Watchers() int32 { return s.watchers.Load() }
 
-// Followed reports whether another config sync node watches a table of this one.
-func (s *Sync) Followed() bool { return s.followers.Load() > 0 }
+// HasFollowers reports whether another config sync node watches a table of this one.
+func (s *Sync) HasFollowers() bool { return s.followers.Load() > 0 }

@@ -22,22 +22,22 @@ import (
 type Topics interface {
 	Snapshot(k entry.Kind) *table.Table
 	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
-	NoteElsewhere(ctx context.Context, name string, notes []entry.Elsewhere, displaced map[string]bool) error
+	SaveRemoteQueueData(ctx context.Context, name string, remote []entry.RemoteQueueData, displaced map[string]bool) error
 }
 
 // Remove deletes a topic or a group.
 type Remove func(ctx context.Context, name string, c registry.Condition) error
 
-// Topic implements TopicService.
-type Topic struct {
+// TopicService implements TopicService.
+type TopicService struct {
 	configsyncv1.UnimplementedTopicServiceServer
 
-	entries[*topicConfig, *wireTopic]
+	entryService[*topicConfig, *wireTopic]
 	topics Topics
 	// Source says how far the node's table can be trusted; nil: answers do not say it.
 	Source func() configsyncv1.TableSource
-	// Deleted is called after a topic is deleted, before the answer; may be nil.
-	Deleted func(ctx context.Context, name string)
+	// OnDeleted is called after a topic is deleted, before the answer; may be nil.
+	OnDeleted func(ctx context.Context, name string)
 	// DropBacklog moves the consumer groups past the messages of a deleted topic.
 	DropBacklog func(ctx context.Context, name string) error
 	// IsGone reports whether a topic was deleted and not created since. It is set together with DropBacklog.
@@ -46,10 +46,10 @@ type Topic struct {
 	FinishDeletion func(ctx context.Context, name string) error
 }
 
-// NewTopic makes the service.
-func NewTopic(t Topics, remove Remove, r Role) *Topic {
-	return &Topic{topics: t, entries: entries[*topicConfig, *wireTopic]{
-		what: "topic", kind: entry.Topics, resource: rights.Topic, fields: topicFields, fresh: entry.NewTopic,
+// NewTopicService makes the service.
+func NewTopicService(t Topics, remove Remove, r Role) *TopicService {
+	return &TopicService{topics: t, entryService: entryService[*topicConfig, *wireTopic]{
+		fieldName: "topic", kind: entry.Topics, resource: rights.Topic, fields: topicFields, newConfig: entry.NewTopic,
 		role: r, snapshot: t.Snapshot, remove: remove, change: replica.TopicChange,
 		save: func(ctx context.Context, c *topicConfig, _ *wireTopic, _ []string, asked registry.Condition) (table.Entry, error) {
 			return t.PutTopic(ctx, c, asked)
@@ -63,10 +63,10 @@ type (
 )
 
 // topicFields set a field of a config from a request, under the names of an update mask.
-var topicFields = []field[*topicConfig, *wireTopic]{
-	plain("read_queues", func(c *topicConfig, t *wireTopic) { c.ReadQueues = t.GetReadQueues() }),
-	plain("write_queues", func(c *topicConfig, t *wireTopic) { c.WriteQueues = t.GetWriteQueues() }),
-	plain("perm", func(c *topicConfig, t *wireTopic) { c.Perm = entry.Perm(t.GetPerm()) }),
+var topicFields = []maskField[*topicConfig, *wireTopic]{
+	plainField("read_queues", func(c *topicConfig, t *wireTopic) { c.ReadQueues = t.GetReadQueues() }),
+	plainField("write_queues", func(c *topicConfig, t *wireTopic) { c.WriteQueues = t.GetWriteQueues() }),
+	plainField("perm", func(c *topicConfig, t *wireTopic) { c.Perm = entry.Perm(t.GetPerm()) }),
 	{"filter_type", func(c *topicConfig, t *wireTopic) error {
 		name, ok := filterTypes[t.GetFilterType()]
 		if !ok {
@@ -75,14 +75,14 @@ var topicFields = []field[*topicConfig, *wireTopic]{
 		c.FilterType = name
 		return nil
 	}},
-	plain("sys_flag", func(c *topicConfig, t *wireTopic) { c.SysFlag = t.GetSysFlag() }),
-	plain("order", func(c *topicConfig, t *wireTopic) { c.Order = t.GetOrder() }),
+	plainField("sys_flag", func(c *topicConfig, t *wireTopic) { c.SysFlag = t.GetSysFlag() }),
+	plainField("order", func(c *topicConfig, t *wireTopic) { c.Order = t.GetOrder() }),
 	{"attributes", func(c *topicConfig, t *wireTopic) error {
 		return setAttributes(&c.Attributes, t.GetAttributes(), attributesOf(t.GetName()))
 	}},
 }
 
-func (s *Topic) prepareCreation(ctx context.Context, t *wireTopic) error {
+func (s *TopicService) prepareCreation(ctx context.Context, t *wireTopic) error {
 	if s.FinishDeletion == nil || rocketmq.TopicType(t.GetAttributes()) != rocketmq.TypeLite {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (s *Topic) prepareCreation(ctx context.Context, t *wireTopic) error {
 }
 
 // CreateTopic implements TopicService.
-func (s *Topic) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRequest) (*configsyncv1.CreateTopicResponse, error) {
+func (s *TopicService) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRequest) (*configsyncv1.CreateTopicResponse, error) {
 	if err := s.prepareCreation(ctx, req.GetTopic()); err != nil {
 		return nil, err
 	}
@@ -98,11 +98,11 @@ func (s *Topic) CreateTopic(ctx context.Context, req *configsyncv1.CreateTopicRe
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.CreateTopicResponse{Topic: topicOf(e), TableVersion: s.version()}, nil
+	return &configsyncv1.CreateTopicResponse{Topic: topicToProto(e), TableVersion: s.version()}, nil
 }
 
 // UpdateTopic implements TopicService.
-func (s *Topic) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRequest) (*configsyncv1.UpdateTopicResponse, error) {
+func (s *TopicService) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRequest) (*configsyncv1.UpdateTopicResponse, error) {
 	if err := s.prepareCreation(ctx, req.GetTopic()); err != nil {
 		return nil, err
 	}
@@ -115,19 +115,19 @@ func (s *Topic) UpdateTopic(ctx context.Context, req *configsyncv1.UpdateTopicRe
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.UpdateTopicResponse{Topic: topicOf(e), TableVersion: s.version()}, nil
+	return &configsyncv1.UpdateTopicResponse{Topic: topicToProto(e), TableVersion: s.version()}, nil
 }
 
 // DeleteTopic implements TopicService.
-func (s *Topic) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRequest) (*configsyncv1.DeleteTopicResponse, error) {
+func (s *TopicService) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRequest) (*configsyncv1.DeleteTopicResponse, error) {
 	err := s.Replica.Apply(ctx, replica.TopicDeletion, func() error {
 		err := s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion()))
 		var dropErr error
 		if req.GetDropBacklog() && (err == nil || errors.Is(err, registry.ErrNotFound) && s.IsGone(req.GetName())) {
 			dropErr = s.DropBacklog(ctx, req.GetName())
 		}
-		if err == nil && s.Deleted != nil {
-			s.Deleted(ctx, req.GetName())
+		if err == nil && s.OnDeleted != nil {
+			s.OnDeleted(ctx, req.GetName())
 		}
 		return cmp.Or(dropErr, err)
 	})
@@ -138,7 +138,7 @@ func (s *Topic) DeleteTopic(ctx context.Context, req *configsyncv1.DeleteTopicRe
 }
 
 // GetTopic implements TopicService.
-func (s *Topic) GetTopic(
+func (s *TopicService) GetTopic(
 	ctx context.Context, req *configsyncv1.GetTopicRequest,
 ) (*configsyncv1.GetTopicResponse, error) {
 	var source configsyncv1.TableSource
@@ -152,30 +152,30 @@ func (s *Topic) GetTopic(
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.GetTopicResponse{Topic: topicOf(e), TableVersion: version, Source: source}, nil
+	return &configsyncv1.GetTopicResponse{Topic: topicToProto(e), TableVersion: version, Source: source}, nil
 }
 
 // ListTopics implements TopicService.
-func (s *Topic) ListTopics(ctx context.Context, req *configsyncv1.ListTopicsRequest) (*configsyncv1.ListTopicsResponse, error) {
+func (s *TopicService) ListTopics(ctx context.Context, req *configsyncv1.ListTopicsRequest) (*configsyncv1.ListTopicsResponse, error) {
 	if err := s.role.Serves(ctx); err != nil {
 		return nil, err
 	}
 	t := s.snapshot(entry.Topics)
-	topics, next, err := page(t, s.visible(ctx), req, topicOf)
+	topics, next, err := page(t, s.visible(ctx), req, topicToProto)
 	if err != nil {
 		return nil, err
 	}
 	return &configsyncv1.ListTopicsResponse{Topics: topics, NextPageToken: next, TableVersion: syncer.VersionToProto(t.Version())}, nil
 }
 
-// NoteElsewhere implements TopicService.
-func (s *Topic) NoteElsewhere(
+// SaveRemoteQueueData implements TopicService.
+func (s *TopicService) NoteElsewhere(
 	ctx context.Context, req *configsyncv1.NoteElsewhereRequest,
 ) (*configsyncv1.NoteElsewhereResponse, error) {
 	if req.GetName() == "" || len(req.GetElsewhere())+len(req.GetDisplacedLiteTopics()) == 0 {
 		return nil, errdefs.Invalid("name", "or elsewhere is empty")
 	}
-	var notes []entry.Elsewhere
+	var remote []entry.RemoteQueueData
 	for _, e := range req.GetElsewhere() {
 		if err := identity.CheckName("elsewhere.broker", e.GetBroker()); err != nil {
 			return nil, err
@@ -184,7 +184,7 @@ func (s *Topic) NoteElsewhere(
 		if min(read, write, e.GetPerm()) < 0 || max(read, write) > entry.MaxQueues {
 			return nil, errdefs.Invalid("elsewhere", "has a negative number, or more than %d queues", entry.MaxQueues)
 		}
-		notes = append(notes, entry.Elsewhere{
+		remote = append(remote, entry.RemoteQueueData{
 			Broker: e.GetBroker(), ReadQueues: read, WriteQueues: write, Perm: e.GetPerm(), Ordered: e.GetOrdered(),
 		})
 	}
@@ -192,7 +192,7 @@ func (s *Topic) NoteElsewhere(
 		return nil, err
 	}
 	defer s.role.Leave()
-	if err := s.topics.NoteElsewhere(ctx, req.GetName(), notes, req.GetDisplacedLiteTopics()); err != nil {
+	if err := s.topics.SaveRemoteQueueData(ctx, req.GetName(), remote, req.GetDisplacedLiteTopics()); err != nil {
 		return nil, err
 	}
 	return &configsyncv1.NoteElsewhereResponse{}, nil

@@ -75,7 +75,7 @@ func (g *UpgradeGate) wasUpgraded(peer string) bool {
 	return g.upgraded[peer]
 }
 
-func (g *UpgradeGate) notePeer(addr string, upgraded bool) {
+func (g *UpgradeGate) recordPeer(addr string, upgraded bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.upgraded == nil {
@@ -90,16 +90,16 @@ func (g *UpgradeGate) Check(ctx context.Context) error {
 	defer cancel()
 	s, self := g.newSurvey(), g.Self()
 	s.asked[self.GetNode().GetAddress()] = true
-	s.follow(ctx, self)
+	s.askListedNodes(ctx, self)
 	s.asking.Wait()
 	for name, p := range s.proxies {
 		if !p.GetKnowsLiteTopics() && !p.GetStopped() {
-			s.old["the proxy "+name] = true
+			s.notUpgraded["the proxy "+name] = true
 		}
 	}
 	const prefix = "lite topics and lite groups need all nodes and proxies to be newer than release 0.4.0"
-	if len(s.old) > 0 {
-		return ErrOldRelease.WithMsg("%s; not upgraded: %s", prefix, joinNames(slices.Collect(maps.Keys(s.old)))).
+	if len(s.notUpgraded) > 0 {
+		return ErrOldRelease.WithMsg("%s; not upgraded: %s", prefix, joinNames(slices.Collect(maps.Keys(s.notUpgraded)))).
 			WithRemedy("upgrade them first")
 	}
 	if silent := slices.DeleteFunc(slices.Clone(g.Peers), g.wasUpgraded); len(silent) > 0 && !g.InUse() {
@@ -122,18 +122,18 @@ type upgradeSurvey struct {
 	g      *UpgradeGate
 	asking sync.WaitGroup
 
-	mu      sync.Mutex // guards the following
-	asked   map[string]bool
-	old     map[string]bool             // the names of the processes that are not upgraded
-	proxies map[string]*clusterv1.Proxy // the newest report of each proxy
+	mu          sync.Mutex // guards the following
+	asked       map[string]bool
+	notUpgraded map[string]bool             // the names of the processes that are not upgraded
+	proxies     map[string]*clusterv1.Proxy // the newest report of each proxy
 }
 
 func (g *UpgradeGate) newSurvey() *upgradeSurvey {
-	return &upgradeSurvey{g: g, asked: map[string]bool{}, old: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{}}
+	return &upgradeSurvey{g: g, asked: map[string]bool{}, notUpgraded: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{}}
 }
 
-// follow records the proxies in a description, and asks the nodes that it names.
-func (s *upgradeSurvey) follow(ctx context.Context, d *description) {
+// askListedNodes records the proxies in a description, and asks the nodes that it names.
+func (s *upgradeSurvey) askListedNodes(ctx context.Context, d *description) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	addrs := append(slices.Clone(d.GetNode().GetPeers()), d.GetNode().GetBeside())
@@ -150,7 +150,7 @@ func (s *upgradeSurvey) follow(ctx context.Context, d *description) {
 	for _, addr := range addrs {
 		if addr != "" && !s.asked[addr] && len(s.asked) < maxAsked {
 			s.asked[addr] = true
-			s.asking.Go(func() { s.follow(ctx, s.ask(ctx, addr)) })
+			s.asking.Go(func() { s.askListedNodes(ctx, s.ask(ctx, addr)) })
 		}
 	}
 }
@@ -163,12 +163,12 @@ func (s *upgradeSurvey) ask(ctx context.Context, addr string) *description {
 	}
 	upgraded := d.GetNode().GetKnowsLiteTopics()
 	if slices.Contains(s.g.Peers, addr) {
-		s.g.notePeer(addr, upgraded)
+		s.g.recordPeer(addr, upgraded)
 	}
 	if !upgraded && d.GetKind() != clusterv1.NodeKind_NODE_KIND_PROXY {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.old[nodeKindName(d.GetKind())+addr] = true
+		s.notUpgraded[nodeKindName(d.GetKind())+addr] = true
 	}
 	return d
 }

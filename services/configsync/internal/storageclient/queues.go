@@ -34,11 +34,11 @@ type Bounds struct {
 	Archived int64
 	// MinUnknown says that Min is 0 because the storage does not know yet where the archive begins.
 	MinUnknown bool
-	// Beyond counts the archived offsets after Max. It is set in a list below a log offset that only the archive has.
-	Beyond int64
+	// ArchivedAfterMax counts the archived offsets after Max. It is set in a list below a log offset that only the archive has.
+	ArchivedAfterMax int64
 }
 
-func (b Bounds) isMaxUnknown() bool { return b.MinUnknown && b.Beyond > 0 }
+func (b Bounds) isMaxUnknown() bool { return b.MinUnknown && b.ArchivedAfterMax > 0 }
 
 // Local returns the first offset in the storage's log.
 func (b Bounds) Local() int64 { return b.Min + b.Archived }
@@ -77,16 +77,16 @@ type Queues struct {
 	admin    storagev1.StorageAdminServiceClient
 	delivery storagev1.DeliveryServiceClient
 
-	mu         sync.Mutex
-	generation int64 // It grows with Forget, so that earlier answers are not cached.
-	ends       Ends
-	looked     map[string]time.Time // when the ends of each topic came
-	running    map[string]*lookup
-	below      map[reach]Ends // the last answer of Below, if it is long
+	mu              sync.Mutex
+	generation      int64 // It grows with Forget, so that earlier answers are not cached.
+	ends            Ends
+	fetchedAt       map[string]time.Time // when the ends of each topic came
+	lookups         map[string]*lookup
+	cachedEndsBelow map[endsBelowKey]Ends // the last answer of Below, if it is long
 }
 
-// reach has the offset of the log that Below was asked for, and the one up to which its answer is complete.
-type reach struct{ asked, complete int64 }
+// endsBelowKey has the offset of the log that Below was asked for, and the one up to which its answer is complete.
+type endsBelowKey struct{ asked, complete int64 }
 
 // lookup is one call for the ends of a topic's queues, which concurrent callers share.
 type lookup struct {
@@ -100,7 +100,7 @@ func NewQueues(conn grpc.ClientConnInterface) *Queues {
 	return &Queues{
 		client: storagev1.NewMessageServiceClient(conn), admin: storagev1.NewStorageAdminServiceClient(conn),
 		delivery: storagev1.NewDeliveryServiceClient(conn),
-		ends:     Ends{}, looked: map[string]time.Time{}, running: map[string]*lookup{},
+		ends:     Ends{}, fetchedAt: map[string]time.Time{}, lookups: map[string]*lookup{},
 	}
 }
 
@@ -110,21 +110,21 @@ func (q *Queues) Forget() {
 	defer q.mu.Unlock()
 	q.generation++
 	clear(q.ends)
-	clear(q.looked)
-	clear(q.running)
-	q.below = nil
+	clear(q.fetchedAt)
+	clear(q.lookups)
+	q.cachedEndsBelow = nil
 }
 
-// Allow returns nil when offset is at most the queue's end, and ErrBeyondEnd, with the end, when the storage says that it is not.
-func (q *Queues) Allow(ctx context.Context, topic string, queue int32, offset int64) error {
+// CheckOffset returns nil when offset is at most the queue's end, and ErrBeyondEnd, with the end, when the storage says that it is not.
+func (q *Queues) CheckOffset(ctx context.Context, topic string, queue int32, offset int64) error {
 	// A call that was under way already may have been answered before the queue grew: only a later one counts against offset.
 	for later := false; ; later = true {
-		l, mine, generation := q.join(topic, queue, offset)
+		l, mine, generation := q.joinLookup(topic, queue, offset)
 		if l == nil {
 			return nil
 		}
 		if mine {
-			q.look(ctx, topic, l, generation)
+			q.runLookup(ctx, topic, l, generation)
 		}
 		select {
 		case <-l.done:
@@ -143,22 +143,22 @@ func (q *Queues) Allow(ctx context.Context, topic string, queue int32, offset in
 	}
 }
 
-// recent is the age up to which Bounds does not ask the storage.
-const recent = 100 * time.Millisecond
+// boundsCacheTTL is the age up to which Bounds does not ask the storage.
+const boundsCacheTTL = 100 * time.Millisecond
 
 // Bounds returns the bounds of a queue as they were a moment ago, or the last known ones if the storage does not answer.
 func (q *Queues) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	q.mu.Lock()
-	b, fresh := q.ends[topic][queue], time.Since(q.looked[topic]) < recent
+	b, fresh := q.ends[topic][queue], time.Since(q.fetchedAt[topic]) < boundsCacheTTL
 	q.mu.Unlock()
 	if fresh {
 		return b
 	}
-	l, mine, generation := q.join(topic, queue, math.MaxInt64)
+	l, mine, generation := q.joinLookup(topic, queue, math.MaxInt64)
 	if mine {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		q.look(ctx, topic, l, generation)
+		q.runLookup(ctx, topic, l, generation)
 	}
 	select {
 	case <-l.done:
@@ -170,22 +170,22 @@ func (q *Queues) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	return b
 }
 
-// join returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the cached end
+// joinLookup returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the cached end
 // already covers offset.
-func (q *Queues) join(topic string, queue int32, offset int64) (l *lookup, mine bool, generation int64) {
+func (q *Queues) joinLookup(topic string, queue int32, offset int64) (l *lookup, mine bool, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if offset <= q.ends.Max(topic, queue) {
 		return nil, false, 0
 	}
-	if l = q.running[topic]; l == nil {
+	if l = q.lookups[topic]; l == nil {
 		l, mine = &lookup{done: make(chan struct{})}, true
-		q.running[topic] = l
+		q.lookups[topic] = l
 	}
 	return l, mine, q.generation
 }
 
-func (q *Queues) look(ctx context.Context, topic string, l *lookup, generation int64) {
+func (q *Queues) runLookup(ctx context.Context, topic string, l *lookup, generation int64) {
 	defer close(l.done)
 	ends, err := q.List(ctx, topic, 0)
 	q.mu.Lock()
@@ -194,10 +194,10 @@ func (q *Queues) look(ctx context.Context, topic string, l *lookup, generation i
 	if q.generation != generation {
 		return
 	}
-	delete(q.running, topic)
+	delete(q.lookups, topic)
 	// The end of a lite topic is not kept, as it falls when the lite topic expires.
 	if err == nil && !strings.HasPrefix(topic, rocketmq.LiteQueuePrefix) {
-		q.ends[topic], q.looked[topic] = l.ends, time.Now()
+		q.ends[topic], q.fetchedAt[topic] = l.ends, time.Now()
 	}
 }
 
@@ -240,7 +240,7 @@ func (q *Queues) Below(ctx context.Context, offset int64) (ends Ends, final bool
 	marks := st.GetWatermarks()
 	complete := min(marks.GetReadableOffset(), marks.GetDispatchedOffset(), offset)
 	q.mu.Lock()
-	ends = q.below[reach{offset, complete}]
+	ends = q.cachedEndsBelow[endsBelowKey{offset, complete}]
 	q.mu.Unlock()
 	if ends != nil {
 		return ends, complete == offset, nil
@@ -249,27 +249,27 @@ func (q *Queues) Below(ctx context.Context, offset int64) (ends Ends, final bool
 	if ends.hasUnknownMax() {
 		return ends, false, nil
 	}
-	if len(ends) > longList {
-		q.keepBelow(reach{offset, complete}, ends, generation)
+	if len(ends) > minCachedTopics {
+		q.cacheEndsBelow(endsBelowKey{offset, complete}, ends, generation)
 	}
 	return ends, complete == offset, err
 }
 
 // A new master asks for the same ends once for each table of each node, and repeatedly while it waits for a slave. A
-// list of more than longList topics, as lite topics make it, is kept for keptList.
-const longList, keptList = 10_000, 3 * time.Second
+// list of more than minCachedTopics topics, as lite topics make it, is kept for endsCacheTTL.
+const minCachedTopics, endsCacheTTL = 10_000, 3 * time.Second
 
-func (q *Queues) keepBelow(r reach, ends Ends, generation int64) {
+func (q *Queues) cacheEndsBelow(r endsBelowKey, ends Ends, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.generation != generation {
 		return
 	}
-	q.below = map[reach]Ends{r: ends}
-	time.AfterFunc(keptList, func() {
+	q.cachedEndsBelow = map[endsBelowKey]Ends{r: ends}
+	time.AfterFunc(endsCacheTTL, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		delete(q.below, r)
+		delete(q.cachedEndsBelow, r)
 	})
 }
 

@@ -9,14 +9,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// ErrNotKept refuses a topic's retention for which the broker group would not keep the messages.
-var ErrNotKept = errdefs.New(errdefs.FailedPrecondition, "RETENTION_NOT_KEPT",
+// ErrRetentionNotKept refuses a topic's retention for which the broker group would not keep the messages.
+var ErrRetentionNotKept = errdefs.New(errdefs.FailedPrecondition, "RETENTION_NOT_KEPT",
 	"the broker group cannot keep the topic's messages for so long")
 
-// Keeps returns ErrNotKept unless the storage keeps messages for a time. It may be called on nil, without a storage.
-func (q *Queues) Keeps(ctx context.Context, retention time.Duration) error {
+// CheckRetention returns ErrRetentionNotKept unless the storage keeps messages for a time. It may be called on nil, without a storage.
+func (q *Queues) CheckRetention(ctx context.Context, retention time.Duration) error {
 	if q == nil {
-		return ErrNotKept.WithMsg("this config sync node has no storage that could keep messages for a time").
+		return ErrRetentionNotKept.WithMsg("this config sync node has no storage that could keep messages for a time").
 			WithRemedy("set storage.address")
 	}
 	st, err := q.admin.Status(ctx, &storagev1.StatusRequest{})
@@ -26,10 +26,10 @@ func (q *Queues) Keeps(ctx context.Context, retention time.Duration) error {
 	switch age := st.GetRetention().GetMaxAge(); {
 	case st.GetArchive() != nil, st.GetRetention() == nil:
 	case age == nil:
-		return ErrNotKept.WithMsg("the storage is of release 4 or older, and has one retention for all topics").
+		return ErrRetentionNotKept.WithMsg("the storage is of release 4 or older, and has one retention for all topics").
 			WithRemedy("upgrade the broker group first")
 	case age.AsDuration() > 0 && retention > age.AsDuration():
-		return ErrNotKept.WithMsg("the broker group has no archive, and removes all messages after %g hours",
+		return ErrRetentionNotKept.WithMsg("the broker group has no archive, and removes all messages after %g hours",
 			age.AsDuration().Hours()).
 			WithRemedy("set archive.url on all its nodes, raise fileReservedTime, or choose a shorter time")
 	}

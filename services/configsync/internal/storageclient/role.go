@@ -26,8 +26,8 @@ import (
 var (
 	ErrUnreachable = errdefs.New(errdefs.Unavailable, "STORAGE_UNREACHABLE", "the node's storage does not answer").
 			WithRemedy("start it, or correct storage.address")
-	ErrNotOpen = errdefs.New(errdefs.FailedPrecondition, "STORAGE_NOT_OPEN", "the node's storage is not a master that accepts writes")
-	ErrOther   = errdefs.New(errdefs.FailedPrecondition, "OTHER_STORAGE", "the storage is another broker's").
+	ErrNotWritable  = errdefs.New(errdefs.FailedPrecondition, "STORAGE_NOT_OPEN", "the node's storage is not a master that accepts writes")
+	ErrWrongStorage = errdefs.New(errdefs.FailedPrecondition, "OTHER_STORAGE", "the storage is another broker's").
 			WithRemedy("give both the same brokerClusterName, brokerName and brokerId, or correct storage.address or its DNS entry")
 )
 
@@ -66,8 +66,8 @@ type Role struct {
 	OtherSiteAway bool
 	// SlaveAway says that a slave of a master has lost its link.
 	SlaveAway bool
-	// Noted are the versions of the tables that the last leader is known to have had, or nil.
-	Noted *storagev1.TableVersions
+	// CommittedVersions are the versions of the tables that the last leader is known to have had, or nil.
+	CommittedVersions *storagev1.TableVersions
 	// Site is nil unless the storage knows of a standby.
 	Site *storagev1.SiteStatus
 }
@@ -95,11 +95,11 @@ type Watcher struct {
 	client  storagev1.StorageAdminServiceClient
 	failure loglevel.Failure
 
-	mu      sync.Mutex // guards role, refusal and failed
-	refusal error      // see Refuse
-	role    Role
-	failed  error // why the last stream ended; nil while one answers
-	changed *watermark.Mark
+	mu        sync.Mutex // guards role, refusal and failed
+	refusal   error      // see Refuse
+	role      Role
+	streamErr error // why the last stream ended; nil while one answers
+	changed   *watermark.Mark
 }
 
 // NewWatcher makes a Watcher that asks over conn.
@@ -126,7 +126,7 @@ func (w *Watcher) Refuse(reason error) {
 	w.refusal = reason
 	w.mu.Unlock()
 	if reason != nil {
-		w.lost(reason)
+		w.dropRole(reason)
 	}
 }
 
@@ -135,7 +135,7 @@ func (w *Watcher) Changed() *watermark.Mark { return w.changed }
 
 // Run watches until ctx ends; it returns nil.
 func (w *Watcher) Run(ctx context.Context) error {
-	silence := time.AfterFunc(w.o.Timeout, w.silent)
+	silence := time.AfterFunc(w.o.Timeout, w.onSilence)
 	defer silence.Stop()
 	for ctx.Err() == nil {
 		err := w.watch(ctx, silence)
@@ -143,8 +143,8 @@ func (w *Watcher) Run(ctx context.Context) error {
 			break
 		}
 		w.o.Log.Debug("the storage's status ended", slog.Any("error", err))
-		w.fail(err)
-		w.report(w.Role().Err)
+		w.recordStreamError(err)
+		w.logRoleError(w.Role().Err)
 		pause := time.NewTimer(w.o.Interval/2 + rand.N(w.o.Interval))
 		select {
 		case <-pause.C:
@@ -174,47 +174,47 @@ func (w *Watcher) watch(ctx context.Context, silence *time.Timer) error {
 		}
 		stalled.Reset(w.o.Timeout)
 		silence.Reset(w.o.Timeout)
-		w.fail(nil)
+		w.recordStreamError(nil)
 		r := w.roleOf(resp.GetStatus())
 		w.o.LogID.Set(r.LogID)
-		w.set(r)
+		w.setRole(r)
 	}
 }
 
-// fail records why the storage does not answer, as the cause of ErrUnreachable.
-func (w *Watcher) fail(err error) {
+// recordStreamError records why the storage does not answer, as the cause of ErrUnreachable.
+func (w *Watcher) recordStreamError(err error) {
 	if errors.Is(err, context.Canceled) { // The stream was given up for its silence.
 		err = nil
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.failed = err
+	w.streamErr = err
 	if err != nil && errors.Is(w.role.Err, ErrUnreachable) {
 		w.role.Err = ErrUnreachable.Wrap(err)
 	}
 }
 
-// silent is called when there was no answer for Timeout.
-func (w *Watcher) silent() {
+// onSilence is called when there was no answer for Timeout.
+func (w *Watcher) onSilence() {
 	w.mu.Lock()
-	err := ErrUnreachable.Wrap(w.failed)
+	err := ErrUnreachable.Wrap(w.streamErr)
 	w.mu.Unlock()
-	w.lost(err)
+	w.dropRole(err)
 }
 
 func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 	if st.GetCluster() != w.o.Cluster || st.GetBrokerName() != w.o.BrokerName || st.GetNodeId() != w.o.NodeID {
-		return Role{Err: ErrOther.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).
+		return Role{Err: ErrWrongStorage.With("cluster", st.GetCluster()).With("broker_name", st.GetBrokerName()).
 			With("node_id", st.GetNodeId())}
 	}
 	if st.GetSite().GetDrill() != w.o.Drill {
-		return Role{Err: ErrOther.WithMsg("only one of this node and its storage runs a drill").
+		return Role{Err: ErrWrongStorage.WithMsg("only one of this node and its storage runs a drill").
 			WithRemedy("set both drill here and ha.drill there, or neither")}
 	}
 	r := Role{
 		Epoch: st.GetPromisedEpoch(), Readable: st.GetWatermarks().GetReadableOffset(),
 		Succession: st.GetSuccession(), Failover: st.GetFailover() != nil, LogID: st.GetLogId(),
-		Noted: st.GetTablesNote().GetVersions(), Site: st.GetSite(), ConfirmsTables: st.GetConfirmsTables(),
+		CommittedVersions: st.GetTablesNote().GetVersions(), Site: st.GetSite(), ConfirmsTables: st.GetConfirmsTables(),
 		FailoverTimeout: st.GetFailover().GetTimeout().AsDuration(),
 	}
 	if up := st.GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_IN_SYNC ||
@@ -235,9 +235,9 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 			return slave.GetState() == storagev1.LinkState_LINK_STATE_DISCONNECTED
 		})
 	case isMaster:
-		r.Err = ErrNotOpen.With("storage_reason", st.GetReason())
+		r.Err = ErrNotWritable.With("storage_reason", st.GetReason())
 		if st.GetRemedy() != "" {
-			r.Err = ErrNotOpen.With("storage_reason", st.GetReason()).WithRemedy("%s", st.GetRemedy())
+			r.Err = ErrNotWritable.With("storage_reason", st.GetReason()).WithRemedy("%s", st.GetRemedy())
 		}
 	}
 	return r
@@ -256,13 +256,13 @@ func isOtherSiteAway(master *storagev1.StatusResponse) bool {
 	return len(others) > 0
 }
 
-// lost makes the node a slave, and keeps what is known of epochs.
-func (w *Watcher) lost(err error) {
+// dropRole makes the node a slave, and keeps what is known of epochs.
+func (w *Watcher) dropRole(err error) {
 	r := w.Role()
-	w.set(Role{Epoch: r.Epoch, Err: err, Noted: r.Noted, Site: r.Site})
+	w.setRole(Role{Epoch: r.Epoch, Err: err, CommittedVersions: r.CommittedVersions, Site: r.Site})
 }
 
-func (w *Watcher) set(r Role) {
+func (w *Watcher) setRole(r Role) {
 	w.mu.Lock()
 	if w.refusal != nil {
 		r = Role{Err: w.refusal}
@@ -273,14 +273,14 @@ func (w *Watcher) set(r Role) {
 	same := old.Master == r.Master && old.Epoch == r.Epoch && old.Lineage.Last() == r.Lineage.Last() &&
 		errdefs.ReasonOf(old.Err) == errdefs.ReasonOf(r.Err)
 	w.mu.Unlock()
-	w.report(r.Err)
+	w.logRoleError(r.Err)
 	if !same {
 		w.changed.Advance(w.changed.Load() + 1)
 	}
 }
 
-// report logs why the storage gives this node no role; nil says that it does.
-func (w *Watcher) report(err error) {
+// logRoleError logs why the storage gives this node no role; nil says that it does.
+func (w *Watcher) logRoleError(err error) {
 	if err == nil {
 		w.failure.Worked()
 		return
@@ -289,25 +289,25 @@ func (w *Watcher) report(err error) {
 	w.o.Log.Log(context.Background(), level, "the storage is not a master", slog.Any("error", err))
 }
 
-// Static is the role of a node that runs without a storage.
-type Static struct {
+// StaticRole is the role of a node that runs without a storage.
+type StaticRole struct {
 	role    Role
 	changed *watermark.Mark
 }
 
-// NewStatic returns the role that the configuration names.
-func NewStatic(master bool, epoch int64) *Static {
-	return &Static{role: Role{Master: master, Epoch: epoch, SendAcks: 1}, changed: watermark.New(0)}
+// NewStaticRole returns the role that the configuration names.
+func NewStaticRole(master bool, epoch int64) *StaticRole {
+	return &StaticRole{role: Role{Master: master, Epoch: epoch, SendAcks: 1}, changed: watermark.New(0)}
 }
 
 // Role returns the role.
-func (s *Static) Role() Role { return s.role }
+func (s *StaticRole) Role() Role { return s.role }
 
 // Changed never grows.
-func (s *Static) Changed() *watermark.Mark { return s.changed }
+func (s *StaticRole) Changed() *watermark.Mark { return s.changed }
 
 // Run waits for the end of ctx.
-func (s *Static) Run(ctx context.Context) error {
+func (s *StaticRole) Run(ctx context.Context) error {
 	<-ctx.Done()
 	return nil
 }

@@ -15,9 +15,9 @@ type Lister interface {
 
 // TopicEnds asks a storage for the bounds of queues, once for each topic. It serves one call or one scrape.
 type TopicEnds struct {
-	queues Lister // nil without a storage
-	known  Ends
-	all    bool
+	queues       Lister // nil without a storage
+	known        Ends
+	hasAllTopics bool
 }
 
 // NewTopicEnds returns an empty cache for queues, which may be nil.
@@ -28,9 +28,9 @@ func (e *TopicEnds) Of(ctx context.Context, topic string) (map[int32]Bounds, err
 	if e.queues == nil {
 		return nil, nil
 	}
-	if e.known[topic] == nil && !e.all {
+	if e.known[topic] == nil && !e.hasAllTopics {
 		ask := topic
-		if e.all = len(e.known) == manyTopics; e.all {
+		if e.hasAllTopics = len(e.known) == manyTopics; e.hasAllTopics {
 			ask = ""
 		}
 		some, err := e.queues.List(ctx, ask, 0)

@@ -34,7 +34,7 @@ func (e Ends) add(queues []*storagev1.Queue) {
 		beyond := x.GetArchivedBeyond()
 		e[x.GetTopic()][x.GetQueueId()] = Bounds{
 			Min: x.GetMinQueueOffset() - x.GetArchived(), Max: x.GetMaxQueueOffset() - beyond,
-			Archived: x.GetArchived() - beyond, MinUnknown: x.GetArchiveUnknown(), Beyond: beyond,
+			Archived: x.GetArchived() - beyond, MinUnknown: x.GetArchiveUnknown(), ArchivedAfterMax: beyond,
 		}
 	}
 }

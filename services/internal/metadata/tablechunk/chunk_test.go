@@ -41,14 +41,14 @@ func write(h Head, number int, last bool) []byte {
 }
 
 func read(chunks ...[]byte) (*notes, error) {
-	var row Row
+	var s Row
 	n := &notes{}
 	for _, c := range chunks {
-		if err := row.Add(c, n); err != nil {
+		if err := s.Add(c, n); err != nil {
 			return nil, err
 		}
 	}
-	return n, row.CheckDone()
+	return n, s.CheckDone()
 }
 
 func seal(body []byte) []byte {
@@ -85,7 +85,7 @@ func TestWhatIsNoCompleteRowIsRefused(t *testing.T) {
 		"too many entries": {[][]byte{write(short, 0, false), write(short, 1, true)}, ErrIncomplete},
 		"another format":   {[][]byte{changed(0, 3)}, ErrNewer},
 		"another kind":     {[][]byte{changed(1, 5)}, ErrNewer},
-		"another flag":     {[][]byte{changed(flagsAt, 8)}, ErrNewer},
+		"another flag":     {[][]byte{changed(flagsIndex, 8)}, ErrNewer},
 		"a wrong checksum": {[][]byte{first[1:]}, ErrBroken},
 		"only a format":    {[][]byte{seal(first[:1])}, ErrBroken},
 		"bytes behind":     {[][]byte{seal(first)}, ErrBroken},

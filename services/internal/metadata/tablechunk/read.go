@@ -36,9 +36,9 @@ type Content interface {
 
 // Row reads the chunks of one change in order. The zero value waits for the first chunk.
 type Row struct {
-	// KeepsAll lets the short texts of a complete table share their memory. It is for a caller that keeps all entries
+	// SharesTexts lets the short texts of a complete table share their memory. It is for a caller that keeps all entries
 	// of such a table or none; see packed.NewReader.
-	KeepsAll bool
+	SharesTexts bool
 
 	head               Head
 	chunks             int
@@ -48,8 +48,8 @@ type Row struct {
 
 // Add takes the next chunk, and gives what it holds to c. After an error, the sequence and what c has got must be
 // thsequencen away.
-func (row *Row) Add(data []byte, c Content) error {
-	r, err := row.open(data)
+func (s *Row) Add(data []byte, c Content) error {
+	r, err := s.open(data)
 	if err != nil {
 		return err
 	}
@@ -60,32 +60,32 @@ func (row *Row) Add(data []byte, c Content) error {
 	if err := c.Begin(h); err != nil {
 		return err
 	}
-	if err := row.checkOrder(h, number); err != nil {
+	if err := s.checkOrder(h, number); err != nil {
 		return err
 	}
 	if h.HasUnknown(number) {
 		c.ReadUnknown(r)
 	}
-	if err := row.readBody(r, c); err != nil {
+	if err := s.readBody(r, c); err != nil {
 		return err
 	}
-	row.head, row.chunks, row.done = h, row.chunks+1, last
-	return row.checkCounts()
+	s.head, s.chunks, s.done = h, s.chunks+1, last
+	return s.checkCounts()
 }
 
 // Done reports whether the last chunk has come.
-func (row *Row) Done() bool { return row.done }
+func (s *Row) Done() bool { return s.done }
 
 // CheckDone returns ErrIncomplete unless the last chunk has come.
-func (row *Row) CheckDone() error {
-	if !row.done {
-		return ErrIncomplete.With("chunks", row.chunks).WithMsg("the last chunk is missing")
+func (s *Row) CheckDone() error {
+	if !s.done {
+		return ErrIncomplete.With("chunks", s.chunks).WithMsg("the last chunk is missing")
 	}
 	return nil
 }
 
 // open checks the size and the checksum of a chunk, and returns a reader of the rest.
-func (row *Row) open(data []byte) (*packed.Reader, error) {
+func (s *Row) open(data []byte) (*packed.Reader, error) {
 	if len(data) < checksumSize || len(data) > MaxBytes {
 		return nil, ErrBroken.WithMsg("a chunk of %d bytes", len(data))
 	}
@@ -93,8 +93,8 @@ func (row *Row) open(data []byte) (*packed.Reader, error) {
 	if crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(sum) {
 		return nil, ErrBroken.WithMsg("the checksum of a chunk is wrong")
 	}
-	full := len(body) > flagsAt && body[flagsAt]&flagFull != 0
-	return packed.NewReader(body, row.KeepsAll && full), nil
+	full := len(body) > flagsIndex && body[flagsIndex]&flagFull != 0
+	return packed.NewReader(body, s.SharesTexts && full), nil
 }
 
 func readHead(r *packed.Reader) (h Head, number int, last bool, _ error) {
@@ -113,7 +113,7 @@ func readHead(r *packed.Reader) (h Head, number int, last bool, _ error) {
 		h.Sum = binary.BigEndian.Uint64(sum)
 	}
 	h.Entries, h.Deletions = int(r.Uvarint(math.MaxInt32)), int(r.Uvarint(math.MaxInt32))
-	return h, number, flags&flagLast != 0, broken(r)
+	return h, number, flags&flagLast != 0, readerError(r)
 }
 
 func readVersion(r *packed.Reader) Version {
@@ -121,22 +121,22 @@ func readVersion(r *packed.Reader) Version {
 }
 
 // checkOrder refuses a chunk that is not the next one of this sequence.
-func (row *Row) checkOrder(h Head, number int) error {
-	if row.done || number != row.chunks {
-		return ErrIncomplete.With("chunk", number).With("want", row.chunks)
+func (s *Row) checkOrder(h Head, number int) error {
+	if s.done || number != s.chunks {
+		return ErrIncomplete.With("chunk", number).With("want", s.chunks)
 	}
-	h.SameUnknown = row.head.SameUnknown // it counts only in the first chunk
-	if number > 0 && h != row.head {
+	h.SameUnknown = s.head.SameUnknown // it counts only in the first chunk
+	if number > 0 && h != s.head {
 		return ErrIncomplete.With("chunk", number).WithMsg("a chunk of another table in between")
 	}
 	return nil
 }
 
 // readBody reads the deletions and the entries of a chunk.
-func (row *Row) readBody(r *packed.Reader, c Content) error {
+func (s *Row) readBody(r *packed.Reader, c Content) error {
 	for n := r.Uvarint(MaxEntries); n > 0 && r.Err() == nil; n-- {
 		c.Delete(r.Text(), r.Varint())
-		row.deletions++
+		s.deletions++
 	}
 	for next := r.Byte(); next != entriesEnd; next = r.Byte() { // a reader that has failed returns 0
 		if next != entryFollows {
@@ -147,28 +147,28 @@ func (row *Row) readBody(r *packed.Reader, c Content) error {
 		if err := c.ReadEntry(r, change, absent); err != nil {
 			return err
 		}
-		row.entries++
+		s.entries++
 	}
 	if r.Left() > 0 {
 		r.Failf("%d bytes behind the end of a chunk", r.Left())
 	}
-	return broken(r)
+	return readerError(r)
 }
 
 // checkCounts compares the entries and deletions that have come with the numbers in the head.
-func (row *Row) checkCounts() error {
-	h := row.head
-	tooMany := row.entries > h.Entries || row.deletions > h.Deletions
-	tooFew := row.done && (row.entries < h.Entries || row.deletions < h.Deletions)
+func (s *Row) checkCounts() error {
+	h := s.head
+	tooMany := s.entries > h.Entries || s.deletions > h.Deletions
+	tooFew := s.done && (s.entries < h.Entries || s.deletions < h.Deletions)
 	if tooMany || tooFew {
-		return ErrIncomplete.With("entries", row.entries).With("want", h.Entries).
-			With("deleted", row.deletions).With("want_deleted", h.Deletions)
+		return ErrIncomplete.With("entries", s.entries).With("want", h.Entries).
+			With("deleted", s.deletions).With("want_deleted", h.Deletions)
 	}
 	return nil
 }
 
-// broken returns the error of a reader as ErrBroken, unless a Content has found a flag of a newer version in a value.
-func broken(r *packed.Reader) error {
+// readerError returns the error of a reader as ErrBroken, unless a Content has found a flag of a newer version in a value.
+func readerError(r *packed.Reader) error {
 	err := r.Err()
 	if err == nil || errors.Is(err, ErrNewer) {
 		return err

@@ -16,7 +16,7 @@ const (
 	MaxBytes = SoftBytes + 2<<20 + 64<<10
 
 	format       = 2
-	flagsAt      = 2 // the index of the flags in a chunk
+	flagsIndex   = 2 // the index of the flags in a chunk
 	checksumSize = 4
 )
 
@@ -114,11 +114,11 @@ func AppendEntryStart(b []byte, change int64, absent uint32) []byte {
 // AppendEnd completes a chunk. last says that it ends its sequence.
 func AppendEnd(b []byte, last bool) []byte {
 	if last {
-		b[flagsAt] |= flagLast
+		b[flagsIndex] |= flagLast
 	}
 	b = append(b, entriesEnd)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
 // IsLast reports whether a chunk that AppendEnd has completed is the last one of its sequence.
-func IsLast(chunk []byte) bool { return chunk[flagsAt]&flagLast != 0 }
+func IsLast(chunk []byte) bool { return chunk[flagsIndex]&flagLast != 0 }

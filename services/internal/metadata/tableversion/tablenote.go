@@ -15,14 +15,14 @@ type Lacks struct{ Topics, Groups, Offsets, Accounts, ConfirmedOffsets bool }
 func (l Lacks) Any() bool { return l != Lacks{} }
 
 // Compare returns which committed changes a node with the versions own lacks. Either argument may be nil.
-func Compare(own, noted *storagev1.TableVersions) Lacks {
+func Compare(own, committed *storagev1.TableVersions) Lacks {
 	return Lacks{
-		Topics:   older(own.GetTopics(), noted.GetTopics()),
-		Groups:   older(own.GetGroups(), noted.GetGroups()),
-		Offsets:  older(own.GetOffsets(), noted.GetOffsets()),
-		Accounts: own.GetAccounts() != nil && older(own.GetAccounts(), noted.GetAccounts()),
+		Topics:   isBehind(own.GetTopics(), committed.GetTopics()),
+		Groups:   isBehind(own.GetGroups(), committed.GetGroups()),
+		Offsets:  isBehind(own.GetOffsets(), committed.GetOffsets()),
+		Accounts: own.GetAccounts() != nil && isBehind(own.GetAccounts(), committed.GetAccounts()),
 
-		ConfirmedOffsets: older(own.GetOffsets(), noted.GetConfirmedOffsets()),
+		ConfirmedOffsets: isBehind(own.GetOffsets(), committed.GetConfirmedOffsets()),
 	}
 }
 
@@ -41,13 +41,13 @@ func Later(a, b *storagev1.TableVersions) *storagev1.TableVersions {
 	}
 }
 
-// older reports whether own precedes the committed version. It ignores the versions if the content is equal, as each
+// isBehind reports whether own precedes the committed version. It ignores the versions if the content is equal, as each
 // new leader gives its tables a new version.
-func older(own, noted *storagev1.NotedVersion) bool {
-	if noted == nil || own != nil && own.GetSum() == noted.GetSum() && noted.GetSum() != 0 {
+func isBehind(own, committed *storagev1.NotedVersion) bool {
+	if committed == nil || own != nil && own.GetSum() == committed.GetSum() && committed.GetSum() != 0 {
 		return false
 	}
-	return precedes(own, noted)
+	return precedes(own, committed)
 }
 
 func precedes(a, b *storagev1.NotedVersion) bool {
@@ -78,6 +78,6 @@ func Versions(st *configsyncv1.StatusResponse) *storagev1.TableVersions {
 
 // HasConfirmedOffsets reports whether a table of offsets with this version has all changes that were confirmed to an
 // operator.
-func HasConfirmedOffsets(epoch, counter int64, noted *storagev1.TableVersions) bool {
-	return !older(&storagev1.NotedVersion{Epoch: epoch, Counter: counter}, noted.GetConfirmedOffsets())
+func HasConfirmedOffsets(epoch, counter int64, committed *storagev1.TableVersions) bool {
+	return !isBehind(&storagev1.NotedVersion{Epoch: epoch, Counter: counter}, committed.GetConfirmedOffsets())
 }

@@ -10,8 +10,8 @@ func TestCompare(t *testing.T) {
 	all := func(v *storagev1.NotedVersion) *storagev1.TableVersions {
 		return &storagev1.TableVersions{Topics: v, Groups: v, Offsets: v, Accounts: v}
 	}
-	noted := all(&storagev1.NotedVersion{Epoch: 3, Counter: 10, Sum: 1})
-	noted.ConfirmedOffsets = noted.GetOffsets()
+	committed := all(&storagev1.NotedVersion{Epoch: 3, Counter: 10, Sum: 1})
+	committed.ConfirmedOffsets = committed.GetOffsets()
 	everything := Lacks{true, true, true, true, true}
 	for name, tc := range map[string]struct {
 		own  *storagev1.TableVersions
@@ -23,7 +23,7 @@ func TestCompare(t *testing.T) {
 		"a later change":                   {all(&storagev1.NotedVersion{Epoch: 3, Counter: 11, Sum: 2}), Lacks{}},
 		"no tables, and rights are off":    {nil, Lacks{Topics: true, Groups: true, Offsets: true, ConfirmedOffsets: true}},
 	} {
-		if got := Compare(tc.own, noted); got != tc.want {
+		if got := Compare(tc.own, committed); got != tc.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tc.want)
 		}
 		if Compare(tc.own, nil).Any() {

@@ -21,8 +21,8 @@ type Files struct {
 // FilesOf returns the files of a gRPC server or client.
 func FilesOf(t grpcx.TLS) Files { return Files{Cert: t.CertFile, Key: t.KeyFile, CA: t.CAFile} }
 
-// watched is the state of one set of files.
-type watched struct {
+// watchedFiles is the state of one set of files.
+type watchedFiles struct {
 	Files
 
 	contents [][]byte                     // the files as they were last read
@@ -30,7 +30,7 @@ type watched struct {
 }
 
 // reload reads the files again. The port that uses them reports if they are not usable.
-func (w *watched) reload() {
+func (w *watchedFiles) reload() {
 	if w.ReadOnce && w.contents != nil {
 		return
 	}

@@ -25,7 +25,7 @@ const (
 
 // Watcher follows the certificate files of one service. Expiring may be called concurrently, and reads no file.
 type Watcher struct {
-	sets     []*watched                                       // Only Open and then Run use them.
+	sets     []*watchedFiles                                  // Only Open and then Run use them.
 	earliest atomic.Pointer[[]*clusterv1.ExpiringCertificate] // one for each file, however late it expires
 }
 
@@ -34,7 +34,7 @@ func Open(files ...Files) *Watcher {
 	w := &Watcher{}
 	for _, f := range files {
 		if f.Cert != "" || f.CA != "" {
-			w.sets = append(w.sets, &watched{Files: f})
+			w.sets = append(w.sets, &watchedFiles{Files: f})
 		}
 	}
 	w.reload()

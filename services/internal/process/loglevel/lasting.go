@@ -13,7 +13,7 @@ const Patience = 5 * time.Second
 type Failure struct {
 	mu        sync.Mutex
 	hasWorked bool
-	due       time.Time // when to warn; zero while the task works
+	warnAt    time.Time // when to warn; zero while the task works
 	warned    bool
 	reason    string // the reason in the last warning
 }
@@ -24,15 +24,15 @@ func (f *Failure) Failed(reason string) slog.Level { return f.FailedWithin(Patie
 
 // FailedWithin is Failed with another delay of the warning. The delay at the first failed attempt counts, but zero
 // warns at once.
-func (f *Failure) FailedWithin(patience time.Duration, reason string) slog.Level {
+func (f *Failure) FailedWithin(delay time.Duration, reason string) slog.Level {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	begins := f.due.IsZero()
+	begins := f.warnAt.IsZero()
 	if begins {
-		f.due = time.Now().Add(patience)
+		f.warnAt = time.Now().Add(delay)
 	}
 	switch {
-	case (patience == 0 || !time.Now().Before(f.due)) && (!f.warned || reason != f.reason):
+	case (delay == 0 || !time.Now().Before(f.warnAt)) && (!f.warned || reason != f.reason):
 		f.warned, f.reason = true, reason
 		return slog.LevelWarn
 	case begins && f.hasWorked:
@@ -45,7 +45,7 @@ func (f *Failure) FailedWithin(patience time.Duration, reason string) slog.Level
 func (f *Failure) Worked() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	logged := f.warned || f.hasWorked && !f.due.IsZero()
-	f.hasWorked, f.due, f.warned = true, time.Time{}, false
+	logged := f.warned || f.hasWorked && !f.warnAt.IsZero()
+	f.hasWorked, f.warnAt, f.warned = true, time.Time{}, false
 	return logged
 }

@@ -16,14 +16,14 @@ import (
 
 func (r *rig) marks() *deletion.Marks {
 	waits := func(_ context.Context, group string) (bool, error) { return group == "waiting", nil }
-	return &deletion.Marks{Tables: r.tables, Role: r, List: r.List, HasWaitingRetries: waits, Moved: r.c.ApplyReset}
+	return &deletion.Marks{Tables: r.tables, Role: r, List: r.List, HasWaitingRetries: waits, ApplyReset: r.c.ApplyReset}
 }
 
 // clean runs a new cleaner for a while.
 func (r *rig) clean(d time.Duration) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), d)
 	defer cancel()
-	r.must((&deletion.Cleaner{Marks: r.marks(), Consumers: r.c, Log: slog.New(slog.DiscardHandler)}).Run(ctx))
+	r.must((&deletion.Cleaner{Deleter: r.marks(), Consumers: r.c, Log: slog.New(slog.DiscardHandler)}).Run(ctx))
 }
 
 func (r *rig) deleteTopic(name string) {
@@ -158,7 +158,7 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		r.expectOffsets("T@G", "rmq_sys_TANDEM_DELETED@G")
 
 		r.commitOffset("T", storedName(table.History("T", "G")), 1)
-		resets, err := marks.Removals(r.t.Context(), "G")
+		resets, err := marks.OffsetRemovals(r.t.Context(), "G")
 		r.must(err)
 		_, err = r.tables.ResetOffsets(r.t.Context(), resets)
 		r.must(err)

@@ -274,13 +274,13 @@ func (r *rig) ends(below int64) storageclient.Ends {
 
 func (r *rig) bounds(at place, end int64) storageclient.Bounds {
 	if local := r.begins[at] + r.archived; r.unknown && end < local {
-		return storageclient.Bounds{Beyond: local, MinUnknown: true}
+		return storageclient.Bounds{ArchivedAfterMax: local, MinUnknown: true}
 	}
 	if r.unknown {
 		return storageclient.Bounds{Max: end, Archived: r.begins[at] + r.archived, MinUnknown: true}
 	}
 	beyond := min(max(r.begins[at]+r.archived-end, 0), r.archived)
-	return storageclient.Bounds{Min: r.begins[at], Max: end, Archived: r.archived - beyond, Beyond: beyond}
+	return storageclient.Bounds{Min: r.begins[at], Max: end, Archived: r.archived - beyond, ArchivedAfterMax: beyond}
 }
 
 func (r *rig) List(_ context.Context, _ string, below int64) (storageclient.Ends, error) {

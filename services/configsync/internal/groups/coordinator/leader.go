@@ -171,7 +171,7 @@ func (ld *leader) whileLeading(f func() error) error {
 func (ld *leader) commit(ctx context.Context, cs []table.Commit, wait bool) error {
 	return ld.whileLeading(func() error {
 		result, err := ld.o.Tables.CommitOffsets(ctx, cs, wait)
-		if err == nil && result.Staled > 0 {
+		if err == nil && result.Stale > 0 {
 			return errStartingOrStopping.WithMsg("an offset has just been reset")
 		}
 		return err

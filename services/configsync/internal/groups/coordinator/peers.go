@@ -266,7 +266,7 @@ func (c *Coordinator) ReplicateReset(ctx context.Context, r table.Reset, resetEp
 	if s := c.session.Load(); s != nil {
 		s.recordUntimedStart(r.Group, r.Topic)
 	}
-	missing := replica.Lacking(c.o.Replica.Await(ctx, replica.Reset))
+	missing := replica.UnconfirmedPeers(c.o.Replica.Await(ctx, replica.Reset))
 	if len(missing) > 0 {
 		c.o.Log.Warn("peers have not saved a reset yet; if one of them becomes master first, reset again",
 			slog.String("group", r.Group), slog.String("topic", r.Topic), slog.Any("peers", missing))

@@ -323,7 +323,7 @@ func (s *session) describeTruncation(
 	bounds := ends[q.topic][q.id]
 	var unknownEnd error
 	if t.End, unknownEnd = ends.KnownMax(q.topic, q.id); unknownEnd != nil {
-		t.End = bounds.Max + bounds.Beyond
+		t.End = bounds.Max + bounds.ArchivedAfterMax
 	}
 	since := time.Now().Add(-position.MaxAbsence).UnixMilli()
 	if s.truncations.last.Time < since {
@@ -334,7 +334,7 @@ func (s *session) describeTruncation(
 		return t, storageError(err)
 	}
 	// Archived messages count as recent if all local ones are.
-	t.Recent = firstRecent <= bounds.Max+bounds.Beyond
+	t.Recent = firstRecent <= bounds.Max+bounds.ArchivedAfterMax
 	if unknownEnd != nil && t.Recent && (group.Offset == position.NoOffset || report.Broadcaster != "") {
 		return t, storageError(unknownEnd)
 	}

@@ -208,7 +208,7 @@ func TestAnOffsetIsHeldUntilASlaveHasTheCopy(t *testing.T) {
 		r.check(r.offset(held) == 3, "the next coordinator holds %d", r.offset(held))
 		offsets := r.tables.Snapshot(entry.ConsumerOffsets)
 		for lacks, want := range map[bool]int64{true: 3, false: 8} {
-			next, _, err := table.Adopt(table.Source{Table: offsets, Held: lacks}, nil, 2, 0)
+			next, _, err := table.Adopt(table.Source{Table: offsets, MayLackRetries: lacks}, nil, 2, 0)
 			at, _ := next.Offset("T", "G", 0)
 			r.check(err == nil && at.Offset == want, "it lacks the copy: %v; goes on at %v, %v", lacks, at, err)
 		}

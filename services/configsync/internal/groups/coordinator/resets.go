@@ -120,7 +120,7 @@ func (ld *leader) scanResets(entries iter.Seq[table.Entry], seen uint32) (held b
 		held = held || e.Holds()
 	}
 	for key, offsets := range table.GroupOffsetsIn(entries) {
-		if epoch := offsets.Resets(); epoch > 0 {
+		if epoch := offsets.MaxResetEpoch(); epoch > 0 {
 			topic, group, _ := entry.SplitOffsetKey(key)
 			ld.classic.AnnounceReset(group, epoch, ld.now())
 			if epoch > seen {

@@ -31,7 +31,7 @@ const (
 func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
 	for key, offsets := range c.o.Tables.Snapshot(entry.ConsumerOffsets).GroupOffsets("") {
 		if topic, _, _ := entry.SplitOffsetKey(key); !table.IsLiteTopic(topic) && offsets.Any() {
-			starts += (xxhash.Sum64String(key) | 1) * (uint64(offsets.Resets()) + 1)
+			starts += (xxhash.Sum64String(key) | 1) * (uint64(offsets.MaxResetEpoch()) + 1)
 		}
 	}
 	if s := c.session.Load(); s != nil && s.load.open.Load() > 0 {

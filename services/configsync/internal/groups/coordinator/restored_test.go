@@ -191,7 +191,7 @@ func TestARestoreGoesBackOnlyForARetryThatItMayLack(t *testing.T) {
 		r.must(r.tables.Flush(r.ctx()))
 		for dispatched, want := range map[int64]int64{14: 3, 20: 8} {
 			r.setLog(func(l *storageclient.Log) { l.Dispatched = dispatched })
-			restored, _, err := table.Adopt(table.Source{Table: r.c.OffsetsForRestore(r.ctx()), Held: true}, nil, 2, 0)
+			restored, _, err := table.Adopt(table.Source{Table: r.c.OffsetsForRestore(r.ctx()), MayLackRetries: true}, nil, 2, 0)
 			at, _ := restored.Offset("T", "G", 0)
 			r.check(err == nil && at.Offset == want, "with %d bytes the group goes on at %v, %v", dispatched, at, err)
 		}

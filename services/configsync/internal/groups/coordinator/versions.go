@@ -18,7 +18,7 @@ type snapshotVersion struct {
 }
 
 func (v snapshotVersion) forReplica() replica.Version {
-	return replica.Version{Series: strconv.FormatUint(v.epochID, 16), Counter: v.version}
+	return replica.Version{DocumentID: strconv.FormatUint(v.epochID, 16), Counter: v.version}
 }
 
 func (c *Coordinator) latestVersion() snapshotVersion {

@@ -54,20 +54,20 @@ var (
 	// ErrLower counts rounds with offsets of the master that are lower and were not taken.
 	ErrLower = errdefs.New(errdefs.FailedPrecondition, "LOWER_OFFSET", "offsets of the master are lower than the local ones and were not taken").
 			WithRemedy("see them with `tandemctl config diff`; master.takeLowerOffsets takes them")
-	errIdle = errdefs.New(errdefs.FailedPrecondition, "NO_MASTER", "this node follows no master now")
+	errNotFollowing = errdefs.New(errdefs.FailedPrecondition, "NO_MASTER", "this node follows no master now")
 )
 
 // Follower keeps the tables of a slave. Follow is for one goroutine at a time; the rest may be called concurrently.
 type Follower struct {
 	o      Options
 	tables Tables
-	kinds  map[entry.Kind]*kindState
+	kinds  map[entry.Kind]*tableState
 
 	mu        sync.Mutex // guards the following
 	following chan struct{}
 	answered  bool // The master has answered in the last round.
 
-	asked chan chan error
+	roundRequests chan chan error
 }
 
 // New makes a follower.
@@ -76,11 +76,11 @@ func New(o Options, t Tables) *Follower {
 	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	o.MinBackoff = cmp.Or(o.MinBackoff, time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
-	f := &Follower{o: o, tables: t, kinds: map[entry.Kind]*kindState{}, asked: make(chan chan error)}
+	f := &Follower{o: o, tables: t, kinds: map[entry.Kind]*tableState{}, roundRequests: make(chan chan error)}
 	for _, k := range entry.Kinds() {
-		f.kinds[k] = &kindState{}
+		f.kinds[k] = &tableState{}
 	}
-	f.instrument(o.Meter)
+	f.registerMetrics(o.Meter)
 	return f
 }
 
@@ -89,45 +89,45 @@ func (f *Follower) Follow(ctx context.Context) error {
 	f.mu.Lock()
 	f.following = make(chan struct{})
 	f.mu.Unlock()
-	defer f.ended()
+	defer f.stopFollowing()
 	pause := backoff.Backoff{Min: f.o.MinBackoff, Max: f.o.Interval}
 	for {
 		err, next := f.round(ctx), f.o.Interval
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, ErrHasEpochs) || fatal(err):
+		case errors.Is(err, ErrHasEpochs) || isFatal(err):
 			return err
 		case err != nil:
 			next = pause.Next()
 		default:
 			pause.Reset()
 		}
-		if !f.rest(ctx, next) {
+		if !f.awaitNextRound(ctx, next) {
 			return nil
 		}
 	}
 }
 
-// fatal reports whether the registry can save nothing any more.
-func fatal(err error) bool { return errdefs.ReasonOf(err) == "REGISTRY_FAULTED" }
+// isFatal reports whether the registry can save nothing any more.
+func isFatal(err error) bool { return errdefs.ReasonOf(err) == "REGISTRY_FAULTED" }
 
-func (f *Follower) ended() {
+func (f *Follower) stopFollowing() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	close(f.following)
 	f.following, f.answered = nil, false
 }
 
-// rest waits for d, and runs the rounds that callers request meanwhile. It returns false when ctx has ended.
-func (f *Follower) rest(ctx context.Context, d time.Duration) bool {
+// awaitNextRound waits for d, and runs the rounds that callers request meanwhile. It returns false when ctx has ended.
+func (f *Follower) awaitNextRound(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.C:
 			return true
-		case reply := <-f.asked:
+		case reply := <-f.roundRequests:
 			reply <- f.round(ctx)
 		case <-ctx.Done():
 			return false
@@ -141,14 +141,14 @@ func (f *Follower) Round(ctx context.Context) error {
 	over := f.following
 	f.mu.Unlock()
 	if over == nil {
-		return errIdle
+		return errNotFollowing
 	}
 	reply := make(chan error, 1)
 	select {
-	case f.asked <- reply:
+	case f.roundRequests <- reply:
 		return <-reply
 	case <-over:
-		return errIdle
+		return errNotFollowing
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -171,7 +171,7 @@ func (f *Follower) Address() string { return f.o.Address }
 func (f *Follower) round(ctx context.Context) error {
 	if f.o.Permit != nil {
 		if err := f.o.Permit(); err != nil {
-			f.end(ctx, false, map[entry.Kind]error{}, err)
+			f.recordRound(ctx, false, map[entry.Kind]error{}, err)
 			return err
 		}
 	}
@@ -184,17 +184,17 @@ func (f *Follower) round(ctx context.Context) error {
 	for _, k := range entry.Kinds() {
 		c := tabletrace.Copy{Kind: k, Master: f.o.Address, Reason: tabletrace.RocketMQMaster, Began: time.Now()}
 		before, changed := f.State(k), false
-		t, size, err := f.ask(ctx, &conn, k)
+		t, size, err := f.fetchTable(ctx, &conn, k)
 		answered = answered || err == nil
 		if err == nil {
 			c.Fetched, c.To = time.Now(), t.Version()
-			changed, err = f.take(ctx, k, t)
+			changed, err = f.mergeTable(ctx, k, t)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		c.Ended, c.Bytes, c.Err = time.Now(), size, err
-		if isEvent(c, before, changed) {
+		if isWorthTracing(c, before, changed) {
 			events = append(events, c)
 		}
 		if err != nil {
@@ -203,12 +203,12 @@ func (f *Follower) round(ctx context.Context) error {
 		}
 	}
 	f.o.Tracer.RecordFullSync(ctx, events)
-	f.end(ctx, answered, failed, nil)
+	f.recordRound(ctx, answered, failed, nil)
 	return errors.Join(errs...)
 }
 
-// end records how a round went. all is an error that applies to all tables.
-func (f *Follower) end(ctx context.Context, answered bool, failed map[entry.Kind]error, all error) {
+// recordRound records how a round went. all is an error that applies to all tables.
+func (f *Follower) recordRound(ctx context.Context, answered bool, failed map[entry.Kind]error, all error) {
 	f.mu.Lock()
 	f.answered = answered
 	f.mu.Unlock()
@@ -226,15 +226,15 @@ func hangUp(conn *remoting.Conn) {
 	}
 }
 
-// codes are the requests for the tables.
-var codes = map[entry.Kind]int32{
+// requestCodes are the requests for the tables.
+var requestCodes = map[entry.Kind]int32{
 	entry.Topics: remoting.GetAllTopicConfig, entry.ConsumerOffsets: remoting.GetAllConsumerOffset,
 	entry.DelayOffsets: remoting.GetAllDelayOffset, entry.Groups: remoting.GetAllSubscriptionGroupConfig,
 }
 
-// ask asks for one table over *conn, which it opens if that is nil, and sets to nil if it breaks. It also returns the
+// fetchTable asks for one table over *conn, which it opens if that is nil, and sets to nil if it breaks. It also returns the
 // size of the answer.
-func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) (*table.Table, int, error) {
+func (f *Follower) fetchTable(ctx context.Context, conn **remoting.Conn, k entry.Kind) (*table.Table, int, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.o.Timeout)
 	defer cancel()
 	if *conn == nil {
@@ -245,7 +245,7 @@ func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) 
 		c.Credentials = f.o.Credentials
 		*conn = c
 	}
-	_, body, err := (*conn).Call(ctx, codes[k], nil, nil)
+	_, body, err := (*conn).Call(ctx, requestCodes[k], nil, nil)
 	if err != nil {
 		if !errors.Is(err, remoting.ErrRefused) {
 			hangUp(*conn)
@@ -253,12 +253,12 @@ func (f *Follower) ask(ctx context.Context, conn **remoting.Conn, k entry.Kind) 
 		}
 		return nil, 0, err
 	}
-	t, err := jsonfile.DecodeForeign(k, body)
+	t, err := jsonfile.DecodeFromBroker(k, body)
 	return t, len(body), err
 }
 
-// take takes the master's table by the rules of its kind.
-func (f *Follower) take(ctx context.Context, k entry.Kind, t *table.Table) (changed bool, _ error) {
+// mergeTable takes the master's table by the rules of its kind.
+func (f *Follower) mergeTable(ctx context.Context, k entry.Kind, t *table.Table) (changed bool, _ error) {
 	report, err := f.tables.FollowJava(ctx, t, table.JavaOptions{TakeLower: f.o.TakeLower})
 	if err != nil {
 		return false, err
@@ -278,7 +278,7 @@ func (f *Follower) take(ctx context.Context, k entry.Kind, t *table.Table) (chan
 	if lower > 0 {
 		state.Refused(ErrLower.Reason)
 	}
-	if int(state.lower.Swap(int64(lower))) < lower {
+	if int(state.lowerOffsets.Swap(int64(lower))) < lower {
 		f.o.Log.WarnContext(ctx, "offsets of the RocketMQ master are lower and were not taken", slog.String("kind", k.String()),
 			slog.Int("offsets", lower), slog.String("remedy", ErrLower.Remedy))
 	}
@@ -289,6 +289,6 @@ func (f *Follower) take(ctx context.Context, k entry.Kind, t *table.Table) (chan
 func (f *Follower) Pull(ctx context.Context, k entry.Kind) (*table.Table, error) {
 	var conn *remoting.Conn
 	defer func() { hangUp(conn) }()
-	t, _, err := f.ask(ctx, &conn, k)
+	t, _, err := f.fetchTable(ctx, &conn, k)
 	return t, err
 }

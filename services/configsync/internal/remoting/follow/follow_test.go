@@ -88,7 +88,7 @@ func reply(conn io.Writer, req *frame.Command, code int32, body string) {
 }
 
 func kindOf(code int32) entry.Kind {
-	for k, c := range codes {
+	for k, c := range requestCodes {
 		if c == code {
 			return k
 		}
@@ -198,7 +198,7 @@ func TestRounds(t *testing.T) {
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
-		if err := f.Round(t.Context()); !errors.Is(err, errIdle) || f.Master() != "" {
+		if err := f.Round(t.Context()); !errors.Is(err, errNotFollowing) || f.Master() != "" {
 			t.Errorf("a round of who does not follow: %v", err)
 		}
 	})
@@ -302,7 +302,7 @@ func TestAFaultedRegistry(t *testing.T) {
 		m, tables := &master{t: t, begin: time.Now()}, newOwn()
 		tables.fails = errdefs.New(errdefs.Unavailable, "REGISTRY_FAULTED", "x")
 		f := New(Options{Address: "java:10911", MaxFrame: 1 << 20, Dial: m.dial}, tables)
-		if err := f.Follow(t.Context()); !fatal(err) {
+		if err := f.Follow(t.Context()); !isFatal(err) {
 			t.Error(err)
 		}
 	})
@@ -329,7 +329,7 @@ func TestLowerOffsets(t *testing.T) {
 			offset, _ := tables.get(entry.ConsumerOffsets).Offset("T", "G", 0)
 			delay, _ := tables.get(entry.DelayOffsets).Delay(1)
 			other, _ := tables.get(entry.ConsumerOffsets).Offset("T", "G", 1)
-			lower, refused := f.Lower(entry.ConsumerOffsets), f.State(entry.ConsumerOffsets).Refused[ErrLower.Reason]
+			lower, refused := f.LowerOffsets(entry.ConsumerOffsets), f.State(entry.ConsumerOffsets).Refused[ErrLower.Reason]
 			switch {
 			case other.Offset != 1:
 				t.Errorf("the new queue's offset: %v", other)

@@ -11,19 +11,19 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-type kindState struct {
+type tableState struct {
 	syncer.ProgressTracker
-	lower atomic.Int64 // offsets of the master that were lower and not taken, in the last round
+	lowerOffsets atomic.Int64 // offsets of the master that were lower and not taken, in the last round
 }
 
 // State returns how the replication of one table goes.
 func (f *Follower) State(k entry.Kind) syncer.Progress { return f.kinds[k].State() }
 
-// Lower returns how many offsets of a kind were lower on the master in the last round, and not taken.
-func (f *Follower) Lower(k entry.Kind) int { return int(f.kinds[k].lower.Load()) }
+// LowerOffsets returns how many offsets of a kind were lower on the master in the last round, and not taken.
+func (f *Follower) LowerOffsets(k entry.Kind) int { return int(f.kinds[k].lowerOffsets.Load()) }
 
-// instrument registers the metrics of the tables' progress and of the lower offsets.
-func (f *Follower) instrument(meter metric.Meter) {
+// registerMetrics registers the metrics of the tables' progress and of the lower offsets.
+func (f *Follower) registerMetrics(meter metric.Meter) {
 	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.rounds", "Answers of the RocketMQ master by result.", "result",
 		func(k entry.Kind) map[string]int64 { return f.State(k).Rounds })
 	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.refused", "What was not taken of the RocketMQ master, by reason.", "reason",
@@ -32,7 +32,7 @@ func (f *Follower) instrument(meter metric.Meter) {
 	set.Gauges("tandem.configsync.legacy.lower", "{offset}",
 		"Offsets of the RocketMQ master that are lower and were not taken.", func(observe instrument.Observe) {
 			for _, k := range entry.Kinds() {
-				observe(int64(f.Lower(k)), attribute.String("kind", k.String()))
+				observe(int64(f.LowerOffsets(k)), attribute.String("kind", k.String()))
 			}
 		})
 	set.LogErr(f.o.Log)

@@ -19,7 +19,7 @@ func Registration(
 	cluster, name, addr, haAddr string, v entry.Version, topics ...*entry.TopicConfig,
 ) (fields map[string]string, body []byte) {
 	body = appendTopics(nil, name, v, topics)
-	fields = identity(cluster, name, addr)
+	fields = brokerFields(cluster, name, addr)
 	fields["haServerAddr"], fields["compressed"] = haAddr, "false"
 	fields["bodyCrc32"] = strconv.Itoa(int(ieeecrc.Sum(body) & 0x7fffffff))
 	return fields, body

@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
-// instrument registers gauges and counters over States.
-func (r *Registrar) instrument(meter metric.Meter) {
+// registerMetrics registers gauges and counters over States.
+func (r *Registrar) registerMetrics(meter metric.Meter) {
 	set := instrument.New(meter)
 	server := func(st State) attribute.KeyValue { return attribute.String("name_server", st.NameServer) }
 	set.Gauges("tandem.configsync.nameserver.registered", "{broker}",

@@ -82,7 +82,7 @@ func New(o Options, t Tables, r Role) *Registrar {
 	for _, ns := range o.NameServers {
 		out.states[ns] = &State{NameServer: ns}
 	}
-	out.instrument(o.Meter)
+	out.registerMetrics(o.Meter)
 	return out
 }
 
@@ -93,7 +93,7 @@ func (r *Registrar) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		seen := r.role.LeadCount().Load()
 		if _, over, err := r.role.LeadingEpoch(); err == nil {
-			r.lead(ctx, over)
+			r.registerWhileLeading(ctx, over)
 			continue
 		}
 		if err := r.role.LeadCount().Wait(ctx, seen+1); err != nil {
@@ -103,13 +103,13 @@ func (r *Registrar) Run(ctx context.Context) error {
 	return nil
 }
 
-// lead keeps the node registered with all name servers until over is closed or ctx ends.
-func (r *Registrar) lead(ctx context.Context, over <-chan struct{}) {
+// registerWhileLeading keeps the node registered with all name servers until over is closed or ctx ends.
+func (r *Registrar) registerWhileLeading(ctx context.Context, over <-chan struct{}) {
 	rctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var all sync.WaitGroup
 	for _, ns := range r.o.NameServers {
-		all.Go(func() { r.keep(rctx, ns) })
+		all.Go(func() { r.keepRegistered(rctx, ns) })
 	}
 	select {
 	case <-over:
@@ -119,15 +119,15 @@ func (r *Registrar) lead(ctx context.Context, over <-chan struct{}) {
 	all.Wait()
 }
 
-// keep keeps the node registered with one name server until ctx ends.
-func (r *Registrar) keep(ctx context.Context, ns string) {
+// keepRegistered keeps the node registered with one name server until ctx ends.
+func (r *Registrar) keepRegistered(ctx context.Context, ns string) {
 	pause := backoff.Backoff{Min: time.Second, Max: 30 * time.Second}
 	for ctx.Err() == nil {
 		registered, err := r.session(ctx, ns)
 		if ctx.Err() != nil {
 			return
 		}
-		r.failed(ctx, ns, err)
+		r.recordFailure(ctx, ns, err)
 		if registered {
 			pause.Reset()
 		}
@@ -150,8 +150,8 @@ func (r *Registrar) session(ctx context.Context, ns string) (registered bool, er
 			return registered, err
 		}
 		registered = true
-		r.succeeded(ctx, ns)
-		err := r.idle(ctx, conn, seen)
+		r.recordSuccess(ctx, ns)
+		err := r.awaitRenewal(ctx, conn, seen)
 		if ctx.Err() != nil {
 			r.unregister(ctx, conn, ns)
 		}
@@ -161,8 +161,8 @@ func (r *Registrar) session(ctx context.Context, ns string) (registered bool, er
 	}
 }
 
-// idle returns nil when the next registration is due.
-func (r *Registrar) idle(ctx context.Context, conn *remoting.Conn, seen int64) error {
+// awaitRenewal returns nil when the next registration is due.
+func (r *Registrar) awaitRenewal(ctx context.Context, conn *remoting.Conn, seen int64) error {
 	if !r.o.Proxy {
 		return conn.Idle(ctx, r.o.Interval)
 	}
@@ -212,19 +212,19 @@ func (r *Registrar) register(ctx context.Context, conn *remoting.Conn) error {
 
 // unregister sends UNREGISTER_BROKER after the end of ctx. If that fails, closing the connection has the same effect.
 func (r *Registrar) unregister(ctx context.Context, conn *remoting.Conn, ns string) {
-	r.left(ns)
+	r.recordUnregistered(ns)
 	if r.o.Proxy {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(r.o.Timeout, time.Second))
 	defer cancel()
-	fields := identity(r.o.Cluster, r.o.BrokerName, r.o.BrokerAddr)
+	fields := brokerFields(r.o.Cluster, r.o.BrokerName, r.o.BrokerAddr)
 	if _, _, err := conn.Call(ctx, remoting.UnregisterBroker, fields, nil); err != nil {
 		r.o.Log.DebugContext(ctx, "a name server did not take the registration back", slog.String("name_server", ns), slog.Any("error", err))
 	}
 }
 
-func (r *Registrar) succeeded(ctx context.Context, ns string) {
+func (r *Registrar) recordSuccess(ctx context.Context, ns string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	st := r.states[ns]
@@ -235,7 +235,7 @@ func (r *Registrar) succeeded(ctx context.Context, ns string) {
 	st.Registrations++
 }
 
-func (r *Registrar) failed(ctx context.Context, ns string, err error) {
+func (r *Registrar) recordFailure(ctx context.Context, ns string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	st := r.states[ns]
@@ -246,7 +246,7 @@ func (r *Registrar) failed(ctx context.Context, ns string, err error) {
 	st.Failures++
 }
 
-func (r *Registrar) left(ns string) {
+func (r *Registrar) recordUnregistered(ns string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.states[ns].Registered = false
@@ -263,7 +263,7 @@ func (r *Registrar) States() []State {
 	return out
 }
 
-// identity are the fields that name this broker.
-func identity(cluster, name, addr string) map[string]string {
+// brokerFields are the fields that name this broker.
+func brokerFields(cluster, name, addr string) map[string]string {
 	return map[string]string{"brokerName": name, "brokerAddr": addr, "clusterName": cluster, "brokerId": "0"}
 }

@@ -44,9 +44,9 @@ func (s *Server) answer(ctx context.Context, req *frame.Command) (*frame.Command
 	case isTable:
 		body, err = s.table(kind)
 	case req.Code == remoting.GetAllMessageRequestMode:
-		body, err = []byte(`{"messageRequestModeMap":{}}`), s.leads()
+		body, err = []byte(`{"messageRequestModeMap":{}}`), s.checkLeading()
 	case req.Code == remoting.GetBrokerRuntimeInfo:
-		body, err = []byte(`{"table":{"brokerActive":"true","brokerVersionDesc":"Tandem"}}`), s.leads()
+		body, err = []byte(`{"table":{"brokerActive":"true","brokerVersionDesc":"Tandem"}}`), s.checkLeading()
 	case req.Code == remoting.ExchangeBrokerHAInfo:
 		resp.Fields, err = s.haInfo(ctx)
 	default:
@@ -77,7 +77,7 @@ var (
 			WithRemedy("raise remoting.maxFrame, and com.rocketmq.remoting.frameMaxLength on the slaves")
 )
 
-func (s *Server) leads() error {
+func (s *Server) checkLeading() error {
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return errNotLeading.Wrap(err)
 	}
@@ -86,7 +86,7 @@ func (s *Server) leads() error {
 
 // table returns a complete table, or why the slave must not have one.
 func (s *Server) table(k entry.Kind) ([]byte, error) {
-	if err := s.leads(); err != nil {
+	if err := s.checkLeading(); err != nil {
 		return nil, err
 	}
 	if err := s.tables.CheckComplete(k); err != nil {
@@ -105,13 +105,13 @@ func (s *Server) table(k entry.Kind) ([]byte, error) {
 
 // haInfo is what a slave that may act as master asks: who is master, and how much of its log is safe.
 func (s *Server) haInfo(ctx context.Context) (map[string]string, error) {
-	if err := s.leads(); err != nil {
+	if err := s.checkLeading(); err != nil {
 		return nil, err
 	}
 	var flushed int64
-	if s.o.Flushed != nil {
+	if s.o.FlushedOffset != nil {
 		var err error
-		if flushed, err = s.o.Flushed(ctx); err != nil {
+		if flushed, err = s.o.FlushedOffset(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -120,15 +120,15 @@ func (s *Server) haInfo(ctx context.Context) (map[string]string, error) {
 	}, nil
 }
 
-// bodies has the JSON that was last sent for each table.
-type bodies [5]struct {
+// bodyCache has the JSON that was last sent for each table.
+type bodyCache [5]struct {
 	mu   sync.Mutex // held while the JSON is made: concurrent callers share the result
 	from *table.Table
 	json []byte
 }
 
 // of returns the JSON of a table, which must not be changed.
-func (b *bodies) of(t *table.Table) []byte {
+func (b *bodyCache) of(t *table.Table) []byte {
 	one := &b[t.Kind()]
 	one.mu.Lock()
 	defer one.mu.Unlock()

@@ -45,14 +45,14 @@ func codeOf(c *frame.Command) attribute.KeyValue {
 	return attribute.String("code", name)
 }
 
-func (m *metrics) asked(req *frame.Command) {
+func (m *metrics) countRequest(req *frame.Command) {
 	m.requests.Add(context.Background(), 1, metric.WithAttributes(codeOf(req)))
 }
 
-func (m *metrics) answered(req, resp *frame.Command) {
+func (m *metrics) countAnswer(req, resp *frame.Command) {
 	m.answers.Add(context.Background(), 1, metric.WithAttributes(codeOf(req), attribute.Int("result", int(resp.Code))))
 }
 
-func (m *metrics) closed(reason string) {
+func (m *metrics) countClose(reason string) {
 	m.closes.Add(context.Background(), 1, metric.WithAttributes(attribute.String("reason", reason)))
 }

@@ -41,8 +41,8 @@ type Role interface {
 // Options of a Server. Zero values get the defaults that are named.
 type Options struct {
 	BrokerAddr, HAServerAddr string // where slaves reach this service and the storage's raw port
-	// Flushed returns the end of the storage's log that is on its disk. It may be nil.
-	Flushed func(ctx context.Context) (int64, error)
+	// FlushedOffset returns the end of the storage's log that is on its disk. It may be nil.
+	FlushedOffset func(ctx context.Context) (int64, error)
 
 	Idle     time.Duration // longest silence between two frames (120 s)
 	MaxConns int           // the most connections at a time (256)
@@ -53,11 +53,11 @@ type Options struct {
 
 // Server answers on any number of listeners.
 type Server struct {
-	o      Options
-	tables Tables
-	role   Role
-	bodies bodies
-	m      *metrics
+	o       Options
+	tables  Tables
+	role    Role
+	bodies  bodyCache
+	metrics *metrics
 
 	conns chan struct{} // one element for each connection
 }
@@ -70,7 +70,7 @@ func New(o Options, t Tables, r Role) (*Server, error) {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	s := &Server{o: o, tables: t, role: r, conns: make(chan struct{}, o.MaxConns)}
 	var err error
-	s.m, err = newMetrics(o.Meter, s)
+	s.metrics, err = newMetrics(o.Meter, s)
 	return s, err
 }
 
@@ -103,7 +103,7 @@ func (s *Server) accept(ctx context.Context, ln net.Listener, all *sync.WaitGrou
 					<-s.conns
 				})
 			default:
-				s.m.closed(reasonTooMany)
+				s.metrics.countClose(reasonTooMany)
 				_ = conn.Close() // Nothing was written.
 			}
 			continue
@@ -127,7 +127,7 @@ func (s *Server) serve(ctx context.Context, conn net.Conn) {
 	defer func() { _ = conn.Close() }()
 	in := bufio.NewReaderSize(conn, 1024)
 	for {
-		err := s.one(ctx, conn, in)
+		err := s.serveFrame(ctx, conn, in)
 		if err == nil {
 			continue
 		}
@@ -135,20 +135,20 @@ func (s *Server) serve(ctx context.Context, conn net.Conn) {
 		if ctx.Err() != nil || why == "" { // its peer has closed it, between two frames
 			return
 		}
-		s.m.closed(why)
+		s.metrics.countClose(why)
 		s.o.Log.DebugContext(ctx, "remoting connection closed", slog.String("peer", conn.RemoteAddr().String()), slog.Any("error", err))
 		return
 	}
 }
 
 var (
-	errIdle  = errdefs.New(errdefs.DeadlineExceeded, "IDLE", "nothing came for a while")
-	errStall = errdefs.New(errdefs.DeadlineExceeded, "STALLED", "a frame did not come to its end, or an answer was not taken")
-	errCut   = errdefs.New(errdefs.Unavailable, "CUT", "the connection ended in the middle of a frame")
+	errIdle           = errdefs.New(errdefs.DeadlineExceeded, "IDLE", "nothing came for a while")
+	errStall          = errdefs.New(errdefs.DeadlineExceeded, "STALLED", "a frame did not come to its end, or an answer was not taken")
+	errTruncatedFrame = errdefs.New(errdefs.Unavailable, "CUT", "the connection ended in the middle of a frame")
 )
 
-// one reads a frame and answers it.
-func (s *Server) one(ctx context.Context, conn net.Conn, in *bufio.Reader) error {
+// serveFrame reads a frame and answers it.
+func (s *Server) serveFrame(ctx context.Context, conn net.Conn, in *bufio.Reader) error {
 	if err := conn.SetDeadline(time.Now().Add(s.o.Idle)); err != nil {
 		return err
 	}
@@ -169,16 +169,16 @@ func (s *Server) one(ctx context.Context, conn net.Conn, in *bufio.Reader) error
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return errStall
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
-		return errCut
+		return errTruncatedFrame
 	case err != nil:
 		return err
 	}
-	s.m.asked(req)
+	s.metrics.countRequest(req)
 	if req.Response() || req.OneWay() {
 		return nil
 	}
 	resp, body := s.answer(ctx, req)
-	s.m.answered(req, resp)
+	s.metrics.countAnswer(req, resp)
 	if err := conn.SetDeadline(time.Now().Add(frameTimeout)); err != nil {
 		return err
 	}

@@ -176,7 +176,7 @@ func next(t testing.TB, conn io.Reader) (*frame.Command, string) {
 func TestACycle(t *testing.T) {
 	f := newTables(t)
 	_, addr, _ := start(t, f, Options{
-		BrokerAddr: "here:10931", HAServerAddr: "here:10912", Flushed: func(context.Context) (int64, error) { return 777, nil },
+		BrokerAddr: "here:10931", HAServerAddr: "here:10912", FlushedOffset: func(context.Context) (int64, error) { return 777, nil },
 	})
 	conn := dial(t, addr)
 	opaque := int32(-3)
@@ -215,7 +215,7 @@ func TestACycle(t *testing.T) {
 // table of a node that does not lead, is answered with an error.
 func TestIncompleteTablesAreRefused(t *testing.T) {
 	f := newTables(t)
-	_, addr, reader := start(t, f, Options{Flushed: func(context.Context) (int64, error) { return 0, errors.New("no storage") }})
+	_, addr, reader := start(t, f, Options{FlushedOffset: func(context.Context) (int64, error) { return 0, errors.New("no storage") }})
 	conn := dial(t, addr)
 	refused := func(why string, codes ...int32) {
 		t.Helper()

@@ -19,19 +19,19 @@ import (
 
 // Histories keeps the histories of the epochs that a node's offsets belong to. It is safe for concurrent use.
 type Histories struct {
-	fsys vfs.FS
-	path string
-	used func(epoch int64) bool
+	fsys   vfs.FS
+	path   string
+	isUsed func(epoch int64) bool
 
-	saving sync.Mutex
-	lists  atomic.Pointer[[]epochs.History]
+	saving    sync.Mutex
+	histories atomic.Pointer[[]epochs.History]
 }
 
 // OpenHistories reads the file in dir, which exists and is locked by this process. used reports whether a table of
 // offsets has a version of an epoch. A file that cannot be read is logged and counts as empty, see
 // epochs.History.Shared.
 func OpenHistories(fsys vfs.FS, dir string, used func(epoch int64) bool, log *slog.Logger) *Histories {
-	f := &Histories{fsys: fsys, path: filepath.Join(dir, "lineage"), used: used}
+	f := &Histories{fsys: fsys, path: filepath.Join(dir, "lineage"), isUsed: used}
 	var lists []epochs.History
 	data, _, err := durable.ReadChecked(fsys, f.path)
 	if err == nil {
@@ -41,12 +41,12 @@ func OpenHistories(fsys vfs.FS, dir string, used func(epoch int64) bool, log *sl
 		log.Warn("the lineage of the offsets cannot be read, the number of their epoch is used instead",
 			slog.String("file", f.path), slog.Any("error", err))
 	}
-	f.lists.Store(&lists)
+	f.histories.Store(&lists)
 	return f
 }
 
 // All returns the saved histories. The caller must not change them.
-func (f *Histories) All() []epochs.History { return *f.lists.Load() }
+func (f *Histories) All() []epochs.History { return *f.histories.Load() }
 
 // ErrConflict says that the node's offsets count in the log of another epoch with the same number.
 var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
@@ -54,10 +54,10 @@ var ErrConflict = errdefs.New(errdefs.FailedPrecondition, "EPOCH_CONFLICT",
 	WithRemedy("promote the node whose log is to be kept, after demoting it if it accepts writes, " +
 		"or start this one on an empty folder")
 
-// Follow is Save for the history of another node. It fails with ErrConflict, and saves nothing, where that would make
+// SaveOfMaster is Save for the history of another node. It fails with ErrConflict, and saves nothing, where that would make
 // the local offsets pass for offsets of that node's log.
-func (f *Histories) Follow(l epochs.History) error {
-	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.used(epoch) {
+func (f *Histories) SaveOfMaster(l epochs.History) error {
+	if epoch := l.Last().Epoch; l.Conflicts(epoch, f.All()) && f.isUsed(epoch) {
 		return ErrConflict.With("epoch", epoch)
 	}
 	return f.Save(l)
@@ -72,7 +72,7 @@ func (f *Histories) Save(l epochs.History) error {
 		return nil
 	}
 	lists := slices.DeleteFunc(slices.Clone(f.All()), func(old epochs.History) bool {
-		return old.Last().Epoch == epoch || !f.used(old.Last().Epoch)
+		return old.Last().Epoch == epoch || !f.isUsed(old.Last().Epoch)
 	})
 	lists = append(lists, l.Tail())
 	data, err := encodeHistories(lists)
@@ -82,7 +82,7 @@ func (f *Histories) Save(l epochs.History) error {
 	if err != nil {
 		return fmt.Errorf("save the lineage of epoch %d: %w", epoch, err)
 	}
-	f.lists.Store(&lists)
+	f.histories.Store(&lists)
 	return nil
 }
 

@@ -18,7 +18,7 @@ func (r *Replica) Apply(ctx context.Context, change Change, save func() error) e
 	}
 	_, over, _ := r.o.LeadingEpoch() // If the node does not lead, save says so.
 	err := save()
-	if err != nil && !change.findsItDone(err) || r.waitOf(change).quorum == noPeer {
+	if err != nil && !change.isAlreadyDone(err) || r.waitOf(change).quorum == noPeer {
 		return err
 	}
 	unconfirmed := errdefs.As(r.Await(ctx, change))

@@ -13,13 +13,13 @@ import (
 // A healthy peer has a change within about a millisecond, so the pauses between two questions begin that short.
 const firstPause, longestPause = 500 * time.Microsecond, 50 * time.Millisecond
 
-// target is what one call of Await waits for.
-type target struct {
+// awaitTarget is what one call of Await waits for.
+type awaitTarget struct {
 	quorum   quorum
 	versions map[Subject]Version
 	// epoch is the epoch in which the node leads, and over is closed at its end.
-	epoch int64
-	over  <-chan struct{}
+	epoch      int64
+	epochEnded <-chan struct{}
 }
 
 // Await waits until the nodes that the rule of a change names have saved all that this node now has of the change's
@@ -34,7 +34,7 @@ func (r *Replica) Await(ctx context.Context, change Change) error {
 	if err != nil && change != Handover || change == LiteSubscription && r.lacksFollowers() {
 		return notConfirmedBy(r.o.Peers)
 	}
-	t := target{quorum: w.quorum, versions: map[Subject]Version{}, epoch: epoch, over: over}
+	t := awaitTarget{quorum: w.quorum, versions: map[Subject]Version{}, epoch: epoch, epochEnded: over}
 	for _, subject := range rules[change].subjects {
 		t.versions[subject] = r.sources[subject].Own()
 	}
@@ -70,7 +70,7 @@ func (w wait) limitWithin(ctx context.Context) time.Duration {
 }
 
 // awaitQuorum waits until enough peers have saved the versions, and returns how many have.
-func (r *Replica) awaitQuorum(ctx context.Context, t target) (int, error) {
+func (r *Replica) awaitQuorum(ctx context.Context, t awaitTarget) (int, error) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -78,7 +78,7 @@ func (r *Replica) awaitQuorum(ctx context.Context, t target) (int, error) {
 	confirmations := make(chan string, len(r.o.Peers))
 	asking.Go(func() {
 		defer close(confirmations)
-		forEach(r.o.Peers, func(_ int, peer string) {
+		forEachPeer(r.o.Peers, func(_ int, peer string) {
 			if r.askUntilSaved(ctx, peer, t) {
 				confirmations <- peer
 			}
@@ -100,14 +100,14 @@ func (r *Replica) awaitQuorum(ctx context.Context, t target) (int, error) {
 			}
 		case <-time.After(longestPause): // The master of a pair may go on alone meanwhile.
 			continue
-		case <-t.over:
+		case <-t.epochEnded:
 		}
 		return saved, notConfirmedBy(lacking).With("saved", saved).With("required", required)
 	}
 }
 
 // askUntilSaved reports whether a peer saves all versions before ctx ends.
-func (r *Replica) askUntilSaved(ctx context.Context, peer string, t target) bool {
+func (r *Replica) askUntilSaved(ctx context.Context, peer string, t awaitTarget) bool {
 	pause := backoff.Backoff{Min: firstPause, Max: longestPause}
 	for subject, version := range t.versions {
 		for {
@@ -125,8 +125,8 @@ func (r *Replica) askUntilSaved(ctx context.Context, peer string, t target) bool
 
 // awaitFollower waits until a node that follows this one has fetched the snapshot. A node without peers gives its
 // standby the time for that, but does not depend on it.
-func (r *Replica) awaitFollower(ctx context.Context, t target) error {
-	if r.hasFollower() && r.fetched.Wait(ctx, t.versions[Snapshots].Counter) == nil || len(r.o.Peers) == 0 {
+func (r *Replica) awaitFollower(ctx context.Context, t awaitTarget) error {
+	if r.hasFollower() && r.fetchedSnapshot.Wait(ctx, t.versions[Snapshots].Counter) == nil || len(r.o.Peers) == 0 {
 		return nil
 	}
 	return notConfirmedBy(r.o.Peers)

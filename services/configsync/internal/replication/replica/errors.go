@@ -16,8 +16,8 @@ func notConfirmedBy(peers []string) *errdefs.Error {
 	return ErrNotConfirmed.With("lacking", strings.Join(peers, ","))
 }
 
-// Lacking returns the peers that an error of Await names. It returns none for nil.
-func Lacking(err error) []string {
+// UnconfirmedPeers returns the peers that an error of Await names. It returns none for nil.
+func UnconfirmedPeers(err error) []string {
 	if e := errdefs.As(err); e != nil && e.Meta["lacking"] != "" {
 		return strings.Split(e.Meta["lacking"], ",")
 	}

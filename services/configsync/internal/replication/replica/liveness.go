@@ -14,11 +14,11 @@ const (
 	// leader waits for the peer.
 	probeInterval         = 500 * time.Millisecond
 	takeOverProbeInterval = 50 * time.Millisecond
-	// Reconnect is the longest pause that a connection to a peer may make between two attempts to connect.
-	Reconnect = 200 * time.Millisecond
-	// deadWait is how long a new leader waits for a dead peer. It covers Reconnect with its jitter and one
+	// MaxReconnectPause is the longest pause that a connection to a peer may make between two attempts to connect.
+	MaxReconnectPause = 200 * time.Millisecond
+	// deadPeerWait is how long a new leader waits for a dead peer. It covers Reconnect with its jitter and one
 	// takeOverProbeInterval, so a peer that has just come back is noticed.
-	deadWait = 350 * time.Millisecond
+	deadPeerWait = 350 * time.Millisecond
 )
 
 // Probe is what one probe has shown of a peer.
@@ -33,9 +33,9 @@ type Probe struct {
 // Liveness decides how long a new leader waits for a peer. It probes the peers all the time, so that a failover does
 // not wait for a peer that is known to be dead. All methods may be called concurrently.
 type Liveness struct {
-	patience time.Duration
-	probe    func(ctx context.Context, peer string) Probe
-	started  time.Time
+	timeout time.Duration
+	probe   func(ctx context.Context, peer string) Probe
+	started time.Time
 
 	mu        sync.Mutex // guards the following
 	peers     map[string]peerState
@@ -50,35 +50,35 @@ type peerState struct {
 }
 
 // NewLiveness returns a Liveness that waits for a peer until the timeout. If probe is nil, no peer counts as dead.
-func NewLiveness(patience time.Duration, probe func(ctx context.Context, peer string) Probe) *Liveness {
-	return &Liveness{patience: patience, probe: probe, started: time.Now(), peers: map[string]peerState{}}
+func NewLiveness(timeout time.Duration, probe func(ctx context.Context, peer string) Probe) *Liveness {
+	return &Liveness{timeout: timeout, probe: probe, started: time.Now(), peers: map[string]peerState{}}
 }
 
 // Run probes these peers until ctx ends. It returns at once if there is nothing to probe.
 func (l *Liveness) Run(ctx context.Context, peers []string) {
 	if l.probe != nil {
-		forEach(peers, func(_ int, peer string) { l.keepProbing(ctx, peer, probeInterval) })
+		forEachPeer(peers, func(_ int, peer string) { l.keepProbing(ctx, peer, probeInterval) })
 	}
 }
 
-// NoteLeading records that this node leads.
-func (l *Liveness) NoteLeading() {
+// RecordLeading records that this node leads.
+func (l *Liveness) RecordLeading() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sawLeader = true
 }
 
-// Insist calls try until it returns true, the peer is dead, or the timeout has passed.
-func (l *Liveness) Insist(ctx context.Context, peer string, pause backoff.Backoff, try func(context.Context) bool) {
+// RetryWhileAlive calls try until it returns true, the peer is dead, or the timeout has passed.
+func (l *Liveness) RetryWhileAlive(ctx context.Context, peer string, pause backoff.Backoff, try func(context.Context) bool) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	ctx, cancel := context.WithTimeout(ctx, l.patience)
+	ctx, cancel := context.WithTimeout(ctx, l.timeout)
 	defer cancel()
 	if l.probe != nil {
 		watching.Go(func() { l.keepProbing(ctx, peer, takeOverProbeInterval) })
 		watching.Go(func() {
 			defer cancel()
-			for wait := l.leastWait(peer); backoff.Sleep(ctx, wait) && !l.isDead(peer); {
+			for wait := l.minWait(peer); backoff.Sleep(ctx, wait) && !l.isDead(peer); {
 				wait = takeOverProbeInterval
 			}
 		})
@@ -90,15 +90,15 @@ func (l *Liveness) Insist(ctx context.Context, peer string, pause backoff.Backof
 	}
 }
 
-// leastWait returns how long a new leader waits for a peer even if that peer is dead. Consumers would wait in vain
+// minWait returns how long a new leader waits for a peer even if that peer is dead. Consumers would wait in vain
 // for the leader that has just crashed.
-func (l *Liveness) leastWait(peer string) time.Duration {
+func (l *Liveness) minWait(peer string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if st := l.peers[peer]; st.response.Leading && time.Since(st.respondedAt) < 2*probeInterval {
 		return takeOverProbeInterval
 	}
-	return deadWait
+	return deadPeerWait
 }
 
 func (l *Liveness) keepProbing(ctx context.Context, peer string, interval time.Duration) {
@@ -126,7 +126,7 @@ func (l *Liveness) isDead(peer string) bool {
 	switch {
 	case !sawLeader:
 		return false // The group is starting, and this node's tables may have any age.
-	case time.Since(cmp.Or(st.respondedAt, l.started)) >= max(l.patience, 2*probeInterval):
+	case time.Since(cmp.Or(st.respondedAt, l.started)) >= max(l.timeout, 2*probeInterval):
 		return true
 	}
 	// A peer that is ahead may be restarting, and its changes would be lost.

@@ -11,24 +11,24 @@ import (
 // awaitSafe waits for the peers' copies, and then for the storages to commit the versions. The storage has the last
 // word on whether it is alone, and what this node knows of that may be a moment old. So both steps are repeated after a
 // refusal.
-func (r *Replica) awaitSafe(ctx context.Context, t target) error {
+func (r *Replica) awaitSafe(ctx context.Context, t awaitTarget) error {
 	for {
 		copies, err := r.awaitQuorum(ctx, t)
 		if err != nil {
 			return err
 		}
-		err = r.o.NoteTables(ctx, &storagev1.NoteTablesRequest{Epoch: t.epoch, Versions: t.noted(), Alone: copies == 0})
+		err = r.o.CommitVersions(ctx, &storagev1.NoteTablesRequest{Epoch: t.epoch, Versions: t.versionsToCommit(), Alone: copies == 0})
 		if err == nil {
 			return nil
 		}
-		if syncx.IsClosed(t.over) || !backoff.Sleep(ctx, longestPause) {
+		if syncx.IsClosed(t.epochEnded) || !backoff.Sleep(ctx, longestPause) {
 			return notConfirmedBy(r.o.Peers).With("storage", err.Error())
 		}
 	}
 }
 
-// noted returns the versions that the storages must commit.
-func (t target) noted() *storagev1.TableVersions {
+// versionsToCommit returns the versions that the storages must commit.
+func (t awaitTarget) versionsToCommit() *storagev1.TableVersions {
 	of := func(subject Subject) *storagev1.NotedVersion {
 		if v, touched := t.versions[subject]; touched {
 			return &storagev1.NotedVersion{Epoch: v.Epoch, Counter: v.Counter, Sum: v.Sum}

@@ -79,7 +79,7 @@ func (p *Poll) isSilent(peer string) bool {
 	return p.silent[peer]
 }
 
-func (p *Poll) noteAnswer(peer string) {
+func (p *Poll) recordAnswer(peer string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.silent, peer)
@@ -97,10 +97,10 @@ type Answer[T any] struct {
 func Gather[T any](ctx context.Context, p *Poll, ask func(ctx context.Context, peer string) (T, error)) []Answer[T] {
 	peers := p.Silent()
 	answers := make([]Answer[T], len(peers))
-	forEach(peers, func(i int, peer string) {
+	forEachPeer(peers, func(i int, peer string) {
 		value, err := ask(ctx, peer)
 		if answers[i] = (Answer[T]{peer, value, err}); err == nil {
-			p.noteAnswer(peer)
+			p.recordAnswer(peer)
 		}
 	})
 	return answers
@@ -111,14 +111,14 @@ func Gather[T any](ctx context.Context, p *Poll, ask func(ctx context.Context, p
 func (p *Poll) Pursue(
 	ctx context.Context, peers []string, pauses backoff.Backoff, ask func(ctx context.Context, peer string) bool,
 ) {
-	forEach(peers, func(_ int, peer string) {
+	forEachPeer(peers, func(_ int, peer string) {
 		for pause, requests := pauses, p.requests[peer]; ctx.Err() == nil; {
 			seen := requests.Load()
 			var retryAt time.Time // The zero time waits only for AskAgain.
 			switch {
 			case !p.isSilent(peer):
 			case ask(ctx, peer):
-				p.noteAnswer(peer)
+				p.recordAnswer(peer)
 			default:
 				retryAt = time.Now().Add(pause.Next())
 			}
@@ -130,8 +130,8 @@ func (p *Poll) Pursue(
 	<-ctx.Done()
 }
 
-// forEach calls f for all peers at the same time, and returns when all calls have returned.
-func forEach(peers []string, f func(index int, peer string)) {
+// forEachPeer calls f for all peers at the same time, and returns when all calls have returned.
+func forEachPeer(peers []string, f func(index int, peer string)) {
 	var calls sync.WaitGroup
 	for i, peer := range peers {
 		calls.Go(func() { f(i, peer) })

@@ -28,8 +28,8 @@ const (
 
 // Version identifies a state of a subject.
 type Version struct {
-	// Series distinguishes histories that may have the same epochs, such as two documents of accounts.
-	Series         string
+	// DocumentID distinguishes histories that may have the same epochs, such as two documents of accounts.
+	DocumentID     string
 	Epoch, Counter int64
 	// Sum is equal for equal content. It is 0 for a subject that has no sum.
 	Sum uint64
@@ -38,7 +38,7 @@ type Version struct {
 // includes reports whether a copy of version v has all changes up to other. A later epoch proves nothing, because its
 // leader may have begun without an unconfirmed change.
 func (v Version) includes(other Version) bool {
-	return v.Series == other.Series && v.Epoch == other.Epoch && v.Counter >= other.Counter
+	return v.DocumentID == other.DocumentID && v.Epoch == other.Epoch && v.Counter >= other.Counter
 }
 
 // Source is what the owner of a subject supplies.
@@ -57,9 +57,9 @@ type Options struct {
 	LeadingEpoch func() (int64, <-chan struct{}, error)
 	// StorageRole returns what the node's storage has said last.
 	StorageRole func() storageclient.Role
-	// NoteTables returns nil when the node's storage, and as many others as a send needs, have committed the versions.
-	NoteTables func(context.Context, *storagev1.NoteTablesRequest) error
-	Tracer     tabletrace.Tracer
+	// CommitVersions returns nil when the node's storage, and as many others as a send needs, have committed the versions.
+	CommitVersions func(context.Context, *storagev1.NoteTablesRequest) error
+	Tracer         tabletrace.Tracer
 }
 
 // Replica knows what the peers of this node have saved. All methods except Supply may be called concurrently.
@@ -72,8 +72,8 @@ type Replica struct {
 
 	// A fetch of snapshots does not name its caller. fetched is the highest version that any caller has, and
 	// fetchedAt is the time of the last fetch in milliseconds since 1970.
-	fetched   *watermark.Mark
-	fetchedAt atomic.Int64
+	fetchedSnapshot *watermark.Mark
+	fetchedAt       atomic.Int64
 
 	mu    sync.Mutex
 	saved map[peerCopy]Version // the last answers of the peers
@@ -87,7 +87,7 @@ type peerCopy struct {
 
 // New returns a Replica that has no sources yet.
 func New(o Options) *Replica {
-	return &Replica{o: o, awaited: watermark.New(0), fetched: watermark.New(0), saved: map[peerCopy]Version{}}
+	return &Replica{o: o, awaited: watermark.New(0), fetchedSnapshot: watermark.New(0), saved: map[peerCopy]Version{}}
 }
 
 // Supply sets the source of a subject. It must be called before the node serves.
@@ -129,11 +129,11 @@ const FollowerSilence = 3 * time.Second
 // NoteFetch records that a node fetches snapshots. version is the snapshot of this node that it has, or 0.
 func (r *Replica) NoteFetch(version int64) {
 	r.fetchedAt.Store(time.Now().UnixMilli())
-	r.fetched.Advance(version)
+	r.fetchedSnapshot.Advance(version)
 }
 
 // FetchedSnapshot returns the highest version of this node's snapshots that another node has fetched.
-func (r *Replica) FetchedSnapshot() int64 { return r.fetched.Load() }
+func (r *Replica) FetchedSnapshot() int64 { return r.fetchedSnapshot.Load() }
 
 func (r *Replica) hasFollower() bool {
 	return time.Since(time.UnixMilli(r.fetchedAt.Load())) < FollowerSilence

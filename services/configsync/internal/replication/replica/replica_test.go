@@ -42,7 +42,7 @@ func newGroup(failover bool, acks int, peers map[string]Version) *group {
 			defer g.mu.Unlock()
 			return g.role
 		},
-		NoteTables: func(_ context.Context, req *storagev1.NoteTablesRequest) error {
+		CommitVersions: func(_ context.Context, req *storagev1.NoteTablesRequest) error {
 			g.notes = append(g.notes, req)
 			return g.refusal
 		},
@@ -72,7 +72,7 @@ func (g *group) after(d time.Duration, change func()) {
 
 func TestWhatAChangeWaitsFor(t *testing.T) {
 	onlyA := map[string]Version{"a": current}
-	others := map[string]Version{"a": {Epoch: 3, Counter: 9}, "b": {Series: "x", Epoch: 2, Counter: 9}}
+	others := map[string]Version{"a": {Epoch: 3, Counter: 9}, "b": {DocumentID: "x", Epoch: 2, Counter: 9}}
 	for name, tc := range map[string]struct {
 		change   Change
 		failover bool
@@ -83,9 +83,9 @@ func TestWhatAChangeWaitsFor(t *testing.T) {
 		notes    int
 	}{
 		"one peer is enough":         {TopicChange, true, 1, onlyA, "", 0, 1},
-		"two peers are required":     {GroupDeletion, true, 2, onlyA, "b", confirmTime, 0},
-		"a peer lags":                {Import, true, 1, map[string]Version{"a": older}, "ab", confirmTime, 0},
-		"peers have other histories": {AccountChange, true, 1, others, "ab", confirmTime, 0},
+		"two peers are required":     {GroupDeletion, true, 2, onlyA, "b", confirmTimeout, 0},
+		"a peer lags":                {Import, true, 1, map[string]Version{"a": older}, "ab", confirmTimeout, 0},
+		"peers have other histories": {AccountChange, true, 1, others, "ab", confirmTimeout, 0},
 		"the master is alone":        {TopicChange, true, 0, nil, "", 0, 1},
 		"a client creates a topic":   {Automatic, true, 1, nil, "", 0, 0},
 		"a topic without failover":   {TopicChange, false, 1, nil, "", 0, 0},
@@ -99,7 +99,7 @@ func TestWhatAChangeWaitsFor(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			g, began := newGroup(tc.failover, tc.acks, tc.peers), time.Now()
 			err := g.Await(t.Context(), tc.change)
-			if strings.Join(Lacking(err), "") != tc.lacking || time.Since(began) != tc.takes || len(g.notes) != tc.notes {
+			if strings.Join(UnconfirmedPeers(err), "") != tc.lacking || time.Since(began) != tc.takes || len(g.notes) != tc.notes {
 				t.Errorf("%s: %v after %v, with the notes %v", name, err, time.Since(began), g.notes)
 			}
 		})
@@ -134,7 +134,7 @@ func TestCopiesWithoutTheNoteConfirmNothing(t *testing.T) {
 		g.refusal = errors.New("no slave has the note")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := g.Await(ctx, Reset); len(Lacking(err)) == 0 || ctx.Err() != nil {
+		if err := g.Await(ctx, Reset); len(UnconfirmedPeers(err)) == 0 || ctx.Err() != nil {
 			t.Errorf("%v, and the caller's context has %v", err, ctx.Err())
 		}
 		if noted := g.notes[0].GetVersions(); noted.GetConfirmedOffsets().GetCounter() != 7 || noted.GetTopics() != nil {
@@ -181,13 +181,13 @@ func TestAHangingPeerDelaysNoOther(t *testing.T) {
 
 func TestOnlyTheSameSeriesAndEpochIncludeAVersion(t *testing.T) {
 	for saved, want := range map[Version]bool{
-		{Series: "x", Epoch: 2, Counter: 5}: true,
-		{Series: "x", Epoch: 2, Counter: 6}: true,
-		{Series: "x", Epoch: 2, Counter: 4}: false,
-		{Series: "x", Epoch: 3, Counter: 6}: false,
-		{Series: "y", Epoch: 2, Counter: 5}: false,
+		{DocumentID: "x", Epoch: 2, Counter: 5}: true,
+		{DocumentID: "x", Epoch: 2, Counter: 6}: true,
+		{DocumentID: "x", Epoch: 2, Counter: 4}: false,
+		{DocumentID: "x", Epoch: 3, Counter: 6}: false,
+		{DocumentID: "y", Epoch: 2, Counter: 5}: false,
 	} {
-		if got := saved.includes(Version{Series: "x", Epoch: 2, Counter: 5}); got != want {
+		if got := saved.includes(Version{DocumentID: "x", Epoch: 2, Counter: 5}); got != want {
 			t.Errorf("%+v includes the version: %t", saved, got)
 		}
 	}

@@ -44,9 +44,9 @@ type quorum int
 const (
 	// noPeer means that the leader's own disk is enough.
 	noPeer quorum = iota
-	// asSend means as many peers as a send needs slaves at that moment, which is none for a master that is alone.
-	asSend
-	// safe means asSend, after which as many storages commit the version. These are steps 2 and 3 of the package's
+	// sendQuorum means as many peers as a send needs slaves at that moment, which is none for a master that is alone.
+	sendQuorum
+	// safe means sendQuorum, after which as many storages commit the version. These are steps 2 and 3 of the package's
 	// comment.
 	safe
 	// allPeers means every peer.
@@ -70,10 +70,10 @@ type rule struct {
 }
 
 const (
-	// confirmTime outlasts the 3 s after which the master of a pair goes on without a dead slave, and ends before
+	// confirmTimeout outlasts the 3 s after which the master of a pair goes on without a dead slave, and ends before
 	// mqadmin gives up after 5 s.
-	confirmTime = 4 * time.Second
-	shortTime   = 2 * time.Second
+	confirmTimeout = 4 * time.Second
+	shortTime      = 2 * time.Second
 	// A consumer is blocked during these two waits, so they are short.
 	startTime     = 300 * time.Millisecond
 	subscribeTime = 700 * time.Millisecond
@@ -83,21 +83,21 @@ var noWait = wait{quorum: noPeer}
 
 // rules says what each change waits for. The manual has the same table in concepts/replication.md.
 var rules = [...]rule{
-	TopicChange:   {[]Subject{Topics}, wait{safe, confirmTime}, noWait},
-	GroupChange:   {[]Subject{Groups}, wait{safe, confirmTime}, noWait},
-	TopicDeletion: {[]Subject{Topics, Offsets}, wait{safe, confirmTime}, noWait},
-	GroupDeletion: {[]Subject{Groups, Offsets}, wait{safe, confirmTime}, noWait},
-	OffsetRemoval: {[]Subject{Offsets}, wait{safe, confirmTime}, noWait},
-	Import:        {[]Subject{Topics, Groups, Offsets, DelayOffsets}, wait{safe, confirmTime}, noWait},
-	AccountChange: {[]Subject{Accounts}, wait{safe, confirmTime}, wait{asSend, shortTime}},
+	TopicChange:   {[]Subject{Topics}, wait{safe, confirmTimeout}, noWait},
+	GroupChange:   {[]Subject{Groups}, wait{safe, confirmTimeout}, noWait},
+	TopicDeletion: {[]Subject{Topics, Offsets}, wait{safe, confirmTimeout}, noWait},
+	GroupDeletion: {[]Subject{Groups, Offsets}, wait{safe, confirmTimeout}, noWait},
+	OffsetRemoval: {[]Subject{Offsets}, wait{safe, confirmTimeout}, noWait},
+	Import:        {[]Subject{Topics, Groups, Offsets, DelayOffsets}, wait{safe, confirmTimeout}, noWait},
+	AccountChange: {[]Subject{Accounts}, wait{safe, confirmTimeout}, wait{sendQuorum, shortTime}},
 	Reset:         {[]Subject{Offsets}, wait{safe, shortTime}, wait{allPeers, shortTime}},
-	DelayReset:    {[]Subject{DelayOffsets}, wait{asSend, shortTime}, noWait},
+	DelayReset:    {[]Subject{DelayOffsets}, wait{sendQuorum, shortTime}, noWait},
 
-	ExistingAccount: {[]Subject{Accounts}, wait{safe, confirmTime}, noWait},
+	ExistingAccount: {[]Subject{Accounts}, wait{safe, confirmTimeout}, noWait},
 
 	Automatic:        {nil, noWait, noWait},
 	GroupStart:       {[]Subject{Offsets}, wait{reachablePeers, startTime}, wait{reachablePeers, startTime}},
-	LiteSubscription: {[]Subject{Snapshots}, wait{asSend, subscribeTime}, wait{anyFollower, startTime}},
+	LiteSubscription: {[]Subject{Snapshots}, wait{sendQuorum, subscribeTime}, wait{anyFollower, startTime}},
 	Handover:         {[]Subject{Snapshots}, wait{anyFollower, time.Second}, wait{anyFollower, time.Second}},
 }
 
@@ -109,9 +109,9 @@ func (r *Replica) waitOf(change Change) wait {
 	return rules[change].withoutFailover
 }
 
-// findsItDone reports whether an error says that the table already is as the change wants it. Callers rely on that
+// isAlreadyDone reports whether an error says that the table already is as the change wants it. Callers rely on that
 // answer, and it may stem from their own unconfirmed attempt, so it needs a confirmation too.
-func (c Change) findsItDone(err error) bool {
+func (c Change) isAlreadyDone(err error) bool {
 	if c == TopicDeletion || c == GroupDeletion {
 		return errdefs.ClassOf(err) == errdefs.NotFound
 	}

@@ -15,12 +15,12 @@ var ErrBehind = errdefs.New(errdefs.Unavailable, "TABLES_BEHIND", "this node lac
 // checkNotBehind returns ErrBehind where leading would undo changes of an earlier leader. Commits hold no node back, as
 // a peer that responds later still brings them. pulled are the peers' offsets, which the node is about to adopt.
 func (m *Manager) checkNotBehind(pulled []peerOffsets) error {
-	silent := m.Silent()
-	if m.o.Lacks == nil || len(silent) == 0 {
+	silent := m.SilentPeers()
+	if m.o.MissingChanges == nil || len(silent) == 0 {
 		return nil
 	}
 	var tables []string
-	lacks := m.o.Lacks()
+	lacks := m.o.MissingChanges()
 	if lacks.Topics {
 		tables = append(tables, "topics")
 	}
@@ -28,7 +28,7 @@ func (m *Manager) checkNotBehind(pulled []peerOffsets) error {
 		tables = append(tables, "groups")
 	}
 	bringsOffsets := func(p peerOffsets) bool {
-		v, noted := p.table.Version(), m.source.Role().Noted
+		v, noted := p.table.Version(), m.source.Role().CommittedVersions
 		return p.table.Kind() == entry.ConsumerOffsets && tableversion.HasConfirmedOffsets(v.State, v.Counter, noted)
 	}
 	if lacks.ConfirmedOffsets && !slices.ContainsFunc(pulled, bringsOffsets) {

@@ -28,7 +28,7 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 		"topics that no peer has either": {tableversion.Lacks{Topics: true}, nil, false},
 	} {
 		m := &Manager{poll: replica.NewPoll(tc.silent)}
-		m.o.Peers, m.o.Lacks = []string{"a", "b"}, func() tableversion.Lacks { return tc.lacks }
+		m.o.Peers, m.o.MissingChanges = []string{"a", "b"}, func() tableversion.Lacks { return tc.lacks }
 		m.o.OtherSite = []string{"dr"}
 		if err := m.checkNotBehind(nil); errors.Is(err, ErrBehind) != tc.waits {
 			t.Errorf("%s: %v", name, err)
@@ -38,8 +38,8 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 
 func TestAConfirmedResetMustComeFromAPeer(t *testing.T) {
 	m := &Manager{poll: replica.NewPoll([]string{"a"})}
-	m.o.Lacks = func() tableversion.Lacks { return tableversion.Lacks{ConfirmedOffsets: true} }
-	r := storageclient.Role{Noted: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}}}
+	m.o.MissingChanges = func() tableversion.Lacks { return tableversion.Lacks{ConfirmedOffsets: true} }
+	r := storageclient.Role{CommittedVersions: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}}}
 	m.source = &node{role: r}
 	for counter, waits := range map[int64]bool{6: true, 7: false} {
 		offsets := table.NewBuilder(entry.ConsumerOffsets).Table(entry.Version{State: 2, Counter: counter}, table.FormFull, nil)

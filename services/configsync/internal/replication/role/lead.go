@@ -24,7 +24,7 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 		asked = slices.Concat(asked, m.o.OtherSite)
 	}
 	m.poll.Restart(asked)
-	m.refuse(reasonPolling, "wait until the peers have responded, for startWait at most")
+	m.refuseChanges(reasonPolling, "wait until the peers have responded, for startWait at most")
 	defer m.endTakeOver()
 	var pulled []peerOffsets
 	broken := slices.DeleteFunc(offsetKinds(), func(k entry.Kind) bool { return m.tables.CheckComplete(k) == nil })
@@ -62,7 +62,7 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 			return nil // The node then follows that master.
 		}
 		spans.retry(ctx, err)
-		m.refuse(reasonOf(err), remedyOf(err))
+		m.refuseChanges(reasonOf(err), remedyOf(err))
 		if errors.Is(err, ErrBehind) || errors.Is(err, ErrNoTables) { // Poll again soon, as consumers wait.
 			pause.Reset()
 		}
@@ -82,7 +82,7 @@ func (m *Manager) endTakeOver() {
 // too. The epoch of an inherited table counts only if inherited is set, as RocketMQ's controller may have chosen it.
 func (m *Manager) checkSuperseded(r storageclient.Role, inherited bool) error {
 	for _, k := range entry.Kinds() {
-		if later := m.state(k); later > r.Epoch && (inherited || !m.tables.Inherited(k)) {
+		if later := m.tableEpoch(k); later > r.Epoch && (inherited || !m.tables.Inherited(k)) {
 			m.supersede(later)
 			return ErrSuperseded.With("kind", k).With("epoch", r.Epoch).With("table_epoch", later)
 		}
@@ -93,21 +93,21 @@ func (m *Manager) checkSuperseded(r storageclient.Role, inherited bool) error {
 // checkHasTables returns ErrNoTables where this node may have lost its disk, and a silent peer has the only tables.
 // That peer would replace them by the ones that this node begins.
 func (m *Manager) checkHasTables(r storageclient.Role) error {
-	silent := m.Silent()
+	silent := m.SilentPeers()
 	if r.LogID == 0 || len(silent) == 0 || !m.tables.Snapshot(entry.Topics).Version().IsZero() {
 		return nil
 	}
 	return ErrNoTables.WithRemedy("start %s, or take nodes that are gone out of `peers`", strings.Join(silent, " or "))
 }
 
-// Silent returns the peers, and after a switch the nodes of the other site, that have not responded to the poll.
-func (m *Manager) Silent() []string { return m.poll.Silent() }
+// SilentPeers returns the peers, and after a switch the nodes of the other site, that have not responded to the poll.
+func (m *Manager) SilentPeers() []string { return m.poll.Silent() }
 
-// lowerStates sets the state version of those of these tables that have inherited one above this node's epoch. The
+// lowerInheritedStates sets the state version of those of these tables that have inherited one above this node's epoch. The
 // peers must have been polled: if such a table is Tandem's own, it has then won against their older ones.
-func (m *Manager) lowerStates(ctx context.Context, r storageclient.Role, state int64, kinds ...entry.Kind) error {
+func (m *Manager) lowerInheritedStates(ctx context.Context, r storageclient.Role, state int64, kinds ...entry.Kind) error {
 	for _, k := range kinds {
-		was := m.state(k)
+		was := m.tableEpoch(k)
 		if was <= r.Epoch {
 			continue
 		}
@@ -123,8 +123,8 @@ func (m *Manager) lowerStates(ctx context.Context, r storageclient.Role, state i
 // supersede ends the current period: the node leads in no epoch below this one, and follows.
 func (m *Manager) supersede(epoch int64) {
 	m.mu.Lock()
-	m.promised = max(m.promised, epoch)
-	end := m.now.end
+	m.promisedEpoch = max(m.promisedEpoch, epoch)
+	end := m.period.end
 	m.mu.Unlock()
 	end()
 }
@@ -133,45 +133,45 @@ func (m *Manager) supersede(epoch int64) {
 // kinds of offsets that were not complete when the node began to take over.
 func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind) error {
 	// Without a storage, only the peers can show that the configured epoch is the group's highest.
-	unsure := m.queues == nil && len(m.Silent()) > 0
+	unsure := m.queues == nil && len(m.SilentPeers()) > 0
 	err := cmp.Or(m.tables.CheckComplete(entry.Topics), m.tables.CheckComplete(entry.Groups),
 		m.checkSuperseded(r, unsure))
 	if err = cmp.Or(err, m.checkHasTables(r), m.checkNotBehind(pulled)); err != nil {
 		return err
 	}
-	err = m.step(ctx, "adopt offsets", func(ctx context.Context) error { return m.adoptAll(ctx, r, pulled, broken) })
+	err = m.traceStep(ctx, "adopt offsets", func(ctx context.Context) error { return m.adoptAllOffsets(ctx, r, pulled, broken) })
 	if err != nil {
 		return err
 	}
-	if err := m.lowerStates(ctx, r, r.Epoch, entry.Topics, entry.Groups); err != nil {
+	if err := m.lowerInheritedStates(ctx, r, r.Epoch, entry.Topics, entry.Groups); err != nil {
 		return err
 	}
-	return m.step(ctx, "begin epoch", func(ctx context.Context) error { return m.tables.Lead(ctx, r.Epoch) })
+	return m.traceStep(ctx, "begin epoch", func(ctx context.Context) error { return m.tables.Lead(ctx, r.Epoch) })
 }
 
-// adoptAll makes the offsets valid for the log of this epoch, and saves its epoch history. That comes first, unless the
+// adoptAllOffsets makes the offsets valid for the log of this epoch, and saves its epoch history. That comes first, unless the
 // node has followed another master with this number: its epoch history is needed until its offsets have been lowered.
-func (m *Manager) adoptAll(ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind) error {
-	conflicts := r.Lineage.Conflicts(r.Epoch, m.Lineages())
+func (m *Manager) adoptAllOffsets(ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind) error {
+	conflicts := r.Lineage.Conflicts(r.Epoch, m.Histories())
 	if !conflicts {
-		if err := m.o.Lineages.Save(r.Lineage); err != nil {
-			if !m.begun(r.Epoch) {
+		if err := m.o.Histories.Save(r.Lineage); err != nil {
+			if !m.hasEpochBegun(r.Epoch) {
 				return err
 			}
 			m.o.Log.Warn("the epoch goes on without a saved lineage", slog.Any("error", err))
 		}
 	}
-	if err := m.lowerStates(ctx, r, 0, offsetKinds()...); err != nil { // They count as a RocketMQ broker's offsets.
+	if err := m.lowerInheritedStates(ctx, r, 0, offsetKinds()...); err != nil { // They count as a RocketMQ broker's offsets.
 		return err
 	}
 	for _, k := range offsetKinds() {
 		imported := slices.Contains(broken, k) && m.tables.CheckComplete(k) == nil
-		if err := m.adopt(ctx, r, k, pulled, imported); err != nil {
+		if err := m.adoptOffsets(ctx, r, k, pulled, imported); err != nil {
 			return err
 		}
 	}
 	if conflicts {
-		return m.o.Lineages.Save(r.Lineage)
+		return m.o.Histories.Save(r.Lineage)
 	}
 	return nil
 }

@@ -54,8 +54,8 @@ type Peers interface {
 	Ask(ctx context.Context, addr string, takingOver bool) (syncer.Answer, error)
 	Probe(ctx context.Context, addr string) syncer.Probe
 	Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error)
-	// Following returns the epoch of the peer that this node follows, or 0.
-	Following() int64
+	// FollowedEpoch returns the epoch of the peer that this node follows, or 0.
+	FollowedEpoch() int64
 }
 
 // Follower keeps the tables of a slave until ctx ends.
@@ -80,8 +80,8 @@ type EpochStore interface {
 	Save(epoch int64) error
 }
 
-// LineageStore keeps the histories of the epochs that the node's offsets belong to, over restarts.
-type LineageStore interface {
+// HistoryStore keeps the histories of the epochs that the node's offsets belong to, over restarts.
+type HistoryStore interface {
 	All() []epochs.History
 	Save(l epochs.History) error
 }
@@ -93,11 +93,11 @@ type Options struct {
 	// OtherSite has the nodes of the other site. A new master polls them only after a planned switch.
 	OtherSite []string
 	StartWait time.Duration
-	Lineages  LineageStore
+	Histories HistoryStore
 	// Probe has the peers probed all the time, so that a new master does not wait StartWait for a dead one.
 	Probe bool
-	// Lacks returns which committed changes of the tables this node lacks. It may be nil.
-	Lacks func() tableversion.Lacks
+	// MissingChanges returns which committed changes of the tables this node lacks. It may be nil.
+	MissingChanges func() tableversion.Lacks
 	// MinBackoff and MaxBackoff bound the pause before a peer is asked again (200 ms, 30 s).
 	MinBackoff, MaxBackoff time.Duration
 	Log                    *slog.Logger
@@ -120,8 +120,8 @@ var (
 	// ErrEpochTooFar: no number of promotions can have led to the epoch that a caller names.
 	ErrEpochTooFar = errdefs.New(errdefs.OutOfRange, "EPOCH_TOO_FAR", "the epoch is too far above the highest one that this node knows").
 			WithRemedy("find out who calls in the name of this peer")
-	// ErrOpening: the node is about to lead, and its tables may not be complete yet.
-	ErrOpening = errdefs.New(errdefs.Unavailable, "OPENING", "this node is about to lead and answers nothing until it has polled its peers").
+	// ErrTakingOver: the node is about to lead, and its tables may not be complete yet.
+	ErrTakingOver = errdefs.New(errdefs.Unavailable, "OPENING", "this node is about to lead and answers nothing until it has polled its peers").
 			WithRetry(200 * time.Millisecond)
 )
 
@@ -153,29 +153,29 @@ type Manager struct {
 	epochs   EpochStore
 	queues   Queues // nil without a storage
 
-	refusal atomic.Pointer[errdefs.Error] // nil while writable
-	gate    sync.RWMutex                  // Each change under way holds it for reading.
+	refusal   atomic.Pointer[errdefs.Error] // nil while writable
+	writeGate sync.RWMutex                  // Each change under way holds it for reading.
 
-	mu         sync.Mutex // guards the following
-	st         State
-	over       chan struct{} // closed at the end of the epoch; nil while not writable
-	takingOver bool          // The node is about to lead.
-	promised   int64         // lowest epoch in which this node may lead
-	now        *leadership
+	mu            sync.Mutex // guards the following
+	status        State
+	epochEnded    chan struct{} // closed at the end of the epoch; nil while not writable
+	takingOver    bool          // The node is about to lead.
+	promisedEpoch int64         // lowest epoch in which this node may lead
+	period        *rolePeriod
 
 	leadCount *watermark.Mark
 	poll      *replica.Poll // It has no silent peers unless the node leads or is about to.
-	live      *replica.Liveness
+	liveness  *replica.Liveness
 
 	takeoverSpan atomic.Pointer[string] // See ClaimTakeoverSpan.
 }
 
-// leadership is one period in which the node is the master of an epoch, or a slave.
-type leadership struct {
-	role  storageclient.Role
-	floor int64 // a slave follows no epoch below this one
-	end   context.CancelFunc
-	ended chan struct{} // closed when the period can change nothing any more
+// rolePeriod is one period in which the node is the master of an epoch, or a slave.
+type rolePeriod struct {
+	role     storageclient.Role
+	minEpoch int64 // a slave follows no epoch below this one
+	end      context.CancelFunc
+	ended    chan struct{} // closed when the period can change nothing any more
 }
 
 // New makes a manager; queues may be nil.
@@ -184,18 +184,18 @@ func New(o Options, s Source, t Tables, p Peers, f Follower, epochs EpochStore, 
 	o.MaxBackoff = cmp.Or(o.MaxBackoff, 30*time.Second)
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	m := &Manager{
-		o: o, source: s, tables: t, peers: p, follower: f, epochs: epochs, queues: q, promised: epochs.Epoch(),
-		st: State{Reason: reasonStarting}, poll: replica.NewPoll(slices.Concat(o.Peers, o.OtherSite)),
-		leadCount: watermark.New(0), now: &leadership{ended: make(chan struct{})},
+		o: o, source: s, tables: t, peers: p, follower: f, epochs: epochs, queues: q, promisedEpoch: epochs.Epoch(),
+		status: State{Reason: reasonStarting}, poll: replica.NewPoll(slices.Concat(o.Peers, o.OtherSite)),
+		leadCount: watermark.New(0), period: &rolePeriod{ended: make(chan struct{})},
 	}
 	m.poll.Restart(nil)
 	probe := m.probe
 	if !o.Probe {
 		probe = nil
 	}
-	m.live = replica.NewLiveness(o.StartWait, probe)
-	close(m.now.ended) // No period has begun yet.
-	m.refuse(reasonStarting, "try again in a moment")
+	m.liveness = replica.NewLiveness(o.StartWait, probe)
+	close(m.period.ended) // No period has begun yet.
+	m.refuseChanges(reasonStarting, "try again in a moment")
 	return m
 }
 
@@ -205,13 +205,13 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer probes.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	probes.Go(func() { m.live.Run(ctx, slices.Concat(m.o.Peers, m.o.OtherSite)) })
+	probes.Go(func() { m.liveness.Run(ctx, slices.Concat(m.o.Peers, m.o.OtherSite)) })
 	for ctx.Err() == nil {
 		seen := m.source.Changed().Load()
 		rctx, cancel := context.WithCancel(ctx)
-		b := m.begin(cancel)
+		b := m.beginPeriod(cancel)
 		if !b.role.Master {
-			m.refuseSlave(b.role) // This comes first, as awaitChange has newer reasons.
+			m.refuseAsSlave(b.role) // This comes first, as awaitChange has newer reasons.
 		}
 		var watching sync.WaitGroup
 		watching.Go(func() {
@@ -229,25 +229,25 @@ func (m *Manager) Run(ctx context.Context) error {
 	return nil
 }
 
-func (m *Manager) begin(end context.CancelFunc) *leadership {
+func (m *Manager) beginPeriod(end context.CancelFunc) *rolePeriod {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.now = &leadership{role: m.due(), floor: m.promised, end: end, ended: make(chan struct{})}
-	return m.now
+	m.period = &rolePeriod{role: m.roleLocked(), minEpoch: m.promisedEpoch, end: end, ended: make(chan struct{})}
+	return m.period
 }
 
 // role returns the role that the source reports, or slave if a higher epoch was promised.
 func (m *Manager) role() storageclient.Role {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.due()
+	return m.roleLocked()
 }
 
-// due returns the node's role. m.mu is held.
-func (m *Manager) due() storageclient.Role {
+// roleLocked returns the node's role. m.mu is held.
+func (m *Manager) roleLocked() storageclient.Role {
 	r := m.source.Role()
-	if r.Master && r.Epoch < m.promised {
-		return storageclient.Role{Epoch: m.promised, Err: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promised)}
+	if r.Master && r.Epoch < m.promisedEpoch {
+		return storageclient.Role{Epoch: m.promisedEpoch, Err: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promisedEpoch)}
 	}
 	return r
 }
@@ -261,10 +261,10 @@ func (m *Manager) awaitChange(ctx context.Context, seen int64, r storageclient.R
 			return
 		}
 		if !now.Master {
-			if followed := m.peers.Following(); followed > 0 && followed < now.Epoch {
+			if followed := m.peers.FollowedEpoch(); followed > 0 && followed < now.Epoch {
 				return // a master that is silent or cut off does not end the session itself
 			}
-			m.refuseSlave(now)
+			m.refuseAsSlave(now)
 		}
 	}
 }
@@ -283,12 +283,12 @@ func (m *Manager) runRole(ctx context.Context, r storageclient.Role) error {
 	return m.follower.Follow(ctx)
 }
 
-func (m *Manager) refuseSlave(r storageclient.Role) {
+func (m *Manager) refuseAsSlave(r storageclient.Role) {
 	if r.Err != nil {
-		m.refuse(reasonOf(r.Err), remedyOf(r.Err))
+		m.refuseChanges(reasonOf(r.Err), remedyOf(r.Err))
 		return
 	}
-	m.refuse(reasonSlave, "ask the master")
+	m.refuseChanges(reasonSlave, "ask the master")
 }
 
 // maxEpochJump bounds how far an epoch may lie above the highest known one. Without a storage that counts epochs, the microseconds since
@@ -303,17 +303,17 @@ func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 		return nil
 	}
 	m.mu.Lock()
-	b := m.now
-	if known := max(m.promised, b.floor, b.role.Epoch); epoch-known > maxEpochJump {
+	b := m.period
+	if known := max(m.promisedEpoch, b.minEpoch, b.role.Epoch); epoch-known > maxEpochJump {
 		m.mu.Unlock()
 		return ErrEpochTooFar.With("epoch", epoch).With("known", known).With("peer", peer)
 	}
-	m.promised = max(m.promised, epoch)
+	m.promisedEpoch = max(m.promisedEpoch, epoch)
 	m.mu.Unlock()
 	if err := m.epochs.Save(epoch); err != nil { // the peer needs this node's tables more than a promise that survives a restart
 		m.o.Log.Warn("a peer's higher epoch cannot be saved, a restart forgets it", slog.Int64("epoch", epoch), slog.Any("error", err))
 	}
-	if b.floor >= epoch || b.role.Master && b.role.Epoch >= epoch {
+	if b.minEpoch >= epoch || b.role.Master && b.role.Epoch >= epoch {
 		return nil
 	}
 	if !syncx.IsClosed(b.ended) {
@@ -332,35 +332,35 @@ func (m *Manager) State() State {
 	master, epoch := m.follower.Master(), m.Epoch()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st, r := m.st, m.due()
+	st, r := m.status, m.roleLocked()
 	// The node stops a moment after its storage, and refuses changes before those under way have ended.
 	st.Writable = m.refusal.Load() == nil
 	st.Master, st.StorageErr = r.Master || st.Writable, r.Err
 	if !st.Writable {
 		st.Epoch, st.MasterAddress = epoch, master
 	}
-	st.Unpolled = slices.DeleteFunc(m.Silent(), func(node string) bool { return !m.IsPeer(node) })
+	st.Unpolled = slices.DeleteFunc(m.SilentPeers(), func(node string) bool { return !m.IsPeer(node) })
 	return st
 }
 
-// begun reports whether this epoch began before: Lead stamped topics or groups. Offsets do not count, as they are joined and reset, and
+// hasEpochBegun reports whether this epoch began before: Lead stamped topics or groups. Offsets do not count, as they are joined and reset, and
 // so carry the epoch, before it begins.
-func (m *Manager) begun(epoch int64) bool {
-	return m.state(entry.Topics) == epoch || m.state(entry.Groups) == epoch
+func (m *Manager) hasEpochBegun(epoch int64) bool {
+	return m.tableEpoch(entry.Topics) == epoch || m.tableEpoch(entry.Groups) == epoch
 }
 
-// state returns the epoch in a table's version.
-func (m *Manager) state(k entry.Kind) int64 { return m.tables.Snapshot(k).Version().State }
+// tableEpoch returns the epoch in a table's version.
+func (m *Manager) tableEpoch(k entry.Kind) int64 { return m.tables.Snapshot(k).Version().State }
 
 // Epoch is the highest epoch that this node knows.
-func (m *Manager) Epoch() int64 { return max(m.Floor(), m.follower.Epoch()) }
+func (m *Manager) Epoch() int64 { return max(m.MinEpoch(), m.follower.Epoch()) }
 
-// Floor is the lowest epoch that this node may follow. Its storage has promised it, or this node has promised it to a peer that is about
+// MinEpoch is the lowest epoch that this node may follow. Its storage has promised it, or this node has promised it to a peer that is about
 // to lead.
-func (m *Manager) Floor() int64 {
+func (m *Manager) MinEpoch() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return max(m.source.Role().Epoch, m.promised)
+	return max(m.source.Role().Epoch, m.promisedEpoch)
 }
 
 // Serves returns nil when the node's tables may be shown: it leads, or is a slave. A node that is about to lead waits for its peers.
@@ -369,8 +369,8 @@ func (m *Manager) Serves(ctx context.Context) error {
 	forMaster := grpcx.IsForMaster(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.st.Writable && (m.st.Reason == reasonStarting || m.takingOver) {
-		return ErrOpening.With("reason", m.st.Reason)
+	if !m.status.Writable && (m.status.Reason == reasonStarting || m.takingOver) {
+		return ErrTakingOver.With("reason", m.status.Reason)
 	}
 	if e := m.refusal.Load(); e != nil && forMaster {
 		return e
@@ -381,18 +381,18 @@ func (m *Manager) Serves(ctx context.Context) error {
 // Enter returns nil when this node takes changes, and keeps the epoch from ending until Leave. Otherwise it returns
 // ErrNotMaster with the reason, the remedy and, if known, the master's address.
 func (m *Manager) Enter() error {
-	m.gate.RLock()
+	m.writeGate.RLock()
 	if e := m.refusal.Load(); e != nil {
-		m.gate.RUnlock()
-		return m.withMaster(e)
+		m.writeGate.RUnlock()
+		return m.withMasterAddress(e)
 	}
 	return nil
 }
 
 // Leave ends an Enter that returned nil.
-func (m *Manager) Leave() { m.gate.RUnlock() }
+func (m *Manager) Leave() { m.writeGate.RUnlock() }
 
-func (m *Manager) withMaster(e *errdefs.Error) error {
+func (m *Manager) withMasterAddress(e *errdefs.Error) error {
 	if master := m.follower.Master(); master != "" {
 		return e.With("master", master)
 	}
@@ -404,19 +404,19 @@ func (m *Manager) LeadingEpoch() (int64, <-chan struct{}, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if e := m.refusal.Load(); e != nil {
-		return 0, nil, m.withMaster(e)
+		return 0, nil, m.withMasterAddress(e)
 	}
-	return m.st.Epoch, m.over, nil
+	return m.status.Epoch, m.epochEnded, nil
 }
 
-// refuse makes the node refuse changes, with this reason and remedy.
-func (m *Manager) refuse(reason, remedy string) {
+// refuseChanges makes the node refuse changes, with this reason and remedy.
+func (m *Manager) refuseChanges(reason, remedy string) {
 	m.mu.Lock()
-	changed := m.st.Reason != reason
-	m.st.Reason, m.st.Remedy = reason, remedy
+	changed := m.status.Reason != reason
+	m.status.Reason, m.status.Remedy = reason, remedy
 	m.refusal.Store(ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy))
 	m.mu.Unlock()
-	if changed && reason != reasonPolling && reason != storageclient.ErrNotOpen.Reason { // Every new master passes these.
+	if changed && reason != reasonPolling && reason != storageclient.ErrNotWritable.Reason { // Every new master passes these.
 		m.o.Log.Info("changes are refused", slog.String("reason", reason), slog.String("remedy", remedy))
 	}
 }
@@ -425,14 +425,14 @@ func (m *Manager) refuse(reason, remedy string) {
 func (m *Manager) acceptWrites(epoch int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if epoch < m.promised {
+	if epoch < m.promisedEpoch {
 		return false
 	}
 	m.takingOver = false
-	m.st.Writable, m.st.Epoch, m.st.MasterAddress, m.st.Reason, m.st.Remedy = true, epoch, m.o.Address, "", ""
-	m.over = make(chan struct{})
+	m.status.Writable, m.status.Epoch, m.status.MasterAddress, m.status.Reason, m.status.Remedy = true, epoch, m.o.Address, "", ""
+	m.epochEnded = make(chan struct{})
 	m.refusal.Store(nil)
-	m.live.NoteLeading()
+	m.liveness.RecordLeading()
 	m.leadCount.Advance(m.leadCount.Load() + 1)
 	m.o.Log.Info("leads", slog.Int64("epoch", epoch))
 	return true
@@ -444,19 +444,19 @@ func (m *Manager) LeadCount() *watermark.Mark { return m.leadCount }
 // stopWrites ends the epoch. When it returns, no change is under way.
 func (m *Manager) stopWrites() {
 	m.mu.Lock()
-	epoch := m.st.Epoch
+	epoch := m.status.Epoch
 	m.mu.Unlock()
 	if r := m.role(); r.Master && r.Epoch == epoch {
-		m.refuse(reasonStopping, "ask again when the node has started")
+		m.refuseChanges(reasonStopping, "ask again when the node has started")
 	} else {
-		m.refuseSlave(r)
+		m.refuseAsSlave(r)
 	}
-	m.gate.Lock()
-	defer m.gate.Unlock()
+	m.writeGate.Lock()
+	defer m.writeGate.Unlock()
 	m.mu.Lock()
-	m.st.Writable = false
-	close(m.over)
-	m.over = nil
+	m.status.Writable = false
+	close(m.epochEnded)
+	m.epochEnded = nil
 	m.poll.Restart(nil)
 	m.mu.Unlock()
 }

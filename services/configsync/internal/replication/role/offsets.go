@@ -25,15 +25,15 @@ func offsetKinds() []entry.Kind { return []entry.Kind{entry.ConsumerOffsets, ent
 
 // peerOffsets is a peer's table of offsets, with the epoch histories that the peer has saved.
 type peerOffsets struct {
-	table    *table.Table
-	lineages []epochs.History
+	table     *table.Table
+	histories []epochs.History
 }
 
-// stoodIn reports whether the peer's higher offsets were committed while it was acting master, in the present log. A
+// wasActingMaster reports whether the peer's higher offsets were committed while it was acting master, in the present log. A
 // peer that saves epoch histories takes the version of an epoch only when it has no higher offsets.
-func (p peerOffsets) stoodIn(r storageclient.Role) bool {
+func (p peerOffsets) wasActingMaster(r storageclient.Role) bool {
 	return p.table.Version().State == r.Epoch && len(r.Lineage) > 0 &&
-		epochs.Find(p.lineages, r.Epoch).Last() == r.Lineage.Last()
+		epochs.Find(p.histories, r.Epoch).Last() == r.Lineage.Last()
 }
 
 // lacksRetries reports whether the present log may lack retry messages that the master of t's epoch had not replicated.
@@ -43,45 +43,45 @@ func lacksRetries(r storageclient.Role, t *table.Table, known []epochs.History) 
 		!r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
 }
 
-// adopt joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table is valid
+// adoptOffsets joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table is valid
 // up to where the log of its epoch diverges from the present log. imported says that an operator has just imported the
 // local table.
-func (m *Manager) adopt(ctx context.Context, r storageclient.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
+func (m *Manager) adoptOffsets(ctx context.Context, r storageclient.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
 	own, start := m.tables.Snapshot(k), r.Lineage.Last().Start
-	current := own.Version().State == r.Epoch && !r.Lineage.Conflicts(r.Epoch, m.Lineages())
+	current := own.Version().State == r.Epoch && !r.Lineage.Conflicts(r.Epoch, m.Histories())
 	var peers []table.Source
 	for _, p := range pulled {
 		if p.table.Kind() != k {
 			continue
 		}
-		below := shared(r, p.table, p.lineages)
-		if current && m.tables.CheckComplete(k) == nil && !p.stoodIn(r) {
+		below := divergenceOffset(r, p.table, p.histories)
+		if current && m.tables.CheckComplete(k) == nil && !p.wasActingMaster(r) {
 			// This node has all offsets of its epoch. Higher ones are older, whatever the version of the peer's table.
 			below = min(below, start)
 		}
-		limit, err := m.limit(ctx, p.table, below)
+		limit, err := m.offsetLimit(ctx, p.table, below)
 		if err != nil {
 			return err
 		}
-		peers = append(peers, table.Source{Table: p.table, Limit: limit, Held: lacksRetries(r, p.table, p.lineages)})
+		peers = append(peers, table.Source{Table: p.table, Limit: limit, MayLackRetries: lacksRetries(r, p.table, p.histories)})
 	}
-	below := shared(r, own, m.Lineages())
+	below := divergenceOffset(r, own, m.Histories())
 	// A RocketMQ broker that had the folder writes the table without an epoch, and its offsets refer to this node's
 	// log.
 	if imported || current || own.Version().State == 0 {
 		below = start
-		if m.begun(r.Epoch) {
+		if m.hasEpochBegun(r.Epoch) {
 			below = unlimited
 		}
 	}
 	if current && below == unlimited && len(peers) == 0 {
 		return nil // Nothing is written, so the epoch goes on even on a full disk.
 	}
-	limit, err := m.limit(ctx, own, below)
+	limit, err := m.offsetLimit(ctx, own, below)
 	if err != nil {
 		return err
 	}
-	source := table.Source{Limit: limit, Held: lacksRetries(r, own, m.Lineages()), Inherited: m.tables.Inherited(k)}
+	source := table.Source{Limit: limit, MayLackRetries: lacksRetries(r, own, m.Histories()), Inherited: m.tables.Inherited(k)}
 	n, err := m.tables.Adopt(ctx, k, r.Epoch, source, peers)
 	if n > 0 {
 		m.o.Log.Warn("offsets beyond the end of the log have been reset",
@@ -90,8 +90,8 @@ func (m *Manager) adopt(ctx context.Context, r storageclient.Role, k entry.Kind,
 	return err
 }
 
-// shared returns the offset up to which the log that the offsets of t refer to equals the present log.
-func shared(r storageclient.Role, t *table.Table, known []epochs.History) int64 {
+// divergenceOffset returns the offset up to which the log that the offsets of t refer to equals the present log.
+func divergenceOffset(r storageclient.Role, t *table.Table, known []epochs.History) int64 {
 	epoch := t.Version().State
 	below := r.Lineage.Shared(epoch, known)
 	if epoch == 0 && below == 0 { // RocketMQ wrote nothing of this log, so an operator brought the table
@@ -100,11 +100,11 @@ func shared(r storageclient.Role, t *table.Table, known []epochs.History) int64 
 	return below
 }
 
-// limit returns the ends that the queues have below an offset of the log, as the limit of t.
+// offsetLimit returns the ends that the queues have below an offset of the log, as the limit of t.
 //
 // A new master's queues show the last messages of its log only when slaves have confirmed them. Where that would lower
 // an offset of t, limit waits for them, for StartWait at most.
-func (m *Manager) limit(ctx context.Context, t *table.Table, below int64) (table.Limit, error) {
+func (m *Manager) offsetLimit(ctx context.Context, t *table.Table, below int64) (table.Limit, error) {
 	var none table.Limit
 	if m.queues == nil || below == unlimited {
 		return none, nil
@@ -116,7 +116,7 @@ func (m *Manager) limit(ctx context.Context, t *table.Table, below int64) (table
 			return nil, err
 		case final && len(ends) == 0 && t.Version().State == 0:
 			return none, nil // RocketMQ's tables beside an empty log: the storage says nothing about them
-		case final || !time.Now().Before(deadline) || !(table.Source{Table: t, Limit: ends.Max}).Exceeds():
+		case final || !time.Now().Before(deadline) || !(table.Source{Table: t, Limit: ends.Max}).ExceedsLimit():
 			return ends.Max, nil
 		case !backoff.Sleep(ctx, readableInterval):
 			return nil, ctx.Err()
@@ -124,5 +124,5 @@ func (m *Manager) limit(ctx context.Context, t *table.Table, below int64) (table
 	}
 }
 
-// Lineages returns the histories of the epochs that this node's offsets belong to.
-func (m *Manager) Lineages() []epochs.History { return m.o.Lineages.All() }
+// Histories returns the histories of the epochs that this node's offsets belong to.
+func (m *Manager) Histories() []epochs.History { return m.o.Histories.All() }

@@ -41,7 +41,7 @@ func (m *Manager) forbidsLeading(err error) bool {
 func (m *Manager) takeTablesOf(ctx context.Context, peer string, r storageclient.Role) (pulled []peerOffsets, err error) {
 	ctx, span := m.o.Tracer.Step(ctx, "poll peer", tracing.Server(peer)...)
 	attempts, hasAnswered := 0, false
-	m.live.Insist(ctx, peer, m.backoff(), func(ctx context.Context) bool {
+	m.liveness.RetryWhileAlive(ctx, peer, m.backoff(), func(ctx context.Context) bool {
 		attempts++
 		if hasAnswered { // Only the first answer gets spans.
 			ctx = tracing.Untraced(ctx)
@@ -49,7 +49,7 @@ func (m *Manager) takeTablesOf(ctx context.Context, peer string, r storageclient
 		var a syncer.Answer
 		if a, err = m.askForPromise(ctx, peer); err == nil {
 			hasAnswered = true
-			pulled, err = m.takeAnswer(ctx, peer, a, r, false)
+			pulled, err = m.mergePeerTables(ctx, peer, a, r, false)
 		}
 		if err == nil || m.forbidsLeading(err) {
 			return true
@@ -76,9 +76,9 @@ func (m *Manager) probe(ctx context.Context, peer string) replica.Probe {
 	return replica.Probe{Responded: p.Responded, Leading: p.Leading, Unreachable: p.Unreachable, IsAhead: isAhead}
 }
 
-// takeAnswer joins a peer's topics and groups into the local ones, and returns its offsets where they differ. If this
+// mergePeerTables joins a peer's topics and groups into the local ones, and returns its offsets where they differ. If this
 // node is writable already, only the offsets count.
-func (m *Manager) takeAnswer(
+func (m *Manager) mergePeerTables(
 	ctx context.Context, peer string, a syncer.Answer, r storageclient.Role, writable bool,
 ) ([]peerOffsets, error) {
 	if m.IsPeer(peer) && isOfOldSite(a, r) {
@@ -89,8 +89,8 @@ func (m *Manager) takeAnswer(
 	}
 	var pulled []peerOffsets
 	for _, k := range entry.Kinds() {
-		said, differs := a.Differ[k]
-		if !differs || writable && !k.Offsets() {
+		said, differs := a.Differing[k]
+		if !differs || writable && !k.HasOffsets() {
 			continue
 		}
 		t, err := m.peers.Pull(ctx, peer, k)
@@ -98,8 +98,8 @@ func (m *Manager) takeAnswer(
 		case err != nil:
 		case t.Version().Compare(said) < 0, t.Version().State != said.State: // the answer holds for that epoch only
 			err = errOldAnswer.With("peer", peer).With("kind", k).With("said", said).With("got", t.Version())
-		case k.Offsets():
-			pulled = append(pulled, peerOffsets{t, a.Lineages})
+		case k.HasOffsets():
+			pulled = append(pulled, peerOffsets{t, a.Histories})
 		default:
 			_, err = m.tables.Join(ctx, t)
 		}
@@ -117,7 +117,7 @@ func (m *Manager) takeAnswer(
 // list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that release 5
 // has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
 func isOfOldSite(a syncer.Answer, r storageclient.Role) bool {
-	omitsThisNode := !a.PollsCaller && len(a.Lineages) > 0 && len(r.Lineage) > 0
+	omitsThisNode := !a.PollsCaller && len(a.Histories) > 0 && len(r.Lineage) > 0
 	return omitsThisNode && !r.Failover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
 }
 
@@ -129,7 +129,7 @@ func (m *Manager) checkAnswer(peer string, a syncer.Answer, r storageclient.Role
 	if a.Leading && a.Epoch >= r.Epoch {
 		return ErrAnotherMaster.With("peer", peer).With("epoch", a.Epoch).With("own", r.Epoch)
 	}
-	for k, v := range a.Differ {
+	for k, v := range a.Differing {
 		if v.State > r.Epoch { // a join would make changes here under that higher epoch
 			m.supersede(v.State)
 			return ErrSuperseded.With("peer", peer).With("kind", k).With("epoch", r.Epoch).With("table_epoch", v.State)
@@ -143,10 +143,10 @@ func (m *Manager) takeLateOffsets(ctx context.Context, peer string, r storagecli
 	var pulled []peerOffsets
 	a, err := m.peers.Ask(ctx, peer, false)
 	if err == nil {
-		pulled, err = m.takeAnswer(ctx, peer, a, r, true)
+		pulled, err = m.mergePeerTables(ctx, peer, a, r, true)
 	}
 	for _, p := range pulled {
-		err = cmp.Or(err, m.adopt(ctx, r, p.table.Kind(), pulled, false))
+		err = cmp.Or(err, m.adoptOffsets(ctx, r, p.table.Kind(), pulled, false))
 	}
 	switch {
 	case err == nil, ctx.Err() != nil:

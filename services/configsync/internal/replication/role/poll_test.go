@@ -19,7 +19,7 @@ func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {
 		"a peer that has yet to restart":  {5, 4, false, false},
 	} {
 		log := make(epochs.History, 1)
-		a := syncer.Answer{Epoch: tc.peers, PollsCaller: tc.listed, Lineages: []epochs.History{log}}
+		a := syncer.Answer{Epoch: tc.peers, PollsCaller: tc.listed, Histories: []epochs.History{log}}
 		if got := isOfOldSite(a, storageclient.Role{Master: true, Epoch: tc.own, Lineage: log}); got != tc.ignore {
 			t.Errorf("%s: ignored: %t", name, got)
 		}

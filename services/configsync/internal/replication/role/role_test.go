@@ -91,7 +91,7 @@ func (p fakePeers) Ask(_ context.Context, _ string, takingOver bool) (syncer.Ans
 }
 
 func (fakePeers) Probe(context.Context, string) syncer.Probe { return syncer.Probe{} }
-func (fakePeers) Following() int64                           { return 0 }
+func (fakePeers) FollowedEpoch() int64                       { return 0 }
 
 func (fakePeers) Pull(_ context.Context, _ string, k entry.Kind) (*table.Table, error) {
 	return table.New(k), nil
@@ -110,11 +110,11 @@ func (f fakeFollower) Follow(ctx context.Context) error {
 func (fakeFollower) Master() string { return "" }
 func (fakeFollower) Epoch() int64   { return 0 }
 
-// noLineages is the LineageStore of a node without a storage.
-type noLineages struct{}
+// noHistories is the HistoryStore of a node without a storage.
+type noHistories struct{}
 
-func (noLineages) All() []epochs.History     { return nil }
-func (noLineages) Save(epochs.History) error { return nil }
+func (noHistories) All() []epochs.History     { return nil }
+func (noHistories) Save(epochs.History) error { return nil }
 
 // fakeEpochStore is an EpochStore in memory.
 type fakeEpochStore struct {
@@ -136,7 +136,7 @@ func (n *node) run(t *testing.T, r storageclient.Role) {
 	t.Helper()
 	n.role, n.changed, n.ended = r, watermark.New(0), make(chan error, 1)
 	o := Options{Address: "own:1", Peers: []string{peer}, StartWait: time.Second, MinBackoff: 10 * time.Millisecond, MaxBackoff: 100 * time.Millisecond}
-	o.Lineages = noLineages{}
+	o.Histories = noHistories{}
 	n.Manager = New(o, n, fakeTables{n}, fakePeers{n}, fakeFollower{n}, &n.epochs, n.queues)
 	go func() { n.ended <- n.Run(t.Context()) }()
 }
@@ -164,7 +164,7 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 			var late atomic.Bool
 			n.ask = func(takingOver bool) (syncer.Answer, error) {
 				if !takingOver && late.Load() {
-					return syncer.Answer{Epoch: 5, Differ: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {State: 5}}}, nil
+					return syncer.Answer{Epoch: 5, Differing: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {State: 5}}}, nil
 				}
 				return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
 			}
@@ -213,8 +213,8 @@ func TestPromiseAwaitsTheSlavesTransfer(t *testing.T) {
 		if !syncx.IsClosed(first) || !syncx.IsClosed(again) {
 			t.Error("the peer is not answered")
 		}
-		if n.Floor() != 5 {
-			t.Errorf("follows epoch %d", n.Floor())
+		if n.MinEpoch() != 5 {
+			t.Errorf("follows epoch %d", n.MinEpoch())
 		}
 	})
 }
@@ -256,8 +256,8 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 		}}
 		again.run(t, before)
 		<-time.After(time.Minute)
-		if _, _, err := again.LeadingEpoch(); !errors.Is(err, ErrNotMaster) || errdefs.As(err).Meta["reason"] != "OUTLIVED" || again.Floor() != 5 {
-			t.Errorf("a change after the restart: %v; it follows from epoch %d on", err, again.Floor())
+		if _, _, err := again.LeadingEpoch(); !errors.Is(err, ErrNotMaster) || errdefs.As(err).Meta["reason"] != "OUTLIVED" || again.MinEpoch() != 5 {
+			t.Errorf("a change after the restart: %v; it follows from epoch %d on", err, again.MinEpoch())
 		}
 		again.become(storageclient.Role{Master: true, Epoch: 6})
 		<-time.After(time.Minute)
@@ -284,8 +284,8 @@ func TestPromiseRefusesEpochOutOfRange(t *testing.T) {
 			n.Leave()
 		}
 		<-n.promise(t, 4+maxEpochJump)
-		if n.Floor() != 4+maxEpochJump {
-			t.Errorf("follows from epoch %d on", n.Floor())
+		if n.MinEpoch() != 4+maxEpochJump {
+			t.Errorf("follows from epoch %d on", n.MinEpoch())
 		}
 	})
 }

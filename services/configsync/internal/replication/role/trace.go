@@ -81,8 +81,8 @@ func (m *Manager) askForPromise(ctx context.Context, peer string) (syncer.Answer
 	return a, err
 }
 
-// step runs a step of the takeover within a span.
-func (m *Manager) step(ctx context.Context, name string, run func(context.Context) error) error {
+// traceStep runs a step of the takeover within a span.
+func (m *Manager) traceStep(ctx context.Context, name string, run func(context.Context) error) error {
 	ctx, span := m.o.Tracer.Step(ctx, name)
 	err := run(ctx)
 	tracing.End(span, err)

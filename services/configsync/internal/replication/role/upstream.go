@@ -15,15 +15,15 @@ import (
 // Upstream chooses whom a slave follows: a configured RocketMQ broker until the log has had a Tandem master, and
 // otherwise the leading peer.
 type Upstream struct {
-	java   *follow.Follower // nil unless a RocketMQ master is configured
-	tandem *syncer.Syncer
-	legacy atomic.Bool // The RocketMQ master is followed.
+	java        *follow.Follower // nil unless a RocketMQ master is configured
+	tandem      *syncer.Syncer
+	followsJava atomic.Bool // The RocketMQ master is followed.
 }
 
 // NewUpstream returns an Upstream that first follows the RocketMQ master, unless java is nil.
 func NewUpstream(java *follow.Follower, tandem *syncer.Syncer) *Upstream {
 	m := &Upstream{java: java, tandem: tandem}
-	m.legacy.Store(java != nil)
+	m.followsJava.Store(java != nil)
 	return m
 }
 
@@ -39,18 +39,18 @@ func PermitJavaMaster(r storageclient.Role) error {
 // Follow keeps the tables of a slave until ctx ends or the registry fails for good.
 func (m *Upstream) Follow(ctx context.Context) error {
 	if m.java != nil {
-		m.legacy.Store(true)
+		m.followsJava.Store(true)
 		if err := m.java.Follow(ctx); !errors.Is(err, follow.ErrHasEpochs) {
 			return err
 		}
-		m.legacy.Store(false)
+		m.followsJava.Store(false)
 	}
 	return m.tandem.Follow(ctx)
 }
 
 // Master is whom the slave follows, or "".
 func (m *Upstream) Master() string {
-	if m.legacy.Load() {
+	if m.followsJava.Load() {
 		return m.java.Master()
 	}
 	return m.tandem.Master()
@@ -61,7 +61,7 @@ func (m *Upstream) Epoch() int64 { return m.tandem.Epoch() }
 
 // Round runs a round of the sync now.
 func (m *Upstream) Round(ctx context.Context) error {
-	if m.legacy.Load() {
+	if m.followsJava.Load() {
 		return m.java.Round(ctx)
 	}
 	return m.tandem.Round(ctx)
@@ -77,7 +77,7 @@ func (m *Upstream) Pull(ctx context.Context, addr string, k entry.Kind) (*table.
 
 // State returns how the replication of one table goes.
 func (m *Upstream) State(k entry.Kind) syncer.Progress {
-	if m.legacy.Load() {
+	if m.followsJava.Load() {
 		return m.java.State(k)
 	}
 	return m.tandem.State(k)

@@ -28,14 +28,14 @@ const (
 
 // reply is the result of asking one peer.
 type reply struct {
-	addr string
-	a    Answer
-	err  error
+	addr   string
+	answer Answer
+	err    error
 }
 
-// find asks the peers who leads until one does, and returns the one of the highest epoch. It fails when ctx ends or the
+// findMaster asks the peers who leads until one does, and returns the one of the highest epoch. It fails when ctx ends or the
 // tables fail for good. A silent peer delays nothing: its call stays open while the others are asked again.
-func (s *Syncer) find(ctx context.Context) (string, Answer, error) {
+func (s *Syncer) findMaster(ctx context.Context) (string, Answer, error) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -44,7 +44,7 @@ func (s *Syncer) find(ctx context.Context) (string, Answer, error) {
 	defer close(found)
 	replies, asking := make(chan reply), map[string]bool{}
 	for pause := (backoff.Backoff{Min: firstPause, Max: findPause}); ; {
-		for _, addr := range slices.Concat(s.o.Peers, s.o.CopiedSite()) {
+		for _, addr := range slices.Concat(s.o.Peers, s.o.UpstreamSite()) {
 			if !asking[addr] {
 				asking[addr] = true
 				calls.Go(func() {
@@ -56,9 +56,9 @@ func (s *Syncer) find(ctx context.Context) (string, Answer, error) {
 				})
 			}
 		}
-		best, err := s.choose(s.collect(replies, asking))
+		best, err := s.chooseMaster(s.collectReplies(replies, asking))
 		if err == nil || ctx.Err() != nil || s.tables.Fault() != nil {
-			return best.addr, best.a, err
+			return best.addr, best.answer, err
 		}
 		for _, k := range s.kinds {
 			k.Failed(err)
@@ -69,9 +69,9 @@ func (s *Syncer) find(ctx context.Context) (string, Answer, error) {
 	}
 }
 
-// collect returns the replies that come up to stragglerWait after the first, and removes their peers from asking.
+// collectReplies returns the replies that come up to stragglerWait after the first, and removes their peers from asking.
 // It returns earlier when a switch has added the other site to the nodes that may lead.
-func (s *Syncer) collect(replies <-chan reply, asking map[string]bool) []reply {
+func (s *Syncer) collectReplies(replies <-chan reply, asking map[string]bool) []reply {
 	var out []reply
 	var enough <-chan time.Time
 	for len(asking) > 0 {
@@ -83,7 +83,7 @@ func (s *Syncer) collect(replies <-chan reply, asking map[string]bool) []reply {
 				enough = time.After(stragglerWait)
 			}
 		case <-time.After(findPause):
-			if slices.ContainsFunc(s.o.CopiedSite(), func(addr string) bool { return !asking[addr] }) {
+			if slices.ContainsFunc(s.o.UpstreamSite(), func(addr string) bool { return !asking[addr] }) {
 				return out
 			}
 		case <-enough:
@@ -93,17 +93,17 @@ func (s *Syncer) collect(replies <-chan reply, asking map[string]bool) []reply {
 	return out
 }
 
-// choose returns the reply of the master of the highest epoch, or ErrNoMaster.
-func (s *Syncer) choose(replies []reply) (reply, error) {
+// chooseMaster returns the reply of the master of the highest epoch, or ErrNoMaster.
+func (s *Syncer) chooseMaster(replies []reply) (reply, error) {
 	var best reply
 	var errs []error
 	for _, r := range replies {
 		switch {
 		case r.err != nil:
 			errs = append(errs, r.err)
-		case r.a.Leading && s.checkEpoch(r.a.Epoch) != nil:
-			errs = append(errs, s.checkEpoch(r.a.Epoch))
-		case r.a.Leading && (best.addr == "" || r.a.Epoch > best.a.Epoch):
+		case r.answer.Leading && s.checkEpoch(r.answer.Epoch) != nil:
+			errs = append(errs, s.checkEpoch(r.answer.Epoch))
+		case r.answer.Leading && (best.addr == "" || r.answer.Epoch > best.answer.Epoch):
 			best = r
 		}
 	}
@@ -123,12 +123,12 @@ type Probe struct {
 
 // Probe asks a peer for the versions of its topics and groups, whatever its role. It changes nothing there.
 func (s *Syncer) Probe(ctx context.Context, addr string) Probe {
-	s.noteProbe(addr)
+	s.recordProbe(addr)
 	client, err := s.dial(addr)
 	if err != nil {
 		return Probe{Unreachable: true}
 	}
-	if s.o.Connects != nil && !s.o.Connects(ctx, addr) {
+	if s.o.IsReachable != nil && !s.o.IsReachable(ctx, addr) {
 		return Probe{Unreachable: true}
 	}
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), s.o.Timeout)
@@ -138,7 +138,7 @@ func (s *Syncer) Probe(ctx context.Context, addr string) Probe {
 	if err != nil {
 		return Probe{Unreachable: errdefs.ReasonOf(err) == grpcx.ReasonUnreachable}
 	}
-	s.noteResponse(addr)
+	s.recordResponse(addr)
 	p := Probe{Responded: true, Leading: resp.GetLeading(), Versions: map[entry.Kind]entry.Version{}}
 	for _, c := range resp.GetKinds() {
 		if k, err := KindFromProto("kind", c.GetKind()); err == nil {

@@ -52,7 +52,7 @@ func TestAFrozenMasterIsLostFromItsFirstUnansweredProbe(t *testing.T) {
 		expect := func(when string, want time.Duration) {
 			t.Helper()
 			synctest.Wait()
-			if got := time.Since(s.Lost()); got != want {
+			if got := time.Since(s.LastMasterContact()); got != want {
 				t.Errorf("%s: the master has been lost for %v, want %v", when, got, want)
 			}
 		}

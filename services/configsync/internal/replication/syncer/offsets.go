@@ -24,16 +24,16 @@ const firstLogPause, longestLogPause = 2 * time.Millisecond, 100 * time.Millisec
 // forced promotion all groups would count as new, and could skip their entire backlog.
 func (se *session) awaitLog(ctx context.Context, ownEpoch int64, h *configsyncv1.TransferHeader) error {
 	isOutdated := ownEpoch <= 0 || epochs.GenerationOf(ownEpoch) < epochs.GenerationOf(h.GetEpoch())
-	if h.GetLogEnd() == 0 || se.s.o.HasLog == nil || se.lineage == nil || isOutdated {
+	if h.GetLogEnd() == 0 || se.s.o.HasLog == nil || se.history == nil || isOutdated {
 		return nil
 	}
-	if h.GetEpoch() != se.lineage.Last().Epoch { // The same node leads in another epoch.
+	if h.GetEpoch() != se.history.Last().Epoch { // The same node leads in another epoch.
 		return errMasterGone
 	}
-	se.isPaced.Store(true)
+	se.isPacedByLog.Store(true)
 	defer se.awaitsLog.Store(false)
 	pause := backoff.Backoff{Min: firstLogPause, Max: longestLogPause}
-	for !se.s.o.HasLog(ctx, se.lineage, h.GetLogEnd()) {
+	for !se.s.o.HasLog(ctx, se.history, h.GetLogEnd()) {
 		se.awaitsLog.Store(true)
 		se.s.kinds[entry.ConsumerOffsets].Waiting()
 		if !pause.Wait(ctx) {
@@ -43,10 +43,10 @@ func (se *session) awaitLog(ctx context.Context, ownEpoch int64, h *configsyncv1
 	return nil
 }
 
-// leavesToWatch reports whether a round must not fetch the consumer offsets. The newest offsets would wait the longest
+// mustSkipOffsets reports whether a round must not fetch the consumer offsets. The newest offsets would wait the longest
 // for the log, and would hold up both the earlier transfers and the rounds.
-func (se *session) leavesToWatch(c *configsyncv1.KindCheck) bool {
-	return se.awaitsLog.Load() || se.isPaced.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
+func (se *session) mustSkipOffsets(c *configsyncv1.KindCheck) bool {
+	return se.awaitsLog.Load() || se.isPacedByLog.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
 }
 
 // merge takes a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
@@ -54,26 +54,26 @@ func (se *session) leavesToWatch(c *configsyncv1.KindCheck) bool {
 func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, error) {
 	tables := se.s.tables
 	own := tables.Snapshot(d.Kind).Version().State
-	if !d.Kind.Offsets() {
+	if !d.Kind.HasOffsets() {
 		// The table of a new generation replaces the local one even if it is empty. Only a storage's epochs have
 		// generations: a master without a storage may take its epoch from the clock.
-		isNewGeneration := se.lineage != nil && epochs.GenerationOf(d.To.State) > epochs.GenerationOf(own)
+		isNewGeneration := se.history != nil && epochs.GenerationOf(d.To.State) > epochs.GenerationOf(own)
 		return tables.Follow(ctx, d, table.FollowOptions{Force: d.Full && isNewGeneration})
 	}
-	if se.lineage == nil || d.To.State <= own {
+	if se.history == nil || d.To.State <= own {
 		return tables.Follow(ctx, d, table.FollowOptions{})
 	}
-	if d.To.State != se.lineage.Last().Epoch { // the same node leads in another epoch
+	if d.To.State != se.history.Last().Epoch { // the same node leads in another epoch
 		return table.Report{}, errMasterGone
 	}
-	if err := se.s.o.SaveLineage(se.lineage); err != nil {
+	if err := se.s.o.SaveHistory(se.history); err != nil {
 		return table.Report{}, err
 	}
-	if !se.polled {
+	if !se.isMastersPeer {
 		return se.replaceOffsets(ctx, d)
 	}
 	broken := tables.CheckComplete(d.Kind) != nil // The master cannot pull a broken table.
-	report, err := tables.Follow(ctx, d, table.FollowOptions{NoneAhead: true, Force: broken})
+	report, err := tables.Follow(ctx, d, table.FollowOptions{RefuseIfAhead: true, Force: broken})
 	if errors.Is(err, table.ErrAhead) {
 		ctx, cancel := context.WithTimeout(ctx, se.s.o.Timeout)
 		defer cancel()
@@ -88,7 +88,7 @@ func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, err
 // replaceOffsets lets a node of another site enter the master's epoch. No master takes or lowers the offsets that are
 // ahead here, so they are given up: after a promotion of this node they would skip messages.
 func (se *session) replaceOffsets(ctx context.Context, d *table.Delta) (table.Report, error) {
-	report, err := se.s.tables.Follow(ctx, d, table.FollowOptions{NoneAhead: !d.Full, Force: d.Full})
+	report, err := se.s.tables.Follow(ctx, d, table.FollowOptions{RefuseIfAhead: !d.Full, Force: d.Full})
 	if errors.Is(err, table.ErrAhead) {
 		err = table.ErrOtherContent.With("kind", d.Kind) // The caller then asks for the full table.
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// instrument registers the metrics of the tables' progress.
-func (s *Syncer) instrument(meter metric.Meter) {
+// registerMetrics registers the metrics of the tables' progress.
+func (s *Syncer) registerMetrics(meter metric.Meter) {
 	if meter == nil {
 		return
 	}

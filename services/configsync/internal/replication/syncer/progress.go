@@ -33,17 +33,17 @@ type Progress struct {
 
 // ProgressTracker is the progress of one table. The zero value is ready; it is safe for concurrent use.
 type ProgressTracker struct {
-	mu sync.Mutex // guards st
-	st Progress
+	mu       sync.Mutex // guards st
+	progress Progress
 }
 
 // Succeeded records an answer that was applied, and reports whether it ends a failure.
 func (t *ProgressTracker) Succeeded(result string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	failed := t.st.LastError != nil
-	t.st.InSync, t.st.LastError, t.st.LastSuccess = true, nil, time.Now()
-	increment(&t.st.Rounds, result)
+	failed := t.progress.LastError != nil
+	t.progress.InSync, t.progress.LastError, t.progress.LastSuccess = true, nil, time.Now()
+	increment(&t.progress.Rounds, result)
 	return failed
 }
 
@@ -51,10 +51,10 @@ func (t *ProgressTracker) Succeeded(result string) bool {
 func (t *ProgressTracker) Failed(err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	news := t.st.LastError == nil || reasonLabel(t.st.LastError) != reasonLabel(err)
-	t.st.InSync, t.st.LastError, t.st.LastFailure = false, err, time.Now()
-	increment(&t.st.Rounds, "failed")
-	increment(&t.st.Refused, reasonLabel(err))
+	news := t.progress.LastError == nil || reasonLabel(t.progress.LastError) != reasonLabel(err)
+	t.progress.InSync, t.progress.LastError, t.progress.LastFailure = false, err, time.Now()
+	increment(&t.progress.Rounds, "failed")
+	increment(&t.progress.Refused, reasonLabel(err))
 	return news
 }
 
@@ -62,28 +62,28 @@ func (t *ProgressTracker) Failed(err error) bool {
 func (t *ProgressTracker) Detached() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.st.InSync = false
+	t.progress.InSync = false
 }
 
 // Waiting records an answer that has come, and cannot be taken yet. An earlier failure is over.
 func (t *ProgressTracker) Waiting() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.st.InSync, t.st.LastError = false, nil
+	t.progress.InSync, t.progress.LastError = false, nil
 }
 
 // Refused records a part of an answer that was not taken.
 func (t *ProgressTracker) Refused(reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	increment(&t.st.Refused, reason)
+	increment(&t.progress.Refused, reason)
 }
 
 // State returns a copy of the progress.
 func (t *ProgressTracker) State() Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	st := t.st
+	st := t.progress
 	st.Refused, st.Rounds = maps.Clone(st.Refused), maps.Clone(st.Rounds)
 	return st
 }

@@ -20,23 +20,23 @@ import (
 
 // session is the period in which a slave follows one master.
 type session struct {
-	s      *Syncer
-	master string // the master's address
-	client configsyncv1.ConfigSyncServiceClient
-	again  syncx.Wakeup // a round is wanted soon
-	end    context.CancelCauseFunc
-	// lineage is the epoch history of the master's log. It is nil if the master has no storage.
-	lineage epochs.History
-	// polled says that the master has this node among its peers, and takes the offsets that are ahead here.
-	polled bool
+	s           *Syncer
+	master      string // the master's address
+	client      configsyncv1.ConfigSyncServiceClient
+	roundWanted syncx.Wakeup // a round is wanted soon
+	end         context.CancelCauseFunc
+	// history is the epoch history of the master's log. It is nil if the master has no storage.
+	history epochs.History
+	// isMastersPeer says that the master has this node among its peers, and takes the offsets that are ahead here.
+	isMastersPeer bool
 	// awaitsLog says that a transfer of consumer offsets is waiting for the storage.
 	awaitsLog atomic.Bool
-	// isPaced says that such transfers may have to wait. Only the watch brings their changes then, in their order.
-	isPaced atomic.Bool
+	// isPacedByLog says that such transfers may have to wait. Only the watch brings their changes then, in their order.
+	isPacedByLog atomic.Bool
 }
 
 func newSession(s *Syncer, master string, c configsyncv1.ConfigSyncServiceClient) *session {
-	return &session{s: s, master: master, client: c, again: syncx.NewWakeup()}
+	return &session{s: s, master: master, client: c, roundWanted: syncx.NewWakeup()}
 }
 
 // run follows the master until that stops leading or answering, or ctx ends. It always returns an error.
@@ -44,15 +44,15 @@ func (se *session) run(ctx context.Context) error {
 	ctx, se.end = context.WithCancelCause(ctx)
 	var all sync.WaitGroup
 	for _, k := range entry.Kinds() {
-		all.Go(func() { se.keep(ctx, k) })
+		all.Go(func() { se.keepWatching(ctx, k) })
 	}
-	all.Go(func() { se.rounds(ctx) })
+	all.Go(func() { se.runRounds(ctx) })
 	all.Wait()
 	return context.Cause(ctx)
 }
 
-// leaves reports whether err is about the master and not about one table.
-func leaves(err error) bool {
+// endsSession reports whether err is about the master and not about one table.
+func endsSession(err error) bool {
 	switch errdefs.ReasonOf(err) {
 	case errdefs.ReasonNotMaster, "WRONG_GROUP", ErrStaleEpoch.Reason, errMasterGone.Reason:
 		return true
@@ -60,8 +60,8 @@ func leaves(err error) bool {
 	return errdefs.ClassOf(err) == errdefs.Unavailable // that the local disk has failed is of this class too
 }
 
-// keep watches one table, and starts again with backoff after each failure.
-func (se *session) keep(ctx context.Context, k entry.Kind) {
+// keepWatching watches one table, and starts again with backoff after each failure.
+func (se *session) keepWatching(ctx context.Context, k entry.Kind) {
 	st, pause := se.s.kinds[k], backoff.Backoff{Min: firstPause, Max: se.s.o.Interval}
 	full := false
 	for ctx.Err() == nil {
@@ -69,7 +69,7 @@ func (se *session) keep(ctx context.Context, k entry.Kind) {
 		if ctx.Err() != nil {
 			return
 		}
-		if leaves(err) {
+		if endsSession(err) {
 			se.end(err)
 			return
 		}
@@ -95,7 +95,7 @@ func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took boo
 	defer dog.end()
 	req := &configsyncv1.WatchRequest{Caller: se.s.caller(false), Kind: KindToProto(k)}
 	if !full {
-		req.Have = se.s.have(k)
+		req.Have = se.s.localVersion(k)
 	}
 	dog.start()
 	m := se.measure(k, full)
@@ -103,32 +103,32 @@ func (se *session) watch(ctx context.Context, k entry.Kind, full bool) (took boo
 	if err != nil {
 		return false, dog.cause(err)
 	}
-	recv := func() (part, error) { return stream.Recv() }
+	recv := func() (transferPart, error) { return stream.Recv() }
 	for {
-		if err := se.take(ctx, m, recv, dog); err != nil {
+		if err := se.applyTransfer(ctx, m, recv, dog); err != nil {
 			return took, dog.cause(err)
 		}
 		took = true
-		dog.rest() // until the next change there is nothing to receive
+		dog.pause() // until the next change there is nothing to receive
 		m = se.measure(k, false)
 		m.pushed = true
 	}
 }
 
-// rounds runs a round at every interval, and when one is wanted.
-func (se *session) rounds(ctx context.Context) {
+// runRounds runs a round at every interval, and when one is wanted.
+func (se *session) runRounds(ctx context.Context) {
 	for {
 		d := se.s.o.Interval
 		t := time.NewTimer(d - d/10 + rand.N(d/5+1))
 		select {
 		case <-t.C:
-		case <-se.again:
+		case <-se.roundWanted:
 		case <-ctx.Done():
 			t.Stop()
 			return
 		}
 		t.Stop()
-		if err := se.round(ctx); leaves(err) {
+		if err := se.round(ctx); endsSession(err) {
 			se.end(err)
 			return
 		}
@@ -163,11 +163,11 @@ func (se *session) round(ctx context.Context) error {
 			se.s.kinds[k].Failed(errBadAnswer.With("kind", k).WithMsg("the master did not answer for this kind"))
 		case resp.GetKinds()[i].GetResult() == configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED:
 			se.s.kinds[k].Succeeded(ResultUnchanged)
-		case k == entry.ConsumerOffsets && se.leavesToWatch(resp.GetKinds()[i]):
+		case k == entry.ConsumerOffsets && se.mustSkipOffsets(resp.GetKinds()[i]):
 		default:
 			all.Go(func() {
 				err := se.fetch(ctx, k, resp.GetKinds()[i], resp.GetEpoch(), asked)
-				if leaves(err) && ctx.Err() == nil {
+				if endsSession(err) && ctx.Err() == nil {
 					se.end(err)
 				}
 			})
@@ -185,23 +185,23 @@ func (se *session) fetch(
 	var err error
 	switch r := c.GetResult(); r {
 	case configsyncv1.CheckResult_CHECK_RESULT_CHANGED:
-		if err = se.takeDelta(ctx, k, c, epoch, asked); errors.Is(err, table.ErrGap) {
-			err = se.transfer(ctx, k, se.s.have(k))
+		if err = se.applyInlineDelta(ctx, k, c, epoch, asked); errors.Is(err, table.ErrGap) {
+			err = se.transfer(ctx, k, se.s.localVersion(k))
 		}
 		if errors.Is(err, table.ErrGap) || errors.Is(err, table.ErrOtherContent) {
 			err = se.transfer(ctx, k, nil)
 		}
 	case configsyncv1.CheckResult_CHECK_RESULT_DIFFERENT:
 		switch own := se.s.tables.Snapshot(k); {
-		case !k.Offsets():
+		case !k.HasOffsets():
 			err = table.ErrOtherContent.With("kind", k)
-		case st.differedAt(own.Version(), own.Sum()):
+		case st.recordMismatch(own.Version(), own.Sum()):
 			st.Succeeded(ResultUnchanged) // Local offsets are ahead, and the master fetches them.
 		default:
 			err = se.transfer(ctx, k, nil)
 		}
 	case configsyncv1.CheckResult_CHECK_RESULT_BROKEN:
-		err = errBrokenThere.With("kind", k)
+		err = errPeerTableBroken.With("kind", k)
 	default:
 		err = errBadAnswer.With("kind", k).With("result", r)
 	}

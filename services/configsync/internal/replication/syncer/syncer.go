@@ -37,8 +37,8 @@ type Dial func(addr string) (configsyncv1.ConfigSyncServiceClient, error)
 
 // Options of a Syncer. Zero times get the defaults that are named.
 type Options struct {
-	// Connects reports whether there is a connection to a peer, or one comes about in a moment. It may be nil.
-	Connects func(ctx context.Context, addr string) bool
+	// IsReachable reports whether there is a connection to a peer, or one comes about in a moment. It may be nil.
+	IsReachable func(ctx context.Context, addr string) bool
 
 	Cluster, BrokerName string
 	NodeID              int64
@@ -47,14 +47,14 @@ type Options struct {
 	Interval            time.Duration // the pause between two rounds (60 s)
 	Timeout             time.Duration // longest silence of a node that is asked (10 s)
 	LogID               *epochfile.LogID
-	// CopiedSite returns the nodes of the other site while one of them may be followed. It may be nil.
-	CopiedSite func() []string
+	// UpstreamSite returns the nodes of the other site while one of them may be followed. It may be nil.
+	UpstreamSite func() []string
 	// HasLog reports whether the node's storage has a master's log up to an end. It is nil without a storage.
 	HasLog func(ctx context.Context, master epochs.History, end int64) bool
 	// Epoch is the lowest epoch that may be followed.
 	Epoch func() int64
-	// SaveLineage saves the history of a master's epoch. After epochfile.ErrConflict that master is not followed.
-	SaveLineage func(epochs.History) error
+	// SaveHistory saves the history of a master's epoch. After epochfile.ErrConflict that master is not followed.
+	SaveHistory func(epochs.History) error
 	Log         *slog.Logger
 	Meter       metric.Meter
 	Tracer      tabletrace.Tracer
@@ -65,15 +65,15 @@ type Syncer struct {
 	o      Options
 	tables Tables
 	dial   Dial
-	kinds  map[entry.Kind]*kindState
+	kinds  map[entry.Kind]*tableState
 	spans  transferSpans
 
-	followed atomic.Int64 // highest epoch of a master that was followed
+	followedEpoch atomic.Int64 // highest epoch of a master that was followed
 
-	mu      sync.Mutex // guards the following
-	master  string
-	session *session  // nil without a master
-	lost    time.Time // when the master of the last session was lost
+	mu           sync.Mutex // guards the following
+	master       string
+	session      *session  // nil without a master
+	masterLostAt time.Time // when the master of the last session was lost
 	// silentSince has, by peer, the start of the first probe since the peer's last response.
 	silentSince map[string]time.Time
 }
@@ -86,17 +86,17 @@ func New(o Options, t Tables, dial Dial) *Syncer {
 	if o.Epoch == nil {
 		o.Epoch = func() int64 { return 0 }
 	}
-	if o.CopiedSite == nil {
-		o.CopiedSite = func() []string { return nil }
+	if o.UpstreamSite == nil {
+		o.UpstreamSite = func() []string { return nil }
 	}
 	s := &Syncer{
-		o: o, tables: t, dial: dial, kinds: map[entry.Kind]*kindState{}, silentSince: map[string]time.Time{},
+		o: o, tables: t, dial: dial, kinds: map[entry.Kind]*tableState{}, silentSince: map[string]time.Time{},
 		spans: transferSpans{tracer: o.Tracer},
 	}
 	for _, k := range entry.Kinds() {
-		s.kinds[k] = &kindState{}
+		s.kinds[k] = &tableState{}
 	}
-	s.instrument(o.Meter)
+	s.registerMetrics(o.Meter)
 	return s
 }
 
@@ -112,7 +112,7 @@ var (
 func (s *Syncer) Follow(ctx context.Context) error {
 	pause := backoff.Backoff{Min: firstPause, Max: firstPause} // the pause between two sessions
 	for {
-		addr, a, err := s.find(ctx)
+		addr, a, err := s.findMaster(ctx)
 		if err == nil {
 			err = s.follow(ctx, addr, a)
 		}
@@ -137,18 +137,18 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 		return err
 	}
 	se := newSession(s, addr, client)
-	se.lineage, se.polled = epochs.Find(a.Lineages, a.Epoch), a.PollsCaller
-	if se.polled {
-		if err := s.o.SaveLineage(se.lineage); errors.Is(err, epochfile.ErrConflict) {
+	se.history, se.isMastersPeer = epochs.Find(a.Histories, a.Epoch), a.PollsCaller
+	if se.isMastersPeer {
+		if err := s.o.SaveHistory(se.history); errors.Is(err, epochfile.ErrConflict) {
 			return err
 		} else if err != nil { // merge tries again before it needs the history.
 			s.o.Log.Debug("the master's lineage is not saved yet", slog.Any("error", err))
 		}
 	}
 	s.o.Log.Info("follows", slog.String("master", addr), slog.Int64("epoch", a.Epoch))
-	s.followed.Store(max(s.followed.Load(), a.Epoch))
-	s.set(addr, se)
-	defer s.set("", nil)
+	s.followedEpoch.Store(max(s.followedEpoch.Load(), a.Epoch))
+	s.setSession(addr, se)
+	defer s.setSession("", nil)
 	err = se.run(ctx)
 	s.spans.endSession(ctx)
 	for _, k := range s.kinds {
@@ -157,16 +157,16 @@ func (s *Syncer) follow(ctx context.Context, addr string, a Answer) error {
 	return err
 }
 
-func (s *Syncer) set(master string, se *session) {
+func (s *Syncer) setSession(master string, se *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lost = s.lastContact()
+	s.masterLostAt = s.lastContact()
 	s.master, s.session = master, se
 	delete(s.silentSince, master)
 }
 
-// Lost returns when this node last had a master: now while its master responds, the zero time if it never had one.
-func (s *Syncer) Lost() time.Time {
+// LastMasterContact returns when this node last had a master: now while its master responds, the zero time if it never had one.
+func (s *Syncer) LastMasterContact() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.lastContact()
@@ -176,7 +176,7 @@ func (s *Syncer) Lost() time.Time {
 // of the keepalive. Only the probes show its silence earlier.
 func (s *Syncer) lastContact() time.Time {
 	if s.session == nil {
-		return s.lost
+		return s.masterLostAt
 	}
 	if since, silent := s.silentSince[s.master]; silent {
 		return since
@@ -184,8 +184,8 @@ func (s *Syncer) lastContact() time.Time {
 	return time.Now()
 }
 
-// noteProbe records that a probe of a peer begins.
-func (s *Syncer) noteProbe(addr string) {
+// recordProbe records that a probe of a peer begins.
+func (s *Syncer) recordProbe(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, silent := s.silentSince[addr]; !silent {
@@ -193,13 +193,13 @@ func (s *Syncer) noteProbe(addr string) {
 	}
 }
 
-// noteResponse records that a peer has responded to a probe. After a long silence of the master the tables are
+// recordResponse records that a peer has responded to a probe. After a long silence of the master the tables are
 // compared, as this node may have taken commits in its place.
-func (s *Syncer) noteResponse(addr string) {
+func (s *Syncer) recordResponse(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if addr == s.master && time.Since(s.lastContact()) >= longSilence {
-		s.session.again.Send()
+		s.session.roundWanted.Send()
 	}
 	delete(s.silentSince, addr)
 }
@@ -223,12 +223,12 @@ func (s *Syncer) CurrentMaster() string {
 	return s.Master()
 }
 
-// Following returns the epoch of the master that is followed, or 0.
-func (s *Syncer) Following() int64 {
+// FollowedEpoch returns the epoch of the master that is followed, or 0.
+func (s *Syncer) FollowedEpoch() int64 {
 	if s.Master() == "" {
 		return 0
 	}
-	return s.followed.Load()
+	return s.followedEpoch.Load()
 }
 
 // Round runs a round now and returns when it is over; ErrNoMaster without a master.
@@ -246,12 +246,12 @@ func (s *Syncer) Round(ctx context.Context) error {
 type Answer struct {
 	Leading bool
 	Epoch   int64
-	// Differ has the peer's versions of the tables that differ from the local ones. Broken lists the peer's broken
+	// Differing has the peer's versions of the tables that differ from the local ones. Broken lists the peer's broken
 	// tables.
-	Differ map[entry.Kind]entry.Version
-	Broken []entry.Kind
-	// Lineages has the histories of the epochs that the peer's offsets belong to, as far as it knows them.
-	Lineages    []epochs.History
+	Differing map[entry.Kind]entry.Version
+	Broken    []entry.Kind
+	// Histories has the histories of the epochs that the peer's offsets belong to, as far as it knows them.
+	Histories   []epochs.History
 	PollsCaller bool // The peer has this node among its peers.
 }
 
@@ -270,22 +270,22 @@ func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, er
 	if err != nil {
 		return Answer{}, err
 	}
-	a := Answer{Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), Differ: map[entry.Kind]entry.Version{}}
-	a.Lineages, a.PollsCaller = historiesFromProto(resp.GetLineages()), resp.GetPollsCaller()
+	a := Answer{Leading: resp.GetLeading(), Epoch: resp.GetEpoch(), Differing: map[entry.Kind]entry.Version{}}
+	a.Histories, a.PollsCaller = historiesFromProto(resp.GetLineages()), resp.GetPollsCaller()
 	for _, c := range resp.GetKinds() {
 		switch k := entry.Kind(c.GetKind()); c.GetResult() {
 		case configsyncv1.CheckResult_CHECK_RESULT_BROKEN:
 			a.Broken = append(a.Broken, k)
 		case configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED, configsyncv1.CheckResult_CHECK_RESULT_UNSPECIFIED:
 		default:
-			a.Differ[k] = VersionFromProto(c.GetVersion().GetDataVersion())
+			a.Differing[k] = VersionFromProto(c.GetVersion().GetDataVersion())
 		}
 	}
 	return a, nil
 }
 
 // Epoch is the highest epoch that this node knows of.
-func (s *Syncer) Epoch() int64 { return max(s.o.Epoch(), s.followed.Load()) }
+func (s *Syncer) Epoch() int64 { return max(s.o.Epoch(), s.followedEpoch.Load()) }
 
 // checkEpoch refuses the answers of an epoch that is over.
 func (s *Syncer) checkEpoch(epoch int64) error {

@@ -150,7 +150,7 @@ func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
 			if err := lineages.Save(epochs.History{first, own}); err != nil {
 				t.Fatal(err)
 			}
-			o := Options{Peers: []string{"peer:1"}, SaveLineage: lineages.Follow}
+			o := Options{Peers: []string{"peer:1"}, SaveHistory: lineages.SaveOfMaster}
 			s := New(o, new(ownTables), func(string) (configsyncv1.ConfigSyncServiceClient, error) {
 				return leaderOf{log: epochs.History{first, masters}}, nil
 			})
@@ -179,7 +179,7 @@ func TestOnlyTheGenerationOfAStorageForcesATable(t *testing.T) {
 	const epoch = 1<<20 + 1
 	for want, log := range map[bool]epochs.History{true: {{Epoch: epoch, ID: 1}}, false: nil} {
 		var own forcedTables
-		se := &session{s: &Syncer{tables: &own}, lineage: log}
+		se := &session{s: &Syncer{tables: &own}, history: log}
 		_, err := se.merge(t.Context(), &table.Delta{Kind: entry.Topics, Full: true, To: entry.Version{State: epoch}})
 		if err != nil || own.forced != want {
 			t.Errorf("with the lineage %v, forced is %t: %v", log, own.forced, err)
@@ -190,7 +190,7 @@ func TestOnlyTheGenerationOfAStorageForcesATable(t *testing.T) {
 func TestASilentPeerDoesNotHideTheOtherSiteAfterASwitch(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		switched := time.Now().Add(time.Second)
-		o := Options{Peers: []string{"silent:1"}, CopiedSite: func() []string {
+		o := Options{Peers: []string{"silent:1"}, UpstreamSite: func() []string {
 			if time.Now().Before(switched) {
 				return nil
 			}
@@ -202,7 +202,7 @@ func TestASilentPeerDoesNotHideTheOtherSiteAfterASwitch(t *testing.T) {
 			}
 			return mutePeer{}, nil
 		})
-		if addr, _, err := s.find(t.Context()); addr != "dr:1" || time.Since(switched) > time.Second {
+		if addr, _, err := s.findMaster(t.Context()); addr != "dr:1" || time.Since(switched) > time.Second {
 			t.Errorf("it has found %q after %v: %v", addr, time.Since(switched), err)
 		}
 	})

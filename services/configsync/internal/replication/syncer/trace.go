@@ -12,8 +12,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// measurement is what this node has seen of one transfer.
-type measurement struct {
+// transferStats is what this node has seen of one transfer.
+type transferStats struct {
 	tabletrace.Copy
 	pushed    bool // The master sends it unasked, so Began is at first only the start of the wait for it.
 	askedFull bool
@@ -22,17 +22,17 @@ type measurement struct {
 }
 
 // measure begins the measurement of a transfer.
-func (se *session) measure(k entry.Kind, askedFull bool) *measurement {
+func (se *session) measure(k entry.Kind, askedFull bool) *transferStats {
 	tables := se.s.tables
-	return &measurement{
+	return &transferStats{
 		Copy:      tabletrace.Copy{Kind: k, Master: se.master, From: tables.Snapshot(k).Version(), Began: time.Now()},
 		askedFull: askedFull, broken: tables.CheckComplete(k) != nil,
 	}
 }
 
 // observe returns a function that receives like recv, and measures what arrives.
-func (m *measurement) observe(recv func() (part, error)) func() (part, error) {
-	return func() (part, error) {
+func (m *transferStats) observe(recv func() (transferPart, error)) func() (transferPart, error) {
+	return func() (transferPart, error) {
 		p, err := recv()
 		if err != nil {
 			return nil, err
@@ -63,7 +63,7 @@ func startOfPush(t *configsyncv1.TransferTrace, waitedSince, arrived time.Time) 
 }
 
 // reason returns why the transfer was a complete table, or "" if it was none.
-func (m *measurement) reason() tabletrace.Reason {
+func (m *transferStats) reason() tabletrace.Reason {
 	switch {
 	case !m.header.GetFull():
 		return ""
@@ -96,7 +96,7 @@ type kindSpans struct {
 }
 
 // record makes the spans of a transfer that has just ended.
-func (t *transferSpans) record(ctx context.Context, m *measurement, err error) {
+func (t *transferSpans) record(ctx context.Context, m *transferStats, err error) {
 	if errors.Is(err, table.ErrGap) {
 		return // Another transfer was faster, or the complete table comes next.
 	}

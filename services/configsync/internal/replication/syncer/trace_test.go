@@ -40,14 +40,14 @@ func TestFetchThatKeepsFailingIsTracedOnce(t *testing.T) {
 	ctx, dog := newWatchdog(t.Context(), time.Hour)
 	defer dog.end()
 	for range 3 {
-		m := &measurement{Copy: tabletrace.Copy{Kind: entry.Topics, Began: time.Now()}, broken: true}
-		onlyHeader := func() (part, error) {
+		m := &transferStats{Copy: tabletrace.Copy{Kind: entry.Topics, Began: time.Now()}, broken: true}
+		onlyHeader := func() (transferPart, error) {
 			if m.header != nil {
 				return nil, io.EOF
 			}
 			return &configsyncv1.FetchResponse{Header: header}, nil
 		}
-		if err := newSession(s, "master:1", nil).take(ctx, m, onlyHeader, dog); !errors.Is(err, errStopped) {
+		if err := newSession(s, "master:1", nil).applyTransfer(ctx, m, onlyHeader, dog); !errors.Is(err, errStopped) {
 			t.Fatal(err)
 		}
 		s.spans.endSession(ctx)

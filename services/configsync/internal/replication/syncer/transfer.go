@@ -19,19 +19,19 @@ import (
 var (
 	errBadAnswer = errdefs.New(errdefs.DataLoss, "BAD_ANSWER", "the answer is malformed").
 			WithRemedy("both nodes should run the same version")
-	errBrokenThere = errdefs.New(errdefs.FailedPrecondition, "BROKEN_THERE", "the other node's own table is broken")
-	errStalled     = errdefs.New(errdefs.DeadlineExceeded, "STALLED", "the other node was silent in the middle of an answer")
-	errStopped     = table.ErrIncomplete.WithMsg("the answer stopped in the middle")
+	errPeerTableBroken = errdefs.New(errdefs.FailedPrecondition, "BROKEN_THERE", "the other node's own table is broken")
+	errStalled         = errdefs.New(errdefs.DeadlineExceeded, "STALLED", "the other node was silent in the middle of an answer")
+	errStopped         = table.ErrIncomplete.WithMsg("the answer stopped in the middle")
 )
 
-// part is a message of Fetch or Watch.
-type part interface {
+// transferPart is a message of Fetch or Watch.
+type transferPart interface {
 	GetHeader() *configsyncv1.TransferHeader
 	GetChunk() []byte
 }
 
-// take receives one transfer and merges it. If it returns nil, the saved table has all that was sent.
-func (se *session) take(ctx context.Context, m *measurement, recv func() (part, error), dog *watchdog) (err error) {
+// applyTransfer receives one transfer and merges it. If it returns nil, the saved table has all that was sent.
+func (se *session) applyTransfer(ctx context.Context, m *transferStats, recv func() (transferPart, error), dog *watchdog) (err error) {
 	s, k, st := se.s, m.Kind, se.s.kinds[m.Kind]
 	defer func() { s.spans.record(ctx, m, dog.cause(err)) }()
 	h, d, err := receive(k, m.observe(recv), dog)
@@ -42,9 +42,9 @@ func (se *session) take(ctx context.Context, m *measurement, recv func() (part, 
 		return err
 	}
 	m.Fetched = time.Now()
-	dog.rest()      // The master has sent all, and the storage may take any time.
-	st.apply.Lock() // A round and the watch stream may bring the same transfer.
-	defer st.apply.Unlock()
+	dog.pause()       // The master has sent all, and the storage may take any time.
+	st.mergeMu.Lock() // A round and the watch stream may bring the same transfer.
+	defer st.mergeMu.Unlock()
 	own := s.tables.Snapshot(k)
 	m.From = own.Version()
 	if d == nil || s.tables.CheckComplete(k) == nil && own.Version().Equal(d.To) && own.Sum() == d.Sum {
@@ -64,16 +64,16 @@ func (se *session) take(ctx context.Context, m *measurement, recv func() (part, 
 		st.Succeeded(ResultDelta)
 	}
 	if report.Ahead > 0 || report.OtherContent {
-		se.again.Send() // The round lets the master notice the offsets that are ahead here.
+		se.roundWanted.Send() // The round lets the master notice the offsets that are ahead here.
 	}
 	return nil
 }
 
 // receive reads one transfer; the delta is nil where the sender says that nothing has changed.
-func receive(k entry.Kind, recv func() (part, error), dog *watchdog) (*configsyncv1.TransferHeader, *table.Delta, error) {
+func receive(k entry.Kind, recv func() (transferPart, error), dog *watchdog) (*configsyncv1.TransferHeader, *table.Delta, error) {
 	p, err := recv()
 	if err != nil {
-		return nil, nil, ended(err)
+		return nil, nil, unexpectedEnd(err)
 	}
 	dog.start()
 	h := p.GetHeader()
@@ -96,7 +96,7 @@ func receive(k entry.Kind, recv func() (part, error), dog *watchdog) (*configsyn
 			break
 		}
 		if p, err = recv(); err != nil {
-			return nil, nil, ended(err)
+			return nil, nil, unexpectedEnd(err)
 		}
 		dog.start()
 		if p.GetHeader() != nil {
@@ -113,7 +113,7 @@ func receive(k entry.Kind, recv func() (part, error), dog *watchdog) (*configsyn
 	return h, d, nil
 }
 
-func ended(err error) error {
+func unexpectedEnd(err error) error {
 	if errors.Is(err, io.EOF) {
 		return errStopped
 	}
@@ -131,12 +131,12 @@ func (se *session) transfer(ctx context.Context, k entry.Kind, have *configsyncv
 	if err != nil {
 		return dog.cause(err)
 	}
-	return dog.cause(se.take(ctx, m, func() (part, error) { return stream.Recv() }, dog))
+	return dog.cause(se.applyTransfer(ctx, m, func() (transferPart, error) { return stream.Recv() }, dog))
 }
 
-// takeDelta merges the delta that came with the answer of Check. It returns ErrGap if there is none, or if it does not
+// applyInlineDelta merges the delta that came with the answer of Check. It returns ErrGap if there is none, or if it does not
 // begin at the local version.
-func (se *session) takeDelta(
+func (se *session) applyInlineDelta(
 	ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64, asked time.Time,
 ) error {
 	if len(c.GetDelta()) == 0 {
@@ -148,20 +148,20 @@ func (se *session) takeDelta(
 	m.Began = asked
 	h := &configsyncv1.TransferHeader{Version: c.GetVersion(), Epoch: epoch, Trace: c.GetTrace()}
 	p := &configsyncv1.FetchResponse{Header: h, Chunk: c.GetDelta()}
-	return dog.cause(se.take(ctx, m, func() (part, error) { return p, nil }, dog))
+	return dog.cause(se.applyTransfer(ctx, m, func() (transferPart, error) { return p, nil }, dog))
 }
 
 // Pull returns a peer's table, whatever the peer's role.
 func (s *Syncer) Pull(ctx context.Context, addr string, k entry.Kind) (*table.Table, error) {
 	_, span := s.o.Tracer.Step(ctx, tabletrace.FetchSpan, append(tracing.Server(addr), tabletrace.Table(k))...)
-	var m measurement
+	var m transferStats
 	t, err := s.pull(tracing.Untraced(ctx), addr, k, &m)
 	span.SetAttributes(tabletrace.Version(m.To), tabletrace.BytesKey.Int(m.Bytes))
 	tracing.End(span, err)
 	return t, err
 }
 
-func (s *Syncer) pull(ctx context.Context, addr string, k entry.Kind, m *measurement) (*table.Table, error) {
+func (s *Syncer) pull(ctx context.Context, addr string, k entry.Kind, m *transferStats) (*table.Table, error) {
 	client, err := s.dial(addr)
 	if err != nil {
 		return nil, err
@@ -173,7 +173,7 @@ func (s *Syncer) pull(ctx context.Context, addr string, k entry.Kind, m *measure
 	if err != nil {
 		return nil, dog.cause(err)
 	}
-	_, d, err := receive(k, m.observe(func() (part, error) { return stream.Recv() }), dog)
+	_, d, err := receive(k, m.observe(func() (transferPart, error) { return stream.Recv() }), dog)
 	switch {
 	case err != nil:
 		return nil, dog.cause(err)
@@ -183,9 +183,9 @@ func (s *Syncer) pull(ctx context.Context, addr string, k entry.Kind, m *measure
 	return d.Table()
 }
 
-// have returns the version of a local table for a request. It returns nil if the table is broken, so that the request
+// localVersion returns the version of a local table for a request. It returns nil if the table is broken, so that the request
 // asks for the complete table.
-func (s *Syncer) have(k entry.Kind) *configsyncv1.TableVersion {
+func (s *Syncer) localVersion(k entry.Kind) *configsyncv1.TableVersion {
 	if s.tables.CheckComplete(k) != nil {
 		return nil
 	}
@@ -196,7 +196,7 @@ func (s *Syncer) have(k entry.Kind) *configsyncv1.TableVersion {
 func (s *Syncer) versions(ks []entry.Kind) []*configsyncv1.TableVersion {
 	var out []*configsyncv1.TableVersion
 	for _, k := range ks {
-		v := s.have(k)
+		v := s.localVersion(k)
 		if v == nil {
 			v = &configsyncv1.TableVersion{Kind: KindToProto(k)}
 		}
@@ -207,22 +207,22 @@ func (s *Syncer) versions(ks []entry.Kind) []*configsyncv1.TableVersion {
 
 // watchdog ends a context when the other side is silent for too long while something is due.
 type watchdog struct {
-	timer  *time.Timer
-	d      time.Duration
-	ctx    context.Context //nolint:containedctx // its cause is the answer
-	cancel context.CancelCauseFunc
+	timer   *time.Timer
+	timeout time.Duration
+	ctx     context.Context //nolint:containedctx // its cause is the answer
+	cancel  context.CancelCauseFunc
 }
 
 func newWatchdog(ctx context.Context, d time.Duration) (context.Context, *watchdog) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	w := &watchdog{d: d, ctx: ctx, cancel: cancel}
+	w := &watchdog{timeout: d, ctx: ctx, cancel: cancel}
 	w.timer = time.AfterFunc(d, func() { cancel(errStalled.With("after", d)) })
 	w.timer.Stop()
 	return ctx, w
 }
 
-func (w *watchdog) start() { w.timer.Reset(w.d) }
-func (w *watchdog) rest()  { w.timer.Stop() }
+func (w *watchdog) start() { w.timer.Reset(w.timeout) }
+func (w *watchdog) pause() { w.timer.Stop() }
 
 func (w *watchdog) end() {
 	w.timer.Stop()

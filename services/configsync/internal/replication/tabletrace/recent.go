@@ -22,9 +22,9 @@ type Change struct {
 	Entry   string        // the first entry that it has changed, if there is one
 }
 
-// Recent remembers the newest sampled changes of one table. Its zero value is ready, and all methods may be called
+// RecentChanges remembers the newest sampled changes of one table. Its zero value is ready, and all methods may be called
 // concurrently.
-type Recent struct {
+type RecentChanges struct {
 	mu      sync.Mutex
 	changes []datedChange
 }
@@ -35,7 +35,7 @@ type datedChange struct {
 }
 
 // Add remembers a change, and forgets the oldest one if there are too many.
-func (r *Recent) Add(c Change) {
+func (r *RecentChanges) Add(c Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.changes) == MaxChanges {
@@ -45,14 +45,14 @@ func (r *Recent) Add(c Change) {
 }
 
 // ForgetAfter forgets the changes after a version, because their save has failed.
-func (r *Recent) ForgetAfter(v entry.Version) {
+func (r *RecentChanges) ForgetAfter(v entry.Version) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.changes = slices.DeleteFunc(r.changes, func(c datedChange) bool { return c.Version.Compare(v) > 0 })
 }
 
 // Between returns the changes that a transfer from one version to another contains.
-func (r *Recent) Between(from, to entry.Version) []Change {
+func (r *RecentChanges) Between(from, to entry.Version) []Change {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var found []Change

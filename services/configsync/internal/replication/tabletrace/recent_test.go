@@ -10,7 +10,7 @@ import (
 
 func TestRecentIsBoundedInSizeAndAge(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		var r Recent
+		var r RecentChanges
 		version := func(counter int64) entry.Version { return entry.Version{Counter: counter} }
 		for counter := range int64(1000) {
 			r.Add(Change{Version: version(counter + 1)})

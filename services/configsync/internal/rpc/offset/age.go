@@ -27,7 +27,7 @@ func (t *storeTimes) find(ctx context.Context, queues Queues, epoch int64, lags 
 	times := map[storageclient.Position]int64{}
 	var missing []storageclient.Position
 	for _, l := range lags {
-		for _, at := range l.floors {
+		for _, at := range l.oldestPositions {
 			if _, seen := times[at]; !seen {
 				if times[at] = t.known[at]; times[at] == 0 {
 					missing = append(missing, at)
@@ -46,7 +46,7 @@ func (t *storeTimes) find(ctx context.Context, queues Queues, epoch int64, lags 
 	}
 	t.known = times
 	for i := range lags {
-		for _, at := range lags[i].floors {
+		for _, at := range lags[i].oldestPositions {
 			if stored := times[at]; stored > 0 && (lags[i].oldest == 0 || stored < lags[i].oldest) {
 				lags[i].oldest = stored
 			}

@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 )
 
-// session checks the coordinator that a batch names, if any.
-func (s *Service) session(id uint64) (standsIn bool, _ error) {
+// checkSession checks the coordinator that a batch names, if any.
+func (s *Service) checkSession(id uint64) (isActingMaster bool, _ error) {
 	if id == 0 {
 		return false, nil
 	}
@@ -19,7 +19,7 @@ func (s *Service) session(id uint64) (standsIn bool, _ error) {
 func (s *Service) commitBatch(
 	ctx context.Context, req *configsyncv1.CommitBatchRequest,
 ) (*configsyncv1.CommitBatchResponse, error) {
-	cs, err := s.commits(ctx, req.GetOffsets(), "offsets")
+	cs, err := s.checkCommits(ctx, req.GetOffsets(), "offsets")
 	if err != nil {
 		return nil, err
 	}
@@ -27,10 +27,10 @@ func (s *Service) commitBatch(
 		return nil, err
 	}
 	defer s.role.Leave()
-	if _, err := s.session(req.GetSession()); err != nil { // the epoch may have changed during the checks
+	if _, err := s.checkSession(req.GetSession()); err != nil { // the epoch may have changed during the checks
 		return nil, err
 	}
-	held, err := s.commitEntered(ctx, cs, req.GetDurable(), "offsets")
+	held, err := s.applyCommits(ctx, cs, req.GetDurable(), "offsets")
 	resp := &configsyncv1.CommitBatchResponse{Offsets: held}
 	if err != nil || !req.GetLower() {
 		return resp, err
@@ -54,15 +54,15 @@ func (s *Service) commitBatch(
 	return resp, nil
 }
 
-// commitAhead takes commits at an acting master. What lies beyond its log is committed at the next master.
-func (s *Service) commitAhead(
+// commitAsActingMaster takes commits at an acting master. What lies beyond its log is committed at the next master.
+func (s *Service) commitAsActingMaster(
 	ctx context.Context, req *configsyncv1.CommitBatchRequest,
 ) (*configsyncv1.CommitBatchResponse, error) {
 	cs := make([]table.Commit, len(req.GetOffsets()))
 	for i, o := range req.GetOffsets() {
 		cs[i] = commitOf(o)
 		if err := cs[i].Validate(); err != nil {
-			return nil, at("offsets", i, err)
+			return nil, withFieldPath("offsets", i, err)
 		}
 		cs[i].Offset = min(cs[i].Offset, s.queues.Bounds(ctx, cs[i].Topic, cs[i].Queue).Max)
 	}

@@ -25,8 +25,8 @@ const streamWindow = 1024
 // tracedRequests bounds the requests of one stream whose saves appear in the trace of its caller.
 const tracedRequests = 16
 
-// done is a request of a stream that was dealt with.
-type done struct {
+// finishedRequest is a request of a stream that was dealt with.
+type finishedRequest struct {
 	sequence uint64
 	failures []*configsyncv1.CommitFailure
 }
@@ -36,7 +36,7 @@ func (s *Service) CommitStream(stream grpc.BidiStreamingServer[configsyncv1.Comm
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	authz.From(ctx).Checks() // checkAllowed checks each commit.
-	finished := make(chan done, streamWindow)
+	finished := make(chan finishedRequest, streamWindow)
 	var readErr error
 	go func() {
 		defer close(finished)
@@ -58,7 +58,7 @@ func (s *Service) CommitStream(stream grpc.BidiStreamingServer[configsyncv1.Comm
 }
 
 // readCommits returns nil when the client has closed its side.
-func (s *Service) readCommits(ctx context.Context, stream grpc.BidiStreamingServer[configsyncv1.CommitStreamRequest, configsyncv1.CommitStreamResponse], finished chan<- done) error {
+func (s *Service) readCommits(ctx context.Context, stream grpc.BidiStreamingServer[configsyncv1.CommitStreamRequest, configsyncv1.CommitStreamResponse], finished chan<- finishedRequest) error {
 	untraced := tracing.Untraced(ctx)
 	for next := uint64(1); ; next++ {
 		if next > tracedRequests {
@@ -77,9 +77,9 @@ func (s *Service) readCommits(ctx context.Context, stream grpc.BidiStreamingServ
 		if n := len(req.GetOffsets()); n > maxBatch {
 			return errdefs.Invalid("offsets", "%d offsets, not up to %d", n, maxBatch).With("sequence", next)
 		}
-		d := done{sequence: next}
+		d := finishedRequest{sequence: next}
 		isLite := slices.ContainsFunc(req.GetOffsets(), inLiteTopic)
-		if d.failures, err = inOneLife(ctx, s, isLite, (*Service).commitSome, req); err != nil {
+		if d.failures, err = betweenExpiries(ctx, s, isLite, (*Service).commitValid, req); err != nil {
 			return err
 		}
 		select {
@@ -90,17 +90,17 @@ func (s *Service) readCommits(ctx context.Context, stream grpc.BidiStreamingServ
 	}
 }
 
-// maxEcho bounds the names in an answer, so that one with all failures fits into a reply: a legal name is shorter.
-const maxEcho = 512
+// maxEchoedName bounds the names in an answer, so that one with all failures fits into a reply: a legal name is shorter.
+const maxEchoedName = 512
 
-// echo is a refused offset as the answer repeats it.
-func echo(o *configsyncv1.ConsumerOffset) *configsyncv1.ConsumerOffset {
-	if len(o.GetTopic()) <= maxEcho && len(o.GetGroup()) <= maxEcho {
+// withShortNames is a refused offset as the answer repeats it.
+func withShortNames(o *configsyncv1.ConsumerOffset) *configsyncv1.ConsumerOffset {
+	if len(o.GetTopic()) <= maxEchoedName && len(o.GetGroup()) <= maxEchoedName {
 		return o
 	}
 	short := proto.CloneOf(o)
-	short.Topic = strings.ToValidUTF8(o.GetTopic()[:min(len(o.GetTopic()), maxEcho)], "")
-	short.Group = strings.ToValidUTF8(o.GetGroup()[:min(len(o.GetGroup()), maxEcho)], "")
+	short.Topic = strings.ToValidUTF8(o.GetTopic()[:min(len(o.GetTopic()), maxEchoedName)], "")
+	short.Group = strings.ToValidUTF8(o.GetGroup()[:min(len(o.GetGroup()), maxEchoedName)], "")
 	return short
 }
 
@@ -109,7 +109,7 @@ func (s *Service) checkAllowed(ctx context.Context, o *configsyncv1.ConsumerOffs
 	who := authz.From(ctx)
 	err := cmp.Or(who.Check(rights.Sub, rights.Group(o.GetGroup())), who.Check(rights.Sub, rights.Topic(o.GetTopic())))
 	if err == nil {
-		return s.check(ctx, o)
+		return s.checkCommit(ctx, o)
 	}
 	if errors.Is(err, rights.ErrDenied) {
 		err = errdefs.As(err).WithField("offsets")
@@ -117,16 +117,16 @@ func (s *Service) checkAllowed(ctx context.Context, o *configsyncv1.ConsumerOffs
 	return table.Commit{}, err
 }
 
-// commitSome commits the valid offsets of a request, and returns the failures of the others. An error concerns the
+// commitValid commits the valid offsets of a request, and returns the failures of the others. An error concerns the
 // whole node.
-func (s *Service) commitSome(ctx context.Context, req *configsyncv1.CommitStreamRequest) ([]*configsyncv1.CommitFailure, error) {
+func (s *Service) commitValid(ctx context.Context, req *configsyncv1.CommitStreamRequest) ([]*configsyncv1.CommitFailure, error) {
 	var failures []*configsyncv1.CommitFailure
 	failed := func(o *configsyncv1.ConsumerOffset, err error) bool {
 		e := errdefs.As(err)
 		if e == nil || e.Field == "" {
 			return false
 		}
-		failures = append(failures, &configsyncv1.CommitFailure{Sequence: req.GetSequence(), Offset: echo(o), Reason: e.Reason, Message: e.Error()})
+		failures = append(failures, &configsyncv1.CommitFailure{Sequence: req.GetSequence(), Offset: withShortNames(o), Reason: e.Reason, Message: e.Error()})
 		return true
 	}
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
@@ -136,7 +136,7 @@ func (s *Service) commitSome(ctx context.Context, req *configsyncv1.CommitStream
 	for _, o := range req.GetOffsets() {
 		c, err := s.checkAllowed(ctx, o)
 		if err == nil {
-			err = s.stale(c)
+			err = s.checkNotStale(c)
 		}
 		switch {
 		case err == nil:
@@ -153,9 +153,9 @@ func (s *Service) commitSome(ctx context.Context, req *configsyncv1.CommitStream
 	}
 	defer s.role.Leave()
 	result, err := s.tables.CommitOffsets(ctx, cs, false)
-	for err == nil && result.Staled > 0 { // A reset came in between, so the stale commits are dropped.
+	for err == nil && result.Stale > 0 { // A reset came in between, so the stale commits are dropped.
 		cs = slices.DeleteFunc(cs, func(c table.Commit) bool {
-			err := s.stale(c)
+			err := s.checkNotStale(c)
 			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.Queue, Offset: c.Offset, ResetEpoch: &c.Resets}
 			return err != nil && failed(o, err)
 		})

@@ -42,10 +42,10 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	bytes := 0
 	rows := &lagRows{
 		s: s, ends: storageclient.NewTopicEnds(s.queues), retries: &retryCounts{queues: s.queues, group: req.GetGroup()},
-		lite: s.newLiteRows(req.GetLiteTopic(), req.GetFresh()), toRead: req.GetIncludeUncommitted(),
-		pulled: s.pulledKeys(req),
+		lite: s.newLiteRows(req.GetLiteTopic(), req.GetFresh()), unreadOnly: req.GetIncludeUncommitted(),
+		classicKeys: s.classicSubscriptions(req),
 	}
-	added := slices.AppendSeq(rows.lite.keys(req.GetGroup()), maps.Keys(rows.pulled))
+	added := slices.AppendSeq(rows.lite.keys(req.GetGroup()), maps.Keys(rows.classicKeys))
 	for at, queues := range s.withRetryTopics(max(key, firstLagKey(req)), req.GetGroup(), added) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !strings.HasPrefix(topic, req.GetTopicPrefix()) {
@@ -76,10 +76,10 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	return resp, nil
 }
 
-// pulledKeys returns the keys of the topics that running classic consumers subscribe to, if the request asks for fresh
+// classicSubscriptions returns the keys of the topics that running classic consumers subscribe to, if the request asks for fresh
 // and uncommitted lag. Their groups are owed messages before their first commit. Other lists leave them out, as a group
 // that is about to start at the end would show a lag for a moment.
-func (s *Service) pulledKeys(req *configsyncv1.ListLagRequest) map[string]bool {
+func (s *Service) classicSubscriptions(req *configsyncv1.ListLagRequest) map[string]bool {
 	if !req.GetFresh() || !req.GetIncludeUncommitted() {
 		return nil
 	}
@@ -120,12 +120,12 @@ func checkLagRequest(who *authz.Caller, req *configsyncv1.ListLagRequest) error 
 
 // lagRows makes the rows of the lag. It serves one call or one scrape.
 type lagRows struct {
-	s       *Service
-	ends    *storageclient.TopicEnds
-	retries *retryCounts
-	lite    *liteRows
-	toRead  bool            // Only what consumers still have to read is listed.
-	pulled  map[string]bool // see pulledKeys
+	s           *Service
+	ends        *storageclient.TopicEnds
+	retries     *retryCounts
+	lite        *liteRows
+	unreadOnly  bool            // Only what consumers still have to read is listed.
+	classicKeys map[string]bool // see classicSubscriptions
 }
 
 // of returns the rows of a group that has these offsets in a topic.
@@ -162,21 +162,21 @@ func parseLagToken(token string) (key string, queue int32, err error) {
 
 // isDeleted reports whether the offsets are of a deleted group, or in a deleted topic.
 func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
-	return s.deletions.Deleted(group) || s.deletions.Obsolete(topic, offsets)
+	return s.deletions.Deleted(group) || s.deletions.IsInDeletedTopic(topic, offsets)
 }
 
 // lags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage knows
-// them. A queue that the storage does not have yet is an empty one. With toRead the list is what consumers have before
+// them. A queue that the storage does not have yet is an empty one. With unreadOnly the list is what consumers have before
 // them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of no concern.
 // The retries that wait for the topic, which may be nil, count for its queue 0.
 func (r *lagRows) lags(
 	group, topic string, offsets *entry.Offsets, bounds map[int32]storageclient.Bounds, waiting *configsyncv1.WaitingRetries,
 ) (all []*configsyncv1.Lag) {
-	s, toRead := r.s, r.toRead
+	s, unreadOnly := r.s, r.unreadOnly
 	deleted, config := s.isDeleted(group, topic, offsets), s.delays.Snapshot(entry.Topics).Topic(topic)
 	hasRetries := isRetryTopic(topic, group) && (waiting != nil || len(bounds) > 0)
-	needsNoOffset := hasRetries || !offsets.Any() && len(bounds) > 0 && r.pulled[entry.OffsetKey(topic, group)]
-	if toRead && (deleted || !offsets.Any() && !needsNoOffset) {
+	needsNoOffset := hasRetries || !offsets.Any() && len(bounds) > 0 && r.classicKeys[entry.OffsetKey(topic, group)]
+	if unreadOnly && (deleted || !offsets.Any() && !needsNoOffset) {
 		return nil
 	}
 	if needsNoOffset {
@@ -201,17 +201,17 @@ func (r *lagRows) lags(
 		if l.GetLag() == 0 && l.GetRetries() == nil && !offsets.Any() {
 			return
 		}
-		if !toRead || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {
+		if !unreadOnly || config == nil || at.Queue < config.ReadQueues || l.GetLag() != 0 || l.GetRemoved() > 0 {
 			all = append(all, l)
 		}
 	}
 	for at := range offsets.All() {
-		if _, stored := bounds[at.Queue]; at.Offset != entry.NoOffset || toRead && stored {
+		if _, stored := bounds[at.Queue]; at.Offset != entry.NoOffset || unreadOnly && stored {
 			add(at)
 		}
 	}
 	for id := range bounds {
-		if _, known := offsets.Get(id); toRead && !known {
+		if _, known := offsets.Get(id); unreadOnly && !known {
 			add(entry.QueueOffset{Queue: id, Offset: entry.NoOffset})
 		}
 	}

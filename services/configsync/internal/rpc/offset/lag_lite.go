@@ -21,11 +21,11 @@ import (
 const (
 	// allLiteTopics is the queue id of a row that stands for the lite topics of a parent.
 	allLiteTopics = -1
-	// A count that has visited at least keptFrom queues and offsets is cached: for keptEach per visited item, and at
-	// most for keptAtMost. So counting takes a few percent of one core, however many tools and scrapes ask.
-	keptFrom   = 2000
-	keptEach   = 25 * time.Microsecond
-	keptAtMost = 30 * time.Second
+	// A count that has visited at least minVisitsToCache queues and offsets is cached: for cacheTimePerVisit per visited item, and at
+	// most for maxCacheTime. So counting takes a few percent of one core, however many tools and scrapes ask.
+	minVisitsToCache  = 2000
+	cacheTimePerVisit = 25 * time.Microsecond
+	maxCacheTime      = 30 * time.Second
 	// liteTimeout bounds what a scrape waits for the counts of all parents.
 	liteTimeout = 6 * time.Second
 )
@@ -39,9 +39,9 @@ type liteCounts struct {
 
 // liteCount is where the lite groups of a parent stand. It does not change once it is made.
 type liteCount struct {
-	rows    map[string]*configsyncv1.Lag // by group
-	visited int
-	until   time.Time
+	rows       map[string]*configsyncv1.Lag // by group
+	visited    int
+	validUntil time.Time
 	// A reset or a change of the groups outdates a count.
 	resets int64
 	groups entry.Version
@@ -148,29 +148,29 @@ func (r *liteRows) count(ctx context.Context, parent string) (_ *liteCount, err 
 	case r.name != "":
 		r.counted[parent], err = r.s.countLite(ctx, parent, r.name)
 	default:
-		r.counted[parent], err = r.s.keptCount(ctx, parent, r.fresh)
+		r.counted[parent], err = r.s.cachedCount(ctx, parent, r.fresh)
 	}
 	return r.counted[parent], err
 }
 
-// keptCount returns the last count of a parent while that may be used, and otherwise a new one.
-func (s *Service) keptCount(ctx context.Context, parent string, fresh bool) (*liteCount, error) {
+// cachedCount returns the last count of a parent while that may be used, and otherwise a new one.
+func (s *Service) cachedCount(ctx context.Context, parent string, fresh bool) (*liteCount, error) {
 	if err := s.lite.lock.Acquire(ctx); err != nil {
 		return nil, err
 	}
 	defer s.lite.lock.Release()
 	resets, groups := s.lite.resets.Load(), s.delays.Snapshot(entry.Groups).Version()
 	maps.DeleteFunc(s.lite.byParent, func(_ string, c *liteCount) bool {
-		return time.Now().After(c.until) || c.resets != resets || c.groups != groups
+		return time.Now().After(c.validUntil) || c.resets != resets || c.groups != groups
 	})
 	if kept := s.lite.byParent[parent]; kept != nil && !fresh {
 		return kept, nil
 	}
 	delete(s.lite.byParent, parent)
 	count, err := s.countLite(ctx, parent, "")
-	if err == nil && count.visited >= keptFrom {
+	if err == nil && count.visited >= minVisitsToCache {
 		count.resets, count.groups = resets, groups
-		count.until = time.Now().Add(min(time.Duration(count.visited)*keptEach, keptAtMost))
+		count.validUntil = time.Now().Add(min(time.Duration(count.visited)*cacheTimePerVisit, maxCacheTime))
 		s.lite.byParent[parent] = count
 	}
 	return count, err
@@ -287,8 +287,8 @@ func (s *Service) liteRow(
 		}
 		sum.add(name, t, at.Offset, lag, removed)
 	}
-	sum.narrow()
-	s.findLiteTimes(ctx, parent, sum.delayed)
+	sum.trimCandidates()
+	s.findLiteTimes(ctx, parent, sum.lagging)
 	row := sum.row()
 	s.Coordinator.DescribeLite(group, parent, row.GetLite().GetMostDelayed())
 	s.Coordinator.DescribeLite(group, parent, row.GetLite().GetLargest())
@@ -297,9 +297,9 @@ func (s *Service) liteRow(
 
 // findLiteTimes reads the store times that the list of the lite topics has not given. They stay unknown if the storage
 // does not answer, as the lag is right without them.
-func (s *Service) findLiteTimes(ctx context.Context, parent string, all []delayedTopic) {
+func (s *Service) findLiteTimes(ctx context.Context, parent string, all []laggingTopic) {
 	var positions []storageclient.Position
-	var asked []*delayedTopic
+	var asked []*laggingTopic
 	for i := range all {
 		if d := &all[i]; d.oldest == 0 {
 			positions = append(positions, storageclient.Position{Topic: rocketmq.LiteQueue(parent, d.name), Offset: d.offset})

@@ -62,8 +62,8 @@ func newLiteWorld(t *testing.T, wildcard bool) (*liteWorld, *Service) {
 
 type liteDeletions struct{ noDeletions }
 
-func (liteDeletions) Deleted(string) bool                  { return false }
-func (liteDeletions) Obsolete(string, *entry.Offsets) bool { return false }
+func (liteDeletions) Deleted(string) bool                          { return false }
+func (liteDeletions) IsInDeletedTopic(string, *entry.Offsets) bool { return false }
 
 func liteKey(name string) string { return entry.OffsetKey(rocketmq.LiteQueue("chat", name), "g") }
 
@@ -181,8 +181,8 @@ func TestManyLiteTopicsHaveABoundedCost(t *testing.T) {
 		w.topics["s77"] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 9}, Last: 2 * n}
 		w.topics["s88"] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 2}, Last: 1}
 		row := listLag(t, s, &configsyncv1.ListLagRequest{})[0]
-		if lite := row.GetLite(); row.GetLag() != 2*n+5 || len(lite.GetMostDelayed()) != shownLite ||
-			lite.GetMostDelayed()[0].GetName() != "s88" || lite.GetLargest()[0].GetName() != "s77" || w.heads > 2*soughtLite {
+		if lite := row.GetLite(); row.GetLag() != 2*n+5 || len(lite.GetMostDelayed()) != maxListedLite ||
+			lite.GetMostDelayed()[0].GetName() != "s88" || lite.GetLargest()[0].GetName() != "s77" || w.heads > 2*maxLiteCandidates {
 			t.Errorf("after %d reads the row is %v", w.heads, row)
 		}
 		w.visits = 0
@@ -191,7 +191,7 @@ func TestManyLiteTopicsHaveABoundedCost(t *testing.T) {
 			t.Errorf("a second call has led to %d lists in all, and has visited %d offsets", w.lists, w.visits)
 		}
 		listLag(t, s, &configsyncv1.ListLagRequest{Fresh: true})
-		<-time.After(keptAtMost)
+		<-time.After(maxCacheTime)
 		listLag(t, s, &configsyncv1.ListLagRequest{})
 		if w.lists != 3 {
 			t.Errorf("a fresh call and a late one have led to %d lists in all, want 3", w.lists)

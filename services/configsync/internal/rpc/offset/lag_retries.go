@@ -112,14 +112,14 @@ func (c *retryCounts) of(ctx context.Context, topic, group string) *configsyncv1
 		return nil
 	}
 	return &configsyncv1.WaitingRetries{
-		Messages: r.GetMessages(), NextDue: stamp(r.GetNextDueTimestamp()),
+		Messages: r.GetMessages(), NextDue: timestampOf(r.GetNextDueTimestamp()),
 		OldestMessageId: r.GetOldest().GetMessageId(), OldestFailures: r.GetOldest().GetReconsumeTimes(),
-		OldestStored: stamp(r.GetOldest().GetStoreTimestamp()), OldestDue: stamp(r.GetOldestDueTimestamp()),
+		OldestStored: timestampOf(r.GetOldest().GetStoreTimestamp()), OldestDue: timestampOf(r.GetOldestDueTimestamp()),
 	}
 }
 
-// stamp converts ms since 1970; 0 is no time.
-func stamp(ms int64) *timestamppb.Timestamp {
+// timestampOf converts ms since 1970; 0 is no time.
+func timestampOf(ms int64) *timestamppb.Timestamp {
 	if ms == 0 {
 		return nil
 	}

@@ -10,22 +10,22 @@ import (
 )
 
 const (
-	// shownLite is the length of each list of lite topics in a row.
-	shownLite = 20
-	// soughtLite is how many lite topics are kept by their lag, and how many by their age, as candidates for the lists.
+	// maxListedLite is the length of each list of lite topics in a row.
+	maxListedLite = 20
+	// maxLiteCandidates is how many lite topics are kept by their lag, and how many by their age, as candidates for the lists.
 	// The exact age of a lite topic can cost a read from the disk.
-	soughtLite = 128
+	maxLiteCandidates = 128
 )
 
 // liteSum adds up where a group stands in lite topics, and keeps the most delayed ones. It only computes.
 type liteSum struct {
 	lag     *configsyncv1.Lag
 	newest  int64
-	delayed []delayedTopic
+	lagging []laggingTopic
 }
 
-// delayedTopic is a lite topic with lag.
-type delayedTopic struct {
+// laggingTopic is a lite topic with lag.
+type laggingTopic struct {
 	name             string
 	offset, end, lag int64
 	// oldest and last are when its first unfinished message and its last one were stored, ms since 1970; 0: unknown.
@@ -49,20 +49,20 @@ func (s *liteSum) add(name string, t storageclient.LiteTopic, offset, lag, remov
 		return
 	}
 	l.Lite.Behind++
-	d := delayedTopic{name: name, offset: offset, end: t.Max, lag: lag, last: t.Last}
+	d := laggingTopic{name: name, offset: offset, end: t.Max, lag: lag, last: t.Last}
 	switch offset {
 	case t.Max - 1:
 		d.oldest = t.Last
 	case 0:
 		d.oldest = t.Created
 	}
-	s.newest, s.delayed = max(s.newest, t.Last), append(s.delayed, d)
-	if len(s.delayed) == 16*soughtLite {
-		s.narrow()
+	s.newest, s.lagging = max(s.newest, t.Last), append(s.lagging, d)
+	if len(s.lagging) == 16*maxLiteCandidates {
+		s.trimCandidates()
 	}
 }
 
-func byLag(a, b delayedTopic) int {
+func byLag(a, b laggingTopic) int {
 	if a.lag != b.lag {
 		return cmp.Compare(b.lag, a.lag)
 	}
@@ -70,34 +70,34 @@ func byLag(a, b delayedTopic) int {
 }
 
 // byAge goes by the last message where the store time of the first unfinished one is unknown.
-func byAge(a, b delayedTopic) int {
+func byAge(a, b laggingTopic) int {
 	if x, y := cmp.Or(a.oldest, a.last, math.MaxInt64), cmp.Or(b.oldest, b.last, math.MaxInt64); x != y {
 		return cmp.Compare(x, y)
 	}
 	return cmp.Compare(a.name, b.name)
 }
 
-// narrow keeps only the candidates for the lists.
-func (s *liteSum) narrow() {
-	if len(s.delayed) > 2*soughtLite {
-		slices.SortFunc(s.delayed, byLag)
-		slices.SortFunc(s.delayed[soughtLite:], byAge)
-		s.delayed = s.delayed[:2*soughtLite]
+// trimCandidates keeps only the candidates for the lists.
+func (s *liteSum) trimCandidates() {
+	if len(s.lagging) > 2*maxLiteCandidates {
+		slices.SortFunc(s.lagging, byLag)
+		slices.SortFunc(s.lagging[maxLiteCandidates:], byAge)
+		s.lagging = s.lagging[:2*maxLiteCandidates]
 	}
 }
 
 // row returns the sum with its lists.
 func (s *liteSum) row() *configsyncv1.Lag {
-	s.lag.Lite.MostDelayed, s.lag.Lite.Largest = s.first(byAge), s.first(byLag)
-	s.lag.Lite.NewestStored = stamp(s.newest)
+	s.lag.Lite.MostDelayed, s.lag.Lite.Largest = s.topBy(byAge), s.topBy(byLag)
+	s.lag.Lite.NewestStored = timestampOf(s.newest)
 	return s.lag
 }
 
-func (s *liteSum) first(order func(a, b delayedTopic) int) (all []*configsyncv1.LiteTopicLag) {
-	slices.SortFunc(s.delayed, order)
-	for _, d := range s.delayed[:min(len(s.delayed), shownLite)] {
+func (s *liteSum) topBy(order func(a, b laggingTopic) int) (all []*configsyncv1.LiteTopicLag) {
+	slices.SortFunc(s.lagging, order)
+	for _, d := range s.lagging[:min(len(s.lagging), maxListedLite)] {
 		all = append(all, &configsyncv1.LiteTopicLag{
-			Name: d.name, Offset: d.offset, MaxOffset: d.end, Lag: d.lag, OldestStored: stamp(d.oldest),
+			Name: d.name, Offset: d.offset, MaxOffset: d.end, Lag: d.lag, OldestStored: timestampOf(d.oldest),
 		})
 	}
 	return all

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// maxMeasured bounds the series of a scrape: the groups and topics with the most messages left.
-	maxMeasured = 1000
+	// maxMetricSeries bounds the series of a scrape: the groups and topics with the most messages left.
+	maxMetricSeries = 1000
 	// measureTimeout bounds what a scrape waits for the storage.
-	measureTimeout = 2 * time.Second
-	lookEvery      = 2 * time.Second
+	measureTimeout    = 2 * time.Second
+	lossCheckInterval = 2 * time.Second
 )
 
 // Measure makes the gauges of what ListLag says, by consumer group and topic. Only the node that leads has them, so that
@@ -49,12 +49,12 @@ func (s *Service) Measure(m metric.Meter) error {
 			return fmt.Errorf("measure consumer lag: %w", err)
 		}
 		s.observeGroups(ctx, o, groups, lags, ends)
-		s.stored.find(ctx, s.queues, epoch, lags)
+		s.storeTimes.find(ctx, s.queues, epoch, lags)
 		groups.observeAges(o, lags)
 		for i, g := range groups.messages {
 			slices.SortFunc(lags, func(a, b topicLag) int { return cmp.Compare(b.messages[i], a.messages[i]) })
-			for _, l := range lags[:min(len(lags), maxMeasured)] {
-				if i == left || l.messages[i] > 0 {
+			for _, l := range lags[:min(len(lags), maxMetricSeries)] {
+				if i == lagCount || l.messages[i] > 0 {
 					o.ObserveInt64(g, l.messages[i], l.attributes())
 				}
 			}
@@ -66,19 +66,19 @@ func (s *Service) Measure(m metric.Meter) error {
 
 // These index the message counts of a group in a topic.
 const (
-	left = iota
-	hidden
-	removed
-	figures
+	lagCount = iota
+	hiddenCount
+	removedCount
+	countKinds
 )
 
 // topicLag is where a consumer group stands in a topic.
 type topicLag struct {
-	group, topic string
-	messages     [figures]int64
-	ends         int64                    // the sum of the queues' end offsets
-	floors       []storageclient.Position // the oldest unfinished message of each queue with lag
-	oldest       int64                    // when the oldest of these or of the waiting retries was stored, ms; 0: unknown
+	group, topic    string
+	messages        [countKinds]int64
+	ends            int64                    // the sum of the queues' end offsets
+	oldestPositions []storageclient.Position // the oldest unfinished message of each queue with lag
+	oldest          int64                    // when the oldest of these or of the waiting retries was stored, ms; 0: unknown
 }
 
 func (l topicLag) attributes() metric.MeasurementOption {
@@ -90,7 +90,7 @@ func (s *Service) topicLags(ctx context.Context, ends *storageclient.TopicEnds, 
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	var all []topicLag
-	rows := &lagRows{s: s, ends: ends, retries: &retryCounts{queues: s.queues}, lite: lite, toRead: true}
+	rows := &lagRows{s: s, ends: ends, retries: &retryCounts{queues: s.queues}, lite: lite, unreadOnly: true}
 	for at, offsets := range s.withRetryTopics("", "", lite.keys("")) {
 		topic, group, _ := entry.SplitOffsetKey(at)
 		if !lite.has(topic, group) && (!offsets.Any() && !isRetryTopic(topic, group) ||
@@ -115,21 +115,21 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 		if l.GetUnsubscribed() { // no alert is to fire for a topic that the group has dropped
 			continue
 		}
-		sum.messages[left] += l.GetLag()
+		sum.messages[lagCount] += l.GetLag()
 		if delayed := l.GetLite().GetMostDelayed(); len(delayed) > 0 {
 			if stored := delayed[0].GetOldestStored(); stored != nil {
 				sum.oldest = stored.AsTime().UnixMilli()
 			}
 		} else if l.GetLag() > l.GetRetries().GetMessages() {
-			sum.floors = append(sum.floors,
+			sum.oldestPositions = append(sum.oldestPositions,
 				storageclient.Position{Topic: topic, Queue: l.GetQueueId(), Offset: max(l.GetOffset(), l.GetMinOffset())})
 		}
 		if stored := l.GetRetries().GetOldestStored(); stored != nil {
 			sum.oldest = stored.AsTime().UnixMilli()
 		}
-		sum.messages[removed] += l.GetRemoved()
+		sum.messages[removedCount] += l.GetRemoved()
 		if l.GetHidden() {
-			sum.messages[hidden] += l.GetLag()
+			sum.messages[hiddenCount] += l.GetLag()
 		}
 	}
 	return sum
@@ -138,12 +138,12 @@ func sumLags(group, topic string, lags []*configsyncv1.Lag) topicLag {
 // Run looks at all groups after retention has removed messages, so that their losses are logged without a call or a
 // scrape. It returns nil when ctx ends.
 func (s *Service) Run(ctx context.Context) error {
-	for seen := int64(0); backoff.Sleep(ctx, lookEvery); {
+	for seen := int64(0); backoff.Sleep(ctx, lossCheckInterval); {
 		if _, _, err := s.role.LeadingEpoch(); err != nil || s.queues == nil {
 			continue
 		}
 		if log, err := s.queues.Log(ctx); err == nil && log.First != seen {
-			if s.lookAtAll(ctx) == nil { // else the next look tries again
+			if s.checkForLosses(ctx) == nil { // else the next look tries again
 				seen = log.First
 			}
 		}
@@ -151,7 +151,7 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
-func (s *Service) lookAtAll(ctx context.Context) error {
+func (s *Service) checkForLosses(ctx context.Context) error {
 	lite := s.newLiteRows("", true)
 	uncounted := lite.countAll(ctx)
 	_, err := s.topicLags(ctx, storageclient.NewTopicEnds(s.queues), lite)

@@ -17,7 +17,7 @@ import (
 
 // groupMeters are the instruments by consumer group, and by group and topic.
 type groupMeters struct {
-	messages                       [figures]metric.Int64Observable
+	messages                       [countKinds]metric.Int64Observable
 	age, members, dead             metric.Int64Observable
 	retries, deadLetters, filtered metric.Int64Observable
 }
@@ -38,7 +38,7 @@ func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, er
 		return gauge(name, "{message}", about+"; the 1,000 groups and topics with the most.")
 	}
 	g := &groupMeters{
-		messages: [figures]metric.Int64Observable{
+		messages: [countKinds]metric.Int64Observable{
 			topicGauge("tandem.consumer.lag.messages", "Messages that a consumer group has left in a topic"),
 			topicGauge("tandem.consumer.hidden.messages", "Those of the lag that lie in queues which consumers may not read"),
 			topicGauge("tandem.consumer.removed.messages", "Messages that retention took from a group since its last reset"),
@@ -57,15 +57,15 @@ func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, er
 func (g *groupMeters) observeAges(o metric.Observer, lags []topicLag) {
 	now := time.Now().UnixMilli()
 	age := func(l topicLag) int64 { return max(0, now-cmp.Or(l.oldest, now)) }
-	lags = slices.DeleteFunc(slices.Clone(lags), func(l topicLag) bool { return len(l.floors) > 0 && l.oldest == 0 })
+	lags = slices.DeleteFunc(slices.Clone(lags), func(l topicLag) bool { return len(l.oldestPositions) > 0 && l.oldest == 0 })
 	slices.SortStableFunc(lags, func(a, b topicLag) int { return cmp.Compare(age(b), age(a)) })
-	for _, l := range lags[:min(len(lags), maxMeasured)] {
+	for _, l := range lags[:min(len(lags), maxMetricSeries)] {
 		o.ObserveInt64(g.age, age(l)/1000, l.attributes())
 	}
 }
 
-// groupFigures is where a consumer group stands in all its topics.
-type groupFigures struct {
+// groupStats is where a consumer group stands in all its topics.
+type groupStats struct {
 	name                   string
 	lag, dead, deadLetters int64
 	classic                bool  // it has an offset in %RETRY%group
@@ -76,16 +76,16 @@ type groupFigures struct {
 func (s *Service) observeGroups(
 	ctx context.Context, o metric.Observer, g *groupMeters, lags []topicLag, ends *storageclient.TopicEnds,
 ) {
-	groups := map[string]*groupFigures{}
-	of := func(name string) *groupFigures {
+	groups := map[string]*groupStats{}
+	of := func(name string) *groupStats {
 		if groups[name] == nil {
-			groups[name] = &groupFigures{name: name}
+			groups[name] = &groupStats{name: name}
 		}
 		return groups[name]
 	}
 	for _, l := range lags {
 		f := of(l.group)
-		f.lag += l.messages[left]
+		f.lag += l.messages[lagCount]
 		if l.topic == rocketmq.RetryPrefix+l.group {
 			f.classic, f.classicRetries = true, l.ends
 		}
@@ -99,10 +99,10 @@ func (s *Service) observeGroups(
 			f.dead, f.deadLetters = f.dead+q.GetWaiting(), f.deadLetters+q.GetEnd()
 		}
 	}
-	all := slices.SortedFunc(maps.Values(groups), func(a, b *groupFigures) int {
+	all := slices.SortedFunc(maps.Values(groups), func(a, b *groupStats) int {
 		return cmp.Or(cmp.Compare(b.dead, a.dead), cmp.Compare(b.lag, a.lag), cmp.Compare(a.name, b.name))
 	})
-	for _, f := range all[:min(len(all), maxMeasured)] {
+	for _, f := range all[:min(len(all), maxMetricSeries)] {
 		name := attribute.String("consumer_group", f.name)
 		group := metric.WithAttributes(name)
 		members, retries, filtered := s.Coordinator.Activity(f.name)

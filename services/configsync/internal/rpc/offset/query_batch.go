@@ -22,7 +22,7 @@ func (s *Service) QueryBatch(
 	for i, query := range req.GetQueries() {
 		result, err := s.Query(ctx, query)
 		if errdefs.ClassOf(err) == errdefs.InvalidArgument {
-			err = at(fmt.Sprintf("queries[%d]", i), i, err)
+			err = withFieldPath(fmt.Sprintf("queries[%d]", i), i, err)
 		}
 		if err != nil {
 			return nil, err

@@ -32,7 +32,7 @@ func (s *Service) removeOffsets(ctx context.Context, group string) error {
 	if err := s.deletions.DropRetries(ctx, group); err != nil {
 		return err
 	}
-	rs, err := s.deletions.Removals(ctx, group)
+	rs, err := s.deletions.OffsetRemovals(ctx, group)
 	if err == nil && len(rs) > 0 {
 		_, err = s.reset(ctx, rs)
 	}

@@ -17,8 +17,8 @@ import (
 var (
 	errNoStorage = errdefs.New(errdefs.FailedPrecondition, "NO_STORAGE", "only a storage can find this position").WithField("to").
 			WithRemedy("set storage.address, or reset to an offset")
-	errNothing = errdefs.New(errdefs.NotFound, "NO_OFFSETS", "the group has no offset in the topic, and the storage no queue of it").
-			WithField("topic").WithRemedy("check the topic's name; if it is right, name the queue with queue_id")
+	errNothingToReset = errdefs.New(errdefs.NotFound, "NO_OFFSETS", "the group has no offset in the topic, and the storage no queue of it").
+				WithField("topic").WithRemedy("check the topic's name; if it is right, name the queue with queue_id")
 )
 
 // Reset implements OffsetService.
@@ -38,7 +38,7 @@ func (s *Service) Reset(ctx context.Context, req *configsyncv1.ResetRequest) (*c
 		write = (*Service).resetLite
 	}
 	isLite := parent == req.GetTopic() || table.IsLiteTopic(req.GetTopic())
-	saved, err := inOneLife(ctx, s, isLite && !req.GetDryRun(), write, req)
+	saved, err := betweenExpiries(ctx, s, isLite && !req.GetDryRun(), write, req)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (s *Service) resetTopic(ctx context.Context, req *configsyncv1.ResetRequest
 	out := &savedReset{}
 	var rs []table.Reset
 	for _, q := range s.resetQueues(req, bounds) {
-		to, err := s.target(ctx, req, q, bounds)
+		to, err := s.resetTarget(ctx, req, q, bounds)
 		if err != nil {
 			return nil, err
 		}
@@ -117,12 +117,12 @@ func (s *Service) resetQueues(req *configsyncv1.ResetRequest, bounds map[int32]s
 	return slices.Sorted(maps.Keys(queues))
 }
 
-// target is the offset that a queue is to get.
-func (s *Service) target(ctx context.Context, req *configsyncv1.ResetRequest, queue int32, bounds map[int32]storageclient.Bounds) (int64, error) {
+// resetTarget is the offset that a queue is to get.
+func (s *Service) resetTarget(ctx context.Context, req *configsyncv1.ResetRequest, queue int32, bounds map[int32]storageclient.Bounds) (int64, error) {
 	b := bounds[queue]
 	switch to := req.GetTo().(type) {
 	case *configsyncv1.ResetRequest_Offset:
-		return to.Offset, inside(to.Offset, queue, b, bounds != nil)
+		return to.Offset, checkInBounds(to.Offset, queue, b, bounds != nil)
 	case *configsyncv1.ResetRequest_Time:
 		if err := to.Time.CheckValid(); err != nil {
 			return 0, errdefs.Invalid("time", "%v", err)
@@ -141,17 +141,17 @@ func (s *Service) target(ctx context.Context, req *configsyncv1.ResetRequest, qu
 		if b.MinUnknown {
 			return 0, storageclient.ErrArchiveUnavailable.With("queue_id", queue)
 		}
-		return b.Min, onlyTrue("earliest", to.Earliest)
+		return b.Min, requireTrue("earliest", to.Earliest)
 	case *configsyncv1.ResetRequest_Latest:
 		if bounds == nil {
 			return 0, errNoStorage
 		}
-		return b.Max, onlyTrue("latest", to.Latest)
+		return b.Max, requireTrue("latest", to.Latest)
 	}
 	return 0, errdefs.Invalid("to", "is missing").WithRemedy("name an offset, a time, earliest or latest")
 }
 
-func inside(offset int64, queue int32, b storageclient.Bounds, known bool) error {
+func checkInBounds(offset int64, queue int32, b storageclient.Bounds, known bool) error {
 	switch {
 	case offset < 0:
 		return errdefs.Invalid("offset", "%d is negative", offset)
@@ -161,7 +161,7 @@ func inside(offset int64, queue int32, b storageclient.Bounds, known bool) error
 	return nil
 }
 
-func onlyTrue(field string, value bool) error {
+func requireTrue(field string, value bool) error {
 	if !value {
 		return errdefs.Invalid(field, "false has no meaning here").WithRemedy("set it to true, or name something else")
 	}

@@ -37,10 +37,10 @@ func (s *Service) checkLiteReset(req *configsyncv1.ResetRequest) error {
 // nothingToReset is the error for a reset in a topic, or a lite topic, that has neither queues nor offsets.
 func nothingToReset(req *configsyncv1.ResetRequest) error {
 	if parent, name, isLite := rocketmq.SplitLiteQueue(req.GetTopic()); isLite {
-		return errNothing.WithMsg("there is no lite topic %s of %s: it has had no message, or has expired", name, parent).
+		return errNothingToReset.WithMsg("there is no lite topic %s of %s: it has had no message, or has expired", name, parent).
 			WithRemedy("check both names")
 	}
-	return errNothing.With("group", req.GetGroup()).With("topic", req.GetTopic()).
+	return errNothingToReset.With("group", req.GetGroup()).With("topic", req.GetTopic()).
 		WithMsg("the topic %q has no queue yet, and the consumer group %q has no offset in it",
 			req.GetTopic(), req.GetGroup())
 }
@@ -54,7 +54,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 	if s.queues == nil {
 		return nil, errNoStorage
 	}
-	if _, err := s.target(ctx, req, 0, map[int32]storageclient.Bounds{}); err != nil { // it checks the request
+	if _, err := s.resetTarget(ctx, req, 0, map[int32]storageclient.Bounds{}); err != nil { // it checks the request
 		return nil, err
 	}
 	parent, group := req.GetTopic(), req.GetGroup()
@@ -66,7 +66,7 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 	}
 	if !req.GetLatest() && !s.liteGroupOf(group).Wildcard {
 		subscribed := s.Coordinator.LiteSubscriptions(group, parent)
-		topics = onlyRead(topics, offsets, slices.AppendSeq(subscribed, maps.Keys(inUse)))
+		topics = consumedLiteTopics(topics, offsets, slices.AppendSeq(subscribed, maps.Keys(inUse)))
 	}
 	targets, err := s.liteTargets(ctx, req, topics)
 	if err != nil {
@@ -91,8 +91,8 @@ func (s *Service) resetLite(ctx context.Context, req *configsyncv1.ResetRequest)
 	return out, err
 }
 
-// onlyRead returns the lite topics in which a group has an offset or a subscriber.
-func onlyRead(
+// consumedLiteTopics returns the lite topics in which a group has an offset or a subscriber.
+func consumedLiteTopics(
 	topics map[string]storageclient.LiteTopic, offsets map[string]entry.QueueOffset, subscribed []string,
 ) map[string]storageclient.LiteTopic {
 	read := map[string]storageclient.LiteTopic{}

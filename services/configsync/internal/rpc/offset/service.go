@@ -54,8 +54,8 @@ type Delays interface {
 
 // Queues gives access to the queues of the node's storage.
 type Queues interface {
-	// Allow refuses an offset after the queue's end.
-	Allow(ctx context.Context, topic string, queue int32, offset int64) error
+	// CheckOffset refuses an offset after the queue's end.
+	CheckOffset(ctx context.Context, topic string, queue int32, offset int64) error
 	Bounds(ctx context.Context, topic string, queue int32) storageclient.Bounds
 	Log(ctx context.Context) (storageclient.Log, error)
 	List(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
@@ -75,7 +75,7 @@ type Coordinator interface {
 	ApplyReset(group string, resetEpoch uint32)
 	// CheckSession returns an error unless the coordinator with this number serves. CommitAhead commits at an acting
 	// master.
-	CheckSession(id uint64) (standsIn bool, _ error)
+	CheckSession(id uint64) (isActingMaster bool, _ error)
 	CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error
 	// WithExpiriesPaused calls f while the offsets of no lite topic expire. The caller has not entered the role.
 	WithExpiriesPaused(ctx context.Context, f func() error) error
@@ -104,9 +104,9 @@ type Coordinator interface {
 type Deletions interface {
 	Starts(topic string) []entry.QueueOffset
 	Deleted(group string) bool
-	Obsolete(topic string, offsets *entry.Offsets) bool
+	IsInDeletedTopic(topic string, offsets *entry.Offsets) bool
 	DropRetries(ctx context.Context, group string) error
-	Removals(ctx context.Context, group string) ([]table.Reset, error)
+	OffsetRemovals(ctx context.Context, group string) ([]table.Reset, error)
 	Use(ctx context.Context, group string) error
 }
 
@@ -119,13 +119,13 @@ type Service struct {
 	// Replica confirms an operator's changes. It may be nil.
 	Replica *replica.Replica
 
-	tables    Consumers
-	delays    Delays
-	deletions Deletions
-	role      Role
-	queues    Queues // nil without a storage
-	stored    storeTimes
-	lite      liteCounts
+	tables     Consumers
+	delays     Delays
+	deletions  Deletions
+	role       Role
+	queues     Queues // nil without a storage
+	storeTimes storeTimes
+	lite       liteCounts
 }
 
 // New makes the service; queues may be nil: then no offset is beyond an end, and Reset takes only offsets.
@@ -145,14 +145,14 @@ var errWasReset = errdefs.New(errdefs.FailedPrecondition, "OFFSET_WAS_RESET", "t
 
 // Commit implements OffsetService.
 func (s *Service) Commit(ctx context.Context, req *configsyncv1.CommitRequest) (*configsyncv1.CommitResponse, error) {
-	return inOneLife(ctx, s, inLiteTopic(req.GetOffset()), (*Service).commitOne, req)
+	return betweenExpiries(ctx, s, inLiteTopic(req.GetOffset()), (*Service).commitOne, req)
 }
 
 func (s *Service) commitOne(
 	ctx context.Context, req *configsyncv1.CommitRequest,
 ) (*configsyncv1.CommitResponse, error) {
 	offsets := [...]*configsyncv1.ConsumerOffset{req.GetOffset()}
-	cs, err := s.commits(ctx, offsets[:], "offset")
+	cs, err := s.checkCommits(ctx, offsets[:], "offset")
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ func (s *Service) commitOne(
 		return nil, err
 	}
 	defer s.role.Leave()
-	held, err := s.commitEntered(ctx, cs, req.GetDurable(), "offset")
+	held, err := s.applyCommits(ctx, cs, req.GetDurable(), "offset")
 	if err != nil {
 		return nil, err
 	}
@@ -172,32 +172,32 @@ func (s *Service) CommitBatch(ctx context.Context, req *configsyncv1.CommitBatch
 	if n := len(req.GetOffsets()); n == 0 || n > maxBatch {
 		return nil, errdefs.Invalid("offsets", "%d offsets, not 1 to %d", n, maxBatch)
 	}
-	switch standsIn, err := s.session(req.GetSession()); {
+	switch isActingMaster, err := s.checkSession(req.GetSession()); {
 	case err != nil:
 		return nil, err
-	case standsIn && !req.GetLower():
-		return s.commitAhead(ctx, req)
+	case isActingMaster && !req.GetLower():
+		return s.commitAsActingMaster(ctx, req)
 	}
-	return inOneLife(ctx, s, slices.ContainsFunc(req.GetOffsets(), inLiteTopic), (*Service).commitBatch, req)
+	return betweenExpiries(ctx, s, slices.ContainsFunc(req.GetOffsets(), inLiteTopic), (*Service).commitBatch, req)
 }
 
-// commits checks the offsets of a request, and returns them as commits. field names them in an error.
-func (s *Service) commits(ctx context.Context, offsets []*configsyncv1.ConsumerOffset, field string) ([]table.Commit, error) {
+// checkCommits checks the offsets of a request, and returns them as commits. field names them in an error.
+func (s *Service) checkCommits(ctx context.Context, offsets []*configsyncv1.ConsumerOffset, field string) ([]table.Commit, error) {
 	if _, _, err := s.role.LeadingEpoch(); err != nil {
 		return nil, err // A slave refuses before it asks the storage.
 	}
 	cs := make([]table.Commit, len(offsets))
 	for i, o := range offsets {
 		var err error
-		if cs[i], err = s.check(ctx, o); err != nil {
-			return nil, at(field, i, err)
+		if cs[i], err = s.checkCommit(ctx, o); err != nil {
+			return nil, withFieldPath(field, i, err)
 		}
 	}
 	return cs, nil
 }
 
-// at says in which field, and at which place of a list, an error is.
-func at(field string, i int, err error) error {
+// withFieldPath says in which field, and at which place of a list, an error is.
+func withFieldPath(field string, i int, err error) error {
 	if field == "offsets" {
 		field = fmt.Sprintf("offsets[%d]", i)
 	}
@@ -208,15 +208,15 @@ func at(field string, i int, err error) error {
 	return e.WithField(field + "." + e.Field)
 }
 
-// check checks one offset.
-func (s *Service) check(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
+// checkCommit checks one offset.
+func (s *Service) checkCommit(ctx context.Context, o *configsyncv1.ConsumerOffset) (table.Commit, error) {
 	c := commitOf(o)
 	if err := c.Validate(); err != nil {
 		return c, err
 	}
 	if s.queues != nil {
 		s.Coordinator.ObserveCommit(c.Group)
-		if err := s.queues.Allow(ctx, c.Topic, c.Queue, c.Offset); err != nil {
+		if err := s.queues.CheckOffset(ctx, c.Topic, c.Queue, c.Offset); err != nil {
 			return c, err
 		}
 		// This commit may pass over messages that retention has removed, and then nothing else would show them.
@@ -233,14 +233,14 @@ func (s *Service) check(ctx context.Context, o *configsyncv1.ConsumerOffset) (ta
 	return c, s.deletions.Use(ctx, c.Group)
 }
 
-// commitEntered takes checked commits and returns the offsets that hold then. The caller has entered the role.
-func (s *Service) commitEntered(ctx context.Context, cs []table.Commit, wait bool, field string) ([]int64, error) {
-	if err := s.noneStale(cs, field); err != nil {
+// applyCommits takes checked commits and returns the offsets that hold then. The caller has entered the role.
+func (s *Service) applyCommits(ctx context.Context, cs []table.Commit, wait bool, field string) ([]int64, error) {
+	if err := s.checkNoneStale(cs, field); err != nil {
 		return nil, err
 	}
 	result, err := s.tables.CommitOffsets(ctx, cs, wait)
-	if err == nil && result.Staled > 0 { // a reset came in between
-		err = s.noneStale(cs, field)
+	if err == nil && result.Stale > 0 { // a reset came in between
+		err = s.checkNoneStale(cs, field)
 	}
 	if err != nil {
 		return nil, err
@@ -253,18 +253,18 @@ func (s *Service) commitEntered(ctx context.Context, cs []table.Commit, wait boo
 	return held, nil
 }
 
-// noneStale refuses commits if one of them is older than a reset.
-func (s *Service) noneStale(cs []table.Commit, field string) error {
+// checkNoneStale refuses commits if one of them is older than a reset.
+func (s *Service) checkNoneStale(cs []table.Commit, field string) error {
 	for i, c := range cs {
-		if err := s.stale(c); err != nil {
-			return at(field, i, err)
+		if err := s.checkNotStale(c); err != nil {
+			return withFieldPath(field, i, err)
 		}
 	}
 	return nil
 }
 
-// stale refuses a commit that is older than a reset.
-func (s *Service) stale(c table.Commit) error {
+// checkNotStale refuses a commit that is older than a reset.
+func (s *Service) checkNotStale(c table.Commit) error {
 	if !c.Guard {
 		return nil
 	}
@@ -318,10 +318,10 @@ func (s *Service) CommitDelay(ctx context.Context, req *configsyncv1.CommitDelay
 	offsets := map[int32]int64{}
 	for i, o := range req.GetOffsets() {
 		if err := s.checkDelay(ctx, o.GetLevel(), o.GetOffset()); err != nil {
-			return nil, at("offsets", i, err)
+			return nil, withFieldPath("offsets", i, err)
 		}
 		if _, twice := offsets[o.GetLevel()]; twice {
-			return nil, at("offsets", i, errdefs.Invalid("level", "%d is listed twice", o.GetLevel()))
+			return nil, withFieldPath("offsets", i, errdefs.Invalid("level", "%d is listed twice", o.GetLevel()))
 		}
 		offsets[o.GetLevel()] = o.GetOffset()
 	}
@@ -350,7 +350,7 @@ func (s *Service) checkDelay(ctx context.Context, level int32, offset int64) err
 	case s.queues == nil:
 		return nil
 	}
-	return s.queues.Allow(ctx, rocketmq.TopicSchedule, level-1, offset)
+	return s.queues.CheckOffset(ctx, rocketmq.TopicSchedule, level-1, offset)
 }
 
 // QueryDelay implements OffsetService.
@@ -392,7 +392,7 @@ func (s *Service) ResetDelay(ctx context.Context, req *configsyncv1.ResetDelayRe
 		return err
 	})
 	if errors.Is(err, replica.ErrNotConfirmed) {
-		resp.UnconfirmedPeers, err = replica.Lacking(err), nil
+		resp.UnconfirmedPeers, err = replica.UnconfirmedPeers(err), nil
 	}
 	return resp, err
 }

@@ -30,7 +30,7 @@ func (m *Marks) DropBacklog(ctx context.Context, topic string) error {
 	}
 	for i, r := range resets {
 		if i == 0 || r.Group != resets[i-1].Group {
-			m.Moved(r.Group, epoch)
+			m.ApplyReset(r.Group, epoch)
 		}
 	}
 	return nil
@@ -56,7 +56,7 @@ func (m *Marks) backlogResets(ctx context.Context, topic string) (all []table.Re
 	for e := range m.Tables.Snapshot(entry.Topics).Prefix(rocketmq.RetryPrefix, "") {
 		front, fits := strings.CutSuffix(strings.TrimPrefix(e.Key, rocketmq.RetryPrefix), topic)
 		group := front[:max(len(front)-1, 0)]
-		if !fits || !sharesRetriesIn(offsets, group, e.Key) {
+		if !fits || !readsPopRetryTopic(offsets, group, e.Key) {
 			continue
 		}
 		ends, err := m.List(ctx, e.Key, 0)

@@ -16,9 +16,9 @@ import (
 
 const (
 	cleanEvery = 2 * time.Second
-	// unusedFor is how long a group has neither read a deleted topic nor committed in it before its offsets go. It is
+	// minUnusedTime is how long a group has neither read a deleted topic nor committed in it before its offsets go. It is
 	// long enough for the proxies to name their consumers to a new coordinator.
-	unusedFor = 10 * time.Second
+	minUnusedTime = 10 * time.Second
 )
 
 // Consumers is the coordinator of the groups.
@@ -33,11 +33,11 @@ type Consumers interface {
 // messages, as its queues go on counting. The tables say all that is left to do, so another leader goes on where this
 // one has stopped. It also deletes the drained retry topics of deleted groups.
 type Cleaner struct {
-	Marks     *Marks
+	Deleter   *Marks
 	Consumers Consumers
 	Log       *slog.Logger
 
-	offsets, topics follower
+	offsets, topics changeTracker
 	// deleted has the deleted topics that may have offsets, and for each group there since when it has not used them.
 	deleted map[string]map[string]time.Time
 }
@@ -52,15 +52,15 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if c.Marks.List == nil || c.Marks.Role.Enter() != nil {
-			c.offsets, c.topics, c.deleted, lookedAtGroups = follower{}, follower{}, nil, time.Now()
+		if c.Deleter.List == nil || c.Deleter.Role.Enter() != nil {
+			c.offsets, c.topics, c.deleted, lookedAtGroups = changeTracker{}, changeTracker{}, nil, time.Now()
 			continue
 		}
-		c.Marks.Role.Leave()
+		c.Deleter.Role.Leave()
 		if err := c.clean(ctx, time.Now()); err != nil { // the next round tries again
 			c.Log.Debug("the offsets of deleted topics are not removed", slog.Any("error", err))
 		}
-		if time.Since(lookedAtGroups) < unusedFor {
+		if time.Since(lookedAtGroups) < minUnusedTime {
 			continue
 		}
 		lookedAtGroups = time.Now()
@@ -70,9 +70,9 @@ func (c *Cleaner) Run(ctx context.Context) error {
 	}
 }
 
-// find records the deleted topics in which anything has changed.
-func (c *Cleaner) find() {
-	offsets := c.Marks.Tables.Snapshot(entry.ConsumerOffsets)
+// findDeletedTopics records the deleted topics in which anything has changed.
+func (c *Cleaner) findDeletedTopics() {
+	offsets := c.Deleter.Tables.Snapshot(entry.ConsumerOffsets)
 	note := func(topic, group string) {
 		if !offsets.Mark(table.TopicGone(topic)).Any() {
 			return
@@ -85,9 +85,9 @@ func (c *Cleaner) find() {
 		}
 		delete(c.deleted[topic], group)
 	}
-	topics, deleted, anew := c.topics.changes(c.Marks.Tables.Snapshot(entry.Topics))
+	topics, deleted, anew := c.topics.changes(c.Deleter.Tables.Snapshot(entry.Topics))
 	if anew {
-		c.offsets = follower{}
+		c.offsets = changeTracker{}
 	}
 	for _, topic := range deleted { // a second deletion may leave the marker as it is
 		note(topic.Key, "")
@@ -104,10 +104,10 @@ func (c *Cleaner) find() {
 
 // clean removes the offsets in deleted topics that are no longer used.
 func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
-	c.find()
+	c.findDeletedTopics()
 	var all []table.Reset
 	for _, topic := range slices.Sorted(maps.Keys(c.deleted)) {
-		resets, failure := c.look(ctx, now, topic)
+		resets, failure := c.dueRemovals(ctx, now, topic)
 		if all, err = append(all, resets...), failure; err != nil {
 			break
 		}
@@ -115,41 +115,41 @@ func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
 	if len(all) == 0 {
 		return err
 	}
-	if err := c.Marks.Role.Enter(); err != nil {
+	if err := c.Deleter.Role.Enter(); err != nil {
 		return err
 	}
-	defer c.Marks.Role.Leave()
+	defer c.Deleter.Role.Leave()
 	c.Consumers.OffsetsRemoved(all) // Otherwise the coordinator would commit the offsets again.
-	_, failure := c.Marks.Tables.ResetOffsets(ctx, all)
+	_, failure := c.Deleter.Tables.ResetOffsets(ctx, all)
 	return errors.Join(err, failure)
 }
 
-// look returns what is to be removed of a deleted topic now.
-func (c *Cleaner) look(ctx context.Context, now time.Time, topic string) (all []table.Reset, _ error) {
-	offsets, byGroup := c.Marks.Tables.Snapshot(entry.ConsumerOffsets), map[string][]table.Reset{}
+// dueRemovals returns what is to be removed of a deleted topic now.
+func (c *Cleaner) dueRemovals(ctx context.Context, now time.Time, topic string) (all []table.Reset, _ error) {
+	offsets, byGroup := c.Deleter.Tables.Snapshot(entry.ConsumerOffsets), map[string][]table.Reset{}
 	for e := range offsets.Prefix(entry.OffsetKey(topic, ""), "") {
-		group, hasOwner := e.Owner()
+		group, hasOwner := e.ConsumerGroup()
 		if resets := e.Removals(); hasOwner && len(resets) > 0 {
 			byGroup[group] = append(byGroup[group], resets...)
 		}
 	}
-	ends, gone := offsets.MarkRemovals(table.EndsAtDeletion(topic)), offsets.MarkRemovals(table.TopicGone(topic))
+	ends, gone := offsets.InternalRemovals(table.EndsAtDeletion(topic)), offsets.InternalRemovals(table.TopicGone(topic))
 	unusedSince := c.deleted[topic]
-	switch hadMessages := len(c.Marks.Starts(topic)) > 0; {
-	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Marks.IsGone(topic):
+	switch hadMessages := len(c.Deleter.Starts(topic)) > 0; {
+	case len(gone) == 0, len(byGroup) == 0 && hadMessages && c.Deleter.IsGone(topic):
 		delete(c.deleted, topic)
 		return nil, nil
-	case !c.Marks.IsGone(topic): // The topic has been created again.
-		return nil, c.Marks.endGone(ctx, topic, gone)
+	case !c.Deleter.IsGone(topic): // The topic has been created again.
+		return nil, c.Deleter.clearTopicMarker(ctx, topic, gone)
 	case len(byGroup) == 0:
 		return slices.Concat(gone, ends), nil
 	}
 	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
 		_, known := unusedSince[group]
-		if !known || c.Consumers.MayBeReading(group, topic) || !c.Marks.Obsolete(topic, offsets.Offsets(topic, group)) {
+		if !known || c.Consumers.MayBeReading(group, topic) || !c.Deleter.IsInDeletedTopic(topic, offsets.Offsets(topic, group)) {
 			unusedSince[group] = now
 		}
-		if now.Sub(unusedSince[group]) < unusedFor {
+		if now.Sub(unusedSince[group]) < minUnusedTime {
 			continue
 		}
 		if err := c.deleteRetryTopics(ctx, group, topic); err != nil {
@@ -165,14 +165,14 @@ func (c *Cleaner) look(ctx context.Context, now time.Time, topic string) (all []
 func (c *Cleaner) deleteRetryTopics(ctx context.Context, group, topic string) error {
 	for _, separator := range [...]string{"_", "+"} {
 		name := rocketmq.RetryPrefix + group + separator + topic
-		if c.Marks.Tables.Snapshot(entry.Topics).Topic(name) == nil || c.Marks.mayBeOfAnother(name, group) {
+		if c.Deleter.Tables.Snapshot(entry.Topics).Topic(name) == nil || c.Deleter.mayBelongToOtherGroup(name, group) {
 			continue
 		}
-		if err := c.Marks.Role.Enter(); err != nil {
+		if err := c.Deleter.Role.Enter(); err != nil {
 			return err
 		}
-		err := c.Marks.DeleteTopic(ctx, name, registry.Condition{})
-		c.Marks.Role.Leave()
+		err := c.Deleter.DeleteTopic(ctx, name, registry.Condition{})
+		c.Deleter.Role.Leave()
 		if err != nil {
 			return err
 		}

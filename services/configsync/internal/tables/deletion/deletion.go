@@ -38,10 +38,10 @@ type Marks struct {
 	List func(ctx context.Context, topic string, below int64) (storageclient.Ends, error)
 	// HasWaitingRetries reports whether retries of a group still wait for their delay. It is set together with List.
 	HasWaitingRetries func(ctx context.Context, group string) (bool, error)
-	// Moved lets the consumers of a group follow a reset. Only DropBacklog needs it.
-	Moved func(group string, resetEpoch uint32)
+	// ApplyReset lets the consumers of a group follow a reset. Only DropBacklog needs it.
+	ApplyReset func(group string, resetEpoch uint32)
 
-	byGroup index
+	byGroup groupIndex
 }
 
 // DeleteTopic deletes a topic and records where its queues end. The caller has entered the role.
@@ -69,7 +69,7 @@ func (m *Marks) deleteTopicAt(ctx context.Context, name string, c registry.Condi
 	if err := m.Tables.DeleteTopic(ctx, name, c); err != nil {
 		return err
 	}
-	return m.set(ctx, marks...)
+	return m.saveMarkers(ctx, marks...)
 }
 
 // DeleteGroup deletes a group, and marks it if it has offsets or retry topics. Without an etag, a group that has only
@@ -87,16 +87,16 @@ func (m *Marks) DeleteGroup(ctx context.Context, name string, c registry.Conditi
 	switch hadEntry := err == nil; {
 	case mark.Validate() != nil, len(own) == 0 && (!hadEntry || len(m.retryTopics(name)) == 0):
 		return err
-	case !hadEntry && m.marked(name):
+	case !hadEntry && m.hasGroupMarker(name):
 		return registry.NotFound(entry.Groups, name).With("key", name).With("offsets", "deleted")
 	case !hadEntry && c.Etag != nil:
 		return registry.NotFound(entry.Groups, name).With("key", name).With("offsets", "used")
 	}
-	return m.set(ctx, mark)
+	return m.saveMarkers(ctx, mark)
 }
 
-// Removals returns the resets that remove all offsets of a group, and all internal offsets about it.
-func (m *Marks) Removals(ctx context.Context, group string) (all []table.Reset, _ error) {
+// OffsetRemovals returns the resets that remove all offsets of a group, and all internal offsets about it.
+func (m *Marks) OffsetRemovals(ctx context.Context, group string) (all []table.Reset, _ error) {
 	if err := m.Tables.Flush(ctx); err != nil {
 		return nil, err
 	}
@@ -106,8 +106,8 @@ func (m *Marks) Removals(ctx context.Context, group string) (all []table.Reset, 
 	return all, nil
 }
 
-// set saves the markers of a deletion that has been made, even if its caller has gone.
-func (m *Marks) set(ctx context.Context, marks ...table.Commit) error {
+// saveMarkers saves the markers of a deletion that has been made, even if its caller has gone.
+func (m *Marks) saveMarkers(ctx context.Context, marks ...table.Commit) error {
 	if len(marks) == 0 {
 		return nil
 	}
@@ -130,8 +130,8 @@ func (m *Marks) IsGone(topic string) bool {
 		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil
 }
 
-// endGone applies the resets that remove the deletion marker of a topic which has been created again.
-func (m *Marks) endGone(ctx context.Context, topic string, resets []table.Reset) error {
+// clearTopicMarker applies the resets that remove the deletion marker of a topic which has been created again.
+func (m *Marks) clearTopicMarker(ctx context.Context, topic string, resets []table.Reset) error {
 	if err := m.Role.Enter(); err != nil {
 		return err
 	}
@@ -139,12 +139,12 @@ func (m *Marks) endGone(ctx context.Context, topic string, resets []table.Reset)
 	if _, err := m.Tables.ResetOffsets(ctx, resets); err != nil || m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return err
 	}
-	return m.set(ctx, table.TopicGone(topic).Commit(0, 0)) // The topic was deleted again meanwhile.
+	return m.saveMarkers(ctx, table.TopicGone(topic).Commit(0, 0)) // The topic was deleted again meanwhile.
 }
 
-// Obsolete reports whether a group's offsets are in a deleted topic. They are not if the group has read messages that
+// IsInDeletedTopic reports whether a group's offsets are in a deleted topic. They are not if the group has read messages that
 // came after the deletion, as a storage that does not follow the table of topics takes such messages.
-func (m *Marks) Obsolete(topic string, offsets *entry.Offsets) bool {
+func (m *Marks) IsInDeletedTopic(topic string, offsets *entry.Offsets) bool {
 	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return false
 	}
@@ -163,19 +163,19 @@ func (m *Marks) Obsolete(topic string, offsets *entry.Offsets) bool {
 	return true
 }
 
-func (m *Marks) marked(group string) bool {
+func (m *Marks) hasGroupMarker(group string) bool {
 	mark, ok := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.GroupDeleted(group)).Get(0)
 	return ok && mark.Offset != entry.NoOffset
 }
 
 // Deleted reports whether a group was deleted, and neither created nor used since.
 func (m *Marks) Deleted(group string) bool {
-	return m.marked(group) && m.Tables.Snapshot(entry.Groups).Group(group) == nil
+	return m.hasGroupMarker(group) && m.Tables.Snapshot(entry.Groups).Group(group) == nil
 }
 
 // Use removes the deletion marker of a group that is used again.
 func (m *Marks) Use(ctx context.Context, group string) error {
-	if !m.marked(group) {
+	if !m.hasGroupMarker(group) {
 		return nil
 	}
 	if err := m.Role.Enter(); err != nil {

@@ -10,12 +10,12 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// follower finds what has changed in a leader's table. The zero value has seen nothing.
-type follower struct{ seen entry.Version }
+// changeTracker finds what has changed in a leader's table. The zero value has seen nothing.
+type changeTracker struct{ seen entry.Version }
 
 // changes returns the entries that have changed since its last call, and the keys that were deleted. If it cannot tell,
 // it returns all entries, and anew is set.
-func (f *follower) changes(t *table.Table) (changed iter.Seq[table.Entry], deleted []table.Tombstone, anew bool) {
+func (f *changeTracker) changes(t *table.Table) (changed iter.Seq[table.Entry], deleted []table.Tombstone, anew bool) {
 	seen := f.seen
 	f.seen = t.Version()
 	// Between two epochs the node may have been acting master, which changes offsets and keeps their version.
@@ -29,28 +29,28 @@ func (f *follower) changes(t *table.Table) (changed iter.Seq[table.Entry], delet
 	return slices.Values(d.Entries), d.Deleted, false
 }
 
-// index finds the entries of a group in the table of offsets, which is sorted by topic. Its first use reads the whole
+// groupIndex finds the entries of a group in the table of offsets, which is sorted by topic. Its first use reads the whole
 // table, and each later one only what has changed. The zero value is ready.
-type index struct {
-	mu       sync.Mutex
-	follower follower
-	keys     map[string]map[string]bool // the keys of the entries that have an offset, by consumer group
+type groupIndex struct {
+	mu      sync.Mutex
+	tracker changeTracker
+	keys    map[string]map[string]bool // the keys of the entries that have an offset, by consumer group
 }
 
 // entries returns the entries with a group's offsets and with the internal offsets about it.
-func (x *index) entries(tables Tables, group string) (all []table.Entry) {
+func (x *groupIndex) entries(tables Tables, group string) (all []table.Entry) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	t := tables.Snapshot(entry.ConsumerOffsets)
-	changed, deleted, anew := x.follower.changes(t)
+	changed, deleted, anew := x.tracker.changes(t)
 	if anew {
 		x.keys = map[string]map[string]bool{}
 	}
 	for _, expired := range deleted {
-		x.note(table.Entry{Key: expired.Key})
+		x.update(table.Entry{Key: expired.Key})
 	}
 	for e := range changed {
-		x.note(e)
+		x.update(e)
 	}
 	for _, key := range slices.Sorted(maps.Keys(x.keys[group])) {
 		if e, ok := t.Get(key); ok {
@@ -60,8 +60,8 @@ func (x *index) entries(tables Tables, group string) (all []table.Entry) {
 	return all
 }
 
-func (x *index) note(e table.Entry) {
-	group, ok := e.Owner()
+func (x *groupIndex) update(e table.Entry) {
+	group, ok := e.ConsumerGroup()
 	if !ok {
 		return
 	}

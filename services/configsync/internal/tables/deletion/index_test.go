@@ -27,7 +27,7 @@ func TestFindingAGroupReadsOnlyWhatHasChanged(t *testing.T) {
 		t.Helper()
 		_, err := tables.CommitOffsets(t.Context(), commits, false)
 		must(err)
-		got, err := m.Removals(t.Context(), "g7")
+		got, err := m.OffsetRemovals(t.Context(), "g7")
 		if must(err); !slices.Equal(got, want) {
 			t.Fatalf("%v, want %v", got, want)
 		}
@@ -38,7 +38,7 @@ func TestFindingAGroupReadsOnlyWhatHasChanged(t *testing.T) {
 	}
 	first := table.Reset{Topic: "T", Group: "g7", Offset: entry.NoOffset}
 	expect(commits, first)
-	before := m.byGroup.follower
+	before := m.byGroup.tracker
 	expect([]table.Commit{{Topic: "U", Group: "g7"}}, first, table.Reset{Topic: "U", Group: "g7", Offset: entry.NoOffset})
 	changed, _, _ := before.changes(tables.Snapshot(entry.ConsumerOffsets))
 	if n := len(slices.Collect(changed)); n != 1 {

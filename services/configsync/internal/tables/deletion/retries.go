@@ -11,32 +11,32 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// systemGroups begins the names of groups whose retry topics can hold a broker's own records.
-const systemGroups = "CID_RMQ_SYS_"
+// systemGroupPrefix begins the names of groups whose retry topics can hold a broker's own records.
+const systemGroupPrefix = "CID_RMQ_SYS_"
 
 // retryTopics returns the retry topics that belong only to this group.
 func (m *Marks) retryTopics(group string) (all []string) {
-	if strings.HasPrefix(group, systemGroups) {
+	if strings.HasPrefix(group, systemGroupPrefix) {
 		return nil
 	}
 	offsets, classic := m.Tables.Snapshot(entry.ConsumerOffsets), rocketmq.RetryPrefix+group
 	for e := range m.Tables.Snapshot(entry.Topics).Prefix(classic, "") {
-		if (e.Key == classic || sharesRetriesIn(offsets, group, e.Key)) && !m.mayBeOfAnother(e.Key, group) {
+		if (e.Key == classic || readsPopRetryTopic(offsets, group, e.Key)) && !m.mayBelongToOtherGroup(e.Key, group) {
 			all = append(all, e.Key)
 		}
 	}
 	return all
 }
 
-// sharesRetriesIn reports whether the offsets show that a group's sharing members read a retry topic.
-func sharesRetriesIn(offsets *table.Table, group, retryTopic string) bool {
+// readsPopRetryTopic reports whether the offsets show that a group's sharing members read a retry topic.
+func readsPopRetryTopic(offsets *table.Table, group, retryTopic string) bool {
 	rest, fits := strings.CutPrefix(retryTopic, rocketmq.RetryPrefix+group)
 	return fits && strings.IndexAny(rest, "_+") == 0 &&
 		(offsets.Offsets(retryTopic, group).Any() || offsets.Offsets(rest[1:], group).Any())
 }
 
-// mayBeOfAnother reports whether a retry topic may also belong to another group, as names can contain underscores.
-func (m *Marks) mayBeOfAnother(retryTopic, group string) bool {
+// mayBelongToOtherGroup reports whether a retry topic may also belong to another group, as names can contain underscores.
+func (m *Marks) mayBelongToOtherGroup(retryTopic, group string) bool {
 	saved := m.Tables.Snapshot(entry.ConsumerOffsets)
 	for key, offsets := range saved.GroupOffsets(entry.OffsetKey(retryTopic, "")) {
 		if _, other, _ := entry.SplitOffsetKey(key); offsets.Any() && other != group {
@@ -67,16 +67,16 @@ func (m *Marks) DropRetries(ctx context.Context, group string) error {
 // cleanGroups deletes the retry topics that deleted groups have drained.
 func (c *Cleaner) cleanGroups(ctx context.Context) error {
 	marks, _ := table.GroupDeleted("").Place()
-	for e := range c.Marks.Tables.Snapshot(entry.ConsumerOffsets).Prefix(entry.OffsetKey(marks, ""), "") {
+	for e := range c.Deleter.Tables.Snapshot(entry.ConsumerOffsets).Prefix(entry.OffsetKey(marks, ""), "") {
 		_, group, _ := entry.SplitOffsetKey(e.Key)
-		if !c.Marks.Deleted(group) {
+		if !c.Deleter.Deleted(group) {
 			continue
 		}
-		for _, topic := range c.Marks.retryTopics(group) {
+		for _, topic := range c.Deleter.retryTopics(group) {
 			if c.Consumers.MayBeReading(group, topic) {
 				continue
 			}
-			if err := c.Marks.deleteIfDrained(ctx, group, topic); err != nil {
+			if err := c.Deleter.deleteIfDrained(ctx, group, topic); err != nil {
 				return err
 			}
 		}

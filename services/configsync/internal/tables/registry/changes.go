@@ -30,7 +30,7 @@ func (c Condition) check(t *table.Table, key string) error {
 	case (c.Update || c.Etag != nil) && !exists:
 		return NotFound(t.Kind(), key).With("key", key)
 	case c.Etag != nil && *c.Etag != t.Etag(e):
-		return OtherEtag(t.Kind(), key).WithField("etag").With("key", key)
+		return EtagMismatch(t.Kind(), key).WithField("etag").With("key", key)
 	}
 	return nil
 }
@@ -43,20 +43,20 @@ func (r *Registry) PutTopic(ctx context.Context, t *entry.TopicConfig, c Conditi
 	return r.put(ctx, t.Name, t, nil, c)
 }
 
-// withNotes returns v with the internal fields that it gets when it replaces a topic of t.
-func (r *Registry) withNotes(t *table.Table, key string, v entry.Value) entry.Value {
+// withInternalFields returns v with the internal fields that it gets when it replaces a topic of t.
+func (r *Registry) withInternalFields(t *table.Table, key string, v entry.Value) entry.Value {
 	topic, ok := v.(*entry.TopicConfig)
 	if !ok {
 		return v
 	}
 	have, _ := t.Get(key)
 	old, _ := have.Value.(*entry.TopicConfig)
-	return topic.After(old, r.nowMS(), r.o.RouteGrace.Milliseconds())
+	return topic.Replacing(old, r.nowMS(), r.o.RouteGrace.Milliseconds())
 }
 
-// NoteElsewhere saves, with a topic, the queues that other broker groups have of it.
-func (r *Registry) NoteElsewhere(
-	ctx context.Context, name string, notes []entry.Elsewhere, displaced map[string]bool,
+// SaveRemoteQueueData saves, with a topic, the queues that other broker groups have of it.
+func (r *Registry) SaveRemoteQueueData(
+	ctx context.Context, name string, notes []entry.RemoteQueueData, displaced map[string]bool,
 ) error {
 	return r.edit(ctx, entry.Topics, func(e *table.Edit) error {
 		have, _ := e.Get(name)
@@ -64,7 +64,7 @@ func (r *Registry) NoteElsewhere(
 		if !ok {
 			return NotFound(entry.Topics, name).With("key", name)
 		}
-		next, err := old.WithElsewhere(notes, displaced)
+		next, err := old.WithRemoteQueues(notes, displaced)
 		if err != nil {
 			return err
 		}
@@ -109,7 +109,7 @@ func (r *Registry) DeleteGroup(ctx context.Context, name string, c Condition) er
 func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid map[string][]string, c Condition,
 ) (table.Entry, error) {
 	var made table.Entry
-	err := r.stores[v.Kind()].do(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
+	err := r.stores[v.Kind()].applyAndSave(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
 		if err := c.check(t, key); err != nil {
 			return nil, err
 		}
@@ -118,7 +118,7 @@ func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid ma
 		if !c.Reinstate {
 			value = closedIfRetiring(t, v)
 		}
-		if err := cmp.Or(e.Put(r.withNotes(t, key, value)), e.Forbid(forbid)); err != nil {
+		if err := cmp.Or(e.Put(r.withInternalFields(t, key, value)), e.Forbid(forbid)); err != nil {
 			return nil, err
 		}
 		next, _ := e.Done()
@@ -130,7 +130,7 @@ func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid ma
 
 func (r *Registry) remove(ctx context.Context, kind entry.Kind, key string, c Condition) error {
 	c.Update = true
-	return r.stores[kind].do(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
+	return r.stores[kind].applyAndSave(ctx, change{key: key, apply: func(t *table.Table) (*table.Table, error) {
 		if err := c.check(t, key); err != nil {
 			return nil, err
 		}

@@ -10,8 +10,8 @@ import (
 
 // chunkCache has the chunks of one version at a time, made once however many slaves ask for them. The zero value is empty.
 type chunkCache struct {
-	mu  sync.Mutex
-	row *chunks
+	mu      sync.Mutex
+	current *chunks
 }
 
 // chunks holds the chunks of one version. They are made on demand: the first is on its way while the next is made.
@@ -38,10 +38,10 @@ func (c *chunkCache) Chunks(t *table.Table) iter.Seq[[]byte] {
 func (c *chunkCache) get(t *table.Table) *chunks {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.row == nil || c.row.table != t {
-		c.row = &chunks{table: t, split: chunk.SplitTable(t)}
+	if c.current == nil || c.current.table != t {
+		c.current = &chunks{table: t, split: chunk.SplitTable(t)}
 	}
-	return c.row
+	return c.current
 }
 
 // at returns chunk i, made by the first caller that needs it; nil after the last one.
@@ -62,8 +62,8 @@ func (r *chunks) at(i int) []byte {
 func (c *chunkCache) DropStale(t *table.Table) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.row != nil && c.row.table != t {
-		c.row = nil
+	if c.current != nil && c.current.table != t {
+		c.current = nil
 	}
-	return c.row != nil
+	return c.current != nil
 }

@@ -16,28 +16,28 @@ type queueKey struct {
 	queue        int32
 }
 
-// commits holds the committed offsets that are not saved yet.
-type commits struct {
-	mu      sync.Mutex
-	pending map[queueKey]entry.QueueOffset
-	saving  map[queueKey]entry.QueueOffset // the offsets that are being saved; read only
-	round   int64                          // grows when pending becomes saving
-	saved   atomic.Int64                   // the last round that is saved
-	sampled []sampledCaller                // the callers of pending commits whose traces are recorded
+// commitBuffer holds the committed offsets that are not saved yet.
+type commitBuffer struct {
+	mu         sync.Mutex
+	pending    map[queueKey]entry.QueueOffset
+	saving     map[queueKey]entry.QueueOffset // the offsets that are being saved; read only
+	round      int64                          // grows when pending becomes saving
+	savedRound atomic.Int64                   // the last round that is saved
+	sampled    []sampledCaller                // the callers of pending commits whose traces are recorded
 
-	saver syncx.Lock // serializes saves
+	saveLock syncx.Lock // serializes saves
 }
 
-func (c *commits) init() {
+func (c *commitBuffer) init() {
 	c.pending = map[queueKey]entry.QueueOffset{}
-	c.saver = syncx.NewLock()
+	c.saveLock = syncx.NewLock()
 }
 
 // CommitResult counts what became of commits.
 type CommitResult struct {
-	Taken  int
-	Lower  int // commits below the stored offset, which stays
-	Staled int // commits from before a reset; if there is one, none is taken
+	Taken int
+	Lower int // commits below the stored offset, which stays
+	Stale int // commits from before a reset; if there is one, none is taken
 }
 
 // CommitOffsets takes the progress of consumers. With wait they are saved on return, and otherwise buffered: Offset
@@ -48,7 +48,7 @@ func (r *Registry) CommitOffsets(ctx context.Context, batch []table.Commit, wait
 			return CommitResult{}, err
 		}
 	}
-	if err := r.usable(); err != nil {
+	if err := r.checkUsable(); err != nil {
 		return CommitResult{}, err
 	}
 	if err := r.CheckComplete(entry.ConsumerOffsets); err != nil {
@@ -59,7 +59,7 @@ func (r *Registry) CommitOffsets(ctx context.Context, batch []table.Commit, wait
 			return CommitResult{}, err
 		}
 	}
-	result, round := r.gather(ctx, batch)
+	result, round := r.bufferCommits(ctx, batch)
 	r.metrics.committed(result)
 	if wait {
 		return result, r.saveRound(ctx, round)
@@ -73,8 +73,8 @@ func (r *Registry) pendingCommits() int {
 	return len(r.commits.pending)
 }
 
-// gather checks commits against the known offsets, and buffers the accepted ones. They are saved in the returned round.
-func (r *Registry) gather(ctx context.Context, batch []table.Commit) (result CommitResult, round int64) {
+// bufferCommits checks commits against the known offsets, and buffers the accepted ones. They are saved in the returned round.
+func (r *Registry) bufferCommits(ctx context.Context, batch []table.Commit) (result CommitResult, round int64) {
 	c := &r.commits
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,18 +84,18 @@ func (r *Registry) gather(ctx context.Context, batch []table.Commit) (result Com
 			if !commit.Guard {
 				continue
 			}
-			if _, outcome := commit.Judge(c.offset(saved, keyOf(commit))); outcome == table.Staled {
-				result.Staled++
+			if _, outcome := commit.Evaluate(c.offset(saved, keyOf(commit))); outcome == table.Stale {
+				result.Stale++
 			}
 		}
-		if result.Staled > 0 {
+		if result.Stale > 0 {
 			return result, 0
 		}
 	}
 	firstNew := -1
 	for i, commit := range batch {
 		have, exists := c.offset(saved, keyOf(commit))
-		q, outcome := commit.Judge(have, exists)
+		q, outcome := commit.Evaluate(have, exists)
 		switch outcome {
 		case table.Taken:
 			result.Taken++
@@ -107,12 +107,12 @@ func (r *Registry) gather(ctx context.Context, batch []table.Commit) (result Com
 			}
 		case table.Lower:
 			result.Lower++
-		case table.Staled:
-			result.Staled++
+		case table.Stale:
+			result.Stale++
 		}
 	}
 	if firstNew >= 0 {
-		c.noteCaller(ctx, batch[firstNew])
+		c.recordCaller(ctx, batch[firstNew])
 	}
 	return result, c.round + 1
 }
@@ -121,7 +121,7 @@ func keyOf(c table.Commit) queueKey { return queueKey{c.Topic, c.Group, c.Queue}
 
 // offset returns the newest known offset of a queue. A commit that was buffered before a reset does not hide the reset.
 // c.mu is held.
-func (c *commits) offset(saved *table.Table, key queueKey) (entry.QueueOffset, bool) {
+func (c *commitBuffer) offset(saved *table.Table, key queueKey) (entry.QueueOffset, bool) {
 	have, exists := saved.Offset(key.topic, key.group, key.queue)
 	for _, m := range []map[queueKey]entry.QueueOffset{c.saving, c.pending} {
 		if q, ok := m[key]; ok {
@@ -155,14 +155,14 @@ func (r *Registry) saveCommits(ctx context.Context) error {
 // saveRound returns when a round is saved: by this caller or an earlier one.
 func (r *Registry) saveRound(ctx context.Context, round int64) error {
 	c := &r.commits
-	if c.saved.Load() >= round {
+	if c.savedRound.Load() >= round {
 		return nil
 	}
-	if err := c.saver.Acquire(ctx); err != nil {
+	if err := c.saveLock.Acquire(ctx); err != nil {
 		return err
 	}
-	defer c.saver.Release()
-	if c.saved.Load() >= round {
+	defer c.saveLock.Release()
+	if c.savedRound.Load() >= round {
 		return nil
 	}
 	c.mu.Lock()
@@ -173,28 +173,28 @@ func (r *Registry) saveRound(ctx context.Context, round int64) error {
 	c.mu.Unlock()
 	var err error
 	if len(c.saving) > 0 {
-		err = r.stores[entry.ConsumerOffsets].submit(ctx, change{apply: r.withSaving, sampled: sampled})
+		err = r.stores[entry.ConsumerOffsets].submit(ctx, change{apply: r.applyBufferedCommits, sampled: sampled})
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
-		r.takeBack()
+		r.requeueCommits()
 		return err
 	}
 	c.saving = nil
-	c.saved.Store(begun)
+	c.savedRound.Store(begun)
 	return nil
 }
 
-// withSaving returns the next table, which has the commits that are being saved.
-func (r *Registry) withSaving(own *table.Table) (*table.Table, error) {
+// applyBufferedCommits returns the next table, which has the commits that are being saved.
+func (r *Registry) applyBufferedCommits(own *table.Table) (*table.Table, error) {
 	byGroup := map[queueKey][]entry.QueueOffset{}
 	for key, q := range r.commits.saving {
 		group := queueKey{topic: key.topic, group: key.group}
 		byGroup[group] = append(byGroup[group], q)
 	}
 	if r.resigned.Load() {
-		return withGathered(own, byGroup)
+		return joinKeepingVersion(own, byGroup)
 	}
 	e := own.Edit(r.epoch.Load(), r.nowMS())
 	for key, queues := range byGroup {
@@ -208,16 +208,16 @@ func (r *Registry) withSaving(own *table.Table) (*table.Table, error) {
 	return next, nil
 }
 
-// withGathered joins offsets into the local table and keeps its version. They are then ahead of the master's, which
+// joinKeepingVersion joins offsets into the local table and keeps its version. They are then ahead of the master's, which
 // fetches them.
-func withGathered(own *table.Table, byGroup map[queueKey][]entry.QueueOffset) (*table.Table, error) {
+func joinKeepingVersion(own *table.Table, byGroup map[queueKey][]entry.QueueOffset) (*table.Table, error) {
 	b := table.NewBuilder(own.Kind())
 	for key, queues := range byGroup {
 		if err := b.Add(table.Entry{Key: entry.OffsetKey(key.topic, key.group), Value: entry.NewOffsets(queues...)}); err != nil {
 			return nil, err
 		}
 	}
-	next, _, err := table.Follow(own, b.Table(own.Version(), own.Form(), own.Unknown()).Full(), table.FollowOptions{})
+	next, _, err := table.Follow(own, b.Table(own.Version(), own.Form(), own.UnknownFields()).Full(), table.FollowOptions{})
 	return next, err
 }
 
@@ -225,7 +225,7 @@ func withGathered(own *table.Table, byGroup map[queueKey][]entry.QueueOffset) (*
 // keeps its version, so the next master finds them ahead of its own offsets. Commits from before a reset are left out.
 // So are commits in lite topics, unless the table has applied exactly as many expiries as the caller knows.
 func (r *Registry) CommitAhead(ctx context.Context, epoch, expiries int64, batch []table.Commit) error {
-	return r.stores[entry.ConsumerOffsets].do(ctx, change{apply: func(own *table.Table) (*table.Table, error) {
+	return r.stores[entry.ConsumerOffsets].applyAndSave(ctx, change{apply: func(own *table.Table) (*table.Table, error) {
 		if own.Version().State != epoch {
 			return nil, ErrPrecondition.WithField("version").With("have", own.Version()).With("epoch", epoch)
 		}
@@ -235,7 +235,7 @@ func (r *Registry) CommitAhead(ctx context.Context, epoch, expiries int64, batch
 				continue
 			}
 			have, exists := own.Offset(c.Topic, c.Group, c.Queue)
-			if q, outcome := c.Judge(have, exists); outcome == table.Taken && (!exists || q != have) {
+			if q, outcome := c.Evaluate(have, exists); outcome == table.Taken && (!exists || q != have) {
 				group := queueKey{topic: c.Topic, group: c.Group}
 				byGroup[group] = append(byGroup[group], q)
 			}
@@ -243,12 +243,12 @@ func (r *Registry) CommitAhead(ctx context.Context, epoch, expiries int64, batch
 		if len(byGroup) == 0 {
 			return own, nil
 		}
-		return withGathered(own, byGroup)
+		return joinKeepingVersion(own, byGroup)
 	}})
 }
 
-// takeBack puts the commits that could not be saved back into the buffer. c.mu is held.
-func (r *Registry) takeBack() {
+// requeueCommits puts the commits that could not be saved back into the buffer. c.mu is held.
+func (r *Registry) requeueCommits() {
 	c := &r.commits
 	for key, q := range c.saving {
 		if newer, ok := c.pending[key]; ok {

@@ -96,7 +96,7 @@ func TestCommitsSavedAfterTheirEpoch(t *testing.T) {
 	must(t, next.Lead(t.Context(), 5))
 	disk.SetQuota(0)
 	must(t, r.Flush(t.Context()))
-	if got := r.Snapshot(entry.ConsumerOffsets); got.Version() != own.Version() || offsetOf(r) != 150 || got.Len() != 301 || r.Unsaved() != 0 {
+	if got := r.Snapshot(entry.ConsumerOffsets); got.Version() != own.Version() || offsetOf(r) != 150 || got.Len() != 301 || r.UnsavedCommits() != 0 {
 		t.Errorf("at %v, before at %v, offset %d of %d", got.Version(), own.Version(), offsetOf(r), got.Len())
 	}
 	if saved := reopen(t, r, memfs.OnlySynced); offsetOf(saved) != 150 {
@@ -124,7 +124,7 @@ func TestABatchWithACommitOfBeforeAReset(t *testing.T) {
 	late.Guard = true
 	for _, batch := range [][]table.Commit{{other, late}, {late, other}, {late}} {
 		result, err := r.CommitOffsets(t.Context(), batch, true)
-		if got := r.Offsets("T", "G"); err != nil || result != (CommitResult{Staled: 1}) || len(got) != 1 || got[0].Offset != 20 {
+		if got := r.Offsets("T", "G"); err != nil || result != (CommitResult{Stale: 1}) || len(got) != 1 || got[0].Offset != 20 {
 			t.Errorf("%+v, %v: %v", result, err, got)
 		}
 	}
@@ -186,7 +186,7 @@ func TestAResetBeatsWhatWasGatheredBefore(t *testing.T) {
 	}
 	guarded := at(160)
 	guarded.Guard = true
-	if result, err := r.CommitOffsets(t.Context(), []table.Commit{guarded}, true); err != nil || result.Staled != 1 || offsetOf(r) != 20 {
+	if result, err := r.CommitOffsets(t.Context(), []table.Commit{guarded}, true); err != nil || result.Stale != 1 || offsetOf(r) != 20 {
 		t.Errorf("%+v, %v", result, err)
 	}
 	if _, err := r.ResetOffsets(t.Context(), []table.Reset{{Topic: "T", Group: "G", Offset: -2}}); !errors.Is(err, entry.ErrOffset) {
@@ -233,7 +233,7 @@ func TestAdoptUnderTheOwnVersion(t *testing.T) {
 	r := open(t, newDisk(t))
 	commit(t, r, at(100))
 	own := r.Snapshot(entry.ConsumerOffsets)
-	peer, err := withGathered(own, map[queueKey][]entry.QueueOffset{{topic: "T", group: "G"}: {{Offset: 120}}})
+	peer, err := joinKeepingVersion(own, map[queueKey][]entry.QueueOffset{{topic: "T", group: "G"}: {{Offset: 120}}})
 	must(t, err)
 	_, err = r.Adopt(t.Context(), own.Kind(), own.Version().State, table.Source{}, []table.Source{{Table: peer}})
 	must(t, err)

@@ -27,8 +27,8 @@ func NotFound(kind entry.Kind, name string) *errdefs.Error {
 	return ErrNotFound.WithMsg("there is no %s %.255q", nounOf(kind), name)
 }
 
-// OtherEtag returns ErrPrecondition for a topic or a consumer group.
-func OtherEtag(kind entry.Kind, name string) *errdefs.Error {
+// EtagMismatch returns ErrPrecondition for a topic or a consumer group.
+func EtagMismatch(kind entry.Kind, name string) *errdefs.Error {
 	return ErrPrecondition.WithMsg("the %s %q was changed", nounOf(kind), name)
 }
 

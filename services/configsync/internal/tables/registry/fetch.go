@@ -8,8 +8,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Reply is the answer to a slave's fetch of one table.
-type Reply struct {
+// FetchResult is the answer to a slave's fetch of one table.
+type FetchResult struct {
 	Unchanged bool
 	Full      bool
 	// SameVersion says that the caller has this version with another content, such as offsets that are ahead.
@@ -23,16 +23,16 @@ type Reply struct {
 
 // Fetch answers a slave that has version have with content sum: nothing, a delta, or the complete table. A sum of 0 is not
 // compared.
-func (r *Registry) Fetch(kind entry.Kind, have entry.Version, sum uint64) (Reply, error) {
+func (r *Registry) Fetch(kind entry.Kind, have entry.Version, sum uint64) (FetchResult, error) {
 	if !kind.Valid() {
-		return Reply{}, table.ErrKind.With("kind", kind)
+		return FetchResult{}, table.ErrKind.With("kind", kind)
 	}
 	s := r.stores[kind]
 	if err := s.checkComplete(); err != nil {
-		return Reply{}, err
+		return FetchResult{}, err
 	}
 	t := s.table.Load()
-	reply := Reply{Version: t.Version(), Sum: t.Sum()}
+	reply := FetchResult{Version: t.Version(), Sum: t.Sum()}
 	if have == t.Version() && (sum == 0 || sum == reply.Sum) {
 		reply.Unchanged = true
 		reply.Chunks = func(func([]byte) bool) {}
@@ -43,6 +43,6 @@ func (r *Registry) Fetch(kind entry.Kind, have entry.Version, sum uint64) (Reply
 		return reply, nil
 	}
 	reply.Full, reply.SameVersion = true, have == t.Version()
-	reply.Chunks = s.full.Chunks(t)
+	reply.Chunks = s.fullChunks.Chunks(t)
 	return reply, nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
 )
 
-// KindState describes a table and its files, for the status and the metrics.
-type KindState struct {
+// TableState describes a table and its files, for the status and the metrics.
+type TableState struct {
 	Source   disk.Source // where Open has read the table from
 	Replayed int         // the journal records that Open has replayed
 
@@ -27,20 +27,20 @@ type KindState struct {
 	JournalBytes int64         // the size of the journal's current segment
 
 	// These say when the current write of the journal, and of the JSON file, began. They are zero between writes.
-	Recording, Flushing time.Time
+	JournalingSince, FlushingSince time.Time
 }
 
 // A write that takes longer shows a disk that hangs. A JSON file may have a hundred megabytes.
-const recordPatience, flushPatience = 10 * time.Second, time.Minute
+const journalStallTime, flushStallTime = 10 * time.Second, time.Minute
 
 // Stalled reports whether a write has been under way for too long.
-func (k KindState) Stalled(now time.Time) bool {
-	return !k.Recording.IsZero() && now.Sub(k.Recording) > recordPatience ||
-		!k.Flushing.IsZero() && now.Sub(k.Flushing) > flushPatience
+func (k TableState) Stalled(now time.Time) bool {
+	return !k.JournalingSince.IsZero() && now.Sub(k.JournalingSince) > journalStallTime ||
+		!k.FlushingSince.IsZero() && now.Sub(k.FlushingSince) > flushStallTime
 }
 
 // State returns the state of a table and its files.
-func (r *Registry) State(kind entry.Kind) KindState {
+func (r *Registry) State(kind entry.Kind) TableState {
 	s := r.stores[kind]
 	s.stateMu.Lock()
 	state := s.state
@@ -50,14 +50,14 @@ func (r *Registry) State(kind entry.Kind) KindState {
 	return state
 }
 
-func (s *store) note(f func(*KindState)) {
+func (s *tableStore) updateState(f func(*TableState)) {
 	s.stateMu.Lock()
 	defer s.stateMu.Unlock()
 	f(&s.state)
 }
 
-// turn takes the writer's lock, unless ctx ends first.
-func (s *store) turn(ctx context.Context) error {
+// lockWriter takes the writer's lock, unless ctx ends first.
+func (s *tableStore) lockWriter(ctx context.Context) error {
 	select {
 	case s.writer <- struct{}{}:
 		return nil
@@ -68,19 +68,19 @@ func (s *store) turn(ctx context.Context) error {
 
 // flush writes the JSON file if the table has changed. It must not be called concurrently. Readers and changes go on
 // while the file is written.
-func (s *store) flush(ctx context.Context) error {
-	if err := s.turn(ctx); err != nil {
+func (s *tableStore) flush(ctx context.Context) error {
+	if err := s.lockWriter(ctx); err != nil {
 		return err
 	}
-	s.note(func(k *KindState) { k.Flushing = time.Now() })
-	defer s.note(func(k *KindState) { k.Flushing = time.Time{} })
-	t, due, err := s.begin()
+	s.updateState(func(k *TableState) { k.FlushingSince = time.Now() })
+	defer s.updateState(func(k *TableState) { k.FlushingSince = time.Time{} })
+	t, due, err := s.beginFlush()
 	<-s.writer
 	if err == nil && !due {
 		return nil
 	}
 	if err == nil {
-		err = s.replace(t)
+		err = s.replaceFile(t)
 	}
 	if err != nil {
 		err = fmt.Errorf("save %s: %w", s.kind.File(), err)
@@ -88,7 +88,7 @@ func (s *store) flush(ctx context.Context) error {
 	if errors.Is(err, journal.ErrFault) {
 		err = s.r.fail(err)
 	}
-	s.note(func(k *KindState) {
+	s.updateState(func(k *TableState) {
 		k.SaveError = err
 		if err == nil {
 			k.LastSave, k.SavedVersion = time.Now(), t.Version()
@@ -97,28 +97,28 @@ func (s *store) flush(ctx context.Context) error {
 	return err
 }
 
-func (s *store) begin() (t *table.Table, due bool, err error) {
+func (s *tableStore) beginFlush() (t *table.Table, due bool, err error) {
 	t = s.table.Load()
 	// The journal must not get an inherited state version, or the next start would take it for an epoch.
-	if s.broken.Load() != nil || !s.disk.Due(t) || s.isInherited(t) {
+	if s.broken.Load() != nil || !s.disk.NeedsSave(t) || s.isInherited(t) {
 		return t, false, nil
 	}
-	if err := s.r.usable(); err != nil {
+	if err := s.r.checkUsable(); err != nil {
 		return t, true, err
 	}
-	return t, true, s.disk.Begin(t)
+	return t, true, s.disk.BeginSave(t)
 }
 
-func (s *store) replace(t *table.Table) error {
-	if err := s.disk.WriteCopy(t); err != nil { // first, so that the table stays due if this fails
+func (s *tableStore) replaceFile(t *table.Table) error {
+	if err := s.disk.WriteLMQCopy(t); err != nil { // first, so that the table stays due if this fails
 		return err
 	}
-	data := jsonfile.AppendFile(make([]byte, 0, s.size+s.size/8), t)
-	s.size = len(data)
+	data := jsonfile.AppendFile(make([]byte, 0, s.fileSize+s.fileSize/8), t)
+	s.fileSize = len(data)
 	if err := s.disk.WriteTemp(data); err != nil {
 		return err
 	}
 	s.writer <- struct{}{}
 	defer func() { <-s.writer }()
-	return s.disk.End(t)
+	return s.disk.FinishSave(t)
 }

@@ -78,7 +78,7 @@ func TestRoundsCarryWhatChanged(t *testing.T) {
 	}
 	putTopics(t, master, "another")
 	master.dropCaches()
-	if master.stores[entry.Topics].full.DropStale(nil) {
+	if master.stores[entry.Topics].fullChunks.DropStale(nil) {
 		t.Error("the chunks of an old version are kept")
 	}
 	// A slave that comes back with its old table after the master's restart still gets a delta or, at worst, everything.
@@ -249,12 +249,12 @@ func TestOffsetsOfAGroup(t *testing.T) {
 	_, err := r.CommitOffsets(t.Context(), []table.Commit{at(110), {Topic: "T", Group: "G", Queue: 1, Offset: 7}, {Topic: "T", Group: "H", Offset: 1}}, false)
 	must(t, err)
 	want := []entry.QueueOffset{{Offset: 110}, {Queue: 1, Offset: 7}, {Queue: 2, Offset: 3}}
-	if got := r.Offsets("T", "G"); !slices.Equal(got, want) || r.Unsaved() != 3 {
-		t.Errorf("%+v, %d unsaved", got, r.Unsaved())
+	if got := r.Offsets("T", "G"); !slices.Equal(got, want) || r.UnsavedCommits() != 3 {
+		t.Errorf("%+v, %d unsaved", got, r.UnsavedCommits())
 	}
 	must(t, r.Flush(t.Context()))
-	if got := r.Snapshot(entry.ConsumerOffsets).Offsets("T", "G"); r.Unsaved() != 0 || !slices.Equal(slices.Collect(got.All()), want) {
-		t.Errorf("%+v, %d unsaved", got, r.Unsaved())
+	if got := r.Snapshot(entry.ConsumerOffsets).Offsets("T", "G"); r.UnsavedCommits() != 0 || !slices.Equal(slices.Collect(got.All()), want) {
+		t.Errorf("%+v, %d unsaved", got, r.UnsavedCommits())
 	}
 }
 

@@ -26,19 +26,19 @@ type ImportResult struct {
 func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions) (ImportResult, error) {
 	var report table.Report
 	apply := func(own *table.Table) (next *table.Table, _ table.Report, err error) {
-		if o.Replace || in.Kind().Offsets() {
+		if o.Replace || in.Kind().HasOffsets() {
 			// Without a version: an import is not a step of a Java master's history.
 			b := table.NewBuilder(in.Kind())
 			for e := range in.Ascend("") {
-				e.Value = r.withNotes(own, e.Key, closedIfRetiring(own, e.Value))
+				e.Value = r.withInternalFields(own, e.Key, closedIfRetiring(own, e.Value))
 				if err := b.Add(e); err != nil {
 					return nil, report, err
 				}
 			}
-			if err := keepRetiring(b, own, in); err != nil {
+			if err := keepRetirementMarker(b, own, in); err != nil {
 				return nil, report, err
 			}
-			next, report, err = table.FollowJava(own, b.Table(entry.Version{}, table.FormFull, in.Unknown()),
+			next, report, err = table.FollowJava(own, b.Table(entry.Version{}, table.FormFull, in.UnknownFields()),
 				table.JavaOptions{TakeLower: o.Replace}, r.nowMS())
 			return next, report, err
 		}
@@ -73,7 +73,7 @@ func (r *Registry) addAll(own, in *table.Table) (*table.Table, table.Report, err
 	var report table.Report
 	e := own.Edit(r.epoch.Load(), r.nowMS())
 	forbid := map[string][]string{}
-	for _, group := range in.Barred() {
+	for _, group := range in.RestrictedGroups() {
 		topics := slices.DeleteFunc(in.Forbidden(group), func(topic string) bool { return own.Forbids(group, topic) })
 		if len(topics) > 0 {
 			forbid[group] = append(topics, own.Forbidden(group)...)
@@ -83,7 +83,7 @@ func (r *Registry) addAll(own, in *table.Table) (*table.Table, table.Report, err
 		return nil, report, err
 	}
 	for x := range in.Ascend("") {
-		x.Value = r.withNotes(own, x.Key, closedIfRetiring(own, x.Value))
+		x.Value = r.withInternalFields(own, x.Key, closedIfRetiring(own, x.Value))
 		old, had := own.Get(x.Key)
 		switch {
 		case !had:

@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-func (s *store) isInherited(t *table.Table) bool {
-	return s.inherited.State > 0 && t.Version() == s.inherited
+func (s *tableStore) isInherited(t *table.Table) bool {
+	return s.inheritedVersion.State > 0 && t.Version() == s.inheritedVersion
 }
 
 // Inherited reports whether a table is unchanged since it was read from a file whose state version the journal has
@@ -21,7 +21,7 @@ func (r *Registry) Inherited(kind entry.Kind) bool {
 // LowerState gives an inherited table this state, if it has a higher one. Any other table stays as it is.
 func (r *Registry) LowerState(ctx context.Context, kind entry.Kind, state int64) error {
 	s := r.stores[kind]
-	return s.do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+	return s.applyAndSave(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
 		if !s.isInherited(t) || t.Version().State <= state {
 			return t, nil
 		}

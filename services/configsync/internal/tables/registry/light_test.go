@@ -144,7 +144,7 @@ func TestLightOffsetsAreTakenOnceThroughACrash(t *testing.T) {
 
 func TestAFolderOfItsOwnKeepsLightOffsetsOnRequest(t *testing.T) {
 	f := newDisk(t)
-	r, err := Open(f, "/c", Options{LightCopy: true})
+	r, err := Open(f, "/c", Options{WriteLMQCopy: true})
 	must(t, err)
 	_, err = r.CommitOffsets(t.Context(), []table.Commit{{Topic: "t", Group: "g", Offset: 3}}, true)
 	must(t, err)

@@ -9,12 +9,12 @@ import (
 )
 
 // merge saves the table that f makes of the local table and another node's.
-func (r *Registry) merge(ctx context.Context, kind entry.Kind, heals func(own *table.Table) bool, f func(own *table.Table) (*table.Table, table.Report, error)) (table.Report, error) {
+func (r *Registry) merge(ctx context.Context, kind entry.Kind, repairs func(own *table.Table) bool, f func(own *table.Table) (*table.Table, table.Report, error)) (table.Report, error) {
 	if !kind.Valid() {
 		return table.Report{}, table.ErrKind.With("kind", kind)
 	}
 	var report table.Report
-	err := r.stores[kind].do(ctx, change{heals: heals, apply: func(own *table.Table) (*table.Table, error) {
+	err := r.stores[kind].applyAndSave(ctx, change{repairs: repairs, apply: func(own *table.Table) (*table.Table, error) {
 		next, rep, err := f(own)
 		report = rep
 		return next, err
@@ -27,7 +27,7 @@ func (r *Registry) merge(ctx context.Context, kind entry.Kind, heals func(own *t
 
 // Follow takes a Tandem master's delta, see table.Follow; it is saved on return. A full one repairs a broken table.
 func (r *Registry) Follow(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.Report, error) {
-	if o.NoneAhead && d.Kind == entry.ConsumerOffsets { // buffered commits may be ahead too
+	if o.RefuseIfAhead && d.Kind == entry.ConsumerOffsets { // buffered commits may be ahead too
 		if err := r.saveCommits(ctx); err != nil {
 			return table.Report{}, err
 		}
@@ -40,14 +40,14 @@ func (r *Registry) Follow(ctx context.Context, d *table.Delta, o table.FollowOpt
 // Join takes the table of a peer before this node leads, see table.Join. It repairs a table that was broken, unless the
 // peer has nothing, or less than what is left here.
 func (r *Registry) Join(ctx context.Context, peer *table.Table) (table.Report, error) {
-	heals := func(own *table.Table) bool { return completes(peer, own) }
-	return r.merge(ctx, peer.Kind(), heals, func(own *table.Table) (*table.Table, table.Report, error) {
+	repairs := func(own *table.Table) bool { return canRepair(peer, own) }
+	return r.merge(ctx, peer.Kind(), repairs, func(own *table.Table) (*table.Table, table.Report, error) {
 		return table.Join(own, peer, r.epoch.Load(), r.nowMS())
 	})
 }
 
-// completes reports whether a peer's table can replace the local one that is broken.
-func completes(peer, own *table.Table) bool {
+// canRepair reports whether a peer's table can replace the local one that is broken.
+func canRepair(peer, own *table.Table) bool {
 	return (peer.Len() > 0 || !peer.Version().IsZero()) && peer.Version().Compare(own.Version()) >= 0
 }
 
@@ -60,10 +60,10 @@ func (r *Registry) Adopt(
 	if err := r.saveCommits(ctx); err != nil {
 		return 0, err
 	}
-	heals := func(own *table.Table) bool {
-		return slices.ContainsFunc(peers, func(p table.Source) bool { return completes(p.Table, own) })
+	repairs := func(own *table.Table) bool {
+		return slices.ContainsFunc(peers, func(p table.Source) bool { return canRepair(p.Table, own) })
 	}
-	report, err := r.merge(ctx, kind, heals, func(t *table.Table) (*table.Table, table.Report, error) {
+	report, err := r.merge(ctx, kind, repairs, func(t *table.Table) (*table.Table, table.Report, error) {
 		own.Table = t
 		next, lowered, err := table.Adopt(own, peers, epoch, r.nowMS())
 		return next, table.Report{Updated: lowered}, err
@@ -93,7 +93,7 @@ func (r *Registry) YieldToMaster(ctx context.Context) error {
 		if r.CheckComplete(kind) != nil {
 			continue
 		}
-		err := r.stores[kind].do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+		err := r.stores[kind].applyAndSave(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
 			if controlled && r.stores[kind].isInherited(t) {
 				t = t.WithState(0)
 			}

@@ -15,7 +15,7 @@ import (
 type metrics struct {
 	failures metric.Int64Counter
 	commits  metric.Int64Counter
-	outcomes [table.Staled + 1][]metric.AddOption // They are made once, as commits are frequent.
+	outcomes [table.Stale + 1][]metric.AddOption // They are made once, as commits are frequent.
 	*instrument.Set
 }
 
@@ -26,20 +26,20 @@ func newMetrics(m metric.Meter, r *Registry) (*metrics, error) {
 		failures: set.Counter("configsync.save.failures", "{write}", "Writes of a JSON file that failed, by kind of table"),
 		commits:  set.Counter("configsync.commits", "{commit}", "Commits of consumer offsets, by outcome"),
 	}
-	for outcome, name := range [...]string{table.Taken: "taken", table.Lower: "lower", table.Staled: "stale"} {
+	for outcome, name := range [...]string{table.Taken: "taken", table.Lower: "lower", table.Stale: "stale"} {
 		set := attribute.NewSet(attribute.String("outcome", name))
 		out.outcomes[outcome] = []metric.AddOption{metric.WithAttributeSet(set)}
 	}
 	values := []struct {
 		name, unit, about string
-		value             func(KindState) int64
+		value             func(TableState) int64
 	}{
-		{"configsync.table.entries", "{entry}", "Entries of a table", func(s KindState) int64 { return int64(s.Entries) }},
-		{"configsync.table.counter", "{change}", "Counter of a table's version", func(s KindState) int64 { return s.Version.Counter }},
-		{"configsync.table.whole", "{table}", "1, or 0 for a table that is incomplete and not served", func(s KindState) int64 {
+		{"configsync.table.entries", "{entry}", "Entries of a table", func(s TableState) int64 { return int64(s.Entries) }},
+		{"configsync.table.counter", "{change}", "Counter of a table's version", func(s TableState) int64 { return s.Version.Counter }},
+		{"configsync.table.whole", "{table}", "1, or 0 for a table that is incomplete and not served", func(s TableState) int64 {
 			return instrument.OneIf(s.Incomplete == nil)
 		}},
-		{"configsync.journal.size", "By", "Size of the journal segment that is written", func(s KindState) int64 { return s.JournalBytes }},
+		{"configsync.journal.size", "By", "Size of the journal segment that is written", func(s TableState) int64 { return s.JournalBytes }},
 	}
 	for _, v := range values {
 		set.Gauges(v.name, v.unit, v.about, func(observe instrument.Observe) {
@@ -56,7 +56,7 @@ func (m *metrics) saveFailed(kind entry.Kind) {
 }
 
 func (m *metrics) committed(r CommitResult) {
-	for outcome, n := range [...]int{table.Taken: r.Taken, table.Lower: r.Lower, table.Staled: r.Staled} {
+	for outcome, n := range [...]int{table.Taken: r.Taken, table.Lower: r.Lower, table.Stale: r.Stale} {
 		if n > 0 {
 			m.commits.Add(context.Background(), int64(n), m.outcomes[outcome]...)
 		}

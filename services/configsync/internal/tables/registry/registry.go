@@ -37,10 +37,10 @@ type Options struct {
 	RouteGrace   time.Duration // how long a topic's closed write queues still take sends
 	MaxPending   int           // queues with unsaved commits before a commit waits for the disk, 100,000
 
-	// LightCopy has the consumer offsets also written for a broker with enableLmq, even if no such broker had the folder.
-	LightCopy bool
-	// OfSlave says that a RocketMQ broker that had the folder was a slave, see disk.OpenOfSlave.
-	OfSlave bool
+	// WriteLMQCopy has the consumer offsets also written for a broker with enableLmq, even if no such broker had the folder.
+	WriteLMQCopy bool
+	// WasSlave says that a RocketMQ broker that had the folder was a slave, see disk.OpenOfSlave.
+	WasSlave bool
 }
 
 func (o Options) withDefaults() Options {
@@ -58,8 +58,8 @@ type Registry struct {
 	o    Options
 	lock io.Closer
 
-	stores  [entry.Groups + 1]*store // by kind
-	commits commits
+	stores  [entry.Groups + 1]*tableStore // by kind
+	commits commitBuffer
 	metrics *metrics
 	epoch   atomic.Int64
 
@@ -67,7 +67,7 @@ type Registry struct {
 
 	fault   atomic.Pointer[error]
 	faulted *syncx.Event // fires when a sync has failed
-	kick    syncx.Wakeup // asks Run to write the JSON files now
+	saveNow syncx.Wakeup // asks Run to write the JSON files now
 	closed  atomic.Bool
 }
 
@@ -75,7 +75,7 @@ type Registry struct {
 // the folder is in use, or where the disk cannot be read. A table that is broken is no error of Open: see
 // CheckComplete.
 func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
-	r := &Registry{fsys: fsys, dir: dir, o: o.withDefaults(), faulted: syncx.NewEvent(), kick: syncx.NewWakeup()}
+	r := &Registry{fsys: fsys, dir: dir, o: o.withDefaults(), faulted: syncx.NewEvent(), saveNow: syncx.NewWakeup()}
 	own := filepath.Join(dir, disk.OwnDir)
 	if err := durable.MkdirAll(fsys, own); err != nil {
 		return nil, fmt.Errorf("open registry: %w", err)
@@ -100,39 +100,39 @@ func Open(fsys vfs.FS, dir string, o Options) (*Registry, error) {
 }
 
 // load reads one table from the disk.
-func (r *Registry) load(kind entry.Kind) (*store, error) {
+func (r *Registry) load(kind entry.Kind) (*tableStore, error) {
 	open := disk.Open
-	if r.o.OfSlave {
+	if r.o.WasSlave {
 		open = disk.OpenOfSlave
 	}
 	d, l, err := open(r.fsys, r.dir, kind)
 	if err != nil {
 		return nil, err
 	}
-	if r.o.LightCopy {
-		d.KeepCopy()
+	if r.o.WriteLMQCopy {
+		d.EnableLMQCopy()
 	}
-	s := &store{r: r, kind: kind, revision: watermark.New(1), writer: make(chan struct{}, 1), disk: d}
+	s := &tableStore{r: r, kind: kind, revision: watermark.New(1), writer: make(chan struct{}, 1), disk: d}
 	s.table.Store(l.Table)
 	if l.Inherited {
-		s.inherited = l.Table.Version()
+		s.inheritedVersion = l.Table.Version()
 	}
 	if l.Broken != nil {
 		s.broken.Store(&l.Broken)
 	}
-	s.state = KindState{Source: l.Source, Replayed: l.Replayed}
+	s.state = TableState{Source: l.Source, Replayed: l.Replayed}
 	log := r.o.Logger.With("kind", kind.String(), "file", kind.File(), "entries", l.Table.Len())
 	switch {
 	case l.Broken != nil:
 		log.Error("table is not complete, this node must not lead", "error", l.Broken)
-	case l.Light != disk.NoLight:
-		log.Warn("the folder has offsets of a broker with enableLmq", "outcome", l.Light.String())
+	case l.LMQ != disk.NoLMQFile:
+		log.Warn("the folder has offsets of a broker with enableLmq", "outcome", l.LMQ.String())
 	case l.Source == disk.FromBackup:
-		log.Warn("table file could not be read, its backup is used", "error", l.Why, "replayed", l.Replayed)
+		log.Warn("table file could not be read, its backup is used", "error", l.FileErr, "replayed", l.Replayed)
 	case l.Foreign:
 		log.Warn("table file was written by another program, its content counts")
 	}
-	if groups := l.Table.Barred(); len(groups) > 0 {
+	if groups := l.Table.RestrictedGroups(); len(groups) > 0 {
 		log.Info("some consumer groups are forbidden to read topics; `tandemctl group get` names these",
 			"count", len(groups), "groups", groups[:min(len(groups), 10)])
 	}
@@ -204,7 +204,7 @@ func (r *Registry) nowMS() int64 { return time.Now().UnixMilli() }
 
 // edit runs f on the next version of a table and saves it.
 func (r *Registry) edit(ctx context.Context, kind entry.Kind, f func(*table.Edit) error) error {
-	return r.stores[kind].do(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
+	return r.stores[kind].applyAndSave(ctx, change{apply: func(t *table.Table) (*table.Table, error) {
 		e := t.Edit(r.epoch.Load(), r.nowMS())
 		if err := f(e); err != nil {
 			return nil, err
@@ -230,8 +230,8 @@ func (r *Registry) Fault() error {
 	return nil
 }
 
-// usable returns an error if the registry has failed or is closed.
-func (r *Registry) usable() error {
+// checkUsable returns an error if the registry has failed or is closed.
+func (r *Registry) checkUsable() error {
 	if err := r.Fault(); err != nil {
 		return err
 	}

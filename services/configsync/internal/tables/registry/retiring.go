@@ -6,9 +6,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// retirementMark returns the entry which says that the broker group is being retired, if a table has it. A topic of
+// retirementMarker returns the entry which says that the broker group is being retired, if a table has it. A topic of
 // that name which a send has created has permissions, and is no marker.
-func retirementMark(t *table.Table) (table.Entry, bool) {
+func retirementMarker(t *table.Table) (table.Entry, bool) {
 	e, _ := t.Get(rocketmq.TopicRetiring)
 	mark, ok := e.Value.(*entry.TopicConfig)
 	return e, ok && mark.Perm == 0
@@ -19,7 +19,7 @@ func retirementMark(t *table.Table) (table.Entry, bool) {
 // then stop halfway. A topic that still takes sends keeps them, as its order may depend on that.
 func closedIfRetiring(t *table.Table, v entry.Value) entry.Value {
 	topic, isTopic := v.(*entry.TopicConfig)
-	if _, retiring := retirementMark(t); !isTopic || !retiring || !rocketmq.StopsWhenRetired(topic.Name) {
+	if _, retiring := retirementMarker(t); !isTopic || !retiring || !rocketmq.StopsWhenRetired(topic.Name) {
 		return v
 	}
 	have, _ := t.Get(topic.Name)
@@ -31,10 +31,10 @@ func closedIfRetiring(t *table.Table, v entry.Value) entry.Value {
 	return closed
 }
 
-// keepRetiring adds the retirement marker of the present table to the imported one that replaces it. An empty import
+// keepRetirementMarker adds the retirement marker of the present table to the imported one that replaces it. An empty import
 // stays empty, so that it is still refused.
-func keepRetiring(b *table.Builder, present, imported *table.Table) error {
-	mark, retiring := retirementMark(present)
+func keepRetirementMarker(b *table.Builder, present, imported *table.Table) error {
+	mark, retiring := retirementMarker(present)
 	if _, has := imported.Get(rocketmq.TopicRetiring); !retiring || has || imported.Len() == 0 {
 		return nil
 	}

@@ -14,22 +14,22 @@ import (
 func (r *Registry) Run(ctx context.Context) error {
 	commits := time.NewTicker(min(commitInterval, r.o.SaveInterval))
 	defer commits.Stop()
-	saves := time.NewTimer(r.nextSave())
+	saves := time.NewTimer(r.nextSaveDelay())
 	defer saves.Stop()
 	for {
 		var err error
 		select {
 		case <-ctx.Done():
-			return r.last(context.WithoutCancel(ctx))
+			return r.saveAtStop(context.WithoutCancel(ctx))
 		case <-r.faulted.Done():
-			return r.usable()
+			return r.checkUsable()
 		case <-commits.C:
 			err = r.saveCommits(ctx)
 		case <-saves.C:
 			err = r.saveFiles(ctx)
 			r.dropCaches()
-			saves.Reset(r.nextSave())
-		case <-r.kick:
+			saves.Reset(r.nextSaveDelay())
+		case <-r.saveNow:
 			err = r.saveFiles(ctx)
 		}
 		// What failed is tried again at the next tick, and is in State meanwhile.
@@ -39,16 +39,16 @@ func (r *Registry) Run(ctx context.Context) error {
 	}
 }
 
-// nextSave returns a random pause of at most SaveInterval. Nodes that got the same change at the same time should not
+// nextSaveDelay returns a random pause of at most SaveInterval. Nodes that got the same change at the same time should not
 // write large files together.
-func (r *Registry) nextSave() time.Duration {
+func (r *Registry) nextSaveDelay() time.Duration {
 	d := r.o.SaveInterval
 	return d - rand.N(d/4+1)
 }
 
-// last saves all commits and files when Run ends.
-func (r *Registry) last(ctx context.Context) error {
-	if err := r.usable(); err != nil {
+// saveAtStop saves all commits and files when Run ends.
+func (r *Registry) saveAtStop(ctx context.Context) error {
+	if err := r.checkUsable(); err != nil {
 		return err
 	}
 	return errors.Join(r.saveCommits(ctx), r.saveFiles(ctx))
@@ -68,6 +68,6 @@ func (r *Registry) saveFiles(ctx context.Context) error {
 
 func (r *Registry) dropCaches() {
 	for _, kind := range entry.Kinds() {
-		r.stores[kind].full.DropStale(r.Snapshot(kind))
+		r.stores[kind].fullChunks.DropStale(r.Snapshot(kind))
 	}
 }

@@ -8,14 +8,14 @@ import (
 func TestAWriteThatDoesNotEndIsStalled(t *testing.T) {
 	now := time.Now()
 	for name, tc := range map[string]struct {
-		state KindState
+		state TableState
 		want  bool
 	}{
-		"idle":             {KindState{}, false},
-		"a slow change":    {KindState{Recording: now.Add(-time.Second)}, false},
-		"a hanging change": {KindState{Recording: now.Add(-20 * time.Second)}, true},
-		"a large file":     {KindState{Flushing: now.Add(-20 * time.Second)}, false},
-		"a hanging file":   {KindState{Flushing: now.Add(-2 * time.Minute)}, true},
+		"idle":             {TableState{}, false},
+		"a slow change":    {TableState{JournalingSince: now.Add(-time.Second)}, false},
+		"a hanging change": {TableState{JournalingSince: now.Add(-20 * time.Second)}, true},
+		"a large file":     {TableState{FlushingSince: now.Add(-20 * time.Second)}, false},
+		"a hanging file":   {TableState{FlushingSince: now.Add(-2 * time.Minute)}, true},
 	} {
 		if got := tc.state.Stalled(now); got != tc.want {
 			t.Errorf("%s: stalled is %v", name, got)

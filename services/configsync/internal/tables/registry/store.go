@@ -21,8 +21,8 @@ const (
 	maxBatch   = 1_000  // changes in one record
 )
 
-// store holds one table, its files, and the changes that wait to be saved.
-type store struct {
+// tableStore holds one table, its files, and the changes that wait to be saved.
+type tableStore struct {
 	r    *Registry
 	kind entry.Kind
 
@@ -30,7 +30,7 @@ type store struct {
 	revision *watermark.Mark
 	broken   atomic.Pointer[error] // why the table is not complete
 
-	inherited entry.Version // the version at Open, if its state is no known epoch
+	inheritedVersion entry.Version // the version at Open, if its state is no known epoch
 
 	mu      sync.Mutex
 	waiting []*change
@@ -38,43 +38,43 @@ type store struct {
 	writer chan struct{} // capacity 1: a lock on the following fields
 	disk   *disk.Disk
 
-	size int        // the last size of the JSON file; only flush uses it
-	full chunkCache // the complete table as slaves fetch it
+	fileSize   int        // the last size of the JSON file; only flush uses it
+	fullChunks chunkCache // the complete table as slaves fetch it
 
-	recent tabletrace.Recent
+	sampledChanges tabletrace.RecentChanges
 
 	stateMu sync.Mutex
-	state   KindState
+	state   TableState
 }
 
 // change is one caller's change of a table, which waits to be applied and saved.
 type change struct {
 	// apply returns the next table, or t itself.
 	apply func(t *table.Table) (*table.Table, error)
-	// heals reports whether the change repairs a broken table. It may be nil.
-	heals func(own *table.Table) bool
-	done  chan struct{}
-	err   error
+	// repairs reports whether the change repairs a broken table. It may be nil.
+	repairs func(own *table.Table) bool
+	done    chan struct{}
+	err     error
 
 	key     string // the name of the entry, if the change is about a single one
 	sampled []sampledCaller
 }
 
-func (s *store) checkComplete() error {
+func (s *tableStore) checkComplete() error {
 	if err := s.broken.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// do applies and saves a change. If ctx ends while the change is still queued, nothing has happened.
-func (s *store) do(ctx context.Context, c change) error {
-	c.noteCaller(ctx)
+// applyAndSave applies and saves a change. If ctx ends while the change is still queued, nothing has happened.
+func (s *tableStore) applyAndSave(ctx context.Context, c change) error {
+	c.recordCaller(ctx)
 	return s.submit(ctx, c)
 }
 
 // submit is applyAndSave for a change whose sampled callers are recorded already.
-func (s *store) submit(ctx context.Context, c change) error {
+func (s *tableStore) submit(ctx context.Context, c change) error {
 	c.done = make(chan struct{})
 	if err := s.enqueue(&c); err != nil {
 		return err
@@ -91,7 +91,7 @@ func (s *store) submit(ctx context.Context, c change) error {
 		return c.err
 	}
 	// The previous writer may have saved this change already. Otherwise it is in one of the next batches.
-	for s.write(ctx) {
+	for s.writeBatch(ctx) {
 		if syncx.IsClosed(c.done) {
 			<-s.writer
 			return c.err
@@ -102,8 +102,8 @@ func (s *store) submit(ctx context.Context, c change) error {
 	return c.err
 }
 
-func (s *store) enqueue(c *change) error {
-	if err := s.r.usable(); err != nil {
+func (s *tableStore) enqueue(c *change) error {
+	if err := s.r.checkUsable(); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -116,7 +116,7 @@ func (s *store) enqueue(c *change) error {
 }
 
 // withdraw removes a change from the queue. It returns false if the change is already being written.
-func (s *store) withdraw(c *change) bool {
+func (s *tableStore) withdraw(c *change) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, w := range s.waiting {
@@ -128,9 +128,9 @@ func (s *store) withdraw(c *change) bool {
 	return false
 }
 
-// write applies, saves and answers up to maxBatch queued changes, and reports whether there were any. The caller holds
+// writeBatch applies, saves and answers up to maxBatch queued changes, and reports whether there were any. The caller holds
 // the writer's lock.
-func (s *store) write(ctx context.Context) bool {
+func (s *tableStore) writeBatch(ctx context.Context) bool {
 	s.mu.Lock()
 	n := min(len(s.waiting), maxBatch)
 	batch := s.waiting[:n:n]
@@ -140,9 +140,9 @@ func (s *store) write(ctx context.Context) bool {
 		return false
 	}
 	start, began := s.table.Load(), time.Now()
-	next, healed := s.apply(start, batch)
+	next, repaired := s.apply(start, batch)
 	s.startSpans(ctx, batch, began, next.Version())
-	err := s.save(start, next, healed)
+	err := s.save(start, next, repaired)
 	s.endSpans(batch, err)
 	if err != nil {
 		for _, c := range batch {
@@ -157,40 +157,40 @@ func (s *store) write(ctx context.Context) bool {
 	return true
 }
 
-func (s *store) apply(t *table.Table, batch []*change) (next *table.Table, healed bool) {
+func (s *tableStore) apply(t *table.Table, batch []*change) (next *table.Table, repaired bool) {
 	for _, c := range batch {
-		heals := false
-		if err := s.checkComplete(); err != nil && !healed {
-			if c.heals == nil || !c.heals(t) {
+		repairs := false
+		if err := s.checkComplete(); err != nil && !repaired {
+			if c.repairs == nil || !c.repairs(t) {
 				c.err = err
 				continue
 			}
-			heals = true
+			repairs = true
 		}
 		after, err := c.apply(t)
 		if err != nil {
 			c.err = err
 			continue
 		}
-		c.noteEffect(t, after)
+		c.recordEffect(t, after)
 		t = after
-		healed = healed || heals
+		repaired = repaired || repairs
 	}
-	return t, healed
+	return t, repaired
 }
 
 // save makes next durable and publishes it.
-func (s *store) save(start, next *table.Table, healed bool) error {
-	if next == start && !healed {
+func (s *tableStore) save(start, next *table.Table, repaired bool) error {
+	if next == start && !repaired {
 		return nil
 	}
-	if err := s.r.usable(); err != nil {
+	if err := s.r.checkUsable(); err != nil {
 		return err
 	}
-	if next.Version() != start.Version() || next.Sum() != start.Sum() || healed {
-		s.note(func(k *KindState) { k.Recording = time.Now() })
-		err := s.record(start, next, healed)
-		s.note(func(k *KindState) { k.Recording = time.Time{} })
+	if next.Version() != start.Version() || next.Sum() != start.Sum() || repaired {
+		s.updateState(func(k *TableState) { k.JournalingSince = time.Now() })
+		err := s.appendToJournal(start, next, repaired)
+		s.updateState(func(k *TableState) { k.JournalingSince = time.Time{} })
 		if err != nil {
 			if errors.Is(err, journal.ErrFault) {
 				return s.r.fail(err)
@@ -198,24 +198,24 @@ func (s *store) save(start, next *table.Table, healed bool) error {
 			return err
 		}
 	}
-	size := s.disk.Size()
-	s.note(func(k *KindState) { k.JournalBytes = size })
+	size := s.disk.JournalSize()
+	s.updateState(func(k *TableState) { k.JournalBytes = size })
 	s.table.Store(next)
-	if healed {
+	if repaired {
 		s.broken.Store(nil)
-		s.r.kick.Send()
+		s.r.saveNow.Send()
 	}
 	s.revision.Advance(s.revision.Load() + 1)
 	return nil
 }
 
-// record writes the delta from start to next into the journal.
-func (s *store) record(start, next *table.Table, healed bool) error {
-	if err := s.disk.Record(start, next, healed); err != nil {
+// appendToJournal writes the delta from start to next into the journal.
+func (s *tableStore) appendToJournal(start, next *table.Table, repaired bool) error {
+	if err := s.disk.Record(start, next, repaired); err != nil {
 		return err
 	}
-	if s.disk.Size() > maxSegment {
-		s.r.kick.Send()
+	if s.disk.JournalSize() > maxSegment {
+		s.r.saveNow.Send()
 	}
 	return nil
 }
@@ -223,7 +223,7 @@ func (s *store) record(start, next *table.Table, healed bool) error {
 // maxSegment is the size of a segment beyond which the file is written before its time.
 const maxSegment = 64 << 20
 
-func (s *store) close() error {
+func (s *tableStore) close() error {
 	s.writer <- struct{}{}
 	defer func() { <-s.writer }()
 	return s.disk.Close()

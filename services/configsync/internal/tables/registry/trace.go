@@ -23,24 +23,24 @@ type sampledCaller struct {
 	save   trace.Span // It is nil until the save begins.
 }
 
-// noteCaller records the caller of a change if its trace is recorded.
-func (c *change) noteCaller(ctx context.Context) {
+// recordCaller records the caller of a change if its trace is recorded.
+func (c *change) recordCaller(ctx context.Context) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		c.sampled = []sampledCaller{{parent: span.SpanContext(), entry: c.key}}
 	}
 }
 
-// noteCaller records the caller of pending commits if its trace is recorded. Callers beyond the bound get no span for
+// recordCaller records the caller of pending commits if its trace is recorded. Callers beyond the bound get no span for
 // the save. c.mu is held.
-func (c *commits) noteCaller(ctx context.Context, first table.Commit) {
+func (c *commitBuffer) recordCaller(ctx context.Context, first table.Commit) {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() && len(c.sampled) < tabletrace.MaxChanges {
 		key := entry.OffsetKey(first.Topic, first.Group)
 		c.sampled = append(c.sampled, sampledCaller{parent: span.SpanContext(), entry: key})
 	}
 }
 
-// noteEffect records what a change has made of a table. A change without an effect has no save to show.
-func (c *change) noteEffect(before, after *table.Table) {
+// recordEffect records what a change has made of a table. A change without an effect has no save to show.
+func (c *change) recordEffect(before, after *table.Table) {
 	if after == before {
 		c.sampled = nil
 	} else if len(c.sampled) > 0 && c.sampled[0].entry == "" {
@@ -66,7 +66,7 @@ func firstChanged(before, after *table.Table) string {
 
 // startSpans starts a span for each sampled caller of a batch that is about to be saved as a version. The spans are
 // remembered at once, because slaves fetch the version as soon as it is published.
-func (s *store) startSpans(ctx context.Context, batch []*change, began time.Time, version entry.Version) {
+func (s *tableStore) startSpans(ctx context.Context, batch []*change, began time.Time, version entry.Version) {
 	for _, c := range batch {
 		if c.err != nil { // A refused change has no save to show.
 			c.sampled = nil
@@ -80,15 +80,15 @@ func (s *store) startSpans(ctx context.Context, batch []*change, began time.Time
 			if name != "" {
 				span.SetAttributes(tabletrace.EntryKey.String(name))
 			}
-			s.recent.Add(tabletrace.Change{Parent: tracing.Parent(ctx), Version: version, Entry: name})
+			s.sampledChanges.Add(tabletrace.Change{Parent: tracing.Parent(ctx), Version: version, Entry: name})
 		}
 	}
 }
 
 // endSpans ends the spans of a batch with the result of its save.
-func (s *store) endSpans(batch []*change, err error) {
+func (s *tableStore) endSpans(batch []*change, err error) {
 	if err != nil {
-		s.recent.ForgetAfter(s.table.Load().Version())
+		s.sampledChanges.ForgetAfter(s.table.Load().Version())
 	}
 	for _, c := range batch {
 		for _, caller := range c.sampled {
@@ -99,5 +99,5 @@ func (s *store) endSpans(batch []*change, err error) {
 
 // SampledChanges returns the recent changes between two versions of a table whose traces are recorded.
 func (r *Registry) SampledChanges(kind entry.Kind, from, to entry.Version) []tabletrace.Change {
-	return r.stores[kind].recent.Between(from, to)
+	return r.stores[kind].sampledChanges.Between(from, to)
 }

@@ -14,8 +14,8 @@ import (
 // Flush saves all buffered commits.
 func (r *Registry) Flush(ctx context.Context) error { return r.saveCommits(ctx) }
 
-// Unsaved is the number of queues with commits that are buffered and not saved yet.
-func (r *Registry) Unsaved() int {
+// UnsavedCommits is the number of queues with commits that are buffered and not saved yet.
+func (r *Registry) UnsavedCommits() int {
 	r.commits.mu.Lock()
 	defer r.commits.mu.Unlock()
 	return len(r.commits.pending) + len(r.commits.saving)
@@ -52,7 +52,7 @@ func (r *Registry) Offsets(topic, group string) []entry.QueueOffset {
 // groups that have no saved offset yet. Removed offsets appear as NoOffset, and internal offsets do not appear.
 func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	return table.GroupOffsetsIn(func(yield func(table.Entry) bool) {
-		saved, gathered := r.gathered(from)
+		saved, gathered := r.savedAndBuffered(from)
 		keys := slices.Sorted(maps.Keys(gathered))
 		for e := range saved.Ascend(from) {
 			for ; len(keys) > 0 && keys[0] < e.Key; keys = keys[1:] {
@@ -76,8 +76,8 @@ func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	})
 }
 
-// gathered returns the saved offsets and the buffered commits, from a key on.
-func (r *Registry) gathered(from string) (*table.Table, map[string][]entry.QueueOffset) {
+// savedAndBuffered returns the saved offsets and the buffered commits, from a key on.
+func (r *Registry) savedAndBuffered(from string) (*table.Table, map[string][]entry.QueueOffset) {
 	c := &r.commits
 	c.mu.Lock()
 	defer c.mu.Unlock()

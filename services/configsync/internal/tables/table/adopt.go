@@ -12,8 +12,8 @@ import (
 // of rocketmq.TopicSchedule. A nil Limit allows every offset.
 type Limit func(topic string, queue int32) int64
 
-// of returns the limit of a queue of the entry with this key.
-func (l Limit) of(kind entry.Kind, key string, queue int32) int64 {
+// forQueue returns the limit of a queue of the entry with this key.
+func (l Limit) forQueue(kind entry.Kind, key string, queue int32) int64 {
 	if l == nil {
 		return math.MaxInt64
 	}
@@ -29,25 +29,25 @@ func (l Limit) of(kind entry.Kind, key string, queue int32) int64 {
 type Source struct {
 	Table *Table
 	Limit Limit
-	// Held: says that the present log may lack retries that the master of that epoch has stored, so the table's held
+	// MayLackRetries: says that the present log may lack retries that the master of that epoch has stored, so the table's held
 	// offsets are limits too.
-	Held bool
+	MayLackRetries bool
 	// Inherited says that the table's state version may be an epoch of RocketMQ's controller.
 	Inherited bool
 }
 
-func (s Source) held(key string, queue int32) (int64, bool) {
-	if !s.Held || s.Table.kind != entry.ConsumerOffsets {
+func (s Source) heldOffset(key string, queue int32) (int64, bool) {
+	if !s.MayLackRetries || s.Table.kind != entry.ConsumerOffsets {
 		return 0, false
 	}
-	return s.Table.held(key, queue)
+	return s.Table.heldOffset(key, queue)
 }
 
-// Exceeds reports whether an offset lies beyond the limit.
-func (s Source) Exceeds() bool {
+// ExceedsLimit reports whether an offset lies beyond the limit.
+func (s Source) ExceedsLimit() bool {
 	for e := range s.Table.Ascend("") {
 		for q := range asOffsets(e.Value).All() {
-			if q.Offset > s.Limit.of(s.Table.kind, e.Key, q.Queue) {
+			if q.Offset > s.Limit.forQueue(s.Table.kind, e.Key, q.Queue) {
 				return true
 			}
 		}
@@ -63,7 +63,7 @@ func (t *Table) Capped(limit Limit) *Table {
 		if offsets, ok := in.Value.(*entry.Offsets); ok {
 			queues := slices.Collect(offsets.All())
 			for i, q := range queues {
-				queues[i].Offset = min(q.Offset, limit.of(t.kind, in.Key, q.Queue))
+				queues[i].Offset = min(q.Offset, limit.forQueue(t.kind, in.Key, q.Queue))
 			}
 			e.set(in.Key, entry.NewOffsets(queues...))
 		}
@@ -91,7 +91,7 @@ func Adopt(own Source, peers []Source, epoch, nowMS int64) (next *Table, lowered
 		}
 	}
 	e := joined.Edit(epoch, nowMS)
-	if lowered, err = e.clamp(append([]Source{own}, peers...)); err != nil {
+	if lowered, err = e.clampOffsets(append([]Source{own}, peers...)); err != nil {
 		return own.Table, 0, err
 	}
 	if joined != own.Table || joined.version.State < epoch {
@@ -99,21 +99,21 @@ func Adopt(own Source, peers []Source, epoch, nowMS int64) (next *Table, lowered
 	}
 	next = e.table()
 	if joined != own.Table && joined.version.Counter <= own.Table.version.Counter {
-		next.floor = next.version.Counter // a delta since the local version would lack what was joined
+		next.oldestDeltaBase = next.version.Counter // a delta since the local version would lack what was joined
 	}
 	return next, lowered, nil
 }
 
-// clamp resets the offsets that no source has reached within its limit, and returns their number.
-func (e *Edit) clamp(sources []Source) (int, error) {
+// clampOffsets resets the offsets that no source has reached within its limit, and returns their number.
+func (e *Edit) clampOffsets(sources []Source) (int, error) {
 	lowered := 0
 	epoch, err := e.NewEpoch()
 	for i := range e.base.tree.Ascend("") {
 		var low []entry.QueueOffset
 		for q := range asOffsets(i.Value).All() {
 			// Sharing members may have finished a message above an offset that has not moved.
-			_, held := sources[0].held(i.Key, q.Queue)
-			if end := reached(sources, i.Key, q); q.Offset > end || held {
+			_, held := sources[0].heldOffset(i.Key, q.Queue)
+			if end := highestValidOffset(sources, i.Key, q); q.Offset > end || held {
 				low = append(low, entry.QueueOffset{Queue: q.Queue, Resets: epoch, Offset: min(q.Offset, end)})
 			}
 		}
@@ -130,9 +130,9 @@ func (e *Edit) clamp(sources []Source) (int, error) {
 	return lowered, nil
 }
 
-// reached returns the highest offset of a queue that a source has reached within its limit. It looks no further once
+// highestValidOffset returns the highest offset of a queue that a source has reached within its limit. It looks no further once
 // one has reached the joined offset.
-func reached(sources []Source, key string, joined entry.QueueOffset) int64 {
+func highestValidOffset(sources []Source, key string, joined entry.QueueOffset) int64 {
 	end, queue := int64(entry.NoOffset), joined.Queue
 	for _, s := range sources {
 		if end >= joined.Offset {
@@ -140,11 +140,11 @@ func reached(sources []Source, key string, joined entry.QueueOffset) int64 {
 		}
 		e, _ := s.Table.Get(key)
 		q, ok := asOffsets(e.Value).Get(queue)
-		if mark, held := s.held(key, queue); held {
+		if mark, held := s.heldOffset(key, queue); held {
 			q.Offset = min(q.Offset, mark)
 		}
 		if ok && q.Offset > end {
-			limit := s.Limit.of(s.Table.kind, key, queue)
+			limit := s.Limit.forQueue(s.Table.kind, key, queue)
 			if q.Offset > limit && (s.Inherited || s.Table.version.State == 0) && isLiteTopicKey(key) {
 				limit = 0 // RocketMQ expires a lite topic without a record, so the offset may be from before an expiry.
 			}

@@ -5,17 +5,17 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/ptree"
 )
 
-// MaxEntry bounds the bytes of an entry, and of a table's unknown fields, so that it fits into a message.
-const MaxEntry = 1 << 20
+// MaxEntryBytes bounds the bytes of an entry, and of a table's unknown fields, so that it fits into a message.
+const MaxEntryBytes = 1 << 20
 
 func tooLarge(key string, size int) error {
-	return entry.ErrField.WithField("value").With("key", key).WithMsg("an entry of %d bytes", size).WithRemedy("use at most %d", MaxEntry)
+	return entry.ErrField.WithField("value").With("key", key).WithMsg("an entry of %d bytes", size).WithRemedy("use at most %d", MaxEntryBytes)
 }
 
 // Builder makes a table of entries that come from a file or another node. It is for one goroutine.
 type Builder struct {
 	table   Table
-	fill    ptree.Filler[entry.Value]
+	fill    ptree.BulkLoader[entry.Value]
 	edit    *ptree.Editor[entry.Value] // It is used once a key has come out of order.
 	scratch []byte
 }
@@ -32,7 +32,7 @@ func (b *Builder) Add(e Entry) error {
 		return err
 	}
 	if e.hash == 0 {
-		if e.hash, b.scratch = entry.Hash(e.Key, e.Value, b.scratch); len(b.scratch) > MaxEntry {
+		if e.hash, b.scratch = entry.Hash(e.Key, e.Value, b.scratch); len(b.scratch) > MaxEntryBytes {
 			return tooLarge(e.Key, len(b.scratch))
 		}
 	}
@@ -56,8 +56,8 @@ func (b *Builder) put(e Entry) {
 		e.hash, b.scratch = entry.Hash(e.Key, e.Value, b.scratch)
 	}
 	b.table.sum += e.hash
-	b.table.epoch = max(b.table.epoch, epochOf(e.Value))
-	item := ptree.Item[entry.Value]{Key: e.Key, Mark: e.Change, Value: e.Value}
+	b.table.resetEpoch = max(b.table.resetEpoch, resetEpochOf(e.Value))
+	item := ptree.Item[entry.Value]{Key: e.Key, Revision: e.Revision, Value: e.Value}
 	if b.edit == nil {
 		if b.fill.Put(item) {
 			return
@@ -67,10 +67,10 @@ func (b *Builder) put(e Entry) {
 	b.edit.Put(item)
 }
 
-func epochOf(v entry.Value) uint32 {
+func resetEpochOf(v entry.Value) uint32 {
 	switch v := v.(type) {
 	case *entry.Offsets:
-		return v.Resets()
+		return v.MaxResetEpoch()
 	case *entry.Delay:
 		return v.Resets
 	}
@@ -85,18 +85,18 @@ func (b *Builder) tree() ptree.Tree[entry.Value] {
 }
 
 // Table returns the table with a version. Deltas reach back to it and no further.
-func (b *Builder) Table(v entry.Version, form Form, unknown []entry.Field) *Table {
+func (b *Builder) Table(v entry.Version, form VersionForm, unknown []entry.Field) *Table {
 	t := b.table
 	t.tree = b.tree()
 	t.version, t.form = v, form
 	for _, f := range unknown {
-		if f.Name == DerivedField {
-			t.derived = f.Raw
+		if f.Name == GroupTopicMapField {
+			t.groupTopicMap = f.Raw
 		} else {
 			t.unknown = append(t.unknown, f)
 		}
 	}
-	t.bars = readBars(t.unknown)
-	t.floor, t.unknownMark = v.Counter, v.Counter
+	t.forbidden = readForbidden(t.unknown)
+	t.oldestDeltaBase, t.unknownRevision = v.Counter, v.Counter
 	return &t
 }

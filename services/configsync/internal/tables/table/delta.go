@@ -28,7 +28,7 @@ func (d *Delta) Add(e Entry) error {
 	if d.full == nil {
 		d.full = NewBuilder(d.Kind)
 	}
-	e.Change = min(e.Change, d.To.Counter)
+	e.Revision = min(e.Revision, d.To.Counter)
 	return d.full.Add(e)
 }
 
@@ -46,36 +46,36 @@ func (d *Delta) All() []Entry {
 
 // Since returns what has changed since version v; false when that is not known and the complete table is needed.
 func (t *Table) Since(v entry.Version) (*Delta, bool) {
-	if v != t.version && !t.reaches(v) {
+	if v != t.version && !t.hasDeltaSince(v) {
 		return nil, false
 	}
 	return t.since(v), true
 }
 
-// reaches reports whether v is a version that this table had, or that its master had, and whose deltas are still known.
-func (t *Table) reaches(v entry.Version) bool {
-	if v.IsZero() || v.Counter < t.floor || v.Counter >= t.version.Counter {
+// hasDeltaSince reports whether v is a version that this table had, or that its master had, and whose deltas are still known.
+func (t *Table) hasDeltaSince(v entry.Version) bool {
+	if v.IsZero() || v.Counter < t.oldestDeltaBase || v.Counter >= t.version.Counter {
 		return false
 	}
 	ended := int64(-1)
-	for _, s := range t.spans {
-		if s.state == v.State && v.Counter > ended && v.Counter <= s.last {
+	for _, s := range t.pastEpochs {
+		if s.state == v.State && v.Counter > ended && v.Counter <= s.lastCounter {
 			return true
 		}
-		ended = s.last
+		ended = s.lastCounter
 	}
 	return v.State == t.version.State && v.Counter > ended
 }
 
 func (t *Table) since(v entry.Version) *Delta {
 	d := &Delta{Kind: t.kind, From: v, To: t.version, Sum: t.Sum()}
-	for i := range t.tree.Above(v.Counter) {
+	for i := range t.tree.ChangedAfter(v.Counter) {
 		d.Entries = append(d.Entries, asEntry(i))
 	}
-	for g := t.gone; g != nil && g.Change > v.Counter; g = g.before {
+	for g := t.tombstones; g != nil && g.Revision > v.Counter; g = g.older {
 		d.Deleted = append(d.Deleted, g.Tombstone)
 	}
-	if t.unknownMark > v.Counter {
+	if t.unknownRevision > v.Counter {
 		d.Unknown = t.unknown
 	} else {
 		d.SameUnknown = true
@@ -85,7 +85,7 @@ func (t *Table) since(v entry.Version) *Delta {
 
 // Full returns the complete table with the deletions that are known.
 func (t *Table) Full() *Delta {
-	d := t.FullHead()
+	d := t.FullWithoutEntries()
 	d.Entries = make([]Entry, 0, t.tree.Len())
 	for i := range t.tree.Ascend("") {
 		d.Entries = append(d.Entries, asEntry(i))
@@ -93,10 +93,10 @@ func (t *Table) Full() *Delta {
 	return d
 }
 
-// FullHead is Full without the entries, for a caller that reads them from the table.
-func (t *Table) FullHead() *Delta {
+// FullWithoutEntries is Full without the entries, for a caller that reads them from the table.
+func (t *Table) FullWithoutEntries() *Delta {
 	d := &Delta{Kind: t.kind, Full: true, To: t.version, Sum: t.Sum(), Unknown: t.unknown}
-	for g := t.gone; g != nil; g = g.before {
+	for g := t.tombstones; g != nil; g = g.older {
 		d.Deleted = append(d.Deleted, g.Tombstone)
 	}
 	return d
@@ -118,7 +118,7 @@ func (d *Delta) build() (*Table, error) {
 		return nil, ErrIncomplete.With("kind", d.Kind).With("entries", t.Len()).WithMsg("the content is not the one announced")
 	}
 	for i := len(d.Deleted) - 1; i >= 0; i-- {
-		t.bury(d.Deleted[i].Key, d.Deleted[i].Change)
+		t.addTombstone(d.Deleted[i].Key, d.Deleted[i].Revision)
 	}
 	return t, nil
 }

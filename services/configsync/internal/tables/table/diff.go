@@ -24,12 +24,12 @@ func Diff(left, right *Table) iter.Seq[Difference] {
 		r, more := next()
 		for l := range left.Ascend("") {
 			for ; more && r.Key < l.Key; r, more = next() {
-				if !yield(Difference{Kind: left.kind, Key: r.Key, Right: text(r.Value)}) {
+				if !yield(Difference{Kind: left.kind, Key: r.Key, Right: jsonText(r.Value)}) {
 					return
 				}
 			}
 			if !more || r.Key != l.Key {
-				if !yield(Difference{Kind: left.kind, Key: l.Key, Left: text(l.Value)}) {
+				if !yield(Difference{Kind: left.kind, Key: l.Key, Left: jsonText(l.Value)}) {
 					return
 				}
 				continue
@@ -40,14 +40,14 @@ func Diff(left, right *Table) iter.Seq[Difference] {
 			r, more = next()
 		}
 		for ; more; r, more = next() {
-			if !yield(Difference{Kind: left.kind, Key: r.Key, Right: text(r.Value)}) {
+			if !yield(Difference{Kind: left.kind, Key: r.Key, Right: jsonText(r.Value)}) {
 				return
 			}
 		}
 	}
 }
 
-func text(v entry.Value) string { return string(v.AppendJSON(nil)) }
+func jsonText(v entry.Value) string { return string(v.AppendJSON(nil)) }
 
 func diffValues(kind entry.Kind, l, r Entry, yield func(Difference) bool) bool {
 	if lo, ok := l.Value.(*entry.Offsets); ok {

@@ -7,9 +7,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/ptree"
 )
 
-// DerivedField is what RocketMQ 5 writes beside the consumer offsets and computes from them. It is kept while they have
+// GroupTopicMapField is what RocketMQ 5 writes beside the consumer offsets and computes from them. It is kept while they have
 // the keys it was computed from.
-const DerivedField = "groupTopicMap"
+const GroupTopicMapField = "groupTopicMap"
 
 // Edit makes the next version of a table: all its changes get one counter. It is for one goroutine.
 type Edit struct {
@@ -44,7 +44,7 @@ func (e *Edit) table() *Table {
 	}
 	t := e.next
 	t.tree = e.edit.Tree()
-	t.advance(e.version)
+	t.advanceVersion(e.version)
 	return &t
 }
 
@@ -65,18 +65,18 @@ func (e *Edit) Put(v entry.Value) error {
 	switch v := v.(type) {
 	case *entry.TopicConfig:
 		e.set(v.Name, v)
-		return e.check(v.Name)
+		return e.checkSize(v.Name)
 	case *entry.GroupConfig:
 		e.set(v.Name, v)
-		return e.check(v.Name)
+		return e.checkSize(v.Name)
 	default:
 		return ErrKind.With("kind", e.base.kind).WithMsg("offsets are committed or reset, not put")
 	}
 }
 
-// check refuses the entry that was just set if it is too large.
-func (e *Edit) check(key string) error {
-	if len(e.scratch) > MaxEntry {
+// checkSize refuses the entry that was just set if it is too large.
+func (e *Edit) checkSize(key string) error {
+	if len(e.scratch) > MaxEntryBytes {
 		return tooLarge(key, len(e.scratch))
 	}
 	return nil
@@ -95,11 +95,11 @@ func (e *Edit) replace(key string, old, v entry.Value) {
 	if old != nil {
 		e.next.sum -= e.hash(key, old)
 	} else {
-		e.next.derived = ""
+		e.next.groupTopicMap = ""
 	}
 	e.next.sum += e.hash(key, v)
-	e.next.epoch = max(e.next.epoch, epochOf(v))
-	e.edit.Put(ptree.Item[entry.Value]{Key: key, Mark: e.counter, Value: v})
+	e.next.resetEpoch = max(e.next.resetEpoch, resetEpochOf(v))
+	e.edit.Put(ptree.Item[entry.Value]{Key: key, Revision: e.counter, Value: v})
 	e.changed = true
 }
 
@@ -110,8 +110,8 @@ func (e *Edit) hash(key string, v entry.Value) (h uint64) {
 
 func (e *Edit) setUnknown(fields []entry.Field) {
 	if !slices.Equal(fields, e.next.unknown) {
-		e.next.unknown, e.next.bars = fields, readBars(fields)
-		e.next.unknownMark = e.counter
+		e.next.unknown, e.next.forbidden = fields, readForbidden(fields)
+		e.next.unknownRevision = e.counter
 		e.changed = true
 	}
 }
@@ -119,13 +119,13 @@ func (e *Edit) setUnknown(fields []entry.Field) {
 // Delete takes a topic, a group or the offsets in a lite topic out; false if it is not there.
 func (e *Edit) Delete(key string) bool {
 	old, ok := e.edit.Get(key)
-	if !ok || e.base.kind.Offsets() && !isLiteKey(key) {
+	if !ok || e.base.kind.HasOffsets() && !isLiteKey(key) {
 		return false
 	}
-	e.next.derived = ""
+	e.next.groupTopicMap = ""
 	e.next.sum -= e.hash(key, old.Value)
 	e.edit.Delete(key)
-	e.next.bury(key, e.counter)
+	e.next.addTombstone(key, e.counter)
 	e.changed = true
 	return true
 }

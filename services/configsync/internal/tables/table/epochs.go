@@ -6,9 +6,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// WithEpochs adds the reset epochs of these entries to a table from RocketMQ's file, which cannot hold them. A queue
+// WithResetEpochs adds the reset epochs of these entries to a table from RocketMQ's file, which cannot hold them. A queue
 // keeps its offset, and one that a reset has removed comes back as removed. The version stays.
-func (t *Table) WithEpochs(entries []Entry) *Table {
+func (t *Table) WithResetEpochs(entries []Entry) *Table {
 	e := t.Edit(0, 0)
 	e.counter = t.version.Counter
 	for _, in := range entries {
@@ -43,7 +43,7 @@ func (t *Table) WithEpochs(entries []Entry) *Table {
 	}
 	next := e.next
 	next.tree = e.edit.Tree()
-	next.derived = t.derived
+	next.groupTopicMap = t.groupTopicMap
 	return &next
 }
 

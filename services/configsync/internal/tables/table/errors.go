@@ -21,6 +21,6 @@ var (
 	ErrGap = errdefs.New(errdefs.Aborted, "DELTA_GAP", "the delta begins at another version than the local one")
 	// ErrDuplicate: a key that is there already.
 	ErrDuplicate = errdefs.New(errdefs.InvalidArgument, "DUPLICATE_KEY", "the key is listed twice")
-	// ErrEpochs: no reset is possible any more.
-	ErrEpochs = errdefs.New(errdefs.ResourceExhausted, "EPOCHS_EXHAUSTED", "the last reset epoch is used up")
+	// ErrResetsExhausted: no reset is possible any more.
+	ErrResetsExhausted = errdefs.New(errdefs.ResourceExhausted, "EPOCHS_EXHAUSTED", "the last reset epoch is used up")
 )

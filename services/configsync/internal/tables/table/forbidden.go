@@ -13,16 +13,16 @@ import (
 // permission. It is kept among the unknown fields, so that nodes of all releases replicate and save it.
 const forbiddenField = "forbiddenTable"
 
-// bars has the forbidden permissions by group and topic. It never changes once a table has it.
-type bars map[string]map[string]int64
+// forbiddenTopics has the forbidden permissions by group and topic. It never changes once a table has it.
+type forbiddenTopics map[string]map[string]int64
 
-// readBars reads forbiddenField. What is of another shape forbids nothing.
-func readBars(unknown []entry.Field) bars {
+// readForbidden reads forbiddenField. What is of another shape forbids nothing.
+func readForbidden(unknown []entry.Field) forbiddenTopics {
 	raw := entry.GetField(unknown, forbiddenField)
 	if raw == "" {
 		return nil
 	}
-	all := bars{}
+	all := forbiddenTopics{}
 	eachMember(raw, func(group, topics string) {
 		all[group] = map[string]int64{}
 		eachMember(topics, func(topic, value string) {
@@ -45,7 +45,7 @@ func eachMember(raw string, visit func(name, value string)) {
 	})
 }
 
-func (b bars) field() entry.Field {
+func (b forbiddenTopics) field() entry.Field {
 	w := fastjson.NewWriter(nil, false)
 	w.Begin()
 	for _, group := range slices.Sorted(maps.Keys(b)) {
@@ -63,12 +63,12 @@ func (b bars) field() entry.Field {
 
 // Forbids reports whether a table of groups forbids a group to read a topic.
 func (t *Table) Forbids(group, topic string) bool {
-	return t.bars[group][topic]&int64(entry.PermRead) != 0
+	return t.forbidden[group][topic]&int64(entry.PermRead) != 0
 }
 
 // Forbidden returns the topics that a group may not read, in the order of their names.
 func (t *Table) Forbidden(group string) (topics []string) {
-	for topic := range t.bars[group] {
+	for topic := range t.forbidden[group] {
 		if t.Forbids(group, topic) {
 			topics = append(topics, topic)
 		}
@@ -77,9 +77,9 @@ func (t *Table) Forbidden(group string) (topics []string) {
 	return topics
 }
 
-// Barred returns the groups that may not read some topic, in the order of their names. They need not have an entry.
-func (t *Table) Barred() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.bars)), func(group string) bool {
+// RestrictedGroups returns the groups that may not read some topic, in the order of their names. They need not have an entry.
+func (t *Table) RestrictedGroups() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.forbidden)), func(group string) bool {
 		return len(t.Forbidden(group)) == 0
 	})
 }
@@ -99,13 +99,13 @@ func (t *Table) Etag(e Entry) uint64 {
 
 // Forbid sets all topics that each of the groups may not read.
 func (e *Edit) Forbid(groups map[string][]string) error {
-	all := bars{}
+	all := forbiddenTopics{}
 	for group, topics := range groups {
 		if slices.Equal(slices.Compact(slices.Sorted(slices.Values(topics))), e.next.Forbidden(group)) {
 			continue
 		}
 		if len(all) == 0 {
-			maps.Copy(all, e.next.bars)
+			maps.Copy(all, e.next.forbidden)
 		}
 		all[group] = map[string]int64{}
 		for _, topic := range topics {
@@ -120,7 +120,7 @@ func (e *Edit) Forbid(groups map[string][]string) error {
 	for _, f := range fields {
 		size += len(f.Name) + len(f.Raw)
 	}
-	if size > MaxEntry {
+	if size > MaxEntryBytes {
 		return tooLarge(forbiddenField, size)
 	}
 	e.setUnknown(fields)

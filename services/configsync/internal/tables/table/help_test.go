@@ -35,13 +35,13 @@ func verify(t testing.TB, own *Table) {
 	b := NewBuilder(own.kind)
 	for e := range own.Ascend("") {
 		must(t, b.Add(e))
-		if e.Change > own.version.Counter {
-			t.Fatalf("%s was changed at %d, the table is %v", e.Key, e.Change, own.version)
+		if e.Revision > own.version.Counter {
+			t.Fatalf("%s was changed at %d, the table is %v", e.Key, e.Revision, own.version)
 		}
 	}
 	again := b.Table(own.version, own.form, own.unknown)
-	if again.Sum() != own.Sum() || again.epoch > own.epoch || again.Len() != own.Len() {
-		t.Fatalf("sum %x, epoch %d, %d entries; want %x, %d, %d", own.Sum(), own.epoch, own.Len(), again.Sum(), again.epoch, again.Len())
+	if again.Sum() != own.Sum() || again.resetEpoch > own.resetEpoch || again.Len() != own.Len() {
+		t.Fatalf("sum %x, epoch %d, %d entries; want %x, %d, %d", own.Sum(), own.resetEpoch, own.Len(), again.Sum(), again.resetEpoch, again.Len())
 	}
 }
 

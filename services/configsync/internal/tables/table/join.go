@@ -9,7 +9,7 @@ func Join(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 	if own.kind != peer.kind {
 		return own, Report{}, ErrKind.With("kind", own.kind).With("got", peer.kind)
 	}
-	if own.kind.Offsets() {
+	if own.kind.HasOffsets() {
 		return joinPeer(own, peer, state, nowMS)
 	}
 	order := peer.version.Compare(own.version)
@@ -23,12 +23,12 @@ func Join(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 	}
 	if order > 0 || order == 0 && peer.Sum() > own.Sum() {
 		next := *peer
-		return &next, withOther(compare(own, peer), order == 0), nil
+		return &next, withOtherContent(countChanges(own, peer), order == 0), nil
 	}
 	return own, Report{OtherContent: order == 0}, nil
 }
 
-func withOther(r Report, other bool) Report {
+func withOtherContent(r Report, other bool) Report {
 	r.OtherContent = other
 	return r
 }
@@ -39,7 +39,7 @@ func joinPeer(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 		return own, Report{}, nil
 	case own.yieldsTo(peer):
 		next := *peer
-		return &next, compare(own, peer), nil
+		return &next, countChanges(own, peer), nil
 	}
 	newest := own.version
 	if peer.version.Compare(newest) > 0 {
@@ -62,7 +62,7 @@ func joinPeer(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 	e := next.Edit(state, nowMS)
 	e.Touch()
 	next = e.table()
-	next.floor = next.version.Counter // the content before had no version of its own
+	next.oldestDeltaBase = next.version.Counter // the content before had no version of its own
 	return next, r, nil
 }
 
@@ -82,10 +82,10 @@ func FollowJava(own, java *Table, o JavaOptions, nowMS int64) (*Table, Report, e
 	e := own.Edit(own.version.State, nowMS)
 	var r Report
 	var err error
-	if own.kind.Offsets() {
-		err = e.javaOffsets(java, o, &r)
+	if own.kind.HasOffsets() {
+		err = e.mergeJavaOffsets(java, o, &r)
 	} else {
-		err = e.javaConfigs(java, &r)
+		err = e.mergeJavaConfigs(java, &r)
 	}
 	if err != nil {
 		return own, Report{}, err
@@ -93,20 +93,20 @@ func FollowJava(own, java *Table, o JavaOptions, nowMS int64) (*Table, Report, e
 	e.setUnknown(java.unknown)
 	next := e.table()
 	r.Changed = next != own
-	if next.upstream != java.version {
+	if next.javaVersion != java.version {
 		t := *next
-		t.upstream = java.version
+		t.javaVersion = java.version
 		next = &t
 	}
 	return next, r, nil
 }
 
-func (e *Edit) javaConfigs(java *Table, r *Report) error {
+func (e *Edit) mergeJavaConfigs(java *Table, r *Report) error {
 	if java.Len() == 0 && e.base.Len() > 0 {
 		return ErrEmpty.With("kind", e.base.kind).With("entries", e.base.Len()).
 			WithRemedy("a broker never has an empty table: see what the master answers")
 	}
-	if e.base.upstream == java.version && !java.version.IsZero() {
+	if e.base.javaVersion == java.version && !java.version.IsZero() {
 		return nil
 	}
 	for own := range e.base.Ascend("") {
@@ -116,14 +116,14 @@ func (e *Edit) javaConfigs(java *Table, r *Report) error {
 		}
 	}
 	for in := range java.Ascend("") {
-		if err := e.take(in, r); err != nil {
+		if err := e.mergeEntry(in, r); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (e *Edit) javaOffsets(java *Table, o JavaOptions, r *Report) error {
+func (e *Edit) mergeJavaOffsets(java *Table, o JavaOptions, r *Report) error {
 	epoch, err := e.NewEpoch()
 	if o.TakeLower && err != nil {
 		return err
@@ -136,7 +136,7 @@ func (e *Edit) javaOffsets(java *Table, o JavaOptions, r *Report) error {
 			queues := make([]entry.QueueOffset, 0, v.Len())
 			for q := range v.All() {
 				have, exists := own.Get(q.Queue)
-				if next, ok := r.java(e.base.kind, in.Key, have, q, exists, o, epoch); ok {
+				if next, ok := r.mergeJavaOffset(e.base.kind, in.Key, have, q, exists, o, epoch); ok {
 					queues = append(queues, next)
 				}
 			}
@@ -149,7 +149,7 @@ func (e *Edit) javaOffsets(java *Table, o JavaOptions, r *Report) error {
 			if d, ok := old.Value.(*entry.Delay); ok {
 				have = entry.QueueOffset{Resets: d.Resets, Offset: d.Offset}
 			}
-			if next, ok := r.java(e.base.kind, in.Key, have, entry.QueueOffset{Offset: v.Offset}, had, o, epoch); ok {
+			if next, ok := r.mergeJavaOffset(e.base.kind, in.Key, have, entry.QueueOffset{Offset: v.Offset}, had, o, epoch); ok {
 				e.set(in.Key, &entry.Delay{Offset: next.Offset, Resets: next.Resets})
 				r.count(had)
 			}
@@ -166,8 +166,8 @@ func (r *Report) count(had bool) {
 	}
 }
 
-// java returns the offset that a queue gets from a Java master, or false if the local offset stays.
-func (r *Report) java(kind entry.Kind, key string, have, in entry.QueueOffset, exists bool, o JavaOptions, epoch uint32) (entry.QueueOffset, bool) {
+// mergeJavaOffset returns the offset that a queue gets from a Java master, or false if the local offset stays.
+func (r *Report) mergeJavaOffset(kind entry.Kind, key string, have, in entry.QueueOffset, exists bool, o JavaOptions, epoch uint32) (entry.QueueOffset, bool) {
 	switch {
 	case !exists:
 		return in, true
@@ -178,7 +178,7 @@ func (r *Report) java(kind entry.Kind, key string, have, in entry.QueueOffset, e
 		return in, true
 	}
 	r.LowerCount++
-	if len(r.Lower) < maxLower {
+	if len(r.Lower) < maxListedLower {
 		r.Lower = append(r.Lower, offsetDifference(kind, key, have, in))
 	}
 	if !o.TakeLower {

@@ -43,13 +43,13 @@ func (e *Edit) ExpireLite(queues []string, count int64) {
 		}
 	}
 	// This entry keeps the highest reset epoch, which may have been in a removed entry.
-	e.join(expiriesKey, entry.QueueOffset{Resets: e.base.epoch, Offset: count})
+	e.join(expiriesKey, entry.QueueOffset{Resets: e.base.resetEpoch, Offset: count})
 }
 
-// outdated returns which entries of a table of offsets do not count in its join with another one. An offset from before
+// outdatedKeys returns which entries of a table of offsets do not count in its join with another one. An offset from before
 // an expiry would hide the messages that the lite topic gets afterwards. So the newer table's count of expiries holds,
 // and if that is the higher one, so do its offsets in lite topics.
-func (t *Table) outdated(other *Table) func(key string) bool {
+func (t *Table) outdatedKeys(other *Table) func(key string) bool {
 	older := t.kind == entry.ConsumerOffsets && t.version.Compare(other.version) < 0
 	missed := older && t.LiteExpiries() < other.LiteExpiries()
 	return func(key string) bool { return older && key == expiriesKey || missed && isLiteKey(key) }

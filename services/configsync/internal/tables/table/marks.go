@@ -53,13 +53,13 @@ func (m Mark) Place() (topic, group string) { return m.topic, m.group }
 // Mark returns the values of an internal offset by queue, or nil.
 func (t *Table) Mark(m Mark) *entry.Offsets { return t.Offsets(m.topic, m.group) }
 
-// MarkRemovals returns the resets that remove an internal offset from all queues.
-func (t *Table) MarkRemovals(m Mark) []Reset {
+// InternalRemovals returns the resets that remove an internal offset from all queues.
+func (t *Table) InternalRemovals(m Mark) []Reset {
 	e, _ := t.Get(entry.OffsetKey(m.topic, m.group))
 	return e.Removals()
 }
 
-func isMark(key string) bool {
+func isInternalKey(key string) bool {
 	topic, group, _ := entry.SplitOffsetKey(key)
 	return topic == internaloffset.GroupDeleted || strings.HasPrefix(group, internaloffset.Prefix)
 }
@@ -74,16 +74,16 @@ func (t *Table) GroupOffsets(prefix string) iter.Seq2[string, *entry.Offsets] {
 func GroupOffsetsIn(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
 	return func(yield func(string, *entry.Offsets) bool) {
 		for e := range entries {
-			if !isMark(e.Key) && !yield(e.Key, asOffsets(e.Value)) {
+			if !isInternalKey(e.Key) && !yield(e.Key, asOffsets(e.Value)) {
 				return
 			}
 		}
 	}
 }
 
-// Owner returns the consumer group whose offsets an entry has, or about which it is an internal offset. An internal
+// ConsumerGroup returns the consumer group whose offsets an entry has, or about which it is an internal offset. An internal
 // offset about a topic has no owner.
-func (e Entry) Owner() (group string, ok bool) {
+func (e Entry) ConsumerGroup() (group string, ok bool) {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
 	if !strings.HasPrefix(name, internaloffset.Prefix) {
 		return name, true
@@ -96,13 +96,13 @@ func (e Entry) Owner() (group string, ok bool) {
 	return "", false
 }
 
-// WithMarksOf returns an imported table of consumer offsets in which each internal offset is the local one, or is left
+// WithInternalOffsetsOf returns an imported table of consumer offsets in which each internal offset is the local one, or is left
 // out. One from another broker group, or from an earlier log, would hide the messages of a topic that was never deleted
 // here.
-func (t *Table) WithMarksOf(local *Table) (*Table, error) {
+func (t *Table) WithInternalOffsetsOf(local *Table) (*Table, error) {
 	b := NewBuilder(entry.ConsumerOffsets)
 	for e := range t.Ascend("") {
-		if isMark(e.Key) {
+		if isInternalKey(e.Key) {
 			var known bool
 			if e, known = local.Get(e.Key); !known {
 				continue
@@ -112,7 +112,7 @@ func (t *Table) WithMarksOf(local *Table) (*Table, error) {
 			return nil, err
 		}
 	}
-	return b.Table(t.Version(), t.Form(), t.Unknown()), nil
+	return b.Table(t.Version(), t.Form(), t.UnknownFields()), nil
 }
 
 // Holds reports whether an entry is a [Held] offset that has not been released.
@@ -131,8 +131,8 @@ func (t *Table) HoldRemovals() (all []Reset) {
 	return all
 }
 
-// held returns the Held offset of a queue of the entry with this key.
-func (t *Table) held(key string, queue int32) (int64, bool) {
+// heldOffset returns the Held offset of a queue of the entry with this key.
+func (t *Table) heldOffset(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)
 	mark, ok := t.Mark(Held(topic, group)).Get(queue)
 	return mark.Offset, ok && mark.Offset != entry.NoOffset

@@ -29,14 +29,14 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		if at, _ := offsets.Mark(c.mark).Get(1); !found || at.Offset != 5 {
 			t.Errorf("%s: found %t, at %d", c.key, found, at.Offset)
 		}
-		if owner, ok := stored.Owner(); owner != c.owner || ok != (c.owner != "") {
+		if owner, ok := stored.ConsumerGroup(); owner != c.owner || ok != (c.owner != "") {
 			t.Errorf("%s: the owner is %q, %t", c.key, owner, ok)
 		}
 		if groups := maps.Collect(offsets.GroupOffsets("")); len(groups) != 1 || groups["T@G"] == nil {
 			t.Errorf("%s: the offsets of groups are %v", c.key, groups)
 		}
 		removals := []Reset{c.mark.Reset(1, entry.NoOffset)}
-		if got := offsets.MarkRemovals(c.mark); !slices.Equal(got, removals) {
+		if got := offsets.InternalRemovals(c.mark); !slices.Equal(got, removals) {
 			t.Errorf("%s: the removals are %v", c.key, got)
 		}
 		if got := offsets.HoldRemovals(); slices.Equal(got, removals) != (c.mark == Held("T", "G")) {

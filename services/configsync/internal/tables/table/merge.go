@@ -2,8 +2,8 @@ package table
 
 import "github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 
-// maxLower bounds the lower offsets of a Java master that a Report lists.
-const maxLower = 1000
+// maxListedLower bounds the lower offsets of a Java master that a Report lists.
+const maxListedLower = 1000
 
 // Report says what a merge did.
 type Report struct {
@@ -23,25 +23,25 @@ type Report struct {
 type FollowOptions struct {
 	// Force takes the full table of the master as it is: be it older, empty, or with lower offsets.
 	Force bool
-	// NoneAhead refuses a transfer of offsets after which local ones would be ahead of the master's: ErrAhead, or
+	// RefuseIfAhead refuses a transfer of offsets after which local ones would be ahead of the master's: ErrAhead, or
 	// ErrOtherContent where only the full table can show it.
-	NoneAhead bool
+	RefuseIfAhead bool
 }
 
 // Follow applies the delta of a Tandem master to a slave's table, and returns the result. After an error the table is
 // unchanged.
 func Follow(own *Table, d *Delta, o FollowOptions) (*Table, Report, error) {
-	next, r, err := followAny(own, d, o.Force)
+	next, r, err := applyTransfer(own, d, o.Force)
 	switch {
-	case o.NoneAhead && r.Ahead > 0:
+	case o.RefuseIfAhead && r.Ahead > 0:
 		return own, Report{}, ErrAhead.With("kind", own.kind).With("offsets", r.Ahead)
-	case o.NoneAhead && r.OtherContent && !d.Full:
+	case o.RefuseIfAhead && r.OtherContent && !d.Full:
 		return own, Report{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
 	}
 	return next, r, err
 }
 
-func followAny(own *Table, d *Delta, force bool) (*Table, Report, error) {
+func applyTransfer(own *Table, d *Delta, force bool) (*Table, Report, error) {
 	if d.Kind != own.kind {
 		return own, Report{}, ErrKind.With("kind", own.kind).With("got", d.Kind)
 	}
@@ -55,14 +55,14 @@ func followAny(own *Table, d *Delta, force bool) (*Table, Report, error) {
 	if err != nil {
 		return own, Report{}, err
 	}
-	if force || own.kind.Offsets() && own.yieldsTo(master) {
-		return master, compare(own, master), nil
+	if force || own.kind.HasOffsets() && own.yieldsTo(master) {
+		return master, countChanges(own, master), nil
 	}
 	order := d.To.Compare(own.version)
 	switch {
 	case order < 0:
 		return own, Report{}, ErrOlder.With("kind", own.kind).With("have", own.version).With("got", d.To)
-	case own.kind.Offsets():
+	case own.kind.HasOffsets():
 		return followOffsets(own, master)
 	case order == 0 && own.Sum() == master.Sum():
 		return own, Report{}, nil
@@ -72,7 +72,7 @@ func followAny(own *Table, d *Delta, force bool) (*Table, Report, error) {
 	if err := mayReplace(own, master); err != nil {
 		return own, Report{}, err
 	}
-	return master, compare(own, master), nil
+	return master, countChanges(own, master), nil
 }
 
 // mayReplace refuses an empty table, unless it has a tombstone for each local entry.
@@ -81,7 +81,7 @@ func mayReplace(own, other *Table) error {
 		return nil
 	}
 	deleted := map[string]bool{}
-	for g := other.gone; g != nil; g = g.before {
+	for g := other.tombstones; g != nil; g = g.older {
 		deleted[g.Key] = true
 	}
 	for e := range own.Ascend("") {
@@ -116,7 +116,7 @@ func followDelta(own *Table, d *Delta) (*Table, Report, error) {
 		}
 	}
 	for _, in := range d.Entries {
-		if err := e.take(in, &r); err != nil {
+		if err := e.mergeEntry(in, &r); err != nil {
 			return own, Report{}, err
 		}
 	}
@@ -124,14 +124,14 @@ func followDelta(own *Table, d *Delta) (*Table, Report, error) {
 	r.Changed = true
 	r.OtherContent = next.Sum() != d.Sum
 	// A delta of an expiry cannot name the offsets that only this node has. A join with the full table drops them.
-	if r.OtherContent && (!own.kind.Offsets() || next.LiteExpiries() > own.LiteExpiries()) {
+	if r.OtherContent && (!own.kind.HasOffsets() || next.LiteExpiries() > own.LiteExpiries()) {
 		return own, Report{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
 	}
 	return next, r, nil
 }
 
-// take puts an entry of another node in, joined with the local one where both have offsets.
-func (e *Edit) take(in Entry, r *Report) error {
+// mergeEntry puts an entry of another node in, joined with the local one where both have offsets.
+func (e *Edit) mergeEntry(in Entry, r *Report) error {
 	if in.Value.Kind() != e.base.kind {
 		return ErrKind.With("kind", e.base.kind).With("got", in.Value.Kind())
 	}
@@ -162,7 +162,7 @@ func joinValues(own, other entry.Value) (entry.Value, int) {
 	switch own := own.(type) {
 	case *entry.Offsets:
 		if o, ok := other.(*entry.Offsets); ok {
-			return own.Join(o), ahead(own, o)
+			return own.Join(o), countAhead(own, o)
 		}
 	case *entry.Delay:
 		if o, ok := other.(*entry.Delay); ok {
@@ -176,7 +176,7 @@ func joinValues(own, other entry.Value) (entry.Value, int) {
 	return other, 0
 }
 
-func ahead(own, other *entry.Offsets) int {
+func countAhead(own, other *entry.Offsets) int {
 	n := 0
 	for q := range own.All() {
 		if o, ok := other.Get(q.Queue); !ok || o.Join(q) != o {
@@ -207,7 +207,7 @@ func followOffsets(own, master *Table) (*Table, Report, error) {
 func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 	var r Report
 	b := NewBuilder(own.kind)
-	ownOutdated, otherOutdated := own.outdated(other), other.outdated(own)
+	ownOutdated, otherOutdated := own.outdatedKeys(other), other.outdatedKeys(own)
 	onlyTheirs := other.Len()
 	for e := range own.Ascend("") {
 		theirs, both := other.Get(e.Key)
@@ -224,7 +224,7 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 				e.Value = theirs.Value
 			}
 		case !both || otherOutdated(e.Key):
-			r.Ahead += width(e.Value)
+			r.Ahead += queueCount(e.Value)
 		default:
 			joined, ahead := joinValues(e.Value, theirs.Value)
 			r.Ahead += ahead
@@ -233,7 +233,7 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 				e.Value = joined
 			}
 		}
-		e.Change = min(e.Change, v.Counter)
+		e.Revision = min(e.Revision, v.Counter)
 		b.put(e)
 	}
 	for e := range other.Ascend("") {
@@ -242,7 +242,7 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 		}
 		if _, both := own.Get(e.Key); !both && !otherOutdated(e.Key) {
 			r.Added++
-			e.Change = min(e.Change, v.Counter)
+			e.Revision = min(e.Revision, v.Counter)
 			b.put(e)
 		}
 	}
@@ -254,15 +254,15 @@ func joinOffsets(own, other *Table, v entry.Version) (*Table, Report, error) {
 	return b.Table(v, FormFull, unknown), r, nil
 }
 
-func width(v entry.Value) int {
+func queueCount(v entry.Value) int {
 	if o, ok := v.(*entry.Offsets); ok {
 		return o.Len()
 	}
 	return 1
 }
 
-// compare counts what a replacement changes.
-func compare(own, next *Table) Report {
+// countChanges counts what a replacement changes.
+func countChanges(own, next *Table) Report {
 	r := Report{Changed: true}
 	for e := range next.Ascend("") {
 		old, had := own.Get(e.Key)

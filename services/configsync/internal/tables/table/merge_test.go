@@ -205,13 +205,13 @@ func TestMergesNeverLose(t *testing.T) {
 				joinBoth(t, nodes[i], nodes[j])
 				next, _, err := Join(nodes[j], nodes[i], step, step)
 				must(t, err)
-				if kind.Offsets() {
+				if kind.HasOffsets() {
 					if lost := lost(nodes[j], next); lost != "" {
 						t.Fatal(lost)
 					}
 				}
 				followed, _, err := Follow(nodes[j], nodes[i].Full(), FollowOptions{})
-				if err == nil && kind.Offsets() {
+				if err == nil && kind.HasOffsets() {
 					if lost := lost(nodes[j], followed); lost != "" {
 						t.Fatal(lost)
 					}
@@ -243,7 +243,7 @@ func joinBoth(t *testing.T, a, b *Table) {
 	if twice, r, err := Join(a, a, 9, 9); twice != a || r.Changed || err != nil {
 		t.Fatalf("joined with itself: %+v, %v", r, err)
 	}
-	if a.Len() > 0 && ab.Len() == 0 && ba.Len() == 0 && b.gone == nil && a.gone == nil {
+	if a.Len() > 0 && ab.Len() == 0 && ba.Len() == 0 && b.tombstones == nil && a.tombstones == nil {
 		t.Fatal("an empty table won")
 	}
 }
@@ -260,7 +260,7 @@ func java(t *testing.T, kind entry.Kind, counter int64, entries ...Entry) *Table
 func TestFollowJavaConfigs(t *testing.T) {
 	topic := func(name string) Entry { return Entry{Key: name, Value: entry.NewTopic(name)} }
 	own, r, err := FollowJava(New(entry.Topics), java(t, entry.Topics, 9, topic("A"), topic("B")), JavaOptions{}, 1)
-	if err != nil || own.Len() != 2 || r.Added != 2 || own.upstream.Counter != 9 {
+	if err != nil || own.Len() != 2 || r.Added != 2 || own.javaVersion.Counter != 9 {
 		t.Fatalf("%v, %+v", err, r)
 	}
 	version := own.Version()

@@ -46,9 +46,9 @@ type Outcome uint8
 
 // Outcomes of a commit.
 const (
-	Taken  Outcome = iota // The commit is at or above the stored offset.
-	Lower                 // The commit is below the stored offset, which stays.
-	Staled                // The commit is older than a reset.
+	Taken Outcome = iota // The commit is at or above the stored offset.
+	Lower                // The commit is below the stored offset, which stays.
+	Stale                // The commit is older than a reset.
 )
 
 // ValidateOffsetTopic checks the name of a topic in which a group has offsets. The group's retry topics may be longer
@@ -91,13 +91,13 @@ func (r Reset) Validate() error {
 	return validateOffset(r.Topic, r.Group, r.Queue, r.Offset, entry.NoOffset)
 }
 
-// Judge returns the offset that a queue has after the commit, and the commit's outcome.
-func (c Commit) Judge(have entry.QueueOffset, exists bool) (entry.QueueOffset, Outcome) {
+// Evaluate returns the offset that a queue has after the commit, and the commit's outcome.
+func (c Commit) Evaluate(have entry.QueueOffset, exists bool) (entry.QueueOffset, Outcome) {
 	switch {
 	case !exists:
 		return entry.QueueOffset{Queue: c.Queue, Offset: c.Offset}, Taken
 	case c.Guard && have.Resets > c.Resets:
-		return have, Staled
+		return have, Stale
 	case c.Offset < have.Offset:
 		return have, Lower
 	}
@@ -107,7 +107,7 @@ func (c Commit) Judge(have entry.QueueOffset, exists bool) (entry.QueueOffset, O
 // Commit takes a commit, which must be valid.
 func (e *Edit) Commit(c Commit) Outcome {
 	have, exists := e.offsets(entry.OffsetKey(c.Topic, c.Group)).Get(c.Queue)
-	q, outcome := c.Judge(have, exists)
+	q, outcome := c.Evaluate(have, exists)
 	if outcome == Taken {
 		e.join(entry.OffsetKey(c.Topic, c.Group), q)
 	}
@@ -121,7 +121,7 @@ func (e *Edit) CommitAll(topic, group string, cs []Commit) {
 	taken := make([]entry.QueueOffset, 0, len(cs))
 	for _, c := range cs {
 		own, exists := have.Get(c.Queue)
-		if q, outcome := c.Judge(own, exists); outcome == Taken {
+		if q, outcome := c.Evaluate(own, exists); outcome == Taken {
 			taken = append(taken, q)
 		}
 	}
@@ -175,10 +175,10 @@ func (e *Edit) join(key string, queues ...entry.QueueOffset) {
 
 // NewEpoch returns the reset epoch for this edit, higher than all that are known.
 func (e *Edit) NewEpoch() (uint32, error) {
-	if e.base.epoch == entry.MaxEpoch {
-		return 0, ErrEpochs.With("kind", e.base.kind)
+	if e.base.resetEpoch == entry.MaxResetEpoch {
+		return 0, ErrResetsExhausted.With("kind", e.base.kind)
 	}
-	return e.base.epoch + 1, nil
+	return e.base.resetEpoch + 1, nil
 }
 
 // ResetAll takes resets, which must be valid, with the reset epoch from NewEpoch. Of two for one queue the later one

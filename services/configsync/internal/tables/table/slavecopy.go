@@ -2,13 +2,13 @@ package table
 
 import "github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 
-// lastSlaveCopy is the highest timestamp of a slave's copy. It lies in 1978, before the timestamp of any broker.
-const lastSlaveCopy = 1 << 38
+// maxSlaveCopyTimestamp is the highest timestamp of a slave's copy. It lies in 1978, before the timestamp of any broker.
+const maxSlaveCopyTimestamp = 1 << 38
 
 // slaveCopyVersion returns the version for a table that a RocketMQ slave has left with the version v. It is below
 // every version of a broker, and keeps the order of the counters, so that the later of two slaves' tables counts.
 func slaveCopyVersion(v entry.Version) entry.Version {
-	return entry.Version{Timestamp: min(v.Counter, lastSlaveCopy-1) + 1}
+	return entry.Version{Timestamp: min(v.Counter, maxSlaveCopyTimestamp-1) + 1}
 }
 
 // AsSlaveCopy returns t as a table that counts only where its master's table is not known. A RocketMQ slave keeps
@@ -20,7 +20,7 @@ func (t *Table) AsSlaveCopy() *Table {
 	}
 	b := NewBuilder(t.kind)
 	for e := range t.Ascend("") {
-		e.Change = 0
+		e.Revision = 0
 		b.put(e)
 	}
 	return b.Table(slaveCopyVersion(t.version), FormFull, t.unknown)
@@ -28,7 +28,7 @@ func (t *Table) AsSlaveCopy() *Table {
 
 func (t *Table) isSlaveCopy() bool {
 	v := t.version
-	return v.State == 0 && v.Counter == 0 && v.Timestamp > 0 && v.Timestamp <= lastSlaveCopy
+	return v.State == 0 && v.Counter == 0 && v.Timestamp > 0 && v.Timestamp <= maxSlaveCopyTimestamp
 }
 
 // yieldsTo reports whether t is a slave's copy that loses against other, which is neither such a copy nor the empty

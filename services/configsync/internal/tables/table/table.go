@@ -9,70 +9,70 @@ import (
 )
 
 const (
-	// maxGone bounds the tombstones: up to twice as many are kept before the older half goes.
-	maxGone = 10_000
-	// maxSpans bounds the earlier epochs from whose versions a delta can be made.
-	maxSpans = 16
+	// maxTombstones bounds the tombstones: up to twice as many are kept before the older half goes.
+	maxTombstones = 10_000
+	// maxPastEpochs bounds the earlier epochs from whose versions a delta can be made.
+	maxPastEpochs = 16
 )
 
 // Table is one version of one table. It never changes.
 type Table struct {
-	kind     entry.Kind
-	form     Form
-	version  entry.Version
-	upstream entry.Version
-	tree     ptree.Tree[entry.Value]
-	sum      uint64 // the sum of the entries' hashes
-	epoch    uint32 // the highest reset epoch of all offsets
+	kind        entry.Kind
+	form        VersionForm
+	version     entry.Version
+	javaVersion entry.Version
+	tree        ptree.Tree[entry.Value]
+	sum         uint64 // the sum of the entries' hashes
+	resetEpoch  uint32 // the highest reset epoch of all offsets
 
-	unknown     []entry.Field
-	unknownMark int64
-	derived     string
-	bars        bars // the parsed forbiddenField
+	unknown         []entry.Field
+	unknownRevision int64
+	groupTopicMap   string
+	forbidden       forbiddenTopics // the parsed forbiddenField
 
-	gone  *tombstones
-	floor int64  // deltas reach back to this counter
-	spans []span // the earlier epochs, the oldest first
+	tombstones      *tombstones
+	oldestDeltaBase int64       // deltas reach back to this counter
+	pastEpochs      []pastEpoch // the earlier epochs, the oldest first
 }
 
-// Form says which fields of its version a file had.
-type Form uint8
+// VersionForm says which fields of its version a file had.
+type VersionForm uint8
 
 // Forms of a version: RocketMQ 5's, RocketMQ 4's without stateVersion, and none at all, as in RocketMQ 4's offsets.
 const (
-	FormFull Form = iota
+	FormFull VersionForm = iota
 	FormNoState
 	FormNoVersion
 )
 
-// span is an earlier epoch, and the last version counter in it.
-type span struct{ state, last int64 }
+// pastEpoch is an earlier epoch, and the last version counter in it.
+type pastEpoch struct{ state, lastCounter int64 }
 
 // tombstones are deletions, the newest first.
 type tombstones struct {
 	Tombstone
-	count  int // the length of the list from here on
-	before *tombstones
+	count int // the length of the list from here on
+	older *tombstones
 }
 
 // Tombstone is a deletion.
 type Tombstone struct {
-	Key    string
-	Change int64 // counter of the version that deleted it
+	Key      string
+	Revision int64 // counter of the version that deleted it
 }
 
 // Entry is one entry of a table.
 type Entry struct {
-	Key    string
-	Change int64 // counter of the version that changed it last
-	Value  entry.Value
+	Key      string
+	Revision int64 // counter of the version that changed it last
+	Value    entry.Value
 
 	hash uint64 // the hash of key and value, or 0 if it is unknown
 }
 
-// Hashed returns e with the hash of its key and value, which the caller has computed from their packed form. That form
-// must have at most MaxEntry bytes.
-func (e Entry) Hashed(hash uint64) Entry {
+// WithHash returns e with the hash of its key and value, which the caller has computed from their packed form. That form
+// must have at most MaxEntryBytes bytes.
+func (e Entry) WithHash(hash uint64) Entry {
 	e.hash = hash
 	return e
 }
@@ -82,7 +82,7 @@ func (e Entry) Hashed(hash uint64) Entry {
 func (e Entry) Etag() uint64 {
 	v := e.Value
 	if t, ok := v.(*entry.TopicConfig); ok {
-		v = t.WithoutNotes()
+		v = t.WithoutInternalFields()
 	}
 	h, _ := entry.Hash(e.Key, v, nil)
 	return h
@@ -98,7 +98,7 @@ func (t *Table) Kind() entry.Kind { return t.kind }
 func (t *Table) Version() entry.Version { return t.version }
 
 // Form returns which fields of the version a file needs: all, unless the version is still the one read from a file.
-func (t *Table) Form() Form { return t.form }
+func (t *Table) Form() VersionForm { return t.form }
 
 // Sum returns the hash of the content.
 func (t *Table) Sum() uint64 { return t.sum + entry.HashFields(t.unknown) }
@@ -107,17 +107,17 @@ func (t *Table) Sum() uint64 { return t.sum + entry.HashFields(t.unknown) }
 func (t *Table) Len() int { return t.tree.Len() }
 
 // ResetEpoch returns the highest reset epoch of all offsets.
-func (t *Table) ResetEpoch() uint32 { return t.epoch }
+func (t *Table) ResetEpoch() uint32 { return t.resetEpoch }
 
-// Unknown returns the table's unknown top-level JSON fields. The caller must not change them.
-func (t *Table) Unknown() []entry.Field { return t.unknown }
+// UnknownFields returns the table's unknown top-level JSON fields. The caller must not change them.
+func (t *Table) UnknownFields() []entry.Field { return t.unknown }
 
-// Derived returns the value of DerivedField as it came from a file; empty once the keys have changed. It is no content: it
+// GroupTopicMap returns the value of GroupTopicMapField as it came from a file; empty once the keys have changed. It is no content: it
 // is in no delta and no sum.
-func (t *Table) Derived() string { return t.derived }
+func (t *Table) GroupTopicMap() string { return t.groupTopicMap }
 
 func asEntry(i ptree.Item[entry.Value]) Entry {
-	return Entry{Key: i.Key, Change: i.Mark, Value: i.Value}
+	return Entry{Key: i.Key, Revision: i.Revision, Value: i.Value}
 }
 
 // Get returns an entry.
@@ -186,25 +186,25 @@ func (t *Table) Prefix(prefix, after string) iter.Seq[Entry] {
 	}
 }
 
-// bury adds a tombstone and drops the oldest where they are too many.
-func (t *Table) bury(key string, change int64) {
+// addTombstone adds a tombstone and drops the oldest where they are too many.
+func (t *Table) addTombstone(key string, change int64) {
 	count := 1
-	if t.gone != nil {
-		count += t.gone.count
+	if t.tombstones != nil {
+		count += t.tombstones.count
 	}
-	t.gone = &tombstones{Tombstone: Tombstone{Key: key, Change: change}, count: count, before: t.gone}
-	if count < 2*maxGone {
+	t.tombstones = &tombstones{Tombstone: Tombstone{Key: key, Revision: change}, count: count, older: t.tombstones}
+	if count < 2*maxTombstones {
 		return
 	}
-	kept := make([]Tombstone, 0, maxGone)
-	last := t.gone
-	for ; len(kept) < maxGone; last = last.before {
+	kept := make([]Tombstone, 0, maxTombstones)
+	last := t.tombstones
+	for ; len(kept) < maxTombstones; last = last.older {
 		kept = append(kept, last.Tombstone)
 	}
-	t.floor = max(t.floor, last.Change)
-	t.gone = nil
+	t.oldestDeltaBase = max(t.oldestDeltaBase, last.Revision)
+	t.tombstones = nil
 	for i := len(kept) - 1; i >= 0; i-- {
-		t.gone = &tombstones{Tombstone: kept[i], count: len(kept) - i, before: t.gone}
+		t.tombstones = &tombstones{Tombstone: kept[i], count: len(kept) - i, older: t.tombstones}
 	}
 }
 
@@ -215,12 +215,12 @@ func (t *Table) WithState(state int64) *Table {
 	return &next
 }
 
-// advance sets the version, and records where the previous epoch has ended.
-func (t *Table) advance(v entry.Version) {
+// advanceVersion sets the version, and records where the previous epoch has ended.
+func (t *Table) advanceVersion(v entry.Version) {
 	if v.State != t.version.State {
-		spans := append([]span{}, t.spans...)
-		spans = append(spans, span{state: t.version.State, last: t.version.Counter})
-		t.spans = spans[max(0, len(spans)-maxSpans):]
+		spans := append([]pastEpoch{}, t.pastEpochs...)
+		spans = append(spans, pastEpoch{state: t.version.State, lastCounter: t.version.Counter})
+		t.pastEpochs = spans[max(0, len(spans)-maxPastEpochs):]
 	}
 	t.version = v
 	t.form = FormFull

@@ -37,8 +37,8 @@ func TestEditMakesOneVersion(t *testing.T) {
 	}
 	before, _ := one.Get("topic-001")
 	after, _ := two.Get("topic-001")
-	if before.Etag() == after.Etag() || after.Change != 2 || before.Change != 1 {
-		t.Errorf("etags %x and %x, changes %d and %d", before.Etag(), after.Etag(), before.Change, after.Change)
+	if before.Etag() == after.Etag() || after.Revision != 2 || before.Revision != 1 {
+		t.Errorf("etags %x and %x, changes %d and %d", before.Etag(), after.Etag(), before.Revision, after.Revision)
 	}
 	if err := one.Edit(0, 0).Put(entry.NewGroup("g")); !errors.Is(err, ErrKind) {
 		t.Errorf("a group among the topics: %v", err)
@@ -47,7 +47,7 @@ func TestEditMakesOneVersion(t *testing.T) {
 		t.Errorf("offsets put: %v", err)
 	}
 	big := entry.NewTopic("big")
-	big.Attributes = map[string]string{"a": string(make([]byte, MaxEntry))}
+	big.Attributes = map[string]string{"a": string(make([]byte, MaxEntryBytes))}
 	if err := one.Edit(0, 0).Put(big); !errors.Is(err, entry.ErrField) {
 		t.Errorf("a topic that fits into no message: %v", err)
 	}
@@ -124,7 +124,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 	const each = 100
 	own := topics(t, 0)
 	var history []*Table
-	for i := range 2*maxGone/each + 5 {
+	for i := range 2*maxTombstones/each + 5 {
 		e := own.Edit(1, 1)
 		for j := range each {
 			must(t, e.Put(entry.NewTopic(fmt.Sprintf("t%d-%d", i, j))))
@@ -133,14 +133,14 @@ func TestTombstonesAreBounded(t *testing.T) {
 		own, _ = e.Done()
 		history = append(history, own)
 	}
-	if own.gone.count >= 2*maxGone || own.gone.count < maxGone {
-		t.Errorf("%d tombstones", own.gone.count)
+	if own.tombstones.count >= 2*maxTombstones || own.tombstones.count < maxTombstones {
+		t.Errorf("%d tombstones", own.tombstones.count)
 	}
 	if _, ok := own.Since(history[10].Version()); ok {
 		t.Error("a delta from before the oldest tombstone")
 	}
-	d, ok := own.Since(history[len(history)-maxGone/each].Version())
-	if !ok || len(d.Deleted) != maxGone-each || len(d.Entries) != 0 {
+	d, ok := own.Since(history[len(history)-maxTombstones/each].Version())
+	if !ok || len(d.Deleted) != maxTombstones-each || len(d.Entries) != 0 {
 		t.Errorf("%v, %d deletions", ok, len(d.Deleted))
 	}
 }
@@ -172,7 +172,7 @@ func TestCommits(t *testing.T) {
 	}
 	stale := at(170)
 	stale.Guard = true
-	check(stale, Staled, 20)
+	check(stale, Stale, 20)
 	stale.Resets = 1
 	check(stale, Taken, 170)
 	for field, c := range map[string]Commit{
@@ -289,13 +289,13 @@ func TestClampAfterTruncation(t *testing.T) {
 
 func TestEpochsEnd(t *testing.T) {
 	b := NewBuilder(entry.ConsumerOffsets)
-	must(t, b.Add(Entry{Key: "T@G", Value: entry.NewOffsets(entry.QueueOffset{Resets: entry.MaxEpoch, Offset: 50})}))
+	must(t, b.Add(Entry{Key: "T@G", Value: entry.NewOffsets(entry.QueueOffset{Resets: entry.MaxResetEpoch, Offset: 50})}))
 	own := b.Table(entry.Version{Counter: 1}, FormFull, nil)
-	if _, err := own.Edit(1, 1).NewEpoch(); !errors.Is(err, ErrEpochs) {
+	if _, err := own.Edit(1, 1).NewEpoch(); !errors.Is(err, ErrResetsExhausted) {
 		t.Errorf("%v", err)
 	}
 	low := Source{Table: own, Limit: func(string, int32) int64 { return 10 }}
-	if _, _, err := Adopt(low, nil, 1, 1); !errors.Is(err, ErrEpochs) {
+	if _, _, err := Adopt(low, nil, 1, 1); !errors.Is(err, ErrResetsExhausted) {
 		t.Errorf("%v", err)
 	}
 	if _, _, err := Adopt(Source{Table: own, Limit: func(string, int32) int64 { return 60 }}, nil, 1, 1); err != nil {
@@ -313,7 +313,7 @@ func TestBuilderRefuses(t *testing.T) {
 		"twice": {Entry{Key: "T", Value: entry.NewTopic("T")}, ErrDuplicate},
 		"kind":  {Entry{Key: "G", Value: entry.NewGroup("G")}, ErrKind},
 		"empty": {Entry{Key: "", Value: entry.NewTopic("")}, entry.ErrName},
-		"large": {Entry{Key: "U", Value: &entry.TopicConfig{Name: "U", Attributes: map[string]string{"a": string(make([]byte, MaxEntry))}}}, entry.ErrField},
+		"large": {Entry{Key: "U", Value: &entry.TopicConfig{Name: "U", Attributes: map[string]string{"a": string(make([]byte, MaxEntryBytes))}}}, entry.ErrField},
 	} {
 		if err := b.Add(c.e); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v", name, err)

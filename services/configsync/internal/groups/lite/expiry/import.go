@@ -52,5 +52,5 @@ func (e *Expirer) FilterImport(ctx context.Context, imported *table.Table) (*tab
 		e.Log.Warn("an import leaves out offsets of lite topics that may have expired since the export",
 			slog.Int("offsets", dropped))
 	}
-	return b.Table(imported.Version(), imported.Form(), imported.Unknown()), nil
+	return b.Table(imported.Version(), imported.Form(), imported.UnknownFields()), nil
 }

@@ -156,7 +156,7 @@ func TestASlaveDropsTheOffsetsOfAnExpiredLiteTopic(t *testing.T) {
 	w.follow()
 	change, _ := w.offsets.Since(slave.Version())
 	for _, d := range []*table.Delta{change, w.offsets.Full()} {
-		got, _, err := table.Follow(slave, d, table.FollowOptions{NoneAhead: true})
+		got, _, err := table.Follow(slave, d, table.FollowOptions{RefuseIfAhead: true})
 		if err != nil || got.Sum() != w.offsets.Sum() || got.Len() != 3 {
 			t.Errorf("full: %v: the slave has %d entries, %v", d.Full, got.Len(), err)
 		}

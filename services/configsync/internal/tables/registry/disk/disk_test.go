@@ -52,13 +52,13 @@ func TestEveryCrashPoint(t *testing.T) {
 					must(t, n.Record(n.table, under, false))
 					n.table = under
 				}
-				must(t, n.Begin(n.table))
+				must(t, n.BeginSave(n.table))
 				must(t, n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
 				saved := n.table
 				under = n.next(t) // a change while the file is written
 				must(t, n.Record(n.table, under, false))
 				n.table = under
-				must(t, n.End(saved))
+				must(t, n.FinishSave(saved))
 				if round%2 == 1 {
 					f.SetHook(nil)
 					must(t, n.Close())
@@ -99,10 +99,10 @@ func TestEveryFault(t *testing.T) {
 			err := n.Record(n.table, next, false)
 			if err == nil {
 				n.table = next
-				err = errors.Join(n.Begin(n.table), n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
+				err = errors.Join(n.BeginSave(n.table), n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
 			}
 			if err == nil {
-				err = n.End(n.table)
+				err = n.FinishSave(n.table)
 			}
 			f.SetHook(nil)
 			if err == nil {
@@ -162,7 +162,7 @@ func TestBrokenFiles(t *testing.T) {
 			must(t, n.Close())
 			spoil(t, f, "/c/topics.json")
 			d, l, err := Open(f, "/c", entry.Topics)
-			if err != nil || l.Broken != nil || l.Source != FromBackup || l.Why == nil || !is(l.Table, n.table) {
+			if err != nil || l.Broken != nil || l.Source != FromBackup || l.FileErr == nil || !is(l.Table, n.table) {
 				t.Fatalf("%v, %+v", err, l)
 			}
 			f.SetHook(nil)
@@ -184,7 +184,7 @@ func TestBrokenFiles(t *testing.T) {
 			}
 			poke(t, f, "/c/topics.json.bak", []byte("{"))
 			_, l, err = Open(f, "/c", entry.Topics)
-			if err != nil || !errors.Is(l.Broken, ErrBroken) || l.Source != Nothing {
+			if err != nil || !errors.Is(l.Broken, ErrBroken) || l.Source != NoUsableCopy {
 				t.Errorf("both broken: %v, %+v", err, l)
 			}
 		})
@@ -346,7 +346,7 @@ func TestGoldenFolders(t *testing.T) {
 			must(t, err)
 			poke(t, f, "/c/"+kind.File(), data)
 			n := start(t, f, kind)
-			if n.Due(n.table) {
+			if n.NeedsSave(n.table) {
 				t.Errorf("%s %v: a file that nothing changed is due", folder, kind)
 			}
 			first := n.table
@@ -359,7 +359,7 @@ func TestGoldenFolders(t *testing.T) {
 			}
 			n2.save(t)
 			must(t, n2.Close())
-			if n3 := start(t, f, kind); !is(n3.table, n.table) || n3.Due(n3.table) {
+			if n3 := start(t, f, kind); !is(n3.table, n.table) || n3.NeedsSave(n3.table) {
 				t.Errorf("%s %v: saved and loaded %v", folder, kind, n3.table.Version())
 			}
 		}
@@ -425,7 +425,7 @@ func TestFullDisk(t *testing.T) {
 	if err := n.Record(n.table, next, false); !errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, journal.ErrFault) {
 		t.Errorf("record: %v", err)
 	}
-	err := n.Begin(n.table)
+	err := n.BeginSave(n.table)
 	if err == nil {
 		err = n.WriteTemp(make([]byte, 100_000))
 	}

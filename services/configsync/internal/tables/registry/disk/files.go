@@ -35,21 +35,21 @@ type Disk struct {
 	dir  string
 	kind entry.Kind
 
-	copies   atomic.Bool  // the table is also written for a broker with enableLmq
-	copySize atomic.Int64 // the size of the last such file
-	ofSlave  bool         // a RocketMQ broker that had the folder was a slave
+	writesLMQCopy atomic.Bool  // the table is also written for a broker with enableLmq
+	lmqCopySize   atomic.Int64 // the size of the last such file
+	wasSlave      bool         // a RocketMQ broker that had the folder was a slave
 
-	journal *journal.Journal
-	saved   *table.Table // the table in the JSON file, or nil if that is unknown
-	good    bool         // the JSON file is there and can be read: it may become the backup
-	segment int64        // the first segment after the JSON file; 0: none yet
-	backup  int64        // the first segment after the backup, or 0 without a backup
-	begun   *table.Table // the table with which the current segment begins
-	number  int64        // the number of the current segment
+	journal        *journal.Journal
+	saved          *table.Table // the table in the JSON file, or nil if that is unknown
+	fileReadable   bool         // the JSON file is there and can be read: it may become the backup
+	fileSegment    int64        // the first segment after the JSON file; 0: none yet
+	backupSegment  int64        // the first segment after the backup, or 0 without a backup
+	baseTable      *table.Table // the table with which the current segment begins
+	currentSegment int64        // the number of the current segment
 }
 
-// Size returns the bytes of the journal that lie after the file.
-func (d *Disk) Size() int64 { return d.journal.Size() }
+// JournalSize returns the bytes of the journal that lie after the file.
+func (d *Disk) JournalSize() int64 { return d.journal.Size() }
 
 // Close closes the journal.
 func (d *Disk) Close() error { return d.journal.Close() }
@@ -60,30 +60,30 @@ func (d *Disk) Record(start, next *table.Table, all bool) error {
 	if !ok || all || next.Version() == start.Version() {
 		delta = next.Full()
 	}
-	if !d.journal.Open() {
-		if err := d.Begin(start); err != nil {
+	if !d.journal.HasOpenSegment() {
+		if err := d.BeginSave(start); err != nil {
 			return err
 		}
 	}
 	return d.journal.Append(appendDelta(nil, delta))
 }
 
-// Due reports whether t differs from the table in the JSON file.
-func (d *Disk) Due(t *table.Table) bool {
+// NeedsSave reports whether t differs from the table in the JSON file.
+func (d *Disk) NeedsSave(t *table.Table) bool {
 	return d.saved == nil || d.saved.Version() != t.Version() || d.saved.Sum() != t.Sum()
 }
 
-// Begin starts the journal segment that follows a JSON file with t. Changes may be recorded until and after FinishSave.
-func (d *Disk) Begin(t *table.Table) error {
-	if d.begun == t {
+// BeginSave starts the journal segment that follows a JSON file with t. Changes may be recorded until and after FinishSave.
+func (d *Disk) BeginSave(t *table.Table) error {
+	if d.baseTable == t {
 		return nil
 	}
 	number, err := d.journal.Rotate(appendBase(nil, t))
 	if err != nil {
 		return err
 	}
-	d.begun, d.number = t, number
-	d.segment = cmp.Or(d.segment, number)
+	d.baseTable, d.currentSegment = t, number
+	d.fileSegment = cmp.Or(d.fileSegment, number)
 	return nil
 }
 
@@ -108,17 +108,17 @@ func (d *Disk) WriteTemp(data []byte) error {
 
 func (d *Disk) path(suffix string) string { return filepath.Join(d.dir, d.kind.File()+suffix) }
 
-// End renames the JSON file to its backup, and the temporary file, which has t, to the JSON file. Between the two
+// FinishSave renames the JSON file to its backup, and the temporary file, which has t, to the JSON file. Between the two
 // renames only the backup exists, and the journal continues from it.
-func (d *Disk) End(t *table.Table) error {
+func (d *Disk) FinishSave(t *table.Table) error {
 	file := d.path("")
-	if d.good {
+	if d.fileReadable {
 		// A file that is gone was renamed by a try that was reported as failed.
 		if err := d.fsys.Rename(file, file+backupSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("replace table: %w", err)
 		}
-		d.good = false
-		d.backup = d.segment
+		d.fileReadable = false
+		d.backupSegment = d.fileSegment
 	} else if err := d.fsys.Rename(file, file+".broken"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("replace table: %w", err)
 	}
@@ -129,10 +129,10 @@ func (d *Disk) End(t *table.Table) error {
 	if err := d.fsys.SyncDir(d.dir); err != nil {
 		return journal.ErrFault.With("file", d.kind.File()).Wrap(err)
 	}
-	d.good, d.saved, d.segment = true, t, d.number
-	keep := d.segment
-	if d.backup > 0 {
-		keep = d.backup
+	d.fileReadable, d.saved, d.fileSegment = true, t, d.currentSegment
+	keep := d.fileSegment
+	if d.backupSegment > 0 {
+		keep = d.backupSegment
 	}
-	return d.journal.Drop(keep)
+	return d.journal.DropBelow(keep)
 }

@@ -95,9 +95,9 @@ func (n *node) change(t testing.TB) {
 
 func (n *node) save(t testing.TB) {
 	t.Helper()
-	must(t, n.Begin(n.table))
+	must(t, n.BeginSave(n.table))
 	must(t, n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
-	must(t, n.End(n.table))
+	must(t, n.FinishSave(n.table))
 }
 
 func is(a, b *table.Table) bool { return a.Version() == b.Version() && a.Sum() == b.Sum() }
@@ -110,15 +110,15 @@ func TestFormatExample(t *testing.T) {
 	want, err := hex.DecodeString(strings.Join(strings.Fields(block), ""))
 	must(t, err)
 	b := table.NewBuilder(entry.ConsumerOffsets)
-	must(t, b.Add(table.Entry{Key: "T@G", Change: 2, Value: entry.NewOffsets(
+	must(t, b.Add(table.Entry{Key: "T@G", Revision: 2, Value: entry.NewOffsets(
 		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, Resets: 2, Offset: entry.NoOffset})}))
-	must(t, b.Add(table.Entry{Key: "U@G", Change: 3, Value: entry.NewOffsets(entry.QueueOffset{Offset: 5})}))
+	must(t, b.Add(table.Entry{Key: "U@G", Revision: 3, Value: entry.NewOffsets(entry.QueueOffset{Offset: 5})}))
 	own := b.Table(entry.Version{State: 1, Counter: 3, Timestamp: 1000}, table.FormFull, nil)
 	if got := appendBase(nil, own); !slices.Equal(got, want) {
 		t.Errorf("the base is\n%s", hex.Dump(got))
 	}
 	parsed, err := parseBase(entry.ConsumerOffsets, want)
-	if err != nil || parsed.version != own.Version() || parsed.sum != own.Sum() || len(parsed.epochs.Entries) != 1 {
+	if err != nil || parsed.version != own.Version() || parsed.sum != own.Sum() || len(parsed.resetEpochs.Entries) != 1 {
 		t.Errorf("%+v, %v", parsed, err)
 	}
 }

@@ -32,7 +32,7 @@ type Inspection struct {
 	Version entry.Version // the version of that table
 	Source  Source
 	Foreign bool
-	Light   Light
+	LMQ     LMQOutcome
 	Broken  error // why that table would not be complete
 }
 
@@ -60,18 +60,18 @@ func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 		return out, err
 	}
 	for _, s := range segments {
-		out.Files = append(out.Files, segment(kind, s))
+		out.Files = append(out.Files, inspectSegment(kind, s))
 	}
-	l, err := d.readWithLight(segments)
+	l, err := d.readWithLMQ(segments)
 	if err != nil {
-		l = Loaded{Table: table.New(kind), Source: Nothing, Broken: err}
+		l = Loaded{Table: table.New(kind), Source: NoUsableCopy, Broken: err}
 	}
 	out.Entries, out.Version, out.Source, out.Foreign, out.Broken = l.Table.Len(), l.Table.Version(), l.Source, l.Foreign, l.Broken
-	out.Light = l.Light
+	out.LMQ = l.LMQ
 	return out, nil
 }
 
-func segment(kind entry.Kind, s journal.Segment) Finding {
+func inspectSegment(kind entry.Kind, s journal.Segment) Finding {
 	f := Finding{File: filepath.Join(OwnDir, journal.FileName(kind.String(), s.Number)), Role: "journal", Entries: len(s.Records), Torn: s.Torn}
 	if s.Damaged {
 		f.Err = ErrBroken.WithMsg("a broken record is followed by complete ones")

@@ -15,19 +15,19 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/jsonfile"
 )
 
-// Light says what becomes of the consumer offsets that a broker with enableLmq has left in its own file.
-type Light uint8
+// LMQOutcome says what becomes of the consumer offsets that a broker with enableLmq has left in its own file.
+type LMQOutcome uint8
 
 // These are the outcomes for the offsets in the file of a broker with enableLmq.
 const (
-	NoLight      Light = iota // there is no such file, or it is this node's copy
-	LightTaken                // its offsets replace the table
-	LightJoined               // an earlier release has ignored the file, so its higher offsets count
-	LightIgnored              // its offsets are outdated
+	NoLMQFile  LMQOutcome = iota // there is no such file, or it is this node's copy
+	LMQTaken                     // its offsets replace the table
+	LMQJoined                    // an earlier release has ignored the file, so its higher offsets count
+	LMQIgnored                   // its offsets are outdated
 )
 
 // String explains the outcome to the operator.
-func (l Light) String() string {
+func (l LMQOutcome) String() string {
 	return [...]string{
 		"",
 		"the offsets are taken from " + shape.LightOffsetsFile + ", which a broker with enableLmq has written last",
@@ -37,23 +37,23 @@ func (l Light) String() string {
 	}[l]
 }
 
-// readWithLight is read, and also takes the consumer offsets of a broker with enableLmq. It writes nothing.
-func (d *Disk) readWithLight(segments []journal.Segment) (Loaded, error) {
+// readWithLMQ is read, and also takes the consumer offsets of a broker with enableLmq. It writes nothing.
+func (d *Disk) readWithLMQ(segments []journal.Segment) (Loaded, error) {
 	l, err := d.read(segments)
 	if err != nil || d.kind != entry.ConsumerOffsets {
 		return l, err
 	}
 	found := shape.FindLightOffsets(d.fsys, d.dir)
-	d.copies.Store(found.Exists)
+	d.writesLMQCopy.Store(found.Exists)
 	if found.Foreign {
-		l = d.withLight(l, found, segments)
+		l = d.mergeLMQOffsets(l, found, segments)
 	}
 	return l, nil
 }
 
-// withLight decides between the loaded table and the offsets that a broker with enableLmq has left.
-func (d *Disk) withLight(l Loaded, found shape.LightOffsets, segments []journal.Segment) Loaded {
-	light, err := d.readLight()
+// mergeLMQOffsets decides between the loaded table and the offsets that a broker with enableLmq has left.
+func (d *Disk) mergeLMQOffsets(l Loaded, found shape.LightOffsets, segments []journal.Segment) Loaded {
+	light, err := d.readLMQFile()
 	own := len(segments) > 0 && !l.Foreign // Tandem was the last to write consumerOffset.json
 	current := found.Current
 	// Tandem's version has the time of its last change, and the broker's version has the time of the broker's start.
@@ -64,17 +64,17 @@ func (d *Disk) withLight(l Loaded, found shape.LightOffsets, segments []journal.
 	case current && err != nil:
 		l = incomplete(d.kind, err)
 	case current:
-		l = Loaded{Table: inherit(light, segments), Source: FromFile, Light: LightTaken}
+		l = Loaded{Table: withKnownResetEpochs(light, segments), Source: FromFile, LMQ: LMQTaken}
 	case l.Broken != nil:
-	case own && err == nil && !found.Abandoned && !d.ofSlave:
-		l.Table, l.Light = l.Table.WithOffsetsOf(light), LightJoined
+	case own && err == nil && !found.Abandoned && !d.wasSlave:
+		l.Table, l.LMQ = l.Table.WithOffsetsOf(light), LMQJoined
 	default:
-		l.Light = LightIgnored
+		l.LMQ = LMQIgnored
 	}
 	return l
 }
 
-func (d *Disk) readLight() (*table.Table, error) {
+func (d *Disk) readLMQFile() (*table.Table, error) {
 	var errs []error
 	for _, name := range []string{shape.LightOffsetsFile, shape.LightOffsetsFile + backupSuffix} {
 		t, err := d.readFile(name)
@@ -89,27 +89,27 @@ func (d *Disk) readLight() (*table.Table, error) {
 // load reads the table. Offsets of a broker with enableLmq are first written into consumerOffset.json, as the journal
 // goes on from that file. The broker's file then becomes a copy, so that they are taken once.
 func (d *Disk) load(segments []journal.Segment) (Loaded, error) {
-	l, err := d.readWithLight(segments)
-	if err != nil || l.Light == NoLight {
+	l, err := d.readWithLMQ(segments)
+	if err != nil || l.LMQ == NoLMQFile {
 		return l, err
 	}
-	light, loser := l.Light, shape.LightOffsetsFile
-	if light == LightTaken {
+	light, loser := l.LMQ, shape.LightOffsetsFile
+	if light == LMQTaken {
 		loser = d.kind.File()
 	}
 	if err := d.keepAside(loser); err != nil {
 		return l, err
 	}
-	if light != LightIgnored {
+	if light != LMQIgnored {
 		if err := durable.WriteFile(d.fsys, d.path(""), jsonfile.AppendFile(nil, l.Table)); err != nil {
 			return l, fmt.Errorf("take over %s: %w", shape.LightOffsetsFile, err)
 		}
 		if l, err = d.read(segments); err != nil {
 			return l, err
 		}
-		l.Light = light
+		l.LMQ = light
 	}
-	return l, d.WriteCopy(l.Table)
+	return l, d.WriteLMQCopy(l.Table)
 }
 
 // keepAside keeps a file that is about to be overwritten, in case the operator knows better.
@@ -127,26 +127,26 @@ func (d *Disk) keepAside(name string) error {
 	return nil
 }
 
-// KeepCopy has consumer offsets also written for a broker with enableLmq, as they are in a folder that has its file.
-func (d *Disk) KeepCopy() {
+// EnableLMQCopy has consumer offsets also written for a broker with enableLmq, as they are in a folder that has its file.
+func (d *Disk) EnableLMQCopy() {
 	if d.kind == entry.ConsumerOffsets {
-		d.copies.Store(true)
+		d.writesLMQCopy.Store(true)
 		d.saved = nil
 	}
 }
 
-// WriteCopy writes t for a broker with enableLmq, if the folder keeps such a copy. It does from the first offset in a
-// lite topic on, as RocketMQ needs enableLmq for lite topics. WriteCopy may run beside other methods.
-func (d *Disk) WriteCopy(t *table.Table) error {
+// WriteLMQCopy writes t for a broker with enableLmq, if the folder keeps such a copy. It does from the first offset in a
+// lite topic on, as RocketMQ needs enableLmq for lite topics. WriteLMQCopy may run beside other methods.
+func (d *Disk) WriteLMQCopy(t *table.Table) error {
 	if d.kind == entry.ConsumerOffsets && hasLiteOffsets(t) {
-		d.copies.Store(true)
+		d.writesLMQCopy.Store(true)
 	}
-	if !d.copies.Load() {
+	if !d.writesLMQCopy.Load() {
 		return nil
 	}
-	size := d.copySize.Load() // a buffer that grows from nothing would allocate five times the file's size
-	data := jsonfile.AppendLightFile(make([]byte, 0, size+size/8), t)
-	d.copySize.Store(int64(len(data)))
+	size := d.lmqCopySize.Load() // a buffer that grows from nothing would allocate five times the file's size
+	data := jsonfile.AppendLMQFile(make([]byte, 0, size+size/8), t)
+	d.lmqCopySize.Store(int64(len(data)))
 	if err := durable.WriteFile(d.fsys, filepath.Join(d.dir, shape.LightOffsetsFile), data); err != nil {
 		return fmt.Errorf("write %s: %w", shape.LightOffsetsFile, err)
 	}

@@ -24,18 +24,18 @@ const backupSuffix = ".bak"
 type Loaded struct {
 	Table    *table.Table
 	Source   Source
-	Replayed int   // the journal records that were applied to the file
-	Foreign  bool  // another program wrote the file since
-	Broken   error // why the table is not complete
-	Why      error // why the file could not be read
-	Light    Light // what has become of the offsets of a broker with enableLmq
+	Replayed int        // the journal records that were applied to the file
+	Foreign  bool       // another program wrote the file since
+	Broken   error      // why the table is not complete
+	FileErr  error      // why the file could not be read
+	LMQ      LMQOutcome // what has become of the offsets of a broker with enableLmq
 
 	// Inherited says that the journal has never had the table's state version. That state may be no epoch of this
 	// group: RocketMQ in controller mode writes its controller's epoch there.
 	Inherited bool
 
-	good bool // the file itself can be read
-	same bool // the file has all of the table
+	fileReadable bool // the file itself can be read
+	fileUpToDate bool // the file has all of the table
 }
 
 // Source says where a table came from.
@@ -43,11 +43,11 @@ type Source uint8
 
 // Sources.
 const (
-	Fresh       Source = iota // there were no files
-	FromFile                  // the JSON file
-	FromBackup                // the backup of the JSON file
-	FromJournal               // the journal alone
-	Nothing                   // no copy could be used
+	Fresh        Source = iota // there were no files
+	FromFile                   // the JSON file
+	FromBackup                 // the backup of the JSON file
+	FromJournal                // the journal alone
+	NoUsableCopy               // no copy could be used
 )
 
 // String returns the source in one word.
@@ -64,10 +64,10 @@ func Open(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
 	return (&Disk{fsys: fsys, dir: dir, kind: kind}).open()
 }
 
-// OpenOfSlave is Open for a folder in which a RocketMQ broker was a slave. It never gives LightJoined, as such a
+// OpenOfSlave is Open for a folder in which a RocketMQ broker was a slave. It never gives LMQJoined, as such a
 // broker keeps offsets that its master has deleted.
 func OpenOfSlave(fsys vfs.FS, dir string, kind entry.Kind) (*Disk, Loaded, error) {
-	return (&Disk{fsys: fsys, dir: dir, kind: kind, ofSlave: true}).open()
+	return (&Disk{fsys: fsys, dir: dir, kind: kind, wasSlave: true}).open()
 }
 
 func (d *Disk) open() (*Disk, Loaded, error) {
@@ -79,19 +79,19 @@ func (d *Disk) open() (*Disk, Loaded, error) {
 	l, err := d.load(segments)
 	switch {
 	case err != nil:
-	case l.Foreign && unsaved(segments):
-		err = j.Aside()
+	case l.Foreign && hasUnsavedRecords(segments):
+		err = j.SetAside()
 	default:
-		err = j.Renew() // Nothing is published that is not durable.
+		err = j.RewriteAndSync() // Nothing is published that is not durable.
 	}
 	if err != nil {
 		return nil, Loaded{}, errors.Join(err, j.Close())
 	}
-	d.good = l.good
-	if numbers := j.Numbers(); len(numbers) > 0 {
-		d.segment, d.backup = numbers[0], numbers[0]
+	d.fileReadable = l.fileReadable
+	if numbers := j.SegmentNumbers(); len(numbers) > 0 {
+		d.fileSegment, d.backupSegment = numbers[0], numbers[0]
 	}
-	if l.same && !d.copies.Load() { // after a crash the copy may be behind
+	if l.fileUpToDate && !d.writesLMQCopy.Load() { // after a crash the copy may be behind
 		d.saved = l.Table
 	}
 	return d, l, nil
@@ -103,8 +103,8 @@ func (d *Disk) LeftInControllerMode() bool {
 	return shape.LeftInControllerMode(d.fsys, filepath.Dir(d.dir))
 }
 
-// unsaved reports whether the newest segment has changes that its file lacks.
-func unsaved(segments []journal.Segment) bool {
+// hasUnsavedRecords reports whether the newest segment has changes that its file lacks.
+func hasUnsavedRecords(segments []journal.Segment) bool {
 	return len(segments) > 0 && len(segments[len(segments)-1].Records) > 0
 }
 
@@ -116,7 +116,7 @@ func (d *Disk) readFile(name string) (*table.Table, error) {
 	}
 	decode := jsonfile.Decode
 	if strings.HasPrefix(name, shape.LightOffsetsFile) {
-		decode = jsonfile.DecodeForeign
+		decode = jsonfile.DecodeFromBroker
 	}
 	t, err := decode(d.kind, data)
 	switch {
@@ -143,29 +143,29 @@ func (d *Disk) read(segments []journal.Segment) (Loaded, error) {
 		return Loaded{}, mainErr
 	}
 	if mainErr == nil {
-		l := Loaded{Table: main, Source: FromFile, good: true}
-		l.connect(segments)
+		l := Loaded{Table: main, Source: FromFile, fileReadable: true}
+		l.replayJournal(segments)
 		if l.Foreign {
-			l.Table = inherit(main, segments)
+			l.Table = withKnownResetEpochs(main, segments)
 			l.Foreign = len(segments) > 0
 		}
-		l.same = l.Replayed == 0 && !l.Foreign && l.Broken == nil
+		l.fileUpToDate = l.Replayed == 0 && !l.Foreign && l.Broken == nil
 		return l, nil
 	}
 	backup, backupErr := d.readFile(d.kind.File() + backupSuffix)
 	if errors.Is(backupErr, ErrShape) {
 		return Loaded{}, backupErr
 	}
-	l := Loaded{Table: backup, Source: FromBackup, Why: mainErr}
+	l := Loaded{Table: backup, Source: FromBackup, FileErr: mainErr}
 	if backupErr != nil {
 		l.Table, l.Source = table.New(d.kind), FromJournal
 	}
-	l.connect(segments)
+	l.replayJournal(segments)
 	none := errors.Is(mainErr, fs.ErrNotExist) && errors.Is(backupErr, fs.ErrNotExist)
 	switch {
 	case none && len(segments) == 0:
-		return Loaded{Table: l.Table, Source: Fresh, same: true}, nil
-	case l.Foreign && backupErr == nil && l.newer(segments):
+		return Loaded{Table: l.Table, Source: Fresh, fileUpToDate: true}, nil
+	case l.Foreign && backupErr == nil && l.isNewerThanJournal(segments):
 		l.Foreign = false // RocketMQ's backup of RocketMQ's file
 	case l.Foreign || backupErr != nil && l.Replayed == 0 && !none:
 		return incomplete(d.kind, errors.Join(mainErr, backupErr)), nil
@@ -174,18 +174,18 @@ func (d *Disk) read(segments []journal.Segment) (Loaded, error) {
 }
 
 func incomplete(kind entry.Kind, cause error) Loaded {
-	return Loaded{Table: table.New(kind), Source: Nothing, Broken: ErrBroken.With("file", kind.File()).Wrap(cause)}
+	return Loaded{Table: table.New(kind), Source: NoUsableCopy, Broken: ErrBroken.With("file", kind.File()).Wrap(cause)}
 }
 
-// connect finds the segment that continues the table, and replays it and the later ones. If there is none, it sets
+// replayJournal finds the segment that continues the table, and replays it and the later ones. If there is none, it sets
 // Foreign.
-func (l *Loaded) connect(segments []journal.Segment) {
+func (l *Loaded) replayJournal(segments []journal.Segment) {
 	for i := len(segments) - 1; i >= 0; i-- {
-		b, err := l.base(segments[i])
+		b, err := l.baseOf(segments[i])
 		if err != nil {
 			continue
 		}
-		t := l.Table.WithEpochs(b.epochs.Entries)
+		t := l.Table.WithResetEpochs(b.resetEpochs.Entries)
 		if t.Version() == b.version && t.Sum() == b.sum {
 			l.Table = t
 			l.replay(segments[i:])
@@ -195,7 +195,7 @@ func (l *Loaded) connect(segments []journal.Segment) {
 	l.Foreign = true
 	var known int64
 	for _, s := range segments {
-		known = max(known, segment(l.Table.Kind(), s).Version.State)
+		known = max(known, inspectSegment(l.Table.Kind(), s).Version.State)
 		if s.Damaged {
 			l.Broken = ErrBroken.With("journal", s.Number).With("kind", l.Table.Kind()).WithMsg("the journal after the file cannot be read")
 		}
@@ -203,9 +203,9 @@ func (l *Loaded) connect(segments []journal.Segment) {
 	l.Inherited = l.Table.Version().State > known
 }
 
-func (l *Loaded) base(s journal.Segment) (base, error) {
+func (l *Loaded) baseOf(s journal.Segment) (segmentBase, error) {
 	if s.Base == nil {
-		return base{}, errors.New("no base")
+		return segmentBase{}, errors.New("no base")
 	}
 	return parseBase(l.Table.Kind(), s.Base)
 }
@@ -213,13 +213,13 @@ func (l *Loaded) base(s journal.Segment) (base, error) {
 // replay applies the records of segments, of which the first continues the table. A gap in them makes the table broken.
 func (l *Loaded) replay(segments []journal.Segment) {
 	for _, s := range segments {
-		b, err := l.base(s)
+		b, err := l.baseOf(s)
 		if err == nil && (l.Table.Version() != b.version || l.Table.Sum() != b.sum) {
 			err = fmt.Errorf("it follows version %v, not %v", b.version, l.Table.Version())
 		}
 		for _, payload := range s.Records {
 			if err == nil {
-				err = l.take(payload)
+				err = l.applyRecord(payload)
 			}
 		}
 		if err == nil && s.Damaged {
@@ -232,7 +232,7 @@ func (l *Loaded) replay(segments []journal.Segment) {
 	}
 }
 
-func (l *Loaded) take(payload []byte) error {
+func (l *Loaded) applyRecord(payload []byte) error {
 	d, err := parseDelta(l.Table.Kind(), payload)
 	if err != nil {
 		return err
@@ -249,28 +249,28 @@ func (l *Loaded) take(payload []byte) error {
 	return nil
 }
 
-// newer reports whether a table that no segment fits is newer than the newest of them, or there is none.
-func (l *Loaded) newer(segments []journal.Segment) bool {
+// isNewerThanJournal reports whether a table that no segment fits is newer than the newest of them, or there is none.
+func (l *Loaded) isNewerThanJournal(segments []journal.Segment) bool {
 	for i := len(segments) - 1; i >= 0; i-- {
-		if b, err := l.base(segments[i]); err == nil {
+		if b, err := l.baseOf(segments[i]); err == nil {
 			return l.Table.Version().Compare(b.version) > 0
 		}
 	}
 	return true
 }
 
-// inherit gives the offsets of a file that another program wrote the reset epochs that the journal knows.
-func inherit(t *table.Table, segments []journal.Segment) *table.Table {
-	if !t.Kind().Offsets() {
+// withKnownResetEpochs gives the offsets of a file that another program wrote the reset epochs that the journal knows.
+func withKnownResetEpochs(t *table.Table, segments []journal.Segment) *table.Table {
+	if !t.Kind().HasOffsets() {
 		return t
 	}
 	for _, s := range segments {
 		if b, err := parseBase(t.Kind(), s.Base); err == nil {
-			t = t.WithEpochs(b.epochs.Entries)
+			t = t.WithResetEpochs(b.resetEpochs.Entries)
 		}
 		for _, payload := range s.Records {
 			if d, err := parseDelta(t.Kind(), payload); err == nil {
-				t = t.WithEpochs(d.All())
+				t = t.WithResetEpochs(d.All())
 			}
 		}
 	}

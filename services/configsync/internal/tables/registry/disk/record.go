@@ -33,18 +33,18 @@ func parseDelta(kind entry.Kind, payload []byte) (*table.Delta, error) {
 	return a.Delta()
 }
 
-// base identifies the table that a segment begins with, and has the reset epochs, which a JSON file cannot hold.
-type base struct {
-	version entry.Version
-	sum     uint64
-	epochs  *table.Delta // the entries that have a reset epoch
+// segmentBase identifies the table that a segment begins with, and has the reset epochs, which a JSON file cannot hold.
+type segmentBase struct {
+	version     entry.Version
+	sum         uint64
+	resetEpochs *table.Delta // the entries that have a reset epoch
 }
 
 func appendBase(b []byte, t *table.Table) []byte {
 	d := &table.Delta{Kind: t.Kind(), To: t.Version(), Sum: t.Sum(), SameUnknown: true}
 	if t.ResetEpoch() > 0 {
 		for e := range t.Ascend("") {
-			if hasEpoch(e.Value) {
+			if hasResetEpoch(e.Value) {
 				d.Entries = append(d.Entries, e)
 			}
 		}
@@ -52,15 +52,15 @@ func appendBase(b []byte, t *table.Table) []byte {
 	return appendDelta(b, d)
 }
 
-func parseBase(kind entry.Kind, payload []byte) (base, error) {
+func parseBase(kind entry.Kind, payload []byte) (segmentBase, error) {
 	d, err := parseDelta(kind, payload)
 	if err != nil {
-		return base{}, err
+		return segmentBase{}, err
 	}
-	return base{version: d.To, sum: d.Sum, epochs: d}, nil
+	return segmentBase{version: d.To, sum: d.Sum, resetEpochs: d}, nil
 }
 
-func hasEpoch(v entry.Value) bool {
+func hasResetEpoch(v entry.Value) bool {
 	for q := range queuesOf(v) {
 		if q.Resets > 0 {
 			return true

@@ -22,10 +22,10 @@ var ErrFault = errdefs.New(errdefs.DataLoss, "JOURNAL_FAULT", "the journal's sta
 	WithRemedy("restart: the disk has everything that was acknowledged")
 
 const (
-	magic      = "TANDEMJ1"
-	recordWord = 0x54_4A_52_31 // "TJR1"
-	headSize   = 12            // a record's magic word, length and checksum
-	suffix     = ".journal"
+	magic       = "TANDEMJ1"
+	recordMagic = 0x54_4A_52_31 // "TJR1"
+	headSize    = 12            // a record's magic word, length and checksum
+	suffix      = ".journal"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -49,11 +49,11 @@ type Journal struct {
 	dir  string
 	name string
 
-	numbers []int64 // the numbers of the segments on the disk, ascending
-	next    int64
-	file    vfs.File // the current segment, or nil
-	end     int64
-	fault   error
+	segmentNumbers []int64 // the numbers of the segments on the disk, ascending
+	next           int64
+	file           vfs.File // the current segment, or nil
+	end            int64
+	fault          error
 }
 
 // Open reads the segments of the journal called name in dir, which exists. The next Rotate begins a new one.
@@ -64,13 +64,13 @@ func Open(fsys vfs.FS, dir, name string) (*Journal, []Segment, error) {
 		return nil, nil, fmt.Errorf("open journal: %w", err)
 	}
 	for _, info := range infos {
-		if n, ok := j.parse(info.Name); ok {
-			j.numbers = append(j.numbers, n)
+		if n, ok := j.parseFileName(info.Name); ok {
+			j.segmentNumbers = append(j.segmentNumbers, n)
 		}
 	}
-	slices.Sort(j.numbers)
-	segments := make([]Segment, 0, len(j.numbers))
-	for _, n := range j.numbers {
+	slices.Sort(j.segmentNumbers)
+	segments := make([]Segment, 0, len(j.segmentNumbers))
+	for _, n := range j.segmentNumbers {
 		data, err := readAll(fsys, j.path(n))
 		if err != nil {
 			return nil, nil, fmt.Errorf("open journal: %w", err)
@@ -78,24 +78,24 @@ func Open(fsys vfs.FS, dir, name string) (*Journal, []Segment, error) {
 		if len(data) >= len(magic) && strings.HasPrefix(string(data), magic[:7]) && string(data[:len(magic)]) != magic && data[7] != 0 {
 			return nil, nil, ErrFormat.With("file", j.path(n))
 		}
-		segments = append(segments, parse(n, data))
+		segments = append(segments, parseSegment(n, data))
 		j.next = n + 1
 	}
 	return j, segments, nil
 }
 
-// Renew makes what Open has read durable. The process before may have ended over a failed sync: the pages count as written since
+// RewriteAndSync makes what Open has read durable. The process before may have ended over a failed sync: the pages count as written since
 // then, though they are not on the disk, and another sync alone would leave them so.
-func (j *Journal) Renew() error {
-	for _, n := range j.numbers {
-		if err := renew(j.fsys, j.path(n)); err != nil {
+func (j *Journal) RewriteAndSync() error {
+	for _, n := range j.segmentNumbers {
+		if err := rewriteAndSync(j.fsys, j.path(n)); err != nil {
 			return fmt.Errorf("renew segment: %w", err)
 		}
 	}
 	return nil
 }
 
-func renew(fsys vfs.FS, name string) (err error) {
+func rewriteAndSync(fsys vfs.FS, name string) (err error) {
 	data, err := readAll(fsys, name)
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func FileName(name string, number int64) string { return fmt.Sprintf("%s.%d%s", 
 
 func (j *Journal) path(n int64) string { return filepath.Join(j.dir, FileName(j.name, n)) }
 
-func (j *Journal) parse(name string) (int64, bool) {
+func (j *Journal) parseFileName(name string) (int64, bool) {
 	rest, ok := strings.CutPrefix(name, j.name+".")
 	digits, ok2 := strings.CutSuffix(rest, suffix)
 	n, err := strconv.ParseInt(digits, 10, 64)
@@ -138,20 +138,20 @@ func readAll(fsys vfs.FS, name string) (data []byte, err error) {
 	return data, err
 }
 
-// parse reads a segment as far as it is complete.
-func parse(number int64, data []byte) Segment {
+// parseSegment reads a segment as far as it is complete.
+func parseSegment(number int64, data []byte) Segment {
 	s := Segment{Number: number}
 	at := len(magic)
 	if len(data) < at || string(data[:at]) != magic {
 		s.Torn = true
-		s.Damaged = anyRecord(data)
+		s.Damaged = containsRecord(data)
 		return s
 	}
 	for at < len(data) {
-		payload, size := record(data[at:])
+		payload, size := parseRecord(data[at:])
 		if size == 0 {
 			s.Torn = true
-			s.Damaged = anyRecord(data[at+1:])
+			s.Damaged = containsRecord(data[at+1:])
 			return s
 		}
 		if s.Base == nil {
@@ -164,9 +164,9 @@ func parse(number int64, data []byte) Segment {
 	return s
 }
 
-// record returns the record at the beginning of data and its size, 0 if there is no complete one.
-func record(data []byte) ([]byte, int) {
-	if len(data) < headSize || binary.BigEndian.Uint32(data) != recordWord {
+// parseRecord returns the record at the beginning of data and its size, 0 if there is no complete one.
+func parseRecord(data []byte) ([]byte, int) {
+	if len(data) < headSize || binary.BigEndian.Uint32(data) != recordMagic {
 		return nil, 0
 	}
 	n := int64(binary.BigEndian.Uint32(data[4:]))
@@ -185,23 +185,23 @@ func checksum(payload []byte) uint32 {
 	return crc32.Update(crc32.Checksum(binary.BigEndian.AppendUint32(nil, uint32(len(payload))), castagnoli), castagnoli, payload)
 }
 
-// anyRecord reports whether a complete record lies somewhere in data.
-func anyRecord(data []byte) bool {
-	word := binary.BigEndian.AppendUint32(nil, recordWord)
+// containsRecord reports whether a complete record lies somewhere in data.
+func containsRecord(data []byte) bool {
+	word := binary.BigEndian.AppendUint32(nil, recordMagic)
 	for {
 		at := bytes.Index(data, word)
 		if at < 0 {
 			return false
 		}
-		if _, size := record(data[at:]); size > 0 {
+		if _, size := parseRecord(data[at:]); size > 0 {
 			return true
 		}
 		data = data[at+1:]
 	}
 }
 
-// Numbers returns the segments on the disk, ascending.
-func (j *Journal) Numbers() []int64 { return slices.Clone(j.numbers) }
+// SegmentNumbers returns the segments on the disk, ascending.
+func (j *Journal) SegmentNumbers() []int64 { return slices.Clone(j.segmentNumbers) }
 
 // Size returns the bytes of the segment that is written.
 func (j *Journal) Size() int64 { return j.end }
@@ -220,7 +220,7 @@ func (j *Journal) Rotate(base []byte) (int64, error) {
 		return 0, fmt.Errorf("begin segment: %w", err)
 	}
 	if _, err := f.WriteAt(data, 0); err != nil {
-		return 0, j.undo(fmt.Errorf("begin segment: %w", err), errors.Join(f.Close(), j.remove(number)))
+		return 0, j.failUnlessUndone(fmt.Errorf("begin segment: %w", err), errors.Join(f.Close(), j.remove(number)))
 	}
 	if err := f.Sync(); err != nil {
 		return 0, j.fail(errors.Join(err, f.Close()))
@@ -234,12 +234,12 @@ func (j *Journal) Rotate(base []byte) (int64, error) {
 		}
 	}
 	j.file, j.end = f, int64(len(data))
-	j.numbers = append(j.numbers, number)
+	j.segmentNumbers = append(j.segmentNumbers, number)
 	return number, nil
 }
 
-// Open reports whether a segment is open for Append; else a Rotate has to begin one.
-func (j *Journal) Open() bool { return j.file != nil }
+// HasOpenSegment reports whether a segment is open for Append; else a Rotate has to begin one.
+func (j *Journal) HasOpenSegment() bool { return j.file != nil }
 
 // Append makes a record durable.
 func (j *Journal) Append(payload []byte) error {
@@ -248,7 +248,7 @@ func (j *Journal) Append(payload []byte) error {
 	}
 	data := appendRecord(make([]byte, 0, len(payload)+headSize), payload)
 	if _, err := j.file.WriteAt(data, j.end); err != nil {
-		return j.undo(fmt.Errorf("append to journal: %w", err), j.file.Truncate(j.end))
+		return j.failUnlessUndone(fmt.Errorf("append to journal: %w", err), j.file.Truncate(j.end))
 	}
 	if err := j.file.Sync(); err != nil {
 		return j.fail(err)
@@ -258,14 +258,14 @@ func (j *Journal) Append(payload []byte) error {
 }
 
 func appendRecord(b, payload []byte) []byte {
-	b = binary.BigEndian.AppendUint32(b, recordWord)
+	b = binary.BigEndian.AppendUint32(b, recordMagic)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(payload)))
 	b = binary.BigEndian.AppendUint32(b, checksum(payload))
 	return append(b, payload...)
 }
 
-// undo returns err, or a fault when what failed could not be taken back.
-func (j *Journal) undo(err, undone error) error {
+// failUnlessUndone returns err, or a fault when what failed could not be taken back.
+func (j *Journal) failUnlessUndone(err, undone error) error {
 	if undone != nil {
 		return j.fail(errors.Join(err, undone))
 	}
@@ -284,25 +284,25 @@ func (j *Journal) remove(number int64) error {
 	return nil
 }
 
-// Drop removes the segments below number. One that stays after an error goes with the next Drop.
-func (j *Journal) Drop(number int64) error {
-	for len(j.numbers) > 0 && j.numbers[0] < number {
-		if err := j.remove(j.numbers[0]); err != nil {
+// DropBelow removes the segments below number. One that stays after an error goes with the next Drop.
+func (j *Journal) DropBelow(number int64) error {
+	for len(j.segmentNumbers) > 0 && j.segmentNumbers[0] < number {
+		if err := j.remove(j.segmentNumbers[0]); err != nil {
 			return err
 		}
-		j.numbers = j.numbers[1:]
+		j.segmentNumbers = j.segmentNumbers[1:]
 	}
 	return nil
 }
 
-// Aside renames the segments that Open found, so that they are kept and not read again.
-func (j *Journal) Aside() error {
-	for _, n := range j.numbers {
+// SetAside renames the segments that Open found, so that they are kept and not read again.
+func (j *Journal) SetAside() error {
+	for _, n := range j.segmentNumbers {
 		if err := j.fsys.Rename(j.path(n), j.path(n)+".aside"); err != nil {
 			return fmt.Errorf("set segment aside: %w", err)
 		}
 	}
-	j.numbers = nil
+	j.segmentNumbers = nil
 	return nil
 }
 

@@ -73,7 +73,7 @@ func peek(t testing.TB, f vfs.FS, name string) []byte {
 func TestLife(t *testing.T) {
 	f := newDir(t)
 	j, segments := openIn(t, f)
-	if len(segments) != 0 || j.Open() {
+	if len(segments) != 0 || j.HasOpenSegment() {
 		t.Fatalf("%v", segments)
 	}
 	for n := range 3 {
@@ -86,9 +86,9 @@ func TestLife(t *testing.T) {
 		must(t, j.Append(nil))
 		must(t, j.Append(bytes.Repeat([]byte("b"), n)))
 	}
-	must(t, j.Drop(2))
-	if !slices.Equal(j.Numbers(), []int64{2, 3}) || j.Size() == 0 {
-		t.Errorf("%v", j.Numbers())
+	must(t, j.DropBelow(2))
+	if !slices.Equal(j.SegmentNumbers(), []int64{2, 3}) || j.Size() == 0 {
+		t.Errorf("%v", j.SegmentNumbers())
 	}
 	must(t, j.Close())
 	poke(t, f, "/j/topics.x.journal", nil)
@@ -98,7 +98,7 @@ func TestLife(t *testing.T) {
 	if got := text(segments); got != "2:base1,a,,b\n3:base2,a,,bb\n" {
 		t.Errorf("%s", got)
 	}
-	must(t, j.Aside())
+	must(t, j.SetAside())
 	number, err := j.Rotate([]byte("new"))
 	must(t, err)
 	must(t, j.Close())
@@ -171,7 +171,7 @@ func TestEveryCrashPoint(t *testing.T) {
 			must(t, j.Append([]byte(record)))
 			done = under
 		}
-		must(t, j.Drop(int64(n)))
+		must(t, j.DropBelow(int64(n)))
 	}
 	if points < 3*10 {
 		t.Errorf("only %d crash points", points)
@@ -211,7 +211,7 @@ func TestEveryFault(t *testing.T) {
 			if errors.Is(err, ErrFault) {
 				faults++
 				_, again := j.Rotate([]byte("base"))
-				if !errors.Is(again, ErrFault) || j.Open() && !errors.Is(j.Append([]byte("x")), ErrFault) {
+				if !errors.Is(again, ErrFault) || j.HasOpenSegment() && !errors.Is(j.Append([]byte("x")), ErrFault) {
 					t.Errorf("step %d: it goes on", step)
 				}
 				continue

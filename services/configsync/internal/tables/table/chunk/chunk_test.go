@@ -50,7 +50,7 @@ func equal(a, b *table.Delta) bool {
 	return a.Kind == b.Kind && a.Full == b.Full && a.From == b.From && a.To == b.To && a.Sum == b.Sum && a.SameUnknown == b.SameUnknown &&
 		slices.Equal(a.Unknown, b.Unknown) && slices.Equal(a.Deleted, b.Deleted) &&
 		slices.EqualFunc(sorted(a.All()), sorted(b.All()), func(x, y table.Entry) bool {
-			return x.Key == y.Key && x.Change == y.Change && x.Value.Equal(y.Value)
+			return x.Key == y.Key && x.Revision == y.Revision && x.Value.Equal(y.Value)
 		})
 }
 
@@ -62,11 +62,11 @@ func sorted(es []table.Entry) []table.Entry {
 func examples(t testing.TB) []*table.Delta {
 	t.Helper()
 	topic := entry.NewTopic("T")
-	offsets := build(t, entry.ConsumerOffsets, table.Entry{Key: "T@G", Change: 2, Value: entry.NewOffsets(
+	offsets := build(t, entry.ConsumerOffsets, table.Entry{Key: "T@G", Revision: 2, Value: entry.NewOffsets(
 		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, Resets: 2, Offset: entry.NoOffset})})
 	delta := &table.Delta{
 		Kind: entry.Topics, From: entry.Version{State: 1, Counter: 2, Timestamp: 900}, To: entry.Version{State: 1, Counter: 3, Timestamp: 1000},
-		Sum: 0x0123456789abcdef, Deleted: []table.Tombstone{{Key: "gone", Change: 3}}, Entries: []table.Entry{{Key: "T", Change: 3, Value: topic}},
+		Sum: 0x0123456789abcdef, Deleted: []table.Tombstone{{Key: "gone", Revision: 3}}, Entries: []table.Entry{{Key: "T", Revision: 3, Value: topic}},
 		SameUnknown: true,
 	}
 	out := []*table.Delta{offsets.Full(), delta}
@@ -74,8 +74,8 @@ func examples(t testing.TB) []*table.Delta {
 	out = append(out, build(t, entry.DelayOffsets, table.Entry{Key: "3", Value: &entry.Delay{Offset: 140, Resets: 7}}).Full())
 	many := &table.Delta{Kind: entry.Groups, Full: true, To: entry.Version{Counter: 9000}}
 	for i := range 5000 {
-		many.Entries = append(many.Entries, table.Entry{Key: fmt.Sprint(i), Change: int64(i), Value: entry.NewGroup(fmt.Sprint(i))})
-		many.Deleted = append(many.Deleted, table.Tombstone{Key: fmt.Sprint("x", i), Change: int64(i)})
+		many.Entries = append(many.Entries, table.Entry{Key: fmt.Sprint(i), Revision: int64(i), Value: entry.NewGroup(fmt.Sprint(i))})
+		many.Deleted = append(many.Deleted, table.Tombstone{Key: fmt.Sprint("x", i), Revision: int64(i)})
 	}
 	return append(out, many)
 }
@@ -111,8 +111,8 @@ func TestThereAndBack(t *testing.T) {
 			t.Errorf("example %d: %v", i, err)
 		}
 		for j, c := range chunks {
-			if Last(c) != (j == len(chunks)-1) {
-				t.Errorf("example %d: chunk %d is the last: %v", i, j, Last(c))
+			if IsLast(c) != (j == len(chunks)-1) {
+				t.Errorf("example %d: chunk %d is the last: %v", i, j, IsLast(c))
 			}
 			if len(c) > tablechunk.MaxBytes {
 				t.Errorf("example %d: a chunk of %d bytes", i, len(c))
@@ -130,7 +130,7 @@ func TestSplitTable(t *testing.T) {
 		var es []table.Entry
 		for i := range n {
 			name := fmt.Sprintf("G%05d", i)
-			es = append(es, table.Entry{Key: name, Change: int64(i % 3), Value: entry.NewGroup(name)})
+			es = append(es, table.Entry{Key: name, Revision: int64(i % 3), Value: entry.NewGroup(name)})
 		}
 		own := build(t, entry.Groups, es...)
 		if n > 1 {
@@ -157,10 +157,10 @@ func TestNoChunkIsTooLarge(t *testing.T) {
 	d := &table.Delta{Kind: entry.Topics, Full: true}
 	for i := range 20 {
 		topic := entry.NewTopic(fmt.Sprint(i))
-		topic.Attributes = map[string]string{"a": strings.Repeat("x", table.MaxEntry-1000)}
+		topic.Attributes = map[string]string{"a": strings.Repeat("x", table.MaxEntryBytes-1000)}
 		d.Entries = append(d.Entries, table.Entry{Key: topic.Name, Value: topic})
 	}
-	d.Unknown = []entry.Field{{Name: "x", Raw: `"` + strings.Repeat("y", table.MaxEntry-10) + `"`}}
+	d.Unknown = []entry.Field{{Name: "x", Raw: `"` + strings.Repeat("y", table.MaxEntryBytes-10) + `"`}}
 	const message = 4 << 20
 	chunks := slices.Collect(Split(d))
 	for _, c := range chunks {
@@ -259,7 +259,7 @@ func FuzzAdd(f *testing.F) {
 			for _, e := range d.All() {
 				h, _ := entry.Hash(e.Key, e.Value, nil)
 				sum += h
-				if !d.Full && e != e.Hashed(h) {
+				if !d.Full && e != e.WithHash(h) {
 					t.Fatalf("the hash of %s %+v is not %#x", e.Key, e.Value, h)
 				}
 			}

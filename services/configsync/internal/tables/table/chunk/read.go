@@ -15,45 +15,45 @@ var ErrChunk = tablechunk.ErrBroken
 
 // Assembly puts the chunks of one delta together.
 type Assembly struct {
-	row     tablechunk.Row
-	content content
+	sequence tablechunk.Row
+	content  deltaBuilder
 }
 
 // NewAssembly waits for the chunks of a delta of a kind.
 func NewAssembly(kind entry.Kind) *Assembly {
-	return &Assembly{row: tablechunk.Row{KeepsAll: true}, content: content{kind: kind}}
+	return &Assembly{sequence: tablechunk.Row{SharesTexts: true}, content: deltaBuilder{kind: kind}}
 }
 
 // Add takes the next chunk. After an error the Assembly must be thrown away.
-func (a *Assembly) Add(data []byte) error { return a.nameKind(a.row.Add(data, &a.content)) }
+func (a *Assembly) Add(data []byte) error { return a.withKind(a.sequence.Add(data, &a.content)) }
 
 // Done reports whether the last chunk was there.
-func (a *Assembly) Done() bool { return a.row.Done() }
+func (a *Assembly) Done() bool { return a.sequence.Done() }
 
 // Delta returns the delta, or table.ErrIncomplete when chunks are missing.
 func (a *Assembly) Delta() (*table.Delta, error) {
-	if err := a.row.CheckDone(); err != nil {
-		return nil, a.nameKind(err)
+	if err := a.sequence.CheckDone(); err != nil {
+		return nil, a.withKind(err)
 	}
 	return a.content.delta, nil
 }
 
-// nameKind says in an error which table is incomplete.
-func (a *Assembly) nameKind(err error) error {
+// withKind says in an error which table is incomplete.
+func (a *Assembly) withKind(err error) error {
 	if errors.Is(err, tablechunk.ErrIncomplete) {
 		return errdefs.As(err).With("kind", a.content.kind)
 	}
 	return err
 }
 
-// content makes a delta of what the chunks hold. It implements tablechunk.Content.
-type content struct {
+// deltaBuilder makes a delta of what the chunks hold. It implements tablechunk.Content.
+type deltaBuilder struct {
 	kind     entry.Kind
 	delta    *table.Delta // nil before the first chunk
 	unpacker entry.Unpacker
 }
 
-func (c *content) Begin(h tablechunk.Head) error {
+func (c *deltaBuilder) Begin(h tablechunk.Head) error {
 	if got := entry.Kind(h.Kind); got != c.kind {
 		return table.ErrKind.With("kind", c.kind).With("got", got)
 	}
@@ -66,21 +66,21 @@ func (c *content) Begin(h tablechunk.Head) error {
 	return nil
 }
 
-func (c *content) ReadUnknown(r *packed.Reader) { c.delta.Unknown = entry.ReadFields(r) }
+func (c *deltaBuilder) ReadUnknown(r *packed.Reader) { c.delta.Unknown = entry.ReadFields(r) }
 
-func (c *content) Delete(key string, change int64) {
-	c.delta.Deleted = append(c.delta.Deleted, table.Tombstone{Key: key, Change: change})
+func (c *deltaBuilder) Delete(key string, change int64) {
+	c.delta.Deleted = append(c.delta.Deleted, table.Tombstone{Key: key, Revision: change})
 }
 
-func (c *content) ReadEntry(r *packed.Reader, change int64, absent uint32) error {
-	e, start := table.Entry{Change: change}, r.Mark()
+func (c *deltaBuilder) ReadEntry(r *packed.Reader, change int64, absent uint32) error {
+	e, start := table.Entry{Revision: change}, r.Mark()
 	e.Key, e.Value = c.unpacker.Read(r, c.kind, absent, c.delta.Full)
 	text := r.Since(start)
-	if len(text) > table.MaxEntry {
+	if len(text) > table.MaxEntryBytes {
 		r.Failf("an entry of %d bytes: %.80q", len(text), e.Key)
 	}
 	if r.Err() != nil {
 		return nil //nolint:nilerr // the sequence reports the reader's error
 	}
-	return c.delta.Add(e.Hashed(entry.HashPacked(text)))
+	return c.delta.Add(e.WithHash(entry.HashPacked(text)))
 }

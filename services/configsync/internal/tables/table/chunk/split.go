@@ -12,14 +12,14 @@ const (
 	// MaxEntries bounds the entries and deletions of a chunk.
 	MaxEntries = tablechunk.MaxEntries
 
-	usualEntry = 48 // bytes of a topic; only a guess
+	typicalEntryBytes = 48 // bytes of a topic; only a guess
 )
 
 // Split returns the chunks of a delta, at least one. The caller owns them.
 func Split(d *table.Delta) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		entries := d.All()
-		s := &Splitter{delta: d, entries: entries, left: len(entries), total: len(entries), deleted: d.Deleted}
+		s := &Splitter{delta: d, entries: entries, remaining: len(entries), total: len(entries), deleted: d.Deleted}
 		for b := s.Next(); b != nil && yield(b); b = s.Next() {
 		}
 	}
@@ -28,22 +28,22 @@ func Split(d *table.Delta) iter.Seq[[]byte] {
 // Splitter makes the chunks of a delta one after the other. It reads the entries of a complete table from that table,
 // so they need not be copied.
 type Splitter struct {
-	delta   *table.Delta // It supplies the head of each chunk.
-	total   int          // the number of all entries
-	left    int          // the number of entries that are not in a chunk yet
-	entries []table.Entry
-	table   *table.Table
-	last    string            // the last key of the table that is in a chunk
-	deleted []table.Tombstone // the deletions that are not in a chunk yet
-	seq     int
-	size    int // the size of the previous chunk
-	done    bool
+	delta     *table.Delta // It supplies the head of each chunk.
+	total     int          // the number of all entries
+	remaining int          // the number of entries that are not in a chunk yet
+	entries   []table.Entry
+	table     *table.Table
+	lastKey   string            // the last key of the table that is in a chunk
+	deleted   []table.Tombstone // the deletions that are not in a chunk yet
+	seq       int
+	size      int // the size of the previous chunk
+	done      bool
 }
 
 // SplitTable begins the chunks of a complete table.
 func SplitTable(t *table.Table) *Splitter {
-	d := t.FullHead()
-	return &Splitter{delta: d, table: t, left: t.Len(), total: t.Len(), deleted: d.Deleted}
+	d := t.FullWithoutEntries()
+	return &Splitter{delta: d, table: t, remaining: t.Len(), total: t.Len(), deleted: d.Deleted}
 }
 
 // Next returns the next chunk, which the caller owns, or nil after the last one.
@@ -52,24 +52,24 @@ func (s *Splitter) Next() []byte {
 		return nil
 	}
 	if s.size == 0 {
-		s.size = 128 + usualEntry*min(s.left, MaxEntries)
+		s.size = 128 + typicalEntryBytes*min(s.remaining, MaxEntries)
 	}
 	b := s.appendHead(make([]byte, 0, s.size+s.size/32))
 	n := min(len(s.deleted), MaxEntries)
 	b = tablechunk.AppendDeletionCount(b, n)
 	for _, t := range s.deleted[:n] {
-		b = tablechunk.AppendDeletion(b, t.Key, t.Change)
+		b = tablechunk.AppendDeletion(b, t.Key, t.Revision)
 	}
 	s.deleted = s.deleted[n:]
 	b = s.appendEntries(b, MaxEntries-n)
-	s.done = s.left+len(s.deleted) == 0
+	s.done = s.remaining+len(s.deleted) == 0
 	b = tablechunk.AppendEnd(b, s.done)
 	s.seq, s.size = s.seq+1, len(b)
 	return b
 }
 
-// Last reports whether a chunk that Split made is the last one of its sequence.
-func Last(chunk []byte) bool { return tablechunk.IsLast(chunk) }
+// IsLast reports whether a chunk that Split made is the last one of its sequence.
+func IsLast(chunk []byte) bool { return tablechunk.IsLast(chunk) }
 
 func (s *Splitter) appendHead(b []byte) []byte {
 	d := s.delta
@@ -91,26 +91,26 @@ func (s *Splitter) appendEntries(b []byte, most int) []byte {
 		for ; len(s.entries) > 0 && most > 0 && len(b) < tablechunk.SoftBytes; most-- {
 			b = appendEntry(b, s.entries[0])
 			s.entries = s.entries[1:]
-			s.left--
+			s.remaining--
 		}
 		return b
 	}
-	for e := range s.table.Ascend(s.last) {
-		if e.Key == s.last { // no entry has the empty key
+	for e := range s.table.Ascend(s.lastKey) {
+		if e.Key == s.lastKey { // no entry has the empty key
 			continue
 		}
 		if most == 0 || len(b) >= tablechunk.SoftBytes {
 			break
 		}
 		b = appendEntry(b, e)
-		s.last = e.Key
-		s.left--
+		s.lastKey = e.Key
+		s.remaining--
 		most--
 	}
 	return b
 }
 
 func appendEntry(b []byte, e table.Entry) []byte {
-	b = tablechunk.AppendEntryStart(b, e.Change, entry.Absent(e.Value))
+	b = tablechunk.AppendEntryStart(b, e.Revision, entry.AbsentFields(e.Value))
 	return entry.AppendPacked(b, e.Key, e.Value)
 }

@@ -32,7 +32,7 @@ func differences[T any](props []property[T], l, r *T, lu, ru []Field) []FieldDif
 		}
 	}
 	for i := range props {
-		add(props[i].name, written(&props[i], l), written(&props[i], r))
+		add(props[i].name, propertyJSON(&props[i], l), propertyJSON(&props[i], r))
 	}
 	for _, f := range lu {
 		add(f.Name, f.Raw, GetField(ru, f.Name))
@@ -45,7 +45,7 @@ func differences[T any](props []property[T], l, r *T, lu, ru []Field) []FieldDif
 	return out
 }
 
-func written[T any](p *property[T], v *T) string {
+func propertyJSON[T any](p *property[T], v *T) string {
 	w := fastjson.NewWriter(nil, false)
 	p.write(w, v)
 	return string(w.Bytes())

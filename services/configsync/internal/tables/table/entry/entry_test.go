@@ -115,7 +115,7 @@ func TestValidate(t *testing.T) {
 func TestUnknownFieldsOfAChange(t *testing.T) {
 	for name, fields := range map[string][]Field{
 		"known": {{"perm", "1"}}, "order": {{"b", "1"}, {"a", "1"}}, "twice": {{"a", "1"}, {"a", "1"}}, "empty": {{"", "1"}}, "no JSON": {{"a", "x"}},
-		"more": {{"a", "1,\"b\":2"}}, "large": {{"a", `"` + strings.Repeat("x", maxAttributes) + `"`}}, "not UTF-8": {{"\xff", "1"}},
+		"more": {{"a", "1,\"b\":2"}}, "large": {{"a", `"` + strings.Repeat("x", maxAttributeBytes) + `"`}}, "not UTF-8": {{"\xff", "1"}},
 	} {
 		c := NewTopic("T")
 		c.Unknown = fields
@@ -125,7 +125,7 @@ func TestUnknownFieldsOfAChange(t *testing.T) {
 	}
 	c := NewTopic("T")
 	c.Unknown = []Field{{"a", "{0:[1]}"}, {"b", "null"}}
-	c.Attributes = map[string]string{"a": strings.Repeat("x", maxAttributes-1)}
+	c.Attributes = map[string]string{"a": strings.Repeat("x", maxAttributeBytes-1)}
 	if err := c.Validate(100); err != nil {
 		t.Error(err)
 	}

@@ -31,16 +31,16 @@ func GetField(fields []Field, name string) string {
 	return ""
 }
 
-// inField puts the name of a field on an error.
-func inField(name string, err error) error {
+// withFieldName puts the name of a field on an error.
+func withFieldName(name string, err error) error {
 	if e := errdefs.As(err); e != nil && e.Field == "" {
 		return e.WithField(name)
 	}
 	return err
 }
 
-// maxAttributes bounds the bytes of all attributes of a config, and of all its unknown fields.
-const maxAttributes = 64 << 10
+// maxAttributeBytes bounds the bytes of all attributes of a config, and of all its unknown fields.
+const maxAttributeBytes = 64 << 10
 
 func validateAttributes(m map[string]string) error {
 	total := 0
@@ -50,8 +50,8 @@ func validateAttributes(m map[string]string) error {
 		}
 		total += len(k) + len(v)
 	}
-	if total > maxAttributes {
-		return ErrField.WithField("attributes").WithMsg("%d bytes", total).WithRemedy("use at most %d", maxAttributes)
+	if total > maxAttributeBytes {
+		return ErrField.WithField("attributes").WithMsg("%d bytes", total).WithRemedy("use at most %d", maxAttributeBytes)
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func validateUnknown[T any](fields []Field, props []property[T]) error {
 	for i, f := range fields {
 		bad := ErrField.WithField("unknown").With("name", f.Name)
 		switch {
-		case f.Name == "" || !utf8.ValidString(f.Name) || known(props, f.Name):
+		case f.Name == "" || !utf8.ValidString(f.Name) || isKnownField(props, f.Name):
 			return bad.WithMsg("the name of a field that is not known").WithRemedy("use UTF-8, and none of the names of known fields")
 		case i > 0 && fields[i-1].Name >= f.Name:
 			return bad.WithMsg("the fields are not in the order of their names").WithRemedy("give each once, in order")
@@ -71,13 +71,13 @@ func validateUnknown[T any](fields []Field, props []property[T]) error {
 		}
 		total += len(f.Name) + len(f.Raw)
 	}
-	if total > maxAttributes {
-		return ErrField.WithField("unknown").WithMsg("%d bytes", total).WithRemedy("use at most %d", maxAttributes)
+	if total > maxAttributeBytes {
+		return ErrField.WithField("unknown").WithMsg("%d bytes", total).WithRemedy("use at most %d", maxAttributeBytes)
 	}
 	return nil
 }
 
-func known[T any](props []property[T], name string) bool {
+func isKnownField[T any](props []property[T], name string) bool {
 	return slices.ContainsFunc(props, func(p property[T]) bool { return p.name == name })
 }
 
@@ -90,8 +90,8 @@ func ReadInt32(r *fastjson.Reader) (int32, error) {
 // ReadInt64 reads an integer of 64 bits.
 func ReadInt64(r *fastjson.Reader) (int64, error) { return r.Int(math.MinInt64, math.MaxInt64) }
 
-// scalar is a property of one number, truth value or text, whose default is def.
-func scalar[T any, V comparable](name string, def V, at func(*T) *V,
+// scalarProp is a property of one number, truth value or text, whose default is def.
+func scalarProp[T any, V comparable](name string, def V, at func(*T) *V,
 	read func(*fastjson.Reader) (V, error), write func(*fastjson.Writer, V),
 ) property[T] {
 	return property[T]{
@@ -100,26 +100,26 @@ func scalar[T any, V comparable](name string, def V, at func(*T) *V,
 			*at(v), err = read(r)
 			return err
 		},
-		write: func(w *fastjson.Writer, v *T) { write(w, *at(v)) },
-		plain: func(v *T) bool { return *at(v) == def },
+		write:     func(w *fastjson.Writer, v *T) { write(w, *at(v)) },
+		isDefault: func(v *T) bool { return *at(v) == def },
 	}
 }
 
 func intProp[T any](name string, def int32, at func(*T) *int32) property[T] {
-	return scalar(name, def, at, ReadInt32, func(w *fastjson.Writer, n int32) { w.Int(int64(n)) })
+	return scalarProp(name, def, at, ReadInt32, func(w *fastjson.Writer, n int32) { w.Int(int64(n)) })
 }
 
 func longProp[T any](name string, def int64, at func(*T) *int64) property[T] {
-	return scalar(name, def, at, ReadInt64, (*fastjson.Writer).Int)
+	return scalarProp(name, def, at, ReadInt64, (*fastjson.Writer).Int)
 }
 
 func boolProp[T any](name string, def bool, at func(*T) *bool) property[T] {
-	return scalar(name, def, at, (*fastjson.Reader).Bool, (*fastjson.Writer).Bool)
+	return scalarProp(name, def, at, (*fastjson.Reader).Bool, (*fastjson.Writer).Bool)
 }
 
 func stringProp[T any](name string, at func(*T) *string) property[T] {
-	p := scalar(name, "", at, (*fastjson.Reader).String, (*fastjson.Writer).String)
-	p.plain = func(*T) bool { return false } // a name has no default
+	p := scalarProp(name, "", at, (*fastjson.Reader).String, (*fastjson.Writer).String)
+	p.isDefault = func(*T) bool { return false } // a name has no default
 	return p
 }
 
@@ -149,6 +149,6 @@ func mapProp[T any](name string, at func(*T) *map[string]string) property[T] {
 			}
 			w.End()
 		},
-		plain: func(v *T) bool { return len(*at(v)) == 0 },
+		isDefault: func(v *T) bool { return len(*at(v)) == 0 },
 	}
 }

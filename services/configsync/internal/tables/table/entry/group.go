@@ -27,7 +27,7 @@ type GroupConfig struct {
 	Attributes               map[string]string // since RocketMQ 5
 	Unknown                  []Field           // unknown JSON fields, sorted by name
 
-	missing uint32 // a bit for each property that its JSON lacked
+	absentFields uint32 // a bit for each property that its JSON lacked
 }
 
 // DefaultRetryPolicy is what RocketMQ 5 writes for a group without one.
@@ -59,8 +59,8 @@ var groupProperties = []property[GroupConfig]{
 			}
 			return err
 		},
-		write: func(w *fastjson.Writer, g *GroupConfig) { w.Raw(g.RetryPolicy) },
-		plain: func(g *GroupConfig) bool { return g.RetryPolicy == DefaultRetryPolicy },
+		write:     func(w *fastjson.Writer, g *GroupConfig) { w.Raw(g.RetryPolicy) },
+		isDefault: func(g *GroupConfig) bool { return g.RetryPolicy == DefaultRetryPolicy },
 	},
 	intProp("groupSysFlag", 0, func(g *GroupConfig) *int32 { return &g.SysFlag }),
 	boolProp("notifyConsumerIdsChangedEnable", true, func(g *GroupConfig) *bool { return &g.NotifyConsumerIDsChanged }),
@@ -72,7 +72,7 @@ var groupProperties = []property[GroupConfig]{
 // ReadGroup reads the config stored under key.
 func ReadGroup(r *fastjson.Reader, key string) (*GroupConfig, error) {
 	g := NewGroup(key)
-	if err := readConfig(r, groupProperties, g, &g.missing, &g.Unknown); err != nil {
+	if err := readConfig(r, groupProperties, g, &g.absentFields, &g.Unknown); err != nil {
 		return nil, err
 	}
 	if g.Name != key {
@@ -84,7 +84,7 @@ func ReadGroup(r *fastjson.Reader, key string) (*GroupConfig, error) {
 
 // Write writes the config as RocketMQ does.
 func (g *GroupConfig) Write(w *fastjson.Writer) {
-	writeConfig(w, groupProperties, g, g.missing, g.Unknown)
+	writeConfig(w, groupProperties, g, g.absentFields, g.Unknown)
 }
 
 // Kind is Groups.
@@ -143,7 +143,7 @@ func (g *GroupConfig) validateFields() error {
 	if err := cmp.Or(validateAttributes(g.Attributes), validateUnknown(g.Unknown, groupProperties)); err != nil {
 		return err
 	}
-	if !fastjson.Compact(g.RetryPolicy) || len(g.RetryPolicy) > maxAttributes {
+	if !fastjson.Compact(g.RetryPolicy) || len(g.RetryPolicy) > maxAttributeBytes {
 		return ErrField.WithField("retry_policy").WithMsg("the policy is not compact JSON").WithRemedy("use %s", DefaultRetryPolicy)
 	}
 	return validateRetryPolicy(g.RetryPolicy)

@@ -44,8 +44,8 @@ func (k Kind) File() string { return k.names().file }
 // Valid reports whether k is one of the four.
 func (k Kind) Valid() bool { return k >= Topics && k <= Groups }
 
-// Offsets reports whether the entries are offsets, which only grow unless they are reset.
-func (k Kind) Offsets() bool { return k == ConsumerOffsets || k == DelayOffsets }
+// HasOffsets reports whether the entries are offsets, which only grow unless they are reset.
+func (k Kind) HasOffsets() bool { return k == ConsumerOffsets || k == DelayOffsets }
 
 // Version is RocketMQ's DataVersion.
 type Version struct {

@@ -9,7 +9,7 @@ func TestAGroupHasOffsetsInLiteTopics(t *testing.T) {
 		if err := ValidateConsumedTopic(topic); (err == nil) != legal {
 			t.Errorf("%s: %v", topic, err)
 		}
-		if err := importedOffsetKey(OffsetKey(topic, "g")); (err == nil) != legal {
+		if err := validateImportedKey(OffsetKey(topic, "g")); (err == nil) != legal {
 			t.Errorf("%s in a file: %v", topic, err)
 		}
 	}

@@ -14,24 +14,24 @@ import (
 // broker groups, and since when it has a window for duplicates. They are among the unknown fields, so every release and
 // every file carries them. A change or an import cannot set them.
 
-func isNote(f Field) bool {
+func isInternalField(f Field) bool {
 	return f.Name == rocketmq.FieldGraceQueues || f.Name == rocketmq.FieldGraceEnd ||
 		f.Name == rocketmq.FieldElsewhere || f.Name == rocketmq.FieldDedupSince
 }
 
-// WithoutNotes returns the topic's settings. The result must not be changed.
-func (t *TopicConfig) WithoutNotes() *TopicConfig {
-	if !slices.ContainsFunc(t.Unknown, isNote) {
+// WithoutInternalFields returns the topic's settings. The result must not be changed.
+func (t *TopicConfig) WithoutInternalFields() *TopicConfig {
+	if !slices.ContainsFunc(t.Unknown, isInternalField) {
 		return t
 	}
 	c := *t
-	c.Unknown = slices.DeleteFunc(slices.Clone(t.Unknown), isNote)
+	c.Unknown = slices.DeleteFunc(slices.Clone(t.Unknown), isInternalField)
 	return &c
 }
 
-// Grace returns the write queues of the topic's old route, and until when they take sends (ms). Both are 0 without a
+// GracePeriod returns the write queues of the topic's old route, and until when they take sends (ms). Both are 0 without a
 // grace period.
-func (t *TopicConfig) Grace() (queues int32, end int64) {
+func (t *TopicConfig) GracePeriod() (queues int32, end int64) {
 	if len(t.Unknown) == 0 {
 		return 0, 0
 	}
@@ -43,54 +43,54 @@ func (t *TopicConfig) Grace() (queues int32, end int64) {
 	return int32(n), end
 }
 
-// writable counts the queues that a route lets producers write to.
-func (t *TopicConfig) writable() int32 {
+// writableQueues counts the queues that a route lets producers write to.
+func (t *TopicConfig) writableQueues() int32 {
 	if t.Perm&PermWrite == 0 {
 		return 0
 	}
 	return t.WriteQueues
 }
 
-// After returns t as it takes the place of old, which may be nil, at the time now: with the internal fields of old, and
+// Replacing returns t as it takes the place of old, which may be nil, at the time now: with the internal fields of old, and
 // with a grace period of that length if it has fewer writable queues. Times are in milliseconds.
-func (t *TopicConfig) After(old *TopicConfig, now, grace int64) *TopicConfig {
-	t = t.WithoutNotes()
+func (t *TopicConfig) Replacing(old *TopicConfig, now, grace int64) *TopicConfig {
+	t = t.WithoutInternalFields()
 	if old == nil {
-		return t.withWindowSince(strconv.FormatInt(now, 10))
+		return t.withDedupSince(strconv.FormatInt(now, 10))
 	}
-	if t.Equal(old.WithoutNotes()) {
+	if t.Equal(old.WithoutInternalFields()) {
 		return old
 	}
 	since := strconv.FormatInt(now, 10)
-	if old.hasWindow() {
+	if old.hasDedupWindow() {
 		since = GetField(old.Unknown, rocketmq.FieldDedupSince)
 	}
-	next := t.withWindowSince(since).Clone()
+	next := t.withDedupSince(since).Clone()
 	if raw := GetField(old.Unknown, rocketmq.FieldElsewhere); raw != "" {
 		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldElsewhere, raw})
 	}
-	queues, end := old.Grace()
+	queues, end := old.GracePeriod()
 	if end <= now {
 		queues = 0
 	}
-	if old.writable() > t.writable() {
-		queues, end = max(queues, old.writable()), now+grace
+	if old.writableQueues() > t.writableQueues() {
+		queues, end = max(queues, old.writableQueues()), now+grace
 	}
-	if queues > t.writable() && end > now {
+	if queues > t.writableQueues() && end > now {
 		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldGraceQueues, strconv.Itoa(int(queues))})
 		next.Unknown = SetField(next.Unknown, Field{rocketmq.FieldGraceEnd, strconv.FormatInt(end, 10)})
 	}
 	return next
 }
 
-func (t *TopicConfig) hasWindow() bool {
+func (t *TopicConfig) hasDedupWindow() bool {
 	return rocketmq.DedupWindow("", t.Attributes[rocketmq.AttributeDedupWindow]) > 0
 }
 
-// withWindowSince records since when the topic has its window for duplicates, if it has one. So a topic that is created
+// withDedupSince records since when the topic has its window for duplicates, if it has one. So a topic that is created
 // again does not take the messages of the deleted one for first copies.
-func (t *TopicConfig) withWindowSince(since string) *TopicConfig {
-	if since == "" || !t.hasWindow() {
+func (t *TopicConfig) withDedupSince(since string) *TopicConfig {
+	if since == "" || !t.hasDedupWindow() {
 		return t
 	}
 	t = t.Clone()
@@ -98,8 +98,8 @@ func (t *TopicConfig) withWindowSince(since string) *TopicConfig {
 	return t
 }
 
-// Elsewhere describes the queues that another broker group has of a topic, as RocketMQ's QueueData does.
-type Elsewhere struct {
+// RemoteQueueData describes the queues that another broker group has of a topic, as RocketMQ's QueueData does.
+type RemoteQueueData struct {
 	Broker      string `json:"brokerName"`
 	Displaced   bool   `json:"displacedLiteTopics,omitempty"`
 	Ordered     bool   `json:"ordered"`
@@ -108,28 +108,28 @@ type Elsewhere struct {
 	WriteQueues int32  `json:"writeQueueNums"`
 }
 
-// Elsewhere returns the topic's queues in other broker groups, sorted by the groups' names.
-func (t *TopicConfig) Elsewhere() (all []Elsewhere) {
+// RemoteQueues returns the topic's queues in other broker groups, sorted by the groups' names.
+func (t *TopicConfig) RemoteQueues() (all []RemoteQueueData) {
 	if raw := GetField(t.Unknown, rocketmq.FieldElsewhere); raw == "" || json.Unmarshal([]byte(raw), &all) != nil {
 		return nil
 	}
 	return all
 }
 
-// WithElsewhere returns the topic with this queue data in place of its data about the same broker groups. Displaced
+// WithRemoteQueues returns the topic with this queue data in place of its data about the same broker groups. Displaced
 // changes only for the broker groups in displaced, as most callers know nothing of it.
-func (t *TopicConfig) WithElsewhere(notes []Elsewhere, displaced map[string]bool) (*TopicConfig, error) {
-	old, flags := t.Elsewhere(), map[string]bool{}
-	for _, note := range old {
-		flags[note.Broker] = note.Displaced
+func (t *TopicConfig) WithRemoteQueues(updates []RemoteQueueData, displaced map[string]bool) (*TopicConfig, error) {
+	old, flags := t.RemoteQueues(), map[string]bool{}
+	for _, remote := range old {
+		flags[remote.Broker] = remote.Displaced
 	}
 	maps.Copy(flags, displaced)
-	all := slices.Concat(notes, old)
+	all := slices.Concat(updates, old)
 	for i := range all {
 		all[i].Displaced = flags[all[i].Broker]
 	}
-	slices.SortStableFunc(all, func(a, b Elsewhere) int { return strings.Compare(a.Broker, b.Broker) })
-	raw, err := json.Marshal(slices.CompactFunc(all, func(a, b Elsewhere) bool { return a.Broker == b.Broker }))
+	slices.SortStableFunc(all, func(a, b RemoteQueueData) int { return strings.Compare(a.Broker, b.Broker) })
+	raw, err := json.Marshal(slices.CompactFunc(all, func(a, b RemoteQueueData) bool { return a.Broker == b.Broker }))
 	if err != nil {
 		return nil, err
 	}

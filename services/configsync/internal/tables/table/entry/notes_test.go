@@ -25,30 +25,30 @@ func TestGraceCoversEveryRouteThatAClientMayHave(t *testing.T) {
 	} {
 		next := topic.Clone() // a change that brings the old notes along cannot set them
 		next.WriteQueues, next.Perm = step.write, step.perm
-		topic = next.After(topic, step.now, grace)
-		if queues, end := topic.Grace(); queues != step.queues || end != step.end {
+		topic = next.Replacing(topic, step.now, grace)
+		if queues, end := topic.GracePeriod(); queues != step.queues || end != step.end {
 			t.Errorf("%s: %d queues until %d", step.change, queues, end)
 		}
 	}
 }
 
 func TestNotesOnOtherGroupsOutlastChanges(t *testing.T) {
-	topic, err := NewTopic("T").WithElsewhere(
-		[]Elsewhere{{Broker: "c", WriteQueues: 1}, {Broker: "b", WriteQueues: 2}}, nil)
+	topic, err := NewTopic("T").WithRemoteQueues(
+		[]RemoteQueueData{{Broker: "c", WriteQueues: 1}, {Broker: "b", WriteQueues: 2}}, nil)
 	if err == nil {
-		topic, err = topic.WithElsewhere([]Elsewhere{{Broker: "c", WriteQueues: 3}}, nil)
+		topic, err = topic.WithRemoteQueues([]RemoteQueueData{{Broker: "c", WriteQueues: 3}}, nil)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	changed := NewTopic("T")
 	changed.Order = true
-	got := changed.After(topic, 1, 1).Elsewhere()
+	got := changed.Replacing(topic, 1, 1).RemoteQueues()
 	if len(got) != 2 || got[0].WriteQueues != 2 || got[1].WriteQueues != 3 {
 		t.Errorf("notes %v", got)
 	}
-	if imported := topic.After(nil, 1, 1); imported.Elsewhere() != nil {
-		t.Errorf("an import has set %v", imported.Elsewhere())
+	if imported := topic.Replacing(nil, 1, 1); imported.RemoteQueues() != nil {
+		t.Errorf("an import has set %v", imported.RemoteQueues())
 	}
 }
 
@@ -56,9 +56,9 @@ func TestATopicNotesSinceWhenItHasAWindow(t *testing.T) {
 	var topic *TopicConfig
 	for i, step := range []struct{ window, since string }{{"2m", "0"}, {"2m", "0"}, {"1h", "0"}, {"0", ""}, {"1m", "4"}} {
 		next := &TopicConfig{Attributes: map[string]string{rocketmq.AttributeDedupWindow: step.window}}
-		topic = next.After(topic, int64(i), 0)
+		topic = next.Replacing(topic, int64(i), 0)
 		since := GetField(topic.Unknown, rocketmq.FieldDedupSince)
-		if since != step.since || !topic.WithoutNotes().Equal(next) {
+		if since != step.since || !topic.WithoutInternalFields().Equal(next) {
 			t.Errorf("step %d: %+v", i, topic)
 		}
 	}
@@ -71,10 +71,10 @@ func TestANewNoteKeepsThatLiteTopicsAreDisplaced(t *testing.T) {
 		want      bool
 	}{{map[string]bool{"b": true}, true}, {nil, true}, {map[string]bool{"b": false}, false}} {
 		var err error
-		if topic, err = topic.WithElsewhere([]Elsewhere{{Broker: "b"}}, step.displaced); err != nil {
+		if topic, err = topic.WithRemoteQueues([]RemoteQueueData{{Broker: "b"}}, step.displaced); err != nil {
 			t.Fatal(err)
 		}
-		if got := topic.Elsewhere()[0].Displaced; got != step.want {
+		if got := topic.RemoteQueues()[0].Displaced; got != step.want {
 			t.Errorf("after step %d, Displaced is %v", i, got)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 // NoOffset is the offset of a queue whose offset was removed by a reset.
 const NoOffset = -1
 
-// MaxEpoch is the last reset epoch; a table that has reached it takes no reset any more.
-const MaxEpoch = math.MaxUint32
+// MaxResetEpoch is the last reset epoch; a table that has reached it takes no reset any more.
+const MaxResetEpoch = math.MaxUint32
 
 // QueueOffset is where a group goes on in a queue.
 type QueueOffset struct {
@@ -97,8 +97,8 @@ func (o *Offsets) JoinAll(queues []QueueOffset) *Offsets {
 // Join returns the higher offset of each queue. It returns o itself if other changes nothing.
 func (o *Offsets) Join(other *Offsets) *Offsets { return o.JoinAll(other.queues) }
 
-// Resets returns the highest reset epoch of all queues.
-func (o *Offsets) Resets() uint32 {
+// MaxResetEpoch returns the highest reset epoch of all queues.
+func (o *Offsets) MaxResetEpoch() uint32 {
 	var epoch uint32
 	for _, q := range o.queues {
 		epoch = max(epoch, q.Resets)
@@ -138,15 +138,15 @@ func ReadOffsets(r *fastjson.Reader) (*Offsets, error) {
 	return o, err
 }
 
-// Present reports whether the offset is written into RocketMQ's JSON. NoOffset is left out after a reset, but is kept
+// AppearsInJSON reports whether the offset is written into RocketMQ's JSON. NoOffset is left out after a reset, but is kept
 // if it came from a file.
-func (q QueueOffset) Present() bool { return q.Offset != NoOffset || q.Resets == 0 }
+func (q QueueOffset) AppearsInJSON() bool { return q.Offset != NoOffset || q.Resets == 0 }
 
 // Write writes the map from queue to offset.
 func (o *Offsets) Write(w *fastjson.Writer) {
 	w.Begin()
 	for _, q := range o.queues {
-		if q.Present() {
+		if q.AppearsInJSON() {
 			w.IntKey(int64(q.Queue))
 			w.Int(q.Offset)
 		}
@@ -159,10 +159,10 @@ func (o *Offsets) Any() bool {
 	return o != nil && slices.ContainsFunc(o.queues, func(q QueueOffset) bool { return q.Offset != NoOffset })
 }
 
-// Visible reports whether the entry is written into RocketMQ's JSON, which it is unless resets have removed all its
+// AppearsInJSON reports whether the entry is written into RocketMQ's JSON, which it is unless resets have removed all its
 // queues.
-func (o *Offsets) Visible() bool {
-	return len(o.queues) == 0 || slices.ContainsFunc(o.queues, QueueOffset.Present)
+func (o *Offsets) AppearsInJSON() bool {
+	return len(o.queues) == 0 || slices.ContainsFunc(o.queues, QueueOffset.AppearsInJSON)
 }
 
 // AppendJSON appends the compact form, without reset epochs.

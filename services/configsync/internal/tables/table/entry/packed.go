@@ -16,22 +16,22 @@ func AppendPacked(b []byte, key string, v Value) []byte {
 	return v.appendPacked(packed.AppendText(b, key))
 }
 
-// Absent returns a bit for each field, in the order of their names, that the config's JSON lacked and that still has
+// AbsentFields returns a bit for each field, in the order of their names, that the config's JSON lacked and that still has
 // its default. Such fields need not be written. The bits do not count for equality.
-func Absent(v Value) uint32 {
+func AbsentFields(v Value) uint32 {
 	switch v := v.(type) {
 	case *TopicConfig:
-		return absent(topicProperties, v, v.missing)
+		return absentBits(topicProperties, v, v.absentFields)
 	case *GroupConfig:
-		return absent(groupProperties, v, v.missing)
+		return absentBits(groupProperties, v, v.absentFields)
 	}
 	return 0
 }
 
-func absent[T any](props []property[T], v *T, missing uint32) uint32 {
+func absentBits[T any](props []property[T], v *T, missing uint32) uint32 {
 	var bits uint32
 	for i := 0; i < len(props) && missing>>i != 0; i++ {
-		if missing&(1<<i) != 0 && props[i].plain(v) {
+		if missing&(1<<i) != 0 && props[i].isDefault(v) {
 			bits |= 1 << i
 		}
 	}
@@ -61,7 +61,7 @@ func (u *Unpacker) Read(r *packed.Reader, kind Kind, absent uint32, shared bool)
 	default:
 		v = &Delay{Resets: uint32(r.Uvarint(math.MaxUint32)), Offset: readOffset(r)}
 	}
-	if absent != 0 && Absent(v) != absent {
+	if absent != 0 && AbsentFields(v) != absent {
 		r.Failf("%.80q lacks fields that it needs: bits %#x", key, absent)
 	}
 	return key, v
@@ -107,7 +107,7 @@ func (u *Unpacker) readTopic(r *packed.Reader, key string, absent uint32, shared
 	} else {
 		t = new(TopicConfig)
 	}
-	t.Name, t.FilterType, t.missing = key, SingleTag, absent
+	t.Name, t.FilterType, t.absentFields = key, SingleTag, absent
 	flags := r.Byte()
 	if flags > topicOrder|topicMultiTag {
 		r.Fail(fastjson.ErrShape.WithMsg("flags %#x of topic %.80q", flags, key))
@@ -119,7 +119,7 @@ func (u *Unpacker) readTopic(r *packed.Reader, key string, absent uint32, shared
 	t.ReadQueues, t.WriteQueues, t.Perm, t.SysFlag = r.Int32(), r.Int32(), Perm(r.Int32()), r.Int32()
 	t.Attributes = readAttributes(r)
 	t.Unknown = ReadFields(r)
-	refuseKnown(r, topicProperties, t.Unknown)
+	refuseKnownFields(r, topicProperties, t.Unknown)
 	return t
 }
 
@@ -147,7 +147,7 @@ func readGroup(r *packed.Reader, key string, absent uint32) *GroupConfig {
 	g := &GroupConfig{
 		Name: key, ConsumeEnable: flags&groupConsume != 0, ConsumeFromMinEnable: flags&groupFromMin != 0,
 		ConsumeBroadcastEnable: flags&groupBroadcast != 0, ConsumeMessageOrderly: flags&groupOrderly != 0,
-		NotifyConsumerIDsChanged: flags&groupNotify != 0, RetryPolicy: DefaultRetryPolicy, missing: absent,
+		NotifyConsumerIDsChanged: flags&groupNotify != 0, RetryPolicy: DefaultRetryPolicy, absentFields: absent,
 	}
 	g.RetryQueues, g.RetryMax, g.BrokerID, g.SlowBrokerID = r.Int32(), r.Int32(), r.Varint(), r.Varint()
 	g.SysFlag, g.ConsumeTimeoutMinutes = r.Int32(), r.Int32()
@@ -158,13 +158,13 @@ func readGroup(r *packed.Reader, key string, absent uint32) *GroupConfig {
 	}
 	g.Attributes = readAttributes(r)
 	g.Unknown = ReadFields(r)
-	refuseKnown(r, groupProperties, g.Unknown)
+	refuseKnownFields(r, groupProperties, g.Unknown)
 	return g
 }
 
-func refuseKnown[T any](r *packed.Reader, props []property[T], fields []Field) {
+func refuseKnownFields[T any](r *packed.Reader, props []property[T], fields []Field) {
 	for _, f := range fields {
-		if known(props, f.Name) {
+		if isKnownField(props, f.Name) {
 			r.Failf("field %.80q among the unknown ones", f.Name)
 		}
 	}

@@ -50,7 +50,7 @@ func packedExamples(t testing.TB) (keys []string, values []Value) {
 		add("G", v)
 	}
 	add("T@G", NewOffsets())
-	add("T@G", NewOffsets(QueueOffset{Queue: 3, Offset: math.MaxInt64}, QueueOffset{Queue: math.MaxInt32, Resets: MaxEpoch, Offset: NoOffset}))
+	add("T@G", NewOffsets(QueueOffset{Queue: 3, Offset: math.MaxInt64}, QueueOffset{Queue: math.MaxInt32, Resets: MaxResetEpoch, Offset: NoOffset}))
 	add("3", &Delay{Offset: 7, Resets: 1})
 	return keys, values
 }
@@ -62,7 +62,7 @@ func TestPackedThereAndBack(t *testing.T) {
 		for _, shared := range []bool{false, true} {
 			var u Unpacker
 			r := packed.NewReader(b, shared)
-			key, got := u.Read(r, v.Kind(), Absent(v), shared)
+			key, got := u.Read(r, v.Kind(), AbsentFields(v), shared)
 			if r.Err() != nil || r.Left() != 0 || key != keys[i] || !got.Equal(v) {
 				t.Errorf("%d: %v, %d bytes left, %q", i, r.Err(), r.Left(), key)
 			}
@@ -85,7 +85,7 @@ func TestPackedHasOneForm(t *testing.T) {
 				b[at] = byte(c)
 				var u Unpacker
 				r := packed.NewReader(b, false)
-				key, got := u.Read(r, v.Kind(), Absent(v), false)
+				key, got := u.Read(r, v.Kind(), AbsentFields(v), false)
 				if r.Err() != nil || r.Left() > 0 {
 					continue
 				}
@@ -96,7 +96,7 @@ func TestPackedHasOneForm(t *testing.T) {
 			}
 			var u Unpacker
 			if r := packed.NewReader(good[:at], false); r.Err() == nil {
-				u.Read(r, v.Kind(), Absent(v), false)
+				u.Read(r, v.Kind(), AbsentFields(v), false)
 				if why := fmt.Sprint(r.Err()); !strings.Contains(why, "ends in the middle") &&
 					!strings.Contains(why, "a number that is not one") {
 					t.Fatalf("example %d: %d bytes of %d are taken", i, at, len(good))

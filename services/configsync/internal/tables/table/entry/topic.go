@@ -37,7 +37,7 @@ type TopicConfig struct {
 	Attributes  map[string]string // since RocketMQ 5
 	Unknown     []Field           // unknown JSON fields, sorted by name
 
-	missing uint32 // a bit for each property that its JSON lacked
+	absentFields uint32 // a bit for each property that its JSON lacked
 }
 
 // NewTopic returns a config with RocketMQ's defaults.
@@ -65,8 +65,8 @@ var topicProperties = []property[TopicConfig]{
 			}
 			return err
 		},
-		write: func(w *fastjson.Writer, t *TopicConfig) { w.String(t.FilterType) },
-		plain: func(t *TopicConfig) bool { return t.FilterType == SingleTag },
+		write:     func(w *fastjson.Writer, t *TopicConfig) { w.String(t.FilterType) },
+		isDefault: func(t *TopicConfig) bool { return t.FilterType == SingleTag },
 	},
 	stringProp("topicName", func(t *TopicConfig) *string { return &t.Name }),
 	intProp("topicSysFlag", 0, func(t *TopicConfig) *int32 { return &t.SysFlag }),
@@ -76,7 +76,7 @@ var topicProperties = []property[TopicConfig]{
 // ReadTopic reads the config stored under key.
 func ReadTopic(r *fastjson.Reader, key string) (*TopicConfig, error) {
 	t := NewTopic(key)
-	if err := readConfig(r, topicProperties, t, &t.missing, &t.Unknown); err != nil {
+	if err := readConfig(r, topicProperties, t, &t.absentFields, &t.Unknown); err != nil {
 		return nil, err
 	}
 	if t.Name != key {
@@ -88,7 +88,7 @@ func ReadTopic(r *fastjson.Reader, key string) (*TopicConfig, error) {
 
 // Write writes the config as RocketMQ does.
 func (t *TopicConfig) Write(w *fastjson.Writer) {
-	writeConfig(w, topicProperties, t, t.missing, t.Unknown)
+	writeConfig(w, topicProperties, t, t.absentFields, t.Unknown)
 }
 
 // Kind is Topics.

@@ -43,8 +43,8 @@ type property[T any] struct {
 	// read parses the field's value into v.
 	read func(r *fastjson.Reader, v *T) error
 	// write writes the field's value. It is not called for a field that the JSON lacked and that still has its default.
-	write func(w *fastjson.Writer, v *T)
-	plain func(v *T) bool
+	write     func(w *fastjson.Writer, v *T)
+	isDefault func(v *T) bool
 }
 
 // readConfig reads a config. missing gets a bit for each property that the text lacks.
@@ -59,7 +59,7 @@ func readConfig[T any](r *fastjson.Reader, props []property[T], v *T, missing *u
 				return nil
 			}
 			*missing &^= 1 << i
-			return inField(props[i].name, props[i].read(r, v))
+			return withFieldName(props[i].name, props[i].read(r, v))
 		}
 		name := string(key)
 		raw, err := r.Raw()
@@ -79,7 +79,7 @@ func writeConfig[T any](w *fastjson.Writer, props []property[T], v *T, missing u
 			w.Raw(unknown[0].Raw)
 			unknown = unknown[1:]
 		}
-		if missing&(1<<i) != 0 && props[i].plain(v) {
+		if missing&(1<<i) != 0 && props[i].isDefault(v) {
 			continue
 		}
 		w.Key(props[i].name)

@@ -24,14 +24,14 @@ func tableField(kind entry.Kind) string {
 	}
 }
 
-// wireOnly reports whether RocketMQ 5 adds a field only to its answers, and never writes it to the file.
-func wireOnly(name string) bool {
+// isWireOnlyField reports whether RocketMQ 5 adds a field only to its answers, and never writes it to the file.
+func isWireOnlyField(name string) bool {
 	return name == "mappingDataVersion" || name == "topicQueueMappingDetailMap" || name == "topicQueueMappingInfoMap"
 }
 
-// pullField has what RocketMQ 5.5 last sent to each consumer. Brokers record it anew, so it is left out where it is too
+// pullOffsetsField has what RocketMQ 5.5 last sent to each consumer. Brokers record it anew, so it is left out where it is too
 // large to keep.
-const pullField = "pullOffsetTable"
+const pullOffsetsField = "pullOffsetTable"
 
 // Decode reads a table. Its deltas reach back to the version that it has here.
 func Decode(kind entry.Kind, data []byte) (*table.Table, error) { return decode(kind, data, nil) }
@@ -39,7 +39,7 @@ func Decode(kind entry.Kind, data []byte) (*table.Table, error) { return decode(
 // decode is Decode, and adds the offsets of LMQ groups to light unless that is nil.
 func decode(kind entry.Kind, data []byte, light *table.Builder) (*table.Table, error) {
 	d := decoder{kind: kind, reader: fastjson.NewReader(data), build: table.NewBuilder(kind), form: table.FormNoVersion}
-	d.light = light
+	d.lmq = light
 	// The version may stand after the entries, and each entry has its counter.
 	if err := d.findVersion(data); err != nil {
 		return nil, err
@@ -56,8 +56,8 @@ func decode(kind entry.Kind, data []byte, light *table.Builder) (*table.Table, e
 			}
 			seen = true
 			return d.entries()
-		case name == lightField && light != nil:
-			return d.lightOffsets()
+		case name == lmqOffsetsField && light != nil:
+			return d.readLMQOffsets()
 		case name == rocketmq.FieldOffsetsCopy && light != nil:
 			return d.reader.Skip()
 		default:
@@ -77,33 +77,33 @@ func decode(kind entry.Kind, data []byte, light *table.Builder) (*table.Table, e
 }
 
 type decoder struct {
-	kind    entry.Kind
-	reader  *fastjson.Reader
-	build   *table.Builder
-	light   *table.Builder
-	version entry.Version
-	form    table.Form
-	unknown []entry.Field
-	extra   int // the size of the unknown fields, in bytes
+	kind         entry.Kind
+	reader       *fastjson.Reader
+	build        *table.Builder
+	lmq          *table.Builder
+	version      entry.Version
+	form         table.VersionForm
+	unknown      []entry.Field
+	unknownBytes int // the size of the unknown fields, in bytes
 }
 
 func (d *decoder) unknownField(name string) error {
 	raw, err := d.reader.Raw()
-	if err != nil || d.kind == entry.Topics && wireOnly(name) || name == pullField && len(raw) > table.MaxEntry/2 {
+	if err != nil || d.kind == entry.Topics && isWireOnlyField(name) || name == pullOffsetsField && len(raw) > table.MaxEntryBytes/2 {
 		return err
 	}
-	if name != table.DerivedField {
-		d.extra += len(name) + len(raw)
+	if name != table.GroupTopicMapField {
+		d.unknownBytes += len(name) + len(raw)
 	}
-	if d.extra > table.MaxEntry {
-		return d.reader.Shape("more than %d bytes of fields that are not known", table.MaxEntry)
+	if d.unknownBytes > table.MaxEntryBytes {
+		return d.reader.Shape("more than %d bytes of fields that are not known", table.MaxEntryBytes)
 	}
 	d.unknown = entry.SetField(d.unknown, entry.Field{Name: name, Raw: raw})
 	return nil
 }
 
-// errFound ends the search for the version.
-var errFound = errors.New("found")
+// errVersionFound ends the search for the version.
+var errVersionFound = errors.New("found")
 
 // findVersion reads the version alone.
 func (d *decoder) findVersion(data []byte) error {
@@ -132,11 +132,11 @@ func (d *decoder) findVersion(data []byte) error {
 			return err
 		})
 		if err == nil {
-			err = errFound
+			err = errVersionFound
 		}
 		return err
 	})
-	if errors.Is(err, errFound) {
+	if errors.Is(err, errVersionFound) {
 		return nil
 	}
 	return err
@@ -145,13 +145,13 @@ func (d *decoder) findVersion(data []byte) error {
 func (d *decoder) entries() error {
 	r := d.reader
 	return r.Object(func(key []byte) error {
-		e := table.Entry{Key: string(key), Change: d.version.Counter}
+		e := table.Entry{Key: string(key), Revision: d.version.Counter}
 		var err error
 		e.Value, err = d.value(e.Key)
 		if err != nil {
-			return within(e.Key, err)
+			return withKey(e.Key, err)
 		}
-		return within(e.Key, d.build.Add(e))
+		return withKey(e.Key, d.build.Add(e))
 	})
 }
 

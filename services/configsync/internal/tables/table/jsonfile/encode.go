@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// within says under which key an error was found.
-func within(key string, err error) error {
+// withKey says under which key an error was found.
+func withKey(key string, err error) error {
 	if e := errdefs.As(err); e != nil {
 		return e.With("key", key[:min(len(key), 200)])
 	}
@@ -26,13 +26,13 @@ func AppendWire(b []byte, t *table.Table) []byte {
 	return appendTable(b, t, false, min(t.Form(), table.FormNoState))
 }
 
-func appendTable(b []byte, t *table.Table, pretty bool, form table.Form) []byte {
+func appendTable(b []byte, t *table.Table, pretty bool, form table.VersionForm) []byte {
 	w := fastjson.NewWriter(b, pretty)
 	w.Begin()
-	fields := append([]entry.Field{}, t.Unknown()...)
+	fields := append([]entry.Field{}, t.UnknownFields()...)
 	fields = entry.SetField(fields, entry.Field{Name: tableField(t.Kind())})
-	if t.Derived() != "" {
-		fields = entry.SetField(fields, entry.Field{Name: table.DerivedField, Raw: t.Derived()})
+	if t.GroupTopicMap() != "" {
+		fields = entry.SetField(fields, entry.Field{Name: table.GroupTopicMapField, Raw: t.GroupTopicMap()})
 	}
 	if form != table.FormNoVersion {
 		fields = entry.SetField(fields, entry.Field{Name: versionField})
@@ -52,7 +52,7 @@ func appendTable(b []byte, t *table.Table, pretty bool, form table.Form) []byte 
 	return w.Bytes()
 }
 
-func writeVersion(w *fastjson.Writer, v entry.Version, form table.Form) {
+func writeVersion(w *fastjson.Writer, v entry.Version, form table.VersionForm) {
 	w.Begin()
 	w.Key("counter")
 	w.Int(v.Counter)
@@ -81,7 +81,7 @@ func writeEntries(w *fastjson.Writer, t *table.Table) {
 			w.Key(e.Key)
 			v.Write(w)
 		case *entry.Offsets:
-			if v.Visible() {
+			if v.AppearsInJSON() {
 				w.Key(e.Key)
 				v.Write(w)
 			}
@@ -100,7 +100,7 @@ func writeDelays(w *fastjson.Writer, t *table.Table) {
 	slices.Sort(levels)
 	for _, level := range levels {
 		d, _ := t.Delay(level)
-		if (entry.QueueOffset{Resets: d.Resets, Offset: d.Offset}).Present() {
+		if (entry.QueueOffset{Resets: d.Resets, Offset: d.Offset}).AppearsInJSON() {
 			w.IntKey(int64(level))
 			w.Int(d.Offset)
 		}

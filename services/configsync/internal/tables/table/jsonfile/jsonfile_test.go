@@ -167,8 +167,8 @@ func TestUnknownFieldsSurvive(t *testing.T) {
 	answer := `{"dataVersion":{"counter":1},"mappingDataVersion":{},"topicConfigTable":{},"topicQueueMappingDetailMap":{},"topicQueueMappingInfoMap":{}}`
 	topics, err := Decode(entry.Topics, []byte(answer))
 	must(t, err)
-	if len(topics.Unknown()) != 0 {
-		t.Errorf("%v", topics.Unknown())
+	if len(topics.UnknownFields()) != 0 {
+		t.Errorf("%v", topics.UnknownFields())
 	}
 	old, err := Decode(entry.Topics, []byte(`{"dataVersion":{"counter":1,"timestatmp":77},"topicConfigTable":{}}`))
 	if err != nil || old.Version().Timestamp != 77 {
@@ -277,7 +277,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		for _, saved := range [][]byte{AppendFile(nil, loaded), AppendWire(nil, loaded)} {
 			again, err := Decode(k, saved)
-			if err != nil || again.Sum() != loaded.Sum() || again.Version() != loaded.Version() || again.Derived() != loaded.Derived() {
+			if err != nil || again.Sum() != loaded.Sum() || again.Version() != loaded.Version() || again.GroupTopicMap() != loaded.GroupTopicMap() {
 				t.Fatalf("%q became %q: %v", text, saved, err)
 			}
 		}
@@ -297,8 +297,8 @@ func TestGoldenFilesGoThroughChunks(t *testing.T) {
 		must(t, err)
 		got, err := d.Table()
 		must(t, err)
-		if got.Len() != loaded.Len() || got.Sum() != loaded.Sum() || !slices.Equal(got.Unknown(), loaded.Unknown()) {
-			t.Errorf("%s: %d entries became %d, %v became %v", name, loaded.Len(), got.Len(), loaded.Unknown(), got.Unknown())
+		if got.Len() != loaded.Len() || got.Sum() != loaded.Sum() || !slices.Equal(got.UnknownFields(), loaded.UnknownFields()) {
+			t.Errorf("%s: %d entries became %d, %v became %v", name, loaded.Len(), got.Len(), loaded.UnknownFields(), got.UnknownFields())
 		}
 		for e := range loaded.Ascend("") {
 			there, _ := got.Get(e.Key)

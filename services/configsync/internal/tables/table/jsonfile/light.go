@@ -10,13 +10,13 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// lightField is where a broker with enableLmq keeps the offsets of groups whose names begin with %LMQ%: one number for
+// lmqOffsetsField is where a broker with enableLmq keeps the offsets of groups whose names begin with %LMQ%: one number for
 // each topic@group, as a light queue is the only queue of its topic.
-const lightField = "lmqOffsetTable"
+const lmqOffsetsField = "lmqOffsetTable"
 
-// DecodeForeign reads a table that a broker has written or sent. The offsets of its light groups become ordinary ones
+// DecodeFromBroker reads a table that a broker has written or sent. The offsets of its light groups become ordinary ones
 // of queue 0. Decode leaves them an unknown field, as the journals of earlier releases expect of their files.
-func DecodeForeign(kind entry.Kind, data []byte) (*table.Table, error) {
+func DecodeFromBroker(kind entry.Kind, data []byte) (*table.Table, error) {
 	if kind != entry.ConsumerOffsets {
 		return Decode(kind, data)
 	}
@@ -28,31 +28,31 @@ func DecodeForeign(kind entry.Kind, data []byte) (*table.Table, error) {
 	return t.WithOffsetsOf(light.Table(entry.Version{}, table.FormFull, nil)), nil
 }
 
-func (d *decoder) lightOffsets() error {
+func (d *decoder) readLMQOffsets() error {
 	if d.reader.Null() {
 		return nil
 	}
 	return d.reader.Object(func(key []byte) error {
-		e := table.Entry{Key: string(key), Change: d.version.Counter}
+		e := table.Entry{Key: string(key), Revision: d.version.Counter}
 		offset, err := d.reader.Int(math.MinInt64, math.MaxInt64)
 		if err == nil && offset >= 0 {
 			e.Value = entry.NewOffsets(entry.QueueOffset{Offset: offset})
-			err = d.light.Add(e)
+			err = d.lmq.Add(e)
 		}
-		return within(e.Key, err)
+		return withKey(e.Key, err)
 	})
 }
 
-// AppendLightFile appends consumer offsets as the file of a broker with enableLmq has them, marked as a copy.
-func AppendLightFile(b []byte, t *table.Table) []byte {
+// AppendLMQFile appends consumer offsets as the file of a broker with enableLmq has them, marked as a copy.
+func AppendLMQFile(b []byte, t *table.Table) []byte {
 	w := fastjson.NewWriter(b, true)
 	w.Begin()
 	w.Key(versionField)
 	writeVersion(w, t.Version(), table.FormFull)
-	w.Key(lightField)
+	w.Key(lmqOffsetsField)
 	w.Begin()
 	for e := range t.Ascend("") {
-		if offset, _ := lightOffset(e); offset >= 0 {
+		if offset, _ := lmqOffset(e); offset >= 0 {
 			w.Key(e.Key)
 			w.Int(offset)
 		}
@@ -61,8 +61,8 @@ func AppendLightFile(b []byte, t *table.Table) []byte {
 	w.Key(tableField(t.Kind()))
 	w.Begin()
 	for e := range t.Ascend("") {
-		if offsets, ok := e.Value.(*entry.Offsets); ok && offsets.Visible() {
-			if _, only := lightOffset(e); !only {
+		if offsets, ok := e.Value.(*entry.Offsets); ok && offsets.AppearsInJSON() {
+			if _, only := lmqOffset(e); !only {
 				w.Key(e.Key)
 				offsets.Write(w)
 			}
@@ -75,11 +75,11 @@ func AppendLightFile(b []byte, t *table.Table) []byte {
 	return w.Bytes()
 }
 
-// lightOffset returns the offset of a light group in queue 0, or NoOffset, and whether the entry has no other.
-func lightOffset(e table.Entry) (offset int64, only bool) {
+// lmqOffset returns the offset of a light group in queue 0, or NoOffset, and whether the entry has no other.
+func lmqOffset(e table.Entry) (offset int64, only bool) {
 	offsets, _ := e.Value.(*entry.Offsets)
 	q, ok := offsets.Get(0)
-	if !ok || !strings.Contains(e.Key, entry.LightGroupInKey) {
+	if !ok || !strings.Contains(e.Key, entry.LMQGroupInKey) {
 		return entry.NoOffset, false
 	}
 	return q.Offset, offsets.Len() == 1

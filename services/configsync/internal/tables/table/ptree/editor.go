@@ -31,27 +31,27 @@ func (e *Editor[V]) Put(item Item[V]) {
 	}
 	root, right := e.put(e.tree.root, item)
 	if right != nil {
-		root = &node[V]{owner: e.owner, kids: []kid[V]{root.asKid(), right.asKid()}}
+		root = &node[V]{owner: e.owner, children: []child[V]{root.asChild(), right.asChild()}}
 	}
 	e.tree.root = root
 }
 
-// mine returns n, or a copy of it that the edit may change.
-func (e *Editor[V]) mine(n *node[V]) *node[V] {
+// mutable returns n, or a copy of it that the edit may change.
+func (e *Editor[V]) mutable(n *node[V]) *node[V] {
 	if n.owner == e.owner {
 		return n
 	}
 	c := *n
 	c.owner = e.owner
 	c.items = slices.Clone(n.items)
-	c.kids = slices.Clone(n.kids)
+	c.children = slices.Clone(n.children)
 	return &c
 }
 
 // put returns the node with the item, and a second one where it had to be split.
 func (e *Editor[V]) put(n *node[V], item Item[V]) (*node[V], *node[V]) {
-	n = e.mine(n)
-	if n.kids == nil {
+	n = e.mutable(n)
+	if n.children == nil {
 		i, found := n.find(item.Key)
 		if found {
 			n.items[i] = item
@@ -67,19 +67,19 @@ func (e *Editor[V]) put(n *node[V], item Item[V]) (*node[V], *node[V]) {
 		n.items = slices.Clone(n.items[:at])
 		return n, right
 	}
-	i := n.kid(item.Key)
-	below, extra := e.put(n.kids[i].node, item)
-	n.kids[i] = below.asKid()
+	i := n.childIndex(item.Key)
+	below, extra := e.put(n.children[i].node, item)
+	n.children[i] = below.asChild()
 	if extra == nil {
 		return n, nil
 	}
-	n.kids = slices.Insert(n.kids, i+1, extra.asKid())
-	if len(n.kids) <= maxWidth {
+	n.children = slices.Insert(n.children, i+1, extra.asChild())
+	if len(n.children) <= maxWidth {
 		return n, nil
 	}
-	at := splitAt(len(n.kids), i+1)
-	right := &node[V]{owner: e.owner, kids: slices.Clone(n.kids[at:])}
-	n.kids = slices.Clone(n.kids[:at])
+	at := splitAt(len(n.children), i+1)
+	right := &node[V]{owner: e.owner, children: slices.Clone(n.children[at:])}
+	n.children = slices.Clone(n.children[:at])
 	return n, right
 }
 
@@ -98,8 +98,8 @@ func (e *Editor[V]) Delete(key string) bool {
 	}
 	e.tree.len--
 	root := e.remove(e.tree.root, key)
-	for root != nil && len(root.kids) == 1 {
-		root = root.kids[0].node
+	for root != nil && len(root.children) == 1 {
+		root = root.children[0].node
 	}
 	e.tree.root = root
 	return true
@@ -107,8 +107,8 @@ func (e *Editor[V]) Delete(key string) bool {
 
 // remove returns the node without key, which is in it; nil when nothing is left. Neighbours that fit together are joined.
 func (e *Editor[V]) remove(n *node[V], key string) *node[V] {
-	n = e.mine(n)
-	if n.kids == nil {
+	n = e.mutable(n)
+	if n.children == nil {
 		i, _ := n.find(key)
 		n.items = slices.Delete(n.items, i, i+1)
 		if len(n.items) == 0 {
@@ -116,29 +116,29 @@ func (e *Editor[V]) remove(n *node[V], key string) *node[V] {
 		}
 		return n
 	}
-	i := n.kid(key)
-	below := e.remove(n.kids[i].node, key)
+	i := n.childIndex(key)
+	below := e.remove(n.children[i].node, key)
 	switch {
-	case below == nil && len(n.kids) == 1:
+	case below == nil && len(n.children) == 1:
 		return nil
 	case below == nil:
-		n.kids = slices.Delete(n.kids, i, i+1)
+		n.children = slices.Delete(n.children, i, i+1)
 		return n
 	}
-	n.kids[i] = below.asKid()
-	if i > 0 && fits(n.kids[i-1].node, below) {
+	n.children[i] = below.asChild()
+	if i > 0 && canMerge(n.children[i-1].node, below) {
 		i--
-	} else if i+1 == len(n.kids) || !fits(below, n.kids[i+1].node) {
+	} else if i+1 == len(n.children) || !canMerge(below, n.children[i+1].node) {
 		return n
 	}
-	left := e.mine(n.kids[i].node)
-	left.items = append(left.items, n.kids[i+1].items...)
-	left.kids = append(left.kids, n.kids[i+1].kids...)
-	n.kids[i] = left.asKid()
-	n.kids = slices.Delete(n.kids, i+1, i+2)
+	left := e.mutable(n.children[i].node)
+	left.items = append(left.items, n.children[i+1].items...)
+	left.children = append(left.children, n.children[i+1].children...)
+	n.children[i] = left.asChild()
+	n.children = slices.Delete(n.children, i+1, i+2)
 	return n
 }
 
-func fits[V any](a, b *node[V]) bool {
-	return len(a.items)+len(b.items) <= maxWidth/2 && len(a.kids)+len(b.kids) <= maxWidth/2
+func canMerge[V any](a, b *node[V]) bool {
+	return len(a.items)+len(b.items) <= maxWidth/2 && len(a.children)+len(b.children) <= maxWidth/2
 }

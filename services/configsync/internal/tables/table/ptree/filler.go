@@ -1,49 +1,49 @@
 package ptree
 
-// Filler makes a tree of items that come in the order of their keys: it looks for no place, and leaves full nodes behind. The zero
+// BulkLoader makes a tree of items that come in the order of their keys: it looks for no place, and leaves full nodes behind. The zero
 // value is empty.
-type Filler[V any] struct {
-	leaves []kid[V]
-	leaf   []Item[V] // the leaf that is being filled
-	high   int64     // the highest revision in that leaf
-	last   string
+type BulkLoader[V any] struct {
+	leaves      []child[V]
+	leaf        []Item[V] // the leaf that is being filled
+	maxRevision int64     // the highest revision in that leaf
+	lastKey     string
 }
 
 // Len returns the number of items.
-func (f *Filler[V]) Len() int { return len(f.leaves)*maxWidth + len(f.leaf) }
+func (f *BulkLoader[V]) Len() int { return len(f.leaves)*maxWidth + len(f.leaf) }
 
 // Put appends an item. It returns false, and does nothing, unless the key is above all earlier keys.
-func (f *Filler[V]) Put(item Item[V]) bool {
-	if item.Key <= f.last && f.Len() > 0 {
+func (f *BulkLoader[V]) Put(item Item[V]) bool {
+	if item.Key <= f.lastKey && f.Len() > 0 {
 		return false
 	}
 	if f.leaf == nil {
-		f.leaf, f.high = make([]Item[V], 0, maxWidth), item.Mark
+		f.leaf, f.maxRevision = make([]Item[V], 0, maxWidth), item.Revision
 	}
 	f.leaf = append(f.leaf, item)
-	f.high, f.last = max(f.high, item.Mark), item.Key
+	f.maxRevision, f.lastKey = max(f.maxRevision, item.Revision), item.Key
 	if len(f.leaf) == maxWidth {
-		f.leaves, f.leaf = append(f.leaves, f.filled()), nil
+		f.leaves, f.leaf = append(f.leaves, f.finishLeaf()), nil
 	}
 	return true
 }
 
-func (f *Filler[V]) filled() kid[V] {
-	return kid[V]{node: &node[V]{items: f.leaf}, first: f.leaf[0].Key, high: f.high}
+func (f *BulkLoader[V]) finishLeaf() child[V] {
+	return child[V]{node: &node[V]{items: f.leaf}, firstKey: f.leaf[0].Key, maxRevision: f.maxRevision}
 }
 
 // Tree returns the tree of the items. Put must not be called afterwards.
-func (f *Filler[V]) Tree() Tree[V] {
+func (f *BulkLoader[V]) Tree() Tree[V] {
 	t := Tree[V]{len: f.Len()}
 	level := f.leaves
 	if f.leaf != nil {
-		level = append(level, f.filled())
+		level = append(level, f.finishLeaf())
 	}
 	for len(level) > 1 {
-		above := make([]kid[V], 0, (len(level)+maxWidth-1)/maxWidth)
+		above := make([]child[V], 0, (len(level)+maxWidth-1)/maxWidth)
 		for len(level) > 0 {
 			n := min(len(level), maxWidth)
-			above = append(above, (&node[V]{kids: level[:n:n]}).asKid())
+			above = append(above, (&node[V]{children: level[:n:n]}).asChild())
 			level = level[n:]
 		}
 		level = above

@@ -32,12 +32,12 @@ func check(t *testing.T, tree Tree[int], want map[string]Item[int]) {
 
 func walk(t *testing.T, n *node[int]) {
 	t.Helper()
-	if len(n.items) > maxWidth || len(n.kids) > maxWidth || len(n.items)+len(n.kids) == 0 {
-		t.Fatalf("a node with %d items and %d kids", len(n.items), len(n.kids))
+	if len(n.items) > maxWidth || len(n.children) > maxWidth || len(n.items)+len(n.children) == 0 {
+		t.Fatalf("a node with %d items and %d kids", len(n.items), len(n.children))
 	}
-	for _, k := range n.kids {
-		if want := k.asKid(); k != want {
-			t.Fatalf("of a node is known %q and %d, want %q and %d", k.first, k.high, want.first, want.high)
+	for _, k := range n.children {
+		if want := k.asChild(); k != want {
+			t.Fatalf("of a node is known %q and %d, want %q and %d", k.firstKey, k.maxRevision, want.firstKey, want.maxRevision)
 		}
 		walk(t, k.node)
 	}
@@ -68,15 +68,15 @@ func TestAgainstAMap(t *testing.T) {
 				delete(model, key)
 				continue
 			}
-			item := Item[int]{Key: key, Mark: int64(round), Value: rnd.Int()}
+			item := Item[int]{Key: key, Revision: int64(round), Value: rnd.Int()}
 			model[key] = item
 			e.Put(item)
 		}
 		tree = e.Tree()
 		e.Put(Item[int]{Key: "behind the end"}) // must not be seen
 		check(t, tree, model)
-		from, mark := fmt.Sprintf("k%05d", rnd.IntN(space)), int64(rnd.IntN(round+1))
-		lookups(t, tree, model, from, mark)
+		from, revision := fmt.Sprintf("k%05d", rnd.IntN(space)), int64(rnd.IntN(round+1))
+		lookups(t, tree, model, from, revision)
 	}
 	for i, v := range old {
 		check(t, v.tree, v.model)
@@ -84,7 +84,7 @@ func TestAgainstAMap(t *testing.T) {
 	}
 }
 
-func lookups(t *testing.T, tree Tree[int], model map[string]Item[int], from string, mark int64) {
+func lookups(t *testing.T, tree Tree[int], model map[string]Item[int], from string, revision int64) {
 	t.Helper()
 	got, had := tree.Get(from)
 	if want, ok := model[from]; had != ok || got != want {
@@ -92,17 +92,17 @@ func lookups(t *testing.T, tree Tree[int], model map[string]Item[int], from stri
 	}
 	above, behind := 0, 0
 	for _, item := range model {
-		if item.Mark > mark {
+		if item.Revision > revision {
 			above++
 		}
 		if item.Key >= from {
 			behind++
 		}
 	}
-	for item := range tree.Above(mark) {
+	for item := range tree.ChangedAfter(revision) {
 		above--
-		if item.Mark <= mark {
-			t.Fatalf("%v is not above %d", item, mark)
+		if item.Revision <= revision {
+			t.Fatalf("%v is not above %d", item, revision)
 		}
 	}
 	for item := range tree.Ascend(from) {
@@ -124,10 +124,10 @@ func TestKeysInOrderFillTheLeaves(t *testing.T) {
 	leaves := 0
 	var count func(n *node[int])
 	count = func(n *node[int]) {
-		if n.kids == nil {
+		if n.children == nil {
 			leaves++
 		}
-		for _, k := range n.kids {
+		for _, k := range n.children {
 			count(k.node)
 		}
 	}
@@ -140,7 +140,7 @@ func TestKeysInOrderFillTheLeaves(t *testing.T) {
 func TestIterationsMayEndEarly(t *testing.T) {
 	e := Tree[int]{}.Edit()
 	for i := range 200 {
-		e.Put(Item[int]{Key: fmt.Sprint(i), Mark: 1})
+		e.Put(Item[int]{Key: fmt.Sprint(i), Revision: 1})
 	}
 	n := 0
 	for range e.Tree().Ascend("") {
@@ -149,7 +149,7 @@ func TestIterationsMayEndEarly(t *testing.T) {
 			break
 		}
 	}
-	for range e.Tree().Above(0) {
+	for range e.Tree().ChangedAfter(0) {
 		n++
 		if n == 154 {
 			break
@@ -163,10 +163,10 @@ func TestIterationsMayEndEarly(t *testing.T) {
 // TestFiller: as an Editor would, for all sizes around those of nodes, and the tree can be edited then.
 func TestFiller(t *testing.T) {
 	for _, n := range []int{0, 1, 31, 32, 33, 63, 64, 65, 1023, 1024, 1025, 32*1024 + 1} {
-		var f Filler[int]
+		var f BulkLoader[int]
 		model := map[string]Item[int]{}
 		for i := range n {
-			item := Item[int]{Key: fmt.Sprintf("%06d", 2*i), Mark: int64(i * 7919 % 100), Value: i}
+			item := Item[int]{Key: fmt.Sprintf("%06d", 2*i), Revision: int64(i * 7919 % 100), Value: i}
 			model[item.Key] = item
 			if !f.Put(item) || f.Len() != i+1 {
 				t.Fatalf("item %d of %d is not taken", i, n)
@@ -182,7 +182,7 @@ func TestFiller(t *testing.T) {
 		changed := maps.Clone(model)
 		for i := range min(n, 50) {
 			key := fmt.Sprintf("%06d", 2*i)
-			changed[key] = Item[int]{Key: key, Mark: 1000}
+			changed[key] = Item[int]{Key: key, Revision: 1000}
 			e.Put(changed[key])
 		}
 		extra := Item[int]{Key: "behind all"}
@@ -191,7 +191,7 @@ func TestFiller(t *testing.T) {
 		check(t, e.Tree(), changed)
 		check(t, tree, model)
 	}
-	var f Filler[int]
+	var f BulkLoader[int]
 	if !f.Put(Item[int]{}) || f.Put(Item[int]{}) {
 		t.Error("the empty key")
 	}

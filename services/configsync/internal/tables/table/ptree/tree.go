@@ -12,9 +12,9 @@ const maxWidth = 16
 
 // Item is a key with its value.
 type Item[V any] struct {
-	Key   string
-	Mark  int64
-	Value V
+	Key      string
+	Revision int64
+	Value    V
 }
 
 // Tree is an immutable ordered map. The zero value is empty.
@@ -25,16 +25,16 @@ type Tree[V any] struct {
 
 // node is a leaf with items or an inner node with children.
 type node[V any] struct {
-	owner *owner // the Editor that may change it; nil once that is done
-	items []Item[V]
-	kids  []kid[V]
+	owner    *owner // the Editor that may change it; nil once that is done
+	items    []Item[V]
+	children []child[V]
 }
 
-// kid is a node with a summary, which lets a search skip it.
-type kid[V any] struct {
+// child is a node with a summary, which lets a search skip it.
+type child[V any] struct {
 	*node[V]
-	first string
-	high  int64 // the highest revision in the subtree
+	firstKey    string
+	maxRevision int64 // the highest revision in the subtree
 }
 
 type owner struct{ _ byte }
@@ -45,14 +45,14 @@ func (t Tree[V]) Len() int { return t.len }
 // Get finds an item.
 func (t Tree[V]) Get(key string) (Item[V], bool) {
 	for n := t.root; n != nil; {
-		if n.kids == nil {
+		if n.children == nil {
 			i, found := n.find(key)
 			if !found {
 				break
 			}
 			return n.items[i], true
 		}
-		n = n.kids[n.kid(key)].node
+		n = n.children[n.childIndex(key)].node
 	}
 	var none Item[V]
 	return none, false
@@ -63,9 +63,9 @@ func (n *node[V]) find(key string) (int, bool) {
 	return slices.BinarySearchFunc(n.items, key, func(i Item[V], key string) int { return strings.Compare(i.Key, key) })
 }
 
-// kid returns which child key belongs to.
-func (n *node[V]) kid(key string) int {
-	i, found := slices.BinarySearchFunc(n.kids, key, func(k kid[V], key string) int { return strings.Compare(k.first, key) })
+// childIndex returns which child key belongs to.
+func (n *node[V]) childIndex(key string) int {
+	i, found := slices.BinarySearchFunc(n.children, key, func(k child[V], key string) int { return strings.Compare(k.firstKey, key) })
 	if !found && i > 0 {
 		i--
 	}
@@ -82,7 +82,7 @@ func (t Tree[V]) Ascend(from string) iter.Seq[Item[V]] {
 }
 
 func (n *node[V]) ascend(from string, yield func(Item[V]) bool) bool {
-	if n.kids == nil {
+	if n.children == nil {
 		i, _ := n.find(from)
 		for ; i < len(n.items); i++ {
 			if !yield(n.items[i]) {
@@ -91,50 +91,50 @@ func (n *node[V]) ascend(from string, yield func(Item[V]) bool) bool {
 		}
 		return true
 	}
-	for i := n.kid(from); i < len(n.kids); i++ {
-		if !n.kids[i].ascend(from, yield) {
+	for i := n.childIndex(from); i < len(n.children); i++ {
+		if !n.children[i].ascend(from, yield) {
 			return false
 		}
 	}
 	return true
 }
 
-// Above returns the items with a revision above the given one, in the order of their keys.
-func (t Tree[V]) Above(mark int64) iter.Seq[Item[V]] {
+// ChangedAfter returns the items with a revision above the given one, in the order of their keys.
+func (t Tree[V]) ChangedAfter(revision int64) iter.Seq[Item[V]] {
 	return func(yield func(Item[V]) bool) {
 		if t.root != nil {
-			t.root.above(mark, yield)
+			t.root.changedAfter(revision, yield)
 		}
 	}
 }
 
-func (n *node[V]) above(mark int64, yield func(Item[V]) bool) bool {
+func (n *node[V]) changedAfter(revision int64, yield func(Item[V]) bool) bool {
 	for i := range n.items {
-		if n.items[i].Mark > mark && !yield(n.items[i]) {
+		if n.items[i].Revision > revision && !yield(n.items[i]) {
 			return false
 		}
 	}
-	for i := range n.kids {
-		if n.kids[i].high > mark && !n.kids[i].above(mark, yield) {
+	for i := range n.children {
+		if n.children[i].maxRevision > revision && !n.children[i].changedAfter(revision, yield) {
 			return false
 		}
 	}
 	return true
 }
 
-// asKid returns n with its summary.
-func (n *node[V]) asKid() kid[V] {
-	k := kid[V]{node: n, high: math.MinInt64}
+// asChild returns n with its summary.
+func (n *node[V]) asChild() child[V] {
+	k := child[V]{node: n, maxRevision: math.MinInt64}
 	for i := range n.items {
-		k.high = max(k.high, n.items[i].Mark)
+		k.maxRevision = max(k.maxRevision, n.items[i].Revision)
 	}
-	for i := range n.kids {
-		k.high = max(k.high, n.kids[i].high)
+	for i := range n.children {
+		k.maxRevision = max(k.maxRevision, n.children[i].maxRevision)
 	}
-	if n.kids == nil {
-		k.first = n.items[0].Key
+	if n.children == nil {
+		k.firstKey = n.items[0].Key
 	} else {
-		k.first = n.kids[0].first
+		k.firstKey = n.children[0].firstKey
 	}
 	return k
 }
