@@ -72,8 +72,7 @@ func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
 	objects := s.s3.objects(ctx, bucket)
 	first := s.restore(ctx, "second/n0")
 	s.Note(fmt.Sprintf("restored from %d objects", len(objects)), "%v", first)
-	s.restore(ctx, "rocketmq/store")
-	s.peer.startBroker(ctx, filepath.Join(s.Root, "rocketmq/store"))
+	s.peer.startBroker(ctx)
 	var all map[message]int
 	s.Stage("second", func(l *cluster.Launcher) { all = s.goOn(ctx, l) })
 	s.peer.startReader(ctx)
@@ -138,7 +137,7 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 	must.Sleep(ctx, time.Millisecond) // times in the archive have no finer steps
 	must.Do(c.Config.Topics().Delete(ctx, doomed, config.Condition{}))
 	deleted := time.Now()
-	s.peer.startNameServer()
+	s.peer.startNameServer(ctx)
 	if !s.short {
 		s.Say("the master is killed")
 		must.Do(c.KillMaster(ctx, must.Get(c.Ready(ctx))))

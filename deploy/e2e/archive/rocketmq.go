@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -13,10 +12,9 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-const rocketMQVersion, loopback = "5.3.3", "bindAddress=127.0.0.1"
+const rocketMQVersion = "5.3.3"
 
 var smallJVM = slices.Clip(append([]string{"-Xms128m", "-Xmx512m", "-XX:MaxDirectMemorySize=512m"}, rocketmq.Quick...))
 
@@ -26,43 +24,35 @@ var newGroups = []judge.ConsumerGroup{groupOf("new", "normal"), groupOf("new", "
 // peer is RocketMQ on a restored folder. Each of its steps works beside the scene, and the next one waits for it.
 type peer struct {
 	*loss
-	resolved      chan error
-	q             *rocketmq.RocketMQ
-	port          int // of the name server
-	names, broker *spawn.Process
-	reader        *steady.Load
+	resolved chan error
+	servers  *rocketmq.Servers
+	reader   *steady.Load
 }
 
 func (s *loss) resolvePeer(ctx context.Context) *peer {
-	p := &peer{loss: s, resolved: make(chan error, 1), port: must.Get(s.ports.Take(1))}
-	go func() { p.resolved <- must.Try(func() { p.q = rocketmq.Resolve(ctx, s.Root, rocketMQVersion) }) }()
+	p := &peer{loss: s, resolved: make(chan error, 1)}
+	resolve := func() { p.servers = rocketmq.Resolve(ctx, s.Root, rocketMQVersion).Servers(s.Root) }
+	go func() { p.resolved <- must.Try(resolve) }()
 	return p
 }
 
-func (p *peer) startNameServer() {
+func (p *peer) startNameServer(ctx context.Context) {
 	must.Do(<-p.resolved)
-	p.names = p.start("namesrv", p.q.NameServer(filepath.Join(p.Root, "namesrv"), p.port, smallJVM, loopback))
+	p.servers.StartNameServer(ctx, smallJVM)
 }
 
-func awaitReady(ctx context.Context, p *spawn.Process) {
-	ctx, cancel := context.WithTimeout(ctx, cluster.Patience)
-	defer cancel()
-	must.Do(p.Printed(ctx, rocketmq.Ready))
-}
-
-func (p *peer) startBroker(ctx context.Context, store string) {
-	awaitReady(ctx, p.names)
-	p.broker = p.start("rocketmq", p.q.Broker(filepath.Join(p.Root, "broker"), store,
-		must.Get(p.ports.Take(rocketmq.BrokerPorts)), smallJVM, "namesrvAddr="+spawn.Loopback(p.port), fileSize,
-		"maxMessageSize=262144", "timerWheelEnable=false", "maxHashSlotNum=5000", "maxIndexNum=100000",
-		"diskMaxUsedSpaceRatio=95"))
+// startBroker restores the archive, and starts a broker on that folder.
+func (p *peer) startBroker(ctx context.Context) {
+	p.restore(ctx, "rocketmq/store")
+	p.servers.StartBroker(ctx, "rocketmq", smallJVM, fileSize, "maxMessageSize=262144", "timerWheelEnable=false",
+		"maxHashSlotNum=5000", "maxIndexNum=100000", "diskMaxUsedSpaceRatio=95")
 }
 
 func (p *peer) startReader(ctx context.Context) {
-	awaitReady(ctx, p.broker)
+	p.servers.Await(ctx)
 	p.Say("RocketMQ %s runs on the restored folder", rocketMQVersion)
 	p.reader = steady.NewLoad(p.home, "rocketmq")
-	p.reader.Start(ctx, classicClient, p.programs[classicClient], spawn.Loopback(p.port), newGroups...)
+	p.reader.Start(ctx, classicClient, p.programs[classicClient], p.servers.NameServer, newGroups...)
 }
 
 // check demands that new groups get each message that Tandem has served from the same restore. Delayed messages and
@@ -82,6 +72,6 @@ func (p *peer) check(ctx context.Context, all map[message]int) {
 		return len(due) == 0
 	})
 	p.reader.Stop()
-	kill(p.broker, p.names)
+	p.servers.Close()
 	p.Check("served by RocketMQ from the restored folder", total-len(due), fmt.Sprint(total), total > 0 && err == nil)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
@@ -73,38 +72,32 @@ func (j javaProgram) awaitSlave(ctx context.Context, send func() error) {
 func (r *testbed) startRocketMQ(
 	ctx context.Context, q *rocketmq.RocketMQ, flags []string, proxy bool, settings ...string,
 ) *site {
-	port := must.Get(r.ports.Take(1 + rocketmq.ProxyPorts + rocketmq.BrokerPorts))
-	s, dir := newSite(), r.folder(&r.inPart)
-	s.endpoint, s.nameServer = rocketmq.Endpoint(port+1), spawn.Loopback(port)
+	r.say("starting RocketMQ %s", q.Version)
+	s, servers := newSite(), q.Servers(r.folder(&r.inPart))
+	r.inPart.atEnd(func() error { return must.Try(servers.Close) })
 	// RocketMQ's defaults, but for what a busy machine would make it refuse. Consumers of the proxy need the timer.
 	both := strings.Join(append([]string{
-		"namesrvAddr=" + s.nameServer, fmt.Sprint("mappedFileSizeCommitLog=", putFile),
-		fmt.Sprint("timerWheelEnable=", proxy),
+		fmt.Sprint("mappedFileSizeCommitLog=", putFile), fmt.Sprint("timerWheelEnable=", proxy),
 		"osPageCacheBusyTimeOutMills=20000", "waitTimeMillsInSendQueue=15000", "diskMaxUsedSpaceRatio=95",
 		"cleanFileForciblyEnable=false",
 	}, settings...), "\n")
+	servers.StartNameServer(ctx, []string{"-Xmx128m"})
+	startMaster := servers.StartBroker
+	if proxy {
+		r.writeTables(servers.Store("master") + "/config")
+		startMaster = servers.StartBrokerWithProxy
+	}
 	// In 5.x a sync master waits for no slave unless its configuration says that the master and one more are required.
-	leads := []string{both, "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2"}
-	start := func(cmd *exec.Cmd, ready string) {
-		p := r.start(filepath.Base(cmd.Dir), cmd)
-		patient, cancel := withPatience(ctx)
-		defer cancel()
-		must.Do(p.Printed(patient, ready))
-		s.processes[p.Name] = unprofiled(p.PID())
+	master := startMaster(ctx, "master", flags, both, "brokerId=0", "brokerRole=SYNC_MASTER", "inSyncReplicas=2")
+	servers.StartBroker(ctx, "slave", flags, both, "brokerId=1", "brokerRole=SLAVE")
+	servers.Await(ctx)
+	for _, server := range servers.All {
+		s.processes[server.Name] = unprofiled(server.PID())
 	}
-	start(q.NameServer(dir+"/names", port, []string{"-Xmx128m"}, "bindAddress=127.0.0.1"), rocketmq.Ready)
-	if master := dir + "/master"; proxy {
-		r.writeTables(master + "/store/config")
-		start(q.Proxy(master, master+"/store", port+1, s.nameServer, flags, leads...), "startup successfully")
-	} else {
-		start(q.Broker(master, master+"/store", port+1, flags, leads...), rocketmq.Ready)
-	}
-	start(q.Broker(dir+"/slave", dir+"/slave/store", port+1+rocketmq.ProxyPorts, flags,
-		both, "brokerId=1", "brokerRole=SLAVE"), rocketmq.Ready)
-	s.broker, _ = rocketmq.Addresses(port + 1)
-	s.log, s.store = dir+"/master/store/commitlog", s.processes["master"]
+	s.nameServer, s.broker, s.endpoint = servers.NameServer, master.Addr, master.Endpoint
+	s.log, s.store = servers.Store("master")+"/commitlog", s.processes["master"]
 	for _, name := range []string{"master", "slave"} {
-		s.nodes = append(s.nodes, siteNode{filepath.Join(dir, name, "store"), processes{name: s.processes[name]}})
+		s.nodes = append(s.nodes, siteNode{servers.Store(name), processes{name: s.processes[name]}})
 	}
 	return s
 }

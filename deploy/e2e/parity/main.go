@@ -69,7 +69,7 @@ func (p *parity) run(ctx context.Context) {
 	root := must.Get(cluster.Output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}"))
 	j := &judge{
 		list:   must.Get(readList(string(must.Get(os.ReadFile(filepath.Join(root, listPage)))), rules)),
-		rocket: &rocket{ports: spawn.NewPorts()}, replays: p.replays,
+		rocket: new(rocket), replays: p.replays,
 	}
 	if p.ref != "" {
 		p.Say("building %s", p.ref)
@@ -137,8 +137,9 @@ func (p *parity) playAll(ctx context.Context, j *judge, l *cluster.Launcher, num
 			return must.Try(func() {
 				v := j.play(ctx, generate(p.seed, n), n)
 				must.Do(l.Deaths())
-				for _, process := range append(slices.Clip(j.rocket.processes), j.players.process) {
-					must.Hold(!process.Ended(), "%s has ended; see %s", process.Name, process.Log)
+				mustRun(j.players.process)
+				for _, server := range j.rocket.servers.All {
+					mustRun(server.Process)
 				}
 				p.account(v, len(numbers))
 			})
@@ -150,6 +151,8 @@ func (p *parity) playAll(ctx context.Context, j *judge, l *cluster.Launcher, num
 	must.Do(plays.Wait())
 	must.Hold(p.played == len(numbers), "stopped after %d of %d scenarios", p.played, len(numbers))
 }
+
+func mustRun(p *spawn.Process) { must.Hold(!p.Ended(), "%s has ended; see %s", p.Name, p.Log) }
 
 // account counts a verdict, and prints it if it is a failure.
 func (p *parity) account(v verdict, of int) {

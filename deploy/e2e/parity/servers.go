@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +17,6 @@ import (
 	adminv1 "github.com/tandemlog/tandem/gen/tandem/admin/v1"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 const rocketVersion = "5.5.0"
@@ -127,29 +124,18 @@ type rocket struct {
 	server
 	liteEndpoint string
 	broker       string
-	ports        *spawn.Ports
-	processes    []*spawn.Process
+	servers      *rocketmq.Servers
 }
 
 func (r *rocket) start(ctx context.Context, dir string, withLite bool) {
 	q := rocketmq.ResolveProxy(ctx, dir, rocketVersion)
-	port := must.Get(r.ports.Take(1 + rocketmq.ProxyPorts))
-	r.server = server{"rocketmq", spawn.Loopback(port), rocketmq.Endpoint(port + 1)}
-	r.broker, _ = rocketmq.Addresses(port + 1)
+	r.servers = q.Servers(dir)
 	flags := append(slices.Clip(javaFlags), "-Drmq.logback.configurationFile="+q.Home+"/conf/logback_broker.xml")
 	flags = slices.Clip(flags)
-	start := func(name string, cmd *exec.Cmd, ready string) {
-		p := must.Get(spawn.Start("RocketMQ's "+name, filepath.Join(cmd.Dir, "output.log"), cmd))
-		r.processes = append(r.processes, p)
-		patient, cancel := context.WithTimeout(ctx, cluster.Patience)
-		defer cancel()
-		must.Do(p.Printed(patient, ready))
-	}
-	start("name server", q.NameServer(dir+"/names", port, append(flags, "-Xmx256m"), "bindAddress=127.0.0.1"),
-		rocketmq.Ready)
-	start("broker", q.Proxy(dir+"/broker", dir+"/broker/store", port+1, r.nameServer, append(flags, "-Xms1g", "-Xmx2g"),
+	r.servers.StartNameServer(ctx, append(flags, "-Xmx256m"))
+	broker := r.servers.StartBrokerWithProxy(ctx, "broker", append(flags, "-Xms1g", "-Xmx2g"),
 		slices.Concat(sameSettings, rocketmq.LiteSettings, []string{
-			"namesrvAddr=" + r.nameServer, "bindAddress=127.0.0.1",
+			"bindAddress=127.0.0.1",
 			fmt.Sprint("transactionTimeOut=", transactionTimeout.Milliseconds()),
 			fmt.Sprint("transactionCheckInterval=", checkInterval.Milliseconds()),
 			// It notes each outcome at once, and not in batches that would come after the next check.
@@ -160,23 +146,23 @@ func (r *rocket) start(ctx context.Context, dir string, withLite bool) {
 			"enablePropertyFilter=true", "recallMessageEnable=true", "enableMixedMessageType=true",
 			// A busy or a full machine must not make it refuse requests.
 			"brokerFastFailureEnable=false", "osPageCacheBusyTimeOutMills=60000", "diskMaxUsedSpaceRatio=95",
-		})...), rocketmq.ProxyReady)
+		})...)
+	r.server, r.broker = server{"rocketmq", r.servers.NameServer, broker.Endpoint}, broker.Addr
+	r.servers.Await(ctx)
 	if withLite {
 		// The proxy ends if the name server does not know the broker yet. Each broker has a topic named as its cluster.
 		patient, cancel := context.WithTimeout(ctx, 2*cluster.Patience)
 		defer cancel()
 		r.awaitRoute(patient, "tandem")
-		port := must.Get(r.ports.Take(rocketmq.ClusterProxyPorts))
-		r.liteEndpoint = spawn.Loopback(port)
-		start("proxy", q.ClusterProxy(dir+"/proxy", port, r.nameServer, append(flags, "-Xmx1g")), rocketmq.ProxyReady)
+		r.liteEndpoint = r.servers.StartProxy(ctx, append(flags, "-Xmx1g")).Endpoint
+		r.servers.Await(ctx)
 	}
 }
 
 func (r *rocket) close() {
-	for _, p := range r.processes {
-		_ = p.Kill() // it may have ended
+	if r.servers != nil {
+		r.servers.Close()
 	}
-	r.ports.Release()
 }
 
 // create creates topics and groups, each kind by one request.
@@ -221,7 +207,7 @@ func (r *rocket) awaitRoute(ctx context.Context, topic string) {
 	const getRoute = 105
 	conn := must.Get(remoting.Connect(ctx, new(net.Dialer).DialContext, r.nameServer, mib))
 	defer conn.Close() //nolint:errcheck // all answers have come
-	must.Do(r.processes[0].Await(ctx, "the route of "+topic, func() (bool, error) {
+	must.Do(r.servers.All[0].Await(ctx, "the route of "+topic, func() (bool, error) {
 		_, _, err := conn.Call(ctx, getRoute, map[string]string{"topic": topic}, nil)
 		return err == nil, nil
 	}))

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,19 +14,17 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 // liteOnRocketMQ plays the scene lite on one broker of RocketMQ, without the failover. Both sizes use the same servers,
 // and the small size comes first. Its messages warm the compilers up.
 func (r *run) liteOnRocketMQ(ctx context.Context, l *cluster.Launcher) {
 	r.Say("starting RocketMQ %s", rocketVersion)
-	must.Do(rocketmq.Installed())
 	dir := l.Dir + "/rocketmq"
-	defer os.RemoveAll(dir) //nolint:errcheck // the end of the run removes what is left
-	site := &liteRocket{ports: spawn.NewPorts()}
-	defer site.close()
-	site.start(ctx, dir, l.Dir)
+	site := &liteRocket{Servers: rocketmq.ResolveProxy(ctx, dir, rocketVersion).Servers(dir)}
+	defer os.RemoveAll(site.Store("broker")) //nolint:errcheck // the end of the scene removes what is left
+	defer site.Close()
+	site.start(ctx)
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	g := joinLiteGroup(ctx, site.endpoint, r.members)
@@ -55,33 +52,23 @@ func (r *run) liteOnRocketMQ(ctx context.Context, l *cluster.Launcher) {
 
 // liteRocket is RocketMQ with lite topics: a name server, a broker, and a proxy in a process of its own.
 type liteRocket struct {
-	ports            *spawn.Ports
-	processes        []*spawn.Process
-	pids             []int
+	*rocketmq.Servers
 	broker, endpoint string
 }
 
-func (s *liteRocket) start(ctx context.Context, dir, logs string) {
-	q := rocketmq.ResolveProxy(ctx, dir, rocketVersion)
+func (s *liteRocket) start(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*cluster.Patience)
 	defer cancel()
-	start := func(name string, cmd *exec.Cmd, ready string) {
-		p := must.Get(spawn.Start(name, logs+"/"+name+".log", cmd))
-		s.processes, s.pids = append(s.processes, p), append(s.pids, cmd.Process.Pid)
-		must.Do(p.Printed(ctx, ready))
-	}
-	port := must.Get(s.ports.Take(1 + rocketmq.BrokerPorts + rocketmq.ClusterProxyPorts))
-	nameServer, proxyPort := spawn.Loopback(port), port+1+rocketmq.BrokerPorts
-	s.broker, _ = rocketmq.Addresses(port + 1)
-	s.endpoint = spawn.Loopback(proxyPort)
-	start("nameserver", q.NameServer(dir+"/names", port, rocketmq.Quick, "bindAddress=127.0.0.1"), rocketmq.Ready)
+	s.StartNameServer(ctx, rocketmq.Quick)
 	settings := slices.Concat(rocketmq.LiteSettings, []string{
-		"namesrvAddr=" + nameServer, "bindAddress=127.0.0.1", "timerWheelEnable=false", "diskMaxUsedSpaceRatio=95",
+		"bindAddress=127.0.0.1", "timerWheelEnable=false", "diskMaxUsedSpaceRatio=95",
 		"brokerFastFailureEnable=false", "osPageCacheBusyTimeOutMills=60000", "maxLiteSubscriptionCount=10000000",
 	})
-	start("rocketmq", q.Broker(dir, dir+"/store", port+1, rocketmq.Recommended, settings...), rocketmq.Ready)
+	s.broker = s.StartBroker(ctx, "broker", rocketmq.Recommended, settings...).Addr
+	s.Await(ctx)
 	s.createTables(ctx)
-	start("proxy", q.ClusterProxy(dir+"/proxy", proxyPort, nameServer, rocketmq.Recommended), rocketmq.ProxyReady)
+	s.endpoint = s.StartProxy(ctx, rocketmq.Recommended).Endpoint
+	s.Await(ctx)
 }
 
 func (s *liteRocket) createTables(ctx context.Context) {
@@ -109,18 +96,11 @@ var histogramTotal = regexp.MustCompile(`(?m)^Total +\d+ +(\d+)`)
 // memory returns the live objects of the broker and the proxy. Their heaps have a fixed size, so resident memory would
 // say nothing.
 func (s *liteRocket) memory(ctx context.Context) (sum memory) {
-	for _, pid := range s.pids[1:] {
-		histogram := must.Get(cluster.Output(ctx, "", "jcmd", strconv.Itoa(pid), "GC.class_histogram"))
+	for _, server := range s.All[1:] {
+		histogram := must.Get(cluster.Output(ctx, "", "jcmd", strconv.Itoa(server.PID()), "GC.class_histogram"))
 		total := histogramTotal.FindStringSubmatch(histogram)
 		must.Hold(total != nil, "jcmd has printed no total: %.200s", histogram)
 		sum.live += must.Get(strconv.ParseFloat(total[1], 64))
 	}
 	return sum
-}
-
-func (s *liteRocket) close() {
-	for _, p := range s.processes {
-		_ = p.Kill() // it may have ended by itself
-	}
-	s.ports.Release()
 }

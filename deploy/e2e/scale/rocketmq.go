@@ -1,12 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"os"
-	"os/exec"
 	"syscall"
 	"time"
 
@@ -14,7 +14,6 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
-	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 const rocketVersion, warmUpTopic = "5.5.0", "warm-up"
@@ -36,43 +35,32 @@ func (r *run) rocketMQBound(ctx context.Context, l *cluster.Launcher, c crowd) t
 // not held the crowd. For a crowd of gRPC clients the broker has the proxy in its process.
 func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time.Duration {
 	r.Say("starting RocketMQ %s", rocketVersion)
-	must.Do(rocketmq.Installed())
-	ports, dir := spawn.NewPorts(), l.Dir+"/rocketmq"
-	defer ports.Release()
-	defer os.RemoveAll(dir) //nolint:errcheck // the end of the run removes what is left
 	ctx, cancel := context.WithTimeout(ctx, r.warmUp+3*cluster.Patience)
 	defer cancel()
-	var processes []*spawn.Process
-	defer func() {
-		for _, p := range processes {
-			_ = p.Kill() // it may have ended by itself
-		}
-	}()
-	start := func(name string, cmd *exec.Cmd, ready string) {
-		p := must.Get(spawn.Start(name, fmt.Sprintf("%s/%s-%s-%d.log", l.Dir, name, c.name, c.clients), cmd))
-		processes = append(processes, p)
-		must.Do(p.Printed(ctx, ready))
+	dir := fmt.Sprint(l.Dir, "/rocketmq-", c.clients)
+	resolve := rocketmq.ResolveProxy
+	if c.classic {
+		resolve = rocketmq.Resolve
 	}
-	port := must.Get(ports.Take(rocketmq.ProxyPorts + 1))
-	addr, _ := rocketmq.Addresses(port)
-	at := addresses{sender: addr, crowd: addr}
+	servers := resolve(ctx, dir, rocketVersion).Servers(dir)
+	defer os.RemoveAll(servers.Store("broker")) //nolint:errcheck // the end of the scene removes what is left
+	defer servers.Close()
 	// The limits on waiting receives are lifted: by default RocketMQ keeps only 1,024 of a group.
 	settings := []string{
 		"bindAddress=127.0.0.1", "diskMaxUsedSpaceRatio=95",
 		fmt.Sprint("timerWheelEnable=", !c.classic), // it refuses receives without its timer
 		fmt.Sprint("popPollingSize=", 2*r.receives), fmt.Sprint("maxPopPollingSize=", 2*r.receives),
 	}
+	var broker *rocketmq.Server
 	if c.classic {
-		q := rocketmq.Resolve(ctx, dir, rocketVersion)
-		start("rocketmq", q.Broker(dir, dir+"/store", port, rocketmq.Recommended, settings...), rocketmq.Ready)
+		broker = servers.StartBroker(ctx, "broker", rocketmq.Recommended, settings...)
 	} else {
-		q, names := rocketmq.ResolveProxy(ctx, dir, rocketVersion), port+rocketmq.ProxyPorts
-		start("nameserver", q.NameServer(dir+"/names", names, rocketmq.Quick, "bindAddress=127.0.0.1"), rocketmq.Ready)
-		start("rocketmq", q.Proxy(dir, dir+"/store", port, spawn.Loopback(names), rocketmq.Recommended,
-			append(settings, "namesrvAddr="+spawn.Loopback(names))...), "startup successfully")
-		at.crowd = rocketmq.Endpoint(port)
+		servers.StartNameServer(ctx, rocketmq.Quick)
+		broker = servers.StartBrokerWithProxy(ctx, "broker", rocketmq.Recommended, settings...)
 	}
-	r.warm(ctx, light.NewConn(ctx, addr))
+	servers.Await(ctx)
+	r.warm(ctx, light.NewConn(ctx, broker.Addr))
+	at := addresses{sender: broker.Addr, crowd: cmp.Or(broker.Endpoint, broker.Addr)}
 	w := r.playCrowd(ctx, l, at, c, func() string { return "on RocketMQ" }, func(load func()) { load() })
 	r.Note(c.name+": RocketMQ's p99, without and beside them", "%v, %v",
 		rounded(w.alone.Percentile(99)), rounded(w.beside.Percentile(99)))

@@ -248,7 +248,7 @@ func table() map[string]string {
 		"deploy/e2e/archive":                     "pkg gen clients internal/rig/cluster internal/rig/faults internal/rig/rocketmq internal/rig internal/light internal/must internal/wait internal/judge internal/steady",
 		"deploy/e2e/parity":                      "pkg gen clients internal/rig/cluster internal/rig/rocketmq internal/rig internal/must",
 		"deploy/e2e/monitoring":                  "pkg gen internal/rig/cluster internal/rig/faults internal/rig internal/must internal/wait",
-		"deploy/e2e/internal/rig/rocketmq":       "internal/must",
+		"deploy/e2e/internal/rig/rocketmq":       "spawn internal/must",
 		"deploy/e2e/failover":                    "pkg gen internal/rig/cluster internal/rig/faults internal/waiting internal/rig internal/must internal/wait internal/judge internal/light",
 		"deploy/e2e/internal/rig/cluster":        "pkg gen internal/rig/faults internal/wait",
 		"deploy/e2e/internal/rig":                "pkg gen internal/rig/cluster internal/must internal/judge",

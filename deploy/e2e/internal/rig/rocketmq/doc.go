@@ -1,8 +1,9 @@
-// Package rocketmq makes the processes of a real RocketMQ, for what runs beside it: interop and bench.
+// Package rocketmq makes the processes of a real RocketMQ, for the tests and benchmarks that run beside it.
 //
 //	Resolve      the jars of a version, from Maven Central
 //	Java         a JVM with them; NameServer and Broker are two, on folders of their own
+//	Servers      runs a name server, brokers and proxies on free ports
 //	Connect      a Java program that takes commands line by line, as Load.java here: RocketMQ's own client, measured
 //
-// It ends no process and takes no port: its caller does. It knows no format of RocketMQ's. Needs java 17 and mvn.
+// It knows no format of RocketMQ's. It needs java 17 and mvn.
 package rocketmq

@@ -142,22 +142,6 @@ func (q *RocketMQ) Broker(dir, store string, firstPort int, flags []string, more
 	return q.Java(dir, flags, "org.apache.rocketmq.broker.BrokerStartup", "-c", conf)
 }
 
-// ProxyPorts is how many free ports in a row a broker with a proxy needs.
-const ProxyPorts = BrokerPorts + 2
-
-// Endpoint returns the address of a proxy for gRPC clients.
-func Endpoint(firstPort int) string { return fmt.Sprintf("127.0.0.1:%d", firstPort+BrokerPorts) }
-
-// Proxy is Broker with a proxy in the same process, and ProxyPorts ports.
-func (q *RocketMQ) Proxy(dir, store string, firstPort int, nameServer string, flags []string, more ...string) *exec.Cmd {
-	q.Broker(dir, store, firstPort, flags, more...) // writes broker.conf
-	conf := write(dir, "proxy.json",
-		`{"rocketMQClusterName": "tandem", "localServeAddr": "127.0.0.1", "remotingAccessAddr": "127.0.0.1",`,
-		fmt.Sprintf(`"grpcServerPort": %d, "remotingListenPort": %d}`, firstPort+BrokerPorts, firstPort+BrokerPorts+1))
-	return q.Java(dir, flags, "org.apache.rocketmq.proxy.ProxyStartup", "-pc", conf,
-		"-pm", "local", "-n", nameServer, "-bc", filepath.Join(dir, "broker.conf"))
-}
-
 // write writes a file of these lines into dir, and returns its path.
 func write(dir, name string, lines ...string) string {
 	file := filepath.Join(dir, name)
