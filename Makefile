@@ -48,6 +48,8 @@ subtests = $(call either,$(foreach s,$(call items,$(2)),^Test$(1)$$$(if $(filter
 # listed first, which fails at once if a name matches none. With DRY=1 they are only listed.
 suite = go test -C deploy/e2e/$(1) -vet=off -count=1 -timeout 0 -run '$(or $(strip $(2)),$(error SCENES is empty))' -bin $(BIN) $(3) $(TESTFLAGS)
 play  = $(suite) -dry $(if $(filter 1,$(DRY)),,&& $(4) $(suite) -v)
+# SHORT=1 asks for the smaller scenes that CI plays.
+short = $(if $(filter-out 0,$(SHORT)),-short)
 
 ##@ Every day
 
@@ -203,7 +205,7 @@ parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they
 
 .PHONY: quotas
 quotas: build ## An account sends ten times its quota through the proxy, and another's p99 stays within 1.5 times (FORM=broker; 3 minutes on a quiet machine).
-	@go run ./deploy/e2e/scale -bin $(BIN) -scenes quotas -form $(FORM)
+	@$(call play,scale,$(call subtests,Scale,quotas),-form $(FORM))
 
 .PHONY: admin-api
 admin-api: build $(PYGRPC) $(GRPCURL) ## A Python program calls every method of the admin API, in both forms and through a failover; the guide's commands and programs run (pip, openssl).
@@ -245,16 +247,17 @@ torture-proxy: build ## A full account of messages while RocketMQ's gRPC and cla
 
 .PHONY: retention
 retention: build ## 200 MB/s into a log of 4 GiB on small disks, with a reading group and a stopped slave (DURATION=10m RATE=200; root, 15 GiB of memory).
-	@go run ./deploy/e2e/scale -bin $(BIN) -scenes retention -duration $(DURATION) -rate $(or $(RATE),200)
+	@$(call play,scale,$(call subtests,Scale,retention),-form services -duration $(DURATION) -rate $(or $(RATE),200))
 
 .PHONY: scale
 scale: build ## 200,000 parked pulls, 100,000 idle receives, twice the load that nodes can carry, 100,000 lite topics, their expiry, and an urgent message behind a million (SCENES=pulls,receives,clients,large,lite,waves,urgent FORM=broker DURATION=10m ROCKETMQ=1 PROFILE=folder; root, cgroups v1).
-	@go run ./deploy/e2e/scale -bin $(BIN) -form $(FORM) -scenes $(SCENES:all=pulls,receives,clients,large,lite,waves,urgent) \
-	  -duration $(DURATION) -profile "$(PROFILE)" $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq)
+	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=pulls receives clients large lite waves urgent)), \
+	  -form $(FORM) -duration $(DURATION) -profile='$(PROFILE)' $(if $(filter-out 0,$(ROCKETMQ)),-rocketmq))
 
 .PHONY: delivery
 delivery: build ## 1 million delayed messages and 100,000 transactions through changes of the master, 10 million waiting (SCENES=delayed,waiting,transactions).
-	@go run ./deploy/e2e/scale -bin $(BIN) -scenes $(SCENES:all=delayed,waiting,transactions) -duration $(DURATION)
+	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=delayed waiting transactions)), \
+	  -form services -duration $(DURATION) $(if $(short),-short -slack 20s))
 
 # Nodes get small disks in memory, which others than root may mount only in a namespace of their own.
 .PHONY: monitoring
@@ -312,8 +315,7 @@ ci-processes:
 	@.ci/stage admin-api $(MAKE) -o build admin-api
 	@.ci/stage console $(MAKE) -o build console
 	@.ci/stage failover $(MAKE) -o build failover-scenes FORM=mixed TESTFLAGS='-short -slack 20s -parallel 5'
-	@.ci/stage delivery go run ./deploy/e2e/scale -bin $(BIN) -scenes delayed,waiting,transactions \
-	  -delayed 20000 -duration 15s -waiting 200000 -transactions 6000 -slack 20s
+	@.ci/stage delivery $(MAKE) -o build delivery SHORT=1 DURATION=15s
 	@.ci/stage torture-ledger $(MAKE) -o build torture-ledger DURATION=60s
 	@.ci/stage torture-proxy-witness $(MAKE) -o build torture-proxy FORM=mixed DURATION=60s SCENES=faults LAYOUT=witness \
 	  TESTFLAGS='-slack 9s'

@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -119,7 +119,7 @@ func (c crowd) spawn(addr, log string) *crowdProcess {
 	must.Do(err)
 	defer out.Close()                                                      //nolint:errcheck // the child has its own descriptor
 	cmd := exec.Command("chrt", "--batch", "0", must.Get(os.Executable()), //nolint:noctx // the caller kills it
-		"-scenes", c.name, "-"+c.name, fmt.Sprint(c.clients*idleQueues), "-crowd-at", addr)
+		"crowd", c.name, fmt.Sprint(c.clients*idleQueues), addr)
 	cmd.Stdout = out
 	p := &crowdProcess{Process: must.Get(spawn.Start("the crowd", log, cmd))}
 	p.last.Store(new(crowdReport))

@@ -1,8 +1,7 @@
-package main
+package scale
 
 import (
 	"context"
-	"flag"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
@@ -10,29 +9,23 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 )
 
-// deliveryOptions are the flags of the scenes delayed, waiting and transactions.
-type deliveryOptions struct {
-	delayed, waiting, transactions int
-	slack                          time.Duration
-}
-
-func (o *deliveryOptions) defineFlags() {
-	flag.IntVar(&o.delayed, "delayed", 1_000_000, "messages of the scene delayed, which become due within -duration")
-	flag.IntVar(&o.waiting, "waiting", 10_000_000, "messages of the scene waiting; each takes 400 bytes of disk")
-	flag.IntVar(&o.transactions, "transactions", 100_000, "transactions of that scene")
-	flag.DurationVar(&o.slack, "slack", 0, "for a busy machine: added to the bounds of the scenes delayed and waiting")
-}
+// deliverySizes are the numbers of messages in the scenes of these names. One that waits takes 400 bytes of disk.
+type deliverySizes struct{ delayed, waiting, transactions int }
 
 // deliveryRun is one of those scenes.
 type deliveryRun struct {
 	*cluster.Cluster
 	*rig.Run
-	deliveryOptions
-	duration time.Duration
+	deliverySizes
+	duration, slack time.Duration
 }
 
 func (r *run) startDelivery(ctx context.Context, l *cluster.Launcher, nodes int) *deliveryRun {
 	c := must.Get(l.Start(ctx, nodes,
 		"transactionTimeOut=1s", "transactionCheckInterval=1s", "transactionCheckMax=100"))
-	return &deliveryRun{c, r.Run, r.delivery, r.duration}
+	sizes := deliverySizes{delayed: 1_000_000, waiting: 10_000_000, transactions: 100_000}
+	if r.short {
+		sizes = deliverySizes{delayed: 20_000, waiting: 200_000, transactions: 6000}
+	}
+	return &deliveryRun{c, r.Run, sizes, rig.Flags.Duration, rig.Flags.Slack}
 }

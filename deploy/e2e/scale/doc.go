@@ -1,4 +1,4 @@
-// Command scale shows what a node does beside very many waiting clients, and under more load than it can carry.
+// Package scale shows what a node does beside very many waiting clients, and under more load than it can carry.
 //
 //	pulls      one node holds 200,000 parked pulls of 2,000 broadcasting consumers
 //	receives   one node holds 100,000 idle receives of 1,000 gRPC consumers in 50 groups
@@ -11,11 +11,12 @@
 // In the first four scenes each process has the memory limit that the Helm chart gives it, by a cgroup. Files are
 // in the folder for temporary files, which should be on a disk.
 //
-// Only those four scenes need root and version 1 of cgroups. `go run ./deploy/e2e/scale -h` lists the sizes. Run it
-// on a quiet machine, or the best rate will be too low.
+// Only those four scenes need root and version 1 of cgroups. The sizes are in run.go. Play the scenes on
+// a quiet machine, or the best rate will be too low.
 //
 //	make scale SCENES=pulls,receives ROCKETMQ=1  # also on RocketMQ 5.5, for comparison
 //	make scale SCENES=clients DURATION=30s PROFILE=/tmp/profiles
+//	go test ./deploy/e2e/scale -v -run Scale/urgent/broker
 //
 // In the first two scenes a steady sender with a live consumer is timed before the clients come, and then for longer
 // than a request waits. No send may fail, and its p99 may double at most. With -rocketmq, both scenes are also played
@@ -62,7 +63,7 @@
 //
 // # Scenes with make targets of their own
 //
-// These scenes ignore -set and -profile. `make delivery` plays the first three.
+// These scenes ignore -profile. `make delivery` plays the first three.
 //
 //	delayed        timers and levels of up to a minute, half of each, at an even rate on a master and two slaves. The
 //	               master is killed after a third of them and changed by a promotion after two
@@ -74,7 +75,8 @@
 // The scene delayed has 1 million messages in DURATION=10m. All must be delivered and none early, with repeats only
 // from the second before a change. Outside of the changes, a reader must have 99 % within 200 ms of their time. In
 // waiting, 10 million messages wait. Memory must be flat, and the node ready within 3 s of each start. Of 100,000
-// transactions, exactly the committed ones must be visible, once each. `make ci` allows 20 s more for each time.
+// transactions, exactly the committed ones must be visible, once each. SHORT=1, as in `make ci`, takes fewer
+// messages and allows 20 s more for each time.
 //
 // Lateness is the time from when a message was due until a reader of pkg/client had it. A change of the master lasts
 // from the fault until the group is ready again; messages that were due from 1 s before it until 2 s after it are
@@ -82,7 +84,7 @@
 // 24 MiB to the most that the first half took. A node is ready when it accepts writes, delivers, and counts all
 // messages.
 //
-// In the scene retention, a sync master and two slaves have a tmpfs each, a quarter larger than maxLogSize (-size).
+// In the scene retention, a sync master and two slaves have a tmpfs each, a quarter larger than maxLogSize (4 GiB).
 // One slave is stopped. Producers put at -rate for -duration while a consumer group reads. Then the rate falls to a
 // quarter and the slave is started again. Every put must get PUT_OK, at nine tenths of the rate or more. The group must
 // read every message once and in order, and neither side may pause for 5 s. No disk may hold more than RETENTION.md
@@ -90,7 +92,7 @@
 //
 // In the scene quotas, a master, its slave and a proxy enforce rights. One account sends steadily and times each send.
 // In every second phase a neighbour, in a process of its own, offers ten times its quota without waiting for answers.
-// The scene compares the 99th percentiles of the two kinds of phases, for both protocols, over -rounds pairs.
+// The scene compares the 99th percentiles of the two kinds of phases, for both protocols, over 15 pairs.
 //
 // The p99 may rise 1.5 times at most. The scene needs chrt.
-package main
+package scale

@@ -1,14 +1,12 @@
-package main
+package scale
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -18,29 +16,6 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
-
-// featureSizes are the sizes of the scenes lite, waves and urgent.
-type featureSizes struct {
-	liteTopics, members, rocketLiteTopics int
-	waves, waveNodes                      int
-	backlog                               int
-}
-
-func (s *featureSizes) defineFlags() {
-	flag.IntVar(&s.liteTopics, "lite-topics", 100_000, "lite topics of the scene lite, and of each wave")
-	flag.IntVar(&s.members, "members", 100, "members of the lite group")
-	flag.IntVar(&s.rocketLiteTopics, "rocketmq-lite-topics", 10_000, "lite topics on RocketMQ, with -rocketmq")
-	flag.IntVar(&s.waves, "waves", 10, "waves of lite topics")
-	flag.IntVar(&s.waveNodes, "wave-nodes", 1, "nodes of the scene waves")
-	flag.IntVar(&s.backlog, "backlog", 1_000_000, "messages that an urgent one has to pass")
-}
-
-func (s *featureSizes) checkSizes() {
-	must.Hold(s.members >= 1 && s.members <= fewLiteTopics && min(s.liteTopics, s.rocketLiteTopics) >= fewLiteTopics,
-		"-members must be 1 to %d, and -lite-topics and -rocketmq-lite-topics %[1]d or more", fewLiteTopics)
-	must.Hold(s.waves >= 2 && s.waveNodes >= 1 && s.backlog >= 1,
-		"-waves must be 2 or more, and -wave-nodes and -backlog 1 or more")
-}
 
 // featureName is the name of the topic and of the group in these scenes.
 const featureName, featureQueues = "feature", 4
@@ -61,10 +36,8 @@ func (r *run) onGroup(
 		c.AddSyncs()
 		last := c.Nodes[nodes-1]
 		last.Add(cluster.Proxy)
-		for _, setting := range slices.Concat(settings, r.settings) {
+		for _, setting := range settings {
 			service, rest, _ := strings.Cut(setting, ".")
-			must.Hold(slices.Contains([]string{cluster.Storage, cluster.ConfigSync, cluster.Proxy}, service),
-				"-set %s: begin the key with storage., configsync. or proxy.", setting)
 			for _, n := range c.Nodes {
 				n.Set(service, rest)
 			}

@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -39,13 +39,13 @@ func (r *run) manyLiteTopics(ctx context.Context, l *cluster.Launcher) {
 		})
 		return f
 	}
-	few, many := play(fewLiteTopics), play(r.liteTopics)
-	what := fmt.Sprintf("lite, %d and %d: ", fewLiteTopics, r.liteTopics)
+	few, many := play(fewLiteTopics), play(liteTopics)
+	what := fmt.Sprintf("lite, %d and %d: ", fewLiteTopics, liteTopics)
 	text, ratio := compareTimes(few, many, 50)
 	r.Check(what+"p50 from send to listener", text, fmt.Sprint("<= ", mostSlowdown), ratio <= mostSlowdown)
 	text, _ = compareTimes(few, many, 99)
 	r.Note(what+"p99 from send to listener", "%s", text)
-	each := bytesEach(few, many, r.liteTopics)
+	each := bytesEach(few, many, liteTopics)
 	r.Check(what+"live memory for each", fmt.Sprintf("%.0f bytes", each.live), fmt.Sprint("<= ", mostBytesEach),
 		each.live <= mostBytesEach)
 	r.Note(what+"resident memory for each", "%.0f bytes", each.resident)
@@ -72,9 +72,9 @@ func bytesEach(few, many liteFigures, count int) memory {
 func (r *run) playLite(ctx context.Context, c *cluster.Cluster, count int) (f liteFigures) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
-	g := joinLiteGroup(ctx, proxyOf(c), r.members)
+	g := joinLiteGroup(ctx, proxyOf(c), liteGroupSize)
 	defer g.consume(ctx)()
-	f.latency = r.timeLite(ctx, g, proxyOf(c), count, r.liteTopics)
+	f.latency = r.timeLite(ctx, g, proxyOf(c), count, liteTopics)
 	master, proxy := c.Nodes[0].Processes(), c.Nodes[len(c.Nodes)-1].Process(cluster.Proxy)
 	if r.Form.Of(len(c.Nodes)-1) == cluster.Broker {
 		f.memory = memoryOfAll(ctx, master)

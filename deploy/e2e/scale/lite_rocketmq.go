@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -27,15 +27,15 @@ func (r *run) liteOnRocketMQ(ctx context.Context, l *cluster.Launcher) {
 	site.start(ctx)
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
-	g := joinLiteGroup(ctx, site.endpoint, r.members)
+	g := joinLiteGroup(ctx, site.endpoint, liteGroupSize)
 	defer g.consume(ctx)()
 	var few, many liteFigures
-	what := fmt.Sprintf("lite on RocketMQ, %d and %d: ", fewLiteTopics, r.rocketLiteTopics)
+	what := fmt.Sprintf("lite on RocketMQ, %d and %d: ", fewLiteTopics, rocketLiteTopics)
 	// What RocketMQ cannot take is a figure, and no failure of the run.
 	err := must.Try(func() {
-		few.latency, few.memory = r.timeLite(ctx, g, site.broker, fewLiteTopics, r.rocketLiteTopics), site.memory(ctx)
+		few.latency, few.memory = r.timeLite(ctx, g, site.broker, fewLiteTopics, rocketLiteTopics), site.memory(ctx)
 		g.acked.Store(0)
-		many.latency = r.timeLite(ctx, g, site.broker, r.rocketLiteTopics, r.rocketLiteTopics)
+		many.latency = r.timeLite(ctx, g, site.broker, rocketLiteTopics, rocketLiteTopics)
 		many.memory = site.memory(ctx)
 	})
 	must.Do(context.Cause(ctx))
@@ -47,7 +47,7 @@ func (r *run) liteOnRocketMQ(ctx context.Context, l *cluster.Launcher) {
 		text, _ := compareTimes(few, many, percent)
 		r.Note(fmt.Sprintf("%sp%d from send to listener", what, percent), "%s", text)
 	}
-	r.Note(what+"live memory for each", "%.0f bytes", bytesEach(few, many, r.rocketLiteTopics).live)
+	r.Note(what+"live memory for each", "%.0f bytes", bytesEach(few, many, rocketLiteTopics).live)
 }
 
 // liteRocket is RocketMQ with lite topics: a name server, a broker, and a proxy in a process of its own.

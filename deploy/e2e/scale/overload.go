@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 )
 
@@ -44,7 +45,7 @@ var largeBodies = pressure{
 }
 
 func (r *run) overload(ctx context.Context, l *cluster.Launcher, p pressure) {
-	r.onSite(ctx, l, 3, r.cores, func(s *site) {
+	r.onSite(ctx, l, 3, overloadCores, func(s *site) {
 		ctx, leave := context.WithCancel(ctx)
 		defer leave()
 		awaitSend(ctx, newProducer(liveTopic, liveQueues, 8, light.NewConn(ctx, s.proxy())))
@@ -54,9 +55,9 @@ func (r *run) overload(ctx context.Context, l *cluster.Launcher, p pressure) {
 		r.Note(p.name+": best rate", "%.0f a second, with %d under way", best, callers)
 
 		var offered, confirmed int
-		s.profiled(ctx, r.duration, func() { offered, confirmed = s.press(ctx, conns, p, excess*best) })
+		s.profiled(ctx, rig.Flags.Duration, func() { offered, confirmed = s.press(ctx, conns, p, excess*best) })
 		must.Do(context.Cause(ctx))
-		seconds := r.duration.Seconds()
+		seconds := rig.Flags.Duration.Seconds()
 		r.checkShare(p.name+": offered", float64(offered)/seconds, best, 0.95*excess)
 		r.checkShare(p.name+": confirmed within "+sendTimeout.String(), float64(confirmed)/seconds, best, leastShare)
 		r.Note(p.name+": largest folder of a node at the end", "%d MiB", s.largestFolder())
@@ -144,14 +145,14 @@ func (s *site) bestRate(ctx context.Context, conns []*light.Conn, p pressure) (b
 		}
 	}
 	// A virtual machine may be a third faster for half a minute, so the short trials only choose the number of callers.
-	best = s.trial(ctx, conns, p, callers, max(trialTime, s.run.duration/5))
+	best = s.trial(ctx, conns, p, callers, max(trialTime, rig.Flags.Duration/5))
 	must.Hold(best > 0, "no send is confirmed, even without an overload")
 	return best, callers
 }
 
 // press offers a rate of sends for the duration. What is confirmed only after its end does not count.
 func (s *site) press(ctx context.Context, conns []*light.Conn, p pressure, rate float64) (offered, confirmed int) {
-	s.run.Say("offering %.0f sends a second for %v", rate, s.run.duration)
+	s.run.Say("offering %.0f sends a second for %v", rate, rig.Flags.Duration)
 	sender := newProducer(liveTopic, liveQueues, p.body, conns...)
 	sender.MostUnderWay = p.backlog
 	last := s.usage()
@@ -164,8 +165,8 @@ func (s *site) press(ctx context.Context, conns []*light.Conn, p pressure, rate 
 			float64(c.Good)/seconds, rounded(c.Percentile(99)), s.memory(), s.largestFolder(), failures(c))
 		s.sayUsage(before, last, c.Good)
 	}
-	stop := every(ctx, min(max(progressEvery, s.run.duration/30), 20*time.Second), take)
-	paced, cancel := context.WithTimeout(ctx, s.run.duration)
+	stop := every(ctx, min(max(progressEvery, rig.Flags.Duration/30), 20*time.Second), take)
+	paced, cancel := context.WithTimeout(ctx, rig.Flags.Duration)
 	defer cancel()
 	sender.Pace(paced, rate)
 	stop()

@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -36,12 +36,11 @@ const (
 type quotaRun struct {
 	*cluster.Cluster
 	*rig.Run
-	proxy  string
-	rounds int
+	proxy string
 }
 
 func (r *run) playQuotas(ctx context.Context, l *cluster.Launcher) {
-	q := &quotaRun{Run: r.Run, rounds: r.quotaRounds}
+	q := &quotaRun{Run: r.Run}
 	q.start(ctx, l)
 	q.compare(ctx, byGRPC)
 	q.compare(ctx, byClassic)
@@ -71,11 +70,11 @@ func (r *quotaRun) compare(ctx context.Context, protocol string) {
 	timeSends(send, quotaPhase/2) // warms up
 	var alone, beside []time.Duration
 	var total floodCounts
-	for round := range r.rounds {
+	for round := range quotaRounds {
 		quiet := timeSends(send, quotaPhase)
 		loud, t := r.besideNeighbour(ctx, protocol, send)
 		fmt.Printf("%s, round %d of %d: p99 alone %v, beside the neighbour %v\n",
-			protocol, round+1, r.rounds, p99(quiet), p99(loud))
+			protocol, round+1, quotaRounds, p99(quiet), p99(loud))
 		alone, beside = append(alone, quiet...), append(beside, loud...)
 		total = floodCounts{
 			total.offered + t.offered, total.stored + t.stored, total.refused + t.refused, total.allowed + t.allowed,
@@ -90,7 +89,7 @@ func (r *quotaRun) besideNeighbour(
 	ctx context.Context, protocol string, send sender,
 ) (took []time.Duration, t floodCounts) {
 	self := must.Get(os.Executable())
-	cmd := exec.CommandContext(ctx, "chrt", "--idle", "0", self, "-flood", protocol, "-crowd-at", r.proxy)
+	cmd := exec.CommandContext(ctx, "chrt", "--idle", "0", self, "flood", protocol, r.proxy)
 	cmd.Stderr = os.Stderr
 	began := time.Now()
 	out := must.Get(cmd.StdoutPipe())
@@ -106,7 +105,7 @@ func (r *quotaRun) besideNeighbour(
 }
 
 func (r *quotaRun) judge(protocol string, alone, beside time.Duration, t floodCounts) {
-	seconds := (time.Duration(r.rounds) * (leadIn + quotaPhase)).Seconds()
+	seconds := (quotaRounds * (leadIn + quotaPhase)).Seconds()
 	offered, ratio := float64(t.offered)/seconds/float64(quota), float64(beside)/float64(alone)
 	r.Check(protocol+": the neighbour offers, times its quota", fmt.Sprintf("%.1f", offered), "9.5 or more",
 		offered >= 9.5)

@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -39,9 +39,9 @@ type retentionRun struct {
 
 func (r *run) playRetention(ctx context.Context, l *cluster.Launcher) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the heap is small, and the nodes need the CPUs
-	s := &retentionRun{Run: r.Run, size: r.logMiB << 20, duration: r.duration, rate: r.bulkRate}
+	s := &retentionRun{Run: r.Run, size: retentionLogSize, duration: rig.Flags.Duration, rate: r.bulkRate}
 	must.Hold(s.rate*1e6*s.duration.Seconds() >= 1.25*float64(s.size),
-		"-duration at -rate has to fill more than a disk, which is a quarter larger than -size")
+		"-duration at -rate has to fill more than a disk, which is a quarter larger than the log")
 	l.Form = cluster.Services // the slaves are storages without a config sync node
 	s.start(ctx, l)
 	s.measure(ctx)

@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"cmp"
@@ -35,7 +35,7 @@ func (r *run) rocketMQBound(ctx context.Context, l *cluster.Launcher, c crowd) t
 // not held the crowd. For a crowd of gRPC clients the broker has the proxy in its process.
 func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time.Duration {
 	r.Say("starting RocketMQ %s", rocketVersion)
-	ctx, cancel := context.WithTimeout(ctx, r.warmUp+3*cluster.Patience)
+	ctx, cancel := context.WithTimeout(ctx, rocketWarmUp+3*cluster.Patience)
 	defer cancel()
 	dir := fmt.Sprint(l.Dir, "/rocketmq-", c.clients)
 	resolve := rocketmq.ResolveProxy
@@ -49,7 +49,7 @@ func (r *run) onRocketMQ(ctx context.Context, l *cluster.Launcher, c crowd) time
 	settings := []string{
 		"bindAddress=127.0.0.1", "diskMaxUsedSpaceRatio=95",
 		fmt.Sprint("timerWheelEnable=", !c.classic), // it refuses receives without its timer
-		fmt.Sprint("popPollingSize=", 2*r.receives), fmt.Sprint("maxPopPollingSize=", 2*r.receives),
+		fmt.Sprint("popPollingSize=", 2*crowdReceives), fmt.Sprint("maxPopPollingSize=", 2*crowdReceives),
 	}
 	var broker *rocketmq.Server
 	if c.classic {
@@ -82,7 +82,7 @@ func (r *run) warm(ctx context.Context, conn *light.Conn) {
 	for i := range idleGroups { // its proxy creates none
 		must.Do(conn.CreateGroup(groupOf(i)))
 	}
-	r.Say("warming it up for %v", r.warmUp)
-	newProducer(warmUpTopic, liveQueues, 1<<10, conn).Flood(ctx, 64, math.MaxInt, r.warmUp)
+	r.Say("warming it up for %v", rocketWarmUp)
+	newProducer(warmUpTopic, liveQueues, 1<<10, conn).Flood(ctx, 64, math.MaxInt, rocketWarmUp)
 	syscall.Sync() // else the disk would write the warm-up's files during the measurement
 }

@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -73,12 +73,6 @@ func (s *site) start(ctx context.Context, l *cluster.Launcher, nodes int, cores 
 	s.AddSyncs()
 	s.Nodes[0].Add(cluster.Proxy)
 	for _, n := range s.Nodes {
-		for _, setting := range s.run.settings {
-			service, rest, _ := strings.Cut(setting, ".")
-			must.Hold(slices.Contains([]string{cluster.Storage, cluster.ConfigSync, cluster.Proxy}, service),
-				"-set %s: begin the key with storage., configsync. or proxy.", setting)
-			n.Set(service, rest)
-		}
 		var cpu []string
 		if cores > 0 {
 			cpu = s.limit(cgroup.CPU(cores))

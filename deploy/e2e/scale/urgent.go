@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -55,7 +55,7 @@ func (r *run) urgent(ctx context.Context, l *cluster.Launcher) {
 		}) // the verdict says what is missing
 		got, left := urgent.Take(), backlog-int(taken.Load())
 		r.Check("urgent: messages that have come", got.Good, fmt.Sprint(urgentMessages), got.Good == urgentMessages)
-		r.Check("urgent: backlog at the end", left, fmt.Sprint(">= ", r.backlog), left >= r.backlog)
+		r.Check("urgent: backlog at the end", left, fmt.Sprint(">= ", urgentBacklog), left >= urgentBacklog)
 		r.checkFailures("urgent: failed calls of the consumer", got)
 		r.Note("urgent: p50 from send to listener", "%v", rounded(got.Percentile(50)))
 		r.Note("urgent: p99 from send to listener", "%v", rounded(got.Percentile(99)))
@@ -69,7 +69,7 @@ func (r *run) fillBacklog(ctx context.Context, addr string) int {
 	sender := newProducer(featureName, 1, 100, light.NewConn(ctx, addr))
 	sender.Batch, sender.Timeout = backlogBatch, time.Minute
 	awaitSend(ctx, sender)
-	sender.Flood(ctx, 4, (r.backlog+spareBacklog)/backlogBatch, cluster.Patience)
+	sender.Flood(ctx, 4, (urgentBacklog+spareBacklog)/backlogBatch, cluster.Patience)
 	sent := sender.Take()
 	syscall.Sync() // else the disk would write the backlog during the measurement
 	r.Say("%d messages wait after %v%s", sent.Good*backlogBatch, rounded(time.Since(began)), failures(sent))

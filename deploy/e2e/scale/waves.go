@@ -1,4 +1,4 @@
-package main
+package scale
 
 import (
 	"context"
@@ -41,15 +41,15 @@ type remainder struct {
 func (r *run) playWaves(ctx context.Context, l *cluster.Launcher) {
 	t := liteTables()
 	t.topic.Attributes["lite.topic.expiration"] = "15"
-	r.onGroup(ctx, l, r.waveNodes, t, []string{shortExpiry}, func(c *cluster.Cluster) {
+	r.onGroup(ctx, l, 1, t, []string{shortExpiry}, func(c *cluster.Cluster) {
 		ctx, leave := context.WithCancel(ctx)
 		defer leave()
-		g := joinLiteGroup(ctx, proxyOf(c), r.members)
+		g := joinLiteGroup(ctx, proxyOf(c), liteGroupSize)
 		var first, last []remainder
 		var kept int
-		for wave := 1; wave <= r.waves; wave++ {
+		for wave := 1; wave <= waves; wave++ {
 			kept = r.playWave(ctx, c, g, wave)
-			if wave == 1 || wave == r.waves {
+			if wave == 1 || wave == waves {
 				settle(ctx, c, g, fmt.Sprint("other-", wave))
 				first, last = last, r.remainders(ctx, c)
 				r.saveHeaps(ctx, c, fmt.Sprint("wave-", wave))
@@ -84,13 +84,13 @@ func (r *run) compareRemainders(first, last []remainder) {
 // through the expiry, and kept is how many subscriptions it has left: a member has those until it drops them or goes.
 func (r *run) playWave(ctx context.Context, c *cluster.Cluster, g *liteGroup, wave int) (kept int) {
 	began, acked := time.Now(), int(g.acked.Load())
-	g.subscribe(ctx, liteNames{fmt.Sprint("wave-", wave), r.liteTopics})
-	g.fill(ctx, proxyOf(c), r.liteTopics)
-	awaitLiteTopics(ctx, c, r.liteTopics)
+	g.subscribe(ctx, liteNames{fmt.Sprint("wave-", wave), liteTopics})
+	g.fill(ctx, proxyOf(c), liteTopics)
+	awaitLiteTopics(ctx, c, liteTopics)
 	made := time.Since(began)
 	stop := g.consume(ctx)
 	defer stop()
-	g.awaitAcks(ctx, acked+r.liteTopics)
+	g.awaitAcks(ctx, acked+liteTopics)
 	consumed := time.Since(began)
 	awaitLiteTopics(ctx, c, 0)
 	kept = liteSubscriptions(ctx, c, g)
