@@ -231,7 +231,8 @@ pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling 
 
 .PHONY: procedures
 procedures: build ## The manual's procedures, with the commands of its pages, on machines in namespaces (SCENES=upgrade,add-node; OMIT=1: each must fail without any one needed step; RELEASE5=folder RELEASE6=folder; Java 17, Maven, iproute2).
-	@go run ./deploy/e2e/procedures -bin $(BIN) -scenes $(SCENES) -release5 '$(RELEASE5)' -release6 '$(RELEASE6)' $(if $(filter-out 0,$(OMIT)),-omit)
+	@$(call play,procedures,$(call subtests,$(if $(filter-out 0,$(OMIT)),Omit,Procedure),$(SCENES)), \
+	  -parallel 3 -release5='$(RELEASE5)' -release6='$(RELEASE6)')
 
 .PHONY: torture-ledger
 torture-ledger: build ## Whole ledgers killed, frozen, cut off, wiped, with a full disk and with nodes of another group, under load; histories checked (DURATION=10m SEED=n).

@@ -1,4 +1,4 @@
-// Command procedures plays the manual's procedures with the files and commands of its pages: `make procedures`.
+// Package procedures plays the manual's procedures with the files and commands of its pages: `make procedures`.
 //
 // procedures.go, upgrades.go and disasters.go list them. They name only the sections to follow, the faults that come
 // before, and the state that must be reached. Each procedure runs in namespaces of its own, on machines with the
@@ -82,15 +82,15 @@
 // In YAML, <host> stands for the machine's name, and <id> for the number at the end of that name. A question is
 // answered with yes. A text block after an sh block must match the output, as in deploy/e2e/pages.
 //
-// Each command and each YAML block is a step. With -omit, the procedures are played once for each needed step, without
-// that step and without applications, and must then fail. The steps that only check something are listed instead.
+// Each command and each YAML block is a step. TestOmit plays the procedures once for each needed step, without
+// that step and without applications, and they must then fail. It skips the steps that only check something.
 //
-// `make procedures OMIT=1` sets that flag. `RELEASE5=folder` and `RELEASE6=folder` name programs of 0.5.0 and 0.6.0
+// `make procedures OMIT=1` runs that test. `RELEASE5=folder` and `RELEASE6=folder` name programs of 0.5.0 and 0.6.0
 // that are already built. After a failure, `operator.log` in the procedure's folder has each command and its output.
-// To repeat one row of the report, run for example `go run ./deploy/e2e/procedures -omit -only 'ledger bootstrap'`.
+// To repeat one trial, name its test, as in `go test ./deploy/e2e/procedures -v -run 'Procedure/add-node$'`.
 //
 // What differs from real machines: systemctl, scp and runuser are stand-ins, log files have 8 MiB, and a restarted
 // program takes two seconds longer to start. Unless root runs the harness, the user tandem has the rights of root.
 //
 // The stand-in for systemctl obeys the real unit files.
-package main
+package procedures

@@ -1,4 +1,4 @@
-package main
+package procedures
 
 import (
 	"context"
@@ -26,7 +26,7 @@ func (s *site) duringSwitch(ctx context.Context, planned section, fault func(com
 	defer file.Close() //nolint:errcheck // only read
 	must.Get(unix.FcntlInt(file.Fd(), unix.F_SETLEASE, unix.F_WRLCK))
 
-	in := planned.instructions(s.Docs, s.form)[0]
+	in := planned.instructions(s.form)[0]
 	h := s.host(in.hosts[0])
 	say("%s, to be interrupted: %v", h.Name, in.steps[0])
 	cmd := h.command(ctx, "bash", "-c", "exec "+in.steps[0].text)

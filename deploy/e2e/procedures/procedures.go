@@ -1,4 +1,4 @@
-package main
+package procedures
 
 import (
 	"context"
@@ -57,17 +57,17 @@ func (s section) beforeCommand(command string, event func(context.Context, *site
 	return s
 }
 
-// instructions reads the section from the pages in the folder docs.
-func (s section) instructions(docs, form string) []instruction {
+// instructions reads the section from its page.
+func (s section) instructions(form string) []instruction {
 	text := renumber(string(must.Get(os.ReadFile(filepath.Join(docs, s.page)))), s.renumbered)
 	return inForm(inLayout(must.Get(readInstructions(path.Base(s.page), text, s.headings)), s.isPair), form)
 }
 
 // steps returns each step of the task once.
-func (p procedure) steps(docs string) (steps []step) {
+func (p procedure) steps() (steps []step) {
 	for _, s := range p.task {
 		if s.renumbered == 0 {
-			for _, in := range s.instructions(docs, p.form) {
+			for _, in := range s.instructions(p.form) {
 				steps = append(steps, in.steps...)
 			}
 		}
@@ -76,6 +76,7 @@ func (p procedure) steps(docs string) (steps []step) {
 }
 
 const (
+	docs        = "deploy/docs"
 	upgradePage = "UPGRADE.md"
 
 	routesAreLocal = "each proxy names itself in routes, as in release 5"

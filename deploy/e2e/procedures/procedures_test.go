@@ -1,4 +1,4 @@
-package main
+package procedures
 
 import (
 	"fmt"
@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	docs = "../../docs"
-
 	rollingPage = "# Task\n<!-- on: a b -->\n```sh\nsystemctl restart tandem\ntandemctl status --wait\n```\n" +
 		"<!-- on: a -->\n```sh\ntandemctl status --wait\n```\n# Other\n```sh\nls\n```"
 	exampleUnit = "[Service]\nExecStart=/bin/broker -config /a.yaml -node b\nUser=tandem\nTimeoutStopSec=35\n"
@@ -26,7 +24,7 @@ func TestEveryBlockThatNamesMachinesIsPlayed(t *testing.T) {
 	err := must.Try(func() {
 		played := map[string][]string{}
 		for _, p := range allProcedures() {
-			must.Hold(slices.ContainsFunc(p.steps(docs), func(s step) bool { return s.needed }), "%s is empty", p.name)
+			must.Hold(slices.ContainsFunc(p.steps(), func(s step) bool { return s.needed }), "%s is empty", p.name)
 			for _, s := range p.task {
 				played[s.page] = append(played[s.page], s.headings...)
 			}

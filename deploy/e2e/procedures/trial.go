@@ -1,4 +1,4 @@
-package main
+package procedures
 
 import (
 	"context"
@@ -15,6 +15,15 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/ledger"
 )
 
+const (
+	// The folders of the unpacked releases have these names. An earlier release is named by its commit.
+	thisRelease, release5, release6 = "this", "aca3a0a5", "032b49d9"
+
+	// patience covers a classic client that needs two new routes. A trial without a needed step often fails by a
+	// command that never ends, so such trials have less.
+	patience, patienceWithOmissions = 2 * time.Minute, 20 * time.Second
+)
+
 // greeting is the message or entry with which each install guide ends. It must outlast every procedure.
 const greeting = "hello"
 
@@ -22,10 +31,10 @@ const greeting = "hello"
 type trial struct {
 	Procedure string
 	// Omit is the place of the step that is left out, if any.
-	Omit                string
-	Docs, Releases, Dir string
-	Patience            time.Duration
-	WithApplications    bool
+	Omit             string
+	Releases, Dir    string
+	Patience         time.Duration
+	WithApplications bool
 	// Clients are the commands that start RocketMQ's clients in the folder ClientsDir.
 	Clients    map[string][]string
 	ClientsDir string
@@ -145,7 +154,7 @@ func (s *site) playSections(ctx context.Context, sections ...section) {
 func (s *site) followSection(ctx context.Context, section section) {
 	s.printed = ""
 	midway := section.midway
-	for _, in := range section.instructions(s.Docs, s.form) {
+	for _, in := range section.instructions(s.form) {
 		if midway != nil && strings.HasPrefix(in.steps[0].text, section.midwayAt) {
 			midway(ctx, s)
 			midway = nil
