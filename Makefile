@@ -271,8 +271,8 @@ S3_seaweedfs := $(SEAWEED)/bin/weed
 
 .PHONY: archive
 archive: build $(if $(filter seaweedfs,$(S3)),$(SEAWEED),$(MINIO)) ## All nodes are destroyed under load from RocketMQ's Java clients, and restored from a real MinIO or SeaweedFS; 5 GB of old messages are read from it; its cost for sends and starts (FORM=broker SCENES=refused,loss,history,cost,year SHORT=1 S3=seaweedfs; FAILING=2: that percentage of requests fail; Java 17, Maven, micromamba; 25 minutes).
-	@go run ./deploy/e2e/archive -bin $(BIN) -server $(abspath $(or $(S3_$(S3)),$(error S3 must be minio or seaweedfs))) \
-	  -failing $(or $(FAILING),0) -form $(FORM) -scenes $(SCENES) $(if $(filter-out 0,$(SHORT)),-short)
+	@$(call play,archive,$(call tests,$(if $(short),$(SCENES:all=refused loss),$(SCENES))),-form $(FORM) $(short) \
+	  -server $(abspath $(or $(S3_$(S3)),$(error S3 must be minio or seaweedfs))) -failing $(or $(FAILING),0))
 
 KILLS ?= 100
 

@@ -1,4 +1,4 @@
-package main
+package archive
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 const (
@@ -57,7 +58,7 @@ func (r *run) playCost(ctx context.Context, l *cluster.Launcher) {
 	defer idle.stop()
 
 	r.playRounds(ctx, filepath.Join(l.Dir, "client"), all)
-	r.Note("cost: the load", "classic Java client, %d callers, 1 KiB; %d rounds of %d", callers, r.rounds, r.sends)
+	r.Note("cost: the load", "classic Java client, %d callers, 1 KiB; %d rounds of %d", callers, costRounds, costSends)
 	r.Note("cost: without an archive", "%.0f sends a second, p99 %.1f ms", median(plain.rate), median(plain.tail)/1e3)
 	ratio, text := ratios(folder.rate, plain.rate)
 	r.Check("cost: rate with a folder, over that", text, fmt.Sprint(">= ", leastRate), ratio >= leastRate)
@@ -80,13 +81,15 @@ func startContender(ctx context.Context, l *cluster.Launcher, name string, setti
 // playRounds sends to the groups in turn, from one JVM. Round 0 warms it up, and does not count.
 func (r *run) playRounds(ctx context.Context, home string, all []*contender) {
 	cmd := clients.Loads(ctx, home, clients.Classic)
-	program := must.Get(rocketmq.Connect(ctx, cmd, func() error { return must.Try(func() { r.start("loads", cmd) }) }))
-	defer kill(r.others[len(r.others)-1])
-	for round := range r.rounds + 1 {
+	var jvm *spawn.Process
+	start := func() error { return must.Try(func() { jvm = r.start("loads", cmd) }) }
+	program := must.Get(rocketmq.Connect(ctx, cmd, start))
+	defer jvm.Kill() //nolint:errcheck // it may have ended
+	for round := range costRounds + 1 {
 		for i := range all {
 			c := all[(round+i)%len(all)] // each group follows the others' disk writes equally often
 			answer, _, err := program.Ask(ctx, "%s %s %d send %d normal",
-				c.Nodes[0].ProxyAddr, costTopic, r.sends, callers)
+				c.Nodes[0].ProxyAddr, costTopic, costSends, callers)
 			var rate, tail float64
 			must.Get(fmt.Sscan(must.Get(answer, err), new(float64), &rate, new(float64), &tail))
 			behind := c.Status(ctx, 0).GetArchive().GetBehindBytes()

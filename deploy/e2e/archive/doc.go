@@ -1,4 +1,4 @@
-// Command archive shows that a broker group comes back from a real S3 server after the loss of all its nodes, that
+// Package archive shows that a broker group comes back from a real S3 server after the loss of all its nodes, that
 // consumers read what only the archive has, and what an archive costs.
 //
 // In the scene loss, RocketMQ's gRPC and classic clients for Java send and consume normal, ordered, delayed and
@@ -18,7 +18,7 @@
 // The scene refused gives a node wrong credentials, and a bucket that does not exist. Sends must work, and status and
 // restore must give the cause and the remedy. No log or output of any scene may have a secret.
 //
-// In the scene history, three nodes keep two files of 128 MiB each of a topic with 100 queues and -megabytes of
+// In the scene history, three nodes keep two files of 128 MiB each of a topic with 100 queues and 5 GB of
 // messages. Bodies have 64 KiB, and a gate before the server adds 50 ms to each request. These are its steps and
 // their goals:
 //
@@ -39,7 +39,7 @@
 // ratios. Files have 64 MiB and `archive.interval` is 1 s, so that each round pays for its own uploads. The ratio of
 // one round can be off by a third, so there are 21 rounds.
 //
-// The scene year starts a node twice beside a folder with 80,000 segments (-segments), and another beside an empty
+// The scene year starts a node twice beside a folder with 80,000 segments, and another beside an empty
 // folder. The first may confirm a send at most 2 s later. A segment has four small messages, so a real one has a much
 // larger index.
 //
@@ -49,6 +49,4 @@
 //
 // `SHORT=1` plays only refused and loss, with 13 s of load and an `archive.interval` of 1 s. It does not kill the
 // master before, and has no ordered classic group, which waits about 30 s for its queues at a restored group.
-//
-// `go run ./deploy/e2e/archive -h` lists the sizes.
-package main
+package archive

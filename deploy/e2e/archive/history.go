@@ -1,4 +1,4 @@
-package main
+package archive
 
 import (
 	"context"
@@ -46,14 +46,15 @@ type history struct {
 	seen   *progress
 }
 
-func (s *history) play(ctx context.Context, l *cluster.Launcher) {
+func (r *run) playHistory(ctx context.Context, l *cluster.Launcher) {
+	s := &history{apps: r.installApps(ctx, l)}
 	s.gate = s.s3.newGate(ctx, historyBucket)
 	defer s.gate.close()
 	// With 128 MiB, a queue's blocks are as short as in a file of the usual size.
-	file := min(128<<20, s.megabytes/16<<20)
+	file := 128 << 20
 	s.Cluster = must.Get(l.Start(ctx, 3, append(s.gate.settings, "archive.backlogRate=0",
 		fmt.Sprint("mappedFileSizeCommitLog=", file), fmt.Sprint("maxLogSize=", 2*file), "maxMessageSize=256KiB")...))
-	s.length = (s.megabytes*1e6-1)/(bulkQueues*bulkBody) + 1
+	s.length = (historyMegabytes*1_000_000-1)/(bulkQueues*bulkBody) + 1
 	s.createTables(ctx)
 	s.fill(ctx, int64(file))
 	for _, n := range s.Nodes {

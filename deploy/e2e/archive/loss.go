@@ -1,4 +1,4 @@
-package main
+package archive
 
 import (
 	"context"
@@ -61,7 +61,8 @@ func throughput(bytes int64, took time.Duration) string {
 	return fmt.Sprintf("%.1f MB in %.1f s: %.0f MB/s", mb, took.Seconds(), mb/took.Seconds())
 }
 
-func (s *loss) play(ctx context.Context, l *cluster.Launcher) {
+func (r *run) playLoss(ctx context.Context, l *cluster.Launcher) {
+	s := &loss{apps: r.installApps(ctx, l)}
 	s.before, s.after = steady.NewLoad(s.home, "before"), steady.NewLoad(s.home, "after")
 	defer s.before.Stop()
 	defer s.after.Stop()
@@ -124,7 +125,7 @@ func (s *loss) loadAndDestroy(ctx context.Context, l *cluster.Launcher) {
 	}
 	s.startApps(ctx, c, s.before)
 	running := s.before.Clients
-	pause, length := orderPause, s.duration
+	pause, length := orderPause, rig.Flags.Duration
 	if s.short {
 		pause, length = shortOrderPause, shortLoad
 	}

@@ -1,4 +1,4 @@
-package main
+package archive
 
 import (
 	"context"
@@ -38,6 +38,7 @@ func (s *loss) resolvePeer(ctx context.Context) *peer {
 
 func (p *peer) startNameServer(ctx context.Context) {
 	must.Do(<-p.resolved)
+	p.Cleanup(p.servers.Close)
 	p.servers.StartNameServer(ctx, smallJVM)
 }
 

@@ -1,4 +1,4 @@
-package main
+package archive
 
 import (
 	"context"
@@ -26,7 +26,7 @@ type start struct {
 func (r *run) playYear(ctx context.Context, l *cluster.Launcher) {
 	beside := r.Launcher("year", "empty")
 	defer beside.Close() //nolint:errcheck // after a failure
-	y := newYear(r.segments)
+	y := newYear(yearSegments)
 	empty, full := y.prepare(ctx, beside), y.prepare(ctx, l)
 	objects := y.write(archiveOf(full))
 	syscall.Sync()
