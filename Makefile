@@ -190,7 +190,7 @@ simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery a
 
 .PHONY: interop
 interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 20 minutes).
-	@go run ./deploy/e2e/interop -bin $(BIN) -all
+	@$(call play,interop,$(call subtests,Scenario,$(SCENES)),-parallel 2 $(short))
 
 # How nodes run: as separate services, as brokers, or mixed.
 FORM ?= services
@@ -326,7 +326,7 @@ ci-processes:
 	@.ci/stage procedures $(MAKE) -o build procedures \
 	  SCENES=upgrade-standby,upgrade-old-settings,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
 	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed FAILING=2
-	@.ci/stage interop go run ./deploy/e2e/interop -bin $(BIN)
+	@.ci/stage interop $(MAKE) -o build interop SHORT=1
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
 	@.ci/stage parity go run ./deploy/e2e/parity -bin $(BIN) -form broker -quick -seed 2 -count 24
 

@@ -1,4 +1,4 @@
-package main
+package interop
 
 import (
 	"context"
@@ -40,7 +40,7 @@ const (
 )
 
 func lead(ctx context.Context, s *stage, version string) string {
-	newer := s.rocketmq(ctx, "5.3.3")
+	newer := resolve("5.3.3")
 	l := &leading{stage: s, newer: newer, store: filepath.Join(s.dir, "master", "store"), origin: filepath.Join(s.dir, "origin")}
 	steps(ctx, l.write, l.takeOver, l.put, l.compare, l.decode)
 	received := l.promote(ctx, l.q, "the slave's", l.slave.store)

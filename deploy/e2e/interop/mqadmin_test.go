@@ -1,4 +1,4 @@
-package main
+package interop
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package main
+package interop
 
 import (
 	"bytes"
@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
@@ -18,26 +17,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
-// shared is what all scenarios share.
-type shared struct {
-	bin, dir string
-	ports    *spawn.Ports
-	mu       sync.Mutex // of peers
-	peers    map[string]*rocketmq.RocketMQ
-}
-
-func newShared(bin, dir string) *shared {
-	bin = must.Get(filepath.Abs(bin))
-	_, err := os.Stat(filepath.Join(bin, "storage"))
-	must.Hold(err == nil, "no storage binary: %w; run make build", err)
-	must.Do(rocketmq.Installed())
-	return &shared{bin: bin, dir: dir, ports: spawn.NewPorts(), peers: map[string]*rocketmq.RocketMQ{}}
-}
-
 // stage is one scenario's folder and processes.
 type stage struct {
-	*shared
-	name, dir string
+	bin, dir  string
+	say       func(format string, args ...any)
+	ports     *spawn.Ports
 	launcher  *cluster.Launcher  // of the settings and addresses of Tandem's processes
 	q         *rocketmq.RocketMQ // the version that the scenario is played with; nil for DLedger
 	processes []*spawn.Process
@@ -55,6 +39,7 @@ func (s *stage) clear() {
 	for _, p := range slices.Backward(s.processes) {
 		_ = p.Kill() // it may have ended by itself
 	}
+	s.ports.Release()
 }
 
 // showLogs prints the end of every log.
@@ -75,6 +60,9 @@ func (s *stage) showLogs() {
 		}
 	}
 }
+
+// limit bounds one scenario with one version. Only what hangs should reach it.
+const limit = 20 * time.Minute
 
 // patience bounds every single wait. A RocketMQ slave of version 5 asks for tables once a minute, and the machine may be busy.
 const patience = 3 * time.Minute

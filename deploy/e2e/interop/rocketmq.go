@@ -1,4 +1,4 @@
-package main
+package interop
 
 import (
 	"context"
@@ -8,8 +8,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
@@ -17,18 +19,19 @@ import (
 //go:embed peer
 var peerFiles embed.FS
 
-// rocketmq resolves a version once; its home gets the classes of peer/.
-func (t *shared) rocketmq(ctx context.Context, version string) *rocketmq.RocketMQ {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if q, ok := t.peers[version]; ok {
+// resolving lets one Maven at a time write to its local repository.
+var resolving sync.Mutex
+
+// resolve resolves a version once; its home gets the classes of peer/.
+func resolve(version string) *rocketmq.RocketMQ {
+	return rig.Shared("RocketMQ "+version, func(ctx context.Context, r *rig.Run) *rocketmq.RocketMQ {
+		resolving.Lock()
+		defer resolving.Unlock()
+		q := rocketmq.Resolve(ctx, r.Root, version)
+		must.Do(os.CopyFS(q.Home, peerFiles))
+		q.Compile(ctx, "peer/Client.java", "peer/Records.java", "peer/Waiting.java", "peer/Classic.java")
 		return q
-	}
-	q := rocketmq.Resolve(ctx, t.dir, version)
-	must.Do(os.CopyFS(q.Home, peerFiles))
-	q.Compile(ctx, "peer/Client.java", "peer/Records.java", "peer/Waiting.java", "peer/Classic.java")
-	t.peers[version] = q
-	return q
+	})
 }
 
 // small makes a JVM take little, as several run at a time.

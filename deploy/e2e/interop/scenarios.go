@@ -1,16 +1,11 @@
-package main
+package interop
 
-import (
-	"context"
-	"fmt"
-	"slices"
-	"strings"
-)
+import "context"
 
 // scenario is one story; what it returns is its line of result.
 type scenario struct {
 	name     string
-	versions string // of RocketMQ; the first is the one that is played without -all
+	versions string // of RocketMQ; -short plays only the first
 	play     func(ctx context.Context, s *stage, version string) string
 	title    string
 }
@@ -37,36 +32,5 @@ func scenarios() []scenario {
 	}
 }
 
-// optional are the scenarios that are played only by name or with -all.
+// optional are the scenarios that -short leaves out.
 var optional = []string{"joined", "inplace", "imported", "controlled", "stopped", "shapes"}
-
-// turn is a scenario with one version.
-type turn struct {
-	scenario
-	version string
-}
-
-// choose returns the turns of the scenarios with these names, or of all, with their first or with all versions.
-func choose(names string, all bool) ([]turn, error) {
-	var chosen []turn
-	left := strings.Split(names, ",")
-	for _, s := range scenarios() {
-		at := slices.Index(left, s.name)
-		if at >= 0 {
-			left = slices.Delete(left, at, at+1)
-		} else if names != "" || !all && slices.Contains(optional, s.name) {
-			continue
-		}
-		versions := strings.Fields(s.versions)
-		if !all {
-			versions = versions[:1]
-		}
-		for _, v := range versions {
-			chosen = append(chosen, turn{s, v})
-		}
-	}
-	if names != "" && len(left) > 0 {
-		return nil, fmt.Errorf("-run %s: there is no scenario %q", names, left[0])
-	}
-	return chosen, nil
-}
