@@ -201,7 +201,9 @@ clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, t
 
 .PHONY: parity
 parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit TRACES=1; Java 17, Maven; 10 to 15 minutes).
-	@go run ./deploy/e2e/parity -bin $(BIN) -form $(FORM) -count $(or $(COUNT),1000) -seed $(or $(SEED),0) -only "$(ONLY)" -ref "$(REF)" $(if $(filter-out 0,$(TRACES)),-traces)
+	@$(if $(ONLY),$(if $(filter-out 0,$(SEED)),,$(error ONLY needs the SEED of the run that has printed those numbers)))
+	@$(call play,parity,$(call tests,parity),-form $(FORM) -seed $(or $(SEED),0) -scenarios $(or $(COUNT),1000) $(short) \
+	  -only='$(ONLY)' -ref='$(REF)' $(if $(filter-out 0,$(TRACES)),-traces))
 
 .PHONY: quotas
 quotas: build ## An account sends ten times its quota through the proxy, and another's p99 stays within 1.5 times (FORM=broker; 3 minutes on a quiet machine).
@@ -328,7 +330,7 @@ ci-processes:
 	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed FAILING=2
 	@.ci/stage interop $(MAKE) -o build interop SHORT=1
 	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
-	@.ci/stage parity go run ./deploy/e2e/parity -bin $(BIN) -form broker -quick -seed 2 -count 24
+	@.ci/stage parity $(MAKE) -o build parity FORM=broker SHORT=1 SEED=2 COUNT=24
 
 .PHONY: nightly $(NIGHTLY)
 nightly: ## What takes too long for ci: the four targets below, each also after another one has failed.

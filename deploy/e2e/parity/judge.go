@@ -1,4 +1,4 @@
-package main
+package parity
 
 import (
 	"context"
@@ -16,13 +16,15 @@ const (
 	longest = 5 * time.Minute
 )
 
+// replays is how often RocketMQ plays a scenario again that differs.
+const replays = 2
+
 // judge plays scenarios on both servers.
 type judge struct {
 	players *players
 	rocket  *rocket
 	tandem  server
 	list    list
-	replays int // how often RocketMQ plays a scenario again that differs
 }
 
 // verdict is what became of one scenario.
@@ -44,7 +46,7 @@ func (j *judge) play(ctx context.Context, s scenario, number int) verdict {
 	}, onRocket, onTandem)
 	v.tandem, v.rockets = j.players.stop(onTandem), []outcome{j.players.stop(onRocket)}
 	v.differences = compare(s, j.list, v.tandem, v.rockets...)
-	if len(unlisted(v.differences)) > 0 && j.replays > 0 {
+	if len(unlisted(v.differences)) > 0 {
 		v.rockets = append(v.rockets, j.replay(ctx, s, number)...)
 		v.differences = compare(s, j.list, v.tandem, v.rockets...)
 	}
@@ -55,12 +57,12 @@ func (j *judge) play(ctx context.Context, s scenario, number int) verdict {
 // agree with a Tandem that has lost it.
 func (j *judge) replay(ctx context.Context, s scenario, number int) (outcomes []outcome) {
 	var t tables
-	for round := 1; round <= j.replays; round++ {
+	for round := 1; round <= replays; round++ {
 		t.add(s, number, round)
 	}
 	j.rocket.create(ctx, t)
 	var plays []*play
-	for round := 1; round <= j.replays; round++ {
+	for round := 1; round <= replays; round++ {
 		plays = append(plays, j.players.start(ctx, j.rocket.serverFor(s), s.onRocket(), number, round))
 	}
 	await(ctx, func() bool { return false }, plays...)

@@ -1,4 +1,4 @@
-package main
+package parity
 
 import (
 	"os"
@@ -7,7 +7,7 @@ import (
 )
 
 func TestThePageHasAnEntryForEachRule(t *testing.T) {
-	page, err := os.ReadFile("../../../" + listPage)
+	page, err := os.ReadFile(listPage)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,8 +1,7 @@
-package main
+package parity
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -12,29 +11,28 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 
 // sample is the number of quick scenarios of seed 2 that the Makefile has CI play.
 const sample = 24
 
+// sideBySide is the number of scenarios that the clients' JVM plays at a time.
+const sideBySide = 48
+
 // parity is one run.
 type parity struct {
 	*rig.Run
-	seed            uint64
-	count, parallel int
-	replays         int
-	only, ref       string
-	quick, verbose  bool
-	traces          bool
+	seed          uint64
+	count         int
+	only, ref     string
+	quick, traces bool
 
 	mu                     sync.Mutex
 	played, replayed, late int
@@ -43,38 +41,13 @@ type parity struct {
 	listed                 map[string]int // scenarios by entry
 }
 
-func main() {
-	p := &parity{Run: rig.New("parity").WithForm(), facts: map[string]int{}, listed: map[string]int{}}
-	flag.Uint64Var(&p.seed, "seed", 0, "of the scenarios; 0: a new one")
-	flag.IntVar(&p.count, "count", 1000, "number of scenarios")
-	flag.IntVar(&p.parallel, "parallel", 48, "scenarios that are played side by side")
-	flag.IntVar(&p.replays, "replays", 2, "how often RocketMQ plays a scenario again that differs, 0 to 9")
-	flag.StringVar(&p.only, "only", "", "play only the scenarios with these numbers, such as 17,40")
-	flag.StringVar(&p.ref, "ref", "", "play this commit of Tandem in place of -bin")
-	flag.BoolVar(&p.quick, "quick", false, "leave out the scenarios that wait for long")
-	flag.BoolVar(&p.traces, "traces", false, "let Tandem trace half of the sends")
-	flag.BoolVar(&p.verbose, "v", false, "print each scenario with its outcomes")
-	p.Main(p.run)
-}
-
 func (p *parity) run(ctx context.Context) {
-	must.Do(rocketmq.Installed())
-	must.Hold(p.count > 0 && p.parallel > 0, "-count and -parallel must be 1 or more")
-	must.Hold(p.replays >= 0 && p.replays <= 9, "-replays must be 0 to 9")
-	must.Hold(p.seed != 0 || p.only == "", "-only needs the -seed of the run that has printed those numbers")
-	if p.seed == 0 {
-		p.seed = uint64(time.Now().Unix())
-	}
+	p.facts, p.listed = map[string]int{}, map[string]int{}
 	numbers := p.numbers()
-	root := must.Get(cluster.Output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}"))
-	j := &judge{
-		list:   must.Get(readList(string(must.Get(os.ReadFile(filepath.Join(root, listPage)))), rules)),
-		rocket: new(rocket), replays: p.replays,
-	}
+	must.Hold(len(numbers) > 0, "there is no scenario to play")
+	j := &judge{list: must.Get(readList(string(must.Get(os.ReadFile(listPage))), rules)), rocket: new(rocket)}
 	if p.ref != "" {
-		p.Say("building %s", p.ref)
-		p.Bin = must.Get(cluster.BuildCommit(ctx, filepath.Join(p.Root, "ref"), p.ref,
-			cluster.Storage, cluster.ConfigSync, cluster.Proxy, "broker"))
+		p.Bin = rig.Release(p.ref, cluster.Storage, cluster.ConfigSync, cluster.Proxy, "broker")
 	}
 	p.Say("seed %d, %d scenarios; starting RocketMQ %s and Tandem", p.seed, len(numbers), rocketVersion)
 	defer j.rocket.close()
@@ -131,7 +104,7 @@ func (p *parity) prepare(ctx context.Context, j *judge, l *cluster.Launcher, num
 func (p *parity) playAll(ctx context.Context, j *judge, l *cluster.Launcher, numbers []int) {
 	p.Say("playing")
 	plays, ctx := errgroup.WithContext(ctx)
-	plays.SetLimit(p.parallel)
+	plays.SetLimit(sideBySide)
 	for _, n := range numbers {
 		plays.Go(func() error {
 			return must.Try(func() {
@@ -154,7 +127,7 @@ func (p *parity) playAll(ctx context.Context, j *judge, l *cluster.Launcher, num
 
 func mustRun(p *spawn.Process) { must.Hold(!p.Ended(), "%s has ended; see %s", p.Name, p.Log) }
 
-// account counts a verdict, and prints it if it is a failure.
+// account counts a verdict, and prints it if it is a failure or was asked for by its number.
 func (p *parity) account(v verdict, of int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,7 +148,7 @@ func (p *parity) account(v verdict, of int) {
 	if len(failures) > 0 {
 		p.failed = append(p.failed, v.number)
 	}
-	if len(failures) > 0 || p.verbose {
+	if len(failures) > 0 || p.only != "" {
 		fmt.Printf("\nscenario %d of seed %d (make parity SEED=%[2]d ONLY=%[1]d)\n%[3]s\n",
 			v.number, p.seed, v.scenario)
 		fmt.Printf("-- RocketMQ, the first of %d plays\n%s\n-- Tandem\n%s\n", len(v.rockets), v.rockets[0], v.tandem)
