@@ -197,7 +197,8 @@ FORM ?= services
 
 .PHONY: clients
 clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, the classic ones (also C++), Spring and mqadmin against the proxy (CLIENTS=java ONLY=push,lite,priority LAYOUTS=one FORM=broker RIGHTS=1; Java 17, Maven, pip, npm, Cargo).
-	@go run ./deploy/e2e/clients/run -bin $(BIN) -form $(FORM) -clients "$(CLIENTS)" -only "$(ONLY)" -layouts "$(LAYOUTS)" $(if $(filter-out 0,$(RIGHTS)),-rights)
+	@$(call play,clients/run,$(call tests,protos)|$(call subtests,Layout,$(or $(LAYOUTS),all)),-form $(FORM) \
+	  -clients='$(CLIENTS)' -only='$(ONLY)' $(if $(filter-out 0,$(RIGHTS)),-rights))
 
 .PHONY: parity
 parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit TRACES=1; Java 17, Maven; 10 to 15 minutes).
@@ -329,7 +330,9 @@ ci-processes:
 	  SCENES=upgrade-standby,upgrade-old-settings,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
 	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed FAILING=2
 	@.ci/stage interop $(MAKE) -o build interop SHORT=1
-	@.ci/stage clients go run ./deploy/e2e/clients/run -bin $(BIN) -form mixed -quick -rights
+	@.ci/stage clients $(MAKE) -o build clients FORM=mixed RIGHTS=1 LAYOUTS=two \
+	  CLIENTS=java-5.2.0,python,node,go,classic-5.3.3,classic-go-2.1.2,mqadmin \
+	  ONLY=send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err,request-reply,admin,priority-order,lite-push
 	@.ci/stage parity $(MAKE) -o build parity FORM=broker SHORT=1 SEED=2 COUNT=24
 
 .PHONY: nightly $(NIGHTLY)

@@ -1,4 +1,4 @@
-// Command run plays the scenarios of RocketMQ's official clients against Tandem's binaries, and compares
+// Package run plays the scenarios of RocketMQ's official clients against Tandem's binaries, and compares
 // proto/apache with the descriptors of the Python client. ../README.md says how to run it.
 //
 // With RIGHTS=1 each client has one account for its producers and one for its consumers, with the least grants
@@ -82,4 +82,4 @@
 //
 // `make ci` runs a choice of scenarios with Java 5.2.0, Python, Node, Go, classic-5.3.3, classic-go-2.1.2 and mqadmin
 // in the layout two, where one proxy is in a broker, and with rights.
-package main
+package run

@@ -1,4 +1,4 @@
-package main
+package run
 
 import (
 	"context"
@@ -47,7 +47,7 @@ func appliesToClassic(scenario, client, layout string) bool {
 	switch {
 	case layout == restarts:
 		// Behind a balancer, only a client that knows GO_AWAY repeats each kind of send that meets the stop of its proxy.
-		// The command pauses takes other classic clients through restarts.
+		// The suite pauses takes other classic clients through restarts.
 		return client == clients.Classic && scenario != "steady" && slices.Contains(restartScenarios, scenario)
 	case client == clients.Admin || scenario == "admin":
 		return client == clients.Admin && scenario == "admin"

@@ -1,4 +1,4 @@
-package main
+package run
 
 import (
 	"context"
@@ -6,13 +6,13 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/pkg/backoff"
@@ -63,21 +63,19 @@ func (s *site) shape(layout string) (names []string, nodes, firstProxy, proxies 
 	return names, nodes, firstProxy, proxies
 }
 
-func (s *site) start(ctx context.Context, layout, bin, dir string) {
+func (s *site) start(ctx context.Context, layout string, r *rig.Run) {
 	names, nodes, firstProxy, proxies := s.shape(layout)
 	var storages, syncs []string
 	for _, name := range names {
-		l := cluster.NewLauncher(bin, filepath.Join(dir, name))
-		l.Form = s.form
+		l := r.Launcher(name)
 		if s.rights {
 			s.secure(l)
 		}
-		g, err := l.Start(ctx, nodes,
+		g := must.Get(l.Start(ctx, nodes,
 			"autoCreateTopicEnable=false", "mappedFileSizeCommitLog=64MiB",
 			// tx-commit keeps its transaction open for 5 s, and tx-rollback watches for a check for 15 s.
-			"transactionTimeOut=10s", "transactionCheckInterval=10s")
-		s.groups = append(s.groups, g) // to be closed, also after an error
-		must.Do(err)
+			"transactionTimeOut=10s", "transactionCheckInterval=10s"))
+		s.groups = append(s.groups, g)
 		for i := range g.Addrs {
 			storages, syncs = append(storages, name+"/"+g.Addrs[i]), append(syncs, name+"/"+g.SyncAddrs[i])
 		}
@@ -109,9 +107,6 @@ func (s *site) close() {
 	s.ports.Release()
 	if s.balancer != nil {
 		_ = s.balancer.Close() // the clients have ended
-	}
-	for _, g := range s.groups {
-		_ = g.Close() // nothing is sent any more
 	}
 }
 

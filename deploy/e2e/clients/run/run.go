@@ -1,11 +1,10 @@
-package main
+package run
 
 import (
 	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"io"
 	"os"
 	"path/filepath"
@@ -44,49 +43,12 @@ func (c choice) of(all []string) (names []string) {
 	return slices.DeleteFunc(slices.Clone(all), func(n string) bool { return !slices.Contains(names, n) })
 }
 
-// run is one run of the command.
+// run is the scene of one layout.
 type run struct {
 	*rig.Run
 	rights    bool
 	clients   []*clients.Client
 	scenarios []string
-}
-
-func main() {
-	r := &run{Run: rig.New("clients").WithForm()}
-	who := flag.String("clients", "", "clients or languages, separated by commas; empty: all")
-	only := flag.String("only", "", "scenarios; empty: all")
-	where := flag.String("layouts", "", "one, two, brokers, restarts, failover; empty: all")
-	quick := flag.Bool("quick", false, "the choice of CI")
-	flag.BoolVar(&r.rights, "rights", false, "enforce rights, and give each client the least grants")
-	flag.Parse()
-	if *quick {
-		*who, *where = clients.Java+",python,node,go,"+clients.Classic+","+clients.ClassicGo+",mqadmin", "two"
-		*only = "send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err,request-reply,admin," +
-			"priority-order,lite-push"
-	}
-	r.Main(func(ctx context.Context) {
-		all := []string{
-			clients.JavaNew, clients.Java, clients.JavaOld, clients.Python, clients.Node, clients.Rust, clients.Go,
-			clients.SpringBootV5,
-			clients.Classic, clients.ClassicOld, clients.ClassicVIP, clients.ClassicGo, clients.ClassicGoNext,
-			clients.ClassicCpp, clients.SpringBoot, clients.SpringStream, clients.Admin,
-		}
-		names, layouts := choice(*who).of(all), choice(*where).of([]string{one, two, brokers, restarts, failover})
-		r.scenarios = slices.DeleteFunc(slices.Clone(choice(*only).of(scenarios)),
-			func(n string) bool { return !r.rights && slices.Contains(rightsOnly, n) })
-		for _, name := range names {
-			r.Say("preparing %s", name)
-			c := clients.Install(ctx, name)
-			if name == clients.Python {
-				compareProtos(ctx, c, &r.Report)
-			}
-			r.clients = append(r.clients, c)
-		}
-		for _, layout := range layouts {
-			must.In("layout "+layout, func() { r.play(ctx, layout, filepath.Join(r.Root, layout)) })
-		}
-	})
 }
 
 // startPause spreads the starts of the classic clients, which take most of their processor time.
@@ -124,13 +86,10 @@ func (r *run) prepare(ctx context.Context, s *site, layout string) (wanted [][]s
 }
 
 // play runs the gRPC clients and mqadmin at once, and then the classic ones, against a new cluster.
-func (r *run) play(ctx context.Context, layout, dir string) {
-	if !slices.ContainsFunc(r.clients, func(c *clients.Client) bool { return len(r.scenariosOf(c, layout)) > 0 }) {
-		return
-	}
+func (r *run) play(ctx context.Context, layout string) {
 	s := &site{form: r.Form, rights: r.rights, ports: spawn.NewPorts()}
 	defer s.close()
-	s.start(ctx, layout, r.Bin, dir)
+	s.start(ctx, layout, r.Run)
 	wanted, impostors := r.prepare(ctx, s, layout)
 	passed := make([]int, len(r.clients))
 	var all errgroup.Group
@@ -152,7 +111,7 @@ func (r *run) play(ctx context.Context, layout, dir string) {
 				first.Wait() // more processes at once would starve the clients, whose scenarios have time limits
 				backoff.Sleep(ctx, delay)
 			}
-			return must.Try(func() { passed[i] = r.judge(ctx, s, c, filepath.Join(dir, c.Name), layout, wanted[i]) })
+			return must.Try(func() { passed[i] = r.judge(ctx, s, c, layout, wanted[i]) })
 		})
 	}
 	var err error // collected, so that a failure hides neither the clients' results nor the death of a process
@@ -177,9 +136,8 @@ func (r *run) play(ctx context.Context, layout, dir string) {
 }
 
 // judge runs a client's program, prints its results, and returns how many scenarios have passed.
-func (r *run) judge(
-	ctx context.Context, s *site, c *clients.Client, home, layout string, names []string,
-) int {
+func (r *run) judge(ctx context.Context, s *site, c *clients.Client, layout string, names []string) int {
+	home := filepath.Join(r.Root, c.Name)
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	must.Do(os.MkdirAll(home, 0o755))
@@ -209,7 +167,7 @@ func (r *run) judge(
 			verdict = "ok"
 			passed++
 		}
-		r.Say("%-4s %s %s %s: %s", verdict, layout, c.Name, result.Scenario, result.Detail)
+		r.Say("%-4s %s %s: %s", verdict, c.Name, result.Scenario, result.Detail)
 	}
 	must.Do(lines.Err())
 	return passed
