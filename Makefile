@@ -230,7 +230,7 @@ failover-scenes: build ## Automatic failover of three and five storages and of p
 
 .PHONY: pauses
 pauses: build ## Failed sends and pauses of 36 Java and Go clients in a rolling restart and in faults (SCENES=rolling,crashes,storage-crash,quick-restart,frozen-slave,silent-slave,silent-master SETUPS=broker,services,broker-balanced,services-balanced,release5,rocketmq; Java 17, Maven, haproxy; 2 to 6 minutes for each scene).
-	@go run ./deploy/e2e/pauses -bin $(BIN) -scenes $(SCENES) $(if $(SETUPS),-setups $(SETUPS))
+	@$(call play,pauses,$(call subtests,Pause,$(SCENES)),-parallel 2 $(if $(SETUPS),-setups $(SETUPS)))
 
 .PHONY: procedures
 procedures: build ## The manual's procedures, with the commands of its pages, on machines in namespaces (SCENES=upgrade,add-node; OMIT=1: each must fail without any one needed step; RELEASE5=folder RELEASE6=folder; Java 17, Maven, iproute2).

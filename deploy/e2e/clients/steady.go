@@ -25,20 +25,16 @@ func Steady(ctx context.Context, dir string) map[string][]string {
 
 // SteadyClassic is Steady for the applications "classic" (Java) and "classicgo", in a dir that Steady has prepared.
 func SteadyClassic(ctx context.Context, dir string) map[string][]string {
-	return steadyClassic(ctx, dir, Classic)
-}
-
-func steadyClassic(ctx context.Context, dir, java string) map[string][]string {
 	golang, binary := &Client{Name: ClassicGo, Dir: dir}, filepath.Join(dir, "classicgo")
 	golang.buildGo(ctx, "./steady", binary)
-	return map[string][]string{"classic": Install(ctx, java).compile(ctx, dir, "Classic"), "classicgo": {binary}}
+	return map[string][]string{"classic": Install(ctx, Classic).compile(ctx, dir, "Classic"), "classicgo": {binary}}
 }
 
-// SteadyFamilies prepares "classic", "classicgo" and "java", with these two Java clients.
-func SteadyFamilies(ctx context.Context, dir, classic, grpc string) map[string][]string {
+// SteadyFamilies prepares "classic", "classicgo" and "java", which has the newest gRPC client.
+func SteadyFamilies(ctx context.Context, dir string) map[string][]string {
 	must.Do(os.CopyFS(dir, must.Get(fs.Sub(steady, "steady"))))
-	programs := steadyClassic(ctx, dir, classic)
-	programs["java"] = Install(ctx, grpc).compile(ctx, dir, "Steady")
+	programs := SteadyClassic(ctx, dir)
+	programs["java"] = Install(ctx, JavaNew).compile(ctx, dir, "Steady")
 	return programs
 }
 

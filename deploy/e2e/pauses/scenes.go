@@ -1,14 +1,17 @@
-package main
+package pauses
 
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"syscall"
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 )
 
@@ -32,6 +35,23 @@ const (
 	// storageAway outlasts a failover and the timeout of a send. No client has to find another proxy meanwhile.
 	storageAway = 10 * time.Second
 )
+
+// plan is all that an isolated process needs to play one scene.
+type plan struct {
+	Setup, Scene string
+	Bin, Dir     string
+	Away         time.Duration
+	// Programs has the command of each client family, which runs in the folder ProgramsDir.
+	Programs    map[string][]string
+	ProgramsDir string
+	RocketMQ    *rocketmq.RocketMQ
+}
+
+func (p plan) resultsFile() string { return filepath.Join(p.Dir, "results.json") }
+
+func (p plan) say(format string, args ...any) {
+	new(rig.Report).Say("%s, %s: %s", p.Setup, p.Scene, fmt.Sprintf(format, args...))
+}
 
 // isPlayable reports whether the setup has what the scene disturbs.
 func (p plan) isPlayable() bool {
