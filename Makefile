@@ -266,7 +266,8 @@ delivery: build ## 1 million delayed messages and 100,000 transactions through c
 # Nodes get small disks in memory, which others than root may mount only in a namespace of their own.
 .PHONY: monitoring
 monitoring: build $(PROM) ## The alerts and dashboards in a real Prometheus: silent when healthy and in a rolling restart, each alert for its fault (SCENES=healthy,outage; micromamba).
-	@$$([ $$(id -u) = 0 ] || echo unshare -Urm) go run ./deploy/e2e/monitoring -bin $(BIN) -prometheus $(PROM)/bin/prometheus -scenes $(SCENES)
+	@$(call play,monitoring,$(call subtests,Scene,$(SCENES)),-parallel 20 -prometheus $(PROM)/bin/prometheus, \
+	  $$([ $$(id -u) = 0 ] || echo unshare -Urm))
 
 S3 ?= minio
 S3_minio     := $(MINIO)/bin/minio

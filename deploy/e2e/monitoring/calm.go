@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"context"
@@ -67,7 +67,7 @@ func (s *site) checkSilence(ctx context.Context, what string, began time.Time, w
 
 func (s *site) playHealthy(ctx context.Context) {
 	s.checkSilence(ctx, "healthy", time.Now(), calmTime)
-	dashboards := readDashboards(deployDir)
+	dashboards := readDashboards()
 	one := map[string]string{
 		"namespace": s.namespace, "cluster": "DefaultCluster", "group": group, "topic": topic, "ledger": "books",
 	}
@@ -141,8 +141,8 @@ func (s *site) playRolling(ctx context.Context) {
 }
 
 // checkList compares the metrics that Prometheus has met with the manual's list.
-func (r *run) checkList(ctx context.Context) {
-	listed := listedMetrics(deployDir)
+func (r *monitor) checkList(ctx context.Context) {
+	listed := listedMetrics()
 	var names, missing []string
 	must.Do(r.prometheus.get(ctx, "label/__name__/values", &names))
 	met := map[string]bool{}

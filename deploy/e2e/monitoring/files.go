@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"encoding/json"
@@ -51,10 +51,10 @@ type dashboard struct {
 	}
 }
 
-func readDashboards(deploy string) []dashboard {
-	files, err := filepath.Glob(filepath.Join(deploy, "monitoring/dashboards/*.json"))
+func readDashboards() []dashboard {
+	files, err := filepath.Glob(filepath.Join(deployDir, "monitoring/dashboards/*.json"))
 	if err != nil || len(files) == 0 {
-		must.Fail("%s has no monitoring/dashboards; run this in the root of the repository", deploy)
+		must.Fail("%s has no monitoring/dashboards", deployDir)
 	}
 	all := make([]dashboard, len(files))
 	for i, file := range files {
@@ -88,8 +88,8 @@ var (
 func family(series string) string { return histogram.ReplaceAllString(series, "$1") }
 
 // listedMetrics returns the names in the first column of the manual's tables of metrics.
-func listedMetrics(deploy string) map[string]bool {
-	page := must.Get(os.ReadFile(filepath.Join(deploy, "docs/reference/metrics.md")))
+func listedMetrics() map[string]bool {
+	page := must.Get(os.ReadFile(filepath.Join(deployDir, "docs/reference/metrics.md")))
 	names := map[string]bool{}
 	for line := range strings.Lines(string(page)) {
 		if cells := strings.Split(line, "|"); len(cells) > 2 {

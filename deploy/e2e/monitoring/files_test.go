@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"os"
@@ -12,8 +12,6 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 )
 
-const deploy = "../.."
-
 type writtenRule struct {
 	Record, Alert, Expr, For string
 	Labels, Annotations      map[string]string
@@ -24,7 +22,7 @@ func readRules(t *testing.T) []writtenRule {
 	var file struct {
 		Groups []struct{ Rules []writtenRule }
 	}
-	if err := yaml.Unmarshal(must.Get(os.ReadFile(deploy+"/monitoring/rules.yaml")), &file); err != nil {
+	if err := yaml.Unmarshal(must.Get(os.ReadFile("deploy/monitoring/rules.yaml")), &file); err != nil {
 		t.Fatal(err)
 	}
 	return file.Groups[0].Rules
@@ -38,11 +36,11 @@ var (
 
 // TestQueriesUseListedMetrics: each series in the rules and dashboards is in the manual's list, or is recorded.
 func TestQueriesUseListedMetrics(t *testing.T) {
-	known, queries := listedMetrics(deploy), []string{}
+	known, queries := listedMetrics(), []string{}
 	for _, r := range readRules(t) {
 		known[r.Record], queries = true, append(queries, r.Expr)
 	}
-	for _, d := range readDashboards(deploy) {
+	for _, d := range readDashboards() {
 		for _, v := range d.Templating.List {
 			queries = append(queries, v.Query)
 		}
@@ -74,7 +72,7 @@ func TestEachAlertHasARunbookAndItsRowInTheManual(t *testing.T) {
 	rows := regexp.MustCompile(`(?m)^\| (Tandem\w+) \|.*\|(?: (\d+) min)? \|$|^\| (Critical|Warning)\b`)
 	var want, got []string
 	severity := ""
-	page := must.Get(os.ReadFile(deploy + "/docs/guides/monitor.md"))
+	page := must.Get(os.ReadFile("deploy/docs/guides/monitor.md"))
 	for _, m := range rows.FindAllStringSubmatch(string(page), -1) {
 		if m[3] != "" {
 			severity = strings.ToLower(m[3])
@@ -106,7 +104,8 @@ func TestAllTimesAreScaled(t *testing.T) {
 	}
 	left := regexp.MustCompile(`\b\d+[smhdw]\b`)
 	for _, file := range []string{"rules.yaml", "prometheus.yaml"} {
-		if found := left.FindAllString(scale(string(must.Get(os.ReadFile(deploy+"/monitoring/"+file)))), -1); found != nil {
+		text := must.Get(os.ReadFile("deploy/monitoring/" + file))
+		if found := left.FindAllString(scale(string(text)), -1); found != nil {
 			t.Errorf("%s keeps %v", file, found)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"go/ast"
@@ -35,7 +35,7 @@ func composed() []string {
 func TestTheManualListsEachMetric(t *testing.T) {
 	made := composed()
 	for _, root := range []string{"pkg", "services"} {
-		err := filepath.WalkDir(filepath.Join(deploy, "..", root), func(path string, _ fs.DirEntry, err error) error {
+		err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 				made = append(made, instrumentsOf(must.Get(os.ReadFile(path)))...)
 			}
@@ -46,7 +46,7 @@ func TestTheManualListsEachMetric(t *testing.T) {
 		}
 	}
 	release.Keep(t, "metrics", "", made)
-	listed := listedMetrics(deploy)
+	listed := listedMetrics()
 	for _, name := range made {
 		if !listed[name] {
 			t.Errorf("metrics.md lacks %s", name)

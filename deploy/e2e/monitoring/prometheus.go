@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"context"
@@ -27,7 +27,7 @@ type prometheus struct {
 }
 
 // startPrometheus runs the sample configuration and the rules, changed by edit, with the targets of setTargets.
-func (r *run) startPrometheus(ctx context.Context, dir, addr string, edit func(string) string) *prometheus {
+func (r *monitor) startPrometheus(ctx context.Context, dir, addr string, edit func(string) string) *prometheus {
 	config := must.Get(os.ReadFile(filepath.Join(deployDir, "monitoring/prometheus.yaml")))
 	rules := must.Get(os.ReadFile(filepath.Join(deployDir, "monitoring/rules.yaml")))
 	must.Do(os.MkdirAll(filepath.Join(dir, "targets"), 0o755))

@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"context"
@@ -29,13 +29,13 @@ type fault struct {
 // scene starts a healthy site and returns its faults, which are caused one after the other.
 type scene func(s *site, ctx context.Context) []fault
 
-// scenes have a small site each.
+// scenes are the scenes with faults. Each has a small site of its own, except for outage.
 func scenes() map[string]scene {
 	return map[string]scene{
 		"slave": (*site).slave, "masters": (*site).masters, "configsync": (*site).configSync, "tables": (*site).tables,
 		"disk": (*site).disk, "retention": (*site).retention, "damage": (*site).damage, "consumers": (*site).consumers,
 		"ledger": (*site).ledger, "witness": (*site).witness, "dedup": (*site).dedup, "archive": (*site).archive,
-		"certificate": (*site).certificate, "standby": (*site).standby,
+		"certificate": (*site).certificate, "standby": (*site).standby, "outage": (*site).outage,
 	}
 }
 

@@ -1,4 +1,4 @@
-package main
+package monitoring
 
 import (
 	"context"
@@ -22,8 +22,9 @@ const (
 
 // site is the processes and loads of one namespace. One goroutine directs it.
 type site struct {
-	*run
-	namespace string
+	*rig.Run
+	prometheus *prometheus
+	namespace  string
 
 	launchers []*cluster.Launcher
 	groups    []*cluster.Cluster
