@@ -374,7 +374,8 @@ compose-demo: ## The demo's story across ten containers (needs make images and a
 
 .PHONY: kubernetes
 kubernetes: build $(CHARTS) $(KUBE) ## The Helm chart on a single-node cluster of its own, under RocketMQ's clients (FORM=services SCENES=brokers,pair,ledger; root, micromamba, Docker, Java 17, Maven, pip).
-	@PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH" go run ./deploy/e2e/kubernetes -scenes $(SCENES) $(if $(filter file,$(origin FORM)),,-form $(FORM))
+	@$(call play,kubernetes,$(call tests,$(SCENES:all=ledger brokers)),-form $(if $(filter file,$(origin FORM)),broker,$(FORM)), \
+	  PATH="$(abspath $(CHARTS))/bin:$(abspath $(KUBE))/bin:$$PATH")
 
 .PHONY: tools
 tools: $(BUF) $(LINT) $(APIDIFF) $(GRPCURL) $(PROTODOC) ## Install the pinned tools into .bin/.

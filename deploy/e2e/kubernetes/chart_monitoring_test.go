@@ -1,4 +1,4 @@
-package main
+package kubernetes
 
 import (
 	"os"
@@ -20,7 +20,7 @@ func TestChartInstallsMonitoring(t *testing.T) {
 		t.Fatal(out)
 	}
 	file := func(name string) []byte {
-		text, err := os.ReadFile("../../monitoring/" + name)
+		text, err := os.ReadFile("deploy/monitoring/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,6 +1,7 @@
-package main
+package kubernetes
 
 import (
+	"cmp"
 	"flag"
 	"os"
 	"os/exec"
@@ -15,17 +16,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
 )
 
-var (
-	helmPath = flag.String("helm", "", "the helm program; without it the tests of the chart are skipped")
-	binPath  = flag.String("bin", "../../../bin", "folder of the binaries (make build)")
-)
+var helmPath = flag.String("helm", "", "the helm program; without it the tests of the chart are skipped")
 
 func helm(t *testing.T, verb, flags string) (string, error) {
 	t.Helper()
 	if *helmPath == "" {
 		t.Skip("make lint-deploy runs this")
 	}
-	out, err := exec.Command(*helmPath, strings.Fields(verb+" ../../helm -n default "+flags)...).CombinedOutput()
+	out, err := exec.Command(*helmPath, strings.Fields(verb+" deploy/helm -n default "+flags)...).CombinedOutput()
 	return string(out), err
 }
 
@@ -148,7 +146,8 @@ func checkConfig(t *testing.T, c container, annotations map[string]string, node 
 	if err := os.WriteFile(filepath.Join(dir, file), []byte(config), 0o600); err != nil || config == "" {
 		t.Fatalf("the file of %s, %q: %v", c.Name, config, err)
 	}
-	cmd := exec.Command(filepath.Join(*binPath, c.Name), strings.Fields("-check-config "+arguments)...)
+	bin := cmp.Or(flag.Lookup("bin").Value.String(), "bin")
+	cmd := exec.Command(filepath.Join(bin, c.Name), strings.Fields("-check-config "+arguments)...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%s: %v: %s\n%s", c.Name, err, out, config)
 	}

@@ -1,7 +1,7 @@
-// Command kubernetes installs the Helm chart on a real single-node cluster, and keeps an account of messages while
+// Package kubernetes installs the Helm chart on a real single-node cluster, and keeps an account of messages while
 // RocketMQ's official Java and Python clients work through the Service: `make kubernetes`.
 //
-// cluster.sh runs the cluster in namespaces of its own. This program acts as an operator does, with helm, kubectl and
+// cluster.sh runs the cluster in namespaces of its own. TestBrokers acts as an operator does, with helm, kubectl and
 // the tandemctl in the pods:
 //
 //  1. helm install --wait with two broker groups of three nodes
@@ -16,12 +16,12 @@
 // After each of the steps 1 to 7 every consumer group must have consumed every confirmed message, FIFO messages in
 // order. No container may restart by itself, and no rollout may stop two nodes of a group at a time.
 //
-// Before that, a release with only a ledger is scaled from three nodes to five and back, while tandemctl appends. No
+// In TestLedger, a release with only a ledger is scaled from three nodes to five and back, while tandemctl appends. No
 // append may fail, and after a rolling restart each entry must be there once.
 //
-// -scenes chooses brokers or ledger, or pair: the steps 6 to 8 on a release that has only the pair.
+// TestPair (SCENES=pair) takes only the steps 6 to 8, on a release that has only the pair.
 //
-// The tests of this package need no cluster: they lint and render the chart for `make lint-deploy`.
+// The other tests need no cluster: they lint and render the chart for `make lint-deploy`.
 //
 // A run needs about 10 GB of disk, because each node allocates two log files of 1 GiB.
-package main
+package kubernetes

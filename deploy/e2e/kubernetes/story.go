@@ -1,11 +1,7 @@
-package main
+package kubernetes
 
 import (
 	"context"
-	"errors"
-	"flag"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +20,7 @@ const patience = 3 * time.Minute
 // pair is the broker group that has two nodes and a witness.
 const pair = "c"
 
-// story is one run. One goroutine directs it.
+// story is one scene. One goroutine directs it.
 type story struct {
 	*rig.Run
 	*kube
@@ -33,46 +29,6 @@ type story struct {
 	form         string
 	brokerGroups []string
 	endpoint     string // of the Service
-}
-
-func main() {
-	s := &story{Run: &rig.Run{Name: "kubernetes"}, brokerGroups: []string{"a", "b"}}
-	flag.StringVar(&s.form, "form", "broker", "what is installed first: broker or services")
-	chosen := rig.ScenesFlag("all", "brokers", "pair", "ledger")
-	s.Main(func(ctx context.Context) {
-		must.Hold(s.form == "broker" || s.form == "services", "-form %s: write broker or services", s.form)
-		var programs map[string][]string
-		if slices.Contains(chosen(), "brokers") || slices.Contains(chosen(), "pair") {
-			programs = clients.Steady(ctx, s.Root)
-		}
-		s.Say("starting the cluster")
-		s.kube = &kube{dir: filepath.Join(s.Root, "cluster")}
-		err := must.Try(func() { s.start(ctx, filepath.Join(s.Root, "cluster.log")) })
-		if err == nil {
-			err = s.playScenes(ctx, chosen(), programs)
-		}
-		must.Do(errors.Join(err, s.stop(ctx)))
-	})
-}
-
-// playScenes saves the state of the pods after a failure.
-func (s *story) playScenes(ctx context.Context, chosen []string, programs map[string][]string) error {
-	err := must.Try(func() {
-		if slices.Contains(chosen, "ledger") {
-			s.playLedger(ctx)
-		}
-		if slices.Contains(chosen, "brokers") { // which has the steps of the pair too
-			s.play(ctx, programs, s.brokerSteps())
-		} else if slices.Contains(chosen, "pair") {
-			s.brokerGroups = []string{pair}
-			s.play(ctx, programs, s.pairSteps())
-		}
-	})
-	if err != nil {
-		state, _ := s.run(ctx, "kubectl describe pods") // the error above says more than this one
-		err = errors.Join(err, os.WriteFile(filepath.Join(s.Root, "pods.txt"), []byte(state), 0o600))
-	}
-	return err
 }
 
 // step is something that the operator does while the clients work.
@@ -95,7 +51,8 @@ func (s *story) pairSteps() []step {
 	return []step{{"the pair loses its master twice", s.deletePairsMasters}, {"an upgrade changes the form", s.changeForm}}
 }
 
-func (s *story) play(ctx context.Context, programs map[string][]string, steps []step) {
+func (s *story) play(ctx context.Context, steps []step) {
+	programs := clients.Steady(ctx, s.Root)
 	s.Say("helm install --wait, form %s", s.form)
 	s.install(ctx)
 	s.createTables(ctx)
