@@ -2,7 +2,7 @@
 //
 // A copy of a machine has the node's id, address and folder. If it could confirm puts while the original votes, an
 // election would lose them. So each process has a random number, which it names in its calls and in its answers. A
-// Register compares a caller's number with the number of the process that answers at the address.
+// Registry compares a caller's number with the number of the process that answers at the address.
 //
 // Only an answer changes what is known of an address, so silence revokes nothing. Source addresses are only shown,
 // because proxies and address translation change them.

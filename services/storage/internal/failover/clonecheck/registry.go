@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// maxEntries bounds both the callers and the addresses of a Register. The oldest entry makes room.
+	// maxEntries bounds both the callers and the addresses of a Registry. The oldest entry makes room.
 	maxEntries = 256
 	// reportAfter is the number of refusals that show a running duplicate. A single one may concern the late call of a
 	// process that has ended.
 	reportAfter = 2
 )
 
-// Options of a Register.
+// Options configures a Registry.
 type Options struct {
 	// Identify asks the process at an address for its state.
 	Identify func(ctx context.Context, address string) (epoch.PeerState, error)
@@ -47,8 +47,8 @@ type Registry struct {
 type callHistory struct {
 	first    Sequence
 	last     time.Time
-	asked    bool // its address has been asked for its sake
-	refusals int  // since it last counted
+	asked    bool // The address was probed because of this caller.
+	refusals int  // how often the caller was refused since it was last admitted
 	remedy   string
 }
 
@@ -58,12 +58,12 @@ type Report struct {
 	Remedy string
 }
 
-// New makes an empty Register.
+// New makes an empty Registry.
 func New(o Options) *Registry {
 	return &Registry{o: o, answers: map[string]answer{}, calls: map[Caller]*callHistory{}}
 }
 
-// NextSequence is called before a question to an address. Observe needs the result.
+// NextSequence numbers a probe of an address before it is sent. Observe needs that number.
 func (r *Registry) NextSequence() Sequence {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -71,7 +71,7 @@ func (r *Registry) NextSequence() Sequence {
 	return r.sequence
 }
 
-// Observe takes the outcome of a question to an address.
+// Observe records which process has answered a probe of an address.
 func (r *Registry) Observe(address string, asked Sequence, h epoch.PeerState, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,19 +120,20 @@ func (r *Registry) recordCall(c Caller) *callHistory {
 	return h
 }
 
-// CachedVerdict notes a call, and judges it by the answers so far.
+// CachedVerdict records a call, and judges it by the answers so far.
 func (r *Registry) CachedVerdict(c Caller) Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return judge(c, r.recordCall(c).first, r.answers[c.Address], r.o.MustAnswer)
 }
 
-// Check is Known after a question to the caller's address, if the caller is new or would not count.
+// Check returns the verdict on a caller. It first probes the address if the caller is new, absent or a duplicate.
 func (r *Registry) Check(ctx context.Context, c Caller, timeout time.Duration) Verdict {
 	return r.checkIf(ctx, c, timeout, Absent, Duplicate)
 }
 
-// CheckDuplicate is Check for a call that is served even if the caller is Absent. A silent address delays only its first call.
+// CheckDuplicate is Check for a call that is served even if the caller is Absent. A silent address delays only its
+// first call.
 func (r *Registry) CheckDuplicate(ctx context.Context, c Caller, timeout time.Duration) Verdict {
 	return r.checkIf(ctx, c, timeout, Duplicate)
 }
@@ -171,7 +172,7 @@ func (r *Registry) needsFirstProbe(c Caller) bool {
 
 func (r *Registry) isRunning(h *callHistory) bool { return time.Since(h.last) <= r.o.CallerTTL }
 
-// RecordRefusal notes that a caller was refused as a duplicate.
+// RecordRefusal records that a caller was refused as a duplicate.
 func (r *Registry) RecordRefusal(c Caller, remedy string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -182,14 +183,14 @@ func (r *Registry) RecordRefusal(c Caller, remedy string) {
 	}
 }
 
-// RecordAdmission notes that a caller is no longer refused.
+// RecordAdmission records that a caller is no longer refused.
 func (r *Registry) RecordAdmission(c Caller) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.recordCall(c).refusals = 0
 }
 
-// Admit returns why a call is refused, or nil. A decisive call, such as a candidacy, needs a caller that counts.
+// Admit returns why a call is refused, or nil. A decisive call, such as a candidacy, needs a trusted caller.
 func (r *Registry) Admit(c Caller, verdict Verdict, decisive bool) error {
 	switch {
 	case verdict == Duplicate:

@@ -12,7 +12,7 @@ import (
 type Caller struct {
 	NodeID  int64
 	Address string // where the node is to answer
-	Process uint64 // 0: the caller's version does not name it in its answers
+	Process uint64 // It is 0 if the caller's release sends no process id in its answers.
 	Source  string // the IP address that the call came from
 	// Unlisted says that only the caller itself names the address, which may therefore lead anywhere.
 	Unlisted bool
@@ -21,20 +21,20 @@ type Caller struct {
 // Verdict says whether a caller is the node that it claims to be.
 type Verdict uint8
 
-// The verdicts. A caller counts if it is Unchecked or Listed.
+// The verdicts. A caller is trusted if it is Unchecked or Listed.
 const (
 	// Unchecked says that there is no way to tell.
 	Unchecked Verdict = iota
 	// Listed says that the caller is the last process that has answered at the address.
 	Listed
 	// Absent says that no process has answered as that node at the address since the caller's first call. Another node
-	// answers there while a name is outdated.
+	// answers there while a DNS name is outdated.
 	Absent
 	// Duplicate says that another process has answered there as that node since then.
 	Duplicate
 )
 
-// Sequence orders the first calls of processes, and the questions to addresses. Zero stands for never.
+// Sequence orders the first calls of processes, and the probes of addresses. Zero stands for never.
 type Sequence uint64
 
 // answer is the last answer from an address.
@@ -44,8 +44,9 @@ type answer struct {
 	process uint64
 }
 
-// judge is the rule. An address that has never answered may lie behind a firewall that lets calls pass in one direction
-// only. That excuses its caller, unless mustAnswer says that the group could not work behind such a firewall anyway.
+// judge compares a caller with the last answer from its address. An address that has never answered may lie behind a
+// firewall that lets calls pass in one direction only. That excuses its caller, unless mustAnswer says that the group
+// could not work behind such a firewall anyway.
 func judge(c Caller, firstCall Sequence, last answer, mustAnswer bool) Verdict {
 	switch {
 	case c.Process == 0:
@@ -60,7 +61,7 @@ func judge(c Caller, firstCall Sequence, last answer, mustAnswer bool) Verdict {
 	return Unchecked
 }
 
-// Refusal returns why a caller with this verdict does not count, or nil if it does.
+// Refusal returns why a caller with this verdict is not trusted, or nil if it is.
 func (v Verdict) Refusal(c Caller) *errdefs.Error {
 	switch v {
 	case Absent:

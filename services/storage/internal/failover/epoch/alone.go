@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// soloState is what the master of a pair keeps for one epoch, to go from two copies to one and back.
+// soloState lets the master of a pair switch between confirming puts with its slave and alone, within one epoch.
 //
 //	     the slave is away:             the witness           the slave keeps up
 //	both ── ask for {master} ──▶ asked ── has saved ──▶ alone ──────────────────▶ waits for the slave
@@ -15,13 +15,13 @@ type soloState struct {
 	// request is the last request. Each heartbeat repeats it until the witness has saved it.
 	request WitnessRecord
 	alone   bool
-	// confirmedAlone bounds what the master may have confirmed without this slave, bytes.
+	// confirmedAlone is the highest log offset that the master may have confirmed without its slave.
 	confirmedAlone int64
 	// tablesAloneAt is when the master last confirmed a change of the tables without this slave.
 	tablesAloneAt time.Time
-	// sharedEnd is the last end of this log that the slave has confirmed, bytes. It is the end of a record.
+	// sharedEnd is the last end of this log that the slave has confirmed, in bytes. It is the end of a record.
 	sharedEnd int64
-	// The log ended at probe at the time probed. caughtUpAt is the last such time whose end the slave has confirmed.
+	// The log ended at probeEnd at the time probedAt. caughtUpAt is the last such time whose end the slave has confirmed.
 	probeEnd             int64
 	probedAt, caughtUpAt time.Time
 }
@@ -37,7 +37,7 @@ func (e *Elector) initSoloState(s LocalState) {
 	}
 }
 
-// probeSlave notes whether the slave keeps up. Progress is not enough: one that copies for minutes confirms no put.
+// probeSlave records whether the slave keeps up. Progress is not enough, as a slave that lags confirms no put.
 func (e *Elector) probeSlave(s LocalState) {
 	c := &e.solo
 	if !s.Writable || s.FewInSync || s.Acked < c.probeEnd {
@@ -67,8 +67,8 @@ func (e *Elector) couldServeAlone(s LocalState) bool {
 	return !s.Stopping && !e.disk.Full && e.lastTick.Sub(e.diskMovedAt) <= min(e.Round(), e.StallTimeout)
 }
 
-// UpdateSoloMode moves the master of a pair between two copies and one. The caller calls it whenever the Elector has learned
-// something. It reports whether there is a new request for the witness.
+// UpdateSoloMode moves the master of a pair between confirming with its slave and alone. The caller calls it whenever
+// the Elector has learned something. It reports whether there is a new request for the witness.
 func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 	c := &e.solo
 	c.recordSharedEnd(s, s.End)
@@ -84,7 +84,7 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 		c.alone = c.alone || sole && (e.witnessHasSaved(s) || !e.rules.enabled(ruleSaved))
 	case e.slaveKeepsUp(s):
 		c.alone = c.alone && !e.rules.enabled(ruleWaitFirst)
-		// Once the record has nodes, both have to go by it, and by no other one.
+		// Once the witness's record lists nodes, both nodes must use that record and no other.
 		knows := e.peers[0].GroupAcks.Witness == e.record(s).ID || !e.rules.enabled(ruleBothKnow)
 		caughtUp := s.Acked >= c.confirmedAlone && !e.awaitsTables(s) || !e.rules.enabled(ruleCaughtUp)
 		if e.usesWitness(s) && knows && caughtUp {
@@ -134,8 +134,8 @@ func (e *Elector) ConfirmAlone(s LocalState, flushed int64) bool {
 	return true
 }
 
-// ConfirmTablesAlone reports whether the master may confirm the noted tables without its slave. If so, the slave has to
-// compare its tables with that note before it is in the record again.
+// ConfirmTablesAlone reports whether the master may confirm the committed table version without its slave. If so, the
+// slave has to compare its tables with that version before it is in the record again.
 func (e *Elector) ConfirmTablesAlone(s LocalState) bool {
 	if !e.Alone(s) {
 		return false
@@ -154,7 +154,7 @@ func (e *Elector) WitnessRequest(s LocalState) WitnessRequest {
 		if e.MembersAgreed(s) && e.slaveKeepsUp(s) && e.witnessResponds(s) {
 			r.Action, r.Record.ID = WitnessRenew, e.witness.Record.ID
 		}
-	case len(asked.Nodes) == 1 && !e.solo.alone && !e.couldServeAlone(s): // it has failed since it asked
+	case len(asked.Nodes) == 1 && !e.solo.alone && !e.couldServeAlone(s): // The master has failed since it asked.
 	case asked.ID == r.Record.ID && !e.witnessHasSaved(s):
 		r.Action, r.Record.Number = WitnessSave, asked.Number
 		r.Record.Nodes, r.Record.SharedEnd = asked.Nodes, asked.SharedEnd
@@ -170,8 +170,9 @@ func (e *Elector) DecideRecord(s LocalState) (id uint64, changed bool) {
 	return r.ID, s.Writable && fresh && r.ID != 0 && r.ID != s.Lineage.Required.Witness
 }
 
-// AfterWitnessRemoval returns the lineage of a master without ha.witness that has polled its peers in a group of n nodes. The
-// group goes by ha.required again once all nodes have what was confirmed alone, and no witness can elect one of them.
+// AfterWitnessRemoval returns the lineage of a master without ha.witness that has polled its peers in a group of n
+// nodes. The group goes by ha.required again once all nodes have what was confirmed alone, and no witness can elect one
+// of them.
 func AfterWitnessRemoval(l Lineage, n int, peers []PeerState, everywhere bool) Lineage {
 	paired := func(h PeerState) bool { return h.Ballot.Agreed && len(h.Ballot.Members) == 2 }
 	if everywhere && len(peers) == n-1 && !slices.ContainsFunc(peers, paired) {

@@ -6,17 +6,17 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// SlaveState is what a slave asked with.
+// SlaveState is the state of a slave at the time of its FollowRequest.
 type SlaveState struct {
 	Lineage    Lineage
 	End, First int64
-	FileSize   int64 // 0: it has no files
+	FileSize   int64 // It is 0 if the log has no files.
 	ComparedTo int64
-	// Copying: the node is no slave but a starting master that fetches what a better-ranked log has more.
+	// Copying says that the node is a starting master that fetches the rest of a better-ranked log.
 	Copying bool
-	// Source is set where it is an elected candidate that copies: the state in which the upstream has promised.
+	// Source is the state that the upstream has reported with its promise. Only an elected candidate sets it.
 	Source *PeerState
-	// Path of the previous upstream; a new one ends the links below.
+	// Path has the node ids from the previous upstream to the master. A change disconnects this node's own slaves.
 	Path []int64
 	// FullResync says that the slave gives up its log, because it needs older bytes that only the upstream has.
 	FullResync bool
@@ -33,38 +33,38 @@ func (o SlaveState) OfferedFirst() int64 {
 
 // FollowPlan is what a slave does about a first answer, in the order of the fields.
 type FollowPlan struct {
-	// Refused: nothing; Reason and Remedy say why. Compare: find out how far the logs are equal in [CompareFrom,
-	// CompareTo), then ask again.
+	// Refused means that the slave does nothing, and Reason and Remedy say why. Compare means that it finds out how far
+	// the logs are equal in [CompareFrom, CompareTo), and then asks again.
 	Refused, Compare bool
 	Reason, Remedy   string
 	CompareFrom      int64
 	CompareTo        int64
-	// DropLinks: the links of the slaves below, before anything is changed.
+	// DropLinks disconnects this node's own slaves before anything is changed.
 	DropLinks bool
-	// Keep: [KeepFrom, end) is removed, and perhaps no other node has it: keep a synced copy before the truncation.
+	// Keep asks for a durable copy of [KeepFrom, end) before the truncation, as no other node may have those bytes.
 	Keep     bool
 	KeepFrom int64
-	// Truncate: truncate the log to At. Reset: begin it anew at At.
+	// Truncate truncates the log to At. Reset empties the log, which then begins at At.
 	Truncate, Reset bool
 	At              int64
-	// FileSize to adopt; 0: it stays.
+	// FileSize is the new size of the log's files, or 0 if the size stays.
 	FileSize int64
 	// Next is saved before the first byte is appended.
 	Next Lineage
-	// CatchUpEnd is the end at which the slave has caught up with a master that accepts writes, and is complete; -1: it cannot here.
+	// CatchUpEnd is the offset at which the slave has caught up, or -1 if the upstream is no writable master.
 	CatchUpEnd int64
 }
 
-// CopyLineage returns what a starting master asks with when it copies a better-ranked log: epochs of which it has no bytes,
-// and its own promises, do not bind a copy that only extends its log.
+// CopyLineage returns what a starting master asks with when it copies a better-ranked log: epochs of which it has no
+// bytes, and its own promises, do not bind a copy that only extends its log.
 func CopyLineage(l Lineage, end int64) Lineage {
 	l.Epochs = l.Epochs.Below(end)
 	l.Promised, l.Candidate = epochs.Key{}, epochs.Key{}
 	return l
 }
 
-// DecideAnswer checks a first answer against what the slave knows itself, so that a faulty upstream cannot make it truncate more
-// than the epochs ask for, and plans what to do.
+// DecideAnswer checks a first answer against what the slave knows itself, so that a faulty upstream cannot make it
+// truncate more than the epochs ask for, and plans what to do.
 func DecideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 	return disabledRules(0).decideAnswer(o, a)
 }
@@ -105,7 +105,7 @@ func (w disabledRules) decideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 	}
 	p.Next = o.Lineage
 	if a.Epochs.Excludes(a.End, o.Lineage.Epochs.First()) {
-		p.Next = AfterLogReset(p.Next) // it was complete in another group
+		p.Next = AfterLogReset(p.Next) // The node's log belonged to another group.
 	}
 	p.DropLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) || !slices.Equal(o.Path, a.Path)
 	p.Next.Epochs, p.Next.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
@@ -115,7 +115,7 @@ func (w disabledRules) decideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 	return p
 }
 
-// durableEndAfter returns Lineage.Held of a node that has carried out a plan.
+// durableEndAfter returns Lineage.DurableEnd of a node that has carried out a plan.
 func (o SlaveState) durableEndAfter(a FollowAnswer, p FollowPlan) int64 {
 	held := o.Lineage.DurableEnd
 	if p.Truncate || p.Reset {
@@ -167,8 +167,8 @@ func (w disabledRules) checkAnswer(l Lineage, o SlaveState, a FollowAnswer) (Fol
 	return FollowPlan{}, false
 }
 
-// checkDivergence recomputes where the logs part. A tail that differs is the upstream's finding; it shows in COMPARE and in
-// ComparedTo.
+// checkDivergence recomputes where the logs diverge. Only the upstream can find that their last bytes differ, which
+// then shows in COMPARE and in ComparedTo.
 func (w disabledRules) checkDivergence(l Lineage, o SlaveState, a FollowAnswer) (int64, FollowPlan) {
 	m := findDivergence(a.Epochs, a.First, a.End, l.Epochs, o.First, o.End, TailUnknown, o.ComparedTo)
 	if a.Action == ActionCompare {

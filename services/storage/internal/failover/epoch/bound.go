@@ -1,14 +1,15 @@
 package epoch
 
-// MaxEpochJump bounds how far the epoch of a caller may be above every epoch that a node knows of. Each attempt of a promotion takes
-// one number, so a node may miss four billion attempts before it refuses a legal one.
+// MaxEpochJump bounds how far the epoch of a caller may be above every epoch that a node knows of. Each attempt of a
+// promotion takes one number, so a node may miss four billion attempts before it refuses a legal one.
 const MaxEpochJump = 1 << 32
 
-// maxEpoch bounds every number that is taken over from somewhere else: a candidate has to be able to go above all of them.
+// maxEpoch bounds every number that is taken over from somewhere else: a candidate has to be able to go above all of
+// them.
 const maxEpoch = 1 << 62
 
-// ReasonEpochTooFar is the reason when a caller names an epoch that no promotion can have led to. If such epochs were accepted, a few
-// calls would use up the numbers, and the group could never have a master again.
+// ReasonEpochTooFar is the reason when a caller names an epoch that no promotion can have led to. If such epochs were
+// accepted, a few calls would use up the numbers, and the group could never have a master again.
 const ReasonEpochTooFar = "EPOCH_TOO_FAR"
 
 // epochOutOfRange reports whether a node that knows of epoch known refuses epoch e.

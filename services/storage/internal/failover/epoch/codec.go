@@ -16,7 +16,7 @@ var ErrBadLineage = errdefs.New(errdefs.DataLoss, "BAD_LINEAGE", "the lineage fi
 // Only a pair with a witness writes version 5, so every other folder still opens in release 3.
 const lineageVersion, witnessVersion = "lineage 4", "lineage 5"
 
-// keyCountByVersion says how many of keys a version has.
+// keyCountByVersion says how many entries of keys each version of the file has.
 var keyCountByVersion = map[string]int{"lineage 1": 9, "lineage 2": 12, "lineage 3": 14, lineageVersion: 15, witnessVersion: 16}
 
 // MarshalText returns l in the format of FORMAT.md.
@@ -65,7 +65,7 @@ func (l *Lineage) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// keys of the lines before the list, in their order.
+// keys names the lines that precede the epoch history in the file, in their order.
 var keys = [...]string{
 	"role", "promise", "candidate", "empty", "unclean", "open", "sync-flush", "boot", "held", "cluster", "broker", "file-size",
 	"required", "elected", "group", "witness",
@@ -73,7 +73,7 @@ var keys = [...]string{
 
 type parser struct {
 	l    Lineage
-	keys []string // of this version
+	keys []string // the keys that the file's version has
 	n    int      // lines read
 	done bool
 }
@@ -153,7 +153,7 @@ func (p *parser) field(key, rest string) (err error) {
 	return err
 }
 
-// finish checks what no single line shows.
+// finish checks that the file as a whole is complete and consistent.
 func (p *parser) finish() error {
 	switch {
 	case !p.done:

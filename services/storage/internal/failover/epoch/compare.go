@@ -5,24 +5,24 @@ import "github.com/tandemlog/tandem/pkg/errdefs"
 // ErrBadSums says that a peer's checksums do not cover what was asked.
 var ErrBadSums = errdefs.New(errdefs.Aborted, "BAD_CHECKSUMS", "the peer's checksums do not cover what was asked")
 
-// Sizes of a comparison, bytes.
+// These sizes, in bytes, control a comparison.
 const (
-	compareRound    = 256 << 20 // summed by one call, so that it ends within its deadline
+	compareRound    = 256 << 20 // One call sums at most this much, so that it ends within its deadline.
 	compareBlock    = 1 << 20
 	compareParts    = 64
 	minCompareBlock = 4 << 10
 )
 
-// LogComparison finds the first byte at which two logs differ, from checksums of stretches alone. It is a step machine: ask both
-// sides for what Next names, give the answers to Step, until Next has no more.
+// LogComparison finds the first byte at which two logs differ, from checksums of blocks alone. It is a step machine:
+// ask both sides for what Next names, give the answers to Step, until Next has no more.
 //
-//	[from ........................................ to)      rounds of 256 MiB, stretches of 1 MiB
+//	[from ........................................ to)      rounds of 256 MiB, blocks of 1 MiB
 //	              equal | differs | not looked at
-//	                    [.. 1 MiB ..)                       stretches of 16 KiB
+//	                    [.. 1 MiB ..)                       blocks of 16 KiB
 //	                       [. 16 .)                         of 4 KiB
 //	                         [ 4 )                          halves, down to the byte
 type LogComparison struct {
-	at, to    int64 // equal below at; a difference, if found, lies below to
+	at, to    int64 // The logs are equal below at. A difference, if found, lies below to.
 	blockSize int64
 	found     bool
 }
@@ -32,7 +32,7 @@ func NewLogComparison(from, to int64) *LogComparison {
 	return &LogComparison{at: from, to: max(from, to), blockSize: compareBlock}
 }
 
-// Next returns the range to sum and the length of a stretch; more is false when Equal is final.
+// Next returns the range to sum and the length of a block; more is false when EqualUpTo is final.
 func (c *LogComparison) Next() (from, to, blockSize int64, more bool) {
 	if c.at >= c.to || c.found && c.to-c.at == 1 {
 		return 0, 0, 0, false
@@ -43,7 +43,7 @@ func (c *LogComparison) Next() (from, to, blockSize int64, more bool) {
 	return c.at, min(c.to, c.at+compareRound), c.blockSize, true
 }
 
-// Step takes the checksums of what Next named, from both sides, and how far the peer's reach.
+// Step takes both sides' checksums of the range that Next has named. The peer's checksums end at theirsTo.
 func (c *LogComparison) Step(mine, theirs []uint32, theirsTo int64) error {
 	from, to, blockSize, more := c.Next()
 	n := int64(0)

@@ -9,11 +9,11 @@ type SyncState int32
 const (
 	// SyncUnknown is the state of a peer whose version does not say.
 	SyncUnknown SyncState = iota
-	// SyncNotConfigured: the storage has no configsync.address, or that node takes its role from no storage.
+	// SyncNotConfigured says that the storage has no configsync.address, or that node takes its role from no storage.
 	SyncNotConfigured
-	// SyncDown: it does not answer, or it could not lead.
+	// SyncDown says that the config sync node does not answer, or could not lead.
 	SyncDown
-	// SyncUp: it would lead if its storage were master. SyncSteady: and that has been so for the timeout.
+	// SyncUp says that the node would lead if its storage were master. After the timeout it becomes SyncSteady.
 	SyncUp
 	SyncSteady
 )
@@ -33,12 +33,12 @@ type ConfigSync struct {
 	State SyncState
 	// Tables come from the node's last answer. Settled are its tables of a moment before, which slaves could copy.
 	Tables, Settled Tables
-	// Overdue is the epoch of this master in which it has stayed away, or has not led, for too long; 0: none.
+	// Overdue is this master's epoch if its config sync node has been silent or has not led for too long, or else 0.
 	Overdue int64
-	// Behind: it lacks changes of topics, groups, offsets or accounts that a leader has had.
+	// Behind says that the node lacks changes of topics, groups, offsets or accounts that a leader has had.
 	Behind bool
-	// Unknown: it has led without a follower and has not answered since the storage's start, so it may have changes
-	// that no other node has.
+	// Unknown says that the node has led without a follower and has not answered since the storage's start, so it may have
+	// changes that no other node has.
 	Unknown bool
 }
 
@@ -52,11 +52,12 @@ type SyncProbe struct {
 	Answers bool
 	// Process differs after each restart.
 	Process int64
-	// CanLead: it takes its role from this storage, and its tables are complete.
+	// CanLead says that the config sync node takes its role from this storage, and its tables are complete.
 	CanLead bool
-	// Serves: consumers need no other master, as it leads in the storage's epoch or takes its role from no storage.
+	// Serves says that consumers need no other master, as it leads in the storage's epoch or takes its role from no
+	// storage.
 	Serves bool
-	// Follows: it is in sync with a config sync node that leads.
+	// Follows says that the node is in sync with a config sync node that leads.
 	Follows bool
 	Tables  Tables
 }
@@ -76,7 +77,7 @@ type SyncWatch struct {
 	state   ConfigSync
 
 	epoch                                int64
-	canLeadSince, silentSince, idleSince time.Time // since when it is able, does not answer, does not serve; zero: it is not so
+	canLeadSince, silentSince, idleSince time.Time // Each is zero while its condition does not hold.
 	process                              int64
 	failures                             int  // epochs in which it was overdue, since the group last had a leader
 	failedToLead                         bool // this process has answered for the timeout and has not led
@@ -93,7 +94,7 @@ func NewSyncWatch(timeout time.Duration) *SyncWatch {
 // State returns the result of the probes so far.
 func (w *SyncWatch) State() ConfigSync { return w.state }
 
-// Observe takes a probe. epoch is that in which the storage takes puts, 0 where it takes none.
+// Observe records a probe. epoch is the epoch in which the storage takes puts, or 0.
 func (w *SyncWatch) Observe(now time.Time, epoch int64, p SyncProbe) {
 	if epoch != w.epoch {
 		w.epoch, w.silentSince, w.idleSince, w.state.Overdue = epoch, time.Time{}, time.Time{}, 0
@@ -109,7 +110,7 @@ func (w *SyncWatch) Observe(now time.Time, epoch int64, p SyncProbe) {
 	switch {
 	case p.Serves:
 		w.state.Overdue = 0
-	case w.state.Overdue != 0 && p.Answers && !idle: // it is back in time after all
+	case w.state.Overdue != 0 && p.Answers && !idle: // The node is back in time after all.
 		w.state.Overdue = 0
 	case w.state.Overdue == 0 && (silent || idle):
 		w.state.Overdue = epoch
@@ -126,7 +127,7 @@ func (w *SyncWatch) Observe(now time.Time, epoch int64, p SyncProbe) {
 	}
 }
 
-// answered takes what only an answer tells.
+// answered records the process and the tables of a config sync node that has answered.
 func (w *SyncWatch) answered(now time.Time, p SyncProbe) {
 	if p.Process != w.process {
 		w.process, w.canLeadSince, w.failedToLead = p.Process, time.Time{}, false
@@ -151,8 +152,8 @@ func hasHeldFor(since *time.Time, holds bool, now time.Time, d time.Duration) bo
 	return holds && now.Sub(*since) >= d
 }
 
-// DecideHandover returns the peers that a master asks to take over because its config sync node is overdue, the preferred
-// one first. Each has a steady one that lacks no change of the tables.
+// DecideHandover returns the peers that a master asks to take over because its config sync node is overdue, the
+// preferred one first. Each has a steady config sync node that lacks no change of the tables.
 func (e *Elector) DecideHandover(s LocalState) (peers []int) {
 	own := s.ConfigSync
 	if own.Overdue == 0 || own.Overdue != s.Lineage.Epochs.Last().Epoch || !e.serves(s) || s.Stopping ||
@@ -169,13 +170,13 @@ func (e *Elector) DecideHandover(s LocalState) (peers []int) {
 	return peers
 }
 
-// OnHandoverAttempt records that the master has asked these peers. A handover that fails may have held puts back, so the next
-// one waits.
+// OnHandoverAttempt records that the master has asked these peers. A handover that fails may have held puts back, so
+// the next one waits.
 func (e *Elector) OnHandoverAttempt(s LocalState) { e.nextHandover = s.Now.Add(3 * e.Timeout) }
 
-// leavesStaleTables reports whether a master that stops would leave its slave without current tables. That slave is not in
-// the record, so the witness does not elect it either, and the pair waits for its master. Where both config sync nodes
-// run, the new leader takes what it lacks from the old one.
+// leavesStaleTables reports whether a master that stops would leave its slave without current tables. That slave is not
+// in the record, so the witness does not elect it either, and the pair waits for its master. Where both config sync
+// nodes run, the new leader takes what it lacks from the old one.
 func (e *Elector) leavesStaleTables(s LocalState) bool {
 	if !s.Stopping || e.Witness == "" || len(e.record(s).Nodes) != 1 {
 		return false

@@ -8,15 +8,15 @@ import (
 // A peer that has closed its connections, and whose address takes no new one, is not waited for. This sign can be
 // false, as behind a firewall that rejects. Like the clocks, it only decides when a node tries.
 
-// CouldHaveDied reports whether a connection to a peer that has ended at the time closed is worth a look at its address.
-// It is not after a later answer, or after an announced stop. Nor is it after a silence, because this node has then
-// given the connection up by itself.
+// CouldHaveDied reports whether a connection to a peer that has ended at the time closed is worth a probe of its
+// address. It is not after a later answer, or after an announced stop. Nor is it after a silence, because this node has
+// then given the connection up by itself.
 func (e *Elector) CouldHaveDied(s LocalState, peer int, closed time.Time) bool {
 	c := &e.peers[peer]
 	return e.Responds(s, peer) && c.stopAnnounced.IsZero() && !c.at.After(closed)
 }
 
-// ObserveDeath records that the address of a peer has taken no connection in a look that began at the time looked.
+// ObserveDeath records that the address of a peer has taken no connection in a probe that began at the time looked.
 func (e *Elector) ObserveDeath(peer int, looked time.Time) { e.peers[peer].diedAt = looked }
 
 // ObserveCall takes a peer's heartbeat. An earlier heartbeat may arrive just after the one that announces a stop, or
@@ -41,9 +41,9 @@ func (e *Elector) ObserveCall(s LocalState, r PromiseRequest) {
 // HasAnnouncedStop reports whether the last heartbeats of a peer have said that it stops.
 func (e *Elector) HasAnnouncedStop(peer int) bool { return !e.peers[peer].stopAnnounced.IsZero() }
 
-// isDead reports whether the sign of a peer's death counts. Another voter must have answered since the look began, or
-// this node may be the one that has lost its network. The link must have ended, so that the voters order the
-// candidates by logs that no longer grow.
+// isDead reports whether the sign of a peer's death counts. Another voter must have answered since the probe began, or
+// this node may be the one that has lost its network. The link must have ended, so that the voters order the candidates
+// by logs that no longer grow.
 func (e *Elector) isDead(s LocalState, peer int) bool {
 	c := &e.peers[peer]
 	return c.diedAt.After(c.at) && e.lastResponse.After(c.diedAt) && s.Upstream != c.NodeID
@@ -59,8 +59,8 @@ func (e *Elector) masterDied(s LocalState) (at time.Time) {
 	return at
 }
 
-// campaignsAtOnce reports whether a slave at this place in the order of candidates does not wait for the timeout. It gives
-// the other voters the time for their own looks, as only their votes come with the final ends of their logs.
+// campaignsAtOnce reports whether a slave at this place in the order of candidates does not wait for the timeout. It
+// gives the other voters the time for their own probes, as only their votes come with the final ends of their logs.
 func (e *Elector) campaignsAtOnce(s LocalState, place int) bool {
 	died := e.masterDied(s)
 	if died.IsZero() || place > 0 {
@@ -70,7 +70,7 @@ func (e *Elector) campaignsAtOnce(s LocalState, place int) bool {
 	return !s.within(2*e.Interval(), died) || !slices.ContainsFunc(e.CurrentPeers(s), withholds)
 }
 
-// AddressToProbe returns the address at which the witness has to look before it decides on r, or "".
+// AddressToProbe returns the address that the witness has to probe before it decides on r, or "".
 func (w *Witness) AddressToProbe(now time.Time, r WitnessRequest) string {
 	if !r.MasterDead || w.votes(now, r) {
 		return ""
@@ -78,5 +78,5 @@ func (w *Witness) AddressToProbe(now time.Time, r WitnessRequest) string {
 	return w.address
 }
 
-// ObserveDeath records that the address of Suspect has taken no connection in a look that began at the time looked.
+// ObserveDeath records that the master's address took no connection in a probe that began at the time looked.
 func (w *Witness) ObserveDeath(looked time.Time) { w.died = looked }

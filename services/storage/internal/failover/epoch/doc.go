@@ -1,14 +1,15 @@
-// Package epoch decides which node may be master, which epochs a node promises, where two logs part, and what is truncated.
-// Every decision depends only on what its caller passes in; the package touches no disk, network, clock or lock, so that a
-// simulation can run the production code.
+// Package epoch decides which node may be master, which epochs a node promises, where two logs diverge, and what is
+// truncated. Every decision depends only on what its caller passes in; the package touches no disk, network, clock or
+// lock, so that a simulation can run the production code.
 //
-// An epoch is the period of one master: a number, a random id, and the offset at which it began. A log's list of epochs
-// says which master wrote which bytes; package epochs defines it.
+// An epoch is the period of one master: a number, a random id, and the offset at which it began. A log's epoch history
+// says which master wrote which bytes; package epochs defines it. A node saves it in its Lineage, with its role and its
+// promise. A node is complete if it still has every message that it has ever confirmed.
 //
-// Two histories agree as far as their entries are equal in all three parts, and part at the nearer end of the last common
-// epoch (lineage.Part).
-// History that RocketMQ wrote is epoch 0, is in no list and has no identity: it is compared by checksums
-// (Compare). A log's rank is the highest epoch whose start it has reached, then its length (Rank).
+// Two histories agree as far as their entries are equal in all three parts, and diverge at the nearer end of the last
+// common epoch (epochs.Divergence). History that RocketMQ wrote is epoch 0, is in no list and has no identity: it is
+// compared by checksums (LogComparison). A log's rank is the highest epoch whose start it has reached, then its length
+// (Rank).
 //
 // The first epoch identifies the log of a group. Nodes with the same names and another first epoch, as of another
 // cluster or from before a restore, do not count for each other, promise each other nothing, and do not follow
@@ -22,19 +23,19 @@
 //	   │  ▼                                                   ▼
 //	   └─ promoted ◀──────────────── slave ◀──────────────────┘ demoted
 //
-// The deciding functions: DecideLead (may this node be master), DecideDrain (does it hand over), DecidePromise (may that one),
-// DecideFollow (the upstream's side of a Follow), DecideAnswer (the slave's), DecideFollowWithoutPromise (a node that has forgotten what it
-// promised), Watched (what a master learns from its peers), Outranked, and Readable. What they return is data: the durable Lineage
-// that has to be saved first, and what to do after that.
+// The deciding functions: DecideLead (may this node be master), DecideDrain (does it hand over), DecidePromise (may the
+// caller be), DecideFollow (the upstream's side of a Follow), DecideAnswer (the slave's), DecideFollowWithoutPromise (a
+// node that has forgotten what it promised), AfterPeerPoll (what a master learns from its peers), Outranked, and
+// Readable. What they return is data: the durable Lineage that has to be saved first, and what to do after that.
 //
-// While ha.required is being changed the nodes go by what Required says: by the lowest value that messages were confirmed by, and no master
-// confirms by a lower one than other nodes count by.
+// While ha.required is being changed, quorums use the lowest value with which messages were confirmed, and no master
+// confirms with a lower value than other nodes assume (RequiredAcks).
 //
-// The number grows by one with each attempt of a promotion. A node refuses a number that is more than MaxEpochJump above all that it and
-// its peers know of: such numbers would soon be used up.
+// The epoch number grows by one with each attempt of a promotion. A node refuses a number that is more than
+// MaxEpochJump above all that it and its peers know of: such numbers would soon be used up.
 //
-// In RocketMQ's controller mode EpochFileCache and its findConsistentPoint do this; SyncStateSet and the controller do what promises
-// do here.
+// In RocketMQ's controller mode EpochFileCache and its findConsistentPoint do this; SyncStateSet and the controller do
+// what promises do here.
 //
 // What this package does not do: it saves nothing (package mastership owns the file), calls no peer and starts nothing.
 //
@@ -44,33 +45,33 @@
 // Time decides who tries to be master, and when. Promises decide who may be.
 //
 //	      no master serves for the timeout,            a quorum has promised, and
-//	      and a quorum votes (DecideCandidacy)             it has their best log (DecideElected)
+//	      and a quorum votes (DecideCandidacy)         it has their best log (DecideElected)
 //	slave ───────────────────────────────▶ candidate ──────────────────────────────────────▶ writable master
 //	  ▲                                        │                                                    │
-//	  └──────────── Lost, Promised ────────────┴──────────────── Outranked, Promised ───────────────┘
+//	  └────── OnElectionLost, OnPromised ──────┴────────────── OnOutranked, OnPromised ─────────────┘
 //
 // A vote (Ballot) binds no node and raises no epoch, so a node that was isolated deposes no master. A peer checks its
-// vote again when it is asked to promise (Refuses). A master that cannot confirm puts counts as silent (CannotServe).
-// One that stops asks its Successors, which need no votes (DecideTakeOver). Readiness tells an operator whether the
-// group would survive the loss of its master.
+// vote again when it is asked to promise (PromiseRefusal). A master that cannot confirm puts counts as silent
+// (CannotServe). One that stops asks its Successors, which need no votes (DecideTakeOver). Readiness tells an operator
+// whether the group would survive the loss of its master.
 //
 // Consumers need the config sync node beside the master. A SyncWatch judges it from probes. Slaves that have one come
 // first among candidates and successors, and a master whose own one stays away asks them to take over (DecideHandover).
 //
-// A quorum is N - required complete nodes that have the same agreed members (Group). After a change of ha.peers or
+// A quorum is N - required complete nodes that have the same agreed members (Membership). After a change of ha.peers or
 // ha.failover an election takes all nodes, until a master has agreed the members again. A node that leaves ha.peers
 // counts as a lost copy until then, so remove one node at a time. An operator's promotion trusts its node's ha.peers.
 //
 // All nodes together elect a master also without such a quorum. Its log may then lack confirmed messages, which
-// Succeeds reports. They wait instead where a node has lost a log that no other node can replace (missing.go).
+// SuccessionOf reports. They wait instead where a node has lost a log that no other node can replace (missing_log.go).
 //
-// Slow disks lengthen the steps of an election (slow.go). A master that ha.peers do not list makes a Claim (outside.go).
+// Slow disks lengthen an election (slow_disk.go). A master that ha.peers do not list sends a MasterClaim.
 //
 // # A pair with a witness
 //
-// A Witness keeps a Record of the nodes that have every confirmed message. It lets a master confirm alone once it has
-// saved that (Steer, in alone.go), and stands in for the peer's promise to a candidate that is in the record (pair.go).
-// Both nodes save the id of the record (Required.Witness), so that a lost or replaced witness elects no node.
+// A Witness keeps a WitnessRecord of the nodes that have every confirmed message. It lets a master confirm alone once
+// it has saved that (alone.go), and replaces the peer's promise to a candidate that is in the record (pair.go). Both
+// nodes save the id of the record (RequiredAcks.Witness), so that a lost or replaced witness elects no node.
 //
 // # A standby
 //
@@ -79,7 +80,7 @@
 // # Simulations
 //
 // Two seeded simulations run these functions: sim_test.go without time, timed_test.go with clocks, heartbeats and
-// elections. Each rule of rules.go is switched off once in one of them, and has to be missed. For a long run:
+// elections. Each rule of rules.go is switched off once in one of them, which must then fail. For a long run:
 //
 //	go test -run 'Walks$|Scenes$' -timeout 1h -walks 200000
 package epoch

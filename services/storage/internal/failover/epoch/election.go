@@ -11,7 +11,7 @@ import (
 // ReasonSourceChanged ends a candidacy: the node with the best log no longer has what it promised with.
 const ReasonSourceChanged = "SOURCE_CHANGED"
 
-// Why a node withholds its vote; for the log.
+// These texts are logged when a node refuses its vote.
 const (
 	voteOtherMembers   = "the candidate has other members"
 	voteOtherSite      = "the standby has taken over"
@@ -22,13 +22,13 @@ const (
 	voteCopyLost       = "a log is missing that may be the only one with some messages"
 )
 
-// How far a log may end below the best one, bytes: for ha.priority to decide between them, and for config sync.
+// A candidate's ha.priority and config sync node count only if its log is at most so many bytes behind the best log.
 const (
 	maxLagForPriority   = 1 << 20
 	maxLagForConfigSync = 32 << 20
 )
 
-// PromiseRefusal returns why the node makes no promise for r; with "" DecidePromise decides.
+// PromiseRefusal returns why the node refuses to promise the epoch of r, or "" if DecidePromise is to decide.
 func (e *Elector) PromiseRefusal(s LocalState, r PromiseRequest) string {
 	switch {
 	case !r.Automatic || !e.rules.enabled(ruleSticky):
@@ -107,8 +107,9 @@ func (e *Elector) candidates(s LocalState) []candidateRank {
 	return slices.DeleteFunc(all, func(r candidateRank) bool { return r.priority <= 0 })
 }
 
-// candidateOrder returns the ids of the nodes that would be candidates, the preferred one first. Candidates yield to each other
-// by it, so all have to compute the same: config sync counts only where none of them is of a version that ignores it.
+// candidateOrder returns the ids of the nodes that would be candidates, the preferred one first. Candidates yield to
+// each other by it, so all have to compute the same: config sync counts only where none of them is of a version that
+// ignores it.
 func (e *Elector) candidateOrder(s LocalState) []int64 {
 	all := e.candidates(s)
 	return e.rules.sortCandidates(all, !slices.ContainsFunc(all, func(r candidateRank) bool { return r.sync == SyncUnknown }))
@@ -131,7 +132,7 @@ func (w disabledRules) sortCandidates(all []candidateRank, bySync bool) []int64 
 		switch {
 		case !bySync || !w.enabled(ruleSyncFirst) || r.sync == SyncDown || r.End < best.End-maxLagForConfigSync:
 			return 0
-		case r.sync == SyncUnknown || r.sync == SyncNotConfigured: // it may have one
+		case r.sync == SyncUnknown || r.sync == SyncNotConfigured: // The node may have a config sync node.
 			return 1
 		}
 		return 2
@@ -171,7 +172,7 @@ func (e *Elector) Successors(s LocalState) (peers []int) {
 	return peers
 }
 
-// LeadState returns what DecideElected needs, but for Asked and Peers.
+// LeadState returns what DecideElected needs, except for Asked and Peers.
 func (e *Elector) LeadState(s LocalState) LeadState {
 	return LeadState{
 		Lineage: s.Lineage, End: s.End, Sync: true, N: len(e.peers) + 1, Required: e.Required,
@@ -187,8 +188,8 @@ func (e *Elector) hasQuorum(s LocalState, voters []PeerState) bool {
 	return !waits
 }
 
-// Candidacy is the decision to be a candidate: end all links, save the epoch as Lineage.Candidate, with a new id where it
-// has none, call Elector.Stands, and ask the peers for promises. Votes and Place are for the log.
+// Candidacy is the decision to be a candidate: end all links, save the epoch as Lineage.Candidate, with a new id where
+// it has none, call Elector.OnCandidacy, and ask the peers for promises. Votes and Position are only logged.
 type Candidacy struct {
 	Epoch           epochs.Key
 	Votes, Position int
@@ -227,7 +228,7 @@ func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 }
 
 // awaitsRestoredPeer reports whether this node is empty, while a peer has a log that no epoch has begun yet. That peer
-// should be the first master, because only its folder has the notes that a restore leaves beside the log.
+// should be the first master, because only its folder has the files that a restore leaves beside the log.
 func (e *Elector) awaitsRestoredPeer(s LocalState) bool {
 	isRestored := func(h PeerState) bool { return h.End > 0 && len(h.Epochs) == 0 }
 	return s.End == 0 && len(s.Lineage.Epochs) == 0 && slices.ContainsFunc(e.CurrentPeers(s), isRestored)
@@ -247,7 +248,8 @@ func (e *Elector) DecideTakeOver(s LocalState, epoch epochs.Key) (Candidacy, boo
 }
 
 // DecideElected decides what a candidate does with the answers to its request for promises: LeadNow; LeadCopy, with
-// Own.Source, and decide again on the same answers; or LeadWait, which ends the candidacy once the Round is over.
+// SlaveState.Source, and decide again on the same answers; or LeadWait, which ends the candidacy once the Round is
+// over.
 func DecideElected(s LeadState) LeadDecision { return disabledRules(0).decideElected(s) }
 
 func (w disabledRules) decideElected(s LeadState) LeadDecision {
@@ -278,7 +280,7 @@ func (e *Elector) OnCandidacy(s LocalState) { e.isCandidate, e.lastTried = true,
 func (e *Elector) OnElectionLost(s LocalState) time.Duration {
 	most := e.Timeout << min(e.losses, 2)
 	if e.candidatePosition(s) == 0 && e.rules.enabled(ruleYield) && e.losses < 3 {
-		most = 3 * e.Interval() // the others yield to it; but one that fails again and again has to let them try
+		most = 3 * e.Interval() // The preferred candidate retries soon, unless it keeps failing.
 	}
 	pause := e.Interval() + e.Jitter(most)
 	e.isCandidate, e.notBefore, e.jitter = false, s.Now.Add(pause), e.Jitter(e.Interval())

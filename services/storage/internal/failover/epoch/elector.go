@@ -23,7 +23,7 @@ type ElectorConfig struct {
 	// Peers are the addresses of the other nodes. The methods of Elector name a peer by its index here.
 	Peers              []string
 	Required, Priority int
-	// Witness is the address of a pair's witness; "": none. NeverAlone is ha.refuseWithoutReplicas.
+	// Witness is the address of a pair's witness, or "". NeverAlone is ha.refuseWithoutReplicas.
 	Witness    string
 	NeverAlone bool
 	// Timeout is ha.failoverTimeout. StallTimeout is how long a put may wait for the disk.
@@ -38,42 +38,43 @@ func (f ElectorConfig) Interval() time.Duration { return f.Timeout / 8 }
 // Round is how long a candidate waits for promises, and how long an answer counts as current.
 func (f ElectorConfig) Round() time.Duration { return f.Timeout / 2 }
 
-// LocalState is the node of an Elector at one moment.
+// LocalState is a snapshot of the node on which an Elector runs.
 type LocalState struct {
 	Now     time.Time
 	Lineage Lineage
 	End     int64
-	// Writable: it is master of the last epoch, also while it holds puts back or cannot serve.
+	// Writable says that the node is master of the last epoch, also while it holds puts back or cannot serve.
 	Writable bool
-	// Upstream is the id of the node that it has a link to, or None.
+	// Upstream is the id of the node that this node replicates from, or None.
 	Upstream int64
-	// FewInSync: fewer than ha.required slaves report on their raw connections.
+	// FewInSync says that fewer than ha.required slaves report on their raw connections.
 	FewInSync bool
-	// Acked is the offset that a slave has confirmed in this master's epoch, bytes.
+	// Acked is the offset that a slave has confirmed in this master's epoch, in bytes.
 	Acked int64
-	// Readable is how far readers may see this node's log, bytes. It grows as the master confirms puts.
+	// Readable is how far readers may see this node's log, in bytes. It grows as the master confirms puts.
 	Readable int64
-	// Flushed is the durable end of the log of a pair's master, bytes.
+	// Flushed is the durable end of the log of a pair's master, in bytes.
 	Flushed int64
-	// UpstreamReadable is the Readable that the last upstream has reported, bytes; 0 on a master.
+	// UpstreamReadable is the Readable that the last upstream has reported, or 0 on a master.
 	UpstreamReadable int64
 	// Site says which site may have a master.
 	Site Site
 	// OutsideEpoch is the highest epoch number for which the node has refused a slave that is no peer.
 	OutsideEpoch int64
-	// Stopping: the process is about to end.
+	// Stopping says that the process is about to end.
 	Stopping bool
-	// ConfigSync is the config sync node beside it.
+	// ConfigSync is the state of the config sync node beside this storage.
 	ConfigSync ConfigSync
 }
 
-// DiskHealth is how the appends of a log fare.
+// DiskHealth says whether the appends to a log succeed and make progress.
 type DiskHealth struct {
-	// Full: the last append found no space. Busy: an append is under way, or a flush that a put waits for.
+	// Full says that the last append found no space. Busy says that an append is under way, or a flush that a put waits
+	// for.
 	Full, Busy bool
 	// NearlyFull says that a slave has no space for the file that its log needs next.
 	NearlyFull bool
-	// Done is the offset up to which these have ended.
+	// Done is the offset up to which appends, or flushes, have ended.
 	Done int64
 }
 
@@ -81,25 +82,25 @@ type DiskHealth struct {
 type Ballot struct {
 	// Enabled is false, and so is all the rest, for a node without ha.failover.
 	Enabled bool
-	// Members are the node ids of its ha.peers, nil where it does not know all. Agreed: see Elector.Agreed.
+	// Members are the node ids of the sender's ha.peers, or nil if it does not know all. Agreed is MembersAgreed.
 	Members []int64
 	Agreed  bool
-	// Votes: it would promise an epoch to the caller now. Follows: the caller is its upstream.
+	// Votes says that the sender would promise an epoch to the caller now. Follows says that the caller is its upstream.
 	Votes, Follows bool
 	// CannotServe is the reason of a writable master that counts as silent.
 	CannotServe string
-	// Priority is 0 where it would not be a candidate now.
+	// Priority is 0 if the sender would not be a candidate now.
 	Priority int
-	// Candidate is the number of the epoch that it is a candidate for.
+	// Candidate is the number of the epoch that the sender is a candidate for.
 	Candidate int64
-	// Obstacle is why it could not take over if the master were lost now.
+	// Obstacle is why the sender could not take over if the master were lost now.
 	Obstacle string
-	// ConfigSync and Tables describe its config sync node.
+	// ConfigSync and Tables describe the sender's config sync node.
 	ConfigSync SyncState
 	Tables     Tables
 	// TablesBehind is ConfigSync.Behind.
 	TablesBehind bool
-	// Alone: it is the master of a pair, and confirms puts without its slave.
+	// Alone says that the sender is the master of a pair, and confirms puts without its slave.
 	Alone bool
 	// SaveTime is how long the slowest recent save of its lineage has taken.
 	SaveTime time.Duration
@@ -109,15 +110,15 @@ type Ballot struct {
 type peerContact struct {
 	PeerState
 	at            time.Time
-	localEnd      int64     // of this node's log, then
-	upstream      int64     // of this node, then
+	localEnd      int64     // the end of this node's log when the answer came
+	upstream      int64     // this node's upstream when the answer came
 	missed        bool      // a later heartbeat got no answer
-	unrelatedLog  bool      // or the answer of a node with an unrelated log
-	followedAt    time.Time // it followed this node and kept up
-	servedAt      time.Time // it served as master
-	epoch         int64     // of which it was master then
-	stopAnnounced time.Time // it has announced its stop
-	diedAt        time.Time // see ObserveDeath
+	unrelatedLog  bool      // A later answer came from a node with another group's log.
+	followedAt    time.Time // when the peer last followed this node and kept up
+	servedAt      time.Time // when the peer last served as master
+	epoch         int64     // the peer's epoch at servedAt
+	stopAnnounced time.Time // when the peer announced its stop
+	diedAt        time.Time // when the peer's address took no connection
 }
 
 // Elector decides when a node is a candidate, whom it votes for, and when it cannot serve as master. It only decides
@@ -131,27 +132,27 @@ type Elector struct {
 	started, lastTick time.Time
 	lastResponse      time.Time // the last answer of any peer
 	awakeSince        time.Time // since when the node has run and reached peers without a break
-	writableAt        time.Time // the beginning of its epoch as master
-	servedAt          time.Time // the last tick at which it served
-	electionUselessAt time.Time // the last tick at which lacksSlaves or isAsFullAsMaster
+	writableAt        time.Time // when this node last became a writable master
+	servedAt          time.Time // the last tick at which this node served as master
+	electionUselessAt time.Time // the last tick at which a new master could not have served either
 
 	stream                  streamProgress
 	disk                    DiskHealth
-	saveFailure             string    // see Probed
+	saveFailure             string    // why the node could not save a vote now, or ""
 	hadSpaceAt, diskMovedAt time.Time // the last ticks at which the disk was not full, and not stalled
 
 	promisedTo   int64
-	promisedAt   time.Time // also when it stepped down: silence counts from then
+	promisedAt   time.Time // when the node last promised or stepped down; the election timeout counts from then
 	wasMaster    bool
-	isCandidate  bool       // it is an automatic candidate
-	losses       int        // of elections in a row
+	isCandidate  bool       // The node is a candidate in an election.
+	losses       int        // how many elections the node has lost in a row
 	lastTried    epochs.Key // the epoch of its last candidacy
 	slowestSave  slowSave
 	notBefore    time.Time
 	jitter       time.Duration
 	nextHandover time.Time
 
-	// Of a pair.
+	// Only a pair with a witness uses the following.
 	witness witnessContact
 	solo    soloState
 }
@@ -247,11 +248,11 @@ func (e *Elector) Observe(s LocalState, peer int, sent time.Time, h PeerState) {
 			e.wasMaster, e.losses = false, 0
 		}
 	}
-	// A node that was forced while it was cut off can have had no slaves yet, so they get the time to connect.
+	// A node that was promoted by force during a partition has no slaves yet, so they get time to connect.
 	if h.Ballot.CannotServe == ReasonTooFewSlaves && !c.at.IsZero() && h.HighestEpoch().Number > c.HighestEpoch().Number {
 		e.notBefore = latest(e.notBefore, s.Now.Add(e.Timeout))
 	}
-	// A link says little: its bytes may be lost on the way, or find a full disk.
+	// A connected slave may still make no progress: bytes may be lost on the way, or its disk may be full.
 	linked := h.Ballot.Follows || !h.Ballot.Enabled && h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
 	if linked && (h.End > c.End || h.End >= c.localEnd && !s.FewInSync) {
 		c.followedAt = sent
@@ -268,7 +269,7 @@ func (e *Elector) Responds(s LocalState, peer int) bool {
 	return s.within(e.Round(), e.peers[peer].at) && !e.isDead(s, peer)
 }
 
-// CurrentPeers returns the answers that are current.
+// CurrentPeers returns the last answers of the peers that have responded recently.
 func (e *Elector) CurrentPeers(s LocalState) []PeerState {
 	states := make([]PeerState, 0, len(e.peers))
 	for i := range e.peers {
@@ -365,7 +366,7 @@ func (e *Elector) ballot(s LocalState, r PromiseRequest) Ballot {
 	}
 }
 
-// candidacy returns the number of the epoch that the node tries to begin, by itself or by an order; 0: none.
+// candidacy returns the number of the epoch that the node tries to begin, by an election or a promotion, or 0.
 func (e *Elector) candidacy(s LocalState) int64 {
 	if e.isCandidate || s.Lineage.Role.Master() {
 		return s.Lineage.Candidate.Number

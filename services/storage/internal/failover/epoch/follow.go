@@ -10,12 +10,12 @@ import (
 // Action says what a FollowAnswer asks for. The numbers match the numbers on the wire.
 type Action uint8
 
-// Actions.
+// The actions that an upstream asks of its slave.
 const (
 	ActionUnset    Action = iota
-	ActionStream          // from the slave's own end
-	ActionTruncate        // to Offset, then stream
-	ActionReset           // begin anew at Offset, then stream
+	ActionStream          // Stream from the end of the slave's log.
+	ActionTruncate        // Truncate the log to Offset, and then stream.
+	ActionReset           // Empty the log, and stream from Offset.
 	ActionRefuse          // Reason and Remedy say why
 	ActionRevoke          // the link ends
 	ActionProgress        // Readable and End are new
@@ -50,7 +50,7 @@ const (
 // NothingEqual in ComparedTo: the slave has found not one equal byte, or has the log of another group, and gives it up.
 const NothingEqual = -1
 
-// FollowRequest is a slave's question. Offsets and sizes are in bytes.
+// FollowRequest is a slave's handshake with its upstream. Offsets and sizes are in bytes.
 type FollowRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
@@ -58,15 +58,15 @@ type FollowRequest struct {
 	Epochs              epochs.History
 	Promised            epochs.Key
 	End, First          int64
-	FileSize            int64 // 0: it has no files
+	FileSize            int64 // It is 0 if the log has no files.
 	TailChecksum        uint32
 	TailSize            int64
 	MaxFrame            int32
 	Flushes             bool    // the slave reports what it has flushed, not what it has written
 	TLS                 bool    // the slave can encrypt the raw link
 	Downstream          []int64 // node ids below the slave, itself included
-	ComparedTo          int64   // equal up to here by checksums; 0: not compared; NothingEqual
-	Process             uint64  // random number of the running process; 0: unknown
+	ComparedTo          int64   // the offset up to which checksums were equal, NothingEqual, or 0 before a comparison
+	Process             uint64  // random number of the running process, or 0
 	Identifies          bool    // the slave names Process in its answers too
 	From                string  // IP address that the request came from
 }
@@ -74,7 +74,8 @@ type FollowRequest struct {
 // HighestEpoch returns the newest epoch that the slave has in its log or has promised.
 func (r FollowRequest) HighestEpoch() epochs.Key { return higher(r.Epochs.Last().Key(), r.Promised) }
 
-// FollowAnswer is sent by the upstream. The first one decides what the slave does; later ones report progress or the end of the link.
+// FollowAnswer is sent by the upstream. The first one decides what the slave does; later ones report progress or the
+// end of the link.
 type FollowAnswer struct {
 	Action         Action
 	Offset         int64
@@ -84,7 +85,7 @@ type FollowAnswer struct {
 	FrameSize      int32
 	Token          [16]byte
 	HAAddress      string // raw listener, host:port
-	TLS            bool   // the token counts only inside TLS
+	TLS            bool   // The token is valid only on a TLS connection.
 	Readable, End  int64
 	First          int64
 	WritableMaster bool
@@ -94,17 +95,17 @@ type FollowAnswer struct {
 	Elected  bool
 }
 
-// TailComparison says whether the slave's last stretch has the same bytes here.
+// TailComparison says whether the last bytes of the slave's log are the same in the upstream's log.
 type TailComparison uint8
 
-// Answers.
+// The results of comparing the last bytes.
 const (
-	TailUnknown TailComparison = iota // outside of the log, or not asked
+	TailUnknown TailComparison = iota // The upstream lacks that range, or the slave has sent no checksum.
 	TailEqual
 	TailDiffers
 )
 
-// Upstream is the node that is asked.
+// Upstream is the state of the node that receives a FollowRequest.
 type Upstream struct {
 	Cluster, BrokerName string
 	NodeID              int64
@@ -117,8 +118,8 @@ type Upstream struct {
 	Tail                TailComparison
 }
 
-// DecideFollow answers a FollowRequest; granting the link (token, frames) is the caller's. stepDown: the caller of the
-// request knows of a newer epoch than this master: save SteppedDown and end its waiting puts before answering.
+// DecideFollow answers a FollowRequest, but does not grant the link. stepDown says that the slave knows of a newer
+// epoch, so this master must save SteppedDown and end its waiting puts before it answers.
 func DecideFollow(u Upstream, r FollowRequest) (a FollowAnswer, stepDown bool) {
 	return disabledRules(0).decideFollow(u, r)
 }
@@ -162,8 +163,8 @@ func checkRequest(u Upstream, r FollowRequest) (FollowAnswer, bool) {
 	return FollowAnswer{}, false
 }
 
-// checkEpochs refuses a slave that has promised a newer epoch than this node serves, and every slave while this master does not
-// accept writes. down: the slave knows of a newer epoch than this master.
+// checkEpochs refuses a slave that has promised a newer epoch than this node serves, and every slave while this master
+// does not accept writes. down says that the slave knows of a newer epoch than this master.
 func (w disabledRules) checkEpochs(u Upstream, r FollowRequest) (a FollowAnswer, down, refused bool) {
 	theirs, mine := r.HighestEpoch(), u.Lineage.Epochs.Last().Key()
 	if !w.enabled(rulePromise) {
@@ -186,8 +187,8 @@ func (w disabledRules) checkEpochs(u Upstream, r FollowRequest) (a FollowAnswer,
 	return FollowAnswer{}, down, false
 }
 
-// outvoted reports whether a node with the epochs theirs, which knows another epoch of the number of the last one of list, has only promised it,
-// while most nodes have promised this one: the other one's candidate can confirm nothing.
+// outvoted reports whether a conflict between two epochs of one number is harmless. It is if a majority has promised
+// the last epoch of list, while the node with the history theirs has only promised the other epoch.
 func (w disabledRules) outvoted(elected bool, list, theirs epochs.History) bool {
 	return elected && theirs.Last().Epoch < list.Last().Epoch && w.enabled(ruleElected)
 }
@@ -216,13 +217,13 @@ func (w disabledRules) merelyAhead(m divergence, up epochs.History, upEnd int64,
 	return m.at < end && m.at == upEnd && !Less(w.rank(own, end), w.rank(up, upEnd))
 }
 
-// divergence is where two logs part. at is exact; with compare it is an upper bound, and checksums find the offset below it.
+// divergence is the offset from which two logs differ. With needsChecksums, at is only an upper bound.
 type divergence struct {
 	at             int64
 	needsChecksums bool
 }
 
-// findDivergence finds where a slave's log parts from its upstream's.
+// findDivergence finds where a slave's log diverges from its upstream's.
 func findDivergence(
 	up epochs.History, upFirst, upEnd int64, own epochs.History, first, end int64, tail TailComparison, compared int64,
 ) divergence {
@@ -240,10 +241,10 @@ func findDivergence(
 	case common > 0:
 		return divergence{at: at}
 	}
-	return divergence{} // no bytes that both hold: what cannot be compared is not common
+	return divergence{} // The logs do not overlap, so nothing counts as common.
 }
 
-// slaveAction turns a meeting into what the slave does.
+// slaveAction returns whether the slave streams, truncates or resets its log, and at which offset.
 func (m divergence) slaveAction(upFirst, first, end int64) (Action, int64) {
 	switch {
 	case end <= first && end == upFirst:

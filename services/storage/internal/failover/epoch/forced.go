@@ -6,8 +6,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// ForcedPromotion is what a master remembers of its forced promotion. The operator has given up the nodes that were silent then,
-// and all that they had promised to each other. The zero value says that no node is given up.
+// ForcedPromotion is what a master remembers of its forced promotion. The operator has given up the nodes that were
+// silent then, and all that they had promised to each other. The zero value says that no node is given up.
 type ForcedPromotion struct {
 	// Epoch is the epoch that the promotion began. The record has no meaning in any other epoch.
 	Epoch epochs.Key
@@ -39,8 +39,8 @@ func (f ForcedPromotion) With(id int64, n int) ForcedPromotion {
 }
 
 // DecideReplacement lets an empty node follow in the place of one that a forced promotion has given up, although too
-// few peers respond for DecideFollowWithoutPromise. All survivors must respond, as any of them may know of a later epoch. A
-// survivor that has lost its folder gets no such exception, because it may have promised a later epoch itself.
+// few peers respond for DecideFollowWithoutPromise. All survivors must respond, as any of them may know of a later
+// epoch. A survivor that has lost its folder gets no such exception, because it may have promised a later epoch itself.
 func DecideReplacement(l Lineage, id int64, peers []PeerState) FollowPermission {
 	cannotVouch := func(survivor int64) bool {
 		return !slices.ContainsFunc(peers, func(h PeerState) bool {

@@ -10,9 +10,9 @@ import (
 // ReasonNotAgreed says that no master has found the same members, ha.failover and its log on all nodes yet.
 const ReasonNotAgreed = "NOT_AGREED"
 
-// Membership is the agreed members of a group with ha.failover. A quorum of them has every confirmed message. A quorum of a
-// changed ha.peers may not, so without an agreement it takes all nodes. Nodes compare ids, as each may reach its peers
-// by other addresses. For changes of ha.required see Required.
+// Membership is the agreed members of a group with ha.failover. A quorum of them has every confirmed message. A quorum
+// of a changed ha.peers may not, so without an agreement it takes all nodes. Nodes compare ids, as each may reach its
+// peers by other addresses. For changes of ha.required see RequiredAcks.
 type Membership struct {
 	// Peers is the PeersHash that the node ran with.
 	Peers uint64
@@ -61,8 +61,8 @@ func (e *Elector) members(s LocalState) []int64 {
 	return ids
 }
 
-// DecideMembership returns the Group to save, and whether that is a change. A master agrees, its slaves take that from it.
-// everywhere: all slaves have confirmed the start of this master's epoch.
+// DecideMembership returns the Membership to save, and whether that is a change. A master decides it, and its slaves
+// copy it. everywhere says that all slaves have confirmed the start of this master's epoch.
 func (e *Elector) DecideMembership(s LocalState, everywhere bool) (g Membership, changed bool) {
 	members := s.Lineage.Group.Members
 	peer, master := e.Master(s)

@@ -10,10 +10,10 @@ import (
 // ErrBadHistory is an epoch list that no storage can have written.
 var ErrBadHistory = errdefs.New(errdefs.InvalidArgument, "BAD_EPOCH_LIST", "the epoch list contradicts itself")
 
-// maxEntries bounds a list: about one change of masters an hour for seven years.
+// maxEntries bounds an epoch history: about one change of masters an hour for seven years.
 const maxEntries = 1 << 16
 
-// higher returns the one with the higher number, a where they are equal.
+// higher returns the key with the higher number, or a if the numbers are equal.
 func higher(a, b epochs.Key) epochs.Key {
 	if b.Number > a.Number {
 		return b
@@ -21,7 +21,8 @@ func higher(a, b epochs.Key) epochs.Key {
 	return a
 }
 
-// CheckHistory returns ErrBadHistory when numbers do not grow or are beyond all bounds, starts fall or an id is missing.
+// CheckHistory returns ErrBadHistory when numbers do not grow or are beyond all bounds, starts fall or an id is
+// missing.
 func CheckHistory(l epochs.History) error {
 	if len(l) > maxEntries {
 		return ErrBadHistory.WithMsg("the epoch list has %d entries, at most %d are legal", len(l), maxEntries)
@@ -58,8 +59,8 @@ func Less(a, b Rank) bool {
 	return a.End < b.End
 }
 
-// appendEpoch returns the list of a log that a new epoch begins on at end: entries that start at or past it have no bytes
-// and would make older epochs seem to end there, so they go. The first one stays if it starts at end, as it
+// appendEpoch returns the history with a new epoch that begins at the offset end. Entries that start at or past it have
+// no bytes and would make older epochs seem to end there, so they go. The first one stays if it starts at end, as it
 // identifies the log.
 func (w disabledRules) appendEpoch(l epochs.History, end int64, p epochs.Key) epochs.History {
 	n := len(l)

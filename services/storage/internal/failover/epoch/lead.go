@@ -21,33 +21,34 @@ const RemedyEpochConflict = "promote the node whose log is to be kept, with --fo
 // LeadState is all that decides whether a node may be master.
 type LeadState struct {
 	Lineage Lineage
-	// End and First of the log, and the length of its files, bytes.
+	// End and First are the bounds of the log, and FileSize is the length of its files, in bytes.
 	End, First, FileSize int64
-	// Sync: the node is to be a sync master. N is the number of nodes in the set, itself included, Required the acks of a put.
+	// Sync is true for a sync master. N counts all nodes of the group, and Required the slaves that confirm a put.
 	Sync        bool
 	N, Required int
-	// Clean: the last stop was clean and nothing has happened since.
+	// Clean says that the last stop was clean and nothing has happened since.
 	Clean bool
-	// NeverResume: the node begins a new epoch also after a clean stop.
+	// NeverResume says that the node begins a new epoch also after a clean stop.
 	NeverResume bool
-	// Promote: an operator asks for it; otherwise a master starts. Force: allowDataLoss.
+	// Promote is true for an operator's promotion, and false for a master's start. Force allows a loss of data.
 	Promote, Force bool
 	// EpochFloor is the number that a new epoch must exceed to be of the right generation, and for a standby to follow it.
 	EpochFloor int64
 	// Asked is the epoch that Peers have been asked to promise; the zero value before that.
 	Asked epochs.Key
 	Peers []PeerState
-	// Diverged: a copy was tried, and the best-ranked log does not extend this one.
+	// Diverged says that a copy was tried, and the best-ranked log does not extend this one.
 	Diverged bool
-	// StartWaitOver: ha.startWait is over. Only an async master begins an epoch with fewer nodes after it.
+	// StartWaitOver says that ha.startWait is over. Only an async master begins an epoch with fewer nodes after it.
 	StartWaitOver bool
-	// Failover is ha.failover. Agreed: so are the members of the group, see Elector.Agreed.
+	// Failover is ha.failover. Agreed is the result of Elector.MembersAgreed.
 	Failover, Agreed bool
-	// WitnessElects: the witness of a pair has elected the node for Asked, or would before that. WitnessEpoch is the
-	// number of the epoch in its record.
+	// WitnessElects says that the witness of a pair has elected the node for Asked, or would before that. WitnessEpoch is
+	// the number of the epoch in its record.
 	WitnessElects bool
 	WitnessEpoch  int64
-	// Record is the pair's record as the node knows it, which names nodes by NodeID. WitnessSilent: it may be outdated.
+	// Record is the pair's record as the node knows it, which names nodes by NodeID. WitnessSilent says that it may be
+	// outdated.
 	Record        WitnessRecord
 	NodeID        int64
 	WitnessSilent bool
@@ -56,19 +57,19 @@ type LeadState struct {
 // LeadAction is what the node does next.
 type LeadAction uint8
 
-// Actions.
+// The next steps of a node that wants to be master.
 const (
-	// LeadWait: nothing now; Reason and Remedy say why. Ask again later.
+	// LeadWait means to decide again later. Reason and Remedy say why.
 	LeadWait LeadAction = iota
-	// LeadContinue: go on with the last epoch of the list.
+	// LeadContinue means to resume the last epoch of the history.
 	LeadContinue
-	// LeadAsk: save Epoch as candidate, with a random id where it has none, then have every peer promise it and decide again.
+	// LeadAsk means to save Epoch as the candidacy, with an id, to ask every peer to promise it, and to decide again.
 	LeadAsk
-	// LeadNow: close all links, save Opened, accept writes.
+	// LeadNow means to close all links, to save the result of AfterEpochStart, and to accept writes.
 	LeadNow
-	// LeadCopy: follow Peers[From] to its end, then decide again.
+	// LeadCopy means to copy the log of Peers[From] to its end, and to decide again.
 	LeadCopy
-	// LeadStepDown: another node is master or is about to be: become a slave.
+	// LeadStepDown means to become a slave, because another node is master or is about to be.
 	LeadStepDown
 )
 
@@ -76,21 +77,22 @@ const (
 type LeadDecision struct {
 	Action         LeadAction
 	From           int
-	Epoch          epochs.Key   // of LeadAsk, LeadNow and LeadContinue; of LeadStepDown a peer's newer epoch
-	Required       RequiredAcks // of LeadNow, for the lineage
-	Elected        bool         // of LeadNow: most nodes have promised Epoch
+	Epoch          epochs.Key   // the epoch to ask for, begin or resume; with LeadStepDown, a peer's newer epoch
+	Required       RequiredAcks // With LeadNow, the lineage gets this value.
+	Elected        bool         // With LeadNow, it says that a majority has promised Epoch.
 	Reason, Remedy string
-	// Of LeadNow. Complete: the log surely has every confirmed message. Alone: the witness has elected the node.
+	// With LeadNow, Complete says that the log has every confirmed message, and Alone that the witness has voted.
 	Complete, Alone bool
 }
 
-// DecideLead decides whether a node may accept writes as master, by one rule for a start and for a promotion. They differ in two
-// things: a promotion does not yield to a newer epoch, it outbids it; and it needs a log that ranks best from the outset.
+// DecideLead decides whether a node may accept writes as master, by one rule for a start and for a promotion. They
+// differ in two things: a promotion does not yield to a newer epoch, it outbids it; and it needs a log that ranks best
+// from the outset.
 func DecideLead(s LeadState) LeadDecision { return disabledRules(0).decideLead(s) }
 
 func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if s.Failover && s.Agreed && !s.Promote {
-		return LeadDecision{Action: LeadStepDown} // it needs votes, as every other candidate
+		return LeadDecision{Action: LeadStepDown} // A restarted master needs votes, like any other candidate.
 	}
 	if d, done := w.overtaken(s); done {
 		return d
@@ -103,7 +105,7 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 			return d
 		}
 	}
-	if d, done := waitForMissingLog(s); done { // before a copy fills the folder that the missing files are to return to
+	if d, done := waitForMissingLog(s); done { // This comes first, as a copy would take the place of the missing files.
 		return d
 	}
 	if d, done := w.compareLogs(s); done {
@@ -129,8 +131,8 @@ func (s LeadState) leadNow(elected bool) LeadDecision {
 	}
 }
 
-// overtaken ends a promotion when the group has elected another master since it began, or a master has taken
-// more puts. It would copy that master's growing log without end, or depose it long after the order.
+// overtaken ends a promotion when the group has elected another master since it began, or a master has taken more puts.
+// It would copy that master's growing log without end, or depose it long after the operator's command.
 func (w disabledRules) overtaken(s LeadState) (LeadDecision, bool) {
 	begun := s.Failover && s.Promote && !s.Force && s.Lineage.Role.Master()
 	for _, h := range s.Peers {
@@ -217,8 +219,8 @@ func (w disabledRules) compareEpochs(s LeadState) (LeadDecision, bool) {
 	return LeadDecision{}, false
 }
 
-// compareLogs looks for a log that ranks above the local one. A slave is not promoted over it; a master that does not accept writes yet, be it
-// that it starts or that its promotion has begun, fetches it.
+// compareLogs looks for a log that ranks above the local one. If there is one, a slave is not promoted, and a master
+// that does not accept writes yet copies that log.
 func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 	own := w.rank(s.Lineage.Epochs, s.End)
 	best, from := own, -1
@@ -263,9 +265,9 @@ func (w disabledRules) sameLastEpoch(s LeadState, h PeerState) bool {
 	return h.Epochs.Last().Key() == s.Lineage.Epochs.Last().Key()
 }
 
-// waitForLostLog refuses a node whose log lacks a file or more that was once durable, as when its disk is not mounted, while its peers
-// cannot rule out that another node has more: its slaves would be truncated to what it has left. Less than a file is the torn
-// tail of a crash.
+// waitForLostLog refuses a node whose log lacks a file or more that was once durable, as when its disk is not mounted,
+// while its peers cannot rule out that another node has more: its slaves would be truncated to what it has left. Less
+// than a file is the torn tail of a crash.
 func waitForLostLog(s LeadState) (LeadDecision, bool) {
 	gone := s.Lineage.DurableEnd - s.End
 	if gone <= 0 || s.End > s.First && gone < s.FileSize {
@@ -316,7 +318,7 @@ func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 	case complete >= need:
 		return LeadDecision{}, false
 	case s.NeverResume && w.canResumeEpoch(s) && remember >= s.Required:
-		// No promotion can have passed all these peers by, so this log still has every confirmed record.
+		// Any promotion would have asked one of these peers, so this log still has every confirmed record.
 		return LeadDecision{}, false
 	case s.Promote && !w.enabled(ruleQuorum), !s.Promote && !w.enabled(ruleStartQuorum) && w.complete(s.Lineage):
 		return LeadDecision{}, false
@@ -333,8 +335,8 @@ func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 	}, true
 }
 
-// nextEpoch returns a number above all that the peers know of and that the node has tried. The id of a candidacy stays, so that the
-// node recognises the promises made to it; 0 means that it needs one.
+// nextEpoch returns a number above all that the peers know of and that the node has tried. The id of a candidacy stays,
+// so that the node recognises the promises made to it; 0 means that it needs one.
 func (w disabledRules) nextEpoch(s LeadState) epochs.Key {
 	c := s.Lineage.Candidate
 	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch, s.EpochFloor)

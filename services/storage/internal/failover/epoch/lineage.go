@@ -12,7 +12,7 @@ import (
 // Role of a storage. Sync and async masters differ in what a put waits for and in what a new epoch needs.
 type Role uint8
 
-// Roles.
+// The roles of a storage.
 const (
 	RoleUnset Role = iota
 	RoleSlave
@@ -33,18 +33,18 @@ func (r Role) String() string {
 // Master reports whether r is one of the master roles.
 func (r Role) Master() bool { return r == RoleAsyncMaster || r == RoleSyncMaster }
 
-// Lineage is all that a storage must not forget about its log's history. It is saved before the node acts on it. Values are
-// shared: the list of a Lineage in use is never changed.
+// Lineage is a storage's durable election state, the file tandem/lineage: role, epoch history and promise. It is saved
+// before the node acts on it. Values are shared, so the history of a Lineage in use is never changed.
 type Lineage struct {
 	Role   Role
 	Epochs epochs.History
-	// Promised is the newest epoch that the node has promised to a candidate, followed, or been master of. The node follows
-	// no lower epoch, and none of the same number with another id.
+	// Promised is the newest epoch that the node has promised to a candidate, followed, or been master of. The node
+	// follows no lower epoch, and none of the same number with another id.
 	Promised epochs.Key
 	// Candidate is the epoch that the node has asked others to promise and has not begun yet.
 	Candidate epochs.Key
-	// Empty and Unclean say why the node may lack something that it once confirmed. Empty: it has no history yet or has lost its
-	// lineage. Unclean: its machine went down under an async flush, or it has emptied its log.
+	// Empty and Unclean say why the node may lack something that it once confirmed. Empty says that it has no history yet
+	// or has lost its lineage. Unclean says that its machine went down under an async flush, or it has emptied its log.
 	// Both end when it has caught up with a master that accepts writes.
 	Empty, Unclean bool
 	// Writable says that the node accepted writes as master of the last epoch when this was saved.
@@ -53,17 +53,17 @@ type Lineage struct {
 	SyncFlush bool
 	// Boot is the machine's boot id when this was saved.
 	Boot string
-	// DurableEnd is a flushed end of the log, bytes: less than this at a start means that something was lost, and stays known until
-	// the log is truncated on purpose, follows a master, or a new epoch begins on it as it is.
+	// DurableEnd is an offset up to which the log was flushed. A shorter log at a start has lost data. The value stays
+	// until the log is truncated on purpose, follows a master, or begins a new epoch as it is.
 	DurableEnd int64
-	// Required is what the node knows of the values of ha.required that the group goes by.
+	// Required is what the node knows of the values of ha.required that the group uses.
 	Required RequiredAcks
-	// Elected: most nodes have promised the last epoch of the list, so that no other of its number can confirm anything.
+	// Elected says that a majority has promised the last epoch, so no other epoch of its number can confirm a put.
 	Elected bool
 	// Group is zero unless the members of a group with ha.failover are agreed.
 	Group Membership
-	// Cluster, BrokerName and FileSize, bytes, of the store when this was saved; zero values: not known. Nothing here is decided by
-	// them; a start of another broker is refused by package lineagefile.
+	// Cluster, BrokerName and FileSize describe the store when this was saved, and are zero if unknown. Package statefile
+	// uses the names to refuse the start of another broker.
 	Cluster, BrokerName string
 	FileSize            int64
 }
@@ -86,26 +86,27 @@ func (l Lineage) Clone() Lineage {
 
 // Boot is what a starting node finds.
 type Boot struct {
-	// Role that the config names.
+	// Role is the configured role.
 	Role Role
-	// Clean: the last stop was one (no abort file).
+	// Clean says that the last stop left no abort file.
 	Clean bool
 	// Required is ha.required.
 	Required int
 	// Peers is PeersHash of ha.peers; 0 without ha.failover.
 	Peers uint64
-	// Witness: ha.witness is set.
+	// Witness says that ha.witness is set.
 	Witness bool
-	// ID of the machine's boot, "" where the machine has none, and the flush mode from now on.
+	// ID is the machine's boot id, or "". SyncFlush is the flush mode from now on.
 	ID        string
 	SyncFlush bool
-	// First and End of the recovered log, bytes.
+	// First and End are the bounds of the recovered log.
 	First, End int64
-	// Lost: the log lacks bytes that were durable once.
+	// Lost says that the log lacks bytes that were durable once.
 	Lost bool
 	// Unfinished bounds the record that had begun at End, and was truncated. A slave may have stopped below it.
 	Unfinished int64
-	// Restored: the lineage is an older copy, as the newest could not be read; what was promised since is forgotten.
+	// Restored says that the lineage is an older copy, as the newest could not be read; what was promised since is
+	// forgotten.
 	Restored bool
 }
 
@@ -117,8 +118,8 @@ func NewLineage(b Boot) Lineage {
 	return l.withDefaultAcks(b.Required)
 }
 
-// withDefaultAcks takes the node's ha.required for what the group goes by where no node has said more: the lineage or the upstream is of
-// release 1, or RocketMQ's.
+// withDefaultAcks assumes that the group uses this node's ha.required if nothing else is known. That happens if the
+// lineage or the upstream is of release 1 or of RocketMQ.
 func (l Lineage) withDefaultAcks(required int) Lineage {
 	if !l.Required.known() && !l.Empty {
 		l.Required = RequiredAcks{Min: required, Max: required}
@@ -126,8 +127,9 @@ func (l Lineage) withDefaultAcks(required int) Lineage {
 	return l
 }
 
-// AfterBoot returns the lineage after a start. A killed process loses nothing that was written; a machine that went down
-// loses, under async flush, what was not flushed. Mastership on disk beats the config, which only says which kind of master.
+// AfterBoot returns the lineage after a start. A killed process loses nothing that was written; a machine that went
+// down loses, under async flush, what was not flushed. Mastership on disk beats the config, which only says which kind
+// of master.
 func AfterBoot(l Lineage, b Boot) Lineage {
 	if !b.Clean {
 		l.Writable = false
@@ -146,7 +148,7 @@ func AfterBoot(l Lineage, b Boot) Lineage {
 		l.Promised, l.Candidate, l.Required = epochs.Key{}, epochs.Key{}, RequiredAcks{}
 	}
 	if b.Witness && l.Required.Witness != 0 && len(l.Group.Members) == 2 {
-		l.Group.Peers = b.Peers // the witness's record names nodes by id, so a new address is no more than a new disk
+		l.Group.Peers = b.Peers // The witness's record names nodes by id, so a changed address keeps the membership.
 	}
 	if b.Restored || l.Group.Peers != b.Peers {
 		l.Group = Membership{}
@@ -162,8 +164,9 @@ func AfterBoot(l Lineage, b Boot) Lineage {
 	return l.withDefaultAcks(b.Required)
 }
 
-// CanSkipSave reports whether a start from saved is at least as careful as one from next, so that next need not be written. An older
-// boot id makes every crash count as one of the machine; an async flush and a lower end were true before.
+// CanSkipSave reports whether a start from saved is at least as careful as one from next, so that next need not be
+// written. An older boot id makes every crash count as one of the machine; an async flush and a lower end were true
+// before.
 func CanSkipSave(saved, next Lineage) bool {
 	if next.DurableEnd < saved.DurableEnd || saved.SyncFlush && !next.SyncFlush {
 		return false
@@ -175,7 +178,7 @@ func CanSkipSave(saved, next Lineage) bool {
 	if !next.Group.agreed() && saved.Required.Witness == 0 {
 		saved.Group = next.Group // the next start ends the agreement again
 	}
-	saved.Cluster, saved.BrokerName, saved.FileSize = next.Cluster, next.BrokerName, next.FileSize // name the store, decide nothing here
+	saved.Cluster, saved.BrokerName, saved.FileSize = next.Cluster, next.BrokerName, next.FileSize
 	return reflect.DeepEqual(saved, next)
 }
 

@@ -30,7 +30,7 @@ func (s LeadState) nodeStates() []PeerState {
 	return append([]PeerState{own}, s.Peers...)
 }
 
-// isUpToDate reports whether no node but h has confirmed messages that h never had.
+// isUpToDate reports whether, by this record, the node h has received every confirmed message.
 func (r WitnessRecord) isUpToDate(h PeerState) bool {
 	return r.ID != 0 && (len(r.Nodes) == 0 || slices.Contains(r.Nodes, h.NodeID) || h.rank().Epoch > r.Epoch.Number)
 }
@@ -41,7 +41,7 @@ func (s LeadState) hasAllConfirmed() bool {
 	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool { return s.Asked.Number > 0 && !h.Accepted })
 	complete := slices.DeleteFunc(slices.Clone(logs), func(h PeerState) bool { return !h.Complete })
 	switch r := s.required(); {
-	case !slices.ContainsFunc(logs, func(h PeerState) bool { return h.End >= s.Record.SharedEnd }): // a restored copy
+	case !slices.ContainsFunc(logs, func(h PeerState) bool { return h.End >= s.Record.SharedEnd }): // The logs were restored from a backup.
 		return false
 	case s.WitnessElects:
 		return true
@@ -86,7 +86,7 @@ func waitForMissingLog(s LeadState) (LeadDecision, bool) {
 const remedyMissingLog = ". If its log is lost for good, `tandemctl promote NODE --force` with the node that has " +
 	"most gives up what only that log had"
 
-// missingInPair says why a pair with a witness waits for the log of h; "": it does not.
+// missingInPair says why a pair with a witness waits for the log of h, or returns "".
 func (s LeadState) missingInPair(h PeerState, others []PeerState) string {
 	if s.N != 2 || s.required().Witness == 0 {
 		return ""
@@ -113,14 +113,14 @@ func (s LeadState) missingInPair(h PeerState, others []PeerState) string {
 	return ""
 }
 
-// missingBytes says why a group waits for bytes that h has lost and that no log has; "": it does not.
+// missingBytes says why a group waits for bytes that h has lost and that no log has, or returns "".
 func (s LeadState) missingBytes(h PeerState, logs []PeerState) string {
 	if !h.lostBytes() {
 		return ""
 	}
 	// Without ha.failover a master takes puts also while it has no slave, and its readers see them.
 	starts := !s.Failover && !s.Promote && h.NodeID == s.NodeID
-	// After a crash Held lags behind what an async master has confirmed, so no log is sure to replace its own.
+	// After a crash DurableEnd lags behind what an async master has confirmed, so no log is sure to replace its own.
 	unsure := starts && !s.Sync && !s.Clean && s.End <= s.First
 	had := disabledRules(0).rank(h.Epochs.Below(h.DurableEnd), h.DurableEnd)
 	replaced := slices.ContainsFunc(logs, func(o PeerState) bool { return !Less(o.rank(), had) })
@@ -135,7 +135,7 @@ func (s LeadState) missingBytes(h PeerState, logs []PeerState) string {
 	return why
 }
 
-// missingLog returns what to do where the group waits for a missing log, by the last heartbeats; "": it does not.
+// missingLog returns a remedy if the last heartbeats show that the group waits for a missing log, or else "".
 func (e *Elector) missingLog(s LocalState) string {
 	if s.Writable || !s.Lineage.asPeerState(s.End).lacksLog() && !slices.ContainsFunc(e.peers, peerContact.lacksLog) {
 		return ""

@@ -20,7 +20,7 @@ const (
 // witnessContact is the last answer of the witness to a node of a pair.
 type witnessContact struct {
 	WitnessAnswer
-	at, arrived    time.Time // its request was sent; it has come
+	at, arrived    time.Time // when the request was sent, and when the answer came
 	reason, remedy string    // why a later request has failed
 }
 
@@ -31,7 +31,8 @@ func (e *Elector) ObserveWitness(s LocalState, sent time.Time, a WitnessAnswer) 
 		return
 	}
 	e.recordResponse(s)
-	// An older record is a late answer, or the witness's disk was rolled back. A master then has it save the request again.
+	// An older record is a late answer, or the witness's disk was rolled back. A master then has it save the request
+	// again.
 	rolledBack := s.Writable && sent.After(e.witness.arrived)
 	if known := e.witness.Record; known.ID == a.Record.ID && known.isNewerThan(a.Record) && !rolledBack {
 		a.Record = known
@@ -46,7 +47,7 @@ func (e *Elector) MissedWitness(reason, remedy string) {
 
 func (e *Elector) witnessResponds(s LocalState) bool { return s.within(e.Round(), e.witness.at) }
 
-// record returns the last known record if it is the one that this node goes by, else the zero value.
+// record returns the last known record if it is the one that this node has saved the id of, else the zero value.
 func (e *Elector) record(s LocalState) WitnessRecord {
 	if r := e.witness.Record; r.ID == s.Lineage.Required.Witness || !e.rules.enabled(ruleOwnRecord) {
 		return r
@@ -54,7 +55,7 @@ func (e *Elector) record(s LocalState) WitnessRecord {
 	return WitnessRecord{}
 }
 
-// witnessFault returns why the witness could neither elect this node nor let it go on alone; "": it could.
+// witnessFault returns why the witness could neither elect this node nor let it go on alone, or "".
 func (e *Elector) witnessFault(s LocalState) string {
 	switch {
 	case e.Witness == "":
@@ -69,7 +70,7 @@ func (e *Elector) witnessFault(s LocalState) string {
 	return ""
 }
 
-// usesWitness reports whether the node may act on the word of its witness. A node that has promised a master with
+// usesWitness reports whether the node may act on the answers of its witness. A node that has promised a master with
 // other members may not: that master's puts can be confirmed by other nodes.
 func (e *Elector) usesWitness(s LocalState) bool {
 	return e.record(s).ID != 0 && (e.MembersAgreed(s) || !e.rules.enabled(ruleAgreedPair))
@@ -84,7 +85,7 @@ func (e *Elector) witnessElects(s LocalState, asked epochs.Key) bool {
 	case asked.Number > 0:
 		return r.Epoch == asked
 	}
-	// A node with less than both have had runs on an earlier folder, or was replaced by another one with its id.
+	// A node whose log ends below SharedEnd runs on an older folder, or has replaced another node with its id.
 	member := slices.Contains(r.Nodes, e.NodeID) && s.End >= r.SharedEnd || !e.rules.enabled(ruleMember)
 	return member && e.witness.Votes && e.witnessFault(s) == ""
 }
@@ -93,14 +94,14 @@ func (e *Elector) witnessElects(s LocalState, asked epochs.Key) bool {
 func (e *Elector) WithWitnessVote(s LocalState, state LeadState) LeadState {
 	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.Asked), e.record(s).Epoch.Number
 	state.NodeID, state.WitnessSilent = e.NodeID, e.Witness != "" && !e.witnessResponds(s)
-	if r := e.witness.Record; r.ID == state.required().Witness { // an empty node has the id from its peer
+	if r := e.witness.Record; r.ID == state.required().Witness { // An empty node learns the record's id from its peer.
 		state.Record = r
 	}
 	return state
 }
 
-// ElectRequest returns what a candidate for an epoch asks the witness when its peer has not promised; false: the
-// witness would not elect it, or it could not serve alone.
+// ElectRequest returns what a candidate for an epoch asks the witness when its peer has not promised. It returns false
+// if the witness would not elect it, or it could not serve alone.
 func (e *Elector) ElectRequest(s LocalState, candidate epochs.Key) (WitnessRequest, bool) {
 	r := e.readRequest(s)
 	r.Action, r.Record.Epoch, r.Record.SharedEnd = WitnessElect, candidate, e.initialSharedEnd(s)
@@ -129,7 +130,7 @@ func (e *Elector) WitnessOutranks(s LocalState) bool {
 type PairStatus struct {
 	// Reason is "" while the witness responds and has the pair's record.
 	Reason, Remedy string
-	// Nodes have every confirmed message. Alone: this master confirms puts without its slave.
+	// Nodes have every confirmed message. Alone says that this master confirms puts without its slave.
 	Nodes []int64
 	Alone bool
 	// Machine identifies the machine of the witness.

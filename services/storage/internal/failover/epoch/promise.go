@@ -12,36 +12,37 @@ type PromiseRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
 	Epoch               epochs.Key
-	// Required is the caller's ha.required; 0: it is to be no sync master, or of release 1.
+	// Required is the caller's ha.required. It is 0 if the caller is no sync master, or is of release 1.
 	Required int
-	// Process is the random number of the caller's process; 0: it is of release 5. Address is the gRPC address that it
+	// Process is the random number of the caller's process, or 0 in release 5. Address is the gRPC address that it
 	// advertises, and From the IP address that the call came from.
 	Process       uint64
 	Address, From string
 	// Identify says that the caller only asks which process answers.
 	Identify bool
-	// SaveTableVersion has the peer save the note of the tables, which travels with the call, before it answers.
+	// SaveTableVersion has the peer save the committed table version, which the call carries, before it answers.
 	SaveTableVersion bool
-	// First is the first epoch of the caller's log; zero: it has none, or is of release 3.
+	// First is the first epoch of the caller's log. It is zero if there is none, and in release 3.
 	First epochs.Entry
 	// Claim is zero unless the caller is a master, or about to be promoted.
 	Claim MasterClaim
 	// Site is zero unless the caller knows of a standby.
 	Site SiteReport
-	// ToOtherSite is not sent. It says that the peer is of another site, and must not get the note of this site's tables.
+	// ToOtherSite is not sent. It says that the peer is of another site, and must not get this site's table version.
 	ToOtherSite bool
 
 	// The other fields are set with ha.failover only, by Elector.Request.
 
-	// Automatic: the caller is a candidate by itself, and needs the peer's vote.
+	// Automatic says that the caller is a candidate in an automatic election, and needs the peer's vote.
 	Automatic bool
 	// KnownEpoch is the newest epoch that the caller has in its log or has promised.
 	KnownEpoch int64
-	// WasMaster: the caller was the last master and has not found another one. WritableMaster: it is the master.
+	// WasMaster says that the caller was the last master and has not found another one. WritableMaster says that it is the
+	// master.
 	WasMaster, WritableMaster bool
-	// Members are the node ids of the caller's ha.peers; nil: it does not know all.
+	// Members are the node ids of the caller's ha.peers, or nil if it does not know all.
 	Members []int64
-	// Stopping: the caller's process is about to end.
+	// Stopping says that the caller's process is about to end.
 	Stopping bool
 }
 
@@ -50,18 +51,18 @@ type PeerState struct {
 	NodeID   int64
 	Epochs   epochs.History
 	Promised epochs.Key
-	// End and First of its log, bytes.
+	// End and First are the bounds of the peer's log.
 	End, First int64
 	Complete   bool
-	// DurableEnd is Lineage.Held; 0 for a peer of release 4.
+	// DurableEnd is the peer's Lineage.DurableEnd, or 0 in release 4.
 	DurableEnd int64
-	// Accepted: this call's promise is on the peer's disk. False when the peer has promised a newer one, or with number 0.
+	// Accepted says that the peer has saved the promise for which this call has asked.
 	Accepted       bool
 	WritableMaster bool
 	HAAddress      string
 	FileSize       int64
 	Empty          bool
-	// Required is the peer's ha.required, GroupAcks what it knows of the group's; zero: it is of release 1.
+	// Required is the peer's ha.required, and GroupAcks what it knows of the group's values. Release 1 sends zeros.
 	Required  int
 	GroupAcks RequiredAcks
 	// Process is the random number of the peer's process, and WitnessProcess the number of its witness's process. Clock
@@ -70,14 +71,14 @@ type PeerState struct {
 	Clock                   int64
 	// Ballot is zero unless the peer has ha.failover.
 	Ballot Ballot
-	// Unlisted: the caller's Claim concerns the peer, whose ha.peers lack the caller.
+	// Unlisted says that the caller's Claim concerns the peer, whose ha.peers lack the caller.
 	Unlisted bool
-	// DivergentMaster is the address of such a caller that confirms puts; "": none has called lately.
+	// DivergentMaster is the address of an unlisted master that confirms puts and has called the peer lately, or "".
 	DivergentMaster string
 	// Site is zero unless the peer knows of a standby. WithoutPeers says that its ha.peers name no other node.
 	Site         SiteReport
 	WithoutPeers bool
-	// Survivors is Forced.Survivors of a master whose epoch was forced, and otherwise empty.
+	// Survivors is ForcedPromotion.Survivors of a master whose epoch was forced, and otherwise empty.
 	Survivors []int64
 }
 
@@ -99,19 +100,19 @@ func (h PeerState) Check() error {
 type PromiseDecision struct {
 	Accepted bool
 	Next     Lineage
-	// Changed: Next has to be saved.
+	// Changed says that Next has to be saved.
 	Changed bool
-	// StepDown: the node was a master, writable or not; its waiting puts end.
+	// StepDown says that the node was a master, writable or not; its waiting puts end.
 	StepDown bool
-	// DropLinks: to its upstream and to its slaves.
+	// DropLinks says that the node disconnects from its upstream and from its slaves.
 	DropLinks bool
-	// TooFar: nothing was promised, as no peer knows of an epoch near this one.
+	// TooFar says that nothing was promised, as no peer knows of an epoch near this one.
 	TooFar bool
 }
 
-// DecidePromise promises the epoch of r if it is newer than all that the node has promised, had in its log or been a candidate for. It
-// repeats a promise that it has made before. An epoch too far above is accepted only if one of peers, which may be nil, knows
-// of one near it.
+// DecidePromise promises the epoch of r if it is newer than all that the node has promised, had in its log or been a
+// candidate for. It repeats a promise that it has made before. An epoch too far above is accepted only if one of peers,
+// which may be nil, knows of one near it.
 func DecidePromise(l Lineage, r PromiseRequest, peers []PeerState) PromiseDecision {
 	return disabledRules(0).decidePromise(l, r, peers)
 }
@@ -153,15 +154,15 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 type FollowPermission struct {
 	Follow bool
 	Next   Lineage
-	// Changed: Next has to be saved first.
+	// Changed says that Next has to be saved first.
 	Changed bool
 	// Missing is how many more peers have to respond.
 	Missing int
 }
 
-// DecideFollowWithoutPromise decides whether a node without a promise may follow. It may have lost its disk and with it a promise, so
-// min(required + 1, n - 1) peers have to respond first, n being the size of the set and required the highest that one of them goes by.
-// Peers that may have forgotten too count only when all peers respond.
+// DecideFollowWithoutPromise decides whether a node without a promise may follow. It may have lost its disk and with it
+// a promise, so min(required + 1, n - 1) peers have to respond first, n being the size of the set and required the
+// highest that one of them uses. Peers that may have forgotten too count only when all peers respond.
 func DecideFollowWithoutPromise(l Lineage, peers []PeerState, n, required int) FollowPermission {
 	return disabledRules(0).decideFollowWithoutPromise(l, peers, n, required)
 }

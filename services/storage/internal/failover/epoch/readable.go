@@ -2,30 +2,30 @@ package epoch
 
 // Progress is what a writable master knows about its log. Offsets are in bytes.
 type Progress struct {
-	// Written and Flushed ends; Acked is the offset that Required slaves have confirmed.
+	// Written and Flushed are ends of the log. Acked is the offset that Required slaves have confirmed.
 	Written, Flushed, Acked int64
 	// InSync counts the slaves in sync, Required those that a put needs.
 	InSync, Required int
 	// EpochStart is where the master's own epoch begins.
 	EpochStart int64
-	// Sync: a sync master. SyncFlush: every put is flushed. Refuse: ha.refuseWithoutReplicas.
+	// Sync is true on a sync master, and SyncFlush if every put is flushed. NeedsReplicas is ha.refuseWithoutReplicas.
 	Sync, SyncFlush, NeedsReplicas bool
 }
 
 // ReadableLimit says which of a node's watermarks holds Readable back.
 type ReadableLimit uint8
 
-// Limits.
+// The watermarks that can hold Readable back.
 const (
 	LimitWritten ReadableLimit = iota
 	LimitFlushed
 	LimitAcked
-	// LimitInSync: nothing but more slaves in sync moves it.
+	// LimitInSync says that Readable moves only when more slaves are in sync.
 	LimitInSync
 )
 
-// Readable returns how far readers may see on a writable master, and which watermark limits that. The caller only raises its own
-// watermark: when the result is lower, as after slaves have returned, it does not move.
+// Readable returns how far readers may see on a writable master, and which watermark limits that. The caller only
+// raises its own watermark: when the result is lower, as after slaves have returned, it does not move.
 func Readable(p Progress) (int64, ReadableLimit) { return disabledRules(0).readable(p) }
 
 func (w disabledRules) readable(p Progress) (int64, ReadableLimit) {
@@ -46,8 +46,8 @@ func (w disabledRules) readable(p Progress) (int64, ReadableLimit) {
 	return n, by
 }
 
-// Outranked reports whether a peer knows of an epoch above all that the node knows of. The master then steps down, as its puts
-// cannot be confirmed any more.
+// Outranked reports whether a peer knows of an epoch above all that the node knows of. The master then steps down, as
+// its puts cannot be confirmed any more.
 func Outranked(l Lineage, peers []PeerState) bool {
 	for _, h := range peers {
 		if h.HighestEpoch().Number > l.HighestEpoch().Number {
@@ -57,8 +57,8 @@ func Outranked(l Lineage, peers []PeerState) bool {
 	return false
 }
 
-// HasEpochConflict reports whether a peer accepts writes in an epoch with this node's number and another id. Only a forced promotion can lead
-// to that; neither master may go on.
+// HasEpochConflict reports whether a peer accepts writes in an epoch with this node's number and another id. Only a
+// forced promotion can lead to that; neither master may go on.
 func HasEpochConflict(l Lineage, peers []PeerState) bool {
 	for _, h := range peers {
 		if p, own := h.HighestEpoch(), l.HighestEpoch(); h.WritableMaster && p.Number == own.Number && p.ID != own.ID {

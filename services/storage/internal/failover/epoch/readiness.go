@@ -55,7 +55,7 @@ type Readiness struct {
 	Obstacle, ObstacleRemedy string
 	// Silence is the time since a master was last known to serve, or since the start.
 	Silence time.Duration
-	// MasterServes: a master has served within the timeout and is not dead, as this node or its witness has seen.
+	// MasterServes says that a master has served within the timeout and is not dead, as this node or its witness has seen.
 	MasterServes bool
 	// Candidate is the epoch that the node is a candidate for.
 	Candidate int64
@@ -73,8 +73,8 @@ func diskFails(h PeerState) bool {
 	return h.Ballot.Obstacle == ReasonDiskFull || h.Ballot.Obstacle == ReasonDiskStalled
 }
 
-// lacksMasterLink reports whether a master responds that this slave does not follow. What keeps it from that, such as a full
-// rollback folder, would keep it from following the next one too.
+// lacksMasterLink reports whether a master responds that this slave does not follow. What keeps it from that, such as a
+// full rollback folder, would keep it from following the next one too.
 func (e *Elector) lacksMasterLink(s LocalState) bool {
 	peer, _ := e.Master(s)
 	return peer != None && e.Responds(s, peer) && e.peers[peer].upstream == None && s.Upstream == None
@@ -121,7 +121,7 @@ func (e *Elector) takeoverObstacle(s LocalState) string {
 	return ReasonOneCopy
 }
 
-// OnMissedHeartbeat records a heartbeat without an answer that counts. Elections go by time; Readiness shows it at once.
+// OnMissedHeartbeat records a heartbeat without a valid answer. Readiness shows that at once, while elections wait.
 func (e *Elector) OnMissedHeartbeat(peer int, unrelated bool) {
 	e.peers[peer].missed, e.peers[peer].unrelatedLog = true, unrelated
 }
@@ -162,7 +162,7 @@ func (e *Elector) Readiness(s LocalState) Readiness {
 	r.Silence = s.Now.Sub(served)
 	r.MasterServes = s.within(e.Timeout, e.lastServed(s, None)) || e.witnessResponds(s) && !e.witness.Votes
 	master, _ := e.Master(s)
-	var obstacles []string // of the slaves that respond
+	var obstacles []string // why each slave that responds could not take over
 	if !s.Writable {
 		obstacles = append(obstacles, r.Obstacle)
 	}
@@ -173,7 +173,7 @@ func (e *Elector) Readiness(s LocalState) Readiness {
 			obstacles = append(obstacles, ReasonConfigDiffers)
 		case c.WritableMaster:
 		case c.Ballot.Obstacle == "" && !c.Ballot.Agreed && (s.Writable || master != None):
-			obstacles = append(obstacles, ReasonNotAgreed) // it has counted on the vote of the node that is master now
+			obstacles = append(obstacles, ReasonNotAgreed) // The peer has counted on the vote of the present master.
 		default:
 			obstacles = append(obstacles, c.Ballot.Obstacle)
 		}
@@ -217,7 +217,7 @@ func (e *Elector) slavesLackTables(s LocalState) bool {
 	copied := up && s.ConfigSync.Tables.Changes > 0
 	for i := range e.peers {
 		if c := &e.peers[i]; !e.absent(s, i) && !c.WritableMaster && c.Ballot.ConfigSync >= SyncUp {
-			// Offsets alone do not count: a busy slave may lag, and a later leader joins them.
+			// Missing consumer offsets do not count: a busy slave may lag, and a later leader merges them.
 			lacks := c.Ballot.TablesBehind && !c.Ballot.Tables.covers(s.ConfigSync.Settled)
 			up, copied = true, copied || c.Ballot.Tables.Changes > 0 && !lacks
 		}

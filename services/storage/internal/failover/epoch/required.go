@@ -5,28 +5,28 @@ import (
 	"fmt"
 )
 
-// ReasonRequiredChanged is the reason when ha.required was changed and too few nodes know what that asks for.
+// ReasonRequiredChanged is the reason when ha.required was changed and too few nodes know of the change.
 const ReasonRequiredChanged = "REQUIRED_CHANGED"
 
-// RequiredAcks is what a node knows of the values of ha.required that its group goes by. Both are the same but for the time of a change.
-// The zero value: nothing is known, as of a node of release 1 or of one that has not followed yet.
+// RequiredAcks is the range of the values of ha.required that a group uses. Min and Max differ only during a change. It
+// is zero if nothing is known, as on a node of release 1 or on one that has not followed yet.
 //
-//	raised  1 ─▶ 2    (1, 1)  the master reports Most to all nodes   (1, 2)  all nodes have all that was confirmed by 1     (2, 2)
-//	lowered 2 ─▶ 1    (2, 2)  Most + 1 nodes promise the new master  (1, 2)  no node has a Least above 1 any more           (1, 1)
+//	raised  1 ─▶ 2    (1, 1)  the master reports Max to all nodes    (1, 2)  all nodes have all that was confirmed by 1     (2, 2)
+//	lowered 2 ─▶ 1    (2, 2)  Max + 1 nodes promise the new master   (1, 2)  no node has a Min above 1 any more             (1, 1)
 type RequiredAcks struct {
-	// Min: every message that was answered PUT_OK, and that not all nodes have, was confirmed by so many slaves or more. So one
-	// of N - Least complete nodes has it.
+	// Min says that every message that was answered PUT_OK, and that not all nodes have, was confirmed by so many slaves
+	// or more. So one of N - Min complete nodes has it.
 	Min int
-	// Max: no node of the group has a higher Least.
+	// Max says that no node of the group has a higher Min.
 	Max int
-	// Witness is the id of the pair's record at its witness; 0: none. With one, a master may have confirmed messages
-	// alone, whatever Least says.
+	// Witness is the id of the pair's record at its witness, or 0. With one, a master may have confirmed messages alone,
+	// whatever Min says.
 	Witness uint64
 }
 
 func (r RequiredAcks) known() bool { return r.Min > 0 }
 
-// merge merges what two nodes know; what binds either of them binds.
+// merge returns the range that covers what both nodes know.
 func (r RequiredAcks) merge(o RequiredAcks) RequiredAcks {
 	switch {
 	case !o.known():
@@ -37,7 +37,7 @@ func (r RequiredAcks) merge(o RequiredAcks) RequiredAcks {
 	return RequiredAcks{Min: min(r.Min, o.Min), Max: max(r.Max, o.Max), Witness: cmp.Or(r.Witness, o.Witness)}
 }
 
-// lowered returns what a node knows that has promised the epoch of a master whose ha.required is n; 0: not known.
+// lowered returns the range after a promise to a master whose ha.required is n. n is 0 if it is unknown.
 func (r RequiredAcks) lowered(n int) RequiredAcks {
 	if n > 0 && r.known() {
 		r.Min = min(r.Min, n)
@@ -45,8 +45,8 @@ func (r RequiredAcks) lowered(n int) RequiredAcks {
 	return r
 }
 
-// WithUpstream returns what a node knows whose upstream reports o. The master of its epoch decides; a slave may know of an older
-// decision than this node.
+// WithUpstream returns the range of a node whose upstream reports o. The master of its epoch decides; a slave may know
+// of an older decision than this node.
 func (r RequiredAcks) WithUpstream(o RequiredAcks, master bool) RequiredAcks {
 	if master && o.known() {
 		return o
@@ -54,7 +54,7 @@ func (r RequiredAcks) WithUpstream(o RequiredAcks, master bool) RequiredAcks {
 	return r.merge(o)
 }
 
-// required returns what the node and the peers that have responded know together.
+// required merges the RequiredAcks of the node and of the peers that have responded.
 func (s LeadState) required() RequiredAcks {
 	r := s.Lineage.Required
 	for _, h := range s.Peers {
@@ -63,13 +63,13 @@ func (s LeadState) required() RequiredAcks {
 	return r.merge(RequiredAcks{Min: s.Required, Max: s.Required})
 }
 
-// mayContinue reports whether a master may confirm puts in its old epoch by its ha.required. Where another node goes by a higher one, that
-// node could become master without what this one confirms.
+// mayContinue reports whether a master may confirm puts in its old epoch by its ha.required. Where another node assumes
+// a higher value, that node could become master without what this one confirms.
 func (w disabledRules) mayContinue(s LeadState) bool {
 	return !s.Sync || s.N == 1 || s.Required >= s.Lineage.Required.Max || !w.enabled(ruleLowered)
 }
 
-// newRequiredAcks returns what a new master goes by. After a forced promotion no other node counts.
+// newRequiredAcks returns the RequiredAcks of a new master. After a forced promotion no other node counts.
 func (s LeadState) newRequiredAcks() RequiredAcks {
 	r := s.required()
 	if s.Force || s.N == 1 {
@@ -109,15 +109,15 @@ func (w disabledRules) waitForInformed(s LeadState) (LeadDecision, bool) {
 	}, true
 }
 
-// AfterPeerPoll returns the lineage of a writable master that has polled its peers, in a group of n nodes. everywhere: each of them has all that
-// the log had when this master began to confirm puts by its own ha.required.
+// AfterPeerPoll returns the lineage of a writable master that has polled its peers, in a group of n nodes. everywhere
+// says that each peer has all that the log had when this master began to confirm puts by its own ha.required.
 func AfterPeerPoll(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {
 	return disabledRules(0).afterPeerPoll(l, required, n, peers, everywhere)
 }
 
 func (w disabledRules) afterPeerPoll(l Lineage, required, n int, peers []PeerState, everywhere bool) Lineage {
 	r, last := l.Required, l.Epochs.Last().Key()
-	least, most := r.Min, r.Max // the highest Least and the lowest Most of all nodes
+	least, most := r.Min, r.Max // the highest Min and the lowest Max of all nodes
 	promised, informed := 1, 1
 	for _, h := range peers {
 		if h.Promised != last {

@@ -24,7 +24,7 @@ type Site struct {
 // SiteReport is what nodes tell each other about the sites, with each PromiseRequest and its answer.
 type SiteReport struct {
 	Site
-	// Address is the sender's address, and is empty if there is no note. LogID is the id of its first epoch.
+	// Address is the sender's address, and is empty if there is no report. LogID is the id of its first epoch.
 	Address string
 	LogID   uint64
 	// CrossSite says that the sender takes the receiver for a node of the other site.
@@ -65,7 +65,7 @@ func (s Site) Next(l Lineage, joined bool) Site {
 	return Site{Generation: last + 1, Elsewhere: !s.Elsewhere, Joined: joined}
 }
 
-// Learn returns what a node whose log ends at end knows after a note. A node without a history cannot tell by the log
+// Learn returns what a node whose log ends at end knows after a report. A node without a history cannot tell by the log
 // whether the sender is of its group, so it believes only a sender that its configuration lists.
 func (s Site) Learn(l Lineage, end int64, n SiteReport, listed bool) Site {
 	said, blank := n.Site, len(l.Epochs) == 0

@@ -37,8 +37,9 @@ func (e *Elector) saveTime(s LocalState) time.Duration {
 	return e.slowestSave.took
 }
 
-// slowDiskDelay returns how much longer a step may take for the disk of the peer with this id, or with None of any peer. Only
-// saves that have ended count, and only of peers that respond, so no one waits longer for a stalled or lost node.
+// slowDiskDelay returns how much longer a step may take for the disk of the peer with this id, or with None of any
+// peer. Only saves that have ended count, and only of peers that respond, so no one waits longer for a stalled or lost
+// node.
 func (e *Elector) slowDiskDelay(s LocalState, id int64) (most time.Duration) {
 	for i := range e.peers {
 		if c := &e.peers[i]; e.Responds(s, i) && (id == None || c.NodeID == id) {
@@ -48,7 +49,7 @@ func (e *Elector) slowDiskDelay(s LocalState, id int64) (most time.Duration) {
 	return savesPerStep * min(most, savesPerStep*e.StallTimeout)
 }
 
-// promiseDue returns the time from which the silence of the candidate counts that this node has promised.
+// promiseDue returns the time from which this node counts the silence of the candidate that has its promise.
 func (e *Elector) promiseDue(s LocalState) time.Time {
 	if e.promisedAt.IsZero() || e.promisedTo == None {
 		return e.promisedAt
@@ -56,9 +57,9 @@ func (e *Elector) promiseDue(s LocalState) time.Time {
 	return e.promisedAt.Add(e.slowDiskDelay(s, e.promisedTo))
 }
 
-// nextCandidacyEpoch returns the epoch of a new candidacy; its id is 0 where it needs one. A candidate that has lost asks for the
-// same epoch again unless another one stands in its way. A peer or the witness may have saved it too late for the last
-// attempt, and then answers at once. To them this is no more than a candidate that has paused.
+// nextCandidacyEpoch returns the epoch of a new candidacy; its id is 0 where it needs one. A candidate that has lost
+// asks for the same epoch again unless another one stands in its way. A peer or the witness may have saved it too late
+// for the last attempt, and then answers at once. To them this is no more than a candidate that has paused.
 func (e *Elector) nextCandidacyEpoch(s LocalState) epochs.Key {
 	other := func(k epochs.Key) bool { return k.Number >= e.lastTried.Number && k != e.lastTried }
 	contested := slices.ContainsFunc(e.CurrentPeers(s), func(h PeerState) bool {

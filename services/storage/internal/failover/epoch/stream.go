@@ -17,7 +17,7 @@ type streamProgress struct {
 	confirmed time.Time
 }
 
-// observeStream notes the progress since the last tick. It dates the progress at that tick, so that a silence is not
+// observeStream records the progress since the last tick. It dates the progress at that tick, so that a silence is not
 // noticed later than by heartbeats.
 func (e *Elector) observeStream(s LocalState) {
 	hasGrown := s.Readable > e.stream.readable

@@ -2,20 +2,21 @@ package epoch
 
 import "github.com/tandemlog/tandem/services/internal/epochs"
 
-// Succession says how the log of a new epoch relates to the log before it. Consumers that have read messages which
-// the new log lacks must be moved back, and only a doubt justifies that.
+// Succession says how the log of a new epoch relates to the log before it. Consumers that have read messages which the
+// new log lacks must be moved back, but only if the new log may really lack some.
 type Succession struct {
-	Previous int64 // the epoch before; 0: none
-	// Complete: the log has every message that was readable in Previous. SameNode: this node was its master.
+	Previous int64 // the number of the previous epoch, or 0
+	// Complete says that the log has every message that was readable in Previous. SameNode says that this node was its
+	// master.
 	Complete, SameNode bool
 }
 
 // Takeover is how a node comes to begin an epoch.
 type Takeover struct {
-	Lineage      Lineage    // before the epoch begins
+	Lineage      Lineage    // the node's state before the epoch begins
 	LastLedEpoch epochs.Key // the last epoch of which the node is known to have been master
-	// Forced: no rule has checked its log. HandedOver: it has the end of the old master's log. Failover: ha.failover,
-	// under which only confirmed messages are readable. AllComplete: see the function.
+	// Forced says that no rule has checked the node's log, and HandedOver that it has all of the old master's log. With
+	// Failover, only confirmed messages are readable. AllComplete is the result of the function of that name.
 	Forced, HandedOver, Failover, AllComplete bool
 	// AllConfirmed is LeadDecision.Complete.
 	AllConfirmed bool

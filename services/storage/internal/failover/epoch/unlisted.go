@@ -9,7 +9,7 @@ import (
 // Reasons about a master outside of a group's ha.peers. The group's nodes never call it, so they neither follow it nor
 // see its epochs.
 const (
-	// ReasonNotListed is the reason of that node.
+	// ReasonNotListed is the reason of the unlisted master.
 	ReasonNotListed = "NOT_LISTED"
 	// ReasonOtherMaster is the reason of the group's own master, which refuses puts meanwhile.
 	ReasonOtherMaster = "OTHER_MASTER"
@@ -17,18 +17,18 @@ const (
 
 // MasterClaim is what a master, or a node that is about to be promoted, says to nodes that may not list it.
 type MasterClaim struct {
-	// Address is the caller's; "": it claims nothing.
+	// Address is the caller's address. It is empty if there is no claim.
 	Address string
 	// Epoch is the one that the caller would lose by giving way; zero for a node that is about to be promoted.
 	Epoch epochs.Key
-	// Confirms: the caller confirms puts in Epoch.
+	// Confirms says that the caller confirms puts in Epoch.
 	Confirms bool
 }
 
-// NewMasterClaim returns the claim of a master whose log ends at end, and that was promoted with the epoch of that number;
-// 0: not known. It claims the first epoch since the promotion that has bytes, or else the last such epoch. A group that
-// has followed this epoch has only taken the master off its list, so the master gives way, whatever epochs its restarts
-// have begun since.
+// NewMasterClaim returns the claim of a master whose log ends at end, and that was promoted with the epoch of the
+// number promotion, or 0. It claims the first epoch since the promotion that has bytes, or else the last such epoch. A
+// group that has followed this epoch has only taken the master off its list, so the master gives way, whatever epochs
+// its restarts have begun since.
 func NewMasterClaim(l Lineage, end, promotion int64, address string, confirms bool) MasterClaim {
 	l.Epochs = l.Epochs.Below(end)
 	i := slices.IndexFunc(l.Epochs, func(e epochs.Entry) bool { return e.Epoch >= promotion })
@@ -41,15 +41,15 @@ func NewMasterClaim(l Lineage, end, promotion int64, address string, confirms bo
 	return MasterClaim{Address: address, Epoch: l.Epochs.Last().Key(), Confirms: confirms}
 }
 
-// ClaimApplies reports whether a node has to say if it lists the caller of r: the caller is about to be promoted, or is a
-// master of this group's log whose epoch the node has not followed.
+// ClaimApplies reports whether a node has to say if it lists the caller of r: the caller is about to be promoted, or is
+// a master of this group's log whose epoch the node has not followed.
 func ClaimApplies(l Lineage, r PromiseRequest) bool {
 	c := r.Claim
 	return c.Address != "" && (c.Epoch.Number == 0 || l.Epochs.First() == r.First && !l.Epochs.Has(c.Epoch))
 }
 
-// DoesNotList reports whether the peer's ha.peers lack the caller, which has this id. A peer of release 4 says so only by the
-// members in its ballot.
+// DoesNotList reports whether the peer's ha.peers lack the caller, which has this id. A peer of release 4 says so only
+// by the members in its ballot.
 func (h PeerState) DoesNotList(id int64) bool {
 	return h.Unlisted || len(h.Ballot.Members) > 0 && !slices.Contains(h.Ballot.Members, id)
 }

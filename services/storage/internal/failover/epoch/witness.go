@@ -16,9 +16,9 @@ type WitnessRecord struct {
 	// Epoch and Number order the requests. Number counts those of one master.
 	Epoch  epochs.Key
 	Number int64
-	// Nodes have every confirmed message, unless they are not complete. Ascending; empty in a new record.
+	// Nodes have every confirmed message, unless they are not complete. The ids ascend. A new record has none.
 	Nodes []int64
-	// SharedEnd is an offset up to which both nodes have had the log, bytes; 0: not known.
+	// SharedEnd is an offset up to which both nodes have had the log, or 0 if none is known.
 	SharedEnd int64
 }
 
@@ -36,9 +36,9 @@ func (r WitnessRecord) isNewerThan(old WitnessRecord) bool {
 // WitnessAction is the change that a node asks its witness for. The numbers match the numbers on the wire.
 type WitnessAction int32
 
-// Actions.
+// The requests that a witness knows.
 const (
-	WitnessRead  WitnessAction = iota // no change
+	WitnessRead  WitnessAction = iota // a node only reads the record
 	WitnessRenew                      // a master asks for a record with a new id and without nodes
 	WitnessSave                       // a master asks to save the record
 	WitnessElect                      // a candidate asks to be the only node of a new epoch
@@ -48,7 +48,7 @@ const (
 type WitnessRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	// Serves: the caller is a master that can confirm puts. Timeout is its ha.failoverTimeout.
+	// Serves says that the caller is a master that can confirm puts. Timeout is its ha.failoverTimeout.
 	Serves  bool
 	Timeout time.Duration
 	Action  WitnessAction
@@ -57,18 +57,18 @@ type WitnessRequest struct {
 	Process       uint64
 	Address, From string
 	Reached       bool
-	// MasterDead asks the witness to look at the master, which the caller has found dead.
+	// MasterDead asks the witness to probe the master, which the caller has found dead.
 	MasterDead bool
 }
 
 // WitnessAnswer is the state of a witness after a request.
 type WitnessAnswer struct {
 	Record WitnessRecord
-	// Votes: no other master has served for the caller's timeout, or that master is dead.
+	// Votes says that no other master has served for the caller's timeout, or that master is dead.
 	Votes bool
-	// Machine identifies the machine of the witness; "": not known.
+	// Machine identifies the machine of the witness, if that is known.
 	Machine string
-	// Process is the random number of the witness's process; 0: not known.
+	// Process is the random number of the witness's process, or 0.
 	Process uint64
 }
 
@@ -79,7 +79,7 @@ type Witness struct {
 
 	rules   disabledRules
 	master  int64
-	address string // of the master
+	address string // the master's address
 	// The master has last served, has last called, and was last found dead at these times.
 	served, called, died time.Time
 }
@@ -94,7 +94,7 @@ func (w *Witness) ServesOtherPair(r WitnessRequest) bool {
 	return w.Record.ID != 0 && r.Record.First.ID != 0 && r.Record.First != w.Record.First
 }
 
-// Decide takes a request that is not Taken, and returns the record to save before the answer. newID is random.
+// Decide takes a request of the record's own pair, and returns the record to save before the answer. newID is random.
 func (w *Witness) Decide(now time.Time, r WitnessRequest, newID uint64) (next WitnessRecord, changed bool) {
 	old, next := w.Record, r.Record
 	if r.Serves && next.Epoch.Number >= old.Epoch.Number {
@@ -127,7 +127,7 @@ func (w *Witness) Decide(now time.Time, r WitnessRequest, newID uint64) (next Wi
 	return next, true
 }
 
-// supersedes is Record.follows by the rules that are enabled.
+// supersedes is WitnessRecord.isNewerThan, with the rules that the simulation can disable.
 func (w disabledRules) supersedes(next, old WitnessRecord) bool {
 	if next.Epoch == old.Epoch {
 		return next.Number > old.Number || !w.enabled(ruleNumber)

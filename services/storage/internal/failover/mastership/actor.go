@@ -17,7 +17,7 @@ type envelope struct {
 	done chan error
 }
 
-// task does what takes long or waits for the network. One runs at a time.
+// task is a goroutine that does the slow work of the current role for the actor. One task runs at a time.
 type task struct {
 	cancel context.CancelCauseFunc
 	done   chan struct{}
@@ -48,7 +48,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		case <-m.ticks:
 			m.tick()
 		case <-m.sites.reviewDue:
-			_ = m.sites.reconcile() // What is not saved holds in memory, and is tried again.
+			_ = m.sites.reconcile() // A record that could not be saved stays in memory, and is saved later.
 		case <-m.task.done:
 			m.stopTask(nil)
 		case <-ctx.Done():
@@ -58,7 +58,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	return m.shutDown()
 }
 
-// send returns when the actor has handled in. An error of ctx means that it has not.
+// send passes an input to the actor, and waits for the result. After an error of ctx, the input was not handled.
 func (m *Manager) send(ctx context.Context, in input) error {
 	e := envelope{in: in, done: make(chan error, 1)}
 	select {
@@ -198,7 +198,7 @@ func (m *Manager) stopTask(reason error) {
 	}
 }
 
-// setPath records the node ids from the upstream to the master; nil: there is no upstream.
+// setPath records the node ids from the upstream to the master. above is nil without an upstream.
 func (m *Manager) setPath(above []int64) {
 	m.upstreamPath = append([]int64{m.o.NodeID}, above...)
 	m.update(func(s *State) {
@@ -220,8 +220,8 @@ func (m *Manager) shutDown() error {
 	return m.save(m.lineage)
 }
 
-// stepDown makes the node a slave: durably first, then puts and links end. Unless the task asked for it, the caller
-// stops that too before it answers.
+// stepDown saves the role of a slave, and then ends puts and links. Unless the task has asked for that, the caller must
+// also stop the task before it answers.
 func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
 	if err := m.save(next); err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// Limits, bytes and stretches.
+// These constants bound a request for checksums. Sizes are in bytes.
 const (
 	minBlockSize = 4 << 10
 	maxBlockSize = 64 << 20
@@ -23,20 +23,20 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // ErrRange is a range that the log does not have.
 var ErrRange = errdefs.New(errdefs.OutOfRange, "RANGE_OUTSIDE_LOG", "the range is not inside the log")
 
-// LogReader is what is summed. View returns bytes of one file from offset; release is called exactly once.
+// LogReader reads the commit log. View returns bytes of one file from offset; release is called exactly once.
 type LogReader interface {
 	FirstOffset() int64
 	End() int64
 	View(offset int64, limit int) (b []byte, release func(), err error)
 }
 
-// Checksums of one log.
+// Checksums computes checksums of a log, to compare it with a peer's log.
 type Checksums struct{ log LogReader }
 
-// NewChecksums makes the sums of log.
+// NewChecksums returns the Checksums of a log.
 func NewChecksums(log LogReader) Checksums { return Checksums{log} }
 
-// Range returns the CRC-32C of each stretch of [from, to), at most 65,536 of them, and how far they go.
+// Range returns the CRC-32C of each block of [from, to), at most 65,536 of them, and how far they go.
 func (s Checksums) Range(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
 	if blockSize < minBlockSize || blockSize > maxBlockSize {
 		return nil, 0, errdefs.Invalid("stretch_size", "%d is not within %d and %d", blockSize, minBlockSize, maxBlockSize)
@@ -79,14 +79,14 @@ func (s Checksums) sum(ctx context.Context, from, to int64) (uint32, error) {
 	return sum, nil
 }
 
-// ofTail returns the checksum of the last stretch of [first, end), and its size, bytes; a Follow carries it.
+// ofTail returns the checksum of the last block of [first, end), and its size, bytes; a Follow carries it.
 func (s Checksums) ofTail(ctx context.Context, first, end int64) (sum uint32, size int64, err error) {
 	size = min(tailSize, end-first)
 	sum, err = s.sum(ctx, end-size, end)
 	return sum, size, err
 }
 
-// compareTail compares the last stretch of a slave with the same bytes here.
+// compareTail compares the last block of a slave with the same bytes here.
 func (s Checksums) compareTail(ctx context.Context, r epoch.FollowRequest) (epoch.TailComparison, error) {
 	from := r.End - r.TailSize
 	if r.TailSize <= 0 || r.TailSize > maxBlockSize || from < s.log.FirstOffset() || r.End > s.log.End() {

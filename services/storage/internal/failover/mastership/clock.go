@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// peerClocks has the clocks of the peers, so that one wrong clock deletes nothing. The zero value is ready for use.
+// peerClocks has the clocks of the peers, so that one wrong clock expires no data. The zero value is ready for use.
 type peerClocks struct {
 	mu     sync.Mutex
 	byPeer map[string]clockReading

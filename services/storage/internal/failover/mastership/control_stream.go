@@ -10,16 +10,16 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// Pace of the answers: not closer than minProgressGap, and at least every maxProgressGap when something is new. An answer wakes half a dozen
-// goroutines on both sides and a burst of dispatch on the slave: every 5 ms that was seen in the puts' 99th percentile and took a
-// quarter of the rate with four slaves; every 20 ms the bursts are so long that they are seen.
+// Progress is sent at most every minProgressGap, and news at least every maxProgressGap. Each answer wakes several
+// goroutines and starts a burst of dispatch on the slave. A gap of 5 ms raised the puts' 99th percentile, and cost a
+// quarter of the rate with four slaves. With 20 ms, the bursts are long enough to delay puts.
 const (
 	minProgressGap = 10 * time.Millisecond
 	maxProgressGap = time.Second
 )
 
-// streamProgress sends Readable and the end of the log as they grow, and what required returns when that is new, until ctx ends; if this
-// node ended it, the reason is sent last. last is the first answer. send is called from this goroutine only.
+// streamProgress sends Readable, the end of the log and the required acks to a slave as they change, until ctx ends. If
+// this node ends the link, it sends the reason. last is the first answer. Only this goroutine calls send.
 func streamProgress(ctx context.Context, log Log, required func() epoch.RequiredAcks, last epoch.FollowAnswer, send func(epoch.FollowAnswer) error) error {
 	gap := time.NewTimer(0)
 	defer gap.Stop()
@@ -35,7 +35,7 @@ func streamProgress(ctx context.Context, log Log, required func() epoch.Required
 		}
 		gap.Reset(minProgressGap)
 		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-			gap.Reset(maxProgressGap) // the mark was closed: a truncation, which ends this link, or a fault of the log
+			gap.Reset(maxProgressGap) // A truncation, which ends this link, or a fault has closed the watermark.
 			continue
 		}
 		now := epoch.FollowAnswer{
@@ -64,8 +64,8 @@ func sendRevocation(ctx context.Context, log Log, send func(epoch.FollowAnswer) 
 	})
 }
 
-// followReadable raises a slave's Readable to its upstream's Readable, as far as the local log reaches. It returns when ctx
-// ends, or when learned is at its maximum, which means "all".
+// followReadable raises a slave's Readable to its upstream's Readable, as far as the local log reaches. It returns when
+// ctx ends, or when learned is at its maximum, which means "all".
 func followReadable(ctx context.Context, log Log, learned *watermark.Mark) {
 	written := log.Written()
 	for {

@@ -9,15 +9,15 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// DeathDetector sees what the end of a peer's process does to the network.
+// DeathDetector recognises a crashed peer by its closed and refused connections.
 type DeathDetector interface {
 	// AwaitClose returns true when a working connection to addr has ended, and false when ctx has.
 	AwaitClose(ctx context.Context, addr string) bool
-	// IsGone reports whether the last IP address of addr refuses a connection, or answers none within patience.
+	// IsGone reports whether the last IP address of addr refuses a connection, or answers none within timeout.
 	IsGone(ctx context.Context, addr string, timeout time.Duration) bool
 }
 
-// watchForDeath looks at the address of a peer whenever the connection to it ends, until ctx ends.
+// watchForDeath probes the address of a peer whenever the connection to it ends, until ctx ends.
 func (m *Manager) watchForDeath(ctx context.Context, peer int) {
 	addr := m.o.Peers[peer]
 	for m.o.DeathDetector.AwaitClose(ctx, addr) {
@@ -32,7 +32,7 @@ func (m *Manager) watchForDeath(ctx context.Context, peer int) {
 	}
 }
 
-// probeAfterClose looks several times, because the listener of a process that dies on a busy machine can outlast a look.
+// probeAfterClose probes several times, because on a busy machine the listener of a dying process may close late.
 func (m *Manager) probeAfterClose(ctx context.Context, peer int) (looked time.Time, isGone bool) {
 	const mostLooks = 4
 	closed, suspect := time.Now(), true

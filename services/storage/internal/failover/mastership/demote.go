@@ -6,9 +6,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// DemoteResult is what came of a Demote.
+// DemoteResult is the result of Demote.
 type DemoteResult struct {
-	End          int64 // of the log, bytes
+	End          int64 // the end offset of the log
 	AlreadySlave bool
 	Successor    string // address of the node that has taken over, if one has
 }

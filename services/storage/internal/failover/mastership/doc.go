@@ -18,10 +18,10 @@
 //     it confirms what is flushed while the master is alone (pair.go).
 //
 // A planned change (Promote, OnTakeOver) first asks the master to hold its puts back. Drain is a call that stays open,
-// so that a candidate that dies lets them in again. It only keeps the pause short: what a master takes in spite of it is
-// copied after the promises.
+// so that a candidate that dies lets them in again. It only keeps the pause short: what a master takes in spite of it
+// is copied after the promises.
 //
-// The files site*.go are about the standby, as docs/STANDBY.md describes it.
+// The standby belongs to SiteController, in the files site*.go. docs/STANDBY.md has its rules.
 //
 // In RocketMQ this is ReplicasManager with AutoSwitchHAService, and the controller; HAClient's loop of reconnects is
 // here, its bytes are in package replication.

@@ -22,10 +22,10 @@ var (
 
 // putHold keeps puts out of a writable master. The epoch goes on: links, acks and Readable stay.
 type putHold struct {
-	released chan struct{} // closed when the node is not held any more
+	released chan struct{} // It is closed when the hold ends.
 }
 
-// holdPuts returns when no put is on its way into the log any more; nil where a demotion finds no puts to hold.
+// holdPuts refuses new puts, and waits for running appends. It returns nil if a demoted node takes no puts anyway.
 func (m *Manager) holdPuts(r *epoch.DrainRequest) (*putHold, error) {
 	remedy := "this node is being demoted: promote another one"
 	switch {
@@ -58,7 +58,7 @@ func (m *Manager) endHold(h *putHold) {
 	}
 }
 
-// awaitPendingPuts waits, for a while, until what was put has been confirmed, and returns the end of a log that is held.
+// awaitPendingPuts waits briefly until the slaves have confirmed all puts, and returns the end of the log.
 func (m *Manager) awaitPendingPuts(ctx context.Context) int64 {
 	end := m.log.End()
 	if k := m.o.Required; m.o.MasterRole == epoch.RoleSyncMaster && k > 0 && m.acks.InSync() >= k {
@@ -74,7 +74,7 @@ func (m *Manager) OnDrain(ctx context.Context, r epoch.DrainRequest, send func(e
 	if err := m.checkCaller(r.Cluster, r.BrokerName); err != nil {
 		return err
 	}
-	if !m.State().stopping { // Retire has waited for as long as its deadline allows.
+	if !m.State().stopping { // PrepareStop has waited for as long as its deadline allows.
 		m.awaitCoordinator(ctx)
 	}
 	call := &holdCall{request: &r}

@@ -29,10 +29,10 @@ var (
 // election is the candidacy of a slave. Unlike a promotion it ends when it fails.
 type election struct {
 	key epochs.Key
-	// planned: the master has asked for it, so it needs no votes.
+	// planned says that the master has asked for the election, which therefore needs no votes.
 	planned bool
 	begun   time.Time
-	silence time.Duration // of the master, then
+	silence time.Duration // how long the master had been silent when the election began
 	failure error         // set by the task before it returns
 	done    chan error    // gets the outcome
 }
@@ -62,7 +62,7 @@ func (m *Manager) tick() {
 		if peer, h := e.Master(s); peer != epoch.None {
 			found = knownMaster{m.o.Peers[peer], h.Epochs.Last().Key()}
 		} else if s.Upstream != epoch.None && s.Now.Sub(m.st.Upstream.LastReceive) < e.Round() {
-			found = m.master // only its heartbeats are late
+			found = m.master // The master still replicates, and only its heartbeats are late.
 		}
 	})
 	was := m.master
@@ -146,7 +146,7 @@ func (m *Manager) endElection(err error) {
 
 // runElection is the task of a candidate: it collects promises, takes the best log among them, and begins the epoch.
 func (m *Manager) runElection(ctx context.Context, el *election) error {
-	// A node that rebuilds its queues gives up before it binds a peer, and leaves the turn to the next one.
+	// A node that rebuilds its queues gives up before it asks for promises, so that the next candidate can try.
 	ready, cancel := context.WithTimeout(ctx, m.elector.Round())
 	defer cancel()
 	if err := m.links.Prepare(ready); err != nil {

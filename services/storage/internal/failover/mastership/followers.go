@@ -14,26 +14,26 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// follower is a slave with a link.
+// follower is a slave that replicates from this node.
 type follower struct {
 	id                int64
 	address           string
 	downstream        []int64
-	unlisted          bool               // none of the set
+	unlisted          bool               // The slave is not in ha.peers.
 	disconnected      <-chan struct{}    // closed with the raw connection
 	revoke            func(reason error) // ends the control stream
 	caller            clonecheck.Caller
-	verdict           clonecheck.Verdict // when the link began
+	verdict           clonecheck.Verdict // the result of the clone check when the link began
 	process           uint64
-	replacedProcesses []uint64 // processes of this node whose link was taken over, this one's in the end
+	replacedProcesses []uint64 // the earlier processes of this slave whose links were taken over
 }
 
 // confirmsPuts reports whether the slave confirms puts.
 func (f *follower) confirmsPuts() bool { return !f.unlisted && f.verdict != clonecheck.Absent }
 
-// duplicateRemedy returns a remedy if next is a second node with the brokerId of old, and "" if it may take the link over.
-// The listed address decides. Where it cannot, a process that comes back after another one has taken its link shows
-// that both are running.
+// duplicateRemedy returns a remedy if next is a second node with the brokerId of old, and "" if it may take the link
+// over. The listed address decides. Where it cannot, a process that comes back after another one has taken its link
+// shows that both are running.
 func (m *Manager) duplicateRemedy(old, next *follower) string {
 	switch {
 	case next.verdict == clonecheck.Listed && next.caller.Address == old.caller.Address:
@@ -105,7 +105,7 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 		case <-f.disconnected:
 			cancel(ErrLinkEnded)
 		case <-joined:
-			cancel(ErrReplaced) // it asks again, and counts then
+			cancel(ErrReplaced) // The slave connects again, and then confirms puts.
 		case <-ctx.Done():
 		}
 	})
@@ -116,14 +116,14 @@ func (m *Manager) OnFollow(ctx context.Context, r epoch.FollowRequest, send func
 	return err
 }
 
-// ackRequirement is what this node knows of the values of ha.required that the group goes by.
+// ackRequirement is what this node knows of the values of ha.required that the group uses.
 func (m *Manager) ackRequirement() epoch.RequiredAcks {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.st.Lineage.Required
 }
 
-// admitFollower decides on r and, where it may stream, grants the link.
+// admitFollower answers a slave's handshake, and grants the link if the slave may replicate.
 func (m *Manager) admitFollower(r epoch.FollowRequest, tail epoch.TailComparison, f *follower) (epoch.FollowAnswer, error) {
 	if f.verdict == clonecheck.Duplicate {
 		return m.refuseDuplicate(f, f.verdict.Refusal(f.caller).Remedy), nil
@@ -155,8 +155,9 @@ func (m *Manager) admitFollower(r epoch.FollowRequest, tail epoch.TailComparison
 	return m.grantLink(r, a, f), nil
 }
 
-// needsHigherEpoch reports whether a slave that is no peer, such as a standby, can follow only an epoch above its own. It may
-// be the last node that knows of that epoch, and no candidate asks it, so the group would use the number a second time.
+// needsHigherEpoch reports whether a slave that is no peer, such as a standby, can follow only an epoch above its own.
+// It may be the last node that knows of that epoch, and no candidate asks it, so the group would use the number a
+// second time.
 func (m *Manager) needsHigherEpoch(f *follower, r epoch.FollowRequest, a epoch.FollowAnswer) bool {
 	refusedForEpoch := a.Reason == epoch.ReasonStaleEpoch || a.Reason == epoch.ReasonEpochConflict
 	sameLog := r.Epochs.First() == m.lineage.Epochs.First() // An emptied or restored group must not overrule its standby.
@@ -208,7 +209,7 @@ func (m *Manager) removeFollower(f *follower) {
 	}
 }
 
-// OnRangeChecksum returns the CRC-32C of each stretch of [from, to), at most 65,536 of them, and how far they go.
+// OnRangeChecksum returns the CRC-32C of each block of [from, to), at most 65,536 of them, and how far they go.
 func (m *Manager) OnRangeChecksum(ctx context.Context, from, to, blockSize int64) ([]uint32, int64, error) {
 	return m.checksums.Range(ctx, from, to, blockSize)
 }

@@ -27,7 +27,7 @@ func (m *Manager) saveForced(next epoch.ForcedPromotion) error {
 	return nil
 }
 
-// recordSurvivor is called before a slave may follow, after which its promises count again.
+// recordSurvivor adds a slave to the record of a forced promotion before it may follow, so its promises count.
 func (m *Manager) recordSurvivor(f *follower) error {
 	if !f.confirmsPuts() {
 		return nil

@@ -18,7 +18,7 @@ const (
 	handOverWait = 5 * time.Second
 	// announceWait is how long a node that stops tries to announce that to a silent peer.
 	announceWait = 250 * time.Millisecond
-	// coordinatorWait is for how long after its start an epoch is prolonged for its coordinator.
+	// coordinatorWait is how long after its start an epoch's handover waits for the coordinator of consumer groups.
 	coordinatorWait = 3 * time.Second
 )
 
@@ -26,8 +26,8 @@ const (
 var ErrNotTakenOver = errdefs.New(errdefs.FailedPrecondition, "NOT_TAKEN_OVER", "this node does not take over").
 	WithRemedy("look at its Status: it has to follow the caller, with ha.failover, and reach a quorum")
 
-// PrepareStop prepares the end of the process: the node is no candidate any more, and a master hands over until ctx ends.
-// Without ha.failover it changes nothing.
+// PrepareStop prepares the end of the process: the node is no candidate any more, and a master hands over until ctx
+// ends. Without ha.failover it changes nothing.
 func (m *Manager) PrepareStop(ctx context.Context) {
 	m.update(func(s *State) { s.stopping = true })
 	m.handOver(ctx)

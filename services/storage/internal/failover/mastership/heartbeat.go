@@ -16,7 +16,7 @@ import (
 // Heartbeats are sent, taken and answered beside the actor, which may wait for the disk. They only fill the Elector's
 // table; whatever follows from it is the actor's to do, at its next tick.
 
-// electorInput returns the node as it is now. m.mu is held.
+// electorInput returns the snapshot of this node that the Elector decides on. m.mu is held.
 func (m *Manager) electorInput() epoch.LocalState {
 	s := &m.st
 	self := epoch.LocalState{
@@ -69,7 +69,7 @@ func (m *Manager) promiseRequest(key epochs.Key) epoch.PromiseRequest {
 	return r
 }
 
-// runHeartbeats is the clock of the Elector, until ctx ends.
+// runHeartbeats sends heartbeats and lets the Elector tick, until ctx ends.
 func (m *Manager) runHeartbeats(ctx context.Context) {
 	// A trace of each heartbeat would bury the traces of puts.
 	ctx = tracing.Untraced(ctx)
@@ -98,11 +98,11 @@ func (m *Manager) runHeartbeats(ctx context.Context) {
 	}
 }
 
-// minFreeSpace is the free space that a save of the lineage is sure to find enough, bytes.
+// minFreeSpace is the number of free bytes that surely suffices to save the lineage.
 const minFreeSpace = 64 << 10
 
-// diskHealth says how the disk fares. A log goes on in its reserved file when the disk is full, and a master serves with
-// that; a slave could save no promise.
+// diskHealth returns the state of the disk. On a full disk, a master still serves from its preallocated file, but a
+// slave could save no promise.
 func (m *Manager) diskHealth() (d epoch.DiskHealth) {
 	if d.Full, d.Busy, d.Done = m.log.Health(); !d.Full && !m.State().isLeader {
 		free, err := m.o.FS.FreeSpace(m.o.Root)
@@ -110,7 +110,7 @@ func (m *Manager) diskHealth() (d epoch.DiskHealth) {
 		d.NearlyFull = m.o.NearlyFull != nil && m.o.NearlyFull()
 	}
 	p, _ := m.PairStatus()
-	if st := m.State(); p.Alone || st.isLeader && st.Lineage.SyncFlush { // its puts wait for the flush
+	if st := m.State(); p.Alone || st.isLeader && st.Lineage.SyncFlush { // Puts wait for the flush.
 		d.Done = m.log.Flushed().Load()
 		d.Busy = d.Busy || d.Done < m.log.End()
 	}
@@ -168,8 +168,8 @@ func (m *Manager) warnAfter(peer int) time.Duration {
 	return loglevel.Patience
 }
 
-// onHeartbeat answers a heartbeat. One from a master that is new here is returned at once, so that the master has its
-// slaves without waiting for their next ones.
+// onHeartbeat answers a heartbeat. If a new master has sent it, this node sends its own heartbeats at once, so that it
+// finds and follows that master without delay.
 func (m *Manager) onHeartbeat(r epoch.PromiseRequest) epoch.PeerState {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
 		if _, h := e.Master(s); r.WritableMaster && !s.Writable && r.KnownEpoch > h.HighestEpoch().Number {

@@ -14,9 +14,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// This file keeps a copy of a machine from acting as the node. Package callers has the rule.
+// This file keeps a copy of a machine from acting as the node. Package clonecheck has the rule.
 
-// cloneStatus is what the peers have shown this process about itself. The zero value is ready for use.
+// cloneStatus records whether peers take this process for a clone. The zero value is ready for use.
 type cloneStatus struct {
 	calledByPeer atomic.Bool // a peer has called this process, so the listed address leads here
 
@@ -79,7 +79,7 @@ func (p identifiedPeers) Promise(ctx context.Context, addr string, r epoch.Promi
 	return h, err
 }
 
-// setUpCloneCheck makes the Register of callers, and lets all calls of the peer set feed it.
+// setUpCloneCheck makes the Registry of callers, and reports the answers of all peers to it.
 func (m *Manager) setUpCloneCheck(calls Peers) {
 	question := epoch.PromiseRequest{Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID, Identify: true}
 	m.callers = clonecheck.New(clonecheck.Options{
@@ -94,7 +94,8 @@ func (m *Manager) setUpCloneCheck(calls Peers) {
 // Duplicates returns the processes that call this node under the id of another running node.
 func (m *Manager) Duplicates() []clonecheck.Report { return m.callers.Duplicates() }
 
-// withListedAddress gives a caller its listed address. A member may advertise another one, and is then recognised by its id.
+// withListedAddress gives a caller its listed address. A member may advertise another one, and is then recognised by
+// its id.
 func (m *Manager) withListedAddress(c clonecheck.Caller) clonecheck.Caller {
 	if slices.Contains(m.o.Peers, c.Address) {
 		return c
@@ -107,7 +108,7 @@ func (m *Manager) withListedAddress(c clonecheck.Caller) clonecheck.Caller {
 	return c
 }
 
-// checkProcess refuses each call of a duplicate, and the candidacy of a process that does not count.
+// checkProcess refuses each call of a duplicate, and the candidacy of a process that is not at its address.
 func (m *Manager) checkProcess(ctx context.Context, r epoch.PromiseRequest) error {
 	c := m.withListedAddress(clonecheck.Caller{NodeID: r.NodeID, Address: r.Address, Process: r.Process, Source: r.From})
 	if c.Unlisted || c.Process == 0 {
@@ -138,7 +139,7 @@ func (m *Manager) identifyFollower(ctx context.Context, r epoch.FollowRequest) (
 	return c, m.callers.Check(ctx, c, m.peers.identifyWait())
 }
 
-// watchFollowerIdentity ends the link of a slave that has begun or ceased to count. The slave then asks again.
+// watchFollowerIdentity ends a slave's link when the result of its clone check changes. The slave then reconnects.
 func (m *Manager) watchFollowerIdentity(ctx context.Context, f *follower) {
 	for pause := (backoff.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); pause.Wait(ctx); {
 		verdict := m.callers.Check(ctx, f.caller, m.peers.identifyWait())
@@ -149,7 +150,8 @@ func (m *Manager) watchFollowerIdentity(ctx context.Context, f *follower) {
 	}
 }
 
-// showUnreachableSlave sets what Status says of a slave that does not answer at its address. A nil refusal removes that.
+// showUnreachableSlave sets what Status says of a slave that does not answer at its address. A nil refusal removes
+// that.
 func (m *Manager) showUnreachableSlave(nodeID int64, refusal *errdefs.Error) {
 	m.update(func(s *State) {
 		absent := map[int64]string{} // Callers of State have the old map.

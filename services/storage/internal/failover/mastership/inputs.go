@@ -42,17 +42,17 @@ type (
 		order    *promotion
 		caller   trace.SpanContext
 	}
-	// operatorLeft takes the force from a promotion that is waited for no longer.
+	// operatorLeft says that the operator no longer waits for a promotion, which then goes on without force.
 	operatorLeft struct{}
-	// takeOverCall makes a slave of the epoch from a candidate.
+	// takeOverCall makes a slave a candidate, at the request of the master of the epoch from.
 	takeOverCall struct {
 		from   epochs.Key
 		caller trace.SpanContext
 
 		election *election
 	}
-	// siteCall has the actor act on the generation. With seize this site takes the next generation, with join it copies
-	// the other site, and the note of a node there may ask for the next generation.
+	// siteCall has the actor act on the generation. With force this site takes the next generation, with join it copies
+	// the other site, and the report of a node there may ask for the next generation.
 	siteCall struct {
 		force, join bool
 		report      epoch.SiteReport
@@ -65,9 +65,9 @@ type (
 type (
 	// leadQuery asks what a start or a promotion is decided on.
 	leadQuery struct{ state epoch.LeadState }
-	// candidacy is about to ask the peers to promise key. The node itself had promised seen.
+	// candidacy says that the task is about to ask the peers to promise key. The node itself had promised seen.
 	candidacy struct{ seen, key epochs.Key }
-	// leadershipWon may begin, or resume, the epoch of decision on a log that is durable up to end.
+	// leadershipWon asks the actor to begin or resume the epoch of decision. The log is durable up to end.
 	leadershipWon struct {
 		decision  epoch.LeadDecision
 		end       int64
@@ -76,35 +76,35 @@ type (
 		forced, allComplete bool
 		survivors           epoch.ForcedPromotion
 	}
-	// writesBlocked cannot accept writes yet.
+	// writesBlocked says why the master cannot accept writes yet.
 	writesBlocked struct{ reason, remedy string }
-	// stepDownDecided does not become master by its start.
+	// stepDownDecided says that a starting master has to become a slave.
 	stepDownDecided struct{}
 	// peersPolled has the states of a writable master's peers.
 	peersPolled struct{ round pollResult }
-	// syncFlushChange confirms only what it has flushed from now on, or is about to end that.
+	// syncFlushChange says whether the master confirms only flushed puts from now on.
 	syncFlushChange struct{ on bool }
 )
 
 // Reports of a task that follows or copies.
 type (
-	// linkQuery asks what a new link starts with.
+	// linkQuery asks for the state that a slave needs for its handshake.
 	linkQuery struct {
 		lineage    epoch.Lineage
 		downstream []int64 // node ids below this node, itself included
-		path       []int64 // of the last upstream
+		path       []int64 // node ids from the last upstream to the master
 	}
-	// promiseLearned has found what the node may have promised before it lost its lineage.
+	// promiseLearned has the epoch that the node may have promised before it lost its lineage.
 	promiseLearned struct{ key epochs.Key }
-	// historyChanges is about to truncate the log, or to take another list of epochs. With reset it empties the log.
+	// historyChanges announces a truncation or a new epoch history. With reset, the log is about to be emptied.
 	historyChanges struct{ reset bool }
-	// linkStarted is about to append what the upstream sends; path is what that named. linkEnded has stopped to.
+	// linkStarted says that the slave is about to append what its upstream sends. linkEnded says that it has stopped.
 	linkStarted struct {
 		next epoch.Lineage
 		path []int64
 	}
 	linkEnded struct{}
-	// caughtUp has on its disk all that the master had when the link began.
+	// caughtUp says that the slave has flushed all that the master had when the link began.
 	caughtUp struct{ flushed int64 }
 	// requiredLearned has a new answer of the upstream on ha.required.
 	requiredLearned struct{ answer epoch.FollowAnswer }

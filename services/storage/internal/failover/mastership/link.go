@@ -11,11 +11,11 @@ import (
 type Upstream struct {
 	Address string
 	State   replication.LinkState
-	// First, End and Readable of the upstream as last reported, bytes.
+	// First, End and Readable are the offsets that the upstream has last reported.
 	First, End, Readable int64
 	// LastReceive is the time of the last answer on the control stream.
 	LastReceive time.Time
-	// Why the link does not replicate, and what to do.
+	// Reason says why the link does not replicate, and Remedy says what to do.
 	Reason, Remedy string
 	// NotReached says that the upstream has granted the link without reaching this node, which so confirms nothing.
 	NotReached bool
@@ -23,7 +23,7 @@ type Upstream struct {
 	Connects int64
 	// Dropped counts the bytes removed from the log since the start and not kept.
 	Dropped int64
-	// Gap is the last one since the start; the zero value: none.
+	// Gap is the last range that this node has missed since its start, or the zero value.
 	Gap Gap
 }
 
@@ -37,25 +37,25 @@ type Gap struct {
 const remedyNoHistory = "no node that responded has any history: start the one whose config makes it master (brokerRole SYNC_MASTER or ASYNC_MASTER); " +
 	"where no config does, `tandemctl promote NODE` makes a node the first master"
 
-// Errors.
+// These errors end or prevent a slave's link to its upstream.
 var (
 	// ErrHistoryChanged ends the links below a slave whose own history changes.
 	ErrHistoryChanged = errdefs.New(errdefs.Aborted, "HISTORY_CHANGED", "this slave follows another history now")
-	// ErrNoUpstream: there is no node to follow.
+	// ErrNoUpstream says that there is no node to follow.
 	ErrNoUpstream = errdefs.New(errdefs.Unavailable, "NO_OPEN_MASTER", "no writable master is known").
 			WithRemedy("look at the peers with `tandemctl status`: start the master, or what it waits for; only if it will not come back, " +
 			"`tandemctl promote NODE` for the best of the others")
-	// ErrTooFewPeers: too few peers have responded for a node without a promise to follow.
+	// ErrTooFewPeers says that too few peers have responded for a node without a promise to follow.
 	ErrTooFewPeers = errdefs.New(errdefs.Unavailable, "TOO_FEW_PEERS_HEARD",
 		"an empty node follows only after enough of its peers have responded").
 		WithRemedy("start more of the nodes in ha.peers, or remove those that are lost for good from that list")
-	// ErrLegacyEpochs: a log with epochs cannot continue under a master that has none.
+	// ErrLegacyEpochs says that a log with epochs cannot continue under a master that has none.
 	ErrLegacyEpochs = errdefs.New(errdefs.FailedPrecondition, "LEGACY_WITH_EPOCHS",
 		"this log has had Tandem masters and cannot follow a RocketMQ broker").
 		WithRemedy("start with an empty folder, or unset master.legacy")
-	// ErrSilent: the upstream did not answer a Follow in time.
+	// ErrSilent says that the upstream did not answer a Follow in time.
 	ErrSilent = errdefs.New(errdefs.Unavailable, "UPSTREAM_SILENT", "the upstream did not answer in time")
-	// ErrLinkEnded: the control stream ended without a reason.
+	// ErrLinkEnded says that the control stream ended without a reason.
 	ErrLinkEnded = errdefs.New(errdefs.Unavailable, "LINK_ENDED", "the upstream ended the link")
 	// errCopied ends the link of a starting master that has all it wanted.
 	errCopied = errdefs.New(errdefs.Canceled, "COPIED", "the log is copied")

@@ -42,12 +42,12 @@ type Manager struct {
 	promoting    atomic.Bool
 
 	inbox        chan envelope
-	ticks        syncx.Wakeup   // the Elector knows something new
-	heartbeatDue []syncx.Wakeup // by peer: a heartbeat is due
+	ticks        syncx.Wakeup   // It wakes the actor when the Elector has learned something.
+	heartbeatDue []syncx.Wakeup // Each one wakes the sender of one peer's heartbeats.
 	ended        chan struct{}  // closed when Run has returned
 
 	witnessDue  syncx.Wakeup // a heartbeat to the witness is due
-	soloStarted syncx.Wakeup // the master is alone
+	soloStarted syncx.Wakeup // the master has begun to confirm puts without its slave
 
 	appendGate sync.RWMutex // held for reading during an append
 	putRefusal atomic.Pointer[errdefs.Error]
@@ -57,10 +57,10 @@ type Manager struct {
 
 	mu       sync.Mutex // guards the following three; never held while waiting
 	st       State
-	nextRole syncx.Broadcast // see NextRole
+	nextRole syncx.Broadcast // It fires when the role or the promise changes.
 	elector  *epoch.Elector  // nil without ha.failover
 
-	startFailure  loglevel.Failure // of a master that does not accept writes yet
+	startFailure  loglevel.Failure // how long a starting master has failed to accept writes
 	tracedPromise atomic.Pointer[promiseTrace]
 	linkFailures  map[string]bool // owned by the task; see isNewLinkOutcome
 
@@ -72,16 +72,16 @@ type Manager struct {
 	cleanStop      bool  // the last stop was clean, and nothing has happened since
 	task           *task
 	upstreamPath   []int64 // node ids from this node to the master, while there is a link
-	lastPath       []int64 // of the last upstream
+	lastPath       []int64 // node ids from the last upstream to the master
 	followers      map[int64]*follower
 	hold           *putHold   // puts are held back though the node is a writable master
 	promotion      *promotion // a promotion that is under way
 	election       *election
-	changeSpan     trace.Span // of the election or the promotion; nil: there is none
+	changeSpan     trace.Span // the span of the running election or promotion, or nil
 	master         knownMaster
 	refusedVote    logOnce
 	soloWarning    loglevel.Failure
-	lastPairStatus epoch.PairStatus // at the last tick
+	lastPairStatus epoch.PairStatus // the pair's status at the last tick
 }
 
 // Open reads the lineage, takes stock of how the last run ended, and saves that: afterwards a second crash cannot hide
@@ -209,8 +209,8 @@ func (m *Manager) save(next epoch.Lineage) error {
 	return nil
 }
 
-// setLineage makes next current. A master that becomes a slave refuses puts from the same moment on: setWritable comes only
-// after the appends that are under way.
+// setLineage makes next current. A master that becomes a slave refuses puts from the same moment on: setWritable comes
+// only after the appends that are under way.
 func (m *Manager) setLineage(next epoch.Lineage) {
 	if m.lineage.Role != next.Role && m.lineage.Role != epoch.RoleUnset {
 		m.slog.Info("role saved", "role", next.Role.String(), "was", m.lineage.Role.String())

@@ -39,7 +39,7 @@ func (m *Manager) watchPeers(ctx context.Context) {
 	t := time.NewTicker(peerPollInterval)
 	defer t.Stop()
 	for ctx.Err() == nil {
-		_ = m.send(ctx, peersPolled{m.sites.peersWithClaim().Poll(ctx)}) // tried again with the next answers
+		_ = m.send(ctx, peersPolled{m.sites.peersWithClaim().Poll(ctx)}) // After a failure, the next poll tries again.
 		if !m.State().isLeader {
 			return
 		}
@@ -58,7 +58,7 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 	switch {
 	case replaced, epoch.Outranked(m.lineage, states):
 		return m.stepDownToSlave()
-	case !m.o.Failover && len(states) == 0 && m.cloneStatus.refusal() != nil: // A copy has started while it was cut off.
+	case !m.o.Failover && len(states) == 0 && m.cloneStatus.refusal() != nil: // This process is a clone that started during a partition.
 		return m.stepDownToSlave()
 	case epoch.HasEpochConflict(m.lineage, states):
 		return m.stopWrites(epoch.ReasonEpochConflict, epoch.RemedyEpochConflict)
@@ -87,7 +87,8 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 	return nil
 }
 
-// allPeersCaughtUp reports whether all peers have what was confirmed before this master began with its own configuration.
+// allPeersCaughtUp reports whether all peers have what was confirmed before this master began with its own
+// configuration.
 func (m *Manager) allPeersCaughtUp() bool {
 	return m.links.Acked(len(m.o.Peers)).Load() >= m.writeStart
 }

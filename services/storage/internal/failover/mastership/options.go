@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	callTimeout      = 3 * time.Second  // of a call to a peer
-	maxPromiseWait   = 24 * time.Second // that a master which starts or is promoted waits for promises
-	checksumTimeout  = 30 * time.Second // of a RangeChecksum call
-	peerPollInterval = 5 * time.Second  // between a writable master's polls of its peers
-	catchUpWait      = 5 * time.Second  // for a node to be promoted to get close to the writable master
-	drainWait        = 2 * time.Second  // for waiting puts to end, and for the promoted node to have the rest
-	promoteWait      = 10 * time.Second // for a promoted node to accept writes
-	stallAfter       = 30 * time.Second // without progress a link is called stalled
+	callTimeout      = 3 * time.Second  // bounds a call to a peer
+	maxPromiseWait   = 24 * time.Second // bounds the wait of a starting or promoted master for promises
+	checksumTimeout  = 30 * time.Second // bounds a RangeChecksum call
+	peerPollInterval = 5 * time.Second  // is the time between a writable master's polls of its peers
+	catchUpWait      = 5 * time.Second  // is how long a node that is to be promoted may take to get close to the master
+	drainWait        = 2 * time.Second  // is how long pending puts, and the promoted node's last bytes, may take
+	promoteWait      = 10 * time.Second // is how long a promoted node may take to accept writes
+	stallAfter       = 30 * time.Second // is the time without progress after which a link counts as stalled
 )
 
 // Recovery is what the recovery of the log found.
@@ -37,44 +37,44 @@ type Recovery struct {
 	Unfinished int64
 }
 
-// Options of a Manager; zero values get the defaults that are named.
+// Options configures a Manager. Zero values get the defaults that the comments name.
 type Options struct {
 	FS   vfs.FS
 	Root string // folder of the storage
 
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string // gRPC, as peers reach it
-	HAAddress           string // raw listener, as slaves reach it
+	Address             string // the gRPC address at which peers reach this node
+	HAAddress           string // the replication address at which slaves reach this node
 
-	// Role that the config names. Whether a node is slave or master now, the lineage says; which kind of master,
-	// MasterRole.
+	// Role is the configured role. The saved lineage decides whether the node is a slave or a master now.
 	Role epoch.Role
 	// MasterRole is the kind of master that the group has. It is Role where that is a master's role; else it is a sync
 	// master, or an async master where there are no Peers.
 	MasterRole epoch.Role
 	// Peers are the gRPC addresses of the other nodes of the set.
 	Peers []string
-	// Required acks of a put on a sync master; RefuseWithoutReplicas: no puts and no Readable with fewer slaves in sync.
+	// Required slaves confirm a put on a sync master. RefuseWithoutReplicas stops puts and Readable with fewer.
 	Required              int
 	RefuseWithoutReplicas bool
 	SyncFlush             bool
 	TLS                   bool // raw links are encrypted where the other end can do that too
 	AllowDataLoss         bool
 	NeverResume           bool          // a master begins a new epoch also after a clean stop
-	StartWait             time.Duration // 3 s
-	RollbackKeep          int64         // bytes of all kept ranges
+	StartWait             time.Duration // how long a starting async master waits for its peers (3 s)
+	RollbackKeep          int64         // how many truncated bytes rollback/ may hold
 	MaxFrame              int32         // largest frame granted and taken, bytes
-	FileSize              int64         // of the log's files, bytes; 0: an empty log takes its upstream's size
+	FileSize              int64         // the size of the log's files; with 0, an empty log takes its upstream's size
 
-	// MasterAddress is followed first; empty: the writable master among the peers. Legacy: it is the raw address of a
-	// RocketMQ broker, whose log begins at LegacyFirst where that is known.
+	// MasterAddress is followed first; without it, the node looks for the master among its peers. Legacy says that it is
+	// the raw address of a RocketMQ broker, whose log begins at LegacyFirst where that is known.
 	MasterAddress string
 	Legacy        bool
 	LegacyFirst   int64
 
-	// Failover: the nodes elect a master after FailoverTimeout (3 s) without one. It implies RefuseWithoutReplicas.
-	// Priority 0 is never elected. A disk that ends no write for FlushTimeout (5 s) counts as stalled.
+	// Failover says that the nodes elect a master after FailoverTimeout (3 s) without one. It implies
+	// RefuseWithoutReplicas. Priority 0 is never elected. A disk that ends no write for FlushTimeout (5 s) counts as
+	// stalled.
 	Failover                      bool
 	Priority                      int
 	FailoverTimeout, FlushTimeout time.Duration
@@ -84,11 +84,11 @@ type Options struct {
 	Sites SiteOptions
 	// Pair is nil unless the group is a pair with a witness. It needs Failover.
 	Pair *PairOptions
-	// ConfigSync returns the state of the config sync node beside this one, without waiting; nil: there is none.
+	// ConfigSync returns the state of the config sync node beside this one, without waiting. It may be nil.
 	ConfigSync func() epoch.ConfigSync
 	// AwaitCoordinator waits until that node coordinates consumers in an epoch, or until ctx ends. It may be nil.
 	AwaitCoordinator func(ctx context.Context, epoch int64)
-	// Stopping reports, without waiting, whether the process is about to end; nil: only Retire says so.
+	// Stopping reports, without waiting, whether the process is about to end. It may be nil.
 	Stopping func() bool
 	// NearlyFull reports whether the log is about to need a file for which there is no space. It may be nil.
 	NearlyFull func() bool
@@ -98,12 +98,12 @@ type Options struct {
 	Seeder    Seeder    // may be nil
 	Retention Retention // may be nil
 
-	MaxHoldTime time.Duration // that a master holds puts back, 30 s
+	MaxHoldTime time.Duration // how long a master holds puts back for a handover (30 s)
 
 	NewID  func() uint64
 	Log    *slog.Logger
 	Meter  metric.Meter
-	Tracer trace.Tracer // nil: no spans
+	Tracer trace.Tracer // If it is nil, no spans are made.
 
 	neverAlone bool // RefuseWithoutReplicas as it was configured
 }
@@ -168,7 +168,7 @@ func (o Options) newPeerSet(p Peers) peerSet {
 	}
 }
 
-// requiredAcks returns how many slaves confirm a put of this node as master; 0: it promises none.
+// requiredAcks returns how many slaves confirm a put of this node as master, which is 0 for an async master.
 func (o Options) requiredAcks() int {
 	if o.MasterRole == epoch.RoleSyncMaster {
 		return o.Required

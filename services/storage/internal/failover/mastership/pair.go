@@ -19,7 +19,7 @@ const (
 	leavePause = 10 * time.Millisecond
 )
 
-// PairOptions is what a node needs whose pair has a witness.
+// PairOptions configures a node of a pair that has a witness.
 type PairOptions struct {
 	// Address is the witness's gRPC address, and Consult calls it.
 	Address string
@@ -27,8 +27,8 @@ type PairOptions struct {
 	Acks    PairAcks
 }
 
-// PairAcks is what is confirmed by the slave, or by a master that is alone. That master counts as a slave in sync,
-// and raises the mark itself.
+// PairAcks is what is confirmed by the slave, or by a master that is alone. That master counts as a slave in sync, and
+// raises the watermark itself.
 type PairAcks interface {
 	Acks
 	SetAlone(alone bool)
@@ -84,7 +84,7 @@ func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest, most t
 	return reason, remedy
 }
 
-// witnessFailure words the error of a call to the witness.
+// witnessFailure turns the error of a call to the witness into a reason and a remedy.
 func witnessFailure(err error) (reason, remedy string) {
 	refusals := []string{
 		epoch.ReasonWrongCluster, epoch.ReasonWitnessTaken, epoch.ReasonWitnessDiskFull, epoch.ReasonNoWitness,
@@ -101,7 +101,7 @@ func witnessFailure(err error) (reason, remedy string) {
 	return epoch.ReasonNoWitness, "start it, and let this node reach it, with TLS on both or on neither (" + summarizeError(err) + ")"
 }
 
-// updateSoloMode lets the Elector move a master between two copies and one. m.mu is held.
+// updateSoloMode lets the Elector decide whether the master confirms puts without its slave. m.mu is held.
 func (m *Manager) updateSoloMode(e *epoch.Elector, s epoch.LocalState) {
 	if e.UpdateSoloMode(s) {
 		m.witnessDue.Send()
@@ -113,7 +113,7 @@ func (m *Manager) updateSoloMode(e *epoch.Elector, s epoch.LocalState) {
 	}
 }
 
-// logSoloChanges logs how the copies of a master's puts have changed since the last tick.
+// logSoloChanges logs when the master begins or ceases to confirm puts without its slave.
 func (m *Manager) logSoloChanges() {
 	was := m.lastPairStatus
 	m.lastPairStatus, _ = m.PairStatus()
@@ -133,7 +133,8 @@ func (m *Manager) logSoloChanges() {
 	}
 }
 
-// saveWitnessRecordID saves the id of a record that the witness has made for this master. The slave learns it on its link.
+// saveWitnessRecordID saves the id of a record that the witness has made for this master. The slave learns it on its
+// link.
 func (m *Manager) saveWitnessRecordID() {
 	next, changed := m.lineage, false
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { next.Required.Witness, changed = e.DecideRecord(s) })
@@ -142,7 +143,7 @@ func (m *Manager) saveWitnessRecordID() {
 	}
 }
 
-// limitAcks prepares an epoch on a log that is flushed up to end. A master that begins alone flushes first at once.
+// limitAcks prepares the acks of a new epoch. A master that begins alone confirms only up to the flushed end.
 func (m *Manager) limitAcks(alone bool, end int64) {
 	if !alone {
 		m.o.Pair.Acks.Limit(watermark.Max)
@@ -170,7 +171,7 @@ func (m *Manager) confirmAlone(ctx context.Context, confirmed *watermark.Mark) {
 func (m *Manager) confirmFlushed(ctx context.Context, confirmed *watermark.Mark) {
 	acks, l := m.o.Pair.Acks, m.State().Lineage
 	acks.Limit(m.log.Flushed().Load())
-	// A lineage that holds no byte yet is saved again with the first ones, or an empty commitlog/ would look complete.
+	// The lineage of an empty log is saved again after the first flush, or a lost commitlog/ would go unnoticed.
 	for saved := l.SyncFlush && l.DurableEnd > 0; ; {
 		flushed, err := m.log.FlushNow(ctx)
 		if err != nil {
@@ -204,7 +205,7 @@ func (m *Manager) askToBeElected(ctx context.Context, key epochs.Key, most time.
 	}
 }
 
-// withWitnessVote adds the word of the witness to what a node decides on.
+// withWitnessVote adds the witness's vote and record to what a node decides on.
 func (m *Manager) withWitnessVote(state epoch.LeadState) epoch.LeadState {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { state = e.WithWitnessVote(s, state) })
 	return state

@@ -13,18 +13,18 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// peerSet is the nodes of ha.peers as one of them sees it.
+// peerSet calls the other nodes of ha.peers.
 type peerSet struct {
 	Peers
 	// Addresses are the gRPC addresses of the other nodes.
 	Addresses []string
-	// Request is what this node says of itself when it asks.
+	// Request has the fields that identify this node in each call.
 	Request epoch.PromiseRequest
-	// Timeout of a call.
+	// Timeout bounds each call.
 	Timeout time.Duration
-	// SeenIDs are the node ids of Others that have responded, for Has.
+	// SeenIDs has the node ids of the peers that have responded.
 	SeenIDs *sync.Map
-	// CheckSameLog returns an error for the answer of a node with the log of another group; nil: there is no such check.
+	// CheckSameLog returns an error for the answer of a node with the log of another group. It may be nil.
 	CheckSameLog func(epoch.PeerState) error
 }
 
@@ -40,8 +40,8 @@ func (s peerSet) withTimeout(d time.Duration) peerSet {
 // pollResult is what the peers said to one PromiseRequest.
 type pollResult struct {
 	Peers  []epoch.PeerState
-	From   []string // their addresses
-	silent []string // addresses of the others, with what was wrong
+	From   []string // the address of each entry of Peers
+	silent []string // the addresses of the peers without a valid answer, each with its error
 	// unlistedBy are the silent peers whose ha.peers lack this master. Their epochs do not depose the master.
 	unlistedBy []string
 }
@@ -73,7 +73,7 @@ func (s peerSet) askAll(ctx context.Context, req epoch.PromiseRequest, progress 
 	return r
 }
 
-// classifyAnswers parts the answers that count from the others.
+// classifyAnswers separates the valid answers from the failed calls.
 func (s peerSet) classifyAnswers(req epoch.PromiseRequest, states []epoch.PeerState, errs []error) pollResult {
 	ids := []int64{s.Request.NodeID}
 	var r pollResult
@@ -101,7 +101,7 @@ func (s peerSet) classifyAnswers(req epoch.PromiseRequest, states []epoch.PeerSt
 	return r
 }
 
-// check returns why an answer does not count.
+// check returns why an answer is invalid, or nil.
 func (s peerSet) check(h epoch.PeerState) error {
 	if err := h.Check(); err != nil || s.CheckSameLog == nil {
 		return err
@@ -155,7 +155,7 @@ func (r pollResult) Master() string {
 	return ""
 }
 
-// MasterEnd returns its end, bytes.
+// MasterEnd returns the end offset of the writable master's log, or 0.
 func (r pollResult) MasterEnd() int64 {
 	if i := r.masterIndex(); i >= 0 {
 		return r.Peers[i].End
@@ -186,8 +186,7 @@ func (r pollResult) SilentSuffix() string {
 	return "; no answer from " + strings.Join(r.silent, ", ")
 }
 
-// summarizeError says what is wrong with a peer: of one that is not reached why, and the remedy where that is more than to start
-// it.
+// summarizeError describes a failed call to a peer in a few words. It adds the remedy, unless the peer is merely down.
 func summarizeError(err error) string {
 	why := unreachableCause(err)
 	switch {
@@ -199,8 +198,8 @@ func summarizeError(err error) string {
 	return why + ": " + errdefs.As(err).Remedy
 }
 
-// unreachableCause says why a peer was not reached, by gRPC or on its raw port, which is the end of what the error says; ""
-// for any other error.
+// unreachableCause returns the last part of a connection error's text, or "" for any other error. Only that text, which
+// comes from gRPC or the operating system, has the cause. It is used for messages alone.
 func unreachableCause(err error) string {
 	e := errdefs.As(err)
 	text := ""
@@ -214,5 +213,5 @@ func unreachableCause(err error) string {
 	return strings.TrimSpace(text[strings.LastIndex(text, ": ")+1:])
 }
 
-// identifyWait is the part of a caller's time that the question to its address may take.
+// identifyWait returns how long the probe of a caller's address may take, while that caller waits.
 func (s peerSet) identifyWait() time.Duration { return s.Timeout / 3 }

@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// Log is the commit log. A truncation closes its marks with watermark.ErrTruncated and makes new ones.
+// Log is the commit log. A truncation closes its watermarks with watermark.ErrTruncated and makes new ones.
 type Log interface {
 	LogReader
 	Written() *watermark.Mark
@@ -21,22 +21,22 @@ type Log interface {
 	// Ready returns an error while something is left to do of a truncation: nothing may be appended before.
 	Ready() error
 	FlushNow(ctx context.Context) (int64, error)
-	// MarkComplete: the node has again what a crash of the machine took.
+	// MarkComplete records that the log has regained what it lost in a crash of the machine.
 	MarkComplete() error
 	// CompleteEnd returns the end of the last complete record.
 	CompleteEnd() (int64, error)
 	SetAhead(on bool)
-	// Health returns the fields of epoch.Disk without waiting for the disk.
+	// Health returns the fields of epoch.DiskHealth without waiting for the disk.
 	Health() (full, busy bool, done int64)
 
-	// The others take bytes away, durably on return.
+	// The following methods remove bytes. Their effect is durable when they return.
 
 	// Rollback keeps [to, End) for the Truncate or Reset that follows; an error of reason ROLLBACK_FULL when more than
 	// keep bytes would be kept.
 	Rollback(to, epoch, keep int64) error
 	Truncate(to int64) error
 	Reset(start int64) error
-	// Adopt gives an empty log another file size, bytes.
+	// Adopt gives an empty log another file size, in bytes.
 	Adopt(fileSize int64) error
 }
 
@@ -50,7 +50,7 @@ type Links interface {
 	Shut(reason error)
 	Grant(g replication.Grant) (token Token, gone <-chan struct{}, err error)
 	Revoke(nodeID int64, reason error)
-	// Acked returns the mark of what k slaves have confirmed in this epoch.
+	// Acked returns the watermark of what k slaves have confirmed in this epoch.
 	Acked(k int) *watermark.Mark
 	InSync() int
 	// InSyncChanged counts the changes of InSync.
@@ -68,14 +68,14 @@ type Seeder interface {
 type Retention interface {
 	// Pause keeps all files until resume is called.
 	Pause() (resume func())
-	// ReopensRemoved reports whether a truncation to an offset would take such a record for a file that is removed.
+	// ReopensRemoved reports whether a truncation would make a delayed message wait again whose file is removed.
 	ReopensRemoved(to int64) (bool, error)
 }
 
-// Token opens one raw connection.
+// Token authorises one replication connection.
 type Token = [16]byte
 
-// Replicator receives a raw stream into the log until it ends; never nil.
+// Replicator appends an upstream's replication stream to the log. Pull always returns the error that has ended it.
 type Replicator interface {
 	Pull(ctx context.Context, a replication.StreamArgs) error
 }
@@ -86,7 +86,7 @@ type FollowStream interface {
 	Close()
 }
 
-// Peers asks other storages.
+// Peers makes the gRPC calls to other storages.
 type Peers interface {
 	Promise(ctx context.Context, addr string, p epoch.PromiseRequest) (epoch.PeerState, error)
 	Follow(ctx context.Context, addr string, r epoch.FollowRequest) (FollowStream, error)

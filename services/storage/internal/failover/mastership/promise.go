@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// ErrWrongCluster says that the caller is not of this node's set.
+// ErrWrongCluster says that the caller is not in this node's broker group.
 var ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongCluster,
 	"the caller belongs to another cluster or broker").
 	WithRemedy("check cluster, brokerName and ha.peers")
@@ -90,7 +90,7 @@ func (m *Manager) OnPromise(ctx context.Context, r epoch.PromiseRequest) (h epoc
 	call := &promiseCall{request: r}
 	if err = m.send(ctx, call); errors.Is(err, ErrEpochTooFar) && m.peers.Size() > 1 {
 		set := m.peers
-		set.Timeout /= 3 // of what the caller gives this node to answer
+		set.Timeout /= 3 // The caller waits for the answer meanwhile.
 		call.peers = set.Poll(ctx).Peers
 		err = m.send(ctx, call)
 	}

@@ -17,17 +17,18 @@ const ReasonHalfWay = "PROMOTION_HALF_WAY"
 
 // Errors of Promote.
 var (
-	// ErrNotPromoted: nothing has changed. Metadata: reason.
+	// ErrNotPromoted says that nothing has changed. Metadata: reason.
 	ErrNotPromoted = errdefs.New(errdefs.FailedPrecondition, "NOT_PROMOTED",
 		"this node was not promoted, nothing has changed")
-	// ErrHalfWay: the node is a master that does not accept writes yet and goes on trying by itself. Metadata: reason.
+	// ErrHalfWay says that the node is a master that does not accept writes yet and goes on trying by itself. Metadata:
+	// reason.
 	ErrHalfWay = errdefs.New(errdefs.Unavailable, ReasonHalfWay,
 		"the promotion has begun and this node does not accept writes yet: sends are refused")
-	// ErrOvertaken: another order or another master came in between.
+	// ErrOvertaken says that another command or another master came in between.
 	ErrOvertaken = errdefs.New(errdefs.Aborted, "PROMOTION_OVERTAKEN",
 		"the promotion ended before this node could accept writes").
 		WithRemedy("look at the Status of all nodes before promoting again")
-	// ErrBehind: the node is too far behind the writable master to take over from it.
+	// ErrBehind says that the node is too far behind the writable master to take over from it.
 	ErrBehind = errdefs.New(errdefs.FailedPrecondition, "BEHIND_MASTER",
 		"this node was not promoted: it is behind the writable master").
 		WithRemedy("promote it when Status shows it in sync, or force it and lose what only the master has")
@@ -35,18 +36,18 @@ var (
 
 // promotion is a Promote from the moment at which the node is a master that does not accept writes yet.
 type promotion struct {
-	// force: begin the epoch with the local log and with the peers that respond.
+	// force begins the epoch with the local log and with the peers that respond.
 	force bool
-	// planned: the old master has handed over.
+	// planned says that the old master has handed over.
 	planned bool
 	done    chan error
 }
 
-// PromoteResult is what came of a Promote.
+// PromoteResult is the result of Promote.
 type PromoteResult struct {
-	Epoch, Start int64 // of the epoch; Start in bytes
+	Epoch, Start int64 // the number of the new epoch, and its first log offset
 	Role         epoch.Role
-	// AlreadyMaster: there was nothing to do. Planned: the old master has handed over.
+	// AlreadyMaster says that there was nothing to do. Planned says that the old master has handed over.
 	AlreadyMaster, Planned bool
 }
 
@@ -156,8 +157,8 @@ func (m *Manager) drainAndCatchUp(ctx context.Context, addr string, end int64) (
 	return release, nil
 }
 
-// drain asks the writable master. A node that does not follow its epoch yet, as after a change just now, gets a while
-// to do so.
+// drain asks the writable master to hold its puts back. A node that does not follow its epoch yet, as after a change
+// just now, gets a while to do so.
 func (m *Manager) drain(ctx context.Context, addr string) (end int64, release func(), err error) {
 	pause := m.o.backoff()
 	until := time.Now().Add(catchUpWait)
@@ -169,7 +170,7 @@ func (m *Manager) drain(ctx context.Context, addr string) (end int64, release fu
 	}
 }
 
-// drainRequest names this node and the last epoch of its list.
+// drainRequest names this node and the last epoch of its history.
 func (m *Manager) drainRequest() epoch.DrainRequest {
 	return epoch.DrainRequest{
 		Cluster: m.o.Cluster, BrokerName: m.o.BrokerName, NodeID: m.o.NodeID,
@@ -184,7 +185,7 @@ func drainRefused(addr string, err error) error {
 	switch {
 	case e == nil:
 		return out.With("reason", "MASTER_UNREACHABLE").Wrap(err).WithRemedy("look at the Status of the writable master")
-	case e.Meta["reason"] != "": // it says all there is to say
+	case e.Meta["reason"] != "": // The master's own reason and remedy suffice.
 		return out.With("reason", e.Meta["reason"]).WithRemedy("%s", e.Remedy)
 	}
 	return out.With("reason", e.Reason).Wrap(err).WithRemedy("look at the Status of the writable master")
@@ -199,7 +200,7 @@ func (m *Manager) waitCaughtUp(ctx context.Context, end int64, most time.Duratio
 	return nil
 }
 
-// runPromotion claims the role, if that was decided, and waits for the rest.
+// runPromotion begins the promotion if the rules allow it, and waits until the node accepts writes.
 func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadState, r pollResult, planned bool) error {
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadWait {

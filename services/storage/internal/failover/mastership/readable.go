@@ -8,18 +8,18 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// Acks is what the slaves of an epoch confirm: the mark that k of them have reached, how many are in sync, and the count of changes of that.
+// Acks reports the offset that k slaves have confirmed in this epoch, and how many slaves are in sync.
 type Acks interface {
 	Acked(k int) *watermark.Mark
 	InSync() int
 	InSyncChanged() *watermark.Mark
 }
 
-// advanceReadable raises Readable of a writable master as its log, its flushes and its slaves move, until ctx ends. p says by which rule.
+// advanceReadable raises a writable master's Readable by the rule in p as the log is written and confirmed.
 func advanceReadable(ctx context.Context, log Log, acks Acks, p epoch.Progress) {
 	changes := acks.InSyncChanged()
 	for ctx.Err() == nil {
-		// advanceByWatermarks waits on one mark; a change of the slaves in sync may make it the wrong one.
+		// advanceByWatermarks waits on one watermark; a change of the slaves in sync may make it the wrong one.
 		wctx, cancel := context.WithCancel(ctx)
 		seen := changes.Load()
 		var wg sync.WaitGroup
@@ -36,7 +36,7 @@ func advanceReadable(ctx context.Context, log Log, acks Acks, p epoch.Progress) 
 	}
 }
 
-// advanceByWatermarks raises Readable until ctx ends. Each pass waits for the one mark that holds Readable back.
+// advanceByWatermarks raises Readable until ctx ends. Each pass waits for the watermark that holds it back.
 func advanceByWatermarks(ctx context.Context, log Log, acks Acks, p epoch.Progress) {
 	written, flushed := log.Written(), log.Flushed()
 	acked := written
@@ -62,7 +62,7 @@ func advanceByWatermarks(ctx context.Context, log Log, acks Acks, p epoch.Progre
 			return
 		}
 		if mark.Wait(ctx, at+1) != nil {
-			// Either ctx has ended, or the mark: its owner ends the epoch then.
+			// Either ctx has ended, or the watermark was closed, whose owner then ends the epoch.
 			<-ctx.Done()
 			return
 		}

@@ -6,7 +6,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// What most remedies come down to.
+// Many remedies share these phrases.
 const (
 	remedyReconnects = "none is needed: the link is made again by itself; where this repeats, "
 	remedyLocalLog   = "look at this node's log"
@@ -14,7 +14,7 @@ const (
 
 // defaultRemedies are the remedies of reasons whose errors name none.
 var defaultRemedies = map[string]string{
-	// A change of the group.
+	// These reasons come from a change of the master.
 	"STEPPED_DOWN":       "none is needed: this node is about to follow the new master",
 	"DEMOTED":            "promote a node: until then no node takes sends",
 	"PROMOTING":          "wait: this node is about to accept writes",
@@ -38,12 +38,12 @@ var defaultRemedies = map[string]string{
 	"BAD_CHECKSUMS":      "run the same version on both nodes",
 	"RANGE_OUTSIDE_LOG":  remedyReconnects + "compare the Status of both nodes",
 
-	// A master that cannot serve.
+	// These reasons come from a master that cannot serve.
 	"TOO_FEW_SLAVES": "fewer than ha.required slaves follow this master: start them or a pair's witness, or look at " +
 		"their Status. If they have a newer master, this node cannot reach it or has a full disk",
 	"DISK_STALLED": "look at this node's disk: a write has not ended within syncFlushTimeout",
 
-	// A link.
+	// These reasons come from a replication link.
 	"LINK_ENDED":      remedyReconnects + "look at the upstream's log",
 	"LINK_BROKEN":     remedyReconnects + "look at the network between the nodes",
 	"LOG_CLOSED":      "none is needed after a truncation: the link is made again. Else the log has failed: " + remedyLocalLog,
@@ -51,7 +51,7 @@ var defaultRemedies = map[string]string{
 	"CONNECT_FAILED":  "check that the upstream runs, and its haAdvertise",
 	"APPEND_FAILED":   remedyLocalLog,
 
-	// The log of this node.
+	// These reasons come from this node's log.
 	"DISK_FULL":           "free some space on this node's disk, or enlarge it: it goes on by itself",
 	"FOLDER_LOCKED":       "stop the other process that uses the folder",
 	"FILE_CORRUPT":        "restore the file from a copy",
@@ -70,7 +70,7 @@ var defaultRemedies = map[string]string{
 // Remedy is the remedy of a reason whose error names none; "" for one that is not known here.
 func Remedy(reason string) string { return defaultRemedies[reason] }
 
-// reasonOf returns a word for Status for any error.
+// reasonOf returns the reason that Status shows for an error.
 func reasonOf(err error) string {
 	if e := mostRelevantError(err); e != nil && e.Reason != "" {
 		return e.Reason
@@ -78,14 +78,14 @@ func reasonOf(err error) string {
 	return "FAILED"
 }
 
-// remedyOf returns what an operator can do about err, else what it says.
+// remedyOf returns what an operator can do about err, or else the error's text.
 func remedyOf(err error) string {
 	if err == nil {
 		return ""
 	}
 	if e := mostRelevantError(err); e != nil {
 		remedy := cmp.Or(e.Remedy, defaultRemedies[e.Reason], err.Error())
-		if why := unreachableCause(e); why != "" { // no reason in Status says it
+		if why := unreachableCause(e); why != "" { // The reason alone does not name the cause.
 			return why + ": " + remedy
 		}
 		return remedy
@@ -93,8 +93,8 @@ func remedyOf(err error) string {
 	return err.Error() + ": " + remedyLocalLog
 }
 
-// mostRelevantError returns the error that an operator needs: a full disk's error where there is one in the chain, else the
-// outermost.
+// mostRelevantError returns the error that an operator needs: a full disk's error where there is one in the chain, else
+// the outermost.
 func mostRelevantError(err error) *errdefs.Error {
 	first := errdefs.As(err)
 	for e := first; e != nil; e = errdefs.As(e.Cause) {

@@ -19,7 +19,7 @@ const reasonRollbackFull = epoch.ReasonRollbackFull
 // errFullResync makes a session ask again, for the entire log of its upstream.
 var errFullResync = errors.New("a truncation would lose waiting messages")
 
-// linkRefusal is an upstream's REFUSE or REVOKE, or a slave's own word against an answer.
+// linkRefusal is an upstream's REFUSE or REVOKE, or a slave's rejection of an answer.
 type linkRefusal struct{ err *errdefs.Error }
 
 func (r *linkRefusal) Error() string { return r.err.Error() }
@@ -29,17 +29,17 @@ func refusalOf(reason, remedy string) error {
 	return &linkRefusal{errdefs.New(errdefs.FailedPrecondition, reason, "the link was refused").WithRemedy("%s", remedy)}
 }
 
-// followPurpose is why a node is followed. The zero value: the config names it, master or not.
+// followPurpose is why a node is followed. The zero value is for the configured upstream, master or not.
 type followPurpose struct {
-	// master: it was the writable master when it was polled; a slave below it would confirm nothing to the next one.
+	// master requires the upstream to still be the writable master, as only its direct slaves confirm puts.
 	master bool
-	// copying: a node that is about to be master fetches what it has more. source is epoch.Own.Source.
+	// copying says that this node fetches a better log before it becomes master. source is SlaveState.Source.
 	copying bool
 	source  *epoch.PeerState
 }
 
-// runFollowSession is one Follow to its end: ask, compare where the histories have no epochs in common, do what the answer asks
-// for, and stream.
+// runFollowSession runs one replication link to its end: the handshake, a comparison by checksums if the histories have
+// no common epoch, a truncation if needed, and the stream.
 func (m *Manager) runFollowSession(ctx context.Context, addr string, why followPurpose) (err error) {
 	ctx, steps := m.traceLink(ctx, addr)
 	defer func() { steps.end(ctx, err) }()
@@ -115,7 +115,7 @@ func (m *Manager) replicate(
 		return err
 	}
 	err = m.stream(ctx, addr, fs, a, p, own.Copying, steps)
-	if errors.Is(err, errCopied) && own.Lineage.Complete() { // it has exchanged its log for a better-ranked one
+	if errors.Is(err, errCopied) && own.Lineage.Complete() { // The node has exchanged its log for a better-ranked one.
 		m.becomeComplete(ctx, p.Next, a.End)
 	}
 	return err
@@ -163,8 +163,8 @@ func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveSt
 	return fs, a, nil
 }
 
-// applyPlan does what the plan asks for: links below end, what goes is kept and synced, then truncated and synced, then
-// the list is saved. A crash anywhere leaves a state from which the next Follow comes to the same end.
+// applyPlan disconnects this node's slaves, copies the diverging bytes to rollback/, truncates the log, and saves the
+// epoch history. Each step is durable, and after a crash the next Follow reaches the same result.
 func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan) error {
 	if p.Truncate && m.o.Retention != nil {
 		resume := m.o.Retention.Pause()
@@ -211,8 +211,8 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 	return m.send(ctx, linkStarted{p.Next, a.Path})
 }
 
-// checkRemovedWaiting returns errFullResync if a truncation would make a message wait again that this node has removed, and
-// that the upstream may still have. As the next master, this node would never deliver that message.
+// checkRemovedWaiting returns errFullResync if a truncation would make a message wait again that this node has removed,
+// and that the upstream may still have. As the next master, this node would never deliver that message.
 func (m *Manager) checkRemovedWaiting(to, upstreamFirst int64) error {
 	first := m.log.FirstOffset()
 	if first <= upstreamFirst {
@@ -253,7 +253,7 @@ func (m *Manager) compareLogs(ctx context.Context, addr string, p epoch.FollowPl
 	if equal == p.CompareTo {
 		return equal, nil
 	}
-	// Records that differ have leading bytes in common: the logs part where the record begins.
+	// Records that differ have leading bytes in common: the logs diverge where the record begins.
 	if equal, err = m.log.RecordStart(equal); err != nil {
 		return 0, err
 	}
@@ -314,7 +314,7 @@ func (m *Manager) stream(
 		m.watchStall, traceCatchUp)
 }
 
-// pull streams beside others until the stream or ctx ends.
+// pull receives the replication stream, and runs the functions of beside meanwhile, until the stream or ctx ends.
 func (m *Manager) pull(ctx context.Context, args replication.StreamArgs, beside ...func(context.Context)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -330,7 +330,8 @@ func (m *Manager) pull(ctx context.Context, args replication.StreamArgs, beside 
 	return err
 }
 
-// readControlStream takes the later answers of an upstream, and passes them to progress; it returns why the control stream ended.
+// readControlStream takes the later answers of an upstream, and passes them to progress; it returns why the control
+// stream ended.
 func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, progress func(epoch.FollowAnswer)) error {
 	for {
 		a, err := fs.Recv()
@@ -353,8 +354,8 @@ func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, pr
 	}
 }
 
-// requiredAcksSaver returns what saves each change of what the upstream says of ha.required; known is what was saved
-// before. On a full disk it tries again every second.
+// requiredAcksSaver returns a function that saves each change of the upstream's RequiredAcks. known is the saved value.
+// On a full disk, the function tries again every second.
 func (m *Manager) requiredAcksSaver(ctx context.Context, known epoch.RequiredAcks) func(epoch.FollowAnswer) {
 	var failed time.Time
 	return func(a epoch.FollowAnswer) {
@@ -369,7 +370,7 @@ func (m *Manager) requiredAcksSaver(ctx context.Context, known epoch.RequiredAck
 	}
 }
 
-// watchStall says so when the link is behind and does not move.
+// watchStall marks the link as stalled in Status while the slave is behind and makes no progress.
 func (m *Manager) watchStall(ctx context.Context) {
 	t := time.NewTicker(stallAfter)
 	defer t.Stop()

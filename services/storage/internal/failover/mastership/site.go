@@ -43,7 +43,7 @@ type SiteController struct {
 
 	// Only the actor uses the following.
 	savedRecord      *statefile.SiteRecord // It is nil while the content of the file is not known.
-	role             siteRole              // at the last reconcile
+	role             siteRole              // the node's role when reconcile last ran
 	lastRemoteMaster knownMaster           // the last master that was found at the other site
 }
 
@@ -75,7 +75,7 @@ type siteState struct {
 	divergent      divergentMaster
 }
 
-// saveAgeEvery is how often a copy saves the time at which it was last current.
+// saveAgeEvery is how often a node that copies the other site saves when it was last caught up.
 const saveAgeEvery = time.Minute
 
 // SiteOptions is the configuration of a group that knows its standby. The zero value is a group without one.
@@ -225,12 +225,12 @@ func (c *SiteController) handleCall(call siteCall, isDrained bool) error {
 	return c.reconcile()
 }
 
-// reconcile acts on what the node has learned. It ends the role also if the record cannot be saved.
+// reconcile saves the generation, and ends a role that it rules out. The role ends even if the save fails.
 func (c *SiteController) reconcile() error {
 	c.recordUnlistedSlave()
 	st := c.node.State()
 	site := st.site
-	// An earlier copy of the folder has not asked, and cannot know whether the standby has used the generation.
+	// A standby on an older copy of its folder has no Asked, and cannot know whether the generation was used.
 	if site.Standby && site.Asked == site.Generation && site.Unused(st.Lineage) && !c.promoting.Load() {
 		c.slog.Warn("a switch to this standby was interrupted, so the nodes serve again")
 		return c.commitGeneration(site.Next(st.Lineage, true))

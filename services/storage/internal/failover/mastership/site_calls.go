@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// remoteInterval is the pause between two calls to a node of the other site. It is remoteFastInterval for remoteAnswerTTL after
-	// a change of the generation, while sends wait for the new master to be found.
+	// remoteInterval is the pause between two calls to a node of the other site. It is remoteFastInterval for
+	// remoteAnswerTTL after a change of the generation, while sends wait for the new master to be found.
 	remoteInterval, remoteFastInterval = 500 * time.Millisecond, 50 * time.Millisecond
 	// remoteTimeout bounds such a call, and with it the time by which a silent standby delays the first election.
 	remoteTimeout = 2 * time.Second
@@ -31,10 +31,10 @@ type remoteNode struct {
 	callDue syncx.Wakeup
 
 	// SiteController.mu guards the following.
-	state      epoch.PeerState // its last answer
+	state      epoch.PeerState // the node's last answer
 	answeredAt time.Time       // when that answer was asked for
-	err        error           // of the last call
-	progress   copyProgress    // of its copy of this log, or of this copy of its log
+	err        error           // the error of the last call
+	progress   copyProgress    // how far the copying site is behind
 }
 
 func (r *remoteNode) responds() bool { return time.Since(r.answeredAt) < remoteAnswerTTL }
@@ -136,7 +136,7 @@ func (c *SiteController) reportFor(to string) epoch.SiteReport {
 }
 
 // agreesOnSites is false if this node's configuration contradicts the sender's view of which site it is in. That
-// happens while an operator adds the key, names another standby, or makes a standby one of the nodes.
+// happens while an operator adds ha.standby, names another standby, or makes a standby one of the nodes.
 func (c *SiteController) agreesOnSites(n epoch.SiteReport) bool {
 	if n.CrossSite {
 		return c.isCrossSite(n.Address)
@@ -150,8 +150,8 @@ func (c *SiteController) applyReport(n epoch.SiteReport, listed bool) {
 	c.adoptGeneration(c.st.site.Learn(c.st.Lineage, c.log.End(), n, listed))
 }
 
-// receiveReport takes the note of a caller. A standby that takes over relies on the fence in the answer, and a candidate on
-// the end of a fence, so these callers wait until the actor has saved the generation.
+// receiveReport takes the SiteReport of a caller. A standby that takes over relies on the fence in the answer, and a
+// candidate on the end of a fence, so these callers wait until the actor has saved the generation.
 func (c *SiteController) receiveReport(ctx context.Context, r epoch.PromiseRequest) error {
 	n := r.Site
 	if n.Address == "" || !c.agreesOnSites(n) {
@@ -217,7 +217,7 @@ func (c *SiteController) watchRemote(ctx context.Context, r *remoteNode) {
 	}
 }
 
-// askRemote calls a node of the other site, notes the outcome, and reports whether the node has answered.
+// askRemote calls a node of the other site, records the outcome, and reports whether the node has answered.
 func (c *SiteController) askRemote(ctx context.Context, r *remoteNode) (epoch.PeerState, bool) {
 	st, req, sent := c.node.State(), c.peers.Request, time.Now()
 	last := st.Lineage.Epochs.Last().Key()

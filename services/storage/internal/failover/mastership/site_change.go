@@ -40,11 +40,11 @@ var (
 		WithRemedy("start the other nodes of this site, and repeat the command")
 )
 
-// SiteChangeResult is what came of Switch, Rejoin or Unfence.
+// SiteChangeResult is the result of Switch, Rejoin or Unfence.
 type SiteChangeResult struct {
-	Master     string // its gRPC address
+	Master     string // the master's gRPC address
 	Generation int64
-	Epoch      int64 // of this node's log
+	Epoch      int64 // the last epoch of this node's log
 	Unchanged  bool  // There was nothing to do.
 }
 
@@ -108,7 +108,7 @@ func (c *SiteController) admitPromotion(ctx context.Context, force, depose bool)
 	return c.forceGeneration(ctx, ErrNotPromoted, depose)
 }
 
-// changeSite runs an operator's order, in a span and apart from other orders.
+// changeSite runs an operator's command in a span. Only one such command or promotion runs at a time.
 func (c *SiteController) changeSite(
 	ctx context.Context, name string, change func(context.Context) (SiteChangeResult, error),
 ) (done SiteChangeResult, err error) {
@@ -124,7 +124,7 @@ func (c *SiteController) changeSite(
 	case !c.promoting.CompareAndSwap(false, true):
 		return done, notChanged("PROMOTION_RUNNING", "wait until the change that runs has ended, and repeat the command")
 	}
-	defer c.reviewDue.Send() // A generation that has stayed unused goes back.
+	defer c.reviewDue.Send() // An unused generation goes back to the other site.
 	defer c.promoting.Store(false)
 	done, err = change(ctx)
 	st := c.node.State()
@@ -211,7 +211,8 @@ func needsOperator(err error) bool {
 	return e != nil && (e.Reason == epoch.ReasonCannotSave || e.Meta["reason"] == reasonLostData)
 }
 
-// joinOtherSite lets this site copy the other one if that has a master. It returns the master once this node follows it.
+// joinOtherSite lets this site copy the other one if that has a master. It returns the master once this node follows
+// it.
 func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) {
 	r := c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool {
 		return h.WritableMaster && !c.node.State().site.Outdates(h.Epochs)
@@ -399,7 +400,7 @@ func (c *SiteController) maxHoldTime(id int64) time.Duration {
 	return c.o.MaxHoldTime
 }
 
-// settledConfigSync returns the state of the config sync node, after a short wait if it lacks noted changes.
+// settledConfigSync returns the state of the config sync node, after a short wait if it lacks committed changes.
 func (c *SiteController) settledConfigSync(ctx context.Context) epoch.ConfigSync {
 	for deadline := time.Now().Add(tablesWait); ; {
 		if s := c.o.ConfigSync(); !s.Behind || time.Now().After(deadline) || !backoff.Sleep(ctx, versionPollPause) {

@@ -19,7 +19,7 @@ import (
 // the group up, and the group's own master refuses puts for as long as these calls come.
 
 const (
-	// divergentMasterTTL is how long a rival counts after its last call. One call may be lost.
+	// divergentMasterTTL is how long a divergent master is remembered after its last call. One call may be lost.
 	divergentMasterTTL = 2*peerPollInterval + callTimeout
 	// claimInterval is the time between two calls to master.address.
 	claimInterval = time.Second
@@ -30,8 +30,8 @@ var errNotListed = errors.New("its ha.peers lack this node")
 // divergentMaster is a master outside of ha.peers that confirms puts on this group's log. The zero value is none.
 type divergentMaster struct {
 	address string
-	// learnedAt is when this node last learned of it, called when the rival itself last called. A node passes on only the
-	// latter, so that two nodes cannot keep a report alive between them.
+	// learnedAt is when this node last learned of that master, and calledAt when the master itself last called. A node
+	// passes on only the latter, so that two nodes cannot keep a report alive between them.
 	learnedAt, calledAt time.Time
 }
 
@@ -77,7 +77,7 @@ func (c *SiteController) savePromotion(next epochs.Key, restarts bool) error {
 	return nil
 }
 
-// peersWithClaim returns the set as a master calls it.
+// peersWithClaim returns the peer set, with this node's MasterClaim in its requests if it may be a promoted standby.
 func (c *SiteController) peersWithClaim() peerSet {
 	set := c.peers
 	if st := c.node.State(); c.o.mayBeStandby() && st.Role.Master() {
@@ -97,7 +97,7 @@ func (c *SiteController) claimedEnd(st State) int64 {
 	return c.log.End()
 }
 
-// observeClaim reports whether r has a claim of a node that this one does not list, and notes a rival.
+// observeClaim reports whether r has the claim of an unlisted node, and records it if that node confirms puts.
 func (c *SiteController) observeClaim(ctx context.Context, r epoch.PromiseRequest) (unlisted bool) {
 	own, claim := c.node.State().Lineage, r.Claim
 	switch {
@@ -124,7 +124,7 @@ func (c *SiteController) recordDivergentMaster(address string, called bool) {
 	})
 }
 
-// learnDivergentMasters takes what the peers of a master have learned: a rival may know only one of them.
+// learnDivergentMasters records the divergent masters that the peers report, as one may call only a single peer.
 func (c *SiteController) learnDivergentMasters(states []epoch.PeerState) {
 	for _, h := range states {
 		if h.DivergentMaster != "" && h.DivergentMaster != c.o.Address {
@@ -133,7 +133,7 @@ func (c *SiteController) learnDivergentMasters(states []epoch.PeerState) {
 	}
 }
 
-// runMasterClaims forgets a rival that is gone, and calls the group that this master has left, until ctx ends.
+// runMasterClaims forgets a silent divergent master, and calls the group that this master has left, until ctx ends.
 func (c *SiteController) runMasterClaims(ctx context.Context) {
 	for {
 		c.node.update(func(s *State) {
@@ -155,7 +155,7 @@ func (c *SiteController) notifyOldUpstream(ctx context.Context) {
 	if st := c.node.State(); st.isLeader && !c.o.Role.Master() {
 		switch h, ok := c.askUpstream(ctx, c.peersWithClaim()); {
 		case !ok:
-		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // it was forced in place of this one
+		case h.WritableMaster && h.Epochs.Has(st.Lineage.Epochs.Last().Key()): // That node has replaced this one by force.
 			c.recordDivergentMaster(c.o.MasterAddress, false)
 		case h.WritableMaster, h.Unlisted:
 			omits = []string{c.o.MasterAddress}

@@ -60,7 +60,8 @@ func (c *SiteController) watchListing(ctx context.Context, w *listingWatch) {
 	})
 }
 
-// isUnlisted decides by a poll of the peers, or else by what was saved, whether this node is a standby without the key.
+// isUnlisted decides by a poll of the peers, or else by what was saved, whether this node is a standby without
+// ha.standby.
 func (c *SiteController) isUnlisted(r pollResult) bool {
 	if !c.o.mayBeUnlisted() {
 		return false
@@ -95,8 +96,8 @@ func (c *SiteController) forceUnlisted(ctx context.Context, s epoch.LeadState, r
 // unlistedSlaveTTL is how long a node remembers an unlisted slave. No configuration says when that slave is given up.
 const unlistedSlaveTTL = 7 * 24 * time.Hour
 
-// recordUnlistedSlave remembers a slave that may be a standby without the key, so that Status still names it after its
-// loss and a restart of this node.
+// recordUnlistedSlave remembers a slave that may be a standby without ha.standby, so that Status still names it after
+// its loss and a restart of this node.
 func (c *SiteController) recordUnlistedSlave() {
 	known := c.node.State().site.UnlistedSlave
 	next := known

@@ -98,7 +98,7 @@ func (m *Manager) followMaster(ctx context.Context, addr string) error {
 	return m.follow(ctx, addr, followPurpose{master: true})
 }
 
-// follow holds one link to addr until it ends; never nil.
+// follow replicates from addr until the link ends, and returns the error that has ended it.
 func (m *Manager) follow(ctx context.Context, addr string, why followPurpose) error {
 	if l := m.State().Lineage; l.Promised.Number == 0 {
 		if err := m.recoverPromise(ctx, l); err != nil {
@@ -108,7 +108,7 @@ func (m *Manager) follow(ctx context.Context, addr string, why followPurpose) er
 	return m.runFollowSession(ctx, addr, why)
 }
 
-// recoverPromise lets a node that has promised nothing, and may have forgotten a promise, learn what binds it.
+// recoverPromise asks the peers which epoch a node without a saved promise may have promised, and saves that epoch.
 func (m *Manager) recoverPromise(ctx context.Context, l epoch.Lineage) error {
 	r := m.peers.Poll(ctx)
 	d := epoch.DecideFollowWithoutPromise(l, r.Peers, m.peers.Size(), m.o.Required)
@@ -125,8 +125,8 @@ func (m *Manager) recoverPromise(ctx context.Context, l epoch.Lineage) error {
 	return m.send(ctx, promiseLearned{d.Next.Promised})
 }
 
-// copyLog fetches what the better-ranked log of node nodeID has more, as a slave would, up to the end that its node
-// names. Its list comes with it. An error of reason LOG_DIVERGES: that log does not extend this one.
+// copyLog fetches the rest of the better-ranked log of node nodeID and its epoch history, as a slave would. It fails
+// with LOG_DIVERGES if that log does not extend this one.
 func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error {
 	err := m.runFollowSession(ctx, addr, followPurpose{copying: true})
 	m.linkDown(err)
@@ -141,8 +141,7 @@ func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error 
 	return err
 }
 
-// becomeComplete waits until this node's disk has all that a master that accepts writes had at Follow, and records
-// that.
+// becomeComplete waits until the log is flushed up to want, the master's end at the handshake, and saves that.
 func (m *Manager) becomeComplete(ctx context.Context, l epoch.Lineage, want int64) {
 	if want < 0 || l.Complete() || m.log.Written().Wait(ctx, want) != nil {
 		return
@@ -190,7 +189,7 @@ func (m *Manager) followLegacy(ctx context.Context) error {
 	traceConnect := steps.catchUp(&args, 0) // RocketMQ does not say where its log ends.
 	err := m.pull(ctx, args, traceConnect, func(ctx context.Context) { followReadable(ctx, m.log, learned) })
 	steps.end(ctx, err)
-	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // it can never be followed as it is
+	if e := errdefs.As(err); e != nil && e.Class == errdefs.FailedPrecondition { // Trying again would not help.
 		return &linkRefusal{e}
 	}
 	return err

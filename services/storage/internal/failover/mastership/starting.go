@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// errCandidacy: what a decision was made on has changed since.
+// errCandidacy says that the node's state has changed since it decided to become master.
 var errCandidacy = errdefs.New(errdefs.Aborted, "CANDIDACY_ENDED", "another candidate or a put came in between")
 
 // runStart is the task of a master that does not accept writes yet, after a start or a promotion. It returns when the
@@ -55,8 +55,8 @@ func (m *Manager) runStart(ctx context.Context) {
 	}
 }
 
-// tryToLead asks epoch what to do and does it. again: something has changed, decide anew at once. patience is how
-// long it waits for promises; each request doubles it, as the next one has to be saved on the same slow disks.
+// tryToLead takes the step that epoch.DecideLead names. again asks for the next decision at once. timeout is how long
+// it waits for promises; each request doubles it, as the next one has to be saved on the same slow disks.
 func (m *Manager) tryToLead(
 	ctx context.Context, waited, diverged bool, timeout *time.Duration,
 ) (done, again bool, err error) {
@@ -151,7 +151,7 @@ func (m *Manager) withID(key epochs.Key) epochs.Key {
 	return key
 }
 
-// leadState returns what a start or a promotion is decided on, but for what the peers say.
+// leadState returns what a start or a promotion is decided on, except for the peers' answers.
 func (m *Manager) leadState() epoch.LeadState {
 	s := epoch.LeadState{
 		Lineage: m.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.log.FileSize(),

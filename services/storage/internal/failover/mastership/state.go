@@ -10,9 +10,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// Errors.
+// These errors refuse puts, or end puts and links when the role changes.
 var (
-	// ErrNotMaster: this node takes no puts. Metadata: reason, and master where its address is known.
+	// ErrNotMaster says that this node takes no puts. Metadata: reason, and master where its address is known.
 	ErrNotMaster = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster, "this node takes no sends")
 	// ErrSteppedDown ends the puts and links of a master that has become a slave. ErrNewEpoch ends the links of a node
 	// that begins an epoch, ErrPromised the links of a node that has promised, ErrReplaced a link that is made anew.
@@ -28,7 +28,7 @@ var (
 	// master, or have elected another one.
 	errTooFewSlaves = ErrNotMaster.With("reason", epoch.ReasonTooFewSlaves).
 			WithRemedy("%s", Remedy(epoch.ReasonTooFewSlaves))
-	// ErrStopping: the process ends.
+	// ErrStopping says that the process ends.
 	ErrStopping = errdefs.New(errdefs.Unavailable, "STOPPED", "the storage is stopping")
 )
 
@@ -41,7 +41,7 @@ const (
 // State is what Status shows.
 type State struct {
 	Role epoch.Role
-	// Writable: puts are taken. Else Reason and Remedy say why not.
+	// Writable says that the node takes puts. Otherwise Reason and Remedy say why it does not.
 	Writable       bool
 	Reason, Remedy string
 	Lineage        epoch.Lineage
@@ -60,9 +60,9 @@ type State struct {
 
 	siteState
 	isLeader          bool   // the node is master of the last epoch, whether or not it holds puts back
-	cannotServe       string // why such a master counts as silent
-	upstreamID        int64  // epoch.None without a link
-	outsideEpoch      int64  // see epoch.Self
+	cannotServe       string // why this master cannot confirm puts, or ""
+	upstreamID        int64  // the upstream's node id, or epoch.None
+	outsideEpoch      int64  // see epoch.LocalState.OutsideEpoch
 	forced            epoch.ForcedPromotion
 	stopping          bool
 	cannotSave        bool      // The last probe of the data directory has failed.
@@ -110,7 +110,7 @@ func (m *Manager) NextRole() <-chan struct{} {
 	return m.nextRole.Next()
 }
 
-// takesPuts: on a full disk puts are tried and answer DISK_FULL, which also shows when there is space again.
+// takesPuts is also true on a full disk, where puts are tried and fail with DISK_FULL until there is space again.
 func (s *State) takesPuts() bool {
 	return s.Writable && !s.site.Elsewhere && s.divergent.address == "" &&
 		(s.cannotServe == "" || s.cannotServe == epoch.ReasonDiskFull)
@@ -132,7 +132,7 @@ func (m *Manager) publish() {
 	m.putRefusal.Store(e)
 }
 
-// reasonAndRemedy says why the node takes no puts, or what is wrong though it does. Of a slave that finds no master the link knows more.
+// reasonAndRemedy says why the node takes no puts, or what is wrong although it does.
 func (s *State) reasonAndRemedy() (reason, remedy string) {
 	switch {
 	case !s.Writable:
@@ -151,7 +151,8 @@ func (s *State) reasonAndRemedy() (reason, remedy string) {
 	return s.Reason, s.Remedy
 }
 
-// updateUpstream changes what Status says of the link; master is the address of the writable master where it was learned.
+// updateUpstream changes what Status says of the link; master is the address of the writable master where it was
+// learned.
 func (m *Manager) updateUpstream(change func(up *Upstream), master string) {
 	m.update(func(s *State) {
 		change(&s.Upstream)
@@ -161,7 +162,7 @@ func (m *Manager) updateUpstream(change func(up *Upstream), master string) {
 	})
 }
 
-// markReached takes peers off the list of those that were not.
+// markReached removes peers from State.UnreachedPeers.
 func (m *Manager) markReached(peers ...string) {
 	m.update(func(s *State) { s.UnreachedPeers = without(s.UnreachedPeers, peers...) })
 }
@@ -188,7 +189,7 @@ func (m *Manager) CheckWritable() error {
 // Enter is CheckWritable for a caller that is about to append: until Leave, a step-down waits, so that nothing is
 // appended after it. Leave is called only after a nil.
 func (m *Manager) Enter() error {
-	e := m.putRefusal.Load() // before the gate, which an append on a stalled disk may block
+	e := m.putRefusal.Load() // This comes before appendGate, which an append on a stalled disk may block.
 	if e == nil && m.o.Failover && m.acks.InSync() < m.o.Required {
 		e = errTooFewSlaves
 	}
@@ -203,7 +204,7 @@ func (m *Manager) Enter() error {
 	return e
 }
 
-// followTime is within what the slaves follow their new master after a planned change.
+// followTime is how long the slaves may take to connect to their new master after a planned change.
 const followTime = time.Second
 
 // ExpectsSlaves reports whether a planned change has just ended, so that the slaves are about to connect.

@@ -11,15 +11,15 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// ErrVersionNotReplicated says that the next master might not learn of this node's note of the tables.
+// ErrVersionNotReplicated says that the next master might not learn of this node's committed table version.
 var ErrVersionNotReplicated = errdefs.New(errdefs.Unavailable, "NOTE_NOT_SAFE",
 	"too few storages have saved the note of the tables in this epoch").
 	WithRemedy("start the slaves, and repeat the change at the master")
 
 const (
-	// versionPollPause lies between two looks at something that a note waits for.
+	// versionPollPause is the pause between two checks whether a table version has arrived.
 	versionPollPause = 20 * time.Millisecond
-	// tablesWait is how long a switch gives the local config sync node to get the changes that were just noted.
+	// tablesWait is how long a switch gives the local config sync node to get the latest committed changes.
 	tablesWait = time.Second
 )
 
@@ -29,9 +29,9 @@ func (m *Manager) IsMasterOf(number int64) bool {
 	return st.isLeader && st.Lineage.Writable && st.Lineage.HighestEpoch().Number == number
 }
 
-// ReplicateTableVersion returns nil when as many slaves as a put needs have saved the present note of the tables, before they or
-// this master have promised a later epoch. Every election then includes a node that has the note. With onlyAlone, it
-// fails unless this master confirms puts alone.
+// ReplicateTableVersion returns nil when as many slaves as a put needs have saved the committed table version, before
+// they or this master have promised a later epoch. Every election then includes a node that has the version. With
+// onlyAlone, it fails unless this master confirms puts alone.
 func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyAlone bool) error {
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -66,14 +66,14 @@ func (m *Manager) ReplicateTableVersion(ctx context.Context, number int64, onlyA
 	return ErrVersionNotReplicated
 }
 
-// saveVersionAt sends the note to a peer's listed address. It reports whether the peer has saved it within an epoch.
+// saveVersionAt sends the table version to a peer, and reports whether the peer has saved it within this epoch.
 func (m *Manager) saveVersionAt(ctx context.Context, addr string, number int64) (nodeID int64, saved bool) {
 	r := m.promiseRequest(epochs.Key{})
 	r.SaveTableVersion = true
 	if _, err := m.peers.Promise(ctx, addr, r); err != nil {
 		return 0, false
 	}
-	// A peer reads its epoch before it takes the note, so only a second answer shows that the note came first.
+	// A peer reads its epoch before it saves the version, so only a second answer shows that the save came first.
 	h, err := m.peers.Promise(ctx, addr, m.promiseRequest(epochs.Key{}))
 	return h.NodeID, err == nil && m.peers.check(h) == nil && h.HighestEpoch().Number <= number
 }

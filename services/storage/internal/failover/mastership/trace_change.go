@@ -14,7 +14,7 @@ import (
 )
 
 // The span "master change" lasts from the old master's last sign of life to the new master's first write. The actor
-// holds it in Manager.change, and gives it to the candidate's task as the parent of its steps. When the epoch has
+// holds it in Manager.changeSpan, and gives it to the candidate's task as the parent of its steps. When the epoch has
 // begun, the master's task takes the span over and ends it.
 
 const epochKey = attribute.Key("tandem.epoch")
@@ -25,7 +25,8 @@ func (o Options) nodeAttribute() attribute.KeyValue {
 }
 
 const (
-	// slavesTraceTimeout and writeTraceTimeout bound how long the trace of a change stays open for slaves, and then for a write.
+	// slavesTraceTimeout and writeTraceTimeout bound how long the trace of a change stays open for slaves, and then for a
+	// write.
 	slavesTraceTimeout, writeTraceTimeout = 10 * time.Second, 3 * time.Second
 	// changeJoinable is how long other services may add their spans to the trace of a change.
 	changeJoinable = time.Minute
@@ -59,7 +60,7 @@ func (m *Manager) traceElection(parent trace.SpanContext, el *election) {
 	m.changeSpan.SetAttributes(epochKey.Int64(el.key.Number))
 }
 
-// traceLead notes that the node is about to accept writes.
+// traceLead records in the trace that the node is about to accept writes.
 func (m *Manager) traceLead(key epochs.Key, end int64) {
 	if m.changeSpan == nil { // A master that starts may wait for hours, so its span begins in retrospect.
 		m.beginChange(trace.SpanContext{}, "start", m.task.begun)
@@ -97,8 +98,8 @@ func (m *Manager) withChange(ctx context.Context) context.Context {
 	return ctx
 }
 
-// startStep starts a span within the change of ctx. A promotion may go on trying after its span has ended, and then neither
-// its steps nor their calls have spans.
+// startStep starts a span within the change of ctx. A promotion may go on trying after its span has ended, and then
+// neither its steps nor their calls have spans.
 func (o Options) startStep(ctx context.Context, name string, opts ...trace.SpanStartOption) (context.Context, trace.Span) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		ctx = tracing.Untraced(ctx)

@@ -20,7 +20,7 @@ import (
 // One goroutine uses it at a time.
 type linkTrace struct {
 	m        *Manager
-	parent   trace.SpanContext // of the change of the master for which the log is copied
+	parent   trace.SpanContext // the span of the master change for which the log is copied
 	upstream string
 	epoch    int64 // the upstream's last epoch
 	steps    []linkStep

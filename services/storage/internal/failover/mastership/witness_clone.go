@@ -20,10 +20,10 @@ var errTwoWitnesses = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonSameNo
 // witnessCloneCheck compares the witness of this node with the witness of its peer. The zero value is ready for use.
 type witnessCloneCheck struct {
 	mu           sync.Mutex
-	process      uint64    // that has last answered this node
-	answered     bool      // it has answered the last call, with the record that this node goes by
-	differsSince time.Time // since when the peer names another process; zero: it does not
-	isCloned     bool      // that has lasted too long for a restart of the witness
+	process      uint64    // the witness's process that has last answered this node
+	answered     bool      // The witness has answered the last call, with the record that this node uses.
+	differsSince time.Time // since when the peer names another process, or zero
+	isCloned     bool      // The difference has lasted too long for a restart of the witness.
 }
 
 // observeLocal takes the process that has answered this node, or 0, and reports whether there are two witnesses.
@@ -52,7 +52,7 @@ func (w *witnessCloneCheck) observePeer(process uint64, timeout time.Duration) {
 	}
 }
 
-// localWitness returns what this node tells its peer.
+// localWitness returns the process id of the witness that answers this node, or 0.
 func (w *witnessCloneCheck) localWitness() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()

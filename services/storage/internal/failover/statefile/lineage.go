@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// name of the file below the folder of a storage.
+// name is the path of the lineage file below the folder of a storage.
 const name = "tandem/lineage"
 
 // File is the lineage file.
@@ -22,8 +22,8 @@ type File struct {
 	path string
 
 	found, fromBackup bool
-	// The last content that is known to be durable, and whether the file still holds it: after a write that failed it may hold
-	// either.
+	// The last content that is known to be durable, and whether the file still holds it: after a write that failed it may
+	// hold either.
 	last        epoch.Lineage
 	data        []byte
 	matchesDisk bool
@@ -34,8 +34,8 @@ func New(fsys vfs.FS, root string) *File {
 	return &File{fsys: fsys, path: filepath.Join(root, filepath.FromSlash(name))}
 }
 
-// Read returns the lineage on the disk, and makes its folder. found: there is one. backup: it is the older copy, as the newest
-// cannot be read.
+// Read returns the lineage on the disk, and makes its folder. found says that there is one. backup says that it is the
+// older copy, as the newest cannot be read.
 func (f *File) Read() (l epoch.Lineage, found, backup bool, err error) {
 	if err := durable.MkdirAll(f.fsys, filepath.Dir(f.path)); err != nil {
 		return l, false, false, fmt.Errorf("make folder of the lineage: %w", err)
@@ -53,7 +53,7 @@ func (f *File) read() (l epoch.Lineage, found, backup bool, err error) {
 	} else if e := errdefs.As(err); e != nil && errors.Is(err, durable.ErrCorrupt) {
 		err = e.WithRemedy("") // the remedy for a lineage is added below
 	}
-	if e := errdefs.As(err); e != nil && e.Remedy != "" { // of another version: the file is what it should be
+	if e := errdefs.As(err); e != nil && e.Remedy != "" { // The file is intact, but of another version.
 		return l, false, false, e.With("file", name)
 	}
 	if err != nil {
@@ -65,8 +65,8 @@ func (f *File) read() (l epoch.Lineage, found, backup bool, err error) {
 	return l, true, f.fromBackup, nil
 }
 
-// Write makes next durable; it writes nothing when the file has the same content. When the disk is full, Write also succeeds if the old
-// content makes the next start only more careful.
+// Write makes next durable; it writes nothing when the file has the same content. When the disk is full, Write also
+// succeeds if the old content makes the next start only more careful.
 func (f *File) Write(next epoch.Lineage) error {
 	err := f.write(next)
 	if vfs.IsScarce(err) && f.found && !f.fromBackup && epoch.CanSkipSave(f.last, next) {
@@ -98,8 +98,8 @@ func (f *File) write(next epoch.Lineage) error {
 	return fmt.Errorf("save lineage: %w", err)
 }
 
-// CanStartUnsaved reports whether the start may go on though Write has failed with err: the disk is full, the old file is intact, and the
-// next start would compute the same lineage from it.
+// CanStartUnsaved reports whether the start may go on though Write has failed with err: the disk is full, the old file
+// is intact, and the next start would compute the same lineage from it.
 func (f *File) CanStartUnsaved(err error) bool { return vfs.IsScarce(err) && f.found && !f.fromBackup }
 
 // Dir returns the folder of the file. It may be called concurrently with the other methods.

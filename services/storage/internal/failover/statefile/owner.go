@@ -14,13 +14,13 @@ import (
 var ErrOtherBroker = errdefs.New(errdefs.FailedPrecondition, "OTHER_BROKER", "the folder is that of another broker").
 	WithRemedy("where storePathRootDir, brokerClusterName or brokerName is wrong, set it right; where the broker was renamed, run `storage adopt` with this configuration once, on each of its nodes")
 
-// Broker names a broker, whose nodes have one log. The zero value is none.
+// Broker names a broker group, whose nodes have one log. The zero value is none.
 type Broker struct{ Cluster, Name string }
 
 func (b Broker) String() string { return b.Name + " of " + b.Cluster }
 
-// owner returns the broker of the folder: none when it is new, when RocketMQ wrote it, and when the lineage is lost. The backup
-// does not count, as it may be older than an Adopt.
+// owner returns the broker of the folder: none when it is new, when RocketMQ wrote it, and when the lineage is lost.
+// The backup does not count, as it may be older than an Adopt.
 func (f *File) owner() Broker {
 	l, _, backup, err := f.read()
 	if err != nil || backup {
@@ -29,7 +29,7 @@ func (f *File) owner() Broker {
 	return Broker{l.Cluster, l.BrokerName}
 }
 
-// CheckOwner refuses a folder that another broker has used last, or whose lineage is not one of this version, and changes nothing.
+// CheckOwner refuses a folder that another broker has used last, or whose lineage this version cannot read.
 func (f *File) CheckOwner(b Broker) error {
 	if _, _, _, err := f.read(); errors.Is(err, epoch.ErrBadLineage) {
 		return err
@@ -40,8 +40,8 @@ func (f *File) CheckOwner(b Broker) error {
 	return nil
 }
 
-// Adopt assigns the folder root to b and returns its broker before. A folder without a broker stays so. It fails while a process uses the
-// folder.
+// Adopt assigns the folder root to b and returns its broker before. A folder without a broker stays so. It fails while
+// a process uses the folder.
 func Adopt(fsys vfs.FS, root string, b Broker) (was Broker, err error) {
 	if _, err := fsys.Stat(root); err != nil {
 		return was, err

@@ -12,7 +12,7 @@ import (
 // promotionSuffix names the file beside the lineage. It is no line of the lineage, which older releases could not read.
 const promotionSuffix = "-promotion"
 
-// ReadPromotion returns the number of the epoch with which the node last became master; 0: it is not known.
+// ReadPromotion returns the number of the epoch with which the node last became master, or 0.
 func (f *File) ReadPromotion() (int64, error) {
 	data, source, err := durable.ReadChecked(f.fsys, f.path+promotionSuffix)
 	switch {

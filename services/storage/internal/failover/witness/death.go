@@ -9,11 +9,11 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// locateEvery is the pause between two questions of locateMaster.
+// locateEvery is the pause between two calls of locateMaster.
 const locateEvery = 10 * time.Second
 
 // locateMaster asks again at the address of a master that did not answer there at its first call, as when the name of a
-// new container did not resolve yet. A later look needs the IP address.
+// new container did not resolve yet. A later probe needs the IP address.
 func (k *Service) locateMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) {
 	if !r.Serves || r.Action != epoch.WitnessRead || r.Process == 0 || p.callers.CachedVerdict(callerOf(r)) == clonecheck.Listed {
 		return
@@ -31,8 +31,8 @@ func (k *Service) locateMaster(ctx context.Context, p *pair, r epoch.WitnessRequ
 	}
 }
 
-// confirmMasterDeath checks a caller's word that its master is dead. It returns when the look began that has confirmed this,
-// or the zero time. The pair is not locked during the look, so that a living master can call.
+// confirmMasterDeath checks a caller's report that its master is dead. It returns when the probe began that has
+// confirmed this, or the zero time. The pair is not locked during the probe, so that a living master can call.
 func (k *Service) confirmMasterDeath(ctx context.Context, p *pair, r epoch.WitnessRequest) time.Time {
 	if !r.MasterDead || p.lock.Acquire(ctx) != nil {
 		return time.Time{}

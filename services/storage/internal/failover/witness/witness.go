@@ -28,11 +28,11 @@ import (
 const (
 	// maxPairs bounds the names that a witness remembers.
 	maxPairs = 1024
-	// minFreeSpace is the free space that a save is sure to find enough, bytes.
+	// minFreeSpace is the number of free bytes that surely suffices to save a record.
 	minFreeSpace = 64 << 10
 )
 
-// Refusals. A node shows the reason and the remedy in its status.
+// These errors refuse a request. The calling node shows the reason and the remedy in its status.
 var (
 	errWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongCluster,
 		"the witness belongs to another cluster")
@@ -49,13 +49,13 @@ var (
 		"the witness cannot save its records")
 )
 
-// Options of a Keeper.
+// Options configures a Service.
 type Options struct {
 	FS   vfs.FS
 	Root string // folder of the storage
-	// Cluster is the only one that is served. BrokerName is the group of this node; "": it has no log.
+	// Cluster is the only cluster that is served. BrokerName is this node's group, or "" if the node has no log.
 	Cluster, BrokerName string
-	// Machine identifies this machine; "": not known.
+	// Machine identifies this machine, if that is known.
 	Machine string
 	// Ask calls Promise at a node of a pair, to learn which process answers there.
 	Ask func(ctx context.Context, address string, r epoch.PromiseRequest) (epoch.PeerState, error)
@@ -83,7 +83,7 @@ type Service struct {
 type Pair struct {
 	BrokerName string
 	Record     epoch.WitnessRecord
-	LastCall   time.Time // zero: none since the start
+	LastCall   time.Time // It is zero if the pair has not called since the start.
 }
 
 type pair struct {
@@ -91,7 +91,7 @@ type pair struct {
 	callers *clonecheck.Registry
 	lock    syncx.Lock     // held while a call uses rules and the file
 	rules   *epoch.Witness // nil until the file is read
-	located time.Time      // when locateMaster has last asked; Keeper.mu guards it
+	located time.Time      // when locateMaster has last asked; Service.mu guards it
 }
 
 // Open reads the records in the folder. It writes nothing.
@@ -113,7 +113,7 @@ func Open(o Options) (*Service, error) {
 	return k, nil
 }
 
-// pair returns the pair of a name, with add also a new one; nil where there are too many.
+// pair returns the pair with this name, or nil. With add, it creates a missing pair unless there are too many.
 func (k *Service) pair(name string, add bool) *pair {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -267,7 +267,7 @@ func (k *Service) probe(ctx context.Context) error {
 	return saveRefusal(k.probeErr)
 }
 
-// saveRefusal words the error of a save for the pair's status.
+// saveRefusal turns the error of a save into a refusal for the pair's status.
 func saveRefusal(err error) error {
 	switch {
 	case err == nil:
