@@ -45,7 +45,7 @@ func (p *presence) observeRequest(now time.Time) {
 	p.requestAt = now
 }
 
-// absenceBeforePull says what a pull shows that follows neither an offer nor a lookup.
+// absenceBeforePull says what a pull shows that follows neither an offered offset nor a lookup.
 func (p *Position) absenceBeforePull(offset int64) Absence {
 	switch {
 	case !p.location.hasPulled:

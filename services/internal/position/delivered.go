@@ -77,9 +77,9 @@ const (
 	Untracked RangeState = iota
 	// Reading says that a connection reads on, so the consumer may be anywhere.
 	Reading
-	// Left says that the connection has reported its last offset.
+	// Left says that the consumer has left, and that its connection has reported the final offset.
 	Left
-	// Lost says that the reports have ended without that, as after a crash, or at a Contested connection.
+	// Lost says that the reports have ended without a final offset, as after a crash, or at a Contested connection.
 	Lost
 )
 
@@ -96,8 +96,8 @@ type DeliveredRange struct {
 	LostAt int64
 }
 
-// Advance returns the delivered range after a report, with the log at an offset. A connection that the consumer has
-// left changes little.
+// Advance returns the range after a proxy's progress report; logEnd is the present end of the log. A report from a
+// connection that the consumer has left only widens the range.
 func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	switch {
 	case r.State == Untracked || r.TruncationID != p.TruncationID:
@@ -120,7 +120,7 @@ func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	return r
 }
 
-// MarkLost returns the delivered range after its reports have ended, with the log at an offset.
+// MarkLost returns the delivered range after its progress reports have stopped; logEnd is the end of the log.
 func (r DeliveredRange) MarkLost(logEnd int64) DeliveredRange {
 	if r.State == Reading {
 		r.State, r.Reader, r.LostAt = Lost, ConnectionID{}, logEnd
@@ -142,7 +142,7 @@ func (s Situation) DeliveredAfter(c Report, verdict Verdict) DeliveredRange {
 	switch {
 	case verdict != Stay:
 		return old
-	case c.Conn == Connection{} || c.Kind == Plain: // No report under its name will say how far it reads.
+	case c.Conn == Connection{} || c.Kind == Plain: // No proxy will report its progress.
 		return DeliveredRange{}
 	case !c.Conn.Reading:
 		return old

@@ -74,8 +74,8 @@
 //	Moving, Rewinding, Rechecking  query       Unchecked   the connection has not pulled yet
 //	Accepted, Waiting              commit      Unchecked   the connection has neither pulled nor a validated epoch
 //
-// A query asks for the group's offset, as a client does when it takes a queue up. A [Lookup] asks for the queue's first
-// offset, its end, or the offset of a time, as a client does for a seek. An answer is ignored if the position was
+// A query asks for the group's offset, as a client does when it starts on a queue. A [Lookup] asks for the queue's
+// first offset, its end, or the offset of a time, as a client does for a seek. An answer is ignored if the position was
 // invalidated since its position report was made.
 //
 // The proxy calls [Position.Invalidate] when the coordinator announces a reset, when the proxy connects to a

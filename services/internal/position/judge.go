@@ -84,7 +84,8 @@ type OtherLog uint8
 const (
 	// NoOtherLog says that nothing points to a second log.
 	NoOtherLog OtherLog = iota
-	// SuspectedLog says that one may exist. A consumer then repeats at most what it has read since its last commit.
+	// SuspectedLog says that a second log may exist. A consumer then repeats at most what it has read since its last
+	// commit.
 	SuspectedLog
 	// DeposedLog is the log from before the last truncation. Its master may still serve, or has within MaxAbsence.
 	DeposedLog

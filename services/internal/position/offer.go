@@ -40,7 +40,7 @@ func (o offeredOffset) isCorrection() bool {
 	return o.kind == moveCorrection || o.kind == rewindCorrection
 }
 
-// isTakenBy reports whether a pull at an offset takes the offer up.
+// isTakenBy reports whether a pull at an offset goes to the offered offset.
 func (o offeredOffset) isTakenBy(offset int64) bool {
 	// Before a correction is delivered, a pull at its offset is chance, and the consumer still holds its old messages.
 	known := o.kind == queriedOffset || o.isCorrection() && !o.deliveredAt.IsZero()

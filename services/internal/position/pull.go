@@ -8,7 +8,7 @@ import (
 // Lookup is what a connection has looked up in a queue since its last jump there. No request says "seek", so a lookup
 // is the only sign that an application has chosen an offset on purpose. The zero value is no lookup.
 type Lookup struct {
-	start  *Start // the end or a time, whichever it has looked up last; nil: neither
+	start  *Start // the last lookup of the queue's end or of a time; nil: there was none
 	offset int64  // the offset that this lookup has returned
 	seeks  bool   // it has asked for the queue's first offset, as clients do to validate a seek
 	// unused has earlier answers that no pull has taken up, the newest first, each plus 1. The consumers of one process
@@ -107,8 +107,8 @@ func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now tim
 	p.location.hasPulled, p.location.lastPull, p.location.next = true, offset, offset
 }
 
-// continueAt records a pull that follows neither an offer nor a lookup. An ordinary pull, which continues the last one,
-// matches no case.
+// continueAt records a pull that follows neither an offered offset nor a lookup. An ordinary pull, which continues the
+// last one, matches no case.
 func (p *Position) continueAt(offset int64) {
 	p.recordAbsence(p.absenceBeforePull(offset), offset)
 	switch jumps := p.Jumps(offset); {
@@ -183,7 +183,7 @@ func (p *Position) restartAt(offset int64, validated ValidatedEpoch) {
 		p.commits.rewoundFrom = 0
 	}
 	p.location.unfinished, p.location.movedTo, p.origin.validated = offset, 0, validated
-	if p.presence.absence != NotAbsent && p.commits.pending > offset { // it may count in another log
+	if p.presence.absence != NotAbsent && p.commits.pending > offset { // The commit may be from another log.
 		p.DropCommit()
 	}
 	p.origin.lastUsed, p.presence.absence = validated, NotAbsent

@@ -49,8 +49,8 @@ func (fs *ResetFollowers) drop(q groupmeta.Queue) {
 	}
 }
 
-// ContainsOrReplace reports whether a client is among the followers of a reset. It may take the place of one that it
-// succeeds, so each follower vouches for one new id only.
+// ContainsOrReplace reports whether a client has followed a reset. A client with a new id replaces the entry of the
+// client that it succeeds, so each entry is inherited by only one new id.
 func (fs *ResetFollowers) ContainsOrReplace(
 	q groupmeta.Queue, resets uint32, client string, succeeds func(string) bool,
 ) bool {

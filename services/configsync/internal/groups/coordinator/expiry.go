@@ -22,7 +22,7 @@ import (
 // This file joins package expiry to the leader.
 
 const (
-	// orphanScanEvery is after how many rounds of the expiry the offsets without a queue are sought.
+	// orphanScanEvery says how often a round of the expiry also looks for offsets whose queue is gone.
 	orphanScanEvery = 8
 	// expiryTimeout bounds the wait until the storage reports an expiry.
 	expiryTimeout = 10 * time.Second

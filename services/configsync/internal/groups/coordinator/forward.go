@@ -18,7 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Bounds of the copies between two commits.
+// These limits bound the retries that are copied between two commits.
 const (
 	maxCopies    = 64
 	maxCopyBytes = 1 << 20 // the last read may add as much again, or one message

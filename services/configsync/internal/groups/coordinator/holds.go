@@ -17,7 +17,7 @@ import (
 // that becomes master would have the offset and lack the copy. So the offsets are first recorded as table.Held: such a
 // master goes back to them. These holds are removed when a slave has caught up.
 
-// confirmWait is how long a copy waits for a slave that is in sync, or for the disk of a master that is alone.
+// confirmWait is how long a retry waits for a slave that is in sync, or for the disk of a master that is alone.
 const confirmWait = 300 * time.Millisecond
 
 // ConfirmCopy implements CoordinatorService.
@@ -103,8 +103,8 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 	return all
 }
 
-// releaseHolds removes the holds once a slave has every copy that they were made for. found says that the table has
-// holds, which an earlier coordinator may have written.
+// releaseHolds removes the holds once a slave has every retry and dead letter that they wait for. found says that the
+// table has holds, which an earlier coordinator may have written.
 func (ld *leader) releaseHolds(ctx context.Context, found bool) error {
 	return ld.holds.lock.Do(ctx, func() error {
 		if ld.holds.heldUntil == 0 && !found {

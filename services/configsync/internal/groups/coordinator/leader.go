@@ -190,7 +190,7 @@ func (ld *leader) beginSnapshot(next, previous *snapshot.Snapshot) {
 	}
 }
 
-// adjustStart allows for a start that a restore or a forced change of the site has lost.
+// adjustStart moves a new group's start back if a restore or a forced change of the site may have lost an earlier one.
 func (ld *leader) adjustStart(_ context.Context, group, topic string, asked groupStart) (groupStart, error) {
 	if since, ok := ld.lostStartSince(group, topic); ok {
 		return asked.notAfter(since), nil
@@ -260,8 +260,8 @@ func (ld *leader) prepareCopy(
 	}, nil
 }
 
-// copyAcks returns how many slaves must confirm a copy. That is at least one wherever another node may become master:
-// its log could lack the copy while its snapshot has the message as finished.
+// copyAcks returns how many slaves must confirm a retry or dead letter. That is at least one wherever another node may
+// become master: its log could lack the copy while its snapshot has the message as finished.
 //
 // A pair with a witness can change between one and two copies until the put, so only its storage knows what to wait
 // for. A caller that can leave this to the storage (mayDefault) gets storageclient.DefaultAcks. Clients up to release 3

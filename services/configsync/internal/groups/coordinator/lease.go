@@ -310,7 +310,7 @@ func (w *waiter) wake() {
 	close(w.woken)
 }
 
-// releaseLeases ends the leases of an answer that was not sent.
+// releaseLeases ends the leases of a response that was not sent.
 func (w *waiter) releaseLeases() {
 	sub := w.sub
 	w.waitQueue.g.mu.Lock()

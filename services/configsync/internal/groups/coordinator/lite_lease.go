@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// The last liteReserve places for lite topics in flight are left to groups that have at most liteShare.
+// The last liteReserve of the quota for lite topics in flight is left to groups that use at most liteShare.
 const liteReserve, liteShare = 10_000, 1000
 
 var errRepeatLite = errdefs.New(errdefs.FailedPrecondition, "REPEAT_LITE_TOPICS",
@@ -133,7 +133,7 @@ func (lg *liteGroup) requeue(now int64, m *lite.Member, names []string) {
 }
 
 // takeLite leases from a lite topic, and returns how many more messages fit into the response. isLeft says that the
-// lite topic has a message which needs an answer of its own.
+// lite topic has a message which needs a response of its own.
 func (w *waiter) takeLite(now int64, sub *subscription, room int) (_ int, isLeft bool) {
 	s, q := sub.g.s, sub.queues[0]
 	l := *w.lease // a lease is saved with its subscription, so each lite topic gets its own
@@ -206,8 +206,8 @@ func (lg *liteGroup) serveMember(now int64, m *lite.Member) {
 	}
 }
 
-// releaseLiteLeases ends the leases of an answer that was not sent. A loss is reported again when the member
-// repeats its lite topics.
+// releaseLiteLeases ends the leases of a response that was not sent. A loss is reported again when the member repeats
+// its lite topics.
 func (w *waiter) releaseLiteLeases() {
 	g := w.waitQueue.g
 	for _, r := range w.runs {

@@ -20,7 +20,7 @@ import (
 // subscription to the parent topic holds them, so they are settled and saved like any retries. A member that gets a
 // lite topic gets its copies in order, one at a time.
 
-// indexResent reads the new copies of all lite groups once a second, until ctx ends.
+// indexResent reads the newly resent dead letters of all lite groups once a second, until ctx ends.
 func (ld *leader) indexResent(ctx context.Context) {
 	var warned time.Time
 	for backoff.Sleep(ctx, saveInterval) {
@@ -34,7 +34,7 @@ func (ld *leader) indexResent(ctx context.Context) {
 	}
 }
 
-// indexResentOf leaves the rest of a large backlog to the next round, so that other groups need not wait for it.
+// indexResentOf indexes a group's resent messages. It leaves a large backlog to later rounds, for other groups' sake.
 func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 	var index *resend.LiteIndex
 	var next *storagev1.GetRequest
@@ -62,7 +62,8 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 	return nil
 }
 
-// openResent reports whether the group has unfinished copies. If so, it provides their subscription and their index.
+// openResent reports whether the group has unfinished resent messages. If so, it provides their subscription and their
+// index.
 func (lg *liteGroup) openResent() bool {
 	g, topic := lg.g, receipt.Retry.Topic(lg.g.name, lg.parent)
 	g.s.mu.RLock()
@@ -88,7 +89,7 @@ func (lg *liteGroup) openResent() bool {
 	return true
 }
 
-// resentQueue returns the queue of the copies, refreshed. It is nil unless the queue can be read and has a valid index.
+// resentQueue returns the queue of the resent messages. It is nil unless the queue can be read and has a valid index.
 func (lg *liteGroup) resentQueue() *queue {
 	if lg == nil || lg.resent == nil || lg.g.topics[lg.parent] == nil {
 		return nil
@@ -101,7 +102,7 @@ func (lg *liteGroup) resentQueue() *queue {
 	return q
 }
 
-// offerResent serves the copies that are new, are due again, or have got a subscriber.
+// offerResent serves the resent messages that are new, are due again, or have got a subscriber.
 func (g *group) offerResent() {
 	if lg := g.lite; lg.resentQueue() != nil {
 		lg.resent.OfferDue(g.s.now(), lg.state.Offer)
@@ -109,7 +110,7 @@ func (g *group) offerResent() {
 	}
 }
 
-// offerNextResent offers the lite topic of a copy that a member has reported about, as its next copy may be due.
+// offerNextResent offers the lite topic of a resent message that was settled, as the next one may be due.
 func (lg *liteGroup) offerNextResent(offset int64) {
 	if lg.resent != nil && lg.resent.NameAt(offset) != "" {
 		lg.state.Offer(lg.resent.NameAt(offset))
@@ -143,7 +144,7 @@ func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int
 	return room - taken
 }
 
-// repeatResent gives a call the copies that an earlier request with its attempt id still holds.
+// repeatResent gives a call the resent messages that an earlier request with its attempt id still holds.
 func (lg *liteGroup) repeatResent(now int64, w *waiter) {
 	if q := lg.resentQueue(); q != nil {
 		w.add(q, slices.DeleteFunc(q.RepeatAttempt(now, w.lease), func(r inflight.Run) bool {
@@ -152,7 +153,7 @@ func (lg *liteGroup) repeatResent(now int64, w *waiter) {
 	}
 }
 
-// releaseResent ends the lease of a copy whose answer was not sent.
+// releaseResent ends the lease of a resent message whose response was not sent.
 func (lg *liteGroup) releaseResent(r *configsyncv1.LeasedRun) {
 	if q := lg.resentQueue(); q != nil {
 		q.Return(r.GetQueueOffset(), r.GetDelivery(), false)

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// savedTopic is the topic of the subscription without queues by which a snapshot keeps the parent and the callers.
+// savedTopic is the topic name under which a snapshot keeps the lite group's parent topic and callers.
 func (lg *liteGroup) savedTopic() string { return rocketmq.LiteQueue(lg.parent, "") }
 
 // save adds to a snapshot what has changed in the lite group, or all of it.

@@ -54,7 +54,7 @@ type sessionOwner interface {
 	lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord
 	// hasSilentPeers reports whether a leader has yet to see the snapshot of a peer.
 	hasSilentPeers() bool
-	// describeQueue says how much an acting master has of a queue. A leader returns nil.
+	// describeQueue returns where a queue and the log end at an acting master. A leader returns nil.
 	describeQueue(ctx context.Context, q groupQueue) (*position.ActingMaster, error)
 }
 

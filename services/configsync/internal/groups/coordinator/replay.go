@@ -16,9 +16,10 @@ import (
 	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 )
 
-// A crash loses the reports since the last snapshot. Ordered queues cannot do without them, so callers (proxies and Go
-// clients) keep their latest ones and make them again at the next coordinator. Until all callers of a subscription
-// have done so, its ordered queues hand out nothing, and its leases may be of messages that are finished.
+// A crash loses the reports (acknowledgements and other settlements) since the last snapshot. Ordered queues cannot do
+// without them, so callers (proxies and Go clients) keep their latest ones and make them again at the next coordinator.
+// Until all callers of a subscription have done so, its ordered queues hand out nothing, and its leases may be of
+// messages that are finished.
 
 // These times are in milliseconds.
 const (
@@ -175,7 +176,7 @@ func (sub *subscription) endReplay(caller uint64) {
 	sub.serve(sub.g.s.now())
 }
 
-// recoverDelivery applies what a report says about a delivery that the snapshot lacks.
+// recoverDelivery applies what a settlement says about a delivery that the snapshot lacks.
 func (sub *subscription) recoverDelivery(
 	q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, replay bool,
 ) {
@@ -202,8 +203,8 @@ func isAboutLiteTopic(x *configsyncv1.Settlement) bool {
 	return table.IsLiteTopic(r.Topic)
 }
 
-// acknowledgesLite reports whether a report finishes a message of a lite topic. After a crash the snapshot often lacks
-// the whole subscription of such a message.
+// acknowledgesLite reports whether a settlement finishes a message of a lite topic. After a crash the snapshot often
+// lacks the whole subscription of such a message.
 func acknowledgesLite(x *configsyncv1.Settlement) bool {
 	return x.GetOutcome() == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED && isAboutLiteTopic(x)
 }

@@ -58,8 +58,8 @@ func (ld resender) PrepareQueue(ctx context.Context, group string, m *storagev1.
 	return ends.Max(m.GetTopic(), m.GetQueueId()), ld.prepareTarget(ctx, group, m.GetTopic())
 }
 
-// Consumers goes by the group's members, or by its last members if it has none. If the group returns with the other
-// kind of members, the copies follow it like any retries (stranded_retries.go).
+// Consumers finds a group's retry topic by its members, or by its last members if it has none. If the group returns
+// with the other kind of members, the copies follow it like any retries (stranded_retries.go).
 func (ld resender) Consumers(name string) *resend.Consumers {
 	r := &resend.Consumers{
 		Group: name, Offsets: map[string]bool{}, LiteParent: ld.liteParentOf(name),

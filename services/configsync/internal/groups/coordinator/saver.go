@@ -16,10 +16,10 @@ type saver struct {
 	previous   *snapshot.Snapshot // the session's latest snapshot; only the session's own goroutine uses it
 
 	dirty       atomic.Bool  // something has changed since the latest snapshot was begun
-	version     atomic.Int64 // the stamp of that snapshot
+	version     atomic.Int64 // Snapshot.Stamp of the latest snapshot
 	sweepWanted syncx.Wakeup // asks for a snapshot before the next tick
 	closed      atomic.Bool  // the session's last snapshot was begun, so a change may be lost
-	ended       *syncx.Event // that snapshot is complete
+	ended       *syncx.Event // the session's last snapshot is complete
 
 	saveWanted syncx.Wakeup    // asks for a snapshot without a sweep, as calls wait for it
 	written    *watermark.Mark // the stamp of the latest snapshot whose writing has ended

@@ -223,7 +223,7 @@ func (s *session) watchQueues(ctx context.Context) {
 	}
 }
 
-// storageError keeps a failure of the storage from looking like one of this node.
+// storageError wraps a failure of the storage, so that it does not look like a failure of this node.
 func storageError(err error) *errdefs.Error {
 	if errors.Is(err, storageclient.ErrArchiveUnavailable) { // The storage itself is reachable.
 		return errdefs.As(err)

@@ -153,14 +153,14 @@ func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.
 	}
 }
 
-// settleIterator walks through the reports of a call of Settle.
+// settleIterator walks through the settlements of a call of Settle.
 type settleIterator struct {
 	s            *session
 	req          *configsyncv1.SettleRequest
 	resp         *configsyncv1.SettleResponse
 	beforeExpiry map[int]bool
 
-	// The following fields describe the current report.
+	// The following fields describe the current settlement.
 	index      int32
 	settlement *configsyncv1.Settlement
 	receipt    receipt.Receipt
@@ -168,7 +168,7 @@ type settleIterator struct {
 	recovering bool  // it may be about a delivery that a crash has lost
 }
 
-// next moves to the next report that is not refused yet, if there is one.
+// next moves to the next settlement that is not refused yet, if there is one.
 func (rs *settleIterator) next() bool {
 	for rs.index++; int(rs.index) < len(rs.req.GetSettlements()); rs.index++ {
 		if _, denied := rs.resp.GetRefused()[rs.index]; !denied {
@@ -199,12 +199,13 @@ func (rs *settleIterator) refuse(err error) {
 	}
 }
 
-// provesDelivery reports whether a report says enough to restore a queue that the snapshot lacks.
+// provesDelivery reports whether a settlement says enough to restore a queue that the snapshot lacks.
 func provesDelivery(x *configsyncv1.Settlement) bool {
 	return x.GetTerms() != nil || acknowledgesLite(x)
 }
 
-// settle applies a report, and says whether its queue is ordered. With recovering, it may be about a lost delivery.
+// settle applies a settlement, such as an acknowledgement, and says whether its queue is ordered. With recovering, it
+// may be about a delivery that a crash has lost.
 func (c *queueFinder) settle(
 	r receipt.Receipt, x *configsyncv1.Settlement, replay, recovering bool,
 ) (ordered bool, err error) {
@@ -240,7 +241,7 @@ func (c *queueFinder) settle(
 	return q.Ordered(), nil
 }
 
-// settleBeforeReset applies a report about a delivery from before a reset.
+// settleBeforeReset applies a settlement for a delivery from before a reset.
 func (c *queueFinder) settleBeforeReset(
 	q *inflight.Queue, r receipt.Receipt, x *configsyncv1.Settlement, recovering bool,
 ) {
@@ -253,14 +254,14 @@ func (c *queueFinder) settleBeforeReset(
 	}
 }
 
-// lacksCopy reports whether a report finishes a message whose copy is not in this node's log. Holds do not cover that:
-// a caller repeats its reports at a slave that has never got the holds.
+// lacksCopy reports whether a settlement finishes a message whose retry or dead letter is not in this node's log. Holds
+// do not cover that: a caller repeats its reports at a slave that has never got the holds.
 func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
 	end := x.GetCopyEnd()
 	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].SharedLogEnd || s.owner.lacksLog(end))
 }
 
-// observeLostMessage applies a report about a message that a truncation or a restore has removed. A restored node
+// observeLostMessage applies a settlement for a message that a truncation or a restore has removed. A restored node
 // cannot verify the receipt, but the caller has the right to hold the group's queue anyway.
 func (s *session) observeLostMessage(r receipt.Receipt) {
 	if r.Group == "" || s.now() >= recoveryTime { // A malformed handle has no group.

@@ -60,7 +60,7 @@ func (ld *leader) forwardRetries(ctx context.Context) {
 func (ld *leader) forwardAll(ctx context.Context, name string, find func() []strandedRetries) error {
 	return ld.withStartLock(ctx, name, func(*group) (failure error) {
 		for _, l := range find() {
-			// A copy whose offset is not committed comes twice, so a caller that gives up does not end the work.
+			// A retry is duplicated if its offset is not committed, so the work goes on when the caller gives up.
 			if err := ld.forward(context.WithoutCancel(ctx), l); err != nil {
 				failure = err
 				ld.o.Log.Warn("retries cannot follow their group to the other protocol yet", slog.String("group", name),
@@ -71,8 +71,8 @@ func (ld *leader) forwardAll(ctx context.Context, name string, find func() []str
 	})
 }
 
-// forwardToClassic forwards the failed messages of a queue that a classic consumer is about to take up. If that fails,
-// or if the queue is ordered, the consumer begins at the first failed message.
+// forwardToClassic forwards the failed messages of a queue that a classic consumer is about to read. If that fails, or
+// if the queue is ordered, the consumer begins at the first failed message.
 func (ld *leader) forwardToClassic(ctx context.Context, name, topic string, id int32) {
 	find := func() (failed []strandedRetries) {
 		ld.withGroup(name, func(g *group) { failed = g.failedMessages(topic, id) })

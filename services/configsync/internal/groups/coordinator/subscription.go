@@ -102,7 +102,7 @@ func (g *group) addSubscription(x snapshot.Subscription) *subscription {
 	return sub
 }
 
-// quotaOf keeps lite topics from using up the subscriptions of other groups.
+// quotaOf returns the quota that a topic counts against. Lite topics have their own, so they cannot crowd others out.
 func (s *session) quotaOf(topic string) *quota {
 	if _, liteTopic, _ := lite.Split(topic); liteTopic != "" {
 		return &s.lite.open

@@ -28,7 +28,8 @@ func (c *Coordinator) latestVersion() snapshotVersion {
 
 func (c *Coordinator) ownVersion() replica.Version { return c.latestVersion().forReplica() }
 
-// recordSavedCopy is called between two fetches. At other times the file may show a snapshot that it has yet to write.
+// recordSavedCopy publishes which snapshot is on this follower's disk. It is called between two fetches, as the file
+// may show an unwritten snapshot at other times.
 func (c *Coordinator) recordSavedCopy() {
 	if c.file.IsUnsaved() {
 		c.savedCopy.Store(nil)

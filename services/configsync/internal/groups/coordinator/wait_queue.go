@@ -18,7 +18,7 @@ type waitQueue struct {
 	usedAt  int64 // the time of the last call
 	callers callers
 
-	waiters  list.List          // of *waiter, the oldest first
+	waiters  list.List          // the waiting calls, the oldest first
 	attempts map[uint64]*waiter // the waiters with an attempt id
 	timer    *time.Timer        // serves the waiters when a message becomes due
 

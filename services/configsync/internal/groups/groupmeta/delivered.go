@@ -107,7 +107,7 @@ func (rs *DeliveredRanges) Merge(others *DeliveredRanges) {
 	}
 }
 
-// MarkDisconnectedLost ends the delivered ranges at the proxies that have been without a stream for LostProxyTime.
+// MarkDisconnectedLost marks the ranges as lost whose proxies have been without a stream for LostProxyTime.
 func (rs *DeliveredRanges) MarkDisconnectedLost(connected map[uint64]bool, logEnd int64) (changed bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

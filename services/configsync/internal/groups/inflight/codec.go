@@ -75,7 +75,7 @@ func (w *Writer) Append(b []byte, q *Queue) []byte {
 	return b
 }
 
-// entryCursor has what the next saved offset of a queue refers to.
+// entryCursor has the previous offset and lease, relative to which the next entry is encoded.
 type entryCursor struct {
 	from  int64
 	lease *Lease
@@ -288,7 +288,7 @@ func (r *Reader) Finish() {
 		}
 	}
 	for delivery, l := range r.leases {
-		if l.held == 0 { // its terms may be out of date
+		if l.held == 0 { // The settings of an empty lease may be outdated.
 			*l = Lease{
 				Delivery: delivery, Ordered: l.Ordered, reported: l.reported, begun: l.begun, couldNotReport: l.couldNotReport,
 			}

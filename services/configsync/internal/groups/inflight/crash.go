@@ -44,8 +44,8 @@ func (q *Queue) ShortenWaitIfSingle(since int64) {
 	}
 }
 
-// openLostOffset opens the offsets up to one that a lost delivery had. The ones before it are probably finished, but
-// only their own reports may say so.
+// openLostOffset makes all offsets unfinished up to one that a lost delivery had. The earlier ones are probably
+// finished, but only their own acknowledgements may say so.
 func (q *Queue) openLostOffset(offset int64) *entry {
 	if q.hasLeased || offset-q.next > maxGap {
 		return nil
@@ -101,8 +101,8 @@ func (q *Queue) AcknowledgeLost(offset int64, delivery uint64) bool {
 	return true
 }
 
-// ObserveLostBeforeReset takes any report about a delivery from before a reset. If the snapshot may lack that delivery,
-// the size of its batch is unknown, so the queue waits until such reports stop.
+// ObserveLostBeforeReset applies any report about a delivery from before a reset. If the snapshot may lack that
+// delivery, the size of its batch is unknown, so the queue waits until such reports stop.
 func (q *Queue) ObserveLostBeforeReset(now int64, delivery uint64) {
 	if !q.hasLeased && delivery != q.lastDelivery {
 		q.BlockForLostBatch(now)

@@ -25,7 +25,7 @@ const (
 
 // Levels of suspicion against a message. It rises when its deliveries keep ending without a report.
 const (
-	// alone: the message gets an answer of its own.
+	// alone: the message gets a response of its own.
 	alone = 1
 	// isolated: also, a renewing member gets nothing else meanwhile. Such a member handles its answers side by side,
 	// so only then is a crash known to be this message's.
@@ -127,7 +127,7 @@ func (e *entry) addUnexplainedFailure() bool {
 }
 
 // endIsolation follows the success of an isolated message that had so many failures, as at the end of an outage. The
-// due messages that have failed no more often may share an answer again. Each may do so once, as one of them can be
+// due messages that have failed no more often may share a response again. Each may do so once, as one of them can be
 // bad.
 func (q *Queue) endIsolation(failures int32) {
 	i, _ := q.search(q.waiting[alone].from)
@@ -146,8 +146,8 @@ func (q *Queue) endIsolation(failures int32) {
 }
 
 // postponedWithBatch reports whether a message has had its last attempt in a batch of which more is unfinished. Its
-// member may have put it off untried. That happens unless the attempt before was put off too, as this one is then made
-// alone.
+// member may have postponed it untried. That happens unless the attempt before was postponed too, as this one is then
+// made alone.
 func (e *entry) postponedWithBatch() bool {
 	l := e.lease
 	return l != nil && !l.autoRenews() && l.exhaustsAttempts(e) && l.sent-l.acknowledged > 1
@@ -164,5 +164,5 @@ func (l *Lease) failedByItself(now int64) bool {
 	case !l.autoRenews():
 		return last
 	}
-	return m.holdsOnlyOne || last && l.begun && m.Seen+l.Invisible > now // or it hangs while the member works on
+	return m.holdsOnlyOne || last && l.begun && m.Seen+l.Invisible > now // The last message may hang.
 }

@@ -8,12 +8,12 @@ type Member struct {
 	Seen int64 // the time of its last call
 	Left bool
 
-	// A member that renews its leases fetches ahead and works them off in order. These fields say how far it is.
+	// A member that renews its leases fetches ahead and processes them in order. These fields say how far it is.
 	leases         list.List     // of *Lease: those that hold messages, the oldest first
-	firstCached    *list.Element // the first of them that it has not been seen to work on
+	firstCached    *list.Element // the first lease on which the member has shown no work yet
 	reportedAt     int64         // the time of its last report
 	deliveredCount int64         // how many messages it has ever got
-	startedCount   int64         // how many of these came up to the latest lease that it has reported about
+	startedCount   int64         // deliveredCount at the end of the latest lease that it has reported about
 	held           int
 	holdsOnlyOne   bool   // it held exactly one message when it last got or reported one
 	suspectLease   *Lease // its latest lease of a suspect message
@@ -23,10 +23,10 @@ type Member struct {
 // are not changed once it holds one.
 type Lease struct {
 	Delivery    uint64 // no other lease ever has it, and later ones have higher numbers
-	AttemptID   uint64 // the same for a request that is repeated; 0: none
+	AttemptID   uint64 // a retried request has the same id; 0: none
 	Member      *Member
 	Invisible   int64
-	Timeout     int64 // Invisible counts from Member.Seen until the lease has been idle so long; 0: it does not
+	Timeout     int64 // the member's calls renew the lease until it has been idle so long; 0: no renewal
 	MaxAttempts int32 // 0: no limit
 	MaxOpen     int32 // with so many open offsets a queue gives no new ones
 	Ordered     bool
@@ -36,8 +36,8 @@ type Lease struct {
 	begun          bool  // the member has reported about this lease or a later one
 	couldNotReport bool  // the member could not report when the lease's time ended
 	staysUncertain bool  // its uncertainty is from an earlier crash, whose callers this coordinator may not know
-	isBrief        bool  // see Queue.ShortenRecoveryWait
-	isLastAndBrief bool  // see Queue.ShortenWaitIfSingle
+	isBrief        bool  // Queue.ShortenRecoveryWait has shortened its wait after a crash
+	isLastAndBrief bool  // Queue.ShortenWaitIfSingle has shortened its wait after a crash
 
 	held, sent, acknowledged int32 // numbers of messages
 	activeAt                 int64 // when it was sent, or last known to be worked on
@@ -113,8 +113,8 @@ func (l *Lease) recordReport(now int64) {
 	}
 }
 
-// idleSince returns the time from which the member has shown no work on the lease. The wait in its cache does not
-// count while it works off older leases.
+// idleSince returns the time from which the member has shown no work on the lease. The wait in its cache does not count
+// while it processes older leases.
 func (l *Lease) idleSince() int64 {
 	if l.begun || !l.autoRenews() {
 		return l.activeAt

@@ -32,7 +32,7 @@ func (q *Queue) Merge(now int64, other *Queue) {
 	q.open, q.nextDeadline = kept, 0
 }
 
-// postponedAfter reports whether e is still put off by a report that an earlier state of its message lacks.
+// postponedAfter reports whether e is still postponed by a report that an earlier state of its message lacks.
 func (e *entry) postponedAfter(earlier *entry, now int64) bool {
 	if e.phase != postponed || e.until <= now {
 		return false

@@ -12,12 +12,12 @@ const (
 	repeated               // not sent yet, and two requests have it, so that neither may give it back
 	sent                   // its attempt is counted
 	moving                 // on its way to another topic
-	postponed              // counted, and its time is fixed
+	postponed              // its attempt is counted, and it is invisible until a fixed time
 	due                    // it may be handed out again
 	finished               // only in a snapshot: the offset is no longer open
 )
 
-// entry is an open offset.
+// entry is an open offset: a message that was handed out and is not finished.
 type entry struct {
 	offset        int64
 	until         int64
@@ -51,13 +51,13 @@ type Queue struct {
 	nextDeadline   int64         // before this time no further entry becomes due
 	waiting        [2]dueEntries // the due entries: those for a batch, and those that go alone
 	blockedUntil   int64         // before this time an ordered queue leases nothing
-	lostBatchUntil int64         // the same while a member may be at work on a batch of a lost log
+	lostBatchUntil int64         // an ordered queue waits until then for a batch from a lost log
 	pausedUntil    int64         // before this time no queue gives anything, as its messages wait for the archive
 	pauseLength    int64         // the length of the last such pause
 	heldAtReset    int           // messages that a member held at a reset and has not reported about
 	unreported     []int64       // their offsets, which a snapshot does not keep
 	hasLeased      bool          // this coordinator has handed out messages
-	hasRemoved     bool          // dropRemoved waits for a member
+	hasRemoved     bool          // a member still works on a message that retention has removed
 	newFirst       bool          // new messages get the larger half of the next batch
 
 	saved savedQueue
@@ -136,8 +136,8 @@ func (q *Queue) ResetEpoch() uint32 { return q.resetEpoch }
 // waitAfterReset is how long an ordered queue waits for the next report about a batch from before a reset.
 const waitAfterReset = 10_000
 
-// SyncCommitted takes the group's committed offset. With another reset epoch the queue starts there anew. A member
-// works its ordered batch off all the same, and the replay must not run beside that.
+// SyncCommitted applies the group's committed offset. With another reset epoch the queue starts there anew. A member
+// still processes its ordered batch, and the replay must not run beside that.
 func (q *Queue) SyncCommitted(now int64, resetEpoch uint32, offset int64) {
 	if resetEpoch != q.resetEpoch {
 		for i := range q.open {
@@ -153,9 +153,9 @@ func (q *Queue) SyncCommitted(now int64, resetEpoch uint32, offset int64) {
 	q.finishBelow(offset)
 }
 
-// AcknowledgeBeforeReset takes the report that a member has finished a message of a delivery from before a reset. The
-// queue is free when each message of the batch was reported. Reports can come twice, so a queue from a snapshot, which
-// lacks the batch's offsets, waits until they stop.
+// AcknowledgeBeforeReset records that a member has finished a message of a delivery from before a reset. The queue is
+// free when each message of the batch was reported. Reports can come twice, so a queue from a snapshot, which lacks the
+// batch's offsets, waits until they stop.
 func (q *Queue) AcknowledgeBeforeReset(now, offset int64, delivery uint64) {
 	if q.heldAtReset == 0 || delivery != q.lastDelivery {
 		return
@@ -169,7 +169,7 @@ func (q *Queue) AcknowledgeBeforeReset(now, offset int64, delivery uint64) {
 	}
 }
 
-// SetBounds takes the first and the next offset that the storage shows.
+// SetBounds sets the first and the next offset that the storage shows.
 func (q *Queue) SetBounds(begin, end int64) {
 	q.begin, q.end = begin, end
 	q.dropRemoved()
@@ -196,8 +196,8 @@ func (q *Queue) finishBelow(offset int64) {
 	}
 }
 
-// BlockForLostBatch records that a member has messages that the log has lost. It works them off all the same, so an
-// ordered queue waits as after a reset.
+// BlockForLostBatch records that a member has messages that the log has lost. It still processes them, so an ordered
+// queue waits as after a reset.
 func (q *Queue) BlockForLostBatch(now int64) { q.lostBatchUntil = now + waitAfterReset }
 
 // The bounds of a pause, in milliseconds.
@@ -230,7 +230,7 @@ func (q *Queue) Truncate(end int64) {
 	q.next = min(q.next, end)
 }
 
-// Reopen forgets the offsets from the first one on that is finished and not below from, before the first call.
+// Reopen undoes all progress from the first finished offset at or above from. It is called before the queue serves.
 func (q *Queue) Reopen(from int64) {
 	i, _ := q.search(from)
 	for ; i < len(q.open) && q.open[i].offset == from; i++ {

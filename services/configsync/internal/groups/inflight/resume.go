@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// remaining returns when a time ends of which so much was left at the snapshot.
+// remaining converts the time that was left at the snapshot to a deadline on the new clock.
 func (r *Reader) remaining(left int64) int64 { return r.Now + max(0, left-max(r.Age, 0)) }
 
 // Resume follows Finish. It moves the times of the queues from the writer's clock, which showed WrittenAt at the
@@ -51,14 +51,14 @@ func (r *Reader) resumeEntry(e *entry) {
 	}
 }
 
-// resumeMember returns the group's member for a saved one. The time without a coordinator is not its silence.
+// resumeMember returns the group's member for a saved one. Time without a coordinator does not count against it.
 func (r *Reader) resumeMember(saved *Member) *Member {
 	m := &Member{ID: saved.ID, Seen: r.Now - max(0, r.WrittenAt-saved.Seen), Left: saved.Left, reportedAt: -maxLeft}
 	switch same := r.Members[m.ID]; {
 	case m.Left:
 	case same != nil && same.Seen == m.Seen:
 		return same
-	case same == nil || same.Seen < m.Seen: // else it was forgotten, and has come back since
+	case same == nil || same.Seen < m.Seen: // Otherwise the member has left and come back since.
 		r.Members[m.ID] = m
 	}
 	return m

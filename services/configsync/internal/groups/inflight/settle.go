@@ -106,7 +106,7 @@ func (q *Queue) Postpone(now, offset int64, delivery uint64, until int64) Result
 	if !first {
 		return Applied
 	}
-	// A member that fails on one message may put off the rest of its batch with it. So in an ordered queue only the
+	// A member that fails on one message may postpone the rest of its batch with it. So in an ordered queue only the
 	// first counts, and the last attempt is made alone.
 	suspect := q.ordered
 	if q.ordered && e != &q.open[0] {

@@ -107,7 +107,7 @@ func (q *Queue) ready(now int64, l *Lease) bool {
 	return q.NextDue(l.MaxOpen) <= now
 }
 
-// Take leases up to room offsets that may share an answer: those that are due again, and new ones. With spill, failed
+// Take leases up to room offsets that may share a response: those that are due again, and new ones. With spill, failed
 // messages of a crowded queue go to the retry topic.
 func (q *Queue) Take(now int64, l *Lease, room int, spill bool) (runs []Run) {
 	if !q.ready(now, l) {
@@ -169,7 +169,7 @@ func (q *Queue) leaseAlone(now int64, l *Lease, e *entry) []Run {
 	return q.leaseEntry(now, l, nil, e, Deliver)
 }
 
-// Peek reports whether TakeOffset can lease an offset, and whether its message needs an answer of its own.
+// Peek reports whether TakeOffset can lease an offset, and whether its message needs a response of its own.
 func (q *Queue) Peek(now, offset int64) (isDue, goesAlone bool) {
 	if offset >= q.end || now < q.pausedUntil {
 		return false, false
@@ -285,7 +285,7 @@ func (q *Queue) redeliverInOrder(now int64, l *Lease, room int) (runs []Run) {
 	return runs
 }
 
-// Skip takes the result of a filter over [from, to): matches, ascending and within that range, pass it. The other
+// Skip applies the result of a filter over [from, to): matches, ascending and within that range, pass it. The other
 // offsets of the delivery are finished. Where the range reaches beyond Next, the delivery gets the matches there, and
 // the rest is finished too. Skip returns the matches that the delivery holds.
 func (q *Queue) Skip(now int64, delivery uint64, from, to int64, matches []int64) (held []int64) {

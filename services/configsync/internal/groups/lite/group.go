@@ -59,7 +59,7 @@ type Group struct {
 // NewGroup returns a group without members.
 func NewGroup(o Options) *Group { return &Group{o: o} }
 
-// Configure takes the group's settings. It reports whether other members may get a lite topic now, in which case the
+// Configure applies the group's settings. It reports whether other members may get a lite topic now, in which case the
 // caller offers all lite topics again.
 func (g *Group) Configure(terms rocketmq.LiteGroup) (isRearranged bool) {
 	isRearranged = terms.Wildcard != g.settings.Wildcard || terms.Exclusive != g.settings.Exclusive

@@ -25,7 +25,7 @@ type Member struct {
 	lastNotice       uint32                 // the number of its last notice
 
 	lastRemovalAt  int64  // when it last gave a lite topic up; 0: not within QuietTime
-	trustedCopy    uint64 // the only copy that knows all its removals, or anyCopy or noCopy
+	trustedCopy    uint64 // the id of the only proxy's copy that knows all removals, or anyCopy or noCopy
 	unsubscribedAt int64  // the latest time at which its client may have given a lite topic up
 
 	attempts       [8]uint64 // the attempt ids of its last answers

@@ -41,7 +41,7 @@ func (g *Group) updateTrust(m *Member, c Change, now int64) {
 	}
 }
 
-// markChanging records that a member is changing, and which copy is trusted.
+// markChanging records that a member has lately unsubscribed, and which proxy's copy of its topics is trusted.
 func (g *Group) markChanging(m *Member, trusted uint64, since int64) {
 	if m.lastRemovalAt == 0 || m.trustedCopy != trusted {
 		g.log.record(m, rowChanging, changingText(trusted))
