@@ -65,7 +65,7 @@ func TestSingleNode(t *testing.T) {
 	b := start(t, dir, args...).ready()
 	steps := b.messages()
 	noisy := len(steps) > 8 || slices.Contains(steps, "call failed") || strings.Contains(b.log.String(), "level=WARN")
-	if noisy && time.Since(began) < loglevel.Patience { // a slower start is meant to say what it waits for
+	if noisy && time.Since(began) < loglevel.WarnAfter { // a slower start is meant to say what it waits for
 		t.Errorf("the start is noisy: %q", b.messages())
 	}
 	b.mustSend("first")

@@ -41,7 +41,7 @@ func TestAPlannedChangeLogsNoWarning(t *testing.T) {
 	for _, b := range all {
 		b.mustSend("after")
 		warnings := regexp.MustCompile(`level=(WARN|ERROR).*`).FindAllString(b.log.String()[logged[b]:], -1)
-		if len(warnings) > 0 && time.Since(began) < loglevel.Patience { // A slower change is meant to warn.
+		if len(warnings) > 0 && time.Since(began) < loglevel.WarnAfter { // A slower change is meant to warn.
 			t.Errorf("%s has logged %q", b.endpoint, warnings)
 		}
 	}

@@ -51,7 +51,7 @@ type app struct {
 	role        *role.Manager
 	replica     *replica.Replica
 	upstream    *role.Upstream
-	deleter     *deletion.Marks
+	deleter     *deletion.Deleter
 	groups      *coordinator.Coordinator
 	offsets     *offset.Service
 	sync        *rpc.Sync
@@ -219,7 +219,7 @@ func (a *app) openRole() error {
 
 func (a *app) openCoordinator() (err error) {
 	c := a.cfg
-	a.deleter = &deletion.Marks{Tables: a.registry, Role: a.role}
+	a.deleter = &deletion.Deleter{Tables: a.registry, Role: a.role}
 	o := coordinator.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, Role: a.role, Tables: a.registry,
 		StorageRole: a.source.Role, Peers: c.otherPeers(), Master: a.syncer.CurrentMaster, Dial: a.conns.Get,

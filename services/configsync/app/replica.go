@@ -14,10 +14,10 @@ func (a *app) openReplica() error {
 		Peers: a.cfg.otherPeers(), LeadingEpoch: a.role.LeadingEpoch, StorageRole: a.source.Role, Tracer: a.tracer(),
 		CommitVersions: a.commitVersions,
 	})
-	a.replica.Supply(replica.Topics, a.syncer.Source(entry.Topics))
-	a.replica.Supply(replica.Groups, a.syncer.Source(entry.Groups))
-	a.replica.Supply(replica.Offsets, a.syncer.Source(entry.ConsumerOffsets))
-	a.replica.Supply(replica.DelayOffsets, a.syncer.Source(entry.DelayOffsets))
+	a.replica.SetSource(replica.Topics, a.syncer.Source(entry.Topics))
+	a.replica.SetSource(replica.Groups, a.syncer.Source(entry.Groups))
+	a.replica.SetSource(replica.Offsets, a.syncer.Source(entry.ConsumerOffsets))
+	a.replica.SetSource(replica.DelayOffsets, a.syncer.Source(entry.DelayOffsets))
 	return nil
 }
 

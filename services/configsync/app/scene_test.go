@@ -77,7 +77,7 @@ func (w *world) promote(to int, dark bool) {
 			n.role.set(storageclient.Role{Epoch: w.epoch})
 		}
 	}
-	w.nodes[to].role.set(storageclient.Role{Master: true, Epoch: w.epoch, Lineage: w.lineage, LogID: 7})
+	w.nodes[to].role.set(storageclient.Role{Master: true, Epoch: w.epoch, History: w.lineage, LogID: 7})
 }
 
 // simNode is a node with its disk; its processes come and go.

@@ -2,282 +2,190 @@ package accounts
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/netip"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
-	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/epochfile"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 )
 
-// WhoAmI implements RightsService.
-func (k *Service) WhoAmI(ctx context.Context, _ *configsyncv1.WhoAmIRequest) (*configsyncv1.WhoAmIResponse, error) {
-	id := authz.From(ctx).Identity()
-	if id == nil { // it was removed a moment ago
-		return nil, rights.ErrBadCredentials
+// Role is the node's role in its broker group.
+type Role interface {
+	// LeadingEpoch returns the epoch that the node leads in and a channel that is closed at its end, or an error.
+	LeadingEpoch() (int64, <-chan struct{}, error)
+	// Epoch is the highest epoch that the node knows of.
+	Epoch() int64
+	// Promise returns once Epoch has reached the epoch of a peer that is about to lead.
+	Promise(ctx context.Context, peer string, epoch int64) error
+}
+
+// Options of a Keeper.
+type Options struct {
+	// Follow names this node. Its Known, OnlyListed and Role are set by Open.
+	Follow follow.Options
+	Peers  []string // the other nodes of this broker group
+	Role   Role
+	LogID  *epochfile.LogID
+	// Group has the nodes of both sites. UpstreamSite returns the other site's nodes while this node copies that site,
+	// and PreviousSite while it leads after a planned switch. Both may be nil.
+	Group                      []string
+	UpstreamSite, PreviousSite func() []string
+	// Drill keeps the node from changing accounts, which the processes of the live cluster might take from it.
+	Drill   bool
+	Replica *replica.Replica
+	Dial    func(addr string) (*grpc.ClientConn, error)
+}
+
+// Service holds the accounts of one config sync node. Run is called once; the other methods may be called concurrently.
+type Service struct {
+	configsyncv1.UnimplementedRightsServiceServer
+
+	o            Options
+	guard        *authz.Guard
+	local        *follow.Follower
+	isHome       bool
+	otherSources []string // the other nodes from which followers can get the accounts
+
+	followers followers
+	stopped   chan struct{}
+
+	lastFullySealed atomic.Pointer[rights.Snapshot] // the last snapshot whose secrets were all sealed with the first key
+
+	txLock chan struct{} // held while the leader works on the document; guards the next field
+	// polledEpoch is the epoch in which this node has taken the newest copy of its peers.
+	polledEpoch int64
+}
+
+// Open installs the node's saved copy.
+func Open(o Options) *Service {
+	k := &Service{o: o, guard: o.Follow.Guard, stopped: make(chan struct{}), txLock: make(chan struct{}, 1)}
+	k.followers = followers{all: map[*follower]struct{}{}}
+	s, f := o.Follow.Section, o.Follow
+	ours := func(addr string) bool { return addr == f.Address || k.isOfGroup(addr) }
+	if len(s.Home) > 0 {
+		k.isHome = slices.ContainsFunc(s.Home, ours)
+	} else {
+		k.isHome = s.File == "" && (len(s.Source) == 0 || slices.ContainsFunc(s.Source, ours))
 	}
-	resp := &configsyncv1.WhoAmIResponse{
-		Mode:    k.guard.Mode(),
-		Account: &configsyncv1.Account{Name: id.Name(), Super: id.IsSuper()},
+	f.Known, k.otherSources = s.Home, slices.Concat(o.Peers, s.Home)
+	if k.isHome {
+		f.Known, k.otherSources, f.Section.Source, f.Section.File = o.Peers, o.Peers, nil, ""
+		f.AlsoKnown = o.UpstreamSite
 	}
-	if d := k.guard.Document(); d != nil {
-		if a, err := d.Account(id.Name()); err == nil {
-			resp.Account = accountToProto(a)
+	f.OnlyListed, f.Role = k.isHome, k
+	k.local = follow.Open(f)
+	o.Replica.SetSource(replica.Accounts, replica.Source{Local: k.ownVersion, SavedAt: k.savedAt})
+	return k
+}
+
+func (k *Service) isOfGroup(addr string) bool {
+	return slices.Contains(k.o.Peers, addr) || slices.Contains(k.o.Group, addr)
+}
+
+// Follow keeps the node's copy until ctx ends.
+func (k *Service) Follow(ctx context.Context) error { return k.local.Run(ctx) }
+
+// KnownEpoch implements follow.Role.
+func (k *Service) KnownEpoch() int64 { return k.o.Role.Epoch() }
+
+// Home implements follow.Role.
+func (k *Service) Home() (isHome, leads bool) {
+	_, _, err := k.o.Role.LeadingEpoch()
+	return k.isHome, k.isHome && err == nil && !k.o.Drill
+}
+
+// OwnsAccounts reports whether rights are on, and this node belongs to the broker group that keeps the accounts.
+func (k *Service) OwnsAccounts() bool { return k.guard.On() && k.isHome }
+
+const (
+	upkeepInterval = 100 * time.Millisecond
+	// startupGrace is how long the leader's failures are put down to a group that is still starting.
+	startupGrace = 5 * time.Second
+)
+
+// Run does the leader's work that no call asks for, until ctx ends. The streams of the followers end with it.
+func (k *Service) Run(ctx context.Context) error {
+	defer close(k.stopped)
+	if !k.OwnsAccounts() {
+		<-ctx.Done()
+		return nil
+	}
+	pause, worked := backoff.Backoff{Min: upkeepInterval, Max: time.Second}, time.Now()
+	for again := true; again; again = pause.Wait(ctx) {
+		var err error
+		if _, leads := k.Home(); leads {
+			err = k.upkeep(ctx)
 		}
-	}
-	return resp, nil
-}
-
-// ListAccounts implements RightsService.
-func (k *Service) ListAccounts(
-	_ context.Context, req *configsyncv1.ListAccountsRequest,
-) (*configsyncv1.ListAccountsResponse, error) {
-	d := k.guard.Document()
-	if d == nil {
-		return nil, rights.ErrNotLoaded
-	}
-	resp := &configsyncv1.ListAccountsResponse{Version: versionToProto(d.Version)}
-	for i := range d.Accounts {
-		if a := &d.Accounts[i]; req.GetName() == "" || a.Name == req.GetName() {
-			resp.Accounts = append(resp.Accounts, accountToProto(a))
+		if err == nil {
+			pause.Reset()
+			worked = time.Now()
+		} else if errdefs.ClassOf(err) == errdefs.Unavailable && time.Since(worked) < startupGrace {
+			err = nil
 		}
+		k.local.SetProblem(err)
 	}
-	return resp, nil
+	return nil
 }
 
-// ExportRights implements RightsService.
-func (k *Service) ExportRights(
-	context.Context, *configsyncv1.ExportRightsRequest,
-) (*configsyncv1.ExportRightsResponse, error) {
-	d, file := k.local.Current()
-	if d == nil {
-		return nil, rights.ErrNotLoaded
-	}
-	return &configsyncv1.ExportRightsResponse{Document: file, Version: versionToProto(d.Version)}, nil
-}
-
-// ExplainRight implements RightsService.
-func (k *Service) ExplainRight(
-	ctx context.Context, req *configsyncv1.ExplainRightRequest,
-) (*configsyncv1.ExplainRightResponse, error) {
-	caller, name := authz.From(ctx), req.GetAccount()
-	caller.Checks()
-	if name == "" {
-		name = caller.Name()
-	} else if name != caller.Name() {
-		if err := caller.CheckSuper(); err != nil {
-			return nil, err
-		}
-	}
-	action, on, from, err := parseExplainRequest(req)
-	d := k.guard.Document()
-	if err != nil {
-		return nil, err
-	} else if d == nil {
-		return nil, rights.ErrNotLoaded
-	}
-	a := &rights.Account{Name: name, Super: true}
-	if name != rights.RootName && name != rights.NodeName {
-		if a, err = d.Account(name); err != nil {
-			return nil, err
-		}
-	}
-	resp := explain(a, rights.IdentityOf(a).Decide(from, action, on), on)
-	resp.Version = versionToProto(d.Version)
-	return resp, nil
-}
-
-func parseExplainRequest(
-	req *configsyncv1.ExplainRightRequest,
-) (action rights.Action, on rights.Resource, from netip.Addr, err error) {
-	if action, err = rights.ParseActions(req.GetAction()); err != nil {
-		return action, on, from, err
-	}
-	if action&(action-1) != 0 {
-		return action, on, from, errdefs.Invalid("action", "%v is more than one action", action).WithRemedy("ask for each")
-	}
-	if on, err = rights.ParseResource(req.GetResource()); err != nil {
-		return action, on, from, err
-	}
-	if on.Kind == rights.AnyKind || on.Name[len(on.Name)-1] == '*' {
-		return action, on, from, errdefs.Invalid("resource", "%v is a pattern", on).
-			WithRemedy("name one, such as Topic:orders")
-	}
-	if ip := req.GetSourceIp(); ip != "" {
-		if from, err = netip.ParseAddr(ip); err != nil {
-			err = errdefs.Invalid("source_ip", "%q is not an IP address", ip)
-		}
-	}
-	return action, on, from, err
-}
-
-func explain(a *rights.Account, d rights.Decision, asked rights.Resource) *configsyncv1.ExplainRightResponse {
-	resp := &configsyncv1.ExplainRightResponse{Account: a.Name, Allowed: d.Allowed && !a.Disabled}
-	switch {
-	case a.Disabled:
-		resp.Explanation = "the account is disabled"
-		return resp
-	case a.Super:
-		resp.Explanation = "the account is Super"
-	case d.Rule != nil:
-		resp.Rule, resp.Explanation = ruleToProto(*d.Rule), fmt.Sprintf("the most specific rule is %q", d.Rule.String())
-	default:
-		resp.Explanation = "no rule matches"
-	}
-	if d.Resource != asked {
-		resp.Explanation = fmt.Sprintf("it takes %v on %v, and %s", d.Action, d.Resource, resp.Explanation)
-	}
-	if e := errdefs.As(d.Err(a.Name)); e != nil {
-		resp.Remedy = e.Remedy
-	}
-	return resp
-}
-
-// actorOf returns whom the audit log names for a call.
-func actorOf(ctx context.Context, named *configsyncv1.Actor) (*configsyncv1.Actor, error) {
-	caller := authz.From(ctx)
-	if named != nil {
-		return named, caller.CheckNode()
-	}
-	actor := &configsyncv1.Actor{Account: caller.Name()}
-	if from, _ := authz.PeerOf(ctx); from.IsValid() {
-		actor.Address = from.String()
-	}
-	return actor, nil
-}
-
-// ChangeRights implements RightsService.
-func (k *Service) ChangeRights(
-	ctx context.Context, req *configsyncv1.ChangeRightsRequest,
-) (*configsyncv1.ChangeRightsResponse, error) {
-	actor, err := actorOf(ctx, req.GetOnBehalfOf())
-	if err != nil {
-		return nil, err
-	}
-	if _, leads := k.Home(); !leads {
-		on := proto.CloneOf(req)
-		on.OnBehalfOf, on.Forwarded = actor, true
-		return forward(ctx, k, req.GetForwarded(), configsyncv1.RightsServiceClient.ChangeRights, on)
-	}
+// upkeep takes over, ends overlaps of secrets, and seals secrets again after a change of the cluster key.
+func (k *Service) upkeep(ctx context.Context) error {
 	t, err := k.beginTx(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	next, changed, err := t.change(ctx, req)
-	if !req.GetDryRun() {
-		auditChanges(ctx, actor, req.GetChanges(), changed, err)
-	}
-	t.end()
-	if err == nil && !req.GetDryRun() && next.Version.ID != "" {
-		err = t.confirmationError(k.o.Replica.Await(ctx, replica.AccountChange))
-	}
-	if errdefs.ClassOf(err) == errdefs.AlreadyExists && !req.GetDryRun() {
-		if unconfirmed := errdefs.As(t.confirmationError(k.o.Replica.Await(ctx, replica.ExistingAccount))); unconfirmed != nil {
-			err = unconfirmed.WithMsg("this call has changed nothing: the account exists, but a failover may undo that").
-				With("refusal", errdefs.ReasonOf(err)).
-				WithRemedy("start the other config sync nodes, and repeat the call. The account keeps its first " +
-					"secret; if that is lost, `tandemctl account rotate` makes a new one")
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &configsyncv1.ChangeRightsResponse{Version: versionToProto(next.Version), Changed: changed}, nil
-}
-
-func (t *leaderTx) change(ctx context.Context, req *configsyncv1.ChangeRightsRequest) (*rights.Document, []bool, error) {
+	defer t.end()
 	d, err := t.document(ctx)
 	if err != nil {
-		return nil, nil, err
-	}
-	var changed []bool
-	next, differs, err := d.Change(func(d *rights.Document) (err error) {
-		changed, err = editor{d, t.guard.Keys(), time.Now()}.applyAll(req.GetChanges())
 		return err
+	}
+	now := time.Now()
+	over := func(a rights.Account) bool { return !a.OldUntil.IsZero() && !now.Before(a.OldUntil) }
+	what, edit := "end the overlap of previous secrets", func(d *rights.Document) { d.Expire(now) }
+	if !slices.ContainsFunc(d.Accounts, over) {
+		if !k.sealedWithOtherKey() {
+			return nil
+		}
+		what, edit = "seal the secrets with the first cluster key", func(d *rights.Document) { d.Reseal(k.guard.Keys()) }
+	}
+	next, changed, err := d.Change(func(d *rights.Document) error {
+		edit(d)
+		return nil
 	})
-	if err != nil || !differs || req.GetDryRun() {
-		return d, changed, err
+	if err == nil && changed {
+		err = t.publish(d, next)
+		k.auditCaller().AuditChange(what, err)
 	}
-	if d.Version.ID == "" {
-		if err := t.create(ctx, next); err != nil {
-			return nil, nil, err
-		}
-	}
-	return next, changed, t.publish(d, next)
+	return err
 }
 
-func audit(ctx context.Context, actor *configsyncv1.Actor, change string, err error) {
-	authz.From(ctx).AuditChangeFor(actor.GetAccount(), actor.GetAddress(), change, err)
+// sealedWithOtherKey reports whether a secret is sealed with another of the cluster keys than the first.
+func (k *Service) sealedWithOtherKey() bool {
+	snapshot, keys := k.guard.Snapshot(), k.guard.Keys()
+	if snapshot.Document() == nil || len(keys.IDs()) == 1 || snapshot == k.lastFullySealed.Load() {
+		return false
+	}
+	_, other, _ := snapshot.Document().Change(func(d *rights.Document) error { // a valid document stays valid
+		d.Reseal(keys)
+		return nil
+	})
+	if !other {
+		k.lastFullySealed.Store(snapshot)
+	}
+	return other
 }
 
-// auditChanges writes a line for each change that was made, or one for a request that was refused for good.
-func auditChanges(
-	ctx context.Context, actor *configsyncv1.Actor, changes []*configsyncv1.RightsChange, changed []bool, err error,
-) {
-	switch {
-	case err == nil:
-		for i, c := range changes {
-			if changed[i] {
-				audit(ctx, actor, describe(c), nil)
-			}
-		}
-	case errdefs.ClassOf(err) == errdefs.Unavailable: // The caller repeats the request.
-	case len(changes) == 1:
-		audit(ctx, actor, describe(changes[0]), err)
-	default:
-		audit(ctx, actor, fmt.Sprintf("%d changes", len(changes)), err)
-	}
-}
-
-// catchUpTime bounds the wait for this node's copy after a change that it has passed on.
-const catchUpTime = 500 * time.Millisecond
-
-type versioned interface {
-	GetVersion() *configsyncv1.RightsVersion
-}
-
-// forward passes a change on to the home's leader. It returns when this node has the change too, so that the caller
-// reads what it wrote.
-func forward[Q any, R versioned](
-	ctx context.Context, k *Service, again bool,
-	call func(configsyncv1.RightsServiceClient, context.Context, Q, ...grpc.CallOption) (R, error), req Q,
-) (resp R, _ error) {
-	if k.o.Drill {
-		return resp, errDrill
-	}
-	leader := k.local.Leader()
-	if again || leader == "" {
-		return resp, ErrNoLeader
-	}
-	conn, err := k.o.Dial(leader)
-	if err == nil {
-		resp, err = call(configsyncv1.NewRightsServiceClient(conn), ctx, req)
-	}
-	if errdefs.ReasonOf(err) == grpcx.ReasonUnreachable || errors.Is(err, authz.ErrOff) {
-		return resp, ErrNoLeader.Wrap(err)
-	} else if err != nil {
-		return resp, err
-	}
-	v := resp.GetVersion()
-	made, late := rights.Version{ID: v.GetId(), Epoch: v.GetEpoch(), Counter: v.GetCounter()}, time.After(catchUpTime)
-	for {
-		changed := k.guard.Changed()
-		if !made.Replaces(follow.VersionIn(k.local.Report())) {
-			return resp, nil
-		}
-		select {
-		case <-changed:
-		case <-late:
-			return resp, nil
-		}
-	}
+// auditCaller is this node as the audit log names it.
+func (k *Service) auditCaller() *authz.Caller {
+	proof := authz.ByToken(k.guard.Keys().NodeToken())
+	return k.guard.NewCaller("upkeep", netip.AddrPort{}, rights.NodeName, proof).Strict()
 }

@@ -40,8 +40,8 @@ type Bounds struct {
 
 func (b Bounds) isMaxUnknown() bool { return b.MinUnknown && b.ArchivedAfterMax > 0 }
 
-// Local returns the first offset in the storage's log.
-func (b Bounds) Local() int64 { return b.Min + b.Archived }
+// LocalMin returns the first offset in the storage's log.
+func (b Bounds) LocalMin() int64 { return b.Min + b.Archived }
 
 // Ends are the bounds of queues: by topic, then by queue.
 type Ends map[string]map[int32]Bounds

@@ -41,16 +41,16 @@ var errStarting = errdefs.New(errdefs.Unavailable, ReasonStarting, "the node's s
 type Role struct {
 	Master bool  // The storage is a master that accepts writes.
 	Epoch  int64 // a master's epoch, or else the highest known one
-	// Lineage lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
-	Lineage epochs.History
+	// History lists the epochs of a master's log, ending with Epoch; empty where there is no storage to ask.
+	History epochs.History
 	Err     error // why it is no master; nil for an ordinary slave
 	// Upstream is the address of the storage that a slave has a link to.
 	Upstream string
-	// Log is the epoch history of the storage's log in any role, and Readable how far readers see that log, in bytes.
-	Log      epochs.History
-	Readable int64
-	First    int64  // where the local log begins, bytes
-	LogID    uint64 // 0: the log has never had a message, or the storage is of release 3
+	// LogHistory is the epoch history of the storage's log in any role, and Readable how far readers see that log, in bytes.
+	LogHistory epochs.History
+	Readable   int64
+	First      int64  // where the local log begins, bytes
+	LogID      uint64 // 0: the log has never had a message, or the storage is of release 3
 	// Succession says how a master's epoch began. It is nil if that is unknown.
 	Succession *storagev1.Succession
 	Failover   bool // The storage has automatic failover (ha.failover).
@@ -221,12 +221,12 @@ func (w *Watcher) roleOf(st *storagev1.StatusResponse) Role {
 		up.GetState() == storagev1.LinkState_LINK_STATE_CATCHING_UP {
 		r.Upstream = up.GetAddress()
 	}
-	r.Log = epochs.FromProto(st.GetEpochs())
-	r.Epoch, r.First = max(r.Epoch, r.Log.Last().Epoch), st.GetWatermarks().GetFirstOffset()
+	r.LogHistory = epochs.FromProto(st.GetEpochs())
+	r.Epoch, r.First = max(r.Epoch, r.LogHistory.Last().Epoch), st.GetWatermarks().GetFirstOffset()
 	isMaster := st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER
 	switch {
-	case isMaster && st.GetOpen() && len(r.Log) > 0:
-		r.Master, r.Epoch, r.Lineage = true, r.Log.Last().Epoch, r.Log
+	case isMaster && st.GetOpen() && len(r.LogHistory) > 0:
+		r.Master, r.Epoch, r.History = true, r.LogHistory.Last().Epoch, r.LogHistory
 		if st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER && !st.GetFailover().GetWitness().GetAlone() {
 			r.SendAcks = int(st.GetRequiredAcks())
 		}
@@ -270,7 +270,7 @@ func (w *Watcher) setRole(r Role) {
 	old := w.role
 	r.ConfirmsTables = r.ConfirmsTables || r.Err != nil && old.ConfirmsTables
 	w.role = r
-	same := old.Master == r.Master && old.Epoch == r.Epoch && old.Lineage.Last() == r.Lineage.Last() &&
+	same := old.Master == r.Master && old.Epoch == r.Epoch && old.History.Last() == r.History.Last() &&
 		errdefs.ReasonOf(old.Err) == errdefs.ReasonOf(r.Err)
 	w.mu.Unlock()
 	w.logRoleError(r.Err)

@@ -41,7 +41,7 @@ func write(h Head, number int, last bool) []byte {
 }
 
 func read(chunks ...[]byte) (*notes, error) {
-	var s Row
+	var s Sequence
 	n := &notes{}
 	for _, c := range chunks {
 		if err := s.Add(c, n); err != nil {

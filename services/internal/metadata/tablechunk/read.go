@@ -34,8 +34,8 @@ type Content interface {
 	ReadEntry(r *packed.Reader, change int64, absent uint32) error
 }
 
-// Row reads the chunks of one change in order. The zero value waits for the first chunk.
-type Row struct {
+// Sequence reads the chunks of one change in order. The zero value waits for the first chunk.
+type Sequence struct {
 	// SharesTexts lets the short texts of a complete table share their memory. It is for a caller that keeps all entries
 	// of such a table or none; see packed.NewReader.
 	SharesTexts bool
@@ -48,7 +48,7 @@ type Row struct {
 
 // Add takes the next chunk, and gives what it holds to c. After an error, the sequence and what c has got must be
 // thsequencen away.
-func (s *Row) Add(data []byte, c Content) error {
+func (s *Sequence) Add(data []byte, c Content) error {
 	r, err := s.open(data)
 	if err != nil {
 		return err
@@ -74,10 +74,10 @@ func (s *Row) Add(data []byte, c Content) error {
 }
 
 // Done reports whether the last chunk has come.
-func (s *Row) Done() bool { return s.done }
+func (s *Sequence) Done() bool { return s.done }
 
 // CheckDone returns ErrIncomplete unless the last chunk has come.
-func (s *Row) CheckDone() error {
+func (s *Sequence) CheckDone() error {
 	if !s.done {
 		return ErrIncomplete.With("chunks", s.chunks).WithMsg("the last chunk is missing")
 	}
@@ -85,7 +85,7 @@ func (s *Row) CheckDone() error {
 }
 
 // open checks the size and the checksum of a chunk, and returns a reader of the rest.
-func (s *Row) open(data []byte) (*packed.Reader, error) {
+func (s *Sequence) open(data []byte) (*packed.Reader, error) {
 	if len(data) < checksumSize || len(data) > MaxBytes {
 		return nil, ErrBroken.WithMsg("a chunk of %d bytes", len(data))
 	}
@@ -121,7 +121,7 @@ func readVersion(r *packed.Reader) Version {
 }
 
 // checkOrder refuses a chunk that is not the next one of this sequence.
-func (s *Row) checkOrder(h Head, number int) error {
+func (s *Sequence) checkOrder(h Head, number int) error {
 	if s.done || number != s.chunks {
 		return ErrIncomplete.With("chunk", number).With("want", s.chunks)
 	}
@@ -133,7 +133,7 @@ func (s *Row) checkOrder(h Head, number int) error {
 }
 
 // readBody reads the deletions and the entries of a chunk.
-func (s *Row) readBody(r *packed.Reader, c Content) error {
+func (s *Sequence) readBody(r *packed.Reader, c Content) error {
 	for n := r.Uvarint(MaxEntries); n > 0 && r.Err() == nil; n-- {
 		c.Delete(r.Text(), r.Varint())
 		s.deletions++
@@ -156,7 +156,7 @@ func (s *Row) readBody(r *packed.Reader, c Content) error {
 }
 
 // checkCounts compares the entries and deletions that have come with the numbers in the head.
-func (s *Row) checkCounts() error {
+func (s *Sequence) checkCounts() error {
 	h := s.head
 	tooMany := s.entries > h.Entries || s.deletions > h.Deletions
 	tooFew := s.done && (s.entries < h.Entries || s.deletions < h.Deletions)

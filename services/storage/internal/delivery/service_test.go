@@ -13,7 +13,7 @@ import (
 )
 
 func TestDueMessagesCauseAWarningOnlyIfTheyWaitLong(t *testing.T) {
-	for refusedFor, want := range map[time.Duration]int{2 * time.Second: 0, 3 * loglevel.Patience: 1} {
+	for refusedFor, want := range map[time.Duration]int{2 * time.Second: 0, 3 * loglevel.WarnAfter: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
 			due := record.AppendProperty(nil, "TIMER_DELIVER_MS", fmt.Sprint(time.Now().Add(time.Second).UnixMilli()))

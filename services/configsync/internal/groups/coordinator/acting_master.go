@@ -70,7 +70,7 @@ func (c *Coordinator) ActingMaster() *configsyncv1.StandIn {
 	if role.Failover {
 		wait = actAfterWithElections
 	}
-	epoch := role.Log.Last().Epoch
+	epoch := role.LogHistory.Last().Epoch
 	if role.Master || role.Site.GetFenced() || epoch == 0 || !c.canUseOffsets(role) ||
 		min(time.Since(*since), time.Since(c.o.MasterLastSeen())) < wait {
 		return nil
@@ -92,10 +92,10 @@ func (c *Coordinator) ActingMaster() *configsyncv1.StandIn {
 
 // canUseOffsets reports whether an acting master can tell how far the saved offsets count in the node's log.
 func (c *Coordinator) canUseOffsets(role storageclient.Role) bool {
-	saved, epoch := c.o.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.Log.Last().Epoch
+	saved, epoch := c.o.Tables.Snapshot(entry.ConsumerOffsets).Version().State, role.LogHistory.Last().Epoch
 	switch {
 	case saved == epoch:
-		return !role.Log.Conflicts(epoch, c.o.EpochHistories())
+		return !role.LogHistory.Conflicts(epoch, c.o.EpochHistories())
 	case role.Upstream != "" && c.epochMismatchAge(epoch) < offsetsWait:
 		return false
 	}
@@ -153,7 +153,7 @@ func (c *Coordinator) actAsMaster(ctx context.Context) error {
 // takeOver starts from the node's own snapshot.
 func (am *actingMaster) takeOver(ctx context.Context) error {
 	role := am.o.StorageRole()
-	am.epochs = role.Log
+	am.epochs = role.LogHistory
 	if am.epochs.Last().Epoch != am.epoch {
 		return errStartingOrStopping
 	}

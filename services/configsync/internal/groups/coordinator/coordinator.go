@@ -140,7 +140,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), actingWanted: syncx.NewWakeup(),
 		expiryLock: semaphore.NewWeighted(exclusiveWeight),
 	}
-	o.Replica.Supply(replica.Snapshots, replica.Source{Own: c.ownVersion, SavedAt: c.peerSavedVersion})
+	o.Replica.SetSource(replica.Snapshots, replica.Source{Local: c.ownVersion, SavedAt: c.peerSavedVersion})
 	return c, c.registerMetrics()
 }
 

@@ -64,7 +64,7 @@ func (s *session) deadLetterQueues(
 			b := bounds[id]
 			// The log of resends is local, so archived dead letters would seem to wait again.
 			oldest := min(max(b.Min, s.deletedUpTo(topic, id)), b.Max)
-			begin := min(max(b.Local(), oldest), b.Max)
+			begin := min(max(b.LocalMin(), oldest), b.Max)
 			all = append(all, &configsyncv1.DeadLetterQueue{
 				Group: group, QueueId: id, Begin: begin, End: b.Max, Archived: begin - oldest,
 			})

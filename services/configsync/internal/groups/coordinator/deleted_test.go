@@ -14,9 +14,9 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-func (r *rig) marks() *deletion.Marks {
+func (r *rig) marks() *deletion.Deleter {
 	waits := func(_ context.Context, group string) (bool, error) { return group == "waiting", nil }
-	return &deletion.Marks{Tables: r.tables, Role: r, List: r.List, HasWaitingRetries: waits, ApplyReset: r.c.ApplyReset}
+	return &deletion.Deleter{Tables: r.tables, Role: r, List: r.List, HasWaitingRetries: waits, ApplyReset: r.c.ApplyReset}
 }
 
 // clean runs a new cleaner for a while.
@@ -157,7 +157,7 @@ func TestADeletedGroupKeepsOnlyItsOffsets(t *testing.T) {
 		r.check(r.c.session.Load().load.subscribed.Load() == 0, "the subscription stays")
 		r.expectOffsets("T@G", "rmq_sys_TANDEM_DELETED@G")
 
-		r.commitOffset("T", storedName(table.History("T", "G")), 1)
+		r.commitOffset("T", storedName(table.SkippedEnd("T", "G")), 1)
 		resets, err := marks.OffsetRemovals(r.t.Context(), "G")
 		r.must(err)
 		_, err = r.tables.ResetOffsets(r.t.Context(), resets)
@@ -223,7 +223,7 @@ func TestOnlyTheDrainedRetryTopicsOfDeletedGroupsGo(t *testing.T) {
 }
 
 // storedName returns the name that a mark has in the place of a group.
-func storedName(m table.Mark) string {
-	_, name := m.Place()
+func storedName(m table.InternalOffset) string {
+	_, name := m.Names()
 	return name
 }

@@ -80,7 +80,7 @@ func (ld *leader) hasSilentPeers() bool { return !ld.poll.IsComplete() }
 // findDivergentMaster fetches the snapshots of the silent peers until ctx ends. If a peer is a divergent master, it
 // calls end, and that peer stays silent for the rest of this session.
 func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFunc) {
-	ld.poll.Pursue(ctx, ld.poll.Silent(), newBackoff(), func(ctx context.Context, peer string) bool {
+	ld.poll.RetrySilent(ctx, ld.poll.Silent(), newBackoff(), func(ctx context.Context, peer string) bool {
 		other, err := ld.c.fetchAny(ctx, peer)
 		switch {
 		case err != nil:

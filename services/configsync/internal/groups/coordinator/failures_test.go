@@ -483,7 +483,7 @@ func TestANewGroupGetsAllOfATopicThatWasCreatedAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(r *rig) {
 				r.put("T", 0, 3)
-				marks := deletion.Marks{Tables: r.tables, Role: r, List: r.List}
+				marks := deletion.Deleter{Tables: r.tables, Role: r, List: r.List}
 				r.must(marks.DeleteTopic(r.t.Context(), "T", registry.Condition{}))
 				r.setTopic(func(*entry.TopicConfig) {})
 				r.put("T", 0, 2)

@@ -80,7 +80,7 @@ func (ld *leader) readCopies(ctx context.Context, l *strandedRetries) (copies []
 			if len(copies) > 0 { // These copies must be stored before the loss is counted.
 				return copies, nil
 			}
-			at := entry.QueueOffset{Queue: l.commit.Queue, Offset: span.From, Resets: l.commit.Resets}
+			at := entry.QueueOffset{Queue: l.commit.Queue, Offset: span.From, ResetEpoch: l.commit.ResetEpoch}
 			ld.c.LagAndLoss(l.commit.Group, l.commit.Topic, at, storageclient.Bounds{Min: first, Max: resp.GetMaxQueueOffset()})
 		}
 		for _, m := range resp.GetMessages() {

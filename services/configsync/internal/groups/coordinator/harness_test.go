@@ -139,15 +139,15 @@ func (r *rig) check(ok bool, format string, args ...any) {
 func (r *rig) start() {
 	var err error
 	copies := replica.New(replica.Options{Peers: r.silent, LeadingEpoch: r.LeadingEpoch, StorageRole: r.role})
-	copies.Supply(replica.Offsets, replica.Source{
-		Own:     func() replica.Version { return replica.Version{} },
+	copies.SetSource(replica.Offsets, replica.Source{
+		Local:   func() replica.Version { return replica.Version{} },
 		SavedAt: func(context.Context, string, int64) (replica.Version, error) { return replica.Version{}, nil },
 	})
 	r.c, err = Open(r.fs, "/", Options{
 		Replica: copies, StartedEmpty: r.wasEmpty,
 		BrokerName: "b", Role: r, Tables: r.tables, Storage: cmp.Or[Storage](r.storage, r),
 		Log:         slog.New(slog.NewTextHandler(&r.logged, nil)),
-		Deletions:   &deletion.Marks{Tables: r.tables, Role: r},
+		Deletions:   &deletion.Deleter{Tables: r.tables, Role: r},
 		StorageRole: r.role, Master: func() string { return r.master },
 		MasterLastSeen: func() time.Time { return r.masterLost },
 		EpochHistories: func() []epochs.History { return []epochs.History{r.followed} },
@@ -221,7 +221,7 @@ func (r *rig) ctx() context.Context {
 func (r *rig) role() storageclient.Role {
 	log, _ := r.Log(r.t.Context())
 	role := storageclient.Role{
-		Master: !r.slave, Epoch: r.lineage.Last().Epoch, Lineage: r.lineage, Log: r.lineage, Readable: log.Readable,
+		Master: !r.slave, Epoch: r.lineage.Last().Epoch, History: r.lineage, LogHistory: r.lineage, Readable: log.Readable,
 		Succession: r.succession, OtherSiteAway: r.standbyAway, First: log.First, Upstream: r.upstream, Site: r.site,
 	}
 	if r.failover {
@@ -305,7 +305,7 @@ func (r *rig) Search(_ context.Context, topic string, id int32, storeTime int64)
 func (r *rig) SearchLocal(ctx context.Context, topic string, id int32, storeTime int64) (int64, error) {
 	offset, err := r.Search(ctx, topic, id, storeTime)
 	if r.archived > 0 {
-		offset = max(offset, r.ends(math.MaxInt64)[topic][id].Local())
+		offset = max(offset, r.ends(math.MaxInt64)[topic][id].LocalMin())
 	}
 	return offset, err
 }

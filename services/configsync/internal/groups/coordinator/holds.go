@@ -94,7 +94,7 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 		}
 		for id, offset := range offsets {
 			hold := table.Held(topic, group).Reset(id, offset)
-			mark, ok := saved.Mark(table.Held(topic, group)).Get(id)
+			mark, ok := saved.Internal(table.Held(topic, group)).Get(id)
 			if (!ok || mark.Offset == entry.NoOffset) && hold.Validate() == nil {
 				all = append(all, hold)
 			}

@@ -27,7 +27,7 @@ func (q groupQueue) key() groupmeta.Queue {
 // resetEpochOf returns the reset epoch of a group's offset in a queue.
 func (s *session) resetEpochOf(q groupmeta.Queue) uint32 {
 	at, _ := s.offsetIn(groupQueue{q.Group, q.Topic, q.ID})
-	return at.Resets
+	return at.ResetEpoch
 }
 
 // recordFirstRead records where a push consumer begins in a queue in which its group has no offset. If that consumer is
@@ -41,7 +41,7 @@ func (s *session) recordFirstRead(ctx context.Context, q groupQueue, at entry.Qu
 	if err != nil { // The consumer reads all the same, and its first commit shows where it began.
 		return
 	}
-	if s.meta.Losses.StartCounting(q.key(), at.Resets, max(report.Unfinished, firsts[q.id])) {
+	if s.meta.Losses.StartCounting(q.key(), at.ResetEpoch, max(report.Unfinished, firsts[q.id])) {
 		s.saver.markDirty()
 	}
 }
@@ -129,7 +129,7 @@ func (c *Coordinator) LagAndLoss(
 	if s.meta.Losses.IsCounted(q.key(), at.Offset != entry.NoOffset) || s.countsAllRemovedAsLost(name, topic) {
 		begin = b.Min
 	}
-	return lag, s.countRemoved(q, at.Resets, begin, unfinished)
+	return lag, s.countRemoved(q, at.ResetEpoch, begin, unfinished)
 }
 
 // skipArchiveGap counts as removed the offsets in a gap of the archive that a classic consumer's group has not
@@ -144,7 +144,7 @@ func (s *session) skipArchiveGap(q groupQueue, gap *configsyncv1.PassedGap) erro
 		return nil
 	}
 	// What lies before the queue's first offset is counted too, as nothing below the gap's end is looked at again.
-	s.countRemoved(q, at.Resets, end, func(counted, _ int64) int64 {
+	s.countRemoved(q, at.ResetEpoch, end, func(counted, _ int64) int64 {
 		from := max(counted, at.Offset)
 		return max(first-from, 0) + max(end-max(from, begin), 0)
 	})

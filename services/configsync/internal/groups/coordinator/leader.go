@@ -76,7 +76,7 @@ func (ld *leader) oldLeaderOverlap(failoverTimeout time.Duration, silent []strin
 // takeOver starts from the snapshots of all nodes.
 func (ld *leader) takeOver(ctx context.Context) error {
 	role := ld.o.StorageRole()
-	ld.epochs = role.Lineage
+	ld.epochs = role.History
 	if ld.epochs.Last().Epoch != ld.epoch {
 		return errStartingOrStopping
 	}

@@ -167,7 +167,7 @@ func (lg *liteGroup) countRemovedUnread(news liteUpdate) {
 		news.firstBefore = 0
 	}
 	if s.owner.knowsRetention() {
-		s.countRemoved(q, at.Resets, news.Min, func(from, to int64) int64 { return max(0, to-max(from, news.firstBefore)) })
+		s.countRemoved(q, at.ResetEpoch, news.Min, func(from, to int64) int64 { return max(0, to-max(from, news.firstBefore)) })
 	}
 }
 

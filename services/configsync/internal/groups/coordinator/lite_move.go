@@ -58,7 +58,7 @@ func (ld *leader) saveMoves(
 	}
 	err = ld.writeResets(ctx, resets)
 	at, _ := ld.o.Tables.Snapshot(entry.ConsumerOffsets).Offset(resets[0].Topic, group, 0)
-	return table.Commit{Topic: resets[0].Topic, Group: group, Resets: at.Resets}, err
+	return table.Commit{Topic: resets[0].Topic, Group: group, ResetEpoch: at.ResetEpoch}, err
 }
 
 // liteOffset returns the offset of a place in a lite topic. It asks the storage, as the watch may not show the message

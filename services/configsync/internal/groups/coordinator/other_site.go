@@ -24,7 +24,7 @@ func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {
 // mayAwaitHandover reports whether the other site may have a last snapshot for this node. A master that has restarted
 // before it led in its generation no longer knows whether that began with a planned switch.
 func mayAwaitHandover(role storageclient.Role, own *snapshot.Snapshot) bool {
-	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.Lineage.Last().Epoch)-1
+	hasNotLed := epochs.GenerationOf(own.Epoch()) == epochs.GenerationOf(role.History.Last().Epoch)-1
 	return role.Site.GetSwitched() || hasNotLed && role.Succession.GetSameNode()
 }
 

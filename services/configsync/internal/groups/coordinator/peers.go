@@ -62,12 +62,12 @@ func (c *Coordinator) FetchSnapshot(
 			ld.mergeActingMasters(stream.Context())
 		}
 	}
-	c.o.Replica.NoteFetch(0)
+	c.o.Replica.RecordFetch(0)
 	if req.GetFormat() < snapshot.InternalOffsetsFormat {
 		c.oldPeerFetchedAt.Store(time.Now().UnixMilli())
 	}
 	if own := c.file.Latest(); !own.After(req.GetEpoch(), req.GetVersion()) {
-		c.o.Replica.NoteFetch(own.Version)
+		c.o.Replica.RecordFetch(own.Version)
 	}
 	seen := c.file.Changes().Load()
 	if req.GetWait() && !c.file.Latest().After(req.GetEpoch(), req.GetVersion()) {
@@ -78,7 +78,7 @@ func (c *Coordinator) FetchSnapshot(
 			return err
 		}
 		if !req.GetWait() { // the caller is the next coordinator
-			c.o.Replica.NoteFetch(s.Version)
+			c.o.Replica.RecordFetch(s.Version)
 		}
 	}
 	return context.Cause(stream.Context())

@@ -59,7 +59,7 @@ func (c *Coordinator) QueryPosition(
 		}
 	}
 	at, started := s.offsetIn(q)
-	resp := &positionResponse{ResetEpoch: at.Resets, Serving: s.identity, History: s.truncations.last.ID}
+	resp := &positionResponse{ResetEpoch: at.ResetEpoch, Serving: s.identity, History: s.truncations.last.ID}
 	if at.Offset != entry.NoOffset {
 		resp.Offset = &at.Offset
 	}
@@ -100,7 +100,7 @@ func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
 	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
 	var marks []table.Commit
 	for id, start := range starts {
-		mark := table.History(topic, group).Commit(id, start)
+		mark := table.SkippedEnd(topic, group).Commit(id, start)
 		if start > firsts[id] && !s.hasOldMessages(groupQueue{group, topic, id}, firsts[id]) && mark.Validate() == nil {
 			marks = append(marks, mark)
 		}
@@ -115,7 +115,7 @@ func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
 
 // hasOldMessages reports whether a queue that begins at first still has messages from before the group has started.
 func (s *session) hasOldMessages(q groupQueue, first int64) bool {
-	q.topic, q.group = table.History(q.topic, q.group).Place()
+	q.topic, q.group = table.SkippedEnd(q.topic, q.group).Names()
 	mark, _ := s.offsetIn(q)
 	return mark.Offset > first
 }
@@ -208,7 +208,7 @@ func (s *session) checkPosition(
 		}
 	}
 	if offset, needed := now.FirstOffset(report); needed {
-		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, Guard: true, Resets: group.Resets}
+		first := table.Commit{Topic: q.topic, Group: q.group, Queue: q.id, Offset: offset, Guard: true, ResetEpoch: group.Resets}
 		if err := s.owner.commit(ctx, []table.Commit{first}, true); err != nil {
 			return err
 		}
@@ -377,7 +377,7 @@ func (s *session) truncatedEnds(ctx context.Context) (storageclient.Ends, error)
 
 // groupAt returns a group's offset in a queue with the record of its last reset.
 func (s *session) groupAt(ctx context.Context, q groupQueue, at entry.QueueOffset) position.Group {
-	group := position.Group{Offset: at.Offset, Resets: at.Resets}
+	group := position.Group{Offset: at.Offset, Resets: at.ResetEpoch}
 	if !group.WasReset() {
 		return group
 	}

@@ -42,11 +42,11 @@ func (ld *leader) writeResets(ctx context.Context, all []table.Reset) error {
 // written as a reset, so its number is higher than the number of the reset that it describes.
 func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord {
 	offsets := s.o.Tables.Snapshot(entry.ConsumerOffsets)
-	to, _ := offsets.Mark(table.ResetTo(q.topic, q.group)).Get(q.id)
-	if to.Resets <= resets || to.Offset == entry.NoOffset {
+	to, _ := offsets.Internal(table.ResetTo(q.topic, q.group)).Get(q.id)
+	if to.ResetEpoch <= resets || to.Offset == entry.NoOffset {
 		return nil
 	}
-	end, _ := offsets.Mark(table.ResetEnd(q.topic, q.group)).Get(q.id)
+	end, _ := offsets.Internal(table.ResetEnd(q.topic, q.group)).Get(q.id)
 	return &position.ResetRecord{To: to.Offset, End: end.Offset}
 }
 
@@ -55,8 +55,8 @@ func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord
 func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 	err := ld.holds.lock.Do(ctx, func() error {
 		unmarked := slices.DeleteFunc(ld.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
-			wasReset := at.Resets != 0 && at.Offset != entry.NoOffset
-			return !wasReset || ld.resetRecord(groupQueue{group, topic, at.Queue}, at.Resets) != nil
+			wasReset := at.ResetEpoch != 0 && at.Offset != entry.NoOffset
+			return !wasReset || ld.resetRecord(groupQueue{group, topic, at.Queue}, at.ResetEpoch) != nil
 		})
 		if len(unmarked) == 0 {
 			return nil
@@ -117,7 +117,7 @@ func (sc *offsetScanner) next(offsets *table.Table, now time.Time) (_ iter.Seq[t
 // that were reset after the reset epoch seen. It reports whether an offset is held.
 func (ld *leader) scanResets(entries iter.Seq[table.Entry], seen uint32) (held bool) {
 	for e := range entries {
-		held = held || e.Holds()
+		held = held || e.IsHeldOffset()
 	}
 	for key, offsets := range table.GroupOffsetsIn(entries) {
 		if epoch := offsets.MaxResetEpoch(); epoch > 0 {

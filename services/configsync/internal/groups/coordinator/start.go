@@ -111,7 +111,7 @@ type groupStart struct {
 func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) error {
 	s, epochs := g.s, map[int32]uint32{}
 	for _, q := range s.o.Tables.Offsets(topic, g.name) {
-		epochs[q.Queue] = q.Resets
+		epochs[q.Queue] = q.ResetEpoch
 		if q.Offset != entry.NoOffset {
 			return s.owner.commit(ctx, nil, true) // subscriptions see only saved offsets
 		}
@@ -143,7 +143,7 @@ func (g *group) initOffsets(ctx context.Context, topic string, from groupStart) 
 	for id, offset := range starts {
 		if !from.leavesOldQueues || !s.hasOldMessages(groupQueue{g.name, topic, id}, offset) {
 			all = append(all,
-				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, Resets: epochs[id]})
+				table.Commit{Topic: topic, Group: g.name, Queue: id, Offset: offset, Guard: true, ResetEpoch: epochs[id]})
 		}
 	}
 	if len(all) == 0 {
@@ -194,12 +194,12 @@ func (s *session) startOffsets(
 	}
 	for id, b := range ends[topic] {
 		first := starts[id] // This is the first offset since the topic was last created.
-		young := b.Local() <= first && old.Max(topic, id) <= first
+		young := b.LocalMin() <= first && old.Max(topic, id) <= first
 		switch {
 		case start == earliest:
 			starts[id] = max(first, b.Min)
 		case start == localFirst, start != latest && young:
-			starts[id] = max(first, b.Local())
+			starts[id] = max(first, b.LocalMin())
 		default:
 			starts[id] = max(first, b.Max)
 		}
@@ -231,7 +231,7 @@ func (s *session) isFirstOffsetUnknown(ctx context.Context, topic string, firsts
 		return false, storageError(err)
 	}
 	for id, first := range firsts {
-		if b := ends[topic][id]; b.MinUnknown && first < b.Local() {
+		if b := ends[topic][id]; b.MinUnknown && first < b.LocalMin() {
 			return true, nil
 		}
 	}

@@ -196,13 +196,13 @@ func (sub *subscription) refresh() {
 		if ok {
 			q.committed = at.Offset
 		}
-		if at.Resets != q.ResetEpoch() {
+		if at.ResetEpoch != q.ResetEpoch() {
 			s.saver.markDirty()
 		}
 		if q.committed == entry.NoOffset { // the messages of a deleted topic of this name are not for the group
 			at.Offset = s.deletedUpTo(sub.topicNames[q.source], q.id)
 		}
-		q.SyncCommitted(s.now(), at.Resets, at.Offset)
+		q.SyncCommitted(s.now(), at.ResetEpoch, at.Offset)
 		q.readable = q.readable && q.Floor() >= q.first
 	}
 	sub.maySpill = readable[receipt.Retry] > 0 && len(sub.topicNames[receipt.Retry]) <= rocketmq.MaxRetryTopic
@@ -266,7 +266,7 @@ func (sub *subscription) sweep(now int64, out *sweepResult) {
 		if q.Floor() > q.committed {
 			out.floors = append(out.floors, table.Commit{
 				Topic: sub.topicNames[q.source], Group: sub.g.name, Queue: q.id, Offset: q.Floor(),
-				Guard: true, Resets: q.ResetEpoch(),
+				Guard: true, ResetEpoch: q.ResetEpoch(),
 			})
 		}
 	}

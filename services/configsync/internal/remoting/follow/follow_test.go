@@ -333,7 +333,7 @@ func TestLowerOffsets(t *testing.T) {
 			switch {
 			case other.Offset != 1:
 				t.Errorf("the new queue's offset: %v", other)
-			case take && (offset.Offset != 2 || offset.Resets == 0 || delay.Offset != 3 || lower != 0 || refused != 0):
+			case take && (offset.Offset != 2 || offset.ResetEpoch == 0 || delay.Offset != 3 || lower != 0 || refused != 0):
 				t.Errorf("taken: %v, %v, %d, %d", offset, delay, lower, refused)
 			case !take && (offset.Offset != 5 || delay.Offset != 7 || lower != 1 || refused != 2):
 				t.Errorf("not taken: %v, %v, %d, %d", offset, delay, lower, refused)

@@ -36,7 +36,7 @@ func (r *Replica) Await(ctx context.Context, change Change) error {
 	}
 	t := awaitTarget{quorum: w.quorum, versions: map[Subject]Version{}, epoch: epoch, epochEnded: over}
 	for _, subject := range rules[change].subjects {
-		t.versions[subject] = r.sources[subject].Own()
+		t.versions[subject] = r.sources[subject].Local()
 	}
 	r.awaited.Advance(r.awaitCalls.Add(1))
 	_, span := r.o.Tracer.Step(ctx, "wait for peers")

@@ -106,9 +106,9 @@ func Gather[T any](ctx context.Context, p *Poll, ask func(ctx context.Context, p
 	return answers
 }
 
-// Pursue asks each of these peers whenever it is silent, until ctx ends. A peer has answered when ask returns true.
+// RetrySilent asks each of these peers whenever it is silent, until ctx ends. A peer has answered when ask returns true.
 // Each peer has its own pauses, so a silent peer delays no other one.
-func (p *Poll) Pursue(
+func (p *Poll) RetrySilent(
 	ctx context.Context, peers []string, pauses backoff.Backoff, ask func(ctx context.Context, peer string) bool,
 ) {
 	forEachPeer(peers, func(_ int, peer string) {

@@ -43,8 +43,8 @@ func (v Version) includes(other Version) bool {
 
 // Source is what the owner of a subject supplies.
 type Source struct {
-	// Own returns the version that this node has saved.
-	Own func() Version
+	// Local returns the version that this node has saved.
+	Local func() Version
 	// SavedAt asks the process at a peer's listed address which version it has saved. epoch is the leader's epoch.
 	SavedAt func(ctx context.Context, peer string, epoch int64) (Version, error)
 }
@@ -90,8 +90,8 @@ func New(o Options) *Replica {
 	return &Replica{o: o, awaited: watermark.New(0), fetchedSnapshot: watermark.New(0), saved: map[peerCopy]Version{}}
 }
 
-// Supply sets the source of a subject. It must be called before the node serves.
-func (r *Replica) Supply(subject Subject, source Source) { r.sources[subject] = source }
+// SetSource sets the source of a subject. It must be called before the node serves.
+func (r *Replica) SetSource(subject Subject, source Source) { r.sources[subject] = source }
 
 // Awaited grows whenever a change begins to wait. The leader then sends its tables at once.
 func (r *Replica) Awaited() *watermark.Mark { return r.awaited }
@@ -126,8 +126,8 @@ func (r *Replica) hasSaved(ctx context.Context, at peerCopy, want Version, epoch
 // FollowerSilence is the time without a fetch of snapshots after which no node counts as a follower.
 const FollowerSilence = 3 * time.Second
 
-// NoteFetch records that a node fetches snapshots. version is the snapshot of this node that it has, or 0.
-func (r *Replica) NoteFetch(version int64) {
+// RecordFetch records that a node fetches snapshots. version is the snapshot of this node that it has, or 0.
+func (r *Replica) RecordFetch(version int64) {
 	r.fetchedAt.Store(time.Now().UnixMilli())
 	r.fetchedSnapshot.Advance(version)
 }

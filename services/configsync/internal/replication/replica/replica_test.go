@@ -48,7 +48,7 @@ func newGroup(failover bool, acks int, peers map[string]Version) *group {
 		},
 	})
 	for subject := range subjectCount {
-		g.Supply(subject, Source{Own: func() Version { return current }, SavedAt: g.savedAt})
+		g.SetSource(subject, Source{Local: func() Version { return current }, SavedAt: g.savedAt})
 	}
 	return g
 }
@@ -146,7 +146,7 @@ func TestCopiesWithoutTheNoteConfirmNothing(t *testing.T) {
 func TestAFetchAloneConfirmsNoSubscription(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		g := newGroup(true, 1, map[string]Version{"a": older})
-		g.NoteFetch(current.Counter) // The caller is a standby, or a clone.
+		g.RecordFetch(current.Counter) // The caller is a standby, or a clone.
 		if err := g.Await(t.Context(), LiteSubscription); !errors.Is(err, ErrNotConfirmed) {
 			t.Errorf("a subscription: %v", err)
 		}
@@ -163,7 +163,7 @@ func TestAHangingPeerDelaysNoOther(t *testing.T) {
 		p := NewPoll([]string{"hangs", "late"})
 		var asked atomic.Int32
 		pauses := backoff.Backoff{Min: time.Second, Max: time.Second}
-		go p.Pursue(ctx, p.Silent(), pauses, func(ctx context.Context, peer string) bool {
+		go p.RetrySilent(ctx, p.Silent(), pauses, func(ctx context.Context, peer string) bool {
 			if peer == "hangs" {
 				<-ctx.Done()
 				return false

@@ -50,7 +50,7 @@ func (m *Manager) lead(ctx context.Context, r storageclient.Role) error {
 				return nil
 			}
 			spans.end(nil)
-			m.poll.Pursue(ctx, m.o.Peers, m.backoff(), func(ctx context.Context, peer string) bool {
+			m.poll.RetrySilent(ctx, m.o.Peers, m.backoff(), func(ctx context.Context, peer string) bool {
 				return m.takeLateOffsets(ctx, peer, r)
 			})
 			m.stopWrites()
@@ -152,9 +152,9 @@ func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []p
 // adoptAllOffsets makes the offsets valid for the log of this epoch, and saves its epoch history. That comes first, unless the
 // node has followed another master with this number: its epoch history is needed until its offsets have been lowered.
 func (m *Manager) adoptAllOffsets(ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind) error {
-	conflicts := r.Lineage.Conflicts(r.Epoch, m.Histories())
+	conflicts := r.History.Conflicts(r.Epoch, m.Histories())
 	if !conflicts {
-		if err := m.o.Histories.Save(r.Lineage); err != nil {
+		if err := m.o.Histories.Save(r.History); err != nil {
 			if !m.hasEpochBegun(r.Epoch) {
 				return err
 			}
@@ -171,7 +171,7 @@ func (m *Manager) adoptAllOffsets(ctx context.Context, r storageclient.Role, pul
 		}
 	}
 	if conflicts {
-		return m.o.Histories.Save(r.Lineage)
+		return m.o.Histories.Save(r.History)
 	}
 	return nil
 }

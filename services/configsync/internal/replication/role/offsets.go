@@ -32,14 +32,14 @@ type peerOffsets struct {
 // wasActingMaster reports whether the peer's higher offsets were committed while it was acting master, in the present log. A
 // peer that saves epoch histories takes the version of an epoch only when it has no higher offsets.
 func (p peerOffsets) wasActingMaster(r storageclient.Role) bool {
-	return p.table.Version().State == r.Epoch && len(r.Lineage) > 0 &&
-		epochs.Find(p.histories, r.Epoch).Last() == r.Lineage.Last()
+	return p.table.Version().State == r.Epoch && len(r.History) > 0 &&
+		epochs.Find(p.histories, r.Epoch).Last() == r.History.Last()
 }
 
 // lacksRetries reports whether the present log may lack retry messages that the master of t's epoch had not replicated.
 func lacksRetries(r storageclient.Role, t *table.Table, known []epochs.History) bool {
 	epoch := t.Version().State
-	return r.Lineage.Conflicts(epoch, known) ||
+	return r.History.Conflicts(epoch, known) ||
 		!r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
 }
 
@@ -47,8 +47,8 @@ func lacksRetries(r storageclient.Role, t *table.Table, known []epochs.History) 
 // up to where the log of its epoch diverges from the present log. imported says that an operator has just imported the
 // local table.
 func (m *Manager) adoptOffsets(ctx context.Context, r storageclient.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
-	own, start := m.tables.Snapshot(k), r.Lineage.Last().Start
-	current := own.Version().State == r.Epoch && !r.Lineage.Conflicts(r.Epoch, m.Histories())
+	own, start := m.tables.Snapshot(k), r.History.Last().Start
+	current := own.Version().State == r.Epoch && !r.History.Conflicts(r.Epoch, m.Histories())
 	var peers []table.Source
 	for _, p := range pulled {
 		if p.table.Kind() != k {
@@ -93,9 +93,9 @@ func (m *Manager) adoptOffsets(ctx context.Context, r storageclient.Role, k entr
 // divergenceOffset returns the offset up to which the log that the offsets of t refer to equals the present log.
 func divergenceOffset(r storageclient.Role, t *table.Table, known []epochs.History) int64 {
 	epoch := t.Version().State
-	below := r.Lineage.Shared(epoch, known)
+	below := r.History.Shared(epoch, known)
 	if epoch == 0 && below == 0 { // RocketMQ wrote nothing of this log, so an operator brought the table
-		return r.Lineage.Last().Start
+		return r.History.Last().Start
 	}
 	return below
 }

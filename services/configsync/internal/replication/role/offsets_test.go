@@ -59,7 +59,7 @@ func TestALiteOffsetOfControllerModeBeyondTheEndIsOfAnEarlierLife(t *testing.T) 
 			o:      Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)},
 			tables: tables, queues: fixedQueues{ends: storageclient.Ends{topic: {0: {Max: 5}}}},
 		}
-		role := storageclient.Role{Epoch: 4, Lineage: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
+		role := storageclient.Role{Epoch: 4, History: epochs.History{{Epoch: 4, Start: 100, ID: 1}}}
 		err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, nil, false)
 		if at, _ := tables.offsets.Offset(topic, "g", 0); at.Offset != want || err != nil {
 			t.Errorf("inherited %v: the offset is %d, %v", inherited, at.Offset, err)
@@ -82,7 +82,7 @@ func TestTheFirstMasterOfARestoredFolderGoesBackToHeldMarks(t *testing.T) {
 	tables.offsets, _ = e.Done()
 	o := Options{Histories: noHistories{}, Log: slog.New(slog.DiscardHandler)}
 	m := &Manager{o: o, tables: tables, queues: oneQueue{}}
-	role := storageclient.Role{Epoch: 1, Lineage: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
+	role := storageclient.Role{Epoch: 1, History: epochs.History{{Epoch: 1, Start: 100, ID: 1}}}
 	err := m.adoptOffsets(t.Context(), role, entry.ConsumerOffsets, nil, false)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 7 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)
@@ -100,12 +100,12 @@ func TestOffsetsOfAnotherEpochWithTheSameNumberAreLowered(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := &Manager{o: Options{Histories: lineages, Log: log}, tables: tables, queues: oneQueue{}, poll: replica.NewPoll(nil)}
-	role := storageclient.Role{Epoch: 3, Lineage: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
+	role := storageclient.Role{Epoch: 3, History: epochs.History{first, {Epoch: 3, Start: 70, ID: 3}}}
 	err := m.takeOver(t.Context(), role, nil, nil)
 	if at, _ := tables.offsets.Offset("t", "g", 0); at.Offset != 20 || err != nil {
 		t.Errorf("the offset is %d, %v", at.Offset, err)
 	}
-	if saved := epochs.Find(m.Histories(), 3); saved.Last() != role.Lineage.Last() {
+	if saved := epochs.Find(m.Histories(), 3); saved.Last() != role.History.Last() {
 		t.Errorf("the saved lineage is %v", saved)
 	}
 }

@@ -117,7 +117,7 @@ func (m *Manager) mergePeerTables(
 // list. The storage ignores the epochs of such nodes, so their tables must not count either. A standby that release 5
 // has promoted has no generation of its own, and the old nodes may have overtaken its epoch.
 func isOfOldSite(a syncer.Answer, r storageclient.Role) bool {
-	omitsThisNode := !a.PollsCaller && len(a.Histories) > 0 && len(r.Lineage) > 0
+	omitsThisNode := !a.PollsCaller && len(a.Histories) > 0 && len(r.History) > 0
 	return omitsThisNode && !r.Failover && (epochs.GenerationOf(a.Epoch) < epochs.GenerationOf(r.Epoch) || a.Epoch > r.Epoch)
 }
 

@@ -20,7 +20,7 @@ func TestAStandbyIgnoresTheTablesOfTheNodesThatItHasReplaced(t *testing.T) {
 	} {
 		log := make(epochs.History, 1)
 		a := syncer.Answer{Epoch: tc.peers, PollsCaller: tc.listed, Histories: []epochs.History{log}}
-		if got := isOfOldSite(a, storageclient.Role{Master: true, Epoch: tc.own, Lineage: log}); got != tc.ignore {
+		if got := isOfOldSite(a, storageclient.Role{Master: true, Epoch: tc.own, History: log}); got != tc.ignore {
 			t.Errorf("%s: ignored: %t", name, got)
 		}
 	}

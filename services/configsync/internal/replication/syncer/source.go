@@ -11,7 +11,7 @@ import (
 // Source supplies the versions of a table to package replica. Every node shows only the tables that it has saved.
 func (s *Syncer) Source(k entry.Kind) replica.Source {
 	return replica.Source{
-		Own: func() replica.Version { return replicaVersion(TableVersionToProto(s.tables.Snapshot(k))) },
+		Local: func() replica.Version { return replicaVersion(TableVersionToProto(s.tables.Snapshot(k))) },
 		SavedAt: func(ctx context.Context, peer string, epoch int64) (replica.Version, error) {
 			client, err := s.dial(peer)
 			if err != nil {

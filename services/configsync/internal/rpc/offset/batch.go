@@ -80,6 +80,6 @@ func (s *Service) commitAsActingMaster(
 func commitOf(o *configsyncv1.ConsumerOffset) table.Commit {
 	return table.Commit{
 		Topic: o.GetTopic(), Group: o.GetGroup(), Queue: o.GetQueueId(), Offset: o.GetOffset(),
-		Guard: o != nil && o.ResetEpoch != nil, Resets: o.GetResetEpoch(),
+		Guard: o != nil && o.ResetEpoch != nil, ResetEpoch: o.GetResetEpoch(),
 	}
 }

@@ -156,7 +156,7 @@ func (s *Service) commitValid(ctx context.Context, req *configsyncv1.CommitStrea
 	for err == nil && result.Stale > 0 { // A reset came in between, so the stale commits are dropped.
 		cs = slices.DeleteFunc(cs, func(c table.Commit) bool {
 			err := s.checkNotStale(c)
-			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.Queue, Offset: c.Offset, ResetEpoch: &c.Resets}
+			o := &configsyncv1.ConsumerOffset{Topic: c.Topic, Group: c.Group, QueueId: c.Queue, Offset: c.Offset, ResetEpoch: &c.ResetEpoch}
 			return err != nil && failed(o, err)
 		})
 		result, err = s.tables.CommitOffsets(ctx, cs, false)

@@ -268,8 +268,8 @@ func (s *Service) checkNotStale(c table.Commit) error {
 	if !c.Guard {
 		return nil
 	}
-	if q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue); q.Resets > c.Resets {
-		return errWasReset.WithField("reset_epoch").With("reset_epoch", q.Resets).With("offset", q.Offset)
+	if q, _ := s.tables.Offset(c.Topic, c.Group, c.Queue); q.ResetEpoch > c.ResetEpoch {
+		return errWasReset.WithField("reset_epoch").With("reset_epoch", q.ResetEpoch).With("offset", q.Offset)
 	}
 	return nil
 }
@@ -286,7 +286,7 @@ func (s *Service) Query(ctx context.Context, req *configsyncv1.QueryRequest) (*c
 	offsets := s.tables.Offsets(req.GetTopic(), req.GetGroup())
 	for _, q := range offsets {
 		if q.Offset != entry.NoOffset && (req.QueueId == nil || q.Queue == req.GetQueueId()) {
-			resp.Offsets = append(resp.Offsets, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset, ResetEpoch: q.Resets})
+			resp.Offsets = append(resp.Offsets, &configsyncv1.QueryOffset{QueueId: q.Queue, Offset: q.Offset, ResetEpoch: q.ResetEpoch})
 		}
 	}
 	if !entry.NewOffsets(offsets...).Any() {
@@ -364,7 +364,7 @@ func (s *Service) QueryDelay(
 	for e := range s.delays.Snapshot(entry.DelayOffsets).Ascend("") {
 		level, _ := entry.ParseDelayKey(e.Key)
 		if d, ok := e.Value.(*entry.Delay); ok && d.Offset != entry.NoOffset {
-			resp.Offsets = append(resp.Offsets, &configsyncv1.DelayOffset{Level: level, Offset: d.Offset, ResetEpoch: d.Resets})
+			resp.Offsets = append(resp.Offsets, &configsyncv1.DelayOffset{Level: level, Offset: d.Offset, ResetEpoch: d.ResetEpoch})
 		}
 	}
 	sortDelays(resp.GetOffsets())

@@ -17,7 +17,7 @@ type resetBetween struct{ reset bool }
 
 func (r *resetBetween) Offset(_, _ string, queue int32) (entry.QueueOffset, bool) {
 	if r.reset && queue == 0 {
-		return entry.QueueOffset{Queue: queue, Resets: 1, Offset: 5}, true
+		return entry.QueueOffset{Queue: queue, ResetEpoch: 1, Offset: 5}, true
 	}
 	return entry.QueueOffset{Queue: queue, Offset: 100}, true
 }

@@ -12,7 +12,7 @@ import (
 
 // DropBacklog moves all groups past the messages that a topic had at its last deletion, and past their retries. It is
 // a reset, so that running consumers follow it. The caller has not entered the role.
-func (m *Marks) DropBacklog(ctx context.Context, topic string) error {
+func (m *Deleter) DropBacklog(ctx context.Context, topic string) error {
 	if m.List == nil {
 		return nil
 	}
@@ -36,7 +36,7 @@ func (m *Marks) DropBacklog(ctx context.Context, topic string) error {
 	return nil
 }
 
-func (m *Marks) backlogResets(ctx context.Context, topic string) (all []table.Reset, _ error) {
+func (m *Deleter) backlogResets(ctx context.Context, topic string) (all []table.Reset, _ error) {
 	if err := m.Tables.Flush(ctx); err != nil {
 		return nil, err
 	}

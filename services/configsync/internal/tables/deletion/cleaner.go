@@ -33,7 +33,7 @@ type Consumers interface {
 // messages, as its queues go on counting. The tables say all that is left to do, so another leader goes on where this
 // one has stopped. It also deletes the drained retry topics of deleted groups.
 type Cleaner struct {
-	Deleter   *Marks
+	Deleter   *Deleter
 	Consumers Consumers
 	Log       *slog.Logger
 
@@ -74,7 +74,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 func (c *Cleaner) findDeletedTopics() {
 	offsets := c.Deleter.Tables.Snapshot(entry.ConsumerOffsets)
 	note := func(topic, group string) {
-		if !offsets.Mark(table.TopicGone(topic)).Any() {
+		if !offsets.Internal(table.TopicGone(topic)).Any() {
 			return
 		}
 		if c.deleted == nil {

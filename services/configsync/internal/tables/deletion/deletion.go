@@ -30,8 +30,8 @@ type Role interface {
 	Leave()
 }
 
-// Marks deletes topics and groups, and reads their deletion markers. Its methods may be called concurrently.
-type Marks struct {
+// Deleter deletes topics and groups, and reads their deletion markers. Its methods may be called concurrently.
+type Deleter struct {
 	Tables Tables
 	Role   Role
 	// List returns the queues of a topic; nil where the node has no storage.
@@ -45,7 +45,7 @@ type Marks struct {
 }
 
 // DeleteTopic deletes a topic and records where its queues end. The caller has entered the role.
-func (m *Marks) DeleteTopic(ctx context.Context, name string, c registry.Condition) (err error) {
+func (m *Deleter) DeleteTopic(ctx context.Context, name string, c registry.Condition) (err error) {
 	var ends storageclient.Ends
 	// The ends are read first: afterwards they might count messages of a new topic.
 	if m.List != nil && m.Tables.Snapshot(entry.Topics).Topic(name) != nil {
@@ -56,25 +56,25 @@ func (m *Marks) DeleteTopic(ctx context.Context, name string, c registry.Conditi
 	return m.deleteTopicAt(ctx, name, c, ends)
 }
 
-func (m *Marks) deleteTopicAt(ctx context.Context, name string, c registry.Condition, ends storageclient.Ends) error {
-	var marks []table.Commit
+func (m *Deleter) deleteTopicAt(ctx context.Context, name string, c registry.Condition, ends storageclient.Ends) error {
+	var markers []table.Commit
 	if m.List != nil && entry.ValidateTopicName(name) == nil {
-		marks = append(marks, table.TopicGone(name).Commit(0, 0))
+		markers = append(markers, table.TopicGone(name).Commit(0, 0))
 	}
 	for id, b := range ends[name] {
-		if mark := table.EndsAtDeletion(name).Commit(id, b.Max); mark.Validate() == nil {
-			marks = append(marks, mark)
+		if marker := table.EndsAtDeletion(name).Commit(id, b.Max); marker.Validate() == nil {
+			markers = append(markers, marker)
 		}
 	}
 	if err := m.Tables.DeleteTopic(ctx, name, c); err != nil {
 		return err
 	}
-	return m.saveMarkers(ctx, marks...)
+	return m.saveMarkers(ctx, markers...)
 }
 
 // DeleteGroup deletes a group, and marks it if it has offsets or retry topics. Without an etag, a group that has only
 // offsets is deleted too. The caller has entered the role.
-func (m *Marks) DeleteGroup(ctx context.Context, name string, c registry.Condition) error {
+func (m *Deleter) DeleteGroup(ctx context.Context, name string, c registry.Condition) error {
 	err := m.Tables.DeleteGroup(ctx, name, c)
 	if err != nil && !errors.Is(err, registry.ErrNotFound) {
 		return err
@@ -83,20 +83,20 @@ func (m *Marks) DeleteGroup(ctx context.Context, name string, c registry.Conditi
 		return err
 	}
 	own := maps.Collect(table.GroupOffsetsIn(slices.Values(m.byGroup.entries(m.Tables, name))))
-	mark := table.GroupDeleted(name).Commit(0, 0)
+	marker := table.GroupDeleted(name).Commit(0, 0)
 	switch hadEntry := err == nil; {
-	case mark.Validate() != nil, len(own) == 0 && (!hadEntry || len(m.retryTopics(name)) == 0):
+	case marker.Validate() != nil, len(own) == 0 && (!hadEntry || len(m.retryTopics(name)) == 0):
 		return err
 	case !hadEntry && m.hasGroupMarker(name):
 		return registry.NotFound(entry.Groups, name).With("key", name).With("offsets", "deleted")
 	case !hadEntry && c.Etag != nil:
 		return registry.NotFound(entry.Groups, name).With("key", name).With("offsets", "used")
 	}
-	return m.saveMarkers(ctx, mark)
+	return m.saveMarkers(ctx, marker)
 }
 
 // OffsetRemovals returns the resets that remove all offsets of a group, and all internal offsets about it.
-func (m *Marks) OffsetRemovals(ctx context.Context, group string) (all []table.Reset, _ error) {
+func (m *Deleter) OffsetRemovals(ctx context.Context, group string) (all []table.Reset, _ error) {
 	if err := m.Tables.Flush(ctx); err != nil {
 		return nil, err
 	}
@@ -107,31 +107,31 @@ func (m *Marks) OffsetRemovals(ctx context.Context, group string) (all []table.R
 }
 
 // saveMarkers saves the markers of a deletion that has been made, even if its caller has gone.
-func (m *Marks) saveMarkers(ctx context.Context, marks ...table.Commit) error {
-	if len(marks) == 0 {
+func (m *Deleter) saveMarkers(ctx context.Context, markers ...table.Commit) error {
+	if len(markers) == 0 {
 		return nil
 	}
-	_, err := m.Tables.CommitOffsets(context.WithoutCancel(ctx), marks, true)
+	_, err := m.Tables.CommitOffsets(context.WithoutCancel(ctx), markers, true)
 	return err
 }
 
 // Starts returns the ends that the queues of a topic had when it was last deleted, by queue.
-func (m *Marks) Starts(topic string) []entry.QueueOffset {
-	marks := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.EndsAtDeletion(topic))
-	if marks == nil {
+func (m *Deleter) Starts(topic string) []entry.QueueOffset {
+	markers := m.Tables.Snapshot(entry.ConsumerOffsets).Internal(table.EndsAtDeletion(topic))
+	if markers == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Collect(marks.All()), func(q entry.QueueOffset) bool { return q.Offset <= 0 })
+	return slices.DeleteFunc(slices.Collect(markers.All()), func(q entry.QueueOffset) bool { return q.Offset <= 0 })
 }
 
 // IsGone reports whether a topic was deleted and not created since. A topic that the table merely lacks is not gone.
-func (m *Marks) IsGone(topic string) bool {
-	return m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.TopicGone(topic)).Any() &&
+func (m *Deleter) IsGone(topic string) bool {
+	return m.Tables.Snapshot(entry.ConsumerOffsets).Internal(table.TopicGone(topic)).Any() &&
 		m.Tables.Snapshot(entry.Topics).Topic(topic) == nil
 }
 
 // clearTopicMarker applies the resets that remove the deletion marker of a topic which has been created again.
-func (m *Marks) clearTopicMarker(ctx context.Context, topic string, resets []table.Reset) error {
+func (m *Deleter) clearTopicMarker(ctx context.Context, topic string, resets []table.Reset) error {
 	if err := m.Role.Enter(); err != nil {
 		return err
 	}
@@ -144,37 +144,37 @@ func (m *Marks) clearTopicMarker(ctx context.Context, topic string, resets []tab
 
 // IsInDeletedTopic reports whether a group's offsets are in a deleted topic. They are not if the group has read messages that
 // came after the deletion, as a storage that does not follow the table of topics takes such messages.
-func (m *Marks) IsInDeletedTopic(topic string, offsets *entry.Offsets) bool {
+func (m *Deleter) IsInDeletedTopic(topic string, offsets *entry.Offsets) bool {
 	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return false
 	}
-	mark := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.EndsAtDeletion(topic))
-	if !mark.Any() && !m.IsGone(topic) { // release 4 sets only the first of these markers
+	marker := m.Tables.Snapshot(entry.ConsumerOffsets).Internal(table.EndsAtDeletion(topic))
+	if !marker.Any() && !m.IsGone(topic) { // release 4 sets only the first of these markers
 		return false
 	}
 	if offsets == nil {
 		return true
 	}
 	for at := range offsets.All() {
-		if end, _ := mark.Get(at.Queue); at.Offset > max(end.Offset, 0) {
+		if end, _ := marker.Get(at.Queue); at.Offset > max(end.Offset, 0) {
 			return false
 		}
 	}
 	return true
 }
 
-func (m *Marks) hasGroupMarker(group string) bool {
-	mark, ok := m.Tables.Snapshot(entry.ConsumerOffsets).Mark(table.GroupDeleted(group)).Get(0)
-	return ok && mark.Offset != entry.NoOffset
+func (m *Deleter) hasGroupMarker(group string) bool {
+	marker, ok := m.Tables.Snapshot(entry.ConsumerOffsets).Internal(table.GroupDeleted(group)).Get(0)
+	return ok && marker.Offset != entry.NoOffset
 }
 
 // Deleted reports whether a group was deleted, and neither created nor used since.
-func (m *Marks) Deleted(group string) bool {
+func (m *Deleter) Deleted(group string) bool {
 	return m.hasGroupMarker(group) && m.Tables.Snapshot(entry.Groups).Group(group) == nil
 }
 
 // Use removes the deletion marker of a group that is used again.
-func (m *Marks) Use(ctx context.Context, group string) error {
+func (m *Deleter) Use(ctx context.Context, group string) error {
 	if !m.hasGroupMarker(group) {
 		return nil
 	}

@@ -22,7 +22,7 @@ func TestFindingAGroupReadsOnlyWhatHasChanged(t *testing.T) {
 	must(err)
 	defer func() { must(tables.Close()) }()
 	must(tables.Lead(t.Context(), 1))
-	m := &Marks{Tables: tables}
+	m := &Deleter{Tables: tables}
 	expect := func(commits []table.Commit, want ...table.Reset) {
 		t.Helper()
 		_, err := tables.CommitOffsets(t.Context(), commits, false)

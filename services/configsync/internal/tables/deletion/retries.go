@@ -15,7 +15,7 @@ import (
 const systemGroupPrefix = "CID_RMQ_SYS_"
 
 // retryTopics returns the retry topics that belong only to this group.
-func (m *Marks) retryTopics(group string) (all []string) {
+func (m *Deleter) retryTopics(group string) (all []string) {
 	if strings.HasPrefix(group, systemGroupPrefix) {
 		return nil
 	}
@@ -36,7 +36,7 @@ func readsPopRetryTopic(offsets *table.Table, group, retryTopic string) bool {
 }
 
 // mayBelongToOtherGroup reports whether a retry topic may also belong to another group, as names can contain underscores.
-func (m *Marks) mayBelongToOtherGroup(retryTopic, group string) bool {
+func (m *Deleter) mayBelongToOtherGroup(retryTopic, group string) bool {
 	saved := m.Tables.Snapshot(entry.ConsumerOffsets)
 	for key, offsets := range saved.GroupOffsets(entry.OffsetKey(retryTopic, "")) {
 		if _, other, _ := entry.SplitOffsetKey(key); offsets.Any() && other != group {
@@ -48,7 +48,7 @@ func (m *Marks) mayBelongToOtherGroup(retryTopic, group string) bool {
 
 // DropRetries deletes the retry topics of a deleted group whose offsets are about to be removed. Otherwise a new group
 // of that name would get all old retries. The caller has not entered the role.
-func (m *Marks) DropRetries(ctx context.Context, group string) error {
+func (m *Deleter) DropRetries(ctx context.Context, group string) error {
 	if !m.Deleted(group) {
 		return nil
 	}
@@ -66,8 +66,8 @@ func (m *Marks) DropRetries(ctx context.Context, group string) error {
 
 // cleanGroups deletes the retry topics that deleted groups have drained.
 func (c *Cleaner) cleanGroups(ctx context.Context) error {
-	marks, _ := table.GroupDeleted("").Place()
-	for e := range c.Deleter.Tables.Snapshot(entry.ConsumerOffsets).Prefix(entry.OffsetKey(marks, ""), "") {
+	markers, _ := table.GroupDeleted("").Names()
+	for e := range c.Deleter.Tables.Snapshot(entry.ConsumerOffsets).Prefix(entry.OffsetKey(markers, ""), "") {
 		_, group, _ := entry.SplitOffsetKey(e.Key)
 		if !c.Deleter.Deleted(group) {
 			continue
@@ -85,7 +85,7 @@ func (c *Cleaner) cleanGroups(ctx context.Context) error {
 }
 
 // deleteIfDrained asks for the waiting retries before the queues, because a retry moves in that direction.
-func (m *Marks) deleteIfDrained(ctx context.Context, group, topic string) error {
+func (m *Deleter) deleteIfDrained(ctx context.Context, group, topic string) error {
 	if waits, err := m.HasWaitingRetries(ctx, group); err != nil || waits {
 		return err
 	}
@@ -96,7 +96,7 @@ func (m *Marks) deleteIfDrained(ctx context.Context, group, topic string) error 
 	offsets := m.Tables.Snapshot(entry.ConsumerOffsets)
 	for id, b := range ends[topic] {
 		at, _ := offsets.Offset(topic, group, id)
-		start, _ := offsets.Mark(table.EndsAtDeletion(topic)).Get(id)
+		start, _ := offsets.Internal(table.EndsAtDeletion(topic)).Get(id)
 		if max(at.Offset, start.Offset, b.Min) < b.Max {
 			return nil
 		}

@@ -177,7 +177,7 @@ func (r *Registry) ResetOffsets(ctx context.Context, resets []table.Reset) (uint
 	}
 	var epoch uint32
 	err := r.edit(ctx, entry.ConsumerOffsets, func(e *table.Edit) (err error) {
-		if epoch, err = e.NewEpoch(); err != nil {
+		if epoch, err = e.NewResetEpoch(); err != nil {
 			return err
 		}
 		e.ResetAll(resets, epoch)
@@ -190,7 +190,7 @@ func (r *Registry) ResetOffsets(ctx context.Context, resets []table.Reset) (uint
 func (r *Registry) ResetDelays(ctx context.Context, offsets map[int32]int64) (uint32, error) {
 	var epoch uint32
 	err := r.edit(ctx, entry.DelayOffsets, func(e *table.Edit) (err error) {
-		if epoch, err = e.NewEpoch(); err != nil {
+		if epoch, err = e.NewResetEpoch(); err != nil {
 			return err
 		}
 		for level, offset := range offsets {

@@ -200,7 +200,7 @@ func (r *Registry) applyBufferedCommits(own *table.Table) (*table.Table, error) 
 	for key, queues := range byGroup {
 		cs := make([]table.Commit, 0, len(queues))
 		for _, q := range queues { // guarded, as a reset may have come since it was buffered
-			cs = append(cs, table.Commit{Topic: key.topic, Group: key.group, Queue: q.Queue, Offset: q.Offset, Guard: true, Resets: q.Resets})
+			cs = append(cs, table.Commit{Topic: key.topic, Group: key.group, Queue: q.Queue, Offset: q.Offset, Guard: true, ResetEpoch: q.ResetEpoch})
 		}
 		e.CommitAll(key.topic, key.group, cs)
 	}

@@ -128,7 +128,7 @@ func TestABatchWithACommitOfBeforeAReset(t *testing.T) {
 			t.Errorf("%+v, %v: %v", result, err, got)
 		}
 	}
-	late.Resets = 1
+	late.ResetEpoch = 1
 	if result, err := r.CommitOffsets(t.Context(), []table.Commit{other, late}, true); err != nil || result != (CommitResult{Taken: 2}) || offsetOf(r) != 150 {
 		t.Errorf("%+v, %v", result, err)
 	}
@@ -148,7 +148,7 @@ func TestAllOffsetsIncludesGatheredCommits(t *testing.T) {
 	}, false)
 	must(t, err)
 	all := map[string][]entry.QueueOffset{
-		"A@G": {{Offset: 1}}, "B@G": {{Offset: 12}, {Queue: 1, Offset: 11}}, "C@G": {{Offset: 13}}, "D@G": {{Resets: 1, Offset: 6}}, "E@G": {{Offset: 2}, {Queue: 1, Offset: 3}},
+		"A@G": {{Offset: 1}}, "B@G": {{Offset: 12}, {Queue: 1, Offset: 11}}, "C@G": {{Offset: 13}}, "D@G": {{ResetEpoch: 1, Offset: 6}}, "E@G": {{Offset: 2}, {Queue: 1, Offset: 3}},
 	}
 	for from, want := range map[string][]string{"": {"A@G", "B@G", "C@G", "D@G", "E@G"}, "B@G": {"B@G", "C@G", "D@G", "E@G"}, "C": {"C@G", "D@G", "E@G"}, "F": nil} {
 		var keys []string
@@ -223,7 +223,7 @@ func TestClampAfterTruncation(t *testing.T) {
 		t.Errorf("%d lowered, %v: %d, %+v", n, err, offsetOf(r), d)
 	}
 	again := reopen(t, r, memfs.OnlySynced)
-	if q, _ := again.Offset("T", "G", 0); q != (entry.QueueOffset{Resets: 1, Offset: 70}) {
+	if q, _ := again.Offset("T", "G", 0); q != (entry.QueueOffset{ResetEpoch: 1, Offset: 70}) {
 		t.Errorf("after a crash: %+v", q)
 	}
 }
@@ -336,7 +336,7 @@ func TestNeverBackwardsUnderLoad(t *testing.T) {
 	cancel()
 	must(t, <-done)
 	q, _ := r.Offset("T", "G", 0)
-	if saved, _ := reopen(t, r, memfs.OnlySynced).Offset("T", "G", 0); saved != q || q.Resets == 0 {
+	if saved, _ := reopen(t, r, memfs.OnlySynced).Offset("T", "G", 0); saved != q || q.ResetEpoch == 0 {
 		t.Errorf("%+v saved, %+v known", saved, q)
 	}
 }

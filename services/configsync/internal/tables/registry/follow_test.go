@@ -235,7 +235,7 @@ func TestImport(t *testing.T) {
 			t.Errorf("step %d: %+v, %v, %d topics, at %d", i, got, err, r.Snapshot(entry.Topics).Len(), offsetOf(r))
 		}
 	}
-	if all := r.Offsets("T", "G"); len(all) != 2 || all[0] != (entry.QueueOffset{Resets: 1, Offset: 40}) || all[1].Offset != 5 {
+	if all := r.Offsets("T", "G"); len(all) != 2 || all[0] != (entry.QueueOffset{ResetEpoch: 1, Offset: 40}) || all[1].Offset != 5 {
 		t.Errorf("%+v", all)
 	}
 	if _, err := r.Import(t.Context(), table.New(entry.Topics), ImportOptions{Replace: true}); !errors.Is(err, table.ErrEmpty) {

@@ -74,7 +74,7 @@ func (t *Table) Capped(limit Limit) *Table {
 // asOffsets returns the offsets of a value, or nil. A delay level is one queue.
 func asOffsets(v entry.Value) *entry.Offsets {
 	if d, ok := v.(*entry.Delay); ok {
-		return entry.NewOffsets(entry.QueueOffset{Resets: d.Resets, Offset: d.Offset})
+		return entry.NewOffsets(entry.QueueOffset{ResetEpoch: d.ResetEpoch, Offset: d.Offset})
 	}
 	o, _ := v.(*entry.Offsets)
 	return o
@@ -107,14 +107,14 @@ func Adopt(own Source, peers []Source, epoch, nowMS int64) (next *Table, lowered
 // clampOffsets resets the offsets that no source has reached within its limit, and returns their number.
 func (e *Edit) clampOffsets(sources []Source) (int, error) {
 	lowered := 0
-	epoch, err := e.NewEpoch()
+	epoch, err := e.NewResetEpoch()
 	for i := range e.base.tree.Ascend("") {
 		var low []entry.QueueOffset
 		for q := range asOffsets(i.Value).All() {
 			// Sharing members may have finished a message above an offset that has not moved.
 			_, held := sources[0].heldOffset(i.Key, q.Queue)
 			if end := highestValidOffset(sources, i.Key, q); q.Offset > end || held {
-				low = append(low, entry.QueueOffset{Queue: q.Queue, Resets: epoch, Offset: min(q.Offset, end)})
+				low = append(low, entry.QueueOffset{Queue: q.Queue, ResetEpoch: epoch, Offset: min(q.Offset, end)})
 			}
 		}
 		switch lowered += len(low); {
@@ -122,7 +122,7 @@ func (e *Edit) clampOffsets(sources []Source) (int, error) {
 		case err != nil:
 			return 0, err
 		case e.base.kind == entry.DelayOffsets:
-			e.set(i.Key, &entry.Delay{Offset: low[0].Offset, Resets: epoch})
+			e.set(i.Key, &entry.Delay{Offset: low[0].Offset, ResetEpoch: epoch})
 		default:
 			e.join(i.Key, low...)
 		}

@@ -72,7 +72,7 @@ func resetEpochOf(v entry.Value) uint32 {
 	case *entry.Offsets:
 		return v.MaxResetEpoch()
 	case *entry.Delay:
-		return v.Resets
+		return v.ResetEpoch
 	}
 	return 0
 }

@@ -57,7 +57,7 @@ func diffValues(kind entry.Kind, l, r Entry, yield func(Difference) bool) bool {
 	}
 	if ld, ok := l.Value.(*entry.Delay); ok {
 		if rd, ok := r.Value.(*entry.Delay); ok {
-			return yield(Difference{Kind: kind, Key: l.Key, Left: offsetText(ld.Offset, ld.Resets), Right: offsetText(rd.Offset, rd.Resets)})
+			return yield(Difference{Kind: kind, Key: l.Key, Left: offsetText(ld.Offset, ld.ResetEpoch), Right: offsetText(rd.Offset, rd.ResetEpoch)})
 		}
 	}
 	for _, f := range entry.Differences(l.Value, r.Value) {
@@ -72,10 +72,10 @@ func diffOffsets(kind entry.Kind, key string, l, r *entry.Offsets, yield func(Di
 	for q := range l.Join(r).All() {
 		d := Difference{Kind: kind, Key: key, Field: fmt.Sprintf("queue %d", q.Queue)}
 		if o, ok := l.Get(q.Queue); ok {
-			d.Left = offsetText(o.Offset, o.Resets)
+			d.Left = offsetText(o.Offset, o.ResetEpoch)
 		}
 		if o, ok := r.Get(q.Queue); ok {
-			d.Right = offsetText(o.Offset, o.Resets)
+			d.Right = offsetText(o.Offset, o.ResetEpoch)
 		}
 		if d.Left != d.Right && !yield(d) {
 			return false
@@ -85,7 +85,7 @@ func diffOffsets(kind entry.Kind, key string, l, r *entry.Offsets, yield func(Di
 }
 
 func offsetDifference(kind entry.Kind, key string, l, r entry.QueueOffset) Difference {
-	d := Difference{Kind: kind, Key: key, Left: offsetText(l.Offset, l.Resets), Right: offsetText(r.Offset, r.Resets)}
+	d := Difference{Kind: kind, Key: key, Left: offsetText(l.Offset, l.ResetEpoch), Right: offsetText(r.Offset, r.ResetEpoch)}
 	if kind == entry.ConsumerOffsets {
 		d.Field = fmt.Sprintf("queue %d", l.Queue)
 	}

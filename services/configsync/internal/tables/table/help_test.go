@@ -111,7 +111,7 @@ func mutate(t testing.TB, rnd *rand.Rand, own *Table, state int64, resets bool) 
 					must(t, e.Put(c))
 				}
 			case entry.ConsumerOffsets:
-				epoch, err := e.NewEpoch()
+				epoch, err := e.NewResetEpoch()
 				must(t, err)
 				if resets && rnd.IntN(4) == 0 {
 					e.ResetAll([]Reset{{Topic: name, Group: "G", Queue: rnd.Int32N(3), Offset: rnd.Int64N(10) - 1}}, epoch)
@@ -119,7 +119,7 @@ func mutate(t testing.TB, rnd *rand.Rand, own *Table, state int64, resets bool) 
 					e.Commit(Commit{Topic: name, Group: "G", Queue: rnd.Int32N(3), Offset: rnd.Int64N(50)})
 				}
 			case entry.DelayOffsets:
-				epoch, err := e.NewEpoch()
+				epoch, err := e.NewResetEpoch()
 				must(t, err)
 				level := rnd.Int32N(5) + 1
 				if resets && rnd.IntN(4) == 0 {
@@ -155,7 +155,7 @@ func queuesOf(v entry.Value) []entry.QueueOffset {
 	case *entry.Offsets:
 		return slices.Collect(v.All())
 	case *entry.Delay:
-		return []entry.QueueOffset{{Resets: v.Resets, Offset: v.Offset}}
+		return []entry.QueueOffset{{ResetEpoch: v.ResetEpoch, Offset: v.Offset}}
 	}
 	return nil
 }

@@ -124,7 +124,7 @@ func (e *Edit) mergeJavaConfigs(java *Table, r *Report) error {
 }
 
 func (e *Edit) mergeJavaOffsets(java *Table, o JavaOptions, r *Report) error {
-	epoch, err := e.NewEpoch()
+	epoch, err := e.NewResetEpoch()
 	if o.TakeLower && err != nil {
 		return err
 	}
@@ -147,10 +147,10 @@ func (e *Edit) mergeJavaOffsets(java *Table, o JavaOptions, r *Report) error {
 		case *entry.Delay:
 			var have entry.QueueOffset
 			if d, ok := old.Value.(*entry.Delay); ok {
-				have = entry.QueueOffset{Resets: d.Resets, Offset: d.Offset}
+				have = entry.QueueOffset{ResetEpoch: d.ResetEpoch, Offset: d.Offset}
 			}
 			if next, ok := r.mergeJavaOffset(e.base.kind, in.Key, have, entry.QueueOffset{Offset: v.Offset}, had, o, epoch); ok {
-				e.set(in.Key, &entry.Delay{Offset: next.Offset, Resets: next.Resets})
+				e.set(in.Key, &entry.Delay{Offset: next.Offset, ResetEpoch: next.ResetEpoch})
 				r.count(had)
 			}
 		}
@@ -174,7 +174,7 @@ func (r *Report) mergeJavaOffset(kind entry.Kind, key string, have, in entry.Que
 	case in.Offset == have.Offset:
 		return have, false
 	case in.Offset > have.Offset:
-		in.Resets = have.Resets
+		in.ResetEpoch = have.ResetEpoch
 		return in, true
 	}
 	r.LowerCount++
@@ -184,6 +184,6 @@ func (r *Report) mergeJavaOffset(kind entry.Kind, key string, have, in entry.Que
 	if !o.TakeLower {
 		r.Ahead++
 	}
-	in.Resets = epoch
+	in.ResetEpoch = epoch
 	return in, o.TakeLower
 }

@@ -43,7 +43,7 @@ func (e *Edit) ExpireLite(queues []string, count int64) {
 		}
 	}
 	// This entry keeps the highest reset epoch, which may have been in a removed entry.
-	e.join(expiriesKey, entry.QueueOffset{Resets: e.base.resetEpoch, Offset: count})
+	e.join(expiriesKey, entry.QueueOffset{ResetEpoch: e.base.resetEpoch, Offset: count})
 }
 
 // outdatedKeys returns which entries of a table of offsets do not count in its join with another one. An offset from before

@@ -132,7 +132,7 @@ func TestOffsetsNeverGoBackwards(t *testing.T) {
 		}
 		old := b
 		a = edit(t, a, 14, 14, func(e *Edit) {
-			epoch, err := e.NewEpoch()
+			epoch, err := e.NewResetEpoch()
 			must(t, err)
 			if kind == entry.ConsumerOffsets {
 				e.ResetAll([]Reset{{"T", "G", 0, 20}}, epoch)
@@ -289,7 +289,7 @@ func TestFollowJavaOffsets(t *testing.T) {
 	got, r, err := FollowJava(own, in, JavaOptions{}, 2)
 	q0, _ := got.Offset("T", "G", 0)
 	q1, _ := got.Offset("T", "G", 1)
-	if err != nil || q0.Offset != 100 || q1 != (entry.QueueOffset{Queue: 1, Resets: 1, Offset: 30}) || r.LowerCount != 1 || r.Ahead != 1 || got.Len() != 3 {
+	if err != nil || q0.Offset != 100 || q1 != (entry.QueueOffset{Queue: 1, ResetEpoch: 1, Offset: 30}) || r.LowerCount != 1 || r.Ahead != 1 || got.Len() != 3 {
 		t.Errorf("%+v %+v, %+v, %v", q0, q1, r, err)
 	}
 	if d := r.Lower[0]; d.Key != "T@G" || d.Field != "queue 0" || d.Left != "100" || d.Right != "80" {
@@ -299,7 +299,7 @@ func TestFollowJavaOffsets(t *testing.T) {
 		t.Errorf("again: %+v, %v", r, err)
 	}
 	got, r, err = FollowJava(got, in, JavaOptions{TakeLower: true}, 4)
-	if q0, _ = got.Offset("T", "G", 0); err != nil || q0 != (entry.QueueOffset{Resets: 2, Offset: 80}) || r.LowerCount != 1 || r.Ahead != 0 {
+	if q0, _ = got.Offset("T", "G", 0); err != nil || q0 != (entry.QueueOffset{ResetEpoch: 2, Offset: 80}) || r.LowerCount != 1 || r.Ahead != 0 {
 		t.Errorf("asked to: %+v, %+v, %v", q0, r, err)
 	}
 	if again, r, err := FollowJava(got, in, JavaOptions{TakeLower: true}, 5); again != got || r.Changed || err != nil {
@@ -315,7 +315,7 @@ func TestFollowJavaOffsets(t *testing.T) {
 		t.Errorf("%+v, %+v, %v", d, r, err)
 	}
 	got, _, err = FollowJava(got, in, JavaOptions{TakeLower: true}, 2)
-	if d, _ := got.Delay(1); err != nil || d != (entry.Delay{Offset: 40, Resets: 1}) {
+	if d, _ := got.Delay(1); err != nil || d != (entry.Delay{Offset: 40, ResetEpoch: 1}) {
 		t.Errorf("%+v, %v", d, err)
 	}
 }

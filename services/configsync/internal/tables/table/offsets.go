@@ -14,8 +14,8 @@ type Commit struct {
 	Queue        int32
 	Offset       int64 // next offset to consume
 	// Guard refuses the commit when the queue was reset since Resets: the consumer does not know of it yet.
-	Guard  bool
-	Resets uint32
+	Guard      bool
+	ResetEpoch uint32
 }
 
 // Reset sets a group's offset in a queue whatever it was; NoOffset removes it.
@@ -96,12 +96,12 @@ func (c Commit) Evaluate(have entry.QueueOffset, exists bool) (entry.QueueOffset
 	switch {
 	case !exists:
 		return entry.QueueOffset{Queue: c.Queue, Offset: c.Offset}, Taken
-	case c.Guard && have.Resets > c.Resets:
+	case c.Guard && have.ResetEpoch > c.ResetEpoch:
 		return have, Stale
 	case c.Offset < have.Offset:
 		return have, Lower
 	}
-	return entry.QueueOffset{Queue: c.Queue, Resets: have.Resets, Offset: c.Offset}, Taken
+	return entry.QueueOffset{Queue: c.Queue, ResetEpoch: have.ResetEpoch, Offset: c.Offset}, Taken
 }
 
 // Commit takes a commit, which must be valid.
@@ -139,7 +139,7 @@ func (e *Edit) CommitDelay(level int32, offset int64) (Outcome, error) {
 	if exists && offset < have.Offset {
 		return Lower, nil
 	}
-	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, Resets: have.Resets})
+	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, ResetEpoch: have.ResetEpoch})
 	return Taken, nil
 }
 
@@ -173,15 +173,15 @@ func (e *Edit) join(key string, queues ...entry.QueueOffset) {
 	e.set(key, entry.NewOffsets(queues...))
 }
 
-// NewEpoch returns the reset epoch for this edit, higher than all that are known.
-func (e *Edit) NewEpoch() (uint32, error) {
+// NewResetEpoch returns the reset epoch for this edit, higher than all that are known.
+func (e *Edit) NewResetEpoch() (uint32, error) {
 	if e.base.resetEpoch == entry.MaxResetEpoch {
 		return 0, ErrResetsExhausted.With("kind", e.base.kind)
 	}
 	return e.base.resetEpoch + 1, nil
 }
 
-// ResetAll takes resets, which must be valid, with the reset epoch from NewEpoch. Of two for one queue the later one
+// ResetAll takes resets, which must be valid, with the reset epoch from NewResetEpoch. Of two for one queue the later one
 // wins, even if it is lower. Each entry is made once.
 func (e *Edit) ResetAll(resets []Reset, epoch uint32) {
 	type place struct{ topic, group string }
@@ -204,7 +204,7 @@ func (e *Edit) ResetAll(resets []Reset, epoch uint32) {
 			}
 		}
 		for queue, offset := range offsets {
-			queues = append(queues, entry.QueueOffset{Queue: queue, Resets: epoch, Offset: offset})
+			queues = append(queues, entry.QueueOffset{Queue: queue, ResetEpoch: epoch, Offset: offset})
 		}
 		e.set(key, entry.NewOffsets(queues...))
 	}
@@ -215,6 +215,6 @@ func (e *Edit) ResetDelay(level int32, offset int64, epoch uint32) error {
 	if err := validateLevel(level, offset, entry.NoOffset); err != nil {
 		return err
 	}
-	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, Resets: epoch})
+	e.set(entry.DelayKey(level), &entry.Delay{Offset: offset, ResetEpoch: epoch})
 	return nil
 }

@@ -163,17 +163,17 @@ func TestCommits(t *testing.T) {
 	check(at(100), Taken, 100)
 	check(at(150), Taken, 150)
 	own = edit(t, own, 1, 1, func(e *Edit) {
-		epoch, err := e.NewEpoch()
+		epoch, err := e.NewResetEpoch()
 		must(t, err)
 		e.ResetAll([]Reset{{"T", "G", 0, 60}, {"T", "G", 0, 20}}, epoch)
 	})
-	if q, _ := own.Offset("T", "G", 0); q != (entry.QueueOffset{Resets: 1, Offset: 20}) || own.ResetEpoch() != 1 {
+	if q, _ := own.Offset("T", "G", 0); q != (entry.QueueOffset{ResetEpoch: 1, Offset: 20}) || own.ResetEpoch() != 1 {
 		t.Errorf("after the reset: %+v", q)
 	}
 	stale := at(170)
 	stale.Guard = true
 	check(stale, Stale, 20)
-	stale.Resets = 1
+	stale.ResetEpoch = 1
 	check(stale, Taken, 170)
 	for field, c := range map[string]Commit{
 		"topic": {Topic: "a b", Group: "G"}, "group": {Topic: "T", Group: ""}, "queue_id": {Topic: "T", Group: "G", Queue: -1},
@@ -208,7 +208,7 @@ func TestManyResets(t *testing.T) {
 		t.Errorf("%.0f allocations for %d queues", made, queues)
 	}
 	for _, r := range resets {
-		if q, _ := own.Offset("T", "G", r.Queue); q != (entry.QueueOffset{Queue: r.Queue, Resets: 1, Offset: r.Offset}) {
+		if q, _ := own.Offset("T", "G", r.Queue); q != (entry.QueueOffset{Queue: r.Queue, ResetEpoch: 1, Offset: r.Offset}) {
 			t.Fatalf("%+v: %+v", r, q)
 		}
 	}
@@ -256,7 +256,7 @@ func TestClampAfterTruncation(t *testing.T) {
 	clamped, n, err := Adopt(Source{Table: slave, Limit: limit}, nil, 2, 5)
 	q, _ := clamped.Offset("T", "G", 0)
 	u, _ := clamped.Offset("U", "G", 0)
-	if n != 1 || err != nil || q != (entry.QueueOffset{Resets: 1, Offset: 70}) || u.Offset != 100 {
+	if n != 1 || err != nil || q != (entry.QueueOffset{ResetEpoch: 1, Offset: 70}) || u.Offset != 100 {
 		t.Fatalf("%d %v: %+v %+v", n, err, q, u)
 	}
 	for _, peer := range []*Table{slave, edit(t, slave, 1, 1, func(e *Edit) { e.Commit(at(120)) })} {
@@ -279,7 +279,7 @@ func TestClampAfterTruncation(t *testing.T) {
 	delays, n, err = Adopt(Source{Table: delays, Limit: limit}, nil, 1, 1)
 	one, _ := delays.Delay(1)
 	two, _ := delays.Delay(2)
-	if n != 1 || err != nil || one != (entry.Delay{Offset: 70, Resets: 1}) || two.Offset != 90 {
+	if n != 1 || err != nil || one != (entry.Delay{Offset: 70, ResetEpoch: 1}) || two.Offset != 90 {
 		t.Errorf("%d %v: %+v %+v", n, err, one, two)
 	}
 	if _, n, err := Adopt(Source{Table: clamped, Limit: limit}, nil, 2, 1); n != 0 || err != nil {
@@ -289,9 +289,9 @@ func TestClampAfterTruncation(t *testing.T) {
 
 func TestEpochsEnd(t *testing.T) {
 	b := NewBuilder(entry.ConsumerOffsets)
-	must(t, b.Add(Entry{Key: "T@G", Value: entry.NewOffsets(entry.QueueOffset{Resets: entry.MaxResetEpoch, Offset: 50})}))
+	must(t, b.Add(Entry{Key: "T@G", Value: entry.NewOffsets(entry.QueueOffset{ResetEpoch: entry.MaxResetEpoch, Offset: 50})}))
 	own := b.Table(entry.Version{Counter: 1}, FormFull, nil)
-	if _, err := own.Edit(1, 1).NewEpoch(); !errors.Is(err, ErrResetsExhausted) {
+	if _, err := own.Edit(1, 1).NewResetEpoch(); !errors.Is(err, ErrResetsExhausted) {
 		t.Errorf("%v", err)
 	}
 	low := Source{Table: own, Limit: func(string, int32) int64 { return 10 }}

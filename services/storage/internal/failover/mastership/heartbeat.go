@@ -165,7 +165,7 @@ func (m *Manager) warnAfter(peer int) time.Duration {
 	if m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { planned = e.HasAnnouncedStop(peer) }); planned {
 		return restartTime
 	}
-	return loglevel.Patience
+	return loglevel.WarnAfter
 }
 
 // onHeartbeat answers a heartbeat. If a new master has sent it, this node sends its own heartbeats at once, so that it

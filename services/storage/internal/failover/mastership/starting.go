@@ -42,7 +42,7 @@ func (m *Manager) runStart(ctx context.Context) {
 			return
 		case err != nil:
 			_ = m.send(ctx, writesBlocked{reasonOf(err), remedyOf(err)}) // fails only when the task ends
-			if time.Since(begun) >= loglevel.Patience && once.ShouldLog(err.Error(), time.Now()) {
+			if time.Since(begun) >= loglevel.WarnAfter && once.ShouldLog(err.Error(), time.Now()) {
 				m.slog.Warn("this master cannot accept writes yet", "error", err)
 			}
 		case again:

@@ -218,7 +218,7 @@ func (l *Link) publish(r Report) {
 	}
 	var patience time.Duration // The other reasons have had their grace, or do not pass.
 	if r.Reason == ReasonDown {
-		patience = loglevel.Patience
+		patience = loglevel.WarnAfter
 	}
 	l.o.Log.Log(context.Background(), l.failure.FailedWithin(patience, r.Reason),
 		"something is wrong with the config sync node", "address", r.Address, "reason", r.Reason, "remedy", r.Remedy)

@@ -171,7 +171,7 @@ func (v *View) broken(err error) {
 	v.mu.Unlock()
 	var patience time.Duration // A restart explains only that the node is away.
 	if reason == grpcx.ReasonUnreachable || reason == grpcx.ErrDraining.Reason {
-		patience = loglevel.Patience
+		patience = loglevel.WarnAfter
 	}
 	v.o.Log.Log(context.Background(), v.failure.FailedWithin(patience, reason), "the topic table is not followed",
 		slog.String("configsync", v.o.Address), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))

@@ -307,7 +307,7 @@ func TestAnotherProgramsFile(t *testing.T) {
 			n.change(t)
 		}
 		must(t, n.Close())
-		if q.Offset == entry.NoOffset || q.Resets != 1 {
+		if q.Offset == entry.NoOffset || q.ResetEpoch != 1 {
 			t.Fatalf("%+v", q)
 		}
 		java := `{"offsetTable":{"T@G":{0:1000},"T@H":{0:500},"N@G":{0:7}}}`
@@ -316,7 +316,7 @@ func TestAnotherProgramsFile(t *testing.T) {
 		if err != nil || l.Broken != nil || !l.Foreign {
 			t.Fatalf("%v, %+v", err, l)
 		}
-		if q, _ := l.Table.Offset("T", "H", 0); q != (entry.QueueOffset{Resets: 1, Offset: 500}) {
+		if q, _ := l.Table.Offset("T", "H", 0); q != (entry.QueueOffset{ResetEpoch: 1, Offset: 500}) {
 			t.Errorf("%+v", q)
 		}
 		if q, _ := l.Table.Offset("N", "G", 0); q != (entry.QueueOffset{Offset: 7}) {

@@ -68,7 +68,7 @@ func (n *node) next(t testing.TB) *table.Table {
 	case entry.Groups:
 		must(t, e.Put(entry.NewGroup(fmt.Sprint("g", n.n))))
 	case entry.ConsumerOffsets:
-		epoch, err := e.NewEpoch()
+		epoch, err := e.NewResetEpoch()
 		must(t, err)
 		e.Commit(table.Commit{Topic: "T", Group: "G", Queue: int32(n.n % 3), Offset: n.n})
 		if n.n%3 == 0 {
@@ -111,7 +111,7 @@ func TestFormatExample(t *testing.T) {
 	must(t, err)
 	b := table.NewBuilder(entry.ConsumerOffsets)
 	must(t, b.Add(table.Entry{Key: "T@G", Revision: 2, Value: entry.NewOffsets(
-		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, Resets: 2, Offset: entry.NoOffset})}))
+		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, ResetEpoch: 2, Offset: entry.NoOffset})}))
 	must(t, b.Add(table.Entry{Key: "U@G", Revision: 3, Value: entry.NewOffsets(entry.QueueOffset{Offset: 5})}))
 	own := b.Table(entry.Version{State: 1, Counter: 3, Timestamp: 1000}, table.FormFull, nil)
 	if got := appendBase(nil, own); !slices.Equal(got, want) {

@@ -62,7 +62,7 @@ func parseBase(kind entry.Kind, payload []byte) (segmentBase, error) {
 
 func hasResetEpoch(v entry.Value) bool {
 	for q := range queuesOf(v) {
-		if q.Resets > 0 {
+		if q.ResetEpoch > 0 {
 			return true
 		}
 	}
@@ -80,7 +80,7 @@ func queuesOf(v entry.Value) iter.Seq[entry.QueueOffset] {
 				}
 			}
 		case *entry.Delay:
-			yield(entry.QueueOffset{Resets: v.Resets, Offset: v.Offset})
+			yield(entry.QueueOffset{ResetEpoch: v.ResetEpoch, Offset: v.Offset})
 		}
 	}
 }

@@ -63,7 +63,7 @@ func examples(t testing.TB) []*table.Delta {
 	t.Helper()
 	topic := entry.NewTopic("T")
 	offsets := build(t, entry.ConsumerOffsets, table.Entry{Key: "T@G", Revision: 2, Value: entry.NewOffsets(
-		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, Resets: 2, Offset: entry.NoOffset})})
+		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, ResetEpoch: 2, Offset: entry.NoOffset})})
 	delta := &table.Delta{
 		Kind: entry.Topics, From: entry.Version{State: 1, Counter: 2, Timestamp: 900}, To: entry.Version{State: 1, Counter: 3, Timestamp: 1000},
 		Sum: 0x0123456789abcdef, Deleted: []table.Tombstone{{Key: "gone", Revision: 3}}, Entries: []table.Entry{{Key: "T", Revision: 3, Value: topic}},
@@ -71,7 +71,7 @@ func examples(t testing.TB) []*table.Delta {
 	}
 	out := []*table.Delta{offsets.Full(), delta}
 	out = append(out, &table.Delta{Kind: entry.Groups, Full: true, Unknown: []entry.Field{{Name: "forbiddenTable", Raw: `{"G":{"T":1}}`}}})
-	out = append(out, build(t, entry.DelayOffsets, table.Entry{Key: "3", Value: &entry.Delay{Offset: 140, Resets: 7}}).Full())
+	out = append(out, build(t, entry.DelayOffsets, table.Entry{Key: "3", Value: &entry.Delay{Offset: 140, ResetEpoch: 7}}).Full())
 	many := &table.Delta{Kind: entry.Groups, Full: true, To: entry.Version{Counter: 9000}}
 	for i := range 5000 {
 		many.Entries = append(many.Entries, table.Entry{Key: fmt.Sprint(i), Revision: int64(i), Value: entry.NewGroup(fmt.Sprint(i))})

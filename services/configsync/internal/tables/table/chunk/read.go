@@ -15,13 +15,13 @@ var ErrChunk = tablechunk.ErrBroken
 
 // Assembly puts the chunks of one delta together.
 type Assembly struct {
-	sequence tablechunk.Row
+	sequence tablechunk.Sequence
 	content  deltaBuilder
 }
 
 // NewAssembly waits for the chunks of a delta of a kind.
 func NewAssembly(kind entry.Kind) *Assembly {
-	return &Assembly{sequence: tablechunk.Row{SharesTexts: true}, content: deltaBuilder{kind: kind}}
+	return &Assembly{sequence: tablechunk.Sequence{SharesTexts: true}, content: deltaBuilder{kind: kind}}
 }
 
 // Add takes the next chunk. After an error the Assembly must be thrown away.

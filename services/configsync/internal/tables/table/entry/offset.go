@@ -18,14 +18,14 @@ const MaxResetEpoch = math.MaxUint32
 
 // QueueOffset is where a group goes on in a queue.
 type QueueOffset struct {
-	Queue  int32
-	Resets uint32 // the number of the last reset of this offset, counted over the table
-	Offset int64  // next offset to consume, or NoOffset
+	Queue      int32
+	ResetEpoch uint32 // the number of the last reset of this offset, counted over the table
+	Offset     int64  // next offset to consume, or NoOffset
 }
 
 // Join returns the higher of two offsets of one queue: the later reset wins, and within one reset the greater offset.
 func (q QueueOffset) Join(o QueueOffset) QueueOffset {
-	if o.Resets > q.Resets || o.Resets == q.Resets && o.Offset > q.Offset {
+	if o.ResetEpoch > q.ResetEpoch || o.ResetEpoch == q.ResetEpoch && o.Offset > q.Offset {
 		return o
 	}
 	return q
@@ -101,7 +101,7 @@ func (o *Offsets) Join(other *Offsets) *Offsets { return o.JoinAll(other.queues)
 func (o *Offsets) MaxResetEpoch() uint32 {
 	var epoch uint32
 	for _, q := range o.queues {
-		epoch = max(epoch, q.Resets)
+		epoch = max(epoch, q.ResetEpoch)
 	}
 	return epoch
 }
@@ -140,7 +140,7 @@ func ReadOffsets(r *fastjson.Reader) (*Offsets, error) {
 
 // AppearsInJSON reports whether the offset is written into RocketMQ's JSON. NoOffset is left out after a reset, but is kept
 // if it came from a file.
-func (q QueueOffset) AppearsInJSON() bool { return q.Offset != NoOffset || q.Resets == 0 }
+func (q QueueOffset) AppearsInJSON() bool { return q.Offset != NoOffset || q.ResetEpoch == 0 }
 
 // Write writes the map from queue to offset.
 func (o *Offsets) Write(w *fastjson.Writer) {
@@ -174,11 +174,11 @@ func (o *Offsets) AppendJSON(b []byte) []byte {
 
 // Delay is where the delivery of a delay level goes on.
 type Delay struct {
-	Offset int64  // next offset in the level's queue
-	Resets uint32 // the number of the last reset of this offset, counted over the table
+	Offset     int64  // next offset in the level's queue
+	ResetEpoch uint32 // the number of the last reset of this offset, counted over the table
 }
 
-func (d *Delay) queue() QueueOffset { return QueueOffset{Resets: d.Resets, Offset: d.Offset} }
+func (d *Delay) queue() QueueOffset { return QueueOffset{ResetEpoch: d.ResetEpoch, Offset: d.Offset} }
 
 // Join returns the higher of two offsets of a delay level.
 func (d *Delay) Join(o *Delay) *Delay {

@@ -59,7 +59,7 @@ func (u *Unpacker) Read(r *packed.Reader, kind Kind, absent uint32, shared bool)
 	case ConsumerOffsets:
 		v = readOffsets(r)
 	default:
-		v = &Delay{Resets: uint32(r.Uvarint(math.MaxUint32)), Offset: readOffset(r)}
+		v = &Delay{ResetEpoch: uint32(r.Uvarint(math.MaxUint32)), Offset: readOffset(r)}
 	}
 	if absent != 0 && AbsentFields(v) != absent {
 		r.Failf("%.80q lacks fields that it needs: bits %#x", key, absent)
@@ -233,7 +233,7 @@ func (o *Offsets) appendPacked(b []byte) []byte {
 
 // appendPacked appends the reset epoch and the offset, without the queue's id.
 func (q QueueOffset) appendPacked(b []byte) []byte {
-	return binary.AppendVarint(binary.AppendUvarint(b, uint64(q.Resets)), q.Offset)
+	return binary.AppendVarint(binary.AppendUvarint(b, uint64(q.ResetEpoch)), q.Offset)
 }
 
 func readOffsets(r *packed.Reader) *Offsets {
@@ -244,7 +244,7 @@ func readOffsets(r *packed.Reader) *Offsets {
 	o := &Offsets{queues: make([]QueueOffset, 0, min(n, r.Left()/3))} // each has three bytes at least
 	last := int32(-1)
 	for ; n > 0 && r.Err() == nil; n-- {
-		q := QueueOffset{Queue: int32(r.Uvarint(math.MaxInt32)), Resets: uint32(r.Uvarint(math.MaxUint32)), Offset: readOffset(r)}
+		q := QueueOffset{Queue: int32(r.Uvarint(math.MaxInt32)), ResetEpoch: uint32(r.Uvarint(math.MaxUint32)), Offset: readOffset(r)}
 		if q.Queue <= last {
 			r.Failf("queue %d is not in its place", q.Queue)
 		}

@@ -100,7 +100,7 @@ func writeDelays(w *fastjson.Writer, t *table.Table) {
 	slices.Sort(levels)
 	for _, level := range levels {
 		d, _ := t.Delay(level)
-		if (entry.QueueOffset{Resets: d.Resets, Offset: d.Offset}).AppearsInJSON() {
+		if (entry.QueueOffset{ResetEpoch: d.ResetEpoch, Offset: d.Offset}).AppearsInJSON() {
 			w.IntKey(int64(level))
 			w.Int(d.Offset)
 		}

@@ -57,7 +57,7 @@ type Delta struct {
 
 // Assembly puts the chunks of one row together. The zero value waits for the first one.
 type Assembly struct {
-	row     tablechunk.Row
+	row     tablechunk.Sequence
 	content content
 }
 

@@ -22,7 +22,7 @@ func TestOnlyALastingFailureIsAWarning(t *testing.T) {
 			t.Error("the end of a start is logged as a recovery")
 		}
 		expect(time.Hour, "a", slog.LevelInfo)
-		expect(Patience-1, "b", slog.LevelDebug)
+		expect(WarnAfter-1, "b", slog.LevelDebug)
 		expect(1, "b", slog.LevelWarn)
 		expect(time.Hour, "b", slog.LevelDebug)
 		expect(0, "c", slog.LevelWarn)
@@ -30,6 +30,6 @@ func TestOnlyALastingFailureIsAWarning(t *testing.T) {
 			t.Error("the recovery is not logged exactly once")
 		}
 		expect(0, "c", slog.LevelInfo)
-		expect(Patience, "c", slog.LevelWarn)
+		expect(WarnAfter, "c", slog.LevelWarn)
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Patience is how long a failure may last without a warning. A start or a planned change of the master takes less.
-const Patience = 5 * time.Second
+// WarnAfter is how long a failure may last without a warning. A start or a planned change of the master takes less.
+const WarnAfter = 5 * time.Second
 
 // Failure follows the attempts at one task. The zero value is ready, and is safe for concurrent use.
 type Failure struct {
@@ -19,8 +19,8 @@ type Failure struct {
 }
 
 // Failed records a failed attempt, and returns the level of its log line. That is Info if the attempt before it has
-// worked, Warn once after Patience and at each later change of the reason, and otherwise Debug.
-func (f *Failure) Failed(reason string) slog.Level { return f.FailedWithin(Patience, reason) }
+// worked, Warn once after WarnAfter and at each later change of the reason, and otherwise Debug.
+func (f *Failure) Failed(reason string) slog.Level { return f.FailedWithin(WarnAfter, reason) }
 
 // FailedWithin is Failed with another delay of the warning. The delay at the first failed attempt counts, but zero
 // warns at once.

@@ -7,10 +7,10 @@ const Prefix = "CID_RMQ_SYS_TANDEM_"
 
 // These names are followed by the name of the consumer group that the internal offset is about.
 const (
-	Held     = Prefix + "HELD_"
-	ResetTo  = Prefix + "RESET_TO_"
-	ResetEnd = Prefix + "RESET_END_"
-	History  = Prefix + "HISTORY_"
+	Held       = Prefix + "HELD_"
+	ResetTo    = Prefix + "RESET_TO_"
+	ResetEnd   = Prefix + "RESET_END_"
+	SkippedEnd = Prefix + "HISTORY_"
 )
 
 // These names are complete, as their internal offsets are about a topic.

@@ -9,52 +9,64 @@ import (
 	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
 )
 
-// Mark names a position that config sync keeps for itself in the table of consumer offsets. It has an offset for each
+// InternalOffset names a position that config sync keeps for itself in the table of consumer offsets. It has an offset for each
 // queue, as a consumer group has. So it is saved, replicated and lowered by a truncation together with the offsets that
 // it is about. FORMAT.md lists the internal offsets.
-type Mark struct{ topic, group string }
+type InternalOffset struct{ topic, group string }
 
 // Held is where a group goes on if another node becomes master, because a retry of a later message is on no slave yet.
-func Held(topic, group string) Mark { return Mark{topic, internaloffset.Held + group} }
+func Held(topic, group string) InternalOffset {
+	return InternalOffset{topic, internaloffset.Held + group}
+}
 
 // ResetTo is where the last reset has put a group. It is about that reset if its reset epoch is above the offset's.
-func ResetTo(topic, group string) Mark { return Mark{topic, internaloffset.ResetTo + group} }
+func ResetTo(topic, group string) InternalOffset {
+	return InternalOffset{topic, internaloffset.ResetTo + group}
+}
 
 // ResetEnd is the end that a queue had at the reset of [ResetTo].
-func ResetEnd(topic, group string) Mark { return Mark{topic, internaloffset.ResetEnd + group} }
+func ResetEnd(topic, group string) InternalOffset {
+	return InternalOffset{topic, internaloffset.ResetEnd + group}
+}
 
-// History is the end of the messages that a queue had before the group's first commit in the topic, if a new group
+// SkippedEnd is the end of the messages that a queue had before the group's first commit in the topic, if a new group
 // would have passed over them.
-func History(topic, group string) Mark { return Mark{topic, internaloffset.History + group} }
+func SkippedEnd(topic, group string) InternalOffset {
+	return InternalOffset{topic, internaloffset.SkippedEnd + group}
+}
 
 // EndsAtDeletion is where the queues of a topic ended at its last deletion.
-func EndsAtDeletion(topic string) Mark { return Mark{topic, internaloffset.EndsAtDeletion} }
+func EndsAtDeletion(topic string) InternalOffset {
+	return InternalOffset{topic, internaloffset.EndsAtDeletion}
+}
 
 // TopicGone has the offset 0 in queue 0 from the deletion of a topic until the topic is created again.
-func TopicGone(topic string) Mark { return Mark{topic, internaloffset.TopicGone} }
+func TopicGone(topic string) InternalOffset { return InternalOffset{topic, internaloffset.TopicGone} }
 
 // GroupDeleted has the offset 0 in queue 0 from the deletion of a group until the group is used again.
-func GroupDeleted(group string) Mark { return Mark{internaloffset.GroupDeleted, group} }
+func GroupDeleted(group string) InternalOffset {
+	return InternalOffset{internaloffset.GroupDeleted, group}
+}
 
 // Commit returns the change that raises the internal offset in a queue.
-func (m Mark) Commit(queue int32, offset int64) Commit {
+func (m InternalOffset) Commit(queue int32, offset int64) Commit {
 	return Commit{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
 }
 
 // Reset returns the change that sets the internal offset in a queue, or removes it with [entry.NoOffset].
-func (m Mark) Reset(queue int32, offset int64) Reset {
+func (m InternalOffset) Reset(queue int32, offset int64) Reset {
 	return Reset{Topic: m.topic, Group: m.group, Queue: queue, Offset: offset}
 }
 
-// Place returns the names under which the internal offset is committed, for a reader of commits that are not in a table
+// Names returns the names under which the internal offset is committed, for a reader of commits that are not in a table
 // yet.
-func (m Mark) Place() (topic, group string) { return m.topic, m.group }
+func (m InternalOffset) Names() (topic, group string) { return m.topic, m.group }
 
-// Mark returns the values of an internal offset by queue, or nil.
-func (t *Table) Mark(m Mark) *entry.Offsets { return t.Offsets(m.topic, m.group) }
+// Internal returns the values of an internal offset by queue, or nil.
+func (t *Table) Internal(m InternalOffset) *entry.Offsets { return t.Offsets(m.topic, m.group) }
 
 // InternalRemovals returns the resets that remove an internal offset from all queues.
-func (t *Table) InternalRemovals(m Mark) []Reset {
+func (t *Table) InternalRemovals(m InternalOffset) []Reset {
 	e, _ := t.Get(entry.OffsetKey(m.topic, m.group))
 	return e.Removals()
 }
@@ -88,7 +100,7 @@ func (e Entry) ConsumerGroup() (group string, ok bool) {
 	if !strings.HasPrefix(name, internaloffset.Prefix) {
 		return name, true
 	}
-	for _, prefix := range [...]string{internaloffset.Held, internaloffset.ResetTo, internaloffset.ResetEnd, internaloffset.History} {
+	for _, prefix := range [...]string{internaloffset.Held, internaloffset.ResetTo, internaloffset.ResetEnd, internaloffset.SkippedEnd} {
 		if group, ok := strings.CutPrefix(name, prefix); ok {
 			return group, true
 		}
@@ -115,8 +127,8 @@ func (t *Table) WithInternalOffsetsOf(local *Table) (*Table, error) {
 	return b.Table(t.Version(), t.Form(), t.UnknownFields()), nil
 }
 
-// Holds reports whether an entry is a [Held] offset that has not been released.
-func (e Entry) Holds() bool {
+// IsHeldOffset reports whether an entry is a [Held] offset that has not been released.
+func (e Entry) IsHeldOffset() bool {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
 	return strings.HasPrefix(name, internaloffset.Held) && asOffsets(e.Value).Any()
 }
@@ -124,7 +136,7 @@ func (e Entry) Holds() bool {
 // HoldRemovals returns the resets that release all [Held] offsets.
 func (t *Table) HoldRemovals() (all []Reset) {
 	for e := range t.Ascend("") {
-		if e.Holds() {
+		if e.IsHeldOffset() {
 			all = append(all, e.Removals()...)
 		}
 	}
@@ -134,7 +146,7 @@ func (t *Table) HoldRemovals() (all []Reset) {
 // heldOffset returns the Held offset of a queue of the entry with this key.
 func (t *Table) heldOffset(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)
-	mark, ok := t.Mark(Held(topic, group)).Get(queue)
+	mark, ok := t.Internal(Held(topic, group)).Get(queue)
 	return mark.Offset, ok && mark.Offset != entry.NoOffset
 }
 
@@ -143,7 +155,7 @@ func (t *Table) heldOffset(key string, queue int32) (int64, bool) {
 func (t *Table) WithoutHolds() *Table {
 	e := t.Edit(t.version.State, t.version.Timestamp)
 	for in := range t.Ascend("") {
-		if in.Holds() {
+		if in.IsHeldOffset() {
 			queues := slices.Collect(asOffsets(in.Value).All())
 			for i := range queues {
 				queues[i].Offset = entry.NoOffset

@@ -10,13 +10,13 @@ import (
 
 func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 	for _, c := range []struct {
-		mark       Mark
+		mark       InternalOffset
 		key, owner string
 	}{
 		{Held("T", "G"), "T@CID_RMQ_SYS_TANDEM_HELD_G", "G"},
 		{ResetTo("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_TO_G", "G"},
 		{ResetEnd("T", "G"), "T@CID_RMQ_SYS_TANDEM_RESET_END_G", "G"},
-		{History("T", "G"), "T@CID_RMQ_SYS_TANDEM_HISTORY_G", "G"},
+		{SkippedEnd("T", "G"), "T@CID_RMQ_SYS_TANDEM_HISTORY_G", "G"},
 		{EndsAtDeletion("T"), "T@CID_RMQ_SYS_TANDEM_DELETED", ""},
 		{TopicGone("T"), "T@CID_RMQ_SYS_TANDEM_GONE", ""},
 		{GroupDeleted("G"), "rmq_sys_TANDEM_DELETED@G", "G"},
@@ -26,7 +26,7 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		edit.Commit(c.mark.Commit(1, 5))
 		offsets := edit.table()
 		stored, found := offsets.Get(c.key)
-		if at, _ := offsets.Mark(c.mark).Get(1); !found || at.Offset != 5 {
+		if at, _ := offsets.Internal(c.mark).Get(1); !found || at.Offset != 5 {
 			t.Errorf("%s: found %t, at %d", c.key, found, at.Offset)
 		}
 		if owner, ok := stored.ConsumerGroup(); owner != c.owner || ok != (c.owner != "") {
