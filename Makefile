@@ -48,8 +48,6 @@ subtests = $(call either,$(foreach s,$(call items,$(2)),^Test$(1)$$$(if $(filter
 # listed first, which fails at once if a name matches none. With DRY=1 they are only listed.
 suite = go test -C deploy/e2e/$(1) -vet=off -count=1 -timeout 0 -run '$(or $(strip $(2)),$(error SCENES is empty))' -bin $(BIN) $(3) $(TESTFLAGS)
 play  = $(suite) -dry $(if $(filter 1,$(DRY)),,&& $(4) $(suite) -v)
-# SHORT=1 asks for the smaller scenes that CI plays.
-short = $(if $(filter-out 0,$(SHORT)),-short)
 
 ##@ Every day
 
@@ -190,7 +188,7 @@ simulate-mutants: ## Leaves out each rule of the archive, of disaster recovery a
 
 .PHONY: interop
 interop: build ## Tandem beside the real RocketMQ 4.9.7 to 5.5.0, in both directions, all versions (Java 17, Maven; about 20 minutes).
-	@$(call play,interop,$(call subtests,Scenario,$(SCENES)),-parallel 2 $(short))
+	@$(call play,interop,$(call subtests,Scenario,$(SCENES)),-parallel 2)
 
 # How nodes run: as separate services, as brokers, or mixed.
 FORM ?= services
@@ -203,7 +201,7 @@ clients: build ## RocketMQ's official Java, Python, Node, Go and Rust clients, t
 .PHONY: parity
 parity: build ## Generated applications on RocketMQ 5.5 and on Tandem; what they see is compared (COUNT=1000 SEED=n ONLY=17,40 FORM=broker REF=commit TRACES=1; Java 17, Maven; 10 to 15 minutes).
 	@$(if $(ONLY),$(if $(filter-out 0,$(SEED)),,$(error ONLY needs the SEED of the run that has printed those numbers)))
-	@$(call play,parity,$(call tests,parity),-form $(FORM) -seed $(or $(SEED),0) -scenarios $(or $(COUNT),1000) $(short) \
+	@$(call play,parity,$(call tests,parity),-form $(FORM) -seed $(or $(SEED),0) -scenarios $(or $(COUNT),1000) \
 	  -only='$(ONLY)' -ref='$(REF)' $(if $(filter-out 0,$(TRACES)),-traces))
 
 .PHONY: quotas
@@ -261,7 +259,7 @@ scale: build ## 200,000 parked pulls, 100,000 idle receives, twice the load that
 .PHONY: delivery
 delivery: build ## 1 million delayed messages and 100,000 transactions through changes of the master, 10 million waiting (SCENES=delayed,waiting,transactions).
 	@$(call play,scale,$(call subtests,Scale,$(SCENES:all=delayed waiting transactions)), \
-	  -form services -duration $(DURATION) $(if $(short),-short -slack 20s))
+	  -form services -duration $(DURATION))
 
 # Nodes get small disks in memory, which others than root may mount only in a namespace of their own.
 .PHONY: monitoring
@@ -272,6 +270,7 @@ monitoring: build $(PROM) ## The alerts and dashboards in a real Prometheus: sil
 S3 ?= minio
 S3_minio     := $(MINIO)/bin/minio
 S3_seaweedfs := $(SEAWEED)/bin/weed
+short        := $(if $(filter-out 0,$(SHORT)),-short)
 
 .PHONY: archive
 archive: build $(if $(filter seaweedfs,$(S3)),$(SEAWEED),$(MINIO)) ## All nodes are destroyed under load from RocketMQ's Java clients, and restored from a real MinIO or SeaweedFS; 5 GB of old messages are read from it; its cost for sends and starts (FORM=broker SCENES=refused,loss,history,cost,year SHORT=1 S3=seaweedfs; FAILING=2: that percentage of requests fail; Java 17, Maven, micromamba; 25 minutes).
@@ -320,7 +319,7 @@ ci-processes:
 	@.ci/stage admin-api $(MAKE) -o build admin-api
 	@.ci/stage console $(MAKE) -o build console
 	@.ci/stage failover $(MAKE) -o build failover-scenes FORM=mixed TESTFLAGS='-short -slack 20s -parallel 5'
-	@.ci/stage delivery $(MAKE) -o build delivery SHORT=1 DURATION=15s
+	@.ci/stage delivery $(MAKE) -o build delivery DURATION=15s TESTFLAGS='-short -slack 20s'
 	@.ci/stage torture-ledger $(MAKE) -o build torture-ledger DURATION=60s
 	@.ci/stage torture-proxy-witness $(MAKE) -o build torture-proxy FORM=mixed DURATION=60s SCENES=faults LAYOUT=witness \
 	  TESTFLAGS='-slack 9s'
@@ -330,11 +329,11 @@ ci-processes:
 	@.ci/stage procedures $(MAKE) -o build procedures \
 	  SCENES=upgrade-standby,upgrade-old-settings,upgrade-services,force-last-node,install-pair,upgrade-ledger,recover-ledger
 	@.ci/stage archive $(MAKE) -o build archive SHORT=1 FORM=mixed FAILING=2
-	@.ci/stage interop $(MAKE) -o build interop SHORT=1
+	@.ci/stage interop $(MAKE) -o build interop TESTFLAGS=-short
 	@.ci/stage clients $(MAKE) -o build clients FORM=mixed RIGHTS=1 LAYOUTS=two \
 	  CLIENTS=java-5.2.0,python,node,go,classic-5.3.3,classic-go-2.1.2,mqadmin \
 	  ONLY=send-receive,push,sql-filter,fifo-retry,three-topics,recall,tx-check,err,request-reply,admin,priority-order,lite-push
-	@.ci/stage parity $(MAKE) -o build parity FORM=broker SHORT=1 SEED=2 COUNT=24
+	@.ci/stage parity $(MAKE) -o build parity FORM=broker SEED=2 COUNT=24 TESTFLAGS=-short
 
 .PHONY: nightly $(NIGHTLY)
 nightly: ## What takes too long for ci: the four targets below, each also after another one has failed.

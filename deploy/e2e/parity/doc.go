@@ -8,7 +8,7 @@
 //
 //	SEED=n COUNT=200   the scenarios 0 to 199 of a seed; without SEED a new one is chosen
 //	ONLY=17,40         these scenarios alone, with their outcomes
-//	SHORT=1            leaves out the scenarios that wait for long
+//	TESTFLAGS=-short   leaves out the scenarios that wait for long
 //	REF=commit         plays that revision of Tandem in place of this one
 //
 // It starts one node of each server and brings about no faults: other suites do. Needs java 17 and mvn.

@@ -75,8 +75,8 @@
 // The scene delayed has 1 million messages in DURATION=10m. All must be delivered and none early, with repeats only
 // from the second before a change. Outside of the changes, a reader must have 99 % within 200 ms of their time. In
 // waiting, 10 million messages wait. Memory must be flat, and the node ready within 3 s of each start. Of 100,000
-// transactions, exactly the committed ones must be visible, once each. SHORT=1, as in `make ci`, takes fewer
-// messages and allows 20 s more for each time.
+// transactions, exactly the committed ones must be visible, once each. `make ci` takes fewer messages (-short), and
+// allows 20 s more for each time (-slack).
 //
 // Lateness is the time from when a message was due until a reader of pkg/client had it. A change of the master lasts
 // from the fault until the group is ready again; messages that were due from 1 s before it until 2 s after it are
