@@ -251,7 +251,7 @@ func table() map[string]string {
 		"deploy/e2e/internal/rig/rocketmq":       "spawn internal/must",
 		"deploy/e2e/failover":                    "pkg gen internal/rig/cluster internal/rig/faults internal/waiting internal/rig internal/must internal/wait internal/judge internal/light",
 		"deploy/e2e/internal/rig/cluster":        "pkg gen internal/rig/faults internal/wait",
-		"deploy/e2e/internal/rig":                "pkg gen internal/rig/machines internal/rig/cluster internal/must internal/judge",
+		"deploy/e2e/internal/rig":                "pkg gen internal/rig/cgroup internal/rig/faults internal/rig/machines internal/rig/cluster internal/must internal/judge",
 		"deploy/e2e/internal/rig/cgroup":         "",
 		"deploy/e2e/internal/manual":             "",
 		"deploy/e2e/procedures":                  "pkg clients internal/rig/cluster internal/rig internal/judge internal/rig/machines internal/manual internal/must internal/steady internal/wait",

@@ -34,7 +34,7 @@
 //   - The context ends at Ctrl-C, and shortly before the timeout of go test. Then, as after any scene, launchers are
 //     closed and the steps of Run.Cleanup run. If the test process dies, the kernel kills what pkg/spawn has started.
 //   - A failed scene keeps its folder, Run.Root, and names it.
-//   - ErrMissing and exec.ErrNotFound skip a scene. With TANDEM_TEST_STRICT=1, as in make ci, they fail it.
+//   - A missing tool or privilege skips a scene. With TANDEM_TEST_STRICT=1, as in make ci, it fails the scene.
 //   - A suite that runs itself again, as with machines.Again, handles that in TestMain before it calls Main.
 //
 // The rig also has loads (Load, Puts, LedgerLoad), and the table of figures and their goals (Report). Its packages

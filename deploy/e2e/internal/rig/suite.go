@@ -106,7 +106,7 @@ func Play(t *testing.T, scene func(context.Context, *Run)) {
 		r.begin()
 		scene(ctx, r)
 	})
-	if (errors.Is(err, ErrMissing) || errors.Is(err, exec.ErrNotFound)) && os.Getenv("TANDEM_TEST_STRICT") == "" {
+	if isMissing(err) && os.Getenv("TANDEM_TEST_STRICT") == "" {
 		t.Skip(err)
 	}
 	if err = errors.Join(context.Cause(ctx), err); err != nil {

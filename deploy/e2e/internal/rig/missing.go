@@ -2,10 +2,21 @@ package rig
 
 import (
 	"context"
+	"errors"
+	"os/exec"
+	"slices"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cgroup"
+	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
 )
+
+// isMissing reports whether a scene has failed for the lack of a tool or a privilege.
+func isMissing(err error) bool {
+	reasons := []error{ErrMissing, exec.ErrNotFound, cgroup.ErrUnavailable, faults.ErrNoDisk}
+	return slices.ContainsFunc(reasons, func(reason error) bool { return errors.Is(err, reason) })
+}
 
 // NeedMachines ends a scene with ErrMissing unless package machines can make its namespaces and its network here.
 func NeedMachines(ctx context.Context) {
