@@ -56,9 +56,9 @@ func LogFiles(store string, from, end int64) map[string][]byte {
 	files := must.Get(os.ReadDir(dir))
 	out := map[string][]byte{}
 	for _, f := range files {
-		base, err := strconv.ParseInt(f.Name(), 10, 64)
-		if err != nil || base < from || base >= end {
-			continue // still being created, about to be removed, or made ahead
+		base := must.Get(strconv.ParseInt(f.Name(), 10, 64))
+		if base < from || base >= end {
+			continue // about to be removed, or made ahead
 		}
 		b := must.Get(os.ReadFile(filepath.Join(dir, f.Name())))
 		out[f.Name()] = b[:min(int64(len(b)), end-base)]
