@@ -1,8 +1,8 @@
-// Package ledgerfaults runs whole ledgers as processes and mistreats them: three nodes are killed with -9 and stopped with SIGSTOP,
-// the links between them are cut, held in one direction or both, and delayed, one of them finds its disk full,
-// leadership is handed over, a member is removed and added again empty, and the log is purged, also beyond the end of a
-// node that is down. Members are wiped and killed while they rejoin, and nodes of an earlier group of the same name
-// start at their addresses. Meanwhile eight clients append and read.
+// Package ledgerfaults runs whole ledgers as processes and mistreats them: three nodes are killed with -9 and stopped
+// with SIGSTOP, the links between them are cut, held in one direction or both, and delayed, one of them finds its disk
+// full, leadership is handed over, a member is removed and added again empty, and the log is purged, also beyond the
+// end of a node that is down. Members are wiped and killed while they rejoin, and nodes of an earlier group of the same
+// name start at their addresses. Meanwhile eight clients append and read.
 //
 //	clients ──▶ n0 ◀─ a proxy for each ─▶ n1 ◀── clients
 //	             ▲     pair and way        ▲

@@ -93,8 +93,8 @@ func (p plan) carryOut(ctx context.Context, do func(context.Context, fault)) {
 func newPlan(seed uint64, round int) plan {
 	r := dice{rand.New(rand.NewPCG(seed, uint64(round)))}
 	weighted := []faultKind{
-		kill, kill, kill, kill, killTwo, killAll, freeze, freeze, usurp, usurp, usurp, cutOff, cutOff, isolate, isolate, isolate,
-		deafen, deafen, mute, mute, slow, transfer, transfer, fullDisk, purge, purge, outrun, replace,
+		kill, kill, kill, kill, killTwo, killAll, freeze, freeze, usurp, usurp, usurp, cutOff, cutOff, isolate,
+		isolate, isolate, deafen, deafen, mute, mute, slow, transfer, transfer, fullDisk, purge, purge, outrun, replace,
 		wipe, relapse, relapse, intrude, intrude,
 	}
 	p := plan{Lasts: r.millis(3000, 8000)}
