@@ -133,7 +133,8 @@ func TestTheTablesOfAPassiveSiteAreNotNoted(t *testing.T) {
 		site := epoch.SiteReport{Site: epoch.Site{Elsewhere: passive}, Address: "x", CrossSite: true}
 		p, notes := dialPeers(t, &fakeLineage{state: epoch.PeerState{Site: site}}), &countedNotes{}
 		p.Notes = notes
-		if _, err := p.Promise(t.Context(), "x", epoch.PromiseRequest{ToOtherSite: true}); err != nil || notes.learned != want {
+		if _, err := p.Promise(t.Context(), "x", epoch.PromiseRequest{ToOtherSite: true}); err != nil ||
+			notes.learned != want {
 			t.Errorf("passive: %t, and %d notes were taken: %v", passive, notes.learned, err)
 		}
 	}

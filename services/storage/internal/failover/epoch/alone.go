@@ -100,7 +100,8 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 func (e *Elector) awaitsTables(s LocalState) bool {
 	b := e.peers[0].Ballot
 	return len(e.record(s).Nodes) < 2 && b.ConfigSync > SyncNotConfigured &&
-		(e.absent(s, 0) || e.peers[0].at.Before(e.solo.tablesAloneAt) || b.ConfigSync < SyncUp || lacksTables(b, s.ConfigSync))
+		(e.absent(s, 0) || e.peers[0].at.Before(e.solo.tablesAloneAt) || b.ConfigSync < SyncUp ||
+			lacksTables(b, s.ConfigSync))
 }
 
 // requestRecord makes a new request, unless the last one was for the same nodes.

@@ -111,7 +111,8 @@ func (w disabledRules) decideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 	p.Next.Epochs, p.Next.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
 	p.Next.DurableEnd = o.durableEndAfter(a, p)
 	p.Next.Promised = higher(a.Epochs.Last().Key(), p.Next.Promised)
-	p.Next.Required, p.Next.Elected = o.Lineage.Required.WithUpstream(a.Required, a.WritableMaster && !o.Copying), a.Elected
+	p.Next.Required = o.Lineage.Required.WithUpstream(a.Required, a.WritableMaster && !o.Copying)
+	p.Next.Elected = a.Elected
 	return p
 }
 

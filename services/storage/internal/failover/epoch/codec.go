@@ -17,7 +17,9 @@ var ErrBadLineage = errdefs.New(errdefs.DataLoss, "BAD_LINEAGE", "the lineage fi
 const lineageVersion, witnessVersion = "lineage 4", "lineage 5"
 
 // keyCountByVersion says how many entries of keys each version of the file has.
-var keyCountByVersion = map[string]int{"lineage 1": 9, "lineage 2": 12, "lineage 3": 14, lineageVersion: 15, witnessVersion: 16}
+var keyCountByVersion = map[string]int{
+	"lineage 1": 9, "lineage 2": 12, "lineage 3": 14, lineageVersion: 15, witnessVersion: 16,
+}
 
 // MarshalText returns l in the format of FORMAT.md.
 func (l Lineage) MarshalText() ([]byte, error) {
@@ -158,7 +160,8 @@ func (p *parser) finish() error {
 	switch {
 	case !p.done:
 		return fmt.Errorf("it has no last line")
-	case p.l.Promised.Number < 0 || p.l.Candidate.Number < 0 || p.l.DurableEnd < 0 || p.l.FileSize < 0 || p.l.Required.Min < 0:
+	case p.l.Promised.Number < 0 || p.l.Candidate.Number < 0 || p.l.DurableEnd < 0 || p.l.FileSize < 0 ||
+		p.l.Required.Min < 0:
 		return fmt.Errorf("a number is negative")
 	}
 	return CheckHistory(p.l.Epochs)

@@ -213,7 +213,8 @@ func TestCompareRefusesOtherSums(t *testing.T) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
-	if err := NewLogComparison(5, 5).Step(nil, nil, 5); !errors.Is(err, ErrBadSums) || NewLogComparison(5, 5).EqualUpTo() != 5 {
+	if err := NewLogComparison(5, 5).Step(nil, nil, 5); !errors.Is(err, ErrBadSums) ||
+		NewLogComparison(5, 5).EqualUpTo() != 5 {
 		t.Errorf("nothing to compare: %v", err)
 	}
 }

@@ -112,7 +112,8 @@ func (e *Elector) candidates(s LocalState) []candidateRank {
 // ignores it.
 func (e *Elector) candidateOrder(s LocalState) []int64 {
 	all := e.candidates(s)
-	return e.rules.sortCandidates(all, !slices.ContainsFunc(all, func(r candidateRank) bool { return r.sync == SyncUnknown }))
+	ignoresSync := func(r candidateRank) bool { return r.sync == SyncUnknown }
+	return e.rules.sortCandidates(all, !slices.ContainsFunc(all, ignoresSync))
 }
 
 // sortCandidates returns the ids by the highest epoch, then with bySync by config sync, then by priority and log.

@@ -82,7 +82,8 @@ func TestTheQuorumOfAnElection(t *testing.T) {
 	} {
 		v := newView()
 		s := v.e.LeadState(v.LocalState)
-		s.N, s.Required, s.Lineage.Required, s.Asked = tc.n, tc.required, RequiredAcks{tc.required, tc.required, 0}, keyOf(2, 2)
+		s.N, s.Required, s.Asked = tc.n, tc.required, keyOf(2, 2)
+		s.Lineage.Required = RequiredAcks{tc.required, tc.required, 0}
 		for _, kind := range tc.peers {
 			v.slave.Accepted, v.slave.Complete = kind != 'r', kind != 'i'
 			s.Peers = append(s.Peers, *v.slave)
@@ -153,7 +154,9 @@ func TestVotes(t *testing.T) {
 		"with a shorter log":        {func() { v.e.OnCandidacy(v.LocalState); v.End-- }, ""},
 		"but a higher number":       {func() { v.e.OnCandidacy(v.LocalState); v.End--; v.Lineage.Candidate.Number = 4 }, voteOtherCandidate},
 	} {
-		v, r = newView(), PromiseRequest{NodeID: 2, Epoch: keyOf(3, 3), Automatic: true, KnownEpoch: 1, Members: []int64{0, 1, 2}}
+		v, r = newView(), PromiseRequest{
+			NodeID: 2, Epoch: keyOf(3, 3), Automatic: true, KnownEpoch: 1, Members: []int64{0, 1, 2},
+		}
 		v.master = nil
 		v.pass(9)
 		tc.change()

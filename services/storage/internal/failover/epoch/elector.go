@@ -162,7 +162,8 @@ func NewElector(f ElectorConfig, s LocalState) *Elector { return disabledRules(0
 
 func (w disabledRules) newElector(f ElectorConfig, s LocalState) *Elector {
 	return &Elector{
-		ElectorConfig: f, rules: w, peers: make([]peerContact, len(f.Peers)), promisedTo: None, jitter: f.Jitter(f.Interval()),
+		ElectorConfig: f, rules: w, peers: make([]peerContact, len(f.Peers)), promisedTo: None,
+		jitter:  f.Jitter(f.Interval()),
 		started: s.Now, lastTick: s.Now, awakeSince: s.Now, hadSpaceAt: s.Now, diskMovedAt: s.Now,
 		// A master that has lost its log does not try first: puts would wait while it copies.
 		wasMaster: s.Lineage.Role.Master() && !s.Lineage.asPeerState(s.End).lacksLog(),
@@ -312,7 +313,8 @@ func (e *Elector) CannotServe(s LocalState) string {
 	}
 	slaves := 0
 	for i := range e.peers {
-		if s.within(e.Timeout, e.peers[i].followedAt) || s.within(e.Timeout+e.slowDiskDelay(s, e.peers[i].NodeID), e.writableAt) {
+		if s.within(e.Timeout, e.peers[i].followedAt) ||
+			s.within(e.Timeout+e.slowDiskDelay(s, e.peers[i].NodeID), e.writableAt) {
 			slaves++
 		}
 	}

@@ -41,7 +41,8 @@ func (s LeadState) hasAllConfirmed() bool {
 	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool { return s.Asked.Number > 0 && !h.Accepted })
 	complete := slices.DeleteFunc(slices.Clone(logs), func(h PeerState) bool { return !h.Complete })
 	switch r := s.required(); {
-	case !slices.ContainsFunc(logs, func(h PeerState) bool { return h.End >= s.Record.SharedEnd }): // The logs were restored from a backup.
+	// The logs were restored from a backup.
+	case !slices.ContainsFunc(logs, func(h PeerState) bool { return h.End >= s.Record.SharedEnd }):
 		return false
 	case s.WitnessElects:
 		return true

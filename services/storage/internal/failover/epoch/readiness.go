@@ -109,7 +109,8 @@ func (e *Elector) takeoverObstacle(s LocalState) string {
 		return ""
 	case differs:
 		return ReasonConfigDiffers
-	case !e.MembersAgreed(s), slices.ContainsFunc(voters, func(h PeerState) bool { return h.Complete && !h.Ballot.Agreed }):
+	case !e.MembersAgreed(s),
+		slices.ContainsFunc(voters, func(h PeerState) bool { return h.Complete && !h.Ballot.Agreed }):
 		return ReasonNotAgreed
 	case !s.Lineage.Complete():
 		return ReasonNotComplete
@@ -204,7 +205,8 @@ func (e *Elector) pairReason(s LocalState, obstacle string) string {
 	if e.slaveKeepsUp(s) && e.usesWitness(s) && e.awaitsTables(s) {
 		return ReasonNoTables
 	}
-	if reason := cmp.Or(obstacle, e.witnessFault(s)); reason != "" || len(e.solo.request.Nodes) == 2 && e.witnessHasSaved(s) {
+	reason := cmp.Or(obstacle, e.witnessFault(s))
+	if reason != "" || len(e.solo.request.Nodes) == 2 && e.witnessHasSaved(s) {
 		return reason
 	}
 	return ReasonOneCopy

@@ -65,7 +65,8 @@ func (e *Elector) nextCandidacyEpoch(s LocalState) epochs.Key {
 	contested := slices.ContainsFunc(e.CurrentPeers(s), func(h PeerState) bool {
 		return other(h.HighestEpoch()) || h.Ballot.Candidate >= e.lastTried.Number
 	})
-	if e.lastTried.Number > max(s.Lineage.HighestEpoch().Number, s.OutsideEpoch) && !contested && !other(e.record(s).Epoch) {
+	if e.lastTried.Number > max(s.Lineage.HighestEpoch().Number, s.OutsideEpoch) && !contested &&
+		!other(e.record(s).Epoch) {
 		return e.lastTried
 	}
 	return epochs.Key{Number: e.highestEpoch(s) + 1}

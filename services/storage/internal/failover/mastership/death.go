@@ -38,7 +38,9 @@ func (m *Manager) probeAfterClose(ctx context.Context, peer int) (looked time.Ti
 	closed, suspect := time.Now(), true
 	for looks := 0; looks < mostLooks && suspect && !isGone; looks++ {
 		looked = time.Now()
-		m.withElector(func(e *epoch.Elector, s epoch.LocalState) { suspect = !s.Stopping && e.CouldHaveDied(s, peer, closed) })
+		m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
+			suspect = !s.Stopping && e.CouldHaveDied(s, peer, closed)
+		})
 		isGone = suspect && m.o.DeathDetector.IsGone(ctx, m.o.Peers[peer], m.elector.Interval())
 	}
 	return looked, isGone

@@ -124,7 +124,9 @@ func (m *Manager) ackRequirement() epoch.RequiredAcks {
 }
 
 // admitFollower answers a slave's handshake, and grants the link if the slave may replicate.
-func (m *Manager) admitFollower(r epoch.FollowRequest, tail epoch.TailComparison, f *follower) (epoch.FollowAnswer, error) {
+func (m *Manager) admitFollower(
+	r epoch.FollowRequest, tail epoch.TailComparison, f *follower,
+) (epoch.FollowAnswer, error) {
 	if f.verdict == clonecheck.Duplicate {
 		return m.refuseDuplicate(f, f.verdict.Refusal(f.caller).Remedy), nil
 	}
@@ -227,5 +229,6 @@ func (m *Manager) dropFollowers(reason error) {
 // hasLeftGroup reports whether a slave is a standby that was promoted and then demoted. No election would ever outbid
 // its epoch, so a master that stepped down for it would do so again and again.
 func (m *Manager) hasLeftGroup(f *follower, r epoch.FollowRequest) bool {
-	return f.unlisted && epochs.GenerationOf(r.HighestEpoch().Number) > epochs.GenerationOf(m.lineage.HighestEpoch().Number)
+	return f.unlisted &&
+		epochs.GenerationOf(r.HighestEpoch().Number) > epochs.GenerationOf(m.lineage.HighestEpoch().Number)
 }

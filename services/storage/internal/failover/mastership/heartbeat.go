@@ -55,7 +55,8 @@ func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
 		if on = !s.Site.Elsewhere; on {
 			r = e.Readiness(s)
-			r.MasterServes = r.MasterServes && m.st.divergent.address == "" // Otherwise all proxies would send their clients away.
+			// Otherwise all proxies would send their clients away.
+			r.MasterServes = r.MasterServes && m.st.divergent.address == ""
 		}
 	})
 	return r, on

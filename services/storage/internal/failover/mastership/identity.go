@@ -70,7 +70,8 @@ func (p identifiedPeers) Promise(ctx context.Context, addr string, r epoch.Promi
 	if slices.Contains(m.o.Peers, addr) {
 		m.cloneStatus.observe(addr, err)
 		m.witnessCheck.observePeer(h.WitnessProcess, m.o.FailoverTimeout)
-	} else if m.peers.Size() == 1 && m.sites.isRemote(addr) { // Only the other site can tell a node without peers that it is a copy.
+	} else if m.peers.Size() == 1 && m.sites.isRemote(addr) {
+		// Only the other site can tell a node without peers that it is a copy.
 		m.cloneStatus.observe(addr, err)
 	}
 	if m.sites.isConfigured(addr) {

@@ -92,8 +92,8 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 		return nil, err
 	}
 	m := &Manager{
-		o: o, log: log, links: links, peers: o.newPeerSet(calls), checksums: NewChecksums(log), files: statefile.New(o.FS, o.Root),
-		slog:  o.Log.With("component", "role"),
+		o: o, log: log, links: links, peers: o.newPeerSet(calls), checksums: NewChecksums(log),
+		files: statefile.New(o.FS, o.Root), slog: o.Log.With("component", "role"),
 		inbox: make(chan envelope), ended: make(chan struct{}), followers: map[int64]*follower{}, cleanStop: o.Recovery.Clean,
 		replicator: replicator, processID: randomID(), ticks: syncx.NewWakeup(), st: State{upstreamID: epoch.None},
 		acks: links, witnessDue: syncx.NewWakeup(), soloStarted: syncx.NewWakeup(), linkFailures: map[string]bool{},

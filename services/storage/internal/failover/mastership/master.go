@@ -58,7 +58,8 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 	switch {
 	case replaced, epoch.Outranked(m.lineage, states):
 		return m.stepDownToSlave()
-	case !m.o.Failover && len(states) == 0 && m.cloneStatus.refusal() != nil: // This process is a clone that started during a partition.
+	// This process is a clone that started during a partition.
+	case !m.o.Failover && len(states) == 0 && m.cloneStatus.refusal() != nil:
 		return m.stepDownToSlave()
 	case epoch.HasEpochConflict(m.lineage, states):
 		return m.stopWrites(epoch.ReasonEpochConflict, epoch.RemedyEpochConflict)

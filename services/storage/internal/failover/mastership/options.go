@@ -164,7 +164,9 @@ func (o Options) newPeerSet(p Peers) peerSet {
 	}
 	return peerSet{
 		Peers: p, Addresses: o.Peers, Timeout: timeout, SeenIDs: new(sync.Map),
-		Request: epoch.PromiseRequest{Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.requiredAcks()},
+		Request: epoch.PromiseRequest{
+			Cluster: o.Cluster, BrokerName: o.BrokerName, NodeID: o.NodeID, Required: o.requiredAcks(),
+		},
 	}
 }
 

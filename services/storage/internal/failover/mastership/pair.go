@@ -94,11 +94,13 @@ func witnessFailure(err error) (reason, remedy string) {
 	case e != nil && slices.Contains(refusals, e.Reason):
 		return e.Reason, e.Remedy
 	case errdefs.ClassOf(err) == errdefs.Unauthenticated, errdefs.ClassOf(err) == errdefs.PermissionDenied:
-		return epoch.ReasonNoWitness, "it does not accept this node: give both the same rights.keyFile (" + summarizeError(err) + ")"
+		return epoch.ReasonNoWitness,
+			"it does not accept this node: give both the same rights.keyFile (" + summarizeError(err) + ")"
 	case errdefs.ClassOf(err) == errdefs.Unimplemented:
 		return epoch.ReasonNoWitness, "it is no storage, or of an older release: correct ha.witness, or upgrade it"
 	}
-	return epoch.ReasonNoWitness, "start it, and let this node reach it, with TLS on both or on neither (" + summarizeError(err) + ")"
+	return epoch.ReasonNoWitness,
+		"start it, and let this node reach it, with TLS on both or on neither (" + summarizeError(err) + ")"
 }
 
 // updateSoloMode lets the Elector decide whether the master confirms puts without its slave. m.mu is held.

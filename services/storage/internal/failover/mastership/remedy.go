@@ -9,7 +9,7 @@ import (
 // Many remedies share these phrases.
 const (
 	remedyReconnects = "none is needed: the link is made again by itself; where this repeats, "
-	remedyLocalLog   = "look at this node's log"
+	seeLog           = "look at this node's log"
 )
 
 // defaultRemedies are the remedies of reasons whose errors name none.
@@ -46,10 +46,10 @@ var defaultRemedies = map[string]string{
 	// These reasons come from a replication link.
 	"LINK_ENDED":      remedyReconnects + "look at the upstream's log",
 	"LINK_BROKEN":     remedyReconnects + "look at the network between the nodes",
-	"LOG_CLOSED":      "none is needed after a truncation: the link is made again. Else the log has failed: " + remedyLocalLog,
+	"LOG_CLOSED":      "none is needed after a truncation: the link is made again. Else the log has failed: " + seeLog,
 	"UPSTREAM_SILENT": "look at the upstream and the network between: it may be stopped or overloaded",
 	"CONNECT_FAILED":  "check that the upstream runs, and its haAdvertise",
-	"APPEND_FAILED":   remedyLocalLog,
+	"APPEND_FAILED":   seeLog,
 
 	// These reasons come from this node's log.
 	"DISK_FULL":           "free some space on this node's disk, or enlarge it: it goes on by itself",
@@ -64,7 +64,7 @@ var defaultRemedies = map[string]string{
 	"OFFSET_GAP":          remedyReconnects + "compare both logs with `tandemctl verify`",
 	"OFFSET_OUT_OF_RANGE": remedyReconnects + "compare both logs with `tandemctl verify`",
 	"LOG_CUTTING":         "none is needed: it is tried again after the truncation",
-	"ROLLBACK_STALE":      remedyReconnects + remedyLocalLog,
+	"ROLLBACK_STALE":      remedyReconnects + seeLog,
 }
 
 // Remedy is the remedy of a reason whose error names none; "" for one that is not known here.
@@ -90,7 +90,7 @@ func remedyOf(err error) string {
 		}
 		return remedy
 	}
-	return err.Error() + ": " + remedyLocalLog
+	return err.Error() + ": " + seeLog
 }
 
 // mostRelevantError returns the error that an operator needs: a full disk's error where there is one in the chain, else

@@ -100,7 +100,8 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 
 // replicate carries out the plan and streams. A node that empties its log is incomplete until it has caught up.
 func (m *Manager) replicate(
-	ctx context.Context, addr string, fs FollowStream, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan, steps *linkTrace,
+	ctx context.Context, addr string, fs FollowStream, own epoch.SlaveState, a epoch.FollowAnswer, p epoch.FollowPlan,
+	steps *linkTrace,
 ) error {
 	if p.Reset {
 		p.Next = epoch.AfterLogReset(p.Next)
@@ -284,7 +285,8 @@ func (m *Manager) truncate(p epoch.FollowPlan) error {
 
 // stream receives until the link ends, by whichever side, and returns why.
 func (m *Manager) stream(
-	ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.FollowPlan, copying bool, steps *linkTrace,
+	ctx context.Context, addr string, fs FollowStream, a epoch.FollowAnswer, p epoch.FollowPlan, copying bool,
+	steps *linkTrace,
 ) error {
 	m.linkUp(addr, a)
 	m.slog.Info("following", "upstream", addr, "action", a.Action.String(), "from", m.log.End(), "upstream_end", a.End)

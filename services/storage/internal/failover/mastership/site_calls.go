@@ -256,7 +256,9 @@ func (s *State) recordCaughtUp(at time.Time) {
 }
 
 // askOtherSite calls all nodes of the other site, and returns once wanted of them have given an answer that counts.
-func (c *SiteController) askOtherSite(ctx context.Context, wanted int, counts func(epoch.PeerState) bool) (found pollResult) {
+func (c *SiteController) askOtherSite(
+	ctx context.Context, wanted int, counts func(epoch.PeerState) bool,
+) (found pollResult) {
 	ctx, cancel := context.WithCancel(tracing.Untraced(ctx))
 	defer cancel()
 	var mu sync.Mutex

@@ -227,7 +227,8 @@ func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) 
 	if err := c.node.send(ctx, siteCall{join: true}); err != nil {
 		return r, err
 	}
-	if st := c.node.State(); st.upstreamID == epoch.None || st.Lineage.Epochs.Last().Key() != r.Peers[0].Epochs.Last().Key() {
+	st := c.node.State()
+	if st.upstreamID == epoch.None || st.Lineage.Epochs.Last().Key() != r.Peers[0].Epochs.Last().Key() {
 		return r, notChanged(cmp.Or(st.Upstream.Reason, epoch.ReasonNotFollowing), "this node does not follow %s yet: %s",
 			r.From[0], cmp.Or(st.Upstream.Remedy, "repeat the command"))
 	}

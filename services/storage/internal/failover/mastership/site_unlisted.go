@@ -74,7 +74,9 @@ func (c *SiteController) isUnlisted(r pollResult) bool {
 }
 
 // forceUnlisted promotes such a standby in a new generation. It saves the addresses of the nodes that it replaces.
-func (c *SiteController) forceUnlisted(ctx context.Context, s epoch.LeadState, r pollResult, depose bool) (PromoteResult, error) {
+func (c *SiteController) forceUnlisted(
+	ctx context.Context, s epoch.LeadState, r pollResult, depose bool,
+) (PromoteResult, error) {
 	if i := slices.IndexFunc(r.Peers, isServingMaster); i >= 0 && !depose {
 		return PromoteResult{}, masterServesError(ErrNotPromoted, r.From[i])
 	}

@@ -196,8 +196,9 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 		m.dropFollowers(ErrNewEpoch)
 		next = epoch.AfterEpochStart(m.lineage, end, d, m.o.MasterRole)
 		succession = new(epoch.SuccessionOf(epoch.Takeover{
-			Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced, HandedOver: m.promotion != nil && m.promotion.planned,
-			Failover: m.o.Failover, AllComplete: w.allComplete, AllConfirmed: d.Complete,
+			Lineage: m.lineage, LastLedEpoch: m.lastLedEpoch, Forced: w.forced,
+			HandedOver: m.promotion != nil && m.promotion.planned,
+			Failover:   m.o.Failover, AllComplete: w.allComplete, AllConfirmed: d.Complete,
 		}))
 	}
 	next.SyncFlush = m.o.SyncFlush || d.Alone

@@ -100,7 +100,9 @@ func (m *Manager) withChange(ctx context.Context) context.Context {
 
 // startStep starts a span within the change of ctx. A promotion may go on trying after its span has ended, and then
 // neither its steps nor their calls have spans.
-func (o Options) startStep(ctx context.Context, name string, opts ...trace.SpanStartOption) (context.Context, trace.Span) {
+func (o Options) startStep(
+	ctx context.Context, name string, opts ...trace.SpanStartOption,
+) (context.Context, trace.Span) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		ctx = tracing.Untraced(ctx)
 	}

@@ -34,7 +34,8 @@ func (f *File) ReadForced() (epoch.ForcedPromotion, error) {
 	if err != nil {
 		return epoch.ForcedPromotion{}, fmt.Errorf("read the record of the forced promotion: %w", err)
 	}
-	return epoch.ForcedPromotion{Epoch: epochs.Key{Number: saved.Epoch, ID: saved.EpochID}, Survivors: saved.Survivors}, nil
+	key := epochs.Key{Number: saved.Epoch, ID: saved.EpochID}
+	return epoch.ForcedPromotion{Epoch: key, Survivors: saved.Survivors}, nil
 }
 
 // WriteForced replaces the saved record. If the new one cannot be written, as on a full disk, it is enough that the old

@@ -15,7 +15,8 @@ const locateEvery = 10 * time.Second
 // locateMaster asks again at the address of a master that did not answer there at its first call, as when the name of a
 // new container did not resolve yet. A later probe needs the IP address.
 func (k *Service) locateMaster(ctx context.Context, p *pair, r epoch.WitnessRequest) {
-	if !r.Serves || r.Action != epoch.WitnessRead || r.Process == 0 || p.callers.CachedVerdict(callerOf(r)) == clonecheck.Listed {
+	if !r.Serves || r.Action != epoch.WitnessRead || r.Process == 0 ||
+		p.callers.CachedVerdict(callerOf(r)) == clonecheck.Listed {
 		return
 	}
 	k.mu.Lock()
