@@ -96,7 +96,7 @@ func mutantsOfHistories() []mutant {
 		file: rules + "restore.go", after: "cover := CoverOf(h, c.committed(c.Names), KindIndex, KindTail)",
 		code: `cover = nil
 			for _, e := range h {
-				cover = append(cover, CoverOf(lineage.List{e}, c.committed(c.Names), KindIndex, KindTail)...)
+				cover = append(cover, CoverOf(epochs.History{e}, c.committed(c.Names), KindIndex, KindTail)...)
 			}
 			slices.SortStableFunc(cover, func(a, b Piece) int { return int(a.From - b.From) })`,
 	}, {
@@ -135,7 +135,7 @@ func mutantsOfRemovals() []mutant {
 	}, {
 		name: "7 a deposed master deletes", run: run{4, "async", "broker", "force", 5 * time.Minute},
 		checks: []judge.Check{judge.DeposedDeletes},
-		file:   rules + "contents.go", after: "Leads(e lineage.Key) bool {",
+		file:   rules + "contents.go", after: "Leads(e epochs.Key) bool {",
 		code: "return c.announced(e)",
 	}, {
 		name: "7 expiry does not mark first", run: expiry(4), checks: []judge.Check{judge.ExpiredEarly},
