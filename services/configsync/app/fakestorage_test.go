@@ -40,7 +40,7 @@ type fakeStorage struct {
 	// retries answers ListRetries; nil: the storage is of release 3.
 	retries func() (*storagev1.ListRetriesResponse, error)
 
-	// note answers CommitVersions. If it is nil, the storage confirms no tables.
+	// note answers NoteTables. If it is nil, the storage confirms no tables.
 	note func() error
 
 	traceParent string // the span of the change of the master
@@ -54,7 +54,7 @@ type fakeStorage struct {
 	upstream *storagev1.UpstreamStatus
 	watcher  string // the address that the last watch has named
 
-	// With a lineage, each message is one byte of the log, and the last `hidden` ones are not readable yet.
+	// With an epoch history, each message is one byte of the log, and the last `hidden` ones are not readable yet.
 	lineage     []*storagev1.Epoch
 	end, hidden int64
 

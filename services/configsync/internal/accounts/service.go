@@ -29,7 +29,7 @@ type Role interface {
 	Promise(ctx context.Context, peer string, epoch int64) error
 }
 
-// Options of a Keeper.
+// Options of a Service.
 type Options struct {
 	// Follow names this node. Its Known, OnlyListed and Role are set by Open.
 	Follow follow.Options

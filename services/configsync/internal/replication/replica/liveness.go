@@ -16,7 +16,7 @@ const (
 	takeOverProbeInterval = 50 * time.Millisecond
 	// MaxReconnectPause is the longest pause that a connection to a peer may make between two attempts to connect.
 	MaxReconnectPause = 200 * time.Millisecond
-	// deadPeerWait is how long a new leader waits for a dead peer. It covers Reconnect with its jitter and one
+	// deadPeerWait is how long a new leader waits for a dead peer. It covers MaxReconnectPause with its jitter and one
 	// takeOverProbeInterval, so a peer that has just come back is noticed.
 	deadPeerWait = 350 * time.Millisecond
 )

@@ -43,7 +43,7 @@ func (p *Poll) Restart(peers []string) {
 	}
 }
 
-// AskAgain makes a peer of the poll silent again, and has Pursue ask it at once.
+// AskAgain makes a peer of the poll silent again, and has RetrySilent ask it at once.
 func (p *Poll) AskAgain(peer string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

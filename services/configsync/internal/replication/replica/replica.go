@@ -62,7 +62,7 @@ type Options struct {
 	Tracer         tabletrace.Tracer
 }
 
-// Replica knows what the peers of this node have saved. All methods except Supply may be called concurrently.
+// Replica knows what the peers of this node have saved. All methods except SetSource may be called concurrently.
 type Replica struct {
 	o       Options
 	sources [subjectCount]Source

@@ -346,7 +346,7 @@ func TestAPeersFaultIsNotTheOwn(t *testing.T) {
 	})
 }
 
-// TestAFullDiskAtTheEndOfAnEpoch: what was gathered stays so, and is saved when there is room; the node follows.
+// TestAFullDiskAtTheEndOfAnEpoch: what was buffered stays so, and is saved when there is room; the node follows.
 func TestAFullDiskAtTheEndOfAnEpoch(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		n := node{flush: func() error { return errdefs.New(errdefs.ResourceExhausted, "DISK_FULL", "no room") }}

@@ -172,7 +172,7 @@ func (s *Syncer) LastMasterContact() time.Time {
 	return s.lastContact()
 }
 
-// lastContact is Lost with s.mu held. A master that hangs closes no connection, so the session outlasts it by the time
+// lastContact is LastMasterContact with s.mu held. A master that hangs closes no connection, so the session outlasts it by the time
 // of the keepalive. Only the probes show its silence earlier.
 func (s *Syncer) lastContact() time.Time {
 	if s.session == nil {

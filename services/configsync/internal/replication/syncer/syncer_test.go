@@ -163,7 +163,7 @@ func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
 	}
 }
 
-// forcedTables note whether the last transfer was forced on them.
+// forcedTables record whether the last transfer was forced on them.
 type forcedTables struct {
 	ownTables
 

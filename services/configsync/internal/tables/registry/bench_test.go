@@ -131,7 +131,7 @@ func BenchmarkSave(b *testing.B) {
 	}
 }
 
-// BenchmarkCommitOffsets is the rate at which commits of many consumers are gathered.
+// BenchmarkCommitOffsets is the rate at which commits of many consumers are buffered.
 func BenchmarkCommitOffsets(b *testing.B) {
 	r, err := Open(vfs.OS(), b.TempDir(), Options{})
 	must(b, err)

@@ -13,7 +13,7 @@ type Commit struct {
 	Topic, Group string
 	Queue        int32
 	Offset       int64 // next offset to consume
-	// Guard refuses the commit when the queue was reset since Resets: the consumer does not know of it yet.
+	// Guard refuses the commit when the queue was reset since ResetEpoch: the consumer does not know of it yet.
 	Guard      bool
 	ResetEpoch uint32
 }

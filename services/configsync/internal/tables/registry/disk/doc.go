@@ -1,9 +1,9 @@
 // Package disk keeps one table on the disk: RocketMQ's JSON file, its backup, and the journal of what has changed since.
 // FORMAT.md has the bytes of the journal's records.
 //
-//	Record ──▶ journal segment n          Due ─▶ Begin: segment n+1, whose base is t
+//	Record ──▶ journal segment n    NeedsSave ─▶ BeginSave: segment n+1, whose base is t
 //	                                              WriteTemp: t as JSON, synced (changes are recorded meanwhile)
-//	                                              End: file ─▶ backup, temporary ─▶ file, folder synced, old segments go
+//	                                              FinishSave: file ─▶ backup, temporary ─▶ file, folder synced, old segments go
 //
 // Each segment begins with the version and sum of the table that its records follow, and with the reset epochs, which the JSON
 // cannot hold. Open reads the file, or its backup, finds the segment that begins with its content, and applies all records from

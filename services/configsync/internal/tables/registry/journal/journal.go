@@ -284,7 +284,7 @@ func (j *Journal) remove(number int64) error {
 	return nil
 }
 
-// DropBelow removes the segments below number. One that stays after an error goes with the next Drop.
+// DropBelow removes the segments below number. One that stays after an error goes with the next call.
 func (j *Journal) DropBelow(number int64) error {
 	for len(j.segmentNumbers) > 0 && j.segmentNumbers[0] < number {
 		if err := j.remove(j.segmentNumbers[0]); err != nil {

@@ -23,7 +23,7 @@ func TestGraceCoversEveryRouteThatAClientMayHave(t *testing.T) {
 		{160, 6, PermRead, 6, 205, "no permission, after the end"},
 		{170, 6, PermWrite, 0, 0, "the permission is back"},
 	} {
-		next := topic.Clone() // a change that brings the old notes along cannot set them
+		next := topic.Clone() // a change that brings the old internal fields along cannot set them
 		next.WriteQueues, next.Perm = step.write, step.perm
 		topic = next.Replacing(topic, step.now, grace)
 		if queues, end := topic.GracePeriod(); queues != step.queues || end != step.end {
