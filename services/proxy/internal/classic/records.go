@@ -2,8 +2,10 @@ package classic
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"compress/zlib"
+	"context"
 	"io"
 	"maps"
 	"net/netip"
@@ -11,8 +13,12 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // encoder writes records for clients. They name the proxy as their store host, and have the properties that a broker
@@ -182,4 +188,47 @@ func recordViewOf(stored *client.StoredMessage) *record.View {
 		v.Properties = record.AppendProperty(v.Properties, name, m.GetProperties()[name])
 	}
 	return v
+}
+
+// StoredAt returns the message at an offset of the log. It checks no right.
+func (b *Broker) StoredAt(ctx context.Context, offset int64) (*client.StoredMessage, error) {
+	resp, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
+		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
+	})
+	return resp.GetMessage(), err
+}
+
+// MessageAt returns the message at an offset of the log, if the caller has one of the rights on its topic, and that may
+// be read. The id of a delayed or a half message leads to the record that waits, and counts for the topic that it was
+// sent to.
+func (r *Request) MessageAt(
+	ctx context.Context, b *Broker, offset int64, anyOf rights.Action,
+) (*client.StoredMessage, error) {
+	stored, err := b.StoredAt(ctx, offset)
+	if err != nil {
+		return nil, err
+	}
+	topic := RealTopic(stored)
+	if err := cmp.Or(r.requireStoredTopic(anyOf, topic, offset), checkTopic(topic)); err != nil {
+		return nil, err
+	}
+	if anyOf&rights.Sub != 0 {
+		if err := r.RequireMessage(anyOf, core.Described(topic, stored.GetMessage()), offset); err != nil {
+			return nil, err
+		}
+	}
+	_, share, err := b.QueueData(ctx, topic, func(_ route.Topic, share route.Share) bool { return share.Searchable > 0 })
+	if err == nil && share.Searchable == 0 {
+		err = Refuse(NoPermission, "the topic %s may not be read", topic)
+	}
+	return stored, err
+}
+
+// RealTopic returns the topic to which a message was sent, also while the message waits in an internal topic.
+func RealTopic(stored *client.StoredMessage) string {
+	m := stored.GetMessage()
+	if rocketmq.IsInternalTopic(m.GetTopic()) {
+		return m.GetProperties()["REAL_TOPIC"]
+	}
+	return m.GetTopic()
 }
