@@ -41,7 +41,7 @@ func (s *Server) Addresses(listen net.Addr) map[string]string {
 // Advertises reports whether Options.Advertise has an address for a broker group.
 func (s *Server) Advertises(broker string) bool { return s.broker(broker).advertised != "" }
 
-// storeHost is address as records and message ids hold it. Tools connect there to read a message by its id.
+// storeHost returns a broker group's address for records and message ids. Tools connect there to read by an id.
 func (c *conn) storeHost(b *Broker) netip.AddrPort {
 	ip := c.local.Addr()
 	if c.isOnInternalPort() {
@@ -53,10 +53,10 @@ func (c *conn) storeHost(b *Broker) netip.AddrPort {
 	return netip.AddrPortFrom(ip, cmp.Or(b.port, c.local.Port()))
 }
 
-// setAddress sets where clients reach the broker group. Its own port comes before the port of the common address.
+// setAddress sets where clients reach the broker group. A port of its own overrides the common address's port.
 func (b *Broker) setAddress(o Options) {
 	addr, own := o.Advertise[b.Name]
-	host, port, _ := net.SplitHostPort(cmp.Or(addr, o.Advertise[""])) // checked, or empty
+	host, port, _ := net.SplitHostPort(cmp.Or(addr, o.Advertise[""])) // The address is valid or empty.
 	number, _ := strconv.ParseUint(port, 10, 16)
 	b.host, b.port = host, uint16(number)
 	if !own {

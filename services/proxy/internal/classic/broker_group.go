@@ -20,7 +20,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// Broker is a broker group, with what this proxy follows of it.
+// Broker is a broker group, with this proxy's streams to it and the commits and sends that are under way.
 type Broker struct {
 	*route.Broker
 	s               *Server
@@ -29,8 +29,8 @@ type Broker struct {
 	port            uint16 // 0: the port that the client has connected to
 	addedProperties []byte // the properties that records get on their way to a client
 
-	serving atomic.Pointer[coordinator.Serving] // its last coordinator
-	// needsShortIDs is set for the stream after one that the coordinator has ended at a long client id, as release 4 does.
+	serving atomic.Pointer[coordinator.Serving] // the coordinator that has last served the broker group
+	// needsShortIDs says that the coordinator ended the last stream because of a long client id, as release 4 does.
 	needsShortIDs atomic.Bool
 	// handoverSince is when the last coordinator said that it stops; nil: it has not.
 	handoverSince atomic.Pointer[time.Time]
@@ -39,7 +39,7 @@ type Broker struct {
 	finalReports  finalReports
 
 	firstUse       *syncx.Event
-	reportsDue     syncx.Wakeup // groups or finalReports has some
+	reportsDue     syncx.Wakeup // wakes runReporter when there is something to report
 	toOtherProxies chan *configsyncv1.ClientNote
 
 	sends inFlightSends
@@ -63,7 +63,7 @@ func (s *Server) connectCoordinators() {
 	}
 }
 
-// keepStream calls follow again and again, from the first use until ctx ends.
+// keepStream runs a stream by follow, and reopens it after each failure, from the first use until ctx ends.
 func (b *Broker) keepStream(ctx context.Context, used *syncx.Event, what string, follow func() error) {
 	select {
 	case <-used.Done():
@@ -84,7 +84,7 @@ func (b *Broker) keepStream(ctx context.Context, used *syncx.Event, what string,
 	}
 }
 
-// relayMembers keeps the coordinator up to date with the members at this proxy, and takes its views of their groups.
+// relayMembers reports this proxy's consumers to the coordinator, and receives its views of their groups.
 func (b *Broker) relayMembers(ctx context.Context) {
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -129,8 +129,8 @@ func (b *Broker) relayMembers(ctx context.Context) {
 	})
 }
 
-// awaitFirstUse returns when this proxy has a classic client, or a roster shows that another proxy has a consumer. Until
-// then no consumer needs the coordinator, so failures are not reported, and no slave is made to stand in.
+// awaitFirstUse returns when this proxy has a classic client, or a roster shows that another proxy has a consumer.
+// Until then no consumer needs the coordinator, so failures are not reported, and no slave becomes the acting master.
 func (b *Broker) awaitFirstUse(ctx context.Context) {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -167,14 +167,14 @@ func isClientIDRefusal(err error) bool {
 	return e != nil && e.Class == errdefs.InvalidArgument && e.Field == "client_id"
 }
 
-// mayReportClient reports whether a report may name a client. One that is left out waits, and the others are served.
+// mayReportClient reports whether the coordinator accepts a client's id. Other clients are left out, and wait.
 func (b *Broker) mayReportClient(id string) bool {
 	return len(id) <= maxIDLength || !b.needsShortIDs.Load()
 }
 
 type relayRequest = configsyncv1.RelayPullersRequest
 
-// runReporter sends until the stream has ended; its receiver learns why. It begins with all that the proxy knows.
+// runReporter sends all that the proxy knows, and then each change. The stream's receiver handles failures.
 func (b *Broker) runReporter(stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{}) {
 	err := b.sendReports(stream)
 	if err == nil {
@@ -223,7 +223,7 @@ func (b *Broker) sendReports(stream coordinator.PullerStream) error {
 	return nil
 }
 
-// AtStorage makes a call at the master storage, or at the slave that stands in for it.
+// AtStorage makes a call at the master storage, or at the acting master.
 func AtStorage[R any](ctx context.Context, b *Broker, call func(storagev1.MessageServiceClient) (R, error)) (R, error) {
 	var resp R
 	err := b.Coordinator.AtStorageOf(ctx, b.serving.Load(), func(m storagev1.MessageServiceClient) (err error) {

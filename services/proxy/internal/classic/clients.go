@@ -23,11 +23,11 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// maxRelayedFrame is the largest frame that goes to another proxy, bytes. With its recipient's id it fits into a message that
-// a coordinator takes.
+// maxRelayedFrame is the size of the largest frame that goes to another proxy. Together with its recipient's id, such a
+// frame fits into one message to a coordinator.
 const maxRelayedFrame = grpcx.DefaultMaxMessage - 2*rocketmq.MaxClassicClientID
 
-// relayedFrame is a frame that is passed on.
+// relayedFrame is a request or an answer that the proxy passes on to a client or to another proxy.
 type relayedFrame struct {
 	*frame.Command
 	body []byte
@@ -37,9 +37,9 @@ type relayedFrame struct {
 type clients struct {
 	mu             sync.Mutex
 	byID           connsByName
-	byReplyID      connsByName // by access.Caller.Own, under which it gets replies
+	byReplyID      connsByName // by the id under which a client gets replies (access.Caller.Own)
 	ids            map[*conn]clientIDs
-	pendingAnswers map[string]chan relayedFrame // answers from other proxies, by the name that they are sent to
+	pendingAnswers map[string]chan relayedFrame // for answers from other proxies, by the request's random token
 }
 
 type clientIDs struct{ clientID, replyID string }
@@ -57,7 +57,7 @@ func newClients() *clients {
 	return &clients{byID: connsByName{}, byReplyID: connsByName{}, ids: map[*conn]clientIDs{}, pendingAnswers: map[string]chan relayedFrame{}}
 }
 
-// registerClient notes the id of a request's client, and returns the id for its replies. A connection keeps its first.
+// registerClient records the first client id that a connection names, and returns the id for the client's replies.
 func (s *Server) registerClient(r *Request, id string) (own string) {
 	r.rememberCaller()
 	cs, c, own := s.clients, r.conn, r.Caller.Own(id)
@@ -67,7 +67,7 @@ func (s *Server) registerClient(r *Request, id string) (own string) {
 		cs.ids[c], cs.byID[id], cs.byReplyID[own] = clientIDs{id, own}, append(cs.byID[id], c), append(cs.byReplyID[own], c)
 		s.connectCoordinators()
 	}
-	if cs.ids[c].clientID != id { // it passes on the request of another client
+	if cs.ids[c].clientID != id { // The client forwards the request of another client.
 		return id
 	}
 	return cs.ids[c].replyID
@@ -122,8 +122,8 @@ func errUnreachable(id string) error {
 	return Refuse(SystemError, "the client %.255q is not connected, or has not answered", id)
 }
 
-// askOtherProxies sends a request through a coordinator to all other proxies, with the name for the answers as its remark.
-// It is for a client, or with an empty id for the proxies themselves. The caller calls done in any case.
+// askOtherProxies sends a request through a coordinator to all other proxies, with a token for the answers as its
+// remark. The request is for a client, or with an empty id for the proxies. The caller always calls done.
 func (b *Broker) askOtherProxies(ctx context.Context, id string, question relayedFrame) (_ <-chan relayedFrame, done func(), _ error) {
 	cs, answers := b.s.clients, make(chan relayedFrame, 16)
 	question.Remark = rand.Text()
@@ -166,7 +166,7 @@ func (s *Server) forwardToClient(ctx context.Context, id string, question relaye
 func (c *conn) askClient(ctx context.Context, id string, question relayedFrame) (relayedFrame, error) {
 	answers := make(chan relayedFrame, 1)
 	if opaque, sent := c.pushRequest(question.Code, question.Fields, question.body, answers); sent {
-		defer c.deliverAnswer(relayedFrame{Command: &frame.Command{Opaque: opaque}}) // forgets the question
+		defer c.deliverAnswer(relayedFrame{Command: &frame.Command{Opaque: opaque}}) // removes the pending entry
 		select {
 		case a := <-answers:
 			return a, nil
@@ -177,7 +177,7 @@ func (c *conn) askClient(ctx context.Context, id string, question relayedFrame) 
 	return relayedFrame{}, errUnreachable(id)
 }
 
-// deliverAnswer takes the client's answer to a request.
+// deliverAnswer passes a client's answer to the goroutine that waits for it.
 func (c *conn) deliverAnswer(a relayedFrame) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -202,7 +202,7 @@ func (b *Broker) sendToOtherProxies(ctx context.Context, to string, p relayedFra
 	}
 }
 
-// handleRelayedFrame takes a frame from another proxy. Most are for neither this proxy nor its clients.
+// handleRelayedFrame handles a frame from another proxy. Most frames concern neither this proxy nor its clients.
 func (b *Broker) handleRelayedFrame(relayed *configsyncv1.ClientNote, work *sync.WaitGroup) {
 	cs, id, content := b.s.clients, relayed.GetClientId(), relayed.GetContent()
 	if len(content) == 0 {
@@ -268,7 +268,7 @@ func (s *Server) forwardReply(ctx context.Context, r *Request) (Answer, error) {
 	}}, err
 }
 
-// producerQueryTimeout is how long the other proxies have to name their producers. No proxy knows how many there are.
+// producerQueryTimeout is how long other proxies have to list their producers. Their number is not known.
 const producerQueryTimeout = 300 * time.Millisecond
 
 // ProducerInfo is a connection in a producer group.
@@ -295,7 +295,7 @@ func (s *Server) localProducers(group string) (found []ProducerInfo) {
 	return found
 }
 
-// answerProducerQuery answers the Producers of another proxy.
+// answerProducerQuery sends this proxy's producers to another proxy that has asked for them.
 func (b *Broker) answerProducerQuery(question *frame.Command) {
 	if found := b.s.localProducers(question.Fields["producerGroup"]); len(found) > 0 {
 		b.answerProxy(question, found)
@@ -313,7 +313,7 @@ func (b *Broker) answerProxy(question *frame.Command, found any) {
 	b.LogFailure("Relay", err)
 }
 
-// Producers is localProducers for all proxies.
+// Producers returns the clients of a producer group at all proxies. An empty name means all groups.
 func (s *Server) Producers(ctx context.Context, r *Request, group string) ([]ProducerInfo, error) {
 	question := &frame.Command{Code: r.Code, Fields: map[string]string{"producerGroup": group}}
 	answers, done, err := s.ReachableBrokers()[0].askOtherProxies(ctx, "", relayedFrame{Command: question})
@@ -332,7 +332,7 @@ func (s *Server) Producers(ctx context.Context, r *Request, group string) ([]Pro
 	return nil, err
 }
 
-// oncePerClient is needed because a client has a connection for each port.
+// oncePerClient removes duplicates, which arise because a client has a connection for each port.
 func oncePerClient(found []ProducerInfo) []ProducerInfo {
 	order := func(a, b ProducerInfo) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ClientID, b.ClientID))

@@ -58,7 +58,7 @@ func (c Code) String() string {
 	if name, known := codeNames[c]; known {
 		return name
 	}
-	return "OTHER" // what a client has answered
+	return "OTHER" // Only a client's forwarded answer has such a code.
 }
 
 var (
@@ -115,7 +115,7 @@ func codeOf(err error) Code {
 	return SystemError
 }
 
-// sendErrorCode is codeOf for a send. All clients try again after SERVICE_NOT_AVAILABLE, and none after MESSAGE_ILLEGAL.
+// sendErrorCode is codeOf for a send. All clients retry after SERVICE_NOT_AVAILABLE, and none after MESSAGE_ILLEGAL.
 func sendErrorCode(_ *Request, err error) Code {
 	c := codeOf(err)
 	switch {
@@ -151,9 +151,8 @@ func sendBackErrorCode(r *Request, err error) Code {
 	return noAnswerForGoClient(r, err)
 }
 
-// successWithoutOffset makes clients ask again later. After an error code the Java client 4 would begin at the start
-// or the end of the queue, as if the group were new. A denial says what it is: the client cannot ask for that end
-// either.
+// successWithoutOffset makes clients ask again later. After an error code the Java client 4 would begin at the start or
+// the end of the queue, as if the group were new. A denial keeps its code, as that lookup would be denied too.
 func successWithoutOffset(r *Request, err error) Code {
 	if r.Err != nil || r.denied {
 		return codeOf(err)

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// commitInterval gathers the commits that come with pulls.
+	// commitInterval is the pause between flushes, in which the commits that come with pulls are collected.
 	commitInterval = 200 * time.Millisecond
 	// maxPendingCommits bounds the commits that wait for a config sync node. Clients repeat theirs every 5 s.
 	maxPendingCommits = 1 << 18
@@ -32,7 +32,7 @@ const (
 // errUnchecked says that the positions of some commits have to be checked again first.
 var errUnchecked = errors.New("the positions have changed")
 
-// committer takes offsets to the coordinator of a broker group.
+// committer sends consumer offsets to the coordinator of a broker group, in batches.
 type committer struct {
 	broker   *Broker
 	due      syncx.Wakeup
@@ -46,7 +46,7 @@ func newCommitter(b *Broker) *committer {
 	return &committer{broker: b, due: syncx.NewWakeup(), flushing: syncx.NewLock(), pending: map[*cursor]bool{}}
 }
 
-// add has cursors checked soon, and their last commits made. An unchanged one is made too: a crash may have lost it.
+// add schedules the check and the commit of cursors. An unchanged offset is sent too, as a crash may have lost it.
 func (cs *committer) add(cursors ...*cursor) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -72,7 +72,7 @@ func (cs *committer) run(ctx context.Context) {
 	}
 }
 
-// flush returns nil when no commit that was added before is left to be made.
+// flush sends the pending commits. It returns nil only if all that were added before the call are done.
 func (cs *committer) flush(ctx context.Context) error {
 	if err := cs.flushing.Acquire(ctx); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (cs *committer) checkPositions(ctx context.Context, cursors []*cursor) erro
 		}
 		checks.Go(func() error {
 			err := c.checkPosition(ctx)
-			if err != nil && !isTransient(ctx, err) { // it must not hold up the others
+			if err != nil && !isTransient(ctx, err) { // One cursor must not hold up the others.
 				cs.broker.s.logFailure("Commit", c.conn, err)
 				c.withPosition((*position.Position).DropCommit)
 				return nil
@@ -184,7 +184,7 @@ func (cs *committer) commitChecked(ctx context.Context, cursors []*cursor, durab
 	return failure
 }
 
-// worseError prefers an outage to positions that only have to be checked again.
+// worseError returns the more serious of two errors: any other error outranks errUnchecked.
 func worseError(a, b error) error {
 	if b == nil || a != nil && !errors.Is(a, errUnchecked) {
 		return a
@@ -192,7 +192,7 @@ func worseError(a, b error) error {
 	return b
 }
 
-// send makes commits that one coordinator has checked. One refused offset fails a call, so halves are tried.
+// send commits offsets that one coordinator has checked. One refused offset fails the call, so each half is retried.
 func (cs *committer) send(ctx context.Context, all []*pendingCommit, durable bool) error {
 	first := all[0]
 	req := &configsyncv1.CommitBatchRequest{Durable: durable, Session: first.serving.GetSession(), Lower: first.lowersOffset}
@@ -218,8 +218,8 @@ func (cs *committer) send(ctx context.Context, all []*pendingCommit, durable boo
 	return nil
 }
 
-// saveOffsets makes the commits of a member that leaves a group, or all for "". They are on the disk afterwards, where
-// sharing members look for them.
+// saveOffsets commits the offsets of a client that leaves a consumer group, or all its groups for "". The offsets are
+// on the disk afterwards, where gRPC consumers look for them.
 func (s *Server) saveOffsets(ctx context.Context, c *conn, group string) {
 	var all sync.WaitGroup
 	defer all.Wait()

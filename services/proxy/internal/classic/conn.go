@@ -22,22 +22,22 @@ import (
 )
 
 const (
-	// IdleTimeout is RocketMQ's; clients call every 30 s.
+	// IdleTimeout is how long a silent connection stays open, as in RocketMQ. Clients call every 30 s.
 	IdleTimeout = 2 * time.Minute
-	// stallTimeout is how long a frame may take to arrive, and a piece of the answers to leave.
+	// stallTimeout is how long a frame may take to arrive, and how long one write may take.
 	stallTimeout = 30 * time.Second
 )
 
-// Sizes, bytes.
+// These are sizes in bytes. A cost is the estimate with which something counts against the memory budget.
 const (
 	readBuffer  = 8 << 10
-	connCost    = readBuffer + 8<<10 // with the stack of its reader
-	requestCost = 8 << 10            // the stack of its goroutine
-	fieldCost   = 64                 // besides its text
+	connCost    = readBuffer + 8<<10 // includes the stack of the reader goroutine
+	requestCost = 8 << 10            // is the stack of the request's goroutine
+	fieldCost   = 64                 // is added to the length of each header field
 	ioChunkSize = 256 << 10
-	// smallHeader bounds the headers that are parsed with memory of the connection, and for a send without a map.
+	// smallHeader bounds the headers that the connection's own parser reads, which needs no map for a send.
 	smallHeader = 2 << 10
-	// A connection with maxUnsentForPulls of unwritten answers reads no messages, and with maxUnsent no requests.
+	// With so many bytes of unwritten answers, a connection stops reading messages, and then also requests.
 	maxUnsentForPulls = 1 << 20
 	maxUnsent         = 16 << 20
 )
@@ -45,58 +45,58 @@ const (
 // parallelReads bounds the pulls of a connection that read at the storage at a time.
 const parallelReads = 8
 
-// conn is the connection of a client.
+// conn is the connection of a client. Its reader is the goroutine that calls run.
 type conn struct {
 	s          *Server
 	nc         net.Conn
 	socket     *socket // nil unless nc is plain TCP
 	portBroker *Broker // the broker group of its port; nil: any
-	vip        bool    // see Port
+	vip        bool    // is Port.VIP of the connection's port
 	local      netip.AddrPort
 	from       netip.AddrPort
-	remote     string           // from as text, or empty
-	parser     frame.Parser     // of the reader
-	source     socketReader     // of the reader
-	sendGroup  sendGroup        // of the reader
-	id         uint32           // see node.Put
-	unlocks    []*pendingUnlock // of the reader; their requests share the list, so no entry is ever changed
+	remote     string           // the client's address as text, or empty
+	parser     frame.Parser     // used only by the reader
+	source     socketReader     // used only by the reader
+	sendGroup  sendGroup        // used only by the reader
+	id         uint32           // numbers the connection, and chooses the link for its sends
+	unlocks    []*pendingUnlock // appended to by the reader; requests share the list, so no entry is changed
 	backlog    backlog
 	peer       *access.Peer
 	readSlots  chan struct{}
 	closed     chan struct{}
 	close      func()
-	writeTimer *time.Timer // closes the connection; it runs during a write
+	writeTimer *time.Timer // closes the connection if a write stalls
 
-	routeDeniedAt, routeUnknownAt atomic.Int64 // when a route was last denied, and last not known; Unix ns
+	routeDeniedAt, routeUnknownAt atomic.Int64 // when a route request last failed in that way, in Unix ns
 	goRoutes                      goRouteHistory
 
-	sendOrder turn.Lines // of its sends
-	// abandonSends ends the sends that the client waits for. The others outlive the connection.
+	sendOrder turn.Lines // keeps the sends to each queue in their order of arrival
+	// abandonSends cancels the sends whose answers the client awaits. One-way sends outlive the connection.
 	awaitedSends, oneWaySends sharedContexts
 	abandonSends              context.CancelFunc
 
 	memberships map[string]*membership // by consumer group; groups.mu guards it and heartbeatAt
-	heartbeatAt time.Time              // of the last heartbeat
+	heartbeatAt time.Time              // when the last heartbeat came
 
 	mu             sync.Mutex // guards the following
-	heldBytes      int64      // bytes of the budget
-	parkedBytes    int64      // bytes of the budget of what waits
-	running        int        // requests
+	heldBytes      int64      // taken from the memory budget of requests
+	parkedBytes    int64      // taken from the memory budget of parked pulls
+	running        int        // counts the requests in progress
 	draining       drainState
 	routing        routeState
 	currentChunk   chunk   // frames that the writer has taken and not written yet
-	queuedChunks   []chunk // frames that leave before out
+	queuedChunks   []chunk // frames that are written before the frames in out
 	out            *[]byte // frames that the writer has not taken yet
-	unsent         int     // bytes of those, and of the ones that it has
+	unsent         int     // counts the bytes of all unwritten frames
 	writing        bool
-	progress       syncx.Broadcast    // a request has ended, or bytes have left
-	pulls          map[*pull]struct{} // that may wait
+	progress       syncx.Broadcast    // fires when a request ends, or bytes are written
+	pulls          map[*pull]struct{} // the pulls that may be parked
 	encoding       frame.Encoding
-	opaque         int32                       // of the last request to the client
-	pendingAnswers map[int32]chan relayedFrame // by opaque
+	opaque         int32                       // the number of the last request to the client
+	pendingAnswers map[int32]chan relayedFrame // for the client's answers, by the request's number
 	consumeState
 	producer   producer
-	lastCaller access.Caller // of the last request that has said something of the client
+	lastCaller access.Caller // is set by rememberCaller
 }
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
@@ -121,7 +121,7 @@ func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c.close = sync.OnceFunc(func() {
 		resetAtClose(nc, false) // a reset would drop the answers that the kernel has not delivered yet
 		close(c.closed)
-		_ = nc.Close() // nothing more is owed to the client
+		_ = nc.Close() // The client gets no further answer.
 	})
 	c.writeTimer = time.AfterFunc(stallTimeout, c.close)
 	c.writeTimer.Stop()
@@ -147,8 +147,8 @@ func addrOf(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(p.Addr().Unmap().WithZone(""), p.Port())
 }
 
-// chargeMemory reports whether the connection may hold n more bytes. One connection gets a quarter of the budget, or room for
-// one frame where that is more.
+// chargeMemory takes n bytes from the memory budget if it can, or gives them back if n is negative. One connection gets
+// a quarter of the budget, or room for one frame where that is more.
 func (c *conn) chargeMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -164,7 +164,7 @@ func (c *conn) chargeMemory(n int) bool {
 	return true
 }
 
-// countMemory needs the lock.
+// countMemory adds n bytes to the connection's memory without checking a limit. It needs the lock.
 func (c *conn) countMemory(n int) {
 	c.heldBytes += int64(n)
 	c.s.memory.Add(int64(n))
@@ -198,7 +198,7 @@ func (c *conn) run() {
 	}
 	defer c.abandonSends()
 	c.await(nil, func() bool { return c.running == 0 && !c.writing })
-	c.s.forgetProducer(c) // again, as a send may have added it since
+	c.s.forgetProducer(c) // A send may have registered the producer again meanwhile.
 	c.s.clients.remove(c)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -268,7 +268,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 	return nil
 }
 
-// serveRequest carries a request out, and reports whether the caller must see that write runs.
+// serveRequest carries a request out, and reports whether the caller must start write.
 func (c *conn) serveRequest(k *RequestType, r *Request, cost int) (mustWrite bool) {
 	a := c.s.handle(k, r)
 	if a.parked {
@@ -294,7 +294,7 @@ func (r *Request) release() {
 	r.reservation.release()
 }
 
-// spawn runs work of the connection that has taken memory, as it does a request. Only a request calls it.
+// spawn runs background work for a request, and then frees cost bytes. The work counts as a running request.
 func (c *conn) spawn(cost int, work func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -305,7 +305,7 @@ func (c *conn) spawn(cost int, work func()) {
 	}()
 }
 
-// finishRequest ends the work on r, or for nil work that no client waits for.
+// finishRequest frees the memory of a request that has ended. r is nil for work that no client waits for.
 func (c *conn) finishRequest(cost int, r *Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

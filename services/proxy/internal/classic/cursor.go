@@ -21,10 +21,10 @@ import (
 // the calls that it asks for.
 
 const (
-	cursorCost = 768 // bytes
+	cursorCost = 768 // bytes of memory
 	lookupCost = 256
-	// resetNoticeDelay lets a pull bring an order to move to its client first: after request 220, clients stop all their
-	// queues for 10 s.
+	// resetNoticeDelay gives a pull time to deliver an offset correction first. After a reset notice (request 220),
+	// clients stop all their queues for 10 s.
 	resetNoticeDelay = time.Second
 )
 
@@ -38,11 +38,11 @@ type groupQueue struct {
 type cursor struct {
 	groupQueue
 	conn         *conn
-	end          *queueEnd // of its queue; nil until findQueueEnd
+	end          *queueEnd // is nil until findQueueEnd is called
 	endFound     sync.Once
 	rebalanceDue atomic.Bool
 	hadGzip      atomic.Bool  // its last read had bodies to unpack
-	pulls        atomic.Int32 // that have not been answered yet
+	pulls        atomic.Int32 // counts the unanswered pulls
 	checkLock    syncx.Lock   // held during a check, and while a commit lowers the offset
 
 	mu        sync.Mutex // guards the following fields; no other lock is taken under it
@@ -50,7 +50,7 @@ type cursor struct {
 	checkedBy *coordinator.Serving // the coordinator of the last check; nil: there was none
 	permit    route.ReadPermit
 	cached    cachedMemberState
-	pulledAt  time.Time // of the last pull
+	pulledAt  time.Time // when the last pull came
 	fromCPP   bool      // the client is the C++ library, which reads notices in a format of its own
 }
 
@@ -58,7 +58,7 @@ type cursor struct {
 type consumeState struct {
 	cursors map[groupQueue]*cursor
 	lookups map[groupQueue]position.Lookup // the keys have no group
-	// retryLogEnds has the end in the log of the last retry that no slave had. The keys have no queue.
+	// retryLogEnds has the log offset after each group's last retry message that no slave had. Its keys have no queue.
 	retryLogEnds map[groupQueue]int64
 	noticeDue    bool
 }
@@ -67,7 +67,7 @@ func (c *conn) cursor(q groupQueue) (*cursor, error) {
 	if found := c.findCursor(q); found != nil {
 		return found, nil
 	}
-	// A pull that has messages is not refused for those that wait, as long as sends keep half of their memory.
+	// If parked pulls have used up their budget, the cursor uses the budget of requests while half of that is free.
 	waiting := c.chargeParkedMemory(cursorCost)
 	if !waiting && (c.s.memory.Load() > c.s.o.MaxMemory/2 || !c.chargeMemory(cursorCost)) {
 		c.s.core.Limits.Reach(core.LimitWaiting)
@@ -109,8 +109,8 @@ func (c *conn) cursorsOf(b *Broker, group string) (all []*cursor) {
 	return all
 }
 
-// findQueueEnd is called only for a pull that the tables have allowed. A commit may name any queue, and an end is kept for
-// as long as the proxy runs.
+// findQueueEnd links the cursor to its queueEnd. Only a permitted pull calls it, because a commit may name any queue,
+// and a queueEnd is kept for as long as the proxy runs.
 func (c *cursor) findQueueEnd() {
 	c.endFound.Do(func() { c.end = c.broker.ends.find(c.queue) })
 }
@@ -122,8 +122,8 @@ func (c *cursor) withPosition(f func(*position.Position)) {
 	f(&c.position)
 }
 
-// recordLookup changes what a connection has looked up in a queue. Without memory for that, the client is checked as if
-// it had looked nothing up.
+// recordLookup records an offset that the client has looked up in a queue. Without memory for that, the client is
+// checked as if it had looked nothing up.
 func (c *conn) recordLookup(b *Broker, q queue, change func(*position.Lookup)) {
 	if !c.chargeMemory(lookupCost) {
 		return
@@ -181,7 +181,7 @@ func (r *Request) consumerInfo(st memberState, guess position.Kind) consumerInfo
 	return from
 }
 
-// observePull notes a pull, and the commit in it unless that is negative.
+// observePull gives a pull to the position, with the offset that the pull commits unless that is negative.
 func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
 	var lookup position.Lookup
 	now := time.Now()
@@ -203,7 +203,7 @@ func (c *cursor) observePull(from consumerInfo, offset, commit int64) {
 	}
 }
 
-// observeCommit notes a request 15 of a consumer.
+// observeCommit gives a consumer's UPDATE_CONSUMER_OFFSET request to the position.
 func (c *cursor) observeCommit(from consumerInfo, offset int64) {
 	now := time.Now()
 	c.mu.Lock()
@@ -219,7 +219,7 @@ func (c *cursor) observeCommit(from consumerInfo, offset int64) {
 	}
 }
 
-// checkPosition returns nil when the coordinator has judged the position as it is.
+// checkPosition asks the coordinator until that has judged the current position.
 func (c *cursor) checkPosition(ctx context.Context) error {
 	return c.checkLock.Do(ctx, func() error {
 		for {
@@ -237,7 +237,7 @@ func (c *cursor) checkPosition(ctx context.Context) error {
 	})
 }
 
-// askCoordinator has the coordinator judge a claim, and gives its answer to the position.
+// askCoordinator has the coordinator judge a position report, and gives its answer to the position.
 func (c *cursor) askCoordinator(ctx context.Context, report position.Report, checkID position.CheckID) error {
 	if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && report.Broadcaster == "" {
 		s.logFailure("MarkHistory", c.conn, s.core.MarkHistory(ctx, c.broker.Broker, c.topic, c.group))
@@ -256,7 +256,7 @@ func (c *cursor) askCoordinator(ctx context.Context, report position.Report, che
 			c.checkedBy = c.broker.coordinatorOf(at)
 		}
 	})
-	if answer.Verdict == position.Move || answer.FromRelease3 { // for release 3, the position may have found a move
+	if answer.Verdict == position.Move || answer.FromRelease3 { // With release 3, the position decides itself.
 		c.conn.scheduleResetNotices()
 		c.conn.wakePulls()
 	}
@@ -291,7 +291,7 @@ func (c *conn) retryLogEnd(b *Broker, group string) int64 {
 	return c.retryLogEnds[groupQueue{broker: b, group: group}]
 }
 
-// recordRetryLogEnd notes the end of a retry that no slave is known to have.
+// recordRetryLogEnd records the log offset after a retry message that no slave is known to have.
 func (c *conn) recordRetryLogEnd(b *Broker, group string, end int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -305,7 +305,7 @@ func (c *conn) recordRetryLogEnd(b *Broker, group string, end int64) {
 	c.retryLogEnds[key] = max(c.retryLogEnds[key], end)
 }
 
-// scheduleResetNotices soon tells the client of the moves that no pull has brought it.
+// scheduleResetNotices soon sends the client the offset corrections that no pull has delivered.
 func (c *conn) scheduleResetNotices() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -346,7 +346,7 @@ func (c *conn) sendResetNotices() {
 		}
 		body := table.Answer("").Body
 		if of.cpp {
-			body, _ = json.Marshal(object{"offsetTable": queues}) // strings and numbers
+			body, _ = json.Marshal(object{"offsetTable": queues}) // Strings and numbers cannot fail.
 		}
 		fields := map[string]string{"group": of.group, "topic": of.topic, "timestamp": "0", "isForce": "true"}
 		c.pushRequest(resetClient, fields, body, nil)

@@ -25,23 +25,23 @@ const (
 type cursorSnapshot struct {
 	position.Handoff
 	Queue        MessageQueue `json:"queue"`
-	Address      string       `json:"address"` // of the connection
+	Address      string       `json:"address"` // the client's side of the connection
 	Host         string       `json:"host"`
 	ClientID     string       `json:"clientId"` // empty before a heartbeat
 	Broadcasting bool         `json:"broadcasting"`
-	Pulling      bool         `json:"pulling"` // a pull waits there
+	Pulling      bool         `json:"pulling"` // a pull is waiting on the connection
 	RetryLogEnd  int64        `json:"copyEnd"`
 	// IdleMs is the time since the last pull, and -1 without any.
 	IdleMs int64 `json:"idleMs"`
 }
 
-// cursorQuery asks for the trails of a group, in one queue or in all.
+// cursorQuery asks for the cursors of a group, in one queue or in all.
 type cursorQuery struct {
 	Group string        `json:"group"`
 	Queue *MessageQueue `json:"queue"`
 }
 
-// snapshot describes the cursor of a member, which may be nil.
+// snapshot describes the cursor. m is its client as the last heartbeat showed it, or nil.
 func (c *cursor) snapshot(m *member, now time.Time) cursorSnapshot {
 	t := cursorSnapshot{
 		Queue: c.messageQueue(), Address: c.conn.remote, Host: c.conn.from.Addr().String(), IdleMs: -1,
@@ -60,7 +60,7 @@ func (c *cursor) snapshot(m *member, now time.Time) cursorSnapshot {
 
 func (q groupQueue) messageQueue() MessageQueue { return MessageQueue{q.broker.Name, q.id, q.topic} }
 
-// mayBeSameClient reports whether another connection's trail in the same queue can belong to the client of this one.
+// mayBeSameClient reports whether another connection's cursor in the same queue can belong to the client of this one.
 // All members of a broadcasting group read the queue, so only their ids tell them apart.
 func (t cursorSnapshot) mayBeSameClient(other cursorSnapshot) bool {
 	switch {
@@ -72,7 +72,7 @@ func (t cursorSnapshot) mayBeSameClient(other cursorSnapshot) bool {
 	return other.Host == t.Host
 }
 
-// localCursors answers a question for the connections of this proxy. present says whether any is of the group.
+// localCursors answers a query from this proxy's connections. present says whether the group has any here.
 func (s *Server) localCursors(question cursorQuery) (found []cursorSnapshot, present bool) {
 	members, now := s.groups.connectionsOf(question.Group), time.Now()
 	for c, m := range members {
@@ -90,7 +90,7 @@ func (s *Server) localCursors(question cursorQuery) (found []cursorSnapshot, pre
 	return found, len(members) > 0
 }
 
-// queryCursors answers a question for all proxies. It leaves out the proxies that do not answer in time.
+// queryCursors collects the cursors of all proxies. It leaves out the proxies that do not answer in time.
 func (s *Server) queryCursors(ctx context.Context, question cursorQuery) []cursorSnapshot {
 	found, _ := s.localCursors(question)
 	others, through := s.groups.otherProxies(question.Group)
@@ -99,7 +99,7 @@ func (s *Server) queryCursors(ctx context.Context, question cursorQuery) []curso
 	}
 	ctx, cancel := context.WithTimeout(ctx, cursorQueryTimeout)
 	defer cancel()
-	body, _ := json.Marshal(question) // strings and numbers
+	body, _ := json.Marshal(question) // Strings and numbers cannot fail.
 	// A proxy of release 5 takes every question for one about producers, and is silent if it has none of the group.
 	header := &frame.Command{Code: cursorQueryCode, Fields: map[string]string{"producerGroup": innerProducerGroup}}
 	answers, done, err := through.askOtherProxies(ctx, "", relayedFrame{header, body})
@@ -129,7 +129,7 @@ func (b *Broker) answerCursorQuery(p relayedFrame) {
 	}
 }
 
-// ofSameClient returns the trails that the cursor's client may have left in its queue on other connections.
+// ofSameClient returns the cursors that this cursor's client may have left in its queue on other connections.
 func (c *cursor) ofSameClient(all []cursorSnapshot) (found []cursorSnapshot) {
 	own := c.snapshot(c.conn.s.groups.membersAt(c.conn)[c.group], time.Now())
 	for _, t := range all {
@@ -160,7 +160,7 @@ func (c *cursor) adoptHandoff(ctx context.Context, a position.Answer, checkID po
 	return false
 }
 
-// cursorsNeedingNotice returns the cursors that need a notice, unless their client has got the order elsewhere.
+// cursorsNeedingNotice returns the cursors whose client has not got its offset correction on any connection.
 func (c *conn) cursorsNeedingNotice() (due []*cursor) {
 	ctx, cancel := requestContext()
 	defer cancel()
@@ -183,7 +183,7 @@ func (c *conn) cursorsNeedingNotice() (due []*cursor) {
 	return due
 }
 
-// cursorsByQueue returns all trails of a group.
+// cursorsByQueue returns the cursors of a consumer group at all proxies.
 func (s *Server) cursorsByQueue(ctx context.Context, group string) map[MessageQueue][]cursorSnapshot {
 	all := map[MessageQueue][]cursorSnapshot{}
 	for _, t := range s.queryCursors(ctx, cursorQuery{Group: group}) {

@@ -16,8 +16,8 @@ type sendDeadlines struct {
 	timeout time.Duration // the clients' sendMsgTimeout
 
 	mu         sync.Mutex
-	firstTries map[string]time.Time // by id: when the first try came; kept until the client's time is over
-	count      atomic.Int64         // len(failed)
+	firstTries map[string]time.Time // by message id; kept until the client's timeout has passed
+	count      atomic.Int64         // is len(firstTries), and can be read without the lock
 }
 
 // deadline returns when a try that has come now must be answered, and when the first try of its message came.
@@ -30,21 +30,21 @@ func (s *sendDeadlines) deadline(r *Request, now time.Time) (deadline, first tim
 		}
 		s.mu.Unlock()
 	}
-	// The first try leaves a little for another broker group. Each later one leaves half of the rest for its answer.
+	// The first try leaves time to try another broker group. A later try leaves half of the rest for its answer.
 	left := first.Add(s.timeout).Sub(now)
 	return now.Add(max(left-s.margin(), left/2)), first
 }
 
 func (s *sendDeadlines) margin() time.Duration { return min(s.timeout/6, 500*time.Millisecond) }
 
-// recordFailure notes a try that was not answered with success. One that took no time to speak of leaves the next all of it, so
-// no more ids are kept than requests have waited.
+// recordFailure remembers when the first try of a failed send came. A quick failure leaves the next try its full time
+// and is not recorded, so no more ids are kept than requests have waited.
 func (s *sendDeadlines) recordFailure(r *Request, first time.Time) {
 	id, took := r.javaMessageID(), time.Since(first)
 	if id == "" || took < s.margin()/4 {
 		return
 	}
-	id = strings.Clone(id) // not the whole header
+	id = strings.Clone(id) // The map must not keep the whole header alive.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.firstTries[id].Equal(first) {
@@ -65,7 +65,7 @@ func (s *sendDeadlines) recordFailure(r *Request, first time.Time) {
 	})
 }
 
-// javaMessageID returns the id of a send whose tries share their time, else "". Other clients give each try its own.
+// javaMessageID returns the message id of a Java client's send, else "". Only its tries share one timeout.
 func (r *Request) javaMessageID() string {
 	if id := r.uniqueKey(); r.Language == frame.Java && len(id) <= maxIDLength {
 		return id
@@ -81,7 +81,7 @@ func (s *Server) contextFor(r *Request) (context.Context, context.CancelFunc) {
 	return requestContext()
 }
 
-// sendContext returns the context of a send. One that its client waits for has the client's time.
+// sendContext returns the context of a send. If the client awaits the answer, it ends within the client's timeout.
 func (s *Server) sendContext(r *Request) context.Context {
 	now := r.began
 	if r.OneWay() {
@@ -96,7 +96,7 @@ func (s *Server) sendContext(r *Request) context.Context {
 	return contexts.withTimeout(now, deadline.Sub(now))
 }
 
-// pullContext is bounded for a step of a pull, which is too short to pay for a timer of its own.
+// pullContext returns a shared context for a step of a pull, which is too short to pay for a timer of its own.
 func (s *Server) pullContext() context.Context {
 	return s.pullContexts.withTimeout(time.Now(), requestTimeout)
 }

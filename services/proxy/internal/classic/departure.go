@@ -13,12 +13,11 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// A client that has moved keeps its old connections open, for ever if it asks for routes there, and says only on its
-// present connection that it leaves a group. This file keeps the old connections from speaking for it.
+// A client that has moved to another proxy keeps its old connections open, for ever if it asks for routes there, and
+// says only on its present connection that it leaves a group. This file keeps the old connections from speaking for it.
 
 const (
-	// memberTimeout is RocketMQ's: a member without a heartbeat for so long has left. memberCheckInterval is how often that is
-	// checked.
+	// As in RocketMQ, a member that sends no heartbeat for memberTimeout has left its group.
 	memberTimeout, memberCheckInterval = 2 * time.Minute, 5 * time.Second
 	// departureTimeout bounds the wait for a coordinator that is to pass a departure on.
 	departureTimeout = 500 * time.Millisecond
@@ -54,12 +53,12 @@ func (r *Request) leaveAtOtherProxies(id, group string) {
 	}
 }
 
-// applyDeparture carries out the announcement of another proxy.
+// applyDeparture handles another proxy's announcement that a client has left a group.
 func (s *Server) applyDeparture(relayed *configsyncv1.ClientNote) {
 	if group := relayed.GetLeftGroup(); group != "" {
 		s.groups.suspendMember(group, relayed.GetClientId())
 	}
-	if group := relayed.GetLeftProducerGroup(); group != "" { // the client would ignore checks, and they would count
+	if group := relayed.GetLeftProducerGroup(); group != "" { // The client would ignore transaction checks.
 		for _, c := range s.clients.connsByReplyID(relayed.GetClientId()) {
 			s.leaveProducerGroup(c, group)
 		}
@@ -88,7 +87,7 @@ func (gs *groups) suspendMember(name, id string) {
 	}
 }
 
-// recordActivity notes that the client of a presence acts as a member. It needs the lock.
+// recordActivity records that a client has acted as a member of its group. It needs the lock.
 func (gs *groups) recordActivity(p *membership, now time.Time) {
 	if p.suspended {
 		gs.markDirty(p.name)

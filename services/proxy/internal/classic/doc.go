@@ -1,24 +1,22 @@
-// Package classic serves RocketMQ's classic (remoting) clients and mqadmin, as their name server and their broker.
-// ../../docs/CLASSIC.md has the behaviour, and table.go lists the requests.
+// Package classic serves RocketMQ's classic (remoting) clients, as their name server and their broker.
+// ../../docs/CLASSIC.md has the behaviour, and table.go lists the requests. Package mqadmin adds the requests of tools.
+// Each request is verified by its own signature, and checked against the right that its table declares.
 //
-// A connection has one goroutine that reads. It carries out the requests that only change memory, which keeps their
-// order, and starts a goroutine for each other one. Answers are queued, and written together. All that a connection
-// holds counts against one budget of memory, except its cursors and the pulls that wait: these have no goroutine, and
-// share another budget with receives (park.go). overload.go says how clients are slowed, and when a send is refused.
+// Each connection has one goroutine, its reader (conn.go). The reader handles the requests that only change memory,
+// which keeps their order, and gives the others to workers. Answers are queued, and written together (write.go).
+// All that connections hold counts against one memory budget. Cursors and parked pulls have a second budget, which they
+// share with the receives of gRPC clients.
 //
-// Each broker group (type broker) has one stream to its coordinator for the members of all consumer groups, one to its
-// storage that wakes held pulls, and the commits that are still to be made. The streams open at their first use.
+// Each broker group (type Broker) has one stream to its coordinator for the members of all consumer groups, and one to
+// its storage that wakes parked pulls. The streams open at their first use. Messages go through its node.Node.
 //
-// Sends and pulls go through the broker group's node.Node, with properties and records as bytes. The sends of a
-// connection to one queue are stored in their order of arrival. A pull patches the stored records (records.go).
-//
-// The reader checks the sends of one read, and starts them together. A send gets a goroutine only if it has to wait
-// before its first try, or if that try fails (send_group.go).
-//
-// A connection has a cursor for each queue that it pulls or commits (cursor.go). Package services/internal/position
-// says when the coordinator checks it, and what follows.
-//
-// Each request is verified by its own signature, and checked against the right that the table declares for it.
+//	send*.go                          sends, which are stored in their order of arrival for each connection and queue
+//	overload*.go                      how clients are slowed, and when a send is refused
+//	pull*.go, park.go, queue_ends.go  pulls, and long polling without a goroutine
+//	cursor*.go, commits.go            a connection's position in each queue; package position has the rules
+//	groups.go, roster.go, locks.go    the members of consumer groups at all proxies, and their queue locks
+//	route*.go                         the name server: routes, and the proxy that they name
+//	drain.go, isolation.go            how clients leave a proxy that stops, or that is cut off from the other nodes
 //
 // What this package does not do: it saves nothing, and has no POP consumption.
 package classic

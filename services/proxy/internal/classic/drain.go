@@ -19,7 +19,7 @@ import (
 const (
 	// goAwayGrace is how long a producer's connection is kept for GO_AWAY, and for a good moment to end it.
 	goAwayGrace = 500 * time.Millisecond
-	// lastWriteTimeout is what the last answers get to leave, and the client to close the connection.
+	// lastWriteTimeout is the time for writing the last answers, and for the client to close the connection.
 	lastWriteTimeout = 500 * time.Millisecond
 )
 
@@ -40,17 +40,17 @@ var errGoAway = errors.New("the proxy is stopping; connect again")
 
 // drainState is what drain must know of a connection. The connection's lock guards it.
 type drainState struct {
-	javaVersion   int32 // of a Java client, else 0
-	hasSent       bool  // it has sent messages
-	awaitsAnswers bool  // it has sent some for whose answer it waited
+	javaVersion   int32 // is 0 for other clients
+	hasSent       bool  // the client has sent messages
+	awaitsAnswers bool  // some of its sends were not one-way
 	unanswered    int   // requests that are running and will be answered
-	gotGoAway     bool  // it has got GO_AWAY
-	endAfterSend  bool  // the next send that leaves nothing owed sets ending
+	gotGoAway     bool  // the client has been answered with GO_AWAY
+	endAfterSend  bool  // ending is set after the next send that leaves no request unanswered
 	ending        bool  // requests that want an answer are dropped: the client repeats them on its next connection
 	writesClosed  bool  // nothing more is written
 }
 
-// admit reports whether a request is worked on, and refuses it where a stopping proxy does. It needs the lock.
+// admit reports whether a request is served at all. A stopping proxy may mark it as refused. It needs the lock.
 func (c *conn) admit(k *RequestType, r *Request) bool {
 	l := &c.draining
 	l.hasSent = l.hasSent || r.isSend()
@@ -75,8 +75,7 @@ func (c *conn) admit(k *RequestType, r *Request) bool {
 	return true
 }
 
-// endIfBetweenSends is called when a client is done with a request: it has written a one-way request, or gets an answer. It needs
-// the lock.
+// endIfBetweenSends lets drain end the connection if r is a send and no answer is outstanding. It needs the lock.
 func (c *conn) endIfBetweenSends(r *Request) {
 	if l := &c.draining; l.endAfterSend && l.unanswered == 0 && r.isSend() {
 		l.ending = true
@@ -122,7 +121,7 @@ func (c *conn) drain() {
 	}
 }
 
-// awaitFor is await until the connection is closed, for that long at most.
+// awaitFor is like await, but gives up after limit, or when the connection is closed.
 func (c *conn) awaitFor(limit time.Duration, done func() bool) {
 	over := false
 	defer time.AfterFunc(limit, func() {

@@ -17,7 +17,7 @@ const (
 	// heartbeatTimeout is how long a client can take to send its next heartbeat. The Java client 4 and the Go client do
 	// not send one when they connect anew.
 	heartbeatTimeout = 35 * time.Second
-	// membershipCost is the memory of a connection's place in a group, bytes.
+	// membershipCost is the estimated memory of a membership, in bytes.
 	membershipCost = 2 << 10
 )
 
@@ -26,7 +26,7 @@ type groups struct {
 	brokers []*Broker
 	proxyID uint64 // the number by which the coordinators know this proxy
 
-	mu      sync.Mutex // guards the following, with all groups and presences
+	mu      sync.Mutex // guards the following, with all groups and memberships
 	all     map[string]*group
 	dirty   map[*Broker]map[string]bool    // the groups to report; nil while the broker group has no stream
 	rosters map[*Broker]map[string]*roster // by group, also for the groups without a client here
@@ -37,33 +37,33 @@ type group struct {
 	memberships map[*conn]*membership
 	views       map[*Broker]*groupView
 	locks       map[lockedQueue]heldLock
-	changed     syncx.Broadcast // a view has come
+	changed     syncx.Broadcast // fires when a coordinator has sent a view
 }
 
-// groupView is the last that a coordinator has sent.
+// groupView is a coordinator's latest list of the members of a consumer group.
 type groupView struct {
 	*configsyncv1.PullerView
-	current       bool // its stream is still open
-	servesClassic bool // of the last view that was certain
+	current       bool // the stream that brought the view is still open
+	servesClassic bool // in the last certain view, no gRPC consumers blocked the group
 }
 
-// membership is what a connection has to do with a group.
+// membership is the state of one connection in one consumer group.
 type membership struct {
 	*group
 	member       *member                        // nil: no heartbeat has named the group
-	heartbeats   *configsyncv1.PullerHeartbeats // of the member; replaced, never changed
+	heartbeats   *configsyncv1.PullerHeartbeats // sums up the member's heartbeats; never changed in place
 	activeAt     time.Time                      // when the client last acted as a member on this connection
-	suspended    bool                           // the member is not reported until it does so again
+	suspended    bool                           // the member is not reported until it is active again
 	unidentified unidentifiedClient
 	awaitsFilter bool      // a pull waits for a roster
-	cachedIn     []*cursor // these keep its standing
+	cachedIn     []*cursor // the cursors that cache the memberState
 }
 
 // unidentifiedClient describes a client that pulls or commits before a heartbeat on its connection has named the group.
 type unidentifiedClient struct {
 	until        time.Time // by when the heartbeat is due
 	firstRequest int32     // the number of the first such request
-	hasMoved     bool      // it can be a member that has come from another connection
+	hasMoved     bool      // the client may be a member that has come from another connection
 }
 
 func newGroups(brokers []*Broker) *groups {
@@ -77,7 +77,7 @@ func newGroups(brokers []*Broker) *groups {
 	return gs
 }
 
-// ensureMembership returns the presence of a connection in a group, a new one if need be. It needs the lock.
+// ensureMembership returns a connection's membership in a group, and creates it if need be. It needs the lock.
 func (gs *groups) ensureMembership(c *conn, name string) (*membership, error) {
 	if p := c.memberships[name]; p != nil {
 		return p, nil
@@ -103,7 +103,7 @@ func (gs *groups) ensureMembership(c *conn, name string) (*membership, error) {
 	return p, nil
 }
 
-// markDirty has a group reported to all coordinators. It needs the lock.
+// markDirty schedules a report of a consumer group to all coordinators. It needs the lock.
 func (gs *groups) markDirty(name string) {
 	for b, names := range gs.dirty {
 		names[name] = true
@@ -152,7 +152,7 @@ func (gs *groups) heartbeat(c *conn, request int32, members map[string]*member) 
 	return joined, left, nil
 }
 
-// setMember takes the member of a heartbeat, or nil, and reports whether that is news. It needs the lock.
+// setMember stores a heartbeat's member, or nil, and reports whether anything has changed. It needs the lock.
 func (gs *groups) setMember(p *membership, m *member, request int32, now time.Time) bool {
 	p.dropCachedState()
 	before, earlier := p.member, p.heartbeats
@@ -167,7 +167,7 @@ func (gs *groups) setMember(p *membership, m *member, request int32, now time.Ti
 		earlier.GetVersion() != p.heartbeats.GetVersion() || earlier.GetOutdated() != p.heartbeats.GetOutdated()
 }
 
-// hasRecentHeartbeat reports whether the client sends its heartbeats on this connection. It needs the lock of groups.
+// hasRecentHeartbeat reports whether the client's heartbeats come on this connection. It needs the lock of groups.
 func (c *conn) hasRecentHeartbeat(now time.Time) bool {
 	return now.Sub(c.heartbeatAt) < heartbeatTimeout
 }
@@ -230,19 +230,19 @@ func (gs *groups) remove(c *conn, p *membership) {
 	gs.markDirty(p.name)
 }
 
-// memberState is what a request needs to know of its sender.
+// memberState is what a request needs to know about its client's place in a consumer group.
 type memberState struct {
 	*group
-	member        *member                        // may be nil
-	heartbeats    *configsyncv1.PullerHeartbeats // of the member
+	member        *member // is nil before the first heartbeat
+	heartbeats    *configsyncv1.PullerHeartbeats
 	hasHeartbeat  bool
-	blockedByGRPC bool          // sharing members have the group
-	newcomer      bool          // see position.Client
-	onlyMember    bool          // it is the only member
-	subscription  *subscription // the member's, for the topic of the cursor that keeps this standing
+	blockedByGRPC bool // gRPC consumers are using the group
+	newcomer      bool // is explained at position.Client
+	onlyMember    bool
+	subscription  *subscription // is set only in a cursor's cache, for the cursor's topic
 }
 
-// memberState returns the standing of a request's connection in a group. consumes says that the client acts as a member.
+// memberState returns the state of a request's client in a group. consumes says that the client acts as a member.
 func (gs *groups) memberState(r *Request, name string, consumes bool) (memberState, error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -267,7 +267,7 @@ func (gs *groups) memberState(r *Request, name string, consumes bool) (memberSta
 	return st, nil
 }
 
-// awaitHeartbeat has a presence reported as unnamed until its heartbeat is overdue. It needs the lock.
+// awaitHeartbeat has a client reported as unidentified until its heartbeat is overdue. It needs the lock.
 func (gs *groups) awaitHeartbeat(p *membership, request int32) {
 	name := p.name
 	p.unidentified = unidentifiedClient{until: time.Now().Add(heartbeatTimeout), firstRequest: request}
@@ -292,7 +292,7 @@ func (g *group) isOnlyMember(id string) bool {
 	return len(g.views) > 0
 }
 
-// servesBroker reports whether routes name the connection's port for a broker group. A client has a connection for each port.
+// servesBroker reports whether routes name the connection's port for a broker group. Clients connect to each port.
 func (c *conn) servesBroker(b *Broker) bool {
 	if c.portBroker != nil {
 		return c.portBroker == b
@@ -310,9 +310,9 @@ func (g *group) isBlockedByGRPC() bool {
 	return false
 }
 
-// members returns the ids of a group's members, and what is closed when they may have changed. It returns none while
-// the list may be incomplete, lacks the member that asks, or must not be used. All proxies ask the first broker group
-// that has a coordinator.
+// members returns the ids of a group's members, and a channel that is closed when they may have changed. It returns
+// none while the list may be incomplete, lacks the member that asks, or must not be used. All proxies ask the first
+// broker group that has a coordinator.
 func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan struct{}, _ error) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()

@@ -45,7 +45,7 @@ type subscriptionData struct {
 	SubVersion                       json.Number
 }
 
-// javaEnum is a name of Java's, or its number as some clients write it.
+// javaEnum is the name of a Java enum value, or its ordinal as some clients write it.
 type javaEnum string
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -67,7 +67,7 @@ func (r *Request) parseHeartbeat() (data heartbeatData, members map[string]*memb
 	r.Fail(CheckClientID(data.ClientID))
 	members = map[string]*member{}
 	for _, c := range data.Consumers {
-		if r.Err != nil || core.CheckGroup(c.GroupName) != nil { // its pulls report a wrong name, and others go on
+		if r.Err != nil || core.CheckGroup(c.GroupName) != nil { // Only that group's pulls fail for its illegal name.
 			continue
 		}
 		if c, ok := r.permittedPart(c); ok {
@@ -109,7 +109,7 @@ func (r *Request) newMember(id string, c consumerData) *member {
 	return m
 }
 
-// size estimates what a member holds, with its parsed filters, bytes.
+// size estimates what a member holds, with its parsed filters, in bytes.
 func (m *member) size() (n int) {
 	if m == nil {
 		return 0
@@ -132,11 +132,11 @@ func (s *Server) heartbeat(_ context.Context, r *Request) (Answer, error) {
 		return Answer{}, err
 	}
 	s.registerClient(r, data.ClientID)
-	defer s.dropDeniedMembers(c) // a change may have come since the check
+	defer s.dropDeniedMembers(c) // The rights may have changed since they were checked.
 	c.mu.Lock()
 	c.producer.language, c.producer.version = r.Language.String(), r.Version
 	c.mu.Unlock()
-	// It adds to the groups: a heartbeat that was made before a producer started can come after its first send.
+	// Groups are only added: a heartbeat that was made before a producer started can come after its first send.
 	s.changeProducerGroups(c, func(groups []string) []string {
 		for _, p := range data.Producers {
 			if IsProducerGroup(p.GroupName) {
@@ -162,7 +162,7 @@ func (s *Server) createGroups(c *conn, groups []string) {
 		for _, name := range groups {
 			if !b.Leaderless() && name != toolsGroup && ctx.Err() == nil {
 				_, _, err := s.ensureRetryTopic(ctx, b, name)
-				s.logFailure("CreateGroup", c, err) // a pull creates the group too, and a retry the topic
+				s.logFailure("CreateGroup", c, err) // A later pull or retry creates what is missing.
 			}
 		}
 		return nil

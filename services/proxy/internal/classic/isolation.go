@@ -18,7 +18,7 @@ func (s *Server) TurnAway(on bool) {
 		return
 	}
 	for c := range s.conns {
-		go c.close() // TLS may block
+		go c.close() // Closing a TLS connection may block.
 	}
 }
 
@@ -28,7 +28,7 @@ func (s *Server) Reconnect() {
 	now := s.isolationNow()
 	for _, c := range s.connections() {
 		if !c.goRoutes.isWorthKeeping(now) && !c.isKeptForJava(now) {
-			go c.close() // TLS may block
+			go c.close() // Closing a TLS connection may block.
 		}
 	}
 }
@@ -42,7 +42,7 @@ func (s *Server) ReconnectProducers() {
 	for _, c := range s.connections() {
 		c.mu.Lock()
 		if c.routing.hasSent && !c.routing.hasPulled && c.running == 0 && !c.writing && !c.isOnInternalPort() {
-			go c.close() // TLS may block
+			go c.close() // Closing a TLS connection may block.
 		}
 		c.mu.Unlock()
 	}
@@ -51,9 +51,9 @@ func (s *Server) ReconnectProducers() {
 const (
 	// goRouteTimeout is a little more than the time after which the Go client asks its next name server.
 	goRouteTimeout = 7 * time.Second
-	// skippedRoundGap is a pause between two requests which shows that another name server has answered a round of them.
+	// skippedRoundGap is a pause between route requests which shows that another name server has answered meanwhile.
 	skippedRoundGap = 55 * time.Second
-	// nameServerCycle is the time within which a client with other name servers shows such a pause, and then shows it again.
+	// nameServerCycle is the time within which a client with other name servers shows a skippedRoundGap again.
 	nameServerCycle = 2 * time.Minute
 	// maxStartupRequests is more requests than a starting process makes until it has tried each name server once. A process
 	// numbers all its requests with one counter.
@@ -73,7 +73,7 @@ func (c *conn) awaitGoClientTimeout() error {
 	return errRouteWithheld
 }
 
-// isolation has the results of route.Cluster's RecentlyIsolated and Alone at one time.
+// isolation says whether, at one time, the proxy was recently cut off from other nodes, and whether it was alone.
 type isolation struct {
 	at            time.Time
 	recent, alone bool
@@ -94,7 +94,7 @@ type goRouteHistory struct {
 	first, last, skipped time.Time
 }
 
-// withholdsRoute notes a request, and reports whether the client is better off without this proxy's route.
+// withholdsRoute records a request, and reports whether the client is better off without this proxy's route.
 func (g *goRouteHistory) withholdsRoute(topic string, number int32, now isolation) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -141,14 +141,14 @@ func (g *goRouteHistory) isWorthKeeping(now isolation) bool {
 // firstJava5Version is the version 5.0.0 of the Java client.
 const firstJava5Version = 413
 
-// routeRoundGap is the time after which a repeated request for a route belongs to another round, and not to a start.
+// routeRoundGap is the time after which a repeated route request is a periodic refresh, and not part of a start.
 const routeRoundGap = 20 * time.Second
 
 func (r *Request) staysWithNameServer() bool {
 	return r.Language == frame.Java && r.Version >= firstJava5Version
 }
 
-// javaRouteHistory is what the requests of such a client for routes show about it.
+// javaRouteHistory is what the route requests of a Java client 5 show about that client.
 type javaRouteHistory struct {
 	predatesIsolation, consumes bool
 	// proxyWasAlone says that the proxy was alone at the last request.
@@ -161,8 +161,8 @@ type javaRouteHistory struct {
 	hasNextTopic bool
 }
 
-// withholdJavaRoute notes a request for a route, and reports whether it is refused. The client then keeps the route that
-// it has. If it works at this proxy, its connection ends, so that it asks its next name server for its next topic.
+// withholdJavaRoute records a request for a route, and reports whether it is refused. The client then keeps the route
+// that it has. If it works at this proxy, its connection ends, so that it asks its next name server for its next topic.
 func (c *conn) withholdJavaRoute(topic string, now isolation) bool {
 	c.mu.Lock()
 	r := &c.routing
@@ -195,7 +195,7 @@ func (r *routeState) javaHasBetterRoute(now isolation) bool {
 	return now.recent && r.java.predatesIsolation && !r.java.consumes && !routedHere
 }
 
-// javaMustMove is true for a client that has a route to this proxy already, and so loses nothing at the last node.
+// javaMustMove reports whether the client works at a proxy that is alone, and so should try another name server.
 func (r *routeState) javaMustMove() bool { return r.java.proxyWasAlone && (r.hasSent || r.hasPulled) }
 
 // javaWasSentHere is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// lockLifetime is the coordinator's.
+	// lockLifetime is how long the coordinator keeps a queue lock that is not renewed.
 	lockLifetime = time.Minute
 	// lockRequestTimeout bounds the work on a lock or an unlock. The Java client waits 1 s, and then closes its
 	// connection.
@@ -30,7 +30,7 @@ type lockedQueue struct {
 	queue
 }
 
-// heldLock is remembered for the next coordinator.
+// heldLock is a queue lock that the proxy remembers, to report it to the next coordinator.
 type heldLock struct {
 	owner, address string
 	at             time.Time
@@ -108,8 +108,8 @@ func (s *Server) changeLocks(ctx context.Context, r *Request, unlock bool) ([]Me
 	return held, nil
 }
 
-// isLockRenewal reports whether the client has had the locks of a request before, and notes an unlock. Clients take queues
-// one by one, and before they pull; they renew all at once.
+// isLockRenewal reports whether the client has had the locks of a request before, and records an unlock. Clients take
+// queues one by one, and before they pull; they renew all at once.
 func (c *conn) isLockRenewal(b *Broker, req *configsyncv1.LockQueuesRequest) bool {
 	works, now := len(req.GetQueues()) > 1, time.Now()
 	for _, q := range req.GetQueues() {
@@ -125,7 +125,7 @@ func (c *conn) isLockRenewal(b *Broker, req *configsyncv1.LockQueuesRequest) boo
 	return works
 }
 
-// recordLocks notes which of the queues that a member has asked about it holds now.
+// recordLocks records which of the queues that a member has asked about it holds now.
 func (gs *groups) recordLocks(b *Broker, req *configsyncv1.LockQueuesRequest, held []*configsyncv1.TopicQueue) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -195,7 +195,7 @@ type lockOrder struct {
 	unlock         *pendingUnlock // is nil for a lock.
 }
 
-// orderLocks is called by the connection's reader for each lock and unlock.
+// orderLocks gives a lock or unlock request its lockOrder. The connection's reader calls it.
 func (c *conn) orderLocks(r *Request) {
 	for len(c.unlocks) > 0 && syncx.IsClosed(c.unlocks[0].ended) {
 		c.unlocks = c.unlocks[1:]
@@ -228,7 +228,7 @@ func (o *lockOrder) await(ctx context.Context, group, broker string) error {
 	return nil
 }
 
-// end is called when the request is answered. The order is nil for other requests.
+// end lets the locks behind an answered unlock go on. It does nothing for other requests.
 func (o *lockOrder) end() {
 	if o != nil && o.unlock != nil {
 		o.unlock.decoded.Fire()

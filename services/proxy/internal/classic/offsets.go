@@ -35,7 +35,7 @@ var (
 				WithRemedy("the client asks again; `tandemctl status` says whether the archive fails")
 )
 
-// queryOffset says where a client takes a queue up. After QUERY_NOT_FOUND it goes by its consumeFromWhere.
+// queryOffset answers where a client resumes a queue. After QUERY_NOT_FOUND the client uses its consumeFromWhere.
 func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	q := r.groupQueue()
 	if r.Err != nil {
@@ -122,13 +122,13 @@ func (r *Request) isToolCommit() bool {
 	return m == nil || m.GetConsumeType() == activeConsumer
 }
 
-// commit takes an offset. A consumer's commit is carried out in order, so the client's next request comes after it.
+// commit handles the commit of an offset. A consumer's commit is handled before the client's next request.
 func (s *Server) commit(ctx context.Context, r *Request) (Answer, error) {
 	q, offset := r.groupQueue(), r.Number("commitOffset", cppUnknownOffset, math.MaxInt64)
 	if r.Err != nil || offset < 0 { // clients commit -1 for a queue that they have not read
 		return Answer{}, r.Err
 	}
-	// For 30 s after the loss of a connection, this is all that the Java client 4 and the Go client send. At a VIP
+	// For 30 s after the loss of a connection, commits are all that the Java client 4 and the Go client send. At a VIP
 	// port no heartbeat will ever say whose commits they are.
 	st, err := s.groups.memberState(r, q.group, !r.awaitsCommit() && !r.conn.vip)
 	if err != nil {
@@ -154,7 +154,7 @@ func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offse
 			Offsets: []*config.Offset{{Group: q.group, Topic: q.topic, QueueId: q.id, Offset: offset}},
 			Durable: true, Lower: true,
 		})
-		// Release 3 names no session, and lowers nothing.
+		// A coordinator of release 3 names no session, and never lowers an offset.
 		if held := resp.GetOffsets(); len(held) == 1 && held[0] > offset && q.broker.serving.Load().GetSession() == 0 {
 			err = Refuse(SystemError, "the group stays at offset %d: upgrade %s, or use `tandemctl offset reset`",
 				held[0], q.broker.Name)

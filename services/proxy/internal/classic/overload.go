@@ -29,8 +29,8 @@ const (
 	// maxBodyBudget bounds the large bodies that are read and stored at a time for a broker group. More would only wait in
 	// memory.
 	maxBodyBudget = 32 << 20
-	// A body keeps others waiting for bodyReadTimeout while it is read, and then for StoreTime. One that takes longer has a
-	// slow link, or waits for a master.
+	// A large body holds its reservation for at most bodyReadTimeout while it is read, and then bodyStoreTimeout. A
+	// body that takes longer has a slow link, or waits for a master.
 	bodyReadTimeout, bodyStoreTimeout = 250 * time.Millisecond, time.Second
 	// minInFlightLimit is how many sends a broker group may have under way however slow it is.
 	minInFlightLimit = 1024
@@ -43,18 +43,18 @@ type backlog struct {
 	// heldBack is how long the proxy has kept the reader waiting since the client last had no backlog, less the time
 	// for which the reader has waited for the client.
 	heldBack time.Duration
-	// minTransit is the lowest difference between the time of a send and its arrival, ms. It holds the difference
-	// between the two clocks.
+	// minTransit is the lowest difference between a send's born time and its arrival, in ms. It includes the offset
+	// between the client's and the proxy's clock.
 	minTransit int64
-	frames     int // since the last pass of the pacer
+	frames     int // counts the frames since the reader last passed the pacer
 	admission  admission
-	waitQueue  *readerWaitQueue // is the line in which the reader has last waited, or nil.
+	waitQueue  *readerWaitQueue // is where the reader has last waited, or nil.
 }
 
 func newBacklog() backlog { return backlog{minTransit: math.MaxInt64} }
 
-// age takes a send that its client has stamped with born, ms, and returns how long it has waited because of the proxy.
-// Neither measure is enough alone: heldBack also grows while a client keeps up, and a client's clock may jump.
+// age returns how long a send with this born time (in ms) has waited because of the proxy. Neither measure is enough
+// alone: heldBack also grows while a client keeps up, and a client's clock may jump.
 func (b *backlog) age(born int64, now time.Time) time.Duration {
 	if born > 0 {
 		transit := now.UnixMilli() - born
@@ -68,15 +68,15 @@ func (b *backlog) age(born int64, now time.Time) time.Duration {
 	return b.heldBack
 }
 
-// recordIdle takes a time for which the reader has waited for the client. Short ones count too: a client that repeats its
-// refused sends at once would otherwise be refused for ever.
+// recordIdle subtracts a time for which the reader has waited for the client. Short ones count too: a client that
+// repeats its refused sends at once would otherwise be refused for ever.
 func (b *backlog) recordIdle(d time.Duration) {
 	if b.heldBack -= d; b.heldBack < 0 || d > idleRead {
 		b.heldBack, b.admission = 0, admission{}
 	}
 }
 
-// awaitFrame waits for the first byte of a frame, and then for the connection's turn.
+// awaitFrame waits for the first byte of a frame, and then until the CPU pacer lets the connection go on.
 func (c *conn) awaitFrame(in *bufio.Reader) error {
 	b, waits := &c.backlog, in.Buffered()+len(c.source.ahead) == 0
 	var began time.Time
@@ -89,14 +89,14 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 	if !began.IsZero() {
 		b.recordIdle(time.Since(began))
 	}
-	// A line takes the place of the pacer. Both waits together would leave a send too little time.
+	// The wait queue replaces the pacer. Both waits together would leave a send too little time.
 	if b.admission.frames = max(b.admission.frames-1, 0); b.admission.frames > 0 || b.waitQueue != nil && b.waitQueue.length.Load() > 0 {
 		return nil
 	}
 	b.waitQueue = nil
 	b.frames++
 	due := waits || b.frames >= framesPerPass
-	if b.heldBack >= c.s.maxSendDelay() { // refusals cost less
+	if b.heldBack >= c.s.maxSendDelay() { // Refusals are cheap, so more frames fit into a pass.
 		due = b.frames >= 4*framesPerPass
 	}
 	if due {
@@ -112,11 +112,11 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 // maxSendDelay is how long a send may be held back. The rest of its time is for storing it.
 func (s *Server) maxSendDelay() time.Duration { return s.o.SendTimeout * 3 / 5 }
 
-// admitSend decides on a send whose body, of that size, is still unread. It may wait for the lane of large bodies.
-// A send whose client would not learn of a refusal is only slowed.
+// admitSend admits or refuses a send whose body, of that size, is still unread. It may wait for the byte budget of
+// large bodies. A send whose client would not learn of a refusal is only slowed.
 func (c *conn) admitSend(r *Request, size int) error {
 	s := c.s
-	born, _ := strconv.ParseInt(r.Field(r.sendFields().born), 10, 64) // the send reports a fault
+	born, _ := strconv.ParseInt(r.Field(r.sendFields().born), 10, 64) // readSend reports a malformed field.
 	now := time.Now()
 	left := s.maxSendDelay() - c.backlog.age(born, now)
 	if r.mayBeOneWay() {
@@ -150,7 +150,7 @@ var overloadedHeader = frame.NewTemplate(frame.Command{
 	Language: frame.Java, Version: remoting.Version,
 })
 
-// answerOverloaded queues the refusal of a send, and reports whether the caller must see that write runs.
+// answerOverloaded queues the refusal of a send, and reports whether the caller must start write.
 func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -163,8 +163,8 @@ func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 	return c.countQueued(len(*c.out) - before)
 }
 
-// refuseOverloaded answers a send that admitSend has refused, and reports whether the caller must see that write runs. It has to
-// cost far less than a stored send, or the refusals of an overload would take the CPU from those.
+// refuseOverloaded answers a send that admitSend has refused, and reports whether the caller must start write. It has
+// to cost far less than a stored send, or the refusals of an overload would take the CPU from those.
 func (x *pendingSend) refuseOverloaded() (mustWrite bool) {
 	c, outcome := x.conn, core.Outcome{Method: x.kind.Name, Code: overloaded.Code.String()}
 	x.startSpan(context.Background())
@@ -181,17 +181,17 @@ func (x *pendingSend) refuseOverloaded() (mustWrite bool) {
 // proxy.
 type inFlightSends struct {
 	count       atomic.Int64
-	lastLatency atomic.Int64 // the time of the last one that was stored, ns
-	// storedAt is when that was, and stallEndedAt is the end of the last long time in which none was stored, Unix ns.
+	lastLatency atomic.Int64 // how long the last stored send took, in ns
+	// storedAt is when a send was last stored, and stallEndedAt ends the last long time without one, in Unix ns.
 	storedAt, stallEndedAt atomic.Int64
 	bodyBudget             *semaphore.Weighted // bytes of large bodies
 	waitQueue              readerWaitQueue
 }
 
-// slowSendLatency is only a third of the patience, as a send that joins a growing queue waits longer than the last one.
+// slowSendLatency is only a third of maxSendDelay, as in a growing backlog each send waits longer than the last one.
 func (s *Server) slowSendLatency() int64 { return int64(s.maxSendDelay() / 3) }
 
-// finishSend takes a send out that has begun at that time. The time of a failure says nothing about the load, and
+// finishSend records the end of a send that was in flight. The latency of a failure says nothing about the load, and
 // neither does a time in which nothing was stored, as during a failover.
 func (b *Broker) finishSend(began time.Time, stored bool) {
 	q := &b.sends
@@ -220,14 +220,14 @@ func (b *Broker) hasTooManySends() bool {
 // maxInFlight is how many sends take half of the memory of requests.
 func (s *Server) maxInFlight() int64 { return s.o.MaxMemory / 2 / requestCost }
 
-// overloadedBroker returns the broker group of a send if that group has a line, else nil.
+// overloadedBroker returns the broker group of a send if that group is overloaded, else nil.
 func (s *Server) overloadedBroker(r *Request) *Broker {
 	if !slices.ContainsFunc(s.brokers, (*Broker).isOverloaded) {
 		return nil
 	}
 	b := r.Broker()
 	known := r.Err == nil
-	r.Err = nil // the send finds the fault again
+	r.Err = nil // readSend finds the error again.
 	if !known || !b.isOverloaded() {
 		return nil
 	}
@@ -237,11 +237,11 @@ func (s *Server) overloadedBroker(r *Request) *Broker {
 // sendBroker returns the broker group of a send, or the first one if the send is going to fail for naming none.
 func (r *Request) sendBroker() *Broker {
 	b := r.Broker()
-	r.Err = nil // the send finds the fault again
+	r.Err = nil // readSend finds the error again.
 	return b
 }
 
-// initSendLimits gives each broker group a lane and a line of its own, so that a slow group delays no other.
+// initSendLimits gives each broker group its own byte budget and wait queue, so that a slow group delays no other.
 func (s *Server) initSendLimits() {
 	for _, b := range s.brokers {
 		b.sends.bodyBudget = semaphore.NewWeighted(s.bodyBudgetSize())
@@ -249,18 +249,18 @@ func (s *Server) initSendLimits() {
 	}
 }
 
-// bodyBudgetSize divides half of the memory of requests among the lanes. A lane takes a larger body too, but only one.
+// bodyBudgetSize divides half of the memory of requests among the broker groups. A larger body takes a whole budget.
 func (s *Server) bodyBudgetSize() int64 {
 	return min(maxBodyBudget, s.o.MaxMemory/int64(max(4, 2*len(s.brokers))))
 }
 
-// bodyReservation is the room of a large body. Its methods may be called on nil.
+// bodyReservation is a large body's part of the byte budget. Its methods may be called on nil.
 type bodyReservation struct {
 	releaseOnce func()
-	expiry      *time.Timer // calls release
+	expiry      *time.Timer // calls releaseOnce if the body takes too long
 }
 
-// reserveBody waits for room for a body, and returns nil if there is none in time.
+// reserveBody waits until the byte budget has room for a body, and returns nil after the timeout.
 func (b *Broker) reserveBody(size int64, timeout time.Duration) *bodyReservation {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()

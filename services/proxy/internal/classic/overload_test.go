@@ -23,7 +23,7 @@ func overloadServer() *Server {
 	return s
 }
 
-// largeSend returns a send for a broker group on a new connection, after its wait for the lane.
+// largeSend returns a send for a broker group on a new connection, after its wait for the byte budget.
 func largeSend(s *Server, group string, size int) (*Request, error) {
 	r := sendBornAt(time.Now(), 0)
 	r.conn, r.Fields["n"] = &conn{s: s, backlog: newBacklog()}, group
@@ -127,7 +127,7 @@ func TestSendsAreRefusedWhileManyWaitLongForTheirStorage(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			s, r := overloadServer(), sendBornAt(time.Now(), 0)
 			b := s.brokers[0]
-			r.conn, r.Fields["n"] = &conn{s: s, backlog: newBacklog()}, "a" // This connection waits in no line.
+			r.conn, r.Fields["n"] = &conn{s: s, backlog: newBacklog()}, "a" // This connection joins no wait queue.
 			began := time.Now()
 			for range 10 {
 				if c.othersPass {

@@ -8,18 +8,18 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// When a broker group's queue of sends is full, the readers wait in a line, and further sends collect in their sockets.
-// A reader's turn then admits or refuses all of them with one read and one write. If each send were refused on its
-// arrival, the refusals of many clients would take most of the CPU.
+// When too many sends to a broker group are in flight, the readers join a wait queue, and further sends collect in
+// their sockets. One wait then admits or refuses all of them with one read and one write. If each send were refused on
+// its arrival, the refusals of many clients would take most of the CPU.
 
-// framesPerAdmission bounds the requests on which one wait in the line decides.
+// framesPerAdmission bounds the requests that are admitted or refused together after one wait.
 const framesPerAdmission = 32
 
-// readerWaitQueue is the readers that wait for room in a inFlightSends.
+// readerWaitQueue holds the connections' readers that wait until fewer sends to a broker group are in flight.
 type readerWaitQueue struct {
 	length    atomic.Int64
-	headLock  chan struct{} // has an element while a reader is the first.
-	roomFreed syncx.Wakeup  // wakes that reader.
+	headLock  chan struct{} // is held by the first reader.
+	roomFreed syncx.Wakeup  // wakes the first reader.
 	stored    recentCount
 }
 
@@ -36,13 +36,13 @@ func (c *recentCount) add(now, period int64) {
 
 func (c *recentCount) sum() int64 { return c.previous.Load() + c.current.Load() }
 
-// admission is the outcome of a reader's last wait in a line.
+// admission is the outcome of a reader's last wait in a readerWaitQueue.
 type admission struct {
 	frames  int // is the number of requests for which the outcome holds.
 	refused bool
 }
 
-// awaitAdmission reports whether a send may join the queue of a crowded broker group.
+// awaitAdmission waits if need be, and reports whether a send may go to an overloaded broker group.
 func (c *conn) awaitAdmission(b *Broker, left time.Duration) bool {
 	if c.portBroker == nil && len(c.s.brokers) > 1 { // A wait would hold up the sends to other broker groups.
 		return !b.hasTooManySends() && (b.sends.waitQueue.length.Load() == 0 || b.hasRoom())
@@ -59,10 +59,10 @@ func (c *conn) awaitAdmission(b *Broker, left time.Duration) bool {
 	return !outcome.refused
 }
 
-// admissionTimeout is the longest wait in a line.
+// admissionTimeout is the longest wait in a readerWaitQueue.
 func (s *Server) admissionTimeout() time.Duration { return s.maxSendDelay() * 2 / 3 }
 
-// isOverloaded reports whether new sends must go through the line.
+// isOverloaded reports whether new sends must go through the wait queue.
 func (b *Broker) isOverloaded() bool {
 	return b.hasTooManySends() || (b.sends.waitQueue.length.Load() > 0 || !b.hasRoom()) && !b.isStalled()
 }
@@ -72,14 +72,14 @@ func (b *Broker) isStalled() bool {
 	return b.Down() || time.Now().UnixNano()-b.sends.storedAt.Load() >= int64(b.s.admissionTimeout())
 }
 
-// hasRoom reports whether the queue has no more sends than were lately stored within slowSendLatency. The time that a send has
-// taken would tell too late, when thousands have joined behind it.
+// hasRoom reports whether no more sends are in flight than were lately stored within slowSendLatency. The time that a
+// send has taken would tell too late, when thousands have joined behind it.
 func (b *Broker) hasRoom() bool {
 	length := b.sends.count.Load()
 	return length <= minInFlightLimit || length <= min(b.sends.waitQueue.stored.sum(), b.s.maxInFlight())
 }
 
-// awaitRoom waits in the line, and reports whether there was room in time.
+// awaitRoom joins the wait queue, and reports whether there was room for more sends in time.
 func (b *Broker) awaitRoom(timeout time.Duration) bool {
 	waiters, timer := &b.sends.waitQueue, time.NewTimer(timeout)
 	defer timer.Stop()
@@ -105,7 +105,7 @@ func (b *Broker) awaitRoom(timeout time.Duration) bool {
 	return true
 }
 
-// wakeFirstReader wakes the first reader of the line, if that may go on.
+// wakeFirstReader wakes the first reader of the wait queue, if there is room for more sends.
 func (b *Broker) wakeFirstReader() {
 	if waiters := &b.sends.waitQueue; waiters.length.Load() > 0 && b.hasRoom() {
 		waiters.roomFreed.Send()

@@ -11,15 +11,15 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/suspend"
 )
 
-// A pull that waits is parked: it has no goroutine, and its memory comes from the budget of what waits, which sends do
-// not use. Whatever may end its wait pokes it, and it then looks again.
+// A pull that waits for messages is parked: it has no goroutine, and its memory comes from a budget that sends do not
+// use (core.Core.Waiting). Whatever may end its wait wakes the pull, which then tries to read again.
 
 const (
-	// parkedCost is what a parked pull holds beside its filter, bytes. With rights it also holds signedCost.
+	// parkedCost is the bytes that a parked pull holds beside its filter. With ACLs it also holds signedCost.
 	parkedCost, signedCost = 1 << 10, 768
 	// resumedAtOnce is how many pulls are resumed in each round of the scheduler's queue.
 	resumedAtOnce = 32
-	// memoryPause is the pause between such rounds while the resumed pulls hold much memory.
+	// memoryPause is the pause between two rounds of resumed pulls while the resumed pulls hold much memory.
 	memoryPause = 10 * time.Millisecond
 )
 
@@ -30,13 +30,13 @@ var (
 	errTooManyParked = errBusy.WithMsg("too many pulls wait at this proxy")
 )
 
-// continuationError is errParked for a pull that does not wait to be poked, and says who goes on with it.
+// continuationError is errParked for a pull that does not wait to be woken. It says who continues the pull.
 type continuationError uint8
 
 const (
-	errMustWait   continuationError = iota + 1 // a worker, as the next step may take long
-	errMustUnpack                              // a worker, with the records that the pull has read
-	errSharesRead                              // the joint read that the pull has joined
+	errMustWait   continuationError = iota + 1 // A worker continues, as the next step may block.
+	errMustUnpack                              // A worker unpacks the records that the pull has read.
+	errSharesRead                              // The sharedRead that the pull has joined continues it.
 )
 
 func (continuationError) Error() string { return "the pull goes on elsewhere" }
@@ -46,30 +46,30 @@ func (continuationError) Unwrap() error { return errParked }
 const (
 	stateRunning int32 = iota
 	stateParked
-	stateWoken // since it last began to look
+	stateWoken // The pull was woken since it last began to run.
 )
 
 // parkState is what a pull needs to wait.
 type parkState struct {
 	state        atomic.Int32
-	continuation continuationError // of its last step; 0: none
+	continuation continuationError // says how the last step ended, or is 0
 	cursor       *cursor
 	deadline     time.Time // when the client's time is over
 	timer        *time.Timer
-	chargedBytes int // bytes of the budget of what waits
+	chargedBytes int // taken from the memory budget of parked pulls
 }
 
-// wake has the pull look again. Any lock may be held but the lock of wakeups.
+// wake makes the pull try to read again. The caller may hold any lock but the lock of wakeups.
 func (p *pull) wake() {
 	if p.markWoken() {
 		p.conn.s.wakeups.Add([]*pull{p})
 	}
 }
 
-// markWoken is poke for a caller that resumes the pull itself if the result is true.
+// markWoken marks the pull as woken, and reports whether it was parked. If so, the caller must resume it.
 func (p *pull) markWoken() bool { return p.state.Swap(stateWoken) == stateParked }
 
-// watchChanges has the pull poked by all changes that it depends on, until release.
+// watchChanges has the pull woken by all changes that it depends on, until release.
 func (p *pull) watchChanges() {
 	c := p.conn
 	p.broker.ends.watch(p)
@@ -81,7 +81,7 @@ func (p *pull) watchChanges() {
 	c.pulls[p] = struct{}{}
 }
 
-// release undoes listen and pause.
+// release undoes watchChanges and parkFor.
 func (p *pull) release() {
 	if !p.admitted || p.holdTime == 0 && p.timer == nil {
 		return
@@ -119,7 +119,7 @@ func (p *pull) parkFor(d time.Duration) error {
 	return errParked
 }
 
-// chargeParkedMemory reports whether the connection may hold n more bytes of the budget of what waits. It gets half at most.
+// chargeParkedMemory takes n bytes from the budget of parked pulls if it can. One connection gets half at most.
 func (c *conn) chargeParkedMemory(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -164,7 +164,7 @@ func (s *Server) runResumed(work func()) {
 // isResumeThrottled reports whether the workers of pulls hold so much memory that further pulls are resumed only slowly.
 func (s *Server) isResumeThrottled() bool { return s.resumedBytes.Load() > s.o.MaxMemory/4 }
 
-// wakePulls has the held pulls of the connection look again.
+// wakePulls makes the parked pulls of the connection try to read again.
 func (c *conn) wakePulls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,7 +173,7 @@ func (c *conn) wakePulls() {
 	}
 }
 
-// wakeups holds the pulls that were poked while parked. One message may wake thousands, and they must take neither all
+// wakeups holds the pulls that were woken while parked. One message may wake thousands, and they must take neither all
 // CPU nor the memory of sends at once.
 type wakeups struct {
 	suspend.Queue[[]*pull]
@@ -212,7 +212,7 @@ func (w *wakeups) resumeOnWorker(s *Server, pulls []*pull) bool {
 	return true
 }
 
-// resumeWoken carries out the first round of claimed pulls on the caller's goroutine, and queues the others.
+// resumeWoken carries out the first round of woken pulls on the caller's goroutine, and queues the others.
 func (s *Server) resumeWoken(pulls []*pull) {
 	own := min(len(pulls), roundSize)
 	if s.isResumeThrottled() {

@@ -11,11 +11,11 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// This file tells the coordinators how far the connections have read. They recognise an offset of another log by that.
+// This file reports how far the connections have read. By that, a coordinator recognises offsets of a divergent log.
 
 const (
 	progressInterval = 2 * time.Second
-	// progressBatch is the number of queues in one message, which has to hold as many of the longest client ids.
+	// progressBatch is the number of queues in one message. So many fit even with the longest client ids.
 	progressBatch = 100
 	// maxFinalReports bounds the reports of closed connections that wait for a coordinator. A consumer whose report is
 	// dropped is believed when it returns.
@@ -47,8 +47,8 @@ func (c *conn) connectionID() position.ConnectionID {
 	return position.ConnectionID{Proxy: c.s.groups.proxyID, Connection: uint64(c.id)}
 }
 
-// describeConn returns the Visit of a claim. It is zero for a commit after a lookup, as an application may commit an offset
-// that it has looked up without ever pulling there. A plain pull consumer may do that with any offset.
+// describeConn returns the Conn of a position report. It is zero for a commit after a lookup, as an application may
+// commit an offset that it has looked up without ever pulling there. A plain pull consumer may do that with any offset.
 func (c *cursor) describeConn(report position.Report) (v position.Connection) {
 	if c.pulls.Load() == 0 && c.conn.s.groups.membersAt(c.conn)[c.group].isPlainPullConsumer(c.topic) {
 		return v
@@ -65,7 +65,7 @@ func (c *cursor) describeConn(report position.Report) (v position.Connection) {
 	return v
 }
 
-// isPlainPullConsumer reports whether a heartbeat shows a plain pull consumer of Java's. Only its topics have no version.
+// isPlainPullConsumer reports whether the member is Java's plain pull consumer, whose subscriptions have no version.
 func (m *member) isPlainPullConsumer(topic string) bool {
 	return m != nil && m.GetConsumeType() == activeConsumer && m.topics[topic] != nil && m.topics[topic].version == 0
 }

@@ -27,15 +27,15 @@ const (
 )
 
 const (
-	// maxHold is below the 30 s for which clients wait.
+	// maxHold bounds a long poll. It is below the 30 s for which clients wait.
 	maxHold = 25 * time.Second
 	// briefHold replaces maxHold after ShortenPulls.
 	briefHold = time.Second
-	// minPullBytes is what a pull that may have more bytes is cut down to while memory is short.
+	// minPullBytes is the size to which a pull's answer is reduced while memory is short.
 	minPullBytes = 256 << 10
-	// toolsGroup is the group of mqadmin's reads. It is in no table.
+	// toolsGroup is the consumer group with which mqadmin reads. The table of groups does not have it.
 	toolsGroup = "TOOLS_CONSUMER"
-	// queueDropDelay is after what the Java client 4 has dropped a queue whose offset has moved, and can take it up again.
+	// queueDropDelay is how long the Java client 4 takes to drop a queue after PULL_OFFSET_MOVED.
 	queueDropDelay = 11 * time.Second
 	// outagePause is how long a held pull waits before it asks a broker group again that has not answered.
 	outagePause = 250 * time.Millisecond
@@ -61,14 +61,14 @@ type pull struct {
 	subscription          *subscription // nil: the heartbeat's subscription counts
 	subVersion            int64
 	bounds                bounds
-	kind                  position.Kind // as far as the request shows it
+	kind                  position.Kind // the kind of consumer, as far as the request shows it
 	commit                int64         // the offset that it commits, or -1
 	wantsSQL              bool          // its type of expression is not TAG
 	admitted              bool          // the tables have allowed it, and its cursor counts it
 	unidentified          bool          // its cursor has not seen a heartbeat of the client yet
 	mustNotBlock          bool          // it runs on a goroutine that must not wait
 	now                   time.Time     // when it last began to run
-	archivePause          time.Duration // until the next look; 0 unless the last read has waited for the archive
+	archivePause          time.Duration // the wait before the next read, if the last one needed the archive
 	parkState
 	readState
 }
@@ -77,9 +77,9 @@ func isPull(code int32) bool { return code == pullMessage || code == litePull }
 
 // startPull carries a pull out on the connection's reader, as far as that needs no wait.
 func (c *conn) startPull(k *RequestType, r *Request, cost int) {
-	c.startSends() // the sends before it do not wait for its copies
+	c.startSends() // Earlier sends must not wait while the pull copies records.
 	for i, f := range r.List {
-		if f.Name == "AccessKey" { // the caller of a parked pull keeps it, and must not keep the whole header
+		if f.Name == "AccessKey" { // A parked pull keeps this field, which must not keep the whole header alive.
 			r.List[i].Value = strings.Clone(f.Value)
 		}
 	}
@@ -141,7 +141,7 @@ func (s *Server) pull(_ context.Context, r *Request) (Answer, error) {
 	return p.endStep(s.admitPull(p))
 }
 
-// admitPull checks a new pull against the tables, notes it in its cursor, and takes the first look.
+// admitPull checks a new pull against the topic and group tables, records it in its cursor, and tries to read.
 func (s *Server) admitPull(p *pull) (Answer, error) {
 	if !p.isPermitted() {
 		if p.mustNotBlock {
@@ -169,7 +169,7 @@ func (s *Server) admitPull(p *pull) (Answer, error) {
 	return s.readOrPark(p)
 }
 
-// endStep passes the result of a look on, and notes the end of the pull before its client can send the next one.
+// endStep cleans up after a step of the pull. It records the pull's end before the client can send the next one.
 func (p *pull) endStep(a Answer, err error) (Answer, error) {
 	p.continuation, _ = errors.AsType[continuationError](err)
 	if p.continuation != errSharesRead && p.continuation != errMustUnpack {
@@ -199,7 +199,7 @@ func (s *Server) readOrPark(p *pull) (Answer, error) {
 	if live {
 		p.bounds = known
 	}
-	if err := p.r.stillAuthorized(); err != nil { // a change of rights wakes it
+	if err := p.r.stillAuthorized(); err != nil { // A change of rights wakes the pull.
 		return Answer{}, err
 	}
 	idle := live && p.holdTime > 0 && known.max == p.next
@@ -227,7 +227,7 @@ func (s *Server) readOrPark(p *pull) (Answer, error) {
 	if err := p.interruption(); err != nil {
 		return Answer{}, err
 	}
-	if p.archivePause > 0 { // nothing pokes the pull when the archive has answered
+	if p.archivePause > 0 { // nothing wakes the pull when the archive has answered
 		wait = min(wait, p.archivePause)
 	}
 	return Answer{}, p.parkFor(wait)
@@ -274,14 +274,14 @@ func (p *pull) withinQuota(until time.Time) bool {
 	if !p.mustNotBlock {
 		timeout = min(time.Until(until), quotaPollInterval)
 	}
-	room, _ := p.r.Caller.AwaitReceive(context.Background(), timeout) // only a context fails it
+	room, _ := p.r.Caller.AwaitReceive(context.Background(), timeout) // Only the end of a context fails it.
 	if room > 0 {
 		p.maxBytes = int32(min(int(p.maxBytes), room))
 	}
 	return room > 0
 }
 
-// checkPull checks a pull against the tables.
+// checkPull checks a pull against the settings of its consumer group and its topic.
 func (s *Server) checkPull(ctx context.Context, p *pull) error {
 	b, name := p.broker, p.group
 	if name != toolsGroup {
@@ -296,7 +296,7 @@ func (s *Server) checkPull(ctx context.Context, p *pull) error {
 	topic, id := p.topic, p.id
 	_, share, err := b.QueueData(ctx, topic, func(_ route.Topic, share route.Share) bool { return id < share.Readable })
 	switch {
-	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see routed
+	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see topicForRoute
 		if b.Leaderless() {
 			return nil // the pull waits at an empty queue
 		}
@@ -363,8 +363,8 @@ func (s *Server) readOnce(p *pull, cursor *cursor, idle bool) (Code, []byte, err
 	return c, body, err
 }
 
-// checkPosition has the position of a pull checked if that is due. It returns the coordinator that has checked it, and its
-// state. For a client that has an order, it sets p.next to the order's offset.
+// checkPosition has the coordinator check the pull's position if that is due. It returns that coordinator, and the
+// position's state. If the client is to get an offset correction, it sets p.next to the corrected offset.
 func (p *pull) checkPosition(cursor *cursor) (by *coordinator.Serving, state position.State, _ error) {
 	if p.group == toolsGroup {
 		return p.broker.serving.Load(), position.Accepted, nil

@@ -8,10 +8,10 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// A cursor keeps what its pulls have looked up in the tables and in the consumer group. With many consumers these
+// A cursor caches what its pulls have looked up in the tables and in the consumer group. With many consumers these
 // lookups miss the processor's cache, and they take locks that all pulls share.
 
-// isPermitted reports whether the tables are known, without a wait, to allow a pull. The cursor keeps the permit.
+// isPermitted reports whether the cached topic and group settings allow a pull. The cursor caches the result.
 func (p *pull) isPermitted() bool {
 	c := p.cursor
 	if c == nil || p.group == toolsGroup {
@@ -35,13 +35,13 @@ func (p *pull) isPermitted() bool {
 	return true
 }
 
-// cachedMemberState is the standing of a member whose heartbeats come on the cursor's connection.
+// cachedMemberState is the memberState of a member whose heartbeats come on the cursor's connection.
 type cachedMemberState struct {
 	memberState
 	until time.Time // it holds for the pulls that have come before this time
 }
 
-// memberState is groups.standing for a pull.
+// memberState returns the state of the pull's client in its group, from the cursor's cache if that is valid.
 func (p *pull) memberState(consumes bool) (memberState, error) {
 	if c := p.cursor; c != nil {
 		c.mu.Lock()
@@ -54,8 +54,8 @@ func (p *pull) memberState(consumes bool) (memberState, error) {
 	return p.conn.s.groups.memberState(p.r, p.group, consumes)
 }
 
-// cacheState lets a cursor keep a standing until the member's use has to be noted again, or its heartbeat is overdue. It
-// needs the lock of groups.
+// cacheState lets a cursor cache a memberState until the member's activity has to be recorded again, or its heartbeat
+// is overdue. It needs the lock of groups.
 func (p *membership) cacheState(c *cursor, st memberState, now time.Time) {
 	st.subscription = st.member.topics[c.topic]
 	left := min(memberCheckInterval, heartbeatTimeout-now.Sub(c.conn.heartbeatAt))
@@ -67,7 +67,7 @@ func (p *membership) cacheState(c *cursor, st memberState, now time.Time) {
 	c.cached = cachedMemberState{st, now.Add(left)}
 }
 
-// dropCachedState is called at each change of a standing, before pulls are woken for it. It needs the lock of groups.
+// dropCachedState clears the cursors' caches. It must precede the waking of pulls, and needs the lock of groups.
 func (p *membership) dropCachedState() {
 	for _, c := range p.cachedIn {
 		c.mu.Lock()

@@ -19,8 +19,8 @@ const maxFilteredScan = 800
 // filterScan collects the messages that pass a selector, over several reads.
 type filterScan struct {
 	selector    *filter.Selector
-	maxMessages int // messages
-	bytesLeft   int // bytes; the first message may have more
+	maxMessages int
+	bytesLeft   int // The first message may exceed it.
 
 	matched        *storagev1.GetResponse
 	count, scanned int
@@ -63,7 +63,7 @@ func (s *filterScan) nextReadSize() int32 {
 	return int32(max(1, min((s.maxMessages-s.count)*s.scanned/max(s.count, 1), maxFilteredScan-s.scanned)))
 }
 
-// add takes the result of a read. The next offset of kept becomes the first one that the answer does not cover.
+// add filters the result of a read. The next offset of matched becomes the first one that the answer does not cover.
 func (s *filterScan) add(resp *storagev1.GetResponse) error {
 	if s.matched == nil {
 		s.matched = &storagev1.GetResponse{Status: resp.GetStatus(), Gap: resp.GetGap()}

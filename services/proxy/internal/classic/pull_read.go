@@ -10,11 +10,11 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
-// readState is what a pull holds during a read. That is one step, unless the pull joins others or has bodies to unpack.
+// readState is what a pull holds during a read. It outlasts a step only for a shared read, or to unpack bodies.
 type readState struct {
 	reservedBytes int         // bytes of the connection's budget
 	hasSlot       bool        // it counts among the parallelReads of its connection
-	round         *wakeRound  // in which it may read together with others; nil: it reads alone
+	round         *wakeRound  // lets the pull share a read with others; nil: it reads alone
 	fetched       *readResult // the result of a read that was made for it
 }
 
@@ -98,7 +98,7 @@ func (p *pull) checkRights(got node.Records, err error) (node.Records, error) {
 	return got, err
 }
 
-// readKey has all on which the answer to a read depends.
+// readKey has everything on which the result of a read depends. Pulls with equal keys can share a read.
 type readKey struct {
 	end           *queueEnd // names the broker group and the queue
 	epochID       uint64
@@ -134,7 +134,7 @@ func (p *pull) archiveWait() *int32 {
 	return &archiveWaitMs
 }
 
-// advance takes the offsets of a read, and returns the code for it.
+// advance moves the pull past the messages of a read, and returns the code for its answer.
 func (p *pull) advance(resp *storagev1.GetResponse, count int) Code {
 	from := p.next
 	p.next, p.bounds = resp.GetNextQueueOffset(), bounds{resp.GetMinQueueOffset(), resp.GetMaxQueueOffset()}
@@ -190,7 +190,7 @@ var alreadyClosed = func() <-chan struct{} {
 	return ch
 }()
 
-// tryReadSlot reports whether the pull may keep its room beyond this step.
+// tryReadSlot takes a read slot of the connection if one is free. With it, the pull may keep memory beyond this step.
 func (p *pull) tryReadSlot() bool {
 	if !p.hasSlot {
 		select {

@@ -12,7 +12,7 @@ import (
 // roundSize bounds the pulls of a round, and so for how long it keeps a processor.
 const roundSize = 128
 
-// wakeRound has the joint reads of pulls that were woken together. One goroutine uses it.
+// wakeRound has the shared reads of pulls that were woken together. One goroutine uses it.
 type wakeRound struct{ reads []*sharedRead }
 
 // sharedRead is one read for several pulls. The first of them holds the memory for it.
@@ -23,7 +23,7 @@ type sharedRead struct {
 	pulls   []*pull
 }
 
-// resumeAll goes on with pulls that were woken. The pulls of a queue stand side by side. It does not wait.
+// resumeAll continues pulls that were woken, without blocking. The pulls of one queue must be adjacent in the list.
 func resumeAll(pulls []*pull) {
 	var r wakeRound
 	var answers flusher
@@ -63,7 +63,7 @@ func (r *wakeRound) join(p *pull, key readKey, by *coordinator.Serving) bool {
 	return true
 }
 
-// startReads carries out the joint reads from memory, and gives each of the others to a worker.
+// startReads makes the shared reads that need no wait, and gives each of the others to a worker.
 func (r *wakeRound) startReads(answers *flusher) {
 	for _, j := range r.reads {
 		b := j.pulls[0].broker

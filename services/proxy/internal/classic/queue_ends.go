@@ -10,32 +10,32 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// muteAfterChanges is after how many changes in a row that no pull has waited for a queue is muted, so that its senders do not
-// pay for further reports. The next pull that may wait takes that back. It may then be parked at an outdated end, but
-// the storage reports the present end at once.
+// A queue that changes muteAfterChanges times in a row while no pull waits is muted: the storage stops reporting its
+// end, so that its senders do not pay for that. The next long poll unmutes the queue. That pull may be parked at an
+// outdated end, but the storage then reports the present end at once.
 const muteAfterChanges = 16
 
 // queueEnds follows the bounds of a broker group's queues, for the pulls that wait there.
 type queueEnds struct {
 	firstUse *syncx.Event
 
-	mu     sync.Mutex // guards the following, with each end and follower
+	mu     sync.Mutex // guards the following, with each queueEnd and queueFollower
 	queues map[queue]*queueEnd
 	live   bool               // the bounds come from the present master
-	stream *queueFollower     // nil: there is none
-	cancel context.CancelFunc // of the stream
+	stream *queueFollower     // is nil while no stream is open
+	cancel context.CancelFunc // ends the stream
 }
 
-// queueEnd is what is known of one queue. It is never replaced, so cursors keep it.
+// queueEnd has the bounds of one queue and the pulls that wait there. It is never replaced, so cursors keep it.
 type queueEnd struct {
 	bounds
-	pulls            map[*pull]struct{} // that are poked at each change
+	pulls            map[*pull]struct{} // are woken at each change
 	unwatchedChanges int                // the changes since a pull was last there
 }
 
 func (x *queueEnd) muted() bool { return x.unwatchedChanges >= muteAfterChanges }
 
-// markPullsWoken pokes all pulls, and appends those that the caller has to resume.
+// markPullsWoken marks the queue's pulls as woken, and appends those that the caller has to resume.
 func (x *queueEnd) markPullsWoken(woken []*pull) []*pull {
 	for p := range x.pulls {
 		if p.markWoken() {
@@ -48,7 +48,7 @@ func (x *queueEnd) markPullsWoken(woken []*pull) []*pull {
 // bounds are the first and the next offset of a queue.
 type bounds struct{ min, max int64 }
 
-// bounds returns the bounds of a queue, and whether a later change pokes its pulls.
+// bounds returns the bounds of a queue, and whether a later change wakes its pulls.
 func (e *queueEnds) bounds(x *queueEnd) (_ bounds, live bool) {
 	e.firstUse.Fire()
 	e.mu.Lock()
@@ -56,7 +56,7 @@ func (e *queueEnds) bounds(x *queueEnd) (_ bounds, live bool) {
 	return x.bounds, e.live
 }
 
-// watch has a pull poked at each change of its queue, until forget.
+// watch has a pull woken at each change of its queue, until unwatch.
 func (e *queueEnds) watch(p *pull) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -76,7 +76,7 @@ func (e *queueEnds) unwatch(p *pull) {
 	delete(p.cursor.end.pulls, p)
 }
 
-// find is of for a caller without the lock.
+// find returns the queueEnd of a queue, and creates it if need be.
 func (e *queueEnds) find(q queue) *queueEnd {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -99,12 +99,12 @@ func (e *queueEnds) restart() {
 	}
 }
 
-// queueFollower is the node.Follower of one stream.
+// queueFollower receives the changes of queues from one stream of the storage. It implements node.Follower.
 type queueFollower struct {
 	ends         *queueEnds
 	resume       func([]*pull)
-	pendingMutes map[queue]bool // that have not been sent to the storage yet
-	due          syncx.Wakeup   // mutings has some
+	pendingMutes map[queue]bool // the mutes and unmutes that the storage has not got yet
+	due          syncx.Wakeup   // wakes the sender of pendingMutes
 }
 
 // follow begins a stream. resume gets the pulls that its reports have woken.
@@ -122,7 +122,7 @@ func (f *queueFollower) Changed(queues []*storagev1.Queue, more bool) {
 	}
 }
 
-// applyBounds takes new bounds, and returns the pulls that they wake. With the first complete list all pulls look again.
+// applyBounds stores new bounds, and returns the pulls that they wake. The first complete list wakes all pulls.
 func (f *queueFollower) applyBounds(queues []*storagev1.Queue, more bool) (woken []*pull) {
 	e := f.ends
 	e.mu.Lock()
@@ -149,7 +149,7 @@ func (f *queueFollower) applyBounds(queues []*storagev1.Queue, more bool) (woken
 	return woken
 }
 
-// setMuted needs the lock.
+// setMuted asks the storage to stop or to resume its reports of a queue. It needs the lock.
 func (f *queueFollower) setMuted(q queue, muted bool) {
 	f.pendingMutes[q] = muted
 	f.due.Send()

@@ -11,10 +11,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-// This file reads frames. A request that is too large, or for which there is no memory, is passed over and refused:
-// the client's producers and consumers share the connection, and must not lose it.
+// This file reads frames. A request that is too large, or for which there is no memory, is skipped and refused: the
+// client's producers and consumers share the connection, and must not lose it.
 
-// longestFrame is the most that is passed over, bytes. Greater lengths are the first bytes of TLS or of a text.
+// longestFrame is the size of the largest frame that is skipped. A greater length is the start of TLS or of a text.
 const longestFrame = 256 << 20
 
 // readFrame reads a frame into r, and returns how much memory it has taken.

@@ -49,7 +49,7 @@ func (r *Request) Encode(b *Broker, messages ...*client.StoredMessage) []byte {
 	return e.out
 }
 
-// bufferRoom is what body needs in the buffer of a read.
+// bufferRoom returns the spare bytes that encoder.body needs in the buffer of a read.
 func (e *encoder) bufferRoom() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }
 
 // body returns the records of a read, and their number. Records are patched where they lie, or copied once if they have
@@ -98,7 +98,7 @@ func eachRecord(resp *storagev1.GetResponse, f func(raw []byte, v *record.View))
 	return nil
 }
 
-// mayNeedUnpacking reports whether body may have to unpack a message of a read, which can take long.
+// mayNeedUnpacking reports whether a message of a read may have to be decompressed, which can take long.
 func mayNeedUnpacking(resp *storagev1.GetResponse) bool {
 	var v record.View
 	for _, raw := range resp.GetRecords() {
@@ -176,7 +176,7 @@ func gzipToZlib(body []byte, sysFlag int32) ([]byte, int32) {
 // recordViewOf returns a message that the storage has decoded as a record.
 func recordViewOf(stored *client.StoredMessage) *record.View {
 	m := stored.GetMessage()
-	born, _ := netip.ParseAddrPort(stored.GetBornHost()) // a record need not have one
+	born, _ := netip.ParseAddrPort(stored.GetBornHost()) // A record may lack the born host.
 	v := &record.View{
 		Topic: []byte(m.GetTopic()), QueueID: m.GetQueueId(), Flag: m.GetFlag(), SysFlag: m.GetSysFlag(),
 		Body: m.GetBody(), BornTimestamp: m.GetBornTimestamp(), BornHost: born,

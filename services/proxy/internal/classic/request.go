@@ -20,38 +20,38 @@ import (
 
 const (
 	maxQueueID    = 1<<16 - 2
-	maxIDLength   = 255 // of a message, and of a client at a coordinator of release 4; bytes
-	jsonValueCost = 128 // what an object or a further value of JSON may take when it is decoded, bytes
+	maxIDLength   = 255 // bounds a message id, and a client id at a coordinator of release 4
+	jsonValueCost = 128 // what an object or a further value of JSON may take when it is decoded, in bytes
 	// TraceTopic is the topic to which clients write their message traces.
 	TraceTopic = "RMQ_SYS_TRACE_TOPIC"
 )
 
-// Request is a frame from a client. Its methods that read a field note the first fault in err.
+// Request is a frame from a client. Its methods that read a field record the first error in Err.
 type Request struct {
 	*frame.Command
 	Body          []byte
 	conn          *conn
-	buffer        *[]byte // for the body of its answer; see grown
-	reservedBytes int     // bytes of the budget that reserve has taken
+	buffer        *[]byte // the pooled memory for the body of its answer
+	reservedBytes int     // what Reserve has taken from the memory budget
 	refused       error   // why it is not carried out
 	Err           error
 	toolCommit    bool // a commit that waits for the coordinator, and so is not carried out in order
 
-	ticket   turn.Turn // of a send
+	ticket   turn.Turn // orders a send among the sends to its queue
 	firstTry time.Time // when the first try of that send came
 
 	send       *pendingSend
 	pooledBody *[]byte // holds the body of a send; nil: it has memory of its own
 
-	reservation *bodyReservation // of a send with a large body
-	pull        *pull            // of a pull
-	locks       *lockOrder       // of a lock or an unlock
+	reservation *bodyReservation // is set for a send with a large body
+	pull        *pull            // is set for a pull
+	locks       *lockOrder       // is set for a lock or an unlock
 	began       time.Time
 
 	kind    *RequestType
 	Caller  access.Caller
 	denied  bool
-	Audited []string // the resources of a request that changes something
+	Audited []string // the resources that the audit log names for a change
 }
 
 // Answer is the response to a request.
@@ -114,7 +114,7 @@ func (r *Request) Group(name string) string {
 	return r.Field(name)
 }
 
-// TopicToRead is topic for a request that reads, or moves a reader.
+// TopicToRead is like Topic, but also accepts the system topic that can only be read.
 func (r *Request) TopicToRead(name string) string {
 	r.Fail(checkReadTopic(r.Field(name)))
 	return r.Field(name)
@@ -124,7 +124,7 @@ func (r *Request) queue() queue {
 	return queue{r.TopicToRead("topic"), int32(r.Number("queueId", 0, maxQueueID))}
 }
 
-// Reserve takes memory for what a request's body becomes, until the request is answered.
+// Reserve takes bytes from the memory budget until the request is answered.
 func (r *Request) Reserve(size int) error {
 	if !r.conn.chargeMemory(size) {
 		return errBusy
@@ -148,7 +148,7 @@ func (r *Request) DecodeBody(into any) {
 // Disconnected returns a channel that is closed when the request's connection has ended.
 func (r *Request) Disconnected() <-chan struct{} { return r.conn.closed }
 
-// fromGo reports whether the Go client asks, which takes some errors for results.
+// fromGo reports whether the request comes from the Go client, which mistakes some errors for results.
 func (r *Request) fromGo() bool { return r.Language == frame.Go }
 
 // omitsOneWayFlag reports whether the client is one that does not mark its one-way requests: Go's, or the C++ library.
@@ -157,7 +157,7 @@ func (r *Request) omitsOneWayFlag() bool { return r.fromGo() || r.Language == fr
 // mayBeOneWay reports whether the client may not learn of a failure.
 func (r *Request) mayBeOneWay() bool { return r.OneWay() || r.omitsOneWayFlag() && r.isSend() }
 
-// checkTopic also takes the system topics that classic clients write to.
+// checkTopic checks a topic's name. It also accepts the system topics that classic clients write to.
 func checkTopic(name string) error {
 	if name == TraceTopic || name == "BenchmarkTest" {
 		return nil
@@ -168,7 +168,7 @@ func checkTopic(name string) error {
 	return core.CheckTopic(name)
 }
 
-// checkReadTopic also takes the topic of dropped transactions, to which only the storage writes.
+// checkReadTopic also accepts the topic of dropped transactions, to which only the storage writes.
 func checkReadTopic(name string) error {
 	if name == rocketmq.TopicTransactionCheckMax {
 		return nil
@@ -221,15 +221,15 @@ type OffsetTable struct{ text []byte }
 
 // Add appends the entry of a queue.
 func (m *OffsetTable) Add(q MessageQueue, value any) {
-	key, _ := json.Marshal(q)      // strings and a number
-	text, _ := json.Marshal(value) // numbers
+	key, _ := json.Marshal(q) // Strings and numbers cannot fail.
+	text, _ := json.Marshal(value)
 	if m.text != nil {
 		m.text = append(m.text, ',')
 	}
 	m.text = fmt.Appendf(m.text, "%s:%s", key, text)
 }
 
-// Answer has the map as offsetTable, after other members of the object.
+// Answer returns a JSON object with the members in before, followed by the map as offsetTable.
 func (m *OffsetTable) Answer(before string) Answer {
 	return Answer{Body: fmt.Appendf(nil, `{%s"offsetTable":{%s}}`, before, m.text)}
 }

@@ -31,9 +31,9 @@ const (
 	// firstRetryLevel is the delay level of a first retry, 10 s; each further one has the next.
 	firstRetryLevel = 3
 	defaultRetries  = 16
-	// retryPutTimeout bounds the put of a copy, and leaves a request time to confirm one that no slave has answered for.
+	// retryPutTimeout bounds the put of a retry message. It leaves time to tell the coordinator if no slave has it.
 	retryPutTimeout = 1500 * time.Millisecond
-	// originSearchTimeout bounds the search for the original of a copy.
+	// originSearchTimeout bounds the search for the original of a retry message.
 	originSearchTimeout = time.Second
 )
 
@@ -103,15 +103,15 @@ func (s *Server) storeRetry(
 	return b.putRetry(ctx, c, name, 0, m)
 }
 
-// dropControlProperties takes from the properties of a copy all that steers a put, except its delay level.
+// dropControlProperties removes from a retry message the properties that control a put, except its delay level.
 func dropControlProperties(props map[string]string) {
 	record.Keep(props, props)
 	maps.DeleteFunc(props, func(name, _ string) bool { return name != record.PropertyDelay && record.SteersPut(name) })
 }
 
-// storeClientRetry is retry for a copy that the client has made, whose attempts include the retry that it asks for. The Java
-// client names them only in its first try to send it, so later tries are judged by the delay level. An orderly
-// consumer sends only what it has given up.
+// storeClientRetry is storeRetry for a copy that the client has made, whose attempts include the retry that it asks
+// for. The Java client names them only in its first try to send it, so later tries are judged by the delay level. An
+// orderly consumer sends only what it has given up.
 func (s *Server) storeClientRetry(
 	ctx context.Context, c *conn, b *Broker, group string, m *client.Message, limit int64,
 ) (*client.Result, error) {
@@ -150,7 +150,7 @@ func (s *Server) brokerOfOriginal(ctx context.Context, m *client.Message, chosen
 		if len(found.GetMessages()) > 0 && home.CompareAndSwap(nil, b) {
 			cancel()
 		}
-		if ctx.Err() != nil || isOutage(err) { // other errors last, as where there is no index
+		if ctx.Err() != nil || isOutage(err) { // Other errors, such as a missing index, would come again.
 			return err
 		}
 		return nil
@@ -199,7 +199,7 @@ func (b *Broker) putRetry(
 	return result, nil
 }
 
-// sendBack copies a message that a consumer has failed on.
+// sendBack stores a message that a consumer has failed on again, as a retry or a dead letter.
 func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
 	b, group, offset := r.Broker(), r.Group("group"), r.Offset("offset")
 	level, limit := int64(r.Int32("delayLevel")), r.NumberOr("maxReconsumeTimes", -1)

@@ -20,7 +20,7 @@ import (
 
 // Right is what a type of request needs. It is checked before any lookup, so a denial reveals no existing name.
 type Right struct {
-	Text  string // for the page
+	Text  string // describes the right in the manual
 	Check func(*Request) error
 }
 
@@ -56,7 +56,7 @@ var (
 		"Sub on the group and on the topic; for TOOLS_CONSUMER, Sub or Get on the topic",
 		func(r *Request) error {
 			group, topic := r.Field("consumerGroup"), r.Field("topic")
-			if r.pull != nil { // it has given up its header
+			if r.pull != nil { // A parsed pull no longer has its header.
 				group, topic = r.pull.group, r.pull.topic
 			}
 			if group == toolsGroup {
@@ -113,7 +113,7 @@ func OnGroupAndTopic(anyOf rights.Action, groupField string) Right {
 	}}
 }
 
-// And adds the words for what the handler checks when it knows more.
+// And extends the description by a check that the handler itself makes.
 func (r Right) And(more string) Right { return Right{r.Text + "; " + more, r.Check} }
 
 // authorize checks the right of a request.
@@ -123,13 +123,13 @@ func (r *Request) authorize() error {
 	}
 	err := r.kind.Right.Check(r)
 	r.denied = err != nil && !errors.Is(err, rights.ErrNotLoaded)
-	if r.denied && errdefs.ClassOf(err) == errdefs.Unauthenticated { // from a broker, it would be about the proxy's key
+	if r.denied && errdefs.ClassOf(err) == errdefs.Unauthenticated { // From a node, this class means the proxy's key.
 		return &refusalError{NoPermission, err.Error()}
 	}
 	return err
 }
 
-// stillAuthorized is authorize for a request that has waited. Mode audit counts a request once.
+// stillAuthorized checks the right of a request again after a wait. It skips the mode audit, which would count twice.
 func (r *Request) stillAuthorized() error {
 	if !r.conn.s.core.Gate.Enforces() {
 		return nil
@@ -187,7 +187,7 @@ func (r *Request) requireLightQueues(messages []node.Message) error {
 	return nil
 }
 
-// RequireInBody checks the names in a body, which only a known caller has read.
+// RequireInBody decodes a JSON body, and then calls check. The body of an unknown caller is not decoded.
 func (r *Request) RequireInBody(into any, check func() error) error {
 	if r.Caller.Gone() {
 		return r.Caller.Authenticate()
@@ -273,7 +273,7 @@ func (r *Request) permittedPart(c consumerData) (_ consumerData, ok bool) {
 	return c, true
 }
 
-// watchRights takes from the connections what a change has taken from their accounts, until ctx ends.
+// watchRights applies each change of the ACLs to the open connections, until ctx ends.
 func (s *Server) watchRights(ctx context.Context) {
 	for changed := s.core.Gate.Changed(); ; {
 		select {

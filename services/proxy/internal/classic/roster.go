@@ -14,10 +14,10 @@ import (
 // A client uses a new route at once, and sends its next heartbeat up to 30 s later. Until then the proxy knows it only
 // from the roster of its group, which the coordinators send to all proxies.
 
-// rosterLifetime is how long a roster is kept after its stream has ended. No coordinator keeps an absent member for longer.
+// rosterLifetime is how long a roster outlives its stream. No coordinator keeps an absent member for longer.
 const rosterLifetime = 70 * time.Second
 
-// roster is the last roster that a coordinator has sent of a group. The lock of groups guards it.
+// roster is a coordinator's latest list of a group's members, filters and proxies. The lock of groups guards it.
 type roster struct {
 	*configsyncv1.PullerRoster
 	received      time.Time
@@ -147,7 +147,7 @@ func (gs *groups) sharedFilter(p *pull, mustBeSQL bool) *subscription {
 	return nil
 }
 
-// matchMovedMember looks for a member that the client of an unnamed presence can be. A process numbers the requests on all its
+// matchMovedMember looks for a member that an unidentified client can be. A process numbers the requests on all its
 // connections with one counter, so that member's last heartbeat has a lower number. It needs the lock.
 func (gs *groups) matchMovedMember(p *membership) (newlyFound bool) {
 	if p.unidentified.hasMoved || !time.Now().Before(p.unidentified.until) {
@@ -163,7 +163,7 @@ func (gs *groups) matchMovedMember(p *membership) (newlyFound bool) {
 	return p.unidentified.hasMoved
 }
 
-// nextHeartbeats returns what the heartbeats of a presence show after a further one. It needs the lock.
+// nextHeartbeats returns the summary of a member's heartbeats after a further heartbeat. It needs the lock.
 func (gs *groups) nextHeartbeats(p *membership, m *member, request int32) *configsyncv1.PullerHeartbeats {
 	next := &configsyncv1.PullerHeartbeats{Proxy: gs.proxyID, FirstRequest: request, LastRequest: request}
 	for _, sub := range m.topics {

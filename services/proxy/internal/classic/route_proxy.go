@@ -19,9 +19,9 @@ const routeLifetime = 33 * time.Second
 
 // routeState is what is known of the routes of a connection's client. The connection's lock guards it.
 type routeState struct {
-	// routedAt has, by placement.Choice.Other, when a route last named a proxy or the client last showed that it has one.
+	// routedAt says when the client last got or used a route to each proxy. The key "" stands for this proxy.
 	routedAt map[string]time.Time
-	// routeUsed says that a request has followed a route here since named was last read. It spares each message the clock.
+	// routeUsed says that the client has used its route here since routedAt was updated. It saves reading the clock.
 	routeUsed bool
 	vip       bool
 	// hasSent and hasPulled hold for the connection's lifetime.
@@ -30,8 +30,8 @@ type routeState struct {
 	java javaRouteHistory
 }
 
-// observeRequest notes the requests that clients make only at the proxy that their route names. Heartbeats count, as a
-// producer that rarely sends shows its route in no other way.
+// observeRequest records the requests that clients make only at the proxy that their route names. Heartbeats count, as
+// a producer that rarely sends shows its route in no other way.
 func (r *routeState) observeRequest(req *Request) {
 	switch {
 	case req.isSend():

@@ -79,7 +79,7 @@ func (r *Request) usesVIPChannel() bool {
 	return r.Language == frame.Java && firstVIPVersion <= r.Version && r.Version < firstNonVIPVersion
 }
 
-// permOf returns the permission of a share in a route. A consumer sends to its retry topic where its message lies.
+// permOf returns a broker group's permission in a route. Retry topics stay writable, as consumers send to them.
 func permOf(t route.Topic, share route.Share) int32 {
 	if t.Offers(share) || isRetry(t.Name) {
 		return share.Perm()
@@ -100,7 +100,7 @@ func failedRecently(at *atomic.Int64) bool {
 	return time.Since(time.Unix(0, at.Load())) < routeFailureWindow
 }
 
-// topicForRoute returns a topic, and the entry for the broker groups that lack it; nil: they have no queue of it.
+// topicForRoute returns a topic, and the settings that a route shows for the broker groups that lack it, if any.
 func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
 	switch {
 	case name == rocketmq.TopicAutoCreate && s.o.CreateTopics:
@@ -143,7 +143,7 @@ func (r *Request) BrokerData(ctx context.Context, b *Broker) map[string]any {
 // AnyQueues lets QueueData accept whatever queues the cache has.
 func AnyQueues(route.Topic, route.Share) bool { return true }
 
-// QueueData returns what a broker group has of a topic. It refuses only by the current table, not by the cache.
+// QueueData returns a topic and its queues in the broker group. If the cached queues do not fit, it fetches them.
 func (b *Broker) QueueData(
 	ctx context.Context, topic string, fits func(route.Topic, route.Share) bool,
 ) (route.Topic, route.Share, error) {

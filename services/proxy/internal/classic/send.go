@@ -29,7 +29,7 @@ import (
 // propGoShardingKey is what the Go client's hash selector chooses a queue by.
 const propGoShardingKey = "SHARDING_KEY"
 
-// sendFields are the names of a send's fields.
+// sendFieldNames are the names of a send's header fields, which have a long and a short form.
 type sendFieldNames struct {
 	group, topic, queues, queueID, sysFlag, born, flag, properties, attempts, maxAttempts, batch string
 }
@@ -56,7 +56,7 @@ func isSend(code int32) bool {
 	return code == sendWithLongNames || code == sendWithShortNames || code == sendBatch
 }
 
-// takeOrderingTicket is called by the connection's reader, so the sends to a queue are stored in their order of arrival.
+// takeOrderingTicket keeps the sends to a queue in their order of arrival. The connection's reader calls it.
 func (r *Request) takeOrderingTicket() {
 	n := r.sendFields()
 	q := turn.Queue{Broker: cmp.Or(r.Field("n"), r.Field("bname")), Topic: r.Field(n.topic), ID: r.Field(n.queueID)}
@@ -108,7 +108,7 @@ func (r *Request) sentProperties() string {
 	return string(sendgroup.EncodeProperties(props))
 }
 
-// uniqueKey returns the id that the client has given a send, which for a batch is no message's; "": none.
+// uniqueKey returns the id that the client has given a send, or "". A batch has an id of its own.
 func (r *Request) uniqueKey() (id string) {
 	for pair := range strings.SplitSeq(r.Field(r.sendFields().properties), "\x02") {
 		if value, ok := strings.CutPrefix(pair, record.PropertyUniqueKey+"\x01"); ok {
@@ -118,9 +118,9 @@ func (r *Request) uniqueKey() (id string) {
 	return id
 }
 
-// pendingSend is a send on its way through the steps check, locate, prepare and store. It is stored in the queue that the
-// client has chosen, unless its lite topic has another home. The type of the topic is not checked, as a broker of
-// RocketMQ does not check it for these clients.
+// pendingSend is a send on its way through the steps check, findDestination, prepare and store. It is stored in the
+// queue that the client has chosen, unless its lite topic has another home. The type of the topic is not checked, as a
+// broker of RocketMQ does not check it for these clients.
 type pendingSend struct {
 	*Request
 	cost int             // is what its frame has taken of the budget.
@@ -267,7 +267,7 @@ func (b *Broker) divert(
 	return results, err
 }
 
-// oneWayTries of requestTimeout each outlast an election.
+// oneWayTries is how often a one-way send is tried. With requestTimeout for each, the tries outlast an election.
 const oneWayTries = 3
 
 // putOneWay stores a batch whose client learns of no failure, and so repeats nothing. What b cannot take, or refuses,
@@ -378,7 +378,7 @@ func (b *Broker) StoreBatch(
 	ctx context.Context, queueID int32, batch route.Batch, elsewhere bool,
 ) ([]*client.Result, error) {
 	began := batch.Began()
-	if !batch.Started.Unclaimed() { // A send that the reader has started is in the queue already.
+	if !batch.Started.Unclaimed() { // A send that the reader has started is counted already.
 		began = time.Now()
 		b.sends.count.Add(1)
 	}

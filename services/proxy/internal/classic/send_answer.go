@@ -52,7 +52,7 @@ func PutError(r *client.Result) error {
 		WithRemedy("see `tandemctl status`")
 }
 
-// answerStored queues the answer to a send that is in the log, and reports whether the caller must see that write runs.
+// answerStored queues the answer to a send that is in the log, and reports whether the caller must start write.
 func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 	c, first, template := x.conn, x.results[0], sendOK
 	if a.Code != success {

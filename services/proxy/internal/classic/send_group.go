@@ -15,7 +15,7 @@ import (
 // starts them together. Whoever learns that they are confirmed answers them together. Only a send that has to wait for
 // something else, or that has failed, gets a goroutine. It then reaches the log in a group all the same.
 
-// maxInlineBody bounds the body of a send that the reader checks, bytes. A larger one would hold up other requests.
+// maxInlineBody bounds the body of a send that the reader itself checks. A larger one would hold up other requests.
 const maxInlineBody = 128 << 10
 
 // sendGroup is the sends that a reader has checked and not started yet. Only that reader uses it.
@@ -23,7 +23,7 @@ type sendGroup struct {
 	to    *Broker
 	tries []*node.Try
 	topic route.Topic // is the topic of the last send, so that a group looks it up once.
-	// mustWrite says that the reader has queued refusals, and must see that write runs.
+	// mustWrite says that the reader has queued refusals, and must start write.
 	mustWrite bool
 }
 
@@ -65,7 +65,7 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 	}
 }
 
-// tryFindDestination takes the place of locate if neither that nor prepare would wait or refuse, and reports that.
+// tryFindDestination is the non-blocking findDestination. It returns false if that or prepare would wait or refuse.
 func (c *conn) tryFindDestination(x *pendingSend) bool {
 	g, name := &c.sendGroup, x.messages[0].Topic
 	if rights.IsCopy(name) || isRetry(name) || x.Caller.HasQuota() || x.to.Down() {
@@ -148,7 +148,7 @@ func (x *pendingSend) check() error {
 	return err
 }
 
-// finish measures and answers a send, and reports whether the caller must see that write runs.
+// finish measures and answers a send, and reports whether the caller must start write.
 func (x *pendingSend) finish(err error) (mustWrite bool) {
 	c, r := x.conn, x.Request
 	var a Answer

@@ -13,10 +13,10 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// This file leads the messages of lite topics to their homes, whichever broker group the client has chosen.
+// This file routes a message of a lite topic to its home: the one broker group that stores that lite topic.
 //
-// Such a send stands in two lines. It stays in the line of the client's queue until its home is known and the sends
-// before it have left. It then joins the line of its home, so that a home that is down holds up no other.
+// Such a send takes two ordering tickets. It holds the ticket of the client's queue until its home is known and the
+// earlier sends have moved on. It then takes a ticket of its home, so that a home that is down holds up no other.
 
 const (
 	// searchesAtOnce bounds the searches for the homes of one batch.
@@ -30,11 +30,11 @@ const (
 type liteRouting struct {
 	hasHome, isRedirected bool
 	homeTicket            turn.Turn
-	// homes has the share for each message of a batch whose messages have different homes, and is otherwise nil.
+	// homes has the home of each message of a batch whose messages have different homes, and is otherwise nil.
 	homes []route.Share
 }
 
-// tryRouteToHome takes the place of routeToHome if that would not wait and all messages have one home, and reports that.
+// tryRouteToHome is the non-blocking routeToHome. It succeeds only if all messages have the same, cached home.
 func (x *pendingSend) tryRouteToHome() bool {
 	var home route.Share
 	for i := range x.messages {
@@ -78,7 +78,7 @@ func (x *pendingSend) routeToHome() error {
 	return nil
 }
 
-// findHomes returns the share for each message. A message without a legal lite topic stays where it was sent.
+// findHomes returns the home of each message. A message without a legal lite topic stays where it was sent.
 func (x *pendingSend) findHomes() ([]route.Share, error) {
 	indexesByName := map[string][]int{}
 	for i := range x.messages {
@@ -106,7 +106,7 @@ func (x *pendingSend) findHomes() ([]route.Share, error) {
 	return homes, searches.Wait()
 }
 
-// redirect moves a send that is the first of its line to the line of its home.
+// redirect points a send at its home, and exchanges its ordering ticket. No earlier ticket may be outstanding.
 func (x *pendingSend) redirect(home route.Share) {
 	x.hasHome, x.isRedirected = true, home.Broker != x.to.Broker
 	x.to, x.queueID = x.conn.s.broker(home.Name), x.queueAt(home)
@@ -134,7 +134,7 @@ type batchPart struct {
 	indexes []int // are the indexes of its messages in the send.
 }
 
-// splitByHome makes a part for each home, and moves the parts to the lines of their homes.
+// splitByHome makes a part for each home, and gives each part an ordering ticket there.
 func (x *pendingSend) splitByHome() (parts []*batchPart) {
 	for i, home := range x.homes {
 		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.home.Broker == home.Broker })

@@ -20,7 +20,7 @@ const (
 	propReplyTo       = "REPLY_TO_CLIENT"
 	propRegion        = "MSG_REGION"
 	propCluster       = "CLUSTER"
-	// propReceipt is of one delivery in POP mode. A client would acknowledge a message that is sent on by the old one.
+	// propReceipt names one delivery in POP mode. If a forwarded message kept it, the wrong one would be acknowledged.
 	propReceipt = "POP_CK"
 
 	region = "DefaultRegion"
@@ -29,11 +29,11 @@ const (
 const (
 	// BodyFlags are the bits of a system flag that describe the body and the tag.
 	BodyFlags = 0x703
-	// batchedCost is what a message of a batch takes besides its bytes, with its result and its id, bytes.
+	// batchedCost is the memory in bytes that each message of a batch needs for its result, its id and its struct.
 	batchedCost = 512
 )
 
-// fewProperties is how many are checked for a repeated name without a map.
+// fewProperties is how many properties are checked for a repeated name without a map.
 const fewProperties = 16
 
 func checkProperties(text string) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// This file has what a send does for lite topics and priorities. Classic producers name both by properties.
+// This file handles the properties of a send that name lite topics, priorities and forwarded messages.
 
 // propShardingKey is the message group of a FIFO message.
 const propShardingKey = "__SHARDINGKEY"
@@ -83,7 +83,7 @@ func (s *Server) addLiteQueues(ctx context.Context, t route.Topic, messages []no
 	return nil
 }
 
-// applyPriority notes the priority of a single message in its batch. As in RocketMQ, a message that waits or has a
+// applyPriority records the priority of a single message in its batch. As in RocketMQ, a message that waits or has a
 // message group loses its priority, and a list of messages stays in the producer's queue. So does a message for an
 // ordered topic.
 func applyPriority(t route.Topic, batch *route.Batch) {
@@ -98,11 +98,11 @@ func applyPriority(t route.Topic, batch *route.Batch) {
 	}
 }
 
-// storagePropertiesRoom is left in a record for the properties that the storage adds, bytes.
+// storagePropertiesRoom is left in a record for the properties that the storage adds, in bytes.
 const storagePropertiesRoom = 256
 
-// markForwarded names the producer group in each received message that goes on to a topic with a window. Two applications
-// can receive equal copies, and then nothing else tells their sends from a retry, which keeps its group.
+// markForwarded names the producer group in each consumed message that is forwarded to a topic with deduplication. Two
+// applications can forward equal messages, and only the group tells their sends from a duplicate.
 func (r *Request) markForwarded(t route.Topic, b *Broker, messages []node.Message) {
 	if share, _ := t.At(b.Broker); share.Config.GetAttributes()[rocketmq.AttributeDedupWindow] == "" {
 		return

@@ -45,7 +45,7 @@ type Options struct {
 	MaxPulled  int32 // messages in the answer to a pull
 	// MaxPulledBytes bounds the records in that answer; the first may have more.
 	MaxPulledBytes int32
-	MaxBody        int   // bytes
+	MaxBody        int   // the most bytes in the body of a send
 	MaxMemory      int64 // bytes that all connections may hold
 	// SendTimeout is the time that producers give a send.
 	SendTimeout time.Duration
@@ -60,7 +60,7 @@ type Options struct {
 	Meter metric.Meter
 }
 
-// Port says what a further port is for.
+// Port describes an additional port on which the server listens.
 type Port struct {
 	// Broker names the broker group that its requests mean; empty: any.
 	Broker string
@@ -77,7 +77,7 @@ type Server struct {
 	brokers       []*Broker
 	groups        *groups
 	clients       *clients
-	memory        atomic.Int64 // bytes
+	memory        atomic.Int64 // the bytes that all connections hold
 	resumedBytes  atomic.Int64 // bytes of the pulls that run after a wait
 	wakeups       wakeups
 	workers       workers
@@ -86,15 +86,15 @@ type Server struct {
 
 	accepted      atomic.Uint32 // counts connections
 	sendDeadlines sendDeadlines
-	pullContexts  sharedContexts                    // see pullContext
-	successor     atomic.Pointer[map[string]string] // see HandOver
+	pullContexts  sharedContexts
+	successor     atomic.Pointer[map[string]string] // the addresses that HandOver has set
 
-	holdsBriefly atomic.Bool // see ShortenPulls
+	holdsBriefly atomic.Bool // is set by ShortenPulls
 
 	stopping     chan struct{} // closed when Run begins to stop
 	mu           sync.Mutex    // guards conns, and the closing of stopping
 	conns        map[*conn]bool
-	refusesConns bool // see TurnAway
+	refusesConns bool // is set by TurnAway
 	readers      sync.WaitGroup
 }
 
@@ -139,7 +139,7 @@ func (s *Server) serve(nc net.Conn, port Port) {
 			s.core.Limits.Reach(core.LimitRequests)
 			s.logFailure("Connect", c, errBusy)
 		}
-		go c.close() // TLS may block
+		go c.close() // Closing a TLS connection may block.
 		return
 	}
 	s.conns[c] = true

@@ -75,7 +75,7 @@ func (s *socket) discard(room []byte) (n int, err error) {
 	return n, nil
 }
 
-// Sizes, bytes.
+// These are sizes in bytes.
 const (
 	// readAheadSize is how much a connection reads at once while its client sends more than readBuffer holds.
 	readAheadSize = 64 << 10
@@ -99,7 +99,7 @@ type socketReader struct {
 func (s *socketReader) Read(p []byte) (n int, err error) {
 	if len(s.ahead) == 0 {
 		s.beforeWait()
-		// An idle connection must not hold a wide buffer, so only the rest of a frame is awaited with one.
+		// An idle connection must not hold a read-ahead buffer, so only the rest of a frame is awaited with one.
 		if !s.inFrame || !s.lastReadFull || len(p) > readBuffer || !s.conn.chargeSpareMemory(readAheadSize) {
 			n, err = s.conn.nc.Read(p)
 			s.lastReadFull = n == len(p)
@@ -132,7 +132,7 @@ func (s *socketReader) beforeWait() {
 	}
 }
 
-// chargeSpareMemory is take for memory that the connection can do without. It leaves most of the budget to requests.
+// chargeSpareMemory is chargeMemory for an optional buffer. It leaves most of the budget to requests.
 func (c *conn) chargeSpareMemory(n int) bool {
 	return c.s.memory.Load()+int64(n) <= c.s.o.MaxMemory/4 && c.chargeMemory(n)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/filter"
 )
 
-// maxStorageTags is the longest tag expression that a storage takes, bytes.
+// maxStorageTags is the longest tag expression that a storage takes, in bytes.
 const maxStorageTags = 4096
 
 // subscription is the filter of one consumer for one topic. Clients check tags again, so a tag filter may pass too
@@ -18,7 +18,7 @@ type subscription struct {
 	expression string
 	sql        bool
 	version    int64
-	tags       string // for the storage; empty: all
+	tags       string // the tag filter for the storage; empty passes all messages
 	// selector returns nil for a tag filter.
 	selector func() (*filter.Selector, error)
 }
@@ -58,7 +58,7 @@ func subscriptionOfPull(expression, kind string) *subscription {
 	return newSubscription(strings.Clone(expression), strings.Clone(kind[:min(len(kind), longestKind)]))
 }
 
-// size estimates what a subscription holds with its parsed filter, bytes.
+// size estimates what a subscription holds with its parsed filter, in bytes.
 func (s *subscription) size() int {
 	if s.sql {
 		return filter.Size(s.expression)

@@ -8,27 +8,27 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-// RequestType is a kind of request.
+// RequestType describes the requests with one code: their handler, their right, and their entry in the manual.
 type RequestType struct {
 	Code   int32
-	Name   string // RocketMQ's
+	Name   string // as in RocketMQ's RequestCode
 	handle func(*Server, context.Context, *Request) (Answer, error)
 	// Handler takes the place of handle in other packages. A request with neither is not supported.
 	Handler func(context.Context, *Request) (Answer, error)
 	Right   Right
 	// errorCode chooses the code for an error; nil: codeOf.
 	errorCode func(*Request, error) Code
-	// inOrder: the connection's reader carries it out, so it must not wait. A stopping proxy still does.
+	// inOrder says that the connection's reader runs the handler, which must not wait, even while the proxy stops.
 	inOrder bool
-	// Changes: it needs Options.AllowAdmin unless rights are enforced, and is written to the audit log.
+	// Changes says that the request is audited, and needs Options.AllowAdmin unless rights are enforced.
 	Changes bool
-	About   string // for the page
+	About   string // describes the request in the manual
 	Command string // the command of tandemctl that does the same
 	// Replacement says what to do in place of a request that is not supported.
 	Replacement string
 }
 
-// Codes of requests that the code names.
+// These are the request codes that are needed outside the table.
 const (
 	sendWithLongNames  = 10
 	sendWithShortNames = 310
@@ -40,7 +40,7 @@ const (
 	litePull           = 361
 	lockQueues         = 41
 	unlockQueues       = 42
-	// To clients.
+	// The proxy sends these requests to clients.
 	checkTransaction = 39
 	membersChanged   = 40
 	resetClient      = 220

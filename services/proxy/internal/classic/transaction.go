@@ -24,14 +24,14 @@ const innerProducerGroup = "CLIENT_INNER_PRODUCER"
 
 // producer is what a connection has said of its producers. The connection's lock guards it.
 type producer struct {
-	id         string // in its half messages; the client's own is not known before its first heartbeat
+	id         string // marks its half messages, as the client's id is not known before its first heartbeat
 	groups     []string
 	registered *core.Producer
 	language   string
 	version    int32
 }
 
-// changeProducerGroups replaces the producer groups about whose transactions a connection is asked, and returns its id.
+// changeProducerGroups sets the producer groups whose transaction checks a connection gets, and returns its id.
 func (s *Server) changeProducerGroups(c *conn, change func(groups []string) []string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,10 +65,10 @@ func IsProducerGroup(group string) bool {
 // beginTransaction makes a half message one that this connection is asked about first. A message that was consumed and
 // is sent on still names the group of its first producer, and only that group can answer for it.
 func (s *Server) beginTransaction(c *conn, m *node.Message, own string) {
-	own = strings.Clone(own) // it is kept, and not the whole header
+	own = strings.Clone(own) // The stored name must not keep the whole header alive.
 	if group := cmp.Or(m.Property(propProducerGroup), own); group == own && IsProducerGroup(own) {
 		m.SetProperty(propProducerGroup, own)
-		// The Go client keeps the level of a consumed message when it begins a transaction with it.
+		// The Go client keeps the delay level of a consumed message when it begins a transaction with it.
 		if m.Property(record.PropertyConsumed) != "" && m.Property(record.PropertyDelay) != "" && m.ReconsumeTimes == 0 {
 			m.SetProperty(record.PropertyDelay, "0")
 		}
@@ -132,7 +132,7 @@ func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error)
 		FromCheck: checked == "true" || checked == "1", // the C++ library writes 1
 	}
 	err := b.Producer.End(ctx, ending)
-	// A master of release 4 joins a repeat with a key to its first copy, and gives it that copy's id as transaction id.
+	// A master of release 4 answers a duplicate half message with the first copy's id as the transaction id.
 	if errdefs.ClassOf(err) == errdefs.NotFound && first != "" && first != id {
 		ending.MessageId = first
 		err = b.Producer.End(ctx, ending)

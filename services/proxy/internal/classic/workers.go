@@ -19,11 +19,11 @@ const (
 type workers struct {
 	mu      sync.Mutex
 	idle    []chan func() // the last one is used first, as its stack is most likely in the CPU's cache
-	timer   *time.Timer   // runs dismiss; nil: it is not due
+	timer   *time.Timer   // runs stopIdle; nil while that is not scheduled
 	stopped bool
 }
 
-// run runs f beside the caller, at once.
+// run runs f at once, on an idle or a new goroutine.
 func (w *workers) run(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// Sizes, bytes.
+// These are sizes in bytes.
 const (
 	// headerRoom is enough for the header of a usual answer, and of any answer with records.
 	headerRoom = 384
@@ -51,7 +51,7 @@ func releaseBuffer(b *[]byte) {
 	}
 }
 
-// answer queues the answer to a request, and reports whether the caller must see that write runs.
+// answer queues the answer to a request, and reports whether the caller must start write.
 func (c *conn) answer(r *Request, a Answer) (mustWrite bool) {
 	if r.OneWay() || a.Code == noAnswer {
 		return false
@@ -70,8 +70,8 @@ func (c *conn) answer(r *Request, a Answer) (mustWrite bool) {
 	}, a.Body)
 }
 
-// answerInPlace is answer for a body that lies behind headerRoom in the request's buffer. The writer takes the buffer
-// over.
+// answerInPlace queues an answer whose body lies behind headerRoom in the request's buffer, without copying it. The
+// writer takes the buffer over.
 func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
 	all := (*r.buffer)[:headerRoom+len(a.Body)]
 	header := r.pull.appendHeader(all[:0:headerRoom], a)
@@ -109,7 +109,7 @@ func (c *conn) pushRequest(code int32, fields map[string]string, body []byte, to
 	return c.opaque, true
 }
 
-// queueFrame needs the lock, and reports whether the caller must see that write runs.
+// queueFrame queues a frame for writing. It needs the lock, and reports whether the caller must start write.
 func (c *conn) queueFrame(header *frame.Command, body []byte) (mustWrite bool) {
 	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
 		return false
@@ -121,7 +121,7 @@ func (c *conn) queueFrame(header *frame.Command, body []byte) (mustWrite bool) {
 	return c.countQueued(len(*c.out) - before)
 }
 
-// queuePullAnswer is queue for the answer to a pull.
+// queuePullAnswer is queueFrame for the answer to a pull.
 func (c *conn) queuePullAnswer(r *Request, a Answer) (mustWrite bool) {
 	if syncx.IsClosed(c.closed) || c.draining.writesClosed {
 		return false
@@ -132,7 +132,7 @@ func (c *conn) queuePullAnswer(r *Request, a Answer) (mustWrite bool) {
 	return c.countQueued(len(*c.out) - before)
 }
 
-// countQueued counts the bytes of a frame. It needs the lock, and reports whether the caller must see that write runs.
+// countQueued counts the bytes of a frame. It needs the lock, and reports whether the caller must start write.
 func (c *conn) countQueued(n int) (mustWrite bool) {
 	c.unsent += n
 	c.countMemory(n)
@@ -170,7 +170,7 @@ func (c *conn) yieldForAnswers() {
 	}
 }
 
-// writeSoon is write for an answer that the reader has queued. Refusals come in rows, and so wait for each other.
+// writeSoon writes an answer that the reader has queued. A refusal yields first, to share a write with further ones.
 func (c *conn) writeSoon(refusal bool) {
 	if refusal {
 		runtime.Gosched()
@@ -207,8 +207,8 @@ func (c *conn) write() {
 	}
 }
 
-// advanceWrite notes that n bytes have left, and returns the next piece to write. If that is empty, the caller is no longer
-// the connection's writer.
+// advanceWrite records that n bytes were written, and returns the next piece to write. If that is empty, the caller is
+// no longer the connection's writer.
 func (c *conn) advanceWrite(n int) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -61,7 +61,7 @@ func (w flagWords) word(flag bool) string {
 	return w.no
 }
 
-// parseFlag reads one of two words; nil for none.
+// parseFlag reads one of the two words of a flag. It returns nil for an empty text.
 func parseFlag(r *request, w flagWords, text string) *bool {
 	switch text = strings.TrimSpace(text); {
 	case text == "":
@@ -106,7 +106,7 @@ func (h *Handlers) createUser(ctx context.Context, r *request) (answer, error) {
 	})
 }
 
-// updateUser keeps what is blank. A new password ends the old one at once, as in RocketMQ.
+// updateUser leaves blank fields unchanged. A new password replaces the old one at once, as in RocketMQ.
 func (h *Handlers) updateUser(ctx context.Context, r *request) (answer, error) {
 	var u userData
 	r.DecodeBody(&u)
@@ -154,7 +154,7 @@ func (h *Handlers) putACL(ctx context.Context, r *request) (answer, error) {
 	})
 }
 
-// deleteACL removes one entry, whatever it decides, and without a resource all.
+// deleteACL removes a user's entry for a resource, whether it allows or denies. Without a resource it removes all.
 func (h *Handlers) deleteACL(ctx context.Context, r *request) (answer, error) {
 	rule := &config.Rule{
 		Resource:      strings.TrimSpace(r.Fields["resource"]),
@@ -180,7 +180,7 @@ func (h *Handlers) changeAccounts(ctx context.Context, r *request, changes ...*c
 	var err error
 	ctx, span := r.StartChangeSpan(ctx)
 	defer func() { classic.EndSpan(span, answer{}, err) }()
-	for _, b := range h.server.ReachableBrokers() { // each passes it on to the home of the accounts
+	for _, b := range h.server.ReachableBrokers() { // Any of them forwards it to the one that owns the accounts.
 		resp, err = b.Tables().Rights().Change(ctx, req)
 		if !core.Outage(err) && !errors.Is(err, config.ErrRightsOff) || ctx.Err() != nil {
 			break
@@ -199,7 +199,7 @@ func (h *Handlers) changeAccounts(ctx context.Context, r *request, changes ...*c
 	return answer{}, err
 }
 
-// accounts returns this proxy's copy.
+// accounts returns this proxy's copy of the accounts.
 func (h *Handlers) accounts() ([]rights.Account, error) {
 	switch d := h.core.Gate.Document(); {
 	case !h.core.Gate.On():
@@ -211,7 +211,7 @@ func (h *Handlers) accounts() ([]rights.Account, error) {
 	}
 }
 
-// mapAccounts returns what show makes of the accounts that it does not leave out.
+// mapAccounts converts each account by show, and leaves out the accounts for which show returns false.
 func mapAccounts[T any](h *Handlers, show func(*rights.Account) (T, bool)) ([]T, error) {
 	all, err := h.accounts()
 	found := []T{} // the Dashboard fails at null
@@ -230,7 +230,7 @@ func listAnswer[T any](found []T, err error) (answer, error) {
 	return classic.JSONAnswer(found)
 }
 
-// firstAnswer has no body where nothing was found.
+// firstAnswer answers with the first item, or without a body if there is none.
 func firstAnswer[T any](found []T, err error) (answer, error) {
 	if err != nil || len(found) == 0 {
 		return answer{}, err
@@ -254,7 +254,7 @@ func (h *Handlers) listUsers(_ context.Context, r *request) (answer, error) {
 	}))
 }
 
-// aclDataOf has the rules whose resource contains a text.
+// aclDataOf returns the rules of an account whose resource contains a text.
 func aclDataOf(a *rights.Account, text string) (acl aclData, some bool) {
 	acl.Subject = subjectPrefix + a.Name
 	for _, isDefault := range []bool{false, true} {

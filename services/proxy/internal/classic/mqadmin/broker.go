@@ -19,7 +19,7 @@ import (
 // notMeasured stands for a figure that Tandem does not have, where tools fail without a number.
 const notMeasured = "-1"
 
-// unmeasuredFigures are such figures of the runtime info: the exporter drops all of it if one is missing.
+// unmeasuredFigures get the value notMeasured. RocketMQ's exporter drops the whole runtime info if one is missing.
 var unmeasuredFigures = []string{
 	"sendThreadPoolQueueSize", "sendThreadPoolQueueCapacity", "sendThreadPoolQueueHeadWaitTimeMills",
 	"pullThreadPoolQueueSize", "pullThreadPoolQueueCapacity", "pullThreadPoolQueueHeadWaitTimeMills",
@@ -40,8 +40,8 @@ func masterStatus(ctx context.Context, b *broker) (*client.NodeStatus, error) {
 	return admin.Status(ctx)
 }
 
-// runtimeInfo has no figures at a port of several broker groups, and for a group without a master. It is no error:
-// after one, tools show none of the other groups.
+// runtimeInfo answers with a broker's figures. They are left out at a port of several broker groups, and for a group
+// without a master. That is no error, because after an error tools show none of the other groups.
 func (h *Handlers) runtimeInfo(ctx context.Context, r *request) (answer, error) {
 	brokers := r.Brokers()
 	if r.Err != nil {
@@ -87,7 +87,7 @@ func describeLog(ctx context.Context, b *broker, table map[string]string) error 
 		table["commitLogDirCapacity"] = fmt.Sprintf("Total : %.3f GiB, Free : %.3f GiB.", (used+free)/(1<<30), free/(1<<30))
 	}
 	first, err := b.StoredAt(ctx, watermarks.GetFirstOffset())
-	if err == nil { // an empty log has none
+	if err == nil { // An empty log has no first message.
 		table["earliestMessageTimeStamp"] = itoa(first.GetStoreTimestamp())
 	}
 	return nil

@@ -43,7 +43,7 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// checkCreateOrUpdate is ignoreNotFound for a request that then creates or updates the resource, and checks that right.
+// checkCreateOrUpdate takes the error of a lookup, and requires Update if the resource exists, or else Create.
 func checkCreateOrUpdate(r *request, err error, on rights.Resource) error {
 	if err == nil {
 		return r.Caller.Check(rights.Update, on)
@@ -82,7 +82,7 @@ func checkAttribute(before map[string]string, name, value string, known rocketmq
 	if _, ok := known[name]; !ok {
 		return errdefs.Invalid("attributes", "%.64q is no attribute that Tandem knows", name)
 	}
-	return known.Check(name, value) // config sync of release 3 does not
+	return known.Check(name, value) // Config sync of release 3 does not check the value.
 }
 
 func (h *Handlers) updateTopic(ctx context.Context, r *request) (answer, error) {
@@ -223,7 +223,7 @@ func (h *Handlers) deleteGroup(ctx context.Context, r *request) (answer, error) 
 	})
 }
 
-// resetOffsets moves a group in a topic. Running members follow: see package position.
+// resetOffsets resets a consumer group's offsets in a topic. Package position makes running consumers follow.
 func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error) {
 	req := &config.ResetRequest{Group: r.Group("group"), Topic: r.TopicToRead("topic")}
 	id, offset := r.NumberOr("queueId", -1), r.NumberOr("offset", -1)
@@ -243,7 +243,7 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 		return answer{}, err
 	}
 	if req.QueueId != nil && len(shares) > 1 {
-		r.Broker() // says what to do
+		r.Broker() // This records the error that the request must name its broker group.
 		return answer{}, r.Err
 	}
 	var table classic.OffsetTable
@@ -259,11 +259,11 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 	return table.Answer(""), nil
 }
 
-// resetAtBroker returns the offsets that hold afterwards. Without force, none is moved forward.
+// resetAtBroker resets offsets in one broker group, and returns them. Without force, none is moved forward.
 func resetAtBroker(ctx context.Context, b *broker, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
 	req.DryRun = !force
 	offsets, err := b.Tables().Offsets().Reset(ctx, req)
-	if errdefs.ClassOf(err) == errdefs.NotFound { // neither messages nor offsets
+	if errdefs.ClassOf(err) == errdefs.NotFound { // The topic has neither messages nor offsets here.
 		return nil, nil
 	}
 	for _, o := range offsets {
@@ -288,7 +288,7 @@ type groupForbidden struct {
 	Readable bool   `json:"readable"`
 }
 
-// updateGroupForbidden says whether a group may read a topic, after it has changed that if the request has the field readable.
+// updateGroupForbidden answers whether a group may read a topic. If the field readable is set, it changes that first.
 func (h *Handlers) updateGroupForbidden(ctx context.Context, r *request) (answer, error) {
 	state, wish := groupForbidden{r.Group("group"), r.TopicToRead("topic"), true}, r.Fields["readable"]
 	if wish != "" && wish != "true" && wish != "false" {

@@ -15,7 +15,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 )
 
-// This file has what tools ask about the members of a group, and of them.
+// This file has the requests about consumers and producers, and the requests that are forwarded to a consumer.
 
 // unknownVersion is shown by tools as HIGHER_VERSION.
 const unknownVersion = math.MaxInt16
@@ -24,7 +24,7 @@ func connectionJSON(id, address, language string, version int32) object {
 	return object{"clientId": id, "clientAddr": address, "language": language, "version": version}
 }
 
-// subscriptionJSON has the tags too: by them tools tell a message that was consumed from one that was filtered.
+// subscriptionJSON includes the tags, by which tools tell a consumed message from one that was filtered out.
 func subscriptionJSON(topic, expression string, sql bool) object {
 	kind, tags := "SQL92", []string{}
 	if !sql {
@@ -145,10 +145,10 @@ func (h *Handlers) checkSeesTopics(ctx context.Context, r *request) error {
 }
 
 func (h *Handlers) runningInfo(ctx context.Context, r *request) (answer, error) {
-	if err := h.checkSeesTopics(ctx, r); err != nil { // the member's answer names them, in a form of its own
+	if err := h.checkSeesTopics(ctx, r); err != nil { // The client's answer names its topics, and is not filtered.
 		return answer{}, err
 	}
-	// It stops the application's threads for a moment.
+	// A stack dump stops the application's threads for a moment, so it counts as a change.
 	stacks := r.Fields["jstackEnable"] == "true" && h.server.AllowsChanges() &&
 		r.Caller.May(rights.Update, rights.Group(r.Fields["consumerGroup"]))
 	return h.askMember(ctx, r, map[string]string{"jstackEnable": strconv.FormatBool(stacks)}, nil)

@@ -210,7 +210,7 @@ func inFlight(lag *config.Lag, leased map[queue]int64, pulled int64) int64 {
 	return min(max(leased[at], pulled), lag.GetLag())
 }
 
-// allLiteTopics is the key in the result of leased for all that the members of a lite group hold.
+// allLiteTopics is the key in the result of leasedCounts for all that the members of a lite group hold.
 var allLiteTopics = queue{id: -1}
 
 // leasedCounts returns how many unfinished messages of each queue a group's gRPC members have been given, or nil if the
@@ -263,7 +263,7 @@ func addStoreTimes(ctx context.Context, b *broker, rows []queueProgress) error {
 const (
 	// brokerStatsTimeout bounds the work on brokerConsumeStats, for which mqadmin waits 50 s.
 	brokerStatsTimeout = 30 * time.Second
-	// parallelGroups bounds the consumer groups that it looks at side by side.
+	// parallelGroups bounds the consumer groups that brokerConsumeStats examines at a time.
 	parallelGroups = 8
 )
 
@@ -309,7 +309,7 @@ func (h *Handlers) brokerConsumeStats(ctx context.Context, r *request) (answer, 
 	for _, g := range all {
 		texts, total.lag, total.inFlight = append(texts, g.text), total.lag+g.lag, total.inFlight+g.inFlight
 	}
-	address, _ := json.Marshal(r.Address(b)) // a string
+	address, _ := json.Marshal(r.Address(b)) // A string cannot fail.
 	return answer{Body: fmt.Appendf(nil,
 		`{"brokerAddr":%s,"consumeStatsList":[%s],"totalDiff":%d,"totalInflightDiff":%d}`,
 		address, bytes.Join(texts, []byte(",")), total.lag, total.inFlight)}, nil
@@ -361,7 +361,7 @@ func (h *Handlers) groupStats(
 		}
 		bodies = append(bodies, consumeStatsBody(byTopic[topic], tps))
 	}
-	name, _ := json.Marshal(group) // a string
+	name, _ := json.Marshal(group) // A string cannot fail.
 	g.text = fmt.Appendf(nil, "{%s:[%s]}", name, bytes.Join(bodies, []byte(",")))
 	return g, nil
 }

@@ -32,9 +32,9 @@ const (
 const (
 	// maxMessages bounds the messages of a query in each broker group, and of one read.
 	maxMessages = 1024
-	// maxAnswerBytes bounds the records in the answer to a query, bytes. Clients take no frame above 16 MiB.
+	// maxAnswerBytes bounds the records in the answer to a query, in bytes. Clients take no frame above 16 MiB.
 	maxAnswerBytes = 15 << 20
-	// pageBytes is what one call to a storage returns, bytes.
+	// pageBytes bounds the bytes that one call to a storage returns.
 	pageBytes = 2 << 20
 	// minMessagesByID is the number of messages that RocketMQ returns for an id, whatever the client asks for.
 	minMessagesByID = 32
@@ -63,7 +63,7 @@ func parseQuery(r *request, room int) *query {
 	return q
 }
 
-// queryMessages answers a query.
+// queryMessages searches a topic for messages by key, id or tag.
 func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error) {
 	room, err := awaitQuota(ctx, r)
 	if err != nil {
@@ -96,7 +96,7 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 	return a, nil
 }
 
-// find returns what a broker group has, the newest first.
+// find returns the matching messages of one broker group, the newest first.
 func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
 	_, share, err := b.QueueData(ctx, q.topic, classic.AnyQueues)
 	if errors.Is(err, route.ErrNoTopic) || q.to < q.from || q.bytesLeft <= 0 {
@@ -121,7 +121,7 @@ func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.Stor
 type newestMessages struct {
 	*query
 	reserve  func(size int) error
-	reserved int                     // bytes of records
+	reserved int                     // bytes of the records for which memory is reserved
 	messages []*client.StoredMessage // the newest first
 	dropped  bool                    // a message has not fitted, so no older one is wanted
 }
@@ -139,7 +139,7 @@ func (n *newestMessages) add(found []*client.StoredMessage) error {
 	}
 	more := max(size-n.reserved, 0)
 	n.reserved += more
-	return n.reserve(3 * more) // decoded, encoded and in the answer
+	return n.reserve(3 * more) // A message is held three times: decoded, encoded and in the answer.
 }
 
 func (n *newestMessages) full() bool { return n.dropped || len(n.messages) == n.limit }
@@ -213,13 +213,13 @@ func offsetOfID(r *request, name string) int64 {
 	return int64(offset)
 }
 
-// recordAt returns the record of an id. The id does not say which broker group of a shared port it is of.
+// recordAt returns the record at the offset of a message id. At a shared port, each broker group is asked for it.
 func (h *Handlers) recordAt(ctx context.Context, r *request, offset int64) (at *broker, record []byte, _ error) {
 	brokers, topic := r.Brokers(), r.Fields["topic"]
 	if r.Err != nil {
 		return nil, nil, r.Err
 	}
-	var denial error // of a message in one broker group, while another may have the one that is meant
+	var denial error // counts only if no other broker group has the message.
 	found, errs := route.AskAll(brokers, func(b *broker) (*client.StoredMessage, error) {
 		return r.MessageAt(ctx, b, offset, classic.SubOrGet)
 	})
@@ -233,7 +233,7 @@ func (h *Handlers) recordAt(ctx context.Context, r *request, offset int64) (at *
 			return nil, nil, err
 		case len(brokers) > 1 && topic != "" && topic != classic.RealTopic(m):
 		case at != nil:
-			r.Broker() // says what to do
+			r.Broker() // This records the error that the request must name its broker group.
 			return nil, nil, r.Err
 		default:
 			at, record = b, r.Encode(b, m)
@@ -261,7 +261,7 @@ func (h *Handlers) viewMessage(ctx context.Context, r *request) (answer, error) 
 	return answer{Body: record}, err
 }
 
-// resumeHalfMessageCheck puts a transaction that was given up as a new half message, about which its producer group is asked.
+// resumeHalfMessageCheck stores a given-up transaction as a new half message, so that its producer is asked again.
 func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answer, error) {
 	b, offset := r.Broker(), offsetOfID(r, "msgId")
 	if r.Err != nil {
@@ -278,7 +278,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 	}
 	r.Audited = append(r.Audited, rights.Topic(topic).String())
 	props := maps.Clone(m.GetProperties())
-	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // else queue 0
+	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // Without the property, queue 0 is used.
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
 	props[record.PropertyTransactionMessage] = "true"
 	_, share, err := b.QueueData(ctx, topic, classic.AnyQueues)

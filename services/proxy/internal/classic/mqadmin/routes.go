@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// This file has the requests by which tools steer producers. RocketMQ's name servers carry them out.
+// This file has the requests by which tools change the producers' routes. RocketMQ's name servers carry them out.
 
 func (h *Handlers) orderRequest() classic.RequestType {
 	return classic.RequestType{
@@ -64,7 +64,7 @@ func (h *Handlers) wipeWritePerm(ctx context.Context, r *request) (answer, error
 	return answer{Fields: map[string]string{"wipeTopicCount": itoa(n)}}, err
 }
 
-// addWritePerm gives no topic a permission that its entry lacks.
+// addWritePerm undoes wipeWritePerm. It gives no topic a permission that the topic's settings lack.
 func (h *Handlers) addWritePerm(ctx context.Context, r *request) (answer, error) {
 	b := h.namedBroker(r)
 	if r.Err != nil {
@@ -174,8 +174,8 @@ func (h *Handlers) deleteOrderConfig(ctx context.Context, r *request) (answer, e
 	return answer{}, setOrder(ctx, r, t, false)
 }
 
-// confirmOrder serves a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It sends
-// changeEachBroker master an update that changes nothing, and fails only if that is not confirmed either.
+// confirmOrder handles a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It sends
+// each master an update that changes nothing, and fails only if that is not confirmed either.
 func confirmOrder(ctx context.Context, t route.Topic) error {
 	for _, share := range t.Shares {
 		unchanged := config.Condition{Etag: share.Config.GetEtag()}

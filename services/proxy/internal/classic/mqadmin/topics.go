@@ -19,7 +19,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// This file has the requests of tools that change nothing. Tools ask each address of a route and add the answers up.
+// This file has the requests that describe the cluster and its topics. Tools add up the answers of a route's addresses.
 
 // maxTimestampedQueues bounds the queues of an answer for which a message is read to give its time.
 const maxTimestampedQueues = 256
@@ -53,7 +53,7 @@ func (h *Handlers) topicList(ctx context.Context, r *request) (answer, error) {
 	return classic.JSONAnswer(object{"topicList": slices.Compact(names)})
 }
 
-// topicTable shows the type MIXED as NORMAL. The Dashboard lists no MIXED topic, and all that clients create are such.
+// topicTable shows the type MIXED, which auto-created topics have, as NORMAL. The Dashboard lists no MIXED topic.
 func (h *Handlers) topicTable(ctx context.Context, r *request) (answer, error) {
 	a, err := h.exportTable(ctx, r, configsyncv1.Kind_KIND_TOPICS, rights.Topic)
 	a.Body = bytes.ReplaceAll(a.Body, []byte(`"message.type":"MIXED"`), []byte(`"message.type":"NORMAL"`))
@@ -91,7 +91,7 @@ func (h *Handlers) exportTable(
 	return answer{Body: body}, err
 }
 
-// filterTable keeps the version of a table, and the entries that are shown. All else that the file has names others.
+// filterTable keeps a table's version and the shown entries. The file's other parts would reveal hidden names.
 func filterTable(file []byte, shown func(name string) bool) ([]byte, error) {
 	in, out := fastjson.NewReader(file), fastjson.NewWriter(nil, false)
 	pass := func(key string) error {
@@ -122,7 +122,7 @@ func filterTable(file []byte, shown func(name string) bool) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// queueData returns what the broker groups of a request have of its topic, at least one.
+// queueData returns a topic's queue data in the request's broker groups. It fails if none of them has the topic.
 func (h *Handlers) queueData(ctx context.Context, r *request, topic string) (map[*broker]route.Share, error) {
 	brokers := r.Brokers()
 	if r.Err != nil {

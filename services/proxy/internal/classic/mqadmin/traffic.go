@@ -19,7 +19,7 @@ const (
 	sentBackMessages = storagev1.TrafficKind_TRAFFIC_KIND_SENT_BACK
 )
 
-// trafficUnit is one of the getters of a count.
+// trafficUnit picks the messages, the bytes or the calls from a traffic count.
 type trafficUnit = func(*storagev1.TrafficCount) int64
 
 func getTraffic(
@@ -30,7 +30,7 @@ func getTraffic(
 	})
 }
 
-// ignoreUncounted drops the errors of a storage that is too old to count, or has no room for a name.
+// ignoreUncounted drops the error of a storage whose release counts no traffic, or that counts too many names.
 func ignoreUncounted(err error) error {
 	if errdefs.ClassOf(err) == errdefs.Unimplemented || errdefs.ReasonOf(err) == "TRAFFIC_NOT_COUNTED" {
 		return nil
