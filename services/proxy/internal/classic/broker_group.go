@@ -175,7 +175,9 @@ func (b *Broker) mayReportClient(id string) bool {
 type relayRequest = configsyncv1.RelayPullersRequest
 
 // runReporter sends all that the proxy knows, and then each change. The stream's receiver handles failures.
-func (b *Broker) runReporter(stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{}) {
+func (b *Broker) runReporter(
+	stream coordinator.PullerStream, rosters []*configsyncv1.PullerRoster, ended <-chan struct{},
+) {
 	err := b.sendReports(stream)
 	if err == nil {
 		err = b.sendProxyID(stream)

@@ -54,7 +54,10 @@ func (n connsByName) remove(name string, c *conn) {
 }
 
 func newClients() *clients {
-	return &clients{byID: connsByName{}, byReplyID: connsByName{}, ids: map[*conn]clientIDs{}, pendingAnswers: map[string]chan relayedFrame{}}
+	return &clients{
+		byID: connsByName{}, byReplyID: connsByName{}, ids: map[*conn]clientIDs{},
+		pendingAnswers: map[string]chan relayedFrame{},
+	}
 }
 
 // registerClient records the first client id that a connection names, and returns the id for the client's replies.
@@ -93,7 +96,8 @@ func (s *Server) recipient(id string, question *frame.Command) *conn {
 	found = slices.Clone(found)
 	cs.mu.Unlock()
 	for _, c := range slices.Backward(found) {
-		if !syncx.IsClosed(c.closed) && (reply || c.caller().May(rights.Sub, rights.Group(question.Fields["consumerGroup"]))) {
+		if !syncx.IsClosed(c.closed) &&
+			(reply || c.caller().May(rights.Sub, rights.Group(question.Fields["consumerGroup"]))) {
 			return c
 		}
 	}
@@ -124,7 +128,9 @@ func errUnreachable(id string) error {
 
 // askOtherProxies sends a request through a coordinator to all other proxies, with a token for the answers as its
 // remark. The request is for a client, or with an empty id for the proxies. The caller always calls done.
-func (b *Broker) askOtherProxies(ctx context.Context, id string, question relayedFrame) (_ <-chan relayedFrame, done func(), _ error) {
+func (b *Broker) askOtherProxies(
+	ctx context.Context, id string, question relayedFrame,
+) (_ <-chan relayedFrame, done func(), _ error) {
 	cs, answers := b.s.clients, make(chan relayedFrame, 16)
 	question.Remark = rand.Text()
 	cs.mu.Lock()

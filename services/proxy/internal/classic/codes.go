@@ -133,8 +133,8 @@ func sendErrorCode(_ *Request, err error) Code {
 	return c
 }
 
-// noAnswerForGoClient gives the Go client no answer in place of an error. It ignores the code, and would drop all its queues
-// or count a failed message as sent back; after a timeout it does neither.
+// noAnswerForGoClient gives the Go client no answer in place of an error. It ignores the code, and would drop all its
+// queues or count a failed message as sent back; after a timeout it does neither.
 func noAnswerForGoClient(r *Request, err error) Code {
 	if r.fromGo() {
 		return noAnswer
@@ -142,8 +142,8 @@ func noAnswerForGoClient(r *Request, err error) Code {
 	return codeOf(err)
 }
 
-// sendBackErrorCode is noAnswerForGoClient, but lets the Go client give up a message that retention has removed. If its listener
-// never succeeded, it would else repeat that message for ever, and commit nothing behind it.
+// sendBackErrorCode is noAnswerForGoClient, but lets the Go client give up a message that retention has removed. If its
+// listener never succeeded, it would else repeat that message for ever, and commit nothing behind it.
 func sendBackErrorCode(r *Request, err error) Code {
 	if errdefs.ReasonOf(err) == "OFFSET_OUT_OF_RANGE" {
 		return SystemError

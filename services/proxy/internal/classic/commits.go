@@ -148,8 +148,8 @@ type pendingCommit struct {
 	lowersOffset bool
 }
 
-// pendingCommit returns the commit of a cursor, or nil if none is to be made now. needsCheck says that there is a commit
-// whose position has to be checked first.
+// pendingCommit returns the commit of a cursor, or nil if none is to be made now. needsCheck says that there is a
+// commit whose position has to be checked first.
 func (c *cursor) pendingCommit() (_ *pendingCommit, needsCheck bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -195,14 +195,18 @@ func worseError(a, b error) error {
 // send commits offsets that one coordinator has checked. One refused offset fails the call, so each half is retried.
 func (cs *committer) send(ctx context.Context, all []*pendingCommit, durable bool) error {
 	first := all[0]
-	req := &configsyncv1.CommitBatchRequest{Durable: durable, Session: first.serving.GetSession(), Lower: first.lowersOffset}
+	req := &configsyncv1.CommitBatchRequest{
+		Durable: durable, Session: first.serving.GetSession(), Lower: first.lowersOffset,
+	}
 	for _, p := range all {
 		req.Offsets = append(req.Offsets, p.offset)
 	}
 	resp, err := cs.broker.Coordinator.Commit(ctx, req)
 	switch n, reason := len(all), errdefs.ReasonOf(err); {
 	case err == nil && first.lowersOffset:
-		first.withPosition(func(p *position.Position) { p.ObserveLoweredOffset(first.offset.GetOffset(), resp.GetResetEpoch()) })
+		first.withPosition(func(p *position.Position) {
+			p.ObserveLoweredOffset(first.offset.GetOffset(), resp.GetResetEpoch())
+		})
 	case err == nil, isTransient(ctx, err):
 		return err
 	case reason == "COORDINATOR_CHANGED", reason == "OFFSET_WAS_RESET" && n == 1:

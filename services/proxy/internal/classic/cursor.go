@@ -268,8 +268,8 @@ func (b *Broker) coordinatorOf(at *configsyncv1.QueryPositionResponse) *coordina
 	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.serving.Load().GetEpoch()})
 }
 
-// invalidatePositions has the positions of a connection checked again: at once where the client is working on the queue, else when
-// it comes back to it. The arguments are as for cursorsOf.
+// invalidatePositions has the positions of a connection checked again: at once where the client is working on the
+// queue, else when it comes back to it. The arguments are as for cursorsOf.
 func (c *conn) invalidatePositions(b *Broker, group string) {
 	now := time.Now()
 	for _, cursor := range c.cursorsOf(b, group) {

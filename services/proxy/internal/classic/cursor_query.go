@@ -203,7 +203,9 @@ func (s *Server) PulledOffsets(ctx context.Context, group string) map[MessageQue
 
 // pulledOffset returns the offset after the messages that a queue's last classic reader has been given, or 0.
 func pulledOffset(cursors []cursorSnapshot) int64 {
-	cursors = slices.DeleteFunc(slices.Clone(cursors), func(t cursorSnapshot) bool { return t.IdleMs < 0 || t.Broadcasting })
+	cursors = slices.DeleteFunc(slices.Clone(cursors), func(t cursorSnapshot) bool {
+		return t.IdleMs < 0 || t.Broadcasting
+	})
 	if len(cursors) == 0 {
 		return 0
 	}

@@ -40,7 +40,8 @@ func TestAllTriesOfASendAreAnsweredWithinItsTime(t *testing.T) {
 			times.recordFailure(r, first)
 		}
 		pass(time.Second)
-		if deadline, _ := times.deadline(r, time.Now()); time.Until(deadline) != 2500*time.Millisecond || len(times.firstTries) > 0 {
+		deadline, _ := times.deadline(r, time.Now())
+		if time.Until(deadline) != 2500*time.Millisecond || len(times.firstTries) > 0 {
 			t.Errorf("a later send of the message gets %v, and %d are kept", time.Until(deadline), len(times.firstTries))
 		}
 	})

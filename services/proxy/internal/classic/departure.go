@@ -71,8 +71,8 @@ func (s *Server) leaveProducerGroup(c *conn, group string) {
 	})
 }
 
-// suspendMember stops reporting a client id as a member of a group. Another process with that id is notified of the change,
-// and its request for the list makes it a member again.
+// suspendMember stops reporting a client id as a member of a group. Another process with that id is notified of the
+// change, and its request for the list makes it a member again.
 func (gs *groups) suspendMember(name, id string) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()

@@ -13,7 +13,9 @@ import (
 // A coordinator of release 4 ends the stream at a long id, which must not keep it from the proxy's other members.
 func TestALongIDIsLeftOutAfterACoordinatorHasRefusedIt(t *testing.T) {
 	b, now := new(Broker), time.Now()
-	g := &group{memberships: map[*conn]*membership{}, views: map[*Broker]*groupView{b: {}}, locks: map[lockedQueue]heldLock{}}
+	g := &group{
+		memberships: map[*conn]*membership{}, views: map[*Broker]*groupView{b: {}}, locks: map[lockedQueue]heldLock{},
+	}
 	for i, id := range []string{"short", strings.Repeat("i", 256)} {
 		g.memberships[&conn{portBroker: b}] = &membership{member: &member{Puller: &configsyncv1.Puller{ClientId: id}}}
 		g.locks[lockedQueue{b, queue{"T", int32(i)}}] = heldLock{owner: id, at: now}
@@ -78,7 +80,9 @@ func TestALockThatHasPassedOnElsewhereIsNotReported(t *testing.T) {
 			locks: map[lockedQueue]heldLock{{b, queue{"T", 0}}: {"a", "here", time.Now()}},
 		}
 		lock := &configsyncv1.QueueLock{ClientId: owner, Queue: &configsyncv1.TopicQueue{Topic: "T"}}
-		gs.applyRoster(b, &configsyncv1.PullerRoster{Group: "G", Proxies: []uint64{1}, Locks: []*configsyncv1.QueueLock{lock}})
+		gs.applyRoster(b, &configsyncv1.PullerRoster{
+			Group: "G", Proxies: []uint64{1}, Locks: []*configsyncv1.QueueLock{lock},
+		})
 		gs.streamOpened(b)
 		if got := gs.takeReports(b)[0].GetLocks(); len(got) != want {
 			t.Errorf("%s owns the queue, and the proxy reports %v", owner, got)

@@ -55,15 +55,15 @@ const (
 	skippedRoundGap = 55 * time.Second
 	// nameServerCycle is the time within which a client with other name servers shows a skippedRoundGap again.
 	nameServerCycle = 2 * time.Minute
-	// maxStartupRequests is more requests than a starting process makes until it has tried each name server once. A process
-	// numbers all its requests with one counter.
+	// maxStartupRequests is more requests than a starting process makes until it has tried each name server once. A
+	// process numbers all its requests with one counter.
 	maxStartupRequests = 8
 )
 
 var errRouteWithheld = errors.Join(errNotLogged, errors.New("this proxy reaches too few nodes to know the route"))
 
-// awaitGoClientTimeout returns an error once the client has turned to its next name server. After a timely error, a producer
-// without a route would take TBW102's route there, and so send its keys to other queues.
+// awaitGoClientTimeout returns an error once the client has turned to its next name server. After a timely error, a
+// producer without a route would take TBW102's route there, and so send its keys to other queues.
 func (c *conn) awaitGoClientTimeout() error {
 	select {
 	case <-time.After(goRouteTimeout):
@@ -83,8 +83,8 @@ func (s *Server) isolationNow() isolation {
 	return isolation{at: time.Now(), recent: s.core.RecentlyIsolated(), alone: s.core.Alone()}
 }
 
-// goRouteHistory is what a Go client's requests for routes show about it. That client asks all its name servers in turn, so
-// it does not stay away from an isolated proxy.
+// goRouteHistory is what a Go client's requests for routes show about it. That client asks all its name servers in
+// turn, so it does not stay away from an isolated proxy.
 type goRouteHistory struct {
 	mu                          sync.Mutex
 	predatesIsolation, consumes bool

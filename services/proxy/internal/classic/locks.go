@@ -19,9 +19,9 @@ const (
 	// lockRequestTimeout bounds the work on a lock or an unlock. The Java client waits 1 s, and then closes its
 	// connection.
 	lockRequestTimeout = 800 * time.Millisecond
-	// For localRenewalWindow after a coordinator has said that it stops, the proxy itself renews a lock that is younger than
-	// maxLocalRenewalAge. The client trusts that for 30 s. The next coordinator keeps the lock for lockLifetime, or if it has not
-	// learned of it, gives the queue to no other member for 35 s.
+	// For localRenewalWindow after a coordinator has said that it stops, the proxy itself renews a lock that is younger
+	// than maxLocalRenewalAge. The client trusts that for 30 s. The next coordinator keeps the lock for lockLifetime,
+	// or if it has not learned of it, gives the queue to no other member for 35 s.
 	localRenewalWindow, maxLocalRenewalAge = 3 * time.Second, 25 * time.Second
 )
 
@@ -161,8 +161,8 @@ func (gs *groups) isOrderly(name string) bool {
 	return false
 }
 
-// mayRenewLocally reports whether the proxy may renew locks while one coordinator hands over to the next. After a failed
-// renewal the Go client would stop its queue for 3 s.
+// mayRenewLocally reports whether the proxy may renew locks while one coordinator hands over to the next. After a
+// failed renewal the Go client would stop its queue for 3 s.
 func (gs *groups) mayRenewLocally(b *Broker, req *configsyncv1.LockQueuesRequest, now time.Time) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// memberListTimeout is how long a request waits for the coordinator's list. A client asks for each topic in turn, and is
-// notified when the list is known.
+// memberListTimeout is how long a request waits for the coordinator's list. A client asks for each topic in turn, and
+// is notified when the list is known.
 const memberListTimeout = time.Second
 
 var errMembersUnknown = fmt.Errorf("the members of the group are not all known yet: %w", errNotLogged)

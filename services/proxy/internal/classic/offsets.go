@@ -20,8 +20,8 @@ func (r *Request) groupQueue() groupQueue {
 	return groupQueue{r.Broker(), r.Group("consumerGroup"), r.queue()}
 }
 
-// cppUnknownOffset is the offset by which the C++ client learns that it must ask again later. It takes -1 and every error
-// code for "the group is new", and crashes on a success without an offset.
+// cppUnknownOffset is the offset by which the C++ client learns that it must ask again later. It takes -1 and every
+// error code for "the group is new", and crashes on a success without an offset.
 const cppUnknownOffset = -2
 
 var (

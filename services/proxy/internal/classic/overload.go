@@ -90,7 +90,8 @@ func (c *conn) awaitFrame(in *bufio.Reader) error {
 		b.recordIdle(time.Since(began))
 	}
 	// The wait queue replaces the pacer. Both waits together would leave a send too little time.
-	if b.admission.frames = max(b.admission.frames-1, 0); b.admission.frames > 0 || b.waitQueue != nil && b.waitQueue.length.Load() > 0 {
+	b.admission.frames = max(b.admission.frames-1, 0)
+	if b.admission.frames > 0 || b.waitQueue != nil && b.waitQueue.length.Load() > 0 {
 		return nil
 	}
 	b.waitQueue = nil

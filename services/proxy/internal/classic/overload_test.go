@@ -62,7 +62,7 @@ func TestOnlyASendThatTheProxyHasHeldBackForLongIsRefused(t *testing.T) {
 	}
 }
 
-func TestLargeBodiesWaitForTheirTurn(t *testing.T) {
+func TestLargeBodiesWaitForTheByteBudget(t *testing.T) {
 	const senders, size = 64, 4 << 20
 	const atOnce = maxBodyBudget / size
 	for storing, want := range map[time.Duration]int{

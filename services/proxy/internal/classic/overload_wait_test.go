@@ -58,7 +58,7 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 	})
 }
 
-func TestAConnectionForSeveralBrokerGroupsWaitsInNoLine(t *testing.T) {
+func TestAConnectionForSeveralBrokerGroupsJoinsNoWaitQueue(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		took, err := offer(&conn{s: fullBroker().s, backlog: newBacklog()})
 		if took != 0 || !errors.Is(err, grpcx.ErrOverloaded) {

@@ -161,7 +161,8 @@ func (s *Server) runResumed(work func()) {
 	})
 }
 
-// isResumeThrottled reports whether the workers of pulls hold so much memory that further pulls are resumed only slowly.
+// isResumeThrottled reports whether the workers of pulls hold so much memory that further pulls are resumed only
+// slowly.
 func (s *Server) isResumeThrottled() bool { return s.resumedBytes.Load() > s.o.MaxMemory/4 }
 
 // wakePulls makes the parked pulls of the connection try to read again.

@@ -92,13 +92,15 @@ func (r *Request) parsePull() *pull {
 	p := &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.Broker(), r.Group("consumerGroup"), r.queue()}}
 	flags := r.Int32("sysFlag")
 	p.askedOffset, p.subVersion = r.Number("queueOffset", -1, math.MaxInt64), r.NumberOr("subVersion", 0)
-	p.next, p.maxMessages = max(p.askedOffset, 0), min(int32(r.Number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
+	p.next = max(p.askedOffset, 0)
+	p.maxMessages = min(int32(r.Number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
 	p.maxBytes = r.conn.s.o.MaxPulledBytes
 	if asked := r.NumberOr("maxMsgBytes", 0); asked > 0 {
 		p.maxBytes = int32(min(asked, int64(p.maxBytes)))
 	}
 	if flags&pullMayWait != 0 {
-		p.holdTime = time.Duration(min(max(r.NumberOr("suspendTimeoutMillis", 0), 0), maxHold.Milliseconds())) * time.Millisecond
+		askedMs := max(r.NumberOr("suspendTimeoutMillis", 0), 0)
+		p.holdTime = time.Duration(min(askedMs, maxHold.Milliseconds())) * time.Millisecond
 	}
 	expressionType := r.Field("expressionType")
 	p.wantsSQL = expressionType != "" && expressionType != "TAG"

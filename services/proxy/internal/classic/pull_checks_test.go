@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-func TestEachChangeOfAStandingReachesTheCursor(t *testing.T) {
+func TestEachChangeOfAMemberStateReachesTheCursor(t *testing.T) {
 	for name, change := range map[string]func(*groups, *pull){
 		"nothing":     func(*groups, *pull) {},
 		"a heartbeat": func(gs *groups, p *pull) { _, _, _ = gs.heartbeat(p.conn, 0, nil) },

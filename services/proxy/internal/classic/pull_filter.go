@@ -27,8 +27,8 @@ type filterScan struct {
 	full           bool
 }
 
-// readFiltered repeats a read until its answer is full, or maxFilteredScan messages were looked at. It returns copies of
-// the messages that pass.
+// readFiltered repeats a read until its answer is full, or maxFilteredScan messages were looked at. It returns copies
+// of the messages that pass.
 func readFiltered(
 	ctx context.Context, req *storagev1.GetRequest, selector *filter.Selector,
 	read func(*storagev1.GetRequest) (node.Records, error),

@@ -108,7 +108,8 @@ type readKey struct {
 }
 
 func (p *pull) readKey(sub *subscription, by *coordinator.Serving) readKey {
-	return readKey{p.cursor.end, by.GetEpochId(), by.GetEpoch(), p.next, sub.tags, p.maxMessages, min(p.maxBytes, int32(p.reservedBytes))}
+	maxBytes := min(p.maxBytes, int32(p.reservedBytes))
+	return readKey{p.cursor.end, by.GetEpochId(), by.GetEpoch(), p.next, sub.tags, p.maxMessages, maxBytes}
 }
 
 func (p *pull) storageRequest(key readKey) *storagev1.GetRequest {
@@ -155,8 +156,8 @@ func (p *pull) advance(resp *storagev1.GetResponse, count int) Code {
 	return pullNotFound
 }
 
-// reserveMemory takes memory for the messages of a read, when the client has read most of its answers. A read that cannot
-// wait needs no slot, so cold reads do not hold it up.
+// reserveMemory takes memory for the messages of a read, when the client has read most of its answers. A read that
+// cannot wait needs no slot, so cold reads do not hold it up.
 func (p *pull) reserveMemory(ctx context.Context) error {
 	if p.reservedBytes > 0 {
 		return nil

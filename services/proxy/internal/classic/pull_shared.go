@@ -59,7 +59,9 @@ func (r *wakeRound) join(p *pull, key readKey, by *coordinator.Serving) bool {
 	if !p.tryReadSlot() {
 		return false
 	}
-	r.reads = append(r.reads, &sharedRead{readResult: readResult{key: key}, serving: by, req: p.storageRequest(key), pulls: []*pull{p}})
+	r.reads = append(r.reads, &sharedRead{
+		readResult: readResult{key: key}, serving: by, req: p.storageRequest(key), pulls: []*pull{p},
+	})
 	return true
 }
 

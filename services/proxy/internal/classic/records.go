@@ -115,7 +115,8 @@ func (e *encoder) canPatch(v *record.View) bool {
 		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasKeptProperties(v)
 }
 
-// hasKeptProperties reports whether a record is a retry or a dead letter that may have properties with record.KeptPrefix.
+// hasKeptProperties reports whether a record is a retry or a dead letter that may have properties with
+// record.KeptPrefix.
 func hasKeptProperties(v *record.View) bool {
 	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(record.KeptPrefix))
 }

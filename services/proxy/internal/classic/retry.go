@@ -70,8 +70,8 @@ func (s *Server) retryQueue(ctx context.Context, b *Broker, topic string, asked 
 	return rand.Int32N(max(min(asked, share.Readable, share.Writable), 1))
 }
 
-// storeRetry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it is
-// exhausted. The limit of retries is the client's, and without one the group's.
+// storeRetry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it
+// is exhausted. The limit of retries is the client's, and without one the group's.
 func (s *Server) storeRetry(
 	ctx context.Context, c *conn, b *Broker, name string, m *client.Message,
 	exhausted func(limit int64) bool, limit int64,
@@ -129,9 +129,9 @@ func (s *Server) storeClientRetry(
 	}, limit)
 }
 
-// brokerOfOriginal returns the broker group that has the original of a copy and a master, else the one that the client has chosen
-// at random. Only there does a new master that lacks the copy go back to the original. After an error the client
-// tries again, and nothing is stored yet.
+// brokerOfOriginal returns the broker group that has the original of a copy and a master, else the one that the client
+// has chosen at random. Only there does a new master that lacks the copy go back to the original. After an error the
+// client tries again, and nothing is stored yet.
 func (s *Server) brokerOfOriginal(ctx context.Context, m *client.Message, chosen *Broker) (*Broker, error) {
 	props := m.GetProperties()
 	req := &storagev1.GetByKeyRequest{
@@ -173,7 +173,8 @@ func (b *Broker) putRetry(
 	if checkTopic(origin) != nil {
 		origin = m.GetTopic()
 	}
-	put, cancel := context.WithTimeout(tracing.Untraced(ctx), retryPutTimeout) // The copy keeps its message's trace context.
+	// The copy keeps its message's trace context.
+	put, cancel := context.WithTimeout(tracing.Untraced(ctx), retryPutTimeout)
 	defer cancel()
 	results, err := b.StoreBatch(put, queueID, route.Batch{Messages: []node.Message{sendgroup.MessageOf(m)}},
 		b.serving.Load().StandIn != nil)

@@ -147,7 +147,9 @@ type pendingSend struct {
 
 var sendPool = sync.Pool{New: func() any { return new(pendingSend) }}
 
-func newPendingSend() *pendingSend { return sendPool.Get().(*pendingSend) } //nolint:errcheck // The pool holds nothing else.
+func newPendingSend() *pendingSend {
+	return sendPool.Get().(*pendingSend) //nolint:errcheck // The pool holds nothing else.
+}
 
 // recycle frees an answered send that no storage has, or that one has confirmed. After any other outcome, a storage
 // that hangs may still read its messages.

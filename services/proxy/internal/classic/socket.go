@@ -83,8 +83,8 @@ const (
 	bodySizeStep = 2 << 10
 )
 
-// socketReader is the socket as the connection's reader sees it. Timers bound its reads, because gRPC lifts the deadlines of
-// a connection after it has handed it over.
+// socketReader is the socket as the connection's reader sees it. Timers bound its reads, because gRPC lifts the
+// deadlines of a connection after it has handed it over.
 type socketReader struct {
 	conn          *conn
 	watchdog      *time.Timer // closes the connection.

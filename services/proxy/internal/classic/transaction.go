@@ -72,7 +72,8 @@ func (s *Server) beginTransaction(c *conn, m *node.Message, own string) {
 		if m.Property(record.PropertyConsumed) != "" && m.Property(record.PropertyDelay) != "" && m.ReconsumeTimes == 0 {
 			m.SetProperty(record.PropertyDelay, "0")
 		}
-		m.SetProperty(rocketmq.PropertySender, s.changeProducerGroups(c, func(gs []string) []string { return append(gs, own) }))
+		id := s.changeProducerGroups(c, func(gs []string) []string { return append(gs, own) })
+		m.SetProperty(rocketmq.PropertySender, id)
 	}
 }
 

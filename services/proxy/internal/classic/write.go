@@ -28,8 +28,8 @@ type chunk struct {
 	buffer *[]byte
 }
 
-// growBuffer returns a buffer with the bytes of b, which may be nil, and room for n more. Buffers come from gRPC's pool:
-// allocating them would be most of what a pull costs.
+// growBuffer returns a buffer with the bytes of b, which may be nil, and room for n more. Buffers come from gRPC's
+// pool: allocating them would be most of what a pull costs.
 func growBuffer(b *[]byte, n int) *[]byte {
 	var have []byte
 	if b != nil {
@@ -87,8 +87,11 @@ func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
 	return c.countQueued(len(frames))
 }
 
-// pushRequest sends a request to the client, unless that is not reading. The answer goes to the channel; nil: none is wanted.
-func (c *conn) pushRequest(code int32, fields map[string]string, body []byte, to chan relayedFrame) (opaque int32, sent bool) {
+// pushRequest sends a request to the client, unless that is not reading. The answer goes to the channel; nil: none is
+// wanted.
+func (c *conn) pushRequest(
+	code int32, fields map[string]string, body []byte, to chan relayedFrame,
+) (opaque int32, sent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.unsent >= maxUnsent || syncx.IsClosed(c.closed) {
@@ -159,8 +162,8 @@ func (c *conn) nextChunk() (next chunk) {
 	return next
 }
 
-// yieldForAnswers lets requests that are ready to run queue their answers first. One report of a slave confirms many sends, and
-// a write for each would cost more than the send.
+// yieldForAnswers lets requests that are ready to run queue their answers first. One report of a slave confirms many
+// sends, and a write for each would cost more than the send.
 func (c *conn) yieldForAnswers() {
 	c.mu.Lock()
 	others := c.running > 0 && c.unsent < headerRoom

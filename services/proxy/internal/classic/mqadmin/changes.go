@@ -260,7 +260,9 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 }
 
 // resetAtBroker resets offsets in one broker group, and returns them. Without force, none is moved forward.
-func resetAtBroker(ctx context.Context, b *broker, req *config.ResetRequest, force bool) ([]*config.ResetOffset, error) {
+func resetAtBroker(
+	ctx context.Context, b *broker, req *config.ResetRequest, force bool,
+) ([]*config.ResetOffset, error) {
 	req.DryRun = !force
 	offsets, err := b.Tables().Offsets().Reset(ctx, req)
 	if errdefs.ClassOf(err) == errdefs.NotFound { // The topic has neither messages nor offsets here.

@@ -38,8 +38,8 @@ func subscriptionJSON(topic, expression string, sql bool) object {
 	return object{"topic": topic, "subString": expression, "expressionType": kind, "tagsSet": tags}
 }
 
-// describeGroup returns the members of a group at the first coordinator that has any. Each has all classic members, and the
-// gRPC members that read a topic of its broker group.
+// describeGroup returns the members of a group at the first coordinator that has any. Each has all classic members, and
+// the gRPC members that read a topic of its broker group.
 func (h *Handlers) describeGroup(ctx context.Context, group string) (d *configsyncv1.DescribeGroupResponse, err error) {
 	for _, b := range h.server.ReachableBrokers() {
 		if d, err = b.Coordinator.Describe(ctx, group); err != nil || len(d.GetMembers()) > 0 {
