@@ -196,7 +196,7 @@ func (a *app) openLog() error {
 		FileSize: int64(c.MappedFileSizeCommitLog), SyncFlush: c.FlushDiskType == syncFlush,
 		FlushInterval: c.FlushIntervalCommitLog, FlushLeastPages: int64(c.FlushCommitLogLeastPages),
 		FlushThoroughInterval: c.FlushCommitLogThoroughInterval, BootID: a.bootID(), Synced: a.synced,
-		Unreadable: func(from, to int64) { a.damage.Record(check.ByDisk, from, to) },
+		Unreadable: func(from, to int64) { a.damage.AddRange(check.ByDisk, from, to) },
 		Log:        a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "commitlog"),
 	})
 	if err != nil {
@@ -211,7 +211,7 @@ func (a *app) openLog() error {
 		return err
 	}
 	for _, bad := range a.recovery.Rot {
-		a.damage.Record(check.ByRecovery, bad.Offset, bad.Next)
+		a.damage.AddRange(check.ByRecovery, bad.Offset, bad.Next)
 	}
 	return a.checkLog()
 }
@@ -340,15 +340,15 @@ func (a *app) openTopics() (err error) {
 }
 
 // savedTopics are those that a broker, or a config sync service, has left in the folder.
-func (a *app) savedTopics() map[string]topics.Saved {
+func (a *app) savedTopics() map[string]topics.SavedTopic {
 	all, err := shape.Topics(a.fs, a.cfg.StorePathRootDir)
 	if err != nil {
 		a.env.Logger.Warn("config/topics.json cannot be read: its topics have the default number of queues until a config sync service answers",
 			slog.Int("queues", a.cfg.DefaultTopicQueueNums), slog.Any("error", err))
 	}
-	saved := make(map[string]topics.Saved, len(all))
+	saved := make(map[string]topics.SavedTopic, len(all))
 	for name, t := range all {
-		saved[name] = topics.Saved{
+		saved[name] = topics.SavedTopic{
 			ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm, Batch: t.Batch,
 			GraceQueues: t.GraceQueues, GraceEnd: t.GraceEnd, DedupWindow: t.DedupWindow, DedupSince: t.DedupSince,
 		}
@@ -364,7 +364,7 @@ func (a *app) openRole() error {
 	c := a.cfg
 	var err error
 	a.peers = rpc.NewPeers(a.env.Machine.Network, a.dialer.Dial)
-	a.peers.Notes = a.configLink
+	a.peers.Versions = a.configLink
 	a.env.Defer("peers", func(error) error { return a.peers.Close() })
 	others := slices.DeleteFunc(slices.Clone(c.ownSite()), func(p string) bool { return p == c.Advertise })
 	a.role, err = mastership.Open(mastership.Options{
@@ -456,7 +456,7 @@ func (a *app) openServer() error {
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,
-		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Notes: a.configLink, Master: a.role, ArchivedRange: a.peers.ArchivedRange})
+		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Versions: a.configLink, Master: a.role, ArchivedRange: a.peers.ArchivedRange})
 	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.Expiring})
 	return nil
 }

@@ -395,7 +395,7 @@ func (l *life) compare() {
 func findings(t testingT, fs *memfs.FS) (bad []check.Finding) {
 	t.Helper()
 	_, err := offline.Check(context.Background(), fs, bubbleRoot, offline.Options{Now: time.Now(), Emit: func(f check.Finding) error {
-		if !f.Note {
+		if !f.Harmless {
 			bad = append(bad, f)
 		}
 		return nil

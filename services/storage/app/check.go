@@ -137,14 +137,14 @@ type findingLine struct {
 func (p *printer) finding(f check.Finding) error {
 	p.clear()
 	if p.json {
-		l := findingLine{!f.Note, f.Kind.String(), f.Offset, f.End, f.Field, f.Detail, f.Topic, nil, nil, f.File}
+		l := findingLine{!f.Harmless, f.Kind.String(), f.Offset, f.End, f.Field, f.Detail, f.Topic, nil, nil, f.File}
 		if f.Topic != "" {
 			l.Queue, l.QueueOffset = &f.QueueID, &f.QueueOffset
 		}
 		return json.NewEncoder(p.out).Encode(l)
 	}
 	key := alike{"DAMAGE", f.Kind.String(), f.Topic}
-	if f.Note {
+	if f.Harmless {
 		key = alike{word: "note", kind: f.Kind.String()}
 	}
 	if p.printed == nil {
@@ -194,7 +194,7 @@ func (p *printer) report(dir string, r offline.Report, took time.Duration) error
 		word, verdict = "DAMAGED", ""
 	}
 	_, err := fmt.Fprintf(p.out, "%s: %s: log %d to %d in %d files, %d records; %d queues, %d units compared, %d records not dispatched yet; %d kept ranges; %d damages, %d notes (%v)%s\n",
-		word, dir, r.First, r.End, r.Files, r.Records, r.Queues, r.Units, r.Undone, r.Kept, r.Damages, r.Notes, took.Round(time.Millisecond), verdict)
+		word, dir, r.First, r.End, r.Files, r.Records, r.Queues, r.Units, r.Undispatched, r.Kept, r.Damages, r.Notes, took.Round(time.Millisecond), verdict)
 	return err
 }
 

@@ -15,7 +15,7 @@ func TestCheckCountsWhatIsAlike(t *testing.T) {
 		var out strings.Builder
 		p := printer{out: &out, json: json}
 		for i := range 93217 {
-			f := check.Finding{Kind: check.UnitStray, Note: i%2 == 0, Topic: "T", QueueOffset: int64(i), Detail: "it points behind the end of the log"}
+			f := check.Finding{Kind: check.UnitStray, Harmless: i%2 == 0, Topic: "T", QueueOffset: int64(i), Detail: "it points behind the end of the log"}
 			if err := p.finding(f); err != nil {
 				t.Fatal(err)
 			}

@@ -21,7 +21,7 @@ func (a *app) openConfigLink() (err error) {
 	}
 	a.configLink, err = configlink.New(configlink.Options{
 		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.ConfigSync.Address,
-		Ask: a.askConfigSync, Role: a.linkRole, Table: a.topics, FS: a.fs, Root: c.StorePathRootDir,
+		FetchStatus: a.askConfigSync, Role: a.linkRole, Table: a.topics, FS: a.fs, Root: c.StorePathRootDir,
 		Failover: c.HA.Failover, Timeout: c.HA.ConfigSyncTimeout,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "configlink"),
 	})
@@ -51,7 +51,7 @@ func (a *app) configSyncStatus(master bool) *storagev1.ConfigSyncStatus {
 	if r.Address == "" || r.Reason == configlink.ReasonTableNotUsed && a.cfg.Master.Legacy && !master {
 		return nil
 	}
-	standIn := a.configLink.StandIn()
+	standIn := a.configLink.ActingMaster()
 	return &storagev1.ConfigSyncStatus{
 		Address: r.Address, Reason: r.Reason, Remedy: r.Remedy, StandsIn: standIn != nil, StandsInSince: standIn.GetSince(),
 		Behind: a.configLink.Waits(),

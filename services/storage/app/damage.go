@@ -25,7 +25,7 @@ func (a *app) runInspector(ctx context.Context) error { return a.inspector.Run(c
 
 // passedOver notes a damaged stretch that the dispatcher has met, such as one that a slave has just copied.
 func (a *app) passedOver(from, to int64) {
-	a.damage.Record(check.ByDispatch, from, to)
+	a.damage.AddRange(check.ByDispatch, from, to)
 	a.inspector.Suspect(from)
 }
 

@@ -17,7 +17,7 @@ func (a *app) newRepairer() (*repair.Repairer, error) {
 		Self:   epoch.PromiseRequest{Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID},
 		Epochs: func() epochs.History { return a.role.State().Lineage.Epochs },
 		Keep:   int64(a.cfg.HA.RollbackKeep),
-		Scrubs: a.scrubs, Queues: mender{a}, Sources: a.peers, Registry: a.damage, Replaced: a.archiveRepair,
+		Scrubs: a.scrubs, Queues: mender{a}, Sources: a.peers, Damage: a.damage, OnReplaced: a.archiveRepair,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "repair"),
 	}, a.log)
 }

@@ -289,7 +289,7 @@ func TestAScrubAndAGetThatRetentionOvertakes(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := 3 * n.app.log.FileSize()
-	out, err := repairer.Scrub(t.Context(), check.Scrub{
+	out, err := repairer.Scrub(t.Context(), check.ScrubOptions{
 		Emit: func(f check.Finding) error { return errors.New(f.Detail) },
 		Progress: func(int64, int64) {
 			if _, err := n.app.log.DropBefore(first); err != nil {

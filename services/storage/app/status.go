@@ -108,7 +108,7 @@ func (a *app) status() *storagev1.StatusResponse {
 	out.Retention, out.StartedAnew = a.retentionStatus(), startedAnew(st.Upstream.Gap)
 	out.Indexes, out.Delivery, out.Dedup = a.indexes(), a.deliveryStatus(), a.dedupStatus()
 	out.TopicTable, out.ConfigSync = topicTable(a.topics.State()), a.configSyncStatus(st.Role.Master())
-	out.TablesNote, out.Archive = a.configLink.Note(), a.archiveStatus()
+	out.TablesNote, out.Archive = a.configLink.Committed(), a.archiveStatus()
 	out.GroupSize, out.Peers = int32(len(a.cfg.ownSite())), a.cfg.ownSite()
 	out.ArchivedPast, out.PastFailure = a.archivedRange.Current(), a.missingArchiveFailure()
 	out.UnreachedPeers = st.UnreachedPeers
@@ -227,7 +227,7 @@ func knownDamage(k check.KnownDamage) *storagev1.KnownDamage {
 	}
 	out := &storagev1.KnownDamage{Records: k.Records, Units: k.Units}
 	for _, p := range k.Places {
-		out.Places = append(out.Places, &storagev1.DamagedPlace{FromOffset: p.From, ToOffset: p.To, Unit: p.Unit, FoundBy: p.By})
+		out.Places = append(out.Places, &storagev1.DamagedPlace{FromOffset: p.From, ToOffset: p.To, Unit: p.Unit, FoundBy: p.FoundBy})
 	}
 	return out
 }

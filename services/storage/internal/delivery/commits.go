@@ -30,7 +30,7 @@ func newEarlierCommits() *earlierCommits {
 // commit that needs old ones holds up no commit that needs only newer ones.
 func (s *Service) readCommits(ctx context.Context, t *term, half waiting.Record) (err error) {
 	window, put := s.o.Window(half.Topic()), s.o.Rules.PutTime(half.View)
-	if !window.Holds(put, put) {
+	if !window.Covers(put, put) {
 		return nil
 	}
 	for from := max(put-window.Length.Milliseconds(), window.Since); err == nil && t.earlier.since.Load() >= from; {
@@ -101,7 +101,7 @@ func (s *Service) isRepeat(half waiting.Record) bool {
 		case err != nil:
 		case first.View.StoreTimestamp < put-window.Length.Milliseconds():
 			return false
-		case window.Holds(s.o.Rules.PutTime(&first.View), put) && dedup.SameHalf(&first.View, half.View):
+		case window.Covers(s.o.Rules.PutTime(&first.View), put) && dedup.SameHalf(&first.View, half.View):
 			return true
 		}
 	}

@@ -136,7 +136,7 @@ func (r *rig) openServices(queues *queue.Set) {
 	r.must(err)
 	index := waiting.New(r.fs, rigRoot, waiting.Options{Rules: rules, Start: r.log.FirstOffset, Log: quiet})
 	r.service, err = New(Options{
-		CheckInterval: rigCheckInterval, MaxChecks: 2, Window: r.repeats.Span, Rules: rules,
+		CheckInterval: rigCheckInterval, MaxChecks: 2, Window: r.repeats.TopicWindow, Rules: rules,
 		Log:   slog.New(slog.NewTextHandler(&r.logged, nil)),
 		Queue: func(_ context.Context, _ string, id int32) (int32, error) { return id, nil },
 	}, r.log, r.store, index, r.dispatch.Add("waiting", index, derived.AtOnce))

@@ -46,7 +46,7 @@ type Options struct {
 	// Queue returns a queue of the topic that is read now, queueID if it is one. It fails only when ctx ends.
 	Queue func(ctx context.Context, topic string, queueID int32) (int32, error)
 	// Window returns the window within which a topic delivers the repeats of a transaction once.
-	Window func(topic string) dedup.Span
+	Window func(topic string) dedup.TopicWindow
 	Rules  waiting.Rules
 	Log    *slog.Logger
 	Meter  metric.Meter
@@ -69,7 +69,7 @@ type Service struct {
 
 	mu      sync.Mutex // held from the look at a record's state to the append that closes it
 	term    *term
-	commits *dedup.Commits // of the term
+	commits *dedup.CommittedHalves // of the term
 }
 
 // New makes a Service. feed is the index's feed.
@@ -77,7 +77,7 @@ func New(o Options, log Log, st *store.Store, index *waiting.Index, feed *derive
 	o.Log = o.Log.With("component", "delivery")
 	s := &Service{
 		o: o, log: log, store: st, index: index, feed: feed, producers: newProducers(o.CheckInterval),
-		commits: dedup.NewCommits(),
+		commits: dedup.NewCommittedHalves(),
 	}
 	return s, s.instrument()
 }

@@ -12,8 +12,8 @@ import (
 // maxNoteWait bounds a NoteTables call that has no earlier deadline.
 const maxNoteWait = 10 * time.Second
 
-// NoteMaster brings a master's note of the tables to its slaves; see mastership.Manager.
-type NoteMaster interface {
+// VersionReplicator brings a master's note of the tables to its slaves; see mastership.Manager.
+type VersionReplicator interface {
 	IsMasterOf(epoch int64) bool
 	ReplicateTableVersion(ctx context.Context, epoch int64, onlyAlone bool) error
 }
@@ -25,14 +25,14 @@ func (s *Replication) NoteTables(
 	if req.GetVersions() == nil {
 		return nil, errdefs.Invalid("versions", "is missing")
 	}
-	if !s.Master.IsMasterOf(req.GetEpoch()) || !s.Notes.Raise(req.GetEpoch(), req.GetVersions()) {
+	if !s.Master.IsMasterOf(req.GetEpoch()) || !s.Versions.Raise(req.GetEpoch(), req.GetVersions()) {
 		return nil, mastership.ErrVersionNotReplicated.WithMsg("this storage is not the master of epoch %d", req.GetEpoch())
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxNoteWait)
 	defer cancel()
 	spread := make(chan error, 1)
 	go func() { spread <- s.Master.ReplicateTableVersion(ctx, req.GetEpoch(), req.GetAlone()) }()
-	unsaved := s.Notes.Save(ctx)
+	unsaved := s.Versions.Save(ctx)
 	if err := <-spread; err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ import (
 type Peers struct {
 	grpcx.Conns
 
-	Notes         TablesNotes // nil: none
+	Versions      CommittedVersions // nil: none
 	ArchivedRange *ArchivedRangeCarrier
 
 	network     *network.Network
@@ -50,14 +50,14 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 	}
 	req := keyToWire(r)
 	if !r.ToOtherSite {
-		req.TablesNote, req.SaveNote = exchange(p.Notes, nil), r.SaveTableVersion
+		req.TablesNote, req.SaveNote = exchange(p.Versions, nil), r.SaveTableVersion
 	}
 	resp, err := p.callPromise(ctx, addr, conn, req)
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
 	if !r.ToOtherSite || !resp.GetSiteNote().GetElsewhere() { // The tables of a deposed site are given up.
-		exchange(p.Notes, resp.GetTablesNote())
+		exchange(p.Versions, resp.GetTablesNote())
 	}
 	if r.SaveTableVersion && !hasTaken(resp.GetTablesNote(), req.GetTablesNote()) {
 		return epoch.PeerState{}, mastership.ErrVersionNotReplicated

@@ -120,19 +120,19 @@ func (*fakeLineage) OnTakeOver(_ context.Context, r epoch.DrainRequest) (int64, 
 
 // countedNotes count the notes that they are given.
 type countedNotes struct {
-	rpc.TablesNotes
+	rpc.CommittedVersions
 
 	learned int
 }
 
-func (n *countedNotes) Learn(*storagev1.TablesNote) { n.learned++ }
-func (*countedNotes) Note() *storagev1.TablesNote   { return nil }
+func (n *countedNotes) Adopt(*storagev1.TablesNote)    { n.learned++ }
+func (*countedNotes) Committed() *storagev1.TablesNote { return nil }
 
 func TestTheTablesOfAPassiveSiteAreNotNoted(t *testing.T) {
 	for passive, want := range map[bool]int{false: 1, true: 0} {
 		site := epoch.SiteReport{Site: epoch.Site{Elsewhere: passive}, Address: "x", CrossSite: true}
 		p, notes := dialPeers(t, &fakeLineage{state: epoch.PeerState{Site: site}}), &countedNotes{}
-		p.Notes = notes
+		p.Versions = notes
 		if _, err := p.Promise(t.Context(), "x", epoch.PromiseRequest{ToOtherSite: true}); err != nil ||
 			notes.learned != want {
 			t.Errorf("passive: %t, and %d notes were taken: %v", passive, notes.learned, err)

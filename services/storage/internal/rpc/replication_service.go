@@ -24,11 +24,11 @@ type Lineage interface {
 	OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, error)
 }
 
-// TablesNotes keeps the note of the leading config sync node's tables. It travels with each Promise, in both
+// CommittedVersions keeps the note of the leading config sync node's tables. It travels with each Promise, in both
 // directions, so a new master has the latest note of all nodes that have elected it.
-type TablesNotes interface {
-	Learn(*storagev1.TablesNote)
-	Note() *storagev1.TablesNote
+type CommittedVersions interface {
+	Adopt(*storagev1.TablesNote)
+	Committed() *storagev1.TablesNote
 	// Behind reports whether the local config sync node lacks changes that are in the note.
 	Behind() bool
 	// Raise adds versions to the note of the master of an epoch. It reports false if a later master has made the note.
@@ -38,12 +38,12 @@ type TablesNotes interface {
 }
 
 // exchange gives n, which may be nil, the note of a peer, and returns the later one.
-func exchange(n TablesNotes, note *storagev1.TablesNote) *storagev1.TablesNote {
+func exchange(n CommittedVersions, note *storagev1.TablesNote) *storagev1.TablesNote {
 	if n == nil {
 		return nil
 	}
-	n.Learn(note)
-	return n.Note()
+	n.Adopt(note)
+	return n.Committed()
 }
 
 // Replication implements ReplicationService.
@@ -51,9 +51,9 @@ type Replication struct {
 	storagev1.UnimplementedReplicationServiceServer
 
 	Lineage       Lineage
-	Starts        Starts      // nil: QueueStarts is not implemented
-	Notes         TablesNotes // nil: none
-	Master        NoteMaster
+	Starts        Starts            // nil: QueueStarts is not implemented
+	Versions      CommittedVersions // nil: none
+	Master        VersionReplicator
 	ArchivedRange *ArchivedRangeCarrier
 }
 
@@ -73,12 +73,12 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 	}
 	// OnPromise has checked the caller's names. The ballot must already go by the caller's note.
 	resp := stateToWire(h)
-	resp.TablesNote = exchange(s.Notes, req.GetTablesNote())
-	if b := resp.GetBallot(); b != nil && s.Notes != nil {
-		b.TablesBehind = s.Notes.Behind()
+	resp.TablesNote = exchange(s.Versions, req.GetTablesNote())
+	if b := resp.GetBallot(); b != nil && s.Versions != nil {
+		b.TablesBehind = s.Versions.Behind()
 	}
-	if req.GetSaveNote() && s.Notes != nil {
-		if err := s.Notes.Save(ctx); err != nil {
+	if req.GetSaveNote() && s.Versions != nil {
+		if err := s.Versions.Save(ctx); err != nil {
 			return nil, mastership.ErrVersionNotReplicated.Wrap(err)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 
 // Repairer finds damage and repairs it, one call at a time.
 type Repairer interface {
-	Scrub(ctx context.Context, s check.Scrub) (check.Scrubbed, error)
+	Scrub(ctx context.Context, s check.ScrubOptions) (check.ScrubResult, error)
 	Repair(ctx context.Context, r repair.Request) (repair.Summary, error)
 }
 
@@ -44,7 +44,7 @@ func (s *Admin) Scrub(req *storagev1.ScrubRequest, stream grpc.ServerStreamingSe
 	if err := checkRate(req.GetBytesPerSecond()); err != nil {
 		return err
 	}
-	out, err := s.Repairer.Scrub(stream.Context(), check.Scrub{
+	out, err := s.Repairer.Scrub(stream.Context(), check.ScrubOptions{
 		From: req.GetFromOffset(), To: req.GetToOffset(), Rate: req.GetBytesPerSecond(),
 		Emit: func(f check.Finding) error {
 			return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Damage{Damage: damageToWire(f)}})
@@ -78,7 +78,7 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 		Progress: seldom(func(p *storagev1.ScrubProgress) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Progress{Progress: p}})
 		}),
-		Done: func(r repair.Range) error {
+		Done: func(r repair.RangeResult) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Range{Range: rangeToWire(r)}})
 		},
 	})
@@ -86,7 +86,7 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 		return err
 	}
 	return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Summary{Summary: &storagev1.RepairSummary{
-		Repaired: sum.Repaired, Left: sum.Left, ChangedBytes: sum.Changed, Units: sum.Units,
+		Repaired: sum.Repaired, Left: sum.Unrepaired, ChangedBytes: sum.Changed, Units: sum.Units,
 	}}})
 }
 
@@ -108,7 +108,7 @@ func damageToWire(f check.Finding) *storagev1.Damage {
 	}
 }
 
-func rangeToWire(r repair.Range) *storagev1.RepairedRange {
+func rangeToWire(r repair.RangeResult) *storagev1.RepairedRange {
 	out := &storagev1.RepairedRange{
 		FromOffset: r.From, ToOffset: r.To, ChangedBytes: r.Changed, Units: int64(r.Units), Kept: r.Kept,
 	}

@@ -111,7 +111,7 @@ func (g *group) admit(e *entry) bool {
 		return true
 	}
 	g.takeMarks(&e.Pending)
-	if len(e.check.Repeats) > 0 {
+	if len(e.check.Duplicates) > 0 {
 		e.dropRepeats()
 	}
 	if len(e.batch.Records) == 0 {

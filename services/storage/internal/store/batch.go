@@ -24,7 +24,7 @@ func (p *Pending) placeBatch(c *dedup.Check, stored [][]byte) (repeats int) {
 	for i := range p.Batch {
 		r := &p.Batch[i]
 		switch {
-		case p.Status != PutOK || c.Stores(i):
+		case p.Status != PutOK || c.MustStore(i):
 			next.MessageID = r.MessageID
 			*r = next
 			if p.Status == PutOK { // the size is known only now: the append adds the offsets of light queues
@@ -32,10 +32,10 @@ func (p *Pending) placeBatch(c *dedup.Check, stored [][]byte) (repeats int) {
 				next.Offset, next.QueueOffset = next.Offset+int64(r.Size), next.QueueOffset+1
 			}
 			continue
-		case c.Repeats[i].First != nil:
-			*r = resultOf(c.Repeats[i].First)
+		case c.Duplicates[i].First != nil:
+			*r = resultOf(c.Duplicates[i].First)
 		default:
-			*r = p.Batch[c.Repeats[i].Twin-1]
+			*r = p.Batch[c.Duplicates[i].InBatch-1]
 			r.Repeat = true
 		}
 		repeats++

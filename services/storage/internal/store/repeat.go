@@ -19,7 +19,7 @@ func (g *group) notePut(m *Message, c *dedup.Check) error {
 		return nil
 	}
 	g.draft.SetPutID(m.PutID, m.FirstTry != 0)
-	c.Named = c.Named || m.PutID != 0
+	c.HasPutIDs = c.HasPutIDs || m.PutID != 0
 	if m.FirstTry != 0 {
 		since := dedup.FirstTry(c.Now.UnixMilli(), m.FirstTry, m.Age)
 		c.FirstTry = min(cmp.Or(c.FirstTry, since), since)
@@ -36,14 +36,14 @@ func (g *group) notePut(m *Message, c *dedup.Check) error {
 
 // countSentOn tells a consumed message that is sent again from the copy that was consumed, if its record has the room.
 func (g *group) countSentOn() {
-	props := dedup.AppendSentOn(g.sentOn[:0], g.draft.Properties)
+	props := dedup.AppendResendCount(g.sentOn[:0], g.draft.Properties)
 	if props != nil && len(props)+record.CRCSize <= record.MaxProperties {
 		g.sentOn, g.draft.Properties = props, props
 	}
 }
 
 // mayRepeat reports whether the put has to pass the filter.
-func (e *entry) mayRepeat() bool { return e.check.Named || e.check.Window > 0 }
+func (e *entry) mayRepeat() bool { return e.check.HasPutIDs || e.check.Window > 0 }
 
 // search does what may take long to find out which records of a put are repeats. No lock is held.
 func (s *Store) search(e *entry) error {
@@ -66,32 +66,32 @@ func (g *group) findRepeats(e *entry) bool {
 	decided := filter.Find(c, e.batch.Records)
 	// The first copy may be among the admitted puts. And a repeat succeeds without a write, so the outcome of the put
 	// that it follows has to be known.
-	if len(g.admitted) > 0 && (len(c.Repeats) > 0 || g.held.Collides(c)) {
+	if len(g.admitted) > 0 && (len(c.Duplicates) > 0 || g.held.Collides(c)) {
 		g.write()
 		decided = filter.Find(c, e.batch.Records)
 	}
-	return decided && !slices.ContainsFunc(c.Repeats, func(r dedup.Repeat) bool { return inDoubt(c, r) })
+	return decided && !slices.ContainsFunc(c.Duplicates, func(r dedup.Duplicate) bool { return inDoubt(c, r) })
 }
 
 // inDoubt reports whether the first copy of a repeat may have been recalled or rolled back, so that the repeat has to be
 // stored. Another try of the same put only replaces a half message whose check has come before any answer did: whoever
 // has recalled a message has had the answer, and wants no copy of it.
-func inDoubt(c *dedup.Check, r dedup.Repeat) bool {
-	if r.First == nil || r.First.Waits == nil {
+func inDoubt(c *dedup.Check, r dedup.Duplicate) bool {
+	if r.First == nil || r.First.Ticket == nil {
 		return false
 	}
 	_, asked := c.Withdrawn[r.First.Offset]
-	queue := r.First.Waits.Queue
+	queue := r.First.Ticket.Queue
 	return !asked && (queue == waiting.Timers && !r.SamePut || queue == waiting.Halves && c.FirstTry != 0)
 }
 
 // askOutcomes notes in c which first copies were withdrawn.
 func (s *Store) askOutcomes(ctx context.Context, c *dedup.Check) error {
-	for _, r := range c.Repeats {
+	for _, r := range c.Duplicates {
 		if !inDoubt(c, r) {
 			continue
 		}
-		withdrawn, err := s.o.Withdrawn(ctx, r.First.Waits.Entry)
+		withdrawn, err := s.o.Withdrawn(ctx, r.First.Ticket.Entry)
 		if err != nil {
 			return err
 		}
@@ -110,10 +110,10 @@ func (e *entry) dropRepeats() {
 	var records [][]byte
 	var light []lightDraft
 	for i, rec := range b.Records {
-		if first := c.Repeats[i].First; first != nil {
+		if first := c.Duplicates[i].First; first != nil {
 			e.Pending.next = max(e.Pending.next, first.Offset+int64(first.Size))
 		}
-		if !c.Stores(i) {
+		if !c.MustStore(i) {
 			continue
 		}
 		if at, ok := slices.BinarySearchFunc(e.light, i, func(d lightDraft, i int) int { return d.record - i }); ok {
@@ -130,10 +130,10 @@ func (s *Store) CountRepeat(topic string) {
 }
 
 // resultOf returns the first copy's result for its repeat.
-func resultOf(first *dedup.First) Result {
+func resultOf(first *dedup.FirstCopy) Result {
 	return Result{
 		Status: PutOK, Repeat: true, Offset: first.Offset, Size: first.Size, QueueID: first.QueueID,
 		QueueOffset: first.QueueOffset, StoreTimestamp: first.StoreTimestamp, StoreHost: first.StoreHost,
-		MessageID: first.MessageID, Waits: first.Waits,
+		MessageID: first.MessageID, Waits: first.Ticket,
 	}
 }

@@ -53,7 +53,7 @@ func (g *group) describe(e *entry, ids string) {
 		}
 		repeats = p.placeBatch(&e.check, e.batch.Records)
 	case len(e.batch.Records) == 0:
-		p.Result, repeats = resultOf(e.check.Repeats[0].First), 1
+		p.Result, repeats = resultOf(e.check.Duplicates[0].First), 1
 	case p.Status == PutOK:
 		s.traffic.put(g.now, &e.Messages[0])
 		if e.waits {

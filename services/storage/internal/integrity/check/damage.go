@@ -13,12 +13,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/instrument"
 )
 
-// What has found a damage.
+// These are the values of DamagedPlace.FoundBy.
 const (
 	ByRecovery = "recovery"
 	ByDispatch = "dispatch"
 	ByScrub    = "scrub"
-	ByDisk     = "disk" // which could not read the place
+	ByDisk     = "disk" // the disk could not read the place
 	ByRead     = "read"
 	// ByConsumer replaces the finder while reads of a queue fail at the place. That makes the damage a problem in the
 	// status, where it is otherwise a note.
@@ -29,28 +29,28 @@ const (
 const consumerStopTTL = time.Minute
 
 const (
-	maxPlaces       = 4096 // places in a Registry
-	listedAtEachEnd = 8    // places that Known lists from either end
+	maxPlaces       = 4096 // bounds a DamageList
+	listedAtEachEnd = 8    // is how many of the first and of the last places Known lists
 )
 
 // DamagedPlace is one damaged place.
 type DamagedPlace struct {
-	From, To int64  // offsets in the log; for a unit, the range of its record
-	Unit     string // topic/queue unit N; empty: the record is damaged
-	By       string // what has found it first
-	at       time.Time
-	stopped  time.Time // when a read of a queue has last failed here
+	From, To          int64  // offsets in the log; for a unit, the range of its record
+	Unit              string // "topic/queue unit N", or empty if the record is damaged
+	FoundBy           string
+	foundAt           time.Time
+	consumerStoppedAt time.Time // when a read of a queue has last failed here
 }
 
-// covers reports whether the place is a stretch of the log that contains an offset.
+// covers reports whether the place is a range of the log that contains an offset.
 func (p DamagedPlace) covers(offset int64) bool {
 	return p.Unit == "" && p.From <= offset && offset < p.To
 }
 
-// KnownDamage sums up a Registry.
+// KnownDamage sums up a DamageList.
 type KnownDamage struct {
 	Records, Units int64
-	// Places by offset: all, or the first ones and the last ones.
+	// Places is sorted by offset. A long list has only its first and last places.
 	Places []DamagedPlace
 }
 
@@ -73,16 +73,16 @@ func (p DamagedPlace) key() placeKey {
 // them. The list is in memory, so after a restart a read or a scrub must find older damage again. Places beyond
 // maxPlaces are only counted, and that count may be too high.
 type DamageList struct {
-	now    func() time.Time
-	mu     sync.Mutex // guards what follows
-	places map[placeKey]DamagedPlace
-	more   KnownDamage // counts the places beyond most
+	now      func() time.Time
+	mu       sync.Mutex // guards what follows
+	places   map[placeKey]DamagedPlace
+	overflow KnownDamage // counts the places beyond maxPlaces
 	// removals counts the repairs, scrubs and truncations, each of which may outdate an inspection that is under way.
 	removals   int64
 	truncating int // truncations that the queues have not followed yet
 }
 
-// NewDamageList makes an empty Registry. The instrument of this package is storage.damage.known ({place}, kind record or unit), a gauge.
+// NewDamageList makes an empty DamageList, and the gauge storage.damage.known.
 func NewDamageList(m metric.Meter) (*DamageList, error) {
 	b := &DamageList{now: time.Now, places: map[placeKey]DamagedPlace{}}
 	set := instrument.New(m)
@@ -96,23 +96,23 @@ func NewDamageList(m metric.Meter) (*DamageList, error) {
 	return b, set.Err()
 }
 
-// Record enters a stretch of the log that begins with no sound record; a sound one begins at to.
-func (b *DamageList) Record(by string, from, to int64) {
-	b.enter(DamagedPlace{From: from, To: to, By: by})
+// AddRange adds a damaged range of the log. The next valid record begins at to.
+func (b *DamageList) AddRange(by string, from, to int64) {
+	b.add(DamagedPlace{From: from, To: to, FoundBy: by})
 }
 
-// Found enters what a scrub has found.
-func (b *DamageList) Found(f Finding) { b.enter(placeOf(f, ByScrub)) }
+// AddFinding adds what a scrub has found.
+func (b *DamageList) AddFinding(f Finding) { b.add(placeOf(f, ByScrub)) }
 
 func placeOf(f Finding, by string) DamagedPlace {
-	p := DamagedPlace{From: f.Offset, To: f.End, By: by}
+	p := DamagedPlace{From: f.Offset, To: f.End, FoundBy: by}
 	if f.Kind != BadRecord {
 		p.Unit = f.Place()
 	}
 	return p
 }
 
-// covers reports whether an offset lies in a stretch of the log that is known to be damaged.
+// covers reports whether an offset lies in a range of the log that is known to be damaged.
 func (b *DamageList) covers(offset int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -124,13 +124,14 @@ func (b *DamageList) covers(offset int64) bool {
 	return false
 }
 
-// noteStop notes that a consumer stops at a unit or at its record, and reports whether one of them is known damage.
-func (b *DamageList) noteStop(unit string, offset int64) bool {
+// recordConsumerStop records that a consumer is stuck at a unit or its record, and reports whether that is known
+// damage.
+func (b *DamageList) recordConsumerStop(unit string, offset int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for k, p := range b.places {
 		if p.Unit == unit || p.covers(offset) {
-			p.stopped = b.now()
+			p.consumerStoppedAt = b.now()
 			b.places[k] = p
 			return true
 		}
@@ -138,22 +139,22 @@ func (b *DamageList) noteStop(unit string, offset int64) bool {
 	return false
 }
 
-// version is taken before an inspection, for enterInspected.
+// version is read before an inspection, for addInspected.
 func (b *DamageList) version() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.removals
 }
 
-// enterInspected reports whether it has entered a place. It leaves out one that is known, and one that may have been
+// addInspected reports whether it has added a place. It leaves out one that is known, and one that may have been
 // repaired or truncated during the inspection: the next read meets that again if it is still there.
-func (b *DamageList) enterInspected(p DamagedPlace, version int64) bool {
+func (b *DamageList) addInspected(p DamagedPlace, version int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, known := b.places[p.key()]; known || len(b.places) >= maxPlaces || b.truncating > 0 || b.removals != version {
 		return false
 	}
-	p.at = b.now()
+	p.foundAt = b.now()
 	b.places[p.key()] = p
 	return true
 }
@@ -170,19 +171,19 @@ func (b *DamageList) BeginTruncation() (end func()) {
 	return func() { count(-1) }
 }
 
-func (b *DamageList) enter(p DamagedPlace) {
+func (b *DamageList) add(p DamagedPlace) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	k := p.key()
 	if old, known := b.places[k]; known || len(b.places) < maxPlaces {
-		p.at = b.now()
+		p.foundAt = b.now()
 		if known {
-			p.By, p.stopped = old.By, old.stopped
+			p.FoundBy, p.consumerStoppedAt = old.FoundBy, old.consumerStoppedAt
 		}
 		b.places[k] = p
 		return
 	}
-	b.more.count(p)
+	b.overflow.count(p)
 }
 
 func (k *KnownDamage) count(p DamagedPlace) {
@@ -193,9 +194,9 @@ func (k *KnownDamage) count(p DamagedPlace) {
 	}
 }
 
-// Clear removes the places in [from, to) that were not found since then, when a full scan of that range began.
+// Clear removes the places in [from, to) that a complete scrub, which began at since, has not found again.
 func (b *DamageList) Clear(from, to int64, since time.Time) {
-	b.remove(func(p DamagedPlace) bool { return p.From >= from && p.From < to && p.at.Before(since) })
+	b.remove(func(p DamagedPlace) bool { return p.From >= from && p.From < to && p.foundAt.Before(since) })
 }
 
 // Repaired removes the places in [from, to).
@@ -214,7 +215,7 @@ func (b *DamageList) remove(gone func(DamagedPlace) bool) {
 	b.removals++
 	maps.DeleteFunc(b.places, func(_ placeKey, p DamagedPlace) bool { return gone(p) })
 	if len(b.places) < maxPlaces/2 {
-		b.more = KnownDamage{} // there is room when they are found again
+		b.overflow = KnownDamage{} // The counted places have room when they are found again.
 	}
 }
 
@@ -222,17 +223,17 @@ func (b *DamageList) remove(gone func(DamagedPlace) bool) {
 func (b *DamageList) Known() KnownDamage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	k := KnownDamage{Records: b.more.Records, Units: b.more.Units}
+	k := KnownDamage{Records: b.overflow.Records, Units: b.overflow.Units}
 	for _, p := range b.places {
 		k.count(p)
-		if !p.stopped.IsZero() && b.now().Sub(p.stopped) < consumerStopTTL {
-			p.By = ByConsumer
+		if !p.consumerStoppedAt.IsZero() && b.now().Sub(p.consumerStoppedAt) < consumerStopTTL {
+			p.FoundBy = ByConsumer
 		}
 		k.Places = append(k.Places, p)
 	}
 	slices.SortFunc(k.Places, func(a, b DamagedPlace) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Unit, b.Unit)) })
 	if n := len(k.Places); n > 2*listedAtEachEnd {
-		if i := slices.IndexFunc(k.Places[:n-listedAtEachEnd], func(p DamagedPlace) bool { return p.By == ByConsumer }); i >= listedAtEachEnd {
+		if i := slices.IndexFunc(k.Places[:n-listedAtEachEnd], func(p DamagedPlace) bool { return p.FoundBy == ByConsumer }); i >= listedAtEachEnd {
 			k.Places[listedAtEachEnd-1] = k.Places[i] // The status must show that a consumer is stopped.
 		}
 		k.Places = slices.Delete(k.Places, listedAtEachEnd, n-listedAtEachEnd)

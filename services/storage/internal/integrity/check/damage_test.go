@@ -26,7 +26,7 @@ func (b *DamageList) text() string {
 	k := b.Known()
 	s := fmt.Sprintf("%d %d", k.Records, k.Units)
 	for _, p := range k.Places {
-		s += fmt.Sprintf(" %d-%d%s(%s)", p.From, p.To, p.Unit, p.By)
+		s += fmt.Sprintf(" %d-%d%s(%s)", p.From, p.To, p.Unit, p.FoundBy)
 	}
 	return s
 }
@@ -41,14 +41,14 @@ func TestRegistryMergesRanges(t *testing.T) {
 		}
 	}
 	want("0 0")
-	b.Record(ByRecovery, 500, 600)
-	b.Record(ByDispatch, 100, 200)
-	b.Found(Finding{Kind: BadRecord, Offset: 300, End: 400})
-	b.Found(unit)
+	b.AddRange(ByRecovery, 500, 600)
+	b.AddRange(ByDispatch, 100, 200)
+	b.AddFinding(Finding{Kind: BadRecord, Offset: 300, End: 400})
+	b.AddFinding(unit)
 	want("3 1 100-200(dispatch) 300-400(scrub) 300-400t/1 unit 7(scrub) 500-600(recovery)")
 	since := b.now()
-	b.Found(unit) // again, by a scrub that has found nothing else
-	b.Record(ByScrub, 500, 600)
+	b.AddFinding(unit) // again, by a scrub that has found nothing else
+	b.AddRange(ByScrub, 500, 600)
 	b.Clear(100, 550, since)
 	want("1 1 300-400t/1 unit 7(scrub) 500-600(recovery)")
 	b.Repaired(300, 400)
@@ -60,9 +60,9 @@ func TestRegistryMergesRanges(t *testing.T) {
 func TestRegistryIsBounded(t *testing.T) {
 	b := open(t)
 	for i := range int64(2 * maxPlaces) {
-		b.Record(ByDispatch, 10*i, 10*i+10)
+		b.AddRange(ByDispatch, 10*i, 10*i+10)
 	}
-	b.Record(ByDispatch, 0, 10) // again
+	b.AddRange(ByDispatch, 0, 10) // again
 	k := b.Known()
 	if k.Records != 2*maxPlaces || len(b.places) != maxPlaces || len(k.Places) != 2*listedAtEachEnd || k.Places[0].From != 0 || k.Places[2*listedAtEachEnd-1].From != 10*(maxPlaces-1) {
 		t.Errorf("%d, %d in the registry, shows %v", k.Records, len(b.places), k.Places)
@@ -79,7 +79,7 @@ func TestTheMetric(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.Record(ByRecovery, 1, 2)
+	b.AddRange(ByRecovery, 1, 2)
 	var all metricdata.ResourceMetrics
 	if err := reader.Collect(context.Background(), &all); err != nil {
 		t.Fatal(err)
@@ -97,12 +97,12 @@ func TestTheMetric(t *testing.T) {
 func TestAStoppedConsumerShowsForAMinute(t *testing.T) {
 	b := open(t)
 	for i := range int64(30) {
-		b.Record(ByScrub, 100*i, 100*i+50)
+		b.AddRange(ByScrub, 100*i, 100*i+50)
 	}
-	if b.noteStop("t/1 unit 7", 1550) || !b.noteStop("t/1 unit 7", 1500) {
+	if b.recordConsumerStop("t/1 unit 7", 1550) || !b.recordConsumerStop("t/1 unit 7", 1500) {
 		t.Error("only an offset within the damage stops a consumer")
 	}
-	b.Record(ByScrub, 1500, 1550)
+	b.AddRange(ByScrub, 1500, 1550)
 	if got := b.text(); !strings.Contains(got, "1500-1550(consumer)") {
 		t.Errorf("the stop is not shown: %s", got)
 	}

@@ -1,22 +1,22 @@
-// Package check looks at a log and its queues and reports what is wrong with them; it changes nothing.
+// Package check finds damage in a log and its queues, keeps the list of known damage ([DamageList]), and notices a
+// removed folder ([FolderWatch]). It changes no file.
 //
-//	package folder: a store that is not used ──┐
+//	package offline: a store that is stopped ──┐
 //	Scrubber: a log in use, at a bounded rate ─┴─▶ Records ─▶ Finding, Finding, ... Result
 //
 //	  record ─▶ record ─▶ ? ─▶ record      the next sound record is searched for; what lies between is damage
 //	    │         │             │
-//	  unit k    unit k+1      unit k+3     each record is held against the unit with its queue offset, and
-//	                 unit k+2 ─▶ ?         a unit that no record has met against the log
+//	  unit k    unit k+1      unit k+3     each record is compared with the unit with its queue offset, and
+//	                 unit k+2 ─▶ ?         a unit that no record has met with the log
 //
-// A record is sound when its lengths agree, body CRC and `__CRC32#` (where it has one) are right, and its own PHYSICALOFFSET is
-// its place: the rules of message.Check. A stretch without a sound record at its start is damage when there is a sound one behind
-// it, or when the log is known to be longer; else it is what a crash left of a write, and the next start truncates it.
+// A record is valid if its lengths agree, its checksums are right, and its PHYSICALOFFSET is its log offset. Other
+// bytes are damage if a valid record follows them, or if the log is known to be longer. Otherwise they are a torn
+// write, which the next start truncates.
 //
 // The records of a topic that was deleted and made again need no units: the queue holds the later ones.
 //
 // Memory is bounded by the longest record and by some KB a queue. What the page cache holds is not read from the disk again.
 //
-// What this package does not do: it repairs nothing (package repair), opens no files (package folder does), looks into neither key index nor ConsumeQueueExt, and
-// does not see a flipped bit in a record without `__CRC32#` outside of its body, lengths, magic and offset: comparing with a
-// replica does.
+// What this package does not do: it checks neither the key index nor ConsumeQueueExt. In a record without `__CRC32#`,
+// only a comparison with a replica finds a flipped bit outside of the body, lengths, magic and offset.
 package check

@@ -7,7 +7,7 @@ type Kind uint8
 
 // Kinds. The numbers of the first four match the numbers on the wire.
 const (
-	// BadRecord: a stretch of the log begins with no sound record.
+	// BadRecord: a range of the log begins with no valid record.
 	BadRecord Kind = iota + 1
 	// UnitWrong: a queue's unit does not describe the record that has its queue offset.
 	UnitWrong
@@ -17,10 +17,10 @@ const (
 	UnitStray
 	// BadFile: a file of the folder is missing, has the wrong length, cannot be read, or contradicts another.
 	BadFile
-	// TornEnd: what a crash left behind the last complete record.
+	// TornEnd is the rest of a write that a crash has interrupted, after the last complete record.
 	TornEnd
-	// Kept: a range that was truncated or replaced, kept beside the log.
-	Kept
+	// SavedRange is a range that was truncated or repaired, and whose old bytes are saved beside the log.
+	SavedRange
 )
 
 var kindNames = [...]string{"", "record", "unit", "unit", "unit", "file", "end", "kept"}
@@ -33,30 +33,29 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// Finding is one thing that an operator must know. Offsets are of the log, bytes.
+// Finding is one problem or remark that an operator must know. Its offsets are log offsets.
 type Finding struct {
 	Kind Kind
-	// Note: no damage; nothing has to be done.
-	Note bool
-	// Offset of the bad record, or of the record that the unit is or should be of; End is where the next sound record
-	// begins, or the end of the unit's record.
+	// Harmless says that the finding is no damage, and nothing has to be done.
+	Harmless bool
+	// Offset is where the bad record, or the unit's record, begins. End is where the next valid record begins.
 	Offset, End int64
 	Field       string // the field at fault; empty where there is none
-	Detail      string // what was found and what it had to be
+	Detail      string // describes the actual and the expected value
 
-	Topic       string // of units
+	Topic       string // is set if the finding is about a unit
 	QueueID     int32
 	QueueOffset int64
 
 	File string // path below the folder
 }
 
-// Place says where it is.
+// Place names the unit, the file or the log range of the finding.
 func (f Finding) Place() string {
 	switch f.Kind {
 	case UnitWrong, UnitMissing, UnitStray:
 		return fmt.Sprintf("%s/%d unit %d", f.Topic, f.QueueID, f.QueueOffset)
-	case BadFile, Kept:
+	case BadFile, SavedRange:
 		return f.File
 	default:
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-// folderCheckInterval is the pause between two looks.
+// folderCheckInterval is the pause between two checks of the folder.
 const folderCheckInterval = 2 * time.Second
 
 // ErrFolderGone says that the folder is not the one that was opened. Metadata: folder, missing.
@@ -32,11 +32,11 @@ type FolderWatch struct {
 	root      string
 	lockID    atomic.Uint64 // id of the lock file
 	started   atomic.Bool
-	sawLogDir atomic.Bool // the folder of the log was there: it comes with its first file
+	sawLogDir atomic.Bool // commitlog/ has existed; it is made with the log's first file
 	gone      atomic.Pointer[errdefs.Error]
 }
 
-// NewFolderWatch makes a Guard of the folder root, which need not exist yet.
+// NewFolderWatch makes a watch of the folder root, which need not exist yet.
 func NewFolderWatch(fsys vfs.FS, root string) *FolderWatch { return &FolderWatch{FS: fsys, root: root} }
 
 func (g *FolderWatch) lockFile() string { return filepath.Join(g.root, "lock") }
@@ -52,7 +52,7 @@ func (g *FolderWatch) Start() error {
 	return nil
 }
 
-// Run looks until ctx ends, or returns ErrFolderGone.
+// Run checks the folder until ctx ends, or returns ErrFolderGone.
 func (g *FolderWatch) Run(ctx context.Context) error {
 	t := time.NewTicker(folderCheckInterval)
 	defer t.Stop()
@@ -101,7 +101,7 @@ func absolute(name string) string {
 	return name
 }
 
-// explainMissing looks for the reason of an error that a missing folder may be.
+// explainMissing replaces fs.ErrNotExist by ErrFolderGone if the whole folder is gone.
 func (g *FolderWatch) explainMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		if gone := g.checkFolder(); gone != nil {
@@ -133,7 +133,7 @@ func (g *FolderWatch) OpenFile(name string, flag int, perm fs.FileMode) (vfs.Fil
 
 // MkdirAll implements vfs.FS.
 func (g *FolderWatch) MkdirAll(dir string, perm fs.FileMode) error {
-	if err := g.checkFolder(); err != nil { // it would make the folder anew
+	if err := g.checkFolder(); err != nil { // The call would otherwise create the removed folder again.
 		return err
 	}
 	return g.FS.MkdirAll(dir, perm)

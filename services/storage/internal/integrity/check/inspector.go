@@ -17,8 +17,8 @@ const (
 // Inspector examines the places at which reads have failed, and lists those that are damaged. So a wrong offset or a
 // race with retention is not taken for damage. All methods may be called concurrently.
 type Inspector struct {
-	registry *DamageList
-	checks   *Scrubber
+	damage   *DamageList
+	scrubber *Scrubber
 	log      *slog.Logger
 	running  chan struct{}
 	suspects chan int64
@@ -27,34 +27,34 @@ type Inspector struct {
 // NewInspector makes an Inspector.
 func NewInspector(registry *DamageList, checks *Scrubber, log *slog.Logger) *Inspector {
 	return &Inspector{
-		registry: registry, checks: checks, log: log,
+		damage: registry, scrubber: checks, log: log,
 		running: make(chan struct{}, maxInspections), suspects: make(chan int64, maxWaiting),
 	}
 }
 
 // InspectOffset reports whether the log is damaged at an offset. The caller must hold no view of the log.
 func (i *Inspector) InspectOffset(offset int64) bool {
-	return i.registry.covers(offset) ||
-		i.inspect(func(ctx context.Context) (Finding, bool) { return i.checks.DamageAt(ctx, offset) })
+	return i.damage.covers(offset) ||
+		i.inspect(func(ctx context.Context) (Finding, bool) { return i.scrubber.DamageAt(ctx, offset) })
 }
 
 // InspectMessage examines the unit at a queue offset and its record. The caller must hold no view of the log.
 func (i *Inspector) InspectMessage(q *queue.Queue, queueOffset int64) {
-	if i.registry.covers(logOffsetOf(q, queueOffset)) {
+	if i.damage.covers(logOffsetOf(q, queueOffset)) {
 		return
 	}
-	i.inspect(func(ctx context.Context) (Finding, bool) { return i.checks.DamageOf(ctx, q, queueOffset) })
+	i.inspect(func(ctx context.Context) (Finding, bool) { return i.scrubber.DamageOf(ctx, q, queueOffset) })
 }
 
 // InspectStop is InspectMessage for a message at which a consumer stops. It reports whether damage is the cause.
 func (i *Inspector) InspectStop(q *queue.Queue, queueOffset int64) bool {
 	unit := Finding{Kind: UnitWrong, Topic: q.Topic(), QueueID: q.ID(), QueueOffset: queueOffset}
 	offset := logOffsetOf(q, queueOffset)
-	if i.registry.noteStop(unit.Place(), offset) { // A consumer asks for a damaged message again and again.
+	if i.damage.recordConsumerStop(unit.Place(), offset) { // A consumer asks for a damaged message again and again.
 		return true
 	}
 	i.InspectMessage(q, queueOffset)
-	return i.registry.noteStop(unit.Place(), offset)
+	return i.damage.recordConsumerStop(unit.Place(), offset)
 }
 
 // logOffsetOf returns the log offset to which a unit points, or -1 if there is no valid unit.
@@ -69,9 +69,9 @@ func logOffsetOf(q *queue.Queue, queueOffset int64) int64 {
 func (i *Inspector) inspect(examine func(context.Context) (Finding, bool)) bool {
 	i.running <- struct{}{}
 	defer func() { <-i.running }()
-	version := i.registry.version()
+	version := i.damage.version()
 	f, damaged := examine(context.Background()) // The result counts even if the reader has given up.
-	if damaged && i.registry.enterInspected(placeOf(f, ByRead), version) {
+	if damaged && i.damage.addInspected(placeOf(f, ByRead), version) {
 		i.log.Error("a read has met damage; `tandemctl status` names the command that repairs it",
 			slog.String("kind", f.Kind.String()), slog.String("place", f.Place()), slog.String("detail", f.Detail))
 		if f.Kind == BadRecord {

@@ -46,28 +46,28 @@ func unitAt(q Queue, queueOffset int64) (_ queue.Unit, ok bool, _ error) {
 
 // walkFrom prepares a walk to the end of the log that is neither paced nor counted as a scrub.
 func (s *Scrubber) walkFrom(offset, readAhead int64) *walk {
-	l := s.live(math.MaxInt64)
+	l := s.paced(math.MaxInt64)
 	l.count = func(int64) {}
-	end := l.mark.Load()
+	end := l.written.Load()
 	return &walk{
 		log: l, at: offset, o: Options{To: end, Emit: func(Finding) error { return nil }},
-		main: window{log: l, to: end, ahead: readAhead}, probe: window{log: l, to: end, ahead: probe},
+		main: readBuffer{log: l, to: end, ahead: readAhead}, probe: readBuffer{log: l, to: end, ahead: probeSize},
 	}
 }
 
-// DamageAt returns the damaged stretch of the log that contains an offset. Any offset may be given: within a sound
+// DamageAt returns the damaged range of the log that contains an offset. Any offset may be given: within a valid
 // record, outside of the log, and where the log is being removed, there is no damage.
 func (s *Scrubber) DamageAt(ctx context.Context, offset int64) (_ Finding, damaged bool) {
 	if offset < s.log.FirstOffset() || offset >= s.log.Written().Load() {
 		return Finding{}, false
 	}
-	if _, kind, bad, err := s.walkFrom(offset, probe).look(ctx); err != nil || bad == nil && kind != record.End {
+	if _, kind, bad, err := s.walkFrom(offset, probeSize).checkCurrent(ctx); err != nil || bad == nil && kind != record.End {
 		return Finding{}, false
 	}
 	fileStart := offset - offset%s.log.FileSize()
 	for back := int64(lookBack); ; back *= 4 {
 		from := max(fileStart, offset-back)
-		w := s.walkFrom(from, chunk)
+		w := s.walkFrom(from, chunkSize)
 		w.step = func(_, end int64) bool { return end > offset }
 		err := w.run(ctx)
 		found := slices.Concat(w.damaged, w.pending)
@@ -104,12 +104,12 @@ func (s *Scrubber) DamageOf(ctx context.Context, q *queue.Queue, queueOffset int
 	}, err == nil && queueOffset >= oldest
 }
 
-// leadsToRecord reports whether a unit describes a sound record that claims the unit's place.
+// leadsToRecord reports whether a unit points to a valid record with the unit's queue and queue offset.
 func (s *Scrubber) leadsToRecord(ctx context.Context, q Queue, queueOffset int64, u queue.Unit) (bool, error) {
 	if !u.Valid() || u.Offset < s.log.FirstOffset() || u.Offset >= s.log.Written().Load() {
 		return false, nil
 	}
 	var v record.View
-	sound, err := s.walkFrom(u.Offset, probe).viewAt(ctx, u.Offset, &v)
-	return sound && v.Size == u.Size && queue.Belongs(&v, q.Topic(), q.ID(), queueOffset), err
+	valid, err := s.walkFrom(u.Offset, probeSize).viewAt(ctx, u.Offset, &v)
+	return valid && v.Size == u.Size && queue.Belongs(&v, q.Topic(), q.ID(), queueOffset), err
 }

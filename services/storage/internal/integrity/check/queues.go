@@ -29,50 +29,52 @@ type Queues interface {
 	Batched(topic string) bool
 }
 
-const unitsRead = 100 // at a time
+const unitsPerRead = 100
 
-// matcher compares the units with the records, as these come: in each queue both are in the same order.
-type matcher struct {
-	w        *walk
-	tracks   map[string]map[int32]*track
-	extended bool // a unit with an address for a tags code was reported
+// unitMatcher compares the queues' units with the log's records. Within each queue, both have the same order.
+type unitMatcher struct {
+	w                *walk
+	cursors          map[string]map[int32]*queueCursor
+	extendedReported bool // a unit that points into ConsumeQueueExt was reported
 }
 
-// track is a queue on the way.
-type track struct {
-	q        Queue // nil: there is none
-	next     int64 // units below were looked at
-	at       int64 // of units[0]
-	begin    int64 // log offset of the record that unit 0 points to, where that is a later one than the walk's first
-	n        int
-	made     bool // a record of it was met
-	reported bool // that the queue belongs to others
-	skip     bool // its topic is of type BatchCQ
-	obsolete bool // the next start empties the queue, as it begins again
-	buf      [unitsRead]queue.Unit
+// queueCursor is the state of the comparison for one queue.
+type queueCursor struct {
+	q             Queue // is nil if the queue does not exist
+	next          int64 // the units below this queue offset have been checked
+	bufStart      int64 // the queue offset of buf[0]
+	firstRecordAt int64 // the log offset of unit 0's record, if the walk has begun before it
+	buffered      int
+	sawRecord     bool
+	reported      bool // it was reported that the units point to records of other queues
+	skip          bool // its topic is of type BatchCQ
+	obsolete      bool // the queue restarts at offset 0, so the next start empties it
+	buf           [unitsPerRead]queue.Unit
 }
 
-func newMatcher(w *walk) *matcher { return &matcher{w: w, tracks: map[string]map[int32]*track{}} }
+func newMatcher(w *walk) *unitMatcher {
+	return &unitMatcher{w: w, cursors: map[string]map[int32]*queueCursor{}}
+}
 
-// record compares the unit of the record in v, at a log offset.
-func (m *matcher) record(ctx context.Context, offset int64, v *record.View) error {
+// checkRecord compares the record at a log offset with its unit.
+func (m *unitMatcher) checkRecord(ctx context.Context, offset int64, v *record.View) error {
 	if !record.Queued(v.SysFlag) || v.SysFlag&record.SysFlagInnerBatch != 0 {
 		return nil
 	}
 	end := offset + int64(v.Size)
 	due := end <= m.w.o.Dispatched
-	if !due && !m.w.o.Open {
-		m.w.res.Behind++
+	if !due && !m.w.o.OpenEnded {
+		m.w.res.Undispatched++
 		return nil
 	}
-	if err := m.lightUnits(ctx, offset, v); err != nil {
+	if err := m.checkLightUnits(ctx, offset, v); err != nil {
 		return err
 	}
-	t := m.track(v)
+	t := m.cursorOf(v)
 	if t.skip {
 		return nil
 	}
-	if replaced, err := m.replaced(ctx, t, offset); replaced || err != nil {
+	if replaced, err := m.isOfDeletedTopic(ctx, t, offset); replaced || err != nil {
 		return err
 	}
 	f := Finding{
@@ -80,20 +82,20 @@ func (m *matcher) record(ctx context.Context, offset int64, v *record.View) erro
 		Detail: "the record has no unit",
 	}
 	if t.q == nil {
-		return m.missing(f, due)
+		return m.reportMissing(f, due)
 	}
 	k := v.QueueOffset
 	if t.obsolete = t.obsolete || !due && k == 0 && t.next > 0 && !queue.IsLight(f.Topic); t.obsolete {
-		return m.missing(f, false)
+		return m.reportMissing(f, false)
 	}
 	if k < t.next {
 		if k < t.q.Min() {
-			return nil // outlived meanwhile
+			return nil // Retention has removed the unit meanwhile.
 		}
-		f.Note, f.Detail = true, "another record in front has the same queue offset: this one cannot be consumed"
+		f.Harmless, f.Detail = true, "another record in front has the same queue offset: this one cannot be consumed"
 		return m.w.o.Emit(f)
 	}
-	if err := m.strays(ctx, t, k); err != nil {
+	if err := m.checkUnmatched(ctx, t, k); err != nil {
 		return err
 	}
 	u, err := t.unit(k)
@@ -103,15 +105,15 @@ func (m *matcher) record(ctx context.Context, offset int64, v *record.View) erro
 	t.next = k + 1
 	m.w.res.Units++
 	want := queue.Unit{Offset: offset, Size: v.Size, TagsCode: v.TagsCode(m.w.o.Levels)}
-	if u == want || k < t.q.Min() || offset < t.q.Recreated() { // outlived or replaced meanwhile
+	if u == want || k < t.q.Min() || offset < t.q.Recreated() { // It may have been removed meanwhile.
 		return nil
 	}
-	return m.differs(f, u, want, due)
+	return m.reportMismatch(f, u, want, due)
 }
 
-// lightUnits compares the units that a record has in the light queues of a running node. Such a queue may have expired
-// and begun again, so a unit is also right if it leads to another record that claims its place.
-func (m *matcher) lightUnits(ctx context.Context, offset int64, v *record.View) error {
+// checkLightUnits compares the units that a record has in the light queues of a running node. Such a queue may have
+// expired and begun again, so a unit is also right if it leads to another record that claims its place.
+func (m *unitMatcher) checkLightUnits(ctx context.Context, offset int64, v *record.View) error {
 	if m.w.o.leadsToRecord == nil {
 		return nil
 	}
@@ -142,40 +144,40 @@ func (m *matcher) lightUnits(ctx context.Context, offset int64, v *record.View) 
 	return nil
 }
 
-// replaced reports whether the record at a log offset is one of a topic that was deleted and made again, and so has no
-// unit. The first record of a track has unit 0 looked at: in a broker's folder nothing else says so.
-func (m *matcher) replaced(ctx context.Context, t *track, offset int64) (bool, error) {
-	first := !t.made
-	t.made = true
+// isOfDeletedTopic reports whether the record at a log offset belongs to a topic that was deleted and created again,
+// and so has no unit. In a folder from RocketMQ, only the queue's unit 0 shows that.
+func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offset int64) (bool, error) {
+	first := !t.sawRecord
+	t.sawRecord = true
 	if t.q == nil {
 		return false, nil
 	}
 	if first && t.q.Min() == 0 && !queue.IsLight(t.q.Topic()) {
 		u, err := t.unit(0)
 		if err == nil && u.Offset > offset {
-			t.begin, err = m.w.firstOf(ctx, t.q, u.Offset)
+			t.firstRecordAt, err = m.w.firstOf(ctx, t.q, u.Offset)
 		}
 		if err != nil {
 			return false, err
 		}
 	}
-	if offset >= max(t.begin, t.q.Recreated()) {
+	if offset >= max(t.firstRecordAt, t.q.Recreated()) {
 		return false, nil
 	}
 	t.next = t.q.Min()
 	return true, nil
 }
 
-// differs reports the unit u, which is in the place of want; f describes want's record.
-func (m *matcher) differs(f Finding, u, want queue.Unit, due bool) error {
+// reportMismatch reports that the queue has the unit u in place of want. f describes the record of want.
+func (m *unitMatcher) reportMismatch(f Finding, u, want queue.Unit, due bool) error {
 	switch {
 	case u.Is(want):
 		return m.reportExtended(f)
 	case u.Size <= 0 || u.Offset < 0:
-		return m.missing(f, due)
+		return m.reportMissing(f, due)
 	case u.Blank():
 		f.Detail = "a blank unit is in the record's place"
-		return m.missing(f, due)
+		return m.reportMissing(f, due)
 	case u.Offset != want.Offset:
 		f.Kind, f.Field, f.Detail = UnitWrong, "offset", fmt.Sprintf("offset is %d, want %d", u.Offset, want.Offset)
 	case u.Size != want.Size:
@@ -183,74 +185,74 @@ func (m *matcher) differs(f Finding, u, want queue.Unit, due bool) error {
 	default:
 		f.Kind, f.Field, f.Detail = UnitWrong, "tagsCode", fmt.Sprintf("tags code is %d, want %d", u.TagsCode, want.TagsCode)
 	}
-	f.Note = !due // it will be written anew
+	f.Harmless = !due // The next start writes the unit again.
 	return m.w.o.Emit(f)
 }
 
-// reportExtended reports once that tags codes are addresses.
-func (m *matcher) reportExtended(f Finding) error {
-	if m.extended {
+// reportExtended reports once that tags codes are addresses in ConsumeQueueExt.
+func (m *unitMatcher) reportExtended(f Finding) error {
+	if m.extendedReported {
 		return nil
 	}
-	m.extended = true
-	f.Kind, f.Note, f.Field = UnitWrong, true, "tagsCode"
+	m.extendedReported = true
+	f.Kind, f.Harmless, f.Field = UnitWrong, true, "tagsCode"
 	f.Detail = "the tags code is an address in consumequeue_ext/ (enableConsumeQueueExt), which stays; others are not listed"
 	return m.w.o.Emit(f)
 }
 
-// missing reports f unless the queues were not built that far.
-func (m *matcher) missing(f Finding, due bool) error {
+// reportMissing reports f unless the queues were not built that far.
+func (m *unitMatcher) reportMissing(f Finding, due bool) error {
 	if !due {
-		m.w.res.Behind++
+		m.w.res.Undispatched++
 		return nil
 	}
 	return m.w.o.Emit(f)
 }
 
-// track returns the state of the record's queue.
-func (m *matcher) track(v *record.View) *track {
-	t := m.tracks[string(v.Topic)][v.QueueID]
+// cursorOf returns the cursor of the record's queue.
+func (m *unitMatcher) cursorOf(v *record.View) *queueCursor {
+	t := m.cursors[string(v.Topic)][v.QueueID]
 	if t != nil {
 		return t
 	}
 	t = m.add(string(v.Topic), v.QueueID, m.w.o.Queues.Lookup(string(v.Topic), v.QueueID))
-	if !m.w.o.Complete {
+	if !m.w.o.FromLogStart {
 		t.next = v.QueueOffset
 	}
 	return t
 }
 
-func (m *matcher) add(topic string, id int32, q Queue) *track {
-	t := &track{q: q, skip: m.w.o.Queues.Batched(topic)}
+func (m *unitMatcher) add(topic string, id int32, q Queue) *queueCursor {
+	t := &queueCursor{q: q, skip: m.w.o.Queues.Batched(topic)}
 	if q != nil {
 		t.next = q.Min()
 	}
-	ids := m.tracks[topic]
+	ids := m.cursors[topic]
 	if ids == nil {
-		ids = map[int32]*track{}
-		m.tracks[topic] = ids
+		ids = map[int32]*queueCursor{}
+		m.cursors[topic] = ids
 	}
 	ids[id] = t
 	return t
 }
 
 // unit returns the unit with a queue offset, zeros where there is none.
-func (t *track) unit(k int64) (queue.Unit, error) {
-	if k < t.at || k >= t.at+int64(t.n) {
+func (t *queueCursor) unit(k int64) (queue.Unit, error) {
+	if k < t.bufStart || k >= t.bufStart+int64(t.buffered) {
 		n, err := t.q.Read(k, t.buf[:])
 		if err != nil && !errors.Is(err, queue.ErrOutOfRange) {
 			return queue.Unit{}, queueUnreadable(t.q, err)
 		}
-		t.at, t.n = k, n
+		t.bufStart, t.buffered = k, n
 		if n == 0 {
 			return queue.Unit{}, nil
 		}
 	}
-	return t.buf[k-t.at], nil
+	return t.buf[k-t.bufStart], nil
 }
 
-// strays looks at the units below to that no record has met.
-func (m *matcher) strays(ctx context.Context, t *track, to int64) error {
+// checkUnmatched checks the units below a queue offset for which the walk has met no record.
+func (m *unitMatcher) checkUnmatched(ctx context.Context, t *queueCursor, to int64) error {
 	for ; t.next < to; t.next++ {
 		u, err := t.unit(t.next)
 		if err != nil {
@@ -259,7 +261,7 @@ func (m *matcher) strays(ctx context.Context, t *track, to int64) error {
 		if u.Size <= 0 || u.Offset < 0 || u.Blank() {
 			continue
 		}
-		if _, err := m.stray(ctx, t, u, false); err != nil {
+		if _, err := m.checkUnmatchedUnit(ctx, t, u, false); err != nil {
 			return err
 		}
 	}
@@ -269,21 +271,22 @@ func (m *matcher) strays(ctx context.Context, t *track, to int64) error {
 // BehindEnd is the detail of a unit that is ahead of the log.
 const BehindEnd = "it points behind the end of the log"
 
-// stray judges a unit that no record has met; last: the entire log was read. more: units after it may be looked at, too.
-func (m *matcher) stray(ctx context.Context, t *track, u queue.Unit, last bool) (more bool, err error) {
+// checkUnmatchedUnit checks a unit for which the walk has met no record, and reports whether to go on with the next
+// one. last says that the entire log was read.
+func (m *unitMatcher) checkUnmatchedUnit(ctx context.Context, t *queueCursor, u queue.Unit, last bool) (more bool, err error) {
 	w := m.w
 	switch {
 	case u.Offset < w.o.From:
-		return true, nil // its record is outlived, or out of this walk's range
-	case !w.o.Open && u.Offset >= w.o.Dispatched:
-		return false, nil // younger than the walk
+		return true, nil // Its record was removed, or is outside of this walk.
+	case !w.o.OpenEnded && u.Offset >= w.o.Dispatched:
+		return false, nil // The unit was written after the walk began.
 	}
 	if w.isDamaged(u.Offset) {
-		return true, nil // the record is what is damaged
+		return true, nil // The damage is in the record, and was reported.
 	}
-	if !t.made || queue.IsLight(t.q.Topic()) {
-		if ok, err := w.soundAt(ctx, u.Offset); ok || err != nil {
-			return true, errors.Join(err, m.reportOther(t))
+	if !t.sawRecord || queue.IsLight(t.q.Topic()) {
+		if ok, err := w.isValidAt(ctx, u.Offset); ok || err != nil {
+			return true, errors.Join(err, m.reportForeignQueue(t))
 		}
 	}
 	f := Finding{
@@ -296,30 +299,30 @@ func (m *matcher) stray(ctx context.Context, t *track, u queue.Unit, last bool) 
 	return true, w.o.Emit(f)
 }
 
-// reportOther reports once a queue whose units point to records of others: the log does not explain it, and it is left alone.
-func (m *matcher) reportOther(t *track) error {
-	if t.reported || queue.IsLight(t.q.Topic()) { // that is what light queues are for
+// reportForeignQueue reports once that a queue's units point to records of other queues. Such a queue is left alone.
+func (m *unitMatcher) reportForeignQueue(t *queueCursor) error {
+	if t.reported || queue.IsLight(t.q.Topic()) { // Light queues always point to such records.
 		return nil
 	}
 	t.reported = true
 	return m.w.o.Emit(Finding{
-		Kind: UnitStray, Note: true, Field: "offset", Topic: t.q.Topic(), QueueID: t.q.ID(), QueueOffset: t.next,
+		Kind: UnitStray, Harmless: true, Field: "offset", Topic: t.q.Topic(), QueueID: t.q.ID(), QueueOffset: t.next,
 		Detail: "the log has no message of this queue, which points to those of others: it is left alone",
 	})
 }
 
-// finish looks at what is left of every queue.
-func (m *matcher) finish(ctx context.Context) error {
+// finish checks the remaining units of every queue.
+func (m *unitMatcher) finish(ctx context.Context) error {
 	for _, q := range m.w.o.Queues.List() {
-		t := m.tracks[q.Topic()][q.ID()]
+		t := m.cursors[q.Topic()][q.ID()]
 		if t == nil {
-			if !m.w.o.Complete {
+			if !m.w.o.FromLogStart {
 				continue
 			}
 			t = m.add(q.Topic(), q.ID(), q)
 		}
 		if t.q == nil || t.obsolete {
-			continue // made since, or about to be emptied
+			continue // The queue is newer than the walk, or is about to be emptied.
 		}
 		for ; ; t.next++ {
 			u, err := t.unit(t.next)
@@ -332,7 +335,7 @@ func (m *matcher) finish(ctx context.Context) error {
 			if u.Blank() {
 				continue
 			}
-			if more, err := m.stray(ctx, t, u, true); err != nil || !more {
+			if more, err := m.checkUnmatchedUnit(ctx, t, u, true); err != nil || !more {
 				if err != nil {
 					return err
 				}

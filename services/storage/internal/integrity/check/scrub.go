@@ -20,8 +20,8 @@ const DefaultRate = 64 << 20
 // ErrLogTruncated says that the log was truncated while it was read.
 var ErrLogTruncated = errdefs.New(errdefs.Aborted, "LOG_CUT", "the log was truncated while it was checked").WithRemedy("run it again")
 
-// Live is a log in use. Its written mark is closed, and replaced, when the log is truncated.
-type Live interface {
+// LiveLog is the log of a running node. A truncation closes and replaces its Written watermark.
+type LiveLog interface {
 	FirstOffset() int64
 	FileSize() int64
 	Written() *watermark.Mark
@@ -31,7 +31,7 @@ type Live interface {
 
 // Scrubber checks a log in use.
 type Scrubber struct {
-	log        Live
+	log        LiveLog
 	queues     *queue.Set
 	dispatched func() int64
 	levels     record.DelayLevels
@@ -40,7 +40,7 @@ type Scrubber struct {
 
 // NewScrubber makes a Scrubber; dispatched returns the offset below which every record has its unit, levels are those that the
 // units were made with.
-func NewScrubber(log Live, queues *queue.Set, dispatched func() int64, levels record.DelayLevels, m metric.Meter) (*Scrubber, error) {
+func NewScrubber(log LiveLog, queues *queue.Set, dispatched func() int64, levels record.DelayLevels, m metric.Meter) (*Scrubber, error) {
 	ms, err := newMetrics(m)
 	if err != nil {
 		return nil, err
@@ -48,8 +48,8 @@ func NewScrubber(log Live, queues *queue.Set, dispatched func() int64, levels re
 	return &Scrubber{log: log, queues: queues, dispatched: dispatched, levels: levels, metrics: ms}, nil
 }
 
-// Scrub is one run.
-type Scrub struct {
+// ScrubOptions configure one scrub.
+type ScrubOptions struct {
 	// From is lowered to the start of its file, 0 is the log's first offset. To 0 is the log's end now.
 	From, To int64
 	Rate     int64 // bytes of the log in a second; 0: DefaultRate
@@ -57,8 +57,8 @@ type Scrub struct {
 	Progress func(offset, to int64) // may be nil
 }
 
-// Scrubbed sums up a run.
-type Scrubbed struct {
+// ScrubResult sums up a scrub.
+type ScrubResult struct {
 	Result
 
 	From, To int64
@@ -68,21 +68,21 @@ type Scrubbed struct {
 
 // Run checks [From, To) and the units of its records. It fails with ErrLogTruncated, or as ctx, Emit or a read does.
 // When retention overtakes it, it goes on at the first offset of the log, which is then the From of the result.
-func (s *Scrubber) Run(ctx context.Context, o Scrub) (Scrubbed, error) {
+func (s *Scrubber) Run(ctx context.Context, o ScrubOptions) (ScrubResult, error) {
 	began := time.Now()
-	l := s.live(o.Rate)
-	out, err := s.span(o)
+	l := s.paced(o.Rate)
+	out, err := s.rangeOf(o)
 	if err != nil || out.From == out.To {
 		return out, err
 	}
 	opts := Options{
-		From: out.From, To: out.To, Queues: liveQueues{s.queues}, Levels: s.levels, Complete: out.From == s.log.FirstOffset(),
+		From: out.From, To: out.To, Queues: liveQueues{s.queues}, Levels: s.levels, FromLogStart: out.From == s.log.FirstOffset(),
 		Dispatched: min(s.dispatched(), out.To), leadsToRecord: s.leadsToRecord,
 		Emit: func(f Finding) error {
-			if err := l.valid(); err != nil {
-				return err // it was not there, the log was truncated
+			if err := l.checkNotTruncated(); err != nil {
+				return err // The finding is false, because the log was truncated.
 			}
-			if f.Note || f.Offset >= out.From && f.Offset < s.log.FirstOffset() {
+			if f.Harmless || f.Offset >= out.From && f.Offset < s.log.FirstOffset() {
 				return nil
 			}
 			out.Damages++
@@ -94,9 +94,9 @@ func (s *Scrubber) Run(ctx context.Context, o Scrub) (Scrubbed, error) {
 		opts.Progress = func(offset int64) { o.Progress(offset, out.To) }
 	}
 	out.Result, err = Records(ctx, l, opts)
-	for errors.Is(err, ErrLogTruncated) && l.valid() == nil && out.From < min(s.log.FirstOffset(), out.To) {
+	for errors.Is(err, ErrLogTruncated) && l.checkNotTruncated() == nil && out.From < min(s.log.FirstOffset(), out.To) {
 		out.From = min(s.log.FirstOffset(), out.To)
-		opts.From, opts.Complete = out.From, out.From < out.To
+		opts.From, opts.FromLogStart = out.From, out.From < out.To
 		out.Result, err = Records(ctx, l, opts)
 	}
 	out.Took = time.Since(began)
@@ -106,9 +106,9 @@ func (s *Scrubber) Run(ctx context.Context, o Scrub) (Scrubbed, error) {
 	return out, err
 }
 
-func (s *Scrubber) span(o Scrub) (Scrubbed, error) {
+func (s *Scrubber) rangeOf(o ScrubOptions) (ScrubResult, error) {
 	first, end := s.log.FirstOffset(), s.log.Written().Load()
-	out := Scrubbed{From: o.From, To: o.To}
+	out := ScrubResult{From: o.From, To: o.To}
 	out.From = cmp.Or(out.From, first)
 	out.To = cmp.Or(out.To, end)
 	switch {
@@ -123,14 +123,14 @@ func (s *Scrubber) span(o Scrub) (Scrubbed, error) {
 
 var errOutside = errdefs.New(errdefs.OutOfRange, "OFFSET_OUTSIDE", "the offset is outside of the log")
 
-// Align widens [from, to) to complete records, or damaged stretches, of the log.
+// Align widens [from, to) to complete records, or damaged ranges, of the log.
 func (s *Scrubber) Align(ctx context.Context, from, to int64) (int64, int64, error) {
 	if from < s.log.FirstOffset() || to > s.log.Written().Load() || from >= to {
 		return 0, 0, errOutside.WithField("from_offset").With("offset", from).With("to", to).
 			With("first", s.log.FirstOffset()).With("end", s.log.Written().Load())
 	}
 	a, b := from, to
-	w := s.walkFrom(from-from%s.log.FileSize(), chunk)
+	w := s.walkFrom(from-from%s.log.FileSize(), chunkSize)
 	w.step = func(start, end int64) bool {
 		if start <= from {
 			a = start
@@ -142,43 +142,43 @@ func (s *Scrubber) Align(ctx context.Context, from, to int64) (int64, int64, err
 	return a, b, err
 }
 
-// live is the log as Records reads it: at a bounded rate, and as long as it is not truncated.
-type live struct {
-	log   Live
-	mark  *watermark.Mark
-	began time.Time
-	rate  float64 // bytes a second
-	read  int64
-	count func(n int64)
+// pacedLog reads a LiveLog at a bounded rate, until it is truncated.
+type pacedLog struct {
+	log     LiveLog
+	written *watermark.Mark
+	began   time.Time
+	rate    float64 // bytes a second
+	read    int64
+	count   func(n int64)
 }
 
-func (s *Scrubber) live(rate int64) *live {
+func (s *Scrubber) paced(rate int64) *pacedLog {
 	if rate <= 0 {
 		rate = DefaultRate
 	}
-	return &live{log: s.log, mark: s.log.Written(), began: time.Now(), rate: float64(rate), count: s.metrics.read}
+	return &pacedLog{log: s.log, written: s.log.Written(), began: time.Now(), rate: float64(rate), count: s.metrics.read}
 }
 
 // FileSize implements Log.
-func (l *live) FileSize() int64 { return l.log.FileSize() }
+func (l *pacedLog) FileSize() int64 { return l.log.FileSize() }
 
-// valid returns why what was read is not the log any more.
-func (l *live) valid() error {
-	if err := l.mark.Err(); errors.Is(err, watermark.ErrTruncated) {
+// checkNotTruncated returns ErrLogTruncated if the log was truncated since the reading began.
+func (l *pacedLog) checkNotTruncated() error {
+	if err := l.written.Err(); errors.Is(err, watermark.ErrTruncated) {
 		return ErrLogTruncated
 	}
 	return nil
 }
 
 // ReadAt implements Log.
-func (l *live) ReadAt(ctx context.Context, p []byte, offset int64) error {
+func (l *pacedLog) ReadAt(ctx context.Context, p []byte, offset int64) error {
 	if err := l.pace(ctx, int64(len(p))); err != nil {
 		return err
 	}
 	for len(p) > 0 {
 		b, release, err := l.log.View(offset, len(p))
 		if err != nil {
-			if l.valid() != nil || offset < l.log.FirstOffset() {
+			if l.checkNotTruncated() != nil || offset < l.log.FirstOffset() {
 				return ErrLogTruncated
 			}
 			return err
@@ -190,11 +190,11 @@ func (l *live) ReadAt(ctx context.Context, p []byte, offset int64) error {
 		}
 		p, offset = p[n:], offset+int64(n)
 	}
-	return l.valid()
+	return l.checkNotTruncated()
 }
 
 // pace waits until n more bytes are within the rate.
-func (l *live) pace(ctx context.Context, n int64) error {
+func (l *pacedLog) pace(ctx context.Context, n int64) error {
 	l.count(n)
 	wait := time.Until(l.began.Add(time.Duration(float64(l.read) / l.rate * float64(time.Second))))
 	l.read += n

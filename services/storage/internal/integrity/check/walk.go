@@ -12,27 +12,27 @@ import (
 )
 
 const (
-	chunk        = 1 << 20
-	probe        = 4 << 10
+	chunkSize    = 1 << 20
+	probeSize    = 4 << 10
 	progressStep = 64 << 10  // bytes between two reports of progress
 	maxRecord    = 128 << 20 // no record is longer, bytes
 	posMagic     = 4
 	posOffset    = 28 // where a record holds its own log offset
-	header       = posOffset + 8
+	headerSize   = posOffset + 8
 )
 
-// Options of Records.
+// Options configure Records.
 type Options struct {
 	// From is the start of a file, To where the log ends for this walk.
 	From, To int64
-	// Open: the log may end anywhere before To, and what lies after its last sound record is left to the caller. Otherwise a
-	// record that To splits is passed over, and anything else without a sound record after is damage.
-	Open bool
+	// OpenEnded says that the log may end before To; the caller judges the bytes after its last valid record. Otherwise
+	// those bytes are damage, unless they are a record that reaches beyond To.
+	OpenEnded bool
 	// Queues to be compared with the records; nil: none. Levels are those that the units were made with.
 	Queues Queues
 	Levels record.DelayLevels
-	// Complete: From is the log's first offset, so that every unit must have its record.
-	Complete bool
+	// FromLogStart says that From is the log's first offset, so that every unit must have its record.
+	FromLogStart bool
 	// Dispatched: every record that ends at or below it must have its unit.
 	Dispatched int64
 	// Emit takes what is found; an error ends the walk.
@@ -46,23 +46,22 @@ type Options struct {
 
 // Result is what Records has seen.
 type Result struct {
-	End int64 // after the last sound record
-	// Tail is what lies after it, with Open: it begins with no sound record, and there is none in it; Tail.End is the end of
-	// what is not zero. Its kind is 0 when there is nothing.
-	Tail  Finding
-	Claim int64 // length, bytes, of the record that Tail seems to begin with; 0: none
+	End int64 // the log offset after the last valid record
+	// Tail describes the non-zero bytes after End, with Options.OpenEnded. Its kind is 0 if there are none.
+	Tail           Finding
+	TailRecordSize int64 // the size in the record header at which Tail begins, or 0
 
-	Records int64
-	Units   int64 // compared
-	Behind  int64 // records after Dispatched: they need no unit yet
+	Records      int64
+	Units        int64 // how many units were compared
+	Undispatched int64 // records after Dispatched: they need no unit yet
 }
 
 // Records checks every record of [From, To), and the units of those.
 func Records(ctx context.Context, log Log, o Options) (Result, error) {
 	w := &walk{
 		log: log, o: o, at: o.From,
-		main:  window{log: log, to: o.To, ahead: chunk},
-		probe: window{log: log, to: o.To, ahead: probe},
+		main:  readBuffer{log: log, to: o.To, ahead: chunkSize},
+		probe: readBuffer{log: log, to: o.To, ahead: probeSize},
 	}
 	w.res.End = o.From
 	if o.Queues != nil {
@@ -79,20 +78,20 @@ func Records(ctx context.Context, log Log, o Options) (Result, error) {
 	return w.res, nil
 }
 
-// walk is at offset at.
+// walk is the state of one pass over the log's records.
 type walk struct {
 	log         Log
 	o           Options
 	res         Result
 	at          int64
-	main        window
-	probe       window
+	main        readBuffer
+	probe       readBuffer
 	view        record.View
-	pending     []Finding // bad records that no sound one has followed yet
-	damaged     []Finding // in order
-	match       *matcher
+	pending     []Finding // bad records that no valid one has followed yet
+	damaged     []Finding // the reported ranges, sorted by offset
+	match       *unitMatcher
 	progressDue int64 // progress is due from this offset on
-	// step, where it is not nil, is called for every record and damaged stretch that was passed; true ends the walk.
+	// step, where it is not nil, is called for every record and damaged range that was passed; true ends the walk.
 	step func(start, end int64) bool
 }
 
@@ -103,22 +102,22 @@ func (w *walk) run(ctx context.Context) error {
 			w.o.Progress(w.at)
 		}
 		from := w.at
-		size, kind, bad, err := w.look(ctx)
+		size, kind, bad, err := w.checkCurrent(ctx)
 		switch {
 		case err != nil:
 			return err
 		case bad == nil && kind == record.Record:
-			err = w.sound(ctx, size)
+			err = w.valid(ctx, size)
 		case bad == nil && kind == record.Blank:
 			w.at = fileEnd(w.log, w.at)
-			if err = w.settle(); err == nil {
+			if err = w.reportPending(); err == nil {
 				w.res.End = w.at
 			}
 		case bad == nil && fileEnd(w.log, w.at)-w.at < record.BlankSize:
 			w.at = fileEnd(w.log, w.at)
 		default:
 			var done bool
-			if done, err = w.skip(ctx, bad); done {
+			if done, err = w.skipDamage(ctx, bad); done {
 				return err
 			}
 		}
@@ -126,13 +125,13 @@ func (w *walk) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return w.tail(ctx, Finding{}, 0)
+	return w.finishAtTail(ctx, Finding{}, 0)
 }
 
-// look judges what begins at the walk's offset.
-func (w *walk) look(ctx context.Context) (size int64, kind record.Kind, bad *record.CorruptError, err error) {
-	room := w.main.room(w.at)
-	b, err := w.main.peek(ctx, w.at, min(room, header))
+// checkCurrent checks the bytes at the walk's offset.
+func (w *walk) checkCurrent(ctx context.Context) (size int64, kind record.Kind, bad *record.CorruptError, err error) {
+	room := w.main.remaining(w.at)
+	b, err := w.main.peek(ctx, w.at, min(room, headerSize))
 	if err != nil {
 		return 0, 0, nil, err
 	}
@@ -145,16 +144,16 @@ func (w *walk) look(ctx context.Context) (size int64, kind record.Kind, bad *rec
 			return 0, 0, &record.CorruptError{Offset: w.at, Field: "blankSize", Want: rest, Got: claim}, nil
 		case magic == record.MagicBlank:
 			return rest, record.Blank, nil, nil
-		case len(b) < header:
+		case len(b) < headerSize:
 		case magic != record.MagicV1 && magic != record.MagicV2:
-			n = header // or there is nothing: no more bytes are needed to say so
+			n = headerSize // The header is enough to show that no record begins here.
 		case !isRecord(b, w.at):
 			at := int64(binary.BigEndian.Uint64(b[posOffset:]))
 			return 0, 0, &record.CorruptError{Offset: w.at, Field: "physicalOffset", Want: w.at, Got: at}, nil
 		case claim > room || claim > maxRecord:
 			return 0, 0, &record.CorruptError{Offset: w.at, Field: "totalSize", Want: room, Got: claim}, nil
 		default:
-			n = max(claim, header)
+			n = max(claim, headerSize)
 		}
 	}
 	if b, err = w.main.peek(ctx, w.at, n); err != nil {
@@ -167,21 +166,21 @@ func (w *walk) look(ctx context.Context) (size int64, kind record.Kind, bad *rec
 	return int64(got), kind, bad, nil
 }
 
-// isRecord reports whether b, a record's first header bytes, has the magic of one and offset for its place.
+// isRecord reports whether a header has the magic of a record, and names the given log offset.
 func isRecord(b []byte, offset int64) bool {
 	magic := binary.BigEndian.Uint32(b[posMagic:])
 	return (magic == record.MagicV1 || magic == record.MagicV2) &&
 		int64(binary.BigEndian.Uint64(b[posOffset:])) == offset
 }
 
-// sound goes after the record in view.
-func (w *walk) sound(ctx context.Context, size int64) error {
-	if err := w.settle(); err != nil {
+// acceptRecord counts the valid record in w.view, checks its unit, and moves past it.
+func (w *walk) valid(ctx context.Context, size int64) error {
+	if err := w.reportPending(); err != nil {
 		return err
 	}
 	w.res.Records++
 	if w.match != nil {
-		if err := w.match.record(ctx, w.at, &w.view); err != nil {
+		if err := w.match.checkRecord(ctx, w.at, &w.view); err != nil {
 			return err
 		}
 	}
@@ -190,8 +189,8 @@ func (w *walk) sound(ctx context.Context, size int64) error {
 	return nil
 }
 
-// settle reports the bad records that a sound one has followed.
-func (w *walk) settle() error {
+// reportPending reports the bad records that a valid one has followed.
+func (w *walk) reportPending() error {
 	for _, f := range w.pending {
 		if err := w.o.Emit(f); err != nil {
 			return err
@@ -202,21 +201,21 @@ func (w *walk) settle() error {
 	return nil
 }
 
-// isDamaged reports whether offset lies in a stretch that was reported.
+// isDamaged reports whether offset lies in a range that was reported.
 func (w *walk) isDamaged(offset int64) bool {
 	i := sort.Search(len(w.damaged), func(i int) bool { return w.damaged[i].End > offset })
 	return i < len(w.damaged) && w.damaged[i].Offset <= offset
 }
 
-// skip goes after what is no sound record; done: the log ends here.
-func (w *walk) skip(ctx context.Context, bad *record.CorruptError) (done bool, err error) {
+// skipDamage moves to the next valid record. done says that there is none.
+func (w *walk) skipDamage(ctx context.Context, bad *record.CorruptError) (done bool, err error) {
 	f := Finding{Kind: BadRecord, Offset: w.at, Detail: "no record, only zeros"}
 	from := w.at + 1
 	if bad != nil {
 		f.Field, f.Detail = bad.Field, bad.Error()
 		if bad.Size > 0 && bad.Field != "physicalOffset" {
 			from = w.at + int64(bad.Size)
-			if ok, err := w.follows(ctx, from); ok || err != nil {
+			if ok, err := w.looksLikeRecord(ctx, from); ok || err != nil {
 				f.End = from
 				w.pending = append(w.pending, f)
 				w.at = from
@@ -224,7 +223,7 @@ func (w *walk) skip(ctx context.Context, bad *record.CorruptError) (done bool, e
 			}
 		}
 	}
-	next, ok, last, err := w.search(ctx, from)
+	next, ok, last, err := w.findNextRecord(ctx, from)
 	if err != nil {
 		return true, err
 	}
@@ -232,7 +231,7 @@ func (w *walk) skip(ctx context.Context, bad *record.CorruptError) (done bool, e
 		if bad != nil {
 			last = max(last, w.at+1)
 		}
-		return true, w.tail(ctx, f, last)
+		return true, w.finishAtTail(ctx, f, last)
 	}
 	f.End = next
 	w.pending = append(w.pending, f)
@@ -240,42 +239,41 @@ func (w *walk) skip(ctx context.Context, bad *record.CorruptError) (done bool, e
 	return false, nil
 }
 
-// follows reports whether a record seems to begin at offset, so that the one before it is as long as it says.
-func (w *walk) follows(ctx context.Context, offset int64) (bool, error) {
+// looksLikeRecord reports whether a record seems to begin at offset, so that the one before it is as long as it says.
+func (w *walk) looksLikeRecord(ctx context.Context, offset int64) (bool, error) {
 	if offset == fileEnd(w.log, w.at) {
 		return offset < w.o.To, nil
 	}
-	b, err := w.probe.peek(ctx, offset, header)
+	b, err := w.probe.peek(ctx, offset, headerSize)
 	if err != nil || len(b) < record.BlankSize {
 		return false, err
 	}
-	return binary.BigEndian.Uint32(b[posMagic:]) == record.MagicBlank || len(b) == header && isRecord(b, offset), nil
+	return binary.BigEndian.Uint32(b[posMagic:]) == record.MagicBlank || len(b) == headerSize && isRecord(b, offset), nil
 }
 
-// tail ends the walk at the first offset after which there is no sound record; last is the end of what is not zero there.
-func (w *walk) tail(ctx context.Context, f Finding, last int64) error {
-	claim, err := w.claim(ctx)
+// finishAtTail ends the walk where no valid record follows. last is the end of the non-zero bytes there.
+func (w *walk) finishAtTail(ctx context.Context, f Finding, last int64) error {
+	claim, err := w.declaredSize(ctx)
 	if err != nil {
 		return err
 	}
-	if w.at < w.o.To && (claim == 0 || w.o.Open || w.at+claim <= w.o.To) {
+	if w.at < w.o.To && (claim == 0 || w.o.OpenEnded || w.at+claim <= w.o.To) {
 		f.End = w.o.To
 		w.pending = append(w.pending, f)
 	}
-	if !w.o.Open || len(w.pending) == 0 {
-		return w.settle()
+	if !w.o.OpenEnded || len(w.pending) == 0 {
+		return w.reportPending()
 	}
 	w.res.Tail = w.pending[0]
 	w.res.Tail.End = max(last, w.res.Tail.Offset)
 	if len(w.pending) == 1 {
-		w.res.Claim = claim
+		w.res.TailRecordSize = claim
 	}
 	return nil
 }
 
-// claim returns the length of the record that seems to begin at the walk's offset and may have been written in part only; 0:
-// none does.
-func (w *walk) claim(ctx context.Context) (int64, error) {
+// declaredSize returns the size in the header of a record at the walk's offset, which may be incomplete, or 0.
+func (w *walk) declaredSize(ctx context.Context) (int64, error) {
 	if w.at >= w.o.To {
 		return 0, nil
 	}
@@ -288,7 +286,7 @@ func (w *walk) claim(ctx context.Context) (int64, error) {
 	}
 	magic := binary.BigEndian.Uint32(b[posMagic:])
 	size := int64(int32(binary.BigEndian.Uint32(b)))
-	if magic != record.MagicV1 && magic != record.MagicV2 || size < header || size > fileEnd(w.log, w.at)-w.at {
+	if magic != record.MagicV1 && magic != record.MagicV2 || size < headerSize || size > fileEnd(w.log, w.at)-w.at {
 		return 0, nil
 	}
 	return size, nil
@@ -297,11 +295,11 @@ func (w *walk) claim(ctx context.Context) (int64, error) {
 // magicPrefix is what the magics of both versions begin with.
 var magicPrefix = []byte{0xDA, 0xA3, 0x20}
 
-// search looks for a sound record from offset on; last is the end of what is not zero in front of it.
-func (w *walk) search(ctx context.Context, from int64) (next int64, ok bool, last int64, err error) {
+// findNextRecord looks for a valid record from an offset on. last is the end of the non-zero bytes before it.
+func (w *walk) findNextRecord(ctx context.Context, from int64) (next int64, ok bool, last int64, err error) {
 	for at := from; at < w.o.To; {
-		end := at + w.main.room(at)
-		b, err := w.main.peek(ctx, at, chunk)
+		end := at + w.main.remaining(at)
+		b, err := w.main.peek(ctx, at, chunkSize)
 		if err != nil {
 			return 0, false, 0, err
 		}
@@ -318,7 +316,7 @@ func (w *walk) search(ctx context.Context, from int64) (next int64, ok bool, las
 			if start < from || start < at-at%w.log.FileSize() {
 				continue
 			}
-			if ok, err := w.soundAt(ctx, start); ok || err != nil {
+			if ok, err := w.isValidAt(ctx, start); ok || err != nil {
 				return start, ok, last, err
 			}
 		}
@@ -330,13 +328,13 @@ func (w *walk) search(ctx context.Context, from int64) (next int64, ok bool, las
 	return 0, false, last, nil
 }
 
-// soundAt checks the record that may begin at offset.
-func (w *walk) soundAt(ctx context.Context, offset int64) (bool, error) {
+// isValidAt reports whether a valid record begins at offset.
+func (w *walk) isValidAt(ctx context.Context, offset int64) (bool, error) {
 	var v record.View
 	return w.viewAt(ctx, offset, &v)
 }
 
-// firstOf returns offset when a sound record of q with queue offset 0 begins there, else 0.
+// firstOf returns offset when a valid record of q with queue offset 0 begins there, else 0.
 func (w *walk) firstOf(ctx context.Context, q Queue, offset int64) (int64, error) {
 	if offset >= w.o.To {
 		return 0, nil
@@ -349,14 +347,14 @@ func (w *walk) firstOf(ctx context.Context, q Queue, offset int64) (int64, error
 	return offset, nil
 }
 
-// viewAt is soundAt, and decodes a sound record into v, which is valid until the next probe.
+// viewAt is isValidAt, and decodes a valid record into v, which is valid until the next probe.
 func (w *walk) viewAt(ctx context.Context, offset int64, v *record.View) (bool, error) {
-	b, err := w.probe.peek(ctx, offset, header)
-	if err != nil || len(b) < header || !isRecord(b, offset) {
+	b, err := w.probe.peek(ctx, offset, headerSize)
+	if err != nil || len(b) < headerSize || !isRecord(b, offset) {
 		return false, err
 	}
 	size := int64(int32(binary.BigEndian.Uint32(b)))
-	if size < header || size > w.probe.room(offset) || size > maxRecord {
+	if size < headerSize || size > w.probe.remaining(offset) || size > maxRecord {
 		return false, nil
 	}
 	if b, err = w.probe.peek(ctx, offset, size); err != nil {

@@ -167,7 +167,7 @@ func TestRecords(t *testing.T) {
 			if end == 0 {
 				end = ends[len(ends)-1]
 			}
-			r, found := walk(t, l, check.Options{To: int64(len(l.data)), Open: c.open})
+			r, found := walk(t, l, check.Options{To: int64(len(l.data)), OpenEnded: c.open})
 			if end < 0 { // only the place is known
 				if len(found) != 1 || !strings.HasPrefix(found[0], fmt.Sprintf("%d..%d ", ends[10], ends[11])) {
 					t.Errorf("found %v", found)
@@ -177,8 +177,8 @@ func TestRecords(t *testing.T) {
 			if !slices.Equal(found, want) || r.End != end {
 				t.Errorf("found %v up to %d, want %v up to %d", found, r.End, want, end)
 			}
-			if c.open && (r.Tail.Offset != end || r.Tail.End <= end || r.Claim == 0) {
-				t.Errorf("the tail is %+v, %d", r.Tail, r.Claim)
+			if c.open && (r.Tail.Offset != end || r.Tail.End <= end || r.TailRecordSize == 0) {
+				t.Errorf("the tail is %+v, %d", r.Tail, r.TailRecordSize)
 			}
 		})
 	}
@@ -305,14 +305,14 @@ func TestUnits(t *testing.T) {
 			l, qs := build()
 			c.damage(l, &qs)
 			end := int64(len(l.data))
-			r, found := walk(t, l, check.Options{To: end, Queues: qs, Complete: true, Dispatched: end})
+			r, found := walk(t, l, check.Options{To: end, Queues: qs, FromLogStart: true, Dispatched: end})
 			if name == "a rotten record" {
 				if len(found) != 1 || !strings.HasSuffix(found[0], c.want[0]) {
 					t.Errorf("found %v", found)
 				}
 				return
 			}
-			if !slices.Equal(found, c.want) || r.Behind != 0 {
+			if !slices.Equal(found, c.want) || r.Undispatched != 0 {
 				t.Errorf("found %v, want %v", found, c.want)
 			}
 		})
@@ -323,8 +323,8 @@ func TestUnits(t *testing.T) {
 		for _, q := range qs {
 			q.units = q.units[:60]
 		}
-		if r, found := walk(t, l, check.Options{To: int64(len(l.data)), Queues: qs, Complete: true, Dispatched: half}); len(found) > 0 || r.Behind != 130 || r.Units != 120 {
-			t.Errorf("found %v, %d behind, %d units", found, r.Behind, r.Units)
+		if r, found := walk(t, l, check.Options{To: int64(len(l.data)), Queues: qs, FromLogStart: true, Dispatched: half}); len(found) > 0 || r.Undispatched != 130 || r.Units != 120 {
+			t.Errorf("found %v, %d behind, %d units", found, r.Undispatched, r.Units)
 		}
 	})
 	t.Run("from the middle", func(t *testing.T) {

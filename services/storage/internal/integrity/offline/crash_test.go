@@ -62,7 +62,7 @@ func TestWhatACrashLeaves(t *testing.T) {
 			}
 			tc.spoil(t, left, end)
 			r, found := inspect(t, left, "/s")
-			if about := findingsAbout(found, tc.file); len(about) != 1 || about[0].Note == clean || r.Damages > 0 != clean {
+			if about := findingsAbout(found, tc.file); len(about) != 1 || about[0].Harmless == clean || r.Damages > 0 != clean {
 				t.Errorf("%s, clean stop %t: %+v", tc.name, clean, found)
 			}
 		}
@@ -88,7 +88,7 @@ func TestAHoleIsWhatTheNextStartMakesOfIt(t *testing.T) {
 		must(t, err)
 		must(t, l.Close(false))
 		about := findingsAbout(found, "")
-		if kept := rec.End == end; kept != (run == "boot") || len(about) != 1 || about[0].Note == kept || r.Damages > 0 != kept {
+		if kept := rec.End == end; kept != (run == "boot") || len(about) != 1 || about[0].Harmless == kept || r.Damages > 0 != kept {
 			t.Errorf("%s: the start has kept %t: %+v", run, kept, found)
 		}
 	}
@@ -111,7 +111,7 @@ func TestATruncationThatTheLineageDoesNotKnow(t *testing.T) {
 		}
 		must(t, l.Truncate(8<<10))
 		r, found := inspect(t, fsys.CrashClone(memfs.All), "/s")
-		if about := findingsAbout(found, "tandem/lineage"); len(about) != 1 || about[0].Note != keep || r.Damages > 0 == keep {
+		if about := findingsAbout(found, "tandem/lineage"); len(about) != 1 || about[0].Harmless != keep || r.Damages > 0 == keep {
 			t.Errorf("kept %t: %+v", keep, found)
 		}
 	}
@@ -132,7 +132,7 @@ func TestEmptyQueueFiles(t *testing.T) {
 	l, _, err = commitlog.Open(left, "/s", commitlog.Options{})
 	must(t, err)
 	must(t, l.Close(true))
-	if r, found := inspect(t, left, "/s"); r.Damages > 0 || r.Undone != 80 || len(found) != 2 { // the next start builds the queues
+	if r, found := inspect(t, left, "/s"); r.Damages > 0 || r.Undispatched != 80 || len(found) != 2 { // the next start builds the queues
 		t.Errorf("after a clean stop: %+v: %+v", r, found)
 	}
 }

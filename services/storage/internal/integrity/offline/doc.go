@@ -1,12 +1,11 @@
 // Package offline checks a store folder that is not in use, Tandem's or RocketMQ's, and changes nothing in it: `storage check`.
 //
 //	lock, shared ─▶ abort, checkpoint, lineage, summary, notes ─▶ files of log and queues ─▶ check.Records
-//	                       └───────────── held against the end that was found ◀──────────────────┘
+//	                       └───────────── compared with the end that was found ◀──────────────────┘
 //
-// Files are opened read-only and read by pread; what is missing, too short, or not readable is reported and counts as zeros.
-// Damage and notes are distinguished (check.Finding.Note): a crashed folder that recovers by itself is not damaged, so a torn end
-// after what was durable, units after the log and records without units are notes then. Ranges kept below rollback/ and repair/
-// are listed as notes.
+// Files are opened read-only. Bytes that are missing or unreadable are reported, and count as zeros. What the next
+// start recovers from by itself is no damage (check.Finding.Harmless): after a crash, that is a torn end beyond the
+// durable bytes, units beyond the log, and records without units. So are the ranges below rollback/ and repair/.
 //
-// What this package does not do: it looks into neither ConsumeQueueExt, config tables nor the ranges that are kept.
+// What this package does not do: it checks neither ConsumeQueueExt, the config tables, nor the saved ranges.
 package offline

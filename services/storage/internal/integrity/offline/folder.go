@@ -24,7 +24,7 @@ var ErrNoStore = errdefs.New(errdefs.InvalidArgument, "NO_STORE", "the folder ho
 // Options are the settings of Check.
 type Options struct {
 	Levels   record.DelayLevels
-	Run      string // of the machine (vfs.Run) that the next start is in; empty: another one than the last
+	Run      string // identifies the machine's boot (vfs.Run) for the next start; empty means a new boot
 	Now      time.Time
 	Emit     func(check.Finding) error
 	Progress func(offset, first, end int64) // may be nil
@@ -32,20 +32,20 @@ type Options struct {
 
 // Report sums up what Check has seen.
 type Report struct {
-	Files      int   `json:"files"` // of the log
-	First      int64 `json:"first,string"`
-	End        int64 `json:"end,string"`
-	Records    int64 `json:"records"`
-	Queues     int   `json:"queues"`
-	Units      int64 `json:"units"`             // compared
-	Undone     int64 `json:"undispatched"`      // records that have no unit yet, and need none
-	Clean      bool  `json:"clean"`             // the last stop was clean
-	Summary    bool  `json:"summary,omitempty"` // Tandem's summary of queues is there
-	Kept       int   `json:"kept"`              // ranges beside the log
-	Damages    int64 `json:"damages"`
-	Notes      int64 `json:"notes"`
-	FileSize   int64 `json:"fileSize"`
-	Dispatched int64 `json:"dispatched,string"`
+	Files        int   `json:"files"` // files of the log
+	First        int64 `json:"first,string"`
+	End          int64 `json:"end,string"`
+	Records      int64 `json:"records"`
+	Queues       int   `json:"queues"`
+	Units        int64 `json:"units"`             // units that were compared
+	Undispatched int64 `json:"undispatched"`      // records that have no unit yet, and need none
+	Clean        bool  `json:"clean"`             // the last stop was clean
+	Summary      bool  `json:"summary,omitempty"` // Tandem's summary of queues is there
+	Kept         int   `json:"kept"`              // ranges saved by truncations and repairs
+	Damages      int64 `json:"damages"`
+	Notes        int64 `json:"notes"`
+	FileSize     int64 `json:"fileSize"`
+	Dispatched   int64 `json:"dispatched,string"`
 }
 
 // Check checks the store in a folder without changing a byte of it. It holds the folder's lock meanwhile, shared:
@@ -72,35 +72,35 @@ func Check(ctx context.Context, fsys vfs.FS, root string, o Options) (r Report, 
 }
 
 type folder struct {
-	fsys  vfs.FS
-	root  string
-	o     Options
-	r     Report
-	state state
-	log   *logFiles
-	same  bool // only the process has ended: the next start takes a hole for damage
+	fsys     vfs.FS
+	root     string
+	o        Options
+	r        Report
+	state    savedState
+	log      *logFiles
+	sameBoot bool // the machine has not rebooted, so the next start takes a hole for damage
 
-	beyond int64 // units that point after the end of a log whose file is short
+	unitsBeyondEnd int64 // units that point after the end of a log whose file is short
 }
 
 func (f *folder) emit(x check.Finding) error {
-	if x.Kind == check.UnitStray && x.Detail == check.BehindEnd && f.log.short {
-		f.beyond++
+	if x.Kind == check.UnitStray && x.Detail == check.BehindEnd && f.log.hasShortFile {
+		f.unitsBeyondEnd++
 		return nil
 	}
 	if x.Kind == check.UnitStray && x.Detail == check.BehindEnd && (!f.r.Clean || f.state.summary == nil) {
-		x.Note = true // the queues were ahead of a log that has lost its end: the next start truncates them
+		x.Harmless = true // the queues were ahead of a log that has lost its end: the next start truncates them
 	}
-	if x.Kind == check.BadRecord && !f.r.Clean && f.state.ours && x.Offset >= f.state.flushed && !slices.Contains(f.log.bad, x) {
-		x.Note = !f.same
+	if x.Kind == check.BadRecord && !f.r.Clean && f.state.byTandem && x.Offset >= f.state.flushed && !slices.Contains(f.log.bad, x) {
+		x.Harmless = !f.sameBoot
 		x.Detail += "; it was not durable yet: "
-		if f.same {
+		if f.sameBoot {
 			x.Detail += "as the machine has not gone down since, the next start goes on behind it, and it stays damaged"
 		} else {
 			x.Detail += "the next start truncates the log here, as after a crash of the machine; in a copy of a running node that takes complete messages: copy it anew, stopped"
 		}
 	}
-	if x.Note {
+	if x.Harmless {
 		f.r.Notes++
 	} else {
 		f.r.Damages++
@@ -112,8 +112,8 @@ func (f *folder) damaged(file, format string, args ...any) error {
 	return f.emit(check.Finding{Kind: check.BadFile, File: file, Detail: fmt.Sprintf(format, args...)})
 }
 
-func (f *folder) note(file, format string, args ...any) error {
-	return f.emit(check.Finding{Kind: check.BadFile, Note: true, File: file, Detail: fmt.Sprintf(format, args...)})
+func (f *folder) remark(file, format string, args ...any) error {
+	return f.emit(check.Finding{Kind: check.BadFile, Harmless: true, File: file, Detail: fmt.Sprintf(format, args...)})
 }
 
 func (f *folder) check(ctx context.Context) (err error) {
@@ -121,16 +121,16 @@ func (f *folder) check(ctx context.Context) (err error) {
 	if f.r.Clean, left, err = commitlog.Closed(f.fsys, f.root); err != nil {
 		return err
 	}
-	if f.same, err = commitlog.SameRun(f.fsys, f.root, f.o.Run); err != nil {
+	if f.sameBoot, err = commitlog.SameRun(f.fsys, f.root, f.o.Run); err != nil {
 		return err
 	}
 	if left {
-		if err := f.note("abort", "is there for RocketMQ, which has to build queues that lack messages; the log was closed in order"); err != nil {
+		if err := f.remark("abort", "is there for RocketMQ, which has to build queues that lack messages; the log was closed in order"); err != nil {
 			return err
 		}
 	}
 	if !f.r.Clean {
-		if err := f.note("abort", "the last process did not stop cleanly: the next start recovers the log"); err != nil {
+		if err := f.remark("abort", "the last process did not stop cleanly: the next start recovers the log"); err != nil {
 			return err
 		}
 	}
@@ -147,14 +147,14 @@ func (f *folder) check(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, queues.Close()) }()
 	f.r.Queues = len(queues.all)
-	res, err := f.records(ctx, queues)
+	res, err := f.checkRecords(ctx, queues)
 	if err != nil {
 		return err
 	}
-	f.r.End, f.r.Records, f.r.Units, f.r.Undone = res.End, res.Records, res.Units, res.Behind
+	f.r.End, f.r.Records, f.r.Units, f.r.Undispatched = res.End, res.Records, res.Units, res.Undispatched
 	for _, judge := range []func() error{
-		f.reportBeyond, func() error { return f.judgeEnd(res) }, f.judgeState, func() error { return f.judgeSummary(queues) }, f.listKept,
-		func() error { return f.judgeKeys(ctx) },
+		f.reportBeyond, func() error { return f.checkLogEnd(res) }, f.checkSavedState, func() error { return f.checkSummary(queues) }, f.listSavedRanges,
+		func() error { return f.checkKeyIndex(ctx) },
 	} {
 		if err := judge(); err != nil {
 			return err
@@ -163,15 +163,15 @@ func (f *folder) check(ctx context.Context) (err error) {
 	return nil
 }
 
-func (f *folder) records(ctx context.Context, queues *queueFiles) (check.Result, error) {
+func (f *folder) checkRecords(ctx context.Context, queues *queueFiles) (check.Result, error) {
 	if f.state.summary != nil {
 		f.r.Dispatched = f.state.summary.Dispatched
-	} // else the next start reads the entire log
+	} // Without a summary, the next start reads the entire log.
 	if f.log.files == 0 {
 		return check.Result{}, nil
 	}
 	o := check.Options{
-		From: f.log.first, To: f.log.end, Open: true, Complete: true, Queues: queues, Levels: f.o.Levels,
+		From: f.log.first, To: f.log.end, OpenEnded: true, FromLogStart: true, Queues: queues, Levels: f.o.Levels,
 		Dispatched: f.r.Dispatched, Emit: f.emit,
 	}
 	if f.o.Progress != nil {
@@ -181,18 +181,18 @@ func (f *folder) records(ctx context.Context, queues *queueFiles) (check.Result,
 	f.r.Dispatched = min(f.r.Dispatched, res.End)
 	switch {
 	case err != nil:
-	case f.state.summary == nil && res.Behind == 0:
+	case f.state.summary == nil && res.Undispatched == 0:
 		f.r.Dispatched = res.End
 	case f.state.summary == nil && f.r.Clean:
-		err = f.note("consumequeue", "%d messages are not in their queues: the next start adds them from the log", res.Behind)
+		err = f.remark("consumequeue", "%d messages are not in their queues: the next start adds them from the log", res.Undispatched)
 	}
 	if err == nil {
-		err = f.log.unreadable(f.emit)
+		err = f.log.reportUnreadable(f.emit)
 	}
 	return res, err
 }
 
-// readFile reads all of a small file.
+// readAll fills p from a position of a file, with zeros beyond the file's end.
 func readAll(file vfs.File, p []byte, pos int64) error {
 	n, err := file.ReadAt(p, pos)
 	if n == len(p) || errors.Is(err, io.EOF) {

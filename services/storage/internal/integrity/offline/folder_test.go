@@ -70,7 +70,7 @@ func TestALineageThatIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, found := inspect(t, fsys, "/s")
-	if r.Damages != 0 || len(found) == 0 || !found[0].Note || found[0].File != "tandem/lineage" || !strings.Contains(found[0].Detail, "is gone") {
+	if r.Damages != 0 || len(found) == 0 || !found[0].Harmless || found[0].File != "tandem/lineage" || !strings.Contains(found[0].Detail, "is gone") {
 		t.Errorf("%+v, %+v", r, found)
 	}
 }

@@ -47,7 +47,7 @@ func TestRocketMQsFoldersAreClean(t *testing.T) {
 				r, found := inspect(t, vfs.OS(), root)
 				t.Logf("%+v", r)
 				for _, f := range found {
-					if !f.Note {
+					if !f.Harmless {
 						t.Errorf("damage: %+v", f)
 					} else {
 						t.Logf("note: %+v", f)
@@ -99,7 +99,7 @@ func TestAQueueOfOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, found := inspect(t, vfs.OS(), root)
-	if r.Damages > 0 || len(found) != 1 || !found[0].Note || found[0].Topic != "Odd" {
+	if r.Damages > 0 || len(found) != 1 || !found[0].Harmless || found[0].Topic != "Odd" {
 		t.Errorf("%+v: %+v", r, found)
 	}
 }

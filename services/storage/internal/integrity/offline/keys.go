@@ -9,9 +9,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/keyindex"
 )
 
-// judgeKeys compares the key index with the log. It waits for a folder without other damage, of which it would only
-// report the consequences.
-func (f *folder) judgeKeys(ctx context.Context) error {
+// checkKeyIndex compares the key index with the log. It skips a folder with other damage, as it would only report the
+// consequences.
+func (f *folder) checkKeyIndex(ctx context.Context) error {
 	if f.log.files == 0 || f.r.Damages > 0 || !keyindex.Exists(f.fsys, f.root) {
 		return nil
 	}
@@ -26,7 +26,7 @@ func (f *folder) judgeKeys(ctx context.Context) error {
 		return f.damaged(x.File, "searches by key may miss messages from offset %d on: "+
 			"remove this file, and the next start builds it from the log", x.Offset)
 	}
-	return f.note(x.File, "the key index does not match the log from offset %d on: the next start builds it from there",
+	return f.remark(x.File, "the key index does not match the log from offset %d on: the next start builds it from there",
 		x.Offset)
 }
 

@@ -15,19 +15,19 @@ import (
 
 // logFiles reads the files of a log. What is missing or cannot be read is zeros, and was reported.
 type logFiles struct {
-	fsys       vfs.FS
-	dir        string
-	size       int64
-	want       int64 // the size where neighbours or the lineage say it
-	first, end int64
-	files      int
+	fsys         vfs.FS
+	dir          string
+	size         int64
+	expectedSize int64 // the file size according to the files' names or the epoch history
+	first, end   int64
+	files        int
 
-	short bool // one of them was truncated, which was reported
+	hasShortFile bool // a file is too short, which was reported
 
-	open  vfs.File // the one read last
+	open  vfs.File // the file that was read last
 	start int64
 
-	bad []check.Finding // pages that the disk does not give
+	bad []check.Finding // pages that the disk cannot read
 }
 
 const page = 4 << 10
@@ -44,7 +44,7 @@ func (f *folder) openLog() (*logFiles, error) {
 	for _, info := range infos {
 		start, ok := mappedfile.ParseName(info.Name)
 		if !ok || info.Dir {
-			if err := f.note(filepath.Join("commitlog", info.Name), "is no file of the log: it is left alone"); err != nil {
+			if err := f.remark(filepath.Join("commitlog", info.Name), "is no file of the log: it is left alone"); err != nil {
 				return nil, err
 			}
 			continue
@@ -52,17 +52,17 @@ func (f *folder) openLog() (*logFiles, error) {
 		all = append(all, logFile{start, info.Size})
 		counts[info.Size]++
 	}
-	shortFile := l.sizes(all, counts, &f.state)
+	shortFile := l.findFileSize(all, counts, &f.state)
 	for i, file := range all {
 		name := filepath.Join("commitlog", mappedfile.Name(file.start))
 		switch {
 		case file.size == 0 && file == all[len(all)-1]:
-			err = f.note(name, "is empty: the next start removes it")
+			err = f.remark(name, "is empty: the next start removes it")
 		case file.start%max(l.size, 1) != 0:
 			err = f.damaged(name, "the name is no multiple of the file size %d", l.size)
 		default:
 			if i == shortFile {
-				err = f.reportTruncated(name, file, l.want)
+				err = f.reportTruncated(name, file, l.expectedSize)
 			} else if file.size != l.size {
 				err = f.damaged(name, "has %d bytes, the others have %d", file.size, l.size)
 			}
@@ -83,19 +83,19 @@ func (f *folder) openLog() (*logFiles, error) {
 	return l, nil
 }
 
-// sizes finds the length that all files should have, and returns the index of the one that was truncated, or -1.
-func (l *logFiles) sizes(all []logFile, counts map[int64]int, s *state) (shortFile int) {
+// findFileSize finds the length that all files should have, and returns the index of the one that was truncated, or -1.
+func (l *logFiles) findFileSize(all []logFile, counts map[int64]int, s *savedState) (shortFile int) {
 	for size, n := range counts {
 		if size > 0 && (n > counts[l.size] || n == counts[l.size] && size > l.size) {
 			l.size = size
 		}
 	}
-	if n := len(all); n > 0 && all[n-1].size == 0 { // a start removes it
+	if n := len(all); n > 0 && all[n-1].size == 0 { // The next start removes an empty last file.
 		all = all[:n-1]
 	}
-	shortFile, l.want = s.short(all)
-	if l.short = shortFile >= 0; l.short && l.want > 0 {
-		l.size = l.want
+	shortFile, l.expectedSize = s.findShortFile(all)
+	if l.hasShortFile = shortFile >= 0; l.hasShortFile && l.expectedSize > 0 {
+		l.size = l.expectedSize
 	}
 	return shortFile
 }
@@ -148,7 +148,7 @@ func (l *logFiles) cannotRead(from, to int64, err error) {
 	}
 }
 
-func (l *logFiles) unreadable(emit func(check.Finding) error) error {
+func (l *logFiles) reportUnreadable(emit func(check.Finding) error) error {
 	for _, f := range l.bad {
 		if err := emit(f); err != nil {
 			return err

@@ -22,15 +22,15 @@ const maxOpen = 256
 
 // queueFiles are all queues of a folder.
 type queueFiles struct {
-	fsys vfs.FS
-	dir  string
-	size int64
-	all  []*queueFile
-	by   map[string]map[int32]*queueFile
-	open []*queueFile // in the order in which they were opened
+	fsys    vfs.FS
+	dir     string
+	size    int64
+	all     []*queueFile
+	byTopic map[string]map[int32]*queueFile
+	open    []*queueFile // in the order in which they were opened
 
-	batched map[string]bool // topics of type BatchCQ
-	shelf   *queuefile.PackedFile
+	batched    map[string]bool // topics of type BatchCQ
+	packedFile *queuefile.PackedFile
 }
 
 // queueFile reads one queue. Where there is no file the units are zeros.
@@ -38,24 +38,24 @@ type queueFile struct {
 	set    *queueFiles
 	topic  string
 	id     int32
-	starts []int64 // of the files, bytes
+	starts []int64 // the byte position of each file in the queue
 
-	recreated int64                  // log offset
-	shelved   *queuefile.PackedQueue // stands for the files; nil: they are there
+	recreated int64                  // the log offset at which the queue has restarted
+	packed    *queuefile.PackedQueue // is nil unless the queue is packed, and has no files
 
-	file  vfs.File // the one read last
+	file  vfs.File // the file that was read last
 	start int64
 }
 
 // openQueues lists the queue files and reports what is wrong with their names and lengths.
 func (f *folder) openQueues() (*queueFiles, error) {
-	s := &queueFiles{fsys: f.fsys, dir: filepath.Join(f.root, "consumequeue"), by: map[string]map[int32]*queueFile{}, batched: map[string]bool{}}
+	s := &queueFiles{fsys: f.fsys, dir: filepath.Join(f.root, "consumequeue"), byTopic: map[string]map[int32]*queueFile{}, batched: map[string]bool{}}
 	found, foreign, err := queuefile.Scan(f.fsys, s.dir, func(topic string) bool { return topic != "" })
 	if err != nil {
 		return nil, fmt.Errorf("list queues: %w", err)
 	}
 	if foreign > 0 {
-		if err := f.note("consumequeue", "%d names are no queue files: they are left alone", foreign); err != nil {
+		if err := f.remark("consumequeue", "%d names are no queue files: they are left alone", foreign); err != nil {
 			return nil, err
 		}
 	}
@@ -87,7 +87,7 @@ func (f *folder) openQueues() (*queueFiles, error) {
 			case file.Start%s.size != 0 || s.size%queue.UnitSize != 0:
 				err = f.damaged(name, "the name or the length does not fit the queue file size %d", s.size)
 			case file.Size < s.size && f.r.Clean && f.state.summary == nil:
-				err = f.note(name, "has %d bytes, the others have %d: the next start completes it from the log", file.Size, s.size)
+				err = f.remark(name, "has %d bytes, the others have %d: the next start completes it from the log", file.Size, s.size)
 			case file.Size < s.size && f.r.Clean:
 				err = f.damaged(name, "has %d bytes, the others have %d", file.Size, s.size)
 			}
@@ -100,38 +100,38 @@ func (f *folder) openQueues() (*queueFiles, error) {
 		}
 		s.add(q)
 	}
-	if err := s.addShelved(f.root, f.state.summary); err != nil {
+	if err := s.addPacked(f.root, f.state.summary); err != nil {
 		return nil, err
 	}
-	s.noteRecreated(f.state.recreated)
+	s.setRecreated(f.state.recreated)
 	return s, nil
 }
 
 func (s *queueFiles) add(q *queueFile) {
 	s.all = append(s.all, q)
-	if s.by[q.topic] == nil {
-		s.by[q.topic] = map[int32]*queueFile{}
+	if s.byTopic[q.topic] == nil {
+		s.byTopic[q.topic] = map[int32]*queueFile{}
 	}
-	s.by[q.topic][q.id] = q
+	s.byTopic[q.topic][q.id] = q
 }
 
-// addShelved adds the queues that a start would take from the shelf.
-func (s *queueFiles) addShelved(root string, u *summary.Summary) (err error) {
+// addPacked adds the queues that a start would take from the packed queue file.
+func (s *queueFiles) addPacked(root string, u *summary.Summary) (err error) {
 	var entries map[queuefile.Key]*queuefile.PackedQueue
-	if s.shelf, entries, err = queuefile.OpenPackedFile(s.fsys, root, os.O_RDONLY); err != nil || u == nil {
+	if s.packedFile, entries, err = queuefile.OpenPackedFile(s.fsys, root, os.O_RDONLY); err != nil || u == nil {
 		return err
 	}
 	for _, x := range u.Queues {
-		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.by[x.Topic][x.ID] == nil {
-			s.add(&queueFile{set: s, topic: x.Topic, id: x.ID, starts: []int64{e.From * queue.UnitSize}, shelved: e})
+		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.byTopic[x.Topic][x.ID] == nil {
+			s.add(&queueFile{set: s, topic: x.Topic, id: x.ID, starts: []int64{e.From * queue.UnitSize}, packed: e})
 		}
 	}
 	return nil
 }
 
-func (s *queueFiles) noteRecreated(list []summary.Extent) {
+func (s *queueFiles) setRecreated(list []summary.Extent) {
 	for _, e := range list {
-		if q := s.by[e.Topic][e.ID]; q != nil {
+		if q := s.byTopic[e.Topic][e.ID]; q != nil {
 			q.recreated = e.Min
 		}
 	}
@@ -139,7 +139,7 @@ func (s *queueFiles) noteRecreated(list []summary.Extent) {
 
 // Lookup implements Queues.
 func (s *queueFiles) Lookup(topic string, id int32) check.Queue {
-	if q := s.by[topic][id]; q != nil {
+	if q := s.byTopic[topic][id]; q != nil {
 		return q
 	}
 	return nil
@@ -177,7 +177,7 @@ func (q *queueFile) Recreated() int64 { return q.recreated }
 // Read implements Queue.
 func (q *queueFile) Read(from int64, dst []queue.Unit) (int, error) {
 	pos := from * queue.UnitSize
-	if e := q.shelved; e != nil {
+	if e := q.packed; e != nil {
 		if from < e.From || from >= e.To {
 			return 0, nil
 		}
@@ -187,7 +187,7 @@ func (q *queueFile) Read(from int64, dst []queue.Unit) (int, error) {
 	if _, ok := slices.BinarySearch(q.starts, start); !ok {
 		return 0, nil
 	}
-	if err := q.turnTo(start); err != nil || q.file == nil {
+	if err := q.openFileAt(start); err != nil || q.file == nil {
 		return 0, err
 	}
 	n := min(int64(len(dst)), (start+q.set.size-pos)/queue.UnitSize)
@@ -205,7 +205,7 @@ func readUnits(dst []queue.Unit, read func(b []byte) error) (int, error) {
 	return len(dst), nil
 }
 
-func (q *queueFile) turnTo(start int64) error {
+func (q *queueFile) openFileAt(start int64) error {
 	if q.file != nil && q.start == start {
 		return nil
 	}
@@ -243,7 +243,7 @@ func (q *queueFile) Close() error {
 
 // Close closes all files.
 func (s *queueFiles) Close() error {
-	errs := []error{s.shelf.Close()}
+	errs := []error{s.packedFile.Close()}
 	for len(s.open) > 0 {
 		errs = append(errs, s.open[0].Close())
 	}

@@ -56,7 +56,7 @@ func (s *remade) dispatch() {
 func (s *remade) scrub(from, to int64) (found []check.Finding) {
 	scrubber, err := check.NewScrubber(s.log, s.queues, s.queues.Dispatched, record.DelayLevels{}, nil)
 	must(s.t, err)
-	_, err = scrubber.Run(s.t.Context(), check.Scrub{
+	_, err = scrubber.Run(s.t.Context(), check.ScrubOptions{
 		From: from, To: to, Emit: func(f check.Finding) error { found = append(found, f); return nil },
 	})
 	must(s.t, err)
@@ -91,7 +91,7 @@ func TestAStoreWithARecreatedTopicIsSound(t *testing.T) {
 		must(t, s.log.Close(true))
 		sound := func(whose string) {
 			r, found := inspect(t, s.fsys, "/s")
-			if r.Damages > 0 || r.Units != int64(count) || r.Undone > 0 || len(found) > 1 {
+			if r.Damages > 0 || r.Units != int64(count) || r.Undispatched > 0 || len(found) > 1 {
 				t.Errorf("%d new messages, folder of %s: %+v: %+v", count, whose, r, found)
 			}
 		}

@@ -15,7 +15,7 @@ func TestAStoreWithADeletedTopicIsSound(t *testing.T) {
 		t.Errorf("scrub: %+v", found)
 	}
 	must(t, errors.Join(s.queues.Close(), s.log.Close(true)))
-	if r, found := inspect(t, s.fsys, "/s"); r.Damages > 0 || r.Units != 100 || r.Undone > 0 {
+	if r, found := inspect(t, s.fsys, "/s"); r.Damages > 0 || r.Units != 100 || r.Undispatched > 0 {
 		t.Errorf("%+v: %+v", r, found)
 	}
 	must(t, s.fsys.Remove("/s/tandem/shelf"))

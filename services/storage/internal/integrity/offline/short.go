@@ -16,8 +16,8 @@ import (
 // logFile is a file of the log: the offset that its name says, and its length, bytes.
 type logFile struct{ start, size int64 }
 
-// sound is what the length of a log file is a multiple of, unless it was truncated or the config names an odd size.
-const sound = 4 << 10
+// fileSizeAlignment divides the length of a log file, unless it was truncated or the config names an odd size.
+const fileSizeAlignment = 4 << 10
 
 // CheckSizes refuses a file of the log that was truncated, before a start takes its length for the length of all files:
 // a log of smaller files would begin on it.
@@ -31,7 +31,7 @@ func CheckSizes(fsys vfs.FS, root string) error {
 		}
 	}
 	if c, err := checkpoint.Load(fsys, filepath.Join(root, checkpointFile)); err == nil {
-		f.state.flushed, f.state.ours = c.Flushed()
+		f.state.flushed, f.state.byTandem = c.Flushed()
 	}
 	infos, err := fsys.ReadDir(filepath.Join(root, "commitlog"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -43,7 +43,7 @@ func CheckSizes(fsys vfs.FS, root string) error {
 			files = append(files, logFile{start, info.Size})
 		}
 	}
-	i, want := f.state.short(files)
+	i, want := f.state.findShortFile(files)
 	if i < 0 {
 		return nil
 	}
@@ -54,9 +54,9 @@ func CheckSizes(fsys vfs.FS, root string) error {
 	return e.WithRemedy("bring the file back; or start this node in an empty folder, as a slave of a node that has the log")
 }
 
-// held is an end that the log had on the disk, bytes.
-func (s *state) held() (end int64) {
-	if s.ours {
+// knownEnd returns an offset that the log is known to have reached on the disk.
+func (s *savedState) knownEnd() (end int64) {
+	if s.byTandem {
 		end = s.flushed
 	}
 	if s.lineage != nil {
@@ -65,16 +65,15 @@ func (s *state) held() (end int64) {
 	return end
 }
 
-// short returns the first file that was truncated and the length that it must have, 0 where that is not known; -1 where there is
-// none.
-func (s *state) short(files []logFile) (i int, want int64) {
+// findShortFile returns the index of the first file that is too short, or -1, and the right length if that is known.
+func (s *savedState) findShortFile(files []logFile) (i int, want int64) {
 	if len(files) == 0 {
 		return -1, 0
 	}
 	if s.lineage != nil {
 		want = s.lineage.FileSize
 	}
-	if len(files) > 1 { // neighbours say it, where one of them has this length
+	if len(files) > 1 { // The names of two files show the length, if some file has it.
 		for _, f := range files {
 			if f.size == files[1].start-files[0].start {
 				want = f.size
@@ -86,24 +85,24 @@ func (s *state) short(files []logFile) (i int, want int64) {
 			return i, want
 		}
 	}
-	if f := files[0]; want == 0 && len(files) == 1 && f.size%sound != 0 && s.held() > f.start+f.size {
+	if f := files[0]; want == 0 && len(files) == 1 && f.size%fileSizeAlignment != 0 && s.knownEnd() > f.start+f.size {
 		return 0, 0
 	}
 	return -1, want
 }
 
-// reportTruncated reports a file that was truncated, and lets the units that point after it be counted, not reported one by one.
+// reportTruncated reports a log file that is too short.
 func (f *folder) reportTruncated(name string, file logFile, want int64) error {
 	if want == 0 {
-		return f.damaged(name, "was truncated: it has %d bytes, and the log was held up to %d", file.size, f.state.held())
+		return f.damaged(name, "was truncated: it has %d bytes, and the log was held up to %d", file.size, f.state.knownEnd())
 	}
 	return f.damaged(name, "was truncated: it has %d bytes and must have %d", file.size, want)
 }
 
 // reportBeyond reports the units that point into what a truncated file has lost.
 func (f *folder) reportBeyond() error {
-	if f.beyond == 0 {
+	if f.unitsBeyondEnd == 0 {
 		return nil
 	}
-	return f.damaged("consumequeue", "%d units point behind the end of the log, into what the short file has lost", f.beyond)
+	return f.damaged("consumequeue", "%d units point behind the end of the log, into what the short file has lost", f.unitsBeyondEnd)
 }

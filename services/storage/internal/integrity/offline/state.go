@@ -25,15 +25,15 @@ const (
 	truncationFile = "tandem/cut"
 )
 
-// state is what the small files say; nil: the file is not there, or cannot be read, which was reported.
-type state struct {
-	checkpoint *checkpoint.File
-	flushed    int64
-	ours       bool // flushed counts
-	lineage    *epoch.Lineage
-	summary    *summary.Summary
-	recreated  []summary.Extent
-	pending    bool // a truncation or a repair was interrupted
+// savedState has the contents of the folder's small files. A field is nil if its file is missing or unreadable.
+type savedState struct {
+	checkpoint  *checkpoint.File
+	flushed     int64
+	byTandem    bool // Tandem has written the checkpoint, so flushed is valid
+	lineage     *epoch.Lineage
+	summary     *summary.Summary
+	recreated   []summary.Extent
+	interrupted bool // a truncation or a repair was interrupted
 }
 
 func (f *folder) readState() error {
@@ -56,7 +56,7 @@ func (f *folder) readCheckpoint() error {
 		return f.damaged(checkpointFile, "%v", err)
 	}
 	f.state.checkpoint = c
-	f.state.flushed, f.state.ours = c.Flushed()
+	f.state.flushed, f.state.byTandem = c.Flushed()
 	if c.Damaged() {
 		if err := f.damaged(checkpointFile, "Tandem's fields do not match the checksum behind them"); err != nil {
 			return err
@@ -76,8 +76,8 @@ func (f *folder) readCheckpoint() error {
 	return nil
 }
 
-// readSealed reads a checksummed file and reports when it is not what was written; nil: nothing is known.
-func (f *folder) readSealed(file string) ([]byte, error) {
+// readChecksummed reads a file with a checksum, and reports damage. It returns nil if no content can be read.
+func (f *folder) readChecksummed(file string) ([]byte, error) {
 	data, source, err := durable.ReadChecked(f.fsys, filepath.Join(f.root, filepath.FromSlash(file)))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -93,7 +93,7 @@ func (f *folder) readSealed(file string) ([]byte, error) {
 }
 
 func (f *folder) readLineage() error {
-	data, err := f.readSealed(lineageFile)
+	data, err := f.readChecksummed(lineageFile)
 	if err != nil {
 		return err
 	}
@@ -108,22 +108,22 @@ func (f *folder) readLineage() error {
 	return nil
 }
 
-// reportMissingLineage reports that a folder which Tandem has used has no lineage.
+// reportMissingLineage reports that a folder which Tandem has used has no epoch history.
 func (f *folder) reportMissingLineage() error {
 	for _, name := range []string{lineageFile, lineageFile + ".bak"} {
 		if _, err := f.fsys.Stat(filepath.Join(f.root, filepath.FromSlash(name))); !errors.Is(err, fs.ErrNotExist) {
 			return nil // what is wrong with it was reported
 		}
 	}
-	if !f.state.ours {
+	if !f.state.byTandem {
 		return nil
 	}
-	return f.note(lineageFile, "is gone, and Tandem has used this folder: the next start knows neither this node's role nor what it has promised; "+
+	return f.remark(lineageFile, "is gone, and Tandem has used this folder: the next start knows neither this node's role nor what it has promised; "+
 		"as a slave it may truncate its log and fetch it again")
 }
 
 func (f *folder) readSummary() error {
-	data, err := f.readSealed(summaryFile)
+	data, err := f.readChecksummed(summaryFile)
 	if err != nil || data == nil {
 		return err
 	}
@@ -148,11 +148,11 @@ func (f *folder) readRecreated() error {
 		return err
 	}
 	f.state.summary = nil
-	return f.note(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
+	return f.remark(summary.RecreatedFile, "does not go with the summary: the next start builds the queues anew")
 }
 
 func (f *folder) readStarts() error {
-	data, err := f.readSealed(summary.StartsFile)
+	data, err := f.readChecksummed(summary.StartsFile)
 	if err != nil || data == nil {
 		return err
 	}
@@ -168,8 +168,8 @@ func (f *folder) readPending() error {
 		return f.damaged(truncationFile, "%v", err)
 	}
 	if c != nil {
-		f.state.pending = true
-		if err := f.note(truncationFile, "a truncation to %d was interrupted: the next start finishes it", c.To); err != nil {
+		f.state.interrupted = true
+		if err := f.remark(truncationFile, "a truncation to %d was interrupted: the next start finishes it", c.To); err != nil {
 			return err
 		}
 	}
@@ -178,25 +178,25 @@ func (f *folder) readPending() error {
 		return f.damaged(overwrite.Note, "%v", err)
 	}
 	if p != nil {
-		f.state.pending = true
-		return f.note(overwrite.Note, "a repair of [%d, %d) was interrupted: the next start finishes it", p.From, p.To)
+		f.state.interrupted = true
+		return f.remark(overwrite.Note, "a repair of [%d, %d) was interrupted: the next start finishes it", p.From, p.To)
 	}
 	return nil
 }
 
-// judgeEnd says what the end of the log is worth.
-func (f *folder) judgeEnd(res check.Result) error {
-	if f.state.pending {
+// checkLogEnd compares the log's end with the checkpoint, and reports lost bytes or a torn write.
+func (f *folder) checkLogEnd(res check.Result) error {
+	if f.state.interrupted {
 		return nil
 	}
-	tail, claim := res.Tail, res.Claim
+	tail, claim := res.Tail, res.TailRecordSize
 	if f.log.files == 0 {
-		if f.state.ours && f.state.flushed > 0 {
+		if f.state.byTandem && f.state.flushed > 0 {
 			return f.damaged("commitlog", "is empty, and was durable up to %d", f.state.flushed)
 		}
 		return nil
 	}
-	lost := f.state.ours && f.state.flushed > res.End
+	lost := f.state.byTandem && f.state.flushed > res.End
 	part := f.state.flushed - res.End
 	if lost && (part < claim || part < 8) { // a slave may stop inside of a record
 		f.r.End, lost = f.state.flushed, false
@@ -213,25 +213,25 @@ func (f *folder) judgeEnd(res check.Result) error {
 		return f.emit(x)
 	case tail.Kind == 0 || tail.End <= tail.Offset:
 		return nil
-	case f.r.Clean && !f.state.ours:
+	case f.r.Clean && !f.state.byTandem:
 		return f.emit(tail)
 	}
-	tail.Kind, tail.Note = check.TornEnd, true
+	tail.Kind, tail.Harmless = check.TornEnd, true
 	tail.Detail = "what was being written when the process ended; the next start truncates it: " + tail.Detail
 	return f.emit(tail)
 }
 
-// judgeState holds checkpoint and lineage against the log.
-func (f *folder) judgeState() error {
+// checkSavedState compares the checkpoint and the epoch history with the log.
+func (f *folder) checkSavedState() error {
 	end := f.r.End
-	if f.state.pending {
+	if f.state.interrupted {
 		return nil
 	}
-	if c := f.state.checkpoint; c != nil && f.state.ours {
+	if c := f.state.checkpoint; c != nil && f.state.byTandem {
 		if v := c.Get(checkpoint.Confirm); v > max(end, f.state.flushed) {
 			// Slaves may have confirmed what an async flush has not saved when the machine goes down; a start lowers it.
 			x := check.Finding{
-				Kind: check.BadFile, File: checkpointFile, Note: !f.r.Clean,
+				Kind: check.BadFile, File: checkpointFile, Harmless: !f.r.Clean,
 				Detail: fmt.Sprintf("confirmPhyOffset is %d, behind the end of the log at %d", v, end),
 			}
 			if err := f.emit(x); err != nil {
@@ -243,7 +243,7 @@ func (f *folder) judgeState() error {
 	if l == nil {
 		return nil
 	}
-	if err := f.judgeHeld(l.DurableEnd, end); err != nil {
+	if err := f.checkRecordedEnd(l.DurableEnd, end); err != nil {
 		return err
 	}
 	for _, e := range l.Epochs {
@@ -256,10 +256,10 @@ func (f *folder) judgeState() error {
 	return nil
 }
 
-// judgeHeld compares the lineage's end with the log's end. Between a truncation and the lineage that knows of it a
-// crash leaves the lineage ahead, by what the truncation has kept.
-func (f *folder) judgeHeld(held, end int64) error {
-	if held <= end || f.state.ours && f.state.flushed >= held {
+// checkRecordedEnd compares the end that the epoch history records with the log's end. A crash just after a truncation
+// leaves the recorded end ahead, by the range that the truncation has saved.
+func (f *folder) checkRecordedEnd(held, end int64) error {
+	if held <= end || f.state.byTandem && f.state.flushed >= held {
 		return nil
 	}
 	kept, err := commitlog.ListRollbacks(f.fsys, f.root)
@@ -268,21 +268,21 @@ func (f *folder) judgeHeld(held, end int64) error {
 	}
 	for _, k := range kept {
 		if k.Complete && k.From == end && k.To >= held {
-			return f.note(lineageFile, "the log was truncated from %d to %d, and the process ended before that was written down", held, end)
+			return f.remark(lineageFile, "the log was truncated from %d to %d, and the process ended before that was written down", held, end)
 		}
 	}
 	return f.damaged(lineageFile, "the log was held up to %d and ends at %d", held, end)
 }
 
-// judgeSummary holds the summary of queues against log and queues.
-func (f *folder) judgeSummary(queues *queueFiles) error {
+// checkSummary compares the summary of the queues with the log and the queues.
+func (f *folder) checkSummary(queues *queueFiles) error {
 	s := f.state.summary
-	if s == nil || f.state.pending {
+	if s == nil || f.state.interrupted {
 		return nil
 	}
 	if s.Dispatched > max(f.r.End, f.state.flushed) {
 		x := check.Finding{
-			Kind: check.BadFile, File: summaryFile, Note: !f.r.Clean,
+			Kind: check.BadFile, File: summaryFile, Harmless: !f.r.Clean,
 			Detail: fmt.Sprintf("the queues were built up to %d, behind the end of the log at %d", s.Dispatched, f.r.End),
 		}
 		if err := f.emit(x); err != nil {
@@ -293,7 +293,7 @@ func (f *folder) judgeSummary(queues *queueFiles) error {
 		if e.Min == e.Max {
 			continue
 		}
-		q := queues.by[e.Topic][e.ID]
+		q := queues.byTopic[e.Topic][e.ID]
 		if q != nil {
 			var first, last [1]queue.Unit
 			if _, err := q.Read(e.Max-1, last[:]); err != nil {
@@ -320,15 +320,15 @@ func (f *folder) judgeSummary(queues *queueFiles) error {
 	return nil
 }
 
-// listKept reports the ranges beside the log.
-func (f *folder) listKept() error {
+// listSavedRanges reports the ranges that truncations and repairs have saved.
+func (f *folder) listSavedRanges() error {
 	all, err := commitlog.ListRollbacks(f.fsys, f.root)
 	if err != nil {
 		return err
 	}
 	for _, k := range all {
 		x := check.Finding{
-			Kind: check.Kept, Note: true, Offset: k.From, End: k.To, File: filepath.Join("rollback", k.Name),
+			Kind: check.SavedRange, Harmless: true, Offset: k.From, End: k.To, File: filepath.Join("rollback", k.Name),
 			Detail: fmt.Sprintf("%d bytes that the master of epoch %d had truncated", k.Bytes, k.Epoch),
 		}
 		if !k.Complete {
@@ -338,19 +338,19 @@ func (f *folder) listKept() error {
 			return err
 		}
 	}
-	mended, err := overwrite.List(f.fsys, f.root)
+	repaired, err := overwrite.List(f.fsys, f.root)
 	if err != nil {
 		return err
 	}
-	for _, k := range mended {
+	for _, k := range repaired {
 		x := check.Finding{
-			Kind: check.Kept, Note: true, Offset: k.From, End: k.To, File: filepath.Join("repair", k.Name),
+			Kind: check.SavedRange, Harmless: true, Offset: k.From, End: k.To, File: filepath.Join("repair", k.Name),
 			Detail: fmt.Sprintf("%d bytes that a repair has replaced", k.Bytes),
 		}
 		if err := f.emit(x); err != nil {
 			return err
 		}
 	}
-	f.r.Kept = len(all) + len(mended)
+	f.r.Kept = len(all) + len(repaired)
 	return nil
 }

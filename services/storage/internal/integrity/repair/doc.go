@@ -1,4 +1,4 @@
-// Package repair replaces damaged stretches of a log by the bytes of another node that has the same history.
+// Package repair replaces damaged ranges of a log by the bytes of another node that has the same history.
 //
 //	scrub ─▶ [from, to) of a bad record ──┐      or a range that an operator names, widened to complete records
 //	                                      ▼
@@ -8,13 +8,12 @@
 //	  its checksum, asked for apart                   ── differs?                         SOURCE_CHANGED
 //	  commitlog.Overwrite: the old bytes kept, the new ones durable ─▶ derived.Mend: units ─▶ flush
 //
-// Pieces are done one by one, each for good; a refusal leaves the rest of its range as it is and goes on with the next range.
-// The histories agree by their epochs; where both are RocketMQ's (epoch 0, without a name) the equal bytes around the damage,
-// up to 1 MiB on each side, are what says so. Units are mended from the node's own log; a unit that points to no record is only
-// reported.
+// Each piece is made durable before the next one. A refusal leaves the rest of its range as it is. The epochs show that
+// both logs have the same history; for bytes from RocketMQ, which have no epoch, up to 1 MiB of equal bytes on each
+// side of the damage show it. Units are rebuilt from the local log, and a unit without a record is only reported.
 //
 // One scrub or repair runs at a time.
 //
-// What this package does not do: it judges no source to be right where both hold sound records that differ (an operator does, by
-// naming the range), and moves no end of any log.
+// What this package does not do: it never moves the end of a log. If both nodes have valid records that differ, an
+// operator must name the range.
 package repair

@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	around  = 1 << 20   // bytes on each side of a damage that must be equal
-	piece   = 8 << 20   // bytes fetched at a time, unless a record is longer
-	longest = 128 << 20 // record, bytes
+	compareMargin = 1 << 20   // bytes on each side of a damage that must be equal
+	fetchSize     = 8 << 20   // bytes fetched at a time, unless a record is longer
+	maxRecordSize = 128 << 20 // bytes
 	// callTimeout bounds each call of the source.
 	callTimeout = time.Minute
-	// stretch of a checksum, bytes: the least that a storage takes.
-	least = 4 << 10
+	// minChecksumRange is the fewest bytes per checksum that a storage accepts.
+	minChecksumRange = 4 << 10
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// stretch repairs one stretch.
-func (j *job) stretch(ctx context.Context, s stretch) Range {
-	r := Range{From: s.from, To: s.to}
-	if r.Err = j.sameHistory(ctx, s); r.Err != nil {
+// repairRange replaces one range by the source's bytes.
+func (j *job) repairRange(ctx context.Context, s logRange) RangeResult {
+	r := RangeResult{From: s.from, To: s.to}
+	if r.Err = j.checkSameHistory(ctx, s); r.Err != nil {
 		return r
 	}
 	for at := s.from; at < s.to; {
@@ -42,17 +42,17 @@ func (j *job) stretch(ctx context.Context, s stretch) Range {
 	return r
 }
 
-// sameHistory proves that the source's bytes there are those that this node had.
-func (j *job) sameHistory(ctx context.Context, s stretch) error {
+// checkSameHistory fails unless the source's bytes in a range are those that this node had.
+func (j *job) checkSameHistory(ctx context.Context, s logRange) error {
 	if s.from < j.peer.First || s.to > j.peer.End {
-		return ErrLacks.With("from", s.from).With("to", s.to).With("source_first", j.peer.First).With("source_end", j.peer.End)
+		return ErrSourceLacks.With("from", s.from).With("to", s.to).With("source_first", j.peer.First).With("source_end", j.peer.End)
 	}
-	if s.to > j.parted {
-		return ErrDiffers.With("from", s.from).With("to", s.to).With("parted_at", j.parted)
+	if s.to > j.divergesAt {
+		return ErrHistoryDiffers.With("from", s.from).With("to", s.to).With("parted_at", j.divergesAt)
 	}
-	before := stretch{max(s.from-around, j.log.FirstOffset(), j.peer.First), s.from}
-	behind := stretch{s.to, min(s.to+around, j.log.Written().Load(), j.parted)}
-	for _, o := range append(j.around, j.bad...) {
+	before := logRange{max(s.from-compareMargin, j.log.FirstOffset(), j.peer.First), s.from}
+	behind := logRange{s.to, min(s.to+compareMargin, j.log.Written().Load(), j.divergesAt)}
+	for _, o := range append(j.nearbyDamage, j.bad...) {
 		if o.to <= s.from {
 			before.from = max(before.from, o.to)
 		}
@@ -61,16 +61,16 @@ func (j *job) sameHistory(ctx context.Context, s stretch) error {
 		}
 	}
 	equal := int64(0)
-	for _, side := range []stretch{before, behind} {
+	for _, side := range []logRange{before, behind} {
 		if side.from >= side.to {
 			continue
 		}
-		data, err := j.have(side.from, side.to)
+		data, err := j.readLocal(side.from, side.to)
 		if err == nil {
-			err = j.matches(ctx, side.from, data)
+			err = j.compareChecksum(ctx, side.from, data)
 		}
 		if errors.Is(err, ErrChanged) {
-			err = ErrDiffers.With("compared_from", side.from).With("compared_to", side.to).
+			err = ErrHistoryDiffers.With("compared_from", side.from).With("compared_to", side.to).
 				WithMsg("the bytes beside the damage are not the same in the source").
 				WithRemedy("`tandemctl verify` of both nodes shows where they differ; where it is but a few bytes and the source is right, " +
 					"`tandemctl repair NODE --from PEER --range FIRST-END` over all of it; else name a node that has followed the same master")
@@ -80,14 +80,14 @@ func (j *job) sameHistory(ctx context.Context, s stretch) error {
 		}
 		equal += side.to - side.from
 	}
-	if equal == 0 && j.common == 0 {
-		return ErrDiffers.With("from", s.from).With("to", s.to).WithMsg("neither epochs nor equal bytes say that the source has the same history")
+	if equal == 0 && j.commonEpochs == 0 {
+		return ErrHistoryDiffers.With("from", s.from).With("to", s.to).WithMsg("neither epochs nor equal bytes say that the source has the same history")
 	}
 	return nil
 }
 
-// have returns this node's bytes.
-func (j *job) have(from, to int64) ([]byte, error) {
+// readLocal returns bytes of this node's log.
+func (j *job) readLocal(from, to int64) ([]byte, error) {
 	out := make([]byte, 0, to-from)
 	for from < to {
 		b, release, err := j.log.View(from, int(to-from))
@@ -104,12 +104,12 @@ func (j *job) have(from, to int64) ([]byte, error) {
 	return out, nil
 }
 
-// matches asks the source for its checksum of what data is: ErrChanged when it is another.
-func (j *job) matches(ctx context.Context, from int64, data []byte) error {
+// compareChecksum returns ErrChanged unless the source's checksum of a range equals the checksum of data.
+func (j *job) compareChecksum(ctx context.Context, from int64, data []byte) error {
 	for off := int64(0); off < int64(len(data)); {
 		n := min(int64(len(data))-off, 64<<20)
 		cctx, cancel := context.WithTimeout(ctx, callTimeout)
-		sums, to, err := j.o.Sources.RangeChecksum(cctx, j.Source, from+off, from+off+n, max(n, least))
+		sums, to, err := j.o.Sources.RangeChecksum(cctx, j.Source, from+off, from+off+n, max(n, minChecksumRange))
 		cancel()
 		if err != nil {
 			return fmt.Errorf("ask for a checksum: %w", err)
@@ -122,11 +122,11 @@ func (j *job) matches(ctx context.Context, from int64, data []byte) error {
 	return nil
 }
 
-// fetch returns the next complete records of the source, from at on, up to to or the end of the file, and has proved them.
+// fetch returns the source's next complete records in [at, to), within one file, and verifies them.
 func (j *job) fetch(ctx context.Context, at, to int64) ([]byte, error) {
 	size := j.log.FileSize()
 	end := at - at%size + size
-	for want := int64(piece); ; want *= 2 {
+	for want := int64(fetchSize); ; want *= 2 {
 		upTo := min(at+want, to, end)
 		cctx, cancel := context.WithTimeout(ctx, callTimeout)
 		data, err := j.o.Sources.Range(cctx, j.Source, at, upTo)
@@ -142,11 +142,11 @@ func (j *job) fetch(ctx context.Context, at, to int64) ([]byte, error) {
 			return nil, ErrDamaged.Wrap(err)
 		}
 		last := upTo == min(to, end)
-		if last && n < len(data) || n == 0 && want > longest {
-			return nil, ErrDiffers.With("offset", at+int64(n)).With("to", upTo).WithMsg("the source's records do not end where this node's do")
+		if last && n < len(data) || n == 0 && want > maxRecordSize {
+			return nil, ErrHistoryDiffers.With("offset", at+int64(n)).With("to", upTo).WithMsg("the source's records do not end where this node's do")
 		}
 		if n > 0 {
-			return data[:n], j.matches(ctx, at, data[:n])
+			return data[:n], j.compareChecksum(ctx, at, data[:n])
 		}
 	}
 }
@@ -174,10 +174,10 @@ func completeRecords(b []byte, at, fileEnd int64) (int, error) {
 	return n, nil
 }
 
-// replace writes proved bytes in place and mends what follows from them.
-func (j *job) replace(at int64, data []byte, r *Range) error {
+// replace writes verified bytes into the log, and repairs their units.
+func (j *job) replace(at int64, data []byte, r *RangeResult) error {
 	if j.DryRun {
-		have, err := j.have(at, at+int64(len(data)))
+		have, err := j.readLocal(at, at+int64(len(data)))
 		for i := range have {
 			if have[i] != data[i] {
 				r.Changed++
@@ -193,8 +193,8 @@ func (j *job) replace(at int64, data []byte, r *Range) error {
 	if did.Kept != "" {
 		r.Kept = append(r.Kept, did.Kept)
 	}
-	if j.o.Replaced != nil {
-		j.o.Replaced(at, at+int64(len(data)))
+	if j.o.OnReplaced != nil {
+		j.o.OnReplaced(at, at+int64(len(data)))
 	}
 	units, err := j.o.Queues.Mend(at, at+int64(len(data)))
 	r.Units += units

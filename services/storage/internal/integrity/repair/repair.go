@@ -20,25 +20,25 @@ type Request struct {
 	Source   string // gRPC address
 	From, To int64  // both 0: everything that a scrub finds
 	DryRun   bool
-	Rate     int64                     // of the scrub, bytes a second
-	Found    func(check.Finding) error // what the scrub meets
-	Progress func(offset, to int64)    // of the scrub; may be nil
-	Done     func(Range) error
+	Rate     int64                     // the scrub's bytes per second
+	Found    func(check.Finding) error // gets each finding of the scrub
+	Progress func(offset, to int64)    // gets the scrub's progress; may be nil
+	Done     func(RangeResult) error
 }
 
-// Range is what was done with one stretch of the log.
-type Range struct {
+// RangeResult says what was done with one range of the log.
+type RangeResult struct {
 	From, To int64
 	Changed  int64    // bytes that were, or with DryRun would be, replaced
-	Units    int      // written anew
-	Kept     []string // files below repair/
+	Units    int      // units that were written again
+	Kept     []string // the files below repair/ that have the old bytes
 	Err      error    // why it, or the rest of it, was left as it is
 }
 
 // Summary adds up ranges.
 type Summary struct {
-	Repaired, Left int64
-	Changed, Units int64
+	Repaired, Unrepaired int64
+	Changed, Units       int64
 }
 
 // job is a Request under way.
@@ -46,16 +46,16 @@ type job struct {
 	*Repairer
 	Request
 
-	peer   epoch.PeerState
-	parted int64     // the logs are the same history below
-	common int       // epochs that both have
-	bad    []stretch // to be replaced, in order
-	around []stretch // damaged besides, not to be replaced
-	units  []check.Finding
-	sum    Summary
+	peer         epoch.PeerState
+	divergesAt   int64 // below this offset, both logs have the same history
+	commonEpochs int
+	bad          []logRange // the ranges to be replaced, sorted
+	nearbyDamage []logRange // damaged ranges nearby, which are not replaced
+	units        []check.Finding
+	sum          Summary
 }
 
-type stretch struct{ from, to int64 }
+type logRange struct{ from, to int64 }
 
 // Repair carries out r. An error means that the repair could not begin or not finish. Ranges that were left as they are, each for its
 // own reason, are passed to Done.
@@ -65,42 +65,42 @@ func (k *Repairer) Repair(ctx context.Context, r Request) (Summary, error) {
 	}
 	defer k.busy.Unlock()
 	j := &job{Repairer: k, Request: r}
-	if err := j.ask(ctx); err != nil {
+	if err := j.compareEpochs(ctx); err != nil {
 		return j.sum, err
 	}
-	if err := j.find(ctx); err != nil {
+	if err := j.findDamage(ctx); err != nil {
 		return j.sum, err
 	}
 	for _, s := range j.bad {
-		if err := j.finish(ctx, j.stretch(ctx, s)); err != nil {
+		if err := j.finish(ctx, j.repairRange(ctx, s)); err != nil {
 			return j.sum, err
 		}
 	}
 	for _, u := range j.units {
-		if err := j.finish(ctx, j.unit(u)); err != nil {
+		if err := j.finish(ctx, j.repairUnit(u)); err != nil {
 			return j.sum, err
 		}
 	}
 	return j.sum, nil
 }
 
-// ask finds out up to where the source has this node's history.
-func (j *job) ask(ctx context.Context) error {
+// compareEpochs finds out up to where the source has this node's history.
+func (j *job) compareEpochs(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var err error
 	if j.peer, err = j.o.Sources.Promise(ctx, j.Source, j.o.Self); err != nil {
-		return j.noAnswer(err)
+		return j.explainRefusal(err)
 	}
 	if size := j.log.FileSize(); j.peer.FileSize != size {
-		return ErrDiffers.With("file_size", size).With("source_file_size", j.peer.FileSize)
+		return ErrHistoryDiffers.With("file_size", size).With("source_file_size", j.peer.FileSize)
 	}
-	j.parted, j.common = epochs.Divergence(j.o.Epochs(), j.log.Written().Load(), j.peer.Epochs, j.peer.End)
+	j.divergesAt, j.commonEpochs = epochs.Divergence(j.o.Epochs(), j.log.Written().Load(), j.peer.Epochs, j.peer.End)
 	return nil
 }
 
-// noAnswer says why the source does not answer, from this node's view: the source's own errors name this node.
-func (j *job) noAnswer(err error) error {
+// explainRefusal says why the source does not answer, from this node's view: the source's own errors name this node.
+func (j *job) explainRefusal(err error) error {
 	switch e := errdefs.As(err); {
 	case e == nil:
 	case e.Reason == epoch.ReasonWrongCluster:
@@ -113,9 +113,9 @@ func (j *job) noAnswer(err error) error {
 	return fmt.Errorf("ask the source at %s: %w", j.Source, err)
 }
 
-// find fills in what is damaged.
-func (j *job) find(ctx context.Context) error {
-	s := check.Scrub{From: j.From, To: j.To, Rate: j.Rate, Progress: j.Progress, Emit: j.found}
+// findDamage fills in the ranges and units that are to be repaired.
+func (j *job) findDamage(ctx context.Context) error {
+	s := check.ScrubOptions{From: j.From, To: j.To, Rate: j.Rate, Progress: j.Progress, Emit: j.found}
 	if j.From == 0 && j.To == 0 {
 		_, err := j.scrub(ctx, s)
 		return err
@@ -124,20 +124,20 @@ func (j *job) find(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// What is damaged around it is no proof of another history.
-	s.From, s.To = max(a-around, j.log.FirstOffset()), min(b+around, j.log.Written().Load())
+	// Damage near the range must not be taken for another history.
+	s.From, s.To = max(a-compareMargin, j.log.FirstOffset()), min(b+compareMargin, j.log.Written().Load())
 	s.Emit = func(f check.Finding) error {
 		if f.Kind == check.BadRecord {
-			j.bad = append(j.bad, stretch{f.Offset, f.End})
+			j.bad = append(j.bad, logRange{f.Offset, f.End})
 		}
 		return nil
 	}
 	if _, err := j.o.Scrubs.Run(ctx, s); err != nil {
 		return err
 	}
-	j.bad = slices.DeleteFunc(j.bad, func(s stretch) bool { return s.from < b && s.to > a })
-	j.around = append(j.around, j.bad...)
-	j.bad = []stretch{{a, b}}
+	j.bad = slices.DeleteFunc(j.bad, func(s logRange) bool { return s.from < b && s.to > a })
+	j.nearbyDamage = append(j.nearbyDamage, j.bad...)
+	j.bad = []logRange{{a, b}}
 	return nil
 }
 
@@ -150,7 +150,7 @@ func (j *job) found(f check.Finding) error {
 		if n := len(j.bad); n > 0 && j.bad[n-1].to == f.Offset {
 			j.bad[n-1].to = f.End
 		} else {
-			j.bad = append(j.bad, stretch{f.Offset, f.End})
+			j.bad = append(j.bad, logRange{f.Offset, f.End})
 		}
 	} else {
 		j.units = append(j.units, f)
@@ -159,11 +159,11 @@ func (j *job) found(f check.Finding) error {
 }
 
 // finish counts, logs and reports r.
-func (j *job) finish(ctx context.Context, r Range) error {
+func (j *job) finish(ctx context.Context, r RangeResult) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if r.Err != nil && !j.survives(r.Err) {
+	if r.Err != nil && !j.canContinueAfter(r.Err) {
 		return r.Err
 	}
 	j.sum.Changed += r.Changed
@@ -171,7 +171,7 @@ func (j *job) finish(ctx context.Context, r Range) error {
 	if r.Err == nil {
 		j.sum.Repaired++
 	} else {
-		j.sum.Left++
+		j.sum.Unrepaired++
 	}
 	if !j.DryRun {
 		j.metrics.done(r.Changed, r.Err != nil)
@@ -180,15 +180,15 @@ func (j *job) finish(ctx context.Context, r Range) error {
 		if r.Err != nil {
 			log.WarnContext(ctx, "range left as it is", slog.String("reason", errdefs.ReasonOf(r.Err)), slog.Any("error", r.Err))
 		} else {
-			j.o.Registry.Repaired(r.From, r.To)
+			j.o.Damage.Repaired(r.From, r.To)
 			log.InfoContext(ctx, "range repaired")
 		}
 	}
 	return j.Done(r)
 }
 
-// survives reports whether the next range is worth a try after err.
-func (j *job) survives(err error) bool {
+// canContinueAfter reports whether the next range is worth a try after err.
+func (j *job) canContinueAfter(err error) bool {
 	switch errdefs.ClassOf(err) {
 	case errdefs.FailedPrecondition, errdefs.OutOfRange, errdefs.Aborted, errdefs.Unavailable, errdefs.ResourceExhausted:
 		return true
@@ -199,9 +199,9 @@ func (j *job) survives(err error) bool {
 	}
 }
 
-// unit mends the unit of a record that is sound.
-func (j *job) unit(f check.Finding) Range {
-	r := Range{From: f.Offset, To: f.End}
+// repairUnit writes the unit of a valid record again.
+func (j *job) repairUnit(f check.Finding) RangeResult {
+	r := RangeResult{From: f.Offset, To: f.End}
 	switch {
 	case f.Kind == check.UnitStray:
 		r.Err = ErrNoRecord.With("topic", f.Topic).With("queue", f.QueueID).With("queue_offset", f.QueueOffset).With("offset", f.Offset)

@@ -160,7 +160,7 @@ func (s *source) Range(_ context.Context, _ string, from, to int64) ([]byte, err
 }
 
 // repairs runs one repair of s from src.
-func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair.Range, error) {
+func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair.RangeResult, error) {
 	s.t.Helper()
 	scrubs, err := check.NewScrubber(s.log, s.queues, func() int64 { return s.dispatch.Dispatched().Load() }, record.DelayLevels{}, nil)
 	must(s.t, err)
@@ -168,16 +168,16 @@ func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair
 	must(s.t, err)
 	k, err := repair.New(repair.Options{
 		Self: epoch.PromiseRequest{Cluster: "here", BrokerName: "b", NodeID: 5}, Log: slog.New(slog.NewTextHandler(&s.said, nil)),
-		Epochs: func() epochs.History { return s.epochs }, Keep: 1 << 20, Scrubs: scrubs, Queues: s, Sources: src, Registry: registry,
-		Replaced: func(_, _ int64) { s.replaced++ },
+		Epochs: func() epochs.History { return s.epochs }, Keep: 1 << 20, Scrubs: scrubs, Queues: s, Sources: src, Damage: registry,
+		OnReplaced: func(_, _ int64) { s.replaced++ },
 	}, s.log)
 	must(s.t, err)
-	var all []repair.Range
+	var all []repair.RangeResult
 	r.Found = func(check.Finding) error { return nil }
-	r.Done = func(x repair.Range) error { all = append(all, x); return nil }
+	r.Done = func(x repair.RangeResult) error { all = append(all, x); return nil }
 	sum, err := k.Repair(s.t.Context(), r)
 	known := registry.Known()
-	if complete := r.From == 0 && r.To == 0 && !r.DryRun && err == nil; complete && (known.Records+known.Units == 0) != (sum.Left == 0) {
+	if complete := r.From == 0 && r.To == 0 && !r.DryRun && err == nil; complete && (known.Records+known.Units == 0) != (sum.Unrepaired == 0) {
 		s.t.Errorf("the registry has %+v after %+v", known, sum)
 	}
 	return sum, all, err
@@ -187,7 +187,7 @@ func TestRepair(t *testing.T) {
 	well, ends := newStore(t)
 	sick := well.rotten(ends[20]+120, ends[21]+120, ends[60]+1, ends[150]+2)
 	sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-	if err != nil || sum.Repaired != 3 || sum.Left != 0 || sum.Changed != 4 || sick.replaced < 3 { // two are adjacent
+	if err != nil || sum.Repaired != 3 || sum.Unrepaired != 0 || sum.Changed != 4 || sick.replaced < 3 { // two are adjacent
 		t.Errorf("%+v, %+v, %v", sum, all, err)
 	}
 	if !bytes.Equal(sick.bytes(0, sick.log.End()), well.bytes(0, well.log.End())) {
@@ -222,7 +222,7 @@ func TestRepairRefuses(t *testing.T) {
 			src := &source{store: &store{t: t, log: well.log, epochs: well.epochs}}
 			c.change(src)
 			sum, all, err := sick.repairs(src, repair.Request{})
-			if err != nil || sum.Left != 1 || len(all) != 1 || errdefs.ReasonOf(all[0].Err) != c.reason || sum.Changed != 0 {
+			if err != nil || sum.Unrepaired != 1 || len(all) != 1 || errdefs.ReasonOf(all[0].Err) != c.reason || sum.Changed != 0 {
 				t.Errorf("%+v, %+v, %v", sum, all, err)
 			}
 			if !bytes.Equal(sick.bytes(0, sick.log.End()), before) {
@@ -255,7 +255,7 @@ func TestRepairRefuses(t *testing.T) {
 			_, err := other.log.Append(&commitlog.Batch{Records: [][]byte{rec}})
 			must(t, err)
 		}
-		if sum, all, err := sick.repairs(src, repair.Request{}); err != nil || sum.Left != 1 || errdefs.ReasonOf(all[0].Err) != "HISTORY_DIFFERS" {
+		if sum, all, err := sick.repairs(src, repair.Request{}); err != nil || sum.Unrepaired != 1 || errdefs.ReasonOf(all[0].Err) != "HISTORY_DIFFERS" {
 			t.Errorf("of others: %+v, %+v, %v", sum, all, err)
 		}
 	})
@@ -370,7 +370,7 @@ func TestRepairOfUnits(t *testing.T) {
 			t.Fatalf("%+v: %v, %v", w, did, err)
 		}
 		sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-		if err != nil || sum.Units != 1 || sum.Left != 0 || sick.replaced != 0 {
+		if err != nil || sum.Units != 1 || sum.Unrepaired != 0 || sick.replaced != 0 {
 			t.Errorf("%+v: %+v, %+v, %v", w, sum, all, err)
 		}
 		if got := one(w.id, w.at); got != want {
@@ -382,7 +382,7 @@ func TestRepairOfUnits(t *testing.T) {
 		t.Fatal(did, err)
 	}
 	sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
-	if err != nil || sum.Left != 1 || errdefs.ReasonOf(all[0].Err) != "UNIT_WITHOUT_RECORD" {
+	if err != nil || sum.Unrepaired != 1 || errdefs.ReasonOf(all[0].Err) != "UNIT_WITHOUT_RECORD" {
 		t.Errorf("%+v, %+v, %v", sum, all, err)
 	}
 	if _, err := sick.queues.Mend([]byte("Topic"), 1, 500, one(1, 7), never); !errors.Is(err, queue.ErrQueueGap) {

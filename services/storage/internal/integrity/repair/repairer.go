@@ -21,16 +21,16 @@ var (
 	// ErrBusy: another scrub or repair runs.
 	ErrBusy = errdefs.New(errdefs.Aborted, "ALREADY_CHECKING", "another scrub or repair is under way on this node").
 		WithRemedy("wait until it has ended, or end it")
-	// ErrDiffers: the source's log is not this one's there.
-	ErrDiffers = errdefs.New(errdefs.FailedPrecondition, "HISTORY_DIFFERS", "the source has another history there").
-			WithRemedy("name a node that has followed the same master; `tandemctl status` shows the epochs of each")
+	// ErrHistoryDiffers: the source's log is not this one's there.
+	ErrHistoryDiffers = errdefs.New(errdefs.FailedPrecondition, "HISTORY_DIFFERS", "the source has another history there").
+				WithRemedy("name a node that has followed the same master; `tandemctl status` shows the epochs of each")
 	// ErrWrongCluster: the source belongs to another group.
 	ErrWrongCluster = errdefs.New(errdefs.FailedPrecondition, epoch.ReasonWrongCluster, "the source belongs to another cluster or broker").
 			WithRemedy("name a node of this one's group as the source")
-	// ErrLacks: the source does not have the range.
-	ErrLacks = errdefs.New(errdefs.OutOfRange, "SOURCE_LACKS", "the source does not have these bytes").
+	// ErrSourceLacks: the source does not have the range.
+	ErrSourceLacks = errdefs.New(errdefs.OutOfRange, "SOURCE_LACKS", "the source does not have these bytes").
 			WithRemedy("name a node that has, or wait until it has caught up")
-	// ErrDamaged: the source's bytes are no sound records.
+	// ErrDamaged: the source's bytes are no valid records.
 	ErrDamaged = errdefs.New(errdefs.DataLoss, "SOURCE_DAMAGED", "the source's bytes are damaged too").
 			WithRemedy("repair the source from a third node, or name that one")
 	// ErrChanged: what arrived is not what the source says it has.
@@ -40,7 +40,7 @@ var (
 			WithRemedy("stop the node, remove the folder of the queue and start it: the queue is built anew from the log")
 )
 
-// Source is other storages.
+// Source calls the other storages.
 type Source interface {
 	// Promise with the zero epoch only asks for the peer's state.
 	Promise(ctx context.Context, addr string, r epoch.PromiseRequest) (epoch.PeerState, error)
@@ -51,37 +51,37 @@ type Source interface {
 
 // Log is the log that is repaired.
 type Log interface {
-	check.Live
+	check.LiveLog
 	Overwrite(offset int64, data []byte, keep int64) (overwrite.Done, error)
 }
 
-// Queues are what follows from the log.
+// Queues are the consume queues.
 type Queues interface {
 	// Mend writes the units of the records in [from, to) anew where they are not right, durably, and returns how many.
 	Mend(from, to int64) (int, error)
 }
 
-// Registry has the known damage of this node.
-type Registry interface {
-	Found(f check.Finding)
-	// Clear: all of [from, to) was read since then, and what is wrong there was Found.
+// DamageList has the known damage of this node.
+type DamageList interface {
+	AddFinding(f check.Finding)
+	// Clear removes the places in [from, to) that a complete scrub, which began at since, has not found again.
 	Clear(from, to int64, since time.Time)
 	Repaired(from, to int64)
 }
 
 // Options of a Repairer.
 type Options struct {
-	Self     epoch.PromiseRequest  // identifies this node to the source
-	Epochs   func() epochs.History // of this node
-	Keep     int64                 // bytes of all that was replaced that may be kept
-	Log      *slog.Logger
-	Meter    metric.Meter
-	Scrubs   *check.Scrubber
-	Queues   Queues
-	Sources  Source
-	Registry Registry
-	// Replaced, which may be nil, gets each range of complete records that now has the source's bytes.
-	Replaced func(from, to int64)
+	Self    epoch.PromiseRequest  // identifies this node to the source
+	Epochs  func() epochs.History // returns this node's epoch history
+	Keep    int64                 // bounds the saved copies of replaced bytes
+	Log     *slog.Logger
+	Meter   metric.Meter
+	Scrubs  *check.Scrubber
+	Queues  Queues
+	Sources Source
+	Damage  DamageList
+	// OnReplaced, which may be nil, gets each range of complete records that now has the source's bytes.
+	OnReplaced func(from, to int64)
 }
 
 // Repairer scrubs and repairs, one at a time.
@@ -104,25 +104,25 @@ func New(o Options, log Log) (*Repairer, error) {
 }
 
 // Scrub is check.Scrubber.Run; ErrBusy when another one runs.
-func (k *Repairer) Scrub(ctx context.Context, s check.Scrub) (check.Scrubbed, error) {
+func (k *Repairer) Scrub(ctx context.Context, s check.ScrubOptions) (check.ScrubResult, error) {
 	if !k.busy.TryLock() {
-		return check.Scrubbed{}, ErrBusy
+		return check.ScrubResult{}, ErrBusy
 	}
 	defer k.busy.Unlock()
 	return k.scrub(ctx, s)
 }
 
-func (k *Repairer) scrub(ctx context.Context, s check.Scrub) (check.Scrubbed, error) {
+func (k *Repairer) scrub(ctx context.Context, s check.ScrubOptions) (check.ScrubResult, error) {
 	emit, began := s.Emit, time.Now()
 	s.Emit = func(f check.Finding) error {
-		k.o.Registry.Found(f)
+		k.o.Damage.AddFinding(f)
 		k.o.Log.WarnContext(ctx, "damage found", slog.String("kind", f.Kind.String()), slog.String("place", f.Place()),
 			slog.Int64("offset", f.Offset), slog.String("detail", f.Detail))
 		return emit(f)
 	}
 	out, err := k.o.Scrubs.Run(ctx, s)
 	if err == nil {
-		k.o.Registry.Clear(out.From, out.To, began)
+		k.o.Damage.Clear(out.From, out.To, began)
 		k.o.Log.InfoContext(ctx, "log scrubbed", slog.Int64("from", out.From), slog.Int64("to", out.To),
 			slog.Int64("records", out.Records), slog.Int64("damages", out.Damages))
 	}

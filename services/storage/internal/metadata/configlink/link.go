@@ -28,7 +28,7 @@ const (
 
 // Role is what the storage is at one moment.
 type Role struct {
-	// Epoch is that in which it takes puts; 0: it takes none.
+	// Epoch is the epoch in which the storage accepts writes, or 0.
 	Epoch int64
 	// Follows: it is a slave with a link, in a group with ha.peers.
 	Follows bool
@@ -50,11 +50,11 @@ type Options struct {
 	NodeID              int64
 	// Address is configsync.address; empty: there is none, and Run is not called.
 	Address string
-	// Ask returns the status of the node at Address.
-	Ask   func(context.Context) (*configsyncv1.StatusResponse, error)
-	Role  func() Role
-	Table Table
-	// FS and Root are the storage's folder, which keeps the note of the leader's tables.
+	// FetchStatus returns the status of the node at Address.
+	FetchStatus func(context.Context) (*configsyncv1.StatusResponse, error)
+	Role        func() Role
+	Table       Table
+	// FS and Root are the storage's folder, which keeps the committed versions.
 	FS   vfs.FS
 	Root string
 	// Failover and Timeout are ha.failover and ha.configSyncTimeout.
@@ -71,20 +71,20 @@ type Link struct {
 
 	failure loglevel.Failure
 
-	saving      syncx.Lock // guards the next three fields
-	file        *noteFile  // It is nil without an Address.
+	saving      syncx.Lock    // guards the next three fields
+	file        *versionsFile // It is nil without an Address.
 	savedAt     time.Time
 	saveFailing bool
 
-	mu       sync.Mutex // guards the following
-	watch    *epoch.SyncWatch
-	notes    notes
-	report   Report
-	standIn  *configsyncv1.StandIn
-	troubled time.Time // since when the probes find something wrong; zero: they do not
-	fixed    bool      // its role comes from its configuration, so its tables carry no epoch of the storage
-	epoch    int64     // the storage's, at the last look
-	began    time.Time // of that epoch
+	mu           sync.Mutex // guards the following
+	watch        *epoch.SyncWatch
+	versions     versionTracker
+	report       Report
+	actingMaster *configsyncv1.StandIn
+	failingSince time.Time // is zero unless the probes find something wrong
+	fixedRole    bool      // the node's role is configured, so its tables carry no epoch of the storage
+	epoch        int64     // the storage's epoch at the last check
+	epochBegan   time.Time
 }
 
 // New makes a link.
@@ -95,8 +95,8 @@ func New(o Options) (*Link, error) {
 	if o.Address == "" {
 		return l, nil
 	}
-	l.file = openNoteFile(o.FS, o.Root, o.Log)
-	l.notes.note, l.notes.patience = l.file.Saved, offsetPatience*o.Timeout
+	l.file = openVersionsFile(o.FS, o.Root, o.Log)
+	l.versions.committed, l.versions.leaderTimeout = l.file.Saved, leaderTimeoutFactor*o.Timeout
 	set := instrument.New(o.Meter)
 	set.Gauge("storage.configsync.up", "{node}", "1 while the config sync node beside this storage does its work.",
 		func() int64 { return instrument.OneIf(l.Report().Reason == "") })
@@ -111,11 +111,11 @@ func (l *Link) ConfigSync() epoch.ConfigSync {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.watch.State()
-	if l.fixed { // it would not lead with this storage, and is not meant to
+	if l.fixedRole { // A node with a fixed role has no part in elections.
 		s.State = epoch.SyncNotConfigured
 		return s
 	}
-	return l.notes.describe(s)
+	return l.versions.describe(s)
 }
 
 // Report returns what Status shows; the zero value where no config sync node is known.
@@ -125,17 +125,17 @@ func (l *Link) Report() Report {
 	return l.report
 }
 
-// StandIn describes the config sync node while it stands in for the coordinator of a lost master; else it is nil.
-func (l *Link) StandIn() *configsyncv1.StandIn {
+// ActingMaster describes the config sync node while it coordinates in place of a lost master. Otherwise it is nil.
+func (l *Link) ActingMaster() *configsyncv1.StandIn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.standIn
+	return l.actingMaster
 }
 
 // Watched records that the config sync node at addr begins or ends to take its role from this storage.
 func (l *Link) Watched(addr string) {
 	if l.o.Address == "" {
-		l.publish(notUsed(addr))
+		l.publish(tableNotUsedReport(addr))
 		return
 	}
 	l.probeNow.Send()
@@ -147,11 +147,11 @@ func (l *Link) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
 	var saving sync.WaitGroup
 	defer saving.Wait()
-	saving.Go(func() { l.saveNotes(ctx) })
+	saving.Go(func() { l.runSaver(ctx) })
 	soon := backoff.Backoff{Min: probeSoon, Max: probeEvery}
 	for {
 		call, cancel := context.WithTimeout(ctx, min(probeTimeout, l.o.Timeout/2))
-		st, err := l.o.Ask(call)
+		st, err := l.o.FetchStatus(call)
 		cancel()
 		if ctx.Err() != nil {
 			return nil
@@ -175,34 +175,34 @@ func (l *Link) Run(ctx context.Context) error {
 // observe takes the result of a probe, and reports whether all is well.
 func (l *Link) observe(st *configsyncv1.StatusResponse, err error) bool {
 	role, now := l.o.Role(), time.Now()
-	f := l.o.judge(role, l.o.Table.State(), st, err)
+	f := l.o.interpretProbe(role, l.o.Table.State(), st, err)
 	l.mu.Lock()
-	l.enter(role.Epoch)
+	l.setEpoch(role.Epoch)
 	l.watch.Observe(now, role.Epoch, f.probe)
-	l.notes.observe(now, role, f)
-	l.standIn = st.GetStandIn()
+	l.versions.observe(now, role, f)
+	l.actingMaster = st.GetStandIn()
 	if f.probe.Answers {
-		l.fixed = f.fixed
+		l.fixedRole = f.fixedRole
 	}
 	if f.report.Reason == "" {
-		l.troubled = time.Time{}
-	} else if l.troubled.IsZero() {
-		l.troubled = now
+		l.failingSince = time.Time{}
+	} else if l.failingSince.IsZero() {
+		l.failingSince = now
 	}
 	shown := f.report
-	if f.probe.Answers && now.Sub(l.troubled) < min(grace, l.o.Timeout) {
+	if f.probe.Answers && now.Sub(l.failingSince) < min(grace, l.o.Timeout) {
 		shown = Report{Address: l.o.Address}
 	}
-	isBehind := !l.fixed && l.notes.waits() // The note of a change can arrive a moment before the change.
+	isBehind := !l.fixedRole && l.versions.blocksLeading() // A committed version can arrive before its change.
 	l.mu.Unlock()
 	l.publish(shown)
 	return f.report.Reason == "" && !isBehind
 }
 
-// enter records the storage's epoch. l.mu is held.
-func (l *Link) enter(number int64) {
+// setEpoch records the storage's epoch. l.mu is held.
+func (l *Link) setEpoch(number int64) {
 	if number != l.epoch {
-		l.epoch, l.began, l.troubled = number, time.Now(), time.Time{}
+		l.epoch, l.epochBegan, l.failingSince = number, time.Now(), time.Time{}
 	}
 }
 
@@ -216,7 +216,7 @@ func (l *Link) publish(r Report) {
 		}
 		return
 	}
-	var patience time.Duration // The other reasons have had their grace, or do not pass.
+	var patience time.Duration // The other reasons were delayed already, or are permanent.
 	if r.Reason == ReasonDown {
 		patience = loglevel.WarnAfter
 	}
@@ -228,17 +228,17 @@ func (l *Link) publish(r Report) {
 // it is not going to do so, or when ctx ends.
 func (l *Link) AwaitCoordinator(ctx context.Context, number int64) {
 	for again := l.o.Address != ""; again; again = backoff.Sleep(ctx, probeSoon) {
-		st, err := l.o.Ask(tracing.Untraced(ctx))
-		probe := l.o.judge(Role{Epoch: number}, l.o.Table.State(), st, err).probe
+		st, err := l.o.FetchStatus(tracing.Untraced(ctx))
+		probe := l.o.interpretProbe(Role{Epoch: number}, l.o.Table.State(), st, err).probe
 		if !probe.CanLead || probe.Serves && !st.GetCoordinatorStarting() {
 			return
 		}
 	}
 }
 
-// Queue returns the queue that a master puts a message into that was held back for queueID. Early in an epoch it waits
-// for the topic table. Without it the message goes to queue 0, which every topic has. It fails when ctx ends.
-func (l *Link) Queue(ctx context.Context, topic string, queueID int32) (int32, error) {
+// DeliveryQueue returns the queue for a delayed or transactional message that was sent to queueID. Early in an epoch it
+// waits for the topic table. Without the table it returns 0, which every topic has. It fails when ctx ends.
+func (l *Link) DeliveryQueue(ctx context.Context, topic string, queueID int32) (int32, error) {
 	for queueID > 0 {
 		current, waited := l.tableIsCurrent()
 		switch {
@@ -263,8 +263,8 @@ func (l *Link) tableIsCurrent() (current, waited bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if role.Epoch > 0 { // else puts are held back or refused, and so is the message
-		l.enter(role.Epoch)
+		l.setEpoch(role.Epoch)
 	}
-	current = table.Known && (l.fixed || role.Epoch > 0 && table.Version.State >= role.Epoch)
-	return current, time.Since(l.began) >= grace
+	current = table.Known && (l.fixedRole || role.Epoch > 0 && table.Version.State >= role.Epoch)
+	return current, time.Since(l.epochBegan) >= grace
 }

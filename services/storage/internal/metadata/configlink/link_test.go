@@ -49,7 +49,7 @@ func start(t *testing.T, address string, change func(*rig)) *rig {
 	change(r)
 	var err error
 	r.Link, err = configlink.New(configlink.Options{
-		Cluster: "c", BrokerName: "a", NodeID: 1, Address: address, Ask: r.ask, Table: r, Failover: true,
+		Cluster: "c", BrokerName: "a", NodeID: 1, Address: address, FetchStatus: r.ask, Table: r, Failover: true,
 		FS: r.disk, Root: "/", Timeout: 10 * time.Second, Log: slog.New(slog.DiscardHandler),
 		Role: func() (role configlink.Role) { r.with(func() { role = r.role }); return role },
 	})
@@ -160,7 +160,7 @@ func TestWhatProbesShow(t *testing.T) {
 
 func TestAStorageThatIgnoresItsConfigSyncNode(t *testing.T) {
 	r := start(t, "", func(*rig) {})
-	if queue, _ := r.Queue(t.Context(), "t", 3); r.Report() != (configlink.Report{}) || queue != 3 {
+	if queue, _ := r.DeliveryQueue(t.Context(), "t", 3); r.Report() != (configlink.Report{}) || queue != 3 {
 		t.Errorf("alone: %+v, queue %d", r.Report(), queue)
 	}
 	r.Watched("c:1")
@@ -175,7 +175,7 @@ func TestANewMasterWaitsForTheTable(t *testing.T) {
 		expect := func(what string, want int32, after time.Duration) {
 			t.Helper()
 			began := time.Now()
-			queue, err := r.Queue(t.Context(), "t", 7)
+			queue, err := r.DeliveryQueue(t.Context(), "t", 7)
 			if took := time.Since(began); queue != want || err != nil || took < after || took > after+50*time.Millisecond {
 				t.Errorf("%s: queue %d, %v, after %v", what, queue, err, took)
 			}

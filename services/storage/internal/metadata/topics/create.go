@@ -32,9 +32,9 @@ type creations struct {
 
 type creation struct {
 	done chan struct{}
-	// After done: the outcome, and whether the caller that began the creation went away before it was known.
-	err  error
-	gone bool
+	// These are set when done is closed. abandoned says that the caller which began the creation has left early.
+	err       error
+	abandoned bool
 }
 
 // join returns the creation of the topic; mine says that the caller has begun it and is to end it.
@@ -45,23 +45,23 @@ func (cs *creations) join(topic string, limit int) (c *creation, mine bool, err 
 		return c, false, nil
 	}
 	if len(cs.running) >= limit {
-		return nil, false, ErrCreations.With("topic", topic).With("limit", limit)
+		return nil, false, ErrTooManyCreations.With("topic", topic).With("limit", limit)
 	}
 	c = &creation{done: make(chan struct{})}
 	cs.running[topic] = c
 	return c, true, nil
 }
 
-func (cs *creations) end(topic string, c *creation, err error, gone bool) {
+func (cs *creations) end(topic string, c *creation, err error, abandoned bool) {
 	cs.mu.Lock()
 	delete(cs.running, topic)
 	cs.mu.Unlock()
-	c.err, c.gone = err, gone
+	c.err, c.abandoned = err, abandoned
 	close(c.done)
 }
 
-// create has the topic put into the table. nil: the view had it, or it was deleted since. Without wait it
-// leaves a topic alone that is being created.
+// create has config sync create a topic, and waits until the view has seen that. Without wait, it returns at once if
+// the topic is already being created.
 func (v *View) create(ctx context.Context, topic string, wait bool) error {
 	if err := v.o.MayCreate(); err != nil {
 		return err
@@ -83,7 +83,7 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 		return err
 	}
 	for { // repeats when the caller that began the creation goes away
-		c, mine, err := v.creations.join(topic, maxCreations+len(v.ahead))
+		c, mine, err := v.creations.join(topic, maxCreations+len(v.earlyCreations))
 		if err != nil || !mine && !wait {
 			return err
 		}
@@ -97,7 +97,7 @@ func (v *View) create(ctx context.Context, topic string, wait bool) error {
 		}
 		select {
 		case <-c.done:
-			if !c.gone {
+			if !c.abandoned {
 				return c.err
 			}
 		case <-ctx.Done():
@@ -116,7 +116,7 @@ func (v *View) checkCreator(ctx context.Context, topic string) (exists bool, err
 			return true, v.await(ctx, topic, nil)
 		}
 		if errdefs.ClassOf(err) != errdefs.NotFound {
-			return false, refusal(topic, err)
+			return false, creationError(topic, err)
 		}
 	}
 	return false, who.Check(rights.Create, rights.Topic(topic))
@@ -134,13 +134,13 @@ func (v *View) inTable(ctx context.Context, topic string) error {
 // justCreated reports whether a topic is in the table after all, and has then waited for the view: a program that has
 // created a topic may put to it at once.
 func (v *View) justCreated(ctx context.Context, topic string) bool {
-	const patience = time.Second // a configsync that hangs holds up each put to a missing topic for that long
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	const timeout = time.Second // A config sync that hangs delays each put to a missing topic that long.
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return v.State().Current && v.inTable(ctx, topic) == nil && v.await(ctx, topic, nil) == nil
 }
 
-// Prepare returns what creates a topic that WriteQueues would create, before anybody waits for it; nil: there is nothing to do.
+// Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
 func (v *View) Prepare(topic string) func(context.Context) {
 	s := v.table.Load()
 	if s == nil {
@@ -151,9 +151,9 @@ func (v *View) Prepare(topic string) func(context.Context) {
 	}
 	return func(ctx context.Context) {
 		select {
-		case v.ahead <- struct{}{}:
+		case v.earlyCreations <- struct{}{}:
 			_ = v.create(ctx, topic, false) // the caller that puts gets the error
-			<-v.ahead
+			<-v.earlyCreations
 		case <-ctx.Done():
 		}
 	}
@@ -168,7 +168,7 @@ func (v *View) tryCreate(ctx context.Context, topic string) error {
 		return nil // another put was faster
 	}
 	for {
-		version, err := v.askFor(ctx, addr, topic)
+		version, err := v.requestCreation(ctx, addr, topic)
 		if err == nil {
 			v.metrics.created(ctx)
 			err = v.await(ctx, topic, version)
@@ -181,40 +181,40 @@ func (v *View) tryCreate(ctx context.Context, topic string) error {
 		if class := errdefs.ClassOf(err); why == nil || class != errdefs.DeadlineExceeded && class != errdefs.Canceled {
 			why = err
 		}
-		if ctx.Err() == nil && !passes(err) {
-			return refusal(topic, err)
+		if ctx.Err() == nil && !isTransient(err) {
+			return creationError(topic, err)
 		}
-		addr = v.leader(err)
+		addr = v.leaderAddress(err)
 		if !pause.Wait(ctx) {
 			return ErrNotCreated.With("topic", topic).Wrap(why)
 		}
 	}
 }
 
-// leader is whom to ask after err: the master that it names, or else the local configsync.
-func (v *View) leader(err error) string {
+// leaderAddress returns whom to ask after err: the master that it names, or else the local config sync node.
+func (v *View) leaderAddress(err error) string {
 	if e := errdefs.As(err); e != nil && e.Reason == errdefs.ReasonNotMaster && e.Meta["master"] != "" {
 		return e.Meta["master"]
 	}
 	return v.o.Address
 }
 
-// passes reports whether it is worth to ask again.
-func passes(err error) bool {
+// isTransient reports whether a request that has failed is worth a retry.
+func isTransient(err error) bool {
 	again := []errdefs.Class{errdefs.Unavailable, errdefs.ResourceExhausted, errdefs.Aborted, errdefs.DeadlineExceeded}
 	return slices.Contains(again, errdefs.ClassOf(err)) || errdefs.ReasonOf(err) == errdefs.ReasonNotMaster
 }
 
-// refusal is the error of a topic that the configsync does not take.
-func refusal(topic string, err error) error {
+// creationError converts config sync's refusal of a topic.
+func creationError(topic string, err error) error {
 	if errdefs.ClassOf(err) == errdefs.InvalidArgument {
 		return ErrRefused.With("topic", topic).Wrap(err)
 	}
 	return ErrNotCreated.With("topic", topic).Wrap(err)
 }
 
-// askFor asks the configsync at addr for the topic and returns the version of the table that has it.
-func (v *View) askFor(ctx context.Context, addr, topic string) (*chunk.Version, error) {
+// requestCreation asks the configsync at addr for the topic and returns the version of the table that has it.
+func (v *View) requestCreation(ctx context.Context, addr, topic string) (*chunk.Version, error) {
 	conn, err := v.conns.Get(addr)
 	if err != nil {
 		return nil, err

@@ -116,7 +116,7 @@ func TestCreatesAreBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		_, err := r.WriteQueues(t.Context(), "more")
-		wantRefused(t, "one too many", err, topics.ErrCreations)
+		wantRefused(t, "one too many", err, topics.ErrTooManyCreations)
 		if r.fake.Creates("more") != 0 || errdefs.As(err).RetryAfter == 0 {
 			t.Errorf("%v", err)
 		}
@@ -212,17 +212,17 @@ func TestCreatorGoes(t *testing.T) {
 			return nil
 		})
 		ctx, cancel := context.WithCancel(t.Context())
-		gone := make(chan error, 1)
+		abandoned := make(chan error, 1)
 		go func() {
 			_, err := r.WriteQueues(ctx, "new")
-			gone <- err
+			abandoned <- err
 		}()
 		synctest.Wait()
 		rest := make(chan []error, 1)
 		go func() { rest <- r.puts("new", 10) }()
 		synctest.Wait()
 		cancel()
-		if err := <-gone; !errors.Is(err, context.Canceled) {
+		if err := <-abandoned; !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
 		if err := errors.Join(<-rest...); err != nil {

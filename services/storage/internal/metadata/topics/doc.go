@@ -26,7 +26,7 @@
 // An empty table does not replace one with topics unless it says of each that it was deleted: configsync's own rule. A storage
 // without configsync has a static view: "no table yet" for ever, as a RocketMQ broker with autoCreateTopicEnable.
 //
-// A look at a known topic costs no allocation and no lock. A change copies one of 256 parts of the table.
+// A lookup of a known topic costs no allocation and no lock. A change copies one of 256 shards of the table.
 //
 // The caller has checked the topic's name (record.CheckTopic): a view does not judge characters.
 //

@@ -8,7 +8,7 @@ var (
 	ErrNoQueues = errdefs.New(errdefs.FailedPrecondition, "TOPIC_WITHOUT_QUEUES", "topic has no queues").WithField("topic")
 	// ErrNoPermission: the table forbids it. Metadata: topic, perm.
 	ErrNoPermission = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the topic does not permit it").WithField("topic")
-	// ErrBatch: its messages would have to be packed in batches.
+	// ErrBatch says that the topic is of type BatchCQ, which takes no messages here.
 	ErrBatch = errdefs.New(errdefs.Unimplemented, "BATCH_TOPIC", "the topic is of RocketMQ's type BatchCQ, which takes no messages here").
 			WithField("topic").WithRemedy("use a RocketMQ broker for this topic")
 	// ErrNotFound: the topic is not in the table, and is not created either.
@@ -19,9 +19,9 @@ var (
 	errNotSeen = errdefs.New(errdefs.Unavailable, "TOPIC_NOT_SEEN", "the topic table has it, and the view of the table does not show it yet")
 	// ErrRefused: the configsync does not take the topic as it is.
 	ErrRefused = errdefs.New(errdefs.InvalidArgument, "TOPIC_REFUSED", "the topic is new and the configsync refuses it").WithField("topic")
-	// ErrCreations: too many topics are being created.
-	ErrCreations = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_NEW_TOPICS", "too many topics are being created at once").
-			WithField("topic").WithRetry(minBackoff)
+	// ErrTooManyCreations: too many topics are being created.
+	ErrTooManyCreations = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_NEW_TOPICS", "too many topics are being created at once").
+				WithField("topic").WithRetry(minBackoff)
 )
 
 // Reasons not to take what the configsync sent; the view stays as it is.

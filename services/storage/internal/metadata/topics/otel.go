@@ -46,11 +46,11 @@ func newMetrics(m metric.Meter, v *View) (*metrics, error) {
 	}, set.Err()
 }
 
-func (m *metrics) took(ctx context.Context, result string) {
+func (m *metrics) countTransfer(ctx context.Context, result string) {
 	m.transfers.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
 }
 
-func (m *metrics) broke(reason string) {
+func (m *metrics) countBreak(reason string) {
 	m.breaks.Add(context.Background(), 1, metric.WithAttributes(attribute.String("reason", reason)))
 }
 

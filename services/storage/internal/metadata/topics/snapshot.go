@@ -10,41 +10,41 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
-// parts is how many maps a snapshot has, so that a change does not copy all topics.
-const parts = 256
+// shardCount is how many maps a snapshot has, so that a change does not copy all topics.
+const shardCount = 256
 
 // snapshot is the table at one version. It never changes.
 type snapshot struct {
 	version chunk.Version
 	sum     uint64
 	count   int
-	topics  [parts]map[string]config
+	topics  [shardCount]map[string]topicConfig
 	windows *dedup.Windows // shared with the snapshot before, unless they have changed
 }
 
-// config is what counts of a topic.
-type config struct {
+// topicConfig has the settings of a topic that a storage obeys.
+type topicConfig struct {
 	read, write, perm int32
 	graceQueues       int32
-	graceEnd          int64 // ms
+	graceEnd          int64 // in Unix ms
 }
 
-// inUse returns how many queues are both written and read, at least 1.
-func (c config) inUse() int32 { return max(min(c.read, c.write), 1) }
+// usableQueues returns how many queues are both written and read, at least 1.
+func (c topicConfig) usableQueues() int32 { return max(min(c.read, c.write), 1) }
 
 var seed = maphash.MakeSeed()
 
-func part(topic string) uint64 { return maphash.String(seed, topic) % parts }
+func shardOf(topic string) uint64 { return maphash.String(seed, topic) % shardCount }
 
-func (s *snapshot) get(topic string) (config, bool) {
-	c, ok := s.topics[part(topic)][topic]
+func (s *snapshot) get(topic string) (topicConfig, bool) {
+	c, ok := s.topics[shardOf(topic)][topic]
 	return c, ok
 }
 
 // apply returns the next snapshot. s is nil before the first one; the error has changed nothing.
 func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 	next := &snapshot{version: d.To, sum: d.Sum}
-	var own [parts]bool // parts that next does not share with s
+	var own [shardCount]bool // the shards that next does not share with s
 	switch {
 	case d.Full:
 		if err := s.mayReplace(d); err != nil {
@@ -55,12 +55,12 @@ func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 	default:
 		next.count, next.topics = s.count, s.topics
 	}
-	write := func(topic string) map[string]config {
-		i := part(topic)
+	write := func(topic string) map[string]topicConfig {
+		i := shardOf(topic)
 		if !own[i] {
 			own[i] = true
 			if next.topics[i] = maps.Clone(next.topics[i]); next.topics[i] == nil {
-				next.topics[i] = map[string]config{}
+				next.topics[i] = map[string]topicConfig{}
 			}
 		}
 		return next.topics[i]
@@ -74,7 +74,7 @@ func (s *snapshot) apply(d *chunk.Delta) (*snapshot, error) {
 	for _, t := range d.Topics {
 		m := write(t.Name)
 		before := len(m)
-		m[t.Name] = config{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
+		m[t.Name] = topicConfig{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
 		next.count += len(m) - before
 	}
 	next.windows = s.windowsAfter(d)
@@ -107,18 +107,18 @@ func (s *snapshot) windowsAfter(d *chunk.Delta) *dedup.Windows {
 	return w
 }
 
-// mayReplace refuses an empty table that does not say of each own topic that it was deleted.
+// mayReplace refuses an empty table unless it lists each of the snapshot's topics as deleted.
 func (s *snapshot) mayReplace(d *chunk.Delta) error {
 	if s == nil || len(d.Topics) > 0 {
 		return nil
 	}
-	gone := map[string]bool{}
+	deleted := map[string]bool{}
 	for _, topic := range d.Deleted {
 		if _, ok := s.get(topic); ok {
-			gone[topic] = true
+			deleted[topic] = true
 		}
 	}
-	if len(gone) < s.count {
+	if len(deleted) < s.count {
 		return errEmpty.With("topics", s.count)
 	}
 	return nil

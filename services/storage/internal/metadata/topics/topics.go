@@ -26,31 +26,31 @@ import (
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
-	Address             string // of the configsync; empty: none, the view is static
-	Queues              int    // of a topic that is created, and of every topic while there is no table
+	Address             string // is config sync's address; without one, the view is static
+	Queues              int    // is the queue count of a new topic, and of every topic while there is no table
 	AutoCreate          bool   // a put to an unknown topic creates it
-	Saved               map[string]Saved
+	Saved               map[string]SavedTopic
 	// MayCreate returns nil on the writable master; else why this node creates nothing.
 	MayCreate func() error
 	// Dial connects to a configsync; the View closes it.
 	Dial func(addr string) (*grpc.ClientConn, error)
 
 	Timeout       time.Duration // longest silence in the middle of an answer (10 s)
-	CreateTimeout time.Duration // of a put that waits for its topic (5 s)
+	CreateTimeout time.Duration // bounds a put's wait for its new topic (5 s)
 	Log           *slog.Logger
 	Meter         metric.Meter
 }
 
-// Saved is what config/topics.json in the storage's folder says of a topic. It counts while there is no table, so that puts go to
-// queues that RocketMQ reads.
-type Saved struct {
+// SavedTopic is what config/topics.json in the storage's folder says of a topic. It counts while there is no table, so
+// that puts go to queues that RocketMQ reads.
+type SavedTopic struct {
 	ReadQueues, WriteQueues, Perm int32
 	GraceQueues                   int32
 	GraceEnd                      int64 // ms
 	DedupWindow                   time.Duration
 	DedupSince                    int64 // ms
 
-	Batch bool // of type BatchCQ: a plain queue of it would keep a broker from its start
+	Batch bool // the topic is of type BatchCQ; RocketMQ would not start with a plain queue of it
 }
 
 const (
@@ -62,15 +62,15 @@ const (
 type View struct {
 	o       Options
 	metrics *metrics
-	table   atomic.Pointer[snapshot] // nil: none yet
+	table   atomic.Pointer[snapshot] // is nil until the first table has arrived
 	saved   *dedup.Windows           // the windows in Options.Saved
 	// published grows with each snapshot.
-	published *watermark.Mark
-	unknown   sync.Once // the warning that there is no table yet
+	published   *watermark.Mark
+	warnNoTable sync.Once // logs that there is no table yet
 
-	failure   loglevel.Failure
-	creations creations
-	ahead     chan struct{} // has an element for each creation that Prepare began
+	failure        loglevel.Failure
+	creations      creations
+	earlyCreations chan struct{} // has an element for each creation that Prepare began
 
 	conns grpcx.Conns
 	mu    sync.Mutex // guards st
@@ -81,20 +81,20 @@ type View struct {
 type State struct {
 	Address string
 	Current bool // the view follows the table; else Reason and Remedy say why not
-	Known   bool // there was a table: the last one holds
+	Known   bool // a table has arrived; the last one stays in use
 	Topics  int
 	Version chunk.Version
-	Updated time.Time // of the last answer that was taken
+	Updated time.Time // when the last valid answer arrived
 	Reason  string
 	Remedy  string
 }
 
 // NewStatic returns the view in which every topic has that many queues, save for those that were saved.
-func NewStatic(queues int, saved map[string]Saved) *View {
+func NewStatic(queues int, saved map[string]SavedTopic) *View {
 	return &View{o: Options{Queues: queues, Saved: saved}, saved: windowsOf(saved, false)}
 }
 
-func windowsOf(saved map[string]Saved, provisional bool) *dedup.Windows {
+func windowsOf(saved map[string]SavedTopic, provisional bool) *dedup.Windows {
 	w := &dedup.Windows{ByTopic: map[string]time.Duration{}, Since: map[string]int64{}, Provisional: provisional}
 	for topic, t := range saved {
 		if t.DedupWindow > 0 {
@@ -120,7 +120,7 @@ func New(o Options) (*View, error) {
 	o.Log = o.Log.With("component", "topics")
 	v := &View{
 		o: o, published: watermark.New(0), conns: grpcx.Conns{Dial: o.Dial}, saved: windowsOf(o.Saved, o.Address != ""),
-		creations: creations{running: map[string]*creation{}}, ahead: make(chan struct{}, maxAhead),
+		creations: creations{running: map[string]*creation{}}, earlyCreations: make(chan struct{}, maxAhead),
 		st: State{Address: o.Address, Reason: errConnecting.Reason, Remedy: errConnecting.Remedy},
 	}
 	var err error
@@ -130,14 +130,14 @@ func New(o Options) (*View, error) {
 
 // WriteQueues returns how many queues of the topic take puts, at least 1; they are numbered from 0. A topic that is not in the
 // table is created where that is allowed, which waits, CreateTimeout at most. Errors: ErrNoPermission, ErrNoQueues, ErrNotFound,
-// ErrNotCreated, ErrCreations, MayCreate's error, ctx's, or an errdefs.Invalid of field topic.
+// ErrNotCreated, ErrTooManyCreations, MayCreate's error, ctx's, or an errdefs.Invalid of field topic.
 func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
 	if v.o.Saved[topic].Batch {
 		return 0, v.refused(ErrBatch.With("topic", topic))
 	}
 	s := v.table.Load()
 	if s == nil {
-		return v.standard(topic)
+		return v.writeQueuesWithoutTable(topic)
 	}
 	c, ok := s.get(topic)
 	if !ok {
@@ -151,33 +151,33 @@ func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
 	return v.writeQueues(topic, c)
 }
 
-func (v *View) writeQueues(topic string, c config) (int, error) {
+func (v *View) writeQueues(topic string, c topicConfig) (int, error) {
 	switch {
 	case c.perm&chunk.PermWrite == 0:
 		return 0, v.refused(ErrNoPermission.WithMsg("the topic takes no sends").With("topic", topic).With("perm", c.perm).
-			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.needs()))
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.remedySuffix()))
 	case c.write < 1:
 		return 0, v.refused(ErrNoQueues.With("topic", topic).With("queues", c.write).
-			WithRemedy("give it some: `tandemctl topic update %s --write-queues 8`%s", topic, v.needs()))
+			WithRemedy("give it some: `tandemctl topic update %s --write-queues 8`%s", topic, v.remedySuffix()))
 	}
 	return int(c.write), nil
 }
 
-// GraceQueue reports whether the topic is in its grace time and its old route has this write queue. It returns the
-// queue that takes the put: another one if that one is no longer read.
+// GraceQueue reports whether a write queue was removed so recently that clients may still have it in their routes. It
+// returns the queue that takes the put, which is another one if the old queue is no longer read.
 func (v *View) GraceQueue(topic string, queueID int32) (int32, bool) {
-	var c config
+	var c topicConfig
 	if s := v.table.Load(); s != nil {
 		c, _ = s.get(topic)
 	} else {
 		t := v.o.Saved[topic]
-		c = config{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
+		c = topicConfig{t.ReadQueues, t.WriteQueues, t.Perm, t.GraceQueues, t.GraceEnd}
 	}
 	if queueID < 0 || queueID >= c.graceQueues || time.Now().UnixMilli() >= c.graceEnd || v.o.Saved[topic].Batch {
 		return 0, false
 	}
 	if queueID >= c.read {
-		queueID %= c.inUse()
+		queueID %= c.usableQueues()
 	}
 	return queueID, true
 }
@@ -208,40 +208,40 @@ func (v *View) Deleted(topic string) (deleted, known bool) {
 func (v *View) ReadableQueue(topic string, queueID int32) int32 {
 	if s := v.table.Load(); s != nil {
 		c, _ := s.get(topic)
-		return queueID % c.inUse()
+		return queueID % c.usableQueues()
 	}
 	if t, ok := v.o.Saved[topic]; ok {
-		return queueID % config{read: t.ReadQueues, write: t.WriteQueues}.inUse()
+		return queueID % topicConfig{read: t.ReadQueues, write: t.WriteQueues}.usableQueues()
 	}
 	return queueID
 }
 
-// needs ends a remedy that takes a config sync service where there is none.
-func (v *View) needs() string {
+// remedySuffix adds to a remedy that it needs a config sync service, if the storage has none.
+func (v *View) remedySuffix() string {
 	if v.o.Address != "" {
 		return ""
 	}
 	return ", which needs a config sync service on this folder; its table counts after a restart of this storage"
 }
 
-// CheckRead returns nil when the queue may be read; what is not in the table is not judged. Else it is ErrNoPermission, or an
-// errdefs.Invalid of field queue_id.
+// CheckRead returns nil when the queue may be read; a topic that is not in the table always may. Else it is
+// ErrNoPermission, or an errdefs.Invalid of field queue_id.
 func (v *View) CheckRead(topic string, queueID int32) error {
-	var c config
+	var c topicConfig
 	var ok bool
 	if s := v.table.Load(); s != nil {
 		c, ok = s.get(topic)
 	} else {
-		var t Saved
+		var t SavedTopic
 		t, ok = v.o.Saved[topic]
-		c = config{read: math.MaxInt32, perm: t.Perm} // earlier puts went to any queue: all may be read
+		c = topicConfig{read: math.MaxInt32, perm: t.Perm} // earlier puts went to any queue: all may be read
 	}
 	switch {
 	case !ok:
 		return nil
 	case c.perm&chunk.PermRead == 0:
 		return v.refused(ErrNoPermission.WithMsg("the topic may not be read").With("topic", topic).With("perm", c.perm).
-			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.needs()))
+			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.remedySuffix()))
 	case queueID >= c.read:
 		return v.refused(errdefs.Invalid("queue_id", "%d is not a read queue of topic %s, which has %d", queueID, topic, c.read).
 			WithRemedy("read another queue, or give it more: `tandemctl topic update %s --read-queues %d`", topic, queueID+1))
@@ -249,20 +249,20 @@ func (v *View) CheckRead(topic string, queueID int32) error {
 	return nil
 }
 
-// standard is the rule without a table.
-func (v *View) standard(topic string) (int, error) {
+// writeQueuesWithoutTable is WriteQueues while no table has arrived.
+func (v *View) writeQueuesWithoutTable(topic string) (int, error) {
 	if topic == "" {
 		return 0, errdefs.Invalid("topic", "is empty")
 	}
 	if t, ok := v.o.Saved[topic]; ok {
-		return v.writeQueues(topic, config{write: t.WriteQueues, perm: t.Perm})
+		return v.writeQueues(topic, topicConfig{write: t.WriteQueues, perm: t.Perm})
 	}
 	if v.o.Queues < 1 {
 		return 0, ErrNoQueues.With("topic", topic).With("queues", v.o.Queues).
 			WithRemedy("set defaultTopicQueueNums to 1 or more")
 	}
 	if v.o.Address != "" {
-		v.unknown.Do(func() {
+		v.warnNoTable.Do(func() {
 			v.o.Log.Warn("the topic table is not known yet: every topic has the default number of queues until the configsync answers",
 				slog.String("configsync", v.o.Address), slog.Int("queues", v.o.Queues))
 		})

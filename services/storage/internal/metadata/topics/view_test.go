@@ -290,11 +290,11 @@ func TestBadAnswers(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				r := newRig(t, true, nil)
 				r.set(topic("T", 4, 8, 6))
-				gone := make(chan struct{})
+				abandoned := make(chan struct{})
 				r.fake.Next(func(_ *configsyncv1.WatchRequest, send func(*configsyncv1.WatchResponse) error) error {
 					for _, a := range as {
 						if a == nil {
-							<-gone
+							<-abandoned
 							return topicstest.ErrEnded
 						}
 						if err := send(a); err != nil {
@@ -322,7 +322,7 @@ func TestBadAnswers(t *testing.T) {
 					t.Errorf("the log says %d times that the table is not followed:\n%s", n, r.log.String())
 				}
 				close(hold)
-				close(gone)
+				close(abandoned)
 				r.fake.Set(topic("T", 9, 9, 6))
 				pass(20 * time.Second)
 				r.wantQueues("T", 9)

@@ -28,8 +28,8 @@ func (v *View) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the end was asked for
 		}
-		v.broken(err)
-		// What does not fit, or makes no sense, is asked for anew.
+		v.reportBroken(err)
+		// After a gap or a broken answer, the view asks for the entire table.
 		complete = v.table.Load() == nil || errors.Is(err, errGap) || errdefs.ClassOf(err) == errdefs.DataLoss
 		if time.Since(began) > maxBackoff {
 			pause.Reset()
@@ -46,7 +46,7 @@ func (v *View) watch(ctx context.Context, complete bool) (err error) {
 	if err != nil {
 		return err
 	}
-	conn.ResetConnectBackoff() // Run has its own, which is shorter
+	conn.ResetConnectBackoff() // Run has its own backoff, which is shorter.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(v.o.Timeout, func() { cancel(errStalled.With("after", v.o.Timeout)) })
@@ -70,7 +70,7 @@ func (v *View) watch(ctx context.Context, complete bool) (err error) {
 	for {
 		d, err := v.receive(stream, silence)
 		if err == nil {
-			err = v.take(ctx, d)
+			err = v.applyDelta(ctx, d)
 		}
 		if errors.Is(err, io.EOF) {
 			err = errEnded
@@ -82,12 +82,12 @@ func (v *View) watch(ctx context.Context, complete bool) (err error) {
 	}
 }
 
-// caller is who asks: the node's own configsync, whatever its role, and whatever it has.
+// caller identifies this storage to its config sync node, which answers in any role.
 func (v *View) caller() *configsyncv1.Caller {
 	return &configsyncv1.Caller{Cluster: v.o.Cluster, BrokerName: v.o.BrokerName, NodeId: v.o.NodeID, AnyRole: true}
 }
 
-// receive reads one transfer; nil where the view has all that there is. Between two of them it may be silent.
+// receive reads one transfer. It returns nil if the view is up to date. The stream may be silent between transfers.
 func (v *View) receive(stream grpc.ServerStreamingClient[configsyncv1.WatchResponse], silence *time.Timer) (*chunk.Delta, error) {
 	resp, err := stream.Recv()
 	if err != nil {
@@ -130,8 +130,8 @@ func (v *View) receive(stream grpc.ServerStreamingClient[configsyncv1.WatchRespo
 	return d, nil
 }
 
-// take publishes what d leads to; nil: what is there holds.
-func (v *View) take(ctx context.Context, d *chunk.Delta) error {
+// applyDelta publishes the table after a change. A nil change confirms the current table.
+func (v *View) applyDelta(ctx context.Context, d *chunk.Delta) error {
 	old := v.table.Load()
 	if d == nil && old == nil {
 		return errBadAnswer.WithMsg("the configsync says that nothing has changed since nothing")
@@ -149,7 +149,7 @@ func (v *View) take(ctx context.Context, d *chunk.Delta) error {
 			result = resultFull
 		}
 	}
-	v.metrics.took(ctx, result)
+	v.metrics.countTransfer(ctx, result)
 	v.mu.Lock()
 	v.st.Current, v.st.Updated, v.st.Reason, v.st.Remedy = true, time.Now(), "", ""
 	v.mu.Unlock()
@@ -159,21 +159,21 @@ func (v *View) take(ctx context.Context, d *chunk.Delta) error {
 	return nil
 }
 
-// broken notes why the view is not kept up to date.
-func (v *View) broken(err error) {
+// reportBroken records and logs why the view is not kept up to date.
+func (v *View) reportBroken(err error) {
 	reason, remedy := cmp.Or(errdefs.ReasonOf(err), errdefs.ClassOf(err).String()), ""
 	if e := errdefs.As(err); e != nil {
 		remedy = e.Remedy
 	}
-	v.metrics.broke(reason)
+	v.metrics.countBreak(reason)
 	v.mu.Lock()
 	v.st.Current, v.st.Reason, v.st.Remedy = false, reason, cmp.Or(remedy, errConnecting.Remedy)
 	v.mu.Unlock()
-	var patience time.Duration // A restart explains only that the node is away.
+	var timeout time.Duration // A restart explains only that the node is away.
 	if reason == grpcx.ReasonUnreachable || reason == grpcx.ErrDraining.Reason {
-		patience = loglevel.WarnAfter
+		timeout = loglevel.WarnAfter
 	}
-	v.o.Log.Log(context.Background(), v.failure.FailedWithin(patience, reason), "the topic table is not followed",
+	v.o.Log.Log(context.Background(), v.failure.FailedWithin(timeout, reason), "the topic table is not followed",
 		slog.String("configsync", v.o.Address), slog.Bool("known", v.table.Load() != nil), slog.Any("error", err))
 }
 

@@ -36,27 +36,29 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// anchor tells a record from one that another master has stored at its offset.
-type anchor struct {
+// recordIdentity distinguishes a record from one that another master has stored at the same offset.
+type recordIdentity struct {
 	offset, stored int64
 	bodyCRC        uint32
 }
 
-func anchorOf(v *record.View) anchor { return anchor{v.PhysicalOffset, v.StoreTimestamp, v.BodyCRC} }
-
-// state is what a file and those before it hold together.
-type state struct {
-	seed    uint64
-	head    int64
-	last    anchor
-	evicted int64
-	covered map[string]time.Duration
-	expiry  int64 // the latest second in which an entry of this file expires
-	oldest  int64 // the number of the oldest file that is still needed
-	old     bool  // the file has the oldFormat
+func identityOf(v *record.View) recordIdentity {
+	return recordIdentity{v.PhysicalOffset, v.StoreTimestamp, v.BodyCRC}
 }
 
-func (s state) appendTo(b []byte) []byte {
+// fileHeader describes the window that a file and the files before it hold together.
+type fileHeader struct {
+	seed        uint64
+	head        int64
+	last        recordIdentity
+	evicted     int64
+	covered     map[string]time.Duration
+	expiry      int64 // the latest second in which an entry of this file expires
+	oldest      int64 // the number of the oldest file that is still needed
+	isOldFormat bool  // the file has the oldFormat
+}
+
+func (s fileHeader) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(append(b, format), s.seed)
 	for _, n := range []int64{s.head, s.last.offset, s.last.stored, int64(s.last.bodyCRC), s.evicted, s.expiry, s.oldest} {
 		b = binary.AppendVarint(b, n)
@@ -69,7 +71,7 @@ func (s state) appendTo(b []byte) []byte {
 }
 
 // encode returns the parts of a file.
-func encode(s state, entries []byte) [][]byte {
+func encode(s fileHeader, entries []byte) [][]byte {
 	head := s.appendTo(nil)
 	return [][]byte{head, entries, checksum(head, entries)}
 }
@@ -79,16 +81,16 @@ func checksum(head, entries []byte) []byte {
 }
 
 // decode undoes encode.
-func decode(b []byte) (s state, entries []byte, ok bool) {
+func decode(b []byte) (s fileHeader, entries []byte, ok bool) {
 	n := len(b) - crc32.Size
 	if n < 9 || b[0] != format && b[0] != oldFormat || !bytes.Equal(checksum(b[:n], nil), b[n:]) {
-		return state{}, nil, false
+		return fileHeader{}, nil, false
 	}
 	r := packed.NewReader(b[9:n], false)
-	s = state{
-		seed: binary.BigEndian.Uint64(b[1:]), head: r.Varint(), last: anchor{r.Varint(), r.Varint(), uint32(r.Varint())},
+	s = fileHeader{
+		seed: binary.BigEndian.Uint64(b[1:]), head: r.Varint(), last: recordIdentity{r.Varint(), r.Varint(), uint32(r.Varint())},
 		evicted: r.Varint(), expiry: r.Varint(), oldest: r.Varint(), covered: map[string]time.Duration{},
-		old: b[0] == oldFormat,
+		isOldFormat: b[0] == oldFormat,
 	}
 	for left := r.Count(); left > 0 && r.Err() == nil; left-- {
 		topic := r.Text()
@@ -97,27 +99,29 @@ func decode(b []byte) (s state, entries []byte, ok bool) {
 	return s, b[n-r.Left() : n], r.Err() == nil && r.Left()%entrySize == 0
 }
 
-// files keeps the entries of a window in numbered files, each with those that came since the one before. A file
-// that is missing, damaged or of another log ends the row, and the log is read from there. The window's lock guards the
-// fields.
-type files struct {
+// windowFiles keeps the entries of a window in numbered files, each with those that came since the one before. A file
+// that is missing, damaged or of another log ends the sequence, and the log is read from there. The window's lock
+// guards the fields.
+type windowFiles struct {
 	fs  vfs.FS
 	dir string
 
-	writing sync.Mutex // held while a file is written, which the window's lock is not
+	writing sync.Mutex // is held while a file is written; the window's lock is free then
 	kept    []keptFile
-	saved   state // of the last file
+	saved   fileHeader // the header of the last file
 	pending []byte
-	expiry  int64 // the latest in pending
+	expiry  int64 // the latest expiry among the pending entries
 }
 
 type keptFile struct{ number, head, expiry int64 }
 
-func (f *files) name(number int64) string { return filepath.Join(f.dir, fmt.Sprintf("%020d", number)) }
+func (f *windowFiles) name(number int64) string {
+	return filepath.Join(f.dir, fmt.Sprintf("%020d", number))
+}
 
 // list returns the numbers of the files, ascending, and how many entries each has at most.
-func (f *files) list() (numbers, entries []int64) {
-	infos, _ := f.fs.ReadDir(f.dir) // without them the log is read
+func (f *windowFiles) list() (numbers, entries []int64) {
+	infos, _ := f.fs.ReadDir(f.dir) // Without the files, the window is read from the log.
 	for _, info := range infos {
 		if n, err := strconv.ParseInt(info.Name, 10, 64); err == nil && !info.Dir {
 			numbers, entries = append(numbers, n), append(entries, info.Size/entrySize)
@@ -127,41 +131,41 @@ func (f *files) list() (numbers, entries []int64) {
 }
 
 // read reads a file into a buffer, which entries is a part of. A new one for each file would grow the heap.
-func (f *files) read(number int64, buffer *[]byte) (s state, entries []byte, ok bool) {
+func (f *windowFiles) read(number int64, buffer *[]byte) (s fileHeader, entries []byte, ok bool) {
 	file, err := f.fs.OpenFile(f.name(number), os.O_RDONLY|vfs.Brief, 0)
 	if err != nil {
-		return state{}, nil, false
+		return fileHeader{}, nil, false
 	}
 	defer file.Close() //nolint:errcheck // nothing was written
 	size, err := file.Size()
 	if err != nil || size > maxFile {
-		return state{}, nil, false
+		return fileHeader{}, nil, false
 	}
 	*buffer = slices.Grow((*buffer)[:0], int(size))[:size]
 	if n, _ := file.ReadAt(*buffer, 0); n < len(*buffer) {
-		return state{}, nil, false
+		return fileHeader{}, nil, false
 	}
 	return decode(*buffer)
 }
 
-// newest returns the state of the newest sound file.
-func (f *files) newest(buffer *[]byte) (state, bool) {
+// newest returns the state of the newest valid file.
+func (f *windowFiles) newest(buffer *[]byte) (fileHeader, bool) {
 	numbers, _ := f.list()
 	for _, n := range slices.Backward(numbers) {
 		if s, _, ok := f.read(n, buffer); ok {
 			return s, true
 		}
 	}
-	return state{}, false
+	return fileHeader{}, false
 }
 
 // load fills an empty table from the files that fit the log, removes the others, and returns the state of the last.
-func (f *files) load(t *table, now int64, fits func(state) bool) (_ state, ok bool) {
+func (f *windowFiles) load(t *table, now int64, fits func(fileHeader) bool) (_ fileHeader, ok bool) {
 	f.writing.Lock()
 	defer f.writing.Unlock()
 	numbers, entries := f.list()
-	f.kept, f.saved, f.expiry = nil, state{}, 0
-	total, first := int64(0), len(numbers) // the files before first find no room
+	f.kept, f.saved, f.expiry = nil, fileHeader{}, 0
+	total, first := int64(0), len(numbers) // The files before first do not fit into the table.
 	for ; first > 0 && total < t.capacity(); first-- {
 		total += entries[first-1]
 	}
@@ -171,7 +175,7 @@ func (f *files) load(t *table, now int64, fits func(state) bool) (_ state, ok bo
 		for i, n := range numbers {
 			s, b, ok := f.read(n, buffer)
 			follows := i == 0 && n <= newest.oldest || i > 0 && n == numbers[i-1]+1 && s.seed == f.saved.seed
-			if !ok || s.old || !follows || !fits(s) {
+			if !ok || s.isOldFormat || !follows || !fits(s) {
 				return
 			}
 			f.kept, f.saved = append(f.kept, keptFile{n, s.head, s.expiry}), s
@@ -184,34 +188,34 @@ func (f *files) load(t *table, now int64, fits func(state) bool) (_ state, ok bo
 		}
 	})
 	for _, n := range slices.Backward(numbers[len(f.kept):]) {
-		_ = f.fs.Remove(f.name(n)) // one that stays does not fit at the next start either
+		_ = f.fs.Remove(f.name(n)) // A file that stays is ignored at the next start too.
 	}
 	return f.saved, len(f.kept) > 0
 }
 
 // removeAll removes the folder.
-func (f *files) removeAll() {
+func (f *windowFiles) removeAll() {
 	f.writing.Lock()
 	defer f.writing.Unlock()
-	f.kept, f.saved = nil, state{}
+	f.kept, f.saved = nil, fileHeader{}
 	if _, err := f.fs.Stat(f.dir); err == nil {
 		// Files that stay have the right entries, and their windows hold only until the topic table is known.
 		_, _ = f.fs.RemoveAll(f.dir), f.fs.SyncDir(filepath.Dir(f.dir))
 	}
 }
 
-// note adds an entry to the next file.
-func (f *files) note(e entry, expiry int64) {
+// add adds an entry to the next file.
+func (f *windowFiles) add(e entry, expiry int64) {
 	f.pending, f.expiry = e.appendTo(f.pending), max(f.expiry, expiry)
 }
 
 // due reports whether enough has gathered for a file when the log is read up to head.
-func (f *files) due(head int64) bool {
+func (f *windowFiles) due(head int64) bool {
 	return len(f.pending) >= saveEntries*entrySize || head-f.saved.head >= saveBytes
 }
 
-// begin ends the next file. The result writes it and removes the files that are of no use any more; it must be called.
-func (f *files) begin(s state, now int64) (write func() error) {
+// prepareWrite encodes the next file. The caller must call the result, which writes it and removes expired files.
+func (f *windowFiles) prepareWrite(s fileHeader, now int64) (write func() error) {
 	number := int64(1)
 	if len(f.kept) > 0 {
 		number = f.kept[len(f.kept)-1].number + 1
@@ -237,7 +241,7 @@ func (f *files) begin(s state, now int64) (write func() error) {
 }
 
 // write syncs the file, as the log cannot tell a start without the topic table which topics have a window.
-func (f *files) write(name string, parts [][]byte) error {
+func (f *windowFiles) write(name string, parts [][]byte) error {
 	if err := durable.MkdirAll(f.fs, f.dir); err != nil {
 		return err
 	}

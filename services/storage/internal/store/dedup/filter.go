@@ -30,23 +30,23 @@ type Options struct {
 	Memory int64
 	// Dispatched returns a log offset at which a record ends, close to the end of the log.
 	Dispatched func() int64
-	// Queued reports whether a queue names the record.
+	// Queued reports whether a consume queue points to the record.
 	Queued func(*record.View) bool
-	// Waiting gives a first copy that waits its handle.
+	// Waiting makes the handle for a first copy that is a delayed or half message.
 	Waiting waiting.Rules
 	Now     func() time.Time // nil: the system's clock
 	Log     *slog.Logger     // may be nil
 	Meter   metric.Meter     // may be nil
 }
 
-// Filter recognises repeats. Its methods may be called concurrently.
+// Filter recognises duplicates. Its methods may be called concurrently.
 type Filter struct {
-	o      Options
-	ids    putIDs
-	window window
-	saved  *Windows // the windows in the files at the start; nil: there were none
-	status atomic.Pointer[Status]
-	failed bool // the last file could not be written; only Run uses it
+	o          Options
+	ids        putIDs
+	window     window
+	saved      *Windows // the windows in the files at the start; nil: there were none
+	status     atomic.Pointer[Status]
+	saveFailed bool // the last file could not be written; only Run uses it
 }
 
 // Status describes the windows of a node.
@@ -54,7 +54,7 @@ type Status struct {
 	Topics           int
 	Longest          time.Duration
 	Messages, Memory int64
-	// ShortenedTo is what the bound on memory leaves of the longest window; 0: all.
+	// ShortenedTo is the length to which the memory limit has shortened the longest window, or 0.
 	ShortenedTo time.Duration
 	// Building says that earlier messages are still being read.
 	Building bool
@@ -66,16 +66,16 @@ func Open(fsys vfs.FS, root string, log Log, o Options) (*Filter, error) {
 		o.Now = time.Now
 	}
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler)).With("component", "dedup")
-	r, seed := reader{log, o.Queued}, rand.Uint64()|1
+	r, seed := logReader{log, o.Queued}, rand.Uint64()|1
 	f := &Filter{
 		o: o,
 		ids: putIDs{
-			log: r, repeats: newTable(repeatMemory), read: newTable(readMemory),
+			log: r, retried: newTable(retryMemory), scanned: newTable(scanMemory),
 			hash: func(id uint64) uint64 { return (id ^ id>>32) * seed },
 		},
 		window: window{
 			log: r, dispatched: o.Dispatched, hash: xxhash.Sum64, table: newTable(o.Memory),
-			files: &files{fs: fsys, dir: filepath.Join(root, filepath.FromSlash(Dir))},
+			files: &windowFiles{fs: fsys, dir: filepath.Join(root, filepath.FromSlash(Dir))},
 		},
 	}
 	if saved, ok := f.window.files.newest(new([]byte)); ok {
@@ -99,8 +99,8 @@ func (f *Filter) Close() {
 	defer f.ids.mu.Unlock()
 	f.window.mu.Lock()
 	defer f.window.mu.Unlock()
-	f.ids.repeats.clear()
-	f.ids.read.clear()
+	f.ids.retried.clear()
+	f.ids.scanned.clear()
 	f.window.unload()
 }
 
@@ -119,7 +119,7 @@ func (f *Filter) Window(topic string) time.Duration { return f.windows().ByTopic
 func (f *Filter) Status() Status {
 	s, windows := *f.status.Load(), f.windows()
 	s.Topics, s.Longest = len(windows.ByTopic), longest(windows.ByTopic)
-	s.Building = s.Topics > 0 && f.window.settled.Load() != windows
+	s.Building = s.Topics > 0 && f.window.complete.Load() != windows
 	if s.ShortenedTo >= s.Longest {
 		s.ShortenedTo = 0
 	}
@@ -146,7 +146,7 @@ func (f *Filter) Truncated(to int64) {
 func (f *Filter) Run(ctx context.Context) error {
 	for pause := time.Duration(0); backoff.Sleep(ctx, pause); {
 		switch more := f.follow(false); {
-		case more && f.window.puts.Swap(false):
+		case more && f.window.sawPut.Swap(false):
 			pause = time.Millisecond // about as long as a step, so that puts have the lock half of the time
 		case more:
 			pause = 0
@@ -165,11 +165,11 @@ func (f *Filter) follow(last bool) (more bool) {
 	w, now := &f.window, f.o.Now()
 	f.ids.sweep(now.Unix())
 	w.mu.Lock()
-	w.adopt(f.windows(), now)
+	w.configure(f.windows(), now)
 	var write func() error
 	if len(w.windows.ByTopic) > 0 {
 		more = w.readHead(f.o.Dispatched(), now)
-		if more = w.readBack(now) || more; !more {
+		if more = w.readBackfill(now) || more; !more {
 			w.table.sweep(now.Unix())
 		}
 		write = w.save(now.Unix(), last)
@@ -178,10 +178,10 @@ func (f *Filter) follow(last bool) (more bool) {
 	w.mu.Unlock()
 	if write != nil {
 		err := write()
-		if err != nil && !f.failed {
+		if err != nil && !f.saveFailed {
 			f.o.Log.Warn("the windows cannot be saved; the next start reads them from the log", slog.Any("error", err))
 		}
-		f.failed = err != nil
+		f.saveFailed = err != nil
 	}
 	return more
 }

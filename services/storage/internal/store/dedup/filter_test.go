@@ -144,7 +144,7 @@ func TestAPutDoesNotWaitLongForEarlierMessages(t *testing.T) {
 	r.follow(false)
 	r.fill(0, 30_000)
 	r.o.Now = func() time.Time { // each look at the clock takes long
-		r.now = r.now.Add(changePatience)
+		r.now = r.now.Add(waitAfterChange)
 		return r.now
 	}
 	r.windows = &Windows{ByTopic: map[string]time.Duration{"T": time.Hour}}
@@ -171,10 +171,10 @@ func TestARecordInABodyIsNoPlaceToStart(t *testing.T) {
 		r.write(&record.Draft{Topic: "other", Body: body})
 	}
 	log := r.window.log
-	if log.anchorAt(bodyAt).stored != 1 {
+	if log.identityAt(bodyAt).stored != 1 {
 		t.Fatal("the forgery fails")
 	}
-	if from := log.since(r.now.UnixMilli()); log.anchorAt(from).stored != r.now.UnixMilli() {
+	if from := log.offsetAtTime(r.now.UnixMilli()); log.identityAt(from).stored != r.now.UnixMilli() {
 		t.Errorf("the reading begins at %d, in a body", from)
 	}
 }
@@ -191,9 +191,9 @@ func TestARepeatReadsOnlyTheEndOfTheLog(t *testing.T) {
 	r.ids.log.Log = log
 	// The repeat is held up for a minute, and its age says nothing of that.
 	for _, stall := range []time.Duration{0, time.Minute + time.Second} {
-		r.check.Put = Put{Named: true, Now: r.now.Add(stall)}
+		r.check.Put = Put{HasPutIDs: true, Now: r.now.Add(stall)}
 		r.check.FirstTry = FirstTry(r.check.Now.UnixMilli(), p.began.UnixMilli(), 1000)
-		if from := r.ids.lookBack(r.check.FirstTry); from > first[0] || r.log.End()-from > r.log.End()/8 {
+		if from := r.ids.searchStart(r.check.FirstTry); from > first[0] || r.log.End()-from > r.log.End()/8 {
 			t.Errorf("after %v the reading begins at %d of %d", stall, from, r.log.End())
 		}
 	}
@@ -209,8 +209,8 @@ func TestRepeatsDoNotWaitForEachOthersReading(t *testing.T) {
 		r.write(large)
 	}
 	steps := 0
-	for now := r.now.Unix(); r.ids.readOn(0, now) && steps < 100; steps++ {
-		if r.ids.readOn(r.write(large), now) {
+	for now := r.now.Unix(); r.ids.scanMore(0, now) && steps < 100; steps++ {
+		if r.ids.scanMore(r.write(large), now) {
 			t.Fatal("a fresh repeat has to read more than the end of the log")
 		}
 	}
@@ -221,7 +221,7 @@ func TestRepeatsDoNotWaitForEachOthersReading(t *testing.T) {
 
 func TestALongReadingForgetsNoRepeat(t *testing.T) {
 	r := windowedRig(t)
-	r.windows, r.ids.read = &Windows{}, newTable(MinMemory)
+	r.windows, r.ids.scanned = &Windows{}, newTable(MinMemory)
 	overtaken := try{messages: []message{numbered(0)}, id: 1}
 	r.put(try{overtaken.messages, overtaken.id, r.now})
 	for id := range uint64(70_000) {
@@ -230,8 +230,8 @@ func TestALongReadingForgetsNoRepeat(t *testing.T) {
 		r.write(d)
 	}
 	r.put(try{overtaken.messages, 2, r.now})
-	if _, stored := r.put(overtaken); stored[0] || r.ids.read.evicted == 0 {
-		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.ids.read.evicted)
+	if _, stored := r.put(overtaken); stored[0] || r.ids.scanned.evicted == 0 {
+		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.ids.scanned.evicted)
 	}
 }
 
@@ -246,9 +246,9 @@ func TestWhatTheStoreMakesOfAMessageIsNoFirstCopy(t *testing.T) {
 	}
 }
 
-func exampleState() (state, []byte) {
-	return state{
-		seed: 0x0102030405060708, head: 300, last: anchor{150, 1_000_000, 9}, expiry: 1120, oldest: 1,
+func exampleState() (fileHeader, []byte) {
+	return fileHeader{
+		seed: 0x0102030405060708, head: 300, last: recordIdentity{150, 1_000_000, 9}, expiry: 1120, oldest: 1,
 		covered: map[string]time.Duration{"T": 2 * time.Minute},
 	}, newEntry(0xAABBCCDDEE<<expiryBits, 1120, 150).appendTo(nil)
 }
@@ -292,17 +292,17 @@ func FuzzDecode(f *testing.F) {
 // BenchmarkLoad measures a start with ten million messages in the files.
 func BenchmarkLoad(b *testing.B) {
 	const total = 10_000_000
-	f := &files{fs: vfs.OS(), dir: b.TempDir()}
+	f := &windowFiles{fs: vfs.OS(), dir: b.TempDir()}
 	for n := int64(1); n <= total; n++ {
-		if f.note(newEntry(uint64(n)*0x9E3779B97F4A7C15, 100, n), 100); f.due(0) || n == total {
-			if err := f.begin(state{head: n}, 0)(); err != nil {
+		if f.add(newEntry(uint64(n)*0x9E3779B97F4A7C15, 100, n), 100); f.due(0) || n == total {
+			if err := f.prepareWrite(fileHeader{head: n}, 0)(); err != nil {
 				b.Fatal(err)
 			}
 		}
 	}
 	for b.Loop() {
 		t := newTable(384 << 20)
-		f.load(t, 0, func(state) bool { return true })
+		f.load(t, 0, func(fileHeader) bool { return true })
 		b.ReportMetric(float64(t.slots*entrySize)/float64(t.used), "bytes/message")
 		t.clear()
 	}
@@ -317,7 +317,7 @@ func BenchmarkPut(b *testing.B) {
 			rec := record.Append(nil, message{topic: "T", id: id, body: strings.Repeat("x", 200), tag: "a"}.draft(), true)
 			digits, c := rec[bytes.Index(rec, []byte(id)):], &r.check
 			batch := &commitlog.Batch{Records: [][]byte{rec}, Now: r.now}
-			c.Put = Put{Topic: "T", Window: time.Hour, Named: true, Now: r.now}
+			c.Put = Put{Topic: "T", Window: time.Hour, HasPutIDs: true, Now: r.now}
 			for n := int64(0); b.Loop(); n++ {
 				strconv.AppendInt(digits[:0], 1e12+n, 10)
 				var g Group

@@ -7,21 +7,21 @@ import (
 
 // Group is a number of puts that pass a Filter together. The zero value is empty, and so is a group after Release.
 type Group struct {
-	named, repeated, windowed bool
-	now                       time.Time
-	unwritten                 map[uint64]bool // hashes of the records that have passed Find and are not in the log yet
+	hasPutIDs, hasRetry, hasWindow bool
+	now                            time.Time
+	unwritten                      map[uint64]bool // hashes of the records that have passed Find and are not in the log yet
 }
 
 // Include adds a put before Hold.
 func (g *Group) Include(c *Check) {
-	g.named, g.repeated, g.windowed = g.named || c.Named, g.repeated || c.FirstTry != 0, g.windowed || c.Window > 0
+	g.hasPutIDs, g.hasRetry, g.hasWindow = g.hasPutIDs || c.HasPutIDs, g.hasRetry || c.FirstTry != 0, g.hasWindow || c.Window > 0
 	g.now = c.Now
 }
 
 // Exclusive reports whether Hold waits for the appends of other groups.
-func (g *Group) Exclusive() bool { return g.repeated || g.windowed }
+func (g *Group) Exclusive() bool { return g.hasRetry || g.hasWindow }
 
-// Expect notes that a put which has passed Find is about to be written.
+// Expect records that a put which has passed Find is about to be written.
 func (g *Group) Expect(c *Check) {
 	for _, hash := range c.hashes {
 		if g.unwritten == nil {
@@ -36,31 +36,31 @@ func (g *Group) Collides(c *Check) bool {
 	return slices.ContainsFunc(c.hashes, func(hash uint64) bool { return g.unwritten[hash] })
 }
 
-// Written notes that each expected put is in the log, or has failed.
+// Written records that each expected put is in the log, or has failed.
 func (g *Group) Written() { clear(g.unwritten) }
 
 // Hold lets no other copy of the group's puts pass until Release.
 func (f *Filter) Hold(g *Group) {
-	if g.repeated {
+	if g.hasRetry {
 		f.ids.mu.Lock()
-	} else if g.named {
+	} else if g.hasPutIDs {
 		f.ids.mu.RLock()
 	}
-	if w := &f.window; g.windowed {
+	if w := &f.window; g.hasWindow {
 		w.mu.Lock()
-		w.puts.Store(true)
-		w.adopt(f.windows(), g.now)
+		w.sawPut.Store(true)
+		w.configure(f.windows(), g.now)
 	}
 }
 
 // Release ends a Hold.
 func (f *Filter) Release(g *Group) {
-	if g.windowed {
+	if g.hasWindow {
 		f.window.mu.Unlock()
 	}
-	if g.repeated {
+	if g.hasRetry {
 		f.ids.mu.Unlock()
-	} else if g.named {
+	} else if g.hasPutIDs {
 		f.ids.mu.RUnlock()
 	}
 	*g = Group{unwritten: g.unwritten}

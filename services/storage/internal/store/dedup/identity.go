@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// propertySentOn counts how often a message was consumed and then sent to a topic with a window.
-	propertySentOn = "TANDEM_SENT_ON"
+	// propertyResendCount counts how often a message was consumed and then sent to a topic with a window.
+	propertyResendCount = "TANDEM_SENT_ON"
 	// propertyCancels makes a send the cancellation of a timed message.
 	propertyCancels  = "TIMER_DEL_UNIQKEY"
 	propertyProducer = "PGROUP"
@@ -36,10 +36,10 @@ func sentTo(v *record.View) []byte {
 	return v.Topic
 }
 
-// AppendSentOn appends the properties with which a send to a topic with a window is stored, if it is a message that was
-// consumed or looked up and is sent again; else it returns nil. Its sender may have changed nothing, and so a count
-// tells it from the copy that was read. A client's retry of the send gets the same count.
-func AppendSentOn(dst, props []byte) []byte {
+// AppendResendCount appends the properties with which a send to a topic with a window is stored, if it is a message
+// that was consumed or looked up and is sent again; else it returns nil. Its sender may have changed nothing, and so a
+// count tells it from the copy that was read. A client's retry of the send gets the same count.
+func AppendResendCount(dst, props []byte) []byte {
 	if !bytes.Contains(props, []byte(record.PropertyConsumed)) && !bytes.Contains(props, []byte(propertyRegion)) {
 		return nil
 	}
@@ -47,7 +47,7 @@ func AppendSentOn(dst, props []byte) []byte {
 	var count uint64
 	record.EachProperty(props, func(name, value []byte) bool {
 		switch string(name) {
-		case propertySentOn:
+		case propertyResendCount:
 			count, _ = strconv.ParseUint(string(value), 10, 62) // 0 for what is no number
 		case record.PropertyCRC32:
 		default:
@@ -59,10 +59,10 @@ func AppendSentOn(dst, props []byte) []byte {
 	if !consumed {
 		return nil
 	}
-	return append(strconv.AppendUint(append(dst, propertySentOn+"\x01"...), count+1, 10), 2)
+	return append(strconv.AppendUint(append(dst, propertyResendCount+"\x01"...), count+1, 10), 2)
 }
 
-// appendIdentity appends what a repeat has in common with the send v to the topic. keyed says that the application has
+// appendIdentity appends what a duplicate has in common with the send v to the topic. keyed says that the application has
 // named the message; else the bodies must be equal too. Files hold hashes of the result: see FORMAT.md.
 func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
 	var key, group, cancels []byte
@@ -81,7 +81,7 @@ func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
 		}
 		return true
 	})
-	// A half message may be rolled back, and only its producer group can end it, so it stands in for no other send.
+	// Only its own producer group can end a half message, so the group is a part of its identity.
 	if !isHalf(v) {
 		group = nil
 	}
@@ -99,7 +99,7 @@ func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
 // setBySender reports whether a property is the same in all tries of a send, as its sender has set it.
 func setBySender(name, value []byte) bool {
 	switch string(name) {
-	case record.PropertyUniqueKey, record.PropertyTags, record.PropertyKeys, propertySentOn, rocketmq.PropertySentOnBy:
+	case record.PropertyUniqueKey, record.PropertyTags, record.PropertyKeys, propertyResendCount, rocketmq.PropertySentOnBy:
 		return true
 	case record.PropertyWait: // only some clients and servers write the default
 		return string(value) == "false"

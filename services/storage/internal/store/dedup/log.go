@@ -14,20 +14,20 @@ type Log interface {
 	End() int64
 }
 
-// reader reads the log. It reports no damage, as the queues do that: what it cannot read is not there.
-type reader struct {
+// logReader reads the log, and skips what it cannot read. The queues report such damage.
+type logReader struct {
 	Log
 	queued func(*record.View) bool
 }
 
-// span is a part of the log that is still to be read. It begins and ends between records.
-type span struct{ pos, end int64 }
+// logRange is a part of the log that is still to be read. It begins and ends between records.
+type logRange struct{ pos, end int64 }
 
-func (s span) done() bool { return s.pos >= s.end }
+func (s logRange) done() bool { return s.pos >= s.end }
 
 // scan calls f with the records in about 1 MiB at the start of s, and returns where the rest begins. It is not ok
 // while the log is being truncated.
-func (r reader) scan(s span, f func(*record.View)) (next int64, ok bool) {
+func (r logReader) scan(s logRange, f func(*record.View)) (next int64, ok bool) {
 	from := max(s.pos, r.FirstOffset())
 	next, err := derived.Records{Viewer: r.Log, End: func() int64 { return s.end }}.Scan(from, f)
 	switch {
@@ -39,9 +39,9 @@ func (r reader) scan(s span, f func(*record.View)) (next int64, ok bool) {
 	return next, true
 }
 
-// at calls f with the record at a log offset, if one of at most maxSize bytes begins there. f keeps nothing of the view.
-// No checksum is verified: a repair can bring back a record that is damaged.
-func (r reader) at(offset int64, maxSize int, f func(*record.View)) {
+// withRecord calls f with the record at a log offset, if one of at most maxSize bytes begins there. f keeps nothing of
+// the view. No checksum is verified: a repair can bring back a record that is damaged.
+func (r logReader) withRecord(offset int64, maxSize int, f func(*record.View)) {
 	head, release, err := r.View(offset, 64)
 	if err != nil {
 		return
@@ -63,20 +63,20 @@ func (r reader) at(offset int64, maxSize int, f func(*record.View)) {
 	}
 }
 
-// anchorAt returns the anchor of the record at a log offset; the zero value if there is none.
-func (r reader) anchorAt(offset int64) (a anchor) {
-	r.at(offset, math.MaxInt, func(v *record.View) { a = anchorOf(v) })
+// identityAt returns the identity of the record at a log offset, or the zero value if there is none.
+func (r logReader) identityAt(offset int64) (a recordIdentity) {
+	r.withRecord(offset, math.MaxInt, func(v *record.View) { a = identityOf(v) })
 	return a
 }
 
-// since returns the offset of a record shortly before the first one that was stored at the time, ms, or later.
-func (r reader) since(time int64) int64 {
+// offsetAtTime returns the offset of a record shortly before the first one that was stored at the time, ms, or later.
+func (r logReader) offsetAtTime(time int64) int64 {
 	const closeEnough = 64 << 10
 	found := r.FirstOffset()
 	for low, high := found, r.End(); high-low > closeEnough; {
 		middle := low + (high-low)/2
 		var head record.View
-		r.at(r.recordAfter(middle), math.MaxInt, func(v *record.View) {
+		r.withRecord(r.recordAfter(middle), math.MaxInt, func(v *record.View) {
 			head = *v
 			head.Topic, head.Body, head.Properties = bytes.Clone(v.Topic), nil, nil
 		})
@@ -92,8 +92,8 @@ func (r reader) since(time int64) int64 {
 	return found
 }
 
-// recordAfter returns the offset of the first thing behind a log offset that looks like a sound record, or -1.
-func (r reader) recordAfter(offset int64) int64 {
+// recordAfter returns the first offset after a given one at which a valid record seems to begin, or -1.
+func (r logReader) recordAfter(offset int64) int64 {
 	for limit := 4 << 10; limit <= 64<<20; limit *= 4 {
 		b, release, err := r.View(offset, limit)
 		if err != nil {

@@ -9,25 +9,25 @@ import (
 )
 
 const (
-	// readMemory and repeatMemory bound the tables of put ids, bytes. They hold 5 million and 600,000 of them.
-	readMemory, repeatMemory = 128 << 20, 16 << 20
-	// maxLookBack bounds the part of the log that is read for a repeat, bytes, rounded up to whole files.
+	// scanMemory and retryMemory bound the tables of put ids, bytes. They hold 5 million and 600,000 of them.
+	scanMemory, retryMemory = 128 << 20, 16 << 20
+	// maxLookBack bounds the part of the log that is read for a retry, bytes, rounded up to whole files.
 	maxLookBack = 2 << 30
-	// repeatLife is for how long after a repeat an earlier try is still recognised, s.
-	repeatLife = 10 * 60
-	// readLife is for how long what was read from the log serves further repeats, s. Its entries live twice as long.
-	readLife = 60
-	// maxObserved bounds the repeats that a node notes for the time when it is master.
+	// retryTTL is for how many seconds after a retry an earlier try is still recognised.
+	retryTTL = 10 * 60
+	// scanTTL is for how many seconds a scan of the log serves further retries. Its entries live twice as long.
+	scanTTL = 60
+	// maxObserved bounds the retries that a node remembers for the time when it is master.
 	maxObserved = 1 << 17
 
-	// clockSlack allows for the clocks of two masters, and for the way of a repeat, ms.
+	// clockSlack allows for the clocks of two masters, and for the transit of a retry, in ms.
 	clockSlack = 5_000
 	// maxStall bounds what the caller's clock adds to that, as it may be wrong, ms.
 	maxStall = 120_000
 )
 
 // FirstTry returns the store time from which on the first try of a put can be in the log. The caller says when that
-// try began and how long ago; the two differ where the repeat was held up. All are in ms.
+// try began and how long ago; the two differ where the retry was held up. All are in ms.
 func FirstTry(now, began, age int64) int64 {
 	latest := now - min(max(age, 0), now)
 	return max(min(began, latest), latest-maxStall) - clockSlack
@@ -35,39 +35,39 @@ func FirstTry(now, began, age int64) int64 {
 
 // putIDs finds records by the id of their put.
 type putIDs struct {
-	log  reader
+	log  logReader
 	hash func(uint64) uint64
 
-	mu      sync.RWMutex // shared from the search for a first try to its append; exclusive for a repeat
-	repeats *table       // the puts that were repeated
-	read    *table       // the puts in those parts of the log that were read for repeats
-	unread  []span       // the other parts, ascending; the last one has no end. Empty: all
+	mu      sync.RWMutex // shared from the search for a first try to its append; exclusive for a retry
+	retried *table       // the puts that were retried
+	scanned *table       // the puts in those parts of the log that were scanned for retries
+	unread  []logRange   // the other parts, ascending; the last one has no end. Empty means the whole log.
 	readAt  int64        // second in which the reading began
 
 	observedMu sync.Mutex
-	observed   []entry // repeats in the log that the table lacks
+	observed   []entry // retries in the log that the table lacks
 }
 
-// lookBack returns the log offset from which a repeat is searched whose first try was stored at the time, ms, or later.
-func (p *putIDs) lookBack(time int64) int64 {
+// searchStart returns the log offset from which to search for a first try that was stored at a time, in ms, or later.
+func (p *putIDs) searchStart(time int64) int64 {
 	limit := p.log.End() - maxLookBack
-	return max(p.log.since(time), limit-limit%p.log.FileSize())
+	return max(p.log.offsetAtTime(time), limit-limit%p.log.FileSize())
 }
 
-// readOn reads a part of what is unread of the log from an offset on, and reports whether more is left.
-func (p *putIDs) readOn(from, now int64) (more bool) {
-	if len(p.unread) == 0 || max(now-p.readAt, p.readAt-now) > readLife {
-		p.unread, p.readAt = []span{{0, math.MaxInt64}}, now
+// scanMore reads the next unread part of the log from an offset on, and reports whether more is left.
+func (p *putIDs) scanMore(from, now int64) (more bool) {
+	if len(p.unread) == 0 || max(now-p.readAt, p.readAt-now) > scanTTL {
+		p.unread, p.readAt = []logRange{{0, math.MaxInt64}}, now
 	}
-	i := slices.IndexFunc(p.unread, func(s span) bool { return s.end > from })
+	i := slices.IndexFunc(p.unread, func(s logRange) bool { return s.end > from })
 	if s := p.unread[i]; s.pos < from {
-		p.unread = slices.Replace(p.unread, i, i+1, span{s.pos, from}, span{from, s.end})
+		p.unread = slices.Replace(p.unread, i, i+1, logRange{s.pos, from}, logRange{from, s.end})
 		i++
 	}
 	end := p.log.End()
-	next, ok := p.log.scan(span{p.unread[i].pos, min(p.unread[i].end, end)}, func(v *record.View) {
+	next, ok := p.log.scan(logRange{p.unread[i].pos, min(p.unread[i].end, end)}, func(v *record.View) {
 		if id, _ := v.PutID(); id != 0 {
-			p.read.add(newEntry(p.hash(id), now+2*readLife, v.PhysicalOffset), now)
+			p.scanned.add(newEntry(p.hash(id), now+2*scanTTL, v.PhysicalOffset), now)
 		}
 	})
 	if p.unread[i].pos = next; p.unread[i].done() {
@@ -76,14 +76,14 @@ func (p *putIDs) readOn(from, now int64) (more bool) {
 	return ok && next < end
 }
 
-// remember keeps the record of a put that was repeated. p.mu is held exclusively.
+// remember keeps the record of a put that was retried. p.mu is held exclusively.
 func (p *putIDs) remember(id uint64, offset, now int64) {
 	if id != 0 {
-		p.repeats.add(newEntry(p.hash(id), now+repeatLife, offset), now)
+		p.retried.add(newEntry(p.hash(id), now+retryTTL, offset), now)
 	}
 }
 
-// observe notes a record that was stored as a repeat. It does not wait for a put.
+// observe remembers a record that was stored as a retry. It does not wait for a put.
 func (p *putIDs) observe(v *record.View) {
 	id, repeated := v.PutID()
 	if !repeated {
@@ -94,13 +94,13 @@ func (p *putIDs) observe(v *record.View) {
 	if len(p.observed) == maxObserved {
 		p.observed = append(p.observed[:0], p.observed[maxObserved/2:]...)
 	}
-	p.observed = append(p.observed, newEntry(p.hash(id), v.StoreTimestamp/1000+repeatLife, v.PhysicalOffset))
+	p.observed = append(p.observed, newEntry(p.hash(id), v.StoreTimestamp/1000+retryTTL, v.PhysicalOffset))
 }
 
-// beginEpoch forgets what was read, as the log may have been truncated, and takes over the repeats that other masters
-// have stored. Those from the log offset unobserved on are still to be noted.
+// beginEpoch forgets what was read, as the log may have been truncated, and takes over the retries that other masters
+// have stored. Those from the log offset unobserved on are still to be observed.
 func (p *putIDs) beginEpoch(unobserved, now int64) {
-	for s, ok := (span{unobserved, p.log.End()}), true; ok && !s.done(); {
+	for s, ok := (logRange{unobserved, p.log.End()}), true; ok && !s.done(); {
 		s.pos, ok = p.log.scan(s, p.observe)
 	}
 	p.observedMu.Lock()
@@ -111,8 +111,8 @@ func (p *putIDs) beginEpoch(unobserved, now int64) {
 	defer p.mu.Unlock()
 	p.unread = nil
 	for _, e := range observed {
-		if e.left(now) <= longestLife {
-			p.repeats.add(e, now)
+		if e.secondsLeft(now) <= maxTTL {
+			p.retried.add(e, now)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func (p *putIDs) beginEpoch(unobserved, now int64) {
 func (p *putIDs) sweep(now int64) {
 	if p.mu.TryLock() {
 		defer p.mu.Unlock()
-		p.repeats.sweep(now)
-		p.read.sweep(now)
+		p.retried.sweep(now)
+		p.scanned.sweep(now)
 	}
 }

@@ -110,7 +110,7 @@ type try struct {
 // put does what the store does. It returns the log offset of each message, and which of them were stored now.
 func (r *rig) put(p try) (offsets []int64, stored []bool) {
 	c, topic := &r.check, p.messages[0].topic
-	c.Put = Put{Topic: topic, Window: r.Window(topic), Named: p.id != 0, Now: r.now}
+	c.Put = Put{Topic: topic, Window: r.Window(topic), HasPutIDs: p.id != 0, Now: r.now}
 	if !p.began.IsZero() {
 		c.FirstTry = FirstTry(r.now.UnixMilli(), p.began.UnixMilli(), r.now.Sub(p.began).Milliseconds())
 	}
@@ -131,7 +131,7 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		r.t.Fatal("Prepare has left too much to read")
 	}
 	for i, rec := range records {
-		if stored = append(stored, c.Stores(i)); stored[i] {
+		if stored = append(stored, c.MustStore(i)); stored[i] {
 			fresh = append(fresh, rec)
 		}
 	}
@@ -146,10 +146,10 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		switch {
 		case stored[i]:
 			offsets, a.Offset = append(offsets, a.Offset), a.Offset+int64(len(rec))
-		case c.Repeats[i].First != nil:
-			offsets = append(offsets, c.Repeats[i].First.Offset)
+		case c.Duplicates[i].First != nil:
+			offsets = append(offsets, c.Duplicates[i].First.Offset)
 		default:
-			offsets = append(offsets, offsets[c.Repeats[i].Twin-1])
+			offsets = append(offsets, offsets[c.Duplicates[i].InBatch-1])
 		}
 	}
 	return offsets, stored

@@ -18,14 +18,15 @@ const (
 	// MinMemory is the least memory of a table that has entries in all its shards, bytes.
 	MinMemory = shardCount * pageSlots * entrySize
 
-	// Shares of a shard's slots, in percent: it is rebuilt when fullLoad are used, and then gets so many that freshLoad
-	// are. One that cannot grow keeps keptLoad.
+	// These are load factors in percent. A shard is rebuilt at fullLoad, and grows so that it has freshLoad. A shard
+	// that cannot grow evicts entries down to keptLoad.
 	fullLoad, freshLoad, keptLoad = 80, 55, 60
 
 	// maxEqual bounds the entries with one hash, and so the records that a put is compared with.
 	maxEqual = 8
-	// longestLife is more than any entry lives, s. An expiry that is further ahead stems from a clock that was set back.
-	longestLife = 3 * 3600
+	// maxTTL is more seconds than any entry lives. An expiry that is further ahead stems from a clock that was set
+	// back.
+	maxTTL = 3 * 3600
 )
 
 // entry says that the record at a log offset has a hash.
@@ -48,15 +49,15 @@ func (e entry) appendTo(b []byte) []byte {
 
 func (e entry) has(hash uint64) bool { return (e.key^hash)&^expiryMask == 0 }
 
-// left returns the seconds from now to the expiry; more than longestLife for an entry that has expired.
-func (e entry) left(now int64) uint64 { return (e.key - uint64(now)) & expiryMask }
+// secondsLeft returns the seconds from now to the expiry; more than maxTTL for an entry that has expired.
+func (e entry) secondsLeft(now int64) uint64 { return (e.key - uint64(now)) & expiryMask }
 
 // table is a hash table of entries with a bound on its memory. That memory is mapped and not on the heap, where the
 // collector would let as much garbage gather again. Times are seconds since 1970. Only find may run concurrently.
 type table struct {
 	shards   [shardCount]shard
-	maxSlots int   // of a shard
-	maxEqual int   // entries with one hash
+	maxSlots int   // bounds the slots of one shard
+	maxEqual int   // bounds the entries with one hash
 	used     int64 // slots of all shards, expired entries included
 	slots    int64
 	evicted  int64 // entries before this log offset may have been removed for lack of memory
@@ -91,7 +92,7 @@ func (s *shard) set(i int, e entry) {
 	binary.LittleEndian.PutUint64(b[8:], uint64(e.offset))
 }
 
-func (s *shard) home(hash uint64) int {
+func (s *shard) firstSlot(hash uint64) int {
 	return int(uint64(uint32(hash>>expiryBits)) * uint64(s.slots()) >> 32)
 }
 
@@ -108,8 +109,8 @@ func (t *table) find(dst []int64, hash uint64, now int64) []int64 {
 	if s.used == 0 {
 		return dst
 	}
-	for i := s.home(hash); s.at(i).key != 0; i = s.next(i) {
-		if e := s.at(i); e.has(hash) && e.left(now) <= longestLife {
+	for i := s.firstSlot(hash); s.at(i).key != 0; i = s.next(i) {
+		if e := s.at(i); e.has(hash) && e.secondsLeft(now) <= maxTTL {
 			dst = append(dst, e.offset)
 		}
 	}
@@ -130,14 +131,14 @@ func (t *table) add(e entry, now int64) {
 }
 
 func (t *table) place(s *shard, e entry, now int64) {
-	i, equal, oldest := s.home(e.key), 0, 0
+	i, equal, oldest := s.firstSlot(e.key), 0, 0
 	for ; s.at(i).key != 0; i = s.next(i) {
 		there := s.at(i)
 		if !there.has(e.key) {
 			continue
 		}
 		if there.offset == e.offset {
-			if left := there.left(now); left > longestLife || left < e.left(now) {
+			if left := there.secondsLeft(now); left > maxTTL || left < e.secondsLeft(now) {
 				s.set(i, e)
 			}
 			return
@@ -160,7 +161,7 @@ func (t *table) place(s *shard, e entry, now int64) {
 func (t *table) live(s *shard, now int64) []entry {
 	t.scratch = t.scratch[:0]
 	for i := range s.slots() {
-		if e := s.at(i); e.key != 0 && e.left(now) <= longestLife {
+		if e := s.at(i); e.key != 0 && e.secondsLeft(now) <= maxTTL {
 			t.scratch = append(t.scratch, e)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 const (
 	// A put waits for the reading of earlier messages at most so long after a start, and after a window was set.
-	startPatience, changePatience = time.Second, 100 * time.Millisecond
+	waitAfterStart, waitAfterChange = time.Second, 100 * time.Millisecond
 	// farBehind is the lag, bytes, from which on it pays to search for the first record that is in a window.
 	farBehind = 2 * saveBytes
 )
@@ -34,35 +34,35 @@ func longest(windows map[string]time.Duration) (d time.Duration) {
 	return d
 }
 
-// window finds the records of the topics that have a window by their identity. Only the log fills it: it has the
-// records before head, except for those that back has for a topic whose window is new or longer.
+// window finds the records of the topics that have a deduplication window by their identity. It is filled from the log
+// up to head. If a topic's window is new or longer, its records in backfill are still missing.
 type window struct {
-	log        reader
+	log        logReader
 	dispatched func() int64
 	hash       func([]byte) uint64
-	settled    atomic.Pointer[Windows] // those for which no earlier message is missing
-	puts       atomic.Bool             // a put has come since the last look
+	complete   atomic.Pointer[Windows] // the windows for which no earlier message is missing
+	sawPut     atomic.Bool             // a put has come since Run last checked
 
-	mu       sync.Mutex // held from the search for a first copy to the append
-	table    *table
-	files    *files
-	windows  *Windows                 // nil: nothing is loaded
-	covered  map[string]time.Duration // what is complete without back; replaced, never changed
-	seed     uint64
-	head     int64
-	last     anchor // of the record before head
-	back     span
-	patience time.Time // until when a put waits for back
-	evicted  anchor    // of the record at table.evicted
-	identity []byte
+	mu        sync.Mutex // held from the search for a first copy to the append
+	table     *table
+	files     *windowFiles
+	windows   *Windows                 // nil: nothing is loaded
+	covered   map[string]time.Duration // the lengths that are complete without backfill; never changed in place
+	seed      uint64
+	head      int64
+	last      recordIdentity // identifies the record before head
+	backfill  logRange
+	waitUntil time.Time      // until when a put waits for the backfill
+	evicted   recordIdentity // identifies the record at table.evicted
+	identity  []byte
 }
 
-// adopt makes these the windows in force.
-func (w *window) adopt(windows *Windows, now time.Time) {
+// configure applies the topics' current windows.
+func (w *window) configure(windows *Windows, now time.Time) {
 	if w.windows == windows {
 		return
 	}
-	patience := changePatience
+	patience := waitAfterChange
 	switch {
 	case len(windows.ByTopic) == 0:
 		w.unload()
@@ -73,7 +73,7 @@ func (w *window) adopt(windows *Windows, now time.Time) {
 		return
 	case w.windows == nil || len(w.windows.ByTopic) == 0:
 		if w.windows == nil || w.windows.Provisional {
-			patience = startPatience
+			patience = waitAfterStart
 		}
 		w.load(now.Unix())
 	}
@@ -84,32 +84,32 @@ func (w *window) adopt(windows *Windows, now time.Time) {
 			missing = max(missing, min(d, now.Sub(time.UnixMilli(windows.Since[topic]))), time.Millisecond)
 		}
 	}
-	w.windows, w.covered, w.back = windows, covered, span{}
+	w.windows, w.covered, w.backfill = windows, covered, logRange{}
 	if missing > 0 {
-		w.back, w.patience = span{w.log.since(now.Add(-missing).UnixMilli()), w.head}, now.Add(patience)
+		w.backfill, w.waitUntil = logRange{w.log.offsetAtTime(now.Add(-missing).UnixMilli()), w.head}, now.Add(patience)
 	}
-	w.settle()
+	w.finishBackfill()
 }
 
-// settle notes that all windows are complete, if they are.
-func (w *window) settle() {
-	if w.back.done() {
+// finishBackfill records that all windows are complete, if the backfill is done.
+func (w *window) finishBackfill() {
+	if w.backfill.done() {
 		w.covered = w.windows.ByTopic
-		w.settled.Store(w.windows)
+		w.complete.Store(w.windows)
 	}
 }
 
 // load takes what the files have. Without them it begins at the end of the log, and covers nothing.
 func (w *window) load(now int64) {
-	saved, ok := w.files.load(w.table, now, w.fits)
+	saved, ok := w.files.load(w.table, now, w.matchesLog)
 	if !ok {
-		saved = state{seed: rand.Uint64(), head: min(w.dispatched(), w.log.End())}
+		saved = fileHeader{seed: rand.Uint64(), head: min(w.dispatched(), w.log.End())}
 	}
 	w.seed, w.head, w.last, w.covered = saved.seed, saved.head, saved.last, saved.covered
 	w.table.evicted = max(w.table.evicted, saved.evicted)
 	// After the bound on memory was raised, what it has evicted is read from the log again.
 	if w.table.used < w.table.capacity()*3/4 {
-		age := time.Duration(now-w.log.anchorAt(w.table.evicted).stored/1000) * time.Second
+		age := time.Duration(now-w.log.identityAt(w.table.evicted).stored/1000) * time.Second
 		if w.table.evicted > 0 && age <= longest(w.covered) {
 			w.covered = nil
 		}
@@ -117,51 +117,51 @@ func (w *window) load(now int64) {
 	}
 }
 
-// fits reports whether the log still has the last record of a state, or has dropped it with its oldest files.
-func (w *window) fits(s state) bool {
-	return s.head <= w.log.End() && (w.log.anchorAt(s.last.offset) == s.last || s.last.offset < w.log.FirstOffset())
+// matchesLog reports whether the log still has the last record of a state, or has dropped it with its oldest files.
+func (w *window) matchesLog(s fileHeader) bool {
+	return s.head <= w.log.End() && (w.log.identityAt(s.last.offset) == s.last || s.last.offset < w.log.FirstOffset())
 }
 
 // unload forgets everything that is in memory.
 func (w *window) unload() {
 	w.table.clear()
 	w.files.pending = nil
-	w.windows, w.covered, w.head, w.last, w.back, w.evicted = nil, nil, 0, anchor{}, span{}, anchor{}
-	w.settled.Store(nil)
+	w.windows, w.covered, w.head, w.last, w.backfill, w.evicted = nil, nil, 0, recordIdentity{}, logRange{}, recordIdentity{}
+	w.complete.Store(nil)
 }
 
 // readHead reads a part of the log between head and end, and reports whether more is left.
 func (w *window) readHead(end int64, now time.Time) (more bool) {
 	if end-w.head > farBehind {
-		w.head = max(w.head, min(w.log.since(now.Add(-longest(w.windows.ByTopic)).UnixMilli()), end))
+		w.head = max(w.head, min(w.log.offsetAtTime(now.Add(-longest(w.windows.ByTopic)).UnixMilli()), end))
 	}
 	if w.head >= end {
 		return false
 	}
-	w.head, more = w.log.scan(span{w.head, end}, func(v *record.View) {
-		w.last = anchorOf(v)
-		w.take(v, now.Unix(), nil)
+	w.head, more = w.log.scan(logRange{w.head, end}, func(v *record.View) {
+		w.last = identityOf(v)
+		w.addIfInWindow(v, now.Unix(), nil)
 	})
 	return more && w.head < end
 }
 
-// readBack reads a part of back, and reports whether more is left.
-func (w *window) readBack(now time.Time) (more bool) {
-	if w.back.done() {
+// readBackfill reads a part of the backfill, and reports whether more is left.
+func (w *window) readBackfill(now time.Time) (more bool) {
+	if w.backfill.done() {
 		return false
 	}
-	w.back.pos, more = w.log.scan(w.back, func(v *record.View) {
+	w.backfill.pos, more = w.log.scan(w.backfill, func(v *record.View) {
 		if v.PhysicalOffset >= w.last.offset {
-			w.last = anchorOf(v)
+			w.last = identityOf(v)
 		}
-		w.take(v, now.Unix(), w.covered)
+		w.addIfInWindow(v, now.Unix(), w.covered)
 	})
-	w.settle()
-	return more && !w.back.done()
+	w.finishBackfill()
+	return more && !w.backfill.done()
 }
 
-// take adds a record of the log if it is in a window that is longer than the topic's window in known.
-func (w *window) take(v *record.View, now int64, known map[string]time.Duration) {
+// addIfInWindow adds a record of the log if it is in a window that is longer than the topic's window in known.
+func (w *window) addIfInWindow(v *record.View, now int64, known map[string]time.Duration) {
 	if isHalf(v) {
 		return
 	}
@@ -178,7 +178,7 @@ func expiry(v *record.View, window time.Duration) int64 {
 func (w *window) add(hash uint64, v *record.View, window time.Duration, now int64) {
 	e := newEntry(hash, expiry(v, window), v.PhysicalOffset)
 	w.table.add(e, now)
-	w.files.note(e, expiry(v, window))
+	w.files.add(e, expiry(v, window))
 }
 
 // hashOf hashes the identity of a send. The seed keeps producers from choosing messages that collide.
@@ -187,28 +187,28 @@ func (w *window) hashOf(topic []byte, v *record.View) uint64 {
 	return w.hash(w.identity)
 }
 
-// counts reports whether a record of a topic is in its window. One from the future counts only as far as one from the
-// past does: the clock was set back.
-func (w *window) counts(topic string, first *record.View, now time.Time) bool {
+// contains reports whether a record is within its topic's window. The window reaches as far into the future as into the
+// past, because the clock may have been set back.
+func (w *window) contains(topic string, first *record.View, now time.Time) bool {
 	return first.StoreTimestamp >= w.windows.Since[topic] &&
 		now.Sub(time.UnixMilli(first.StoreTimestamp)).Abs() <= w.windows.ByTopic[topic]
 }
 
-// save begins a file if one is due, or if any would have news. It returns what writes it, or nil.
+// save prepares a file if one is due or, with always, if anything has changed. It returns its write function, or nil.
 func (w *window) save(now int64, always bool) (write func() error) {
-	s := state{seed: w.seed, head: w.head, last: w.last, evicted: w.table.evicted, covered: w.covered}
+	s := fileHeader{seed: w.seed, head: w.head, last: w.last, evicted: w.table.evicted, covered: w.covered}
 	was := w.files.saved
-	if w.last == (anchor{}) || maps.Equal(s.covered, was.covered) && !w.files.due(s.head) &&
+	if w.last == (recordIdentity{}) || maps.Equal(s.covered, was.covered) && !w.files.due(s.head) &&
 		(!always || s.head == was.head && len(w.files.pending) == 0) {
 		return nil
 	}
-	return w.files.begin(s, now)
+	return w.files.prepareWrite(s, now)
 }
 
 // status describes the window.
 func (w *window) status(now time.Time) Status {
 	if w.evicted.offset != w.table.evicted {
-		w.evicted = anchor{offset: w.table.evicted, stored: w.log.anchorAt(w.table.evicted).stored}
+		w.evicted = recordIdentity{offset: w.table.evicted, stored: w.log.identityAt(w.table.evicted).stored}
 	}
 	s := Status{Messages: w.table.used, Memory: w.table.slots * entrySize}
 	if age := now.Sub(time.UnixMilli(w.evicted.stored)); age < longest(w.windows.ByTopic) {

@@ -15,7 +15,7 @@ import (
 var (
 	// ErrChunk: bytes that are no chunk of the topic table.
 	ErrChunk = tablechunk.ErrBroken.WithRemedy("storage and configsync should run the same version")
-	// ErrIncomplete: a row of chunks of which a part is missing.
+	// ErrIncomplete says that chunks of a sequence are missing.
 	ErrIncomplete = tablechunk.ErrIncomplete
 )
 
@@ -46,7 +46,7 @@ func (v Version) Before(o Version) bool {
 	return slices.Compare([]int64{v.State, v.Counter, v.Timestamp}, []int64{o.State, o.Counter, o.Timestamp}) < 0
 }
 
-// Delta is what leads from one version of the table to another; From means nothing where it is Full.
+// Delta has the changes between two versions of the table. If it is Full, it has the entire table, and no From.
 type Delta struct {
 	Full     bool
 	From, To Version
@@ -55,15 +55,15 @@ type Delta struct {
 	Topics   []Topic // a topic that is in both was deleted and came back
 }
 
-// Assembly puts the chunks of one row together. The zero value waits for the first one.
+// Assembly puts the chunks of one sequence together. The zero value waits for the first one.
 type Assembly struct {
-	row     tablechunk.Sequence
-	content content
+	sequence tablechunk.Sequence
+	content  content
 }
 
 // Add takes the next chunk. After an error the Assembly must be thrown away.
 func (a *Assembly) Add(data []byte) error {
-	err := a.row.Add(data, &a.content)
+	err := a.sequence.Add(data, &a.content)
 	if errors.Is(err, tablechunk.ErrBroken) || errors.Is(err, tablechunk.ErrNewer) {
 		return ErrChunk.WithMsg("not a chunk of the topic table").Wrap(err)
 	}
@@ -71,11 +71,11 @@ func (a *Assembly) Add(data []byte) error {
 }
 
 // Done reports whether the last chunk was there.
-func (a *Assembly) Done() bool { return a.row.Done() }
+func (a *Assembly) Done() bool { return a.sequence.Done() }
 
 // Delta returns the delta, or ErrIncomplete when chunks are missing.
 func (a *Assembly) Delta() (*Delta, error) {
-	if err := a.row.CheckDone(); err != nil {
+	if err := a.sequence.CheckDone(); err != nil {
 		return nil, err
 	}
 	return (*Delta)(&a.content), nil

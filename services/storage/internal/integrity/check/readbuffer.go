@@ -12,8 +12,8 @@ type Log interface {
 	ReadAt(ctx context.Context, p []byte, offset int64) error
 }
 
-// window reads a log piece by piece. What it returned is valid until the next call.
-type window struct {
+// readBuffer reads a log in chunks. The bytes that it returns are valid until the next call.
+type readBuffer struct {
 	log   Log
 	to    int64 // nothing after it is read
 	ahead int64 // read at least this much, bytes
@@ -27,12 +27,12 @@ func fileEnd(log Log, offset int64) int64 {
 	return offset - offset%size + size
 }
 
-// room returns how many bytes there are from offset to the end of its file and of the log.
-func (w *window) room(offset int64) int64 { return min(fileEnd(w.log, offset), w.to) - offset }
+// remaining returns how many bytes there are from offset to the end of its file and of the log.
+func (w *readBuffer) remaining(offset int64) int64 { return min(fileEnd(w.log, offset), w.to) - offset }
 
 // peek returns the n bytes from offset on, fewer at the end of the file or of the log.
-func (w *window) peek(ctx context.Context, offset, n int64) ([]byte, error) {
-	room := w.room(offset)
+func (w *readBuffer) peek(ctx context.Context, offset, n int64) ([]byte, error) {
+	room := w.remaining(offset)
 	if n = min(n, room); n <= 0 {
 		return nil, nil
 	}

@@ -20,40 +20,40 @@ func topicsAt(counter int64) *storagev1.TableVersions {
 	return &storagev1.TableVersions{Topics: &storagev1.NotedVersion{Epoch: 2, Counter: counter}}
 }
 
-func leading(counter int64, unfollowed bool) finding {
-	return finding{probe: epoch.SyncProbe{Serves: true}, versions: topicsAt(counter), unfollowed: unfollowed}
+func leading(counter int64, unfollowed bool) probeResult {
+	return probeResult{probe: epoch.SyncProbe{Serves: true}, versions: topicsAt(counter), unfollowed: unfollowed}
 }
 
 func TestAChangeIsNotedWhenSlavesCouldCopyIt(t *testing.T) {
-	var n notes
+	var n versionTracker
 	began := time.Now()
 	for _, step := range []struct {
 		second time.Duration
-		probe  finding
+		probe  probeResult
 		noted  int64
 	}{
 		{0, leading(1, false), 0},
 		{1, leading(2, false), 0},
 		{2, leading(3, false), 1},
-		{3, finding{}, 1}, // the leader may have died before it has sent the change
+		{3, probeResult{}, 1}, // the leader may have died before it has sent the change
 		{9, leading(3, false), 1},
 		{11, leading(4, false), 3},
 		{11, leading(5, true), 5}, // no slave would copy it
 	} {
 		n.observe(began.Add(step.second*time.Second), Role{Epoch: 2}, step.probe)
-		if got := n.note.GetVersions().GetTopics().GetCounter(); got != step.noted || n.behind() {
+		if got := n.committed.GetVersions().GetTopics().GetCounter(); got != step.noted || n.behind() {
 			t.Errorf("second %d: %d is noted, want %d; behind: %t", step.second, got, step.noted, n.behind())
 		}
 	}
 }
 
 func TestTheLaterNoteOfTheSameLogCounts(t *testing.T) {
-	var n notes
-	n.learn(&storagev1.TablesNote{LogId: 9, Epoch: 50, Number: 1, Versions: topicsAt(99)})
-	n.observe(time.Now(), Role{LogID: 7}, finding{versions: topicsAt(4)})
+	var n versionTracker
+	n.adopt(&storagev1.TablesNote{LogId: 9, Epoch: 50, Number: 1, Versions: topicsAt(99)})
+	n.observe(time.Now(), Role{LogID: 7}, probeResult{versions: topicsAt(4)})
 	for i, step := range []struct {
-		note   *storagev1.TablesNote
-		behind bool
+		committed *storagev1.TablesNote
+		behind    bool
 	}{
 		{nil, false},
 		{&storagev1.TablesNote{LogId: 9, Epoch: 51, Number: 1, Versions: topicsAt(99)}, false},
@@ -61,25 +61,25 @@ func TestTheLaterNoteOfTheSameLogCounts(t *testing.T) {
 		{&storagev1.TablesNote{LogId: 7, Epoch: 1, Number: 8, Versions: topicsAt(4)}, true},
 		{&storagev1.TablesNote{LogId: 7, Epoch: 3, Number: 2}, false},
 	} {
-		if n.learn(step.note); n.behind() != step.behind || n.note.GetUnfollowed() {
-			t.Errorf("step %d: behind is %t with the note %v", i, n.behind(), n.note)
+		if n.adopt(step.committed); n.behind() != step.behind || n.committed.GetUnfollowed() {
+			t.Errorf("step %d: behind is %t with the note %v", i, n.behind(), n.committed)
 		}
 	}
 }
 
 func TestARestartedMasterKnowsItsLeadersTables(t *testing.T) {
 	disk, log, now := memfs.New(), slog.New(slog.DiscardHandler), time.Now()
-	var before notes
+	var before versionTracker
 	before.observe(now, Role{Epoch: 2}, leading(7, true))
-	if err := openNoteFile(disk, "/", log).Save(before.note); err != nil {
+	if err := openVersionsFile(disk, "/", log).Save(before.committed); err != nil {
 		t.Fatal(err)
 	}
 
-	after := notes{note: openNoteFile(disk, "/", log).Saved}
+	after := versionTracker{committed: openVersionsFile(disk, "/", log).Saved}
 	if s := after.describe(epoch.ConfigSync{}); !s.Unknown || s.Settled.Changes != 7 {
 		t.Errorf("before its config sync node has answered: %+v", s)
 	}
-	after.observe(now, Role{}, finding{versions: topicsAt(7)})
+	after.observe(now, Role{}, probeResult{versions: topicsAt(7)})
 	if s := after.describe(epoch.ConfigSync{}); s.Unknown || s.Behind {
 		t.Errorf("afterwards: %+v", s)
 	}
@@ -96,30 +96,30 @@ func TestTheExampleOfTheFormatIsRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk := memfs.New()
-	if err := durable.WriteNote(disk, "/"+noteName, data); err != nil {
+	if err := durable.WriteNote(disk, "/"+versionsFileName, data); err != nil {
 		t.Fatal(err)
 	}
 	want := &storagev1.TablesNote{Epoch: 2, Number: 3, Versions: topicsAt(7)}
-	if got := openNoteFile(disk, "/", slog.New(slog.DiscardHandler)).Saved; !proto.Equal(got, want) {
+	if got := openVersionsFile(disk, "/", slog.New(slog.DiscardHandler)).Saved; !proto.Equal(got, want) {
 		t.Errorf("read %v, want %v", got, want)
 	}
 }
 
 func TestOffsetsHoldUpAHandoverOnlyForAWhile(t *testing.T) {
-	n, began, probe := notes{patience: time.Minute}, time.Now(), leading(7, true)
+	n, began, probe := versionTracker{leaderTimeout: time.Minute}, time.Now(), leading(7, true)
 	probe.versions.Offsets = &storagev1.NotedVersion{Epoch: 2, Counter: 90}
 	n.observe(began, Role{Epoch: 2}, probe)
 	for _, second := range []time.Duration{1, 60, 61} {
-		n.observe(began.Add(second*time.Second), Role{Epoch: 2}, finding{})
-		v, over := n.note.GetVersions(), second == 61
-		if (v.GetOffsets() == nil) != over || n.note.GetUnfollowed() == over || v.GetTopics() == nil {
+		n.observe(began.Add(second*time.Second), Role{Epoch: 2}, probeResult{})
+		v, over := n.committed.GetVersions(), second == 61
+		if (v.GetOffsets() == nil) != over || n.committed.GetUnfollowed() == over || v.GetTopics() == nil {
 			t.Errorf("second %d: %v", second, v)
 		}
 	}
 }
 
 func TestNoOlderProbeLowersAConfirmedChange(t *testing.T) {
-	n, now := notes{patience: time.Minute}, time.Now()
+	n, now := versionTracker{leaderTimeout: time.Minute}, time.Now()
 	n.observe(now, Role{Epoch: 2}, leading(1, false))
 	change := topicsAt(5)
 	change.ConfirmedOffsets = &storagev1.NotedVersion{Epoch: 2, Counter: 9}
@@ -127,17 +127,17 @@ func TestNoOlderProbeLowersAConfirmedChange(t *testing.T) {
 		t.Fatal("only the master of the note's epoch, or a later one, may raise it")
 	}
 	// The first probe was under way during the change. The last two find no leader.
-	for i, probe := range []finding{leading(1, false), leading(5, false), leading(5, true), {}, {}} {
+	for i, probe := range []probeResult{leading(1, false), leading(5, false), leading(5, true), {}, {}} {
 		now = now.Add(time.Minute)
 		n.observe(now, Role{Epoch: 2}, probe)
-		if v := n.note.GetVersions(); v.GetTopics().GetCounter() != 5 || v.GetConfirmedOffsets().GetCounter() != 9 {
-			t.Errorf("after probe %d the note is %v", i, n.note)
+		if v := n.committed.GetVersions(); v.GetTopics().GetCounter() != 5 || v.GetConfirmedOffsets().GetCounter() != 9 {
+			t.Errorf("after probe %d the note is %v", i, n.committed)
 		}
 	}
-	if !n.waits() {
+	if !n.blocksLeading() {
 		t.Error("a node without the confirmed offsets would lead")
 	}
-	if n.make(3, nil, false); n.waits() {
+	if n.commit(3, nil, false); n.blocksLeading() {
 		t.Error("force has not given the offsets up")
 	}
 }

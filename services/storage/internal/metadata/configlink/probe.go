@@ -25,37 +25,37 @@ const (
 // Report says what is wrong with the config sync node at Address, and what to do. Reason is empty when nothing is.
 type Report struct{ Address, Reason, Remedy string }
 
-func notUsed(addr string) Report {
+func tableNotUsedReport(addr string) Report {
 	return Report{addr, ReasonTableNotUsed, "this storage ignores the queues and permissions of topics, so messages " +
 		"can land where no group reads: set configsync.address: " + addr + " and restart it"}
 }
 
-// finding is what one probe has shown.
-type finding struct {
-	probe  epoch.SyncProbe
-	report Report
-	fixed  bool // the node takes its role from no storage
+// probeResult is what one probe has shown.
+type probeResult struct {
+	probe     epoch.SyncProbe
+	report    Report
+	fixedRole bool // the node takes its role from no storage
 	// versions are nil unless the node is this storage's own. unfollowed: it leads, and no other node follows it.
 	versions   *storagev1.TableVersions
 	unfollowed bool
 }
 
-// judge interprets the answer to a probe, or its error.
-func (o Options) judge(role Role, table topics.State, st *configsyncv1.StatusResponse, err error) finding {
-	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // of another service, the table's state tells
-		remedy := "start it, or correct configsync.address" + o.outlook(role)
-		return finding{report: Report{o.Address, ReasonDown, remedy}}
+// interpretProbe evaluates the answer to a probe, or its error.
+func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.StatusResponse, err error) probeResult {
+	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // For a wrong service, the table's state has the reason.
+		remedy := "start it, or correct configsync.address" + o.consequence(role)
+		return probeResult{report: Report{o.Address, ReasonDown, remedy}}
 	}
 	ours := st.GetCluster() == o.Cluster && st.GetBrokerName() == o.BrokerName
-	f := finding{fixed: st.GetStorageAddress() == "" && (ours || st == nil), report: Report{Address: o.Address}}
+	f := probeResult{fixedRole: st.GetStorageAddress() == "" && (ours || st == nil), report: Report{Address: o.Address}}
 	tables, follows, broken := tablesOf(st)
-	own := !f.fixed && ours && st.GetNodeId() == o.NodeID // storages may share one, which leads with one of them only
+	own := !f.fixedRole && ours && st.GetNodeId() == o.NodeID // Storages may share a node, which leads with only one.
 	if own {
 		f.versions, f.unfollowed = tableversion.Versions(st), st.GetUnfollowed()
 	}
 	unfit := ""
 	switch reason := st.GetReason(); {
-	case f.fixed:
+	case f.fixedRole:
 	case !ours:
 		unfit = fmt.Sprintf("it belongs to %s of cluster %s: correct configsync.address",
 			st.GetBrokerName(), st.GetCluster())
@@ -66,17 +66,17 @@ func (o Options) judge(role Role, table topics.State, st *configsyncv1.StatusRes
 	}
 	f.probe = epoch.SyncProbe{
 		Answers: true, Process: st.GetStartedAt().AsTime().UnixNano(), CanLead: own && unfit == "",
-		Serves:  f.fixed || ours && st.GetOpen() && st.GetEpoch() == role.Epoch,
+		Serves:  f.fixedRole || ours && st.GetOpen() && st.GetEpoch() == role.Epoch,
 		Follows: ours && follows, Tables: tables,
 	}
 	switch r := &f.report; {
 	case unfit != "":
-		r.Reason, r.Remedy = ReasonUnfit, unfit+o.outlook(role)
+		r.Reason, r.Remedy = ReasonUnfit, unfit+o.consequence(role)
 	case role.Epoch > 0 && !f.probe.Serves && !own:
 		r.Reason, r.Remedy = ReasonNotLeading,
-			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.outlook(role)
+			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.consequence(role)
 	case role.Epoch > 0 && !f.probe.Serves:
-		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.outlook(role)
+		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.consequence(role)
 	case role.Follows && own && !follows:
 		r.Reason, r.Remedy = ReasonNotFollowing, "`tandemctl config status` says why its tables are not in sync"
 	case !table.Current:
@@ -85,8 +85,8 @@ func (o Options) judge(role Role, table topics.State, st *configsyncv1.StatusRes
 	return f
 }
 
-// outlook ends a remedy with what follows from a config sync node that cannot lead.
-func (o Options) outlook(role Role) string {
+// consequence ends a remedy with what follows from a config sync node that cannot lead.
+func (o Options) consequence(role Role) string {
 	const stopped = ". Until then topics cannot be changed, and consumers wait or go on at a slave"
 	switch {
 	case role.Epoch == 0:

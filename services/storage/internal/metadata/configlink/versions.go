@@ -1,0 +1,198 @@
+package configlink
+
+import (
+	"cmp"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+	"github.com/tandemlog/tandem/services/internal/metadata/tableversion"
+	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
+)
+
+// versionTracker decides which versions of the leader's tables count as committed. It has no clock and no disk, and
+// changes no message that it has been given or has returned.
+type versionTracker struct {
+	committed *storagev1.TablesNote    // is nil if no version is known
+	local     *storagev1.TableVersions // the local config sync node's versions; nil until it has answered
+	logID     uint64
+	// generation is Role.Generation. Versions of a later generation are of tables that this site may never get.
+	generation int64
+
+	// settling are the leader's versions at settlingSince. They count as committed once slaves have had the time to
+	// copy them: else the loss of a master just after a change would keep every slave from leading.
+	settling      *storagev1.TableVersions
+	settlingSince time.Time
+	// raised has the versions that raise has committed since the last probe. The probe under way may show older ones.
+	raised *storagev1.TableVersions
+
+	// A master keeps the committed version of the offsets for leaderTimeout, from leaderlessSince on.
+	leaderTimeout   time.Duration
+	leaderlessSince time.Time
+}
+
+// leaderTimeoutFactor is versionTracker.leaderTimeout as a multiple of ha.configSyncTimeout.
+const leaderTimeoutFactor = 6
+
+// observe takes the result of a probe, and the storage's role at that time.
+func (n *versionTracker) observe(now time.Time, role Role, f probeResult) {
+	n.generation = role.Generation
+	if n.logID = role.LogID; !n.isOfThisLog(n.committed) {
+		n.committed = nil
+	}
+	if f.versions != nil {
+		f.versions = tableversion.Later(f.versions, n.raised)
+		n.local = f.versions
+	}
+	n.raised = nil
+	if role.Epoch == 0 || f.probe.Serves {
+		n.leaderlessSince = time.Time{}
+	} else {
+		n.awaitLeader(now, role.Epoch)
+	}
+	switch {
+	case f.versions == nil || !f.probe.Serves:
+		n.settling = nil
+		return
+	case f.unfollowed:
+		n.commit(role.Epoch, f.versions, true)
+	case n.settling == nil:
+	case now.Sub(n.settlingSince) < epoch.SettleTime:
+		return
+	default:
+		n.commit(role.Epoch, n.settling, false)
+	}
+	n.settling, n.settlingSince = f.versions, now
+}
+
+// raise commits the versions of an operator's change at once, because enough config sync nodes have saved them. No
+// earlier probe can lower them again. It reports false if a later master has committed versions.
+func (n *versionTracker) raise(number int64, versions *storagev1.TableVersions) bool {
+	if n.committed.GetEpoch() > number {
+		return false
+	}
+	n.raised, n.local = tableversion.Later(n.raised, versions), tableversion.Later(n.local, versions)
+	if n.settling != nil {
+		n.settling = tableversion.Later(n.settling, versions)
+	}
+	n.commit(number, tableversion.Later(n.committed.GetVersions(), versions), n.committed.GetUnfollowed())
+	return true
+}
+
+// awaitLeader drops the committed version of the consumer offsets once no config sync node has led for leaderTimeout.
+// The master may then hand over to a slave that lacks only offsets, or uncommitted changes. Losing those is better than
+// letting consumers wait for ever.
+func (n *versionTracker) awaitLeader(now time.Time, number int64) {
+	if n.leaderlessSince.IsZero() {
+		n.leaderlessSince = now
+	}
+	if v := n.committed.GetVersions(); v != nil && now.Sub(n.leaderlessSince) >= n.leaderTimeout {
+		rest := &storagev1.TableVersions{Topics: v.GetTopics(), Groups: v.GetGroups(), Accounts: v.GetAccounts()}
+		n.commit(number, rest, false)
+	}
+}
+
+// commit sets the committed versions as the master of an epoch, unless a later master has set them.
+func (n *versionTracker) commit(number int64, versions *storagev1.TableVersions, unfollowed bool) {
+	old := n.committed
+	if versions != nil { // No probe shows which offsets were confirmed, so that version is inherited.
+		inherited := &storagev1.TableVersions{ConfirmedOffsets: old.GetVersions().GetConfirmedOffsets()}
+		versions = tableversion.Later(versions, inherited)
+	}
+	same := old.GetEpoch() == number && old.GetLogId() == n.logID && old.GetUnfollowed() == unfollowed &&
+		proto.Equal(old.GetVersions(), versions)
+	if !same && old.GetEpoch() <= number {
+		n.committed = &storagev1.TablesNote{
+			LogId: n.logID, Epoch: number, Number: old.GetNumber() + 1, Versions: versions, Unfollowed: unfollowed,
+		}
+	}
+}
+
+// adopt takes a peer's committed versions if they are newer, and reports whether they were.
+func (n *versionTracker) adopt(committed *storagev1.TablesNote) bool {
+	later := cmp.Or(cmp.Compare(committed.GetEpoch(), n.committed.GetEpoch()), cmp.Compare(committed.GetNumber(), n.committed.GetNumber()))
+	if later <= 0 || !n.isOfThisLog(committed) || epochs.GenerationOf(committed.GetEpoch()) > n.generation {
+		return false
+	}
+	n.committed = &storagev1.TablesNote{
+		LogId: committed.GetLogId(), Epoch: committed.GetEpoch(), Number: committed.GetNumber(), Versions: committed.GetVersions(),
+	}
+	return true
+}
+
+// isOfThisLog is false for the versions of another broker group, whose epochs mean nothing here.
+func (n *versionTracker) isOfThisLog(committed *storagev1.TablesNote) bool {
+	return n.logID == 0 || committed.GetLogId() == 0 || committed.GetLogId() == n.logID
+}
+
+// behind reports whether the local config sync node lacks changes that a leader has had.
+func (n *versionTracker) behind() bool {
+	return tableversion.Compare(n.local, n.committed.GetVersions()).Any()
+}
+
+// blocksLeading reports whether the local config sync node has shown that it lacks changes which keep it from leading.
+func (n *versionTracker) blocksLeading() bool {
+	lacks := tableversion.Compare(n.local, n.committed.GetVersions())
+	return n.local != nil && (lacks.Topics || lacks.Groups || lacks.Accounts || lacks.ConfirmedOffsets)
+}
+
+// describe adds the committed versions to what elections know of the config sync node.
+func (n *versionTracker) describe(s epoch.ConfigSync) epoch.ConfigSync {
+	s.Behind = n.behind()
+	// The last changes before the storage stopped may not have been recorded, and no other node has them.
+	s.Unknown = n.local == nil && n.committed.GetUnfollowed()
+	if v := n.committed.GetVersions(); s.Settled == (epoch.Tables{}) { // Slaves of release 4 compare only these sums.
+		s.Settled.Sum = v.GetTopics().GetSum() + v.GetGroups().GetSum()
+		s.Settled.Changes = v.GetTopics().GetCounter() + v.GetGroups().GetCounter()
+	}
+	return s
+}
+
+// Committed returns the committed versions of the tables, or nil. The caller must not change them.
+func (l *Link) Committed() *storagev1.TablesNote {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.versions.committed
+}
+
+// Adopt takes a peer's committed versions, which may be nil, if they are newer.
+func (l *Link) Adopt(committed *storagev1.TablesNote) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.versions.adopt(committed) && l.versions.behind() {
+		l.probeNow.Send() // The last probe may be older than these versions.
+	}
+}
+
+// Raise commits the versions of an operator's change, as the master of an epoch. It reports false if a later master has
+// committed versions. A storage without configsync.address commits none, as it could never correct them.
+func (l *Link) Raise(number int64, versions *storagev1.TableVersions) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.o.Address == "" || l.versions.raise(number, versions)
+}
+
+// GiveUp lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster says
+// that the storage had this role before: it then gives up only what it knows to be missing.
+func (l *Link) GiveUp(number int64, wasMaster bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.o.Address == "" || l.fixedRole || !l.versions.behind() || wasMaster && !l.versions.blocksLeading() {
+		return
+	}
+	l.versions.commit(number, nil, false)
+	l.probeNow.Send()
+	l.o.Log.Warn("changes of the tables that this master's config sync node lacks are given up, by force")
+}
+
+// Behind reports whether the config sync node lacks committed changes.
+func (l *Link) Behind() bool { return l.ConfigSync().Behind }
+
+// Waits reports whether the config sync node would wait for a silent peer before it leads.
+func (l *Link) Waits() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.fixedRole && l.versions.blocksLeading()
+}

@@ -1,0 +1,86 @@
+package configlink
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/storage/internal/metadata/protofile"
+)
+
+const (
+	versionsFileName = "tandem/tables"
+	// saveOffsetsEvery spares the disk a sync for each new version of the consumer offsets.
+	saveOffsetsEvery = 10 * time.Second
+)
+
+// versionsFile keeps the committed versions over restarts; see FORMAT.md.
+type versionsFile = protofile.File[*storagev1.TablesNote]
+
+// openVersionsFile reads the committed versions. A storage starts even if it cannot, as its peers have them too.
+func openVersionsFile(fsys vfs.FS, root string, log *slog.Logger) *versionsFile {
+	f := &versionsFile{FS: fsys, Path: filepath.Join(root, versionsFileName)}
+	if err := f.Load(&storagev1.TablesNote{}); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("the note of the leader's tables cannot be read", "file", f.Path, "error", err)
+	}
+	return f
+}
+
+// isSaveDue reports whether the committed versions are to be saved now.
+func (l *Link) isSaveDue(now time.Time, committed *storagev1.TablesNote) bool {
+	is, was := committed.GetVersions(), l.file.Saved.GetVersions()
+	return now.Sub(l.savedAt) >= saveOffsetsEvery || committed.GetUnfollowed() != l.file.Saved.GetUnfollowed() ||
+		!proto.Equal(is.GetTopics(), was.GetTopics()) || !proto.Equal(is.GetGroups(), was.GetGroups()) ||
+		!proto.Equal(is.GetAccounts(), was.GetAccounts()) ||
+		!proto.Equal(is.GetConfirmedOffsets(), was.GetConfirmedOffsets())
+}
+
+// write saves versions that are new. After a failure, as on a full disk, they still hold in memory.
+func (l *Link) write(now time.Time, committed *storagev1.TablesNote) error {
+	if committed == nil || committed == l.file.Saved {
+		return nil
+	}
+	err := l.file.Save(committed)
+	if err == nil {
+		l.savedAt = now
+	} else if !l.saveFailing {
+		l.o.Log.Warn("the note of the leader's tables is not saved", "file", l.file.Path, "error", err)
+	}
+	l.saveFailing = err != nil
+	return err
+}
+
+// runSaver keeps the file up to date until ctx ends. It runs beside the probes, which a slow disk must not delay.
+func (l *Link) runSaver(ctx context.Context) {
+	for backoff.Sleep(ctx, probeEvery) {
+		_ = l.Save(ctx) // The failure is logged, and the next round tries again.
+	}
+	if l.saving.Acquire(context.WithoutCancel(ctx)) == nil {
+		defer l.saving.Release()
+		_ = l.write(time.Now(), l.Committed()) // The failure is logged.
+	}
+}
+
+// Save returns nil when the disk has the committed versions, apart from the version of the consumer offsets. Callers
+// that wait at the same time share one write.
+func (l *Link) Save(ctx context.Context) error {
+	if l.file == nil {
+		return nil
+	}
+	if err := l.saving.Acquire(ctx); err != nil {
+		return err
+	}
+	defer l.saving.Release()
+	if now, committed := time.Now(), l.Committed(); l.isSaveDue(now, committed) {
+		return l.write(now, committed)
+	}
+	return nil
+}
