@@ -38,6 +38,8 @@ type Finding struct {
 	Kind Kind
 	// Harmless says that the finding is no damage, and nothing has to be done.
 	Harmless bool
+	// BeyondLog says that a stray unit points beyond the end of the log.
+	BeyondLog bool
 	// Offset is where the bad record, or the unit's record, begins. End is where the next valid record begins.
 	Offset, End int64
 	Field       string // the field at fault; empty where there is none

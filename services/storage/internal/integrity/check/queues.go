@@ -268,9 +268,6 @@ func (m *unitMatcher) checkUnmatched(ctx context.Context, t *queueCursor, to int
 	return nil
 }
 
-// BehindEnd is the detail of a unit that is ahead of the log.
-const BehindEnd = "it points behind the end of the log"
-
 // checkUnmatchedUnit checks a unit for which the walk has met no record, and reports whether to go on with the next
 // one. last says that the entire log was read.
 func (m *unitMatcher) checkUnmatchedUnit(ctx context.Context, t *queueCursor, u queue.Unit, last bool) (more bool, err error) {
@@ -294,7 +291,7 @@ func (m *unitMatcher) checkUnmatchedUnit(ctx context.Context, t *queueCursor, u 
 		Detail: "it points to no record of the queue",
 	}
 	if last && u.Offset >= w.res.End {
-		f.Detail = BehindEnd
+		f.BeyondLog, f.Detail = true, "it points behind the end of the log"
 	}
 	return true, w.o.Emit(f)
 }

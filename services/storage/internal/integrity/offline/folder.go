@@ -84,11 +84,11 @@ type folder struct {
 }
 
 func (f *folder) emit(x check.Finding) error {
-	if x.Kind == check.UnitStray && x.Detail == check.BehindEnd && f.log.hasShortFile {
+	if x.BeyondLog && f.log.hasShortFile {
 		f.unitsBeyondEnd++
 		return nil
 	}
-	if x.Kind == check.UnitStray && x.Detail == check.BehindEnd && (!f.r.Clean || f.state.summary == nil) {
+	if x.BeyondLog && (!f.r.Clean || f.state.summary == nil) {
 		x.Harmless = true // the queues were ahead of a log that has lost its end: the next start truncates them
 	}
 	if x.Kind == check.BadRecord && !f.r.Clean && f.state.byTandem && x.Offset >= f.state.flushed && !slices.Contains(f.log.bad, x) {
