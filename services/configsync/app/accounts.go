@@ -19,7 +19,8 @@ func (a *app) openAccounts() error {
 			Network: a.env.Machine.Network, Log: a.env.Logger,
 		},
 		Peers: c.otherPeers(), Role: a.role, Replica: a.replica, Dial: a.conns.Get, LogID: a.logID,
-		Group: slices.Concat(c.Peers, c.Standby), UpstreamSite: a.upstreamSite, PreviousSite: a.previousSite, Drill: c.Drill,
+		Group:        slices.Concat(c.Peers, c.Standby),
+		UpstreamSite: a.upstreamSite, PreviousSite: a.previousSite, Drill: c.Drill,
 	})
 	configsyncv1.RegisterRightsServiceServer(a.server, a.accounts)
 	return nil

@@ -187,7 +187,8 @@ func (a *app) openRole() error {
 	dir := filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir) // the registry has it locked
 	histories := epochfile.OpenHistories(a.fs, dir, a.registry.HasOffsetsOf, a.env.Logger)
 	o := syncer.Options{
-		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise, Peers: c.otherPeers(),
+		Cluster: c.BrokerClusterName, BrokerName: c.BrokerName, NodeID: c.BrokerID, Address: c.Advertise,
+		Peers:    c.otherPeers(),
 		Interval: c.SyncInterval, Timeout: c.SyncTimeout, Epoch: func() int64 { return a.role.MinEpoch() },
 		SaveHistory: histories.SaveOfMaster, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "syncer"),
 		LogID: a.logID, Tracer: a.tracer(), UpstreamSite: a.upstreamSite,

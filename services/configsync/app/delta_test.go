@@ -46,7 +46,8 @@ func TestCheckBringsALittleDelta(t *testing.T) {
 	}
 	d, err := a.Delta()
 	if err != nil || d.Full || len(d.Entries) != 1 || d.Entries[0].Key != "TopicB" || d.Sum != c.GetVersion().GetSum() ||
-		d.To != syncer.VersionFromProto(c.GetVersion().GetDataVersion()) || d.From != syncer.VersionFromProto(have.GetVersion().GetDataVersion()) {
+		d.To != syncer.VersionFromProto(c.GetVersion().GetDataVersion()) ||
+		d.From != syncer.VersionFromProto(have.GetVersion().GetDataVersion()) {
 		t.Errorf("%v brings %+v, %v", c, d, err)
 	}
 	if c := check(c.GetVersion(), true); c.GetResult() != configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED || len(c.GetDelta()) > 0 {
@@ -84,7 +85,10 @@ func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		to, d := e.Done()
-		c := &configsyncv1.KindCheck{Kind: configsyncv1.Kind_KIND_TOPICS, Result: configsyncv1.CheckResult_CHECK_RESULT_CHANGED, Version: syncer.TableVersionToProto(to)}
+		c := &configsyncv1.KindCheck{
+			Kind: configsyncv1.Kind_KIND_TOPICS, Result: configsyncv1.CheckResult_CHECK_RESULT_CHANGED,
+			Version: syncer.TableVersionToProto(to),
+		}
 		for b := range chunk.Split(d) {
 			c.Delta = b
 		}
@@ -97,7 +101,9 @@ func TestARoundTakesTheDeltaOfCheck(t *testing.T) {
 			if k == entry.Topics && deltas {
 				return topics
 			}
-			return &configsyncv1.KindCheck{Kind: syncer.KindToProto(k), Result: configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED}
+			return &configsyncv1.KindCheck{
+				Kind: syncer.KindToProto(k), Result: configsyncv1.CheckResult_CHECK_RESULT_UNCHANGED,
+			}
 		}
 	}
 	silent := func(ctx context.Context, _ entry.Kind, _ *table.Table, _ sender) error {

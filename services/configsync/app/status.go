@@ -62,7 +62,9 @@ func (a *app) missingChanges() tableversion.Lacks {
 	own := &configsyncv1.StatusResponse{Rights: a.rights.Status(), KeepsAccounts: a.accounts.OwnsAccounts()}
 	for _, k := range entry.Kinds() {
 		own.Kinds = append(own.Kinds,
-			&configsyncv1.KindStatus{Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k))})
+			&configsyncv1.KindStatus{
+				Kind: syncer.KindToProto(k), Version: syncer.TableVersionToProto(a.registry.Snapshot(k)),
+			})
 	}
 	return tableversion.Compare(tableversion.Versions(own), a.source.Role().CommittedVersions)
 }

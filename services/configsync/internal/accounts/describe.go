@@ -59,7 +59,8 @@ func unlessZero[T comparable](value T) *T {
 }
 
 func describeUpdate(u *configsyncv1.UpdateAccount) string {
-	text := describeField("super", u.Super) + describeField("disabled", u.Disabled) + describeField("send_messages", u.SendMessages) +
+	text := describeField("super", u.Super) + describeField("disabled", u.Disabled) +
+		describeField("send_messages", u.SendMessages) +
 		describeField("send_bytes", u.SendBytes) + describeField("receive_bytes", u.ReceiveBytes)
 	if u.GetCertificateNames() != nil {
 		text += describeField("certificates", new(u.GetCertificateNames().GetNames()))

@@ -181,7 +181,8 @@ func (k *Service) ChangeRights(
 		err = t.confirmationError(k.o.Replica.Await(ctx, replica.AccountChange))
 	}
 	if errdefs.ClassOf(err) == errdefs.AlreadyExists && !req.GetDryRun() {
-		if unconfirmed := errdefs.As(t.confirmationError(k.o.Replica.Await(ctx, replica.ExistingAccount))); unconfirmed != nil {
+		awaited := k.o.Replica.Await(ctx, replica.ExistingAccount)
+		if unconfirmed := errdefs.As(t.confirmationError(awaited)); unconfirmed != nil {
 			err = unconfirmed.WithMsg("this call has changed nothing: the account exists, but a failover may undo that").
 				With("refusal", errdefs.ReasonOf(err)).
 				WithRemedy("start the other config sync nodes, and repeat the call. The account keeps its first " +
@@ -194,7 +195,9 @@ func (k *Service) ChangeRights(
 	return &configsyncv1.ChangeRightsResponse{Version: versionToProto(next.Version), Changed: changed}, nil
 }
 
-func (t *leaderTx) change(ctx context.Context, req *configsyncv1.ChangeRightsRequest) (*rights.Document, []bool, error) {
+func (t *leaderTx) change(
+	ctx context.Context, req *configsyncv1.ChangeRightsRequest,
+) (*rights.Document, []bool, error) {
 	d, err := t.document(ctx)
 	if err != nil {
 		return nil, nil, err

@@ -109,8 +109,8 @@ func (t *leaderTx) importFrom(
 	return next, nil
 }
 
-// raiseVersion makes this group the home of d. Unless d is this group's newest version already, its next one begins an epoch
-// above all known ones: a process that is away may have more versions of those.
+// raiseVersion makes this group the home of d. Unless d is this group's newest version already, its next one begins an
+// epoch above all known ones: a process that is away may have more versions of those.
 func (t *leaderTx) raiseVersion(d *rights.Document, imported rights.Version) {
 	newest := t.newestVersion(d.Version)
 	if imported.ID == newest.ID && imported.Compare(newest) > 0 {

@@ -211,7 +211,8 @@ func (t *leaderTx) create(ctx context.Context, next *rights.Document) error {
 	case err != nil:
 		return err
 	case len(s.missing) > 0:
-		return errdefs.As(s.tooFewError()).WithMsg("the first account needs all config sync nodes of the home, with rights on")
+		return errdefs.As(s.tooFewError()).
+			WithMsg("the first account needs all config sync nodes of the home, with rights on")
 	}
 	next.Version.ID, next.Home = strings.ToLower(rand.Text()[:12]), t.o.Follow.Group
 	t.o.Follow.Log.Info("this broker group keeps the accounts from now on", slog.String("id", next.Version.ID))

@@ -57,7 +57,8 @@ func (k *Service) fetch(ctx context.Context, peer string, epoch int64) (*configs
 		&configsyncv1.FetchRightsRequest{Caller: k.local.Report(), LeadingEpoch: epoch, LogId: k.o.LogID.Get()})
 }
 
-// confirmationError turns the result of Await into the error of a change in this epoch. Accounts have a reason of their own.
+// confirmationError turns the result of Await into the error of a change in this epoch. Accounts have a reason of their
+// own.
 func (t *leaderTx) confirmationError(awaited error) error {
 	if e := errdefs.As(awaited); e != nil {
 		unconfirmed := ErrNotConfirmed

@@ -264,8 +264,8 @@ func readImport(stream grpc.ClientStreamingServer[configsyncv1.ImportRequest, co
 	return tables, o, nil
 }
 
-// decodeImport reads and checks an imported file. The tables of a RocketMQ master, and the files that a node starts on, are
-// checked less strictly.
+// decodeImport reads and checks an imported file. The tables of a RocketMQ master, and the files that a node starts on,
+// are checked less strictly.
 func decodeImport(k entry.Kind, data []byte) (*table.Table, error) {
 	t, err := jsonfile.DecodeFromBroker(k, data)
 	if err == nil {

@@ -69,7 +69,10 @@ type differ struct {
 }
 
 func (d *differ) diffTable(here, there *table.Table) (*configsyncv1.DiffSummary, error) {
-	sum := &configsyncv1.DiffSummary{Kind: syncer.KindToProto(here.Kind()), Here: syncer.TableVersionToProto(here), There: syncer.TableVersionToProto(there)}
+	sum := &configsyncv1.DiffSummary{
+		Kind: syncer.KindToProto(here.Kind()),
+		Here: syncer.TableVersionToProto(here), There: syncer.TableVersionToProto(there),
+	}
 	differing := map[string]bool{}
 	for x := range table.Diff(here, there) {
 		if !differing[x.Key] {

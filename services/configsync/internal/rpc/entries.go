@@ -46,7 +46,8 @@ func plainField[C any, M message](name string, to func(C, M)) maskField[C, M] {
 	}}
 }
 
-// applyMask copies the fields that the paths name into the config, or without paths the fields that the request has set.
+// applyMask copies the fields that the paths name into the config, or without paths the fields that the request has
+// set.
 func applyMask[C any, M message](fields []maskField[C, M], c C, m M, paths []string) error {
 	for _, p := range paths {
 		if p != "*" && !slices.ContainsFunc(fields, func(f maskField[C, M]) bool { return f.name == p }) {
@@ -187,7 +188,8 @@ func (s *entryService[C, M]) visible(ctx context.Context) func(name string) bool
 const maxUpdateAttempts = 16
 
 // update changes an entry, and waits until that is confirmed. asked has the caller's preconditions.
-func (s *entryService[C, M]) update(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
+func (s *entryService[C, M]) update(
+	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (e table.Entry, err error) {
 	err = s.Replica.Apply(ctx, s.change, func() error {
 		e, err = s.rewrite(ctx, m, paths, allowMissing, asked)
@@ -197,13 +199,15 @@ func (s *entryService[C, M]) update(ctx context.Context, m M, paths []string, al
 }
 
 // rewrite reads an entry, changes it, and puts it back if it is still the one that was read. Otherwise it begins anew.
-func (s *entryService[C, M]) rewrite(ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
+func (s *entryService[C, M]) rewrite(
+	ctx context.Context, m M, paths []string, allowMissing bool, asked registry.Condition,
 ) (table.Entry, error) {
 	for try := 1; ; try++ {
 		t := s.snapshot(s.kind)
 		old, exists := t.Get(m.GetName())
 		if !exists && !allowMissing {
-			return table.Entry{}, registry.NotFound(s.kind, m.GetName()).With(s.fieldName, m.GetName()).WithField(s.fieldName + ".name")
+			return table.Entry{}, registry.NotFound(s.kind, m.GetName()).With(s.fieldName, m.GetName()).
+				WithField(s.fieldName + ".name")
 		}
 		c := asked
 		if exists {

@@ -103,7 +103,9 @@ func (s *GroupService) toProto(e table.Entry) *wireGroup {
 }
 
 // CreateSubscriptionGroup implements SubscriptionGroupService.
-func (s *GroupService) CreateSubscriptionGroup(ctx context.Context, req *configsyncv1.CreateSubscriptionGroupRequest) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
+func (s *GroupService) CreateSubscriptionGroup(
+	ctx context.Context, req *configsyncv1.CreateSubscriptionGroupRequest,
+) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
 	e, err := s.create(ctx, req.GetGroup(), req.GetIfTableVersion(), req.GetCreator())
 	if err != nil {
 		return nil, err
@@ -112,7 +114,9 @@ func (s *GroupService) CreateSubscriptionGroup(ctx context.Context, req *configs
 }
 
 // UpdateSubscriptionGroup implements SubscriptionGroupService.
-func (s *GroupService) UpdateSubscriptionGroup(ctx context.Context, req *configsyncv1.UpdateSubscriptionGroupRequest) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
+func (s *GroupService) UpdateSubscriptionGroup(
+	ctx context.Context, req *configsyncv1.UpdateSubscriptionGroupRequest,
+) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
 	asked := condition(req.GetIfEtag(), req.GetIfTableVersion())
 	e, err := s.update(ctx, req.GetGroup(), req.GetUpdateMask().GetPaths(), req.GetAllowMissing(), asked)
 	if err != nil {
@@ -122,7 +126,9 @@ func (s *GroupService) UpdateSubscriptionGroup(ctx context.Context, req *configs
 }
 
 // DeleteSubscriptionGroup implements SubscriptionGroupService.
-func (s *GroupService) DeleteSubscriptionGroup(ctx context.Context, req *configsyncv1.DeleteSubscriptionGroupRequest) (*configsyncv1.DeleteSubscriptionGroupResponse, error) {
+func (s *GroupService) DeleteSubscriptionGroup(
+	ctx context.Context, req *configsyncv1.DeleteSubscriptionGroupRequest,
+) (*configsyncv1.DeleteSubscriptionGroupResponse, error) {
 	err := s.Replica.Apply(ctx, replica.GroupDeletion, func() error {
 		return s.delete(ctx, req.GetName(), condition(req.GetIfEtag(), req.GetIfTableVersion()))
 	})
@@ -133,7 +139,9 @@ func (s *GroupService) DeleteSubscriptionGroup(ctx context.Context, req *configs
 }
 
 // GetSubscriptionGroup implements SubscriptionGroupService.
-func (s *GroupService) GetSubscriptionGroup(ctx context.Context, req *configsyncv1.GetSubscriptionGroupRequest) (*configsyncv1.GetSubscriptionGroupResponse, error) {
+func (s *GroupService) GetSubscriptionGroup(
+	ctx context.Context, req *configsyncv1.GetSubscriptionGroupRequest,
+) (*configsyncv1.GetSubscriptionGroupResponse, error) {
 	e, version, err := s.get(ctx, req.GetName())
 	if err != nil {
 		return nil, err
@@ -142,7 +150,9 @@ func (s *GroupService) GetSubscriptionGroup(ctx context.Context, req *configsync
 }
 
 // ListSubscriptionGroups implements SubscriptionGroupService.
-func (s *GroupService) ListSubscriptionGroups(ctx context.Context, req *configsyncv1.ListSubscriptionGroupsRequest) (*configsyncv1.ListSubscriptionGroupsResponse, error) {
+func (s *GroupService) ListSubscriptionGroups(
+	ctx context.Context, req *configsyncv1.ListSubscriptionGroupsRequest,
+) (*configsyncv1.ListSubscriptionGroupsResponse, error) {
 	if err := s.role.Serves(ctx); err != nil {
 		return nil, err
 	}
@@ -152,5 +162,7 @@ func (s *GroupService) ListSubscriptionGroups(ctx context.Context, req *configsy
 	if err != nil {
 		return nil, err
 	}
-	return &configsyncv1.ListSubscriptionGroupsResponse{Groups: groups, NextPageToken: next, TableVersion: syncer.VersionToProto(t.Version())}, nil
+	return &configsyncv1.ListSubscriptionGroupsResponse{
+		Groups: groups, NextPageToken: next, TableVersion: syncer.VersionToProto(t.Version()),
+	}, nil
 }

@@ -197,7 +197,9 @@ func (s *Sync) addDelta(k entry.Kind, v *configsyncv1.TableVersion, out *configs
 	for b := range r.Chunks {
 		if chunk.IsLast(b) && len(b) <= maxInlineDelta {
 			out.Delta, out.Trace = b, syncer.ChangesToProto(s.tables.SampledChanges(k, have, r.Version), time.Now())
-			out.Version = &configsyncv1.TableVersion{Kind: v.GetKind(), DataVersion: syncer.VersionToProto(r.Version), Sum: r.Sum}
+			out.Version = &configsyncv1.TableVersion{
+				Kind: v.GetKind(), DataVersion: syncer.VersionToProto(r.Version), Sum: r.Sum,
+			}
 		}
 		return
 	}
@@ -256,8 +258,10 @@ func (s *Sync) transfer(k entry.Kind, have *configsyncv1.TableVersion, epoch int
 		r.Unchanged, r.Full, r.Chunks = false, true, chunk.Split(s.tables.Snapshot(k).Full())
 	}
 	h := &configsyncv1.TransferHeader{
-		Version: &configsyncv1.TableVersion{Kind: syncer.KindToProto(k), DataVersion: syncer.VersionToProto(r.Version), Sum: r.Sum},
-		Full:    r.Full, Unchanged: r.Unchanged, Epoch: epoch,
+		Version: &configsyncv1.TableVersion{
+			Kind: syncer.KindToProto(k), DataVersion: syncer.VersionToProto(r.Version), Sum: r.Sum,
+		},
+		Full: r.Full, Unchanged: r.Unchanged, Epoch: epoch,
 		Trace: syncer.ChangesToProto(s.tables.SampledChanges(k, version, r.Version), time.Now()),
 	}
 	return h, r.Chunks, nil

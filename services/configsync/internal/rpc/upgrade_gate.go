@@ -129,7 +129,9 @@ type upgradeSurvey struct {
 }
 
 func (g *UpgradeGate) newSurvey() *upgradeSurvey {
-	return &upgradeSurvey{g: g, asked: map[string]bool{}, notUpgraded: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{}}
+	return &upgradeSurvey{
+		g: g, asked: map[string]bool{}, notUpgraded: map[string]bool{}, proxies: map[string]*clusterv1.Proxy{},
+	}
 }
 
 // askListedNodes records the proxies in a description, and asks the nodes that it names.

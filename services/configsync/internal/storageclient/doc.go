@@ -1,5 +1,6 @@
-// Package storageclient asks the node's storage whether it is master and in which epoch (Watcher), where its queues begin and
-// end, and which message of a queue was stored when (Queues). Queues also reads and puts the coordinator's retries.
+// Package storageclient asks the node's storage whether it is master and in which epoch (Watcher), where its queues
+// begin and end, and which message of a queue was stored when (Queues). Queues also reads and puts the coordinator's
+// retries.
 //
 // Only the storage is promoted: the tables' master is where the log's master is. The storage's role counts until it has
 // been silent for a while, so that a restart of the storage is no change of role.

@@ -34,7 +34,8 @@ type Bounds struct {
 	Archived int64
 	// MinUnknown says that Min is 0 because the storage does not know yet where the archive begins.
 	MinUnknown bool
-	// ArchivedAfterMax counts the archived offsets after Max. It is set in a list below a log offset that only the archive has.
+	// ArchivedAfterMax counts the archived offsets after Max. It is set in a list below a log offset that only the
+	// archive has.
 	ArchivedAfterMax int64
 }
 
@@ -115,7 +116,8 @@ func (q *Queues) Forget() {
 	q.cachedEndsBelow = nil
 }
 
-// CheckOffset returns nil when offset is at most the queue's end, and ErrBeyondEnd, with the end, when the storage says that it is not.
+// CheckOffset returns nil when offset is at most the queue's end, and ErrBeyondEnd, with the end, when the storage says
+// that it is not.
 func (q *Queues) CheckOffset(ctx context.Context, topic string, queue int32, offset int64) error {
 	// A call that was under way already may have been answered before the queue grew: only a later one counts against offset.
 	for later := false; ; later = true {
@@ -170,8 +172,8 @@ func (q *Queues) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	return b
 }
 
-// joinLookup returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the cached end
-// already covers offset.
+// joinLookup returns the call for topic to wait for, and whether the caller shall make it. It returns nil if the cached
+// end already covers offset.
 func (q *Queues) joinLookup(topic string, queue int32, offset int64) (l *lookup, mine bool, generation int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

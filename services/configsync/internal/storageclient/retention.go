@@ -13,7 +13,8 @@ import (
 var ErrRetentionNotKept = errdefs.New(errdefs.FailedPrecondition, "RETENTION_NOT_KEPT",
 	"the broker group cannot keep the topic's messages for so long")
 
-// CheckRetention returns ErrRetentionNotKept unless the storage keeps messages for a time. It may be called on nil, without a storage.
+// CheckRetention returns ErrRetentionNotKept unless the storage keeps messages for a time. It may be called on nil,
+// without a storage.
 func (q *Queues) CheckRetention(ctx context.Context, retention time.Duration) error {
 	if q == nil {
 		return ErrRetentionNotKept.WithMsg("this config sync node has no storage that could keep messages for a time").

@@ -46,7 +46,8 @@ type Role struct {
 	Err     error // why it is no master; nil for an ordinary slave
 	// Upstream is the address of the storage that a slave has a link to.
 	Upstream string
-	// LogHistory is the epoch history of the storage's log in any role, and Readable how far readers see that log, in bytes.
+	// LogHistory is the epoch history of the storage's log in any role, and Readable how far readers see that log, in
+	// bytes.
 	LogHistory epochs.History
 	Readable   int64
 	First      int64  // where the local log begins, bytes

@@ -1,6 +1,6 @@
 // Package tablechunk writes and reads the chunks in which a table of config sync, or a change of one, travels: to
-// other config sync nodes, into the journal, and to the storage. FORMAT.md of services/configsync/internal/tables/table/chunk
-// has the bytes.
+// other config sync nodes, into the journal, and to the storage. FORMAT.md of
+// services/configsync/internal/tables/table/chunk has the bytes.
 //
 // The chunks of one change form a sequence. Each has a checksum, its number, and the sequence's [Head]. A [Sequence]
 // takes them in order, and is complete only if no chunk, entry or deletion is missing.

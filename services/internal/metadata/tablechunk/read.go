@@ -167,7 +167,8 @@ func (s *Sequence) checkCounts() error {
 	return nil
 }
 
-// readerError returns the error of a reader as ErrBroken, unless a Content has found a flag of a newer version in a value.
+// readerError returns the error of a reader as ErrBroken, unless a Content has found a flag of a newer version in a
+// value.
 func readerError(r *packed.Reader) error {
 	err := r.Err()
 	if err == nil || errors.Is(err, ErrNewer) {

@@ -232,8 +232,8 @@ var requestCodes = map[entry.Kind]int32{
 	entry.DelayOffsets: remoting.GetAllDelayOffset, entry.Groups: remoting.GetAllSubscriptionGroupConfig,
 }
 
-// fetchTable asks for one table over *conn, which it opens if that is nil, and sets to nil if it breaks. It also returns the
-// size of the answer.
+// fetchTable asks for one table over *conn, which it opens if that is nil, and sets to nil if it breaks. It also
+// returns the size of the answer.
 func (f *Follower) fetchTable(ctx context.Context, conn **remoting.Conn, k entry.Kind) (*table.Table, int, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.o.Timeout)
 	defer cancel()

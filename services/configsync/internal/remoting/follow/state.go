@@ -26,7 +26,8 @@ func (f *Follower) LowerOffsets(k entry.Kind) int { return int(f.kinds[k].lowerO
 func (f *Follower) registerMetrics(meter metric.Meter) {
 	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.rounds", "Answers of the RocketMQ master by result.", "result",
 		func(k entry.Kind) map[string]int64 { return f.State(k).Rounds })
-	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.refused", "What was not taken of the RocketMQ master, by reason.", "reason",
+	syncer.RegisterCounter(meter, f.o.Log, "tandem.configsync.legacy.refused",
+		"What was not taken of the RocketMQ master, by reason.", "reason",
 		func(k entry.Kind) map[string]int64 { return f.State(k).Refused })
 	set := instrument.New(meter)
 	set.Gauges("tandem.configsync.legacy.lower", "{offset}",

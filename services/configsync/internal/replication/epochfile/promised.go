@@ -30,7 +30,8 @@ type Promised struct {
 	epoch int64      // the saved epoch
 }
 
-// OpenPromised reads the file in dir, which exists and is locked by this process. Without a file, no peer has reported an epoch.
+// OpenPromised reads the file in dir, which exists and is locked by this process. Without a file, no peer has reported
+// an epoch.
 func OpenPromised(fsys vfs.FS, dir string) (*Promised, error) {
 	f := &Promised{fsys: fsys, path: filepath.Join(dir, promisedFileName)}
 	data, source, err := durable.ReadChecked(fsys, f.path)

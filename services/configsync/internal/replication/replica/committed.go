@@ -17,7 +17,8 @@ func (r *Replica) awaitSafe(ctx context.Context, t awaitTarget) error {
 		if err != nil {
 			return err
 		}
-		err = r.o.CommitVersions(ctx, &storagev1.NoteTablesRequest{Epoch: t.epoch, Versions: t.versionsToCommit(), Alone: copies == 0})
+		err = r.o.CommitVersions(ctx,
+			&storagev1.NoteTablesRequest{Epoch: t.epoch, Versions: t.versionsToCommit(), Alone: copies == 0})
 		if err == nil {
 			return nil
 		}

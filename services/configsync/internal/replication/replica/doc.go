@@ -33,7 +33,7 @@
 //     them after a loss.
 //   - Without automatic failover, or beside a storage of release 5, topics and groups wait for no peer, and there is no
 //     step 3. The storages record all versions by themselves within some seconds.
-//   - The storages keep no versions of snapshots and delay offsets. A new leader gets those only from peers that respond.
+//   - The storages keep no versions of snapshots and delay offsets. A new leader gets those only from responding peers.
 //     So package lite, whose subscriptions are in snapshots, already calls a change safe after step 2.
 //   - A promotion by force gives up the changes that only silent nodes have, as it gives up their messages.
 //

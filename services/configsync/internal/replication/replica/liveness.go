@@ -69,7 +69,9 @@ func (l *Liveness) RecordLeading() {
 }
 
 // RetryWhileAlive calls try until it returns true, the peer is dead, or the timeout has passed.
-func (l *Liveness) RetryWhileAlive(ctx context.Context, peer string, pause backoff.Backoff, try func(context.Context) bool) {
+func (l *Liveness) RetryWhileAlive(
+	ctx context.Context, peer string, pause backoff.Backoff, try func(context.Context) bool,
+) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, cancel := context.WithTimeout(ctx, l.timeout)

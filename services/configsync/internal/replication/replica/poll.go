@@ -106,8 +106,8 @@ func Gather[T any](ctx context.Context, p *Poll, ask func(ctx context.Context, p
 	return answers
 }
 
-// RetrySilent asks each of these peers whenever it is silent, until ctx ends. A peer has answered when ask returns true.
-// Each peer has its own pauses, so a silent peer delays no other one.
+// RetrySilent asks each of these peers whenever it is silent, until ctx ends. A peer has answered when ask returns
+// true. Each peer has its own pauses, so a silent peer delays no other one.
 func (p *Poll) RetrySilent(
 	ctx context.Context, peers []string, pauses backoff.Backoff, ask func(ctx context.Context, peer string) bool,
 ) {

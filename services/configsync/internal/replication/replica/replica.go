@@ -57,7 +57,8 @@ type Options struct {
 	LeadingEpoch func() (int64, <-chan struct{}, error)
 	// StorageRole returns what the node's storage has said last.
 	StorageRole func() storageclient.Role
-	// CommitVersions returns nil when the node's storage, and as many others as a send needs, have committed the versions.
+	// CommitVersions returns nil when the node's storage, and as many others as a send needs, have committed the
+	// versions.
 	CommitVersions func(context.Context, *storagev1.NoteTablesRequest) error
 	Tracer         tabletrace.Tracer
 }

@@ -99,7 +99,8 @@ func TestWhatAChangeWaitsFor(t *testing.T) {
 		testkit.Bubble(t, func(t *testing.T) {
 			g, began := newGroup(tc.failover, tc.acks, tc.peers), time.Now()
 			err := g.Await(t.Context(), tc.change)
-			if strings.Join(UnconfirmedPeers(err), "") != tc.lacking || time.Since(began) != tc.takes || len(g.notes) != tc.notes {
+			if strings.Join(UnconfirmedPeers(err), "") != tc.lacking || time.Since(began) != tc.takes ||
+				len(g.notes) != tc.notes {
 				t.Errorf("%s: %v after %v, with the notes %v", name, err, time.Since(began), g.notes)
 			}
 		})

@@ -39,7 +39,9 @@ func TestWhatKeepsANodeFromLeading(t *testing.T) {
 func TestAConfirmedResetMustComeFromAPeer(t *testing.T) {
 	m := &Manager{poll: replica.NewPoll([]string{"a"})}
 	m.o.MissingChanges = func() tableversion.Lacks { return tableversion.Lacks{ConfirmedOffsets: true} }
-	r := storageclient.Role{CommittedVersions: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}}}
+	r := storageclient.Role{
+		CommittedVersions: &storagev1.TableVersions{ConfirmedOffsets: &storagev1.NotedVersion{Epoch: 2, Counter: 7}},
+	}
 	m.source = &node{role: r}
 	for counter, waits := range map[int64]bool{6: true, 7: false} {
 		offsets := table.NewBuilder(entry.ConsumerOffsets).Table(entry.Version{State: 2, Counter: counter}, table.FormFull, nil)

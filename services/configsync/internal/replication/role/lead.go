@@ -103,9 +103,11 @@ func (m *Manager) checkHasTables(r storageclient.Role) error {
 // SilentPeers returns the peers, and after a switch the nodes of the other site, that have not responded to the poll.
 func (m *Manager) SilentPeers() []string { return m.poll.Silent() }
 
-// lowerInheritedStates sets the state version of those of these tables that have inherited one above this node's epoch. The
-// peers must have been polled: if such a table is Tandem's own, it has then won against their older ones.
-func (m *Manager) lowerInheritedStates(ctx context.Context, r storageclient.Role, state int64, kinds ...entry.Kind) error {
+// lowerInheritedStates sets the state version of those of these tables that have inherited one above this node's epoch.
+// The peers must have been polled: if such a table is Tandem's own, it has then won against their older ones.
+func (m *Manager) lowerInheritedStates(
+	ctx context.Context, r storageclient.Role, state int64, kinds ...entry.Kind,
+) error {
 	for _, k := range kinds {
 		was := m.tableEpoch(k)
 		if was <= r.Epoch {
@@ -139,7 +141,8 @@ func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []p
 	if err = cmp.Or(err, m.checkHasTables(r), m.checkNotBehind(pulled)); err != nil {
 		return err
 	}
-	err = m.traceStep(ctx, "adopt offsets", func(ctx context.Context) error { return m.adoptAllOffsets(ctx, r, pulled, broken) })
+	err = m.traceStep(ctx, "adopt offsets",
+		func(ctx context.Context) error { return m.adoptAllOffsets(ctx, r, pulled, broken) })
 	if err != nil {
 		return err
 	}
@@ -149,9 +152,12 @@ func (m *Manager) takeOver(ctx context.Context, r storageclient.Role, pulled []p
 	return m.traceStep(ctx, "begin epoch", func(ctx context.Context) error { return m.tables.Lead(ctx, r.Epoch) })
 }
 
-// adoptAllOffsets makes the offsets valid for the log of this epoch, and saves its epoch history. That comes first, unless the
-// node has followed another master with this number: its epoch history is needed until its offsets have been lowered.
-func (m *Manager) adoptAllOffsets(ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind) error {
+// adoptAllOffsets makes the offsets valid for the log of this epoch, and saves its epoch history. That comes first,
+// unless the node has followed another master with this number: its epoch history is needed until its offsets have been
+// lowered.
+func (m *Manager) adoptAllOffsets(
+	ctx context.Context, r storageclient.Role, pulled []peerOffsets, broken []entry.Kind,
+) error {
 	conflicts := r.History.Conflicts(r.Epoch, m.Histories())
 	if !conflicts {
 		if err := m.o.Histories.Save(r.History); err != nil {
@@ -161,7 +167,7 @@ func (m *Manager) adoptAllOffsets(ctx context.Context, r storageclient.Role, pul
 			m.o.Log.Warn("the epoch goes on without a saved lineage", slog.Any("error", err))
 		}
 	}
-	if err := m.lowerInheritedStates(ctx, r, 0, offsetKinds()...); err != nil { // They count as a RocketMQ broker's offsets.
+	if err := m.lowerInheritedStates(ctx, r, 0, offsetKinds()...); err != nil { // They count as RocketMQ's.
 		return err
 	}
 	for _, k := range offsetKinds() {

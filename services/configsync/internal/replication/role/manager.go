@@ -121,8 +121,9 @@ var (
 	ErrEpochTooFar = errdefs.New(errdefs.OutOfRange, "EPOCH_TOO_FAR", "the epoch is too far above the highest one that this node knows").
 			WithRemedy("find out who calls in the name of this peer")
 	// ErrTakingOver: the node is about to lead, and its tables may not be complete yet.
-	ErrTakingOver = errdefs.New(errdefs.Unavailable, "OPENING", "this node is about to lead and answers nothing until it has polled its peers").
-			WithRetry(200 * time.Millisecond)
+	ErrTakingOver = errdefs.New(errdefs.Unavailable, "OPENING",
+		"this node is about to lead and answers nothing until it has polled its peers").
+		WithRetry(200 * time.Millisecond)
 )
 
 // Reasons of a node that is not writable.
@@ -247,7 +248,9 @@ func (m *Manager) role() storageclient.Role {
 func (m *Manager) roleLocked() storageclient.Role {
 	r := m.source.Role()
 	if r.Master && r.Epoch < m.promisedEpoch {
-		return storageclient.Role{Epoch: m.promisedEpoch, Err: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promisedEpoch)}
+		return storageclient.Role{
+			Epoch: m.promisedEpoch, Err: ErrSuperseded.With("epoch", r.Epoch).With("next", m.promisedEpoch),
+		}
 	}
 	return r
 }
@@ -343,8 +346,8 @@ func (m *Manager) State() State {
 	return st
 }
 
-// hasEpochBegun reports whether this epoch began before: Lead stamped topics or groups. Offsets do not count, as they are joined and reset, and
-// so carry the epoch, before it begins.
+// hasEpochBegun reports whether this epoch began before: Lead stamped topics or groups. Offsets do not count, as they
+// are joined and reset, and so carry the epoch, before it begins.
 func (m *Manager) hasEpochBegun(epoch int64) bool {
 	return m.tableEpoch(entry.Topics) == epoch || m.tableEpoch(entry.Groups) == epoch
 }
@@ -355,8 +358,8 @@ func (m *Manager) tableEpoch(k entry.Kind) int64 { return m.tables.Snapshot(k).V
 // Epoch is the highest epoch that this node knows.
 func (m *Manager) Epoch() int64 { return max(m.MinEpoch(), m.follower.Epoch()) }
 
-// MinEpoch is the lowest epoch that this node may follow. Its storage has promised it, or this node has promised it to a peer that is about
-// to lead.
+// MinEpoch is the lowest epoch that this node may follow. Its storage has promised it, or this node has promised it to
+// a peer that is about to lead.
 func (m *Manager) MinEpoch() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -416,7 +419,7 @@ func (m *Manager) refuseChanges(reason, remedy string) {
 	m.status.Reason, m.status.Remedy = reason, remedy
 	m.refusal.Store(ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy))
 	m.mu.Unlock()
-	if changed && reason != reasonPolling && reason != storageclient.ErrNotWritable.Reason { // Every new master passes these.
+	if changed && reason != reasonPolling && reason != storageclient.ErrNotWritable.Reason { // New masters pass these.
 		m.o.Log.Info("changes are refused", slog.String("reason", reason), slog.String("remedy", remedy))
 	}
 }
@@ -429,7 +432,8 @@ func (m *Manager) acceptWrites(epoch int64) bool {
 		return false
 	}
 	m.takingOver = false
-	m.status.Writable, m.status.Epoch, m.status.MasterAddress, m.status.Reason, m.status.Remedy = true, epoch, m.o.Address, "", ""
+	m.status.Writable, m.status.Epoch, m.status.MasterAddress = true, epoch, m.o.Address
+	m.status.Reason, m.status.Remedy = "", ""
 	m.epochEnded = make(chan struct{})
 	m.refusal.Store(nil)
 	m.liveness.RecordLeading()

@@ -29,8 +29,8 @@ type peerOffsets struct {
 	histories []epochs.History
 }
 
-// wasActingMaster reports whether the peer's higher offsets were committed while it was acting master, in the present log. A
-// peer that saves epoch histories takes the version of an epoch only when it has no higher offsets.
+// wasActingMaster reports whether the peer's higher offsets were committed while it was acting master, in the present
+// log. A peer that saves epoch histories takes the version of an epoch only when it has no higher offsets.
 func (p peerOffsets) wasActingMaster(r storageclient.Role) bool {
 	return p.table.Version().State == r.Epoch && len(r.History) > 0 &&
 		epochs.Find(p.histories, r.Epoch).Last() == r.History.Last()
@@ -43,10 +43,12 @@ func lacksRetries(r storageclient.Role, t *table.Table, known []epochs.History) 
 		!r.Continues(epoch) && (!r.Succession.GetSameNode() || r.Succession.GetPreviousEpoch() != epoch)
 }
 
-// adoptOffsets joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table is valid
-// up to where the log of its epoch diverges from the present log. imported says that an operator has just imported the
-// local table.
-func (m *Manager) adoptOffsets(ctx context.Context, r storageclient.Role, k entry.Kind, pulled []peerOffsets, imported bool) error {
+// adoptOffsets joins the peers' tables of kind k into the local one, and gives it a version of this epoch. Each table
+// is valid up to where the log of its epoch diverges from the present log. imported says that an operator has just
+// imported the local table.
+func (m *Manager) adoptOffsets(
+	ctx context.Context, r storageclient.Role, k entry.Kind, pulled []peerOffsets, imported bool,
+) error {
 	own, start := m.tables.Snapshot(k), r.History.Last().Start
 	current := own.Version().State == r.Epoch && !r.History.Conflicts(r.Epoch, m.Histories())
 	var peers []table.Source
@@ -63,7 +65,8 @@ func (m *Manager) adoptOffsets(ctx context.Context, r storageclient.Role, k entr
 		if err != nil {
 			return err
 		}
-		peers = append(peers, table.Source{Table: p.table, Limit: limit, MayLackRetries: lacksRetries(r, p.table, p.histories)})
+		peers = append(peers,
+			table.Source{Table: p.table, Limit: limit, MayLackRetries: lacksRetries(r, p.table, p.histories)})
 	}
 	below := divergenceOffset(r, own, m.Histories())
 	// A RocketMQ broker that had the folder writes the table without an epoch, and its offsets refer to this node's
@@ -81,7 +84,9 @@ func (m *Manager) adoptOffsets(ctx context.Context, r storageclient.Role, k entr
 	if err != nil {
 		return err
 	}
-	source := table.Source{Limit: limit, MayLackRetries: lacksRetries(r, own, m.Histories()), Inherited: m.tables.Inherited(k)}
+	source := table.Source{
+		Limit: limit, MayLackRetries: lacksRetries(r, own, m.Histories()), Inherited: m.tables.Inherited(k),
+	}
 	n, err := m.tables.Adopt(ctx, k, r.Epoch, source, peers)
 	if n > 0 {
 		m.o.Log.Warn("offsets beyond the end of the log have been reset",

@@ -38,7 +38,9 @@ func (m *Manager) forbidsLeading(err error) bool {
 }
 
 // takeTablesOf has a peer promise the epoch, and takes its tables. It gives up on a dead peer, and after StartWait.
-func (m *Manager) takeTablesOf(ctx context.Context, peer string, r storageclient.Role) (pulled []peerOffsets, err error) {
+func (m *Manager) takeTablesOf(
+	ctx context.Context, peer string, r storageclient.Role,
+) (pulled []peerOffsets, err error) {
 	ctx, span := m.o.Tracer.Step(ctx, "poll peer", tracing.Server(peer)...)
 	attempts, hasAnswered := 0, false
 	m.liveness.RetryWhileAlive(ctx, peer, m.backoff(), func(ctx context.Context) bool {
@@ -76,8 +78,8 @@ func (m *Manager) probe(ctx context.Context, peer string) replica.Probe {
 	return replica.Probe{Responded: p.Responded, Leading: p.Leading, Unreachable: p.Unreachable, IsAhead: isAhead}
 }
 
-// mergePeerTables joins a peer's topics and groups into the local ones, and returns its offsets where they differ. If this
-// node is writable already, only the offsets count.
+// mergePeerTables joins a peer's topics and groups into the local ones, and returns its offsets where they differ. If
+// this node is writable already, only the offsets count.
 func (m *Manager) mergePeerTables(
 	ctx context.Context, peer string, a syncer.Answer, r storageclient.Role, writable bool,
 ) ([]peerOffsets, error) {

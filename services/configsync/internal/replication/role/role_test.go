@@ -164,7 +164,9 @@ func TestPromiseAwaitsTheMastersChanges(t *testing.T) {
 			var late atomic.Bool
 			n.ask = func(takingOver bool) (syncer.Answer, error) {
 				if !takingOver && late.Load() {
-					return syncer.Answer{Epoch: 5, Differing: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {State: 5}}}, nil
+					return syncer.Answer{
+						Epoch: 5, Differing: map[entry.Kind]entry.Version{entry.ConsumerOffsets: {State: 5}},
+					}, nil
 				}
 				return syncer.Answer{}, errdefs.New(errdefs.Unavailable, "UNREACHABLE", "by the test")
 			}
@@ -256,7 +258,8 @@ func TestPromiseHoldsAfterRestart(t *testing.T) {
 		}}
 		again.run(t, before)
 		<-time.After(time.Minute)
-		if _, _, err := again.LeadingEpoch(); !errors.Is(err, ErrNotMaster) || errdefs.As(err).Meta["reason"] != "OUTLIVED" || again.MinEpoch() != 5 {
+		if _, _, err := again.LeadingEpoch(); !errors.Is(err, ErrNotMaster) || errdefs.As(err).Meta["reason"] != "OUTLIVED" ||
+			again.MinEpoch() != 5 {
 			t.Errorf("a change after the restart: %v; it follows from epoch %d on", err, again.MinEpoch())
 		}
 		again.become(storageclient.Role{Master: true, Epoch: 6})

@@ -27,8 +27,8 @@ func NewUpstream(java *follow.Follower, tandem *syncer.Syncer) *Upstream {
 	return m
 }
 
-// PermitJavaMaster lets the tables follow a RocketMQ broker only as long as the storage may: until it knows of an epoch. Before
-// the storage has answered, the node does not know, and the storage's error is returned.
+// PermitJavaMaster lets the tables follow a RocketMQ broker only as long as the storage may: until it knows of an
+// epoch. Before the storage has answered, the node does not know, and the storage's error is returned.
 func PermitJavaMaster(r storageclient.Role) error {
 	if r.Epoch > 0 {
 		return follow.ErrHasEpochs.With("epoch", r.Epoch)

@@ -102,7 +102,9 @@ func ChangesToProto(changes []tabletrace.Change, sent time.Time) *configsyncv1.T
 func changesFromProto(t *configsyncv1.TransferTrace) []tabletrace.Change {
 	out := make([]tabletrace.Change, min(len(t.GetChanges()), tabletrace.MaxChanges))
 	for i, c := range t.GetChanges()[:len(out)] {
-		out[i] = tabletrace.Change{Parent: c.GetTraceParent(), Version: VersionFromProto(c.GetVersion()), Entry: c.GetEntry()}
+		out[i] = tabletrace.Change{
+			Parent: c.GetTraceParent(), Version: VersionFromProto(c.GetVersion()), Entry: c.GetEntry(),
+		}
 	}
 	return out
 }

@@ -33,8 +33,8 @@ type reply struct {
 	err    error
 }
 
-// findMaster asks the peers who leads until one does, and returns the one of the highest epoch. It fails when ctx ends or the
-// tables fail for good. A silent peer delays nothing: its call stays open while the others are asked again.
+// findMaster asks the peers who leads until one does, and returns the one of the highest epoch. It fails when ctx ends
+// or the tables fail for good. A silent peer delays nothing: its call stays open while the others are asked again.
 func (s *Syncer) findMaster(ctx context.Context) (string, Answer, error) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -69,8 +69,8 @@ func (s *Syncer) findMaster(ctx context.Context) (string, Answer, error) {
 	}
 }
 
-// collectReplies returns the replies that come up to stragglerWait after the first, and removes their peers from asking.
-// It returns earlier when a switch has added the other site to the nodes that may lead.
+// collectReplies returns the replies that come up to stragglerWait after the first, and removes their peers from
+// asking. It returns earlier when a switch has added the other site to the nodes that may lead.
 func (s *Syncer) collectReplies(replies <-chan reply, asking map[string]bool) []reply {
 	var out []reply
 	var enough <-chan time.Time

@@ -43,8 +43,8 @@ func (se *session) awaitLog(ctx context.Context, ownEpoch int64, h *configsyncv1
 	return nil
 }
 
-// mustSkipOffsets reports whether a round must not fetch the consumer offsets. The newest offsets would wait the longest
-// for the log, and would hold up both the earlier transfers and the rounds.
+// mustSkipOffsets reports whether a round must not fetch the consumer offsets. The newest offsets would wait the
+// longest for the log, and would hold up both the earlier transfers and the rounds.
 func (se *session) mustSkipOffsets(c *configsyncv1.KindCheck) bool {
 	return se.awaitsLog.Load() || se.isPacedByLog.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
 }

@@ -103,7 +103,9 @@ func reasonLabel(err error) string {
 }
 
 // RegisterCounter registers a counter whose values the function of returns for each table, by label.
-func RegisterCounter(meter metric.Meter, log *slog.Logger, name, text, label string, of func(entry.Kind) map[string]int64) {
+func RegisterCounter(
+	meter metric.Meter, log *slog.Logger, name, text, label string, of func(entry.Kind) map[string]int64,
+) {
 	set := instrument.New(meter)
 	set.Totals(name, "{answer}", text, func(observe instrument.Observe) {
 		for _, k := range entry.Kinds() {

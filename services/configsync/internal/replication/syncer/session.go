@@ -157,7 +157,8 @@ func (se *session) round(ctx context.Context) error {
 	}
 	var all sync.WaitGroup
 	for _, k := range entry.Kinds() {
-		i := slices.IndexFunc(resp.GetKinds(), func(c *configsyncv1.KindCheck) bool { return c.GetKind() == KindToProto(k) })
+		i := slices.IndexFunc(resp.GetKinds(),
+			func(c *configsyncv1.KindCheck) bool { return c.GetKind() == KindToProto(k) })
 		switch {
 		case i < 0:
 			se.s.kinds[k].Failed(errBadAnswer.With("kind", k).WithMsg("the master did not answer for this kind"))

@@ -18,8 +18,8 @@ type tableState struct {
 	mismatchSum     uint64
 }
 
-// recordMismatch records that the offsets differ from the master's, and reports whether that was known for this version and
-// sum.
+// recordMismatch records that the offsets differ from the master's, and reports whether that was known for this version
+// and sum.
 func (k *tableState) recordMismatch(v entry.Version, sum uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -165,15 +165,16 @@ func (s *Syncer) setSession(master string, se *session) {
 	delete(s.silentSince, master)
 }
 
-// LastMasterContact returns when this node last had a master: now while its master responds, the zero time if it never had one.
+// LastMasterContact returns when this node last had a master: now while its master responds, the zero time if it never
+// had one.
 func (s *Syncer) LastMasterContact() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.lastContact()
 }
 
-// lastContact is LastMasterContact with s.mu held. A master that hangs closes no connection, so the session outlasts it by the time
-// of the keepalive. Only the probes show its silence earlier.
+// lastContact is LastMasterContact with s.mu held. A master that hangs closes no connection, so the session outlasts it
+// by the time of the keepalive. Only the probes show its silence earlier.
 func (s *Syncer) lastContact() time.Time {
 	if s.session == nil {
 		return s.masterLostAt

@@ -146,7 +146,8 @@ func TestAnotherEpochWithTheNumberOfTheOffsetsIsNotFollowed(t *testing.T) {
 		own: true, {Epoch: 3, Start: 70, ID: 3}: false, {Epoch: 4, Start: 70, ID: 3}: true,
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
-			lineages := epochfile.OpenHistories(memfs.New(), "/", func(int64) bool { return true }, slog.New(slog.DiscardHandler))
+			lineages := epochfile.OpenHistories(memfs.New(), "/", func(int64) bool { return true },
+				slog.New(slog.DiscardHandler))
 			if err := lineages.Save(epochs.History{first, own}); err != nil {
 				t.Fatal(err)
 			}

@@ -31,7 +31,9 @@ type transferPart interface {
 }
 
 // applyTransfer receives one transfer and merges it. If it returns nil, the saved table has all that was sent.
-func (se *session) applyTransfer(ctx context.Context, m *transferStats, recv func() (transferPart, error), dog *watchdog) (err error) {
+func (se *session) applyTransfer(
+	ctx context.Context, m *transferStats, recv func() (transferPart, error), dog *watchdog,
+) (err error) {
 	s, k, st := se.s, m.Kind, se.s.kinds[m.Kind]
 	defer func() { s.spans.record(ctx, m, dog.cause(err)) }()
 	h, d, err := receive(k, m.observe(recv), dog)
@@ -134,8 +136,8 @@ func (se *session) transfer(ctx context.Context, k entry.Kind, have *configsyncv
 	return dog.cause(se.applyTransfer(ctx, m, func() (transferPart, error) { return stream.Recv() }, dog))
 }
 
-// applyInlineDelta merges the delta that came with the answer of Check. It returns ErrGap if there is none, or if it does not
-// begin at the local version.
+// applyInlineDelta merges the delta that came with the answer of Check. It returns ErrGap if there is none, or if it
+// does not begin at the local version.
 func (se *session) applyInlineDelta(
 	ctx context.Context, k entry.Kind, c *configsyncv1.KindCheck, epoch int64, asked time.Time,
 ) error {
@@ -183,8 +185,8 @@ func (s *Syncer) pull(ctx context.Context, addr string, k entry.Kind, m *transfe
 	return d.Table()
 }
 
-// localVersion returns the version of a local table for a request. It returns nil if the table is broken, so that the request
-// asks for the complete table.
+// localVersion returns the version of a local table for a request. It returns nil if the table is broken, so that the
+// request asks for the complete table.
 func (s *Syncer) localVersion(k entry.Kind) *configsyncv1.TableVersion {
 	if s.tables.CheckComplete(k) != nil {
 		return nil

@@ -22,8 +22,8 @@ type Change struct {
 	Entry   string        // the first entry that it has changed, if there is one
 }
 
-// RecentChanges remembers the newest sampled changes of one table. Its zero value is ready, and all methods may be called
-// concurrently.
+// RecentChanges remembers the newest sampled changes of one table. Its zero value is ready, and all methods may be
+// called concurrently.
 type RecentChanges struct {
 	mu      sync.Mutex
 	changes []datedChange

@@ -58,7 +58,11 @@ func (s *Service) CommitStream(stream grpc.BidiStreamingServer[configsyncv1.Comm
 }
 
 // readCommits returns nil when the client has closed its side.
-func (s *Service) readCommits(ctx context.Context, stream grpc.BidiStreamingServer[configsyncv1.CommitStreamRequest, configsyncv1.CommitStreamResponse], finished chan<- finishedRequest) error {
+func (s *Service) readCommits(
+	ctx context.Context,
+	stream grpc.BidiStreamingServer[configsyncv1.CommitStreamRequest, configsyncv1.CommitStreamResponse],
+	finished chan<- finishedRequest,
+) error {
 	untraced := tracing.Untraced(ctx)
 	for next := uint64(1); ; next++ {
 		if next > tracedRequests {
@@ -90,7 +94,8 @@ func (s *Service) readCommits(ctx context.Context, stream grpc.BidiStreamingServ
 	}
 }
 
-// maxEchoedName bounds the names in an answer, so that one with all failures fits into a reply: a legal name is shorter.
+// maxEchoedName bounds the names in an answer, so that one with all failures fits into a reply: a legal name is
+// shorter.
 const maxEchoedName = 512
 
 // withShortNames is a refused offset as the answer repeats it.
@@ -126,7 +131,9 @@ func (s *Service) commitValid(ctx context.Context, req *configsyncv1.CommitStrea
 		if e == nil || e.Field == "" {
 			return false
 		}
-		failures = append(failures, &configsyncv1.CommitFailure{Sequence: req.GetSequence(), Offset: withShortNames(o), Reason: e.Reason, Message: e.Error()})
+		failures = append(failures, &configsyncv1.CommitFailure{
+			Sequence: req.GetSequence(), Offset: withShortNames(o), Reason: e.Reason, Message: e.Error(),
+		})
 		return true
 	}
 	if _, _, err := s.role.LeadingEpoch(); err != nil {

@@ -76,9 +76,9 @@ func (s *Service) ListLag(ctx context.Context, req *configsyncv1.ListLagRequest)
 	return resp, nil
 }
 
-// classicSubscriptions returns the keys of the topics that running classic consumers subscribe to, if the request asks for fresh
-// and uncommitted lag. Their groups are owed messages before their first commit. Other lists leave them out, as a group
-// that is about to start at the end would show a lag for a moment.
+// classicSubscriptions returns the keys of the topics that running classic consumers subscribe to, if the request asks
+// for fresh and uncommitted lag. Their groups are owed messages before their first commit. Other lists leave them out,
+// as a group that is about to start at the end would show a lag for a moment.
 func (s *Service) classicSubscriptions(req *configsyncv1.ListLagRequest) map[string]bool {
 	if !req.GetFresh() || !req.GetIncludeUncommitted() {
 		return nil
@@ -166,11 +166,12 @@ func (s *Service) isDeleted(group, topic string, offsets *entry.Offsets) bool {
 }
 
 // lags compares the offsets of a group in a topic with the bounds of the topic's queues, nil where no storage knows
-// them. A queue that the storage does not have yet is an empty one. With unreadOnly the list is what consumers have before
-// them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of no concern.
-// The retries that wait for the topic, which may be nil, count for its queue 0.
+// them. A queue that the storage does not have yet is an empty one. With unreadOnly the list is what consumers have
+// before them: it also has the queues without an offset, and lacks what is deleted and hidden queues that are of no
+// concern. The retries that wait for the topic, which may be nil, count for its queue 0.
 func (r *lagRows) lags(
-	group, topic string, offsets *entry.Offsets, bounds map[int32]storageclient.Bounds, waiting *configsyncv1.WaitingRetries,
+	group, topic string, offsets *entry.Offsets, bounds map[int32]storageclient.Bounds,
+	waiting *configsyncv1.WaitingRetries,
 ) (all []*configsyncv1.Lag) {
 	s, unreadOnly := r.s, r.unreadOnly
 	deleted, config := s.isDeleted(group, topic, offsets), s.delays.Snapshot(entry.Topics).Topic(topic)

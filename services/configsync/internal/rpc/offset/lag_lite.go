@@ -21,8 +21,9 @@ import (
 const (
 	// allLiteTopics is the queue id of a row that stands for the lite topics of a parent.
 	allLiteTopics = -1
-	// A count that has visited at least minVisitsToCache queues and offsets is cached: for cacheTimePerVisit per visited item, and at
-	// most for maxCacheTime. So counting takes a few percent of one core, however many tools and scrapes ask.
+	// A count that has visited at least minVisitsToCache queues and offsets is cached: for cacheTimePerVisit per visited
+	// item, and at most for maxCacheTime. So counting takes a few percent of one core, however many tools and scrapes
+	// ask.
 	minVisitsToCache  = 2000
 	cacheTimePerVisit = 25 * time.Microsecond
 	maxCacheTime      = 30 * time.Second
@@ -218,7 +219,9 @@ func (s *Service) countLite(ctx context.Context, parent, only string) (*liteCoun
 
 // unclaimedMessages counts the messages of the lite topics that no group reads. read is by group and lite topic.
 // Only the tools of release 5 use this count.
-func unclaimedMessages(topics map[string]storageclient.LiteTopic, read map[string]map[string]entry.QueueOffset) (n int64) {
+func unclaimedMessages(
+	topics map[string]storageclient.LiteTopic, read map[string]map[string]entry.QueueOffset,
+) (n int64) {
 	claimed := map[string]bool{}
 	for _, names := range read {
 		for name := range names {
@@ -259,7 +262,8 @@ func (s *Service) liteOffsets(parent, only string, groups []string) map[string]m
 
 // liteRow sums up the lite topics that a group reads. It adds the subscribed ones to offsets.
 func (s *Service) liteRow(
-	ctx context.Context, group, parent string, topics map[string]storageclient.LiteTopic, offsets map[string]entry.QueueOffset,
+	ctx context.Context, group, parent string, topics map[string]storageclient.LiteTopic,
+	offsets map[string]entry.QueueOffset,
 ) *configsyncv1.Lag {
 	none := entry.QueueOffset{Offset: entry.NoOffset}
 	subscribe := func(name string) {

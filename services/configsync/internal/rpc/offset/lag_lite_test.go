@@ -176,13 +176,15 @@ func TestManyLiteTopicsHaveABoundedCost(t *testing.T) {
 		w, s := newLiteWorld(t, true)
 		for i := range int64(n) {
 			name := fmt.Sprint("s", i)
-			w.topics[name], w.offsets[liteKey(name)] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 3}, Last: 100 + i}, 1
+			w.topics[name] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 3}, Last: 100 + i}
+			w.offsets[liteKey(name)] = 1
 		}
 		w.topics["s77"] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 9}, Last: 2 * n}
 		w.topics["s88"] = storageclient.LiteTopic{Bounds: storageclient.Bounds{Max: 2}, Last: 1}
 		row := listLag(t, s, &configsyncv1.ListLagRequest{})[0]
 		if lite := row.GetLite(); row.GetLag() != 2*n+5 || len(lite.GetMostDelayed()) != maxListedLite ||
-			lite.GetMostDelayed()[0].GetName() != "s88" || lite.GetLargest()[0].GetName() != "s77" || w.heads > 2*maxLiteCandidates {
+			lite.GetMostDelayed()[0].GetName() != "s88" || lite.GetLargest()[0].GetName() != "s77" ||
+			w.heads > 2*maxLiteCandidates {
 			t.Errorf("after %d reads the row is %v", w.heads, row)
 		}
 		w.visits = 0

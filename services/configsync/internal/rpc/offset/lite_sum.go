@@ -12,8 +12,8 @@ import (
 const (
 	// maxListedLite is the length of each list of lite topics in a row.
 	maxListedLite = 20
-	// maxLiteCandidates is how many lite topics are kept by their lag, and how many by their age, as candidates for the lists.
-	// The exact age of a lite topic can cost a read from the disk.
+	// maxLiteCandidates is how many lite topics are kept by their lag, and how many by their age, as candidates for the
+	// lists. The exact age of a lite topic can cost a read from the disk.
 	maxLiteCandidates = 128
 )
 

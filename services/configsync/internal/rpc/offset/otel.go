@@ -78,7 +78,7 @@ type topicLag struct {
 	messages        [countKinds]int64
 	ends            int64                    // the sum of the queues' end offsets
 	oldestPositions []storageclient.Position // the oldest unfinished message of each queue with lag
-	oldest          int64                    // when the oldest of these or of the waiting retries was stored, ms; 0: unknown
+	oldest          int64                    // the store time of the oldest message or waiting retry in ms, or 0
 }
 
 func (l topicLag) attributes() metric.MeasurementOption {

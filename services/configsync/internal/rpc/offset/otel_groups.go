@@ -57,7 +57,8 @@ func newGroupMeters(m metric.Meter) (_ *groupMeters, all []metric.Observable, er
 func (g *groupMeters) observeAges(o metric.Observer, lags []topicLag) {
 	now := time.Now().UnixMilli()
 	age := func(l topicLag) int64 { return max(0, now-cmp.Or(l.oldest, now)) }
-	lags = slices.DeleteFunc(slices.Clone(lags), func(l topicLag) bool { return len(l.oldestPositions) > 0 && l.oldest == 0 })
+	lags = slices.DeleteFunc(slices.Clone(lags),
+		func(l topicLag) bool { return len(l.oldestPositions) > 0 && l.oldest == 0 })
 	slices.SortStableFunc(lags, func(a, b topicLag) int { return cmp.Compare(age(b), age(a)) })
 	for _, l := range lags[:min(len(lags), maxMetricSeries)] {
 		o.ObserveInt64(g.age, age(l)/1000, l.attributes())

@@ -118,7 +118,9 @@ func (s *Service) resetQueues(req *configsyncv1.ResetRequest, bounds map[int32]s
 }
 
 // resetTarget is the offset that a queue is to get.
-func (s *Service) resetTarget(ctx context.Context, req *configsyncv1.ResetRequest, queue int32, bounds map[int32]storageclient.Bounds) (int64, error) {
+func (s *Service) resetTarget(
+	ctx context.Context, req *configsyncv1.ResetRequest, queue int32, bounds map[int32]storageclient.Bounds,
+) (int64, error) {
 	b := bounds[queue]
 	switch to := req.GetTo().(type) {
 	case *configsyncv1.ResetRequest_Offset:

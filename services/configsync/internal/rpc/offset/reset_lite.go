@@ -37,7 +37,8 @@ func (s *Service) checkLiteReset(req *configsyncv1.ResetRequest) error {
 // nothingToReset is the error for a reset in a topic, or a lite topic, that has neither queues nor offsets.
 func nothingToReset(req *configsyncv1.ResetRequest) error {
 	if parent, name, isLite := rocketmq.SplitLiteQueue(req.GetTopic()); isLite {
-		return errNothingToReset.WithMsg("there is no lite topic %s of %s: it has had no message, or has expired", name, parent).
+		return errNothingToReset.WithMsg("there is no lite topic %s of %s: it has had no message, or has expired",
+			name, parent).
 			WithRemedy("check both names")
 	}
 	return errNothingToReset.With("group", req.GetGroup()).With("topic", req.GetTopic()).

@@ -56,7 +56,8 @@ func TestAResetBetweenLookAndCommit(t *testing.T) {
 	if e := errdefs.As(err); e == nil || e.Reason != "OFFSET_WAS_RESET" || e.Field != "offsets[1].reset_epoch" {
 		t.Errorf("%v", err)
 	}
-	failures, err := New(&resetBetween{}, nil, noDeletions{}, open{}, nil).commitValid(t.Context(), &configsyncv1.CommitStreamRequest{Sequence: 1, Offsets: offsets})
+	failures, err := New(&resetBetween{}, nil, noDeletions{}, open{}, nil).commitValid(t.Context(),
+		&configsyncv1.CommitStreamRequest{Sequence: 1, Offsets: offsets})
 	if err != nil || len(failures) != 1 || failures[0].GetReason() != "OFFSET_WAS_RESET" || failures[0].GetOffset().GetQueueId() != 0 || failures[0].GetOffset().GetOffset() != 150 {
 		t.Errorf("%v, %v", failures, err)
 	}

@@ -146,7 +146,8 @@ func (c *Cleaner) dueRemovals(ctx context.Context, now time.Time, topic string) 
 	}
 	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
 		_, known := unusedSince[group]
-		if !known || c.Consumers.MayBeReading(group, topic) || !c.Deleter.IsInDeletedTopic(topic, offsets.Offsets(topic, group)) {
+		if !known || c.Consumers.MayBeReading(group, topic) ||
+			!c.Deleter.IsInDeletedTopic(topic, offsets.Offsets(topic, group)) {
 			unusedSince[group] = now
 		}
 		if now.Sub(unusedSince[group]) < minUnusedTime {

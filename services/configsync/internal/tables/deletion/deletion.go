@@ -142,8 +142,8 @@ func (m *Deleter) clearTopicMarker(ctx context.Context, topic string, resets []t
 	return m.saveMarkers(ctx, table.TopicGone(topic).Commit(0, 0)) // The topic was deleted again meanwhile.
 }
 
-// IsInDeletedTopic reports whether a group's offsets are in a deleted topic. They are not if the group has read messages that
-// came after the deletion, as a storage that does not follow the table of topics takes such messages.
+// IsInDeletedTopic reports whether a group's offsets are in a deleted topic. They are not if the group has read
+// messages that came after the deletion, as a storage that does not follow the table of topics takes such messages.
 func (m *Deleter) IsInDeletedTopic(topic string, offsets *entry.Offsets) bool {
 	if m.Tables.Snapshot(entry.Topics).Topic(topic) != nil {
 		return false

@@ -9,8 +9,8 @@
 //
 // As in RocketMQ 5, the offsets in a deleted topic go, and so do the retry topics of sharing members for it. The
 // [Cleaner] does that afterwards, once a group no longer reads the topic: a running consumer would commit its offsets
-// again. As in RocketMQ, the offsets of a deleted group stay unless the caller removes them ([Deleter.OffsetRemovals]). Its
-// retry topics go once they are drained, or together with its offsets.
+// again. As in RocketMQ, the offsets of a deleted group stay unless the caller removes them ([Deleter.OffsetRemovals]).
+// Its retry topics go once they are drained, or together with its offsets.
 //
 // What this package does not do: it removes no message, and imports set no markers.
 package deletion

@@ -29,8 +29,8 @@ func (f *changeTracker) changes(t *table.Table) (changed iter.Seq[table.Entry], 
 	return slices.Values(d.Entries), d.Deleted, false
 }
 
-// groupIndex finds the entries of a group in the table of offsets, which is sorted by topic. Its first use reads the whole
-// table, and each later one only what has changed. The zero value is ready.
+// groupIndex finds the entries of a group in the table of offsets, which is sorted by topic. Its first use reads the
+// whole table, and each later one only what has changed. The zero value is ready.
 type groupIndex struct {
 	mu      sync.Mutex
 	tracker changeTracker

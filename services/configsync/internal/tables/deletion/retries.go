@@ -35,7 +35,8 @@ func readsPopRetryTopic(offsets *table.Table, group, retryTopic string) bool {
 		(offsets.Offsets(retryTopic, group).Any() || offsets.Offsets(rest[1:], group).Any())
 }
 
-// mayBelongToOtherGroup reports whether a retry topic may also belong to another group, as names can contain underscores.
+// mayBelongToOtherGroup reports whether a retry topic may also belong to another group, as names can contain
+// underscores.
 func (m *Deleter) mayBelongToOtherGroup(retryTopic, group string) bool {
 	saved := m.Tables.Snapshot(entry.ConsumerOffsets)
 	for key, offsets := range saved.GroupOffsets(entry.OffsetKey(retryTopic, "")) {

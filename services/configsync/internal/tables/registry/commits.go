@@ -73,7 +73,8 @@ func (r *Registry) pendingCommits() int {
 	return len(r.commits.pending)
 }
 
-// bufferCommits checks commits against the known offsets, and buffers the accepted ones. They are saved in the returned round.
+// bufferCommits checks commits against the known offsets, and buffers the accepted ones. They are saved in the returned
+// round.
 func (r *Registry) bufferCommits(ctx context.Context, batch []table.Commit) (result CommitResult, round int64) {
 	c := &r.commits
 	c.mu.Lock()
@@ -200,7 +201,9 @@ func (r *Registry) applyBufferedCommits(own *table.Table) (*table.Table, error) 
 	for key, queues := range byGroup {
 		cs := make([]table.Commit, 0, len(queues))
 		for _, q := range queues { // guarded, as a reset may have come since it was buffered
-			cs = append(cs, table.Commit{Topic: key.topic, Group: key.group, Queue: q.Queue, Offset: q.Offset, Guard: true, ResetEpoch: q.ResetEpoch})
+			cs = append(cs, table.Commit{
+				Topic: key.topic, Group: key.group, Queue: q.Queue, Offset: q.Offset, Guard: true, ResetEpoch: q.ResetEpoch,
+			})
 		}
 		e.CommitAll(key.topic, key.group, cs)
 	}
@@ -208,8 +211,8 @@ func (r *Registry) applyBufferedCommits(own *table.Table) (*table.Table, error) 
 	return next, nil
 }
 
-// joinKeepingVersion joins offsets into the local table and keeps its version. They are then ahead of the master's, which
-// fetches them.
+// joinKeepingVersion joins offsets into the local table and keeps its version. They are then ahead of the master's,
+// which fetches them.
 func joinKeepingVersion(own *table.Table, byGroup map[queueKey][]entry.QueueOffset) (*table.Table, error) {
 	b := table.NewBuilder(own.Kind())
 	for key, queues := range byGroup {
@@ -217,7 +220,8 @@ func joinKeepingVersion(own *table.Table, byGroup map[queueKey][]entry.QueueOffs
 			return nil, err
 		}
 	}
-	next, _, err := table.Follow(own, b.Table(own.Version(), own.Form(), own.UnknownFields()).Full(), table.FollowOptions{})
+	next, _, err := table.Follow(own, b.Table(own.Version(), own.Form(), own.UnknownFields()).Full(),
+		table.FollowOptions{})
 	return next, err
 }
 

@@ -96,7 +96,8 @@ func TestCommitsSavedAfterTheirEpoch(t *testing.T) {
 	must(t, next.Lead(t.Context(), 5))
 	disk.SetQuota(0)
 	must(t, r.Flush(t.Context()))
-	if got := r.Snapshot(entry.ConsumerOffsets); got.Version() != own.Version() || offsetOf(r) != 150 || got.Len() != 301 || r.UnsavedCommits() != 0 {
+	if got := r.Snapshot(entry.ConsumerOffsets); got.Version() != own.Version() || offsetOf(r) != 150 ||
+		got.Len() != 301 || r.UnsavedCommits() != 0 {
 		t.Errorf("at %v, before at %v, offset %d of %d", got.Version(), own.Version(), offsetOf(r), got.Len())
 	}
 	if saved := reopen(t, r, memfs.OnlySynced); offsetOf(saved) != 150 {
@@ -148,7 +149,8 @@ func TestAllOffsetsIncludesGatheredCommits(t *testing.T) {
 	}, false)
 	must(t, err)
 	all := map[string][]entry.QueueOffset{
-		"A@G": {{Offset: 1}}, "B@G": {{Offset: 12}, {Queue: 1, Offset: 11}}, "C@G": {{Offset: 13}}, "D@G": {{ResetEpoch: 1, Offset: 6}}, "E@G": {{Offset: 2}, {Queue: 1, Offset: 3}},
+		"A@G": {{Offset: 1}}, "B@G": {{Offset: 12}, {Queue: 1, Offset: 11}}, "C@G": {{Offset: 13}},
+		"D@G": {{ResetEpoch: 1, Offset: 6}}, "E@G": {{Offset: 2}, {Queue: 1, Offset: 3}},
 	}
 	for from, want := range map[string][]string{"": {"A@G", "B@G", "C@G", "D@G", "E@G"}, "B@G": {"B@G", "C@G", "D@G", "E@G"}, "C": {"C@G", "D@G", "E@G"}, "F": nil} {
 		var keys []string

@@ -9,7 +9,10 @@ import (
 )
 
 // merge saves the table that f makes of the local table and another node's.
-func (r *Registry) merge(ctx context.Context, kind entry.Kind, repairs func(own *table.Table) bool, f func(own *table.Table) (*table.Table, table.Report, error)) (table.Report, error) {
+func (r *Registry) merge(
+	ctx context.Context, kind entry.Kind, repairs func(own *table.Table) bool,
+	f func(own *table.Table) (*table.Table, table.Report, error),
+) (table.Report, error) {
 	if !kind.Valid() {
 		return table.Report{}, table.ErrKind.With("kind", kind)
 	}

@@ -37,7 +37,8 @@ type Options struct {
 	RouteGrace   time.Duration // how long a topic's closed write queues still take sends
 	MaxPending   int           // queues with unsaved commits before a commit waits for the disk, 100,000
 
-	// WriteLMQCopy has the consumer offsets also written for a broker with enableLmq, even if no such broker had the folder.
+	// WriteLMQCopy has the consumer offsets also written for a broker with enableLmq, even if no such broker had the
+	// folder.
 	WriteLMQCopy bool
 	// WasSlave says that a RocketMQ broker that had the folder was a slave, see disk.OpenOfSlave.
 	WasSlave bool

@@ -31,8 +31,8 @@ func closedIfRetiring(t *table.Table, v entry.Value) entry.Value {
 	return closed
 }
 
-// keepRetirementMarker adds the retirement marker of the present table to the imported one that replaces it. An empty import
-// stays empty, so that it is still refused.
+// keepRetirementMarker adds the retirement marker of the present table to the imported one that replaces it. An empty
+// import stays empty, so that it is still refused.
 func keepRetirementMarker(b *table.Builder, present, imported *table.Table) error {
 	mark, retiring := retirementMarker(present)
 	if _, has := imported.Get(rocketmq.TopicRetiring); !retiring || has || imported.Len() == 0 {

@@ -128,8 +128,8 @@ func (s *tableStore) withdraw(c *change) bool {
 	return false
 }
 
-// writeBatch applies, saves and answers up to maxBatch queued changes, and reports whether there were any. The caller holds
-// the writer's lock.
+// writeBatch applies, saves and answers up to maxBatch queued changes, and reports whether there were any. The caller
+// holds the writer's lock.
 func (s *tableStore) writeBatch(ctx context.Context) bool {
 	s.mu.Lock()
 	n := min(len(s.waiting), maxBatch)

@@ -29,8 +29,8 @@ func (l Limit) forQueue(kind entry.Kind, key string, queue int32) int64 {
 type Source struct {
 	Table *Table
 	Limit Limit
-	// MayLackRetries: says that the present log may lack retries that the master of that epoch has stored, so the table's held
-	// offsets are limits too.
+	// MayLackRetries: says that the present log may lack retries that the master of that epoch has stored, so the table's
+	// held offsets are limits too.
 	MayLackRetries bool
 	// Inherited says that the table's state version may be an epoch of RocketMQ's controller.
 	Inherited bool
@@ -130,8 +130,8 @@ func (e *Edit) clampOffsets(sources []Source) (int, error) {
 	return lowered, nil
 }
 
-// highestValidOffset returns the highest offset of a queue that a source has reached within its limit. It looks no further once
-// one has reached the joined offset.
+// highestValidOffset returns the highest offset of a queue that a source has reached within its limit. It looks no
+// further once one has reached the joined offset.
 func highestValidOffset(sources []Source, key string, joined entry.QueueOffset) int64 {
 	end, queue := int64(entry.NoOffset), joined.Queue
 	for _, s := range sources {

@@ -9,7 +9,8 @@ import (
 const MaxEntryBytes = 1 << 20
 
 func tooLarge(key string, size int) error {
-	return entry.ErrField.WithField("value").With("key", key).WithMsg("an entry of %d bytes", size).WithRemedy("use at most %d", MaxEntryBytes)
+	return entry.ErrField.WithField("value").With("key", key).WithMsg("an entry of %d bytes", size).
+		WithRemedy("use at most %d", MaxEntryBytes)
 }
 
 // Builder makes a table of entries that come from a file or another node. It is for one goroutine.

@@ -52,7 +52,8 @@ func (t *Table) Since(v entry.Version) (*Delta, bool) {
 	return t.since(v), true
 }
 
-// hasDeltaSince reports whether v is a version that this table had, or that its master had, and whose deltas are still known.
+// hasDeltaSince reports whether v is a version that this table had, or that its master had, and whose deltas are still
+// known.
 func (t *Table) hasDeltaSince(v entry.Version) bool {
 	if v.IsZero() || v.Counter < t.oldestDeltaBase || v.Counter >= t.version.Counter {
 		return false

@@ -57,7 +57,9 @@ func diffValues(kind entry.Kind, l, r Entry, yield func(Difference) bool) bool {
 	}
 	if ld, ok := l.Value.(*entry.Delay); ok {
 		if rd, ok := r.Value.(*entry.Delay); ok {
-			return yield(Difference{Kind: kind, Key: l.Key, Left: offsetText(ld.Offset, ld.ResetEpoch), Right: offsetText(rd.Offset, rd.ResetEpoch)})
+			return yield(Difference{
+				Kind: kind, Key: l.Key, Left: offsetText(ld.Offset, ld.ResetEpoch), Right: offsetText(rd.Offset, rd.ResetEpoch),
+			})
 		}
 	}
 	for _, f := range entry.Differences(l.Value, r.Value) {
@@ -85,7 +87,9 @@ func diffOffsets(kind entry.Kind, key string, l, r *entry.Offsets, yield func(Di
 }
 
 func offsetDifference(kind entry.Kind, key string, l, r entry.QueueOffset) Difference {
-	d := Difference{Kind: kind, Key: key, Left: offsetText(l.Offset, l.ResetEpoch), Right: offsetText(r.Offset, r.ResetEpoch)}
+	d := Difference{
+		Kind: kind, Key: key, Left: offsetText(l.Offset, l.ResetEpoch), Right: offsetText(r.Offset, r.ResetEpoch),
+	}
 	if kind == entry.ConsumerOffsets {
 		d.Field = fmt.Sprintf("queue %d", l.Queue)
 	}

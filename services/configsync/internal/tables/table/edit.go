@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/ptree"
 )
 
-// GroupTopicMapField is what RocketMQ 5 writes beside the consumer offsets and computes from them. It is kept while they have
-// the keys it was computed from.
+// GroupTopicMapField is what RocketMQ 5 writes beside the consumer offsets and computes from them. It is kept while
+// they have the keys it was computed from.
 const GroupTopicMapField = "groupTopicMap"
 
 // Edit makes the next version of a table: all its changes get one counter. It is for one goroutine.

@@ -77,7 +77,8 @@ func (t *Table) Forbidden(group string) (topics []string) {
 	return topics
 }
 
-// RestrictedGroups returns the groups that may not read some topic, in the order of their names. They need not have an entry.
+// RestrictedGroups returns the groups that may not read some topic, in the order of their names. They need not have an
+// entry.
 func (t *Table) RestrictedGroups() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.forbidden)), func(group string) bool {
 		return len(t.Forbidden(group)) == 0

@@ -41,7 +41,8 @@ func verify(t testing.TB, own *Table) {
 	}
 	again := b.Table(own.version, own.form, own.unknown)
 	if again.Sum() != own.Sum() || again.resetEpoch > own.resetEpoch || again.Len() != own.Len() {
-		t.Fatalf("sum %x, epoch %d, %d entries; want %x, %d, %d", own.Sum(), own.resetEpoch, own.Len(), again.Sum(), again.resetEpoch, again.Len())
+		t.Fatalf("sum %x, epoch %d, %d entries; want %x, %d, %d",
+			own.Sum(), own.resetEpoch, own.Len(), again.Sum(), again.resetEpoch, again.Len())
 	}
 }
 

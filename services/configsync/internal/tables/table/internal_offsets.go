@@ -9,9 +9,9 @@ import (
 	"github.com/tandemlog/tandem/services/internal/metadata/internaloffset"
 )
 
-// InternalOffset names a position that config sync keeps for itself in the table of consumer offsets. It has an offset for each
-// queue, as a consumer group has. So it is saved, replicated and lowered by a truncation together with the offsets that
-// it is about. FORMAT.md lists the internal offsets.
+// InternalOffset names a position that config sync keeps for itself in the table of consumer offsets. It has an offset
+// for each queue, as a consumer group has. So it is saved, replicated and lowered by a truncation together with the
+// offsets that it is about. FORMAT.md lists the internal offsets.
 type InternalOffset struct{ topic, group string }
 
 // Held is where a group goes on if another node becomes master, because a retry of a later message is on no slave yet.
@@ -93,8 +93,8 @@ func GroupOffsetsIn(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
 	}
 }
 
-// ConsumerGroup returns the consumer group whose offsets an entry has, or about which it is an internal offset. An internal
-// offset about a topic has no owner.
+// ConsumerGroup returns the consumer group whose offsets an entry has, or about which it is an internal offset. An
+// internal offset about a topic has no owner.
 func (e Entry) ConsumerGroup() (group string, ok bool) {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
 	if !strings.HasPrefix(name, internaloffset.Prefix) {
@@ -108,9 +108,9 @@ func (e Entry) ConsumerGroup() (group string, ok bool) {
 	return "", false
 }
 
-// WithInternalOffsetsOf returns an imported table of consumer offsets in which each internal offset is the local one, or is left
-// out. One from another broker group, or from an earlier log, would hide the messages of a topic that was never deleted
-// here.
+// WithInternalOffsetsOf returns an imported table of consumer offsets in which each internal offset is the local one,
+// or is left out. One from another broker group, or from an earlier log, would hide the messages of a topic that was
+// never deleted here.
 func (t *Table) WithInternalOffsetsOf(local *Table) (*Table, error) {
 	b := NewBuilder(entry.ConsumerOffsets)
 	for e := range t.Ascend("") {

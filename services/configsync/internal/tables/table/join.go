@@ -149,7 +149,8 @@ func (e *Edit) mergeJavaOffsets(java *Table, o JavaOptions, r *Report) error {
 			if d, ok := old.Value.(*entry.Delay); ok {
 				have = entry.QueueOffset{ResetEpoch: d.ResetEpoch, Offset: d.Offset}
 			}
-			if next, ok := r.mergeJavaOffset(e.base.kind, in.Key, have, entry.QueueOffset{Offset: v.Offset}, had, o, epoch); ok {
+			q := entry.QueueOffset{Offset: v.Offset}
+			if next, ok := r.mergeJavaOffset(e.base.kind, in.Key, have, q, had, o, epoch); ok {
 				e.set(in.Key, &entry.Delay{Offset: next.Offset, ResetEpoch: next.ResetEpoch})
 				r.count(had)
 			}
@@ -167,7 +168,9 @@ func (r *Report) count(had bool) {
 }
 
 // mergeJavaOffset returns the offset that a queue gets from a Java master, or false if the local offset stays.
-func (r *Report) mergeJavaOffset(kind entry.Kind, key string, have, in entry.QueueOffset, exists bool, o JavaOptions, epoch uint32) (entry.QueueOffset, bool) {
+func (r *Report) mergeJavaOffset(
+	kind entry.Kind, key string, have, in entry.QueueOffset, exists bool, o JavaOptions, epoch uint32,
+) (entry.QueueOffset, bool) {
 	switch {
 	case !exists:
 		return in, true

@@ -289,7 +289,8 @@ func TestFollowJavaOffsets(t *testing.T) {
 	got, r, err := FollowJava(own, in, JavaOptions{}, 2)
 	q0, _ := got.Offset("T", "G", 0)
 	q1, _ := got.Offset("T", "G", 1)
-	if err != nil || q0.Offset != 100 || q1 != (entry.QueueOffset{Queue: 1, ResetEpoch: 1, Offset: 30}) || r.LowerCount != 1 || r.Ahead != 1 || got.Len() != 3 {
+	if err != nil || q0.Offset != 100 || q1 != (entry.QueueOffset{Queue: 1, ResetEpoch: 1, Offset: 30}) ||
+		r.LowerCount != 1 || r.Ahead != 1 || got.Len() != 3 {
 		t.Errorf("%+v %+v, %+v, %v", q0, q1, r, err)
 	}
 	if d := r.Lower[0]; d.Key != "T@G" || d.Field != "queue 0" || d.Left != "100" || d.Right != "80" {
@@ -299,7 +300,8 @@ func TestFollowJavaOffsets(t *testing.T) {
 		t.Errorf("again: %+v, %v", r, err)
 	}
 	got, r, err = FollowJava(got, in, JavaOptions{TakeLower: true}, 4)
-	if q0, _ = got.Offset("T", "G", 0); err != nil || q0 != (entry.QueueOffset{ResetEpoch: 2, Offset: 80}) || r.LowerCount != 1 || r.Ahead != 0 {
+	if q0, _ = got.Offset("T", "G", 0); err != nil || q0 != (entry.QueueOffset{ResetEpoch: 2, Offset: 80}) ||
+		r.LowerCount != 1 || r.Ahead != 0 {
 		t.Errorf("asked to: %+v, %+v, %v", q0, r, err)
 	}
 	if again, r, err := FollowJava(got, in, JavaOptions{TakeLower: true}, 5); again != got || r.Changed || err != nil {

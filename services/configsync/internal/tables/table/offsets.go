@@ -181,8 +181,8 @@ func (e *Edit) NewResetEpoch() (uint32, error) {
 	return e.base.resetEpoch + 1, nil
 }
 
-// ResetAll takes resets, which must be valid, with the reset epoch from NewResetEpoch. Of two for one queue the later one
-// wins, even if it is lower. Each entry is made once.
+// ResetAll takes resets, which must be valid, with the reset epoch from NewResetEpoch. Of two for one queue the later
+// one wins, even if it is lower. Each entry is made once.
 func (e *Edit) ResetAll(resets []Reset, epoch uint32) {
 	type place struct{ topic, group string }
 	last := map[place]map[int32]int64{}

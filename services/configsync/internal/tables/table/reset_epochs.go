@@ -6,8 +6,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// WithResetEpochs adds the reset epochs of these entries to a table from RocketMQ's file, which cannot hold them. A queue
-// keeps its offset, and one that a reset has removed comes back as removed. The version stays.
+// WithResetEpochs adds the reset epochs of these entries to a table from RocketMQ's file, which cannot hold them. A
+// queue keeps its offset, and one that a reset has removed comes back as removed. The version stays.
 func (t *Table) WithResetEpochs(entries []Entry) *Table {
 	e := t.Edit(0, 0)
 	e.counter = t.version.Counter

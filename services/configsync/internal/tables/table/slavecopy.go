@@ -2,7 +2,8 @@ package table
 
 import "github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 
-// maxSlaveCopyTimestamp is the highest timestamp of a slave's copy. It lies in 1978, before the timestamp of any broker.
+// maxSlaveCopyTimestamp is the highest timestamp of a slave's copy. It lies in 1978, before the timestamp of any
+// broker.
 const maxSlaveCopyTimestamp = 1 << 38
 
 // slaveCopyVersion returns the version for a table that a RocketMQ slave has left with the version v. It is below

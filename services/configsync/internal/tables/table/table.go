@@ -70,8 +70,8 @@ type Entry struct {
 	hash uint64 // the hash of key and value, or 0 if it is unknown
 }
 
-// WithHash returns e with the hash of its key and value, which the caller has computed from their packed form. That form
-// must have at most MaxEntryBytes bytes.
+// WithHash returns e with the hash of its key and value, which the caller has computed from their packed form. That
+// form must have at most MaxEntryBytes bytes.
 func (e Entry) WithHash(hash uint64) Entry {
 	e.hash = hash
 	return e
@@ -112,8 +112,8 @@ func (t *Table) ResetEpoch() uint32 { return t.resetEpoch }
 // UnknownFields returns the table's unknown top-level JSON fields. The caller must not change them.
 func (t *Table) UnknownFields() []entry.Field { return t.unknown }
 
-// GroupTopicMap returns the value of GroupTopicMapField as it came from a file; empty once the keys have changed. It is no content: it
-// is in no delta and no sum.
+// GroupTopicMap returns the value of GroupTopicMapField as it came from a file; empty once the keys have changed. It is
+// no content: it is in no delta and no sum.
 func (t *Table) GroupTopicMap() string { return t.groupTopicMap }
 
 func asEntry(i ptree.Item[entry.Value]) Entry {

@@ -208,7 +208,8 @@ func TestManyResets(t *testing.T) {
 		t.Errorf("%.0f allocations for %d queues", made, queues)
 	}
 	for _, r := range resets {
-		if q, _ := own.Offset("T", "G", r.Queue); q != (entry.QueueOffset{Queue: r.Queue, ResetEpoch: 1, Offset: r.Offset}) {
+		q, _ := own.Offset("T", "G", r.Queue)
+		if q != (entry.QueueOffset{Queue: r.Queue, ResetEpoch: 1, Offset: r.Offset}) {
 			t.Fatalf("%+v: %+v", r, q)
 		}
 	}
@@ -289,7 +290,8 @@ func TestClampAfterTruncation(t *testing.T) {
 
 func TestEpochsEnd(t *testing.T) {
 	b := NewBuilder(entry.ConsumerOffsets)
-	must(t, b.Add(Entry{Key: "T@G", Value: entry.NewOffsets(entry.QueueOffset{ResetEpoch: entry.MaxResetEpoch, Offset: 50})}))
+	must(t,
+		b.Add(Entry{Key: "T@G", Value: entry.NewOffsets(entry.QueueOffset{ResetEpoch: entry.MaxResetEpoch, Offset: 50})}))
 	own := b.Table(entry.Version{Counter: 1}, FormFull, nil)
 	if _, err := own.Edit(1, 1).NewResetEpoch(); !errors.Is(err, ErrResetsExhausted) {
 		t.Errorf("%v", err)

@@ -73,7 +73,8 @@ func (d *Disk) NeedsSave(t *table.Table) bool {
 	return d.saved == nil || d.saved.Version() != t.Version() || d.saved.Sum() != t.Sum()
 }
 
-// BeginSave starts the journal segment that follows a JSON file with t. Changes may be recorded until and after FinishSave.
+// BeginSave starts the journal segment that follows a JSON file with t. Changes may be recorded until and after
+// FinishSave.
 func (d *Disk) BeginSave(t *table.Table) error {
 	if d.baseTable == t {
 		return nil
@@ -108,8 +109,8 @@ func (d *Disk) WriteTemp(data []byte) error {
 
 func (d *Disk) path(suffix string) string { return filepath.Join(d.dir, d.kind.File()+suffix) }
 
-// FinishSave renames the JSON file to its backup, and the temporary file, which has t, to the JSON file. Between the two
-// renames only the backup exists, and the journal continues from it.
+// FinishSave renames the JSON file to its backup, and the temporary file, which has t, to the JSON file. Between the
+// two renames only the backup exists, and the journal continues from it.
 func (d *Disk) FinishSave(t *table.Table) error {
 	file := d.path("")
 	if d.fileReadable {

@@ -127,7 +127,8 @@ func (d *Disk) keepAside(name string) error {
 	return nil
 }
 
-// EnableLMQCopy has consumer offsets also written for a broker with enableLmq, as they are in a folder that has its file.
+// EnableLMQCopy has consumer offsets also written for a broker with enableLmq, as they are in a folder that has its
+// file.
 func (d *Disk) EnableLMQCopy() {
 	if d.kind == entry.ConsumerOffsets {
 		d.writesLMQCopy.Store(true)
@@ -135,8 +136,8 @@ func (d *Disk) EnableLMQCopy() {
 	}
 }
 
-// WriteLMQCopy writes t for a broker with enableLmq, if the folder keeps such a copy. It does from the first offset in a
-// lite topic on, as RocketMQ needs enableLmq for lite topics. WriteLMQCopy may run beside other methods.
+// WriteLMQCopy writes t for a broker with enableLmq, if the folder keeps such a copy. It does from the first offset in
+// a lite topic on, as RocketMQ needs enableLmq for lite topics. WriteLMQCopy may run beside other methods.
 func (d *Disk) WriteLMQCopy(t *table.Table) error {
 	if d.kind == entry.ConsumerOffsets && hasLiteOffsets(t) {
 		d.writesLMQCopy.Store(true)

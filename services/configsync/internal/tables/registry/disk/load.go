@@ -177,8 +177,8 @@ func incomplete(kind entry.Kind, cause error) Loaded {
 	return Loaded{Table: table.New(kind), Source: NoUsableCopy, Broken: ErrBroken.With("file", kind.File()).Wrap(cause)}
 }
 
-// replayJournal finds the segment that continues the table, and replays it and the later ones. If there is none, it sets
-// Foreign.
+// replayJournal finds the segment that continues the table, and replays it and the later ones. If there is none, it
+// sets Foreign.
 func (l *Loaded) replayJournal(segments []journal.Segment) {
 	for i := len(segments) - 1; i >= 0; i-- {
 		b, err := l.baseOf(segments[i])

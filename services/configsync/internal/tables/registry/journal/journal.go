@@ -84,8 +84,8 @@ func Open(fsys vfs.FS, dir, name string) (*Journal, []Segment, error) {
 	return j, segments, nil
 }
 
-// RewriteAndSync makes what Open has read durable. The process before may have ended over a failed sync: the pages count as written since
-// then, though they are not on the disk, and another sync alone would leave them so.
+// RewriteAndSync makes what Open has read durable. The process before may have ended over a failed sync: the pages
+// count as written since then, though they are not on the disk, and another sync alone would leave them so.
 func (j *Journal) RewriteAndSync() error {
 	for _, n := range j.segmentNumbers {
 		if err := rewriteAndSync(j.fsys, j.path(n)); err != nil {

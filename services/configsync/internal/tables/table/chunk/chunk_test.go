@@ -66,7 +66,8 @@ func examples(t testing.TB) []*table.Delta {
 		entry.QueueOffset{Offset: 45}, entry.QueueOffset{Queue: 1, ResetEpoch: 2, Offset: entry.NoOffset})})
 	delta := &table.Delta{
 		Kind: entry.Topics, From: entry.Version{State: 1, Counter: 2, Timestamp: 900}, To: entry.Version{State: 1, Counter: 3, Timestamp: 1000},
-		Sum: 0x0123456789abcdef, Deleted: []table.Tombstone{{Key: "gone", Revision: 3}}, Entries: []table.Entry{{Key: "T", Revision: 3, Value: topic}},
+		Sum: 0x0123456789abcdef, Deleted: []table.Tombstone{{Key: "gone", Revision: 3}},
+		Entries:     []table.Entry{{Key: "T", Revision: 3, Value: topic}},
 		SameUnknown: true,
 	}
 	out := []*table.Delta{offsets.Full(), delta}

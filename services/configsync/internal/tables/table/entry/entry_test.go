@@ -218,7 +218,8 @@ func TestJoinIsALattice(t *testing.T) {
 			t.Fatalf("%v, %v, %v", a, b, c)
 		}
 		for q := range a.All() {
-			if got, ok := ab.Get(q.Queue); !ok || got.ResetEpoch < q.ResetEpoch || got.ResetEpoch == q.ResetEpoch && got.Offset < q.Offset {
+			if got, ok := ab.Get(q.Queue); !ok || got.ResetEpoch < q.ResetEpoch ||
+				got.ResetEpoch == q.ResetEpoch && got.Offset < q.Offset {
 				t.Fatalf("%v joined with %v is less: %v", a, b, ab)
 			}
 		}
@@ -236,7 +237,8 @@ func TestHashOfWhatDiffers(t *testing.T) {
 	seen := map[uint64]string{}
 	for name, v := range map[string]Value{
 		"topic": NewTopic("T"), "group": NewGroup("T"), "none": NewOffsets(), "zero": NewOffsets(QueueOffset{}),
-		"one": NewOffsets(QueueOffset{Offset: 1}), "epoch": NewOffsets(QueueOffset{ResetEpoch: 1}), "queue": NewOffsets(QueueOffset{Queue: 1}), "delay": &Delay{},
+		"one": NewOffsets(QueueOffset{Offset: 1}), "epoch": NewOffsets(QueueOffset{ResetEpoch: 1}),
+		"queue": NewOffsets(QueueOffset{Queue: 1}), "delay": &Delay{},
 	} {
 		h, _ := Hash("T", v, nil)
 		if seen[h] != "" {

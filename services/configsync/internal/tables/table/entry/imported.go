@@ -70,14 +70,15 @@ func validateImportedKey(key string) error {
 	}
 	topic, group, _ := SplitOffsetKey(key)
 	topic = rocketmq.ParentOrSelf(topic) // a broker does not check the lite topic that a classic producer names
-	return cmp.Or(validateImportedName("topic", topic, maxImportedTopic), validateImportedName("group", group, rocketmq.MaxGroup))
+	return cmp.Or(validateImportedName("topic", topic, maxImportedTopic),
+		validateImportedName("group", group, rocketmq.MaxGroup))
 }
 
 // maxImportedTopic is the length of a retry topic of POP: %RETRY%, a group, a separator, a topic.
 const maxImportedTopic = len(rocketmq.RetryPrefix) + rocketmq.MaxGroup + 1 + rocketmq.MaxTopic
 
-// validateImportedName accepts ordinary names, the dots in topics that brokers name after hosts and clusters, and the plus sign
-// in a retry topic of POP.
+// validateImportedName accepts ordinary names, the dots in topics that brokers name after hosts and clusters, and the
+// plus sign in a retry topic of POP.
 func validateImportedName(field, name string, limit int) error {
 	plain := strings.NewReplacer(".", "-", "+", "-").Replace(name)
 	return validateName(field, plain, limit)

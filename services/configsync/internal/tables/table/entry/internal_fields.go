@@ -29,8 +29,8 @@ func (t *TopicConfig) WithoutInternalFields() *TopicConfig {
 	return &c
 }
 
-// GracePeriod returns the write queues of the topic's old route, and until when they take sends (ms). Both are 0 without a
-// grace period.
+// GracePeriod returns the write queues of the topic's old route, and until when they take sends (ms). Both are 0
+// without a grace period.
 func (t *TopicConfig) GracePeriod() (queues int32, end int64) {
 	if len(t.Unknown) == 0 {
 		return 0, 0
@@ -51,8 +51,8 @@ func (t *TopicConfig) writableQueues() int32 {
 	return t.WriteQueues
 }
 
-// Replacing returns t as it takes the place of old, which may be nil, at the time now: with the internal fields of old, and
-// with a grace period of that length if it has fewer writable queues. Times are in milliseconds.
+// Replacing returns t as it takes the place of old, which may be nil, at the time now: with the internal fields of old,
+// and with a grace period of that length if it has fewer writable queues. Times are in milliseconds.
 func (t *TopicConfig) Replacing(old *TopicConfig, now, grace int64) *TopicConfig {
 	t = t.WithoutInternalFields()
 	if old == nil {

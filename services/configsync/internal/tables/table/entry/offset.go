@@ -138,8 +138,8 @@ func ReadOffsets(r *fastjson.Reader) (*Offsets, error) {
 	return o, err
 }
 
-// AppearsInJSON reports whether the offset is written into RocketMQ's JSON. NoOffset is left out after a reset, but is kept
-// if it came from a file.
+// AppearsInJSON reports whether the offset is written into RocketMQ's JSON. NoOffset is left out after a reset, but is
+// kept if it came from a file.
 func (q QueueOffset) AppearsInJSON() bool { return q.Offset != NoOffset || q.ResetEpoch == 0 }
 
 // Write writes the map from queue to offset.
@@ -159,8 +159,8 @@ func (o *Offsets) Any() bool {
 	return o != nil && slices.ContainsFunc(o.queues, func(q QueueOffset) bool { return q.Offset != NoOffset })
 }
 
-// AppearsInJSON reports whether the entry is written into RocketMQ's JSON, which it is unless resets have removed all its
-// queues.
+// AppearsInJSON reports whether the entry is written into RocketMQ's JSON, which it is unless resets have removed all
+// its queues.
 func (o *Offsets) AppearsInJSON() bool {
 	return len(o.queues) == 0 || slices.ContainsFunc(o.queues, QueueOffset.AppearsInJSON)
 }

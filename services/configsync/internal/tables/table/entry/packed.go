@@ -16,8 +16,8 @@ func AppendPacked(b []byte, key string, v Value) []byte {
 	return v.appendPacked(packed.AppendText(b, key))
 }
 
-// AbsentFields returns a bit for each field, in the order of their names, that the config's JSON lacked and that still has
-// its default. Such fields need not be written. The bits do not count for equality.
+// AbsentFields returns a bit for each field, in the order of their names, that the config's JSON lacked and that still
+// has its default. Such fields need not be written. The bits do not count for equality.
 func AbsentFields(v Value) uint32 {
 	switch v := v.(type) {
 	case *TopicConfig:

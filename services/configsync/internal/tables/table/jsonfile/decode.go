@@ -29,8 +29,8 @@ func isWireOnlyField(name string) bool {
 	return name == "mappingDataVersion" || name == "topicQueueMappingDetailMap" || name == "topicQueueMappingInfoMap"
 }
 
-// pullOffsetsField has what RocketMQ 5.5 last sent to each consumer. Brokers record it anew, so it is left out where it is too
-// large to keep.
+// pullOffsetsField has what RocketMQ 5.5 last sent to each consumer. Brokers record it anew, so it is left out where it
+// is too large to keep.
 const pullOffsetsField = "pullOffsetTable"
 
 // Decode reads a table. Its deltas reach back to the version that it has here.
@@ -89,7 +89,8 @@ type decoder struct {
 
 func (d *decoder) unknownField(name string) error {
 	raw, err := d.reader.Raw()
-	if err != nil || d.kind == entry.Topics && isWireOnlyField(name) || name == pullOffsetsField && len(raw) > table.MaxEntryBytes/2 {
+	if err != nil || d.kind == entry.Topics && isWireOnlyField(name) ||
+		name == pullOffsetsField && len(raw) > table.MaxEntryBytes/2 {
 		return err
 	}
 	if name != table.GroupTopicMapField {

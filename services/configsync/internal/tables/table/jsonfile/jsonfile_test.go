@@ -277,7 +277,8 @@ func FuzzDecode(f *testing.F) {
 		}
 		for _, saved := range [][]byte{AppendFile(nil, loaded), AppendWire(nil, loaded)} {
 			again, err := Decode(k, saved)
-			if err != nil || again.Sum() != loaded.Sum() || again.Version() != loaded.Version() || again.GroupTopicMap() != loaded.GroupTopicMap() {
+			if err != nil || again.Sum() != loaded.Sum() || again.Version() != loaded.Version() ||
+				again.GroupTopicMap() != loaded.GroupTopicMap() {
 				t.Fatalf("%q became %q: %v", text, saved, err)
 			}
 		}
@@ -297,8 +298,10 @@ func TestGoldenFilesGoThroughChunks(t *testing.T) {
 		must(t, err)
 		got, err := d.Table()
 		must(t, err)
-		if got.Len() != loaded.Len() || got.Sum() != loaded.Sum() || !slices.Equal(got.UnknownFields(), loaded.UnknownFields()) {
-			t.Errorf("%s: %d entries became %d, %v became %v", name, loaded.Len(), got.Len(), loaded.UnknownFields(), got.UnknownFields())
+		if got.Len() != loaded.Len() || got.Sum() != loaded.Sum() ||
+			!slices.Equal(got.UnknownFields(), loaded.UnknownFields()) {
+			t.Errorf("%s: %d entries became %d, %v became %v",
+				name, loaded.Len(), got.Len(), loaded.UnknownFields(), got.UnknownFields())
 		}
 		for e := range loaded.Ascend("") {
 			there, _ := got.Get(e.Key)

@@ -10,12 +10,12 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// lmqOffsetsField is where a broker with enableLmq keeps the offsets of groups whose names begin with %LMQ%: one number for
-// each topic@group, as a light queue is the only queue of its topic.
+// lmqOffsetsField is where a broker with enableLmq keeps the offsets of groups whose names begin with %LMQ%: one number
+// for each topic@group, as a light queue is the only queue of its topic.
 const lmqOffsetsField = "lmqOffsetTable"
 
-// DecodeFromBroker reads a table that a broker has written or sent. The offsets of its light groups become ordinary ones
-// of queue 0. Decode leaves them an unknown field, as the journals of earlier releases expect of their files.
+// DecodeFromBroker reads a table that a broker has written or sent. The offsets of its light groups become ordinary
+// ones of queue 0. Decode leaves them an unknown field, as the journals of earlier releases expect of their files.
 func DecodeFromBroker(kind entry.Kind, data []byte) (*table.Table, error) {
 	if kind != entry.ConsumerOffsets {
 		return Decode(kind, data)

@@ -1,7 +1,7 @@
 package ptree
 
-// BulkLoader makes a tree of items that come in the order of their keys: it looks for no place, and leaves full nodes behind. The zero
-// value is empty.
+// BulkLoader makes a tree of items that come in the order of their keys: it looks for no place, and leaves full nodes
+// behind. The zero value is empty.
 type BulkLoader[V any] struct {
 	leaves      []child[V]
 	leaf        []Item[V] // the leaf that is being filled

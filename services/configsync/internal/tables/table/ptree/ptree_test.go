@@ -37,7 +37,8 @@ func walk(t *testing.T, n *node[int]) {
 	}
 	for _, k := range n.children {
 		if want := k.asChild(); k != want {
-			t.Fatalf("of a node is known %q and %d, want %q and %d", k.firstKey, k.maxRevision, want.firstKey, want.maxRevision)
+			t.Fatalf("of a node is known %q and %d, want %q and %d",
+				k.firstKey, k.maxRevision, want.firstKey, want.maxRevision)
 		}
 		walk(t, k.node)
 	}
