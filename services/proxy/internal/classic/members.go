@@ -75,11 +75,11 @@ func (s *Server) queryAssignment(ctx context.Context, r *Request) (Answer, error
 	}
 	var all []MessageQueue
 	for _, b := range s.brokers {
-		share, there := t.At(b.Broker)
+		data, there := t.At(b.Broker)
 		if !there {
-			share = route.Share{Readable: fallback.GetReadQueues()}
+			data = route.Share{Readable: fallback.GetReadQueues()}
 		}
-		for id := range share.Readable {
+		for id := range data.Readable {
 			all = append(all, MessageQueue{b.Name, id, body.Topic})
 		}
 	}

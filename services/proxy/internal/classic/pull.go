@@ -296,16 +296,16 @@ func (s *Server) checkPull(ctx context.Context, p *pull) error {
 		}
 	}
 	topic, id := p.topic, p.id
-	_, share, err := b.QueueData(ctx, topic, func(_ route.Topic, share route.Share) bool { return id < share.Readable })
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.Share) bool { return id < data.Readable })
 	switch {
 	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see topicForRoute
 		if b.Leaderless() {
 			return nil // the pull waits at an empty queue
 		}
 		_, _, err = s.ensureRetryTopic(ctx, b, name)
-	case err == nil && id >= share.Readable && b.RefusesReads(ctx):
+	case err == nil && id >= data.Readable && b.RefusesReads(ctx):
 		err = route.ErrClosed.With("broker", b.Name)
-	case err == nil && id >= share.Readable:
+	case err == nil && id >= data.Readable:
 		err = Refuse(NoPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
 	}
 	return err

@@ -31,7 +31,7 @@ func TestEachChangeOfAMemberStateReachesTheCursor(t *testing.T) {
 		}
 		change(gs, p)
 		if kept := p.r.began.Before(p.cursor.cached.until); kept != (name == "nothing") {
-			t.Errorf("after %s, the standing is kept: %v", name, kept)
+			t.Errorf("after %s, the state is cached: %v", name, kept)
 		}
 	}
 }

@@ -218,8 +218,8 @@ func (r *Request) MessageAt(
 			return nil, err
 		}
 	}
-	_, share, err := b.QueueData(ctx, topic, func(_ route.Topic, share route.Share) bool { return share.Searchable > 0 })
-	if err == nil && share.Searchable == 0 {
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.Share) bool { return data.Searchable > 0 })
+	if err == nil && data.Searchable == 0 {
 		err = Refuse(NoPermission, "the topic %s may not be read", topic)
 	}
 	return stored, err

@@ -63,11 +63,11 @@ func (s *Server) retryQueue(ctx context.Context, b *Broker, topic string, asked 
 	if asked <= 1 {
 		return 0
 	}
-	_, share, err := b.QueueData(ctx, topic, AnyQueues)
+	_, data, err := b.QueueData(ctx, topic, AnyQueues)
 	if err != nil { // the put reports an outage
 		return 0
 	}
-	return rand.Int32N(max(min(asked, share.Readable, share.Writable), 1))
+	return rand.Int32N(max(min(asked, data.Readable, data.Writable), 1))
 }
 
 // storeRetry stores a message that a group has failed on: with its delay in the retry topic, or as a dead letter if it

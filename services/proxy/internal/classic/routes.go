@@ -58,8 +58,8 @@ func (s *Server) route(ctx context.Context, r *Request) (Answer, error) {
 	var brokers, queues []object
 	for _, b := range s.brokers {
 		entry, perm := fallback, fallback.GetPerm()
-		if share, there := t.At(b.Broker); there {
-			entry, perm = share.Config, permOf(t, share)
+		if data, there := t.At(b.Broker); there {
+			entry, perm = data.Config, permOf(t, data)
 		} else if named := s.broker(name); named != nil && named != b && name != s.o.ClusterName {
 			continue
 		}
@@ -80,11 +80,11 @@ func (r *Request) usesVIPChannel() bool {
 }
 
 // permOf returns a broker group's permission in a route. Retry topics stay writable, as consumers send to them.
-func permOf(t route.Topic, share route.Share) int32 {
-	if t.Offers(share) || isRetry(t.Name) {
-		return share.Perm()
+func permOf(t route.Topic, data route.Share) int32 {
+	if t.Offers(data) || isRetry(t.Name) {
+		return data.Perm()
 	}
-	return share.Perm() &^ permWrite
+	return data.Perm() &^ permWrite
 }
 
 // A producer hides why it has got no route, and asks for TBW102's route in its place. After a denial it gets one, so
@@ -148,10 +148,10 @@ func (b *Broker) QueueData(
 	ctx context.Context, topic string, fits func(route.Topic, route.Share) bool,
 ) (route.Topic, route.Share, error) {
 	t, err := b.s.core.TopicAt(ctx, b.Broker, topic)
-	share, there := t.At(b.Broker)
-	if err == nil && (!there || !fits(t, share)) {
+	data, there := t.At(b.Broker)
+	if err == nil && (!there || !fits(t, data)) {
 		t, err = b.s.core.Current(ctx, topic)
-		share, there = t.At(b.Broker)
+		data, there = t.At(b.Broker)
 	}
 	if err == nil && !there {
 		err = t.Incomplete()
@@ -160,5 +160,5 @@ func (b *Broker) QueueData(
 		err = route.ErrNoTopic.With("topic", topic).With("broker", b.Name).
 			WithRemedy("create it there: `tandemctl topic create %s`", topic)
 	}
-	return t, share, err
+	return t, data, err
 }

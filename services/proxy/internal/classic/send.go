@@ -211,8 +211,8 @@ func (x *pendingSend) prepare() error {
 		return err
 	}
 	if batch.HasPriority {
-		share, _ := x.topic.At(x.to.Broker)
-		x.queueID = share.PriorityQueue(batch.Priority)
+		data, _ := x.topic.At(x.to.Broker)
+		x.queueID = data.PriorityQueue(batch.Priority)
 	}
 	if batch.Half {
 		x.rememberCaller()
@@ -330,23 +330,23 @@ func sendOptionsOf(m *node.Message) (w sendOptions) {
 func (s *Server) destination(
 	ctx context.Context, who access.Caller, b *Broker, topic string, queueID int32, queues int64,
 ) (route.Topic, int32, error) {
-	fits := func(t route.Topic, share route.Share) bool { return max(queueID, 0) < t.Accepting(share) }
-	t, share, err := b.QueueData(ctx, topic, fits)
+	fits := func(t route.Topic, data route.Share) bool { return max(queueID, 0) < t.Accepting(data) }
+	t, data, err := b.QueueData(ctx, topic, fits)
 	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == b.Name) {
 		if err = who.Creating(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
-			t, share, err = b.QueueData(ctx, topic, fits)
+			t, data, err = b.QueueData(ctx, topic, fits)
 		}
 	}
 	switch {
 	case err != nil:
-	case share.RefusesSends():
+	case data.RefusesSends():
 		err = route.ErrClosed.With("broker", b.Name)
-	case t.Accepting(share) == 0:
+	case t.Accepting(data) == 0:
 		err = Refuse(NoPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
-	case !fits(t, share):
+	case !fits(t, data):
 		err = Refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
 	case queueID < 0:
-		queueID = rand.Int32N(min(cmp.Or(share.Writable, t.Accepting(share)), max(share.Config.GetReadQueues(), 1)))
+		queueID = rand.Int32N(min(cmp.Or(data.Writable, t.Accepting(data)), max(data.Config.GetReadQueues(), 1)))
 	}
 	return t, queueID, err
 }

@@ -78,8 +78,8 @@ func (c *conn) tryFindDestination(x *pendingSend) bool {
 			return false
 		}
 	}
-	share, there := g.topic.At(x.to.Broker)
-	if !there || x.queueID < 0 || x.queueID >= g.topic.Accepting(share) || needsTypeLookup(g.topic, x.messages) {
+	data, there := g.topic.At(x.to.Broker)
+	if !there || x.queueID < 0 || x.queueID >= g.topic.Accepting(data) || needsTypeLookup(g.topic, x.messages) {
 		return false
 	}
 	x.topic = g.topic

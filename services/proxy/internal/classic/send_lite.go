@@ -38,11 +38,11 @@ type liteRouting struct {
 func (x *pendingSend) tryRouteToHome() bool {
 	var home route.Share
 	for i := range x.messages {
-		share, cached := x.conn.s.core.CachedLiteHome(x.topic, liteTopicOf(&x.messages[i]))
-		if !cached || i > 0 && share.Broker != home.Broker {
+		data, cached := x.conn.s.core.CachedLiteHome(x.topic, liteTopicOf(&x.messages[i]))
+		if !cached || i > 0 && data.Broker != home.Broker {
 			return false
 		}
-		home = share
+		home = data
 	}
 	if home.Down() || x.ticket.Behind() {
 		return false

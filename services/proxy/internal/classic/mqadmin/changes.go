@@ -238,16 +238,16 @@ func (h *Handlers) resetOffsets(ctx context.Context, r *request) (answer, error)
 	if id >= 0 {
 		req.QueueId = new(int32(min(id, math.MaxInt32)))
 	}
-	shares, err := h.queueData(ctx, r, req.GetTopic())
+	byBroker, err := h.queueData(ctx, r, req.GetTopic())
 	if err != nil {
 		return answer{}, err
 	}
-	if req.QueueId != nil && len(shares) > 1 {
+	if req.QueueId != nil && len(byBroker) > 1 {
 		r.Broker() // This records the error that the request must name its broker group.
 		return answer{}, r.Err
 	}
 	var table classic.OffsetTable
-	for b := range shares {
+	for b := range byBroker {
 		offsets, err := resetAtBroker(ctx, b, req, r.Fields["isForce"] == "true" || req.QueueId != nil)
 		if err != nil {
 			return answer{}, err

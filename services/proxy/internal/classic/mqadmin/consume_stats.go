@@ -91,8 +91,8 @@ func (h *Handlers) queueLags(
 		if err != nil && !errors.Is(err, route.ErrNoTopic) {
 			return nil, err
 		}
-		if share, there := t.At(b.Broker); there {
-			lags, err := withAllQueues(ctx, b, group, share.Config, byTopic[topic])
+		if data, there := t.At(b.Broker); there {
+			lags, err := withAllQueues(ctx, b, group, data.Config, byTopic[topic])
 			if err != nil {
 				return nil, err
 			}

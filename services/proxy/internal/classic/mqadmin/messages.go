@@ -98,7 +98,7 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 
 // find returns the matching messages of one broker group, the newest first.
 func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.StoredMessage, error) {
-	_, share, err := b.QueueData(ctx, q.topic, classic.AnyQueues)
+	_, data, err := b.QueueData(ctx, q.topic, classic.AnyQueues)
 	if errors.Is(err, route.ErrNoTopic) || q.to < q.from || q.bytesLeft <= 0 {
 		return nil, nil
 	}
@@ -107,7 +107,7 @@ func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.Stor
 		err = best.searchIndex(ctx, b)
 		return best.messages, err
 	}
-	for id := int32(0); id < share.Searchable && err == nil; id++ {
+	for id := int32(0); id < data.Searchable && err == nil; id++ {
 		err = best.searchTag(ctx, b, id)
 	}
 	if err != nil && ctx.Err() != nil {
@@ -281,7 +281,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // Without the property, queue 0 is used.
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })
 	props[record.PropertyTransactionMessage] = "true"
-	_, share, err := b.QueueData(ctx, topic, classic.AnyQueues)
+	_, data, err := b.QueueData(ctx, topic, classic.AnyQueues)
 	if err != nil {
 		return answer{}, err
 	}
@@ -290,7 +290,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 		BornTimestamp: m.GetBornTimestamp(), BornHost: stored.GetBornHost(),
 	})
 	batch := route.Batch{Messages: []node.Message{half}}
-	results, err := b.StoreBatch(ctx, int32(queueID)%max(share.Writable, 1), batch, false)
+	results, err := b.StoreBatch(ctx, int32(queueID)%max(data.Writable, 1), batch, false)
 	if err == nil && results[0].GetStatus() != client.StatusOK {
 		err = classic.PutError(results[0])
 	}

@@ -125,8 +125,8 @@ func (h *Handlers) orderedTopic(ctx context.Context, r *request) (route.Topic, e
 
 // writeQueues returns the items of a topic's entry in orderNamespace, sorted.
 func writeQueues(t route.Topic) (items []string) {
-	for _, share := range t.Shares {
-		items = append(items, share.Name+":"+itoa(share.Config.GetWriteQueues()))
+	for _, data := range t.Shares {
+		items = append(items, data.Name+":"+itoa(data.Config.GetWriteQueues()))
 	}
 	slices.Sort(items)
 	return items
@@ -177,12 +177,12 @@ func (h *Handlers) deleteOrderConfig(ctx context.Context, r *request) (answer, e
 // confirmOrder handles a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It sends
 // each master an update that changes nothing, and fails only if that is not confirmed either.
 func confirmOrder(ctx context.Context, t route.Topic) error {
-	for _, share := range t.Shares {
-		unchanged := config.Condition{Etag: share.Config.GetEtag()}
-		if _, err := share.Tables().FindMaster(ctx); err != nil || unchanged.Etag == 0 {
+	for _, data := range t.Shares {
+		unchanged := config.Condition{Etag: data.Config.GetEtag()}
+		if _, err := data.Tables().FindMaster(ctx); err != nil || unchanged.Etag == 0 {
 			continue
 		}
-		_, err := share.Tables().Topics().Update(ctx, share.Config, []string{"order"}, false, unchanged)
+		_, err := data.Tables().Topics().Update(ctx, data.Config, []string{"order"}, false, unchanged)
 		if errors.Is(err, config.ErrChangeNotConfirmed) {
 			return err
 		}
@@ -193,10 +193,10 @@ func confirmOrder(ctx context.Context, t route.Topic) error {
 // setOrder sets `order` of a topic in all broker groups that have it.
 func setOrder(ctx context.Context, r *request, t route.Topic, order bool) error {
 	err := r.Caller.Check(rights.Update, rights.Topic(t.Name))
-	for _, share := range t.Shares {
+	for _, data := range t.Shares {
 		if err == nil {
 			e := &config.Topic{Name: t.Name, Order: order}
-			_, err = share.Tables().Topics().Update(ctx, e, []string{"order"}, false, config.Condition{})
+			_, err = data.Tables().Topics().Update(ctx, e, []string{"order"}, false, config.Condition{})
 		}
 	}
 	return err

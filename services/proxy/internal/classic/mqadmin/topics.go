@@ -129,24 +129,24 @@ func (h *Handlers) queueData(ctx context.Context, r *request, topic string) (map
 		return nil, r.Err
 	}
 	t, err := h.core.Current(ctx, topic)
-	shares := map[*broker]route.Share{}
+	byBroker := map[*broker]route.Share{}
 	for _, b := range brokers {
-		if share, there := t.At(b.Broker); there {
-			shares[b] = share
+		if data, there := t.At(b.Broker); there {
+			byBroker[b] = data
 		}
 	}
-	if err == nil && len(shares) == 0 {
+	if err == nil && len(byBroker) == 0 {
 		err = route.ErrNoTopic.With("topic", topic)
 	}
-	return shares, err
+	return byBroker, err
 }
 
 func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) {
-	shares, err := h.queueData(ctx, r, r.Text("topic"))
+	byBroker, err := h.queueData(ctx, r, r.Text("topic"))
 	if err != nil {
 		return answer{}, err
 	}
-	t := shares[h.brokers[slices.IndexFunc(h.brokers, func(b *broker) bool { return shares[b].Config != nil })]].Config
+	t := byBroker[h.brokers[slices.IndexFunc(h.brokers, func(b *broker) bool { return byBroker[b].Config != nil })]].Config
 	attributes := map[string]string{}
 	maps.Copy(attributes, t.GetAttributes())
 	return classic.JSONAnswer(object{
@@ -158,14 +158,14 @@ func (h *Handlers) topicConfig(ctx context.Context, r *request) (answer, error) 
 
 func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 	topic := r.Text("topic")
-	shares, err := h.queueData(ctx, r, topic)
+	byBroker, err := h.queueData(ctx, r, topic)
 	if err != nil {
 		return answer{}, err
 	}
 	var table classic.OffsetTable
-	for b, share := range shares {
+	for b, data := range byBroker {
 		ends, err := queueBounds(ctx, b, topic)
-		for id := range max(share.Config.GetReadQueues(), share.Config.GetWriteQueues()) {
+		for id := range max(data.Config.GetReadQueues(), data.Config.GetWriteQueues()) {
 			var last int64
 			if err == nil && id < maxTimestampedQueues {
 				last, err = b.StoreTime(ctx, topic, id, ends[id].max-1)
@@ -177,7 +177,7 @@ func (h *Handlers) topicStats(ctx context.Context, r *request) (answer, error) {
 			return answer{}, err
 		}
 	}
-	tps, err := meanRate(ctx, slices.Collect(maps.Keys(shares)), storedMessages, topic, "")
+	tps, err := meanRate(ctx, slices.Collect(maps.Keys(byBroker)), storedMessages, topic, "")
 	return table.Answer(fmt.Sprintf(`"topicPutTps":%.2f,`, tps)), err
 }
 
