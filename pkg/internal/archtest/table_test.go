@@ -216,9 +216,7 @@ func table() map[string]string {
 		"services/broker/app":               "services/internal/epochs/standby grpcx grpcx/authz service backoff durable nearest vfs",
 		"services/proxy/app":                "own pkg gen services/internal/adminapi services/internal/process/certwatch",
 		"services/proxy/internal/suspend":   "grpcx",
-		"services/proxy/internal/admission": "grpcx",
-		"services/proxy/internal/access":    "rocketmq rocketmq/remoting/frame signature rights grpcx grpcx/authz",
-		"services/proxy/internal/signature": "rocketmq/remoting/frame",
+		"services/proxy/internal/access":    "rocketmq rocketmq/remoting/frame rights grpcx grpcx/authz",
 		"services/proxy/internal/core":      "route filter client client/config client/coordinator backoff rocketmq access rights grpcx services/internal/datapath/node services/internal/lite/litehome gen",
 		"services/proxy/internal/classic":   "suspend turn core route filter rocketmq rocketmq/record rocketmq/remoting rocketmq/remoting/frame client client/config client/coordinator backoff grpcx gen access rights grpcx/authz services/internal/datapath/node services/internal/position placement services/internal/datapath/sendgroup",
 

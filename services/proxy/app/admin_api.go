@@ -17,7 +17,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/adminapi"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
-	"github.com/tandemlog/tandem/services/proxy/internal/admission"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -69,18 +68,18 @@ func (c *Config) adminRefusal(risk string) error {
 // adminRegistrar returns where the services of the admin API are registered, and warns if they are open to everybody.
 func adminRegistrar(
 	c *Config, env *service.Env, server grpc.ServiceRegistrar, ports []classicPort,
-) admission.Registrar {
+) access.AdminRegistrar {
 	risk := c.adminRisk(ports)
 	if c.AdminAPI == adminOn && risk != "" {
 		env.Logger.Warn("adminAPI is on and ACLs are not enforced: every client of this proxy may administer the cluster",
 			slog.String("risk", risk), slog.String("remedy", "set rights.mode to enforce"))
 	}
-	return admission.Registrar{Server: server, Refusal: c.adminRefusal(risk)}
+	return access.AdminRegistrar{Server: server, Refusal: c.adminRefusal(risk)}
 }
 
 // serveAdminAPI registers the admin API, which has its own connections to the nodes. The actor's end ends its calls.
 func serveAdminAPI(
-	ctx context.Context, c *Config, env *service.Env, gate *access.Gate, self *route.Announcer, to admission.Registrar,
+	ctx context.Context, c *Config, env *service.Env, gate *access.Gate, self *route.Announcer, to access.AdminRegistrar,
 ) (service.Actor, error) {
 	cluster, err := admin.OpenWithinProxy(tracing.Untraced(ctx), self.Report, admin.Options{
 		TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessage: c.maxBrokerMessage(), Clustered: true,
@@ -90,7 +89,7 @@ func serveAdminAPI(
 		return service.Actor{}, err
 	}
 	env.Defer("admin API", func(error) error { return cluster.Close() })
-	limiter := admission.NewLimiter()
+	limiter := access.NewAdminLimiter()
 	api := &adminapi.Server{
 		Cluster: func(ctx context.Context) (*admin.Cluster, error) {
 			cluster.RefreshIfDue(ctx)

@@ -19,7 +19,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/proxy/internal/signature"
 )
 
 // Gate is the guard of a proxy.
@@ -41,7 +40,7 @@ type Peer struct {
 	gate     *Gate
 	from     netip.AddrPort
 	unsigned authz.Proof
-	verifier signature.Verifier
+	verifier signatureVerifier
 }
 
 // Peer returns the peer of a connection. The state is nil without TLS.
@@ -106,7 +105,7 @@ func (p *Peer) ByHeader(method, authorization, dateTime string) Caller {
 		}
 		return p.caller(method, name, authz.ByToken(token))
 	}
-	signed, err := signature.ParseHeader(authorization, dateTime)
+	signed, err := parseGRPCSignature(authorization, dateTime)
 	return p.bySignature(method, &signed, err)
 }
 
@@ -115,12 +114,12 @@ func (p *Peer) ByFields(method string, header *frame.Command, body []byte) Calle
 	if p == nil {
 		return Caller{}
 	}
-	signed, err := signature.ParseFields(header, body)
+	signed, err := parseClassicSignature(header, body)
 	return p.bySignature(method, &signed, err)
 }
 
 // bySignature keeps nothing of the request. After a change the caller stays known while its secret is the account's.
-func (p *Peer) bySignature(method string, signed *signature.Signed, malformed error) Caller {
+func (p *Peer) bySignature(method string, signed *signedRequest, malformed error) Caller {
 	name := signed.AccessKey
 	switch {
 	case malformed != nil:

@@ -15,7 +15,6 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
-	"github.com/tandemlog/tandem/services/proxy/internal/signature"
 )
 
 func open(t *testing.T, mode string) (*Gate, *Peer) {
@@ -78,7 +77,7 @@ func TestOnlyACallerWithoutCredentialsIsAnonymous(t *testing.T) {
 	expect(t, "no fields", p.ByFields("test", &frame.Command{}, nil), nil)
 	expect(t, "an unknown account", p.signedBy("app", "secret"), rights.ErrBadCredentials)
 	expect(t, "an account without a secret", p.signedBy(rights.Anonymous, ""), rights.ErrBadCredentials)
-	expect(t, "no signature", p.ByFields("test", &frame.Command{Fields: map[string]string{"AccessKey": "app"}}, nil), signature.ErrMalformed)
+	expect(t, "no signature", p.ByFields("test", &frame.Command{Fields: map[string]string{"AccessKey": "app"}}, nil), errBadSignature)
 }
 
 func TestNoAccountCanNameAnothersClient(t *testing.T) {

@@ -1,4 +1,4 @@
-package admission
+package access
 
 import (
 	"context"
@@ -16,15 +16,15 @@ const maxRequest = 256 << 10
 var errTooLarge = errdefs.Newf(errdefs.ResourceExhausted, grpcx.ReasonMessageTooLarge,
 	"an admin request may have %d KiB at most", maxRequest>>10).WithRemedy("divide it into several calls")
 
-// Registrar adds services to a server so that no handler sees a request that is refused or too large.
-type Registrar struct {
+// AdminRegistrar adds services to a server so that no handler sees a request that is refused or too large.
+type AdminRegistrar struct {
 	Server grpc.ServiceRegistrar
 	// Refusal is the answer to every call, unless it is nil.
 	Refusal error
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
-func (r Registrar) RegisterService(d *grpc.ServiceDesc, impl any) {
+func (r AdminRegistrar) RegisterService(d *grpc.ServiceDesc, impl any) {
 	checked := *d
 	checked.Methods, checked.Streams = slices.Clone(d.Methods), slices.Clone(d.Streams)
 	for i, m := range d.Methods {
@@ -42,7 +42,7 @@ func (r Registrar) RegisterService(d *grpc.ServiceDesc, impl any) {
 	r.Server.RegisterService(&checked, impl)
 }
 
-func (r Registrar) receive(read func(any) error, request any) error {
+func (r AdminRegistrar) receive(read func(any) error, request any) error {
 	if r.Refusal != nil {
 		return grpcx.ToStatus(r.Refusal)
 	}
@@ -58,7 +58,7 @@ func (r Registrar) receive(read func(any) error, request any) error {
 type checkedStream struct {
 	grpc.ServerStream
 
-	registrar Registrar
+	registrar AdminRegistrar
 }
 
 func (s checkedStream) RecvMsg(request any) error {

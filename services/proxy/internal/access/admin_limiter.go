@@ -1,4 +1,4 @@
-package admission
+package access
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// ErrBusy refuses a call before it has done anything.
-var ErrBusy = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_ADMIN_CALLS", "too many admin calls are under way").
+// ErrTooManyAdminCalls refuses a call before it has done anything.
+var ErrTooManyAdminCalls = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_ADMIN_CALLS", "too many admin calls are under way").
 	WithRemedy("make fewer calls at a time, close streams that you do not need, or ask another proxy").
 	WithRetry(200 * time.Millisecond)
 
@@ -30,36 +30,36 @@ var (
 // shares is the number of callers that it takes to use up a bound.
 const shares = 4
 
-// Limiter admits calls. Its methods may be called concurrently.
-type Limiter struct {
+// AdminLimiter admits calls. Its methods may be called concurrently.
+type AdminLimiter struct {
 	unary, streams *pool
 	stopped        context.Context //nolint:containedctx // Its end is a state of the limiter.
 	stop           context.CancelFunc
 }
 
-// NewLimiter returns a limiter without calls.
-func NewLimiter() *Limiter {
-	l := &Limiter{unary: newPool(unaryBounds), streams: newPool(streamBounds)}
+// NewAdminLimiter returns a limiter without calls.
+func NewAdminLimiter() *AdminLimiter {
+	l := &AdminLimiter{unary: newPool(unaryBounds), streams: newPool(streamBounds)}
 	l.stopped, l.stop = context.WithCancel(context.Background())
 	return l
 }
 
 // Run waits until ctx ends, and then ends all calls with the cause grpcx.ErrDraining.
-func (l *Limiter) Run(ctx context.Context) error {
+func (l *AdminLimiter) Run(ctx context.Context) error {
 	<-ctx.Done()
 	l.stop()
 	return nil
 }
 
 // Admit waits for the turn of a call. It returns the call's context, and a function to call at its end.
-func (l *Limiter) Admit(ctx context.Context, caller string, stream bool) (context.Context, func(), error) {
+func (l *AdminLimiter) Admit(ctx context.Context, caller string, stream bool) (context.Context, func(), error) {
 	p := l.unary
 	if stream {
 		p = l.streams
 	}
 	own := p.enter(caller)
 	if own == nil {
-		return nil, nil, ErrBusy
+		return nil, nil, ErrTooManyAdminCalls
 	}
 	ctx, cancel := l.bounded(ctx, p.duration)
 	leave := func() { cancel(); p.leave(caller) }
@@ -74,7 +74,7 @@ func (l *Limiter) Admit(ctx context.Context, caller string, stream bool) (contex
 }
 
 // bounded returns a context that ends after a time, or when the limiter stops.
-func (l *Limiter) bounded(ctx context.Context, limit time.Duration) (context.Context, func()) {
+func (l *AdminLimiter) bounded(ctx context.Context, limit time.Duration) (context.Context, func()) {
 	ctx, end := context.WithCancelCause(ctx)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	forget := context.AfterFunc(l.stopped, func() { end(grpcx.ErrDraining) })

@@ -1,4 +1,4 @@
-package signature
+package access
 
 import (
 	"bytes"
@@ -39,7 +39,7 @@ func sum(secret, text string) []byte {
 }
 
 func TestHeadersOfAllClients(t *testing.T) {
-	var v Verifier
+	var v signatureVerifier
 	for name, tc := range map[string]struct {
 		authorization, dateTime, key string
 		signed, malformed            bool
@@ -59,9 +59,9 @@ func TestHeadersOfAllClients(t *testing.T) {
 		"no credential":       {"MQv2-HMAC-SHA1 Signature=" + exampleHex, exampleText, "", false, true},
 		"another scheme":      {"Basic YTpi", exampleText, "", false, true},
 	} {
-		s, err := ParseHeader(tc.authorization, tc.dateTime)
+		s, err := parseGRPCSignature(tc.authorization, tc.dateTime)
 		signed := err == nil && v.Verify(&s, secrets("key")) != nil
-		if s.AccessKey != tc.key || signed != tc.signed || errors.Is(err, ErrMalformed) != tc.malformed {
+		if s.AccessKey != tc.key || signed != tc.signed || errors.Is(err, errBadSignature) != tc.malformed {
 			t.Errorf("%s: key %q, signed %v, %v", name, s.AccessKey, signed, err)
 		}
 	}
@@ -76,7 +76,7 @@ func exampleFields(pairs ...string) map[string]string {
 }
 
 func TestFieldsOfAllClients(t *testing.T) {
-	var v Verifier
+	var v signatureVerifier
 	for name, tc := range map[string]struct {
 		fields            map[string]string
 		body              string
@@ -94,7 +94,7 @@ func TestFieldsOfAllClients(t *testing.T) {
 		"21 bytes":           {exampleFields("Signature", exampleBase64[:27]+"A"), "the lazy dog", false, true},
 		"no Base64":          {exampleFields("Signature", "!"+exampleBase64[1:]), "the lazy dog", false, true},
 	} {
-		s, err := ParseFields(&frame.Command{Fields: tc.fields}, []byte(tc.body))
+		s, err := parseClassicSignature(&frame.Command{Fields: tc.fields}, []byte(tc.body))
 		if signed := err == nil && v.Verify(&s, secrets("key")) != nil; signed != tc.signed || (err != nil) != tc.malformed {
 			t.Errorf("%s: signed %v, %v", name, signed, err)
 		}
@@ -103,8 +103,8 @@ func TestFieldsOfAllClients(t *testing.T) {
 
 // A Verifier that has seen one account must not accept its secret for the next.
 func TestBothSecretsOfARotationSign(t *testing.T) {
-	var v Verifier
-	s, _ := ParseFields(&frame.Command{Fields: exampleFields()}, []byte("the lazy dog"))
+	var v signatureVerifier
+	s, _ := parseClassicSignature(&frame.Command{Fields: exampleFields()}, []byte("the lazy dog"))
 	for _, tc := range []struct {
 		secrets [][]byte
 		signed  bool
@@ -120,18 +120,18 @@ func TestBothSecretsOfARotationSign(t *testing.T) {
 			t.Errorf("with %q: %q", tc.secrets, got)
 		}
 	}
-	s, _ = ParseHeader(header("app", fmt.Sprintf("%x", sum("", "now"))), "now")
+	s, _ = parseGRPCSignature(header("app", fmt.Sprintf("%x", sum("", "now"))), "now")
 	if v.Verify(&s, nil) != nil {
 		t.Error("the empty secret signs for an account without one")
 	}
 }
 
 func TestVerifyingAllocatesNothing(t *testing.T) {
-	var v Verifier
+	var v signatureVerifier
 	fields, body, known := exampleFields(), []byte("the lazy dog"), secrets("new", "key")
 	header := &frame.Command{Fields: fields}
 	if n := testing.AllocsPerRun(100, func() {
-		s, _ := ParseFields(header, body)
+		s, _ := parseClassicSignature(header, body)
 		v.Verify(&s, known)
 	}); n > 0 {
 		t.Errorf("%v allocations", n)
@@ -142,12 +142,12 @@ func FuzzHeader(f *testing.F) {
 	f.Add(header("app//rocketmq", exampleHex), exampleText)
 	f.Add("MQv2-HMAC-SHA1 ,=,Credential", "")
 	f.Fuzz(func(t *testing.T, authorization, dateTime string) {
-		s, err := ParseHeader(authorization, dateTime)
-		if err != nil && !errors.Is(err, ErrMalformed) || strings.ContainsAny(s.AccessKey, "/,") {
+		s, err := parseGRPCSignature(authorization, dateTime)
+		if err != nil && !errors.Is(err, errBadSignature) || strings.ContainsAny(s.AccessKey, "/,") {
 			t.Fatalf("key %q, %v", s.AccessKey, err)
 		}
 		right := fmt.Sprintf("%x", sum("key", dateTime))
-		if new(Verifier).Verify(&s, secrets("key")) != nil && !strings.Contains(strings.ToLower(authorization), right) {
+		if new(signatureVerifier).Verify(&s, secrets("key")) != nil && !strings.Contains(strings.ToLower(authorization), right) {
 			t.Fatal("accepted without the signature")
 		}
 	})
@@ -166,13 +166,13 @@ func FuzzFields(f *testing.F) {
 		}
 		right := sum("key", text+string(body))
 		fields := map[string]string{accessKeyField: "app", name: value, signatureField: base64.StdEncoding.EncodeToString(right)}
-		var v Verifier
-		if s, err := ParseFields(&frame.Command{Fields: fields}, body); err != nil || v.Verify(&s, secrets("key")) == nil {
+		var v signatureVerifier
+		if s, err := parseClassicSignature(&frame.Command{Fields: fields}, body); err != nil || v.Verify(&s, secrets("key")) == nil {
 			t.Fatalf("the right signature is refused: %v", err)
 		}
 		fields = maps.Clone(fields)
 		fields[signatureField] = other
-		s, err := ParseFields(&frame.Command{Fields: fields}, body)
+		s, err := parseClassicSignature(&frame.Command{Fields: fields}, body)
 		if err == nil && !bytes.Equal(s.sum[:], right) && v.Verify(&s, secrets("other")) != nil {
 			t.Fatal("a wrong signature is accepted")
 		}
@@ -186,10 +186,10 @@ func BenchmarkClassicSend(b *testing.B) {
 			for _, name := range strings.Split("cdefghjkmn", "") {
 				fields[name] = "value"
 			}
-			var v Verifier
+			var v signatureVerifier
 			body, known := make([]byte, size), secrets("key")
 			for b.Loop() {
-				s, _ := ParseFields(&frame.Command{Fields: fields}, body)
+				s, _ := parseClassicSignature(&frame.Command{Fields: fields}, body)
 				v.Verify(&s, known)
 			}
 		})

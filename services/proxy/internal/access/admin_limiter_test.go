@@ -1,4 +1,4 @@
-package admission
+package access
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 // flood makes calls that last until their context ends.
 type flood struct{ ran, refused, stopped atomic.Int64 }
 
-func (f *flood) start(ctx context.Context, l *Limiter, caller string, stream bool) {
+func (f *flood) start(ctx context.Context, l *AdminLimiter, caller string, stream bool) {
 	for range 100 {
 		go func() {
 			ctx, leave, err := l.Admit(ctx, caller, stream)
@@ -26,7 +26,7 @@ func (f *flood) start(ctx context.Context, l *Limiter, caller string, stream boo
 				<-ctx.Done()
 				err = context.Cause(ctx)
 			}
-			if errors.Is(err, ErrBusy) {
+			if errors.Is(err, ErrTooManyAdminCalls) {
 				f.refused.Add(1)
 			} else if errors.Is(err, grpcx.ErrDraining) {
 				f.stopped.Add(1)
@@ -38,7 +38,7 @@ func (f *flood) start(ctx context.Context, l *Limiter, caller string, stream boo
 
 func TestEachCallerGetsItsShareUntilTheStop(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		l := NewLimiter()
+		l := NewAdminLimiter()
 		var calls, streams flood
 		for callers := int64(1); callers <= shares+1; callers++ {
 			streams.start(t.Context(), l, fmt.Sprint(callers), true)
@@ -58,7 +58,7 @@ func TestEachCallerGetsItsShareUntilTheStop(t *testing.T) {
 
 func TestAWaitingCallRunsWhenTheTimeOfAnotherIsOver(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		l, start := NewLimiter(), time.Now()
+		l, start := NewAdminLimiter(), time.Now()
 		for range unaryBounds.running / shares {
 			ctx, leave, _ := l.Admit(t.Context(), "a", false)
 			context.AfterFunc(ctx, leave)

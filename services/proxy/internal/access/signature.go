@@ -1,4 +1,4 @@
-package signature
+package access
 
 import (
 	"crypto/hmac"
@@ -14,8 +14,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-// ErrMalformed is a signature that cannot be read. It quotes nothing of it.
-var ErrMalformed = errdefs.New(errdefs.Unauthenticated, "BAD_SIGNATURE", "the signature cannot be read").
+// errBadSignature is a signature that cannot be read. It quotes nothing of it.
+var errBadSignature = errdefs.New(errdefs.Unauthenticated, "BAD_SIGNATURE", "the signature cannot be read").
 	WithRemedy("give the client its access key and secret, and let it sign")
 
 // Fields of a classic request.
@@ -27,8 +27,8 @@ const (
 // unsigned are the fields that some clients leave out of the signed text: Java up to 4.9.3 the first, Go the second.
 var unsigned = [...]string{"_UNIQUE_KEY_QUERY", "SecurityToken"}
 
-// Signed is what a request claims. Without an AccessKey it has no credentials.
-type Signed struct {
+// signedRequest is what a request claims. Without an AccessKey it has no credentials.
+type signedRequest struct {
 	AccessKey string
 
 	sum      [sha1.Size]byte
@@ -37,16 +37,16 @@ type Signed struct {
 	body     []byte
 }
 
-// ParseHeader reads the headers authorization and x-mq-date-time of a gRPC call. After an error the result has the
+// parseGRPCSignature reads the headers authorization and x-mq-date-time of a gRPC call. After an error the result has the
 // access key, if that was read.
-func ParseHeader(authorization, dateTime string) (Signed, error) {
-	s := Signed{dateTime: dateTime}
+func parseGRPCSignature(authorization, dateTime string) (signedRequest, error) {
+	s := signedRequest{dateTime: dateTime}
 	if authorization == "" {
 		return s, nil
 	}
 	parameters, ok := strings.CutPrefix(authorization, "MQv2-HMAC-SHA1 ")
 	if !ok {
-		return s, ErrMalformed.WithMsg("the header authorization does not begin with MQv2-HMAC-SHA1")
+		return s, errBadSignature.WithMsg("the header authorization does not begin with MQv2-HMAC-SHA1")
 	}
 	digits, named := "", false
 	for parameter := range strings.SplitSeq(parameters, ",") {
@@ -60,23 +60,23 @@ func ParseHeader(authorization, dateTime string) (Signed, error) {
 	}
 	switch {
 	case !named:
-		return s, ErrMalformed.WithMsg("the header authorization has no Credential")
+		return s, errBadSignature.WithMsg("the header authorization has no Credential")
 	case s.AccessKey == "": // Python and Go sign also without credentials
 		return s, nil
 	case dateTime == "":
-		return s, ErrMalformed.WithMsg("the header x-mq-date-time is missing")
+		return s, errBadSignature.WithMsg("the header x-mq-date-time is missing")
 	}
 	if len(digits) == hex.EncodedLen(len(s.sum)) {
 		if _, err := hex.Decode(s.sum[:], []byte(digits)); err == nil {
 			return s, nil
 		}
 	}
-	return s, ErrMalformed.WithMsg("the header authorization has no Signature of 40 hex digits")
+	return s, errBadSignature.WithMsg("the header authorization has no Signature of 40 hex digits")
 }
 
-// ParseFields is ParseHeader for a classic request. The result refers to its arguments.
-func ParseFields(header *frame.Command, body []byte) (Signed, error) {
-	s := Signed{AccessKey: header.Field(accessKeyField), header: header, body: body}
+// parseClassicSignature is parseGRPCSignature for a classic request. The result refers to its arguments.
+func parseClassicSignature(header *frame.Command, body []byte) (signedRequest, error) {
+	s := signedRequest{AccessKey: header.Field(accessKeyField), header: header, body: body}
 	if s.AccessKey == "" {
 		return s, nil
 	}
@@ -87,12 +87,12 @@ func ParseFields(header *frame.Command, body []byte) (Signed, error) {
 			return s, nil
 		}
 	}
-	return s, ErrMalformed.WithMsg("the field Signature is not 20 bytes in Base64")
+	return s, errBadSignature.WithMsg("the field Signature is not 20 bytes in Base64")
 }
 
-// Verifier verifies the signatures of one connection, and keeps its keyed hashes from one to the next. The zero value
+// signatureVerifier verifies the signatures of one connection, and keeps its keyed hashes from one to the next. The zero value
 // works, also concurrently.
-type Verifier struct{ idle atomic.Pointer[scratch] }
+type signatureVerifier struct{ idle atomic.Pointer[scratch] }
 
 // scratch is what one verification works with.
 type scratch struct {
@@ -112,7 +112,7 @@ const maxKept = 4 << 10
 
 // Verify returns the one of the secrets that has signed, or nil. It does not change them, and the caller must not. The
 // time that it takes depends neither on where a signature differs, nor on whether there is one secret or none.
-func (v *Verifier) Verify(s *Signed, secrets [][]byte) (secret []byte) {
+func (v *signatureVerifier) Verify(s *signedRequest, secrets [][]byte) (secret []byte) {
 	w := v.idle.Swap(nil)
 	if w == nil {
 		w = new(scratch)
@@ -141,7 +141,7 @@ func (w *scratch) hashOf(i int, secret []byte) hash.Hash {
 }
 
 // matches tries the texts that clients sign, the usual one first.
-func (w *scratch) matches(s *Signed, mac hash.Hash) bool {
+func (w *scratch) matches(s *signedRequest, mac hash.Hash) bool {
 	if w.signs(s, mac, "") {
 		return true
 	}
@@ -153,7 +153,7 @@ func (w *scratch) matches(s *Signed, mac hash.Hash) bool {
 	return false
 }
 
-func (w *scratch) signs(s *Signed, mac hash.Hash, without string) bool {
+func (w *scratch) signs(s *signedRequest, mac hash.Hash, without string) bool {
 	w.fields, w.text = w.fields[:0], append(w.text[:0], s.dateTime...)
 	if s.header != nil {
 		w.fields = s.header.SortedFields(w.fields)
