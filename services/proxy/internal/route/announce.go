@@ -68,7 +68,7 @@ func (a *Announcer) BeginStop(ctx context.Context) {
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, b := range a.Cluster.brokers {
-		for _, addr := range b.nodes.ConfigSyncs {
+		for _, addr := range b.Addresses.ConfigSyncs {
 			if b.roster.Refusal(addr) == nil {
 				calls.Go(func() { a.learnFrom(ctx, b, addr) })
 			}
@@ -107,10 +107,10 @@ func (a *Announcer) Report() *clusterv1.Proxy {
 		}
 		p.Routes = append(p.Routes, &clusterv1.Route{
 			BesideMaster: isMaster, Advertised: a.Advertises(b.Name),
-			Name: b.Name, Unnamed: b.nodes.Unnamed, ClassicAddress: a.Classic[b.Name],
-			Storages: slices.Clone(b.nodes.Storages), ConfigSyncs: slices.Clone(b.nodes.ConfigSyncs),
+			Name: b.Name, Unnamed: b.Addresses.Unnamed, ClassicAddress: a.Classic[b.Name],
+			Storages: slices.Clone(b.Addresses.Storages), ConfigSyncs: slices.Clone(b.Addresses.ConfigSyncs),
 			HasMaster: b.Up(), HasLeader: b.found.leads.Load(),
-			Refused: slices.DeleteFunc(slices.Concat(b.nodes.Storages, b.nodes.ConfigSyncs), used),
+			Refused: slices.DeleteFunc(slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs), used),
 		})
 	}
 	return p
@@ -130,17 +130,17 @@ func (a *Announcer) Run(ctx context.Context) error {
 	a.access.Store(a.Survey())
 	var all sync.WaitGroup
 	all.Go(func() {
-		for backoff.Sleep(ctx, probeEvery) {
+		for backoff.Sleep(ctx, PollInterval) {
 			a.access.Store(a.Survey())
 		}
 	})
 	all.Go(func() {
-		for backoff.Sleep(ctx, probeEvery/2) {
+		for backoff.Sleep(ctx, PollInterval/2) {
 			a.askOverdue(ctx)
 		}
 	})
 	for _, b := range a.Cluster.brokers {
-		for _, addr := range b.nodes.ConfigSyncs {
+		for _, addr := range b.Addresses.ConfigSyncs {
 			all.Go(func() { a.reportTo(ctx, b, addr) })
 		}
 	}
@@ -162,17 +162,17 @@ func (a *Announcer) reportTo(ctx context.Context, b *Broker, addr string) {
 	}
 	noteAsked, stopBegun := sync.OnceFunc(func() { a.asked.Add(1) }), a.stopBegun
 	// The first reports come sooner, as the polls are just finding the masters.
-	for pause := probeEvery / 16; ; pause = min(2*pause, claimEvery) {
+	for pause := PollInterval / 16; ; pause = min(2*pause, HeartbeatInterval) {
 		select {
 		case <-time.After(pause):
 		case <-stopBegun: // The next reports come sooner again, as the other proxies may be stopping too.
-			stopBegun, pause = nil, probeEvery/16
+			stopBegun, pause = nil, PollInterval/16
 		case <-ctx.Done():
 			send(context.WithoutCancel(ctx), goodbyeTimeout, true)
 			return
 		}
 		if b.roster.Refusal(addr) == nil { // else its cluster's operators would be led to this one
-			send(ctx, probeTimeout, false)
+			send(ctx, PollTimeout, false)
 			a.learnFrom(ctx, b, addr)
 		}
 		noteAsked()
@@ -185,7 +185,7 @@ func (a *Announcer) learnFrom(ctx context.Context, b *Broker, addr string) {
 	if err != nil || !a.mayShare() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, PollTimeout)
 	defer cancel()
 	asked := time.Now()
 	resp, err := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{})

@@ -18,9 +18,9 @@ const (
 	refreshAge = time.Second
 	// staleAge is the age from which the user of an entry waits for that lookup.
 	staleAge = 5 * time.Second
-	// lookupPatience is how long a lookup holds up callers who can do without it.
-	lookupPatience = 500 * time.Millisecond
-	lookupTimeout  = 5 * time.Second
+	// ShortTimeout is how long a lookup holds up callers who can do without it.
+	ShortTimeout  = 500 * time.Millisecond
+	lookupTimeout = 5 * time.Second
 	// sweepEvery new names, those that are not in the table are forgotten.
 	sweepEvery = 16 << 10
 )
@@ -143,7 +143,7 @@ func (c *cache[E]) get(ctx context.Context, name string, f freshness) (*E, error
 
 // look is get with all that the cache knows.
 func (c *cache[E]) look(ctx context.Context, name string, f freshness) cached[E] {
-	now, maxAge, patience := time.Now(), time.Duration(0), lookupPatience
+	now, maxAge, patience := time.Now(), time.Duration(0), ShortTimeout
 	switch f {
 	case recent, instant, anyAge:
 		maxAge = refreshAge

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// claimEvery is how often a node renews its claim. The claim must arrive before a poll is due.
-const claimEvery = probeEvery - probeEvery/20
+// HeartbeatInterval is how often a node renews its claim. The claim must arrive before a poll is due.
+const HeartbeatInterval = PollInterval - PollInterval/20
 
 // claim is what a node has said of itself in a message that the proxy gets anyway.
 type claim struct {
@@ -49,12 +49,12 @@ func (cs *claims) note(addr string, c claim) {
 	}
 }
 
-// confirm waits for the master's next claim, for probeEvery at most. It reports whether all nodes have lately repeated
+// confirm waits for the master's next claim, for PollInterval at most. It reports whether all nodes have lately repeated
 // their claims, and only that master leads.
 func (cs *claims) confirm(ctx context.Context, master string) bool {
 	select {
 	case <-cs.renewed:
-	case <-time.After(probeEvery):
+	case <-time.After(PollInterval):
 		return false
 	case <-ctx.Done():
 		return false
@@ -65,7 +65,7 @@ func (cs *claims) confirm(ctx context.Context, master string) bool {
 	cs.changed = false
 	for _, addr := range cs.nodes {
 		c := cs.latest[addr]
-		holds = holds && time.Since(c.at) < probeEvery && c.leads == (addr == master)
+		holds = holds && time.Since(c.at) < PollInterval && c.leads == (addr == master)
 	}
 	return holds
 }

@@ -42,12 +42,12 @@ func (b *Broker) masterTime(ctx context.Context) time.Time {
 	if master == nil || !b.Up() {
 		return time.Time{}
 	}
-	admin, err := b.storage.Admin(master.address)
+	admin, err := b.storage.Admin(master.Address)
 	if err != nil {
 		return time.Time{}
 	}
 	// Other callers use the reading too, so it must not fail because this one has left.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookupPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ShortTimeout)
 	defer cancel()
 	there, _ := admin.Clock(ctx) // The caller then goes by its own clock.
 	return there

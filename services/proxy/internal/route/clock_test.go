@@ -32,12 +32,12 @@ func TestACallerThatHasLeftDoesNotSpoilTheMastersTime(t *testing.T) {
 	go server.Serve(ln)
 	defer server.Stop()
 	c := twoBrokers(t, configtest.Start(t, 1).Addrs(), configtest.Start(t, 1).Addrs())
-	c.brokers[0].found.master.Store(&masterFacts{address: ln.Addr().String()})
+	c.brokers[0].found.master.Store(&MasterInfo{Address: ln.Addr().String()})
 	c.brokers[0].found.up.Store(true)
 	left, cancel := context.WithCancel(t.Context())
 	cancel()
 	began := time.Now()
-	if c.MasterTime(left); time.Since(began) >= lookupPatience {
+	if c.MasterTime(left); time.Since(began) >= ShortTimeout {
 		t.Skip("the machine is too busy for the master to answer in time")
 	}
 	if there := c.MasterTime(t.Context()); time.Until(there) < time.Hour {

@@ -71,12 +71,12 @@ type Broker struct {
 	groups  cache[config.Group]
 	started sync.Map // a keptStart for each subscription that has started here
 
-	nodes    Addresses
-	roster   *roster.Roster // of all its clients
-	found    health
-	failedAt atomic.Pointer[time.Time] // the last send that failed
-	silentAt atomic.Pointer[time.Time] // the last receive that met an outage
-	hungAt   sync.Map                  // by address, when a storage last left litePartAt without an answer
+	Addresses Addresses
+	roster    *roster.Roster // of all its clients
+	found     health
+	failedAt  atomic.Pointer[time.Time] // the last send that failed
+	silentAt  atomic.Pointer[time.Time] // the last receive that met an outage
+	hungAt    sync.Map                  // by address, when a storage last left litePartAt without an answer
 }
 
 // Up reports whether the group had a writable master when it was last polled.
@@ -88,7 +88,7 @@ func (b *Broker) Down() bool { return b.found.down.Load() }
 // Gone reports whether the group has been Down for longer than an election takes.
 func (b *Broker) Gone() bool {
 	at := b.found.upAt.Load()
-	return b.Down() && at != nil && time.Since(*at) > electionTime
+	return b.Down() && at != nil && time.Since(*at) > ElectionTime
 }
 
 // GoneForAll reports whether the group is Gone, and no other proxy is known to reach its master.
@@ -113,20 +113,20 @@ func (b *Broker) ReceiveFailed() { b.silentAt.Store(new(time.Now())) }
 
 // Cluster is all broker groups. Its methods may be called concurrently.
 type Cluster struct {
-	o        Options
-	brokers  []*Broker
-	dialer   *grpcx.Dialer // to other proxies
-	conns    *grpcx.Conns  // to the config sync nodes
-	reached  atomic.Bool
-	left     atomic.Bool        // see WatchMasters
-	isolated atomic.Bool        // see isolation.go
-	alone    atomic.Bool        // see Alone
-	turns    [256]atomic.Uint32 // by the hash of a topic
-	clock    atomic.Pointer[clockReading]
-	homes    homeCache
-	parents  liteParents
-	rerouted metric.Int64Counter
-	diverted metric.Int64Counter
+	o           Options
+	brokers     []*Broker
+	ProxyDialer *grpcx.Dialer // to other proxies
+	conns       *grpcx.Conns  // to the config sync nodes
+	reached     atomic.Bool
+	left        atomic.Bool        // see WatchMasters
+	isolated    atomic.Bool        // see isolation.go
+	alone       atomic.Bool        // see Alone
+	turns       [256]atomic.Uint32 // by the hash of a topic
+	clock       atomic.Pointer[clockReading]
+	homes       homeCache
+	parents     liteParents
+	rerouted    metric.Int64Counter
+	diverted    metric.Int64Counter
 
 	spawn func(func(context.Context))
 	stop  func()
@@ -145,11 +145,11 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	var lookups sync.WaitGroup
 	background, cancel := context.WithCancel(tracing.Untraced(context.WithoutCancel(ctx)))
 	c := &Cluster{
-		o:      o,
-		dialer: dialer,
-		conns:  conns,
-		spawn:  func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
-		stop:   func() { cancel(); lookups.Wait() },
+		o:           o,
+		ProxyDialer: dialer,
+		conns:       conns,
+		spawn:       func(f func(context.Context)) { lookups.Go(func() { f(background) }) },
+		stop:        func() { cancel(); lookups.Wait() },
 	}
 	for _, a := range o.Brokers {
 		b, err := c.dial(ctx, a)
@@ -206,7 +206,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		return nil, errors.Join(err, storage.Close(), tables.Close())
 	}
 	b := &Broker{
-		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, nodes: a, roster: r,
+		Name: a.Name, Coordinator: groups, storage: storage, tables: tables, Addresses: a, roster: r,
 		Producer: storage.Producer(client.ProducerOptions{}),
 		Node: node.Node{
 			Appender: node.NewAppender(c.o.Network, storage), Consumer: node.NewConsumer(c.o.Network, groups),

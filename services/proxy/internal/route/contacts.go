@@ -92,9 +92,9 @@ func (cs *contacts) countAbsent() int {
 	return len(cs.absent)
 }
 
-// mostFellSilent reports whether so many members have fallen silent together that they could have a master by
+// majorityIsSilent reports whether so many members have fallen silent together that they could have a master by
 // themselves. Members that were lost one after the other are no sign of a partition.
-func (cs *contacts) mostFellSilent(storages int) bool {
+func (cs *contacts) majorityIsSilent(storages int) bool {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	since := cs.silentSince

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// overdue is the age of a report from which its proxy is asked directly. A report waits for up to probeEvery at a
+	// overdue is the age of a report from which its proxy is asked directly. A report waits for up to PollInterval at a
 	// config sync node, and is then kept here for as long.
-	overdue = 2*probeEvery + probeEvery/4
+	overdue = 2*PollInterval + PollInterval/4
 	// forgetAfter is how long config sync nodes keep a report.
 	forgetAfter = 2 * time.Minute
 )
@@ -104,7 +104,7 @@ func (a *Announcer) askDirectly(ctx context.Context, p *clusterv1.Proxy, addr st
 		a.directory.note(now, asked)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupPatience)
+	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
 	conn, err := a.Cluster.o.Network.Dial(ctx, "tcp", addr)
 	if err == nil {

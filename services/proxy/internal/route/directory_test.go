@@ -37,17 +37,17 @@ func TestTheDirectoryKeepsTheLatestReport(t *testing.T) {
 }
 
 func TestOneOlderBrokerGroupKeepsRoutesLocal(t *testing.T) {
-	fresh, older := &masterFacts{foundedShared: true}, &masterFacts{}
+	fresh, older := &MasterInfo{SharesRoutes: true}, &MasterInfo{}
 	for i, tc := range []struct {
-		groups           []*masterFacts
+		groups           []*MasterInfo
 		key, other, want clusterv1.ClassicRoutes
 	}{
-		{groups: []*masterFacts{fresh, fresh}, want: RoutesShared},
-		{groups: []*masterFacts{fresh, older}, other: RoutesShared, want: routesUpgraded},
-		{groups: []*masterFacts{fresh, nil}, other: routesUpgraded, want: RoutesAuto},
-		{groups: []*masterFacts{fresh, nil}, other: RoutesShared, want: RoutesShared},
-		{groups: []*masterFacts{older}, key: RoutesShared, want: RoutesShared},
-		{groups: []*masterFacts{fresh}, key: RoutesLocal, want: RoutesLocal},
+		{groups: []*MasterInfo{fresh, fresh}, want: RoutesShared},
+		{groups: []*MasterInfo{fresh, older}, other: RoutesShared, want: routesUpgraded},
+		{groups: []*MasterInfo{fresh, nil}, other: routesUpgraded, want: RoutesAuto},
+		{groups: []*MasterInfo{fresh, nil}, other: RoutesShared, want: RoutesShared},
+		{groups: []*MasterInfo{older}, key: RoutesShared, want: RoutesShared},
+		{groups: []*MasterInfo{fresh}, key: RoutesLocal, want: RoutesLocal},
 	} {
 		a := &Announcer{Cluster: &Cluster{}, Routes: tc.key}
 		for _, facts := range tc.groups {

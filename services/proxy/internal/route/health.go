@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	probeEvery   = time.Second
-	probeTimeout = 4 * time.Second
-	// electionTime is more than a broker group needs to replace a lost master, counted from the last poll that found
+	PollInterval = time.Second
+	PollTimeout  = 4 * time.Second
+	// ElectionTime is more than a broker group needs to replace a lost master, counted from the last poll that found
 	// it.
-	electionTime = 7 * time.Second
+	ElectionTime = 7 * time.Second
 )
 
 // health is what the polls have found of a broker group.
@@ -41,7 +41,7 @@ type health struct {
 	contacts              contacts
 	storages, configSyncs *claims
 	// master is nil until a master has answered.
-	master atomic.Pointer[masterFacts]
+	master atomic.Pointer[MasterInfo]
 	// withoutTable counts the storages that judge puts without the topic table.
 	withoutTable atomic.Int64
 }
@@ -65,7 +65,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 		if len(c.brokers) > 1 {
 			all.Go(func() { c.keepCensuses(ctx, b, log) })
 		}
-		for _, addr := range b.nodes.Storages {
+		for _, addr := range b.Addresses.Storages {
 			all.Go(func() { b.watchStorage(ctx, addr, log) })
 		}
 	}
@@ -82,9 +82,9 @@ func (b *Broker) poll(
 	ctx context.Context, nodes *claims, find func(context.Context) (string, error),
 	each func(context.Context, string, error), found func(string, error),
 ) {
-	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: probeEvery}
+	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: PollInterval}
 	for last, confirmed := "?", false; b.roster.Survey(ctx) == nil; {
-		probe, cancel := context.WithTimeout(ctx, probeTimeout)
+		probe, cancel := context.WithTimeout(ctx, PollTimeout)
 		addr, err := last, error(nil)
 		if !confirmed {
 			addr, err = find(probe)
@@ -165,16 +165,16 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 // storage pushes its status. When one is overdue it is asked, so a late status alone never counts as a failure.
 func followStatus(ctx context.Context, admin *client.Admin, take func(*client.NodeStatus, error)) {
 	for ctx.Err() == nil {
-		probe, cancel := context.WithTimeout(ctx, probeTimeout)
+		probe, cancel := context.WithTimeout(ctx, PollTimeout)
 		st, err := admin.Status(probe)
 		cancel()
 		take(st, err)
 		watch, end := context.WithCancel(ctx)
-		overdue := time.AfterFunc(probeEvery, end)
+		overdue := time.AfterFunc(PollInterval, end)
 		if err == nil {
 			// The next call of Status shows why the stream has ended.
-			_ = admin.WatchStatus(watch, claimEvery, func(st *client.NodeStatus) error {
-				overdue.Reset(probeEvery)
+			_ = admin.WatchStatus(watch, HeartbeatInterval, func(st *client.NodeStatus) error {
+				overdue.Reset(PollInterval)
 				take(st, nil)
 				return nil
 			})
@@ -222,8 +222,8 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 
 // reportRefusals logs each listed node that is not used, as it belongs to another broker group or may.
 func (b *Broker) reportRefusals(ctx context.Context, log *slog.Logger) {
-	for logged := map[string]string{}; b.roster.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
-		for _, addr := range slices.Concat(b.nodes.Storages, b.nodes.ConfigSyncs) {
+	for logged := map[string]string{}; b.roster.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
+		for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
 			err := b.roster.Refusal(addr)
 			if reason := errdefs.ReasonOf(err); reason != logged[addr] {
 				logged[addr] = reason
@@ -236,7 +236,7 @@ func (b *Broker) reportRefusals(ctx context.Context, log *slog.Logger) {
 }
 
 func (b *Broker) refused() (n int64) {
-	for _, addr := range slices.Concat(b.nodes.Storages, b.nodes.ConfigSyncs) {
+	for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
 		n += instrument.OneIf(b.roster.Refusal(addr) != nil)
 	}
 	return n

@@ -114,8 +114,8 @@ func TestAnIdleProxyMakesFewCalls(t *testing.T) {
 }
 
 func TestALostMasterIsNoticedWithinOnePoll(t *testing.T) {
-	for phase := time.Duration(0); phase < probeEvery; phase += probeEvery / 7 {
-		for frozen, limit := range map[bool]time.Duration{false: probeEvery, true: probeEvery + probeTimeout} {
+	for phase := time.Duration(0); phase < PollInterval; phase += PollInterval / 7 {
+		for frozen, limit := range map[bool]time.Duration{false: PollInterval, true: PollInterval + PollTimeout} {
 			besideIdleMaster(t, func(t *testing.T, m *idleMaster, b *Broker) {
 				<-time.After(phase)
 				m.frozen.Store(frozen)
@@ -147,7 +147,7 @@ func TestOnlyRepeatedClaimsOfAllNodesSpareAPoll(t *testing.T) {
 			{"a second master", &claim{leads: true}, false},
 			{"the second master again", &claim{leads: true}, false},
 		} {
-			<-time.After(probeEvery)
+			<-time.After(PollInterval)
 			if cs.note("master", claim{leads: true}); step.slave != nil {
 				cs.note("slave", *step.slave)
 			}

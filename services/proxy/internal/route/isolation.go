@@ -41,7 +41,7 @@ func (i *isolation) observe(isolated bool, delivered int64, now time.Time) {
 
 // lasts reports whether the other members have had the time to elect a master.
 func (i *isolation) lasts(now time.Time) bool {
-	return !i.since.IsZero() && now.Sub(i.since) > electionTime
+	return !i.since.IsZero() && now.Sub(i.since) > ElectionTime
 }
 
 // beginRound reports whether the clients must reconnect now.
@@ -67,15 +67,17 @@ func (i *isolation) refusalTime() time.Duration {
 func (c *Cluster) hearsTooFew(reports []*clusterv1.Proxy) bool {
 	isSilent := func(p *clusterv1.Proxy) bool { return !p.GetStopped() && !p.GetDraining() && !runs(p) }
 	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(reports, isSilent) &&
-		slices.ContainsFunc(c.brokers, (*Broker).mostFellSilent)
+		slices.ContainsFunc(c.brokers, (*Broker).MajorityIsSilent)
 }
 
-func (b *Broker) mostFellSilent() bool { return b.found.contacts.mostFellSilent(len(b.nodes.Storages)) }
+func (b *Broker) MajorityIsSilent() bool {
+	return b.found.contacts.majorityIsSilent(len(b.Addresses.Storages))
+}
 
 // RecentlyIsolated reports whether the routes that clients have may well be better than any that this proxy can give.
 func (c *Cluster) RecentlyIsolated() bool {
 	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(c.brokers, func(b *Broker) bool {
-		return b.Down() && b.mostFellSilent() && time.Since(*b.found.upAt.Load()) < oldRouteLife
+		return b.Down() && b.MajorityIsSilent() && time.Since(*b.found.upAt.Load()) < oldRouteLife
 	})
 }
 
@@ -86,8 +88,8 @@ func (c *Cluster) Alone() bool { return c.alone.Load() }
 // A node that its peers reject, as after a wrong change of its settings, does not count.
 func (c *Cluster) ServesAsLast(broker string) bool {
 	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
-		return (b.Name == broker || b.nodes.Unnamed) && b.found.standsIn.Load() && b.GoneForAll() &&
-			b.currentWord() == nil && 2*b.found.contacts.countAbsent() >= len(b.nodes.Storages)
+		return (b.Name == broker || b.Addresses.Unnamed) && b.found.standsIn.Load() && b.GoneForAll() &&
+			b.currentWord() == nil && 2*b.found.contacts.countAbsent() >= len(b.Addresses.Storages)
 	})
 }
 

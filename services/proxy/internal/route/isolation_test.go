@@ -58,7 +58,7 @@ func TestRefusalsAroundAnElectedMasterMayBeAPartition(t *testing.T) {
 		cs.note("own", &client.NodeStatus{Role: role, Failover: &storagev1.FailoverStatus{}}, nil, time.Now())
 		cs.note("second", nil, refused, time.Now())
 		cs.note("third", nil, refused, time.Now())
-		if got := cs.mostFellSilent(3); got != want {
+		if got := cs.majorityIsSilent(3); got != want {
 			t.Errorf("beside a %v, a partition is possible: %t", role, got)
 		}
 	}
@@ -76,7 +76,7 @@ func TestOnlyANodeWhosePeersAreAbsentServesAsTheLast(t *testing.T) {
 		"wrong certificate": {unreachable("tls: failed to verify certificate"), false, false},
 		"running":           {nil, false, false},
 	} {
-		b := &Broker{Name: "a", nodes: Addresses{Storages: []string{"own", "peer"}}}
+		b := &Broker{Name: "a", Addresses: Addresses{Storages: []string{"own", "peer"}}}
 		b.found.down.Store(true)
 		b.found.standsIn.Store(true)
 		b.found.upAt.Store(new(time.Time))

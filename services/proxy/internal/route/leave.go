@@ -54,7 +54,7 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, le
 	var others []*clusterv1.Proxy
 	var alone isolation
 	var remembered, since time.Time // since: others say that a master serves which this proxy lacks
-	for draw := rand.Int(); backoff.Sleep(ctx, probeEvery); {
+	for draw := rand.Int(); backoff.Sleep(ctx, PollInterval); {
 		own, reports, lacks := a.Report(), others, slices.ContainsFunc(a.Cluster.brokers, (*Broker).lacksMaster)
 		if lacks {
 			reports = a.askOthers(ctx, others)
@@ -117,14 +117,14 @@ func (c *Cluster) noteLeft(left bool) {
 // reaches more, as else all proxies might leave over one broker group.
 func (c *Cluster) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (patience time.Duration, yes bool) {
 	if slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return runs(p) && reachesMore(p, own) }) {
-		return electionTime, true
+		return ElectionTime, true
 	}
 	for _, b := range c.brokers {
 		if b.Up() {
 			return 0, false
 		}
 		if word := b.currentWord(); word != nil {
-			patience, yes = max(patience, electionTime, word.timeout+probeTimeout), true
+			patience, yes = max(patience, ElectionTime, word.timeout+PollTimeout), true
 		}
 	}
 	return patience, yes
@@ -132,7 +132,7 @@ func (c *Cluster) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (pati
 
 // currentWord returns nil unless a storage has just said that a master serves.
 func (b *Broker) currentWord() *servedWord {
-	if word := b.found.served.Load(); word != nil && time.Since(word.at) < 3*probeEvery {
+	if word := b.found.served.Load(); word != nil && time.Since(word.at) < 3*PollInterval {
 		return word
 	}
 	return nil
@@ -215,12 +215,12 @@ func (a *Announcer) addressOf(p *clusterv1.Proxy) string {
 
 // describeProxy returns the report of the proxy at addr, or nil.
 func (c *Cluster) describeProxy(ctx context.Context, addr string) *clusterv1.Proxy {
-	conn, err := c.dialer.Dial(addr)
+	conn, err := c.ProxyDialer.Dial(addr)
 	if err != nil {
 		return nil
 	}
 	defer conn.Close() //nolint:errcheck // the answer has come, or is given up
-	ctx, cancel := context.WithTimeout(ctx, lookupPatience)
+	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
 	resp, _ := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{}) // nil: silent
 	if resp.GetKind() != clusterv1.NodeKind_NODE_KIND_PROXY || len(resp.GetProxies()) != 1 {

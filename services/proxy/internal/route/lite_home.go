@@ -148,7 +148,7 @@ func (b *Broker) LitePart(ctx context.Context, queue string) (*litehome.Part, er
 			return part, nil
 		}
 	}
-	parts, _ := AskAll(b.nodes.Storages, func(address string) (*litehome.Part, error) {
+	parts, _ := AskAll(b.Addresses.Storages, func(address string) (*litehome.Part, error) {
 		return b.litePartAt(ctx, address, queue)
 	})
 	if part := cmp.Or(parts...); part != nil {
@@ -166,10 +166,10 @@ func (b *Broker) litePartAt(ctx context.Context, address, queue string) (*liteho
 		return nil, errHomeUnknown
 	}
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, lookupPatience)
+	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
 	part, err := litehome.FindPart(ctx, b.storage, address, queue)
-	if err != nil && time.Since(began) >= lookupPatience {
+	if err != nil && time.Since(began) >= ShortTimeout {
 		b.hungAt.Store(address, time.Now())
 	}
 	return part, err

@@ -127,7 +127,7 @@ func (p *liteParents) setCensus(name string, b *Broker, c census) {
 
 // keepCensuses renews the censuses of a broker group until ctx ends.
 func (c *Cluster) keepCensuses(ctx context.Context, b *Broker, log *slog.Logger) {
-	for pause := probeEvery / 8; backoff.Sleep(ctx, pause); pause = min(2*pause, probeEvery) {
+	for pause := PollInterval / 8; backoff.Sleep(ctx, pause); pause = min(2*pause, PollInterval) {
 		for _, name := range c.parents.names() {
 			if err := c.renewCensus(ctx, b, name); err != nil { // The polls report an outage.
 				log.Debug("lite topics were not listed", slog.String("topic", name), slog.Any("error", err))

@@ -91,7 +91,7 @@ func (c *Cluster) ForRoute(ctx context.Context, t Topic) (Topic, error) {
 			entries[b.Name] = asRouted(s.Config, s.Writable == 0)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupPatience)
+	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
 	_ = c.note(ctx, entries) // keepNotes tries again, and reports it
 	return t, nil
@@ -125,7 +125,7 @@ func (c *Cluster) keepNotes(ctx context.Context) {
 	const idleShare = 10
 	var noted []*config.Version
 	var failure loglevel.Failure
-	for pause := probeEvery / 16; backoff.Sleep(ctx, pause); {
+	for pause := PollInterval / 16; backoff.Sleep(ctx, pause); {
 		versions := c.versions(ctx)
 		began := time.Now()
 		if !slices.EqualFunc(noted, versions, func(a, b *config.Version) bool { return proto.Equal(a, b) }) {
@@ -138,7 +138,7 @@ func (c *Cluster) keepNotes(ctx context.Context) {
 					"their queues were not noted in the other groups", slog.Any("error", err))
 			}
 		}
-		pause = max(min(2*pause, probeEvery), min(idleShare*time.Since(began), time.Minute))
+		pause = max(min(2*pause, PollInterval), min(idleShare*time.Since(began), time.Minute))
 	}
 }
 

@@ -45,7 +45,7 @@ func TestCache(t *testing.T) {
 			{"changed during that lookup", trip / 2, 0, 3, 3, current, trip * 3 / 2},
 			{"stale and removed", time.Hour, 0, 0, 0, recent, trip},
 			{"created", 0, 0, 4, 4, certain, trip},
-			{"config sync hangs", time.Hour, time.Hour, 5, 4, recent, lookupPatience},
+			{"config sync hangs", time.Hour, time.Hour, 5, 4, recent, ShortTimeout},
 			{"and holds up no further call", 0, time.Hour, 5, 4, current, 0},
 			{"it is back", time.Hour, 0, 5, 4, recent, 0},
 			{"and has answered", 2 * trip, 0, 5, 5, recent, 0},

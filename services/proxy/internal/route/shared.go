@@ -22,29 +22,29 @@ const (
 	routesUpgraded = clusterv1.ClassicRoutes_CLASSIC_ROUTES_LOCAL_AFTER_UPGRADE
 )
 
-// masterFacts is what the last master of a broker group has said of itself.
-type masterFacts struct {
-	address, brokerName string
-	nodeID              int64
-	foundedShared       bool
+// MasterInfo is what the last master of a broker group has said of itself.
+type MasterInfo struct {
+	Address, BrokerName string
+	NodeID              int64
+	SharesRoutes        bool
 }
 
 // describeMaster asks the master that a poll has found for its facts, unless they are known. After a failure the next
 // poll asks again.
 func (b *Broker) describeMaster(ctx context.Context, addr string) {
-	if known := b.found.master.Load(); known != nil && known.address == addr && b.Up() {
+	if known := b.found.master.Load(); known != nil && known.Address == addr && b.Up() {
 		return
 	}
 	admin, err := b.storage.Admin(addr)
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupPatience)
+	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
 	if st, err := admin.Status(ctx); err == nil {
-		b.found.master.Store(&masterFacts{
-			address: addr, brokerName: st.GetBrokerName(), nodeID: st.GetNodeId(),
-			foundedShared: len(st.GetEpochs()) > 0 && epochs.HasSharedRoutes(st.GetEpochs()[0].GetId()),
+		b.found.master.Store(&MasterInfo{
+			Address: addr, BrokerName: st.GetBrokerName(), NodeID: st.GetNodeId(),
+			SharesRoutes: len(st.GetEpochs()) > 0 && epochs.HasSharedRoutes(st.GetEpochs()[0].GetId()),
 		})
 	}
 }
@@ -52,20 +52,20 @@ func (b *Broker) describeMaster(ctx context.Context, addr string) {
 // isGroupOf reports whether a storage, which may be nil, belongs to the broker group, and whether it is its master.
 func (b *Broker) isGroupOf(storage *clusterv1.Node) (belongs, isMaster bool) {
 	m := b.found.master.Load()
-	belongs = storage != nil && m != nil && m.brokerName == storage.GetBrokerName()
-	return belongs, belongs && b.Up() && m.nodeID == storage.GetNodeId()
+	belongs = storage != nil && m != nil && m.BrokerName == storage.GetBrokerName()
+	return belongs, belongs && b.Up() && m.NodeID == storage.GetNodeId()
 }
 
 // IsBesideMaster reports whether the storage in this process is a master now. The last poll may be older than a
 // promotion that an operator has made right before a stop.
 func (a *Announcer) IsBesideMaster(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, lookupPatience)
+	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
 	for _, b := range a.Cluster.brokers {
 		known := b.found.master.Load()
 		if _, was := b.isGroupOf(a.Node); was && known != nil {
 			addr, err := b.storage.FindMaster(ctx)
-			return err == nil && addr == known.address
+			return err == nil && addr == known.Address
 		}
 	}
 	return false
@@ -90,7 +90,7 @@ func (a *Announcer) routesInForce() clusterv1.ClassicRoutes {
 	knowsAll := true
 	for _, b := range a.Cluster.brokers {
 		m := b.found.master.Load()
-		if m != nil && !m.foundedShared {
+		if m != nil && !m.SharesRoutes {
 			return routesUpgraded
 		}
 		knowsAll = knowsAll && m != nil
@@ -115,7 +115,7 @@ type datedView struct {
 
 // View returns what the proxy knows of all proxies. Right after the start it waits a moment for their reports.
 func (a *Announcer) View(ctx context.Context) *placement.View {
-	for ctx.Err() == nil && time.Since(a.Started) < lookupPatience && a.mayShare() && !a.askedAll() {
+	for ctx.Err() == nil && time.Since(a.Started) < ShortTimeout && a.mayShare() && !a.askedAll() {
 		backoff.Sleep(ctx, viewLife/10)
 	}
 	v, draining := a.view.Load(), a.draining.Load()
@@ -130,7 +130,7 @@ func (a *Announcer) View(ctx context.Context) *placement.View {
 func (a *Announcer) askedAll() bool {
 	nodes := 0
 	for _, b := range a.Cluster.brokers {
-		nodes += len(b.nodes.ConfigSyncs)
+		nodes += len(b.Addresses.ConfigSyncs)
 	}
 	return int(a.asked.Load()) == nodes
 }

@@ -15,7 +15,7 @@ import (
 // addresses. Until ctx ends it calls handOver with these addresses by broker group, or with nil while there is none.
 func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string)) {
 	draw := rand.Int()
-	for ctx = tracing.Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, probeEvery) {
+	for ctx = tracing.Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
 		if reports, ok := a.reports(ctx); ok {
 			handOver(successor(a.Report(), reports, draw))
 		}
@@ -25,12 +25,12 @@ func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string))
 // reports returns those that the first config sync node has which answers.
 func (a *Announcer) reports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
 	for _, b := range a.Cluster.brokers {
-		for _, addr := range b.nodes.ConfigSyncs {
+		for _, addr := range b.Addresses.ConfigSyncs {
 			node, err := b.tables.Admin(addr)
 			if err != nil || b.roster.Refusal(addr) != nil {
 				continue
 			}
-			ask, cancel := context.WithTimeout(ctx, lookupPatience)
+			ask, cancel := context.WithTimeout(ctx, ShortTimeout)
 			reports, err := node.Proxies(ask)
 			cancel()
 			if err == nil {
@@ -72,5 +72,5 @@ func succeeds(p, own *clusterv1.Proxy) bool {
 
 // runs reports whether a report is current, and its proxy is not about to stop.
 func runs(p *clusterv1.Proxy) bool {
-	return !p.GetStopped() && !p.GetDraining() && p.GetAge().AsDuration() < 3*probeEvery
+	return !p.GetStopped() && !p.GetDraining() && p.GetAge().AsDuration() < 3*PollInterval
 }
