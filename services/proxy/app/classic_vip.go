@@ -13,12 +13,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
-	"github.com/tandemlog/tandem/services/proxy/internal/placement"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
 const (
 	// vipDistance is how far below the port of a route a Java client with the VIP channel connects.
-	vipDistance = placement.VIPDistance
+	vipDistance = peers.VIPDistance
 	// defaultPort is the port of the default `listen`.
 	defaultPort = 8081
 )

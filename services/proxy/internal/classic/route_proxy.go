@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/grpcx"
-	"github.com/tandemlog/tandem/services/proxy/internal/placement"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
 // This file chooses the proxy that a route names, and knows which clients may still have a route to this one.
@@ -48,20 +48,20 @@ func (r *routeState) observeRequest(req *Request) {
 func (s *Server) HandOver(addresses map[string]string) { s.successor.Store(&addresses) }
 
 // chooseProxy returns the proxy at which the client is to reach a broker group.
-func (c *conn) chooseProxy(v *placement.View, b *Broker) placement.Choice {
+func (c *conn) chooseProxy(v *peers.View, b *Broker) peers.Choice {
 	return v.Choose(c.placementClient(b), b.Name, c.address(b))
 }
 
 // placementClient returns what the choice of a proxy needs to know of the client.
-func (c *conn) placementClient(b *Broker) placement.Client {
+func (c *conn) placementClient(b *Broker) peers.Client {
 	_, secured := c.nc.(*tls.Conn)
 	remote := c.nc.RemoteAddr()
-	client := placement.Client{
+	client := peers.Client{
 		From: c.from.Addr(), Local: c.local, Advertised: b.advertised != "" && !c.isOnInternalPort(), TLS: secured,
 		Forwarded: grpcx.TCPPeer(remote).String() != remote.String(),
 	}
 	if c.vip {
-		client.Local = netip.AddrPortFrom(c.local.Addr(), c.local.Port()+placement.VIPDistance)
+		client.Local = netip.AddrPortFrom(c.local.Addr(), c.local.Port()+peers.VIPDistance)
 	}
 	c.mu.Lock()
 	client.VIP = c.vip || c.routing.vip
@@ -125,7 +125,7 @@ func (s *Server) NamedProxies() []string {
 }
 
 // Moving counts the connections whose client may have a route to this proxy, and will get a route to another one.
-func (s *Server) Moving(v *placement.View) (count int) {
+func (s *Server) Moving(v *peers.View) (count int) {
 	proxies := map[string]bool{}
 	for _, c := range s.connections() {
 		clear(proxies)

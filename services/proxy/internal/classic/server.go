@@ -22,7 +22,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
-	"github.com/tandemlog/tandem/services/proxy/internal/placement"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
 // requestTimeout bounds the work on a request. Clients wait 3 s, and the Java client then closes its connection.
@@ -54,7 +54,7 @@ type Options struct {
 	// OldClient is called before a route goes to a client that uses the VIP channel by default; may be nil.
 	OldClient func()
 	// View returns what is known of the proxies that routes may name.
-	View func(context.Context) *placement.View
+	View func(context.Context) *peers.View
 
 	Log   *slog.Logger
 	Meter metric.Meter

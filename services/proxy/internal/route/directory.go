@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
-	"github.com/tandemlog/tandem/services/proxy/internal/placement"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
 const (
@@ -43,7 +43,7 @@ func (d *directory) note(p *clusterv1.Proxy, asked time.Time) {
 	if d.entries == nil {
 		d.entries = map[string]datedReport{}
 	}
-	id, next := placement.ID(p), datedReport{p, asked.Add(-p.GetAge().AsDuration())}
+	id, next := peers.ID(p), datedReport{p, asked.Add(-p.GetAge().AsDuration())}
 	old := d.entries[id]
 	isNewer := next.at.After(old.at)
 	if proto.Equal(old.report.GetStartedAt(), p.GetStartedAt()) && old.report.GetDraining() != p.GetDraining() {
@@ -72,7 +72,7 @@ func (d *directory) has(condition func(*clusterv1.Proxy) bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, e := range d.entries {
-		if time.Since(e.at) < placement.SilenceLimit && condition(e.report) {
+		if time.Since(e.at) < peers.SilenceLimit && condition(e.report) {
 			return true
 		}
 	}
@@ -91,7 +91,7 @@ func (a *Announcer) askOverdue(ctx context.Context) {
 	for _, p := range a.directory.reports() {
 		age, addr := p.GetAge().AsDuration(), a.addressOf(p)
 		isDoubtful := age > overdue || slices.ContainsFunc(p.GetRoutes(), hadLostMaster)
-		if isDoubtful && age < 2*placement.SilenceLimit && addr != "" && placement.Shares(p) && !p.GetStopped() {
+		if isDoubtful && age < 2*peers.SilenceLimit && addr != "" && peers.Shares(p) && !p.GetStopped() {
 			calls.Go(func() { a.askDirectly(ctx, p, addr) })
 		}
 	}
@@ -100,7 +100,7 @@ func (a *Announcer) askOverdue(ctx context.Context) {
 // askDirectly renews the report p. A proxy whose machine refuses the connection counts as stopped until it reports.
 func (a *Announcer) askDirectly(ctx context.Context, p *clusterv1.Proxy, addr string) {
 	asked := time.Now()
-	if now := a.Cluster.describeProxy(ctx, addr); now != nil && placement.ID(now) == placement.ID(p) {
+	if now := a.Cluster.describeProxy(ctx, addr); now != nil && peers.ID(now) == peers.ID(p) {
 		a.directory.note(now, asked)
 		return
 	}

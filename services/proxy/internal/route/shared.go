@@ -7,7 +7,7 @@ import (
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/services/internal/epochs"
-	"github.com/tandemlog/tandem/services/proxy/internal/placement"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
 // viewLife is how long a view is used for further routes.
@@ -95,7 +95,7 @@ func (a *Announcer) routesInForce() clusterv1.ClassicRoutes {
 		}
 		knowsAll = knowsAll && m != nil
 	}
-	if knowsAll || a.directory.has(placement.Shares) {
+	if knowsAll || a.directory.has(peers.Shares) {
 		return RoutesShared
 	}
 	return RoutesAuto
@@ -108,19 +108,19 @@ func (a *Announcer) mayShare() bool {
 }
 
 type datedView struct {
-	*placement.View
+	*peers.View
 	at       time.Time
 	draining bool
 }
 
 // View returns what the proxy knows of all proxies. Right after the start it waits a moment for their reports.
-func (a *Announcer) View(ctx context.Context) *placement.View {
+func (a *Announcer) View(ctx context.Context) *peers.View {
 	for ctx.Err() == nil && time.Since(a.Started) < ShortTimeout && a.mayShare() && !a.askedAll() {
 		backoff.Sleep(ctx, viewLife/10)
 	}
 	v, draining := a.view.Load(), a.draining.Load()
 	if v == nil || time.Since(v.at) >= viewLife || v.draining != draining {
-		v = &datedView{placement.NewView(a.Report(), a.directory.reports()), time.Now(), draining}
+		v = &datedView{peers.NewView(a.Report(), a.directory.reports()), time.Now(), draining}
 		a.view.Store(v)
 	}
 	return v.View

@@ -1,4 +1,4 @@
-package placement
+package peers
 
 import (
 	"crypto/sha256"

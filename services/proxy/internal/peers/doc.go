@@ -1,4 +1,4 @@
-// Package placement chooses the address that a route gives to a classic client for a broker group.
+// Package peers chooses the address that a route gives to a classic client for a broker group.
 //
 // Proxies that have the same reports of each other choose the same address for a client. Brokers choose the master's
 // node. Separate proxies, and brokers without a master, share the clients by a rendezvous hash of the client's IP
@@ -6,4 +6,4 @@
 // client has connected. In doubt, a proxy names itself.
 //
 // What this package does not do: it has no clock and no network, and it cannot see a firewall.
-package placement
+package peers
