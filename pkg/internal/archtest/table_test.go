@@ -222,8 +222,8 @@ func table() map[string]string {
 		"services/proxy/internal/classic/mqadmin": "classic core route gen client client/config rights grpcx/authz rocketmq rocketmq/fastjson rocketmq/record rocketmq/remoting rocketmq/remoting/frame services/internal/datapath/node services/internal/datapath/sendgroup",
 
 		"services/proxy/internal/grpcv2":         "core route rocketmq/compression rocketmq/record client client/config client/coordinator backoff grpcx rocketmq gen access rights grpcx/authz services/internal/datapath/node",
-		"services/proxy/internal/route":          "services/internal/process/loglevel network turn client/roster client client/config client/coordinator backoff grpcx rocketmq gen access services/internal/datapath/node services/internal/epochs services/internal/lite/litehome peers",
-		"services/proxy/internal/peers":          "gen",
+		"services/proxy/internal/route":          "services/internal/process/loglevel network turn client/roster client client/config client/coordinator backoff grpcx rocketmq gen access services/internal/datapath/node services/internal/epochs services/internal/lite/litehome",
+		"services/proxy/internal/peers":          "gen route backoff grpcx network",
 		"services/tandemctl":                     "cli",
 		"services/tandemctl/internal/cli":        "own pkg gen services/internal/adminapi services/internal/archive services/internal/archive/bucket services/internal/archive/restore services/internal/archive/parents services/internal/process/certwatch",
 		"services/tandemctl/app":                 "services/internal/archive/bucket services/internal/archive/restore",

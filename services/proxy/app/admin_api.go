@@ -17,7 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/adminapi"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
 // Values of adminAPI.
@@ -79,7 +79,7 @@ func adminRegistrar(
 
 // serveAdminAPI registers the admin API, which has its own connections to the nodes. The actor's end ends its calls.
 func serveAdminAPI(
-	ctx context.Context, c *Config, env *service.Env, gate *access.Gate, self *route.Announcer, to access.AdminRegistrar,
+	ctx context.Context, c *Config, env *service.Env, gate *access.Gate, self *peers.Announcer, to access.AdminRegistrar,
 ) (service.Actor, error) {
 	cluster, err := admin.OpenWithinProxy(tracing.Untraced(ctx), self.Report, admin.Options{
 		TLS: c.BrokerTLS.tls(), Credentials: gate.Credentials(), MaxMessage: c.maxBrokerMessage(), Clustered: true,

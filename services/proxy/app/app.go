@@ -22,6 +22,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 	"github.com/tandemlog/tandem/services/proxy/internal/suspend"
 )
@@ -56,14 +57,11 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	}
 	warnIfOpen(c, env, listeners, front.ports)
 	accounts := followAccounts(c, env, gate.Guard, ln)
-	ready := func(ctx context.Context) error { return cmp.Or(cluster.Ready(ctx), accounts.Ready(ctx)) }
+	ready := func(ctx context.Context) error {
+		return cmp.Or(announcer.CheckCutOff(), cluster.Ready(ctx), accounts.Ready(ctx))
+	}
 	front.reportTo(announcer, c, env, listeners, ready)
-	server, err := newServer(c, env, node, shared, front.Serve, func(ctx context.Context) error {
-		if announcer.Stopping() {
-			return grpcx.ErrDraining
-		}
-		return ready(ctx)
-	})
+	server, err := newServer(c, env, node, shared, front.Serve, announcer.CheckServing)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +82,7 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	}
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
 		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
-			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l route.Leave) {
+			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l peers.Leave) {
 				leave(l, server, front)
 				node.noteIfLast(cluster)
 			})
@@ -97,7 +95,7 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 }
 
 // ErrCutOff is why a proxy is not ready while it cannot reach a master that serves.
-var ErrCutOff = route.ErrCutOff
+var ErrCutOff = peers.ErrCutOff
 
 func (n *Node) noteIfLast(cluster *route.Cluster) {
 	if n != nil {
@@ -107,7 +105,7 @@ func (n *Node) noteIfLast(cluster *route.Cluster) {
 
 // leave sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name another
 // proxy, as this one may be their only name server.
-func leave(l route.Leave, server *grpcx.Server, front *classicFront) {
+func leave(l peers.Leave, server *grpcx.Server, front *classicFront) {
 	server.TurnAway(l.Left || l.Reconnect)
 	if l.Reconnect {
 		front.Reconnect()

@@ -6,11 +6,11 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/internal/process/certwatch"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
 // watchCertificates has the announcer report the certificates of the clients' port and of the calls to the nodes.
-func watchCertificates(c *Config, env *service.Env, announcer *route.Announcer) service.Actor {
+func watchCertificates(c *Config, env *service.Env, announcer *peers.Announcer) service.Actor {
 	certs := certwatch.Open(certwatch.FilesOf(c.TLS.TLS()), certwatch.FilesOf(c.BrokerTLS.tls()))
 	if err := certs.Measure(env.MeterProvider); err != nil {
 		env.Logger.Error("metric not registered", slog.Any("error", err))

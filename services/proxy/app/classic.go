@@ -18,6 +18,7 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -138,10 +139,10 @@ func allPorts(main []net.Listener, further []classicPort) (all []classicPort) {
 }
 
 func newClassicFront(
-	c *Config, env *service.Env, shared *core.Core, main []net.Listener, announcer *route.Announcer,
+	c *Config, env *service.Env, shared *core.Core, main []net.Listener, announcer *peers.Announcer,
 ) (*classicFront, error) {
 	o := classic.Options{
-		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, View: announcer.View,
+		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, View: announcer.View, Alone: announcer.Alone,
 		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPulled: c.Classic.MaxPullMessages,
 		CreateTopics: c.AutoCreateTopicEnable, Queues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),

@@ -13,23 +13,23 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
 // The values of classic.routes.
 const routesAuto, routesShared, routesLocal = "auto", "shared", "local"
 
 var routeKinds = map[string]clusterv1.ClassicRoutes{
-	routesAuto: route.RoutesAuto, routesShared: route.RoutesShared, routesLocal: route.RoutesLocal,
+	routesAuto: peers.RoutesAuto, routesShared: peers.RoutesShared, routesLocal: peers.RoutesLocal,
 }
 
 // maxNetworks bounds the addresses in a report. A host of containers can have thousands.
 const maxNetworks = 32
 
 // newAnnouncer lets tandemctl find the cluster at the clients' port, and this proxy from the cluster.
-func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, main net.Listener) *route.Announcer {
+func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, main net.Listener) *peers.Announcer {
 	host, _ := os.Hostname() // Without a name the address identifies it.
-	a := route.NewAnnouncer(shared.Cluster)
+	a := peers.NewAnnouncer(shared.Cluster, env.Machine.Network, env.Logger)
 	a.Host, a.Listen, a.Version, a.Started = host, main.Addr().String(), env.Version, time.Now()
 	a.Limits, a.Routes = shared.Limits.Report, routeKinds[c.Classic.Routes]
 	if node != nil {
@@ -40,7 +40,7 @@ func newAnnouncer(c *Config, env *service.Env, node *Node, shared *core.Core, ma
 
 // reportTo has the announcer tell the other proxies how classic clients reach this one.
 func (f *classicFront) reportTo(
-	a *route.Announcer, c *Config, env *service.Env, main []net.Listener, ready func(context.Context) error,
+	a *peers.Announcer, c *Config, env *service.Env, main []net.Listener, ready func(context.Context) error,
 ) {
 	settings := fmt.Sprintf("clusterName=%s allowAdmin=%t vipChannel=%t enforcesRights=%t autoCreateTopicEnable=%t "+
 		"autoCreateSubscriptionGroup=%t maxMessageSize=%d", c.Classic.ClusterName, c.Classic.AllowAdmin,

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/service"
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
 )
 
 const (
@@ -79,7 +79,7 @@ type holders struct {
 const shortenAfter = 2 * time.Second
 
 // drainer returns the actor that stops first. It sends the clients elsewhere while the proxy still serves.
-func drainer(c *Config, env *service.Env, node *Node, announcer *route.Announcer, front *classicFront) service.Actor {
+func drainer(c *Config, env *service.Env, node *Node, announcer *peers.Announcer, front *classicFront) service.Actor {
 	d := departure{log: env.Logger, limit: c.longestWait(node), look: func(ctx context.Context) holders {
 		view := announcer.View(ctx)
 		return holders{

@@ -80,7 +80,7 @@ type isolation struct {
 }
 
 func (s *Server) isolationNow() isolation {
-	return isolation{at: time.Now(), recent: s.core.RecentlyIsolated(), alone: s.core.Alone()}
+	return isolation{at: time.Now(), recent: s.core.RecentlyIsolated(), alone: s.o.Alone()}
 }
 
 // goRouteHistory is what a Go client's requests for routes show about it. That client asks all its name servers in

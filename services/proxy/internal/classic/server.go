@@ -55,6 +55,8 @@ type Options struct {
 	OldClient func()
 	// View returns what is known of the proxies that routes may name.
 	View func(context.Context) *peers.View
+	// Alone reports whether the proxy is isolated and hears from no other proxy.
+	Alone func() bool
 
 	Log   *slog.Logger
 	Meter metric.Meter

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tandemlog/tandem/services/proxy/internal/route"
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 )
 
 // Budget is memory that its users count themselves, bytes.
@@ -49,7 +49,7 @@ const (
 // reportedFor is how long a limit is reported after it was last reached. A slowed client is back sooner.
 const reportedFor = 15 * time.Second
 
-func (l Limit) report() *route.Limit {
+func (l Limit) report() *clusterv1.Limit {
 	const moreMemory = "add proxies, or raise their memory limit"
 	texts := [limitCount][2]string{
 		LimitWaiting: {
@@ -67,7 +67,7 @@ func (l Limit) report() *route.Limit {
 			"give it more CPU, or add proxies or broker groups",
 		},
 	}[l]
-	return &route.Limit{Problem: texts[0], Remedy: texts[1]}
+	return &clusterv1.Limit{Problem: texts[0], Remedy: texts[1]}
 }
 
 // Limits knows which limits were reached lately. The zero value is ready.
@@ -79,7 +79,7 @@ type Limits struct {
 func (ls *Limits) Reach(l Limit) { ls.reachedAt[l].Store(time.Now().UnixNano()) }
 
 // Report describes the limits that were reached lately.
-func (ls *Limits) Report() (all []*route.Limit) {
+func (ls *Limits) Report() (all []*clusterv1.Limit) {
 	for l := range limitCount {
 		if time.Since(time.Unix(0, ls.reachedAt[l].Load())) < reportedFor {
 			all = append(all, l.report())

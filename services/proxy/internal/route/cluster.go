@@ -118,9 +118,6 @@ type Cluster struct {
 	ProxyDialer *grpcx.Dialer // to other proxies
 	conns       *grpcx.Conns  // to the config sync nodes
 	reached     atomic.Bool
-	left        atomic.Bool        // see WatchMasters
-	isolated    atomic.Bool        // see isolation.go
-	alone       atomic.Bool        // see Alone
 	turns       [256]atomic.Uint32 // by the hash of a topic
 	clock       atomic.Pointer[clockReading]
 	homes       homeCache
@@ -254,13 +251,9 @@ func (c *Cluster) ClusterNames() (names []string) {
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable master was reached yet").
 	WithRemedy("check `storages` of the proxy and `tandemctl status`")
 
-// Ready fails until a master was reached, or a slave that stands in, and while the proxy is cut off from a master that
-// serves. The loss of a master does not count: it would take all proxies out of their balancer at once, and clients
-// would lose their connections for a failover.
+// Ready fails until a master was reached, or a slave that stands in. The loss of a master does not count: it would
+// take all proxies out of their balancer at once, and clients would lose their connections for a failover.
 func (c *Cluster) Ready(context.Context) error {
-	if c.left.Load() {
-		return ErrCutOff
-	}
 	if !c.reached.Load() {
 		return errNotReady
 	}

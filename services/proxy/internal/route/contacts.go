@@ -18,6 +18,8 @@ const (
 	reasonNoWitness = "NO_WITNESS"
 	// together is within what the polls notice the loss of all members that one partition has cut off.
 	together = 15 * time.Second
+	// oldRouteLife is how long RocketMQ's name server goes on naming a master that has fallen silent.
+	oldRouteLife = 2 * time.Minute
 )
 
 // sinceWhen has a time by the address of a storage. The witness has the empty address.
@@ -108,4 +110,26 @@ func (cs *contacts) majorityIsSilent(storages int) bool {
 		most = 1
 	}
 	return len(times) >= most && times[len(times)-1].Sub(times[len(times)-most]) <= together
+}
+
+// MajorityIsSilent reports whether the members that have fallen silent could have a master without this proxy.
+func (b *Broker) MajorityIsSilent() bool {
+	return b.found.contacts.majorityIsSilent(len(b.Addresses.Storages))
+}
+
+// RecentlyIsolated reports whether the routes that clients have may well be better than any that this proxy can give.
+func (c *Cluster) RecentlyIsolated() bool {
+	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(c.brokers, func(b *Broker) bool {
+		return b.Down() && b.MajorityIsSilent() && time.Since(*b.found.upAt.Load()) < oldRouteLife
+	})
+}
+
+// ServesAsLast reports whether a node stands in for a broker group because half of its storages or more are absent.
+// A node that its peers reject, as after a wrong change of its settings, does not count.
+func (c *Cluster) ServesAsLast(broker string) bool {
+	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
+		_, hasMaster := b.MasterReported()
+		return (b.Name == broker || b.Addresses.Unnamed) && b.found.standsIn.Load() && b.GoneForAll() &&
+			!hasMaster && 2*b.found.contacts.countAbsent() >= len(b.Addresses.Storages)
+	})
 }

@@ -10,8 +10,7 @@
 //
 // Routes lead no producer to a broker group that has had no master for longer than an election takes, unless the topic
 // is ordered or has no other group (offer.go). The route of an ordered topic is complete in any outage (ordered.go),
-// and a slave that has been away does not shorten it (stale.go). A proxy that cannot reach a master which serves sends
-// its clients to other proxies (leave.go).
+// and a slave that has been away does not shorten it (stale.go).
 //
 // Storages push their status, which also shows those without the topic table. Polls find the master and the config
 // sync node that leads, but make no call while all nodes confirm their roles in time (claims.go). Listed nodes of

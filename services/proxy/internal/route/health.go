@@ -201,11 +201,11 @@ func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger
 		}
 		isMaster := st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER
 		b.found.storages.note(addr, claim{isMaster && st.GetOpen(), st.GetLogId(), st.GetStartedAt().AsTime()})
-		if f := st.GetFailover(); f.GetMasterServes() && b.roster.Refusal(addr) == nil {
+		if f := st.GetFailover(); f.GetMasterServes() && b.Uses(addr) {
 			b.found.served.Store(&servedWord{time.Now(), f.GetTimeout().AsDuration()})
 		}
 		table := st.GetTopicTable()
-		lacks := b.roster.Refusal(addr) == nil &&
+		lacks := b.Uses(addr) &&
 			(table == nil || !table.GetKnown() && time.Since(st.GetStartedAt().AsTime()) > startTime)
 		switch {
 		case lacks && !lacked:
@@ -237,7 +237,7 @@ func (b *Broker) reportRefusals(ctx context.Context, log *slog.Logger) {
 
 func (b *Broker) refused() (n int64) {
 	for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
-		n += instrument.OneIf(b.roster.Refusal(addr) != nil)
+		n += instrument.OneIf(!b.Uses(addr))
 	}
 	return n
 }

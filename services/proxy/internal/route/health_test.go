@@ -1,4 +1,4 @@
-package route
+package route_test
 
 import (
 	"context"
@@ -22,6 +22,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
+	"github.com/tandemlog/tandem/services/proxy/internal/peers"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // idleMaster is a storage and a config sync node that count their calls.
@@ -74,20 +76,20 @@ func (m *idleMaster) callsWithin(d time.Duration) int64 {
 }
 
 // besideIdleMaster calls f in simulated time, when a proxy has run for a while.
-func besideIdleMaster(t *testing.T, f func(*testing.T, *idleMaster, *Broker)) {
+func besideIdleMaster(t *testing.T, f func(*testing.T, *idleMaster, *route.Broker)) {
 	testkit.Bubble(t, func(t *testing.T) {
 		m := &idleMaster{listener: bufconn.Listen(1 << 16), ended: t.Context().Done()}
 		server := grpc.NewServer(grpc.UnknownServiceHandler(m.serve),
 			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second}))
-		c, err := New(t.Context(), Options{
-			Brokers: []Addresses{{Name: "a", Storages: []string{"127.0.0.1:1"}, ConfigSyncs: []string{"127.0.0.1:2"}}},
+		c, err := route.New(t.Context(), route.Options{
+			Brokers: []route.Addresses{{Name: "a", Storages: []string{"127.0.0.1:1"}, ConfigSyncs: []string{"127.0.0.1:2"}}},
 			Network: network.New(m), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := NewAnnouncer(c)
-		a.Routes, a.Advertises = RoutesShared, func(string) bool { return false }
+		a := peers.NewAnnouncer(c, network.New(m), slog.New(slog.DiscardHandler))
+		a.Routes, a.Advertises = peers.RoutesShared, func(string) bool { return false }
 		a.Survey = func() *clusterv1.ClassicAccess { return nil }
 		var all sync.WaitGroup
 		all.Go(func() { server.Serve(m.listener) })
@@ -95,16 +97,16 @@ func besideIdleMaster(t *testing.T, f func(*testing.T, *idleMaster, *Broker)) {
 		all.Go(func() { a.Run(t.Context()) })
 		t.Cleanup(func() { c.Close(); server.Stop(); all.Wait() })
 		<-time.After(time.Minute)
-		f(t, m, c.brokers[0])
+		f(t, m, c.Broker("a"))
 	})
 }
 
 func TestAnIdleProxyMakesFewCalls(t *testing.T) {
-	besideIdleMaster(t, func(t *testing.T, m *idleMaster, b *Broker) {
+	besideIdleMaster(t, func(t *testing.T, m *idleMaster, b *route.Broker) {
 		go b.Coordinator.ServePullers(metadata.AppendToOutgoingContext(t.Context(), node.IdleHeader, "1"), nil)
 		idle := m.callsWithin(time.Minute)
-		if idle > 160 || !b.Up() || !b.found.leads.Load() {
-			t.Errorf("%d calls in a minute; master: %v, leader: %v", idle, b.Up(), b.found.leads.Load())
+		if idle > 160 || !b.Up() || !b.Report().GetHasLeader() {
+			t.Errorf("%d calls in a minute; master: %v, leader: %v", idle, b.Up(), b.Report().GetHasLeader())
 		}
 		go b.Coordinator.ServePullers(t.Context(), nil)
 		if more := m.callsWithin(time.Minute) - idle; more < 85 {
@@ -114,14 +116,15 @@ func TestAnIdleProxyMakesFewCalls(t *testing.T) {
 }
 
 func TestALostMasterIsNoticedWithinOnePoll(t *testing.T) {
-	for phase := time.Duration(0); phase < PollInterval; phase += PollInterval / 7 {
-		for frozen, limit := range map[bool]time.Duration{false: PollInterval, true: PollInterval + PollTimeout} {
-			besideIdleMaster(t, func(t *testing.T, m *idleMaster, b *Broker) {
+	const interval = route.PollInterval
+	for phase := time.Duration(0); phase < interval; phase += interval / 7 {
+		for frozen, limit := range map[bool]time.Duration{false: interval, true: interval + route.PollTimeout} {
+			besideIdleMaster(t, func(t *testing.T, m *idleMaster, b *route.Broker) {
 				<-time.After(phase)
 				m.frozen.Store(frozen)
 				m.demoted.Store(!frozen)
 				<-time.After(limit + time.Millisecond)
-				leaderless, silent := b.found.leaderless.Load(), b.found.contacts.countAbsent() == 1
+				leaderless, silent := b.Leaderless(), b.CountAbsent() == 1
 				if !b.Down() || b.Gone() || !leaderless || silent != frozen {
 					t.Errorf("frozen %v at %v: down %v, gone %v, leaderless %v, silent %v",
 						frozen, phase, b.Down(), b.Gone(), leaderless, silent)
@@ -131,29 +134,3 @@ func TestALostMasterIsNoticedWithinOnePoll(t *testing.T) {
 	}
 }
 
-func TestOnlyRepeatedClaimsOfAllNodesSpareAPoll(t *testing.T) {
-	testkit.Bubble(t, func(t *testing.T) {
-		cs := newClaims([]string{"master", "slave"})
-		for _, step := range []struct {
-			what  string
-			slave *claim
-			want  bool
-		}{
-			{"the first claims", &claim{}, false},
-			{"repeated claims", &claim{}, true},
-			{"a silent slave", nil, false},
-			{"another log", &claim{logID: 1}, false},
-			{"that log again", &claim{logID: 1}, true},
-			{"a second master", &claim{leads: true}, false},
-			{"the second master again", &claim{leads: true}, false},
-		} {
-			<-time.After(PollInterval)
-			if cs.note("master", claim{leads: true}); step.slave != nil {
-				cs.note("slave", *step.slave)
-			}
-			if got := cs.confirm(t.Context(), "master"); got != step.want {
-				t.Errorf("after %s, confirmed is %v", step.what, got)
-			}
-		}
-	})
-}

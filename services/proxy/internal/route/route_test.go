@@ -122,3 +122,30 @@ func TestAGroupThatIsNotPolledYetIsAskedForItsTopics(t *testing.T) {
 		<-time.After(time.Second) // its lookup ends
 	})
 }
+
+func TestOnlyRepeatedClaimsOfAllNodesSpareAPoll(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		cs := newClaims([]string{"master", "slave"})
+		for _, step := range []struct {
+			what  string
+			slave *claim
+			want  bool
+		}{
+			{"the first claims", &claim{}, false},
+			{"repeated claims", &claim{}, true},
+			{"a silent slave", nil, false},
+			{"another log", &claim{logID: 1}, false},
+			{"that log again", &claim{logID: 1}, true},
+			{"a second master", &claim{leads: true}, false},
+			{"the second master again", &claim{leads: true}, false},
+		} {
+			<-time.After(PollInterval)
+			if cs.note("master", claim{leads: true}); step.slave != nil {
+				cs.note("slave", *step.slave)
+			}
+			if got := cs.confirm(t.Context(), "master"); got != step.want {
+				t.Errorf("after %s, confirmed is %v", step.what, got)
+			}
+		}
+	})
+}

@@ -1,10 +1,11 @@
-package route
+package peers
 
 import (
 	"slices"
 	"time"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // If most members of a broker group fall silent together, the proxy cannot tell whether they are lost or have a master
@@ -17,8 +18,6 @@ const (
 	// roundPause is the time from a round, or from the last delivery, to the next round. A client may need long to get
 	// past silent addresses, so a consumer that works off a backlog is left alone for up to longestRoundPause.
 	roundPause, longestRoundPause = 30 * time.Second, 5 * time.Minute
-	// oldRouteLife is how long RocketMQ's name server goes on naming a master that has fallen silent.
-	oldRouteLife = 2 * time.Minute
 )
 
 // isolation decides when an isolated proxy makes its clients reconnect. The zero value is a proxy that is not isolated.
@@ -41,7 +40,7 @@ func (i *isolation) observe(isolated bool, delivered int64, now time.Time) {
 
 // lasts reports whether the other members have had the time to elect a master.
 func (i *isolation) lasts(now time.Time) bool {
-	return !i.since.IsZero() && now.Sub(i.since) > ElectionTime
+	return !i.since.IsZero() && now.Sub(i.since) > route.ElectionTime
 }
 
 // beginRound reports whether the clients must reconnect now.
@@ -64,41 +63,21 @@ func (i *isolation) refusalTime() time.Duration {
 }
 
 // hearsTooFew reports whether this proxy reaches no master, while a silent proxy might reach one among silent nodes.
-func (c *Cluster) hearsTooFew(reports []*clusterv1.Proxy) bool {
+func (a *Announcer) hearsTooFew(reports []*clusterv1.Proxy) bool {
 	isSilent := func(p *clusterv1.Proxy) bool { return !p.GetStopped() && !p.GetDraining() && !runs(p) }
-	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(reports, isSilent) &&
-		slices.ContainsFunc(c.brokers, (*Broker).MajorityIsSilent)
-}
-
-func (b *Broker) MajorityIsSilent() bool {
-	return b.found.contacts.majorityIsSilent(len(b.Addresses.Storages))
-}
-
-// RecentlyIsolated reports whether the routes that clients have may well be better than any that this proxy can give.
-func (c *Cluster) RecentlyIsolated() bool {
-	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(c.brokers, func(b *Broker) bool {
-		return b.Down() && b.MajorityIsSilent() && time.Since(*b.found.upAt.Load()) < oldRouteLife
-	})
+	return !slices.ContainsFunc(a.Cluster.Brokers(), (*route.Broker).Up) && slices.ContainsFunc(reports, isSilent) &&
+		slices.ContainsFunc(a.Cluster.Brokers(), (*route.Broker).MajorityIsSilent)
 }
 
 // Alone reports whether the proxy is isolated and hears from no other proxy.
-func (c *Cluster) Alone() bool { return c.alone.Load() }
+func (a *Announcer) Alone() bool { return a.alone.Load() }
 
-// ServesAsLast reports whether a node stands in for a broker group because half of its storages or more are absent.
-// A node that its peers reject, as after a wrong change of its settings, does not count.
-func (c *Cluster) ServesAsLast(broker string) bool {
-	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
-		return (b.Name == broker || b.Addresses.Unnamed) && b.found.standsIn.Load() && b.GoneForAll() &&
-			b.currentWord() == nil && 2*b.found.contacts.countAbsent() >= len(b.Addresses.Storages)
-	})
-}
-
-func (c *Cluster) noteIsolated(isolated bool) {
+func (a *Announcer) noteIsolated(isolated bool) {
 	switch {
-	case c.isolated.Swap(isolated) == isolated:
+	case a.isolated.Swap(isolated) == isolated:
 	case isolated:
-		c.o.Log.Warn("most nodes are silent: this proxy serves stored messages, and makes its clients try other proxies")
+		a.log.Warn("most nodes are silent: this proxy serves stored messages, and makes its clients try other proxies")
 	default:
-		c.o.Log.Info("this proxy is no longer isolated")
+		a.log.Info("this proxy is no longer isolated")
 	}
 }

@@ -1,4 +1,4 @@
-package route
+package peers
 
 import (
 	"context"
@@ -13,13 +13,13 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
-	"github.com/tandemlog/tandem/services/proxy/internal/peers"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 const (
-	// overdue is the age of a report from which its proxy is asked directly. A report waits for up to PollInterval at a
+	// overdue is the age of a report from which its proxy is asked directly. A report waits for up to route.PollInterval at a
 	// config sync node, and is then kept here for as long.
-	overdue = 2*PollInterval + PollInterval/4
+	overdue = 2*route.PollInterval + route.PollInterval/4
 	// forgetAfter is how long config sync nodes keep a report.
 	forgetAfter = 2 * time.Minute
 )
@@ -28,7 +28,7 @@ const (
 // which forgets its reports, changes no route.
 type directory struct {
 	mu      sync.Mutex
-	entries map[string]datedReport // by placement.ID
+	entries map[string]datedReport // by ID
 }
 
 type datedReport struct {
@@ -43,7 +43,7 @@ func (d *directory) note(p *clusterv1.Proxy, asked time.Time) {
 	if d.entries == nil {
 		d.entries = map[string]datedReport{}
 	}
-	id, next := peers.ID(p), datedReport{p, asked.Add(-p.GetAge().AsDuration())}
+	id, next := ID(p), datedReport{p, asked.Add(-p.GetAge().AsDuration())}
 	old := d.entries[id]
 	isNewer := next.at.After(old.at)
 	if proto.Equal(old.report.GetStartedAt(), p.GetStartedAt()) && old.report.GetDraining() != p.GetDraining() {
@@ -72,7 +72,7 @@ func (d *directory) has(condition func(*clusterv1.Proxy) bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, e := range d.entries {
-		if time.Since(e.at) < peers.SilenceLimit && condition(e.report) {
+		if time.Since(e.at) < SilenceLimit && condition(e.report) {
 			return true
 		}
 	}
@@ -91,7 +91,7 @@ func (a *Announcer) askOverdue(ctx context.Context) {
 	for _, p := range a.directory.reports() {
 		age, addr := p.GetAge().AsDuration(), a.addressOf(p)
 		isDoubtful := age > overdue || slices.ContainsFunc(p.GetRoutes(), hadLostMaster)
-		if isDoubtful && age < 2*peers.SilenceLimit && addr != "" && peers.Shares(p) && !p.GetStopped() {
+		if isDoubtful && age < 2*SilenceLimit && addr != "" && Shares(p) && !p.GetStopped() {
 			calls.Go(func() { a.askDirectly(ctx, p, addr) })
 		}
 	}
@@ -100,13 +100,13 @@ func (a *Announcer) askOverdue(ctx context.Context) {
 // askDirectly renews the report p. A proxy whose machine refuses the connection counts as stopped until it reports.
 func (a *Announcer) askDirectly(ctx context.Context, p *clusterv1.Proxy, addr string) {
 	asked := time.Now()
-	if now := a.Cluster.describeProxy(ctx, addr); now != nil && peers.ID(now) == peers.ID(p) {
+	if now := a.describeProxy(ctx, addr); now != nil && ID(now) == ID(p) {
 		a.directory.note(now, asked)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
+	ctx, cancel := context.WithTimeout(ctx, route.ShortTimeout)
 	defer cancel()
-	conn, err := a.Cluster.o.Network.Dial(ctx, "tcp", addr)
+	conn, err := a.network.Dial(ctx, "tcp", addr)
 	if err == nil {
 		_ = conn.Close() // Nothing was written to it.
 	} else if errors.Is(err, syscall.ECONNREFUSED) {

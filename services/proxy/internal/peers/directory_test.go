@@ -1,4 +1,4 @@
-package route
+package peers
 
 import (
 	"testing"
@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 func TestTheDirectoryKeepsTheLatestReport(t *testing.T) {
@@ -37,26 +38,21 @@ func TestTheDirectoryKeepsTheLatestReport(t *testing.T) {
 }
 
 func TestOneOlderBrokerGroupKeepsRoutesLocal(t *testing.T) {
-	fresh, older := &MasterInfo{SharesRoutes: true}, &MasterInfo{}
+	fresh, older := &route.MasterInfo{SharesRoutes: true}, &route.MasterInfo{}
 	for i, tc := range []struct {
-		groups           []*MasterInfo
+		groups           []*route.MasterInfo
 		key, other, want clusterv1.ClassicRoutes
 	}{
-		{groups: []*MasterInfo{fresh, fresh}, want: RoutesShared},
-		{groups: []*MasterInfo{fresh, older}, other: RoutesShared, want: routesUpgraded},
-		{groups: []*MasterInfo{fresh, nil}, other: routesUpgraded, want: RoutesAuto},
-		{groups: []*MasterInfo{fresh, nil}, other: RoutesShared, want: RoutesShared},
-		{groups: []*MasterInfo{older}, key: RoutesShared, want: RoutesShared},
-		{groups: []*MasterInfo{fresh}, key: RoutesLocal, want: RoutesLocal},
+		{groups: []*route.MasterInfo{fresh, fresh}, want: RoutesShared},
+		{groups: []*route.MasterInfo{fresh, older}, other: RoutesShared, want: routesUpgraded},
+		{groups: []*route.MasterInfo{fresh, nil}, other: routesUpgraded, want: RoutesAuto},
+		{groups: []*route.MasterInfo{fresh, nil}, other: RoutesShared, want: RoutesShared},
+		{groups: []*route.MasterInfo{older}, key: RoutesShared, want: RoutesShared},
+		{groups: []*route.MasterInfo{fresh}, key: RoutesLocal, want: RoutesLocal},
 	} {
-		a := &Announcer{Cluster: &Cluster{}, Routes: tc.key}
-		for _, facts := range tc.groups {
-			b := &Broker{}
-			b.found.master.Store(facts)
-			a.Cluster.brokers = append(a.Cluster.brokers, b)
-		}
+		a := &Announcer{Routes: tc.key}
 		a.directory.note(&clusterv1.Proxy{Classic: &clusterv1.ClassicAccess{Routes: tc.other}}, time.Now())
-		if got := a.routesInForce(); got != tc.want {
+		if got := a.routesFor(tc.groups); got != tc.want {
 			t.Errorf("case %d: %v, want %v", i, got, tc.want)
 		}
 	}

@@ -1,8 +1,8 @@
-package route
+package peers
 
 import (
 	"context"
-	"slices"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,14 +12,14 @@ import (
 
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/grpcx"
+	"github.com/tandemlog/tandem/pkg/network"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // goodbyeTimeout is how long a config sync node that does not answer holds up the proxy's stop.
 const goodbyeTimeout = 300 * time.Millisecond
-
-// Limit is a bound that the proxy has reached, in words for an operator.
-type Limit = clusterv1.Limit
 
 // Announcer makes a proxy known to operators: it implements DiscoveryService, and reports to the config sync nodes.
 type Announcer struct {
@@ -28,11 +28,11 @@ type Announcer struct {
 	// Host and Listen identify the proxy.
 	Host, Listen, Version string
 	Started               time.Time
-	Cluster               *Cluster
+	Cluster               *route.Cluster
 	// Classic has the host:port at which classic clients reach each broker group here, where that is known.
 	Classic map[string]string
 	// Limits returns the limits that the proxy has lately reached; may be nil.
-	Limits func() []*Limit
+	Limits func() []*clusterv1.Limit
 	// Advertises reports whether a broker group's address in Classic is from classic.advertise.
 	Advertises func(broker string) bool
 	// Routes is the key classic.routes.
@@ -46,17 +46,21 @@ type Announcer struct {
 	// Certificates returns the expiring certificates of the proxy; may be nil.
 	Certificates func() []*clusterv1.ExpiringCertificate
 
+	log       *slog.Logger
+	network   *network.Network
 	draining  atomic.Bool
 	stopBegun chan struct{}
 	access    atomic.Pointer[clusterv1.ClassicAccess] // the last result of Survey
 	directory directory
 	asked     atomic.Int32 // see askedAll
 	view      atomic.Pointer[datedView]
+	// WatchMasters sets these three.
+	left, isolated, alone atomic.Bool
 }
 
 // NewAnnouncer makes an announcer. The caller sets the other exported fields before it is used.
-func NewAnnouncer(c *Cluster) *Announcer {
-	return &Announcer{Cluster: c, stopBegun: make(chan struct{})}
+func NewAnnouncer(c *route.Cluster, n *network.Network, log *slog.Logger) *Announcer {
+	return &Announcer{Cluster: c, network: n, log: log, stopBegun: make(chan struct{})}
 }
 
 // BeginStop takes the proxy out of the shared routes, and tells the other proxies at once. It waits a moment for their
@@ -67,9 +71,9 @@ func (a *Announcer) BeginStop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), goodbyeTimeout)
 	defer cancel()
 	var calls sync.WaitGroup
-	for _, b := range a.Cluster.brokers {
+	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
-			if b.roster.Refusal(addr) == nil {
+			if b.Uses(addr) {
 				calls.Go(func() { a.learnFrom(ctx, b, addr) })
 			}
 		}
@@ -77,8 +81,13 @@ func (a *Announcer) BeginStop(ctx context.Context) {
 	calls.Wait()
 }
 
-// Stopping reports whether BeginStop was called.
-func (a *Announcer) Stopping() bool { return a.draining.Load() }
+// CheckServing is like Ready, but also fails once BeginStop was called.
+func (a *Announcer) CheckServing(ctx context.Context) error {
+	if a.draining.Load() {
+		return grpcx.ErrDraining
+	}
+	return a.Ready(ctx)
+}
 
 // Shares reports whether the proxy gives shared routes.
 func (a *Announcer) Shares() bool { return a.routesInForce() == RoutesShared }
@@ -99,19 +108,14 @@ func (a *Announcer) Report() *clusterv1.Proxy {
 	if a.Limits != nil {
 		p.Limits = a.Limits()
 	}
-	for _, b := range a.Cluster.brokers {
-		used := func(addr string) bool { return b.roster.Refusal(addr) == nil }
-		_, isMaster := b.isGroupOf(a.Node)
+	for _, b := range a.Cluster.Brokers() {
+		_, isMaster := isGroupOf(b, a.Node)
 		if isMaster {
 			p.Node.Master = true
 		}
-		p.Routes = append(p.Routes, &clusterv1.Route{
-			BesideMaster: isMaster, Advertised: a.Advertises(b.Name),
-			Name: b.Name, Unnamed: b.Addresses.Unnamed, ClassicAddress: a.Classic[b.Name],
-			Storages: slices.Clone(b.Addresses.Storages), ConfigSyncs: slices.Clone(b.Addresses.ConfigSyncs),
-			HasMaster: b.Up(), HasLeader: b.found.leads.Load(),
-			Refused: slices.DeleteFunc(slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs), used),
-		})
+		r := b.Report()
+		r.BesideMaster, r.Advertised, r.ClassicAddress = isMaster, a.Advertises(b.Name), a.Classic[b.Name]
+		p.Routes = append(p.Routes, r)
 	}
 	return p
 }
@@ -130,16 +134,16 @@ func (a *Announcer) Run(ctx context.Context) error {
 	a.access.Store(a.Survey())
 	var all sync.WaitGroup
 	all.Go(func() {
-		for backoff.Sleep(ctx, PollInterval) {
+		for backoff.Sleep(ctx, route.PollInterval) {
 			a.access.Store(a.Survey())
 		}
 	})
 	all.Go(func() {
-		for backoff.Sleep(ctx, PollInterval/2) {
+		for backoff.Sleep(ctx, route.PollInterval/2) {
 			a.askOverdue(ctx)
 		}
 	})
-	for _, b := range a.Cluster.brokers {
+	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
 			all.Go(func() { a.reportTo(ctx, b, addr) })
 		}
@@ -148,8 +152,8 @@ func (a *Announcer) Run(ctx context.Context) error {
 	return nil
 }
 
-func (a *Announcer) reportTo(ctx context.Context, b *Broker, addr string) {
-	node, err := b.tables.Admin(addr)
+func (a *Announcer) reportTo(ctx context.Context, b *route.Broker, addr string) {
+	node, err := b.Tables().Admin(addr)
 	if err != nil {
 		return
 	}
@@ -162,39 +166,30 @@ func (a *Announcer) reportTo(ctx context.Context, b *Broker, addr string) {
 	}
 	noteAsked, stopBegun := sync.OnceFunc(func() { a.asked.Add(1) }), a.stopBegun
 	// The first reports come sooner, as the polls are just finding the masters.
-	for pause := PollInterval / 16; ; pause = min(2*pause, HeartbeatInterval) {
+	for pause := route.PollInterval / 16; ; pause = min(2*pause, route.HeartbeatInterval) {
 		select {
 		case <-time.After(pause):
 		case <-stopBegun: // The next reports come sooner again, as the other proxies may be stopping too.
-			stopBegun, pause = nil, PollInterval/16
+			stopBegun, pause = nil, route.PollInterval/16
 		case <-ctx.Done():
 			send(context.WithoutCancel(ctx), goodbyeTimeout, true)
 			return
 		}
-		if b.roster.Refusal(addr) == nil { // else its cluster's operators would be led to this one
-			send(ctx, PollTimeout, false)
+		if b.Uses(addr) { // else its cluster's operators would be led to this one
+			send(ctx, route.PollTimeout, false)
 			a.learnFrom(ctx, b, addr)
 		}
 		noteAsked()
 	}
 }
 
-// learnFrom takes the reports of the other proxies from a config sync node, and that node's claim.
-func (a *Announcer) learnFrom(ctx context.Context, b *Broker, addr string) {
-	conn, err := a.Cluster.conns.Get(addr)
-	if err != nil || !a.mayShare() {
+// learnFrom takes the reports of the other proxies from a config sync node.
+func (a *Announcer) learnFrom(ctx context.Context, b *route.Broker, addr string) {
+	if !a.mayShare() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, PollTimeout)
-	defer cancel()
 	asked := time.Now()
-	resp, err := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{})
-	if err != nil {
-		return // The polls report a node that is away.
-	}
-	node := resp.GetNode()
-	b.found.configSyncs.note(addr, claim{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
-	for _, p := range resp.GetProxies() {
+	for _, p := range a.Cluster.FetchProxies(ctx, b, addr) {
 		if p.GetHost() != a.Host || p.GetListen() != a.Listen {
 			a.directory.note(p, asked)
 		}

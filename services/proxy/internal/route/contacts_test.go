@@ -2,52 +2,12 @@ package route
 
 import (
 	"context"
-	"slices"
 	"testing"
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 )
-
-func TestWhenAnIsolatedProxyMakesItsClientsReconnect(t *testing.T) {
-	for name, tc := range map[string]struct {
-		isolatedFor, deliversFor int64 // All times are in seconds.
-		want                     []int64
-	}{
-		"a short silence":    {7, 0, nil},
-		"no backlog":         {70, 0, []int64{8, 38, 68}},
-		"a backlog":          {170, 100, []int64{8, 130, 160}},
-		"an endless backlog": {400, 400, []int64{8, 308}},
-	} {
-		var i isolation
-		var rounds []int64
-		for second := range int64(500) {
-			now := time.Unix(second, 0)
-			if i.observe(second < tc.isolatedFor, min(second, tc.deliversFor), now); i.beginRound(now) {
-				rounds = append(rounds, second)
-			}
-		}
-		if !slices.Equal(rounds, tc.want) {
-			t.Errorf("%s: the rounds begin at %v, want %v", name, rounds, tc.want)
-		}
-	}
-}
-
-func TestOneRoundOutlastsAnApplicationsPauseAfterAnError(t *testing.T) {
-	const pause = 5 * time.Second
-	var i isolation
-	var outlasts []bool
-	for second := range int64(100) {
-		now := time.Unix(second, 0)
-		if i.observe(true, 0, now); i.beginRound(now) {
-			outlasts = append(outlasts, i.refusalTime() > pause)
-		}
-	}
-	if want := []bool{false, true, false, false}; !slices.Equal(outlasts, want) {
-		t.Errorf("the rounds outlast the pause: %v, want %v", outlasts, want)
-	}
-}
 
 func TestRefusalsAroundAnElectedMasterMayBeAPartition(t *testing.T) {
 	refused := client.ErrUnreachable.WithMsg("dial tcp 10.0.0.1:10911: connect: connection refused")
@@ -89,3 +49,6 @@ func TestOnlyANodeWhosePeersAreAbsentServesAsTheLast(t *testing.T) {
 		}
 	}
 }
+
+// CountAbsent is for the tests of package route_test.
+func (b *Broker) CountAbsent() int { return b.found.contacts.countAbsent() }

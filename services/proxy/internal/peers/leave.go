@@ -1,4 +1,4 @@
-package route
+package peers
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // A proxy that cannot reach a serving master leaves, so that its clients go to another proxy. It leaves on the word
@@ -54,8 +55,8 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, le
 	var others []*clusterv1.Proxy
 	var alone isolation
 	var remembered, since time.Time // since: others say that a master serves which this proxy lacks
-	for draw := rand.Int(); backoff.Sleep(ctx, PollInterval); {
-		own, reports, lacks := a.Report(), others, slices.ContainsFunc(a.Cluster.brokers, (*Broker).lacksMaster)
+	for draw := rand.Int(); backoff.Sleep(ctx, route.PollInterval); {
+		own, reports, lacks := a.Report(), others, slices.ContainsFunc(a.Cluster.Brokers(), lacksMaster)
 		if lacks {
 			reports = a.askOthers(ctx, others)
 		} else if time.Since(remembered) >= rememberEvery || time.Since(a.Started) < rememberEvery {
@@ -63,10 +64,11 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, le
 				others, remembered = now, time.Now()
 			}
 		}
-		for _, b := range a.Cluster.brokers {
-			b.found.servesOthers.Store(lacks && slices.ContainsFunc(reports, b.isReachedBy))
+		for _, b := range a.Cluster.Brokers() {
+			reaches := func(p *clusterv1.Proxy) bool { return reachesMaster(p, b.Name) }
+			b.SetReachedByOthers(lacks && slices.ContainsFunc(reports, reaches))
 		}
-		patience, cutOff := a.Cluster.cutOff(own, reports)
+		patience, cutOff := a.cutOff(own, reports)
 		if !lacks || !cutOff {
 			since = time.Time{}
 		} else if since.IsZero() {
@@ -79,11 +81,11 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, le
 		if a.draining.Load() {
 			break
 		}
-		a.Cluster.noteLeft(l.Left)
-		alone.observe(!cutOff && a.Cluster.hearsTooFew(reports), delivered(), time.Now())
+		a.noteLeft(l.Left)
+		alone.observe(!cutOff && a.hearsTooFew(reports), delivered(), time.Now())
 		l.Isolated = alone.lasts(time.Now())
-		a.Cluster.noteIsolated(l.Isolated)
-		a.Cluster.alone.Store(l.Isolated && !slices.ContainsFunc(reports, runs))
+		a.noteIsolated(l.Isolated)
+		a.alone.Store(l.Isolated && !slices.ContainsFunc(reports, runs))
 		if alone.beginRound(time.Now()) {
 			leave(Leave{Reconnect: true})
 			backoff.Sleep(ctx, alone.refusalTime())
@@ -94,48 +96,48 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, le
 	return nil
 }
 
-func (b *Broker) lacksMaster() bool { return b.Down() || b.Leaderless() }
+func lacksMaster(b *route.Broker) bool { return b.Down() || b.Leaderless() }
 
-func (b *Broker) isReachedBy(p *clusterv1.Proxy) bool {
+func reachesMaster(p *clusterv1.Proxy, broker string) bool {
 	return runs(p) && slices.ContainsFunc(p.GetRoutes(), func(r *clusterv1.Route) bool {
-		return r.GetName() == b.Name && r.GetHasMaster()
+		return r.GetName() == broker && r.GetHasMaster()
 	})
 }
 
-func (c *Cluster) noteLeft(left bool) {
+// CheckCutOff returns ErrCutOff while the proxy sends its clients to other proxies.
+func (a *Announcer) CheckCutOff() error {
+	if a.left.Load() {
+		return ErrCutOff
+	}
+	return nil
+}
+
+func (a *Announcer) noteLeft(left bool) {
 	switch {
-	case c.left.Swap(left) == left:
+	case a.left.Swap(left) == left:
 	case left:
-		c.o.Log.Warn("this proxy sends its clients to other proxies, and is not ready", slog.Any("error", ErrCutOff))
+		a.log.Warn("this proxy sends its clients to other proxies, and is not ready", slog.Any("error", ErrCutOff))
 	default:
-		c.o.Log.Info("this proxy serves clients again")
+		a.log.Info("this proxy serves clients again")
 	}
 }
 
 // cutOff reports whether clients would be better off elsewhere, and for how long that has to hold: others may take a
 // lost master for serving until they notice its loss. A proxy that still reaches some master leaves only for one that
 // reaches more, as else all proxies might leave over one broker group.
-func (c *Cluster) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (patience time.Duration, yes bool) {
+func (a *Announcer) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (patience time.Duration, yes bool) {
 	if slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return runs(p) && reachesMore(p, own) }) {
-		return ElectionTime, true
+		return route.ElectionTime, true
 	}
-	for _, b := range c.brokers {
+	for _, b := range a.Cluster.Brokers() {
 		if b.Up() {
 			return 0, false
 		}
-		if word := b.currentWord(); word != nil {
-			patience, yes = max(patience, ElectionTime, word.timeout+PollTimeout), true
+		if timeout, reported := b.MasterReported(); reported {
+			patience, yes = max(patience, route.ElectionTime, timeout+route.PollTimeout), true
 		}
 	}
 	return patience, yes
-}
-
-// currentWord returns nil unless a storage has just said that a master serves.
-func (b *Broker) currentWord() *servedWord {
-	if word := b.found.served.Load(); word != nil && time.Since(word.at) < 3*PollInterval {
-		return word
-	}
-	return nil
 }
 
 // reachesMore reports whether p reaches each master and each leader that own does, and a further one.
@@ -191,7 +193,7 @@ func (a *Announcer) askOthers(ctx context.Context, remembered []*clusterv1.Proxy
 		if addr := a.addressOf(p); addr != "" && !runs(p) && !p.GetStopped() && asked < maxAsked {
 			asked++
 			calls.Go(func() {
-				if now := a.Cluster.describeProxy(ctx, addr); now != nil && sameProxy(now, p) {
+				if now := a.describeProxy(ctx, addr); now != nil && sameProxy(now, p) {
 					reports[i] = now
 				}
 			})
@@ -214,13 +216,13 @@ func (a *Announcer) addressOf(p *clusterv1.Proxy) string {
 }
 
 // describeProxy returns the report of the proxy at addr, or nil.
-func (c *Cluster) describeProxy(ctx context.Context, addr string) *clusterv1.Proxy {
-	conn, err := c.ProxyDialer.Dial(addr)
+func (a *Announcer) describeProxy(ctx context.Context, addr string) *clusterv1.Proxy {
+	conn, err := a.Cluster.ProxyDialer.Dial(addr)
 	if err != nil {
 		return nil
 	}
 	defer conn.Close() //nolint:errcheck // the answer has come, or is given up
-	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
+	ctx, cancel := context.WithTimeout(ctx, route.ShortTimeout)
 	defer cancel()
 	resp, _ := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{}) // nil: silent
 	if resp.GetKind() != clusterv1.NodeKind_NODE_KIND_PROXY || len(resp.GetProxies()) != 1 {

@@ -1,4 +1,4 @@
-package route
+package peers
 
 import (
 	"context"
@@ -9,13 +9,14 @@ import (
 	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
 // Drain is for a stopping proxy with local routes. It looks for a proxy that classic clients reach at other
 // addresses. Until ctx ends it calls handOver with these addresses by broker group, or with nil while there is none.
 func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string)) {
 	draw := rand.Int()
-	for ctx = tracing.Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
+	for ctx = tracing.Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, route.PollInterval) {
 		if reports, ok := a.reports(ctx); ok {
 			handOver(successor(a.Report(), reports, draw))
 		}
@@ -24,13 +25,13 @@ func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string))
 
 // reports returns those that the first config sync node has which answers.
 func (a *Announcer) reports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
-	for _, b := range a.Cluster.brokers {
+	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
-			node, err := b.tables.Admin(addr)
-			if err != nil || b.roster.Refusal(addr) != nil {
+			node, err := b.Tables().Admin(addr)
+			if err != nil || !b.Uses(addr) {
 				continue
 			}
-			ask, cancel := context.WithTimeout(ctx, ShortTimeout)
+			ask, cancel := context.WithTimeout(ctx, route.ShortTimeout)
 			reports, err := node.Proxies(ask)
 			cancel()
 			if err == nil {
@@ -72,5 +73,5 @@ func succeeds(p, own *clusterv1.Proxy) bool {
 
 // runs reports whether a report is current, and its proxy is not about to stop.
 func runs(p *clusterv1.Proxy) bool {
-	return !p.GetStopped() && !p.GetDraining() && p.GetAge().AsDuration() < 3*PollInterval
+	return !p.GetStopped() && !p.GetDraining() && p.GetAge().AsDuration() < 3*route.PollInterval
 }

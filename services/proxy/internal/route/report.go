@@ -1,0 +1,84 @@
+package route
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	clusterv1 "github.com/tandemlog/tandem/gen/tandem/cluster/v1"
+	"github.com/tandemlog/tandem/services/internal/epochs"
+)
+
+// This file has what the package peers needs to know of a broker group.
+
+// MasterInfo is what the last master of a broker group has said of itself.
+type MasterInfo struct {
+	Address, BrokerName string
+	NodeID              int64
+	SharesRoutes        bool
+}
+
+// LastMaster returns nil until a master has answered.
+func (b *Broker) LastMaster() *MasterInfo { return b.found.master.Load() }
+
+// describeMaster asks the master that a poll has found for its facts, unless they are known. After a failure the next
+// poll asks again.
+func (b *Broker) describeMaster(ctx context.Context, addr string) {
+	if known := b.found.master.Load(); known != nil && known.Address == addr && b.Up() {
+		return
+	}
+	admin, err := b.storage.Admin(addr)
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
+	defer cancel()
+	if st, err := admin.Status(ctx); err == nil {
+		b.found.master.Store(&MasterInfo{
+			Address: addr, BrokerName: st.GetBrokerName(), NodeID: st.GetNodeId(),
+			SharesRoutes: len(st.GetEpochs()) > 0 && epochs.HasSharedRoutes(st.GetEpochs()[0].GetId()),
+		})
+	}
+}
+
+// Uses is false for a listed node that belongs, or may belong, to another broker group.
+func (b *Broker) Uses(addr string) bool { return b.roster.Refusal(addr) == nil }
+
+// Report describes the broker group as this proxy sees it. The caller may change the result.
+func (b *Broker) Report() *clusterv1.Route {
+	return &clusterv1.Route{
+		Name: b.Name, Unnamed: b.Addresses.Unnamed, HasMaster: b.Up(), HasLeader: b.found.leads.Load(),
+		Storages: slices.Clone(b.Addresses.Storages), ConfigSyncs: slices.Clone(b.Addresses.ConfigSyncs),
+		Refused: slices.DeleteFunc(slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs), b.Uses),
+	}
+}
+
+// FetchProxies returns the proxies' reports from a config sync node of b, whose answer also counts as its heartbeat.
+// It returns nil after a failure, since the polls log a node that is away.
+func (c *Cluster) FetchProxies(ctx context.Context, b *Broker, addr string) []*clusterv1.Proxy {
+	conn, err := c.conns.Get(addr)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, PollTimeout)
+	defer cancel()
+	resp, err := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{})
+	if err != nil {
+		return nil
+	}
+	node := resp.GetNode()
+	b.found.configSyncs.note(addr, claim{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
+	return resp.GetProxies()
+}
+
+// SetReachedByOthers records whether another proxy reaches the master that this proxy lacks.
+func (b *Broker) SetReachedByOthers(reached bool) { b.found.servesOthers.Store(reached) }
+
+// MasterReported returns whether a storage has just reported that a master serves, and for how long that storage would
+// go on reporting so after the master's loss.
+func (b *Broker) MasterReported() (timeout time.Duration, reported bool) {
+	if last := b.found.served.Load(); last != nil && time.Since(last.at) < 3*PollInterval {
+		return last.timeout, true
+	}
+	return 0, false
+}
