@@ -12,6 +12,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
+// scope is the released name of the instrumentation scope, which does not follow the folder.
+const scope = "github.com/tandemlog/tandem/services/internal/sendgroup"
+
 // MaxMessages bounds the messages of a group, unless the group is a single batch.
 const MaxMessages = 4096
 
@@ -78,7 +81,7 @@ func (s *Send) StartSpan(
 	if s.Batch {
 		method = storagev1.MessageService_PutBatch_FullMethodName[1:]
 	}
-	return tracing.StartStep(ctx, from.Tracer("github.com/tandemlog/tandem/services/internal/datapath/sendgroup"), method,
+	return tracing.StartStep(ctx, from.Tracer(scope), method,
 		trace.WithSpanKind(side),
 		trace.WithAttributes(attribute.String("rpc.system.name", "grpc"), attribute.String("rpc.method", method)))
 }
