@@ -19,7 +19,6 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/programtest"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic/mqadmin"
-	"github.com/tandemlog/tandem/services/proxy/internal/grpcv2"
 )
 
 // result is the code and the text of an answer.
@@ -61,7 +60,7 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 			d := v2.File_apache_rocketmq_v2_service_proto.Services().ByName("MessagingService").Methods()
 			for i := range d.Len() {
 				name := string(d.Get(i).Name())
-				tb.try(name, grpcv2.Rights()[name], calls[name], true)
+				tb.try(name, calls[name], true)
 			}
 			requests := classicRows(tb.may("Super").classic())
 			tools := new(mqadmin.Handlers).Requests()
@@ -70,7 +69,7 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 				if !k.IsSupported() {
 					requests[k.Code] = classicRow(k.Code, 3, nil, "")
 				}
-				tb.try(fmt.Sprint(k.Code, " ", k.Name), k.Right.Text, requests[k.Code], false)
+				tb.try(fmt.Sprint(k.Code, " ", k.Name), requests[k.Code], false)
 			}
 			tb.out.Flush()
 			t.Logf("codes of the answers:\n%s", &page)
@@ -115,7 +114,7 @@ func (tb *table) lacking(needs []string, i int) *rig {
 	return tb.having(append(slices.Delete(slices.Clone(needs), i, i+1), "All Topic:other*", "All Group:other*")...)
 }
 
-func (tb *table) try(name, right string, row *row, takesTokens bool) {
+func (tb *table) try(name string, row *row, takesTokens bool) {
 	if row == nil {
 		tb.t.Errorf("%s has no row in this test", name)
 		return
@@ -149,7 +148,8 @@ func (tb *table) try(name, right string, row *row, takesTokens bool) {
 	} else { // nodes do not speak the classic protocol to a proxy
 		node = expect("a node", tb.node(), row.unknown, "secret is wrong")
 	}
-	fmt.Fprintf(tb.out, "%s\t%d\t%d\t%s\t%d\t%d\t%s\n", name, none.code, wrong.code, without, served.code, node.code, right)
+	needs := strings.Join(row.needs, ", ")
+	fmt.Fprintf(tb.out, "%s\t%d\t%d\t%s\t%d\t%d\t%s\n", name, none.code, wrong.code, without, served.code, node.code, needs)
 }
 
 func grpcRows(setup *rig) map[string]*row {

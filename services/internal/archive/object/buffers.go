@@ -12,7 +12,8 @@ func (b *Buffers) Window(keep, size int) []byte {
 	return b.window
 }
 
-// Seal is like the function [Seal], but the next object overwrites the result.
+// Seal makes an object of a copy of body, which the next object overwrites. A tail's body is its range of the log, and
+// a gap and a pin have none.
 func (b *Buffers) Seal(n archive.Name, body []byte) Object {
 	data := append(b.begin(n, len(body)), body...)
 	n.Sum = sumOf(data)

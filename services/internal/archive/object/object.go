@@ -33,10 +33,7 @@ func header(n archive.Name) []byte {
 // it, and SHA-256 can take two fifths of the CPU of an upload.
 func sumOf(data []byte) [16]byte { return xxh3.Hash128(data).Bytes() }
 
-// Seal makes an object of a copy of body. A tail's body is its range of the log, and a gap and a pin have none.
-func Seal(n archive.Name, body []byte) Object { return new(Buffers).Seal(n, body) }
-
-// Body checks an object against its name, and returns what [Seal] was given.
+// Body checks an object against its name, and returns what [Buffers.Seal] was given.
 func (o Object) Body() ([]byte, error) {
 	body, ok := bytes.CutPrefix(o.Data, header(o.Name))
 	if !ok || sumOf(o.Data) != o.Name.Sum ||

@@ -62,20 +62,20 @@ func TestTheExamplesOfTheFormat(t *testing.T) {
 	}
 	const tail = "tandem-archive 1 tail 4096 4098 3 00000000000000cd 9\nab"
 	const sum = "74076efebc28e0cbae02f3eeaab78810" // from xxhsum -H2
-	o := Seal(nameOf(archive.KindTail, 4096, 2), []byte("ab"))
+	o := new(Buffers).Seal(nameOf(archive.KindTail, 4096, 2), []byte("ab"))
 	if string(o.Data) != tail || hex.EncodeToString(o.Name.Sum[:]) != sum {
 		t.Errorf("a tail is %q, with the sum %x", o.Data, o.Name.Sum)
 	}
 }
 
 func TestAnObjectMustMatchItsName(t *testing.T) {
-	o := Seal(nameOf(archive.KindTail, 10, 4), []byte("abcd"))
+	o := new(Buffers).Seal(nameOf(archive.KindTail, 10, 4), []byte("abcd"))
 	if body, err := o.Body(); string(body) != "abcd" || err != nil {
 		t.Fatalf("%q, %v", body, err)
 	}
 	moved := o
 	moved.Name.Range = archive.Range{From: 14, To: 18}
-	bad := []Object{moved, Seal(nameOf(archive.KindTail, 10, 5), []byte("abcd"))}
+	bad := []Object{moved, new(Buffers).Seal(nameOf(archive.KindTail, 10, 5), []byte("abcd"))}
 	for i := range o.Data {
 		flipped := bytes.Clone(o.Data)
 		flipped[i] ^= 1

@@ -18,19 +18,16 @@ import (
 )
 
 // right is what a method needs. It is checked before anything is looked up, so a refusal shows no name to exist.
-type right struct {
-	text  string // for the page
-	check func(who access.Caller, req any) error
-}
+type right func(who access.Caller, req any) error
 
 // on makes a right for requests of one shape.
-func on[R any](text string, check func(access.Caller, R) error) right {
-	return right{text, func(who access.Caller, req any) error {
+func on[R any](check func(access.Caller, R) error) right {
+	return func(who access.Caller, req any) error {
 		if r, ok := req.(R); ok {
 			return check(who, r)
 		}
 		return authz.ErrUnchecked
-	}}
+	}
 }
 
 type (
@@ -45,49 +42,39 @@ type (
 // methodRights has the right of each method. A handle or a transaction id gives none: the coordinator and the storage
 // compare it with the names that were checked here.
 func methodRights() map[string]right {
-	const both = "Sub on the group and on the topic"
 	account := func(who access.Caller, _ any) error { return who.Authenticate() }
-	publisher := on("Pub on the topic", func(who access.Caller, r withTopic) error {
+	publisher := on(func(who access.Caller, r withTopic) error {
 		return checkTopic(who, rights.Pub, r.GetTopic())
 	})
-	consumer := on(both, func(who access.Caller, r withBoth) error { return checkConsumer(who, r.GetGroup(), r.GetTopic()) })
-	settler := on(both, func(who access.Caller, r withBoth) error {
-		err := consumer.check(who, r)
+	consumer := on(func(who access.Caller, r withBoth) error { return checkConsumer(who, r.GetGroup(), r.GetTopic()) })
+	settler := on(func(who access.Caller, r withBoth) error {
+		err := consumer(who, r)
 		if errdefs.ClassOf(err) == errdefs.PermissionDenied { // after any other code, push consumers repeat it for ever
 			return refuse(v2.Code_INVALID_RECEIPT_HANDLE, "%v", err)
 		}
 		return err
 	})
-	member := on("Sub on the group; for a producer, an account", func(who access.Caller, r withGroup) error {
+	member := on(func(who access.Caller, r withGroup) error {
 		if r.GetGroup().GetName() == "" {
 			return who.Authenticate()
 		}
 		return checkGroup(who, r.GetGroup())
 	})
 	return map[string]right{
-		"QueryRoute": on("any right on the topic; Create if it creates the topic", func(who access.Caller, r withTopic) error {
+		"QueryRoute": on(func(who access.Caller, r withTopic) error {
 			name := r.GetTopic().GetName()
 			return access.OrInvalid(who.CheckRoute(name), core.CheckTopic(name))
 		}),
-		"SendMessage": on("Pub on the topic; Create if it creates the topic", checkSend),
-		"ReceiveMessage": on(both, func(who access.Caller, r *v2.ReceiveMessageRequest) error {
+		"SendMessage": on(checkSend),
+		"ReceiveMessage": on(func(who access.Caller, r *v2.ReceiveMessageRequest) error {
 			return checkConsumer(who, r.GetGroup(), r.GetMessageQueue().GetTopic())
 		}),
 		"RecallMessage": publisher, "EndTransaction": publisher,
 		"QueryAssignment": consumer, "SyncLiteSubscription": consumer, "ForwardMessageToDeadLetterQueue": consumer,
 		"AckMessage": settler, "ChangeInvisibleDuration": settler,
 		"Heartbeat": member, "NotifyClientTermination": member,
-		"Telemetry": {"an account; only the topics and the group that it may use are registered", account},
+		"Telemetry": account, // Only the topics and the group that it may use are registered.
 	}
-}
-
-// Rights returns what each method needs, in words.
-func Rights() map[string]string {
-	texts := map[string]string{}
-	for method, r := range methodRights() {
-		texts[method] = r.text
-	}
-	return texts
 }
 
 // checkDeclared fails unless each method of the service has a right.
@@ -100,7 +87,7 @@ func checkDeclared(declared map[string]right) error {
 		names[m.StreamName] = true
 	}
 	for name := range names {
-		if declared[name].check == nil {
+		if declared[name] == nil {
 			return authz.ErrNoRight.With("method", fmt.Sprint(d.ServiceName, ".", name)).WithRemedy("add it to methodRights")
 		}
 	}
@@ -171,7 +158,7 @@ func (s *Server) authorize(who access.Caller, method string, req any) error {
 	if who.Caller == nil {
 		return nil
 	}
-	if check := s.rights[method].check; check != nil {
+	if check := s.rights[method]; check != nil {
 		return ofClient(check(who, req))
 	}
 	return authz.ErrUnchecked
