@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // earlyStop lets the proxy stop the storage and config sync before itself. It does so when it has to wait for its
@@ -51,14 +52,7 @@ func (s *stoppable) runUntilAsked(ctx context.Context) error {
 	return s.err
 }
 
-func (s *stoppable) hasEnded() bool {
-	select {
-	case <-s.done:
-		return true
-	default:
-		return false
-	}
-}
+func (s *stoppable) hasEnded() bool { return syncx.IsClosed(s.done) }
 
 // stop implements proxy.Node.Stop. After a failure it leaves the rest to the process's own stop, which reports it.
 func (e *earlyStop) stop() bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
 	"github.com/tandemlog/tandem/services/internal/datapath/sendgroup"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
@@ -32,7 +33,7 @@ var errWrongAnswer = errdefs.New(errdefs.Internal, "SEND_ANSWER_MALFORMED", "the
 type link struct {
 	addr   string
 	cancel context.CancelCauseFunc // fails all of its tries with the cause.
-	wake   chan struct{}           // has the capacity 1.
+	wake   syncx.Wakeup
 
 	mu       sync.Mutex
 	last     uint64 // is the number of the last try.
@@ -47,7 +48,7 @@ type link struct {
 // openLink returns a link whose goroutine is run. The link ends with the error of run.
 func openLink(addr string, run func(context.Context, *link) error) *link {
 	ctx, cancel := context.WithCancelCause(tracing.Untraced(context.Background()))
-	l := &link{addr: addr, cancel: cancel, wake: make(chan struct{}, 1), sent: map[uint64]*Try{}}
+	l := &link{addr: addr, cancel: cancel, wake: syncx.NewWakeup(), sent: map[uint64]*Try{}}
 	context.AfterFunc(ctx, func() { l.fail(context.Cause(ctx)) })
 	go func() { cancel(run(ctx, l)) }()
 	return l
@@ -71,15 +72,8 @@ func (l *link) add(tries []*Try) (others []*Try) {
 		l.queue = append(l.queue, t)
 		l.sweepAfter(t.send.Deadline)
 	}
-	l.nudge()
+	l.wake.Send()
 	return others
-}
-
-func (l *link) nudge() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
 }
 
 // eachGroup passes on the queued tries, with an estimate of their bytes, until the link is closed or carry fails.
@@ -119,7 +113,7 @@ func (l *link) takeGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size int
 		}
 		messages += len(t.send.Messages)
 		if len(group) > 0 && (size+t.size > groupBytes || messages > sendgroup.MaxMessages) {
-			l.nudge()
+			l.wake.Send()
 			break
 		}
 		t.left, l.sent[t.send.Number] = true, t
@@ -211,7 +205,7 @@ func (l *link) close(cause error) {
 	ended := l.queue
 	l.queue, l.closed, l.closedAt = nil, cause, time.Now()
 	l.mu.Unlock()
-	l.nudge()
+	l.wake.Send()
 	for _, t := range ended {
 		t.err = cause
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
@@ -30,15 +31,14 @@ type Producer struct {
 // among the producers of all proxies.
 type Producers struct {
 	relays []*client.Relay
-	needed chan struct{} // It is closed when the first producer is added.
-	first  sync.Once
+	needed *syncx.Event // It fires when the first producer is added.
 
 	mu   sync.Mutex
 	byID map[string][]*Producer // the newest last: a connection may outlive the one that replaces it
 }
 
 func newProducers(brokers []*route.Broker) *Producers {
-	ps := &Producers{byID: map[string][]*Producer{}, needed: make(chan struct{})}
+	ps := &Producers{byID: map[string][]*Producer{}, needed: syncx.NewEvent()}
 	for _, b := range brokers {
 		relay := b.Producer.Relay(func(id string, check *client.Check) bool {
 			ps.mu.Lock()
@@ -55,7 +55,7 @@ func newProducers(brokers []*route.Broker) *Producers {
 // Run passes the checks of all broker groups on, from the first producer until ctx ends. It goes on after a failure.
 func (ps *Producers) Run(ctx context.Context, failed func(error)) {
 	select {
-	case <-ps.needed:
+	case <-ps.needed.Done():
 	case <-ctx.Done():
 		return
 	}
@@ -76,7 +76,7 @@ func (ps *Producers) Run(ctx context.Context, failed func(error)) {
 
 // Add lets a producer be asked about its own transactions, and about other producers' transactions in these groups.
 func (ps *Producers) Add(p *Producer, groups []string) {
-	ps.first.Do(func() { close(ps.needed) })
+	ps.needed.Fire()
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	known := slices.Contains(ps.byID[p.ID], p)

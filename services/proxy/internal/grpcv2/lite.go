@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
 
@@ -84,7 +85,7 @@ func (c *connection) forgetLite(key liteKey) {
 type losses struct {
 	mu    sync.Mutex
 	names []string
-	ready chan struct{} // capacity 1
+	ready syncx.Wakeup
 
 	// Only the stream's own goroutine uses the following.
 	watched core.Subscription
@@ -121,10 +122,7 @@ func (l *losses) add(names []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.names = append(l.names, names[:min(len(names), maxUntold-len(l.names))]...)
-	select {
-	case l.ready <- struct{}{}:
-	default:
-	}
+	l.ready.Send()
 }
 
 func (l *losses) send(stream v2.MessagingService_TelemetryServer) error {

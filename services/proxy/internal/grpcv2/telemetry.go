@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/coordinator"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/proxy/internal/access"
 	"github.com/tandemlog/tandem/services/proxy/internal/core"
 )
@@ -81,7 +82,7 @@ func (s *Server) Telemetry(stream v2.MessagingService_TelemetryServer) error {
 	p := &session{
 		namespace: strings.ToValidUTF8(header(ctx, "x-mq-namespace"), ""),
 		language:  languageOf(ctx, nil), checks: make(chan *v2.RecoverOrphanedTransactionCommand),
-		pollLonger: make(chan time.Duration, 1), lost: losses{ready: make(chan struct{}, 1)},
+		pollLonger: make(chan time.Duration, 1), lost: losses{ready: syncx.NewWakeup()},
 	}
 	p.who, p.ID, p.Ask = who, ownID(ctx), p.ask
 	s.core.Clients.Add(1)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // HeartbeatInterval is how often a node renews its claim. The claim must arrive before a poll is due.
@@ -20,7 +22,7 @@ type claim struct {
 // find nothing new. They never choose a master: after any change or silence, a poll decides.
 type claims struct {
 	nodes   []string
-	renewed chan struct{} // A node has said that it leads.
+	renewed syncx.Wakeup // A node has said that it leads.
 
 	mu      sync.Mutex // guards the following
 	latest  map[string]datedClaim
@@ -33,7 +35,7 @@ type datedClaim struct {
 }
 
 func newClaims(nodes []string) *claims {
-	return &claims{nodes: nodes, renewed: make(chan struct{}, 1), latest: map[string]datedClaim{}}
+	return &claims{nodes: nodes, renewed: syncx.NewWakeup(), latest: map[string]datedClaim{}}
 }
 
 func (cs *claims) note(addr string, c claim) {
@@ -42,10 +44,7 @@ func (cs *claims) note(addr string, c claim) {
 	cs.changed = cs.changed || c != cs.latest[addr].claim
 	cs.latest[addr] = datedClaim{c, time.Now()}
 	if c.leads {
-		select {
-		case cs.renewed <- struct{}{}:
-		default:
-		}
+		cs.renewed.Send()
 	}
 }
 

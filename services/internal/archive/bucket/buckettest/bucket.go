@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // Op is a kind of request.
@@ -43,7 +44,7 @@ type Bucket struct {
 	fetched  int64
 	fault    func(Op, string) Fault
 	failure  error
-	changed  chan struct{}
+	changed  syncx.Broadcast
 	late     []func()
 }
 
@@ -51,7 +52,7 @@ type Bucket struct {
 func New() *Bucket {
 	return &Bucket{
 		objects: map[string][]byte{}, requests: map[Op]int{}, failure: bucket.ErrUnavailable,
-		fault: func(Op, string) Fault { return None }, changed: make(chan struct{}),
+		fault: func(Op, string) Fault { return None },
 	}
 }
 
@@ -62,8 +63,8 @@ func (b *Bucket) Set(f Fault) { b.SetFunc(func(Op, string) Fault { return f }) }
 func (b *Bucket) SetFunc(f func(op Op, key string) Fault) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	close(b.changed)
-	b.fault, b.changed = f, make(chan struct{})
+	b.fault = f
+	b.changed.Fire()
 }
 
 // FailWith sets the error of the requests that fail.
@@ -128,7 +129,7 @@ func (b *Bucket) request(ctx context.Context, op Op, key string, effect func(Fau
 	for ctx.Err() == nil {
 		switch f := b.fault(op, key); f {
 		case Frozen:
-			changed := b.changed
+			changed := b.changed.Next()
 			b.mu.Unlock()
 			select {
 			case <-changed:
