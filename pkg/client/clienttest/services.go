@@ -19,6 +19,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/packedbatch"
+	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
 // Put implements MessageService.
@@ -119,7 +120,9 @@ func (s *Storage) putAll(req *storagev1.PutStreamRequest, resp *storagev1.PutStr
 }
 
 // read returns the messages of a queue from an offset, at most limit, and where to go on.
-func (s *Storage) read(topic string, queue int32, from int64, limit int, filter string) (status storagev1.GetStatus, ms []*storagev1.StoredMessage, next, end int64) {
+func (s *Storage) read(
+	topic string, queue int32, from int64, limit int, filter record.TagFilter,
+) (status storagev1.GetStatus, ms []*storagev1.StoredMessage, next, end int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list, ok := s.lists[queueKey(topic, queue)]
@@ -132,9 +135,8 @@ func (s *Storage) read(topic string, queue int32, from int64, limit int, filter 
 	case from == end:
 		return storagev1.GetStatus_GET_STATUS_NO_NEW_MESSAGE, nil, from, end
 	}
-	tags := strings.Split(filter, "||")
 	for next = from; next < end && len(ms) < limit; next++ {
-		if m := list[next]; filter == "" || filter == "*" || slices.Contains(tags, m.GetMessage().GetTag()) {
+		if m := list[next]; filter.Match([]byte(m.GetMessage().GetTag())) {
 			ms = append(ms, m)
 		}
 	}
@@ -153,7 +155,14 @@ func orDefault(n int32) int {
 
 // Get implements MessageService.
 func (s *Storage) Get(_ context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
-	status, ms, next, end := s.read(req.GetTopic(), req.GetQueueId(), req.GetQueueOffset(), orDefault(req.GetMaxMessages()), req.GetTagFilter())
+	filter, err := record.ParseTagFilter(req.GetTagFilter())
+	if err != nil {
+		return nil, err
+	}
+	if req.GetQueueOffset() < 0 {
+		return nil, errdefs.Invalid("queue_offset", "%d is negative", req.GetQueueOffset())
+	}
+	status, ms, next, end := s.read(req.GetTopic(), req.GetQueueId(), req.GetQueueOffset(), orDefault(req.GetMaxMessages()), filter)
 	resp := &storagev1.GetResponse{Status: status, Messages: ms, NextQueueOffset: next, MaxQueueOffset: end}
 	s.mu.Lock()
 	onGet := s.onGet
@@ -349,6 +358,9 @@ func (s *Storage) SearchOffset(_ context.Context, req *storagev1.SearchOffsetReq
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list := s.lists[queueKey(req.GetTopic(), req.GetQueueId())]
+	if list == nil {
+		return nil, errdefs.New(errdefs.NotFound, "NO_QUEUE", "no such queue").WithField("topic")
+	}
 	at := slices.IndexFunc(list, func(m *storagev1.StoredMessage) bool { return m.GetStoreTimestamp() >= req.GetStoreTimestamp() })
 	if at < 0 {
 		at = len(list)

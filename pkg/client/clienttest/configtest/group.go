@@ -22,8 +22,10 @@ import (
 // Errors as the real service gives them.
 var (
 	errNotMaster    = errdefs.New(errdefs.FailedPrecondition, errdefs.ReasonNotMaster, "this node takes no changes")
-	errExists       = errdefs.New(errdefs.AlreadyExists, "ALREADY_EXISTS", "there is one of that name")
-	errNotFound     = errdefs.New(errdefs.NotFound, "NOT_FOUND", "there is none of that name")
+	errExists       = errdefs.New(errdefs.AlreadyExists, "ENTRY_EXISTS", "there is one of that name")
+	errNotFound     = errdefs.New(errdefs.NotFound, "ENTRY_NOT_FOUND", "there is none of that name")
+	errNoName       = errdefs.New(errdefs.InvalidArgument, "INVALID_NAME", "is empty")
+	errNoOffsets    = errdefs.New(errdefs.NotFound, "NO_OFFSETS", "the group has no offset in the topic")
 	errPrecondition = errdefs.New(errdefs.FailedPrecondition, "PRECONDITION_FAILED", "it was changed since")
 	errWasReset     = errdefs.New(errdefs.FailedPrecondition, "OFFSET_WAS_RESET", "the offset was reset after the consumer read it")
 	errBeyondEnd    = errdefs.New(errdefs.OutOfRange, "OFFSET_BEYOND_END", "the offset lies behind the queue's end")

@@ -51,9 +51,9 @@ func (g *Group) refuses(o *configsyncv1.ConsumerOffset) error {
 	end, known := g.ends[Key{Topic: k.Topic, Queue: k.Queue}]
 	switch {
 	case k.Group == "" || k.Topic == "":
-		return errdefs.Invalid("group", "is empty")
+		return errNoName.WithField("group")
 	case o.GetOffset() < 0:
-		return errdefs.Invalid("offset", "%d is negative", o.GetOffset())
+		return errdefs.Newf(errdefs.InvalidArgument, "INVALID_OFFSET", "%d is negative", o.GetOffset()).WithField("offset")
 	case known && o.GetOffset() > end:
 		return errBeyondEnd.With("end", end)
 	case o.ResetEpoch != nil && have.GetResetEpoch() > o.GetResetEpoch():
@@ -79,13 +79,13 @@ func (g *Group) commit(o *configsyncv1.ConsumerOffset) (int64, error) {
 // Query implements OffsetService.
 func (n *Node) Query(_ context.Context, req *configsyncv1.QueryRequest) (*configsyncv1.QueryResponse, error) {
 	if req.GetGroup() == "" {
-		return nil, errdefs.Invalid("group", "is empty")
+		return nil, errNoName.WithField("group")
 	}
 	n.group.mu.Lock()
 	defer n.group.mu.Unlock()
 	resp := &configsyncv1.QueryResponse{}
 	for k, o := range n.group.offsets {
-		if k.Group == req.GetGroup() && k.Topic == req.GetTopic() {
+		if k.Group == req.GetGroup() && k.Topic == req.GetTopic() && (req.QueueId == nil || k.Queue == req.GetQueueId()) {
 			resp.Offsets = append(resp.Offsets, o)
 		}
 	}
@@ -128,7 +128,7 @@ func (n *Node) Reset(_ context.Context, req *configsyncv1.ResetRequest) (*config
 			}
 		}
 		if len(resp.GetOffsets()) == 0 {
-			return nil, errNotFound
+			return nil, errNoOffsets
 		}
 		slices.SortFunc(resp.GetOffsets(), func(a, b *configsyncv1.ResetOffset) int { return cmp.Compare(a.GetQueueId(), b.GetQueueId()) })
 		return resp, nil

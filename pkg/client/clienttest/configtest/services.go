@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
@@ -23,13 +24,15 @@ type entry interface {
 	GetEtag() uint64
 }
 
-// write puts an entry into its table: over `have` where there is one. Without mask what is set in it counts.
-func write[E entry](table map[string]E, e E, create, update bool, ifEtag uint64, mask []string, stamp func(E, uint64)) (E, error) {
+// write copies the masked fields of e onto the stored entry, or a fresh one. Without a mask, it copies all set fields.
+func write[E entry](
+	table map[string]E, e E, create, update bool, ifEtag uint64, mask []string, fresh func(name string) E,
+) (E, error) {
 	have, ok := table[e.GetName()]
 	var none E
 	switch {
 	case e.GetName() == "":
-		return none, errdefs.Invalid("name", "is empty")
+		return none, errNoName.WithField("name")
 	case ok && !update:
 		return none, errExists
 	case !ok && !create:
@@ -37,22 +40,28 @@ func write[E entry](table map[string]E, e E, create, update bool, ifEtag uint64,
 	case ifEtag != 0 && have.GetEtag() != ifEtag:
 		return none, errPrecondition
 	}
-	next, _ := proto.Clone(e).(E) // of its own type
+	next := fresh(e.GetName())
 	if ok {
-		next, _ = proto.Clone(have).(E)
-		from, to := e.ProtoReflect(), next.ProtoReflect()
-		for i := range from.Descriptor().Fields().Len() {
-			f := from.Descriptor().Fields().Get(i)
-			if slices.Contains(mask, string(f.Name())) || len(mask) == 0 && from.Has(f) {
-				to.Clear(f)
-				if from.Has(f) {
-					to.Set(f, from.Get(f))
-				}
+		next = proto.CloneOf(have)
+	}
+	from, to := e.ProtoReflect(), next.ProtoReflect()
+	fields := from.Descriptor().Fields()
+	for _, path := range mask {
+		if path != "*" && fields.ByTextName(path) == nil {
+			return none, errdefs.Invalid("update_mask", "%q is no field that can be set", path)
+		}
+	}
+	for i := range fields.Len() {
+		f := fields.Get(i)
+		if slices.Contains(mask, string(f.Name())) || slices.Contains(mask, "*") || len(mask) == 0 && from.Has(f) {
+			to.Clear(f)
+			if from.Has(f) {
+				to.Set(f, from.Get(f))
 			}
 		}
 	}
-	stamp(next, 0)
-	stamp(next, etag(next))
+	to.Clear(fields.ByName("etag"))
+	to.Set(fields.ByName("etag"), protoreflect.ValueOfUint64(etag(next)))
 	table[e.GetName()] = next
 	return next, nil
 }
@@ -79,9 +88,21 @@ func remove[E entry](table map[string]E, name string, ifEtag uint64) error {
 	return nil
 }
 
-func stampTopic(t *configsyncv1.Topic, etag uint64) { t.Etag = etag }
+func defaultTopic(name string) *configsyncv1.Topic {
+	return &configsyncv1.Topic{
+		Name: name, ReadQueues: 16, WriteQueues: 16, Perm: new(int32(6)),
+		FilterType: configsyncv1.TopicFilterType_TOPIC_FILTER_TYPE_SINGLE_TAG,
+	}
+}
 
-func stampGroup(g *configsyncv1.SubscriptionGroup, etag uint64) { g.Etag = etag }
+func defaultGroup(name string) *configsyncv1.SubscriptionGroup {
+	return &configsyncv1.SubscriptionGroup{
+		Name: name, ConsumeEnable: new(true), ConsumeFromMinEnable: new(true), ConsumeBroadcastEnable: new(true),
+		NotifyConsumerIdsChangedEnable: new(true), RetryQueues: new(int32(1)), RetryMaxTimes: new(int32(16)),
+		WhichBrokerWhenConsumeSlowly: new(int64(1)), ConsumeTimeoutMinutes: new(int32(15)),
+		RetryPolicyJson: `{"type":"CUSTOMIZED"}`,
+	}
+}
 
 // changing calls f under the lock where the node leads.
 func changing[R any](n *Node, f func(g *Group) (R, error)) (R, error) {
@@ -106,14 +127,7 @@ func changingIf[R any](n *Node, version *configsyncv1.DataVersion, f func(g *Gro
 // CreateTopic implements TopicService.
 func (n *Node) CreateTopic(_ context.Context, req *configsyncv1.CreateTopicRequest) (*configsyncv1.CreateTopicResponse, error) {
 	return changingIf(n, req.GetIfTableVersion(), func(g *Group) (*configsyncv1.CreateTopicResponse, error) {
-		t := req.GetTopic()
-		if t.GetReadQueues() == 0 {
-			t.ReadQueues, t.WriteQueues = 16, 16
-		}
-		if t.Perm == nil {
-			t.Perm = new(int32(6))
-		}
-		t, err := write(g.topics, t, true, false, 0, nil, stampTopic)
+		t, err := write(g.topics, req.GetTopic(), true, false, 0, nil, defaultTopic)
 		return &configsyncv1.CreateTopicResponse{Topic: t}, err
 	})
 }
@@ -121,7 +135,7 @@ func (n *Node) CreateTopic(_ context.Context, req *configsyncv1.CreateTopicReque
 // UpdateTopic implements TopicService.
 func (n *Node) UpdateTopic(_ context.Context, req *configsyncv1.UpdateTopicRequest) (*configsyncv1.UpdateTopicResponse, error) {
 	return changingIf(n, req.GetIfTableVersion(), func(g *Group) (*configsyncv1.UpdateTopicResponse, error) {
-		t, err := write(g.topics, req.GetTopic(), req.GetAllowMissing(), true, req.GetIfEtag(), req.GetUpdateMask().GetPaths(), stampTopic)
+		t, err := write(g.topics, req.GetTopic(), req.GetAllowMissing(), true, req.GetIfEtag(), req.GetUpdateMask().GetPaths(), defaultTopic)
 		return &configsyncv1.UpdateTopicResponse{Topic: t}, err
 	})
 }
@@ -155,11 +169,7 @@ func (n *Node) ListTopics(_ context.Context, req *configsyncv1.ListTopicsRequest
 // CreateSubscriptionGroup implements SubscriptionGroupService.
 func (n *Node) CreateSubscriptionGroup(_ context.Context, req *configsyncv1.CreateSubscriptionGroupRequest) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
 	return changingIf(n, req.GetIfTableVersion(), func(g *Group) (*configsyncv1.CreateSubscriptionGroupResponse, error) {
-		s := req.GetGroup()
-		if s.ConsumeEnable == nil {
-			s.ConsumeEnable = new(true)
-		}
-		s, err := write(g.groups, s, true, false, 0, nil, stampGroup)
+		s, err := write(g.groups, req.GetGroup(), true, false, 0, nil, defaultGroup)
 		return &configsyncv1.CreateSubscriptionGroupResponse{Group: s}, err
 	})
 }
@@ -167,7 +177,7 @@ func (n *Node) CreateSubscriptionGroup(_ context.Context, req *configsyncv1.Crea
 // UpdateSubscriptionGroup implements SubscriptionGroupService.
 func (n *Node) UpdateSubscriptionGroup(_ context.Context, req *configsyncv1.UpdateSubscriptionGroupRequest) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
 	return changingIf(n, req.GetIfTableVersion(), func(g *Group) (*configsyncv1.UpdateSubscriptionGroupResponse, error) {
-		s, err := write(g.groups, req.GetGroup(), req.GetAllowMissing(), true, req.GetIfEtag(), req.GetUpdateMask().GetPaths(), stampGroup)
+		s, err := write(g.groups, req.GetGroup(), req.GetAllowMissing(), true, req.GetIfEtag(), req.GetUpdateMask().GetPaths(), defaultGroup)
 		return &configsyncv1.UpdateSubscriptionGroupResponse{Group: s}, err
 	})
 }

@@ -24,7 +24,7 @@ func TestTopic(t *testing.T) {
 	g.Lead(1)
 	configCtl(t, g, "", "topic", "list").want(t, exitOK, "", "no topics; `tandemctl topic create demo` makes one\n")
 	configCtl(t, g, "", "topic", "create", "orders", "--queues", "8", "--perm", "r", "--attribute", "b=2", "--attribute", "a=1").want(t, exitOK,
-		"TOPIC   READ QUEUES  WRITE QUEUES  PERM  FILTER       ORDER  ATTRIBUTES\norders  8            8             r     UNSPECIFIED  no     a=1 b=2\n",
+		"TOPIC   READ QUEUES  WRITE QUEUES  PERM  FILTER      ORDER  ATTRIBUTES\norders  8            8             r     SINGLE_TAG  no     a=1 b=2\n",
 		"  -> kept for RocketMQ, nothing in Tandem obeys it: --attribute b, --attribute a\n")
 	configCtl(t, g, "", "topic", "create", "orders").want(t, exitFailed, "",
 		"tandemctl: there is one of that name (address=ADDR)\n  -> change it with `update`\n", g.Nodes[1].Addr())
@@ -36,7 +36,7 @@ func TestTopic(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	configCtl(t, g, "", "topic", "update", "new", "--create", "--sys-flag", "1").want(t, exitOK,
-		"TOPIC  READ QUEUES  WRITE QUEUES  PERM  FILTER       ORDER  ATTRIBUTES\nnew    0            0             -     UNSPECIFIED  no     -\n",
+		"TOPIC  READ QUEUES  WRITE QUEUES  PERM  FILTER      ORDER  ATTRIBUTES\nnew    16           16            rw    SINGLE_TAG  no     -\n",
 		"  -> kept for RocketMQ, nothing in Tandem obeys it: --sys-flag\n")
 	if r := configCtl(t, g, "", "topic", "update", "later", "--create", "--attribute", "message.type=DELAY"); r.code != exitOK || !strings.Contains(r.err, "clients of the proxy") {
 		t.Errorf("%+v", r)
@@ -89,18 +89,18 @@ func TestGroup(t *testing.T) {
 	configCtl(t, g, "", "group", "list").want(t, exitOK, "", "no groups; `tandemctl group create demo` makes one\n")
 	const header = "GROUP    CONSUMES  BROADCAST  ORDERLY  RETRY QUEUES  RETRIES  TIMEOUT  BROKER  ATTRIBUTES\n"
 	configCtl(t, g, "", "group", "create", "billing", "--retry-max-times", "5", "--orderly").want(t, exitOK,
-		header+"billing  yes       no         yes      0             5        0m       0       -\n",
+		header+"billing  yes       yes        yes      1             5        15m      0       -\n",
 		"")
 	configCtl(t, g, "", "group", "update", "billing", "--consume-enable").want(t, exitOK,
-		header+"billing  yes       no         yes      0             5        0m       0       -\n", "")
+		header+"billing  yes       yes        yes      1             5        15m      0       -\n", "")
 	configCtl(t, g, "", "group", "update", "billing", "--consume-enable=false", "--orderly=false", "--consume-timeout", "3", "--attribute", "a=b").want(t, exitOK,
-		header+"billing  no        no         no       0             5        3m       0       a=b\n",
+		header+"billing  no        yes        no       1             5        3m       0       a=b\n",
 		"  -> kept for RocketMQ, nothing in Tandem obeys it: --attribute a\n")
-	configCtl(t, g, "", "group", "get", "billing").want(t, exitOK, header+"billing  no        no         no       0             5        3m       0       a=b\n", "")
+	configCtl(t, g, "", "group", "get", "billing").want(t, exitOK, header+"billing  no        yes        no       1             5        3m       0       a=b\n", "")
 	configCtl(t, g, "", "group", "update", "other", "--create", "--retry-queues", "2", "--from-min=false", "--broadcast", "--notify", "--broker-id", "1",
 		"--slow-broker-id", "2", "--sys-flag", "1", "--retry-policy", "{}")
 	if r := configCtl(t, g, "", "group", "list", "-o", "json"); r.code != exitOK || strings.Count(r.out, "\n") != 2 || !strings.Contains(r.out,
-		`"consumeFromMinEnable":false,"consumeBroadcastEnable":true,"notifyConsumerIdsChangedEnable":true,"retryQueues":2,"brokerId":"1","whichBrokerWhenConsumeSlowly":"2"`) {
+		`"consumeFromMinEnable":false,"consumeBroadcastEnable":true,"notifyConsumerIdsChangedEnable":true,"retryQueues":2,"retryMaxTimes":16,"brokerId":"1","whichBrokerWhenConsumeSlowly":"2"`) {
 		t.Errorf("%+v", r)
 	}
 	if r := configCtl(t, g, "", "group", "delete", "billing"); r.code != exitFailed || !strings.Contains(r.err, "Delete the group billing? [y/N]") {
