@@ -84,7 +84,7 @@ func (m *mortal) List(ctx context.Context, topic string, below int64) (storagecl
 	return storageclient.Ends{topic: {0: m.look()}}, nil
 }
 
-func (m *mortal) Allow(_ context.Context, topic string, _ int32, offset int64) error {
+func (m *mortal) CheckOffset(_ context.Context, topic string, _ int32, offset int64) error {
 	if topic == inT("a") && offset > m.look().Max {
 		return storageclient.ErrBeyondEnd
 	}
