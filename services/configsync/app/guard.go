@@ -1,15 +1,22 @@
 package app
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"time"
 
+	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/grpcx/authz"
+	"github.com/tandemlog/tandem/pkg/grpcx/authz/follow"
+	"github.com/tandemlog/tandem/services/configsync/internal/accounts"
+	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/disk"
+	"github.com/tandemlog/tandem/services/internal/process/certwatch"
 )
 
 // checkRights checks the ACL settings, and restricts remoting.listen: RocketMQ's slaves have no identity there but
@@ -79,3 +86,27 @@ func (l *legacyListener) Accept() (net.Conn, error) {
 		_ = conn.Close() // nothing was written
 	}
 }
+
+func (a *app) openAccounts() error {
+	c := a.cfg
+	a.accounts = accounts.Open(accounts.Options{
+		Follow: follow.Options{
+			Guard: a.rights, Service: "configsync", Group: c.BrokerName, Address: c.Advertise, Section: c.Rights,
+			TLS: c.TLS.TLS(), FS: a.fs, Copy: filepath.Join(c.StorePathRootDir, configDir, disk.OwnDir, follow.CopyName),
+			Network: a.env.Machine.Network, Log: a.env.Logger,
+		},
+		Peers: c.otherPeers(), Role: a.role, Replica: a.replica, Dial: a.conns.Get, LogID: a.logID,
+		Group:        slices.Concat(c.Peers, c.Standby),
+		UpstreamSite: a.upstreamSite, PreviousSite: a.previousSite, Drill: c.Drill,
+	})
+	configsyncv1.RegisterRightsServiceServer(a.server, a.accounts)
+	return nil
+}
+
+func (a *app) openCertificates() error {
+	a.certs = certwatch.Open(certwatch.FilesOf(a.cfg.TLS.TLS()),
+		certwatch.Files{CA: a.cfg.Master.TLSCAFile, ReadOnce: true})
+	return a.certs.Measure(a.env.MeterProvider)
+}
+
+func (a *app) watchCertificates(ctx context.Context) error { return a.certs.Run(ctx, a.env.Logger) }

@@ -2,6 +2,9 @@ package app
 
 import (
 	"context"
+	"time"
+
+	"google.golang.org/grpc/connectivity"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
@@ -27,4 +30,27 @@ func (a *app) commitVersions(ctx context.Context, req *storagev1.NoteTablesReque
 		_, err = storagev1.NewReplicationServiceClient(conn).NoteTables(ctx, req)
 	}
 	return err
+}
+
+// connectTimeout is the time after which a peer that takes no connection counts as unreachable. The address of a dead
+// container refuses nothing, so the attempt itself fails only after seconds.
+const connectTimeout = 400 * time.Millisecond
+
+// isReachable reports whether there is a connection to a peer, or one comes about within connectTimeout.
+func (a *app) isReachable(ctx context.Context, addr string) bool {
+	conn, err := a.conns.Get(addr)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	for {
+		state := conn.GetState()
+		if state != connectivity.Idle && state != connectivity.Connecting {
+			return state == connectivity.Ready
+		}
+		if conn.Connect(); !conn.WaitForStateChange(ctx, state) {
+			return false
+		}
+	}
 }

@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"encoding/json"
+	"errors"
 	"maps"
 	"strings"
 	"time"
@@ -141,4 +143,25 @@ func groupToProto(t *table.Table, e table.Entry) *configsyncv1.SubscriptionGroup
 		Attributes: maps.Clone(c.Attributes), RetryPolicyJson: fastjson.Plain(c.RetryPolicy), UnknownJson: unknownJSON(c.Unknown),
 		ForbiddenTopics: t.Forbidden(c.Name), Etag: t.Etag(e),
 	}
+}
+
+// quoted is s as a JSON string.
+func quoted(s string) string {
+	b, err := json.Marshal(s)
+	if err != nil {
+		return `""`
+	}
+	return string(b)
+}
+
+// compactObject returns a JSON object as tables keep it.
+func compactObject(s string) (string, error) {
+	var object map[string]json.RawMessage
+	if err := json.Unmarshal([]byte(s), &object); err != nil {
+		return "", err
+	}
+	if object == nil {
+		return "", errors.New("null")
+	}
+	return fastjson.NewReader([]byte(s)).Raw()
 }

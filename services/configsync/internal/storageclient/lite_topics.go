@@ -2,8 +2,10 @@ package storageclient
 
 import (
 	"context"
+	"strings"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/grpcx"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
@@ -40,6 +42,46 @@ func (q *Queues) LiteTopics(ctx context.Context, parent, name string) (map[strin
 		}
 		req.PageToken = resp.GetNextPageToken()
 		if req.GetPageToken() == "" {
+			return all, nil
+		}
+	}
+}
+
+// IdleLite returns a page of the queues of a topic's lite topics whose last message was stored before a time, in ms
+// since 1970, or of all for 0. It also returns the token of the next page, which is empty after the last one.
+func (q *Queues) IdleLite(
+	ctx context.Context, parent string, before int64, size int32, token string,
+) (idle []*storagev1.Queue, next string, _ error) {
+	resp, err := q.listQueues(ctx,
+		&storagev1.ListQueuesRequest{LiteParent: parent, StoredBefore: before, PageSize: size, PageToken: token})
+	if err != nil || resp.GetLiteCount() == 0 { // a storage of release 4 lists all its queues, and counts none
+		return nil, "", grpcx.FromStatus(err)
+	}
+	return resp.GetQueues(), resp.GetNextPageToken(), nil
+}
+
+// ExpireLite has the storage remove these queues of lite topics, unless they have changed. expiries is how many
+// expiries the caller has applied, and the result is how many there are now.
+func (q *Queues) ExpireLite(ctx context.Context, queues []*storagev1.Queue, expiries int64) (int64, error) {
+	req := &storagev1.ExpireLiteQueuesRequest{Queues: queues, LiteExpiries: expiries}
+	resp, err := q.client.ExpireLiteQueues(ctx, req)
+	return resp.GetLiteExpiries(), grpcx.FromStatus(err)
+}
+
+// LiteQueues returns the queues of all lite topics by their names.
+func (q *Queues) LiteQueues(ctx context.Context) (map[string]*storagev1.Queue, error) {
+	all := map[string]*storagev1.Queue{}
+	for req := (&storagev1.ListQueuesRequest{WithLite: true, PageSize: 10000}); ; {
+		resp, err := q.listQueues(ctx, req)
+		if err != nil {
+			return nil, grpcx.FromStatus(err)
+		}
+		for _, x := range resp.GetQueues() {
+			if strings.HasPrefix(x.GetTopic(), rocketmq.LiteQueuePrefix) {
+				all[x.GetTopic()] = x
+			}
+		}
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
 			return all, nil
 		}
 	}

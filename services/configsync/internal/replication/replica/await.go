@@ -3,11 +3,14 @@ package replica
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/tracing"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // A healthy peer has a change within about a millisecond, so the pauses between two questions begin that short.
@@ -136,4 +139,47 @@ func (r *Replica) awaitFollower(ctx context.Context, t awaitTarget) error {
 func (r *Replica) lacksFollowers() bool {
 	required, _ := r.RequiredPeers()
 	return required > 0 && !r.hasFollower()
+}
+
+// ErrNotConfirmed says that a change is in effect at this leader, but may not survive a failover. Its metadata
+// "lacking" names the peers that have not confirmed the change.
+var ErrNotConfirmed = errdefs.New(errdefs.Unavailable, "CHANGE_NOT_CONFIRMED",
+	"the change is in effect, but too few nodes have saved it, so a failover may undo it").
+	WithRemedy("start the nodes that `tandemctl status` shows as down, and repeat the change")
+
+func notConfirmedBy(peers []string) *errdefs.Error {
+	return ErrNotConfirmed.With("lacking", strings.Join(peers, ","))
+}
+
+// UnconfirmedPeers returns the peers that an error of Await names. It returns none for nil.
+func UnconfirmedPeers(err error) []string {
+	if e := errdefs.As(err); e != nil && e.Meta["lacking"] != "" {
+		return strings.Split(e.Meta["lacking"], ",")
+	}
+	return nil
+}
+
+// Apply calls save, which makes an operator's change, and then Await. It also waits if save finds the change done
+// already, and returns that error of save only once the table is confirmed. A nil Replica only calls save.
+//
+// ErrNotConfirmed gets two further metadata, by which a client completes the change at the next leader. "made" says
+// whether this call has made the change, and "leads" says whether this node still leads.
+func (r *Replica) Apply(ctx context.Context, change Change, save func() error) error {
+	if r == nil {
+		return save()
+	}
+	_, over, _ := r.o.LeadingEpoch() // If the node does not lead, save says so.
+	err := save()
+	if err != nil && !change.isAlreadyDone(err) || r.waitOf(change).quorum == noPeer {
+		return err
+	}
+	unconfirmed := errdefs.As(r.Await(ctx, change))
+	if unconfirmed == nil && syncx.IsClosed(over) { // Await may have confirmed the tables of a later epoch.
+		unconfirmed = notConfirmedBy(r.o.Peers)
+	}
+	if unconfirmed == nil {
+		return err
+	}
+	_, _, follows := r.o.LeadingEpoch()
+	return unconfirmed.With("made", err == nil).With("leads", follows == nil && !syncx.IsClosed(over))
 }

@@ -1,6 +1,7 @@
 package syncer
 
 import (
+	"context"
 	"log/slog"
 	"maps"
 	"sync"
@@ -115,4 +116,53 @@ func RegisterCounter(
 		}
 	})
 	set.LogErr(log)
+}
+
+// tableState is the state of the replication of one table.
+type tableState struct {
+	ProgressTracker
+	mergeMu sync.Mutex // held while an answer is merged
+
+	mu sync.Mutex // guards the following
+	// The local offsets had this version and sum when they last differed from the master's, whose full table was then
+	// fetched.
+	mismatchVersion entry.Version
+	mismatchSum     uint64
+}
+
+// recordMismatch records that the offsets differ from the master's, and reports whether that was known for this version
+// and sum.
+func (k *tableState) recordMismatch(v entry.Version, sum uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	known := k.mismatchVersion == v && k.mismatchSum == sum
+	k.mismatchVersion, k.mismatchSum = v, sum
+	return known
+}
+
+// State returns how the replication of one table goes.
+func (s *Syncer) State(k entry.Kind) Progress { return s.kinds[k].State() }
+
+// registerMetrics registers the metrics of the tables' progress.
+func (s *Syncer) registerMetrics(meter metric.Meter) {
+	if meter == nil {
+		return
+	}
+	RegisterCounter(meter, s.o.Log, "tandem.configsync.sync.rounds", "Answers of the master by result.", "result",
+		func(k entry.Kind) map[string]int64 { return s.State(k).Rounds })
+	RegisterCounter(meter, s.o.Log, "tandem.configsync.sync.refused", "Answers that were not taken, by reason.", "reason",
+		func(k entry.Kind) map[string]int64 { return s.State(k).Refused })
+	_, err := meter.Float64ObservableGauge("tandem.configsync.sync.age", metric.WithUnit("s"),
+		metric.WithDescription("Time since the last answer that was taken."),
+		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
+			for _, k := range entry.Kinds() {
+				if st := s.State(k); !st.LastSuccess.IsZero() {
+					o.Observe(time.Since(st.LastSuccess).Seconds(), metric.WithAttributes(attribute.String("kind", k.String())))
+				}
+			}
+			return nil
+		}))
+	if err != nil {
+		s.o.Log.Error("metric not registered", slog.Any("error", err))
+	}
 }

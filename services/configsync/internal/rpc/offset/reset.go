@@ -8,6 +8,7 @@ import (
 
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/configsync/internal/replication/replica"
 	"github.com/tandemlog/tandem/services/configsync/internal/storageclient"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
@@ -172,4 +173,38 @@ func requireTrue(field string, value bool) error {
 
 func sortDelays(ds []*configsyncv1.DelayOffset) {
 	slices.SortFunc(ds, func(a, b *configsyncv1.DelayOffset) int { return cmp.Compare(a.GetLevel(), b.GetLevel()) })
+}
+
+// RemoveOffsets implements OffsetService.
+func (s *Service) RemoveOffsets(
+	ctx context.Context, req *configsyncv1.RemoveOffsetsRequest,
+) (*configsyncv1.RemoveOffsetsResponse, error) {
+	if err := entry.ValidateGroupName(req.GetGroup()); err != nil {
+		return nil, err
+	}
+	if _, _, err := s.role.LeadingEpoch(); err != nil {
+		return nil, err
+	}
+	remove := func() error { return s.removeOffsets(ctx, req.GetGroup()) }
+	if err := s.Replica.Apply(ctx, replica.OffsetRemoval, remove); err != nil {
+		return nil, err
+	}
+	return &configsyncv1.RemoveOffsetsResponse{}, nil
+}
+
+func (s *Service) removeOffsets(ctx context.Context, group string) error {
+	if s.queues != nil {
+		s.Coordinator.Forget(group) // The coordinator would commit where the group stands.
+	}
+	if err := s.deletions.DropRetries(ctx, group); err != nil {
+		return err
+	}
+	rs, err := s.deletions.OffsetRemovals(ctx, group)
+	if err == nil && len(rs) > 0 {
+		_, err = s.reset(ctx, rs)
+	}
+	if err == nil && s.queues != nil {
+		s.Coordinator.OffsetsRemoved(rs)
+	}
+	return err
 }

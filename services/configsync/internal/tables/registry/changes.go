@@ -202,3 +202,15 @@ func (r *Registry) ResetDelays(ctx context.Context, offsets map[int32]int64) (ui
 	})
 	return epoch, err
 }
+
+// ExpireLite removes the offsets in the queues of lite topics, also the buffered ones, and records in the same change
+// that count expiries are applied.
+func (r *Registry) ExpireLite(ctx context.Context, queues []string, count int64) error {
+	if err := r.saveCommits(ctx); err != nil {
+		return err
+	}
+	return r.edit(ctx, entry.ConsumerOffsets, func(e *table.Edit) error {
+		e.ExpireLite(queues, count)
+		return nil
+	})
+}

@@ -2,8 +2,8 @@
 // FORMAT.md has the bytes of the journal's records.
 //
 //	Record ──▶ journal segment n    NeedsSave ─▶ BeginSave: segment n+1, whose base is t
-//	                                              WriteTemp: t as JSON, synced (changes are recorded meanwhile)
-//	                                              FinishSave: file ─▶ backup, temporary ─▶ file, synced, old segments go
+//	                                             WriteTemp: t as JSON, synced (changes are recorded meanwhile)
+//	                                             FinishSave: file ─▶ backup, temporary ─▶ file, synced, old segments go
 //
 // Each segment begins with the version and sum of the table that its records follow, and with the reset epochs, which the JSON
 // cannot hold. Open reads the file, or its backup, finds the segment that begins with its content, and applies all records from

@@ -1,6 +1,8 @@
 package entry
 
 import (
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
 )
 
@@ -91,3 +93,6 @@ func writeConfig[T any](w *fastjson.Writer, props []property[T], v *T, missing u
 	}
 	w.End()
 }
+
+// HashPacked is the hash of bytes as AppendPacked makes them: XXH64 with seed 0.
+func HashPacked(b []byte) uint64 { return xxhash.Sum64(b) }
