@@ -257,7 +257,7 @@ func (a *app) openQueues() error {
 	c := a.cfg
 	var err error
 	a.queues, err = queue.Open(a.fs, c.StorePathRootDir, queue.Options{
-		FileSize: int64(c.MappedFileSizeConsumeQueue), Clean: a.recovery.Clean, Taken: a.recovery.Taken, Checkpoint: a.log.Checkpoint(),
+		FileSize: int64(c.MappedFileSizeConsumeQueue), Clean: a.recovery.Clean, FromRocketMQ: a.recovery.Taken, Checkpoint: a.log.Checkpoint(),
 		Light: c.EnableLmq, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "consumequeue"),
 		Deleted: a.newDeletions().deleted, MaxUnwritten: maxUnwrittenUnits,
 	})
@@ -270,7 +270,7 @@ func (a *app) openQueues() error {
 	}
 	a.dispatch, err = derived.New(derived.Options{
 		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy, Observe: a.observe,
-		Bad: a.passedOver, Suspect: a.inspector.Suspect,
+		OnDamage: a.passedOver, OnSuspect: a.inspector.Suspect,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dispatch"),
 	}, a.log, a.queues)
 	return err

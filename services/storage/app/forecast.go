@@ -25,7 +25,7 @@ func (a *app) forecastDisk(ctx context.Context) {
 		first, end := a.log.FirstOffset(), a.log.End()
 		trend.Add(end, used-own)
 		if a.cleaner != nil {
-			trend.Held(a.cleaner.State().Reason)
+			trend.RecordHold(a.cleaner.State().Reason)
 		}
 		in, rate := trend.Forecast(a.workingPolicy(), retention.Disk{
 			Free: free, Unused: max(own-(end-first), 0), Length: end - first, FileSize: a.log.FileSize(),

@@ -27,7 +27,7 @@ func (a *app) runDispatch(ctx context.Context) error {
 		unqueued = from
 		a.queuesBehind = a.dispatch.Ready() != nil
 	}
-	if owed := a.queues.Owed(); owed > 0 && (unqueued < 0 || owed <= unqueued) {
+	if owed := a.queues.FirstUnbuilt(); owed > 0 && (unqueued < 0 || owed <= unqueued) {
 		unqueued = owed - 1 // in the record
 	}
 	a.handback.Finish(ctx)

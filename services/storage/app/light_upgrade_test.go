@@ -19,7 +19,7 @@ func forgetLight(t *testing.T, root string, owed int64) {
 		t.Fatal(err)
 	}
 	old := summary.Summary{
-		FileSize: u.FileSize, Dispatched: u.Dispatched, Owed: owed, Queues: []summary.Extent{{Topic: "T", Max: 3}},
+		FileSize: u.FileSize, Dispatched: u.Dispatched, FirstUnbuilt: owed, Queues: []summary.Extent{{Topic: "T", Max: 3}},
 	}
 	if err := errors.Join(old.Save(vfs.OS(), root), os.RemoveAll(filepath.Join(root, "consumequeue/%LMQ%a"))); err != nil {
 		t.Fatal(err)
@@ -53,8 +53,8 @@ func TestLightQueuesAreBuiltOnceAfterAnUpdate(t *testing.T) {
 				t.Fatal(err)
 			}
 			from, err := s.Resume(0, end)
-			if err = errors.Join(err, s.Close()); err != nil || from != end || s.Owed() != 0 {
-				t.Errorf("the next start reads from %d of %d, owed %d, %v", from, end, s.Owed(), err)
+			if err = errors.Join(err, s.Close()); err != nil || from != end || s.FirstUnbuilt() != 0 {
+				t.Errorf("the next start reads from %d of %d, owed %d, %v", from, end, s.FirstUnbuilt(), err)
 			}
 			n.cfg.EnableLmq = true
 			n.start().awaitWritable().put([]byte("x"), to("T", 0), into("%LMQ%a"))

@@ -32,8 +32,8 @@ func (a *app) archiveRepair(from, to int64) {
 // mender writes units anew, durably.
 type mender struct{ *app }
 
-func (m mender) Mend(from, to int64) (int, error) {
-	n, err := m.dispatch.Mend(m.queues, from, to)
+func (m mender) Repair(from, to int64) (int, error) {
+	n, err := m.dispatch.Repair(m.queues, from, to)
 	if n > 0 && err == nil {
 		err = m.queues.Flush()
 	}

@@ -27,7 +27,7 @@ const upstreamTimeout = 5 * time.Second
 
 func (a *app) openRetention() error {
 	p, err := a.cfg.policy()
-	if err != nil || !p.On() {
+	if err != nil || !p.Enabled() {
 		return err
 	}
 	if a.log.End() > 0 || a.role.State().Role.Master() { // an empty slave takes the file size of its master
@@ -37,7 +37,7 @@ func (a *app) openRetention() error {
 	}
 	a.env.Logger.Info("retention is on: old files of the log are removed", "policy", a.cfg.describe())
 	a.cleaner, err = retention.New(retention.Options{
-		Policy: p, Interval: a.cfg.CleanResourceInterval, Group: a.retentionGroup,
+		Policy: p, Interval: a.cfg.CleanResourceInterval, PeerClocks: a.retentionGroup,
 		Archived: a.archived, ArchiveGrace: 3 * a.cfg.Archive.Interval,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "retention"),
 	}, a.log, retained{a}, retained{a})
@@ -45,18 +45,18 @@ func (a *app) openRetention() error {
 }
 
 // retentionGroup returns what the other nodes say about the age of files.
-func (a *app) retentionGroup() retention.Group {
+func (a *app) retentionGroup() retention.PeerClocks {
 	return a.cfg.retentionGroupOf(a.role.State(), a.role.PeerTime())
 }
 
 // retentionGroupOf is retentionGroup for a state of the node, and the time by another node's clock or the zero time.
-func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.Group {
+func (c *Config) retentionGroupOf(st mastership.State, now time.Time) retention.PeerClocks {
 	if st.Role.Master() {
 		hasOthers := len(c.HA.Peers) > 1 || len(c.HA.Standby) > 0
-		return retention.Group{Now: now, Undecided: now.IsZero() && !st.Writable && hasOthers}
+		return retention.PeerClocks{Now: now, Undecided: now.IsZero() && !st.Writable && hasOthers}
 	}
 	follows := st.Upstream.Connects > 0
-	return retention.Group{Now: now, Undecided: !follows, Follows: follows, UpstreamFirst: st.Upstream.First}
+	return retention.PeerClocks{Now: now, Undecided: !follows, Follows: follows, UpstreamFirst: st.Upstream.First}
 }
 
 // retained is a node whose log may begin above 0: retention.Indexes, retention.Holds, mastership.Seeder and

@@ -74,7 +74,7 @@ func TestBadRetentionSettings(t *testing.T) {
 			t.Errorf("%s: %v, %v", text, h, err)
 		}
 	}
-	if p, err := defaultConfig().policy(); err != nil || p.On() {
+	if p, err := defaultConfig().policy(); err != nil || p.Enabled() {
 		t.Errorf("the defaults remove files: %+v, %v", p, err)
 	}
 }

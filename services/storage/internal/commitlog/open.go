@@ -109,7 +109,7 @@ func (l *Log) open() (*Recovery, error) {
 		r.Clean, l.unqueued = true, end
 	}
 	if strings.Trim(abort, "0123456789") == "" { // a broker wrote it, and puts the times into the checkpoint a minute late
-		l.cp.SetReach(0)
+		l.cp.SetWriteLimit(0)
 	}
 	if err := l.writer.Finish(l.queue); err != nil {
 		return nil, err

@@ -51,7 +51,7 @@ func TestOverwriteReplacesBytesInPlace(t *testing.T) {
 	if old := readFile(t, fsys, filepath.Join(root, "repair", did.Kept)); !bytes.Equal(old, flipped) {
 		t.Error("the old bytes were not kept")
 	}
-	if did, err := l.Overwrite(from, want[from:to], 0); err != nil || did != (overwrite.Done{}) {
+	if did, err := l.Overwrite(from, want[from:to], 0); err != nil || did != (overwrite.Result{}) {
 		t.Errorf("of the same bytes: %+v, %v", did, err)
 	}
 	if p, err := overwrite.Pending(fsys, root); p != nil || err != nil {
@@ -234,17 +234,17 @@ func TestRepairNotes(t *testing.T) {
 	closeLog(t, l, true)
 
 	// What somebody else has written since is left alone.
-	if err := overwrite.Announce(fsys, root, overwrite.Repair{From: 200, To: 205, Kept: "200-205-0", Data: []byte("hello")}); err != nil {
+	if err := overwrite.WriteIntent(fsys, root, overwrite.Repair{From: 200, To: 205, Kept: "200-205-0", Data: []byte("hello")}); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(filepath.Join(testkit.ModuleRoot(t), "services/storage/internal/commitlog/FORMAT.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if note := readFile(t, fsys, filepath.Join(root, overwrite.Note)); !bytes.Contains(text, note) {
+	if note := readFile(t, fsys, filepath.Join(root, overwrite.IntentFile)); !bytes.Contains(text, note) {
 		t.Errorf("FORMAT.md lacks\n%s", note)
 	}
-	if _, err := overwrite.Keep(fsys, root, 200, []byte("other"), 1000); err != nil {
+	if _, err := overwrite.Save(fsys, root, 200, []byte("other"), 1000); err != nil {
 		t.Fatal(err)
 	}
 	l, _ = open(t, fsys, options())
@@ -254,16 +254,16 @@ func TestRepairNotes(t *testing.T) {
 	closeLog(t, l, true)
 
 	// A broken note is dropped.
-	if err := durable.WriteFile(fsys, filepath.Join(root, overwrite.Note), []byte("tandem1 00000000 3\nabc")); err != nil {
+	if err := durable.WriteFile(fsys, filepath.Join(root, overwrite.IntentFile), []byte("tandem1 00000000 3\nabc")); err != nil {
 		t.Fatal(err)
 	}
 	l, _ = open(t, fsys, options())
 	closeLog(t, l, true)
-	if _, err := fsys.Stat(filepath.Join(root, overwrite.Note)); !errors.Is(err, os.ErrNotExist) {
+	if _, err := fsys.Stat(filepath.Join(root, overwrite.IntentFile)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a broken note stays: %v", err)
 	}
 	for range 2 {
-		if _, err := overwrite.Keep(fsys, root, 200, []byte("again"), 1000); err != nil {
+		if _, err := overwrite.Save(fsys, root, 200, []byte("again"), 1000); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -17,7 +17,7 @@ func (l *Log) extend(to int64) error {
 	if to <= l.reach {
 		return nil
 	}
-	l.cp.SetReach(to + reachStep)
+	l.cp.SetWriteLimit(to + reachStep)
 	if err := l.cp.WriteUnsynced(); vfs.IsScarce(err) {
 		return err
 	} else if err != nil {

@@ -12,20 +12,20 @@ import (
 func (l *Log) recover(r *Recovery) error {
 	flushed, ours := l.cp.Flushed()
 	r.Taken = !ours
-	reach, known := l.cp.Reach()
+	reach, known := l.cp.WriteLimit()
 	if !known {
 		reach = 0
 	}
 	if files := l.queue.Files(); len(files) > 0 {
-		w, from := recovery.Find(files, recovery.Known{
-			Clean: r.Clean, SameBoot: r.SameBoot, Flushed: flushed, Ours: ours, Reach: reach,
+		w, from := recovery.Find(files, recovery.Hints{
+			Clean: r.Clean, SameBoot: r.SameBoot, Flushed: flushed, HasFlushed: ours, WriteLimit: reach,
 			OnDisk: min(l.cp.Get(checkpoint.Physic), l.cp.Get(checkpoint.Logics)),
 		})
 		if l.unqueued >= 0 && w.End > flushed { // a RocketMQ before 5.0 finds the abort file there and does not write it anew
 			r.Clean, l.unqueued, reach = false, -1, 0
-			w, from = recovery.Find(files, recovery.Known{Flushed: flushed, Ours: ours})
+			w, from = recovery.Find(files, recovery.Hints{Flushed: flushed, HasFlushed: ours})
 		}
-		r.FirstOffset, r.ScannedFrom, r.End, r.Rot = files[0].Start(), files[from].Start(), w.End, w.Rot
+		r.FirstOffset, r.ScannedFrom, r.End, r.Rot = files[0].Start(), files[from].Start(), w.End, w.Damage
 		l.lastStamp = w.Stamp
 		r.Unfinished = recovery.Unfinished(l.queue.Find(w.End), w.End)
 		if ours && flushed > w.End && flushed >= r.Unfinished {
@@ -57,7 +57,7 @@ func (l *Log) recover(r *Recovery) error {
 	// From now on the checkpoint is ours, and 0 in it says that nothing was readable yet.
 	l.cp.Set(checkpoint.Confirm, r.CheckpointReadable)
 	l.cp.SetFlushed(r.End, 0)
-	l.cp.SetReach(r.End + reachStep)
+	l.cp.SetWriteLimit(r.End + reachStep)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func truncateBehind(files []*mappedfile.File, end, reach int64, machineDown bool
 			return 0, err
 		}
 	}
-	return recovery.TruncateBehind(files, end, reach)
+	return recovery.ZeroAfter(files, end, reach)
 }
 
 // CompleteEnd returns the offset after the last complete record. It is below End where a slave's stream has stopped inside a

@@ -6,7 +6,7 @@ import (
 )
 
 // Kept is a range that was truncated and kept.
-type Kept = truncation.Kept
+type Kept = truncation.SavedRange
 
 // RollbackDir is the folder of kept ranges, within a storage's folder. Each range has a folder of its name there, with
 // files that are named by the offset of their first byte.
@@ -34,17 +34,17 @@ func (l *Log) Rollback(to, epoch, keep int64) (Kept, error) {
 	if to < first || to > end {
 		return Kept{}, ErrOutOfRange.With("offset", to).With("first", first).With("end", end)
 	}
-	k, err := truncation.NewKept(l.fsys, l.root, l.queue, to, end, epoch)
+	k, err := truncation.NewSavedRange(l.fsys, l.root, l.queue, to, end, epoch)
 	if err != nil || to == end {
 		return k, err
 	}
-	if err := truncation.Room(l.fsys, l.root, k, keep); err != nil {
+	if err := truncation.CheckSpace(l.fsys, l.root, k, keep); err != nil {
 		return Kept{}, err
 	}
 	if err := l.flush(); err != nil {
 		return Kept{}, err
 	}
-	if err := truncation.Keep(l.fsys, l.root, l.queue, k); err != nil {
+	if err := truncation.Save(l.fsys, l.root, l.queue, k); err != nil {
 		return Kept{}, err
 	}
 	l.kept = &k

@@ -130,7 +130,7 @@ func (l *Log) admit() {
 
 // announce writes the truncation down. A full disk is survived: the note is surely not there.
 func (l *Log) announce(c truncation.Op) error {
-	err := truncation.Announce(l.fsys, l.root, c)
+	err := truncation.WriteIntent(l.fsys, l.root, c)
 	if err != nil && !vfs.IsScarce(err) {
 		return l.fail(err)
 	}
@@ -159,7 +159,7 @@ func (l *Log) carryOut(c truncation.Op) error {
 	if err := truncation.Apply(l.fsys, l.root, l.queue, c); err != nil {
 		return err
 	}
-	return truncation.Withdraw(l.fsys, l.root)
+	return truncation.RemoveIntent(l.fsys, l.root)
 }
 
 // lowerCheckpoint takes back what the checkpoint says about bytes that go.
@@ -177,5 +177,5 @@ func (l *Log) lowerCheckpoint(c truncation.Op) {
 	}
 	l.cp.Set(checkpoint.Confirm, readable)
 	l.cp.SetFlushed(c.To, 0)
-	l.cp.SetReach(c.To + reachStep)
+	l.cp.SetWriteLimit(c.To + reachStep)
 }

@@ -79,7 +79,7 @@ func (s *Service) ask(ctx context.Context, t *term, rd *round, it *waiting.Item,
 	if possible != nil {
 		p = possible
 	} else if p != nil {
-		it.Retry.Asked = p.number
+		it.Retry.LastProducer = p.number
 	}
 	if sender != "" && it.Retry.Checks == 0 && (p == nil || p.id != sender) && now.Sub(s.warnedAt) > time.Minute {
 		s.warnedAt = now

@@ -132,7 +132,7 @@ func (s *Service) attempt(
 	case state == waiting.Provisional && !waiting.IsProvisional(d):
 		// The half record is written again, and the next attempt closes that one. A crash between the two leaves
 		// an open transaction, which is checked.
-		_, err = s.close(ctx, t, r, reopened, r.Moved())
+		_, err = s.close(ctx, t, r, reopened, r.Rewritten())
 		err = cmp.Or(err, errClosed)
 	}
 	if err != nil {

@@ -186,16 +186,16 @@ func (ps *producers) next(sender, group, topic string, it waiting.Item) *produce
 	switch {
 	case len(senders)+len(members) == 0:
 		return nil
-	case it.Retry.Asked == 0 && len(senders) > 0:
+	case it.Retry.LastProducer == 0 && len(senders) > 0:
 		return senders[len(senders)-1] // its newest stream
-	case it.Retry.Asked == 0:
+	case it.Retry.LastProducer == 0:
 		return members[it.QueueOffset%int64(len(members))] // spreads the load
 	case len(senders) > 0 && it.Retry.Checks == 0 && it.Retry.Failures < senderTries:
 		members = nil
 	case len(senders) > 0 && slices.ContainsFunc(members, answersForGood):
 		members = slices.DeleteFunc(slices.Clone(members), answersForGood)
 	}
-	return after(it.Retry.Asked, senders, members) // a gRPC client may be a sender without being in the group
+	return after(it.Retry.LastProducer, senders, members) // a gRPC client may be a sender without being in the group
 }
 
 // nextPossible returns a producer that may have no checker, if it is the turn of such a producer; else nil. They get

@@ -24,7 +24,7 @@ func TestTurnsGoRoundTheProducersOfAllStreams(t *testing.T) {
 		got := ""
 		for len(got) < len(ids) {
 			p := ps.next(sender, "shop", "orders", it)
-			got, it.Retry.Asked = got+p.id, p.number
+			got, it.Retry.LastProducer = got+p.id, p.number
 		}
 		if got != ids {
 			t.Errorf("for the sender %q asked %s, want %s", sender, got, ids)

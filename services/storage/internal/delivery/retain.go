@@ -12,7 +12,7 @@ import (
 // Move writes the records that wait before a log offset again at the log's end. It does nothing while all waiting
 // records take more than most bytes: they would only push each other out. What it cannot move stays where it is.
 func (s *Service) Move(ctx context.Context, before, most int64) error {
-	if floor, err := s.index.Table().Floor(0); err != nil || floor >= before {
+	if floor, err := s.index.Table().FirstWaitingOffset(0); err != nil || floor >= before {
 		return err
 	}
 	t, err := s.begin(ctx)
@@ -44,7 +44,7 @@ func (s *Service) Move(ctx context.Context, before, most int64) error {
 func (s *Service) move(ctx context.Context, t *term, e waiting.Entry) error {
 	r, err := s.read(e)
 	if err == nil {
-		if _, err = s.close(ctx, t, r, moved, r.Moved()); errors.Is(err, errClosed) {
+		if _, err = s.close(ctx, t, r, moved, r.Rewritten()); errors.Is(err, errClosed) {
 			return nil
 		} else if errdefs.ClassOf(err) != errdefs.InvalidArgument {
 			return err
@@ -60,7 +60,7 @@ func (s *Service) Floor(ctx context.Context, from int64) (int64, error) {
 	// An index that stays behind, as on a full disk, knows of the oldest files all the same.
 	_ = s.feed.Read(ctx, func() error { return s.index.Table().Err() })
 	table := s.index.Table()
-	floor, err := table.Floor(from)
+	floor, err := table.FirstWaitingOffset(from)
 	if err == nil && len(table.Summary().Last) > 0 {
 		_, err = s.log.FlushNow(ctx)
 	}

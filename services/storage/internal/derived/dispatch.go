@@ -34,7 +34,7 @@ var ErrFileSize = errdefs.New(errdefs.FailedPrecondition, "FILE_SIZE_DIFFERS", "
 	WithRemedy("set mappedFileSizeCommitLog to the broker's and start again in an empty folder")
 
 // Log is the commit log. View's bytes lie inside one file, end at Written at the latest and are valid until release is
-// called, exactly once. The marks are replaced when the log is truncated; the old ones are closed with watermark.ErrTruncated
+// called, exactly once. The watermarks are replaced when the log is truncated; the old ones are closed with watermark.ErrTruncated
 // after that.
 type Log interface {
 	Viewer
@@ -53,7 +53,7 @@ type Units interface {
 	// GatherLite is Gather for the queue of a lite topic, and GatherExpiry for a record with which such queues end.
 	GatherLite(topic []byte, queueOffset int64, u queue.Unit, storeTime int64)
 	GatherExpiry(offset int64, body []byte)
-	// Skip notes a message that needs a unit in a queue that is not built here: a queue of a topic whose messages are
+	// Skip records a message that needs a unit in a queue that is not built here: a queue of a topic whose messages are
 	// packed in batches, or a further queue that is not light. end is where the message ends in the log.
 	Skip(topic []byte, batch bool, end int64)
 	// Commit makes what was gathered visible, or forgets it and fails. All messages below dispatched are gathered then;
@@ -82,18 +82,18 @@ type Options struct {
 	// DelayLevels is the table by which the schedule topic's messages are due; it must be the one of the master.
 	DelayLevels record.DelayLevels
 	// ForeignFiles says that the log comes from a master that does not send the size of its files: a filler that does not
-	// fill its file, or a sound record that crosses files, shows that it is another, and Run ends with ErrFileSize.
+	// fill its file, or a valid record that crosses files, shows that it is another, and Run ends with ErrFileSize.
 	ForeignFiles bool
 	// Observe sees each message that gets a unit, at its log offset, by the goroutine that dispatches; it keeps nothing of
 	// the view. May be nil.
 	Observe func(offset int64, v *record.View)
-	// Bad is called for each bad record that is skipped, with the offset at which the next sound one begins. May be nil.
-	Bad func(offset, next int64)
-	// Suspect is called where an index finds no record, and for a bad record at the end of the log. It must not block.
+	// OnDamage is called for each bad record that is skipped, with the offset at which the next valid one begins. May be nil.
+	OnDamage func(offset, next int64)
+	// OnSuspect is called where an index finds no record, and for a bad record at the end of the log. It must not block.
 	// May be nil.
-	Suspect func(offset int64)
-	Log     *slog.Logger // may be nil
-	Meter   metric.Meter // may be nil
+	OnSuspect func(offset int64)
+	Log       *slog.Logger // may be nil
+	Meter     metric.Meter // may be nil
 }
 
 // Dispatcher builds the queues and the indexes. Its methods may be called concurrently, CatchUp while Run runs too.
@@ -108,16 +108,16 @@ type Dispatcher struct {
 
 	mu              sync.Mutex // held for one window of the log; guards what follows
 	begun           bool
-	held            int64 // where the log ended at the start, or was truncated since
+	endAtStart      int64 // where the log ended at the start, or was truncated since
 	settled         bool
 	complete        bool  // settled with all that the log held
 	pos             int64 // log offset of the next record
-	done            int64 // everything below is committed
+	committed       int64 // everything below is committed
 	gathered        int   // messages since the last commit
 	storeTime       int64 // of the last message, ms
 	view            record.View
 	bad             badSpot
-	places          int64 // damaged places and unfit messages met so far
+	damageCount     int64 // damaged places and unfit messages met so far
 	reported        int64 // the last log offset about which something was reported
 	interrupt       func()
 	pendingTruncate func() error // a truncation of the queues that has failed and is tried again
@@ -144,7 +144,7 @@ func New(o Options, log Log, queues Queues) (*Dispatcher, error) {
 	return d, nil
 }
 
-// Dispatched returns the mark of the log offset below which every message is in its queue. It is replaced, and the old
+// Dispatched returns the watermark of the log offset below which every message is in its queue. It is replaced, and the old
 // one closed with watermark.ErrTruncated, when the log is truncated below it.
 func (d *Dispatcher) Dispatched() *watermark.Mark {
 	d.markMu.Lock()
@@ -153,10 +153,10 @@ func (d *Dispatcher) Dispatched() *watermark.Mark {
 }
 
 // CatchUp dispatches what lies completely below the log offset to, which must not exceed Readable. A master calls it before
-// it takes puts, as the lengths of the queues are not known before. It returns early, without an error, only at a bad record with nothing sound behind.
+// it takes puts, as the lengths of the queues are not known before. It returns early, without an error, only at a bad record with nothing valid behind.
 func (d *Dispatcher) CatchUp(ctx context.Context, to int64) error {
 	for ctx.Err() == nil {
-		if more, err := d.stretch(to); err != nil || !more {
+		if more, err := d.dispatchWindow(to); err != nil || !more {
 			return err
 		}
 	}
@@ -205,8 +205,8 @@ func (d *Dispatcher) runQueues(ctx context.Context) error {
 		case err != nil && errors.Is(readable.Err(), watermark.ErrTruncated):
 			<-waiting.Done() // the log is being truncated: Truncated follows
 			continue
-		case passes(err) > 0:
-			sleep(waiting, passes(err))
+		case retryDelay(err) > 0:
+			sleep(waiting, retryDelay(err))
 			continue
 		case err != nil:
 			return err
@@ -226,8 +226,8 @@ func (d *Dispatcher) Full() bool { return d.full.Load() }
 // LacksSpace is Full without a shortage of descriptors or memory.
 func (d *Dispatcher) LacksSpace() bool { return d.Full() && d.noSpace.Load() }
 
-// passes returns how soon an error may be gone; 0: never.
-func passes(err error) time.Duration {
+// retryDelay returns after which time an error may be gone, or 0 if it is permanent.
+func retryDelay(err error) time.Duration {
 	if e := errdefs.As(err); e != nil {
 		return e.RetryAfter
 	}
@@ -243,8 +243,8 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// stretch does one window with the lock held. more: there is more to do before to.
-func (d *Dispatcher) stretch(to int64) (more bool, err error) {
+// dispatchWindow dispatches one window of the log with the lock held, and reports whether more is left before to.
+func (d *Dispatcher) dispatchWindow(to int64) (more bool, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.ready(); err != nil {
@@ -255,13 +255,13 @@ func (d *Dispatcher) stretch(to int64) (more bool, err error) {
 		err = d.commit()
 	}
 	if err != nil {
-		d.pos, d.gathered = d.done, 0
+		d.pos, d.gathered = d.committed, 0
 		return false, err
 	}
 	if need <= to {
 		return true, nil
 	}
-	if complete := to >= d.held; !d.settled || complete && !d.complete {
+	if complete := to >= d.endAtStart; !d.settled || complete && !d.complete {
 		if err := d.queues.Settle(complete); err != nil {
 			return false, fmt.Errorf("settle queues: %w", err)
 		}
@@ -272,15 +272,15 @@ func (d *Dispatcher) stretch(to int64) (more bool, err error) {
 }
 
 func (d *Dispatcher) commit() error {
-	if d.pos == d.done && d.gathered == 0 {
+	if d.pos == d.committed && d.gathered == 0 {
 		return nil
 	}
 	if err := d.queues.Commit(d.pos, d.storeTime); err != nil {
 		return fmt.Errorf("commit units: %w", err)
 	}
 	add(d.metrics.messages, int64(d.gathered))
-	d.done, d.gathered = d.pos, 0
-	d.Dispatched().Advance(d.done)
+	d.committed, d.gathered = d.pos, 0
+	d.Dispatched().Advance(d.committed)
 	return nil
 }
 
@@ -302,7 +302,7 @@ func (d *Dispatcher) begin() error {
 			from = first
 		}
 	}
-	d.begun, d.pos, d.done, d.held = true, from, from, end
+	d.begun, d.pos, d.committed, d.endAtStart = true, from, from, end
 	d.Dispatched().Advance(from)
 	return nil
 }
@@ -323,7 +323,7 @@ func (d *Dispatcher) Finish(ctx context.Context) (int64, error) {
 		if !d.begun {
 			return d.log.FirstOffset(), err
 		}
-		return d.done, err
+		return d.committed, err
 	}
 	return end, nil
 }
@@ -378,8 +378,8 @@ func (d *Dispatcher) Truncated(to int64) error {
 			return fmt.Errorf("truncate queues at %d: %w", to, err)
 		}
 		if d.begun {
-			d.moveTo(min(d.done, to, max(d.queues.Dispatched(), d.log.FirstOffset())))
-			d.held = min(d.held, to)
+			d.moveTo(min(d.committed, to, max(d.queues.Dispatched(), d.log.FirstOffset())))
+			d.endAtStart = min(d.endAtStart, to)
 		}
 		d.truncateIndexes(to)
 		return nil
@@ -402,7 +402,7 @@ func (d *Dispatcher) Reset(start int64) error {
 		if _, err := d.queues.Resume(start, start); err != nil {
 			return fmt.Errorf("resume queues: %w", err)
 		}
-		d.begun, d.held = true, start
+		d.begun, d.endAtStart = true, start
 		d.moveTo(start)
 		d.truncateIndexes(0)
 		return nil
@@ -411,7 +411,7 @@ func (d *Dispatcher) Reset(start int64) error {
 
 // moveTo goes on from another offset. d.mu is held.
 func (d *Dispatcher) moveTo(pos int64) {
-	d.pos, d.done, d.gathered, d.storeTime = pos, pos, 0, 0
+	d.pos, d.committed, d.gathered, d.storeTime = pos, pos, 0, 0
 	d.bad, d.reported = badSpot{at: none}, none
 	d.markMu.Lock()
 	old := d.mark

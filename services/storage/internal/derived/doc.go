@@ -10,8 +10,8 @@
 // records; the tags code is the hash of TAGS, or in the schedule topic the time when the message is due; a blank record
 // leads to the next file. A record also gets a unit in each light queue (%LMQ%) that its properties name.
 //
-// Records are checked here, with their checksums and their own offset, not when they arrive. A bad one with a sound one
-// after it is rot: it is reported once, counted and passed over, and the log is left as it is. A bad one with nothing
+// Records are checked here, with their checksums and their own offset, not when they arrive. A bad one with a valid one
+// after it is damage: it is reported once, counted and passed over, and the log is left as it is. A bad one with nothing
 // sound after it stops the dispatcher there until there is.
 //
 // The start is what Queues.Resume says. A queue that turns out to be short makes the dispatcher go back in the log to

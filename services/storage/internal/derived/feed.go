@@ -16,10 +16,10 @@ import (
 const (
 	// gatherTime is how long records gather before an index gets them, so that a put wakes no further goroutine. A
 	// reader ends it.
-	gatherTime = 20 * time.Millisecond
-	flushEvery = 30 * time.Second
-	maxPause   = time.Minute     // between two attempts of an index that fails
-	patience   = 2 * time.Second // of a reader, and of a stop, with an index that is behind
+	gatherTime     = 20 * time.Millisecond
+	flushEvery     = 30 * time.Second
+	maxPause       = time.Minute     // between two attempts of an index that fails
+	catchUpTimeout = 2 * time.Second // how long a reader, or a stop, waits for an index that is behind
 )
 
 // Feed hands the records below Dispatched to one Index, in a goroutine of its own. Only readers of the index and a
@@ -31,7 +31,7 @@ type Feed struct {
 	log   *slog.Logger
 	wake  syncx.Wakeup
 
-	// Of the goroutine that feeds.
+	// These fields belong to the feed's goroutine.
 	pos         int64 // log offset of the next record
 	uncommitted bool
 	flushAt     time.Time // zero: all is flushed, or is being flushed
@@ -84,7 +84,7 @@ func (f *Feed) invalidate() {
 // seconds. It calls read again when the index was truncated meanwhile, and after ErrIndexDamaged, for which the index
 // is resumed. While the log is empty it does not call read.
 func (f *Feed) Read(ctx context.Context, read func() error) error {
-	wait, cancel := context.WithTimeout(ctx, patience)
+	wait, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	for wait.Err() == nil {
 		if f.d.examined.Load().Wait(wait, f.d.log.Readable().Load()) != nil {
@@ -297,7 +297,7 @@ func (f *Feed) advance() (more bool, err error) {
 
 // finish lets the index catch up for a moment, and flushes it. run has returned.
 func (f *Feed) finish(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	var err error
 	for more := true; more && ctx.Err() == nil; {

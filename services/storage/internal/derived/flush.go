@@ -6,7 +6,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// flush is one of a FlushStarter that runs beside its Feed. All methods here belong to the goroutine that feeds.
+// flush is a background flush of a FlushStarter. All methods in this file belong to the feed's goroutine.
 type flush struct {
 	done chan struct{} // closed when err is set
 	err  error

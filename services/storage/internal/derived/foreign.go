@@ -7,8 +7,9 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-// foreign reports whether err is a filler that does not fill its file, in a log whose file size is only assumed.
-func (d *Dispatcher) foreign(err error) bool {
+// isFileSizeMismatch reports whether err is a filler that does not fill its file, in a log whose file size is only
+// assumed.
+func (d *Dispatcher) isFileSizeMismatch(err error) bool {
 	if err == nil || !d.o.ForeignFiles {
 		return false
 	}
@@ -16,10 +17,10 @@ func (d *Dispatcher) foreign(err error) bool {
 	return errors.As(err, &bad) && bad.Field == "blankSize"
 }
 
-// crosses checks a record at the start of b, the log from pos on, whose size reaches into a later file. Records do not cross files, so a sound
-// one shows that the master's files are larger. Until all of it can be read, need is above to, so that no sound record is called bad. need is
-// 0 when there is no such record.
-func (d *Dispatcher) crosses(b []byte, to int64) (need int64, err error) {
+// crossesFile checks a record at the start of b, the log from pos on, whose size reaches into a later file. Records do
+// not cross files, so a valid one shows that the master's files are larger. Until all of it can be read, need is above
+// to, so that no valid record is called bad. need is 0 when there is no such record.
+func (d *Dispatcher) crossesFile(b []byte, to int64) (need int64, err error) {
 	if !d.o.ForeignFiles || len(b) < header {
 		return 0, nil
 	}
@@ -27,7 +28,7 @@ func (d *Dispatcher) crosses(b []byte, to int64) (need int64, err error) {
 	switch magic := binary.BigEndian.Uint32(b[4:]); {
 	case magic != record.MagicV1 && magic != record.MagicV2, d.pos+size <= end, size > maxRecord:
 		return 0, nil
-	case len(b) >= physicalOffset+8 && !d.isPlace(b):
+	case len(b) >= physicalOffset+8 && !d.hasOwnOffset(b):
 		return 0, nil
 	case to < d.pos+size:
 		return d.mayCross(b, to, end)
@@ -41,14 +42,14 @@ func (d *Dispatcher) crosses(b []byte, to int64) (need int64, err error) {
 		rec = append(rec, part...)
 		release()
 	}
-	if !sound(rec, d.pos) {
+	if !isValidRecord(rec, d.pos) {
 		return 0, nil
 	}
 	return 0, ErrFileSize.With("offset", d.pos).With("record", size).With("rest_of_file", end-d.pos)
 }
 
-// mayCross is crosses for a record that is not all there yet: with a record after it in this file, or one that the next
-// file begins with, its size is rotten.
+// mayCross is crossesFile for an incomplete record. Its size is damaged if a record follows in this file, or begins the
+// next one.
 func (d *Dispatcher) mayCross(b []byte, to, end int64) (need int64, err error) {
 	if _, ok := record.Next(b, d.pos); ok {
 		return 0, nil
@@ -61,7 +62,7 @@ func (d *Dispatcher) mayCross(b []byte, to, end int64) (need int64, err error) {
 	return to + 1, nil
 }
 
-// tooLong reports whether a sound record of size bytes at pos leaves no room for the filler that each file of a broker ends with.
+// tooLong reports whether a valid record of size bytes at pos leaves no room for the filler that each file of a broker ends with.
 func (d *Dispatcher) tooLong(size int) bool {
 	return d.o.ForeignFiles && d.pos+int64(size) > d.fileEnd(d.pos)-record.BlankSize
 }

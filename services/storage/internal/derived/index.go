@@ -33,7 +33,7 @@ type Index interface {
 
 // A FlushStarter is an Index whose readers must not wait for the disk: its Feed goes on while it is flushed.
 type FlushStarter interface {
-	// StartFlush is Flush in three steps. It notes what is committed. save makes that durable, and runs beside Add,
+	// StartFlush is Flush in three steps. It records what is committed. save makes that durable, and runs beside Add,
 	// Commit and DropBefore. end is called with its result before any other method is, and returns the flush's result.
 	// Both are nil when there is nothing to save.
 	StartFlush() (save func() error, end func(error) error, err error)

@@ -30,7 +30,7 @@ func openStore(t *testing.T, root string) *opened {
 	check(t, err)
 	s := &opened{log: l, said: &records{}}
 	s.q = openQueues(t, vfs.OS(), root, queue.Options{
-		Clean: r.Clean, Taken: r.Taken, Checkpoint: l.Checkpoint(), Log: slog.New(s.said),
+		Clean: r.Clean, FromRocketMQ: r.Taken, Checkpoint: l.Checkpoint(), Log: slog.New(s.said),
 	})
 	s.d = newDispatcher(t, l, s.q)
 	check(t, s.d.CatchUp(t.Context(), l.Readable().Load()))
@@ -114,7 +114,7 @@ func TestLightQueuesAreTruncatedWithTheLog(t *testing.T) {
 			}
 			l, _, err := commitlog.Open(vfs.OS(), root, commitlog.Options{BootID: "boot"})
 			check(t, err)
-			q := openQueues(t, vfs.OS(), root, queue.Options{Clean: true, Taken: true, Checkpoint: l.Checkpoint()})
+			q := openQueues(t, vfs.OS(), root, queue.Options{Clean: true, FromRocketMQ: true, Checkpoint: l.Checkpoint()})
 			d := newDispatcher(t, l, q)
 			if settled {
 				check(t, d.CatchUp(t.Context(), l.End()))
@@ -185,7 +185,7 @@ func TestLightQueuesAreMendedAfterARepair(t *testing.T) {
 	l.data[all[5].Offset+4] ^= 0xff
 	catchUp(t, d, l)
 	l.data[all[5].Offset+4] ^= 0xff
-	_, err := d.Mend(q, all[5].Offset, all[5].End())
+	_, err := d.Repair(q, all[5].Offset, all[5].End())
 	if got := units(t, q, "%LMQ%a", 0); err != nil || !slices.Equal(got, all) {
 		t.Errorf("units %v, %v", got, err)
 	}

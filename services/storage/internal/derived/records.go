@@ -78,11 +78,11 @@ func (r Records) scan(from, limit int64, f func(*record.View)) (int64, error) {
 }
 
 // eachRecord calls f with the records at the start of b, which is at the log offset at, and returns their length. With
-// search, where b begins with no record, it returns the distance to the next sound one.
+// search, where b begins with no record, it returns the distance to the next valid one.
 func eachRecord(b []byte, at int64, search bool, f func(*record.View)) (done int) {
 	var v record.View
 	for done < len(b) {
-		size, kind, err := record.CheckView(b[done:], at+int64(done), own, &v)
+		size, kind, err := record.CheckView(b[done:], at+int64(done), withoutCRC, &v)
 		if err != nil || kind != record.Record {
 			break
 		}

@@ -274,7 +274,7 @@ func TestMendPutsNoUnitOfTheDeletedTopicBack(t *testing.T) {
 	check(t, durable.WriteFile(n.fsys, name, b))
 	n.open()
 	check(t, n.d.Ready())
-	if written, err := n.d.Mend(n.q, 0, n.log.end()); written != 1 || err != nil {
+	if written, err := n.d.Repair(n.q, 0, n.log.end()); written != 1 || err != nil {
 		t.Errorf("%d units written, %v", written, err)
 	}
 	n.want(0, 3)

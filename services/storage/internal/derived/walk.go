@@ -20,8 +20,8 @@ const (
 
 var strict = record.CheckOptions{CRC: true, Offset: true}
 
-// own is for records that this process has just made: their checksums would be compared with what made them.
-var own = record.CheckOptions{Offset: true}
+// withoutCRC is for records that this process has just made, whose checksums need no check.
+var withoutCRC = record.CheckOptions{Offset: true}
 
 func (d *Dispatcher) fileEnd(at int64) int64 {
 	size := d.log.FileSize()
@@ -64,7 +64,7 @@ func (d *Dispatcher) step(to int64) (need int64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		need, err = d.walk(b, to, d.log.OwnFrom()) // asked under the lease of b: no truncation gives it other bytes
+		need, err = d.walk(b, to, d.log.OwnFrom()) // While b is held, no truncation can change its bytes.
 		release()
 		if err != nil || d.pos != from || need > to || need <= d.pos+limit {
 			return need, err
@@ -120,22 +120,22 @@ func (d *Dispatcher) completeRecords(b []byte, at int64) (n int64, end bool) {
 // offset that must be readable to go on.
 func (d *Dispatcher) walk(b []byte, to, ownFrom int64) (need int64, err error) {
 	for len(b) > 0 {
-		if want := d.wants(b); want > int64(len(b)) {
+		if want := d.declaredSize(b); want > int64(len(b)) {
 			return d.pos + want, nil
 		}
 		how := strict
 		if d.pos >= ownFrom {
-			how = own
+			how = withoutCRC
 		}
 		size, kind, err := record.CheckView(b, d.pos, how, &d.view)
 		switch {
-		case d.foreign(err):
+		case d.isFileSizeMismatch(err):
 			return 0, ErrFileSize.With("offset", d.pos).With("rest_of_file", d.fileEnd(d.pos)-d.pos)
 		case err != nil || kind == record.End:
-			if need, crossing := d.crosses(b, to); need > 0 || crossing != nil {
+			if need, crossing := d.crossesFile(b, to); need > 0 || crossing != nil {
 				return need, crossing
 			}
-			return d.passBad(to, err)
+			return d.skipDamage(to, err)
 		case kind == record.Record && d.tooLong(size):
 			return 0, ErrFileSize.With("offset", d.pos).With("record", size).With("rest_of_file", d.fileEnd(d.pos)-d.pos)
 		case kind == record.Blank:
@@ -143,7 +143,7 @@ func (d *Dispatcher) walk(b []byte, to, ownFrom int64) (need int64, err error) {
 				if d.o.ForeignFiles {
 					return 0, ErrFileSize.With("offset", d.pos).With("filler", size).With("rest_of_file", d.fileEnd(d.pos)-d.pos)
 				}
-				return d.passBad(to, &record.CorruptError{
+				return d.skipDamage(to, &record.CorruptError{
 					Offset: d.pos, Field: "blankSize", Want: d.fileEnd(d.pos) - d.pos, Got: int64(size),
 				})
 			}
@@ -162,8 +162,9 @@ func (d *Dispatcher) walk(b []byte, to, ownFrom int64) (need int64, err error) {
 	return d.pos + 1, nil
 }
 
-// wants returns the size that the record at b claims, if that is plausible; otherwise the number of bytes that are there.
-func (d *Dispatcher) wants(b []byte) int64 {
+// declaredSize returns the size that the record at b claims, if that is plausible; otherwise the number of bytes that
+// are there.
+func (d *Dispatcher) declaredSize(b []byte) int64 {
 	room := d.fileEnd(d.pos) - d.pos
 	if len(b) < header {
 		return min(header, room)
@@ -171,7 +172,7 @@ func (d *Dispatcher) wants(b []byte) int64 {
 	size := int64(int32(binary.BigEndian.Uint32(b)))
 	switch binary.BigEndian.Uint32(b[4:]) {
 	case record.MagicV1, record.MagicV2:
-		if size > room || (len(b) >= physicalOffset+8 && !d.isPlace(b)) {
+		if size > room || (len(b) >= physicalOffset+8 && !d.hasOwnOffset(b)) {
 			return 0
 		}
 	case record.MagicBlank:
@@ -184,8 +185,8 @@ func (d *Dispatcher) wants(b []byte) int64 {
 	return size
 }
 
-// isPlace reports whether the record says that it is where it is.
-func (d *Dispatcher) isPlace(b []byte) bool {
+// hasOwnOffset reports whether the record's PHYSICALOFFSET is the dispatcher's position.
+func (d *Dispatcher) hasOwnOffset(b []byte) bool {
 	return int64(binary.BigEndian.Uint64(b[physicalOffset:])) == d.pos
 }
 
@@ -208,7 +209,7 @@ func (d *Dispatcher) gather() (back int64, err error) {
 		d.queues.GatherExpiry(d.pos, v.Body)
 	}
 	for _, u := range light {
-		if lite.Is(u.Queue) {
+		if lite.IsQueueName(u.Queue) {
 			unit := queue.Unit{Offset: d.pos, Size: v.Size, TagsCode: code}
 			d.queues.GatherLite(u.Queue, u.Offset, unit, v.StoreTimestamp)
 			continue
@@ -239,13 +240,13 @@ func (d *Dispatcher) gather() (back int64, err error) {
 }
 
 func (d *Dispatcher) reportUnfit(err error) {
-	if !d.isNews() {
+	if !d.isFirstReport() {
 		return
 	}
 	add(d.metrics.skipped, int64(d.view.Size))
 	if d.shouldLog() {
 		d.o.Log.Error("message fits into no queue and cannot be consumed",
-			slog.Int64("offset", d.pos), slog.Any("error", err), slog.Int64("so_far", d.places))
+			slog.Int64("offset", d.pos), slog.Any("error", err), slog.Int64("so_far", d.damageCount))
 	}
 }
 
@@ -259,8 +260,8 @@ func (d *Dispatcher) goBack(back int64) (int64, error) {
 	return d.pos, d.commit()
 }
 
-// isNews reports whether nothing was reported about pos before, and counts it. Going back leads over places again.
-func (d *Dispatcher) isNews() bool {
+// isFirstReport reports whether no damage was reported at pos before, and counts it. A rewind passes places again.
+func (d *Dispatcher) isFirstReport() bool {
 	if d.pos <= d.reported {
 		return false
 	}
@@ -285,41 +286,41 @@ func (d *Dispatcher) recordAt(at int64) (bool, error) {
 	return len(b) < physicalOffset+8 || int64(binary.BigEndian.Uint64(b[physicalOffset:])) == at, nil
 }
 
-// badSpot is a place where no sound record begins.
+// badSpot is a place where no valid record begins.
 type badSpot struct {
 	at       int64 // none: there is no such place now
-	searched int64 // no sound record begins before this
-	news     bool  // met for the first time
-	logged   bool  // in the log
+	searched int64 // no valid record begins before this
+	isNew    bool  // met for the first time
+	logged   bool  // it was logged
 }
 
 // shouldLog reports whether to log one more damaged place: the first ones, then fewer and fewer.
 func (d *Dispatcher) shouldLog() bool {
-	d.places++
-	return d.places <= 16 || d.places&(d.places-1) == 0
+	d.damageCount++
+	return d.damageCount <= 16 || d.damageCount&(d.damageCount-1) == 0
 }
 
-// passBad looks for a sound record after the bad one at pos and goes there. Without one it stays.
-func (d *Dispatcher) passBad(to int64, cause error) (need int64, err error) {
+// skipDamage looks for a valid record after the bad one at pos and goes there. Without one it stays.
+func (d *Dispatcher) skipDamage(to int64, cause error) (need int64, err error) {
 	if end := d.log.Written().Load(); end < to {
 		return 0, errTruncated.With("offset", d.pos).With("end", end)
 	}
 	if d.bad.at != d.pos {
-		d.bad = badSpot{at: d.pos, searched: d.pos, news: d.isNews()}
+		d.bad = badSpot{at: d.pos, searched: d.pos, isNew: d.isFirstReport()}
 		if cause == nil {
 			cause = errors.New("no record, only zeros")
 		}
-		if d.bad.logged = d.bad.news && d.shouldLog(); d.bad.logged {
+		if d.bad.logged = d.bad.isNew && d.shouldLog(); d.bad.logged {
 			d.o.Log.Error("bad record in the log; scrub this node and repair it from another",
-				slog.Int64("offset", d.pos), slog.Any("error", cause), slog.Int64("so_far", d.places))
+				slog.Int64("offset", d.pos), slog.Any("error", cause), slog.Int64("so_far", d.damageCount))
 		}
 	}
-	next, err := d.findSound(to)
+	next, err := d.findValid(to)
 	if err != nil {
 		return 0, err
 	}
 	if next == none {
-		if d.bad.news { // The next message, which lets Bad be called, may be far off.
+		if d.bad.isNew { // The next message, which lets Bad be called, may be far off.
 			d.suspect(d.pos)
 		}
 		return to + 1, nil
@@ -327,10 +328,10 @@ func (d *Dispatcher) passBad(to int64, cause error) (need int64, err error) {
 	if d.bad.logged {
 		d.o.Log.Warn("bad record passed over", slog.Int64("offset", d.pos), slog.Int64("next", next))
 	}
-	if d.bad.news {
+	if d.bad.isNew {
 		add(d.metrics.skipped, next-d.pos)
-		if d.o.Bad != nil {
-			d.o.Bad(d.pos, next)
+		if d.o.OnDamage != nil {
+			d.o.OnDamage(d.pos, next)
 		}
 	}
 	d.pos, d.bad = next, badSpot{at: none}
@@ -338,20 +339,20 @@ func (d *Dispatcher) passBad(to int64, cause error) (need int64, err error) {
 }
 
 func (d *Dispatcher) suspect(offset int64) {
-	if d.o.Suspect != nil {
-		d.o.Suspect(offset)
+	if d.o.OnSuspect != nil {
+		d.o.OnSuspect(offset)
 	}
 }
 
-// findSound searches [bad.searched, to) for the first sound record after pos.
-func (d *Dispatcher) findSound(to int64) (int64, error) {
+// findValid searches [bad.searched, to) for the first valid record after pos.
+func (d *Dispatcher) findValid(to int64) (int64, error) {
 	for at := d.bad.searched; at < to; {
 		end := d.fileEnd(at)
 		b, release, err := d.viewTo(at, to, end-at)
 		if err != nil {
 			return none, err
 		}
-		skip, ok := 0, at != d.pos && sound(b, at)
+		skip, ok := 0, at != d.pos && isValidRecord(b, at)
 		if !ok {
 			skip, ok = record.Next(b, at)
 		}
@@ -360,7 +361,7 @@ func (d *Dispatcher) findSound(to int64) (int64, error) {
 		if ok {
 			return at + int64(skip), nil
 		}
-		// A record whose end is not readable yet may be sound when more is.
+		// A record whose end is not readable yet may be valid when more is.
 		d.bad.searched = max(d.bad.searched, at+n-maxRecord)
 		at += n
 		if at != end {
@@ -374,7 +375,7 @@ func (d *Dispatcher) findSound(to int64) (int64, error) {
 // maxRecord is the length of the longest record that is looked for behind a bad one, bytes.
 const maxRecord = 5 << 20
 
-func sound(b []byte, at int64) bool {
+func isValidRecord(b []byte, at int64) bool {
 	size, kind, err := record.Check(b, at, strict)
 	return err == nil && size > 0 && kind == record.Record
 }

@@ -35,7 +35,7 @@ func (s *Message) listPage(
 		err = who.Check(authz.See, rights.Topic(parent))
 	case topic != "" || !req.GetWithLite():
 		return s.listVisible(who, topic, after, req.GetBelowOffset(), limit)
-	case !lite.Is(after.Topic):
+	case !lite.IsQueueName(after.Topic):
 		queues, err = s.listVisible(who, "", after, req.GetBelowOffset(), limit)
 		after = store.QueueInfo{}
 	}
@@ -71,7 +71,7 @@ func (s *Message) ExpireLiteQueues(
 	}
 	queues := make([]store.LiteEnd, len(req.GetQueues()))
 	for i, q := range req.GetQueues() {
-		if !lite.Is(q.GetTopic()) || !record.ValidLight(q.GetTopic()) {
+		if !lite.IsQueueName(q.GetTopic()) || !record.ValidLight(q.GetTopic()) {
 			return nil, errdefs.Invalid("queues", "%.80q is not the queue of a lite topic", q.GetTopic())
 		}
 		queues[i] = store.LiteEnd{Topic: q.GetTopic(), Max: q.GetMaxQueueOffset(), Last: q.GetLastStoreTimestamp()}

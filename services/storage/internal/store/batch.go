@@ -62,7 +62,7 @@ func (s *Store) checkBatch(ms []Message) error {
 			return errdefs.Invalid("messages", "message %d is of another topic or queue than the first", i)
 		}
 		// RocketMQ's clients get what a broker does with a batch: no message of it waits.
-		if !ms[0].Routed && waiting.Asks(ms[i].Properties) {
+		if !ms[0].Routed && waiting.RequestsWait(ms[i].Properties) {
 			return ErrNotBuilt.WithField("properties").With("message", i).
 				WithRemedy("send delayed, timed and half messages with Put or PutStream")
 		}

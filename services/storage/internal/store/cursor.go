@@ -29,7 +29,7 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 	}
 	cursors := make(map[queueKey]*commitlog.Cursor, len(tail))
 	for k, next := range tail {
-		if lite.Is(k.topic) {
+		if lite.IsQueueName(k.topic) {
 			continue
 		}
 		if q := s.queues.Lookup(k.topic, k.id); q != nil && !recreated[k] {

@@ -176,7 +176,7 @@ func scanProperties(props []byte) (found scanned) {
 		case record.PropertyInnerMultiDispatch:
 			found.namesLight = true
 		default:
-			found.asksToWait = found.asksToWait || waiting.AsksBy(name)
+			found.asksToWait = found.asksToWait || waiting.IsWaitProperty(name)
 		}
 		return true
 	})

@@ -89,7 +89,7 @@ func (g *group) placeLight(e *entry) error {
 			if !known {
 				at = s.nextLight(r, name)
 			}
-			if at == 0 && lite.Is(name) {
+			if at == 0 && lite.IsQueueName(name) {
 				added++
 			}
 			offsets[i], next[name] = strconv.FormatInt(at, 10), at+1
@@ -122,7 +122,7 @@ type lightEnd struct {
 func (s *Store) advanceLight(r *epoch, e *entry) {
 	for _, end := range e.lightEnds {
 		name, at := end.name, end.next
-		if lite.Is(name) {
+		if lite.IsQueueName(name) {
 			r.lite.set(name, at, e.batch.At.Next)
 		} else {
 			c := s.cursor(r, name, 0)
@@ -134,7 +134,7 @@ func (s *Store) advanceLight(r *epoch, e *entry) {
 
 // nextLight returns the next offset of a light queue. r.light is held.
 func (s *Store) nextLight(r *epoch, name string) int64 {
-	if lite.Is(name) {
+	if lite.IsQueueName(name) {
 		return r.lite.next(name)
 	}
 	return s.cursor(r, strings.Clone(name), 0).Next()

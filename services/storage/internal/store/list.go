@@ -29,7 +29,7 @@ func (s *Store) infoOf(q *queue.Queue, lo, hi int64) QueueInfo {
 // bounds the messages that count to those that lie completely below that offset of the log; 0: all that are readable.
 // The queue of a lite topic is listed only by its name.
 func (s *Store) ListQueues(topic string, after QueueInfo, below int64, limit int) ([]QueueInfo, error) {
-	if lite.Is(topic) && after.Topic < topic {
+	if lite.IsQueueName(topic) && after.Topic < topic {
 		return s.listOneLite(topic, below)
 	}
 	readable := s.readableBelow(below)

@@ -91,7 +91,7 @@ func (c *liteCursors) follow(v *record.View, units []record.LightUnit) {
 		}
 	}
 	for _, u := range units {
-		if name := string(u.Queue); lite.Is(name) {
+		if name := string(u.Queue); lite.IsQueueName(name) {
 			next := u.Offset + 1
 			if u.Offset > 0 {
 				next = max(next, c.next(name))

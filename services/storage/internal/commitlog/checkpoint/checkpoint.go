@@ -31,13 +31,13 @@ const (
 const (
 	size = 4096
 
-	reach    Field = 4048               // offset after which nothing was written; see FORMAT.md
-	reachSum Field = 4056               // CRC-32C of it and of what follows up to sum: it counts with these values of them only
-	ours     Field = 4064               // magic of the fields below, which RocketMQ neither writes nor changes
-	flushed  Field = 4072               // Flushed, offset
-	witness  Field = 4080               // physicMsgTimestamp when flushed was written
-	sum      Field = 4088               // CRC-32C of [ours, sum)
-	oursWord       = 0x54414E44454D3031 // "TANDEM01"
+	writeLimit    Field = 4048               // the offset after which nothing was written; see FORMAT.md
+	writeLimitSum Field = 4056               // CRC-32C of the write limit and of the fields up to sum
+	magicField    Field = 4064               // magic of the fields below, which RocketMQ neither writes nor changes
+	flushed       Field = 4072               // Flushed, offset
+	physicAtFlush Field = 4080               // physicMsgTimestamp when flushed was written
+	sum           Field = 4088               // CRC-32C of [ours, sum)
+	tandemMagic         = 0x54414E44454D3031 // "TANDEM01"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -108,41 +108,41 @@ func (c *File) Set(pos Field, v int64) {
 	c.store(pos, v)
 }
 
-// SetFlushed notes that the log is durable below end, whose last record has the given time; 0: not known.
+// SetFlushed records that the log is durable below end, whose last record has the given time; 0: not known.
 func (c *File) SetFlushed(end, stamp int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if stamp != 0 {
 		c.store(Physic, stamp)
 	}
-	c.store(ours, oursWord)
+	c.store(magicField, tandemMagic)
 	c.store(flushed, end)
-	c.store(witness, c.load(Physic))
+	c.store(physicAtFlush, c.load(Physic))
 	binary.BigEndian.PutUint32(c.buf[sum:], checksum(c.buf[:]))
-	binary.BigEndian.PutUint32(c.buf[reachSum:], reachChecksum(c.buf[:]))
+	binary.BigEndian.PutUint32(c.buf[writeLimitSum:], writeLimitChecksum(c.buf[:]))
 }
 
-// SetReach notes that the log has nothing at or after the offset, and may be written up to there.
-func (c *File) SetReach(offset int64) {
+// SetWriteLimit records that the log has nothing at or after the offset, and may be written up to there.
+func (c *File) SetWriteLimit(offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.store(reach, offset)
-	binary.BigEndian.PutUint32(c.buf[reachSum:], reachChecksum(c.buf[:]))
+	c.store(writeLimit, offset)
+	binary.BigEndian.PutUint32(c.buf[writeLimitSum:], writeLimitChecksum(c.buf[:]))
 }
 
-// Reach returns the offset after which nothing was written; false when that is not known.
-func (c *File) Reach() (int64, bool) {
+// WriteLimit returns the offset after which nothing was written; false when that is not known.
+func (c *File) WriteLimit() (int64, bool) {
 	_, valid := c.Flushed()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.load(reach), valid && binary.BigEndian.Uint32(c.buf[reachSum:]) == reachChecksum(c.buf[:])
+	return c.load(writeLimit), valid && binary.BigEndian.Uint32(c.buf[writeLimitSum:]) == writeLimitChecksum(c.buf[:])
 }
 
 // Flushed returns the offset below which the log was durable; false when a broker has used the folder since.
 func (c *File) Flushed() (int64, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	valid := c.load(ours) == oursWord && c.load(witness) == c.load(Physic) &&
+	valid := c.load(magicField) == tandemMagic && c.load(physicAtFlush) == c.load(Physic) &&
 		binary.BigEndian.Uint32(c.buf[sum:]) == checksum(c.buf[:])
 	return c.load(flushed), valid
 }
@@ -162,7 +162,7 @@ func (c *File) Write() error {
 		return nil
 	}
 	if err := file.Sync(); err != nil {
-		c.touch()
+		c.markDirty()
 		return fmt.Errorf("write checkpoint: %w", mappedfile.ErrSync.With("file", filepath.Base(c.name)).Wrap(err))
 	}
 	return nil
@@ -180,14 +180,14 @@ func (c *File) WriteUnsynced() error {
 		return nil
 	}
 	if err := c.put(buf[:]); err != nil {
-		c.touch()
+		c.markDirty()
 		return fmt.Errorf("write checkpoint: %w", err)
 	}
 	return nil
 }
 
-// touch has the next call write again.
-func (c *File) touch() {
+// markDirty makes the next Write write the file.
+func (c *File) markDirty() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.dirty = true
@@ -218,11 +218,11 @@ func (c *File) Close() error {
 	return nil
 }
 
-func reachChecksum(buf []byte) uint32 {
-	return crc32.Update(crc32.Checksum(buf[reach:reachSum], castagnoli), castagnoli, buf[ours:sum])
+func writeLimitChecksum(buf []byte) uint32 {
+	return crc32.Update(crc32.Checksum(buf[writeLimit:writeLimitSum], castagnoli), castagnoli, buf[magicField:sum])
 }
 
-func checksum(buf []byte) uint32 { return crc32.Checksum(buf[ours:sum], castagnoli) }
+func checksum(buf []byte) uint32 { return crc32.Checksum(buf[magicField:sum], castagnoli) }
 
 // SetLogics sets the store timestamp, in ms, of the last record whose unit was dispatched. Call it after the queues
 // were synced, because the recovery skips older records.

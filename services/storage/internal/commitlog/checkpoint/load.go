@@ -32,5 +32,5 @@ func Load(fsys vfs.FS, name string) (*File, error) {
 func (c *File) Damaged() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.load(ours) == oursWord && binary.BigEndian.Uint32(c.buf[sum:]) != checksum(c.buf[:])
+	return c.load(magicField) == tandemMagic && binary.BigEndian.Uint32(c.buf[sum:]) != checksum(c.buf[:])
 }

@@ -1,6 +1,6 @@
 // Package overwrite replaces bytes inside a log so that the replacement survives a crash, and keeps the old bytes.
 //
-//	Keep: repair/<from>-<to>-<n> ─▶ Announce: tandem/repair ─▶ bytes into the log, synced ─▶ Withdraw
+//	Save: repair/<from>-<to>-<n> ─▶ WriteIntent: tandem/repair ─▶ bytes into the log, synced ─▶ RemoveIntent
 //	                                        └── a crash from here on: the next start does it again (Pending)
 //
 // FORMAT.md of package commitlog has the files.

@@ -16,8 +16,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-// Note is the file of a repair under way, below the folder of a storage.
-const Note = "tandem/repair"
+// IntentFile describes a repair that is under way. It is below the folder of a storage.
+const IntentFile = "tandem/repair"
 
 const keptDir = "repair"
 
@@ -33,12 +33,12 @@ type Repair struct {
 	Data []byte `json:"-"`
 }
 
-// Half reports whether have, the bytes in r's range after a crash, can be a partial write of r: each byte is the old or the new one.
-// When the old bytes are not known any more, sound records count as written by another program.
-func Half(fsys vfs.FS, root string, r Repair, have []byte, fileEnd int64) (bool, error) {
+// IsPartlyWritten reports whether have, the bytes in r's range after a crash, can be a partial write of r: each byte is
+// the old or the new one. When the old bytes are not known any more, valid records count as written by another program.
+func IsPartlyWritten(fsys vfs.FS, root string, r Repair, have []byte, fileEnd int64) (bool, error) {
 	old, err := durable.ReadFile(fsys, filepath.Join(root, keptDir, filepath.Base(r.Kept)))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(old) != len(have) {
-		return Sound(have, r.From, fileEnd) != nil, nil
+		return CheckRecords(have, r.From, fileEnd) != nil, nil
 	}
 	if err != nil {
 		return false, fmt.Errorf("read what a repair replaced: %w", err)
@@ -51,27 +51,27 @@ func Half(fsys vfs.FS, root string, r Repair, have []byte, fileEnd int64) (bool,
 	return true, nil
 }
 
-func note(root string) string { return filepath.Join(root, filepath.FromSlash(Note)) }
+func intentPath(root string) string { return filepath.Join(root, filepath.FromSlash(IntentFile)) }
 
-// Announce writes r down. When the error is vfs.ErrNoSpace no note is there; after any other it may be.
-func Announce(fsys vfs.FS, root string, r Repair) error {
+// WriteIntent saves r before it is applied. After vfs.ErrNoSpace no intent file exists; after any other error it may.
+func WriteIntent(fsys vfs.FS, root string, r Repair) error {
 	head, err := json.Marshal(r)
 	if err != nil {
 		return fmt.Errorf("encode repair: %w", err)
 	}
-	if err := durable.WriteNote(fsys, note(root), bytes.Join([][]byte{head, r.Data}, []byte("\n"))); err != nil {
+	if err := durable.WriteNote(fsys, intentPath(root), bytes.Join([][]byte{head, r.Data}, []byte("\n"))); err != nil {
 		return fmt.Errorf("announce repair: %w", err)
 	}
 	return nil
 }
 
-// Withdraw removes the note, durably.
-func Withdraw(fsys vfs.FS, root string) error { return durable.RemoveNote(fsys, note(root)) }
+// RemoveIntent removes the intent file durably.
+func RemoveIntent(fsys vfs.FS, root string) error { return durable.RemoveNote(fsys, intentPath(root)) }
 
-// Pending returns the repair that a crash interrupted, nil when there is none. The error is durable.ErrCorrupt when the note
-// is not what was written: then it is not known what was to be replaced, and the note may be removed.
+// Pending returns the repair that a crash interrupted, nil when there is none. The error is durable.ErrCorrupt when the intent file
+// is not what was written: then it is not known what was to be replaced, and the intent file may be removed.
 func Pending(fsys vfs.FS, root string) (*Repair, error) {
-	data, source, err := durable.ReadChecked(fsys, note(root))
+	data, source, err := durable.ReadChecked(fsys, intentPath(root))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && source != durable.Main { // a backup is of a repair that has ended
 		return nil, nil
 	}
@@ -81,14 +81,14 @@ func Pending(fsys vfs.FS, root string) (*Repair, error) {
 	head, body, _ := bytes.Cut(data, []byte("\n"))
 	r := &Repair{Data: body}
 	if err := json.Unmarshal(head, r); err != nil || r.To-r.From != int64(len(body)) || r.From < 0 {
-		return nil, durable.ErrCorrupt.With("file", Note).Wrap(err)
+		return nil, durable.ErrCorrupt.With("file", IntentFile).Wrap(err)
 	}
 	return r, nil
 }
 
-// Sound reports whether b, the bytes of a log from offset at on up to the end of a record, are sound records side by side,
-// and at most a blank one, or a rest too small for it, at the end of the file.
-func Sound(b []byte, at, fileEnd int64) error {
+// CheckRecords fails unless b, the log's bytes from offset at on, consists of valid records. At the end of the file
+// there may be a blank record, or a rest that is too small for one.
+func CheckRecords(b []byte, at, fileEnd int64) error {
 	end := at + int64(len(b))
 	for at < end {
 		size, kind, err := record.Check(b, at, record.CheckOptions{CRC: true, Offset: true})
@@ -108,21 +108,21 @@ func Sound(b []byte, at, fileEnd int64) error {
 	return nil
 }
 
-// Kept is a range whose bytes were replaced, kept in repair/<Name>.
-type Kept struct {
+// SavedRange is a range whose old bytes are saved in repair/<Name>.
+type SavedRange struct {
 	Name     string // <from>-<to>-<n>, the n-th of that range
 	From, To int64
 	Bytes    int64
 }
 
-// Keep writes old, the bytes from offset from on that are about to be replaced, beside the log, durably. All that is kept
-// may take limit bytes: else ErrFull.
-func Keep(fsys vfs.FS, root string, from int64, old []byte, limit int64) (Kept, error) {
+// Save durably writes the bytes that are about to be replaced beside the log. It returns ErrFull if all saved ranges
+// would take more than limit bytes.
+func Save(fsys vfs.FS, root string, from int64, old []byte, limit int64) (SavedRange, error) {
 	all, err := List(fsys, root)
 	if err != nil {
-		return Kept{}, err
+		return SavedRange{}, err
 	}
-	k := Kept{From: from, To: from + int64(len(old)), Bytes: int64(len(old))}
+	k := SavedRange{From: from, To: from + int64(len(old)), Bytes: int64(len(old))}
 	have, n := int64(0), 0
 	for _, o := range all {
 		have += o.Bytes
@@ -146,7 +146,7 @@ func Keep(fsys vfs.FS, root string, from int64, old []byte, limit int64) (Kept, 
 }
 
 // List lists what was kept in the folder of a storage, by name.
-func List(fsys vfs.FS, root string) ([]Kept, error) {
+func List(fsys vfs.FS, root string) ([]SavedRange, error) {
 	infos, err := fsys.ReadDir(filepath.Join(root, keptDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -154,7 +154,7 @@ func List(fsys vfs.FS, root string) ([]Kept, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list repairs: %w", err)
 	}
-	var all []Kept
+	var all []SavedRange
 	for _, info := range infos {
 		if k, _, ok := parse(info.Name); ok && !info.Dir {
 			k.Bytes = info.Size
@@ -164,7 +164,7 @@ func List(fsys vfs.FS, root string) ([]Kept, error) {
 	return all, nil
 }
 
-func parse(name string) (k Kept, n int, ok bool) {
+func parse(name string) (k SavedRange, n int, ok bool) {
 	parts := strings.Split(name, "-")
 	if len(parts) != 3 {
 		return k, 0, false

@@ -25,19 +25,19 @@ type Writer struct {
 	Log   *slog.Logger
 
 	writing sync.RWMutex // held while bytes are written
-	writes  atomic.Int64 // odd while that is so
+	writes  atomic.Int64 // is odd during a write
 }
 
-// Done says what Overwrite did.
-type Done struct {
-	Changed int64  // bytes that were others before; 0: nothing was written
+// Result says what Overwrite did.
+type Result struct {
+	Changed int64  // how many bytes differed; with 0, nothing was written
 	Kept    string // file below repair/ with the old bytes
 }
 
-// Overwrite carries out r in f. It keeps the old bytes, writes the note, replaces and syncs the bytes while the file has no readers, and
-// removes the note. All kept ranges together may take keep bytes. After an error with fatal the content of the disk is unknown; any other
+// Overwrite carries out r in f. It keeps the old bytes, writes the intent file, replaces and syncs the bytes while the file has no readers, and
+// removes the intent file. All kept ranges together may take keep bytes. After an error with fatal the content of the disk is unknown; any other
 // error has changed nothing: ErrFull, vfs.ErrNoSpace, mappedfile.ErrBusy, or an error of the disk while it kept the old bytes.
-func (m *Writer) Overwrite(f *mappedfile.File, r Repair, keep int64) (d Done, fatal bool, err error) {
+func (m *Writer) Overwrite(f *mappedfile.File, r Repair, keep int64) (d Result, fatal bool, err error) {
 	old := make([]byte, len(r.Data))
 	if n, err := f.ReadAt(old, r.From-f.Start()); n < len(old) {
 		return d, false, fmt.Errorf("read what is to be replaced: %w", err)
@@ -51,18 +51,18 @@ func (m *Writer) Overwrite(f *mappedfile.File, r Repair, keep int64) (d Done, fa
 		return d, false, nil
 	}
 	if err := f.Reserve(); err != nil {
-		return Done{}, false, err
+		return Result{}, false, err
 	}
-	kept, err := Keep(m.FS, m.Root, r.From, old, keep)
+	kept, err := Save(m.FS, m.Root, r.From, old, keep)
 	if err != nil {
-		return Done{}, false, err
+		return Result{}, false, err
 	}
 	d.Kept, r.Kept = kept.Name, kept.Name
-	if err := Announce(m.FS, m.Root, r); err != nil {
-		return Done{}, !vfs.IsScarce(err), err
+	if err := WriteIntent(m.FS, m.Root, r); err != nil {
+		return Result{}, !vfs.IsScarce(err), err
 	}
 	if fatal, err := m.write(f, r); err != nil {
-		return Done{}, fatal, err
+		return Result{}, fatal, err
 	}
 	m.Log.Info("bytes of the log replaced", slog.Int64("from", r.From), slog.Int64("to", r.To),
 		slog.Int64("changed", d.Changed), slog.String("kept_in", d.Kept))
@@ -71,12 +71,12 @@ func (m *Writer) Overwrite(f *mappedfile.File, r Repair, keep int64) (d Done, fa
 
 // write replaces the bytes of r, which was announced.
 func (m *Writer) write(f *mappedfile.File, r Repair) (fatal bool, err error) {
-	err = m.alone(f, func() error {
+	err = m.withoutReaders(f, func() error {
 		_, err := f.WriteAt(r.Data, r.From-f.Start())
 		return err
 	})
 	if errors.Is(err, mappedfile.ErrBusy) {
-		if werr := Withdraw(m.FS, m.Root); werr != nil {
+		if werr := RemoveIntent(m.FS, m.Root); werr != nil {
 			return true, werr
 		}
 		return false, err
@@ -85,24 +85,24 @@ func (m *Writer) write(f *mappedfile.File, r Repair) (fatal bool, err error) {
 		err = f.Sync()
 	}
 	if err == nil {
-		err = Withdraw(m.FS, m.Root)
+		err = RemoveIntent(m.FS, m.Root)
 	}
 	return true, err
 }
 
-// alone calls write while the file has no readers. New readers wait, as long as those that are there need no more than a
-// moment; they are let through between tries, as they may hold views while they ask for more.
-func (m *Writer) alone(f *mappedfile.File, write func() error) error {
+// withoutReaders calls write while the file has no readers. New readers wait during each short try. They are let
+// through between tries, as they may hold views while they ask for more.
+func (m *Writer) withoutReaders(f *mappedfile.File, write func() error) error {
 	deadline := time.Now().Add(m.Grace)
 	for {
-		err := m.tryAlone(f, write)
+		err := m.tryWithoutReaders(f, write)
 		if !errors.Is(err, mappedfile.ErrBusy) || time.Now().After(deadline) {
 			return err
 		}
 	}
 }
 
-func (m *Writer) tryAlone(f *mappedfile.File, write func() error) error {
+func (m *Writer) tryWithoutReaders(f *mappedfile.File, write func() error) error {
 	m.writing.Lock()
 	defer m.writing.Unlock()
 	m.writes.Add(1)
@@ -114,7 +114,7 @@ func (m *Writer) tryAlone(f *mappedfile.File, write func() error) error {
 	return write()
 }
 
-// Writes counts what Wait looks at.
+// Writes returns the counter that a reader passes to Wait.
 func (m *Writer) Writes() int64 { return m.writes.Load() }
 
 // Wait is called by a reader that got no lease. If a write has been under way since Writes returned seen, it waits for the end of that
@@ -133,7 +133,7 @@ func (m *Writer) Finish(q *mappedfile.Queue) error {
 	r, err := Pending(m.FS, m.Root)
 	if errors.Is(err, durable.ErrCorrupt) {
 		m.Log.Error("note of a repair is broken and is dropped: check the log", "error", err)
-		return Withdraw(m.FS, m.Root)
+		return RemoveIntent(m.FS, m.Root)
 	}
 	if err != nil || r == nil {
 		return err
@@ -143,7 +143,7 @@ func (m *Writer) Finish(q *mappedfile.Queue) error {
 		if n, err := f.ReadAt(have, r.From-f.Start()); n < len(have) {
 			return errors.Join(err, io.ErrUnexpectedEOF)
 		}
-		half, err := Half(m.FS, m.Root, *r, have, f.End())
+		half, err := IsPartlyWritten(m.FS, m.Root, *r, have, f.End())
 		if err != nil {
 			return err
 		}
@@ -157,5 +157,5 @@ func (m *Writer) Finish(q *mappedfile.Queue) error {
 			return err
 		}
 	}
-	return Withdraw(m.FS, m.Root)
+	return RemoveIntent(m.FS, m.Root)
 }

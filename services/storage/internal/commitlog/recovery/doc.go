@@ -3,10 +3,10 @@
 //	record ─▶ record ─▶ blank ─▶ next file ─▶ record ─▶ ? ──┬─ a sound record behind it: rot, keep all, go on there
 //	                                                        └─ none: the end; what is behind it is truncated
 //
-// Where the machine went down, there may be holes after what was durable. The first one is the end, whatever is behind it: that
-// reached the disk by chance, no put was confirmed for it, and slaves have what was in the hole.
+// After a crash of the machine, there may be holes beyond the durable bytes. The first hole is the end. Later bytes
+// have reached the disk by chance, no put was confirmed for them, and slaves have what was in the hole.
 //
-// A record is sound when its lengths agree, body CRC and `__CRC32#` (where it has one) are right and its own PHYSICALOFFSET
+// A record is valid when its lengths agree, body CRC and `__CRC32#` (where it has one) are right and its own PHYSICALOFFSET
 // is its place. So neither a record left over from another place nor a half-written one is taken, and one flipped bit
 // does not cost what was written after it.
 //

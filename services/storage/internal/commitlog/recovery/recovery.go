@@ -9,18 +9,18 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-// BadRecord is a stretch of the log without a sound record at its start, but with one behind it.
+// BadRecord is a damaged range of the log that a valid record follows.
 type BadRecord struct {
-	Offset int64 // of the bad record
-	Next   int64 // of the next sound record
+	Offset int64 // where the bad record begins
+	Next   int64 // where the next valid record begins
 	Err    error // *record.CorruptError; nil: zeros
 }
 
 // Result is what Find found.
 type Result struct {
-	End   int64 // first byte not accepted
-	Stamp int64 // store timestamp of the last record, ms; 0: none was seen
-	Rot   []BadRecord
+	End    int64 // first byte not accepted
+	Stamp  int64 // store timestamp of the last record, ms; 0: none was seen
+	Damage []BadRecord
 	// Clean: nothing after End needs to be looked at.
 	Clean bool
 }
@@ -34,7 +34,7 @@ func FirstStamp(f *mappedfile.File) (int64, bool) {
 	var v record.View
 	ok := false
 	f.Load(0, record.BlankSize, 0)
-	f.Load(0, min(claims(f, f.Start()), f.End()-f.Start(), 2*record.DefaultMaxBody), 0) // a damaged length may be any
+	f.Load(0, min(declaredSize(f, f.Start()), f.End()-f.Start(), 2*record.DefaultMaxBody), 0) // a damaged length may be any
 	mappedfile.Guard([]*mappedfile.File{f}, func() {
 		_, kind, err := record.CheckView(f.Bytes(), f.Start(), checks(), &v)
 		ok = err == nil && kind == record.Record
@@ -45,28 +45,28 @@ func FirstStamp(f *mappedfile.File) (int64, bool) {
 // Slack is what RocketMQ takes off a checkpoint's time, ms.
 const Slack = 3000
 
-// Known is what is known of a log before it is read.
-type Known struct {
-	Clean    bool  // the last stop was clean
-	SameBoot bool  // the machine has not gone down since
-	Ours     bool  // Flushed is known
-	Flushed  int64 // offset below which the log is durable
-	Reach    int64 // offset after which nothing was written; 0: not known
-	OnDisk   int64 // records of this store timestamp, ms, are durable in log and queues
+// Hints is what is known of a log before it is read.
+type Hints struct {
+	Clean      bool  // the last stop was clean
+	SameBoot   bool  // the machine has not gone down since
+	HasFlushed bool  // Flushed is known
+	Flushed    int64 // offset below which the log is durable
+	WriteLimit int64 // offset after which nothing was written; 0: not known
+	OnDisk     int64 // records of this store timestamp, ms, are durable in log and queues
 }
 
 // Find finds the end of a log, and says from which file on it has looked.
-func Find(files []*mappedfile.File, k Known) (w Result, from int) {
-	trusted, sure := int64(-1), int64(noHoles)
-	if k.Clean && k.Ours {
+func Find(files []*mappedfile.File, k Hints) (w Result, from int) {
+	trusted, holesFrom := int64(-1), int64(noHoles)
+	if k.Clean && k.HasFlushed {
 		trusted = k.Flushed // a clean stop of our own has left nothing after it
 	}
-	if !k.Clean && !k.SameBoot && k.Ours {
-		sure = k.Flushed
+	if !k.Clean && !k.SameBoot && k.HasFlushed {
+		holesFrom = k.Flushed
 	}
-	from = start(files, k)
-	w = walkFrom(files, from, trusted, sure, k.Reach)
-	if k.Ours && w.End < k.Flushed && w.End == files[from].Start() && from > 0 {
+	from = firstFileToScan(files, k)
+	w = walkFrom(files, from, trusted, holesFrom, k.WriteLimit)
+	if k.HasFlushed && w.End < k.Flushed && w.End == files[from].Start() && from > 0 {
 		// A disk that has lost what it had called durable may have lost more than this file had.
 		from = 0
 		w = walkFrom(files, from, -1, noHoles, 0)
@@ -74,12 +74,12 @@ func Find(files []*mappedfile.File, k Known) (w Result, from int) {
 	return w, from
 }
 
-// start chooses the file whose records are looked at first; those before it are known to be durable. The last flush
-// that Tandem noted says it to the byte; without one the rules are RocketMQ's: after a clean stop the last file that has
-// records, after a crash the last one whose first record is older than what log and queues had on disk.
-func start(files []*mappedfile.File, k Known) int {
+// firstFileToScan chooses the file whose records are looked at first; those before it are known to be durable. The last
+// flush that Tandem recorded says it to the byte; without one the rules are RocketMQ's: after a clean stop the last
+// file that has records, after a crash the last one whose first record is older than what log and queues had on disk.
+func firstFileToScan(files []*mappedfile.File, k Hints) int {
 	for i := len(files) - 1; i > 0; i-- {
-		if k.Ours {
+		if k.HasFlushed {
 			if files[i].Start() <= k.Flushed {
 				return i
 			}
@@ -93,14 +93,14 @@ func start(files []*mappedfile.File, k Known) int {
 	return 0
 }
 
-// noHoles is what walkFrom takes for sure when every byte was written.
+// noHoles is the value of holesFrom if every byte was written.
 const noHoles = math.MaxInt64
 
 // walkFrom goes from record to record, from the start of files[from] on. If the log ends at trusted, nothing follows,
-// as after a clean stop; -1: none. From sure on the log may have holes, as the machine went down before it was durable
-// and pages reach a disk in any order. The first hole is the end; noHoles: there is none. For reach, see Known.
-func walkFrom(files []*mappedfile.File, from int, trusted, sure, reach int64) Result {
-	w := walk{files: files, i: from, sure: sure, reach: reach, Result: Result{End: files[from].Start()}}
+// as after a clean stop; -1 trusts no offset. From holesFrom on, a crash of the machine may have left holes, and the
+// first hole is the end. For writeLimit, see Hints.
+func walkFrom(files []*mappedfile.File, from int, trusted, holesFrom, writeLimit int64) Result {
+	w := walk{files: files, i: from, holesFrom: holesFrom, writeLimit: writeLimit, Result: Result{End: files[from].Start()}}
 	mappedfile.Guard(files, func() { w.run(trusted) })
 	return w.Result
 }
@@ -130,10 +130,10 @@ func (w *walk) run(trusted int64) {
 // walk is at End, which files[i] holds.
 type walk struct {
 	Result
-	files []*mappedfile.File
-	i     int
-	sure  int64
-	reach int64
+	files      []*mappedfile.File
+	i          int
+	holesFrom  int64
+	writeLimit int64
 }
 
 func (w *walk) move(to int64) {
@@ -143,41 +143,41 @@ func (w *walk) move(to int64) {
 	}
 }
 
-// skip goes on behind bytes that are no record, if a sound record is there. A rest too small for a blank record is no
-// rot.
+// skip moves past bytes that are no record, if a valid record follows. A rest too small for a blank record is no
+// damage.
 func (w *walk) skip(bad error) bool {
-	if w.End >= w.sure {
+	if w.End >= w.holesFrom {
 		return false
 	}
 	f := w.files[w.i]
-	n, ok := record.Next(written(f, w.End, w.reach), w.End)
+	n, ok := record.Next(bytesAfterEnd(f, w.End, w.writeLimit), w.End)
 	next, i := w.End+int64(n), w.i
-	for !ok && i+1 < len(w.files) && (w.End >= w.reach || w.files[i+1].Start() < w.reach) {
+	for !ok && i+1 < len(w.files) && (w.End >= w.writeLimit || w.files[i+1].Start() < w.writeLimit) {
 		i++
-		next, ok = firstSound(w.files[i])
+		next, ok = firstValid(w.files[i])
 	}
 	if !ok {
 		return false
 	}
 	if bad != nil || f.End()-w.End >= record.BlankSize || next != f.End() {
-		w.Rot = append(w.Rot, BadRecord{Offset: w.End, Next: next, Err: bad})
+		w.Damage = append(w.Damage, BadRecord{Offset: w.End, Next: next, Err: bad})
 	}
 	w.End, w.i = next, i
 	return true
 }
 
-// written returns the bytes of f from the end of the records up to reach. After reach there are only zeros, which need not be read. An end
-// after reach means that another program has written the log.
-func written(f *mappedfile.File, end, reach int64) []byte {
+// bytesAfterEnd returns the bytes of f from the end of the records up to writeLimit, after which there are only zeros.
+// An end beyond that limit means that another program has written the log.
+func bytesAfterEnd(f *mappedfile.File, end, writeLimit int64) []byte {
 	to := f.End()
-	if end < reach {
-		to = min(to, reach)
+	if end < writeLimit {
+		to = min(to, writeLimit)
 	}
 	from := max(end, f.Start())
 	return f.Bytes()[from-f.Start() : max(from, to)-f.Start()]
 }
 
-func firstSound(f *mappedfile.File) (int64, bool) {
+func firstValid(f *mappedfile.File) (int64, bool) {
 	if _, ok := FirstStamp(f); ok {
 		return f.Start(), true
 	}
@@ -185,9 +185,9 @@ func firstSound(f *mappedfile.File) (int64, bool) {
 	return f.Start() + int64(n), ok
 }
 
-// TruncateBehind makes everything after end zeros, durably, so that it can never be taken for records, and returns how many
-// bytes that were. Files of zeros stay: RocketMQ makes one ahead, too. For reach, see Known.
-func TruncateBehind(files []*mappedfile.File, end, reach int64) (int64, error) {
+// ZeroAfter makes everything after end zeros, durably, so that it can never be taken for records, and returns how many
+// bytes that were. Files of zeros stay: RocketMQ makes one ahead, too. For writeLimit, see Hints.
+func ZeroAfter(files []*mappedfile.File, end, writeLimit int64) (int64, error) {
 	last := end
 	for _, f := range files {
 		from := max(end, f.Start())
@@ -195,7 +195,7 @@ func TruncateBehind(files []*mappedfile.File, end, reach int64) (int64, error) {
 			continue
 		}
 		n := int64(0)
-		mappedfile.Guard(files, func() { n = usedBytes(written(f, end, reach)) })
+		mappedfile.Guard(files, func() { n = usedBytes(bytesAfterEnd(f, end, writeLimit)) })
 		if n == 0 {
 			continue
 		}
@@ -255,7 +255,7 @@ func Unfinished(f *mappedfile.File, end int64) int64 {
 	}
 	size := int64(record.BlankSize)
 	if f.End()-end >= size {
-		size = max(size, claims(f, end))
+		size = max(size, declaredSize(f, end))
 	}
 	return min(end+size, f.End()+1)
 }
@@ -265,15 +265,15 @@ func Unreadable(f *mappedfile.File, end int64) int64 {
 	if f == nil || f.End()-end < record.BlankSize {
 		return 0
 	}
-	n := min(max(claims(f, end), record.BlankSize), f.End()-end)
+	n := min(max(declaredSize(f, end), record.BlankSize), f.End()-end)
 	if f.Unreadable(end-f.Start(), n) == nil {
 		return 0
 	}
 	return n
 }
 
-// claims returns the length that a record at offset at, with which f goes on for a blank one at least, claims to have.
-func claims(f *mappedfile.File, at int64) int64 {
+// declaredSize returns the size in the header of a record at an offset. f must have room for a blank record there.
+func declaredSize(f *mappedfile.File, at int64) int64 {
 	f.Touch(at-f.Start(), record.BlankSize)
 	return int64(record.Claims(f.Bytes()[at-f.Start():]))
 }

@@ -7,8 +7,8 @@ import "time"
 // clockTolerance is by how much another node's clock may be behind without holding a file.
 const clockTolerance = time.Minute
 
-// Group is what the other nodes say about the age of files. The zero value leaves it to this node's clock.
-type Group struct {
+// PeerClocks is what the other nodes say about the age of files. The zero value leaves it to this node's clock.
+type PeerClocks struct {
 	// Now is the time by another node's clock; zero: none is known.
 	Now time.Time
 	// Undecided says that the node has neither led nor followed yet, so it knows no other clock.
@@ -24,8 +24,8 @@ type expiry struct {
 	at     time.Time // when the last of these files has expired
 }
 
-// expiredAt returns the end of the files that have expired at a time. A file is as old as the next sound first record
-// after it: that is the same on all nodes, and in a copy.
+// expiredAt returns the end of the files that have expired at a time. A file's age is that of the first record of the
+// next readable file, which is the same on all nodes and in a copy.
 func (c *Cleaner) expiredAt(now time.Time, known *expiry, f Facts) int64 {
 	if now.Before(known.at) { // The clock has been set back.
 		*known = expiry{}
@@ -46,19 +46,19 @@ func (c *Cleaner) expiredAt(now time.Time, known *expiry, f Facts) int64 {
 // findExpired fills in the facts about the age of files.
 func (c *Cleaner) findExpired(f *Facts, now time.Time) {
 	f.Expired = c.expiredAt(now, &c.expired, *f)
-	if c.o.Group == nil || f.Expired <= f.First {
+	if c.o.PeerClocks == nil || f.Expired <= f.First {
 		return
 	}
-	g, agreed := c.o.Group(), f.Expired
+	g, agreed := c.o.PeerClocks(), f.Expired
 	switch {
 	case g.Undecided:
 		agreed = f.First
 	case !g.Now.IsZero():
-		agreed, f.ClockAhead = c.expiredAt(g.Now.Add(clockTolerance), &c.agreed, *f), now.Sub(g.Now)
+		agreed, f.ClockAhead = c.expiredAt(g.Now.Add(clockTolerance), &c.expiredByPeer, *f), now.Sub(g.Now)
 	case g.Follows: // The store times in the log are readings of the master's clock.
 		agreed = f.First
 		if stored, ok := c.log.Begun(f.fileOf(f.Dispatched - 1)); ok {
-			agreed = c.expiredAt(stored.Add(clockTolerance), &c.agreed, *f)
+			agreed = c.expiredAt(stored.Add(clockTolerance), &c.expiredByPeer, *f)
 		}
 	}
 	f.Disputed = max(0, f.Expired-max(agreed, g.UpstreamFirst, f.First))

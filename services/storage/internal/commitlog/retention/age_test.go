@@ -8,10 +8,10 @@ import (
 
 func TestAClockThatIsAheadRemovesNothing(t *testing.T) {
 	inWorld(t, Policy{Age: 72 * time.Hour}, func(t *testing.T, w *world) {
-		group := Group{Undecided: true}
-		w.o.Group = func() Group { return group }
+		group := PeerClocks{Undecided: true}
+		w.o.PeerClocks = func() PeerClocks { return group }
 		w.after(t, 100*time.Hour, 0, "")
-		group = Group{Now: time.Now().Add(-90 * time.Hour)}
+		group = PeerClocks{Now: time.Now().Add(-90 * time.Hour)}
 		w.after(t, 0, 0, ReasonClocksDiffer)
 		if s := w.State(); s.Held != 900 || !strings.Contains(s.Remedy, "90h") {
 			t.Errorf("%+v", s)
@@ -25,8 +25,8 @@ func TestAClockThatIsAheadRemovesNothing(t *testing.T) {
 
 func TestASlaveWithoutItsMastersClockGoesByTheLog(t *testing.T) {
 	inWorld(t, Policy{Age: 7 * time.Hour}, func(t *testing.T, w *world) {
-		group := Group{Follows: true}
-		w.o.Group = func() Group { return group }
+		group := PeerClocks{Follows: true}
+		w.o.PeerClocks = func() PeerClocks { return group }
 		w.after(t, 100*time.Hour, 200, "") // The last file was begun in the hour 9.
 		group.UpstreamFirst = 500
 		w.after(t, 0, 500, "")
@@ -35,7 +35,9 @@ func TestASlaveWithoutItsMastersClockGoesByTheLog(t *testing.T) {
 
 func TestAnUpstreamWhoseClockIsAheadRemovesNothingHere(t *testing.T) {
 	inWorld(t, Policy{Age: 72 * time.Hour}, func(t *testing.T, w *world) {
-		w.o.Group = func() Group { return Group{Now: time.Now().Add(100 * time.Hour), Follows: true, UpstreamFirst: 900} }
+		w.o.PeerClocks = func() PeerClocks {
+			return PeerClocks{Now: time.Now().Add(100 * time.Hour), Follows: true, UpstreamFirst: 900}
+		}
 		w.after(t, 73*time.Hour, 100, "")
 	})
 }

@@ -44,21 +44,21 @@ type Indexes interface {
 	Follow() error
 }
 
-// Holds say what of the log is still needed.
+// Holds tell which parts of the log must not be removed yet.
 type Holds interface {
 	// Peer returns the first offset that a peer in sync lacks, or None, and the id of that peer.
 	Peer() (offset, nodeID int64)
-	// Waiting moves the undelivered messages before the offset due if it can, and returns the offset before which
-	// there is none. Those before expired have not been moved for Policy.Age.
+	// Waiting copies the undelivered messages before the offset due to the log's end if it can, and returns the offset
+	// before which there is none. The messages before expired have not been copied for Policy.Age.
 	Waiting(ctx context.Context, due, expired int64) (int64, error)
 }
 
 // Options of a Cleaner.
 type Options struct {
 	Policy   Policy
-	Interval time.Duration // between two rounds
-	// Group returns what the other nodes say about the age of files. It may be nil.
-	Group func() Group
+	Interval time.Duration // is the time between two rounds
+	// PeerClocks returns what the other nodes say about the age of files. It may be nil.
+	PeerClocks func() PeerClocks
 	// Archived returns the first offset that the archive lacks, or None, and waits for a second at most. It is called
 	// while the files before the offset due are to go. It is nil without an archive.
 	Archived func(due int64) int64
@@ -71,10 +71,10 @@ type Options struct {
 // State is what a Cleaner has done since its start, and what it cannot do now. Sizes are in bytes.
 type State struct {
 	Oldest time.Time // store time of the first message; zero: not known
-	// Forced is the part of Removed that went ByDisk. Overridden is the last one of a Decision.
+	// Forced is the part of Removed that a full disk has caused. Overridden is the last Decision.Overridden.
 	Removed, Forced int64
 	Overridden      string
-	// Held is due and stays.
+	// Held is the size of the files that are due for removal, but stay for Reason.
 	Held           int64
 	Reason, Remedy string
 }
@@ -87,12 +87,12 @@ type Cleaner struct {
 	holds   Holds
 	removed metric.Int64Counter
 
-	history  *watermark.Mark // the Written mark for which the next three hold
-	expired  expiry          // by this node's clock
-	agreed   expiry          // by the second clock
-	followed int64           // first offset of the indexes
-	others   sample          // bytes of other files on the disk, before a removal
-	awaited  time.Time       // since when files wait for the archive; zero: they do not
+	written          *watermark.Mark // the Written watermark for which the next three fields are valid
+	expired          expiry          // by this node's clock
+	expiredByPeer    expiry          // by the second clock
+	indexesFirst     int64           // first offset of the indexes
+	otherFilesSize   cachedValue     // bytes of other files on the disk, before a removal
+	archiveWaitSince time.Time       // since when files wait for the archive; zero: they do not
 
 	removing sync.Mutex // held during a removal, and during a pause
 
@@ -100,13 +100,13 @@ type Cleaner struct {
 	state State
 }
 
-// sample is a value that holds for a time.
-type sample struct {
+// cachedValue is a value that holds for a time.
+type cachedValue struct {
 	value int64
 	until time.Time
 }
 
-func (s sample) valid() bool { return time.Now().Before(s.until) }
+func (s cachedValue) valid() bool { return time.Now().Before(s.until) }
 
 // New makes a Cleaner.
 func New(o Options, log Log, indexes Indexes, holds Holds) (*Cleaner, error) {
@@ -138,8 +138,8 @@ func (c *Cleaner) Run(ctx context.Context) error {
 
 // Round removes what is due now.
 func (c *Cleaner) Round(ctx context.Context) {
-	if written := c.log.Written(); written != c.history {
-		c.history, c.expired, c.agreed, c.followed = written, expiry{}, expiry{}, 0
+	if written := c.log.Written(); written != c.written {
+		c.written, c.expired, c.expiredByPeer, c.indexesFirst = written, expiry{}, expiry{}, 0
 	}
 	s := c.State()
 	was := s.Reason
@@ -148,8 +148,8 @@ func (c *Cleaner) Round(ctx context.Context) {
 		s.Reason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
 	}
 	if s.Reason != ReasonArchiveLacks {
-		c.awaited = time.Time{}
-	} else if c.awaited = cmp.Or(c.awaited, time.Now()); time.Since(c.awaited) < c.o.ArchiveGrace {
+		c.archiveWaitSince = time.Time{}
+	} else if c.archiveWaitSince = cmp.Or(c.archiveWaitSince, time.Now()); time.Since(c.archiveWaitSince) < c.o.ArchiveGrace {
 		s.Held, s.Reason, s.Remedy = 0, "", ""
 	}
 	if s.Reason != "" && s.Reason != was {
@@ -166,11 +166,11 @@ func (c *Cleaner) Round(ctx context.Context) {
 }
 
 func (c *Cleaner) clean(ctx context.Context, s *State) error {
-	f, peer := c.facts()
+	f, peer := c.collectFacts()
 	if f.End <= f.First {
 		return nil
 	}
-	others, err := c.space(&f)
+	others, err := c.measureSpace(&f)
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 	s.Held = d.First + d.Held - f.First
 	c.removing.Lock()
 	defer c.removing.Unlock()
-	if err != nil || c.history.Err() != nil {
+	if err != nil || c.written.Err() != nil {
 		return err
 	}
 	first, err := c.log.DropBefore(d.First)
@@ -189,25 +189,25 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 	if n := first - f.First; n > 0 {
 		s.Held -= n
 		c.report(ctx, s, d, f, n)
-		if !c.others.valid() {
-			c.others = sample{others, time.Now().Add(releaseTime)}
+		if !c.otherFilesSize.valid() {
+			c.otherFilesSize = cachedValue{others, time.Now().Add(releaseTime)}
 		}
 	}
 	s.Reason, s.Remedy = d.Reason, remedy(d.Reason, f, peer)
-	if first > c.followed {
+	if first > c.indexesFirst {
 		if err := c.indexes.Follow(); err != nil {
 			return err
 		}
-		c.followed = first
+		c.indexesFirst = first
 	}
 	return err
 }
 
-// facts returns all but the space of the disk, and the id of the peer that lacks most.
-func (c *Cleaner) facts() (f Facts, peer int64) {
+// collectFacts returns all facts but the space of the disk, and the id of the peer that lacks most.
+func (c *Cleaner) collectFacts() (f Facts, peer int64) {
 	now := time.Now()
 	f = Facts{
-		First: c.log.FirstOffset(), End: c.history.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
+		First: c.log.FirstOffset(), End: c.written.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
 		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), Waiting: None, Archive: None,
 	}
 	f.Peer, peer = c.holds.Peer()
@@ -217,14 +217,14 @@ func (c *Cleaner) facts() (f Facts, peer int64) {
 	return f, peer
 }
 
-// space fills in the space of the disk, and returns the bytes of other files on it. Space that is about to be released
-// counts as free: otherwise every round would remove more files for the same shortage.
-func (c *Cleaner) space(f *Facts) (others int64, err error) {
+// measureSpace fills in the space of the disk, and returns the bytes of other files on it. Space that is about to be
+// released counts as free: otherwise every round would remove more files for the same shortage.
+func (c *Cleaner) measureSpace(f *Facts) (others int64, err error) {
 	own, used, free, err := c.log.Space()
 	others = used - own
 	pending := int64(0)
-	if c.others.valid() {
-		pending = max(others-c.others.value, 0)
+	if c.otherFilesSize.valid() {
+		pending = max(others-c.otherFilesSize.value, 0)
 	}
 	f.Used, f.Free = used-pending, free+pending
 	return others, err

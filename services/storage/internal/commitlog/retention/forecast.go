@@ -8,9 +8,9 @@ import (
 // SampleInterval is the time between two samples of a Trend.
 const SampleInterval = 10 * time.Second
 
-// outlooks pair the length of a period, in samples, with how far ahead its rate may be trusted. A rate counts only if
-// it has held in each of the last three periods, so that a burst predicts nothing.
-var outlooks = []struct {
+// forecastWindows pair the length of a period, in samples, with how far ahead its rate may be trusted. A rate counts
+// only if it has held in each of the last three periods, so that a burst predicts nothing.
+var forecastWindows = []struct {
 	period  int
 	horizon time.Duration
 }{{1, 5 * time.Minute}, {6, time.Hour}, {60, time.Hour}}
@@ -37,8 +37,8 @@ func (t *Trend) Add(end, others int64) {
 	t.samples = append(t.samples[max(0, len(t.samples)+1-maxSamples):], usage{end, others})
 }
 
-// Held notes why files that are due have stayed at the newest sample; "" if none has.
-func (t *Trend) Held(reason string) {
+// RecordHold records why due files have stayed at the newest sample, or "" if none has.
+func (t *Trend) RecordHold(reason string) {
 	if t.unarchived++; reason != ReasonArchiveLacks {
 		t.unarchived = 0
 	}
@@ -77,12 +77,12 @@ func (t *Trend) Forecast(p Policy, d Disk) (in time.Duration, rate int64) {
 		p = Policy{}
 	}
 	room := d.Unused + d.Free - d.Free%d.FileSize // the log grows only by whole files
-	for _, o := range outlooks {
+	for _, o := range forecastWindows {
 		log, others := t.rates(o.period)
 		for step := time.Duration(1); log+others > 0 && step <= steps; step++ {
 			in = o.horizon * step / steps
 			written, rest := int64(log*in.Seconds()), int64(others*in.Seconds())
-			if written+rest > room && written+rest-p.frees(d, in, written) > room {
+			if written+rest > room && written+rest-p.removableBytes(d, in, written) > room {
 				return in, max(int64(log+others), 1)
 			}
 		}
@@ -90,8 +90,9 @@ func (t *Trend) Forecast(p Policy, d Disk) (in time.Duration, rate int64) {
 	return 0, 0
 }
 
-// frees returns how many bytes the policy can have removed after a time in which the log has taken written bytes.
-func (p Policy) frees(d Disk, after time.Duration, written int64) (n int64) {
+// removableBytes returns how many bytes the policy can have removed after a time in which the log has taken written
+// bytes.
+func (p Policy) removableBytes(d Disk, after time.Duration, written int64) (n int64) {
 	removable := max(d.Length+written-d.FileSize, 0) // the last file stays
 	switch {
 	case p.ForceAbove > 0:

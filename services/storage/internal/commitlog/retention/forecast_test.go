@@ -63,7 +63,7 @@ func TestForecastDoesNotCountOnFilesThatWaitForTheArchive(t *testing.T) {
 		reason string
 		fills  bool
 	}{{"", false}, {ReasonArchiveLacks, false}, {ReasonArchiveLacks, true}, {ReasonArchiveLacks, true}, {"", false}} {
-		trend.Held(step.reason)
+		trend.RecordHold(step.reason)
 		_, rate := trend.Forecast(Policy{Size: 512 * mib}, Disk{Free: 512 * mib, Length: 512 * mib, FileSize: 64 * mib})
 		if rate > 0 != step.fills {
 			t.Errorf("step %d: the disk fills at %d", i, rate)

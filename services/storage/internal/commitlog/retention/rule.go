@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// None is the offset of a hold that holds nothing.
+// None is the offset that stands for "nothing is held back".
 const None int64 = math.MaxInt64
 
 // Why files that are due stay.
@@ -47,10 +47,10 @@ type Policy struct {
 	Size int64
 }
 
-// On reports whether a file can ever be due.
-func (p Policy) On() bool { return p.Age > 0 || p.Size > 0 || p.ForceAbove > 0 }
+// Enabled reports whether a file can ever be due.
+func (p Policy) Enabled() bool { return p.Age > 0 || p.Size > 0 || p.ForceAbove > 0 }
 
-// Facts are all that the rule looks at. Offsets and sizes are in bytes.
+// Facts are the inputs of Decide. Offsets and sizes are in bytes.
 type Facts struct {
 	First, End, FileSize int64
 	// Expired is the end of the files that are older than Policy.Age.
@@ -86,7 +86,7 @@ type Decision struct {
 func Decide(p Policy, f Facts) Decision {
 	room := f.First // up to here files have to go for the log to go on
 	if f.Used+f.Free > 0 {
-		room = f.freeing(spareFiles*f.FileSize - f.Free)
+		room = f.firstAfterFreeing(spareFiles*f.FileSize - f.Free)
 	}
 	age, size, disk := p.due(f, room)
 	due := min(max(age, size, disk), f.fileOf(f.End-1))
@@ -108,7 +108,7 @@ func Decide(p Policy, f Facts) Decision {
 	d.hold(f.fileOf(f.Dispatched-1), ReasonNotDispatched)
 	if d.Reason == "" && p.Size > 0 && p.Size < MinFiles*f.FileSize {
 		d.Reason = ReasonSizeTooSmall
-		due = max(due, min(f.freeing(f.End-f.First-p.Size), f.fileOf(f.End-1)))
+		due = max(due, min(f.firstAfterFreeing(f.End-f.First-p.Size), f.fileOf(f.End-1)))
 	}
 	d.Held = due - d.First
 	switch {
@@ -133,12 +133,12 @@ func Decide(p Policy, f Facts) Decision {
 func (p Policy) due(f Facts, room int64) (age, size, disk int64) {
 	age, size, disk = f.First, f.First, f.First
 	if p.Size >= MinFiles*f.FileSize {
-		size = f.freeing(f.End - f.First - p.Size)
+		size = f.firstAfterFreeing(f.End - f.First - p.Size)
 	}
 	if p.ForceAbove > 0 {
-		disk = max(f.freeing(f.above(p.ForceAbove)), room)
+		disk = max(f.firstAfterFreeing(f.bytesAbove(p.ForceAbove)), room)
 	}
-	short := max(room, disk) > f.First || p.AnyHourAbove > 0 && f.above(p.AnyHourAbove) > 0
+	short := max(room, disk) > f.First || p.AnyHourAbove > 0 && f.bytesAbove(p.AnyHourAbove) > 0
 	if p.Age > 0 && (short || len(p.Hours) == 0 || slices.Contains(p.Hours, f.Hour)) {
 		age = f.fileOf(f.Expired)
 	}
@@ -154,8 +154,8 @@ func (d *Decision) hold(from int64, reason string) {
 // fileOf returns the start of the file that holds offset, at least First.
 func (f Facts) fileOf(offset int64) int64 { return max(offset-offset%f.FileSize, f.First) }
 
-// freeing returns the first offset after the removal of at least n bytes.
-func (f Facts) freeing(n int64) int64 { return f.fileOf(f.First + n + f.FileSize - 1) }
+// firstAfterFreeing returns the first offset after the removal of at least n bytes.
+func (f Facts) firstAfterFreeing(n int64) int64 { return f.fileOf(f.First + n + f.FileSize - 1) }
 
-// above returns by how many bytes the use of the disk exceeds percent.
-func (f Facts) above(percent int) int64 { return f.Used - (f.Used/100+f.Free/100)*int64(percent) }
+// bytesAbove returns by how many bytes the use of the disk exceeds percent.
+func (f Facts) bytesAbove(percent int) int64 { return f.Used - (f.Used/100+f.Free/100)*int64(percent) }

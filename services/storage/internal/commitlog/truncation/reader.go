@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-// ErrNoRange says that nothing of that name is kept.
+// ErrNoRange says that no saved range has that name.
 var ErrNoRange = errdefs.New(errdefs.NotFound, "NO_SUCH_ROLLBACK", "no range of this name is kept").
 	WithRemedy("list the kept ranges for their names")
 
@@ -26,18 +26,18 @@ type Reader struct {
 	root string
 }
 
-// NewReader makes the Ranges below the folder of a storage.
+// NewReader makes a Reader for the folder of a storage.
 func NewReader(fsys vfs.FS, root string) *Reader { return &Reader{fs: fsys, root: root} }
 
-// List lists them by name.
-func (r *Reader) List() ([]Kept, error) {
+// List returns the saved ranges, sorted by name.
+func (r *Reader) List() ([]SavedRange, error) {
 	return List(r.fs, r.root)
 }
 
 // Visitor takes what is in a range, in the order of the log. Bytes and views are valid until it returns.
 type Visitor interface {
 	Record(offset int64, v *record.View) error
-	// Gap is a stretch [from, to) without a complete record.
+	// Gap gets a range [from, to) without a complete record.
 	Gap(from, to int64, reason string) error
 }
 
@@ -76,7 +76,7 @@ func (r *Reader) readRange(name string, f func(start int64, b []byte) error) err
 	return ErrNoRange.With("name", name)
 }
 
-func (r *Reader) readFiles(k Kept, f func(start int64, b []byte) error) error {
+func (r *Reader) readFiles(k SavedRange, f func(start int64, b []byte) error) error {
 	dir := filepath.Join(r.root, Dir, k.Name)
 	infos, err := r.fs.ReadDir(dir)
 	if err != nil {

@@ -22,27 +22,27 @@ type Op struct {
 	KeepFrom int64  `json:"keep_from,omitempty"`
 }
 
-func noteFile(root string) string { return filepath.Join(root, "tandem", "cut") }
+func intentFile(root string) string { return filepath.Join(root, "tandem", "cut") }
 
-// Announce writes c down in the folder of a storage. When the error is vfs.ErrNoSpace no note is there; after any other it
-// may be, and the next start may carry it out.
-func Announce(fsys vfs.FS, root string, c Op) error {
+// WriteIntent saves c before it is applied. After vfs.ErrNoSpace no intent file exists; after any other error it may,
+// and the next start may carry it out.
+func WriteIntent(fsys vfs.FS, root string, c Op) error {
 	data, err := json.Marshal(c)
 	if err != nil {
 		return fmt.Errorf("encode truncation: %w", err)
 	}
-	if err := durable.WriteNote(fsys, noteFile(root), data); err != nil {
+	if err := durable.WriteNote(fsys, intentFile(root), data); err != nil {
 		return fmt.Errorf("announce truncation: %w", err)
 	}
 	return nil
 }
 
-// Withdraw removes the note, durably.
-func Withdraw(fsys vfs.FS, root string) error { return durable.RemoveNote(fsys, noteFile(root)) }
+// RemoveIntent removes the intent file durably.
+func RemoveIntent(fsys vfs.FS, root string) error { return durable.RemoveNote(fsys, intentFile(root)) }
 
 // Pending returns the truncation that a crash interrupted, nil when there is none.
 func Pending(fsys vfs.FS, root string) (*Op, error) {
-	data, _, err := durable.ReadChecked(fsys, noteFile(root))
+	data, _, err := durable.ReadChecked(fsys, intentFile(root))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -59,7 +59,7 @@ func Pending(fsys vfs.FS, root string) (*Op, error) {
 // Apply carries c out. It may be repeated after a crash at any point of it, and is durable when it returns.
 func Apply(fsys vfs.FS, root string, q *mappedfile.Queue, c Op) error {
 	if c.Keep != "" {
-		if err := moveAway(fsys, filepath.Join(root, Dir, c.Keep), q, c); err != nil {
+		if err := moveToRollback(fsys, filepath.Join(root, Dir, c.Keep), q, c); err != nil {
 			return err
 		}
 	}

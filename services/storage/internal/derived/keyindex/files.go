@@ -79,8 +79,8 @@ func nameAfter(last string, now time.Time) string {
 
 func (d folder) path(name string) string { return filepath.Join(d.root, dirName, name) }
 
-// with calls use with the open file. No file stays open, so that a reader notices one that was removed.
-func (d folder) with(name string, flag int, use func(vfs.File) error) error {
+// withFile calls use with the open file. No file stays open, so that a reader notices one that was removed.
+func (d folder) withFile(name string, flag int, use func(vfs.File) error) error {
 	f, err := d.fsys.OpenFile(d.path(name), flag|vfs.Brief, 0o644)
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func (d folder) with(name string, flag int, use func(vfs.File) error) error {
 
 // read fills b from a file; what the file is too short for is zeros.
 func (d folder) read(name string, b []byte, pos int64) error {
-	return d.with(name, os.O_RDONLY, func(f vfs.File) error {
+	return d.withFile(name, os.O_RDONLY, func(f vfs.File) error {
 		n, err := f.ReadAt(b, pos)
 		clear(b[n:])
 		if errors.Is(err, io.EOF) {

@@ -54,7 +54,7 @@ func (x *Index) Find(ctx context.Context, q Query, yield func(offset int64) bool
 	}
 	for _, f := range slices.Backward(files) {
 		if head != 0 && !s.done && f.BeginOffset < s.Before {
-			err := s.with(f.Name, os.O_RDONLY, func(h vfs.File) error { return s.follow(ctx, h, f, head) })
+			err := s.withFile(f.Name, os.O_RDONLY, func(h vfs.File) error { return s.follow(ctx, h, f, head) })
 			switch gone := errors.Is(err, fs.ErrNotExist); {
 			case gone && !x.has(f.Name): // dropped meanwhile, as all before it
 				return nil

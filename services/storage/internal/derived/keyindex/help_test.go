@@ -146,7 +146,7 @@ func find(t testing.TB, x *Index, l *memLog, q Query) (found []int64) {
 }
 
 func overwrite(x *Index, file int, pos int64, b []byte) error {
-	return x.with(x.files[file].Name, os.O_RDWR, func(h vfs.File) error {
+	return x.withFile(x.files[file].Name, os.O_RDWR, func(h vfs.File) error {
 		_, err := h.WriteAt(b, pos)
 		return err
 	})

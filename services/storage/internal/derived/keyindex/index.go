@@ -35,7 +35,7 @@ type Options struct {
 type Index struct {
 	o       Options
 	log     derived.Records
-	budget  int64 // of the next survey
+	budget  int64 // bounds the bytes that the next verifier reads
 	added   []key // not committed yet
 	unsaved bool  // the newest file, or the summary, is not up to date
 
@@ -53,8 +53,8 @@ func New(fsys vfs.FS, root string, o Options) *Index {
 	return &Index{o: o, budget: verifyAtStart, folder: newFolder(fsys, root)}
 }
 
-// show gives Find other files.
-func (x *Index) show(l Layout, files []file) {
+// publish makes Find use another list of files.
+func (x *Index) publish(l Layout, files []file) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.layout, x.files, x.tail = l, files, x.tail[:0]
@@ -62,25 +62,25 @@ func (x *Index) show(l Layout, files []file) {
 
 // Resume implements derived.Index.
 func (x *Index) Resume(ctx context.Context, log derived.Records) (int64, error) {
-	s := survey{folder: x.folder, log: log, table: &x.table, budget: x.budget}
+	s := verifier{folder: x.folder, log: log, table: &x.table, budget: x.budget}
 	x.budget = math.MaxInt64 // another call follows a failed read or write, and the damage may be in any file
-	x.show(x.layout, nil)
+	x.publish(x.layout, nil)
 	x.log, x.added = log, x.added[:0]
 	if err := s.run(ctx, x.o.Layout); err != nil {
 		return 0, fmt.Errorf("compare key index and log: %w", err)
 	}
-	if name := s.disagrees(); name != "" {
+	if name := s.firstBadFile(); name != "" {
 		x.o.Log.Warn("the key index does not agree with the log and is built anew from there",
 			slog.String("file", name), slog.Int64("offset", s.resume))
 	}
-	x.show(s.layout, nil)
+	x.publish(s.layout, nil)
 	if err := x.remove(slices.Concat(s.expired, s.found[len(s.files):])); err != nil {
 		return 0, err
 	}
 	if err := x.shorten(ctx, s.files, s.end, s.loaded); err != nil {
 		return 0, err
 	}
-	if s.disagrees() == "" && s.trusted == len(s.files) { // a flush that found the disk full had nothing new to write
+	if s.firstBadFile() == "" && s.trusted == len(s.files) { // a flush that found the disk full had nothing new to write
 		x.unsaved = false
 	}
 	x.o.Log.Info("key index opened", slog.Int("files", len(x.files)), slog.Int64("resume", s.resume),
@@ -102,12 +102,12 @@ func (x *Index) Truncate(ctx context.Context, offset int64) error {
 	if err != nil {
 		return err
 	}
-	x.show(x.layout, nil)
+	x.publish(x.layout, nil)
 	return x.shorten(ctx, files, end, file{})
 }
 
 // shorten removes the entries from end on, and goes on with the rest. The table has the slots of loaded.
-func (x *Index) shorten(ctx context.Context, files []file, end place, loaded file) (err error) {
+func (x *Index) shorten(ctx context.Context, files []file, end entryPosition, loaded file) (err error) {
 	if end.entry == 1 {
 		end.file--
 		if end.file >= 0 {
@@ -134,7 +134,7 @@ func (x *Index) shorten(ctx context.Context, files []file, end place, loaded fil
 			return err
 		}
 	}
-	x.show(x.layout, files)
+	x.publish(x.layout, files)
 	x.unsaved = true
 	if err := x.Flush(); !vfs.IsScarce(err) { // on a full disk the index can still be read
 		return err
@@ -148,7 +148,7 @@ func (x *Index) zeroRest(f *file) error {
 	if err != nil || after == (entry{}) && f.size == x.layout.fileSize() {
 		return err
 	}
-	return x.with(f.Name, os.O_RDWR, func(h vfs.File) error {
+	return x.withFile(f.Name, os.O_RDWR, func(h vfs.File) error {
 		return errors.Join(h.Truncate(x.layout.entryAt(f.Next)), h.Truncate(x.layout.fileSize()))
 	})
 }
@@ -221,7 +221,7 @@ func (x *Index) roll() error {
 	if err := durable.MkdirAll(x.fsys, x.path("")); err != nil {
 		return err
 	}
-	if err := x.with(f.Name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, func(h vfs.File) error {
+	if err := x.withFile(f.Name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, func(h vfs.File) error {
 		return errors.Join(h.Truncate(x.layout.fileSize()), x.fsys.SyncDir(x.path("")))
 	}); err != nil {
 		return errors.Join(err, x.remove([]file{f}))
@@ -249,12 +249,12 @@ func (x *Index) spill() error {
 	if err := x.checkRoom(); err != nil {
 		return err
 	}
-	err := x.with(x.newest().Name, os.O_RDWR, func(h vfs.File) error {
+	err := x.withFile(x.newest().Name, os.O_RDWR, func(h vfs.File) error {
 		_, err := h.WriteAt(x.tail, x.layout.entryAt(x.newest().Next)-int64(len(x.tail)))
 		return err
 	})
 	if err == nil {
-		x.show(x.layout, x.files)
+		x.publish(x.layout, x.files)
 	}
 	return err
 }
@@ -266,7 +266,7 @@ func (x *Index) Flush() error {
 	}
 	err := x.spill()
 	if err == nil && len(x.files) > 0 {
-		err = x.with(x.newest().Name, os.O_RDWR, x.writeNewest)
+		err = x.withFile(x.newest().Name, os.O_RDWR, x.writeNewest)
 	}
 	if err == nil {
 		err = x.saveSummary(x.files)

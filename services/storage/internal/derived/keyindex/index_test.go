@@ -109,7 +109,7 @@ func TestWrongFilesAreRebuilt(t *testing.T) {
 	testmark.Sequential(t)
 	resize := func(size int64) func(*Index, int) error {
 		return func(x *Index, i int) error {
-			return x.with(x.files[i].Name, os.O_RDWR, func(h vfs.File) error { return h.Truncate(size) })
+			return x.withFile(x.files[i].Name, os.O_RDWR, func(h vfs.File) error { return h.Truncate(size) })
 		}
 	}
 	harms := map[string]func(x *Index, file int) error{

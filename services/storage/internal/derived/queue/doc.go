@@ -1,10 +1,11 @@
 // Package queue keeps, for every queue of every topic, the list of its messages: one unit of 20 bytes each, byte
 // for byte as RocketMQ's ConsumeQueue writes it (FORMAT.md).
 //
-// The queues of plain topics are a function of the log; others on disk are left alone, counted, and named once (FORMAT.md). The
-// dispatcher is the only writer: it reads the log in order, calls Gather for every message and Commit after every stretch, by
-// which the units become visible to readers and each queue's mark grows. The last units of a queue are in memory, visible or not, until there is a chunk of them, Flush comes or too many
-// queues wait so: a commit costs no write. What a crash loses of them the log has.
+// The queues of plain topics are a function of the log; others on disk are left alone, counted, and named once
+// (FORMAT.md). The dispatcher is the only writer: it reads the log in order, calls Gather for every message and Commit
+// after every batch, by which the units become visible to readers and each queue's watermark grows. The last units of a
+// queue are in memory, visible or not, until there is a chunk of them, Flush comes or too many queues wait so: a commit
+// costs no write. After a crash they are rebuilt from the log.
 //
 //	                Gather               Commit              Flush
 //	record of log ---------> [ gathered ] ------> [ visible ] -----> [ durable, and in the summary tandem/queues ]
@@ -14,15 +15,15 @@
 //	                             |        not have it either, blank units take its place
 //
 // The summary names an offset of the log and how long each queue is when the log is read up to there. It is written
-// when all that it says is durable. Open relies on exactly that: what a queue has beyond it is written again as the log is
-// read on, and what is left over then is zeroed (Settle). A queue that is shorter than the summary says is mended by
-// going back in the log to where it ends. Without a summary, as in a folder that RocketMQ wrote, the log is read from its
-// first offset once; the bytes stay as they are, as they would be written the same.
+// when all that it says is durable. Open relies on exactly that: what a queue has beyond it is written again as the log
+// is read on, and what is left over then is zeroed (Settle). A queue that is shorter than the summary says is repaired
+// by going back in the log to where it ends. Without a summary, as in a folder that RocketMQ wrote, the log is read
+// from its first offset once; the bytes stay as they are, as they would be written the same.
 //
-// A record with queue offset 0 behind other messages of its queue is the first one of a topic that RocketMQ has deleted
+// A record with queue offset 0 after other messages of its queue is the first one of a topic that RocketMQ has deleted
 // and made again. The queue begins again with it, and a truncation that removes it brings the earlier messages back.
 //
-// The queues of a deleted topic move to one shared file, the shelf (Tidy). They keep their units and offsets.
+// The queues of a deleted topic are packed into one shared file (Tidy). They keep their units and offsets.
 //
 // The queues of lite topics are in the table of package lite, and follow the same calls.
 //

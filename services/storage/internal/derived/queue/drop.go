@@ -38,7 +38,7 @@ func (s *Set) DropBefore(first func() int64) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	err := s.correctMin(offset, found)
-	s.dropped = err == nil
+	s.dropPending = err == nil
 	return err
 }
 
@@ -85,7 +85,7 @@ func (s *Set) finishDrop(u *summary.Summary, first int64) error {
 	for _, e := range u.Queues {
 		s.writing.Lock() // for one queue at a time: the dispatcher goes on in between
 		q := s.topics[e.Topic][e.ID]
-		err := q.row.DropBefore(min(e.Min, q.min, e.Max-1) * UnitSize)
+		err := q.files.DropBefore(min(e.Min, q.min, e.Max-1) * UnitSize)
 		s.writing.Unlock()
 		if err != nil {
 			s.o.Log.Warn("an old queue file stays until the log loses its next one", slog.Any("error", err))
@@ -93,7 +93,7 @@ func (s *Set) finishDrop(u *summary.Summary, first int64) error {
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	s.dropped = s.first != first
+	s.dropPending = s.first != first
 	return nil
 }
 
@@ -160,7 +160,7 @@ func (s *Set) LaterStarts(present []Start, first int64) (later []Start, err erro
 // Seed takes the Starts of another node, durably, for an empty log that begins at first.
 func (s *Set) Seed(first int64, starts []Start) error {
 	for _, e := range starts {
-		if legal([]byte(e.Topic)) != nil || e.ID < 0 || e.Offset < 0 || e.Offset > math.MaxInt64/UnitSize-s.fileSize {
+		if checkTopicName([]byte(e.Topic)) != nil || e.ID < 0 || e.Offset < 0 || e.Offset > math.MaxInt64/UnitSize-s.fileSize {
 			return errdefs.Invalid("queues", "queue %d of %.200q cannot start at %d", e.ID, e.Topic, e.Offset)
 		}
 	}
@@ -211,7 +211,7 @@ func (s *Set) forgetStarts() error {
 	defer s.flushing.Unlock()
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	s.dropped = false
+	s.dropPending = false
 	if s.starts == nil {
 		return nil
 	}
@@ -235,13 +235,13 @@ func (s *Set) savedStarts() []summary.Extent {
 func (s *Set) applyStarts() error {
 	for _, e := range s.savedStarts() {
 		q, err := s.writable([]byte(e.Topic), e.ID, e.Min)
-		if err != nil || q.other() || q.min != q.next || q.next >= e.Min {
+		if err != nil || q.mayBeForeign() || q.min != q.next || q.next >= e.Min {
 			continue // an error means that there can be no such queue here
 		}
-		if err := errors.Join(q.spill(), q.row.Clear()); err != nil {
+		if err := errors.Join(q.spill(), q.files.Clear()); err != nil {
 			return fmt.Errorf("start queue %s/%d: %w", q.topic, q.id, err)
 		}
-		q.set0(e.Min, e.Min)
+		q.initBounds(e.Min, e.Min)
 	}
 	return nil
 }

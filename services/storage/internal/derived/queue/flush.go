@@ -16,20 +16,20 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
-// toSync is what has to be made durable.
-type toSync struct {
-	rows []rowSync
-	dirs []string
+// pendingSyncs is what has to be made durable.
+type pendingSyncs struct {
+	files []fileSync
+	dirs  []string
 }
 
-// rowSync is a stretch of a queue, bytes.
-type rowSync struct {
+// fileSync is a range of a queue's bytes that has to be synced.
+type fileSync struct {
 	q        *Queue
-	files    queuefile.Run
+	files    queuefile.FileRange
 	from, to int64
 }
 
-func (r rowSync) sync() error { return r.q.row.Sync(r.files, r.from, r.to) }
+func (r fileSync) sync() error { return r.q.files.Sync(r.files, r.from, r.to) }
 
 // Run flushes and tidies at every interval until ctx ends; then it returns nil. The error of a flush that failed ends it, unless the
 // disk is only full.
@@ -39,7 +39,7 @@ func (s *Set) Run(ctx context.Context) error {
 	retry := time.NewTicker(spaceRetry)
 	defer retry.Stop()
 	full := false
-	var last pace
+	var last flushPace
 	for {
 		select {
 		case <-ctx.Done():
@@ -82,18 +82,18 @@ func (s *Set) Flush() error {
 func (s *Set) flush() error {
 	s.writing.Lock()
 	if err := s.spill(); err != nil {
-		s.noteFullDisk(err)
+		s.observeFullDisk(err)
 		s.writing.Unlock()
 		return err
 	}
 	work := s.takeDirty()
 	var u *summary.Summary
-	first, dropped := s.first, s.dropped && s.settled
+	first, dropped := s.first, s.dropPending && s.settled
 	if s.dispatched != None && (s.dispatched != s.saved || dropped || s.lite.Changed()) {
 		u = s.summarize()
 	}
-	stamp := s.stamp
-	if s.owed > 0 || s.lite.Len() > 0 { // after a crash, RocketMQ has to read the log again from there
+	stamp := s.lastStoreTime
+	if s.firstUnbuilt > 0 || s.lite.Len() > 0 { // after a crash, RocketMQ has to read the log again from there
 		stamp = 0
 	}
 	s.writing.Unlock()
@@ -104,7 +104,7 @@ func (s *Set) flush() error {
 		return s.fail(err)
 	}
 	if err := s.saveLite(); err != nil {
-		s.noteFullDisk(err)
+		s.observeFullDisk(err)
 		return err
 	}
 	s.lacksSpace.Store(false)
@@ -132,9 +132,9 @@ func (s *Set) fail(err error) error {
 	return err
 }
 
-// summarize says what is visible. s.writing is held.
+// summarize returns the summary of all visible units. s.writing is held.
 func (s *Set) summarize() *summary.Summary {
-	u := &summary.Summary{FileSize: s.fileSize, Dispatched: s.dispatched, Owed: s.owed, Light: s.light && s.usesLight()}
+	u := &summary.Summary{FileSize: s.fileSize, Dispatched: s.dispatched, FirstUnbuilt: s.firstUnbuilt, Light: s.light && s.usesLight()}
 	u.Lite = s.lite.Stored()
 	if m := s.batched.Load(); m != nil {
 		u.Batched = slices.Sorted(maps.Keys(*m))
@@ -148,23 +148,23 @@ func (s *Set) summarize() *summary.Summary {
 }
 
 // takeDirty collects what was written since the last time. s.writing is held.
-func (s *Set) takeDirty() toSync {
-	var w toSync
+func (s *Set) takeDirty() pendingSyncs {
+	var w pendingSyncs
 	for _, q := range s.dirty {
-		w.rows = append(w.rows, rowSync{q, q.row.Files, q.unsynced * UnitSize, max(q.written-1, q.unsynced) * UnitSize})
+		w.files = append(w.files, fileSync{q, q.files.Files, q.unsynced * UnitSize, max(q.written-1, q.unsynced) * UnitSize})
 		q.dirty = false
 	}
 	s.dirty = s.dirty[:0]
 	seen := map[string]bool{}
 	for _, q := range s.all() {
-		if files := q.row.Files; q.row.Unshelved {
-			w.rows, q.row.Unshelved = append(w.rows, rowSync{q, files, files.Lo, files.Hi}), false
+		if files := q.files.Files; q.files.Unpacked {
+			w.files, q.files.Unpacked = append(w.files, fileSync{q, files, files.Lo, files.Hi}), false
 		}
-		if !q.row.Made {
+		if !q.files.DirChanged {
 			continue
 		}
-		q.row.Made = false
-		for _, dir := range []string{q.row.Dir(), filepath.Dir(q.row.Dir()), s.dir, s.root} {
+		q.files.DirChanged = false
+		for _, dir := range []string{q.files.Dir(), filepath.Dir(q.files.Dir()), s.dir, s.root} {
 			if !seen[dir] {
 				seen[dir] = true
 				w.dirs = append(w.dirs, dir)
@@ -175,16 +175,16 @@ func (s *Set) takeDirty() toSync {
 }
 
 // syncAll makes files and names durable. What was removed in the meantime needs it no more.
-func (s *Set) syncAll(w toSync) error {
-	later := make([]bool, len(w.rows)) // there were no descriptors for several files at once
-	err := queuefile.Each(len(w.rows), func(i int) error {
-		err := w.rows[i].sync()
+func (s *Set) syncAll(w pendingSyncs) error {
+	later := make([]bool, len(w.files)) // there were no descriptors for several files at once
+	err := queuefile.Each(len(w.files), func(i int) error {
+		err := w.files[i].sync()
 		if later[i] = errors.Is(err, vfs.ErrNoDescriptor); later[i] {
 			return nil
 		}
 		return err
 	})
-	for i, r := range w.rows {
+	for i, r := range w.files {
 		if later[i] && err == nil {
 			err = r.sync()
 		}
@@ -216,7 +216,7 @@ func (s *Set) Close() error {
 		q.grown.Close(ErrClosed)
 		q.mu.RUnlock()
 	}
-	if err := errors.Join(err, s.pool.Close(), s.shelf.Close(), s.lite.Close(), s.metrics.Close()); err != nil {
+	if err := errors.Join(err, s.pool.Close(), s.packedFile.Close(), s.lite.Close(), s.metrics.Close()); err != nil {
 		return fmt.Errorf("close consume queues: %w", err)
 	}
 	return nil

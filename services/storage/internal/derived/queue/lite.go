@@ -21,7 +21,7 @@ func (s *Set) lookupLite(topic string, queueID int32) *Queue {
 	if life == nil || queueID != 0 {
 		return nil
 	}
-	return &Queue{set: s, topic: info.Name, lite: life, known: true, min: info.Min, max: info.Max, doneEnd: info.End}
+	return &Queue{set: s, topic: info.Name, lite: life, known: true, min: info.Min, max: info.Max, visibleEnd: info.End}
 }
 
 // Follows reports whether Max and Grown follow new messages. For a lite topic they stay as they were at Lookup.
@@ -49,18 +49,18 @@ func (s *Set) GatherExpiry(offset int64, body []byte) {
 	s.lite.GatherExpiry(offset, body)
 }
 
-// MendLite is Mend for the queue of a lite topic.
-func (s *Set) MendLite(topic []byte, queueOffset int64, u Unit, storeTime int64, keep func(Unit) bool) (bool, error) {
+// RepairLite is Repair for the queue of a lite topic.
+func (s *Set) RepairLite(topic []byte, queueOffset int64, u Unit, storeTime int64, keep func(Unit) bool) (bool, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	return s.lite.Mend(topic, queueOffset, u, storeTime, s.first, keep)
+	return s.lite.Repair(topic, queueOffset, u, storeTime, s.first, keep)
 }
 
-// MendExpiry is GatherExpiry for a record that was repaired. It counts at once.
-func (s *Set) MendExpiry(offset int64, body []byte) {
+// RepairExpiry is GatherExpiry for a record that was repaired. It counts at once.
+func (s *Set) RepairExpiry(offset int64, body []byte) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	s.lite.MendExpiry(offset, body)
+	s.lite.RepairExpiry(offset, body)
 }
 
 // openLite opens the table after the other queues. folders are the lite topics that have a folder.
@@ -84,7 +84,7 @@ func (s *Set) openLite(u *summary.Summary, folders []string) (err error) {
 	return err
 }
 
-func isLite(e summary.Extent) bool { return lite.Is(e.Topic) }
+func isLite(e summary.Extent) bool { return lite.IsQueueName(e.Topic) }
 
 // followLite has the log read from where the table needs it. s.writing is held, or Open runs.
 func (s *Set) followLite() {
@@ -148,26 +148,26 @@ func (s *Set) saveLite() error {
 // in a row, and only while a start after a crash would read less than maxUnflushed bytes of the log again.
 const queuesPerSkip, maxSkips, maxUnflushed = 20_000, 30, 64 << 20
 
-// pace is what Run knows of its last flush.
-type pace struct {
+// flushPace is what Run knows of its last flush.
+type flushPace struct {
 	skipped    int   // intervals since
 	dispatched int64 // log offset
 }
 
-func (p *pace) skips(queues int, dispatched int64) bool {
+func (p *flushPace) skips(queues int, dispatched int64) bool {
 	if p.skipped < min(queues/queuesPerSkip, maxSkips) && dispatched-p.dispatched < maxUnflushed {
 		p.skipped++
 		return true
 	}
-	*p = pace{dispatched: dispatched}
+	*p = flushPace{dispatched: dispatched}
 	return false
 }
 
 // postpones reports whether Run leaves out a flush. It never does while retention waits for one.
-func (s *Set) postpones(p *pace) bool {
+func (s *Set) postpones(p *flushPace) bool {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	return !s.dropped && s.lite.Changed() && p.skips(s.lite.Len(), s.dispatched)
+	return !s.dropPending && s.lite.Changed() && p.skips(s.lite.Len(), s.dispatched)
 }
 
 // liteStarts appends the starts of the lite topics that do not start at 0.

@@ -120,8 +120,8 @@ func TestTheMemoryForUnitsIsBounded(t *testing.T) {
 	_, err = s.Gather([]byte("U"), 0, 0, 100, 100, 0)
 	check(t, err)
 	check(t, s.Commit(200, 0))
-	if len(s.held) != 0 {
-		t.Errorf("%d queues wait in memory", len(s.held))
+	if len(s.buffered) != 0 {
+		t.Errorf("%d queues wait in memory", len(s.buffered))
 	}
 	if u := all(t, s.Lookup("T7", 0)); len(u) != 1 || u[0].Size != 100 {
 		t.Errorf("units %v", u)

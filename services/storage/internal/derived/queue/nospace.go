@@ -17,8 +17,8 @@ const spaceRetry = time.Second
 // LacksSpace reports, without waiting, whether units are only in memory because the disk is full.
 func (s *Set) LacksSpace() bool { return s.lacksSpace.Load() }
 
-// noteFullDisk reports whether a write of units has failed for want of space, and remembers that.
-func (s *Set) noteFullDisk(err error) bool {
+// observeFullDisk reports whether a write of units has failed for want of space, and remembers that.
+func (s *Set) observeFullDisk(err error) bool {
 	full := errors.Is(err, vfs.ErrNoSpace)
 	if full {
 		s.lacksSpace.Store(true)
@@ -29,7 +29,7 @@ func (s *Set) noteFullDisk(err error) bool {
 // makeRoom writes a complete chunk, or enlarges it if the disk is full. set.writing is held.
 func (q *Queue) makeRoom() error {
 	s, size := q.set, cap(q.chunk)
-	if err := q.spill(); !s.noteFullDisk(err) || s.unwritten+size > s.o.MaxUnwritten {
+	if err := q.spill(); !s.observeFullDisk(err) || s.unwritten+size > s.o.MaxUnwritten {
 		return err
 	}
 	q.chunk = slices.Grow(q.chunk, size)

@@ -33,8 +33,8 @@ func Open(fsys vfs.FS, root string, o Options) (*Set, error) {
 		return nil, err
 	}
 	if err := s.load(u); err != nil {
-		if s.shelf != nil {
-			err = errors.Join(err, s.shelf.Close())
+		if s.packedFile != nil {
+			err = errors.Join(err, s.packedFile.Close())
 		}
 		if s.lite != nil {
 			err = errors.Join(err, s.lite.Close())
@@ -68,8 +68,8 @@ func (s *Set) loadSummary() (*summary.Summary, error) {
 func (s *Set) load(u *summary.Summary) error {
 	var liteFolders []string
 	found, foreign, err := queuefile.Scan(s.fsys, s.dir, func(topic string) bool {
-		ok := legal([]byte(topic)) == nil
-		if ok && lite.Is(topic) {
+		ok := checkTopicName([]byte(topic)) == nil
+		if ok && lite.IsQueueName(topic) {
 			liteFolders, ok = append(liteFolders, topic), false
 		}
 		return ok
@@ -90,16 +90,16 @@ func (s *Set) load(u *summary.Summary) error {
 	s.fileSize = cmp.Or(s.fileSize, DefaultFileSize)
 	for _, d := range found {
 		q := s.add(d.Topic, d.ID)
-		q.old = true
+		q.existedAtOpen = true
 		for _, f := range d.Files {
 			if f.Size < s.fileSize {
 				s.o.Log.Warn("queue file was short", slog.String("topic", q.topic), slog.Int("queue", int(q.id)),
 					slog.Int64("start", f.Start), slog.Int64("size", f.Size))
 			}
-			q.row.Add(f.Start, f.Size)
+			q.files.Add(f.Start, f.Size)
 		}
 	}
-	if err := s.openShelf(u); err != nil {
+	if err := s.openPackedFile(u); err != nil {
 		return err
 	}
 	if u != nil {
@@ -110,7 +110,7 @@ func (s *Set) load(u *summary.Summary) error {
 	if err := errors.Join(s.findBatched(), s.loadStarts(), s.openLite(u, liteFolders)); err != nil {
 		return err
 	}
-	s.metrics, err = newMetrics(s.o.Meter, s.pool.Count, s.others.Load, s.lite.Len)
+	s.metrics, err = newMetrics(s.o.Meter, s.pool.Count, s.foreignCount.Load, s.lite.Len)
 	return err
 }
 
@@ -120,20 +120,20 @@ func (s *Set) restore(u *summary.Summary) error {
 	for _, topic := range u.Batched {
 		s.addBatched(topic)
 	}
-	if !s.o.Taken { // else RocketMQ has built it
-		s.owed = u.Owed
+	if !s.o.FromRocketMQ { // else RocketMQ has built it
+		s.firstUnbuilt = u.FirstUnbuilt
 	}
 	rebuild := !u.Light && s.usesLight()
 	s.light = u.Light || rebuild
 	if rebuild {
 		s.o.Log.Info("the summary does not cover light queues, they are built from the entire log")
-		s.dispatched, s.saved, s.resume, s.owed = 0, None, 0, 0
+		s.dispatched, s.saved, s.resume, s.firstUnbuilt = 0, None, 0, 0
 	}
 	listed := slices.DeleteFunc(slices.Clone(u.Queues), func(e summary.Extent) bool {
 		return rebuild && IsLight(e.Topic) || isLite(e)
 	})
 	for _, e := range listed {
-		if err := legal([]byte(e.Topic)); err != nil {
+		if err := checkTopicName([]byte(e.Topic)); err != nil {
 			return err
 		}
 		if s.topics[e.Topic][e.ID] == nil {
@@ -150,11 +150,11 @@ func (s *Set) check(listed []summary.Extent) error {
 		e := listed[i]
 		q := s.topics[e.Topic][e.ID]
 		complete[i], err = q.restore(e)
-		if q.distrust(s.dispatched) {
+		if q.forgetIfAhead(s.dispatched) {
 			complete[i] = false
 		}
 		if complete[i] && err == nil {
-			err = q.noteEnds()
+			err = q.cacheEnds()
 		}
 		if err != nil {
 			return fmt.Errorf("check queue %s/%d: %w", e.Topic, e.ID, err)
@@ -176,9 +176,10 @@ func (s *Set) check(listed []summary.Extent) error {
 	return nil
 }
 
-// noteEnds reads what Resume and Settle need while the file of a restored queue is open, so that they need not open it.
-func (q *Queue) noteEnds() (err error) {
-	if q.tidy, err = q.row.EndsAt(q.max * UnitSize); err != nil || q.min == q.max {
+// cacheEnds reads what Resume and Settle need while the file of a restored queue is open, so that they need not open
+// it.
+func (q *Queue) cacheEnds() (err error) {
+	if q.zeroAfterEnd, err = q.files.EndsAt(q.max * UnitSize); err != nil || q.min == q.max {
 		return err
 	}
 	u, err := q.unit(q.min)
@@ -196,85 +197,85 @@ func (s *Set) usesLight() bool {
 			return true
 		}
 	}
-	return s.o.Light || s.owed > 0
+	return s.o.Light || s.firstUnbuilt > 0
 }
 
 // restore reports whether the queue has all that the summary says; if not, it ends where the first unit is missing, and
 // lastEnd is where the log has to be read from.
 func (q *Queue) restore(e summary.Extent) (bool, error) {
 	if e.Min == e.Max {
-		if err := q.row.Adopt(q.row.Start(e.Max * UnitSize)); err != nil {
+		if err := q.files.Adopt(q.files.Start(e.Max * UnitSize)); err != nil {
 			return false, err
 		}
-		q.set0(e.Min, e.Max)
-		if err := q.row.Prefetch((e.Max-1)*UnitSize, e.Max*UnitSize); err != nil {
+		q.initBounds(e.Min, e.Max)
+		if err := q.files.Prefetch((e.Max-1)*UnitSize, e.Max*UnitSize); err != nil {
 			return false, err
 		}
-		end, err := q.endBefore(min(e.Max, q.row.Files.Hi/UnitSize))
+		end, err := q.endBefore(min(e.Max, q.files.Files.Hi/UnitSize))
 		q.endAt(end)
 		return true, err
 	}
 	held := false
-	for _, r := range q.row.Found {
+	for _, r := range q.files.Found {
 		held = held || (e.Min*UnitSize >= r.Lo && e.Min*UnitSize < r.Hi)
 	}
-	if !held { // its front is gone: as if there were nothing
+	if !held { // Its first files are gone, so it counts as empty.
 		return false, nil
 	}
-	if err := q.row.Adopt(q.row.Start(e.Min * UnitSize)); err != nil {
+	if err := q.files.Adopt(q.files.Start(e.Min * UnitSize)); err != nil {
 		return false, err
 	}
-	at := min(e.Max, q.row.Files.Hi/UnitSize)
+	at := min(e.Max, q.files.Files.Hi/UnitSize)
 	from := at - 1
 	if !q.set.o.Clean || at < e.Max {
-		from = max(e.Min, q.row.Start((at-1)*UnitSize)/UnitSize)
+		from = max(e.Min, q.files.Start((at-1)*UnitSize)/UnitSize)
 	}
-	if err := q.row.Prefetch(from*UnitSize, at*UnitSize); err != nil {
+	if err := q.files.Prefetch(from*UnitSize, at*UnitSize); err != nil {
 		return false, err
 	}
-	at, err := q.intact(from, at)
+	at, err := q.firstInvalid(from, at)
 	if err != nil {
 		return false, err
 	}
-	if at < e.Max && at == from && from > e.Min { // its file is all wrong: what about the one before?
+	if at < e.Max && at == from && from > e.Min { // The whole file is wrong, so try the one before.
 		return false, q.fallBack(e.Min, at)
 	}
-	return at == e.Max, q.end(e.Min, at)
+	return at == e.Max, q.setEnd(e.Min, at)
 }
 
 // fallBack looks for the end in the files before at.
 func (q *Queue) fallBack(lo, at int64) error {
 	for at > lo {
-		from := max(lo, q.row.Start((at-1)*UnitSize)/UnitSize)
-		good, err := q.intact(from, at)
+		from := max(lo, q.files.Start((at-1)*UnitSize)/UnitSize)
+		good, err := q.firstInvalid(from, at)
 		if err != nil {
 			return err
 		}
 		if good > from {
-			return q.end(lo, good)
+			return q.setEnd(lo, good)
 		}
 		at = from
 	}
-	return q.end(lo, lo)
+	return q.setEnd(lo, lo)
 }
 
-// end says that the queue ends at a queue offset. Without a unit it is as good as unknown.
-func (q *Queue) end(lo, at int64) error {
+// setEnd records that the queue ends at a queue offset. Without a unit it is as good as unknown.
+func (q *Queue) setEnd(lo, at int64) error {
 	if at == lo {
-		q.row.Disown()
+		q.files.Disown()
 		return nil
 	}
 	end, err := q.endBefore(at)
 	if err != nil {
 		return err
 	}
-	q.set0(lo, at)
+	q.initBounds(lo, at)
 	q.endAt(end)
 	return nil
 }
 
-// set0 sets the state at the start, when there are no waiters yet.
-func (q *Queue) set0(lo, hi int64) {
+// initBounds sets the queue's offsets at the start, when there are no waiters yet.
+func (q *Queue) initBounds(lo, hi int64) {
 	q.next, q.written = hi, hi
-	q.show(lo, hi, true)
+	q.publishBounds(lo, hi, true)
 }

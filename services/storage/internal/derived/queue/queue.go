@@ -17,19 +17,19 @@ type Queue struct {
 	lite  *lite.Queue // not nil: this is a view of a lite topic's queue, see lookupLite
 
 	// The writer's side, guarded by set.writing.
-	next     int64  // queue offset of the next gathered unit
-	lastEnd  int64  // log offset after the last gathered message, 0: none known
-	front    int64  // log offset of the message at min; None: not known
-	written  int64  // queue offset after the last unit on disk, visible or not
-	searched int64  // a gap at this queue offset was looked for in the log already; -1: none
-	unsynced int64  // lowest queue offset written since the last Flush, where dirty
-	chunk    []byte // units [next - len/UnitSize, next), not on disk yet; visible ones are changed no more
-	gathered bool   // is in set.gathered
-	dirty    bool   // is in set.dirty
-	old      bool   // had files at Open, with unknown bytes behind the end
-	tidy     bool   // Open found only zeros behind the end, and nothing was written since
-	foreign  bool   // another program made it, and the log has no message of it: min and max are its next queue offset
-	row      queuefile.Row
+	next          int64  // queue offset of the next gathered unit
+	lastEnd       int64  // log offset after the last gathered message, 0: none known
+	front         int64  // log offset of the message at min; None: not known
+	written       int64  // queue offset after the last unit on disk, visible or not
+	gapSearchedAt int64  // a gap at this queue offset was looked for in the log already; -1: none
+	unsynced      int64  // lowest queue offset written since the last Flush, where dirty
+	chunk         []byte // units [next - len/UnitSize, next), not on disk yet; visible ones are changed no more
+	gathered      bool   // is in set.gathered
+	dirty         bool   // is in set.dirty
+	existedAtOpen bool   // had files at Open, with unknown bytes after the end
+	zeroAfterEnd  bool   // Open found only zeros after the end, and nothing was written since
+	foreign       bool   // another program made it, and the log has no message of it: min and max are its next queue offset
+	files         queuefile.FileList
 
 	deletedAt int64 // max at the last Tidy if the topic was deleted then; else None
 
@@ -38,7 +38,7 @@ type Queue struct {
 	known       bool // false: the log has not been read far enough to say what the queue holds
 	min         int64
 	max         int64
-	doneEnd     int64  // log offset after the last visible message, 0: none known
+	visibleEnd  int64  // log offset after the last visible message, 0: none known
 	tail        []byte // the last units below max, where these are not on disk yet: a part of chunk
 	recreated   int64  // see Recreated
 	truncations int
@@ -72,10 +72,10 @@ func (q *Queue) Max() int64 {
 func (q *Queue) MaxBelow(offset int64) (next int64, known bool) {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
-	return q.max, 0 < q.doneEnd && q.doneEnd <= offset
+	return q.max, 0 < q.visibleEnd && q.visibleEnd <= offset
 }
 
-// Grown returns the mark that follows Max. It is closed with watermark.ErrTruncated, and replaced, when the queue is
+// Grown returns the watermark that follows Max. It is closed with watermark.ErrTruncated, and replaced, when the queue is
 // truncated or begins again.
 func (q *Queue) Grown() *watermark.Mark {
 	if q.lite != nil {
@@ -151,12 +151,12 @@ func (q *Queue) loadUnits(at int64, dst []Unit, mayWait bool) error {
 	defer q.set.scratch.Put(b)
 	for len(dst) > 0 {
 		pos := at * UnitSize
-		n := int(min(int64(len(dst)), loadUnits, (q.row.Start(pos)+q.set.fileSize-pos)/UnitSize))
+		n := int(min(int64(len(dst)), loadUnits, (q.files.Start(pos)+q.set.fileSize-pos)/UnitSize))
 		if !mayWait {
-			if !q.row.ReadCached(b[:n*UnitSize], pos) {
+			if !q.files.ReadCached(b[:n*UnitSize], pos) {
 				return errNotCached
 			}
-		} else if err := q.row.ReadAt(b[:n*UnitSize], pos); err != nil {
+		} else if err := q.files.ReadAt(b[:n*UnitSize], pos); err != nil {
 			return err
 		}
 		for i := range dst[:n] {
@@ -168,7 +168,7 @@ func (q *Queue) loadUnits(at int64, dst []Unit, mayWait bool) error {
 	return nil
 }
 
-// fromTail reads what is not on disk yet and returns the part of dst in front of it. What leaves the tail is on disk then.
+// fromTail reads what is not on disk yet and returns the part of dst before it. What leaves the tail is on disk then.
 func (q *Queue) fromTail(at int64, dst []Unit) []Unit {
 	q.mu.RLock()
 	defer q.mu.RUnlock()
@@ -188,8 +188,8 @@ func (q *Queue) unit(at int64) (Unit, error) {
 	return u[0], err
 }
 
-// search returns the first queue offset in [lo, hi) from which on all messages start at or behind the log offset; hi when
-// none does. Blank units count as the message after them, what is no unit as one behind the offset.
+// search returns the first queue offset in [lo, hi) from which on all messages start at or after the log offset; hi when
+// none does. Blank units count as the message after them, what is no unit as one after the offset.
 func (q *Queue) search(lo, hi, offset int64) (int64, error) {
 	for lo < hi {
 		mid := lo + (hi-lo)/2
@@ -213,7 +213,7 @@ func (q *Queue) search(lo, hi, offset int64) (int64, error) {
 
 // endBefore returns the log offset after the last message below the queue offset at; 0 when the files hold none.
 func (q *Queue) endBefore(at int64) (int64, error) {
-	for at--; at >= q.row.Files.Lo/UnitSize && at*UnitSize < q.row.Files.Hi; at-- {
+	for at--; at >= q.files.Files.Lo/UnitSize && at*UnitSize < q.files.Files.Hi; at-- {
 		u, err := q.unit(at)
 		if err != nil {
 			return 0, err
@@ -228,9 +228,9 @@ func (q *Queue) endBefore(at int64) (int64, error) {
 	return 0, nil
 }
 
-// intact returns the first queue offset in [lo, hi), inside one file, whose unit cannot be right: never written, or
-// before the one in front of it in the log.
-func (q *Queue) intact(lo, hi int64) (int64, error) {
+// firstInvalid returns the first queue offset in [lo, hi), inside one file, whose unit cannot be right: never written,
+// or before the one before it in the log.
+func (q *Queue) firstInvalid(lo, hi int64) (int64, error) {
 	var units [loadUnits]Unit
 	last := int64(-1)
 	for lo < hi {

@@ -47,7 +47,7 @@ func (s *Set) recreate(q *Queue, offset int64) error {
 	q.mu.Lock()
 	q.tail = nil
 	q.mu.Unlock()
-	q.chunk, q.old, q.foreign = q.chunk[:0], false, false
+	q.chunk, q.existedAtOpen, q.foreign = q.chunk[:0], false, false
 	return nil
 }
 
@@ -67,8 +67,8 @@ func (s *Set) saveRecreated(changed map[*Queue]int64) error {
 	return list.SaveRecreated(s.fsys, s.root)
 }
 
-// undone returns the queues whose recreation the truncations undo, each with the log offset 0.
-func undone(truncations map[*Queue]int64) map[*Queue]int64 {
+// undoneRecreations returns the queues whose recreation the truncations undo, each with the log offset 0.
+func undoneRecreations(truncations map[*Queue]int64) map[*Queue]int64 {
 	queues := map[*Queue]int64{}
 	for q, at := range truncations {
 		if at == 0 && q.recreated > 0 {
@@ -96,13 +96,13 @@ func (s *Set) loadRecreated(u *summary.Summary) (*summary.Summary, []summary.Ext
 	return nil, nil, summary.Remove(s.fsys, s.root)
 }
 
-// distrust makes a restored queue unknown when its last unit points behind the log offset up to which the summary
+// forgetIfAhead makes a restored queue unknown when its last unit points after the log offset up to which the summary
 // holds, and reports whether it did. Such units may be those of a topic that RocketMQ has made again since.
-func (q *Queue) distrust(dispatched int64) bool {
-	if q.doneEnd <= dispatched || IsLight(q.topic) {
+func (q *Queue) forgetIfAhead(dispatched int64) bool {
+	if q.visibleEnd <= dispatched || IsLight(q.topic) {
 		return false
 	}
-	q.row.Disown()
+	q.files.Disown()
 	q.forget()
 	return true
 }

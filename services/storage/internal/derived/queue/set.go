@@ -61,9 +61,9 @@ type Options struct {
 	Clean bool
 	// Light says that puts enter light queues, so that these have to be complete even if the folder shows none.
 	Light bool
-	// Taken says that RocketMQ has used the folder last. It has then built the units that Tandem had left to it, and after a clean stop its
+	// FromRocketMQ says that RocketMQ has used the folder last. It has then built the units that Tandem had left to it, and after a clean stop its
 	// other kinds of queues hold all of the log. When the log is empty it is in another folder, and the queues are not truncated.
-	Taken bool
+	FromRocketMQ bool
 	// Deleted reports whether a topic is deleted, and whether that is known; see Tidy. It may take long, and may
 	// be nil.
 	Deleted    func(topic string) (deleted, known bool)
@@ -92,35 +92,35 @@ type Set struct {
 	scratch  sync.Pool // *[loadUnits * UnitSize]byte
 	spare    sync.Pool // *[chunkSize]byte
 
-	lite   *lite.Table           // the queues of lite topics, which are in no other field
-	shelf  *queuefile.PackedFile // belongs to Tidy
-	untidy bool                  // the last Tidy has failed
+	lite       *lite.Table           // the queues of lite topics, which are in no other field
+	packedFile *queuefile.PackedFile // belongs to Tidy
+	tidyFailed bool                  // the last Tidy has failed
 
 	flushing sync.Mutex // held by Flush, Truncate, Settle and Close, also across fsync; guards saved
 	saved    int64      // dispatched of the summary on disk
 
-	writing    sync.Mutex // guards what follows and the writer's side of every queue
-	err        error      // not nil: closed or failed
-	first      int64      // the log's first offset
-	resume     int64      // where Open wants the log read from, None: its first offset
-	logEnd     int64      // where the log ended at Resume, or was truncated since
-	dispatched int64      // all messages below are in the queues; None: not known yet
-	stamp      int64      // store time of the last message, ms
-	built      int64      // below this log offset RocketMQ has built the queues that only it builds
-	owed       int64      // end, in the log, of the first message that lacks a unit in a queue which only RocketMQ builds; 0: none
-	gathered   []*Queue
-	held       []*Queue // those with a chunk
-	dirty      []*Queue
-	unwritten  int // by how many bytes chunks have grown for want of space
+	writing         sync.Mutex // guards what follows and the writer's side of every queue
+	err             error      // not nil: closed or failed
+	first           int64      // the log's first offset
+	resume          int64      // where Open wants the log read from, None: its first offset
+	logEnd          int64      // where the log ended at Resume, or was truncated since
+	dispatched      int64      // all messages below are in the queues; None: not known yet
+	lastStoreTime   int64      // store time of the last message, ms
+	builtByRocketMQ int64      // below this log offset RocketMQ has built the queues that only it builds
+	firstUnbuilt    int64      // end, in the log, of the first message that lacks a unit in a queue which only RocketMQ builds; 0: none
+	gathered        []*Queue
+	buffered        []*Queue // those with a chunk
+	dirty           []*Queue
+	unwritten       int // by how many bytes chunks have grown for want of space
 
 	lacksSpace atomic.Bool
 
-	starts  *summary.Summary // the queues at the first offset of the log, as saved; nil: not saved. Guarded by writing
-	settled bool             // Settle has run. Guarded by writing
-	dropped bool             // Flush has to finish a DropBefore. Guarded by writing
+	starts      *summary.Summary // the queues at the first offset of the log, as saved; nil: not saved. Guarded by writing
+	settled     bool             // Settle has run. Guarded by writing
+	dropPending bool             // Flush has to finish a DropBefore. Guarded by writing
 
-	batched atomic.Pointer[map[string]bool] // topics of type BatchCQ; nil: none
-	others  atomic.Int64                    // queues that another program has made
+	batched      atomic.Pointer[map[string]bool] // topics of type BatchCQ; nil: none
+	foreignCount atomic.Int64                    // queues that another program has made
 
 	corrected atomic.Int64 // first offset of the log for which the Min of every queue holds
 
@@ -138,7 +138,7 @@ func (s *Set) FileSize() int64 { return s.fileSize }
 
 // Lookup returns a queue, nil when there is none, or when the log has not been read far enough yet to say so.
 func (s *Set) Lookup(topic string, queueID int32) *Queue {
-	if lite.Is(topic) {
+	if lite.IsQueueName(topic) {
 		return s.lookupLite(topic, queueID)
 	}
 	s.mu.RLock()
@@ -182,10 +182,10 @@ func (s *Set) Append(topic []byte, queueID int32, queueOffset int64, u Unit) err
 }
 
 // Gather takes the unit of the message at a log offset. It counts after the next Commit. The result is None, or, when
-// units in front of this one are missing, the log offset from which the log must be read again: then nothing was taken.
+// units before this one are missing, the log offset from which the log must be read again: then nothing was taken.
 // ErrNotQueued: no queue can hold it. After any other error everything gathered since the last Commit is forgotten, and
 // the log must be read again from there. Gather keeps no reference to topic and allocates nothing for a queue that exists.
-// A unit with queue offset 0 behind other messages of its queue empties the queue at once, not at the next Commit.
+// A unit with queue offset 0 after other messages of its queue empties the queue at once, not at the next Commit.
 func (s *Set) Gather(topic []byte, queueID int32, queueOffset, offset int64, size int32, tagsCode int64) (int64, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -206,8 +206,8 @@ func (s *Set) gather(q *Queue, at int64, u Unit) (int64, error) {
 
 func (s *Set) take(q *Queue, at int64, u Unit) (int64, error) {
 	// A light queue that the summary does not list keeps its units: the log before the summary is not read again.
-	if !q.known && IsLight(q.topic) && q.row.Any() && at > 0 && s.resume > s.first {
-		if err := q.judge(); err != nil {
+	if !q.known && IsLight(q.topic) && q.files.HasFiles() && at > 0 && s.resume > s.first {
+		if err := q.classify(); err != nil {
 			return None, err
 		}
 	}
@@ -220,24 +220,24 @@ func (s *Set) take(q *Queue, at int64, u Unit) (int64, error) {
 		}
 	}
 	switch {
-	case !q.known, q.lastEnd <= s.first && (at != q.next || !q.row.Holds(at*UnitSize)): // its first message in the log
+	case !q.known, q.lastEnd <= s.first && (at != q.next || !q.files.Holds(at*UnitSize)): // its first message in the log
 		if err := q.begin(at); err != nil {
 			return None, err
 		}
 	case at < q.next:
 		return None, nil
 	case at > q.next:
-		if back, err := s.mend(q, at, u); back != None || err != nil {
+		if back, err := s.closeGap(q, at, u); back != None || err != nil {
 			return back, err
 		}
 	}
 	return None, q.put(u)
 }
 
-// mend deals with a gap in front of u: the first time the log is read again, the second time blank units fill it.
-func (s *Set) mend(q *Queue, at int64, u Unit) (int64, error) {
-	if q.searched != q.next {
-		q.searched = q.next
+// closeGap handles a gap before u: the first time the log is read again, the second time blank units fill it.
+func (s *Set) closeGap(q *Queue, at int64, u Unit) (int64, error) {
+	if q.gapSearchedAt != q.next {
+		q.gapSearchedAt = q.next
 		return max(q.lastEnd, s.first), nil
 	}
 	missing := at - q.next
@@ -264,10 +264,10 @@ func (s *Set) writable(topic []byte, id int32, at int64) (*Queue, error) {
 	}
 	q := s.topics[string(topic)][id]
 	if q == nil {
-		if err := legal(topic); err != nil {
+		if err := checkTopicName(topic); err != nil {
 			return nil, err
 		}
-		if lite.Is(topic) {
+		if lite.IsQueueName(topic) {
 			return nil, ErrNotQueued.WithField("topic").With("got", string(topic)).
 				WithMsg("the queue of a lite topic takes only messages of other topics")
 		}
@@ -286,8 +286,8 @@ func (s *Set) writable(topic []byte, id int32, at int64) (*Queue, error) {
 	return q, nil
 }
 
-// legal refuses what cannot be a folder's name.
-func legal(topic []byte) error {
+// checkTopicName refuses a topic that cannot be a folder's name.
+func checkTopicName(topic []byte) error {
 	ok := len(topic) > 0 && len(topic) <= maxTopic && string(topic) != "." && string(topic) != ".."
 	for _, c := range topic {
 		ok = ok && c >= 0x20 && c != 0x7f && c != '/'
@@ -302,8 +302,8 @@ func legal(topic []byte) error {
 func (s *Set) add(topic string, id int32) *Queue {
 	dir := filepath.Join(s.dir, topic, strconv.Itoa(int(id)))
 	q := &Queue{
-		set: s, topic: topic, id: id, searched: None, front: None, deletedAt: None, grown: watermark.New(0),
-		row: queuefile.NewRow(s.pool, dir, s.fileSize),
+		set: s, topic: topic, id: id, gapSearchedAt: None, front: None, deletedAt: None, grown: watermark.New(0),
+		files: queuefile.NewFileList(s.pool, dir, s.fileSize),
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -335,13 +335,13 @@ func (s *Set) Commit(dispatched, storeTime int64) error {
 		return err
 	}
 	s.lite.Commit(dispatched) // second, so that the record of an expiry is visible before its effect
-	s.dispatched, s.stamp = dispatched, storeTime
+	s.dispatched, s.lastStoreTime = dispatched, storeTime
 	return nil
 }
 
 func (s *Set) commit() error {
-	if len(s.held) > maxHeld {
-		if err := s.spill(); err != nil && (!s.noteFullDisk(err) || (len(s.held)-maxHeld)*chunkSize > s.o.MaxUnwritten) {
+	if len(s.buffered) > maxHeld {
+		if err := s.spill(); err != nil && (!s.observeFullDisk(err) || (len(s.buffered)-maxHeld)*chunkSize > s.o.MaxUnwritten) {
 			s.discard()
 			return err
 		}
@@ -352,7 +352,7 @@ func (s *Set) commit() error {
 		q.publish()
 	}
 	if len(s.gathered) > 0 {
-		s.announce(s.gathered...)
+		s.notifyWatchers(s.gathered...)
 	}
 	s.gathered = s.gathered[:0]
 	s.metrics.units(units)
@@ -369,14 +369,14 @@ func (s *Set) discard() {
 
 // spill writes all chunks to disk. After an error the rest of them is as it was.
 func (s *Set) spill() error {
-	for n := len(s.held); n > 0 && s.err == nil; n = len(s.held) {
-		q := s.held[n-1]
+	for n := len(s.buffered); n > 0 && s.err == nil; n = len(s.buffered) {
+		q := s.buffered[n-1]
 		if err := q.spill(); err != nil {
 			return fmt.Errorf("write queue %s/%d: %w", q.topic, q.id, err)
 		}
 		s.spare.Put((*[chunkSize]byte)(q.chunk[:chunkSize]))
-		q.chunk, s.held[n-1] = nil, nil
-		s.held = s.held[:n-1]
+		q.chunk, s.buffered[n-1] = nil, nil
+		s.buffered = s.buffered[:n-1]
 	}
 	s.unwritten = 0
 	return s.err

@@ -623,7 +623,7 @@ func TestNothingIsAllocatedPerUnit(t *testing.T) {
 // maxPhysical returns the log offset after the last message of all queues, 0 when none is known.
 func (s *Set) maxPhysical() (end int64) {
 	for _, q := range s.List() {
-		end = max(end, q.doneEnd)
+		end = max(end, q.visibleEnd)
 	}
 	return end
 }

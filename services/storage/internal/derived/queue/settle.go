@@ -8,12 +8,12 @@ import (
 )
 
 // Resume says where the log must be read from, given the log's first offset and its end: from the result on every
-// message has to be gathered, though it may have been before. What the queues have of messages behind the end is truncated.
+// message has to be gathered, though it may have been before. What the queues have of messages after the end is truncated.
 func (s *Set) Resume(first, end int64) (int64, error) {
 	s.writing.Lock()
 	s.first, s.logEnd = first, end
-	if s.o.Taken && s.o.Clean && s.built == 0 {
-		s.built = end
+	if s.o.FromRocketMQ && s.o.Clean && s.builtByRocketMQ == 0 {
+		s.builtByRocketMQ = end
 	}
 	s.writing.Unlock()
 	if err := s.resumeLite(first, end); err != nil {
@@ -23,7 +23,7 @@ func (s *Set) Resume(first, end int64) (int64, error) {
 	from := s.resume
 	beyond := from > end
 	for _, q := range s.all() {
-		beyond = beyond || q.doneEnd > end || q.recreated > 0 && q.recreated >= end
+		beyond = beyond || q.visibleEnd > end || q.recreated > 0 && q.recreated >= end
 	}
 	s.writing.Unlock()
 	if err := s.truncateUnclaimed(first, end); err != nil {
@@ -42,7 +42,7 @@ func (s *Set) Resume(first, end int64) (int64, error) {
 	return max(min(from, end), first), nil
 }
 
-// Settle is called when the queues have caught up with the readable part of the log. It zeroes the bytes behind the end of each queue, which
+// Settle is called when the queues have caught up with the readable part of the log. It zeroes the bytes after the end of each queue, which
 // are not part of it. A queue of which the log has no message keeps its old units, which hold its next queue offset. Until the entire log
 // is read, a queue whose units point into the rest of the log stays unknown: otherwise readers would skip messages that follow.
 func (s *Set) Settle(complete bool) error {
@@ -59,37 +59,37 @@ func (s *Set) Settle(complete bool) error {
 		}
 	}
 	if complete {
-		found := lite.Found{First: s.first, End: s.logEnd, Taken: s.o.Taken, Complete: s.o.Clean}
-		if err := s.lite.Settle(found); err != nil {
+		found := lite.StartInfo{First: s.first, End: s.logEnd, Taken: s.o.FromRocketMQ, Complete: s.o.Clean}
+		if err := s.lite.Reconcile(found); err != nil {
 			return fmt.Errorf("settle the queues of lite topics: %w", err)
 		}
 	}
-	s.logOthers()
+	s.logForeignQueues()
 	s.settled = true
 	return s.applyStarts()
 }
 
 func (q *Queue) settle(complete bool) error {
-	if !q.old {
+	if !q.existedAtOpen {
 		return nil
 	}
-	if !complete && !q.known && q.row.Any() {
-		if ahead, err := q.ahead(); ahead || err != nil {
+	if !complete && !q.known && q.files.HasFiles() {
+		if ahead, err := q.hasUndispatchedUnits(); ahead || err != nil {
 			return err
 		}
 	}
-	q.old = false
+	q.existedAtOpen = false
 	switch {
-	case q.set.Batched(q.topic) && q.row.Any(): // a broker would not start beside it, so it is not a broker's
+	case q.set.Batched(q.topic) && q.files.HasFiles(): // RocketMQ would not start with such a queue, so it has not made it.
 		q.set.saved = None // the summary names it
 		return q.truncate(0)
-	case !q.known && !q.row.Any():
+	case !q.known && !q.files.HasFiles():
 		return nil
 	case !q.known:
-		return q.judge()
-	case IsLight(q.topic) && (q.foreign || q.set.o.Taken && q.set.o.Clean):
-		return q.join()
-	case q.tidy:
+		return q.classify()
+	case IsLight(q.topic) && (q.foreign || q.set.o.FromRocketMQ && q.set.o.Clean):
+		return q.adoptExtraUnits()
+	case q.zeroAfterEnd:
 		return nil
 	}
 	return q.shorten(q.next)
@@ -118,7 +118,7 @@ func (s *Set) correctMin(first int64, found map[*Queue]minSearch) error {
 		q.min, q.front = m.min, m.front
 		q.mu.Unlock()
 		if raised {
-			s.announce(q)
+			s.notifyWatchers(q)
 		}
 	}
 	s.corrected.Store(first)
@@ -127,8 +127,8 @@ func (s *Set) correctMin(first int64, found map[*Queue]minSearch) error {
 
 // minSearch is the state of a queue that the search for its Min needs, so that the search itself needs no lock.
 type minSearch struct {
-	min, max, front, doneEnd int64
-	truncations              int
+	min, max, front, visibleEnd int64
+	truncations                 int
 }
 
 // minSearch needs s.writing.
@@ -136,12 +136,12 @@ func (q *Queue) minSearch() minSearch {
 	if !q.known {
 		return minSearch{min: q.min, max: q.min, front: None, truncations: q.truncations}
 	}
-	return minSearch{q.min, q.max, q.front, q.doneEnd, q.truncations}
+	return minSearch{q.min, q.max, q.front, q.visibleEnd, q.truncations}
 }
 
 // run raises m.min to the first message at or after the log offset first.
 func (m *minSearch) run(q *Queue, first int64) error {
-	if m.min == m.max || m.doneEnd <= first {
+	if m.min == m.max || m.visibleEnd <= first {
 		m.min, m.front = m.max, None
 		return nil
 	}
@@ -167,7 +167,7 @@ func (m *minSearch) run(q *Queue, first int64) error {
 func (s *Set) Truncate(offset int64) error { return s.truncate(offset, offset) }
 
 // Reset removes all queues, for a log that was emptied and goes on at the log offset start. Those that another program has made keep the
-// units of messages in front of it, for their number.
+// units of messages before it, for their number.
 func (s *Set) Reset(start int64) error {
 	if err := s.truncate(0, start); err != nil {
 		return err
@@ -181,34 +181,34 @@ func (s *Set) truncate(offset, others int64) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	s.discard()
-	s.built, s.logEnd = min(s.built, others), min(s.logEnd, others)
+	s.builtByRocketMQ, s.logEnd = min(s.builtByRocketMQ, others), min(s.logEnd, others)
 	if err := s.spill(); err != nil {
 		return err
 	}
-	if err := s.truncateOthers(others); err != nil {
+	if err := s.truncateForeignQueues(others); err != nil {
 		return err
 	}
 	truncations, err := s.planTruncation(offset)
 	if err != nil {
 		return err
 	}
-	lowered := max(s.dispatched, s.saved) > offset // saved alone: the one before could not be saved
+	lowered := max(s.dispatched, s.saved) > offset // An earlier truncation may not have been saved.
 	if err := s.truncateLite(offset); err != nil {
 		return err
 	}
 	if len(truncations) == 0 && !lowered {
 		return s.syncNames()
 	}
-	s.stamp = 0
-	if s.owed > others {
-		s.owed = 0
+	s.lastStoreTime = 0
+	if s.firstUnbuilt > others {
+		s.firstUnbuilt = 0
 	}
 	return s.applyTruncation(offset, truncations)
 }
 
 // applyTruncation saves the planned lengths and then truncates the queues. s.flushing and s.writing are held.
 func (s *Set) applyTruncation(offset int64, truncations map[*Queue]int64) error {
-	from, again := offset, undone(truncations)
+	from, again := offset, undoneRecreations(truncations)
 	if len(again) > 0 { // only the log knows where their earlier messages are
 		from = min(from, s.first)
 	}
@@ -218,7 +218,7 @@ func (s *Set) applyTruncation(offset int64, truncations map[*Queue]int64) error 
 		if at == 0 {
 			continue
 		}
-		if err := q.row.Unshelve(); err != nil { // it needs space, and only here a failure can be tried again
+		if err := q.files.Unpack(); err != nil { // it needs space, and only here a failure can be tried again
 			return fmt.Errorf("take queue %s/%d from the shelf: %w", q.topic, q.id, err)
 		}
 	}
@@ -258,13 +258,13 @@ func (s *Set) planTruncation(offset int64) (map[*Queue]int64, error) {
 		switch {
 		case q.recreated > 0 && q.recreated >= offset:
 			truncations[q] = 0
-		case q.other():
+		case q.mayBeForeign():
 		case offset == 0:
 			truncations[q] = 0
-		case q.known && q.doneEnd > offset:
+		case q.known && q.visibleEnd > offset:
 			at, err := q.search(q.min, q.max, offset)
 			if err == nil {
-				at, err = q.clear(q.min, at, offset)
+				at, err = q.excludeSplitUnit(q.min, at, offset)
 			}
 			if err != nil {
 				return nil, fmt.Errorf("truncate queue %s/%d: %w", q.topic, q.id, err)
@@ -275,8 +275,9 @@ func (s *Set) planTruncation(offset int64) (map[*Queue]int64, error) {
 	return truncations, nil
 }
 
-// clear lowers at, but not below lo, by the unit of a message that the truncation splits, which should not happen.
-func (q *Queue) clear(lo, at, offset int64) (int64, error) {
+// excludeSplitUnit lowers at, but not below lo, by the unit of a message that the truncation splits, which should not
+// happen.
+func (q *Queue) excludeSplitUnit(lo, at, offset int64) (int64, error) {
 	for at > lo {
 		u, err := q.unit(at - 1)
 		if err != nil || (!u.Blank() && u.End() <= offset) {
@@ -315,18 +316,18 @@ func (s *Set) saveTruncation(truncations map[*Queue]int64) error {
 
 // forget makes the queue one of which nothing is known, and leaves its files alone.
 func (q *Queue) forget() {
-	q.next, q.written, q.searched = 0, 0, None
+	q.next, q.written, q.gapSearchedAt = 0, 0, None
 	q.endAt(0)
-	q.show(0, 0, false)
+	q.publishBounds(0, 0, false)
 }
 
 func (q *Queue) truncate(at int64) error {
 	if at == 0 {
 		q.forget()
-		return q.row.Clear()
+		return q.files.Clear()
 	}
-	q.next, q.searched = at, None
-	q.show(min(q.min, at), at, true)
+	q.next, q.gapSearchedAt = at, None
+	q.publishBounds(min(q.min, at), at, true)
 	if err := q.shorten(at); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ var (
 	ErrNotQueued = errdefs.New(errdefs.InvalidArgument, "NOT_QUEUED", "the message fits into no queue")
 	// ErrFileSize: a queue file is longer than all are, or its name is no multiple of their length.
 	ErrFileSize = queuefile.ErrSize
-	// ErrPackedSync: the disk refused to make a queue durable. Do not try again, restart.
+	// ErrSync says that the disk has refused to make a queue durable. The node must restart, and not try again.
 	ErrSync = queuefile.ErrSync
 	// ErrClosed: the set was closed.
 	ErrClosed = queuefile.ErrClosed

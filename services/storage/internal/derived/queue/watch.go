@@ -56,8 +56,8 @@ func (w *Watcher) Take(to []*Queue) []*Queue {
 	return to
 }
 
-// announce passes changes that readers can see already on to the watchers.
-func (s *Set) announce(changed ...*Queue) {
+// notifyWatchers passes changes that readers can see already on to the watchers.
+func (s *Set) notifyWatchers(changed ...*Queue) {
 	s.watching.Lock()
 	defer s.watching.Unlock()
 	for _, w := range s.watchers {

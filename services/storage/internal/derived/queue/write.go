@@ -7,7 +7,7 @@ import (
 
 // All methods in this file belong to the writer: set.writing is held.
 
-// put gathers a unit that follows.
+// put gathers the queue's next unit.
 func (q *Queue) put(u Unit) error {
 	if !q.gathered {
 		q.gathered = true
@@ -15,7 +15,7 @@ func (q *Queue) put(u Unit) error {
 	}
 	if q.chunk == nil {
 		q.chunk = q.set.takeChunk()
-		q.set.held = append(q.set.held, q)
+		q.set.buffered = append(q.set.buffered, q)
 	}
 	q.chunk = queuefile.AppendUnit(q.chunk, u)
 	q.next++
@@ -34,9 +34,9 @@ func (q *Queue) spill() error {
 		return nil
 	}
 	b := q.chunk
-	if q.old {
+	if q.existedAtOpen {
 		var err error
-		if b, err = q.kept(q.chunkAt(), b); err != nil {
+		if b, err = q.mergeWithDisk(q.chunkAt(), b); err != nil {
 			return err
 		}
 	}
@@ -54,17 +54,17 @@ func (q *Queue) spill() error {
 func (q *Queue) chunkAt() int64 { return q.next - int64(len(q.chunk)/UnitSize) }
 
 func (q *Queue) write(at int64, b []byte) error {
-	q.touch(at)
-	if err := q.row.WriteAt(b, at*UnitSize); err != nil {
+	q.markDirty(at)
+	if err := q.files.WriteAt(b, at*UnitSize); err != nil {
 		return err
 	}
 	q.written = max(q.written, at+int64(len(b)/UnitSize))
 	return nil
 }
 
-// touch notes that units from at on are not durable.
-func (q *Queue) touch(at int64) {
-	q.tidy = false
+// markDirty records that the units from at on are not durable.
+func (q *Queue) markDirty(at int64) {
+	q.zeroAfterEnd = false
 	if !q.dirty {
 		q.dirty, q.unsynced = true, at
 		q.set.dirty = append(q.set.dirty, q)
@@ -75,50 +75,50 @@ func (q *Queue) touch(at int64) {
 // publish makes what was gathered visible.
 func (q *Queue) publish() {
 	q.mu.Lock()
-	q.max, q.tail, q.doneEnd = q.next, q.chunk, q.lastEnd
+	q.max, q.tail, q.visibleEnd = q.next, q.chunk, q.lastEnd
 	grown := q.grown
 	q.mu.Unlock()
 	q.gathered, q.foreign = false, false
 	grown.Advance(q.next)
 }
 
-// endAt notes where the last message ends in the log. Nothing is gathered.
+// endAt records where the last message ends in the log. Nothing is gathered.
 func (q *Queue) endAt(end int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.lastEnd, q.doneEnd = end, end
+	q.lastEnd, q.visibleEnd = end, end
 }
 
 // discard takes back what was gathered.
 func (q *Queue) discard() {
 	keep := max(q.max-q.chunkAt(), 0)
 	q.chunk = q.chunk[:keep*UnitSize]
-	q.next, q.lastEnd = q.max, q.doneEnd
+	q.next, q.lastEnd = q.max, q.visibleEnd
 	q.gathered = false
 }
 
 // begin makes the queue start at a queue offset: the first that the log has of it. Files are kept where they lead up to
-// it, else removed; what no unit was ever written to in front of it becomes blank units, back to the file's start.
+// it, else removed; what no unit was ever written to before it becomes blank units, back to the file's start.
 func (q *Queue) begin(at int64) error {
 	if err := q.spill(); err != nil {
 		return err
 	}
-	start := q.row.Start(at * UnitSize)
-	if err := q.row.Adopt(start); err != nil {
+	start := q.files.Start(at * UnitSize)
+	if err := q.files.Adopt(start); err != nil {
 		return err
 	}
 	if err := q.fillFront(start, at); err != nil {
 		return err
 	}
-	q.next, q.searched = at, None
+	q.next, q.gapSearchedAt = at, None
 	q.endAt(0)
 	q.written = max(q.written, at)
-	q.show(at, at, true)
+	q.publishBounds(at, at, true)
 	return nil
 }
 
-// show lets readers see what the queue holds.
-func (q *Queue) show(lo, hi int64, known bool) {
+// publishBounds lets readers see what the queue holds.
+func (q *Queue) publishBounds(lo, hi int64, known bool) {
 	q.mu.Lock()
 	old := q.grown
 	q.known, q.min, q.max = known, lo, hi
@@ -127,7 +127,7 @@ func (q *Queue) show(lo, hi int64, known bool) {
 	q.grown = watermark.New(hi)
 	q.mu.Unlock()
 	old.Close(watermark.ErrTruncated)
-	q.set.announce(q)
+	q.set.notifyWatchers(q)
 }
 
 // fillFront writes blank units wherever [start, at*UnitSize) of a file holds no unit.
@@ -136,7 +136,7 @@ func (q *Queue) fillFront(start, at int64) error {
 	if from == at {
 		return nil
 	}
-	if err := q.row.Ensure(start); err != nil {
+	if err := q.files.Ensure(start); err != nil {
 		return err
 	}
 	var units [loadUnits]Unit
@@ -166,9 +166,9 @@ func (q *Queue) fillFront(start, at int64) error {
 
 // shorten removes all units from at on, which is above 0. Open files of readers stay readable.
 func (q *Queue) shorten(at int64) error {
-	changed, err := q.row.Shorten(at * UnitSize)
+	changed, err := q.files.Shorten(at * UnitSize)
 	if changed {
-		q.touch(at)
+		q.markDirty(at)
 	}
 	q.written = min(q.written, at)
 	return err

@@ -53,8 +53,8 @@ func (r Record) Delivered() (record.Draft, error) {
 	return d, record.CheckTopic(d.Topic)
 }
 
-// Moved returns a record that waits in its place, for the same time.
-func (r Record) Moved() record.Draft {
+// Rewritten returns a copy that waits in the record's place, for the same time.
+func (r Record) Rewritten() record.Draft {
 	d := r.CopyTo(string(r.View.Topic), r.View.QueueID)
 	if props := withNumber(d.Properties, propOriginalDue, r.Entry.Due); len(props) <= record.MaxProperties {
 		d.Properties = props // a record of RocketMQ may lack the room, and is then late

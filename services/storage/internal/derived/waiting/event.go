@@ -12,12 +12,12 @@ import (
 type action uint8
 
 const (
-	opens  action = iota // the entry
-	passes               // the entry is in its queue and does not wait: a recall
-	closes               // Ref
-	claims               // the oldest open record of the kind Queue with Key
-	ends                 // the transaction with Key; Offset is what a commit record names, or -1
-	endsAt               // the transaction of the half record Ref
+	actionOpen     action = iota // opens the entry
+	actionSkip                   // adds an entry that does not wait, which is a recall
+	actionClose                  // closes the record Ref
+	actionClaim                  // closes the oldest open record of the kind Queue with Key
+	actionEndByKey               // ends the transaction with Key; Offset is what a commit record names, or -1
+	actionEndByRef               // ends the transaction of the half record Ref
 )
 
 // event is one thing that the record at a log offset does to the table.
@@ -25,8 +25,8 @@ type event struct {
 	Entry
 	at     int64
 	action action
-	ending ending // of what it closes
-	group  string // of which the entry that it opens is a retry
+	ending closeKind // how it closes a record
+	group  string    // the consumer group, if the opened entry is a retry
 }
 
 // events appends what a record does.
@@ -34,31 +34,31 @@ func (r Rules) events(dst []event, v *record.View) []event {
 	at := v.PhysicalOffset
 	e, waits := r.EntryOf(v)
 	recall := waits && e.Queue == Timers && has(v, propRecall)
-	how := plain
+	how := closedPlain
 	if recall {
-		dst, how = append(dst, event{e, at, passes, plain, ""}), marks
+		dst, how = append(dst, event{e, at, actionSkip, closedPlain, ""}), closedMarked
 	} else if waits {
-		dst = append(dst, event{e, at, opens, plain, retryGroup(e.Queue, v)})
+		dst = append(dst, event{e, at, actionOpen, closedPlain, retryGroup(e.Queue, v)})
 	}
 	claim := func(kind Queue) []event {
-		return append(dst, event{Entry{Ref: Ref{Queue: kind}, Key: keyOf(kind, v.Topic, v)}, at, claims, plain, ""})
+		return append(dst, event{Entry{Ref: Ref{Queue: kind}, Key: keyOf(kind, v.Topic, v)}, at, actionClaim, closedPlain, ""})
 	}
 	switch ref, refers := refIn(v); {
 	case string(v.Topic) == rocketmq.TopicTransactionCheckMax:
 		topic, _ := v.Property(propRealTopic)
-		return append(dst, event{Entry{Offset: -1, Key: keyOf(Halves, topic, v)}, at, ends, provisional, ""})
+		return append(dst, event{Entry{Offset: -1, Key: keyOf(Halves, topic, v)}, at, actionEndByKey, closedProvisional, ""})
 	case refers:
-		return append(dst, event{Entry{Ref: ref}, at, closes, how, ""})
+		return append(dst, event{Entry{Ref: ref}, at, actionClose, how, ""})
 	case waits:
 		if recall || e.Queue == Timers && has(v, propRolls) {
-			return append(dst, event{e, at, claims, how, ""})
+			return append(dst, event{e, at, actionClaim, how, ""})
 		}
 		return dst
 	case string(v.Topic) == rocketmq.TopicTransactionOp:
 		return opEvents(dst, v)
 	case record.Transaction(v.SysFlag) == record.TransactionCommit:
 		half := Entry{Offset: v.PreparedTransactionOffset, Key: keyOf(Halves, v.Topic, v)}
-		dst = append(dst, event{half, at, ends, marks, ""})
+		dst = append(dst, event{half, at, actionEndByKey, closedMarked, ""})
 	}
 	if id, _ := v.PutID(); id != 0 { // a producer has sent on what was delivered; that closes nothing
 		return dst
@@ -89,10 +89,10 @@ type Removed struct {
 // count: it either follows the record that does, or it is a final rollback, which discards the message anyway.
 func (r Removed) ClosedBy(v *record.View) bool {
 	return slices.ContainsFunc(Rules{}.events(nil, v), func(e event) bool {
-		if e.action == closes || e.action == endsAt && e.ending != plain {
+		if e.action == actionClose || e.action == actionEndByRef && e.ending != closedPlain {
 			return e.QueueOffset < r.Starts[e.Queue]
 		}
-		return e.action == ends && 0 <= e.Offset && e.Offset < r.First
+		return e.action == actionEndByKey && 0 <= e.Offset && e.Offset < r.First
 	})
 }
 
@@ -100,7 +100,7 @@ func (r Removed) ClosedBy(v *record.View) bool {
 func opEvents(dst []event, v *record.View) []event {
 	for text := range bytes.SplitSeq(v.Body, []byte(",")) {
 		if n, err := strconv.ParseInt(string(text), 10, 64); err == nil && n >= 0 && v.QueueID == 0 {
-			dst = append(dst, event{Entry{Ref: Ref{Halves, n}}, v.PhysicalOffset, endsAt, endingOf(v), ""})
+			dst = append(dst, event{Entry{Ref: Ref{Halves, n}}, v.PhysicalOffset, actionEndByRef, closeKindOf(v), ""})
 		}
 	}
 	return dst

@@ -22,15 +22,15 @@ type entryFiles struct {
 	fs   vfs.FS
 	dir  string
 	salt uint64 // is part of each checksum, so that entries of another table do not count
-	buf  []byte // of read
+	buf  []byte // is reused by read
 }
 
 func fileName(r Ref) string { return fmt.Sprintf("%d-%d", r.Queue, r.QueueOffset/fileEntries) }
 
 func position(r Ref) int64 { return r.QueueOffset % fileEntries * entrySize }
 
-// use opens a file for a moment: there may be thousands.
-func (f *entryFiles) use(name string, flag int, use func(vfs.File) error) error {
+// withFile opens a file for a moment: there may be thousands.
+func (f *entryFiles) withFile(name string, flag int, use func(vfs.File) error) error {
 	file, err := f.fs.OpenFile(filepath.Join(f.dir, name), flag|vfs.Brief, 0o644)
 	if err != nil {
 		return err
@@ -49,7 +49,7 @@ func (f *entryFiles) appendEntry(b []byte, e *Entry) []byte {
 	return b
 }
 
-// write writes the entries that the events open, and notes the names of their files in dirty.
+// write writes the entries that the events open, and records the names of their files in dirty.
 func (f *entryFiles) write(events []event, dirty map[string]bool) error {
 	type run struct {
 		first Ref
@@ -59,7 +59,7 @@ func (f *entryFiles) write(events []event, dirty map[string]bool) error {
 	last := map[Queue]*run{}
 	for i := range events {
 		e := &events[i]
-		if e.action != opens {
+		if e.action != actionOpen {
 			continue
 		}
 		r := last[e.Queue]
@@ -76,7 +76,7 @@ func (f *entryFiles) write(events []event, dirty map[string]bool) error {
 				return err
 			}
 		}
-		if err := f.use(name, os.O_RDWR|os.O_CREATE, func(file vfs.File) error {
+		if err := f.withFile(name, os.O_RDWR|os.O_CREATE, func(file vfs.File) error {
 			_, err := file.WriteAt(r.bytes, position(r.first))
 			return err
 		}); err != nil {
@@ -97,7 +97,7 @@ func (t *Table) read(p *page, dst []Entry, closedToo bool) ([]Entry, error) {
 	entries := min(max(last+1-p.First.QueueOffset, 0), pageEntries)
 	f := &t.files
 	f.buf = append(f.buf[:0], make([]byte, entries*entrySize)...)
-	err := f.use(fileName(p.First), os.O_RDONLY, func(file vfs.File) error {
+	err := f.withFile(fileName(p.First), os.O_RDONLY, func(file vfs.File) error {
 		_, err := file.ReadAt(f.buf, position(p.First))
 		return err
 	})

@@ -81,7 +81,7 @@ type GroupRetries struct {
 	Group    string
 	Messages int64
 	First    Ref
-	Due      int64 // of First
+	Due      int64 // when First is due
 }
 
 // GroupRetries lists the waiting retries of a consumer group, or of all for "", by group and level. It also counts

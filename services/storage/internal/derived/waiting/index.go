@@ -41,13 +41,13 @@ type Index struct {
 	table   atomic.Pointer[Table]
 	earlier [2]syncx.Wakeup
 
-	log      derived.Records
-	events   []event
-	last     anchor // zero: not known
-	claims   int
-	dirty    map[string]bool // files that are not synced
-	previous map[string]bool // files that the last snapshot needs
-	turn     int             // of snapshotNames
+	log          derived.Records
+	events       []event
+	last         recordIdentity // zero: not known
+	claims       int
+	dirty        map[string]bool // files that are not synced
+	previous     map[string]bool // files that the last snapshot needs
+	nextSnapshot int             // of snapshotNames
 }
 
 // New makes the index of the storage in the folder root. It makes no file before a record waits.
@@ -68,14 +68,14 @@ func (x *Index) Earlier(task Task) <-chan struct{} { return x.earlier[task] }
 
 // Resume implements derived.Index.
 func (x *Index) Resume(_ context.Context, log derived.Records) (_ int64, err error) {
-	x.log, x.events, x.last, x.dirty = log, nil, anchor{}, map[string]bool{}
+	x.log, x.events, x.last, x.dirty = log, nil, recordIdentity{}, map[string]bool{}
 	var t *Table
 	if !errors.Is(x.Table().fail(derived.ErrIndexBehind), derived.ErrIndexDamaged) {
 		if t, err = x.load(Never); err != nil {
 			return 0, err
 		}
 	}
-	if t != nil && t.unaware {
+	if t != nil && t.lacksSerials {
 		var met bool
 		if met, err = t.metSerials(log); vfs.IsScarce(err) {
 			return 0, err
@@ -84,7 +84,7 @@ func (x *Index) Resume(_ context.Context, log derived.Records) (_ int64, err err
 		}
 	}
 	if t != nil {
-		if _, err = t.dropBefore(log.FirstOffset()); err == nil && t.unlisted {
+		if _, err = t.dropBefore(log.FirstOffset()); err == nil && t.lacksGroups {
 			err = t.findRetries(log)
 		}
 		if err = cmp.Or(err, t.Each(Halves, func(e Entry) bool { t.halves.add(e); return true })); vfs.IsScarce(err) {
@@ -101,7 +101,7 @@ func (x *Index) Resume(_ context.Context, log derived.Records) (_ int64, err err
 		t = newTable(x.files)
 		t.files.salt, t.end = rand.Uint64(), x.o.Start()
 	}
-	_, x.previous = t.snapshot(anchor{})
+	_, x.previous = t.snapshot(recordIdentity{})
 	x.table.Store(t)
 	x.earlier[Check].Send()
 	x.earlier[Deliver].Send()
@@ -122,7 +122,7 @@ func (x *Index) load(offset int64) (newest *Table, err error) {
 		t, at := loadSnapshot(x.files, b)
 		fits := false
 		if t != nil && t.end <= offset {
-			if err := x.log.At(at.Offset, func(v *record.View) { fits = anchorOf(v) == at }); err != nil {
+			if err := x.log.At(at.Offset, func(v *record.View) { fits = identityOf(v) == at }); err != nil {
 				return nil, err
 			}
 		}
@@ -131,7 +131,7 @@ func (x *Index) load(offset int64) (newest *Table, err error) {
 				return nil, err
 			}
 		} else if newest == nil || t.end > newest.end {
-			newest, x.turn = t, 1-i
+			newest, x.nextSnapshot = t, 1-i
 		}
 	}
 	return newest, nil
@@ -139,7 +139,7 @@ func (x *Index) load(offset int64) (newest *Table, err error) {
 
 // Add implements derived.Index.
 func (x *Index) Add(v *record.View) {
-	x.events, x.last = x.o.Rules.events(x.events, v), anchorOf(v)
+	x.events, x.last = x.o.Rules.events(x.events, v), identityOf(v)
 }
 
 // Commit implements derived.Index.
@@ -150,9 +150,9 @@ func (x *Index) Commit(end int64) error {
 	}
 	t.mu.Lock()
 	for _, e := range x.events {
-		if h := t.heaps[e.Queue.task()]; e.action == opens && (len(h) == 0 || e.Due < h[0].Next) {
+		if h := t.heaps[e.Queue.task()]; e.action == actionOpen && (len(h) == 0 || e.Due < h[0].Next) {
 			x.earlier[e.Queue.task()].Send()
-		} else if e.action == claims {
+		} else if e.action == actionClaim {
 			x.claims++
 		}
 		t.apply(e)
@@ -178,16 +178,16 @@ func (x *Index) Flush() error {
 // StartFlush implements derived.FlushStarter: deliveries and the outcomes of transactions read the table.
 func (x *Index) StartFlush() (save func() error, end func(error) error, err error) {
 	t := x.Table()
-	if err := t.Resolve(); err != nil || len(t.Summary().Last) == 0 || x.last == (anchor{}) || len(x.events) > 0 {
+	if err := t.Resolve(); err != nil || len(t.Summary().Last) == 0 || x.last == (recordIdentity{}) || len(x.events) > 0 {
 		return nil, nil, err
 	}
-	dirty, last, name := x.dirty, x.last, snapshotNames[x.turn]
+	dirty, last, name := x.dirty, x.last, snapshotNames[x.nextSnapshot]
 	b, needed := t.snapshot(last)
-	x.dirty, x.last = map[string]bool{}, anchor{}
+	x.dirty, x.last = map[string]bool{}, recordIdentity{}
 	save = func() error { return x.files.saveSnapshot(name, b, dirty) }
 	end = func(err error) error {
 		if err == nil {
-			return x.saved(needed)
+			return x.removeUnneeded(needed)
 		}
 		maps.Copy(x.dirty, dirty)
 		x.last = cmp.Or(x.last, last)
@@ -199,7 +199,7 @@ func (x *Index) StartFlush() (save func() error, end func(error) error, err erro
 // saveSnapshot makes the entries in the dirty files durable, and then the snapshot b.
 func (f *entryFiles) saveSnapshot(name string, b []byte, dirty map[string]bool) error {
 	for name := range dirty {
-		if err := f.use(name, os.O_RDWR, vfs.File.Sync); err != nil {
+		if err := f.withFile(name, os.O_RDWR, vfs.File.Sync); err != nil {
 			return err
 		}
 	}
@@ -209,8 +209,8 @@ func (f *entryFiles) saveSnapshot(name string, b []byte, dirty map[string]bool) 
 	return durable.WriteFile(f.fs, filepath.Join(f.dir, name), b)
 }
 
-// saved removes the files that neither of the two snapshots needs, and that were not written since.
-func (x *Index) saved(needed map[string]bool) error {
+// removeUnneeded removes the files that neither of the two snapshots needs, and that were not written since.
+func (x *Index) removeUnneeded(needed map[string]bool) error {
 	f := &x.files
 	infos, err := f.fs.ReadDir(f.dir)
 	for _, info := range infos {
@@ -219,7 +219,7 @@ func (x *Index) saved(needed map[string]bool) error {
 			err = errors.Join(err, f.fs.RemoveAll(filepath.Join(f.dir, name)))
 		}
 	}
-	x.previous, x.turn = needed, 1-x.turn
+	x.previous, x.nextSnapshot = needed, 1-x.nextSnapshot
 	return err
 }
 
@@ -227,7 +227,7 @@ func (x *Index) saved(needed map[string]bool) error {
 func (x *Index) Truncate(_ context.Context, offset int64) error {
 	t := x.Table()
 	t.mu.Lock()
-	t.end, x.last = min(t.end, offset), (anchor{})
+	t.end, x.last = min(t.end, offset), (recordIdentity{})
 	if t.LastEvent > offset || len(x.events) > 0 {
 		t.err = cmp.Or[error](t.err, derived.ErrIndexBehind)
 	}

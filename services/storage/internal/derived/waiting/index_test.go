@@ -123,7 +123,7 @@ func (w *world) closeOne() {
 	}
 	switch q, how := r.Entry.Queue, w.rand.IntN(5); {
 	case how == 0 && (q == Timers || !foreign):
-		d = r.Moved()
+		d = r.Rewritten()
 		if foreign {
 			d.Properties = withNumber(d.Properties, propRolls, 1)
 		}
@@ -231,7 +231,7 @@ func (w *world) damage() {
 	}
 	info := infos[w.rand.IntN(len(infos))]
 	near := max(info.Size-1-w.rand.Int64N(150), 0)
-	w.must(w.index.files.use(info.Name, os.O_RDWR, func(f vfs.File) (err error) {
+	w.must(w.index.files.withFile(info.Name, os.O_RDWR, func(f vfs.File) (err error) {
 		switch w.rand.IntN(3) {
 		case 0:
 			return w.fs.Remove(w.index.files.dir + "/" + info.Name)

@@ -7,14 +7,14 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 )
 
-// ending says how a record was closed.
-type ending uint8
+// closeKind says how a record was closed.
+type closeKind uint8
 
 const (
-	plain       ending = iota // delivered, rolled back for good, or replaced
-	marks                     // committed, or recalled
-	provisional               // rolled back by a check, or given up
-	drops                     // committed, and not delivered because it is a repeat
+	closedPlain       closeKind = iota // delivered, rolled back for good, or replaced
+	closedMarked                       // committed, or recalled
+	closedProvisional                  // rolled back by a check, or given up
+	closedDuplicate                    // committed, and not delivered because it is a duplicate
 )
 
 // propOutcome qualifies an op record, by one of the values below. RocketMQ and older releases ignore it.
@@ -40,22 +40,22 @@ func IsProvisional(d record.Draft) bool {
 	return d.Topic == rocketmq.TopicTransactionOp && string(value) == outcomeProvisional
 }
 
-// DroppedCommit returns the op record of a commit that delivers nothing, as a repeat of its message was delivered.
+// DroppedCommit returns the op record of a commit that delivers nothing, as a duplicate of its message was delivered.
 func DroppedCommit(queueOffset, now int64) record.Draft {
 	d := Op(queueOffset, now)
 	d.Properties = record.AppendProperty(d.Properties, propOutcome, outcomeDuplicate)
 	return d
 }
 
-// endingOf returns how an op record closes its half records.
-func endingOf(op *record.View) ending {
+// closeKindOf returns how an op record closes its half records.
+func closeKindOf(op *record.View) closeKind {
 	switch value, _ := op.Property(propOutcome); string(value) {
 	case outcomeProvisional:
-		return provisional
+		return closedProvisional
 	case outcomeDuplicate:
-		return drops
+		return closedDuplicate
 	}
-	return plain
+	return closedPlain
 }
 
 // WithCheck returns the properties of a check, or of the commit that answers it, with the number of that check.

@@ -40,7 +40,7 @@ type savedPage struct {
 // outcomes has the bits that only half records need. A snapshot has them behind each page of that queue.
 type outcomes struct {
 	Provisional flags // rolled back by a check, or given up
-	Dropped     flags // committed as a repeat, and so Marked too
+	Dropped     flags // committed as a duplicate, and so Marked too
 }
 
 // page is the state of 256 entries in a row.

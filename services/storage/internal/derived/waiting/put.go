@@ -29,17 +29,17 @@ var timeProperties = []string{
 	record.PropertyTimerDelaySec, record.PropertyTimerDelayMs, record.PropertyTimerDeliverMs,
 }
 
-// Asks reports whether encoded properties have one that can make a message wait. It allocates nothing.
-func Asks(props []byte) (asks bool) {
+// RequestsWait reports whether encoded properties have one that can make a message wait. It allocates nothing.
+func RequestsWait(props []byte) (asks bool) {
 	record.EachProperty(props, func(name, _ []byte) bool {
-		asks = AsksBy(name)
+		asks = IsWaitProperty(name)
 		return !asks
 	})
 	return asks
 }
 
-// AsksBy reports whether a property of that name makes Asks true.
-func AsksBy(name []byte) bool {
+// IsWaitProperty reports whether a property of that name makes RequestsWait true.
+func IsWaitProperty(name []byte) bool {
 	switch string(name) {
 	case record.PropertyDelay, record.PropertyTimerDelaySec, record.PropertyTimerDelayMs,
 		record.PropertyTimerDeliverMs, record.PropertyTransactionMessage:
@@ -48,7 +48,7 @@ func AsksBy(name []byte) bool {
 	return false
 }
 
-// HasWaited reports whether properties that Ask belong to a timed message that was delivered and is sent on.
+// HasWaited reports whether properties that request a wait belong to a timed message that was delivered and is sent on.
 // RocketMQ stores such a message at once. It does wait again if its sender has given it a level or a new delivery time.
 func HasWaited(props []byte, now int64) bool {
 	if _, delivered := record.FindProperty(props, propSlot); !delivered {
@@ -59,8 +59,8 @@ func HasWaited(props []byte, now int64) bool {
 	return err == nil && level == 0 && !isHalf(props) && (timed != record.PropertyTimerDeliverMs || due <= now)
 }
 
-// Divert turns a valid draft that Asks into its waiting record, unless it is due at the time now. It refuses what
-// RocketMQ refuses, or could never deliver.
+// Divert turns a valid draft that requests a wait into its waiting record, unless it is due at the time now. It refuses
+// what RocketMQ refuses, or could never deliver.
 func (r Rules) Divert(d *record.Draft, now int64, limits record.Limits) (waits bool, err error) {
 	level, err := levelOf(d.Properties)
 	if err != nil {

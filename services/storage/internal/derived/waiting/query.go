@@ -11,12 +11,12 @@ const maxDuePages = 512
 
 // Retry says when an open record is due again. It is not saved.
 type Retry struct {
-	At        int64
-	Checks    int32 // that have reached a producer
-	Uncounted int32 // further checks, which have reached a producer that may have no checker
-	Sent      int32 // number of the last check that was sent
-	Failures  int32 // in a row
-	Asked     int64 // number of the producer that had the last turn; 0: none
+	At           int64
+	Checks       int32 // counts the checks that have reached a producer
+	Uncounted    int32 // further checks, which have reached a producer that may have no checker
+	Sent         int32 // number of the last check that was sent
+	Failures     int32 // counts consecutive failures
+	LastProducer int64 // number of the producer that had the last turn; 0: none
 }
 
 // Item is a record that is due.
@@ -218,8 +218,8 @@ func (t *Table) Bytes() (n int64) {
 	return n
 }
 
-// Floor returns the first log offset, from the offset from on, at which a record waits or may wait.
-func (t *Table) Floor(from int64) (int64, error) {
+// FirstWaitingOffset returns the first log offset, from the offset from on, at which a record waits or may wait.
+func (t *Table) FirstWaitingOffset(from int64) (int64, error) {
 	s := t.Summary()
 	floor, err := s.End, t.Resolve()
 	for _, last := range s.Last {

@@ -85,8 +85,8 @@ type Entry struct {
 // Rules say when records are due, and which puts are refused.
 type Rules struct {
 	Levels     record.DelayLevels
-	MaxDelay   int64 // of a timed message, ms
-	FirstCheck int64 // after the put of a half message, ms
+	MaxDelay   int64 // is the longest delay of a timed message, in ms
+	FirstCheck int64 // is the time from the put of a half message to its first check, in ms
 }
 
 // EntryOf returns the entry of a waiting record; false for any other.

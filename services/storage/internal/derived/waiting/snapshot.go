@@ -21,26 +21,26 @@ const (
 // snapshotNames are written in turn: the older snapshot serves when the log has lost its end.
 var snapshotNames = [2]string{"snapshot-a", "snapshot-b"}
 
-// anchor identifies the last record that a snapshot covers, and so its log.
-type anchor struct {
+// recordIdentity identifies the last record that a snapshot covers, and so its log.
+type recordIdentity struct {
 	Offset, StoreTimestamp int64
 	Size                   int32
 	BodyCRC                uint32
 }
 
-func anchorOf(v *record.View) anchor {
-	return anchor{v.PhysicalOffset, v.StoreTimestamp, v.Size, v.BodyCRC}
+func identityOf(v *record.View) recordIdentity {
+	return recordIdentity{v.PhysicalOffset, v.StoreTimestamp, v.Size, v.BodyCRC}
 }
 
 type snapshotHead struct {
 	Magic, Queues uint32
 	Salt          uint64
-	Anchor        anchor
+	Anchor        recordIdentity
 	Progress      progress
 }
 
 // snapshot returns the table's pages as the content of a file, and the names of the files of their entries.
-func (t *Table) snapshot(at anchor) (b []byte, files map[string]bool) {
+func (t *Table) snapshot(at recordIdentity) (b []byte, files map[string]bool) {
 	t.mu.Lock()
 	t.prune()
 	parts := []any{snapshotHead{snapshotMagic, uint32(len(t.lists)), t.files.salt, at, t.progress}}
@@ -69,39 +69,39 @@ func (t *Table) snapshot(at anchor) (b []byte, files map[string]bool) {
 }
 
 // loadSnapshot returns nil when b is not what snapshot has made.
-func loadSnapshot(files entryFiles, b []byte) (*Table, anchor) {
+func loadSnapshot(files entryFiles, b []byte) (*Table, recordIdentity) {
 	n := len(b) - crc32.Size
 	if n < 0 || ieeecrc.Sum(b[:n]) != binary.BigEndian.Uint32(b[n:]) {
-		return nil, anchor{}
+		return nil, recordIdentity{}
 	}
 	r := bytes.NewReader(b[:n])
 	var head snapshotHead
 	if binary.Read(r, binary.BigEndian, &head) != nil || head.Magic < magicWithoutGroups || head.Magic > snapshotMagic {
-		return nil, anchor{}
+		return nil, recordIdentity{}
 	}
 	files.salt = head.Salt
 	t := newTable(files)
 	t.progress, t.end = head.Progress, head.Anchor.Offset+int64(head.Anchor.Size)
-	t.unaware = head.Magic <= magicWithoutOutcomes
+	t.lacksSerials = head.Magic <= magicWithoutOutcomes
 	for range head.Queues {
 		l := &pageList{}
 		if binary.Read(r, binary.BigEndian, &l.last) != nil {
-			return nil, anchor{}
+			return nil, recordIdentity{}
 		}
 		t.lists[l.last.Queue] = l
 	}
-	if t.unlisted = head.Magic == magicWithoutGroups; !t.unlisted && t.groups.read(r) != nil {
-		return nil, anchor{}
+	if t.lacksGroups = head.Magic == magicWithoutGroups; !t.lacksGroups && t.groups.read(r) != nil {
+		return nil, recordIdentity{}
 	}
 	for r.Len() > 0 {
 		p := &page{}
 		err := binary.Read(r, binary.BigEndian, &p.savedPage)
-		if err == nil && p.First.Queue == Halves && !t.unaware {
+		if err == nil && p.First.Queue == Halves && !t.lacksSerials {
 			err = binary.Read(r, binary.BigEndian, &p.outcomes)
 		}
 		q, l := p.First.Queue, t.lists[p.First.Queue]
 		if err != nil || l == nil || p.First.QueueOffset&^maxQueueOffset != 0 {
-			return nil, anchor{}
+			return nil, recordIdentity{}
 		}
 		l.pages = append(l.pages, p)
 		if !p.closed() {

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// Never is the due time, and the log offset, of nothing.
+	// Never is the due time, or the log offset, if no record waits.
 	Never int64 = math.MaxInt64
 	// keptPages is how many pages without an open entry stay for Find, of half messages and of timers each.
 	keptPages = 4096
@@ -30,10 +30,10 @@ type Table struct {
 	retries map[Ref]Retry
 	halves  transactions
 	groups  groupRetries
-	// unlisted says that the table was loaded from a snapshot without groups: see findRetries.
-	unlisted bool
-	// unaware says that it was loaded from a snapshot of a release without serials: see metSerials.
-	unaware bool
+	// lacksGroups says that the table was loaded from a snapshot without groups: see findRetries.
+	lacksGroups bool
+	// lacksSerials says that it was loaded from a snapshot of a release without serials: see metSerials.
+	lacksSerials bool
 	progress
 }
 
@@ -46,7 +46,7 @@ type progress struct {
 // claim is a record that closes another one, which has not been searched yet. One search serves many claims.
 type claim struct {
 	at     int64
-	ending ending
+	ending closeKind
 }
 
 // Task is what has to be done with a record that is due.
@@ -95,26 +95,26 @@ func (t *Table) page(r Ref) *page {
 func (t *Table) apply(e event) {
 	t.LastEvent = e.at + 1
 	switch kind := e.Queue.Kind(); e.action {
-	case opens, passes:
+	case actionOpen, actionSkip:
 		if t.lists[e.Queue] == nil {
 			t.lists[e.Queue] = &pageList{}
 		}
 		t.lists[e.Queue].last = e.Entry
-		if e.action == opens {
+		if e.action == actionOpen {
 			t.add(e.Entry)
 			t.groups.add(e.group, e.Ref, e.Due)
 		}
-	case closes:
+	case actionClose:
 		t.LastClose[kind] = e.at + 1
 		t.close(e.Ref, claim{e.at, e.ending})
-	case claims:
+	case actionClaim:
 		if t.claims[kind] == nil {
 			t.claims[kind] = map[uint64][]claim{}
 		}
 		t.claims[kind][e.Key] = append(t.claims[kind][e.Key], claim{e.at, e.ending})
-	case ends:
+	case actionEndByKey:
 		t.endTransaction(t.halves.committedBy(e.Entry), claim{e.at, e.ending})
-	case endsAt:
+	case actionEndByRef:
 		if half, open := t.halves.open[e.QueueOffset]; open {
 			t.endTransaction(half.key, claim{e.at, e.ending})
 		}
@@ -155,15 +155,15 @@ func (t *Table) close(r Ref, by claim) {
 	if p == nil {
 		return
 	}
-	if by.ending == marks || by.ending == drops {
+	if by.ending == closedMarked || by.ending == closedDuplicate {
 		p.Marked.set(r.QueueOffset, true)
 	}
 	// A half record that is written again loses this bit.
-	p.outcomes.Provisional.set(r.QueueOffset, by.ending == provisional)
+	p.outcomes.Provisional.set(r.QueueOffset, by.ending == closedProvisional)
 	if !p.Open.has(r.QueueOffset) {
 		return
 	}
-	p.outcomes.Dropped.set(r.QueueOffset, by.ending == drops)
+	p.outcomes.Dropped.set(r.QueueOffset, by.ending == closedDuplicate)
 	p.Open.set(r.QueueOffset, false)
 	p.ClosedAt = by.at
 	t.open[r.Queue.Kind()]--
@@ -209,7 +209,7 @@ func (t *Table) match(e Entry, byKey map[uint64][]claim) {
 		return
 	}
 	t.close(e.Ref, all[i])
-	if all[i].ending == marks { // RocketMQ recalls every record of the message
+	if all[i].ending == closedMarked { // RocketMQ recalls every record of the message
 		return
 	}
 	copy(all[1:], all[:i])

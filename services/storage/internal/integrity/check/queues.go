@@ -171,7 +171,7 @@ func (m *unitMatcher) isOfDeletedTopic(ctx context.Context, t *queueCursor, offs
 // reportMismatch reports that the queue has the unit u in place of want. f describes the record of want.
 func (m *unitMatcher) reportMismatch(f Finding, u, want queue.Unit, due bool) error {
 	switch {
-	case u.Is(want):
+	case u.Matches(want):
 		return m.reportExtended(f)
 	case u.Size <= 0 || u.Offset < 0:
 		return m.reportMissing(f, due)

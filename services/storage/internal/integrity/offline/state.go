@@ -175,11 +175,11 @@ func (f *folder) readPending() error {
 	}
 	p, err := overwrite.Pending(f.fsys, f.root)
 	if err != nil {
-		return f.damaged(overwrite.Note, "%v", err)
+		return f.damaged(overwrite.IntentFile, "%v", err)
 	}
 	if p != nil {
 		f.state.interrupted = true
-		return f.remark(overwrite.Note, "a repair of [%d, %d) was interrupted: the next start finishes it", p.From, p.To)
+		return f.remark(overwrite.IntentFile, "a repair of [%d, %d) was interrupted: the next start finishes it", p.From, p.To)
 	}
 	return nil
 }

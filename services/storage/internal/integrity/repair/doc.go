@@ -6,7 +6,7 @@
 //	  checksums of the bytes before and after         ── differ?                          HISTORY_DIFFERS
 //	  fetch a piece of complete records                  ── not sound, not at their place?   SOURCE_DAMAGED
 //	  its checksum, asked for apart                   ── differs?                         SOURCE_CHANGED
-//	  commitlog.Overwrite: the old bytes kept, the new ones durable ─▶ derived.Mend: units ─▶ flush
+//	  commitlog.Overwrite: the old bytes kept, the new ones durable ─▶ derived.Repair: units ─▶ flush
 //
 // Each piece is made durable before the next one. A refusal leaves the rest of its range as it is. The epochs show that
 // both logs have the same history; for bytes from RocketMQ, which have no epoch, up to 1 MiB of equal bytes on each

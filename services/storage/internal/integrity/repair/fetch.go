@@ -196,7 +196,7 @@ func (j *job) replace(at int64, data []byte, r *RangeResult) error {
 	if j.o.OnReplaced != nil {
 		j.o.OnReplaced(at, at+int64(len(data)))
 	}
-	units, err := j.o.Queues.Mend(at, at+int64(len(data)))
+	units, err := j.o.Queues.Repair(at, at+int64(len(data)))
 	r.Units += units
 	return err
 }

@@ -208,7 +208,7 @@ func (j *job) repairUnit(f check.Finding) RangeResult {
 	case j.DryRun:
 		r.Units = 1
 	default:
-		r.Units, r.Err = j.o.Queues.Mend(f.Offset, f.End)
+		r.Units, r.Err = j.o.Queues.Repair(f.Offset, f.End)
 	}
 	return r
 }

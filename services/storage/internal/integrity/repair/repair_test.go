@@ -126,8 +126,8 @@ func (s *store) bytes(from, to int64) []byte {
 }
 
 // Mend implements repair.Queues.
-func (s *store) Mend(from, to int64) (int, error) {
-	n, err := s.dispatch.Mend(s.queues, from, to)
+func (s *store) Repair(from, to int64) (int, error) {
+	n, err := s.dispatch.Repair(s.queues, from, to)
 	return n, errors.Join(err, s.queues.Flush())
 }
 
@@ -366,7 +366,7 @@ func TestRepairOfUnits(t *testing.T) {
 		u  queue.Unit
 	}{{0, 0, queue.Unit{Offset: 1 << 40, Size: 5}}, {0, 99, one(0, 7)}, {1, 40, queue.Unit{Size: 1<<31 - 1}}} {
 		want := one(w.id, w.at)
-		if did, err := sick.queues.Mend([]byte("Topic"), w.id, w.at, w.u, never); !did || err != nil {
+		if did, err := sick.queues.Repair([]byte("Topic"), w.id, w.at, w.u, never); !did || err != nil {
 			t.Fatalf("%+v: %v, %v", w, did, err)
 		}
 		sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
@@ -378,14 +378,14 @@ func TestRepairOfUnits(t *testing.T) {
 		}
 	}
 	// A unit of a record that is not there stays, and is reported.
-	if did, err := sick.queues.Mend([]byte("Topic"), 1, 100, one(1, 7), never); !did || err != nil {
+	if did, err := sick.queues.Repair([]byte("Topic"), 1, 100, one(1, 7), never); !did || err != nil {
 		t.Fatal(did, err)
 	}
 	sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
 	if err != nil || sum.Unrepaired != 1 || errdefs.ReasonOf(all[0].Err) != "UNIT_WITHOUT_RECORD" {
 		t.Errorf("%+v, %+v, %v", sum, all, err)
 	}
-	if _, err := sick.queues.Mend([]byte("Topic"), 1, 500, one(1, 7), never); !errors.Is(err, queue.ErrQueueGap) {
+	if _, err := sick.queues.Repair([]byte("Topic"), 1, 500, one(1, 7), never); !errors.Is(err, queue.ErrQueueGap) {
 		t.Errorf("over a gap: %v", err)
 	}
 }

@@ -52,13 +52,13 @@ type Source interface {
 // Log is the log that is repaired.
 type Log interface {
 	check.LiveLog
-	Overwrite(offset int64, data []byte, keep int64) (overwrite.Done, error)
+	Overwrite(offset int64, data []byte, keep int64) (overwrite.Result, error)
 }
 
 // Queues are the consume queues.
 type Queues interface {
-	// Mend writes the units of the records in [from, to) anew where they are not right, durably, and returns how many.
-	Mend(from, to int64) (int, error)
+	// Repair writes the units of the records in [from, to) anew where they are not right, durably, and returns how many.
+	Repair(from, to int64) (int, error)
 }
 
 // DamageList has the known damage of this node.

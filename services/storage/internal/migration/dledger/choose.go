@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 )
 
-// criteria choose a member, the first one first. The first two are those of DLedger's election.
+// criteria rank the members, the most important criterion first. The first two are those of DLedger's election.
 var criteria = []struct {
 	why   string
 	value func(*Member) int64
@@ -25,7 +25,7 @@ type Choice struct {
 	Log, Tables *Member
 	Why         string
 
-	led bool // the tables are a leader's
+	fromLeader bool // the tables are a leader's
 }
 
 // Choose chooses among the members. It fails where the best log lacks entries which a member has committed.
@@ -38,12 +38,12 @@ func Choose(members []*Member) (Choice, error) {
 		}
 	}
 	c := Choice{Log: best[0], Why: why}
-	c.Tables, c.led = chooseTables(members, c.Log.Last)
+	c.Tables, c.fromLeader = chooseTables(members, c.Log.Last)
 	switch {
 	case len(best) == 1:
 	case !slices.Contains(best, c.Tables):
 		c.Why = "it has all entries, and no member has more messages"
-	case c.led:
+	case c.fromLeader:
 		c.Log, c.Why = c.Tables, "it has all entries, and was the leader"
 	default:
 		c.Log, c.Why = c.Tables, "it has all entries, and the newest consumer offsets"
@@ -53,20 +53,20 @@ func Choose(members []*Member) (Choice, error) {
 			return c, err
 		}
 		if m.Committed > c.Log.Last.Index {
-			return c, m.endsEarly(fmt.Sprintf("it has committed entry %d, which no named folder has", m.Committed))
+			return c, m.endsEarlyError(fmt.Sprintf("it has committed entry %d, which no named folder has", m.Committed))
 		}
 	}
 	return c, nil
 }
 
-// endsEarly returns the error for a log that has something committed behind its end.
-func (m *Member) endsEarly(proof string) *errdefs.Error {
+// endsEarlyError returns the error for a log that ends before something that was committed.
+func (m *Member) endsEarlyError(proof string) *errdefs.Error {
 	return ErrDamaged.WithMsg("the log of %s ends after entry %d (%s), but %s", m.Root, m.Last.Index,
-		cmp.Or(m.flaw, "zeros follow"), proof).With("offset", m.End)
+		cmp.Or(m.defect, "zeros follow"), proof).With("offset", m.End)
 }
 
-// checkRelated compares the beginning of the newest file that both members have, and of which other has committed an
-// entry. The bytes include the times at which the message was made and stored.
+// checkRelated fails unless both members belong to one DLedger group. It compares the beginning of the newest file that
+// both have, and of which other has committed an entry. Those bytes include a message's timestamps.
 func (m *Member) checkRelated(other *Member) error {
 	const compared = headerSize + 64
 	if ours, theirs := m.files[0], other.files[0]; ours.size != theirs.size {

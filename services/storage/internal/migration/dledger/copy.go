@@ -20,9 +20,9 @@ type copier struct {
 	in       *scanner
 	out      *bufio.Writer
 	progress func(offset int64)
-	shift    int64 // from the start of an old file to that of its new one
+	shift    int64 // the distance from the start of an old file to the start of its new one
 
-	end     int64 // of the new log
+	end     int64 // the end of the new log
 	records int64
 }
 
@@ -59,7 +59,7 @@ func (c *copier) copyFile(ctx context.Context, f logFile, last bool) error {
 		return err
 	case last && c.in.at != c.from.End, !last && !closed:
 		return ErrDamaged.WithMsg("%s is damaged after entry %d: %s", f.path, c.in.last.Index,
-			cmp.Or(c.in.flaw, "zeros follow")).With("offset", c.in.at)
+			cmp.Or(c.in.defect, "zeros follow")).With("offset", c.in.at)
 	case !last:
 		_, _ = c.out.Write(record.AppendBlank(nil, int32(f.end()+c.shift-c.end))) // Flush has the error
 	}
@@ -68,11 +68,11 @@ func (c *copier) copyFile(ctx context.Context, f logFile, last bool) error {
 
 func (c *copier) copyRecord(rec []byte, v *record.View, at int64) (err error) {
 	if record.Transaction(v.SysFlag) >= record.TransactionCommit {
-		if v.PreparedTransactionOffset, err = c.moved(v.PreparedTransactionOffset); err != nil {
+		if v.PreparedTransactionOffset, err = c.newOffsetOf(v.PreparedTransactionOffset); err != nil {
 			return err
 		}
 	}
-	if c.queues.note(v, at) { // else each node would queue it in place of the later message
+	if c.queues.addRecord(v, at) { // It must not be queued in place of the later message.
 		v.SysFlag |= record.TransactionRollback
 	}
 	v.PhysicalOffset = c.end
@@ -82,9 +82,9 @@ func (c *copier) copyRecord(rec []byte, v *record.View, at int64) (err error) {
 	return err
 }
 
-// moved returns the new offset of the record at an old one. An offset at which no record is stays, and is before the
-// new log.
-func (c *copier) moved(offset int64) (int64, error) {
+// newOffsetOf returns the new offset of the record at an old one. An offset without a record is returned unchanged, and
+// lies before the new log.
+func (c *copier) newOffsetOf(offset int64) (int64, error) {
 	f, has := c.from.fileAt(offset)
 	switch {
 	case has && f.firstIndex < 0:

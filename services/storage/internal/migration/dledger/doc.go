@@ -6,7 +6,7 @@
 //	old   | record record blank | h record h record blank | h record 0 0 0 |
 //	new                                                                     | record record blank | record record blank  | ...
 //
-// Log offsets cannot be kept, as no record fits into the gap of a header. The new log begins behind the old one, so an
+// Log offsets cannot be kept, as no record fits into the gap of a header. The new log begins after the old one, so an
 // old offset id finds nothing, and never another message. Queue offsets are in the records, and stay.
 //
 // The result has the form of an ordinary broker's folder whose queues are missing. The first start builds queues, keys

@@ -3,9 +3,9 @@ package dledger
 import "github.com/tandemlog/tandem/pkg/errdefs"
 
 const (
-	useOther = "leave this folder out, and name those of the other members; " +
+	remedyUseOther = "leave this folder out, and name those of the other members; " +
 		"where a crash has torn the end of the log, a start and a stop of the RocketMQ group mend it"
-	linkData = "name the storePathRootDir of a broker in DLedger mode; where storePathDLedgerCommitLog is set, " +
+	remedyLinkData = "name the storePathRootDir of a broker in DLedger mode; where storePathDLedgerCommitLog is set, " +
 		"link all its files into dledger-ID/data/; leave out a member that is empty"
 )
 
@@ -13,9 +13,9 @@ const (
 var (
 	// ErrNoLog says that a folder has no log of a broker in DLedger mode.
 	ErrNoLog = errdefs.New(errdefs.InvalidArgument, "NO_DLEDGER_LOG", "the folder has no log of a broker in DLedger mode").
-			WithRemedy(linkData)
+			WithRemedy(remedyLinkData)
 	// ErrDamaged says that a log lacks something that was committed.
-	ErrDamaged = errdefs.New(errdefs.DataLoss, "DLEDGER_LOG_DAMAGED", "the log is damaged").WithRemedy(useOther)
+	ErrDamaged = errdefs.New(errdefs.DataLoss, "DLEDGER_LOG_DAMAGED", "the log is damaged").WithRemedy(remedyUseOther)
 	// ErrUnrelated says that two folders have different committed entries at one place.
 	ErrUnrelated = errdefs.New(errdefs.InvalidArgument, "OTHER_DLEDGER_GROUP", "two folders differ in what both have committed").
 			WithRemedy("name only the members of one brokerName; if these are, one is damaged: leave each out in turn")

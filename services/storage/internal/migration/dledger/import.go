@@ -21,11 +21,12 @@ import (
 
 // Plan is an import that has been checked as far as that goes without reading the entire log.
 type Plan struct {
-	// Need is the space that the new folder takes at most after its first start, without the key index. Free is there.
+	// Need is the most space that the new folder takes after its first start, without the key index. Free is the free
+	// space of its disk.
 	Need, Free int64
 
 	from, tables *Member
-	led          bool // the tables are a leader's
+	fromLeader   bool // the tables are a leader's
 	to           string
 	queues       *queues
 }
@@ -33,14 +34,14 @@ type Plan struct {
 // Report says what an import has copied.
 type Report struct {
 	Records, Queues int64
-	First, End      int64 // of the new log
+	First, End      int64 // the offsets of the new log
 	Warnings        []string
 }
 
 // Prepare checks the queues of a member, and the new folder. It writes nothing.
 func Prepare(ctx context.Context, c Choice, to string) (p *Plan, err error) {
 	from := c.Log
-	p = &Plan{from: from, tables: c.Tables, led: c.led, to: to, Need: int64(len(from.files)) * from.files[0].size}
+	p = &Plan{from: from, tables: c.Tables, fromLeader: c.fromLeader, to: to, Need: int64(len(from.files)) * from.files[0].size}
 	left, err := p.leftovers()
 	if err != nil {
 		return nil, err
@@ -107,13 +108,13 @@ func (p *Plan) Run(ctx context.Context, progress func(offset int64)) (r Report, 
 			return r, err
 		}
 	}
-	r = Report{c.records, int64(len(p.queues.all)), p.from.First + c.shift, c.end, p.queues.warnings(p.tables.consumed)}
-	if p.from.flaw != "" {
+	r = Report{c.records, int64(len(p.queues.all)), p.from.First + c.shift, c.end, p.queues.warnings(p.tables.consumerOffsets)}
+	if p.from.defect != "" {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("left out what follows log offset %d, which is not known as committed: %s",
-			p.from.End, p.from.flaw))
+			p.from.End, p.from.defect))
 	}
-	if !p.led {
-		r.Warnings = append(r.Warnings, p.queues.staleOffsets(p.tables.consumed)...)
+	if !p.fromLeader {
+		r.Warnings = append(r.Warnings, p.queues.staleOffsets(p.tables.consumerOffsets)...)
 	}
 	slices.Sort(r.Warnings)
 	return r, nil
@@ -136,8 +137,8 @@ func (p *Plan) begin(mark string) error {
 	return err
 }
 
-// copyTables copies a folder, without the files of RocketMQ's timer: they count on log offsets. Of two files of
-// consumer offsets it copies the one that counts, as the copies do not keep the times that tell.
+// copyTables copies config/, without the files of RocketMQ's timer, which refer to old log offsets. Of two files of
+// consumer offsets it copies only the current one, because only their modification times show which that is.
 func (p *Plan) copyTables(dir string) error {
 	fsys := p.from.fsys
 	infos, err := list(fsys, filepath.Join(p.tables.Root, dir))

@@ -26,19 +26,20 @@ const logDir, queuesDir, configDir = "commitlog", "consumequeue", "config"
 // Member is the folder of one broker of the group. RocketMQ cannot start on it until Close.
 type Member struct {
 	Root string
-	// Last is its last sound entry. Committed is the index that it has noted as committed, which may lag; -1: none.
+	// Last is the member's last valid entry. Committed is the index that it has saved as committed, which may lag, or
+	// -1.
 	Last      Position
 	Committed int64
-	// First and End are the log offsets of what it has.
+	// First and End are the offsets at which the member's log begins and ends.
 	First, End int64
 
-	fsys     vfs.FS
-	id       string // its dLegerSelfId
-	vote     vote
-	files    []logFile
-	flaw     string                     // of what stands at End
-	consumed map[string]map[int64]int64 // by topic@group and queue
-	lock     io.Closer                  // nil: it has no lock file
+	fsys            vfs.FS
+	id              string // its dLegerSelfId
+	vote            vote
+	files           []logFile
+	defect          string                     // says what is wrong with the bytes at End
+	consumerOffsets map[string]map[int64]int64 // has the consumer offsets by topic@group and queue
+	lock            io.Closer                  // nil: it has no lock file
 }
 
 // Open looks at the folder of a stopped broker. It reads only the last file of the log.
@@ -143,14 +144,14 @@ func (m *Member) addFiles(dir string) error {
 		}
 		if n := len(m.files); n > 0 && (start != m.files[n-1].end() || f.size != m.files[n-1].size) {
 			return ErrDamaged.WithMsg("%s does not continue %s: a file is missing or of another length",
-				f.path, m.files[n-1].path).WithRemedy("copy the folder again, with all paths of its log; or %s", useOther)
+				f.path, m.files[n-1].path).WithRemedy("copy the folder again, with all paths of its log; or %s", remedyUseOther)
 		}
 		m.files = append(m.files, f)
 	}
 	return err
 }
 
-// findEnd reads the last file that has something sound, and leaves out those behind it.
+// findEnd reads the last file that has a valid entry, and ignores the files after it.
 func (m *Member) findEnd() error {
 	s, ignore := newScanner(m.fsys), func([]byte, *record.View, int64) error { return nil }
 	for ; len(m.files) > 0; m.files = m.files[:len(m.files)-1] {
@@ -158,17 +159,17 @@ func (m *Member) findEnd() error {
 		if _, err := s.scan(f, ignore); err != nil {
 			return err
 		}
-		if m.Last, m.End, m.flaw = s.last, s.at, cmp.Or(s.flaw, m.flaw); s.at > f.start {
+		if m.Last, m.End, m.defect = s.last, s.at, cmp.Or(s.defect, m.defect); s.at > f.start {
 			return nil
 		}
 	}
-	return ErrDamaged.WithMsg("the log has no sound message: %s", m.flaw)
+	return ErrDamaged.WithMsg("the log has no sound message: %s", m.defect)
 }
 
 func (m *Member) readTables() error {
 	topics, err := shape.Topics(m.fsys, m.Root)
 	if err == nil {
-		m.consumed, err = shape.ConsumerOffsets(m.fsys, m.Root)
+		m.consumerOffsets, err = shape.ConsumerOffsets(m.fsys, m.Root)
 	}
 	if err != nil {
 		return ErrTables.WithMsg("a table in config/ cannot be read (%v)", err)

@@ -20,13 +20,13 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
-// tally sums up messages of a queue, with the place of each in queue and log.
-type tally struct {
+// queueDigest is the count of a queue's messages, and a hash of their queue offsets and log offsets.
+type queueDigest struct {
 	count int64
 	sum   uint64
 }
 
-func (t *tally) add(seed maphash.Seed, queueOffset, offset int64, size int32) {
+func (t *queueDigest) add(seed maphash.Seed, queueOffset, offset int64, size int32) {
 	t.count++
 	t.sum += maphash.Comparable(seed, [3]int64{queueOffset, offset, int64(size)})
 }
@@ -34,12 +34,12 @@ func (t *tally) add(seed maphash.Seed, queueOffset, offset int64, size int32) {
 // queue is a queue of the member, and what the log has of it.
 type queue struct {
 	queuefile.Folder
-	last       queuefile.Found // the file of its last unit
-	max        int64           // the queue offset behind that unit
-	min, begin int64           // the queue offset and the log offset of its first message in the log
+	last       queuefile.FileInfo // the file of its last unit
+	max        int64              // the queue offset after that unit
+	min, begin int64              // the queue offset and the log offset of its first message in the log
 
-	units, records tally
-	next           int64 // the queue offset behind its last record; 0: the log has none
+	units, records queueDigest
+	next           int64 // the queue offset after its last record; 0: the log has none
 }
 
 func (q *queue) dir() string { return filepath.Join(queuesDir, q.Topic, strconv.Itoa(int(q.ID))) }
@@ -49,13 +49,13 @@ type queues struct {
 	all     []*queue
 	byTopic map[string]map[int32]*queue
 	seed    maphash.Seed
-	end     int64 // the log offset behind the newest message of all
+	end     int64 // the log offset after the newest message of all
 
 	// Records before end, by topic: those whose place in a queue a later one has, and those whose queue is gone.
 	replaced, unqueued map[string]int64
 }
 
-// readQueues reads all units. It fails where one is behind the end of the log: DLedger queues only what is committed.
+// readQueues reads all units. It fails where one is after the end of the log: DLedger queues only what is committed.
 func (m *Member) readQueues(ctx context.Context) (*queues, error) {
 	dir := filepath.Join(m.Root, queuesDir)
 	if _, err := m.fsys.Stat(filepath.Join(dir, "CURRENT")); err == nil {
@@ -87,7 +87,7 @@ func (m *Member) readQueues(ctx context.Context) (*queues, error) {
 	return qs, nil
 }
 
-func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.Found) error {
+func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.FileInfo) error {
 	file, err := m.fsys.OpenFile(filepath.Join(m.Root, q.dir(), mappedfile.Name(f.Start)), os.O_RDONLY, 0)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.F
 			return nil
 		case u.Blank(), u.Offset < m.First:
 		case u.End() > m.End:
-			return m.endsEarly(fmt.Sprintf("%s has a message at log offset %d", q.dir(), u.Offset))
+			return m.endsEarlyError(fmt.Sprintf("%s has a message at log offset %d", q.dir(), u.Offset))
 		default:
 			if q.units.count == 0 {
 				q.min, q.begin = n, u.Offset
@@ -117,9 +117,9 @@ func (m *Member) readUnits(in *bufio.Reader, qs *queues, q *queue, f queuefile.F
 	return nil
 }
 
-// note counts a record of the old log for its queues. It reports whether a later record has its place in the queue, as
-// after a topic was deleted and made again.
-func (qs *queues) note(v *record.View, at int64) (replaced bool) {
+// addRecord counts a record of the old log for its queues. It reports whether a later record has its place in the
+// queue, as after a topic was deleted and made again.
+func (qs *queues) addRecord(v *record.View, at int64) (replaced bool) {
 	own := qs.byTopic[string(v.Topic)][v.QueueID]
 	switch {
 	case !record.Queued(v.SysFlag):
@@ -148,7 +148,7 @@ func (qs *queues) note(v *record.View, at int64) (replaced bool) {
 	return false
 }
 
-// warnings says where queues and log differ, and which consumer offsets are behind the end of a queue.
+// warnings says where queues and log differ, and which consumer offsets are after the end of a queue.
 func (qs *queues) warnings(consumed map[string]map[int64]int64) (all []string) {
 	if len(qs.all) == 0 {
 		all = append(all, "there are no queues in consumequeue/: those whose messages have all expired begin at 0 again")

@@ -22,10 +22,10 @@ const (
 // Position names an entry. Both numbers are -1 before the first one.
 type Position struct{ Term, Index int64 }
 
-// header is what stands before the body of an entry.
+// header precedes the body of a DLedger entry.
 type header struct {
 	Position
-	size int64 // with the body
+	size int64 // includes the body
 }
 
 // parseHeader reads the header that b begins with, at a log offset. It reports false for anything else.
@@ -44,7 +44,7 @@ func parseHeader(b []byte, at int64) (header, bool) {
 type logFile struct {
 	path        string
 	start, size int64
-	firstIndex  int64 // of its entries; -1: it has plain records
+	firstIndex  int64 // the index of the file's first entry; -1 if it has plain records
 }
 
 func (f logFile) end() int64 { return f.start + f.size }
@@ -61,10 +61,10 @@ func (f logFile) read(fsys vfs.FS, at, n int64) ([]byte, error) {
 
 // scanner reads the files of a log in their order, by the rules of DLedger's own recovery. It also checks each record.
 type scanner struct {
-	fsys vfs.FS
-	last Position
-	at   int64  // the log offset behind what was read
-	flaw string // why the last file ended before its blank; empty: only zeros follow
+	fsys   vfs.FS
+	last   Position
+	at     int64  // the log offset after what was read
+	defect string // why the last file ended before its blank; empty: only zeros follow
 
 	in   *bufio.Reader
 	view record.View
@@ -85,7 +85,7 @@ func (s *scanner) scan(f logFile, visit visitor) (closed bool, err error) {
 	}
 	defer file.Close() //nolint:errcheck // nothing was written
 	s.in.Reset(io.NewSectionReader(file, 0, f.size))
-	for s.at, s.flaw = f.start, ""; f.end()-s.at >= record.BlankSize; {
+	for s.at, s.defect = f.start, ""; f.end()-s.at >= record.BlankSize; {
 		head, err := s.in.Peek(int(min(headerSize, f.end()-s.at)))
 		if err != nil {
 			return false, fmt.Errorf("read %s: %w", f.path, err)
@@ -102,7 +102,7 @@ func (s *scanner) scan(f logFile, visit visitor) (closed bool, err error) {
 			return false, fmt.Errorf("read %s: %w", f.path, err)
 		}
 		if rec := whole[skip:]; len(rec) > 0 {
-			if s.flaw = s.check(rec, s.at+skip); s.flaw != "" {
+			if s.defect = s.check(rec, s.at+skip); s.defect != "" {
 				return false, nil
 			}
 			if err := visit(rec, &s.view, s.at+skip); err != nil {
@@ -115,7 +115,7 @@ func (s *scanner) scan(f logFile, visit visitor) (closed bool, err error) {
 	return true, nil
 }
 
-// next judges what head begins with. h.size is 0 where the file has no more; else skip bytes stand before the record.
+// next parses the start of the next entry. h.size is 0 if the file has no more. The record begins after skip bytes.
 func (s *scanner) next(f logFile, head []byte) (h header, skip int64, closed bool) {
 	first, second := binary.BigEndian.Uint32(head), binary.BigEndian.Uint32(head[4:])
 	h, isEntry := parseHeader(head, s.at)
@@ -127,16 +127,16 @@ func (s *scanner) next(f logFile, head []byte) (h header, skip int64, closed boo
 	case plain && first > 0:
 		h = header{s.last, int64(first)}
 	case plain || !isEntry:
-		s.flaw = "neither an entry nor a record begins there"
+		s.defect = "neither an entry nor a record begins there"
 	case s.last.Index >= 0 && (h.Index != s.last.Index+1 || h.Term < s.last.Term):
-		s.flaw = fmt.Sprintf("entry %d of term %d follows entry %d of term %d", h.Index, h.Term, s.last.Index, s.last.Term)
+		s.defect = fmt.Sprintf("entry %d of term %d follows entry %d of term %d", h.Index, h.Term, s.last.Index, s.last.Term)
 	default:
 		skip = headerSize
 	}
-	if s.flaw == "" && h.size > min(f.end()-s.at-record.BlankSize, largestEntry) {
-		s.flaw = fmt.Sprintf("a length of %d bytes does not fit", h.size)
+	if s.defect == "" && h.size > min(f.end()-s.at-record.BlankSize, largestEntry) {
+		s.defect = fmt.Sprintf("a length of %d bytes does not fit", h.size)
 	}
-	if s.flaw != "" {
+	if s.defect != "" {
 		return header{}, 0, false
 	}
 	return h, skip, false

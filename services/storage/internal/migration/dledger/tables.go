@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
 )
 
-// vote is the last one that a member has given, as its file currterm has it.
+// vote is the last vote that a member has cast, from its file currterm.
 type vote struct {
 	term   int64
 	leader string
@@ -32,8 +32,8 @@ func parseVote(text []byte) (v vote) {
 	return v
 }
 
-// led reports whether the member has voted for itself, and has more votes of that term than any other.
-func (m *Member) led(members []*Member) bool {
+// wasLeader reports whether the member has voted for itself, and has more votes of that term than any other.
+func (m *Member) wasLeader(members []*Member) bool {
 	votes := map[string]int{}
 	for _, other := range members {
 		if other.vote.term == m.vote.term && other.vote.leader != "" {
@@ -55,21 +55,21 @@ func (m *Member) led(members []*Member) bool {
 func chooseTables(members []*Member, last Position) (chosen *Member, led bool) {
 	complete := slices.DeleteFunc(slices.Clone(members), func(m *Member) bool { return m.Last != last })
 	slices.SortStableFunc(complete, func(a, b *Member) int { return cmp.Compare(a.vote.term, b.vote.term) })
-	first := slices.IndexFunc(complete, func(m *Member) bool { return m.led(members) })
+	first := slices.IndexFunc(complete, func(m *Member) bool { return m.wasLeader(members) })
 	chosen = complete[max(first, 0)]
 	for _, m := range complete {
-		lead := shape.CompareOffsets(m.consumed, chosen.consumed)
+		lead := shape.CompareOffsets(m.consumerOffsets, chosen.consumerOffsets)
 		switch {
 		case first < 0:
-			lead = cmp.Or(lead, cmp.Compare(len(m.consumed), len(chosen.consumed)))
-		case m.vote.term <= chosen.vote.term && chosen.led(members):
+			lead = cmp.Or(lead, cmp.Compare(len(m.consumerOffsets), len(chosen.consumerOffsets)))
+		case m.vote.term <= chosen.vote.term && chosen.wasLeader(members):
 			lead = 0
-		case lead == 0 && !chosen.led(members) && m.led(members):
+		case lead == 0 && !chosen.wasLeader(members) && m.wasLeader(members):
 			lead = 1
 		}
 		if lead > 0 {
 			chosen = m
 		}
 	}
-	return chosen, chosen.led(members)
+	return chosen, chosen.wasLeader(members)
 }

@@ -15,8 +15,8 @@ const tagReceipt, tagAck, tagBatchAck = "ck", "ack", "bAck"
 // maxBatch is the most messages that a receipt has bits for.
 const maxBatch = 32
 
-// popped is one message of a batch. As JSON it is the body of its acknowledgement.
-type popped struct {
+// poppedMessage is one message of a batch. As JSON it is the body of its acknowledgement.
+type poppedMessage struct {
 	Offset  int64  `json:"ao"`
 	Broker  string `json:"bn,omitempty"`
 	Group   string `json:"c"`
@@ -27,17 +27,17 @@ type popped struct {
 }
 
 // key leaves out the broker's name, which not every record of a batch has.
-func (p popped) key() popped {
+func (p poppedMessage) key() poppedMessage {
 	p.Broker = ""
 	return p
 }
 
-// body has the fields of all three kinds of records.
-type body struct {
-	popped
+// reviveBody is the JSON body of a receipt, an acknowledgement or a batch acknowledgement.
+type reviveBody struct {
+	poppedMessage
 
 	Count     int     `json:"n"`
-	Distances []int64 `json:"d"`  // from Start; none: the messages follow each other
+	Distances []int64 `json:"d"`  // the offsets relative to Start; empty if they are consecutive
 	Acked     int32   `json:"bm"` // a bit for each message
 	Invisible int64   `json:"it"`
 	Suspended bool    `json:"sp"` // the attempt does not count
@@ -46,19 +46,19 @@ type body struct {
 
 // pending is a message without an acknowledgement.
 type pending struct {
-	popped
+	poppedMessage
 
 	receipt   int64 // offset in the revive queue
 	visible   int64 // ms since 1970
 	suspended bool
 }
 
-// unacknowledged is what a stretch of a revive queue leaves open.
-type unacknowledged map[popped]pending
+// unacknowledged has the messages that a range of a revive queue leaves without an acknowledgement.
+type unacknowledged map[poppedMessage]pending
 
 // add takes the record at an offset of the revive queue. One that names no message changes nothing.
 func (u unacknowledged) add(at int64, tag string, text []byte) {
-	var b body
+	var b reviveBody
 	if json.Unmarshal(text, &b) != nil || b.Topic == "" || b.Group == "" {
 		return
 	}
@@ -76,13 +76,13 @@ func (u unacknowledged) add(at int64, tag string, text []byte) {
 				b.Offset = b.Start + b.Distances[i]
 			}
 			if b.Acked>>i&1 == 0 {
-				u[b.key()] = pending{b.popped, at, b.PopTime + b.Invisible, b.Suspended}
+				u[b.key()] = pending{b.poppedMessage, at, b.PopTime + b.Invisible, b.Suspended}
 			}
 		}
 	}
 }
 
-// retry returns the copy of the message v for the retry topic, without what has made v wait.
+// retry returns the copy of the message v for the retry topic, without the properties that have delayed v.
 func (p pending) retry(v *record.View) (record.Draft, error) {
 	d := record.Draft{
 		Topic: p.Topic, Flag: v.Flag, SysFlag: v.SysFlag &^ record.TransactionMask, BornTimestamp: v.BornTimestamp,
@@ -113,7 +113,7 @@ func (p pending) retry(v *record.View) (record.Draft, error) {
 
 // ack returns the acknowledgement for a revive queue.
 func (p pending) ack(topic string, queueID int32) record.Draft {
-	text, _ := json.Marshal(p.popped) // numbers and strings
+	text, _ := json.Marshal(p.poppedMessage) // numbers and strings
 	return record.Draft{
 		Topic: topic, QueueID: queueID, BornTimestamp: p.visible, Body: text,
 		Properties: record.AppendProperty(nil, record.PropertyTags, tagAck),

@@ -24,7 +24,7 @@ const (
 	ackMargin = 1000
 	// roundBytes are appended before the slaves are waited for.
 	roundBytes = 8 << 20
-	// reportEvery is the number of failed passes for one log line: a config sync node that restarts is no news.
+	// reportEvery is after how many failed passes one is logged, so that a restart of config sync logs nothing.
 	reportEvery = 30
 )
 
@@ -35,7 +35,7 @@ var errGone = errors.New("the message is not in its queue")
 type Reviver struct {
 	Store       *store.Store
 	Queues      *queue.Set
-	FirstOffset func() int64 // of the log
+	FirstOffset func() int64 // returns the first offset of the log
 	// Settled waits until the queues have the entire log, and returns a time, ms, before which no timed message is left.
 	Settled func(context.Context) (int64, error)
 	// Progress returns the offset of the last record that RocketMQ has dealt with, for each queue of a revive topic.
@@ -44,11 +44,11 @@ type Reviver struct {
 	CreateTopic func(ctx context.Context, topic string) error
 	Log         *slog.Logger
 
-	// Of the present epoch.
+	// The following fields belong to the present epoch.
 	writer    store.Writer
-	next      map[*queue.Queue]int64 // nothing is open before it
+	next      map[*queue.Queue]int64 // all messages before this offset are acknowledged
 	created   map[string]bool
-	confirmed int64 // log offset
+	confirmed int64 // the log offset up to which the appends are confirmed
 }
 
 // Run makes a pass every second until ctx ends; less often where the queues are so many that listing them takes time.
@@ -66,7 +66,7 @@ func (r *Reviver) Run(ctx context.Context) error {
 		pause = min(max(time.Second, 200*time.Since(began)), 10*time.Second)
 		for _, q := range all {
 			if strings.HasPrefix(q.Topic(), rocketmq.RevivePrefix) && r.next[q] < q.Max() {
-				err = cmp.Or(err, r.pass(ctx, q))
+				err = cmp.Or(err, r.redeliverDue(ctx, q))
 			}
 		}
 		if err == nil {
@@ -81,13 +81,13 @@ func (r *Reviver) Run(ctx context.Context) error {
 	return nil
 }
 
-// pass delivers what is visible again. A record that cannot be read stays open, and holds up no other.
-func (r *Reviver) pass(ctx context.Context, q *queue.Queue) error {
+// redeliverDue delivers what is visible again. A record that cannot be read stays open, and holds up no other.
+func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 	until, err := r.Settled(ctx)
 	if err != nil {
 		return err
 	}
-	from, err := r.start(ctx, q)
+	from, err := r.startOffset(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -132,8 +132,8 @@ func (r *Reviver) pass(ctx context.Context, q *queue.Queue) error {
 	return problem
 }
 
-// start returns the offset at which a pass begins.
-func (r *Reviver) start(ctx context.Context, q *queue.Queue) (int64, error) {
+// startOffset returns the offset at which a pass begins.
+func (r *Reviver) startOffset(ctx context.Context, q *queue.Queue) (int64, error) {
 	first, err := q.MinFrom(r.FirstOffset())
 	if from, known := r.next[q]; known || err != nil {
 		return max(from, first), err

@@ -1,7 +1,7 @@
 // Package slavetrace adds a slave's work to the trace of a message.
 //
 // The frames of the raw link carry no trace, and a slave appends their bytes without looking at records. So a Tracer
-// only notes when the log reached which offset. When the dispatcher later finds a record with a sampled traceparent,
+// only records when the log reached which offset. When the dispatcher later finds a record with a sampled traceparent,
 // the Tracer makes its spans from these times:
 //
 //	slave append        ├────────────────────────────────────────┤

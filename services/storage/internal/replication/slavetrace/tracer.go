@@ -26,13 +26,13 @@ type Tracer struct {
 
 	mu                         sync.Mutex
 	received, written, flushed timeline
-	last                       traced
+	last                       tracedRecord
 }
 
-// traced is a record that has got spans.
-type traced struct {
-	end       int64 // of the record
-	appendEnd int64 // of the append that completed the record
+// tracedRecord is a record that has got spans.
+type tracedRecord struct {
+	end       int64 // where the record ends
+	appendEnd int64 // where the append ends that completed the record
 	parent    trace.SpanID
 }
 
@@ -42,7 +42,7 @@ func New(tracer trace.Tracer, node int64, syncFlush bool, connected func() time.
 	return &Tracer{tracer: tracer, node: node, syncFlush: syncFlush, connected: connected}
 }
 
-// Received notes that the bytes between two offsets have come from the upstream, and are about to be written.
+// Received records that the bytes between two offsets have come from the upstream, and are about to be written.
 func (t *Tracer) Received(from, to int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -50,19 +50,19 @@ func (t *Tracer) Received(from, to int64) {
 		t.received.restart(from)
 		t.written.restart(from)
 		t.flushed.restart(from)
-		t.last = traced{}
+		t.last = tracedRecord{}
 	}
 	t.received.add(to, time.Now())
 }
 
-// Written notes that the log has been written up to an offset.
+// Written records that the log has been written up to an offset.
 func (t *Tracer) Written(to int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.written.add(to, time.Now())
 }
 
-// Flushed notes that the log is durable up to an offset.
+// Flushed records that the log is durable up to an offset.
 func (t *Tracer) Flushed(to int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -82,7 +82,7 @@ func (t *Tracer) Observe(offset int64, v *record.View) {
 	if !tracing.Recorded(ctx) {
 		return
 	}
-	at, ok := t.take(offset+int64(v.Size), trace.SpanContextFromContext(ctx).SpanID())
+	at, ok := t.takeTimes(offset+int64(v.Size), trace.SpanContextFromContext(ctx).SpanID())
 	if !ok {
 		return
 	}
@@ -92,43 +92,43 @@ func (t *Tracer) Observe(offset int64, v *record.View) {
 		attribute.Int64("tandem.node.id", t.node), attribute.Int("tandem.bytes", int(v.Size)),
 		// Queries may still use these released names.
 		attribute.Int64("offset", offset), attribute.String("topic", topic), attribute.Int64("node_id", t.node)))
-	receiving := t.step(ctx, "receive", began, at.received)
+	receiving := t.addSpan(ctx, "receive", began, at.received)
 	if connected := t.connected(); connected.After(began) && !connected.After(at.received) {
-		t.step(receiving, "wait for connection", began, connected)
+		t.addSpan(receiving, "wait for connection", began, connected)
 	}
 	if from, to := later(began, at.busyFrom), earlier(at.busyTo, at.received); from.Before(to) {
-		t.step(receiving, "wait for disk", from, to)
+		t.addSpan(receiving, "wait for disk", from, to)
 	}
-	t.step(ctx, "write", at.received, at.written)
+	t.addSpan(ctx, "write", at.received, at.written)
 	if t.syncFlush {
-		t.step(ctx, "flush", at.written, at.confirmed)
+		t.addSpan(ctx, "flush", at.written, at.confirmed)
 	}
 	span.End(tracing.EndTime(span, at.confirmed))
 }
 
-func (t *Tracer) step(ctx context.Context, name string, from, to time.Time) context.Context {
+func (t *Tracer) addSpan(ctx context.Context, name string, from, to time.Time) context.Context {
 	ctx, span := t.tracer.Start(ctx, name, trace.WithTimestamp(from))
 	span.End(tracing.EndTime(span, to))
 	return ctx
 }
 
-// times say when a record passed each stage.
-type times struct {
+// stageTimes say when a record passed each stage.
+type stageTimes struct {
 	received, written, confirmed time.Time
 	// The slave stored the preceding append in this period. A master holds a small frame back until then.
 	busyFrom, busyTo time.Time
 }
 
-// take returns the times of the record that ends at an offset, unless they are unknown or its spans exist already.
+// takeTimes returns the times of the record that ends at an offset, unless they are unknown or its spans exist already.
 // The messages of a batch that arrive together share their spans.
-func (t *Tracer) take(end int64, parent trace.SpanID) (times, bool) {
+func (t *Tracer) takeTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	received, preceding := t.received.reached(end)
 	if received.at.IsZero() || end <= t.last.end || received.offset == t.last.appendEnd && parent == t.last.parent {
-		return times{}, false
+		return stageTimes{}, false
 	}
-	t.last = traced{end: end, appendEnd: received.offset, parent: parent}
+	t.last = tracedRecord{end: end, appendEnd: received.offset, parent: parent}
 	confirming := &t.written
 	if t.syncFlush {
 		confirming = &t.flushed
@@ -137,7 +137,7 @@ func (t *Tracer) take(end int64, parent trace.SpanID) (times, bool) {
 	confirmed, _ := confirming.reached(end)
 	busy, _ := confirming.reached(preceding.offset)
 	// The flusher and the dispatcher may overtake the goroutine that has written the record.
-	at := times{received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()), busyFrom: preceding.at, busyTo: busy.at}
+	at := stageTimes{received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()), busyFrom: preceding.at, busyTo: busy.at}
 	at.written = earlier(cmp.Or(written.at, at.confirmed), at.confirmed)
 	return at, true
 }

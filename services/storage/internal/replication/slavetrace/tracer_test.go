@@ -70,12 +70,12 @@ func TestWhichRecordsGetSpans(t *testing.T) {
 	check("a record that was not received", 1500, sampled, 0)
 	tracer.Received(1100, 1200)
 	check("a record after a truncation", 1100, sampled, 1)
-	for offset := int64(1200); offset < 500*keptPoints; offset += 100 {
+	for offset := int64(1200); offset < 500*keptSamples; offset += 100 {
 		tracer.Received(offset, offset+100)
 	}
 	check("a record whose times are forgotten", 1200, sampled, 0)
-	check("the last record", 500*keptPoints-100, sampled, 1)
-	if kept := len(tracer.received.points); kept > 2*keptPoints {
+	check("the last record", 500*keptSamples-100, sampled, 1)
+	if kept := len(tracer.received.samples); kept > 2*keptSamples {
 		t.Errorf("%d points are kept", kept)
 	}
 }

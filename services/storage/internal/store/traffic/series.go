@@ -20,7 +20,7 @@ type Figures struct {
 	TenSeconds, Minute, TenMinutes, Hour, Day Window
 }
 
-// ring is a part of the slots of a series. The numbers of its slots count their width from 1970 on.
+// ring is the part of a series' slots that has one resolution. A time's slot is its Unix seconds divided by the width.
 type ring struct {
 	first, slots int64
 	width        int64 // seconds
@@ -36,7 +36,7 @@ var (
 type series struct {
 	last  int64 // the latest second with traffic, since 1970
 	slots [48]Count
-	topic *topicTotal // of its topic, if that had a place
+	topic *topicTotal // the total of its topic, if that is among the MaxTopics
 }
 
 func (s *series) add(second int64, c Count) {
@@ -79,8 +79,8 @@ type totals struct {
 	tomorrow time.Time
 }
 
-// turn begins a new day if now is in one.
-func (t *totals) turn(now time.Time) {
+// rollOver begins a new day if now is in one.
+func (t *totals) rollOver(now time.Time) {
 	if now.Before(t.tomorrow) {
 		return
 	}

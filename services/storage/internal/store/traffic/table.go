@@ -35,7 +35,7 @@ type Table struct {
 	named   map[Name]*series
 	topics  topicTotals
 	swept   time.Time
-	refused time.Time // when a name last found no room
+	refused time.Time // when a name was last refused because the table was full
 }
 
 // NewTable makes a table that counts from now on.
@@ -54,7 +54,7 @@ func (t *Table) AddCalls(now time.Time, c Count, names ...Name) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.all.add(second, c)
-	t.totals.turn(now)
+	t.totals.rollOver(now)
 	t.totals.Now.add(c)
 	for _, name := range names {
 		s := t.find(name, now)
@@ -106,6 +106,6 @@ func (t *Table) Figures(now time.Time, name Name) (Figures, error) {
 func (t *Table) Totals(now time.Time) Totals {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.totals.turn(now)
+	t.totals.rollOver(now)
 	return t.totals.Totals
 }

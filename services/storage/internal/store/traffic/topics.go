@@ -13,11 +13,11 @@ const (
 	OtherTopics = "(other)"
 )
 
-// topicTotal is the traffic of a topic since it got its place.
+// topicTotal is the traffic of a topic since it became one of the MaxTopics.
 type topicTotal struct {
 	Count
 	last    int64 // the latest second with traffic, since 1970
-	dropped bool  // it has lost its place
+	dropped bool  // the topic is no longer listed
 }
 
 // topicTotals only grow, as counters must: a topic's traffic is never moved to the others, or back.
@@ -71,7 +71,7 @@ func (t *Table) ByTopic(now time.Time) map[string]Count {
 	return all
 }
 
-// Drop takes their totals from the topics that are deleted. A topic that has traffic again begins at 0.
+// Drop removes the totals of deleted topics. A topic that has traffic again begins at 0.
 func (t *Table) Drop(deleted func(topic string) (deleted, known bool)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -5,11 +5,11 @@
 //	record ---------> event --------> unit in memory ------> unit in the shared file, queue in the table's file
 //
 // The table is a function of the log. A message adds a unit, and a record of package liteexpiry removes queues. The
-// time from a queue's first message to its removal is a life. RocketMQ leaves no record of a removal, so there a
-// message with queue offset 0 begins the next life.
+// time from a queue's first message to its removal is an incarnation. RocketMQ leaves no record of a removal, so there
+// a message with queue offset 0 begins the next incarnation.
 //
 // Reading a part of the log again changes nothing, as each queue knows where its last message ends. A truncation that
-// takes back the end of a life has the log read from its first offset.
+// takes back the end of an incarnation has the log read from its first offset.
 //
 // RocketMQ's own files of these queues are written only for a hand-back (Export), and read only for what the log no
 // longer says (Settle).

@@ -30,16 +30,16 @@ func (t *Table) queuesDir() string { return filepath.Join(t.root, "consumequeue"
 
 func (t *Table) folder(name string) string { return filepath.Join(t.queuesDir(), name, "0") }
 
-// Found says what Settle has to know of the store at its start.
-type Found struct {
-	First, End int64 // of the log
+// StartInfo is what Reconcile needs to know of the store at its start.
+type StartInfo struct {
+	First, End int64 // the offsets of the log
 	// Taken says that RocketMQ has used the folder last, and Complete that it has stopped cleanly.
 	Taken, Complete bool
 }
 
-// Settle compares the table with the folders that were found, once the log is read. A folder keeps the next offset of
-// a queue whose messages retention has removed. RocketMQ has expired the queues that it has left without a folder.
-func (t *Table) Settle(found Found) error {
+// Reconcile compares the table with the folders that were found, once the log is read. A folder keeps the next offset
+// of a queue whose messages retention has removed. RocketMQ has expired the queues that it has left without a folder.
+func (t *Table) Reconcile(found StartInfo) error {
 	t.mu.RLock()
 	folders, trusted := t.folders, t.rebuilt || found.Taken
 	t.mu.RUnlock()
@@ -64,11 +64,11 @@ func (t *Table) Settle(found Found) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i, name := range folders {
-		t.settle(name, next[i])
+		t.reconcileFolder(name, next[i])
 	}
 	hadAll := t.exported || t.rebuilt // else RocketMQ may never have had a folder
 	for _, q := range all {
-		if found.Taken && found.Complete && hadAll && !q.filed && !q.ended.Load() && q.End <= found.End {
+		if found.Taken && found.Complete && hadAll && !q.hasFolder && !q.ended.Load() && q.End <= found.End {
 			t.remove(q)
 		}
 	}
@@ -76,8 +76,8 @@ func (t *Table) Settle(found Found) error {
 	return nil
 }
 
-// settle takes note of a folder. next is its next queue offset if the log has none of its messages, else 0.
-func (t *Table) settle(name string, next int64) {
+// reconcileFolder registers a folder. next is its next queue offset if the log has none of its messages, else 0.
+func (t *Table) reconcileFolder(name string, next int64) {
 	q := t.queues[name]
 	if next > 0 && next <= maxOffset && (q == nil || q.Max != next) {
 		if q != nil {
@@ -89,7 +89,7 @@ func (t *Table) settle(name string, next int64) {
 		t.stale = append(t.stale, name)
 		return
 	}
-	q.filed = true
+	q.hasFolder = true
 }
 
 // folderEnd returns the next queue offset and the last unit in a queue's folder; 0 if it has no unit.
@@ -208,7 +208,7 @@ func (t *Table) export(s *state, fileSize int64) error {
 		return err
 	}
 	next, last, err := t.folderEnd(s.Name)
-	if err != nil || next == s.Max && (emptied || last.Is(want)) && !t.hasGap(s, fileSize) {
+	if err != nil || next == s.Max && (emptied || last.Matches(want)) && !t.hasGap(s, fileSize) {
 		return err
 	}
 	dir := t.folder(s.Name)

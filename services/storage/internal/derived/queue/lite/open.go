@@ -32,7 +32,7 @@ var ErrBroken = errors.New("the table of lite topics is missing or broken")
 type head struct {
 	dispatched int64 // the table has all records below this log offset
 	rebuildTo  int64 // up to this log offset, the other queues are ahead of the table
-	lastEnded  int64 // the log offset of the last record that has ended a life, or none
+	lastEnded  int64 // the log offset of the last record that has ended an incarnation, or none
 	number     int64 // of the file of units
 	size       int64 // of that file, bytes; 0: there is none
 }
@@ -80,7 +80,7 @@ func (t *Table) Load(dispatched int64) error {
 	}
 	t.queues = make(map[string]*Queue, len(queues))
 	for _, q := range queues {
-		if q.room > 0 {
+		if q.capacity > 0 {
 			q.file = t.file
 		}
 		t.queues[q.Name], t.needed = q, t.needed+q.size()
@@ -139,7 +139,7 @@ func appendNumbers(b []byte, numbers ...int64) []byte {
 
 func appendRow(b []byte, s *state) []byte {
 	return appendNumbers(packed.AppendText(b, s.Name),
-		s.Min, s.Max, s.Front, s.End, max(s.Created, 0), max(s.Last, 0), s.pos, s.base, s.room)
+		s.Min, s.Max, s.Front, s.End, max(s.Created, 0), max(s.Last, 0), s.pos, s.base, s.capacity)
 }
 
 func encode(h head, rows []byte) []byte {
@@ -163,9 +163,9 @@ func decode(b []byte) (h head, queues []*Queue, _ error) {
 	for before := ""; r.Left() > 0 && r.Err() == nil; {
 		q := &Queue{}
 		q.Info = Info{string(r.Take(r.Count())), offset(), offset(), number(), number(), number(), number()}
-		q.extent = extent{pos: number(), base: offset(), room: offset()}
-		placed := q.base <= q.Min && q.Max <= q.base+q.room && q.size() <= h.size-q.pos
-		if q.Name <= before || q.Min > q.Max || !placed && (q.Min < q.Max || q.room > 0) {
+		q.extent = extent{pos: number(), base: offset(), capacity: offset()}
+		placed := q.base <= q.Min && q.Max <= q.base+q.capacity && q.size() <= h.size-q.pos
+		if q.Name <= before || q.Min > q.Max || !placed && (q.Min < q.Max || q.capacity > 0) {
 			r.Failf("the row of %.80q", q.Name)
 		}
 		queues, before = append(queues, q), q.Name

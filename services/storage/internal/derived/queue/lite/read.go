@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
-// ErrOutside says that a queue has no such queue offset, or that its life has ended.
+// ErrOutside says that a queue has no such queue offset, or that its incarnation has ended.
 var ErrOutside = errors.New("the queue offset is outside of the queue")
 
 func (t *Table) stateOf(q *Queue) state {
@@ -17,7 +17,7 @@ func (t *Table) stateOf(q *Queue) state {
 	return q.state
 }
 
-// Info describes a life. One that has ended has no messages.
+// Info describes an incarnation. One that has ended has no messages.
 func (t *Table) Info(q *Queue) Info { return t.stateOf(q).Info }
 
 // Read fills dst with the units from a queue offset on, and returns how many there were.
@@ -66,13 +66,13 @@ func (t *Table) MinFrom(q *Queue, first int64) (int64, error) {
 	}
 }
 
-// The methods of a state are for who holds Table.saving: meanwhile no file is closed, and no unit is replaced.
+// The caller of a state's methods must hold Table.saving, so that no file is closed and no unit is replaced.
 
 // fromTail copies what the tail has of the units from a queue offset on, and returns the part of dst before them.
 func (s *state) fromTail(from int64, dst []queuefile.Unit) []queuefile.Unit {
-	before := min(max(s.stored()-from, 0), int64(len(dst)))
+	before := min(max(s.savedEnd()-from, 0), int64(len(dst)))
 	if before < int64(len(dst)) {
-		copy(dst[before:], s.tail[from+before-s.stored():])
+		copy(dst[before:], s.tail[from+before-s.savedEnd():])
 	}
 	return dst[:before]
 }
@@ -150,13 +150,14 @@ func search(lo, hi int64, get func(int64) (queuefile.Unit, error), reached func(
 	return lo, nil
 }
 
-// extent is the place of a queue's units in a file: from the queue offset base on, with room for so many.
+// extent is the place of a queue's units in a file. It begins with the queue offset base, and has room for capacity
+// units.
 type extent struct {
-	file            *unitFile // nil: there is no place yet
-	pos, base, room int64
+	file                *unitFile // nil: there is no place yet
+	pos, base, capacity int64
 }
 
-func (x extent) size() int64 { return x.room * queuefile.UnitSize }
+func (x extent) size() int64 { return x.capacity * queuefile.UnitSize }
 
 // posOf returns the byte offset of a unit in the file.
 func (x extent) posOf(at int64) int64 { return x.pos + (at-x.base)*queuefile.UnitSize }

@@ -205,11 +205,11 @@ func (w *writer) save(s *state) error {
 	if s.Min == s.Max {
 		return nil
 	}
-	if s.file != nil && s.file == t.file && s.Max <= s.base+s.room {
+	if s.file != nil && s.file == t.file && s.Max <= s.base+s.capacity {
 		if len(s.tail) == 0 {
 			return nil
 		}
-		return s.bytes(s.stored(), s.Max, func(at int64, b []byte) error { return w.write(b, s.posOf(at)) })
+		return s.bytes(s.savedEnd(), s.Max, func(at int64, b []byte) error { return w.write(b, s.posOf(at)) })
 	}
 	if t.file == nil {
 		t.number++
@@ -217,7 +217,7 @@ func (w *writer) save(s *state) error {
 			return err
 		}
 	}
-	x := extent{file: t.file, pos: t.file.size, base: s.Min, room: max(2*(s.Max-s.Min), minRoom)}
+	x := extent{file: t.file, pos: t.file.size, base: s.Min, capacity: max(2*(s.Max-s.Min), minRoom)}
 	t.file.size += x.size()
 	err := s.bytes(s.Min, s.Max, func(at int64, b []byte) error { return w.add(b, x.posOf(at)) })
 	s.extent = x

@@ -14,8 +14,8 @@ import (
 // none stands for no log offset.
 const none int64 = -1
 
-// Is reports whether a name is the name of a lite topic's queue. It agrees with rocketmq.SplitLiteQueue.
-func Is[T string | []byte](name T) bool {
+// IsQueueName reports whether a name is the name of a lite topic's queue. It agrees with rocketmq.SplitLiteQueue.
+func IsQueueName[T string | []byte](name T) bool {
 	const prefix = len(rocketmq.LiteQueuePrefix)
 	if len(name) < prefix+3 || string(name[:prefix]) != rocketmq.LiteQueuePrefix {
 		return false
@@ -35,7 +35,7 @@ type Info struct {
 	Min, Max int64 // its first and its next queue offset
 	// Front is the log offset of its first message, if it has one. End is where its last message ends; 0: unknown.
 	Front, End int64
-	// Created and Last are the store times of the first and the last message of this life, ms; 0: unknown.
+	// Created and Last are the store times of the first and the last message of this incarnation, ms; 0: unknown.
 	Created, Last int64
 }
 
@@ -46,29 +46,29 @@ type state struct {
 	tail []queuefile.Unit // the last units, which are in no file yet
 }
 
-// stored returns the queue offset up to which the units are in the extent.
-func (s *state) stored() int64 { return s.Max - int64(len(s.tail)) }
+// savedEnd returns the queue offset up to which the units are in the extent.
+func (s *state) savedEnd() int64 { return s.Max - int64(len(s.tail)) }
 
-// Queue is one life of a lite topic's queue. Its fields are guarded by Table.mu.
+// Queue is one incarnation of a lite topic's queue. Its fields are guarded by Table.mu.
 type Queue struct {
 	state
-	ended atomic.Bool
-	filed bool // it has a folder below consumequeue/
+	ended     atomic.Bool
+	hasFolder bool // it has a folder below consumequeue/
 }
 
-// Table is the queues of all lite topics. Gather, Commit, Discard, Mend, Truncate and Settle exclude each other. All
+// Table is the queues of all lite topics. Gather, Commit, Discard, Repair, Truncate and Reconcile exclude each other. All
 // other methods may be called at any time.
 type Table struct {
 	fsys   vfs.FS
 	root   string
 	syncFS func(fd int) error // syncs the file system of a file
 
-	events []event // gathered
+	events []event // are gathered, and not committed yet
 	names  []byte  // the names in events
 
 	saving chan struct{} // is full while files are written, or units are taken away; guards what follows
 	file   *unitFile     // takes new units; nil: none yet
-	number int64         // of the last file of units
+	number int64         // the number of the last file of units
 	older  []*unitFile   // these go when the table's file no longer names them
 	saved  head          // as in the table's file
 
@@ -86,7 +86,7 @@ type Table struct {
 	unsaved  int      // units in tails
 	needed   int64    // bytes of all extents
 	rewrites int      // grows when units may have been replaced
-	folders  []string // found below consumequeue/, until Settle
+	folders  []string // found below consumequeue/, until Reconcile
 	stale    []string // folders below consumequeue/ that are out of date
 	rebuilt  bool     // the table's file did not count at Open
 	exported bool     // all queues had their folders at the last stop
@@ -112,7 +112,7 @@ func (t *Table) Dispatched() int64 {
 	return t.dispatched
 }
 
-// Lookup returns the present life of a queue, or nil. Without one, the Info has only the name.
+// Lookup returns the present incarnation of a queue, or nil. Without one, the Info has only the name.
 func (t *Table) Lookup(name string) (*Queue, Info) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -176,23 +176,23 @@ func (t *Table) all() []*Queue {
 	return t.sorted
 }
 
-// add begins a life at a queue offset. t.mu is held.
+// add begins an incarnation at a queue offset. t.mu is held.
 func (t *Table) add(name string, at, created int64) *Queue {
 	q := &Queue{state: state{Info: Info{Name: name, Min: at, Max: at, Created: created}}}
 	t.queues[name], t.added = q, append(t.added, q)
 	t.peak = max(t.peak, len(t.queues))
-	t.touch(q)
+	t.markChanged(q)
 	return q
 }
 
-// remove ends a life. t.mu is held.
+// remove ends an incarnation. t.mu is held.
 func (t *Table) remove(q *Queue) {
 	delete(t.queues, q.Name)
 	q.ended.Store(true)
 	t.removed = true
 	t.empty(q)
-	t.unfile(q)
-	t.touch(q)
+	t.markFolderStale(q)
+	t.markChanged(q)
 	if len(t.queues) <= t.peak/4 { // a map keeps the memory of its largest size
 		smaller := make(map[string]*Queue, len(t.queues))
 		for name, q := range t.queues {
@@ -208,17 +208,17 @@ func (t *Table) empty(q *Queue) {
 	q.Min, q.Front, q.extent, q.tail = q.Max, 0, extent{}, nil
 }
 
-// unfile has the queue's folder removed, if it has one. t.mu is held.
-func (t *Table) unfile(q *Queue) {
-	if q.filed {
-		q.filed, t.stale = false, append(t.stale, q.Name)
+// markFolderStale has the queue's folder removed, if it has one. t.mu is held.
+func (t *Table) markFolderStale(q *Queue) {
+	if q.hasFolder {
+		q.hasFolder, t.stale = false, append(t.stale, q.Name)
 	}
 }
 
-// touch notes a change of a queue. t.mu is held.
-func (t *Table) touch(q *Queue) {
+// markChanged records a change of a queue. t.mu is held.
+func (t *Table) markChanged(q *Queue) {
 	t.changed = true
 	for _, w := range t.watchers {
-		w.note(q.Name)
+		w.add(q.Name)
 	}
 }

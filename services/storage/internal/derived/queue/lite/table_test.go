@@ -163,7 +163,7 @@ func TestRetentionKeepsTheNextOffset(t *testing.T) {
 	again := New(table.fsys, "/s", []string{a, b})
 	check(t, again.Rebuild(0))
 	readLog(again, []entry{3: {b, 1}, 4: {b, 2}}, 3)
-	check(t, again.Settle(Found{First: unitOf(3).Offset, End: unitOf(5).Offset}))
+	check(t, again.Reconcile(StartInfo{First: unitOf(3).Offset, End: unitOf(5).Offset}))
 	if _, info := again.Lookup(a); info.Max != 2 || !reflect.DeepEqual(contents(t, again), want) {
 		t.Errorf("after a rebuild a ends at %d, and the table has %v", info.Max, contents(t, again))
 	}
@@ -183,7 +183,7 @@ func TestMendFillsWhatDamageHasLeftOut(t *testing.T) {
 		check(t, table.Save())
 		for i, e := range log {
 			keep := func(queuefile.Unit) bool { return true }
-			if did, err := table.Mend([]byte(name), e.at, unitOf(i), 1, 0, keep); did != (i == damaged) || err != nil {
+			if did, err := table.Repair([]byte(name), e.at, unitOf(i), 1, 0, keep); did != (i == damaged) || err != nil {
 				t.Errorf("record %d, with %d damaged: %v, %v", i, damaged, did, err)
 			}
 		}
@@ -243,7 +243,7 @@ func TestFormatExample(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add(appendRow(nil, &state{Info{"%LMQ%$p$a", 0, 1, 16, 116, 7, 7}, extent{room: 4}, nil}))
+	f.Add(appendRow(nil, &state{Info{"%LMQ%$p$a", 0, 1, 16, 116, 7, 7}, extent{capacity: 4}, nil}))
 	f.Fuzz(func(t *testing.T, rows []byte) {
 		_, queues, err := decode(encode(head{lastEnded: none, size: 80}, rows))
 		if err != nil && !errors.Is(err, ErrBroken) {
@@ -260,7 +260,7 @@ func FuzzIs(f *testing.F) {
 		f.Add(name)
 	}
 	f.Fuzz(func(t *testing.T, name string) {
-		if _, _, want := rocketmq.SplitLiteQueue(name); Is(name) != want || Is([]byte(name)) != want {
+		if _, _, want := rocketmq.SplitLiteQueue(name); IsQueueName(name) != want || IsQueueName([]byte(name)) != want {
 			t.Fatalf("%q: want %v", name, want)
 		}
 	})

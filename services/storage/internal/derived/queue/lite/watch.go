@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// maxNoted bounds the names that wait in a Watcher.
-const maxNoted = 1 << 21
+// maxPendingNames bounds the names that wait in a Watcher.
+const maxPendingNames = 1 << 21
 
 // ErrBehind ends a watch whose owner does not take the changes.
 var ErrBehind = errdefs.New(errdefs.Aborted, "WATCH_BEHIND", "too many lite topics have changed since the last answer").
@@ -47,7 +47,7 @@ func (w *Watcher) Take() ([]string, error) {
 	w.t.mu.Lock()
 	defer w.t.mu.Unlock()
 	names := w.changed
-	if len(names) >= maxNoted {
+	if len(names) >= maxPendingNames {
 		return nil, ErrBehind
 	}
 	if w.changed = nil; len(names) > keptRoom {
@@ -57,8 +57,8 @@ func (w *Watcher) Take() ([]string, error) {
 	return names, nil
 }
 
-func (w *Watcher) note(name string) {
-	if _, listed := w.listed[name]; listed || len(w.changed) >= maxNoted {
+func (w *Watcher) add(name string) {
+	if _, listed := w.listed[name]; listed || len(w.changed) >= maxPendingNames {
 		return
 	}
 	w.listed[name], w.changed = struct{}{}, append(w.changed, name)

@@ -81,7 +81,7 @@ func (t *Table) Commit(dispatched int64) {
 func (t *Table) apply(name []byte, e event) {
 	q := t.queues[string(name)]
 	if q != nil && e.unit.Offset < q.End || e.at > maxOffset {
-		return // the queue has this record already, or it belongs to an earlier life
+		return // the queue has this record already, or it belongs to an earlier incarnation
 	}
 	if q != nil && q.endsWith(e.at) {
 		t.remove(q)
@@ -103,10 +103,10 @@ func (t *Table) apply(name []byte, e event) {
 		q.tail = append(q.tail, queuefile.BlankUnit())
 	}
 	q.tail, q.Max, q.End, q.Last = append(q.tail, e.unit), e.at+1, e.unit.End(), e.storeTime
-	t.touch(q)
+	t.markChanged(q)
 }
 
-// endsWith reports whether a later record with this queue offset ends the life.
+// endsWith reports whether a later record with this queue offset ends the incarnation.
 func (q *Queue) endsWith(at int64) bool {
 	return at == expires || at != q.Max && (at == 0 || q.Min == q.Max || at-q.Max > maxGap)
 }
@@ -120,9 +120,9 @@ func (t *Table) Seed(name string, next int64) {
 	}
 }
 
-// Mend gives a repaired record its unit, and reports whether it lacked one. The record is in the log, which begins at
+// Repair gives a repaired record its unit, and reports whether it lacked one. The record is in the log, which begins at
 // first, and nothing is gathered. keep says whether another unit in that place has to stay.
-func (t *Table) Mend(
+func (t *Table) Repair(
 	name []byte, at int64, u queuefile.Unit, storeTime, first int64, keep func(queuefile.Unit) bool,
 ) (bool, error) {
 	defer t.lockFiles()()
@@ -135,13 +135,13 @@ func (t *Table) Mend(
 	}
 	s := q.state
 	t.mu.Unlock()
-	// Of the records before a queue's first one, only those that lead up to it can be of its life.
+	// Of the records before a queue's first one, only those that lead up to it can be of its incarnation.
 	if at >= s.Max || s.Min-at > maxGap || u.Offset < first || (u.Offset < s.Front) != (at < s.Min) {
 		return false, nil
 	}
 	lo := min(at, s.Min)
 	if at >= s.Min {
-		if there, err := s.unit(at); err != nil || there.Is(u) || there.Valid() && !there.Blank() && keep(there) {
+		if there, err := s.unit(at); err != nil || there.Matches(u) || there.Valid() && !there.Blank() && keep(there) {
 			return false, err
 		}
 	}
@@ -154,13 +154,13 @@ func (t *Table) Mend(
 	defer t.mu.Unlock()
 	t.empty(q)
 	q.Min, q.Front, q.tail, t.unsaved = lo, units[0].Offset, units, t.unsaved+len(units)
-	t.unfile(q)
-	t.touch(q)
+	t.markFolderStale(q)
+	t.markChanged(q)
 	return true, nil
 }
 
-// MendExpiry obeys a repaired record of package liteexpiry. Nothing is gathered.
-func (t *Table) MendExpiry(offset int64, body []byte) {
+// RepairExpiry applies a repaired record of package liteexpiry. Nothing is gathered.
+func (t *Table) RepairExpiry(offset int64, body []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name := range liteexpiry.Names(body) {
@@ -169,7 +169,7 @@ func (t *Table) MendExpiry(offset int64, body []byte) {
 }
 
 // Truncate durably removes the units of the messages that end after a log offset, and forgets what is gathered. The
-// log has to be read on from Dispatched, which is 0 if a life that had ended goes on.
+// log has to be read on from Dispatched, which is 0 if an incarnation that had ended goes on.
 func (t *Table) Truncate(offset int64) error {
 	t.Discard()
 	defer t.lockFiles()()
@@ -209,14 +209,14 @@ func (t *Table) truncate(q *Queue, offset int64) error {
 		t.remove(q)
 		return nil
 	}
-	keep := int(max(at-q.stored(), 0))
+	keep := int(max(at-q.savedEnd(), 0))
 	t.unsaved -= len(q.tail) - keep
 	q.tail, q.Max, q.End = q.tail[:keep], at, last.End()
 	if q.Min == q.Max {
 		t.empty(q)
 	}
-	t.unfile(q)
-	t.touch(q)
+	t.markFolderStale(q)
+	t.markChanged(q)
 	return nil
 }
 
@@ -234,17 +234,17 @@ func (t *Table) DropBefore(first int64) error {
 		}
 		t.mu.Lock()
 		if !q.ended.Load() {
-			t.raise(q, s.Max, at, front)
+			t.raiseMin(q, s.Max, at, front)
 		}
 		t.mu.Unlock()
 	}
 	return nil
 }
 
-// raise lets a queue begin at a queue offset, which was found when the queue ended at end. t.mu is held.
-func (t *Table) raise(q *Queue, end, at, front int64) {
+// raiseMin lets a queue begin at a queue offset, which was found when the queue ended at end. t.mu is held.
+func (t *Table) raiseMin(q *Queue, end, at, front int64) {
 	for at >= end && at < q.Max { // messages have come since, and they are in the tail
-		if u := q.tail[at-q.stored()]; !u.Blank() {
+		if u := q.tail[at-q.savedEnd()]; !u.Blank() {
 			front = u.Offset
 			break
 		}
@@ -253,7 +253,7 @@ func (t *Table) raise(q *Queue, end, at, front int64) {
 	if q.Min, q.Front = at, front; at == q.Max {
 		t.empty(q)
 	}
-	t.touch(q)
+	t.markChanged(q)
 }
 
 // Beyond reports whether the table has anything of records that end after a log offset.

@@ -2,9 +2,9 @@ package queuefile
 
 // ReadCached is ReadAt for a caller that must not wait for the disk. It returns false unless the file is open and the
 // bytes are in memory. Anybody may call it.
-func (r *Row) ReadCached(b []byte, pos int64) bool {
-	moves, start := r.moves.Load(), r.Start(pos)
-	if r.Shelved() != nil {
+func (r *FileList) ReadCached(b []byte, pos int64) bool {
+	moves, start := r.packCount.Load(), r.Start(pos)
+	if r.Packed() != nil {
 		return false
 	}
 	r.pool.mu.Lock()
@@ -14,7 +14,7 @@ func (r *Row) ReadCached(b []byte, pos int64) bool {
 		return false
 	}
 	defer r.pool.releaseAtOnce(h)
-	return h.f.ReadCached(b, pos-start) && moves == r.moves.Load()
+	return h.f.ReadCached(b, pos-start) && moves == r.packCount.Load()
 }
 
 // releaseAtOnce is release, but leaves it to a goroutine to close a removed file, which may wait for the disk. The next

@@ -9,16 +9,16 @@ import (
 )
 
 func TestOnlyAReadAndAWriteOfTheSameBytesWaitForEachOther(t *testing.T) {
-	read := func(r *Row) error { return r.ReadAt(make([]byte, 20), 20) }
-	write := func(pos int64) func(*Row) error {
-		return func(r *Row) error { return r.WriteAt([]byte("the unit of 20 bytes"), pos) }
+	read := func(r *FileList) error { return r.ReadAt(make([]byte, 20), 20) }
+	write := func(pos int64) func(*FileList) error {
+		return func(r *FileList) error { return r.WriteAt([]byte("the unit of 20 bytes"), pos) }
 	}
-	shorten := func(r *Row) error {
+	shorten := func(r *FileList) error {
 		_, err := r.Shorten(20)
 		return err
 	}
 	for name, c := range map[string]struct {
-		slow, other func(*Row) error
+		slow, other func(*FileList) error
 		waits       bool
 	}{
 		"a write over a read":      {read, write(20), true},
@@ -31,12 +31,12 @@ func TestOnlyAReadAndAWriteOfTheSameBytesWaitForEachOther(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fsys := memfs.New()
-				row := NewRow(NewPool(fsys, 1), "q", 100)
+				row := NewFileList(NewPool(fsys, 1), "q", 100)
 				if err := write(20)(&row); err != nil {
 					t.Fatal(err)
 				}
 				goOn, results := holdNextOperation(fsys), make(chan error, 2)
-				for _, access := range []func(*Row) error{c.slow, c.other} {
+				for _, access := range []func(*FileList) error{c.slow, c.other} {
 					go func() { results <- access(&row) }()
 					synctest.Wait()
 				}

@@ -15,18 +15,18 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-// PackedFileName is the name of the shelf in a store's folder.
+// PackedFileName is the path of the PackedFile in a store's folder.
 const PackedFileName = "tandem/shelf"
 
 const (
 	packedMagic      = 0x54534831 // TSH1
-	packedHeaderSize = 29         // of a header without its topic, bytes
+	packedHeaderSize = 29         // bytes, without the topic
 	packChunkSize    = 4096 * UnitSize
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrPackedSync says that the disk has failed to make the shelf durable.
+// ErrPackedSync says that the disk has failed to make the packed file durable.
 var ErrPackedSync = errors.New("sync shelf")
 
 // Key names a queue.
@@ -76,10 +76,10 @@ type PackedQueue struct {
 	Extent
 
 	file vfs.File
-	at   int64 // of its first unit
+	at   int64 // the position of its first unit in the file
 }
 
-// ReadAt reads whole units from byte pos of the queue on. They are blank in front of the extent and zeros behind it. It
+// ReadAt reads whole units from byte pos of the queue on. They are blank before the extent and zeros after it. It
 // fails after the Rewrite that has replaced the entry.
 func (e *PackedQueue) ReadAt(b []byte, pos int64) error {
 	for ; len(b) > 0 && pos < e.From*UnitSize; b, pos = b[UnitSize:], pos+UnitSize {
@@ -111,11 +111,11 @@ type QueueToPack struct {
 type PackedFile struct {
 	fsys vfs.FS
 	name string
-	file vfs.File // nil: there is none
-	end  int64    // behind the last entry
+	file vfs.File // is nil while no file exists
+	end  int64    // the position after the last entry
 }
 
-// OpenPackedFile opens the shelf of a store's folder, which need not have one, with os.O_RDONLY or os.O_RDWR. It returns the
+// OpenPackedFile opens the packed file of a store's folder, which need not have one, with os.O_RDONLY or os.O_RDWR. It returns the
 // last entry of each queue.
 func OpenPackedFile(fsys vfs.FS, root string, flag int) (*PackedFile, map[Key]*PackedQueue, error) {
 	s := &PackedFile{fsys: fsys, name: filepath.Join(root, PackedFileName)}

@@ -27,8 +27,8 @@ type Pool struct {
 }
 
 type fileKey struct {
-	row   *Row
-	start int64 // byte offset of the file in the row
+	list  *FileList
+	start int64 // byte offset of the file in the file list
 }
 
 // handle is an open file. All fields but f and key are guarded by Pool.mu.
@@ -47,7 +47,7 @@ func NewPool(fsys vfs.FS, limit int) *Pool {
 	return p
 }
 
-func (k fileKey) path() string { return filepath.Join(k.row.dir, mappedfile.Name(k.start)) }
+func (k fileKey) path() string { return filepath.Join(k.list.dir, mappedfile.Name(k.start)) }
 
 // acquire opens a file that exists; release it.
 func (p *Pool) acquire(k fileKey) (*handle, error) {
@@ -65,7 +65,7 @@ func (p *Pool) acquire(k fileKey) (*handle, error) {
 		if err != nil {
 			return nil, fmt.Errorf("open queue file: %w", err)
 		}
-		if e, err := p.admit(k, f, removed); e != nil || err != nil {
+		if e, err := p.add(k, f, removed); e != nil || err != nil {
 			return e, err
 		}
 	}
@@ -83,7 +83,7 @@ func (p *Pool) create(k fileKey, size int64) (*handle, error) {
 	if err := f.Truncate(size); err != nil {
 		return nil, errors.Join(fmt.Errorf("make queue file: %w", err), f.Close())
 	}
-	return p.admit(k, f, removed)
+	return p.add(k, f, removed)
 }
 
 // openFile opens a file. Where there is no free descriptor, idle files of the pool give theirs.
@@ -105,9 +105,10 @@ func (p *Pool) openFile(k fileKey, flag int) (vfs.File, error) {
 	}
 }
 
-// admit adds a file to the pool, unless another goroutine has added it first. removed is the count of removals from before f was opened. When
-// files were removed since, f may be a removed file whose name a new file has now: admit then closes f and returns nil.
-func (p *Pool) admit(k fileKey, f vfs.File, removed int64) (*handle, error) {
+// add adds a file to the pool, unless another goroutine has added it first. removed is the count of removals from
+// before f was opened. When files were removed since, f may be a removed file whose name a new file has now: add then
+// closes f and returns nil.
+func (p *Pool) add(k fileKey, f vfs.File, removed int64) (*handle, error) {
 	p.mu.Lock()
 	if p.removed != removed {
 		p.mu.Unlock()

@@ -25,9 +25,9 @@ func check(t testing.TB, err error) {
 func TestPoolUnderLoad(t *testing.T) {
 	const rows, limit, users = 20, 4, 6
 	p := NewPool(memfs.New(), limit)
-	all := make([]Row, rows)
+	all := make([]FileList, rows)
 	for i := range all {
-		all[i] = NewRow(p, filepath.Join("/q", string(rune('a'+i)), "0"), 64)
+		all[i] = NewFileList(p, filepath.Join("/q", string(rune('a'+i)), "0"), 64)
 		check(t, all[i].WriteAt(bytes.Repeat([]byte{byte(i)}, 200), 0))
 	}
 	var wg sync.WaitGroup
@@ -58,14 +58,14 @@ func TestShorten(t *testing.T) {
 	for pos := int64(10); pos <= 250; pos += 10 {
 		fsys := memfs.New()
 		p := NewPool(fsys, 4)
-		r := NewRow(p, "/q/T/0", 100)
+		r := NewFileList(p, "/q/T/0", 100)
 		check(t, r.WriteAt(full, 0))
 		changed, err := r.Shorten(pos)
 		check(t, err)
 		if changed != (pos%100 != 0 && pos < 250) {
 			t.Errorf("at %d: changed %v", pos, changed)
 		}
-		if want := (pos + 99) / 100 * 100; r.Files != (Run{0, want}) {
+		if want := (pos + 99) / 100 * 100; r.Files != (FileRange{0, want}) {
 			t.Errorf("at %d: files %v", pos, r.Files)
 		}
 		for at := int64(0); at < r.Files.Hi; at += 10 {
@@ -86,21 +86,21 @@ func TestShorten(t *testing.T) {
 
 func TestTheFirstFileStaysWhenItIsTruncatedAtItsStart(t *testing.T) {
 	p := NewPool(memfs.New(), 4)
-	r := NewRow(p, "/q/T/0", 100)
+	r := NewFileList(p, "/q/T/0", 100)
 	check(t, r.WriteAt(bytes.Repeat([]byte{7}, 250), 300))
 	changed, err := r.Shorten(300)
 	check(t, err)
-	if !changed || r.Files != (Run{300, 400}) {
+	if !changed || r.Files != (FileRange{300, 400}) {
 		t.Errorf("changed %v, files %v", changed, r.Files)
 	}
 	check(t, p.Close())
 }
 
 func TestAdoptKeepsTheRunThatLeadsThere(t *testing.T) {
-	for start, want := range map[int64]Run{0: {0, 200}, 100: {0, 200}, 200: {0, 200}, 300: {300, 400}, 400: {300, 400}, 500: {500, 500}} {
+	for start, want := range map[int64]FileRange{0: {0, 200}, 100: {0, 200}, 200: {0, 200}, 300: {300, 400}, 400: {300, 400}, 500: {500, 500}} {
 		fsys := memfs.New()
 		p := NewPool(fsys, 4)
-		r := NewRow(p, "/q/T/0", 100)
+		r := NewFileList(p, "/q/T/0", 100)
 		check(t, fsys.MkdirAll("/q/T/0", 0o755))
 		for _, at := range []int64{0, 100, 300} {
 			f, err := fsys.OpenFile(filepath.Join("/q/T/0", mappedfile.Name(at)), os.O_RDWR|os.O_CREATE, 0o644)
@@ -134,7 +134,7 @@ func TestHolesStayHoles(t *testing.T) {
 		check(t, err)
 	}
 	f := &written{File: file}
-	changed, err := zeroBehind(f, 101, size)
+	changed, err := zeroFrom(f, 101, size)
 	check(t, err)
 	if !changed {
 		t.Error("nothing changed")
@@ -148,7 +148,7 @@ func TestHolesStayHoles(t *testing.T) {
 	if b[100] != 1 || bytes.Count(b, []byte{0}) != size-1 {
 		t.Errorf("%d bytes are not zero", size-bytes.Count(b, []byte{0}))
 	}
-	if changed, err = zeroBehind(f, 101, size); changed || err != nil {
+	if changed, err = zeroFrom(f, 101, size); changed || err != nil {
 		t.Errorf("again: %v, %v", changed, err)
 	}
 	check(t, f.Close())

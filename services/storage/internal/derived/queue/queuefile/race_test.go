@@ -33,7 +33,7 @@ func TestAReaderDoesNotBringBackARemovedFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	pool := NewPool(p, 1)
-	row := NewRow(pool, "q", 100)
+	row := NewFileList(pool, "q", 100)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -47,8 +47,8 @@ func TestAReaderDoesNotBringBackARemovedFile(t *testing.T) {
 	read := make(chan error, 1)
 	go func() { read <- row.ReadAt(make([]byte, 3), 0) }()
 	<-opened
-	must(row.remove(Run{0, 100}))
-	row.Files = Run{}
+	must(row.remove(FileRange{0, 100}))
+	row.Files = FileRange{}
 	close(p.goOn)
 	<-read // it saw the old file, or none
 	must(row.WriteAt([]byte("newer"), 0))

@@ -17,18 +17,18 @@ import (
 type Folder struct {
 	Topic string
 	ID    int32
-	Files []Found
+	Files []FileInfo
 }
 
-// Found is a file in it.
-type Found struct{ Start, Size int64 }
+// FileInfo is the byte offset and the size of a queue's file.
+type FileInfo struct{ Start, Size int64 }
 
-func (d *Folder) path(f Found) string {
+func (d *Folder) path(f FileInfo) string {
 	return filepath.Join(d.Topic, strconv.Itoa(int(d.ID)), mappedfile.Name(f.Start))
 }
 
-// Scan lists all queue files below dir, which need not exist. Names that are none are left alone and counted; legal says
-// which topics are.
+// Scan lists all queue files below dir, which need not exist. It only counts other names, and topics that are not
+// legal.
 func Scan(fsys vfs.FS, dir string, legal func(topic string) bool) (found []Folder, foreign int, err error) {
 	topics, err := list(fsys, dir)
 	if err != nil {
@@ -75,7 +75,7 @@ func (d *Folder) scan(fsys vfs.FS, dir string) (foreign int, err error) {
 			foreign++
 			continue
 		}
-		d.Files = append(d.Files, Found{start, e.Size})
+		d.Files = append(d.Files, FileInfo{start, e.Size})
 	}
 	return foreign, nil
 }

@@ -5,13 +5,13 @@ import (
 	"math"
 )
 
-// UnitSize of a unit in a file, bytes.
+// UnitSize is the bytes of a unit in a file.
 const UnitSize = 20
 
 // Unit is one entry of a queue.
 type Unit struct {
-	Offset   int64 // of the record in the log, bytes
-	Size     int32 // of the record, bytes
+	Offset   int64 // the record's log offset
+	Size     int32 // the record's size in bytes
 	TagsCode int64 // hash of the tags, or when a delayed message is due, ms
 }
 
@@ -30,8 +30,8 @@ func (u Unit) Valid() bool { return u.Offset >= 0 && u.Size > 0 }
 // Extended reports whether the tags code is the address of more in RocketMQ's ConsumeQueueExt (isExtAddr): no hash is that low.
 func (u Unit) Extended() bool { return u.TagsCode < math.MinInt32 }
 
-// Is reports whether u points to the same record as w and says at least as much: u equals w, or has an address where w has the hash.
-func (u Unit) Is(w Unit) bool {
+// Matches reports whether u equals w, or differs only by having a ConsumeQueueExt address in place of the tags' hash.
+func (u Unit) Matches(w Unit) bool {
 	return u.Offset == w.Offset && u.Size == w.Size && (u.TagsCode == w.TagsCode || u.Extended())
 }
 
@@ -42,7 +42,7 @@ func AppendUnit(dst []byte, u Unit) []byte {
 	return binary.BigEndian.AppendUint64(dst, uint64(u.TagsCode))
 }
 
-// DecodeUnit decodes the unit that b, of Size bytes at least, begins with.
+// DecodeUnit decodes the first UnitSize bytes of b.
 func DecodeUnit(b []byte) Unit {
 	return Unit{
 		Offset:   int64(binary.BigEndian.Uint64(b)),

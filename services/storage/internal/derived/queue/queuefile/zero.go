@@ -10,8 +10,8 @@ import (
 
 const zeroStep = 4096 // bytes
 
-// dataFrom returns where from on, up to size, the first block that is not all zeros begins, or from where that lies in it; size where
-// there is none. Holes are not read.
+// dataFrom returns the first position in [from, size) that lies in a block with non-zero bytes, or size. It reads no
+// holes.
 func dataFrom(f vfs.File, from, size int64) (int64, error) {
 	var b, zeros [zeroStep]byte
 	fd, holes := f.Fd()
@@ -37,9 +37,9 @@ func dataFrom(f vfs.File, from, size int64) (int64, error) {
 	return size, nil
 }
 
-// zeroBehind makes [from, size) of f zeros. It writes only where something else is, so that holes stay holes, and reports
+// zeroFrom makes [from, size) of f zeros. It writes only where something else is, so that holes stay holes, and reports
 // whether it wrote.
-func zeroBehind(f vfs.File, from, size int64) (changed bool, err error) {
+func zeroFrom(f vfs.File, from, size int64) (changed bool, err error) {
 	var zeros [zeroStep]byte
 	for {
 		if from, err = dataFrom(f, from, size); err != nil || from >= size {

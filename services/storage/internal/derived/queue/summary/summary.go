@@ -15,12 +15,13 @@ import (
 type Summary struct {
 	FileSize   int64 // of every queue file, bytes
 	Dispatched int64 // log offset below which every message is in its queue
-	// Owed is where in the log the first message ends that lacks a unit in a queue which only RocketMQ builds; 0: none.
-	Owed    int64
-	Light   bool     // Dispatched holds for light queues too
-	Lite    bool     // the queues of lite topics are in their own table, for which Dispatched holds too
-	Batched []string // topics of type BatchCQ
-	Queues  []Extent
+	// FirstUnbuilt is the log offset after the first message that lacks a unit in a queue which only RocketMQ builds,
+	// or 0.
+	FirstUnbuilt int64
+	Light        bool     // Dispatched holds for light queues too
+	Lite         bool     // the queues of lite topics are in their own table, for which Dispatched holds too
+	Batched      []string // topics of type BatchCQ
+	Queues       []Extent
 }
 
 // Extent is what one queue holds: queue offsets [Min, Max).
@@ -65,8 +66,8 @@ func (s *Summary) save(fsys vfs.FS, file string) error {
 // Encode returns the text.
 func (s *Summary) Encode() []byte {
 	b := fmt.Appendf(nil, "%s\nfilesize %d\ndispatched %d\n", head, s.FileSize, s.Dispatched)
-	if s.Owed > 0 {
-		b = fmt.Appendf(b, "owed %d\n", s.Owed)
+	if s.FirstUnbuilt > 0 {
+		b = fmt.Appendf(b, "owed %d\n", s.FirstUnbuilt)
 	}
 	if s.Light {
 		b = append(b, "light\n"...)
@@ -126,7 +127,7 @@ func Decode(b []byte) (*Summary, error) {
 			if err != nil || n < 1 {
 				return nil, fmt.Errorf("%w: line %d: want owed and an offset", ErrFormat, 4+i)
 			}
-			s.Owed = n
+			s.FirstUnbuilt = n
 			continue
 		}
 		e, ok := decodeExtent(line)

@@ -12,14 +12,14 @@ import (
 // verifyAtStart is how much of the newest files a start reads although the summary lists them, bytes.
 const verifyAtStart = 256 << 20
 
-// place is an entry of a file in a list; {len(list), 1} is after all.
-type place struct {
+// entryPosition is an entry of a file in a list; {len(list), 1} is after all.
+type entryPosition struct {
 	file  int
 	entry int32
 }
 
-// survey finds out how much of the files agrees with the log. It changes nothing on disk.
-type survey struct {
+// verifier finds out how much of the files agrees with the log. It changes nothing on disk.
+type verifier struct {
 	folder
 	log        derived.Records
 	table      *table
@@ -29,18 +29,18 @@ type survey struct {
 	saved   summary
 	expired []file // of records that the log no longer has
 	found   []file // the others, as they are on disk
-	files   []file // the first of these, as far as their entries are sound
-	trusted int    // the first of these, which are as the summary says
-	loaded  file   // whose slots the table has
-	damaged string // the file that is not sound, if one is
+	files   []file // the first of the found files, as far as their entries are valid
+	trusted int    // how many of those files are as the summary says
+	loaded  file   // the file whose slots the table has
+	damaged string // the file that is not valid, if one is
 
-	end    place // the entries before it agree with the log
-	resume int64 // log offset of the first record that they lack
-	lacks  bool  // that record has keys
+	end    entryPosition // the entries before it agree with the log
+	resume int64         // log offset of the first record that they lack
+	lacks  bool          // that record has keys
 }
 
-// run surveys the folder. Numbers of want that are not 0 replace the numbers found in the files.
-func (s *survey) run(ctx context.Context, want Layout) (err error) {
+// run verifies the folder. Numbers of want that are not 0 replace the numbers found in the files.
+func (s *verifier) run(ctx context.Context, want Layout) (err error) {
 	if s.saved, err = s.loadSummary(); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func countBefore(files []file, offset int64) (n int) {
 }
 
 // verify fills in files and trusted.
-func (s *survey) verify(ctx context.Context) error {
+func (s *verifier) verify(ctx context.Context) error {
 	var newer int64
 	for _, f := range s.found {
 		newer += s.layout.entryAt(f.Next)
@@ -124,7 +124,7 @@ func (s *survey) verify(ctx context.Context) error {
 }
 
 // endsInLog reports whether the log has the record of the last entry of a file. It then has all records before it too.
-func (s *survey) endsInLog(f file) (ok bool, err error) {
+func (s *verifier) endsInLog(f file) (ok bool, err error) {
 	p, err := s.seek(s.files, f.EndOffset)
 	if err != nil {
 		return false, err
@@ -140,8 +140,8 @@ func (s *survey) endsInLog(f file) (ok bool, err error) {
 }
 
 // seek returns the first entry at or after a log offset.
-func (d folder) seek(files []file, offset int64) (place, error) {
-	p := place{countBefore(files, offset), 1}
+func (d folder) seek(files []file, offset int64) (entryPosition, error) {
+	p := entryPosition{countBefore(files, offset), 1}
 	if p.file == len(files) {
 		return p, nil
 	}
@@ -161,8 +161,8 @@ func (d folder) seek(files []file, offset int64) (place, error) {
 }
 
 // compare moves resume and end forward, as long as each key of the log has its entry.
-func (s *survey) compare(ctx context.Context) error {
-	c := cursor{folder: s.folder, files: s.files, place: s.end}
+func (s *verifier) compare(ctx context.Context) error {
+	c := cursor{folder: s.folder, files: s.files, entryPosition: s.end}
 	var keys []key
 	for ctx.Err() == nil {
 		keys = keys[:0]
@@ -179,7 +179,7 @@ func (s *survey) compare(ctx context.Context) error {
 				for e, ok := c.peek(); ok && e.offset == k.offset; e, ok = c.peek() { // the entry of its tag
 					c.skip()
 				}
-				s.end = c.place
+				s.end = c.entryPosition
 			}
 		}
 		s.resume = next
@@ -192,7 +192,7 @@ func (s *survey) compare(ctx context.Context) error {
 
 // cursor reads the entries of files in order.
 type cursor struct {
-	place
+	entryPosition
 	folder    folder
 	files     []file
 	buf, rest []byte
@@ -217,7 +217,7 @@ func (c *cursor) skip() {
 	c.rest = c.rest[entrySize:]
 	c.entry++
 	if c.entry == c.files[c.file].Next {
-		c.place = place{c.file + 1, 1}
+		c.entryPosition = entryPosition{c.file + 1, 1}
 	}
 }
 
@@ -238,8 +238,8 @@ func (c *cursor) find(k key) bool {
 	return false
 }
 
-// disagrees returns the first file of which something is wrong, or not in the log; "" when there is none.
-func (s *survey) disagrees() string {
+// firstBadFile returns the first file of which something is wrong, or not in the log; "" when there is none.
+func (s *verifier) firstBadFile() string {
 	if s.end.file < len(s.files) {
 		return s.files[s.end.file].Name
 	}

@@ -6,20 +6,20 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
 
-// Mend writes u where the unit with queueOffset belongs, unless it is there, and reports whether it did: over another unit, or a
-// blank one, that keep does not want to stay, or behind the last one. What Flush does makes it durable. ErrQueueGap when units in
-// front of it are missing; ErrNotQueued when no queue can hold it. Nothing may be gathered.
-func (s *Set) Mend(topic []byte, queueID int32, queueOffset int64, u Unit, keep func(Unit) bool) (bool, error) {
+// Repair writes u at its queue offset unless it is there, and reports whether it did. It replaces another unit unless
+// keep returns true for that. The next Flush makes it durable. It returns ErrQueueGap if earlier units are missing, and
+// ErrNotQueued if no queue can hold it. Nothing may be gathered.
+func (s *Set) Repair(topic []byte, queueID int32, queueOffset int64, u Unit, keep func(Unit) bool) (bool, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	q, err := s.writable(topic, queueID, queueOffset)
 	if err != nil {
 		return false, err
 	}
-	if err := q.spill(); err != nil { // what is mended are files
+	if err := q.spill(); err != nil { // A repair works on the files.
 		return false, fmt.Errorf("mend queue %s/%d: %w", q.topic, q.id, err)
 	}
-	lo := q.row.Files.Lo / UnitSize
+	lo := q.files.Files.Lo / UnitSize
 	switch {
 	case u.Offset < q.recreated:
 		return false, nil // a message of the deleted topic
@@ -34,7 +34,7 @@ func (s *Set) Mend(topic []byte, queueID int32, queueOffset int64, u Unit, keep 
 		return false, nil // its file has gone
 	}
 	there, err := q.unit(queueOffset)
-	if err != nil || there.Is(u) {
+	if err != nil || there.Matches(u) {
 		return false, err
 	}
 	if there.Valid() && !there.Blank() && keep(there) {
@@ -50,6 +50,6 @@ func (s *Set) Mend(topic []byte, queueID int32, queueOffset int64, u Unit, keep 
 	q.front = None
 	q.min = min(q.min, queueOffset) // what lies between is blank, or was there
 	q.mu.Unlock()
-	s.announce(q)
+	s.notifyWatchers(q)
 	return true, nil
 }

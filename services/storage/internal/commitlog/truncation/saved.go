@@ -23,25 +23,25 @@ const (
 	copyPiece = 1 << 20
 )
 
-// Kept is a range of a log that was truncated, kept in rollback/<Name>: files named by the offset of their first byte. Two ranges of
-// the same bounds and epoch have two names.
-type Kept struct {
+// SavedRange is a truncated range of a log, saved in rollback/<Name> in files that are named by their first offset. If
+// the same epoch truncates the same range again, the name gets the suffix -2, then -3.
+type SavedRange struct {
 	Name  string
 	From  int64
 	To    int64
-	Epoch int64 // of the master that caused the truncation
-	Bytes int64 // on disk
-	// Complete: all bytes of the range are there. A crash between Keep and the truncation leaves a part, and the log complete.
+	Epoch int64 // the epoch of the master that caused the truncation
+	Bytes int64 // the size on disk
+	// Complete says that all bytes are saved. A crash before the truncation leaves only a part, and the log intact.
 	Complete bool
 
-	again bool  // its folder is there, with the beginning of the copy
-	have  int64 // bytes of that
+	resumed bool  // its folder exists, with the beginning of the copy
+	copied  int64 // the bytes of that beginning
 }
 
-// NewKept gives the range [from, to) of q a name that nothing was kept under: an old copy of a disk can bring a range back that
-// was truncated once. What a truncation that did not come about has left is no range of its own: the copy goes on there.
-func NewKept(fsys vfs.FS, root string, q *mappedfile.Queue, from, to, epoch int64) (Kept, error) {
-	k := Kept{From: from, To: to, Epoch: epoch, Bytes: to - from, Complete: true}
+// NewSavedRange chooses an unused name for the range [from, to), because an old copy of a disk can bring back a range
+// that was truncated before. It reuses the folder that an interrupted truncation of this range has left.
+func NewSavedRange(fsys vfs.FS, root string, q *mappedfile.Queue, from, to, epoch int64) (SavedRange, error) {
+	k := SavedRange{From: from, To: to, Epoch: epoch, Bytes: to - from, Complete: true}
 	base := fmt.Sprintf("%d-%d-%d", from, to, epoch)
 	for try := 1; from < to; try++ {
 		k.Name = base
@@ -53,35 +53,35 @@ func NewKept(fsys vfs.FS, root string, q *mappedfile.Queue, from, to, epoch int6
 			return k, nil
 		}
 		if err == nil && info.Dir {
-			k.again, err = k.begun(fsys, root, q)
+			k.resumed, err = k.canResume(fsys, root, q)
 		}
 		if err != nil {
-			return Kept{}, fmt.Errorf("name kept range: %w", err)
+			return SavedRange{}, fmt.Errorf("name kept range: %w", err)
 		}
-		if k.again {
+		if k.resumed {
 			return k, nil
 		}
 	}
 	return k, nil // there is nothing to keep
 }
 
-func (k *Kept) dir(root string) string { return filepath.Join(root, Dir, k.Name) }
+func (k *SavedRange) dir(root string) string { return filepath.Join(root, Dir, k.Name) }
 
-// part returns the file of q whose beginning stays, and the range of it that must be copied; nil: none.
-func (k *Kept) part(q *mappedfile.Queue) (f *mappedfile.File, from, to int64) {
+// partToCopy returns the file of q whose beginning stays, and the range of it that must be copied; nil: none.
+func (k *SavedRange) partToCopy(q *mappedfile.Queue) (f *mappedfile.File, from, to int64) {
 	if f = q.Find(k.From); f == nil || f.Start() == k.From {
 		return nil, 0, 0
 	}
 	return f, k.From - f.Start(), min(k.To, f.End()) - f.Start()
 }
 
-// begun reports whether the folder of k holds nothing but the beginning of what Keep copies; k.have is its length then.
-func (k *Kept) begun(fsys vfs.FS, root string, q *mappedfile.Queue) (bool, error) {
+// canResume reports whether the folder of k has only the beginning of what Save copies, and sets k.copied.
+func (k *SavedRange) canResume(fsys vfs.FS, root string, q *mappedfile.Queue) (bool, error) {
 	infos, err := fsys.ReadDir(k.dir(root))
 	if err != nil || len(infos) == 0 {
 		return err == nil, err
 	}
-	f, from, to := k.part(q)
+	f, from, to := k.partToCopy(q)
 	if f == nil || len(infos) > 1 || infos[0].Name != mappedfile.Name(k.From) || infos[0].Size > to-from {
 		return false, nil
 	}
@@ -91,7 +91,7 @@ func (k *Kept) begun(fsys vfs.FS, root string, q *mappedfile.Queue) (bool, error
 	}
 	same, err := sameBytes(in, f, from, infos[0].Size)
 	if same {
-		k.have = infos[0].Size
+		k.copied = infos[0].Size
 	}
 	return same, errors.Join(err, in.Close())
 }
@@ -119,8 +119,8 @@ func sameBytes(in io.ReaderAt, f *mappedfile.File, from, n int64) (bool, error) 
 var ErrFull = errdefs.New(errdefs.ResourceExhausted, "ROLLBACK_FULL", "the bytes to be truncated do not fit into the rollback folder").
 	WithRemedy("look at the kept ranges and remove old ones, or raise ha.rollbackKeep")
 
-// Room returns ErrFull when k and all other kept ranges together take more than limit bytes.
-func Room(fsys vfs.FS, root string, k Kept, limit int64) error {
+// CheckSpace returns ErrFull if k and all other saved ranges together take more than limit bytes.
+func CheckSpace(fsys vfs.FS, root string, k SavedRange, limit int64) error {
 	all, err := List(fsys, root)
 	if err != nil {
 		return err
@@ -137,25 +137,25 @@ func Room(fsys vfs.FS, root string, k Kept, limit int64) error {
 	return nil
 }
 
-// Keep copies, durably, what Apply cannot move into the range's folder: the part of a file whose beginning stays. When it fails
-// it removes the folder that it made.
-func Keep(fsys vfs.FS, root string, q *mappedfile.Queue, k Kept) error {
+// Save copies, durably, what Apply cannot move into the range's folder: the part of a file whose beginning stays. When
+// it fails it removes the folder that it made.
+func Save(fsys vfs.FS, root string, q *mappedfile.Queue, k SavedRange) error {
 	err := k.copyPart(fsys, root, q)
 	if err == nil {
 		return nil
 	}
-	if !k.again {
+	if !k.resumed {
 		err = errors.Join(err, fsys.RemoveAll(k.dir(root)))
 	}
 	return fmt.Errorf("keep [%d, %d): %w", k.From, k.To, err)
 }
 
-func (k *Kept) copyPart(fsys vfs.FS, root string, q *mappedfile.Queue) error {
+func (k *SavedRange) copyPart(fsys vfs.FS, root string, q *mappedfile.Queue) error {
 	dir := k.dir(root)
 	if err := durable.MkdirAll(fsys, dir); err != nil {
 		return err
 	}
-	f, from, to := k.part(q)
+	f, from, to := k.partToCopy(q)
 	if f == nil {
 		return nil
 	}
@@ -163,7 +163,7 @@ func (k *Kept) copyPart(fsys vfs.FS, root string, q *mappedfile.Queue) error {
 	if err != nil {
 		return err
 	}
-	err = copyRange(out, k.have, f, from+k.have, to)
+	err = copyRange(out, k.copied, f, from+k.copied, to)
 	if err == nil {
 		err = out.Sync()
 	}
@@ -190,10 +190,10 @@ func copyRange(out vfs.File, at int64, f *mappedfile.File, from, to int64) error
 	return nil
 }
 
-// moveAway renames the files that go as they are into the rollback folder, the last one first, and then, when no crash can
-// bring it back to the log, truncates the last to what was in use.
-func moveAway(fsys vfs.FS, dir string, q *mappedfile.Queue, c Op) error {
-	if err := q.RemoveFrom(c.End, nil); err != nil { // made ahead: nothing in them
+// moveToRollback moves the wholly truncated files into the rollback folder, the last one first. Once no crash can bring
+// the last file back into the log, it is shortened to its used bytes.
+func moveToRollback(fsys vfs.FS, dir string, q *mappedfile.Queue, c Op) error {
+	if err := q.RemoveFrom(c.End, nil); err != nil { // These files were preallocated, and are empty.
 		return err
 	}
 	err := q.RemoveFrom(c.KeepFrom, func(_ *mappedfile.File, path string) error {
@@ -215,7 +215,7 @@ func moveAway(fsys vfs.FS, dir string, q *mappedfile.Queue, c Op) error {
 	last := c.End - 1
 	last -= last % q.FileSize()
 	if last < c.KeepFrom {
-		return nil // a part, copied to the byte
+		return nil // The file is a copied part, which has its exact length.
 	}
 	if err := shorten(fsys, filepath.Join(dir, mappedfile.Name(last)), c.End-last); err != nil {
 		return fmt.Errorf("truncate kept file: %w", err)
@@ -235,8 +235,8 @@ func shorten(fsys vfs.FS, name string, size int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// List lists what was kept in the folder of a storage, by name.
-func List(fsys vfs.FS, root string) ([]Kept, error) {
+// List returns the saved ranges in the folder of a storage, sorted by name.
+func List(fsys vfs.FS, root string) ([]SavedRange, error) {
 	infos, err := fsys.ReadDir(filepath.Join(root, Dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -244,7 +244,7 @@ func List(fsys vfs.FS, root string) ([]Kept, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list rollbacks: %w", err)
 	}
-	var all []Kept
+	var all []SavedRange
 	for _, info := range infos {
 		k, ok := parseKept(info.Name)
 		if !ok || !info.Dir {
@@ -258,24 +258,24 @@ func List(fsys vfs.FS, root string) ([]Kept, error) {
 	return all, nil
 }
 
-func parseKept(name string) (Kept, bool) {
+func parseKept(name string) (SavedRange, bool) {
 	parts := strings.Split(name, "-")
 	if len(parts) != 3 && len(parts) != 4 {
-		return Kept{}, false
+		return SavedRange{}, false
 	}
-	n := [4]int64{3: 2} // from, to, epoch, and which of that name
+	n := [4]int64{3: 2} // from, to, epoch, and the suffix
 	for i, p := range parts {
 		v, err := strconv.ParseInt(p, 10, 64)
 		if err != nil {
-			return Kept{}, false
+			return SavedRange{}, false
 		}
 		n[i] = v
 	}
-	return Kept{Name: name, From: n[0], To: n[1], Epoch: n[2]}, n[0] < n[1] && n[3] > 1
+	return SavedRange{Name: name, From: n[0], To: n[1], Epoch: n[2]}, n[0] < n[1] && n[3] > 1
 }
 
-// measure counts the bytes on disk and finds out whether the files join to the range.
-func (k *Kept) measure(fsys vfs.FS, root string) error {
+// measure counts the bytes on disk, and finds out whether the files cover the whole range.
+func (k *SavedRange) measure(fsys vfs.FS, root string) error {
 	infos, err := fsys.ReadDir(filepath.Join(root, Dir, k.Name))
 	if err != nil {
 		return fmt.Errorf("list rollback: %w", err)

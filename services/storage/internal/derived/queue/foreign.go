@@ -13,17 +13,17 @@ import (
 // IsLight reports whether the topic is a light queue of RocketMQ (MixAll.isLmq): its units point to records of other topics.
 func IsLight(topic string) bool { return strings.HasPrefix(topic, "%LMQ%") }
 
-// other reports whether the queue is not known to be the dispatcher's: there are files, and the log has shown no message of it.
-// s.writing is held.
-func (q *Queue) other() bool { return q.foreign || !q.known && q.row.Any() }
+// mayBeForeign reports whether the queue has files, although the log has shown no message of it. s.writing is held.
+func (q *Queue) mayBeForeign() bool { return q.foreign || !q.known && q.files.HasFiles() }
 
-// reach returns the queue offsets [lo, hi) that the last files of a queue hold units for, whichever program wrote them.
-func (q *Queue) reach() (lo, hi int64, err error) {
-	q.row.Select()
-	lo = q.row.Files.Lo / UnitSize
-	for at := q.row.Files.Hi / UnitSize; at > lo; {
+// rangeOnDisk returns the queue offsets [lo, hi) that the last files of a queue hold units for, whichever program wrote
+// them.
+func (q *Queue) rangeOnDisk() (lo, hi int64, err error) {
+	q.files.SelectLast()
+	lo = q.files.Files.Lo / UnitSize
+	for at := q.files.Files.Hi / UnitSize; at > lo; {
 		from := at - q.set.fileSize/UnitSize
-		good, err := q.intact(from, at)
+		good, err := q.firstInvalid(from, at)
 		if err != nil || good > from {
 			return lo, good, err
 		}
@@ -32,9 +32,9 @@ func (q *Queue) reach() (lo, hi int64, err error) {
 	return lo, lo, nil
 }
 
-// ahead reports whether the files have units of messages behind what is dispatched.
-func (q *Queue) ahead() (bool, error) {
-	_, hi, err := q.reach()
+// hasUndispatchedUnits reports whether the files have units of messages beyond the dispatched offset.
+func (q *Queue) hasUndispatchedUnits() (bool, error) {
+	_, hi, err := q.rangeOnDisk()
 	if err != nil {
 		return false, err
 	}
@@ -42,11 +42,11 @@ func (q *Queue) ahead() (bool, error) {
 	return end > q.set.dispatched, err
 }
 
-// judge decides about a queue on disk of which the log, read to its end, has no message. When retention has removed all its messages, the
-// queue keeps its next queue offset. Otherwise another program made it: it keeps every byte, and its next queue offset. Light queues can
-// be read.
-func (q *Queue) judge() error {
-	lo, hi, err := q.reach()
+// classify handles a queue on disk of which the log, read to its end, has no message. When retention has removed all
+// its messages, the queue keeps its next queue offset. Otherwise another program made it: it keeps every byte, and its
+// next queue offset. Light queues can be read.
+func (q *Queue) classify() error {
+	lo, hi, err := q.rangeOnDisk()
 	if err != nil {
 		return err
 	}
@@ -55,10 +55,10 @@ func (q *Queue) judge() error {
 		return err
 	}
 	if s := q.set; end > max(s.dispatched, s.logEnd) && s.dispatched > s.first { // the log has lost its end
-		if err := q.truncateOther(max(s.dispatched, s.logEnd)); err != nil || !q.row.Any() {
+		if err := q.truncateForeign(max(s.dispatched, s.logEnd)); err != nil || !q.files.HasFiles() {
 			return err
 		}
-		if lo, hi, err = q.reach(); err != nil {
+		if lo, hi, err = q.rangeOnDisk(); err != nil {
 			return err
 		}
 		if end, err = q.endBefore(hi); err != nil {
@@ -67,62 +67,62 @@ func (q *Queue) judge() error {
 	}
 	q.foreign = IsLight(q.topic) && end == 0 || end > q.set.first
 	if lo == hi && !q.foreign {
-		zeros, err := q.row.Zeros()
+		zeros, err := q.files.IsAllZeros()
 		if err != nil {
 			return err
 		}
 		if zeros && hi == 0 {
-			return q.row.Clear()
+			return q.files.Clear()
 		}
-		q.foreign = !zeros // units or not, it is not known what they are
+		q.foreign = !zeros // Unknown bytes count as another program's.
 	}
-	q.set0(hi, hi)
+	q.initBounds(hi, hi)
 	if q.foreign && !IsLight(q.topic) {
 		return nil
 	}
 	q.endAt(end)
 	if q.foreign { // what its units point to are messages, though of other topics
 		if lo, err = q.search(lo, hi, q.set.first); err == nil {
-			q.set0(lo, hi)
+			q.initBounds(lo, hi)
 		}
 		return err
 	}
-	if err := q.row.Adopt(lo * UnitSize); err != nil {
+	if err := q.files.Adopt(lo * UnitSize); err != nil {
 		return err
 	}
 	return q.shorten(hi)
 }
 
-// join takes over the units after the end of a light queue that a broker has built: 4.9 adds retries to it.
-func (q *Queue) join() error {
-	_, hi, err := q.reach()
+// adoptExtraUnits takes over the units after the end of a light queue that a broker has built: 4.9 adds retries to it.
+func (q *Queue) adoptExtraUnits() error {
+	_, hi, err := q.rangeOnDisk()
 	if err != nil || hi <= q.next {
 		return err
 	}
 	end, err := q.endBefore(hi)
-	q.set0(q.min, hi)
+	q.initBounds(q.min, hi)
 	q.endAt(end)
 	return err
 }
 
-// kept returns the units b, for the queue offsets from at on, but with the units on disk where these say more than the log does. b itself is
-// not changed.
-func (q *Queue) kept(at int64, b []byte) ([]byte, error) {
+// mergeWithDisk returns the units b, for the queue offsets from at on, but with the units on disk where these say more
+// than the log does. b itself is not changed.
+func (q *Queue) mergeWithDisk(at int64, b []byte) ([]byte, error) {
 	c := q.set.takeChunk()
 	defer q.set.spare.Put((*[chunkSize]byte)(c[:chunkSize]))
 	out := b
 	for i := 0; i < len(b); {
 		pos := at*UnitSize + int64(i)
-		there := c[:min(int64(len(b)-i), chunkSize, q.row.Start(pos)+q.set.fileSize-pos)]
-		if !q.row.Holds(pos) {
+		there := c[:min(int64(len(b)-i), chunkSize, q.files.Start(pos)+q.set.fileSize-pos)]
+		if !q.files.Holds(pos) {
 			break
 		}
-		if err := q.row.ReadAt(there, pos); err != nil {
+		if err := q.files.ReadAt(there, pos); err != nil {
 			return nil, err
 		}
 		for ; len(there) > 0; i += UnitSize {
 			old, u := queuefile.DecodeUnit(there), queuefile.DecodeUnit(b[i:])
-			if old != u && (old.Is(u) || u.Blank() && old.Valid() && IsLight(q.topic)) {
+			if old != u && (old.Matches(u) || u.Blank() && old.Valid() && IsLight(q.topic)) {
 				if &out[0] == &b[0] {
 					out = append([]byte(nil), b...)
 				}
@@ -134,30 +134,31 @@ func (q *Queue) kept(at int64, b []byte) ([]byte, error) {
 	return out, nil
 }
 
-// truncateOthers removes the units of messages that end after the log offset from the queues that are not the dispatcher's, as RocketMQ
-// does when it truncates its log: what is written there next is another message. s.writing is held.
-func (s *Set) truncateOthers(offset int64) error {
+// truncateForeignQueues removes the units of messages that end after the log offset from the queues that are not the
+// dispatcher's, as RocketMQ does when it truncates its log: what is written there next is another message. s.writing is
+// held.
+func (s *Set) truncateForeignQueues(offset int64) error {
 	for _, q := range s.all() {
-		if !q.other() {
+		if !q.mayBeForeign() {
 			continue
 		}
-		if err := q.truncateOther(offset); err != nil {
+		if err := q.truncateForeign(offset); err != nil {
 			return fmt.Errorf("truncate queue %s/%d: %w", q.topic, q.id, err)
 		}
 	}
 	return nil
 }
 
-// truncateUnclaimed is truncateOthers at the start, where a truncation may have been interrupted.
+// truncateUnclaimed is truncateForeignQueues at the start, where a truncation may have been interrupted.
 func (s *Set) truncateUnclaimed(first, end int64) error {
 	s.flushing.Lock()
 	defer s.flushing.Unlock()
-	if s.o.Clean || s.o.Taken && first == end { // the log lies elsewhere
+	if s.o.Clean || s.o.FromRocketMQ && first == end { // the log lies elsewhere
 		return nil
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if err := s.truncateOthers(end); err != nil {
+	if err := s.truncateForeignQueues(end); err != nil {
 		return err
 	}
 	return s.syncNames()
@@ -171,26 +172,26 @@ func (s *Set) syncNames() error {
 	return nil
 }
 
-func (q *Queue) truncateOther(offset int64) error {
-	lo, hi, err := q.reach()
+func (q *Queue) truncateForeign(offset int64) error {
+	lo, hi, err := q.rangeOnDisk()
 	if err != nil {
 		return err
 	}
 	at, err := q.search(lo, hi, offset)
 	if err == nil {
-		at, err = q.clear(lo, at, offset)
+		at, err = q.excludeSplitUnit(lo, at, offset)
 	}
 	switch {
 	case err != nil || at == hi:
 	case at == 0:
-		err = q.row.Clear()
+		err = q.files.Clear()
 	default:
-		if _, err = q.row.Shorten(at * UnitSize); err == nil {
-			err = q.row.Sync(q.row.Files, at*UnitSize, at*UnitSize)
+		if _, err = q.files.Shorten(at * UnitSize); err == nil {
+			err = q.files.Sync(q.files.Files, at*UnitSize, at*UnitSize)
 		}
 	}
 	if err != nil || !q.foreign {
-		q.row.Disown()
+		q.files.Disown()
 		return err
 	}
 	if q.lastEnd > 0 {
@@ -199,12 +200,12 @@ func (q *Queue) truncateOther(offset int64) error {
 		q.endAt(end)
 	}
 	q.next, q.written = at, at
-	q.show(min(q.min, at), at, true)
+	q.publishBounds(min(q.min, at), at, true)
 	return err
 }
 
-// logOthers counts what Settle has left alone and names one of them.
-func (s *Set) logOthers() {
+// logForeignQueues counts the queues of other programs, and logs the name of one.
+func (s *Set) logForeignQueues() {
 	var count, light int
 	var example string
 	for _, q := range s.all() {
@@ -219,30 +220,31 @@ func (s *Set) logOthers() {
 			light++
 		}
 	}
-	if logged := s.others.Swap(int64(count)); count > 0 && logged != int64(count) {
+	if logged := s.foreignCount.Swap(int64(count)); count > 0 && logged != int64(count) {
 		s.o.Log.Warn("queues of which the log has no message are left alone, and get none here",
 			slog.Int("count", count), slog.Int("light", light), slog.String("one", example))
 	}
 }
 
-// Skip notes a message that needs a unit in a queue that only RocketMQ builds: a queue of a topic of type BatchCQ, or a
-// further queue that is not light. end is where the message ends in the log.
+// Skip records a message that needs a unit in a queue that only RocketMQ builds: a queue of a topic of type BatchCQ, or
+// a further queue that is not light. end is where the message ends in the log.
 func (s *Set) Skip(topic []byte, batch bool, end int64) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if batch {
 		s.addBatched(string(topic))
 	}
-	if end > s.built && (s.owed == 0 || end < s.owed) {
-		s.owed = end
+	if end > s.builtByRocketMQ && (s.firstUnbuilt == 0 || end < s.firstUnbuilt) {
+		s.firstUnbuilt = end
 	}
 }
 
-// Owed returns where in the log the first message ends that lacks a unit in a queue which only RocketMQ builds; 0: there is none.
-func (s *Set) Owed() int64 {
+// FirstUnbuilt returns the log offset after the first message that lacks a unit in a queue which only RocketMQ builds,
+// or 0.
+func (s *Set) FirstUnbuilt() int64 {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	return s.owed
+	return s.firstUnbuilt
 }
 
 // Batched reports whether the topic's messages are packed in batches (RocketMQ: queue.type=BatchCQ). It has no queues here.

@@ -12,63 +12,65 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 )
 
-// Run is a row of files without a gap: the byte offset of the first and the one behind the last. Lo == Hi: none.
-type Run struct{ Lo, Hi int64 }
+// FileRange is a sequence of files without a gap, from byte offset Lo to Hi. It is empty if both are equal.
+type FileRange struct{ Lo, Hi int64 }
 
 // Empty reports whether there is no file.
-func (r Run) Empty() bool { return r.Lo == r.Hi }
+func (r FileRange) Empty() bool { return r.Lo == r.Hi }
 
-// Row is the files of one queue. See the package for who may call what.
-type Row struct {
+// FileList is the files of one queue. The package comment says who may call which method.
+type FileList struct {
 	pool *Pool
 	dir  string
 	size int64
 
-	Files Run
-	// Found are the runs that were there at the start; one of them becomes Files by Adopt.
-	Found []Run
-	// Made says that names have changed since the caller cleared it.
-	Made bool
-	// Unshelved says that the files were written anew since the caller cleared it.
-	Unshelved bool
+	Files FileRange
+	// Found has the ranges of files that existed at the start. Adopt makes one of them Files.
+	Found []FileRange
+	// DirChanged says that files were made or removed since the caller cleared it.
+	DirChanged bool
+	// Unpacked says that the files were restored from the packed file since the caller cleared it.
+	Unpacked bool
 
-	shelved atomic.Pointer[PackedQueue]
-	moves   atomic.Int64 // counts the calls of Shelve
+	packed    atomic.Pointer[PackedQueue]
+	packCount atomic.Int64 // counts the calls of Pack
 
-	short []int64 // starts of found files that a crash has left without their length
+	shortFiles []int64 // starts of found files that a crash has left without their length
 }
 
-// NewRow makes a row without files in a folder that need not exist. size is the length of its files, bytes.
-func NewRow(p *Pool, dir string, size int64) Row { return Row{pool: p, dir: dir, size: size} }
+// NewFileList makes a file list without files in a folder that need not exist. size is the length of its files, bytes.
+func NewFileList(p *Pool, dir string, size int64) FileList {
+	return FileList{pool: p, dir: dir, size: size}
+}
 
 // Dir returns the folder.
-func (r *Row) Dir() string { return r.dir }
+func (r *FileList) Dir() string { return r.dir }
 
 // name is topic/queueId.
-func (r *Row) name() string {
+func (r *FileList) name() string {
 	return filepath.Join(filepath.Base(filepath.Dir(r.dir)), filepath.Base(r.dir))
 }
 
 // Start returns the start of the file that holds byte pos.
-func (r *Row) Start(pos int64) int64 { return pos - pos%r.size }
+func (r *FileList) Start(pos int64) int64 { return pos - pos%r.size }
 
 // Add counts a file as found, in the order of the starts. One that is short, as a crash leaves it, reads as if zeros followed;
 // Adopt gives it its length.
-func (r *Row) Add(start, length int64) {
+func (r *FileList) Add(start, length int64) {
 	if length < r.size {
-		r.short = append(r.short, start)
+		r.shortFiles = append(r.shortFiles, start)
 	}
 	if n := len(r.Found); n > 0 && r.Found[n-1].Hi == start {
 		r.Found[n-1].Hi += r.size
 	} else {
-		r.Found = append(r.Found, Run{start, start + r.size})
+		r.Found = append(r.Found, FileRange{start, start + r.size})
 	}
 }
 
-// lengthen gives the files of the row their length.
-func (r *Row) lengthen() error {
-	for i := len(r.short) - 1; i >= 0; i-- {
-		start := r.short[i]
+// lengthen gives the files of the file list their length.
+func (r *FileList) lengthen() error {
+	for i := len(r.shortFiles) - 1; i >= 0; i-- {
+		start := r.shortFiles[i]
 		if start < r.Files.Lo || start >= r.Files.Hi {
 			continue
 		}
@@ -79,28 +81,28 @@ func (r *Row) lengthen() error {
 		if err := errors.Join(f.Truncate(r.size), f.Close()); err != nil {
 			return fmt.Errorf("lengthen queue file: %w", err)
 		}
-		r.Made = true
-		r.short = slices.Delete(r.short, i, i+1)
+		r.DirChanged = true
+		r.shortFiles = slices.Delete(r.shortFiles, i, i+1)
 	}
 	return nil
 }
 
 // ReadAt reads bytes that lie inside one file.
-func (r *Row) ReadAt(b []byte, pos int64) (err error) {
+func (r *FileList) ReadAt(b []byte, pos int64) (err error) {
 	for {
-		moves, e := r.moves.Load(), r.Shelved()
+		moves, e := r.packCount.Load(), r.Packed()
 		if e != nil {
 			err = e.ReadAt(b, pos)
 		} else {
 			err = r.readFile(b, pos)
 		}
-		if e == r.Shelved() && moves == r.moves.Load() { // else the bytes have moved meanwhile
+		if e == r.Packed() && moves == r.packCount.Load() { // else the bytes have moved meanwhile
 			return err
 		}
 	}
 }
 
-func (r *Row) readFile(b []byte, pos int64) error {
+func (r *FileList) readFile(b []byte, pos int64) error {
 	start := r.Start(pos)
 	h, err := r.pool.acquire(fileKey{r, start})
 	if err != nil {
@@ -118,7 +120,7 @@ func (r *Row) readFile(b []byte, pos int64) error {
 }
 
 // WriteAt writes bytes over files, the next of which it makes.
-func (r *Row) WriteAt(b []byte, pos int64) error {
+func (r *FileList) WriteAt(b []byte, pos int64) error {
 	for len(b) > 0 {
 		start := r.Start(pos)
 		if err := r.Ensure(start); err != nil {
@@ -142,8 +144,8 @@ func (r *Row) WriteAt(b []byte, pos int64) error {
 }
 
 // Ensure makes the file at start, full of zeros, when it is not there.
-func (r *Row) Ensure(start int64) error {
-	if err := r.Unshelve(); err != nil {
+func (r *FileList) Ensure(start int64) error {
+	if err := r.Unpack(); err != nil {
 		return err
 	}
 	if r.Holds(start) {
@@ -152,7 +154,7 @@ func (r *Row) Ensure(start int64) error {
 	if err := r.pool.fsys.MkdirAll(r.dir, 0o755); err != nil {
 		return fmt.Errorf("make queue folder: %w", err)
 	}
-	r.Made = true
+	r.DirChanged = true
 	h, err := r.pool.create(fileKey{r, start}, r.size)
 	if err != nil {
 		return err
@@ -167,10 +169,10 @@ func (r *Row) Ensure(start int64) error {
 	return nil
 }
 
-// Adopt makes that run the row's files which holds the file at start or ends there, and removes all others.
-func (r *Row) Adopt(start int64) error {
+// Adopt keeps the found range that has the file at start, or ends there, and removes all other files.
+func (r *FileList) Adopt(start int64) error {
 	runs := r.all()
-	r.Found, r.Files = nil, Run{start, start}
+	r.Found, r.Files = nil, FileRange{start, start}
 	for _, run := range runs {
 		if start >= run.Lo && start <= run.Hi {
 			r.Files = run
@@ -181,26 +183,26 @@ func (r *Row) Adopt(start int64) error {
 		}
 	}
 	if r.Files.Empty() {
-		r.shelved.Store(nil)
+		r.packed.Store(nil)
 	}
 	return r.lengthen()
 }
 
 // Holds reports whether there is a file for byte pos.
-func (r *Row) Holds(pos int64) bool { return pos >= r.Files.Lo && pos < r.Files.Hi }
+func (r *FileList) Holds(pos int64) bool { return pos >= r.Files.Lo && pos < r.Files.Hi }
 
-// Any reports whether there are files.
-func (r *Row) Any() bool { return len(r.Found) > 0 || !r.Files.Empty() }
+// HasFiles reports whether there are files.
+func (r *FileList) HasFiles() bool { return len(r.Found) > 0 || !r.Files.Empty() }
 
-// Select makes the last run the row's files and leaves the others, and all bytes, as they are. There must be files.
-func (r *Row) Select() {
+// SelectLast makes the last found range the list's files, and changes nothing on the disk. There must be files.
+func (r *FileList) SelectLast() {
 	runs := r.all()
 	r.Found, r.Files = runs[:len(runs)-1], runs[len(runs)-1]
 }
 
-// Zeros reports whether the row's files hold nothing else.
-func (r *Row) Zeros() (bool, error) {
-	if r.Shelved() != nil {
+// IsAllZeros reports whether the files contain only zeros.
+func (r *FileList) IsAllZeros() (bool, error) {
+	if r.Packed() != nil {
 		return false, nil
 	}
 	for start := r.Files.Lo; start < r.Files.Hi; start += r.size {
@@ -216,9 +218,9 @@ func (r *Row) Zeros() (bool, error) {
 	return true, nil
 }
 
-// EndsAt reports whether pos lies in the last file of the row, and only zeros follow.
-func (r *Row) EndsAt(pos int64) (bool, error) {
-	if e := r.Shelved(); e != nil {
+// EndsAt reports whether pos lies in the last file of the file list, and only zeros follow.
+func (r *FileList) EndsAt(pos int64) (bool, error) {
+	if e := r.Packed(); e != nil {
 		return pos == e.To*UnitSize, nil
 	}
 	start := r.Start(pos)
@@ -235,8 +237,8 @@ func (r *Row) EndsAt(pos int64) (bool, error) {
 
 // Prefetch says that the bytes [from, to) of one file are read next. Without it, the first read of a short queue has the
 // kernel read ahead, and fill pages of memory with the zeros that follow.
-func (r *Row) Prefetch(from, to int64) error {
-	if !r.Holds(from) || r.Shelved() != nil {
+func (r *FileList) Prefetch(from, to int64) error {
+	if !r.Holds(from) || r.Packed() != nil {
 		return nil
 	}
 	start := r.Start(from)
@@ -250,19 +252,19 @@ func (r *Row) Prefetch(from, to int64) error {
 	return r.pool.release(h)
 }
 
-// Disown makes the files one of the found runs again.
-func (r *Row) Disown() { r.Found, r.Files = r.all(), Run{} }
+// Disown moves Files back to Found.
+func (r *FileList) Disown() { r.Found, r.Files = r.all(), FileRange{} }
 
 // Clear removes all files, and the folder and the one above it where they are empty then.
-func (r *Row) Clear() error {
+func (r *FileList) Clear() error {
 	err := r.removeAll()
-	r.Found, r.Files = nil, Run{}
-	r.shelved.Store(nil)
+	r.Found, r.Files = nil, FileRange{}
+	r.packed.Store(nil)
 	return err
 }
 
 // removeAll is Clear on the disk alone.
-func (r *Row) removeAll() error {
+func (r *FileList) removeAll() error {
 	for _, run := range r.all() {
 		if err := r.remove(run); err != nil {
 			return err
@@ -272,30 +274,31 @@ func (r *Row) removeAll() error {
 	return nil
 }
 
-// removeFolders removes the row's folder and the one above it, where they are empty.
-func (r *Row) removeFolders() {
+// removeFolders removes the file list's folder and the one above it, where they are empty.
+func (r *FileList) removeFolders() {
 	if err := r.pool.fsys.Remove(r.dir); err == nil || isMissing(err) {
 		_ = r.pool.fsys.Remove(filepath.Dir(r.dir)) // other queues of the topic may be in it
 	}
 }
 
-func (r *Row) all() []Run {
+func (r *FileList) all() []FileRange {
 	if r.Files.Empty() {
 		return r.Found
 	}
 	return append(r.Found, r.Files)
 }
 
-// remove removes the files of a run, the last one first. Who has one open can go on reading it.
-func (r *Row) remove(run Run) error {
+// remove removes a range of files, the last one first. A reader that has one open can go on reading it.
+func (r *FileList) remove(run FileRange) error {
 	for start := run.Hi - r.size; start >= run.Lo; start -= r.size {
 		k := fileKey{r, start}
-		r.Made = true
+		r.DirChanged = true
 		err := r.pool.fsys.Remove(k.path())
 		if isMissing(err) {
 			err = nil
 		}
-		// Only now: a reader that opened the file in between must not leave it in the pool for the next file of that name.
+		// This must follow the removal. Otherwise a reader could leave the old file in the pool under the next file's
+		// name.
 		if err := errors.Join(err, r.pool.forget(k)); err != nil {
 			return fmt.Errorf("remove queue file: %w", err)
 		}
@@ -304,9 +307,9 @@ func (r *Row) remove(run Run) error {
 }
 
 // DropBefore removes the files that end at or before pos, the first one first, and never the last one.
-func (r *Row) DropBefore(pos int64) error {
+func (r *FileList) DropBefore(pos int64) error {
 	for next := r.Files.Lo + r.size; next <= pos && next < r.Files.Hi; next += r.size {
-		if err := r.remove(Run{r.Files.Lo, next}); err != nil {
+		if err := r.remove(FileRange{r.Files.Lo, next}); err != nil {
 			return err
 		}
 		r.Files.Lo = next
@@ -314,14 +317,14 @@ func (r *Row) DropBefore(pos int64) error {
 	return nil
 }
 
-// Shorten ends the row at pos, which is above 0: files after it go, and what lies after it in its own file becomes zeros.
-// A file that begins at pos stays only when it is the first: it is the last trace of where the row has got to. The result
+// Shorten ends the file list at pos, which is above 0: files after it go, and what lies after it in its own file becomes zeros.
+// A file that begins at pos stays only when it is the first: it is the last trace of where the file list has got to. The result
 // says whether bytes were changed.
-func (r *Row) Shorten(pos int64) (changed bool, err error) {
+func (r *FileList) Shorten(pos int64) (changed bool, err error) {
 	if r.Files.Empty() {
 		return false, nil
 	}
-	if err := r.Unshelve(); err != nil {
+	if err := r.Unpack(); err != nil {
 		return false, err
 	}
 	end := r.Files.Hi
@@ -331,7 +334,7 @@ func (r *Row) Shorten(pos int64) (changed bool, err error) {
 	} else if pos > r.Files.Lo {
 		keep = min(r.Start(pos-1)+r.size, end)
 	}
-	if err := r.remove(Run{keep, end}); err != nil {
+	if err := r.remove(FileRange{keep, end}); err != nil {
 		return false, err
 	}
 	r.Files.Hi = keep
@@ -343,13 +346,12 @@ func (r *Row) Shorten(pos int64) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	changed, err = zeroBehind(h.f, pos-start, r.size)
+	changed, err = zeroFrom(h.f, pos-start, r.size)
 	return changed, errors.Join(err, r.pool.release(h))
 }
 
-// Sync makes the bytes of [from, to] durable in the files that Files was when the caller had the row to itself. Files that
-// were removed since need it no more.
-func (r *Row) Sync(files Run, from, to int64) error {
+// Sync makes the bytes [from, to] durable in files, which is an earlier copy of Files. It skips removed files.
+func (r *FileList) Sync(files FileRange, from, to int64) error {
 	last := min(r.Start(to), files.Hi-r.size)
 	for start := max(r.Start(from), files.Lo); start <= last; start += r.size {
 		h, err := r.pool.acquire(fileKey{r, start})

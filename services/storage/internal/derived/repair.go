@@ -11,20 +11,20 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/lite"
 )
 
-// Mender writes single units anew.
-type Mender interface {
-	// Mend writes u in its place, unless it is there, and reports whether it did. keep says of another unit that is there
+// UnitRepairer writes single units again.
+type UnitRepairer interface {
+	// Repair writes u in its place, unless it is there, and reports whether it did. keep says of another unit that is there
 	// whether it has to stay.
-	Mend(topic []byte, queueID int32, queueOffset int64, u queue.Unit, keep func(queue.Unit) bool) (bool, error)
-	// MendLite is Mend for the queue of a lite topic, and MendExpiry obeys a record with which such queues end.
-	MendLite(topic []byte, queueOffset int64, u queue.Unit, storeTime int64, keep func(queue.Unit) bool) (bool, error)
-	MendExpiry(offset int64, body []byte)
+	Repair(topic []byte, queueID int32, queueOffset int64, u queue.Unit, keep func(queue.Unit) bool) (bool, error)
+	// RepairLite is Repair for the queue of a lite topic, and RepairExpiry obeys a record with which such queues end.
+	RepairLite(topic []byte, queueOffset int64, u queue.Unit, storeTime int64, keep func(queue.Unit) bool) (bool, error)
+	RepairExpiry(offset int64, body []byte)
 }
 
-// Mend rewrites the wrong units of the records in [from, to), after the log or a queue was damaged there and the log is sound again. from is
-// the start of a record. It returns how many units it wrote. Records after Dispatched are left to Run, which tries again where it stopped.
-// The indexes are built anew from there on.
-func (d *Dispatcher) Mend(m Mender, from, to int64) (int, error) {
+// Repair rewrites the wrong units of the records in [from, to), after the log or a queue was damaged there and the log
+// is valid again. from is the start of a record. It returns how many units it wrote. Records after Dispatched are left
+// to Run, which tries again where it stopped. The indexes are built anew from there on.
+func (d *Dispatcher) Repair(m UnitRepairer, from, to int64) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.truncateIndexes(from)
@@ -32,14 +32,14 @@ func (d *Dispatcher) Mend(m Mender, from, to int64) (int, error) {
 		return 0, nil // all is still to come
 	}
 	if err := d.commit(); err != nil {
-		d.pos, d.gathered = d.done, 0
+		d.pos, d.gathered = d.committed, 0
 		return 0, err
 	}
 	d.bad, d.reported = badSpot{at: none}, none
 	defer d.interrupt()
 	written := 0
-	for at, to := from, min(to, d.done); at < to; {
-		n, next, err := d.mendFile(m, at, to)
+	for at, to := from, min(to, d.committed); at < to; {
+		n, next, err := d.repairFile(m, at, to)
 		written += n
 		if err != nil {
 			return written, err
@@ -49,8 +49,8 @@ func (d *Dispatcher) Mend(m Mender, from, to int64) (int, error) {
 	return written, nil
 }
 
-// mendFile goes on to to or to the end of the file that holds at.
-func (d *Dispatcher) mendFile(m Mender, at, to int64) (written int, next int64, err error) {
+// repairFile repairs the units up to the offset to, or to the end of the file that holds at.
+func (d *Dispatcher) repairFile(m UnitRepairer, at, to int64) (written int, next int64, err error) {
 	b, release, err := d.viewTo(at, to, d.fileEnd(at)-at)
 	if err != nil {
 		return 0, at, err
@@ -64,7 +64,7 @@ func (d *Dispatcher) mendFile(m Mender, at, to int64) (written int, next int64, 
 		if kind != record.Record {
 			return written, d.fileEnd(at), nil
 		}
-		did, err := d.mendUnit(m, at)
+		did, err := d.repairUnit(m, at)
 		if err != nil {
 			return written, at, err
 		}
@@ -77,14 +77,14 @@ func (d *Dispatcher) mendFile(m Mender, at, to int64) (written int, next int64, 
 	return written, at, nil
 }
 
-// mendUnit writes the unit of the record in d.view.
-func (d *Dispatcher) mendUnit(m Mender, at int64) (bool, error) {
+// repairUnit writes the unit of the record in d.view.
+func (d *Dispatcher) repairUnit(m UnitRepairer, at int64) (bool, error) {
 	v := &d.view
 	if !record.Queued(v.SysFlag) || v.SysFlag&record.SysFlagInnerBatch != 0 {
 		return false, nil
 	}
 	u := queue.Unit{Offset: at, Size: v.Size, TagsCode: v.TagsCode(d.o.DelayLevels)}
-	did, err := m.Mend(v.Topic, v.QueueID, v.QueueOffset, u, d.keeps(at, v.Topic, v.QueueID, v.QueueOffset))
+	did, err := m.Repair(v.Topic, v.QueueID, v.QueueOffset, u, d.keepFilter(at, v.Topic, v.QueueID, v.QueueOffset))
 	if errdefs.ClassOf(err) == errdefs.InvalidArgument {
 		return false, nil // no queue can hold it
 	}
@@ -92,16 +92,16 @@ func (d *Dispatcher) mendUnit(m Mender, at int64) (bool, error) {
 		return false, fmt.Errorf("mend unit of record at %d: %w", at, err)
 	}
 	if string(v.Topic) == liteexpiry.Topic {
-		m.MendExpiry(at, v.Body)
+		m.RepairExpiry(at, v.Body)
 	}
 	light, _ := v.LightUnits()
 	for _, l := range light { // where the record was damaged, its unit is blank
 		var mended bool
-		keep := d.keeps(at, l.Queue, 0, l.Offset)
-		if lite.Is(l.Queue) {
-			mended, err = m.MendLite(l.Queue, l.Offset, u, v.StoreTimestamp, keep)
+		keep := d.keepFilter(at, l.Queue, 0, l.Offset)
+		if lite.IsQueueName(l.Queue) {
+			mended, err = m.RepairLite(l.Queue, l.Offset, u, v.StoreTimestamp, keep)
 		} else {
-			mended, err = m.Mend(l.Queue, 0, l.Offset, u, keep)
+			mended, err = m.Repair(l.Queue, 0, l.Offset, u, keep)
 		}
 		if err != nil && errdefs.ClassOf(err) != errdefs.InvalidArgument && !errors.Is(err, queue.ErrQueueGap) {
 			return did, fmt.Errorf("mend light queue of record at %d: %w", at, err)
@@ -111,9 +111,9 @@ func (d *Dispatcher) mendUnit(m Mender, at int64) (bool, error) {
 	return did, nil
 }
 
-// keeps returns the test for a unit that must stay, as it points to another record than the one at the log offset
+// keepFilter returns the test for a unit that must stay, as it points to another record than the one at the log offset
 // which has the same place in the queue.
-func (d *Dispatcher) keeps(offset int64, topic []byte, queueID int32, queueOffset int64) func(queue.Unit) bool {
+func (d *Dispatcher) keepFilter(offset int64, topic []byte, queueID int32, queueOffset int64) func(queue.Unit) bool {
 	return func(u queue.Unit) bool {
 		return u.Offset != offset && d.isUnitOf(u, string(topic), queueID, queueOffset)
 	}
@@ -121,10 +121,10 @@ func (d *Dispatcher) keeps(offset int64, topic []byte, queueID int32, queueOffse
 
 // isUnitOf reports whether u points to a record that has this place in a queue.
 func (d *Dispatcher) isUnitOf(u queue.Unit, topic string, queueID int32, queueOffset int64) bool {
-	if u.Offset < d.log.FirstOffset() || u.Offset >= d.done {
+	if u.Offset < d.log.FirstOffset() || u.Offset >= d.committed {
 		return false
 	}
-	b, release, err := d.viewTo(u.Offset, d.done, int64(u.Size))
+	b, release, err := d.viewTo(u.Offset, d.committed, int64(u.Size))
 	if err != nil {
 		return false
 	}

@@ -11,40 +11,40 @@ import (
 )
 
 const (
-	// maxShelved bounds the units of a queue on the shelf: the dispatcher waits while they are copied back.
-	maxShelved = 1 << 20
+	// maxPackedUnits bounds the units of a packed queue, because the dispatcher waits while it is unpacked.
+	maxPackedUnits = 1 << 20
 	// One Tidy ends after tidyBytes, as a truncation waits for it. A queue counts as queueCost more than its units.
 	tidyBytes = 64 << 20
 	queueCost = 4 << 10
-	// shelfSlack is what the shelf may have beyond twice of what is needed, bytes.
-	shelfSlack = 1 << 20
+	// packedFileSlack is what the packed file may have beyond twice of what is needed, bytes.
+	packedFileSlack = 1 << 20
 )
 
-// openShelf gives the queues that the summary u names, and that have no files, their entries. An entry that does not
-// end where the summary says is out of date: its queue is built from the log.
-func (s *Set) openShelf(u *summary.Summary) (err error) {
+// openPackedFile gives the queues that the summary u names, and that have no files, their entries. An entry that does
+// not end where the summary says is out of date: its queue is built from the log.
+func (s *Set) openPackedFile(u *summary.Summary) (err error) {
 	var entries map[queuefile.Key]*queuefile.PackedQueue
-	if s.shelf, entries, err = queuefile.OpenPackedFile(s.fsys, s.root, os.O_RDWR); err != nil || u == nil {
+	if s.packedFile, entries, err = queuefile.OpenPackedFile(s.fsys, s.root, os.O_RDWR); err != nil || u == nil {
 		return err
 	}
 	for _, x := range u.Queues {
 		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.topics[x.Topic][x.ID] == nil {
 			q := s.add(x.Topic, x.ID)
-			q.old = true
-			q.row.AddShelved(e)
+			q.existedAtOpen = true
+			q.files.AddPacked(e)
 		}
 	}
 	return nil
 }
 
-// Tidy moves the queues of deleted topics from their files to the shelf, and back when their topic exists again. A
+// Tidy moves the queues of deleted topics from their files to the packed file, and back when their topic exists again. A
 // queue has to be the same in two calls. Nothing changes for readers and writers, so a wrong answer of Options.Deleted
 // loses no message. Only Run calls it while that runs. The only errors are failed syncs; others are logged.
 func (s *Set) Tidy() error {
 	err := s.tidyLite()
 	if err == nil && s.o.Deleted != nil {
-		if err = s.sortOut(); err == nil {
-			err = s.shrinkShelf()
+		if err = s.packAndUnpack(); err == nil {
+			err = s.compactPackedFile()
 		}
 	}
 	switch {
@@ -52,22 +52,22 @@ func (s *Set) Tidy() error {
 		s.writing.Lock()
 		defer s.writing.Unlock()
 		return s.fail(ErrSync.With("file", queuefile.PackedFileName).Wrap(err))
-	case err != nil && !s.untidy:
+	case err != nil && !s.tidyFailed:
 		s.o.Log.Warn("the files of deleted topics could not be removed", slog.Any("error", err))
 	}
-	s.untidy = err != nil
+	s.tidyFailed = err != nil
 	return nil
 }
 
-// verdict is an answer of Options.Deleted.
-type verdict struct{ deleted, known bool }
+// topicStatus is an answer of Options.Deleted.
+type topicStatus struct{ deleted, known bool }
 
-func (s *Set) sortOut() error {
-	verdicts := map[string]verdict{}
+func (s *Set) packAndUnpack() error {
+	verdicts := map[string]topicStatus{}
 	for _, q := range s.all() { // without a lock, as a truncation must not wait for the answers
 		if _, asked := verdicts[q.topic]; !asked {
 			deleted, known := s.o.Deleted(q.topic)
-			verdicts[q.topic] = verdict{deleted, known}
+			verdicts[q.topic] = topicStatus{deleted, known}
 		}
 	}
 	s.flushing.Lock()
@@ -75,7 +75,7 @@ func (s *Set) sortOut() error {
 	gone, items, back := s.planTidy(verdicts)
 	for _, q := range back {
 		s.writing.Lock() // for one queue at a time: the dispatcher goes on in between
-		err := q.row.Unshelve()
+		err := q.files.Unpack()
 		s.writing.Unlock()
 		if err != nil {
 			return fmt.Errorf("take queue %s/%d from the shelf: %w", q.topic, q.id, err)
@@ -84,14 +84,14 @@ func (s *Set) sortOut() error {
 	if len(gone) == 0 {
 		return nil
 	}
-	entries, err := s.shelf.Add(items)
+	entries, err := s.packedFile.Add(items)
 	if err != nil {
 		return err
 	}
 	for i, q := range gone {
 		s.writing.Lock()
-		if q.resting() && q.max == entries[i].To {
-			err = errors.Join(err, q.row.Shelve(entries[i]))
+		if q.isPackable() && q.max == entries[i].To {
+			err = errors.Join(err, q.files.Pack(entries[i]))
 		}
 		s.writing.Unlock()
 	}
@@ -99,17 +99,17 @@ func (s *Set) sortOut() error {
 	return err
 }
 
-// planTidy returns the queues that go to the shelf with their items, and the ones that come back. s.flushing is held.
-func (s *Set) planTidy(verdicts map[string]verdict) (gone []*Queue, items []queuefile.QueueToPack, back []*Queue) {
+// planTidy returns the queues that go to the packed file with their items, and the ones that come back. s.flushing is held.
+func (s *Set) planTidy(verdicts map[string]topicStatus) (gone []*Queue, items []queuefile.QueueToPack, back []*Queue) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if s.err != nil || !s.settled || s.dropped {
+	if s.err != nil || !s.settled || s.dropPending {
 		return nil, nil, nil
 	}
 	work := int64(0)
 	for _, q := range s.all() {
 		deleted, known := verdicts[q.topic].deleted, verdicts[q.topic].known
-		shelved, idle := q.row.Shelved(), q.deletedAt == q.max
+		shelved, idle := q.files.Packed(), q.deletedAt == q.max
 		if q.deletedAt = None; deleted {
 			q.deletedAt = q.max
 		}
@@ -117,20 +117,20 @@ func (s *Set) planTidy(verdicts map[string]verdict) (gone []*Queue, items []queu
 		case work >= tidyBytes || !known:
 		case shelved != nil && !deleted:
 			back, work = append(back, q), work+shelved.Size()+queueCost
-		case shelved == nil && deleted && idle && q.resting():
-			item := queuefile.QueueToPack{Extent: q.extent(q.row.Files.Lo / UnitSize), Read: q.readBytes}
+		case shelved == nil && deleted && idle && q.isPackable():
+			item := queuefile.QueueToPack{Extent: q.extent(q.files.Files.Lo / UnitSize), Read: q.readBytes}
 			gone, items, work = append(gone, q), append(items, item), work+item.Size()+queueCost
 		}
 	}
 	return gone, items, back
 }
 
-// resting reports whether the queue is the dispatcher's, is not too long for the shelf, and is on disk as the summary
-// has it. s.flushing and s.writing are held.
-func (q *Queue) resting() bool {
-	own := q.known && !q.foreign && !q.old && !IsLight(q.topic) && len(q.row.Found) == 0
-	saved := !q.dirty && len(q.chunk) == 0 && q.next == q.max && q.doneEnd <= q.set.saved
-	return own && saved && q.rebuildable() && q.row.Holds((q.max-1)*UnitSize) && q.max-q.min <= maxShelved
+// isPackable reports whether the queue is the dispatcher's, is not too long for the packed file, and is on disk as the
+// summary has it. s.flushing and s.writing are held.
+func (q *Queue) isPackable() bool {
+	own := q.known && !q.foreign && !q.existedAtOpen && !IsLight(q.topic) && len(q.files.Found) == 0
+	saved := !q.dirty && len(q.chunk) == 0 && q.next == q.max && q.visibleEnd <= q.set.saved
+	return own && saved && q.rebuildable() && q.files.Holds((q.max-1)*UnitSize) && q.max-q.min <= maxPackedUnits
 }
 
 // rebuildable reports whether the queue's offsets are known without its files and the summary, which an entry of the
@@ -139,7 +139,7 @@ func (q *Queue) rebuildable() bool {
 	return q.min < q.max || q.set.starts != nil && q.set.starts.Dispatched == q.set.first
 }
 
-// extent returns what the shelf needs of the units from lo on. The one in front of Min says where an empty queue has
+// extent returns what the packed file needs of the units from lo on. The one before Min says where an empty queue has
 // ended in the log.
 func (q *Queue) extent(lo int64) queuefile.Extent {
 	return queuefile.Extent{Key: queuefile.Key{Topic: q.topic, ID: q.id}, From: max(q.min-1, lo), To: q.max}
@@ -148,8 +148,8 @@ func (q *Queue) extent(lo int64) queuefile.Extent {
 // readBytes reads units of any files of the queue.
 func (q *Queue) readBytes(b []byte, pos int64) error {
 	for len(b) > 0 {
-		n := min(int64(len(b)), q.row.Start(pos)+q.set.fileSize-pos)
-		if err := q.row.ReadAt(b[:n], pos); err != nil {
+		n := min(int64(len(b)), q.files.Start(pos)+q.set.fileSize-pos)
+		if err := q.files.ReadAt(b[:n], pos); err != nil {
 			return err
 		}
 		b, pos = b[n:], pos+n
@@ -157,29 +157,29 @@ func (q *Queue) readBytes(b []byte, pos int64) error {
 	return nil
 }
 
-// shrinkShelf writes the shelf anew when most of it is not needed any more: queues have come back, or retention has
-// removed their messages. It holds no lock meanwhile, as entries do not change.
-func (s *Set) shrinkShelf() error {
-	if s.shelf.Size() == 0 {
+// compactPackedFile writes the packed file anew when most of it is not needed any more: queues have come back, or retention
+// has removed their messages. It holds no lock meanwhile, as entries do not change.
+func (s *Set) compactPackedFile() error {
+	if s.packedFile.Size() == 0 {
 		return nil
 	}
-	queues, old, items, needed := s.onShelf()
-	if needed < 0 || needed > 0 && s.shelf.Size() <= 2*needed+shelfSlack {
+	queues, old, items, needed := s.packedQueues()
+	if needed < 0 || needed > 0 && s.packedFile.Size() <= 2*needed+packedFileSlack {
 		return nil
 	}
-	return s.shelf.Rewrite(items, func(i int, e *queuefile.PackedQueue) { queues[i].row.Moved(old[i], e) })
+	return s.packedFile.Rewrite(items, func(i int, e *queuefile.PackedQueue) { queues[i].files.ReplacePacked(old[i], e) })
 }
 
-// onShelf returns the shelved queues, their entries, what is needed of these, and its size. The size is -1 while the
-// shelf must stay as it is, because what has replaced a part of it is not durable yet.
-func (s *Set) onShelf() (queues []*Queue, entries []*queuefile.PackedQueue, items []queuefile.QueueToPack, size int64) {
+// packedQueues returns the packed queues, their entries, what is needed of these, and its size. The size is -1 while
+// the packed file must stay as it is, because what has replaced a part of it is not durable yet.
+func (s *Set) packedQueues() (queues []*Queue, entries []*queuefile.PackedQueue, items []queuefile.QueueToPack, size int64) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	for _, q := range s.all() {
-		if s.err != nil || s.dropped || q.row.Unshelved {
+		if s.err != nil || s.dropPending || q.files.Unpacked {
 			return nil, nil, nil, -1
 		}
-		if e := q.row.Shelved(); e != nil {
+		if e := q.files.Packed(); e != nil {
 			item := queuefile.QueueToPack{Extent: e.Extent, Read: e.ReadAt}
 			item.From = min(q.extent(e.From).From, e.To-1)
 			queues, entries, items, size = append(queues, q), append(entries, e), append(items, item), size+item.Size()

@@ -1,0 +1,74 @@
+package queuefile
+
+import (
+	"errors"
+	"fmt"
+)
+
+// unpackChunkSize is how many bytes are copied from the packed file at a time.
+const unpackChunkSize = 4096 * UnitSize
+
+// Packed returns the entry that replaces the queue's files, or nil while they are on the disk.
+func (r *FileList) Packed() *PackedQueue { return r.packed.Load() }
+
+// AddPacked counts the files that an entry replaces as found. The queue has no other files.
+func (r *FileList) AddPacked(e *PackedQueue) {
+	r.Found = []FileRange{{r.Start(e.From * UnitSize), r.Start(e.To*UnitSize-1) + r.size}}
+	r.packed.Store(e)
+	r.removeFolders() // a crash may have left them
+}
+
+// Pack removes the queue's files and folders. The entry e has their units, and is read in their place.
+func (r *FileList) Pack(e *PackedQueue) error {
+	r.packed.Store(e)
+	r.packCount.Add(1)
+	return r.removeAll()
+}
+
+// ReplacePacked replaces the entry old, if the queue still has it. Any goroutine may call it.
+func (r *FileList) ReplacePacked(old, e *PackedQueue) { r.packed.CompareAndSwap(old, e) }
+
+// Unpack makes the files of a packed queue again; after an error it is still packed. Each change does that first.
+func (r *FileList) Unpack() error {
+	if r.Packed() == nil {
+		return nil
+	}
+	if err := r.pool.fsys.MkdirAll(r.dir, 0o755); err != nil {
+		return fmt.Errorf("make queue folder: %w", err)
+	}
+	r.DirChanged = true
+	buf := make([]byte, unpackChunkSize)
+	for _, run := range r.all() {
+		for start := run.Lo; start < run.Hi; start += r.size {
+			if err := r.unpackFile(start, buf); err != nil {
+				return errors.Join(err, r.removeAll())
+			}
+		}
+	}
+	r.packed.Store(nil)
+	r.Unpacked = true
+	return nil
+}
+
+// unpackFile makes the file at start. After a crash only the last file of a queue is checked, so the others are synced.
+func (r *FileList) unpackFile(start int64, buf []byte) error {
+	h, err := r.pool.create(fileKey{r, start}, r.size)
+	if err != nil {
+		return err
+	}
+	end := r.Packed().To * UnitSize
+	for pos, to := start, min(start+r.size, end); pos < to && err == nil; pos += unpackChunkSize {
+		b := buf[:min(unpackChunkSize, to-pos)]
+		if err = r.ReadAt(b, pos); err == nil {
+			_, err = h.f.WriteAt(b, pos-start)
+		}
+	}
+	if err != nil {
+		err = fmt.Errorf("write queue file: %w", err)
+	} else if start+r.size < end {
+		if err = h.f.Sync(); err != nil {
+			err = ErrSync.With("queue", r.name()).Wrap(err)
+		}
+	}
+	return errors.Join(err, r.pool.release(h))
+}
