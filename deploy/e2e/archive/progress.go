@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 )
 
 var protocols = map[string]string{grpcClient: "gRPC", classicClient: "the classic protocol"}

@@ -13,9 +13,9 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/light"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cgroup"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/wait"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cgroup"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 )
 
 // Version 1 of cgroups limits what a process flushes, but not what the kernel writes in the background. So the sender

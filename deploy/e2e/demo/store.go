@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
 )
 
 // sameLogs fails unless two stores have all of the log up to end, and the same bytes.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 

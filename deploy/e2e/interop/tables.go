@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	configclient "github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/steady"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
 )
 
 // confirmAndConsume stands for a steady client. Its name is $0, and it takes the arguments of a real client.

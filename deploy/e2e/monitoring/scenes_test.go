@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
 )
 
 var prometheusProgram = flag.String("prometheus", "prometheus", "the Prometheus server")

@@ -5,7 +5,7 @@ import (
 	"flag"
 	"testing"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
 )
 
 var (

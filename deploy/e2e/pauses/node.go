@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/machines"
 	"github.com/tandemlog/tandem/pkg/spawn"
 )
 

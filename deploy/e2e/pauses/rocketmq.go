@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
 )
 
 const nameServers = "mq-0:9876;mq-1:9876;mq-2:9876"

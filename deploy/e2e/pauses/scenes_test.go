@@ -13,9 +13,9 @@ import (
 
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/rocketmq"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/machines"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
 )
 
 var chosenSetups = flag.String("setups", "broker,services", "some of "+strings.Join(setups, ","))

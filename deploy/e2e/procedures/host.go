@@ -14,7 +14,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/machines"
 )
 
 //go:embed machine.sh

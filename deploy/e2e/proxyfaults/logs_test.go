@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/judge"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
 )
 
 func TestOnlyMessagesWithoutAnotherRecordAreGivenUp(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
 )
 
 // producersBack is how soon classic producers must be back after a kill -9 of the master.

@@ -3,7 +3,7 @@ package scale
 import (
 	"time"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig"
+	"github.com/tandemlog/tandem/deploy/e2e/rig"
 )
 
 const (

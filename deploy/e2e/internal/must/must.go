@@ -92,7 +92,7 @@ func callers() string {
 			return strings.Join(lines, ", ")
 		}
 		_, name, ours := strings.Cut(file, "deploy/e2e/")
-		if ours && name != "internal/must/must.go" && name != "internal/rig/run.go" && name != "internal/rig/suite.go" {
+		if ours && name != "internal/must/must.go" && name != "rig/run.go" && name != "rig/suite.go" {
 			lines = append(lines, fmt.Sprint(name, ":", line))
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 )
 
 // Witness is a storage process without a log, the third voter of pairs.

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 )
 
 // cleanupTime is how long before the timeout of go test a scene is interrupted, so that it can still clean up.

@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cluster"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 )
 
 // Unpack unpacks a .tar.gz file into the new folder dir, with further flags of tar.

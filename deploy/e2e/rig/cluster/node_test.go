@@ -15,7 +15,7 @@ func TestTurn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	_, err := Output(ctx, "../../../../../services", "go", "build", "-o", bin,
+	_, err := Output(ctx, "../../../../services", "go", "build", "-o", bin,
 		"./storage", "./configsync", "./proxy", "./broker")
 	must(err)
 	l := NewLauncher(bin, t.TempDir())

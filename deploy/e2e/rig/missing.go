@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/cgroup"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/faults"
-	"github.com/tandemlog/tandem/deploy/e2e/internal/rig/machines"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/cgroup"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
+	"github.com/tandemlog/tandem/deploy/e2e/rig/machines"
 )
 
 // isMissing reports whether a scene has failed for the lack of a tool or a privilege.
