@@ -26,7 +26,7 @@ func (a *app) actors(grpcLn, haLn net.Listener) []service.Actor {
 		{Name: "stalls", Run: a.watchStalls},
 		{Name: "appends", Run: a.inProcess.Run},
 		{Name: "grpc", Run: func(ctx context.Context) error { return a.serve(ctx, grpcLn) }},
-		{Name: "puts", Run: a.lastPuts},
+		{Name: "puts", Run: a.drainPuts},
 	}
 	if a.cfg.ConfigSync.Address != "" {
 		actors = slices.Insert(actors, len(actors)-2, service.Actor{Name: "topics", Run: a.topics.Run}) // puts need it to the end

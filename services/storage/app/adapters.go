@@ -14,7 +14,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
-// The types of this file let packages that do not know each other meet: each turns one package's values into another's.
+// The types in this file adapt one package's values to another package's interfaces.
 
 // sink is the log that a slave appends to.
 type sink struct {
@@ -57,7 +57,7 @@ type roleLog struct {
 	commitlog.Intact
 	dispatch *derived.Dispatcher
 	damage   *check.DamageList
-	repeats  *dedup.Filter
+	dedup    *dedup.Filter
 	queues   *queue.Set
 }
 
@@ -86,7 +86,7 @@ func (l roleLog) Truncate(to int64) error {
 		return err
 	}
 	l.damage.Truncated(to)
-	defer l.repeats.Truncated(to)
+	defer l.dedup.Truncated(to)
 	return l.dispatch.Truncated(to)
 }
 
@@ -96,7 +96,7 @@ func (l roleLog) Reset(start int64) error {
 		return err
 	}
 	l.damage.Truncated(0)
-	defer l.repeats.Truncated(0)
+	defer l.dedup.Truncated(0)
 	return l.dispatch.Reset(start)
 }
 

@@ -56,7 +56,7 @@ func runAdopt(fsys vfs.FS, c *Config, args []string, out io.Writer) error {
 	return err
 }
 
-// adoptForm notes in the folder that an operator lets its form pass, and returns the reason that it was refused for; "": for none.
+// adoptForm records that an operator accepts the folder's form. It returns why that form was refused before, or "".
 func adoptForm(fsys vfs.FS, dir string) (reason string, err error) {
 	found, err := shape.Store(fsys, dir)
 	if err != nil {

@@ -59,9 +59,9 @@ type app struct {
 	env *service.Env
 	fs  vfs.FS
 
-	arrivals  *slavetrace.Tracer // nil: no spans are exported
-	slaveLogs slaveLogs
-	stalls    stalls
+	slaveTracer *slavetrace.Tracer // nil: no spans are exported
+	slaveLogs   slaveLogs
+	stalls      stalls
 
 	folder    *check.FolderWatch
 	damage    *check.DamageList
@@ -79,14 +79,14 @@ type app struct {
 	peers     *rpc.Peers
 	role      *mastership.Manager
 	store     *store.Store
-	repeats   *dedup.Filter
+	dedup     *dedup.Filter
 	delivery  *delivery.Service
 	waiting   *derived.Feed
 	handback  *delivery.Handback
 	syncConn  *grpc.ClientConn   // to the config sync node; nil: there is none
 	cleaner   *retention.Cleaner // nil: retention is off
 	archiver  *archiver.Archiver // nil: there is no archive
-	parents   *parents.Finder    // the same
+	parents   *parents.Finder    // is nil without an archive
 	rights    *authz.Guard
 	certs     *certwatch.Watcher
 	witness   *witness.Service
@@ -135,13 +135,13 @@ func (a *app) build() ([]service.Actor, error) {
 	}
 	a.env.SetReady(a.ready)
 	a.built = true
-	a.introduce()
+	a.logIdentity()
 	a.rights.WarnIfOpen(grpcLn.Addr())
 	return a.actors(grpcLn, haLn), nil
 }
 
-// introduce logs which node this is.
-func (a *app) introduce() {
+// logIdentity logs which node this is.
+func (a *app) logIdentity() {
 	c := a.cfg
 	a.env.Logger.Info("this node", slog.String("cluster", c.BrokerClusterName), slog.String("broker", c.BrokerName), slog.Int64("node", c.BrokerID),
 		slog.String("role", a.role.State().Role.String()), slog.String("configured_role", c.BrokerRole), slog.String("folder", c.StorePathRootDir),
@@ -152,10 +152,10 @@ func (a *app) introduce() {
 // lastWait is how long a stop waits for slaves to confirm what was put.
 const lastWait = time.Second
 
-// lastPuts ends the puts before the links end that they wait for. It stops first: with ha.failover a master hands over;
-// then no put is taken any more, the slaves in sync get a moment to confirm the last ones, and what still waits gets its
-// status.
-func (a *app) lastPuts(ctx context.Context) error {
+// drainPuts ends the puts before the links end that they wait for. It stops first: with ha.failover a master hands
+// over; then no put is taken any more, the slaves in sync get a moment to confirm the last ones, and what still waits
+// gets its status.
+func (a *app) drainPuts(ctx context.Context) error {
 	<-ctx.Done()
 	now := time.Now()
 	a.stopped.Store(&now)
@@ -178,7 +178,7 @@ func (a *app) openLog() error {
 	if err != nil {
 		return err
 	}
-	found, err := lookAt(a.fs, c.StorePathRootDir)
+	found, err := inspectFolder(a.fs, c.StorePathRootDir)
 	if err != nil {
 		return fmt.Errorf("storePathRootDir %s: %w", c.StorePathRootDir, err)
 	}
@@ -218,8 +218,8 @@ func (a *app) openLog() error {
 
 func (a *app) bootID() string { return a.env.Machine.BootID(a.cfg.StorePathRootDir) }
 
-// lookAt refuses a folder of a form that Tandem cannot keep, before anything is changed in it.
-func lookAt(fsys vfs.FS, root string) (*shape.Folder, error) {
+// inspectFolder refuses a folder of a form that Tandem cannot keep, before anything is changed in it.
+func inspectFolder(fsys vfs.FS, root string) (*shape.Folder, error) {
 	found, err := shape.Store(fsys, root)
 	if err != nil {
 		return nil, err
@@ -270,7 +270,7 @@ func (a *app) openQueues() error {
 	}
 	a.dispatch, err = derived.New(derived.Options{
 		DelayLevels: c.levels, ForeignFiles: c.Master.Legacy, Observe: a.observe,
-		OnDamage: a.passedOver, OnSuspect: a.inspector.Suspect,
+		OnDamage: a.recordSkippedDamage, OnSuspect: a.inspector.Suspect,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dispatch"),
 	}, a.log, a.queues)
 	return err
@@ -384,7 +384,7 @@ func (a *app) openRole() error {
 		Log:         a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "role"), Seeder: retained{a},
 		Tracer: a.tracer("role"), Retention: retained{a},
 		NearlyFull: a.logIsNearlyFull,
-	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.repeats, a.queues},
+	}, roleLog{commitlog.Intact{Log: a.log}, a.dispatch, a.damage, a.dedup, a.queues},
 		links{a.master, a}, a.slave, a.peers)
 	if err != nil {
 		return err
@@ -395,7 +395,7 @@ func (a *app) openRole() error {
 		RefuseWithoutReplicas: c.HA.RefuseWithoutReplicas, AppendPropCRC: c.AppendPropCRC, SlaveReads: a.slaveReads(),
 		Limits: record.Limits{MaxBody: int(c.MaxMessageSize)}, Confirming: a.confirming(),
 		Keys: a.addKeyIndex(), LightQueues: c.EnableLmq, MaxLiteTopics: c.MaxLiteTopics, Waiting: c.waitingRules(),
-		Repeats: a.repeats, Withdrawn: a.withdrawn, Inspector: a.inspector,
+		Dedup: a.dedup, Withdrawn: a.withdrawn, Inspector: a.inspector,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "store"), Tracer: a.tracer("store"),
 		Deleted: a.deleted, SlavesAt: a.master.SlavesAt, ExpectsSlaves: a.role.ExpectsSlaves,
 	}, storeLog{a.log, a.queuesLackSpace}, replication.ExplicitAcks{Master: a.master}, a.queues, a.topics, a.role)
@@ -432,7 +432,7 @@ func (a *app) openServer() error {
 	}
 	a.env.Defer("local address", func(error) error { a.server.Withdraw(); return nil })
 	a.rights.Register(a.server)
-	messages := rpc.NewMessage(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
+	messages := rpc.NewMessageServer(a.store, a.dispatch.Dispatched, a.cfg.maxReply())
 	messages.Traffic, messages.FlushTimeout = a.store.Traffic(), a.store.FlushTimeout()
 	messages.Epoch = func() int64 { return a.role.State().Lineage.Epochs.Last().Epoch }
 	messages.EpochID, messages.MaxBatch = a.role.EpochID, record.MaxBatch(int(a.cfg.MaxMessageSize))
@@ -456,14 +456,14 @@ func (a *app) openServer() error {
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,
-		&rpc.Replication{Lineage: a.role, Starts: a.queueStarts, Versions: a.configLink, Master: a.role, ArchivedRange: a.peers.ArchivedRange})
+		&rpc.Replication{Handler: a.role, Starts: a.queueStarts, Versions: a.configLink, Master: a.role, ArchivedRange: a.peers.ArchivedRange})
 	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.Expiring})
 	return nil
 }
 
 // serve answers calls until ctx ends: over gRPC, and from the other services of this process.
 func (a *app) serve(ctx context.Context, ln net.Listener) error {
-	offered := rpc.NewOffered(a.inProcess, &rpc.Delivery{Service: a.delivery}, a.server)
+	offered := rpc.NewLocalStorage(a.inProcess, &rpc.Delivery{Service: a.delivery}, a.server)
 	withdraw := groupnode.Offer(a.env.Machine.Network, a.env.Direct(a.cfg.Advertise), offered)
 	defer withdraw()
 	defer context.AfterFunc(ctx, withdraw)()

@@ -23,8 +23,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/archiver"
 )
 
-// archiveNote has the address at which this node has found its archive. An empty folder there is not mounted.
-const archiveNote = "tandem/archive.url"
+// archiveURLFile has the address at which this node has found its archive. An empty folder there is not mounted.
+const archiveURLFile = "tandem/archive.url"
 
 // lastUpload is the longest that a stop waits for the archive.
 const lastUpload = 2 * time.Second
@@ -32,8 +32,8 @@ const lastUpload = 2 * time.Second
 var errArchiveNeeded = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_NEEDED",
 	"this folder was restored, only an archive has its older messages, and consumers would skip those")
 
-// checkParents refuses a restored folder without the archive that has its older messages. A folder that has a note
-// of its past has been in use, so its node starts, and only the readers of those messages wait.
+// checkParents refuses a restored folder without the archive that has its older messages. A folder that has an archived
+// range has been in use, so its node starts, and only the readers of those messages wait.
 func (a *app) checkParents() error {
 	if _, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, archivedrange.File)); err == nil || a.cfg.Archive.URL != "" {
 		return nil
@@ -54,7 +54,7 @@ func (a *app) openArchive() error {
 	if c.Archive.URL == "" {
 		return nil
 	}
-	note := filepath.Join(c.StorePathRootDir, archiveNote)
+	note := filepath.Join(c.StorePathRootDir, archiveURLFile)
 	saved, _ := durable.ReadFile(a.fs, note) // Without it, an empty folder counts as a new archive.
 	var noted atomic.Bool
 	noted.Store(string(saved) == c.Archive.URL)

@@ -18,7 +18,7 @@ import (
 var errDrillOnlyReads = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_READ_ONLY",
 	"a drill does not change the archive").WithRemedy("run the command for the live broker group")
 
-// openArchivedRange reads the note of the log's archived past, which every node keeps, with or without archive.url.
+// openArchivedRange reads the log's archived range, which every node keeps, with or without archive.url.
 func (a *app) openArchivedRange() (err error) {
 	c := a.cfg
 	o := archivedrange.Options{FS: a.fs, Root: c.StorePathRootDir, Log: readingNode{a}, Logger: a.env.Logger}
@@ -50,11 +50,11 @@ func (a *app) openArchivedRange() (err error) {
 	return set.Err()
 }
 
-// inferArchivedRange makes the note for a folder of release 5. That release gave an archive up by a start without archive.url,
-// and from then on removed files that its catalogue did not reach.
+// inferArchivedRange makes the archived range for a folder of release 5. That release gave an archive up by a start
+// without archive.url, and from then on removed files that its catalogue did not reach.
 func (a *app) inferArchivedRange() {
 	root := a.cfg.StorePathRootDir
-	url, err := durable.ReadFile(a.fs, filepath.Join(root, archiveNote))
+	url, err := durable.ReadFile(a.fs, filepath.Join(root, archiveURLFile))
 	if err != nil {
 		return
 	}
@@ -82,7 +82,7 @@ func (a *app) missingArchiveFailure() *storagev1.ArchiveFailure {
 	return archivedrange.UnconfiguredArchive{Tracker: a.archivedRange}.Failure()
 }
 
-// rangeAndCatalogue is archiver.Past.
+// rangeAndCatalogue implements archiver.RangeTracker.
 type rangeAndCatalogue struct {
 	*archivedrange.Tracker
 

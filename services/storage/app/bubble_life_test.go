@@ -168,7 +168,7 @@ func (l *life) read() {
 			next := int64(0)
 			for {
 				r, err := p.store.Get(context.Background(), &store.Get{
-					Topic: bubbleTopic, QueueID: queue, QueueOffset: next, MaxMessages: 100, MaxBytes: 1 << 20, HardBytes: 1 << 20,
+					Topic: bubbleTopic, QueueID: queue, QueueOffset: next, MaxMessages: 100, MaxBytes: 1 << 20, MaxFirstBytes: 1 << 20,
 				})
 				if p.dead.Load() || err != nil && p.log.Err() != nil {
 					break // it dies
@@ -344,7 +344,7 @@ func (l *life) count() {
 		m := l.master()
 		for next := int64(0); ; {
 			r, err := m.store.Get(context.Background(), &store.Get{
-				Topic: bubbleTopic, QueueID: queue, QueueOffset: next, MaxMessages: 100, MaxBytes: 1 << 20, HardBytes: 1 << 20,
+				Topic: bubbleTopic, QueueID: queue, QueueOffset: next, MaxMessages: 100, MaxBytes: 1 << 20, MaxFirstBytes: 1 << 20,
 			})
 			if err != nil || len(r.Records) == 0 {
 				break

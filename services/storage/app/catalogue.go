@@ -13,7 +13,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/tiered/catalogue"
 )
 
-// catalogueFolder has what the node has noted of the archive's indexes.
+// catalogueFolder has the node's catalogue of the archive.
 const catalogueFolder = "tandem/archive"
 
 // openCatalogue lets the store read old messages from a bucket. It loads nothing, so a start does not wait for it.

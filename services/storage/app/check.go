@@ -109,16 +109,17 @@ type printer struct {
 	json      bool
 	form      shape.Form
 	drawn     time.Time
-	printed   map[alike]int
+	printed   map[findingGroup]int
 }
 
-// alike is a group of findings of which only some are printed: all notes of a kind, and all damages of a kind in a topic.
-type alike struct {
+// findingGroup is a group of findings of which only some are printed: all notes of a kind, and all damages of a kind in
+// a topic.
+type findingGroup struct {
 	word, kind, topic string
 }
 
-// mostAlike is how many of them are written one by one.
-const mostAlike = 10
+// maxPerGroup is how many findings of a findingGroup are printed one by one.
+const maxPerGroup = 10
 
 // findingLine is a line of JSON; numbers that may exceed 2^53 are strings.
 type findingLine struct {
@@ -143,27 +144,27 @@ func (p *printer) finding(f check.Finding) error {
 		}
 		return json.NewEncoder(p.out).Encode(l)
 	}
-	key := alike{"DAMAGE", f.Kind.String(), f.Topic}
+	key := findingGroup{"DAMAGE", f.Kind.String(), f.Topic}
 	if f.Harmless {
-		key = alike{word: "note", kind: f.Kind.String()}
+		key = findingGroup{word: "note", kind: f.Kind.String()}
 	}
 	if p.printed == nil {
-		p.printed = map[alike]int{}
+		p.printed = map[findingGroup]int{}
 	}
 	p.printed[key]++
-	if p.printed[key] > mostAlike {
+	if p.printed[key] > maxPerGroup {
 		return nil
 	}
 	_, err := fmt.Fprintf(p.out, "%-6s  %-6s  %s: %s\n", key.word, f.Kind, f.Place(), f.Detail)
 	return err
 }
 
-// others counts the findings that were not written.
-func (p *printer) others() error {
-	for _, key := range slices.SortedFunc(maps.Keys(p.printed), func(a, b alike) int {
+// printOmitted counts the findings that were not written.
+func (p *printer) printOmitted() error {
+	for _, key := range slices.SortedFunc(maps.Keys(p.printed), func(a, b findingGroup) int {
 		return cmp.Or(cmp.Compare(a.word, b.word), cmp.Compare(a.kind, b.kind), cmp.Compare(a.topic, b.topic))
 	}) {
-		more := p.printed[key] - mostAlike
+		more := p.printed[key] - maxPerGroup
 		if more <= 0 {
 			continue
 		}
@@ -186,7 +187,7 @@ func (p *printer) report(dir string, r offline.Report, took time.Duration) error
 			Form   shape.Form     `json:"form"`
 		}{dir, r, p.form})
 	}
-	if err := p.others(); err != nil {
+	if err := p.printOmitted(); err != nil {
 		return err
 	}
 	word, verdict := "SOUND", p.form.Verdict()

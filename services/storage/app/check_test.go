@@ -23,7 +23,7 @@ func TestCheckCountsWhatIsAlike(t *testing.T) {
 		if err := p.report("/s", offline.Report{}, 0); err != nil {
 			t.Fatal(err)
 		}
-		want := 2*(mostAlike+1) + 1
+		want := 2*(maxPerGroup+1) + 1
 		if json {
 			want = 93217 + 1
 		}

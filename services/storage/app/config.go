@@ -258,12 +258,12 @@ func (c *Config) checkListeners() error {
 		return errdefs.Invalid("configsync.address", "is empty; without a topic table and with autoCreateTopicEnable: false no topic could be used").
 			WithRemedy("name the config sync service, or leave autoCreateTopicEnable true")
 	}
-	if identity.Is(c.HAListen, c.own()[:1]) != "" {
+	if identity.Is(c.HAListen, c.ownAddresses()[:1]) != "" {
 		return errdefs.Invalid("haListen", "%s is also the address of listen: gRPC and the raw stream need one each", c.HAListen)
 	}
 	c.Advertise = cmp.Or(c.Advertise, c.Listen)
 	c.HAAdvertise = cmp.Or(c.HAAdvertise, c.HAListen)
-	if c.Master.Address != "" && identity.Is(c.Master.Address, c.own()) != "" {
+	if c.Master.Address != "" && identity.Is(c.Master.Address, c.ownAddresses()) != "" {
 		return errdefs.Invalid("master.address", "%s is this node itself", c.Master.Address).WithRemedy("name the node to follow")
 	}
 	if c.BrokerIP1 != "" {
@@ -274,8 +274,8 @@ func (c *Config) checkListeners() error {
 	return nil
 }
 
-// own are the addresses of this node.
-func (c *Config) own() []identity.Own {
+// ownAddresses returns the addresses of this node.
+func (c *Config) ownAddresses() []identity.Own {
 	return []identity.Own{
 		{Key: "listen", Address: c.Listen},
 		{Key: "haListen", Address: c.HAListen},
@@ -358,7 +358,7 @@ func (c *Config) checkTimes() error {
 }
 
 func (c *Config) checkPeers() error {
-	if err := identity.CheckPeers("ha.peers", c.ownSite(), c.Advertise, c.own()); err != nil {
+	if err := identity.CheckPeers("ha.peers", c.ownSite(), c.Advertise, c.ownAddresses()); err != nil {
 		return err
 	}
 	if err := c.checkMasterRole(); err != nil {

@@ -23,8 +23,8 @@ func (a *app) openInspector() (err error) {
 
 func (a *app) runInspector(ctx context.Context) error { return a.inspector.Run(ctx, a.readAtPeers) }
 
-// passedOver notes a damaged stretch that the dispatcher has met, such as one that a slave has just copied.
-func (a *app) passedOver(from, to int64) {
+// recordSkippedDamage lists a damaged range that the dispatcher has met, such as one that a slave has just copied.
+func (a *app) recordSkippedDamage(from, to int64) {
 	a.damage.AddRange(check.ByDispatch, from, to)
 	a.inspector.Suspect(from)
 }

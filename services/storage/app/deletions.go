@@ -13,8 +13,8 @@ import (
 const (
 	// askTimeout bounds a question to the config sync node, and askPause is the pause after one that has failed.
 	askTimeout, askPause = time.Second, 5 * time.Second
-	// longestDoubt bounds the pause between two questions about a topic that the table lacks.
-	longestDoubt = 10 * time.Minute
+	// maxAskPause bounds the pause between two questions about a topic that the table lacks.
+	maxAskPause = 10 * time.Minute
 )
 
 // deletions finds out which of the topics that the table lacks were deleted. The others may come from a folder of
@@ -46,7 +46,7 @@ func (d *deletions) deleted(topic string) (deleted, known bool) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 	defer cancel()
-	// This mark has an offset in a topic from its deletion until the topic is created again.
+	// This internal consumer group has an offset in a topic from its deletion until the topic is created again.
 	resp, err := d.query(ctx, &configsyncv1.QueryRequest{Topic: topic, Group: internaloffset.TopicGone})
 	if errdefs.ClassOf(err) == errdefs.InvalidArgument { // no call can have deleted a topic of this name
 		err = nil
@@ -58,9 +58,9 @@ func (d *deletions) deleted(topic string) (deleted, known bool) {
 	if !asked {
 		a.first = now
 	}
-	// Release 4 notes only that a topic has been deleted at some time. Its queues stay where they are.
+	// Release 4 records only that a topic has been deleted at some time. Its queues stay where they are.
 	a.deleted = len(resp.GetOffsets()) > 0
-	a.known, a.again = a.deleted || len(resp.GetStarts()) == 0, now.Add(min(now.Sub(a.first)/2, longestDoubt))
+	a.known, a.again = a.deleted || len(resp.GetStarts()) == 0, now.Add(min(now.Sub(a.first)/2, maxAskPause))
 	d.answers[topic] = a
 	return a.deleted, a.known
 }

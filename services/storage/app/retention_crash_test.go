@@ -48,7 +48,7 @@ func openStill(t *testing.T, fsys *memfs.FS) stillStore {
 	s.must(err)
 	s.damage, err = check.NewDamageList(nil)
 	s.must(err)
-	s.repeats, err = dedup.Open(fsys, "/s", s.log, dedup.Options{})
+	s.dedup, err = dedup.Open(fsys, "/s", s.log, dedup.Options{})
 	s.must(err)
 	o := retention.Options{Policy: retention.Policy{Size: 2 * stillFile}, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}}
 	s.cleaner, err = retention.New(o, s.log, s, s)
@@ -138,7 +138,7 @@ func TestCrashPointsOfANewStart(t *testing.T) {
 	const first = 100 * stillFile
 	link := func(s stillStore) error {
 		if s.log.FirstOffset() != first {
-			log := roleLog{commitlog.Intact{Log: s.log}, s.dispatch, s.damage, s.repeats, s.queues}
+			log := roleLog{commitlog.Intact{Log: s.log}, s.dispatch, s.damage, s.dedup, s.queues}
 			if err := log.Reset(first); err != nil {
 				return err
 			}

@@ -22,33 +22,33 @@ func (a *app) tracer(part string) trace.Tracer {
 func (a *app) openArrivals() error {
 	if tracer := a.tracer("store"); tracer != nil {
 		connected := func() time.Time { return a.slave.Status().ConnectedAt }
-		a.arrivals = slavetrace.New(tracer, a.cfg.BrokerID, a.cfg.FlushDiskType == syncFlush, connected)
+		a.slaveTracer = slavetrace.New(tracer, a.cfg.BrokerID, a.cfg.FlushDiskType == syncFlush, connected)
 	}
 	return nil
 }
 
 // synced is called after each flush of the log.
 func (a *app) synced(to int64) {
-	if a.arrivals != nil {
-		a.arrivals.Flushed(to)
+	if a.slaveTracer != nil {
+		a.slaveTracer.Flushed(to)
 	}
 }
 
 // observe is called with each record that is dispatched.
 func (a *app) observe(offset int64, v *record.View) {
-	a.repeats.Observe(v)
-	if a.arrivals != nil && offset < a.log.OwnFrom() {
-		a.arrivals.Observe(offset, v)
+	a.dedup.Observe(v)
+	if a.slaveTracer != nil && offset < a.log.OwnFrom() {
+		a.slaveTracer.Observe(offset, v)
 	}
 }
 
 // slaveSink returns the log as a slave appends to it.
 func (a *app) slaveSink() replication.Sink {
 	plain := sink{Log: a.log, sync: a.cfg.FlushDiskType == syncFlush}
-	if a.arrivals == nil {
+	if a.slaveTracer == nil {
 		return plain
 	}
-	return timedSink{plain, a.arrivals}
+	return timedSink{plain, a.slaveTracer}
 }
 
 // timedSink notes the times of a slave's appends.

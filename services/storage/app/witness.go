@@ -51,7 +51,7 @@ func (c *Config) checkWitness() error {
 	if err := identity.CheckAddress("ha.witness", ha.Witness); err != nil {
 		return err
 	}
-	pair := append(c.own(), identity.Own{Key: "ha.peers", Address: ha.Peers[0]},
+	pair := append(c.ownAddresses(), identity.Own{Key: "ha.peers", Address: ha.Peers[0]},
 		identity.Own{Key: "ha.peers", Address: ha.Peers[1]})
 	if identity.Is(ha.Witness, pair) != "" {
 		return errdefs.Invalid("ha.witness", "%s is a node of this pair", ha.Witness).

@@ -33,10 +33,10 @@ type sentCheck struct {
 	reached <-chan bool
 }
 
-// check is the round of half messages. Only a check that has reached a producer counts.
-func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error {
+// checkTransactions sends one round of checks for half messages. Only a check that has reached a producer counts.
+func (s *Service) checkTransactions(ctx context.Context, t *term, due []waiting.Item) error {
 	rd := &round{waited: map[*stream]time.Duration{}}
-	defer s.count(ctx, t, rd)
+	defer s.awaitReports(ctx, t, rd)
 	for _, it := range due {
 		if slices.ContainsFunc(t.table.Siblings(it.Entry), func(n int64) bool { return n > it.QueueOffset }) {
 			t.backOff(it, s.o.CheckInterval) // the newest record of a transaction is checked for all
@@ -47,26 +47,26 @@ func (s *Service) check(ctx context.Context, t *term, due []waiting.Item) error 
 		case t.table.State(it.Ref) != waiting.Open:
 		case err != nil:
 			s.postpone(ctx, t, it, err)
-		case s.isHopeless(it):
+		case s.mustGiveUp(it):
 			if err := s.giveUp(ctx, t, it, r); err != nil {
 				return err
 			}
-		case !s.ask(ctx, t, rd, &it, r):
+		case !s.sendCheck(ctx, t, rd, &it, r):
 			t.backOff(it, s.o.CheckInterval)
 		}
 	}
 	return nil
 }
 
-// isHopeless reports whether a transaction has had all its checks, or has found no producer for Options.MaxAge.
-func (s *Service) isHopeless(it waiting.Item) bool {
+// mustGiveUp reports whether a transaction has had all its checks, or has found no producer for Options.MaxAge.
+func (s *Service) mustGiveUp(it waiting.Item) bool {
 	return it.Retry.Checks >= s.o.MaxChecks || s.o.MaxAge > 0 && it.Retry.Failures+it.Retry.Uncounted >= minFailures &&
 		time.Since(time.UnixMilli(it.Due)) > s.o.MaxAge
 }
 
-// ask sends a check to the producer whose turn it is, or puts it off while its sender may be about to connect again.
-// It returns false if no stream takes the check.
-func (s *Service) ask(ctx context.Context, t *term, rd *round, it *waiting.Item, r waiting.Record) bool {
+// sendCheck sends a check to the producer whose turn it is, or puts it off while its sender may be about to connect
+// again. It returns false if no stream takes the check.
+func (s *Service) sendCheck(ctx context.Context, t *term, rd *round, it *waiting.Item, r waiting.Record) bool {
 	sender, group, now := waiting.Sender(r.View), waiting.Group(r.View), time.Now()
 	topic := r.Topic()
 	if it.Retry.Checks == 0 && s.producers.expects(sender, group, topic, time.UnixMilli(r.View.StoreTimestamp), now) {
@@ -114,8 +114,8 @@ func (rd *round) offer(to *stream, c *Check) bool {
 	}
 }
 
-// count waits for the reports of a round, and sets when each of its transactions is checked again.
-func (s *Service) count(ctx context.Context, t *term, rd *round) {
+// awaitReports waits for the reports of a round, and sets when each of its transactions is checked again.
+func (s *Service) awaitReports(ctx context.Context, t *term, rd *round) {
 	ctx, cancel := context.WithTimeout(ctx, reportTime)
 	defer cancel()
 	for _, c := range rd.sent {

@@ -54,7 +54,7 @@ func (r *rig) playChecks(rowAfter, answerTime time.Duration) (checks []string) {
 	for name, value := range map[string]string{"TRAN_MSG": "true", "PGROUP": rigGroup, "TANDEM_PRODUCER": "the sender"} {
 		m.Properties = record.AppendProperty(m.Properties, name, value)
 	}
-	id, began := r.put(&m).Waits.Handle(), time.Now()
+	id, began := r.put(&m).Ticket.Handle(), time.Now()
 	answer := func() {
 		e := Ending{ID: id, Group: rigGroup, Checked: true, May: func(string) error { return nil }}
 		e.Commit = time.Since(began) >= rowAfter

@@ -26,7 +26,7 @@ func newEarlierCommits() *earlierCommits {
 	return earlier
 }
 
-// readCommits makes sure that Service.commits has each delivered half message of which this one may be a repeat. A
+// readCommits makes sure that Service.commits has each delivered half message of which this one may be a duplicate. A
 // commit that needs old ones holds up no commit that needs only newer ones.
 func (s *Service) readCommits(ctx context.Context, t *term, half waiting.Record) (err error) {
 	window, put := s.o.Window(half.Topic()), s.o.Rules.PutTime(half.View)
@@ -39,13 +39,13 @@ func (s *Service) readCommits(ctx context.Context, t *term, half waiting.Record)
 	return err
 }
 
-// readPageOfCommits takes one step backwards. A half record that cannot be read only lets a repeat through.
+// readPageOfCommits takes one step backwards. A half record that cannot be read only lets a duplicate through.
 func (s *Service) readPageOfCommits(ctx context.Context, t *term) error {
 	earlier := t.earlier
 	if earlier.next == waiting.Never {
-		// From here on Service.close notes each commit, and the table gets all commits that came before.
+		// From here on Service.close records each commit, and the table gets all commits that came before.
 		s.mu.Lock()
-		t.notesCommits = true
+		t.tracksCommits = true
 		s.mu.Unlock()
 		if err := s.catchUp(ctx, t); err != nil {
 			return err
@@ -57,7 +57,7 @@ func (s *Service) readPageOfCommits(ctx context.Context, t *term) error {
 	}
 	for _, e := range entries {
 		if r, err := s.read(e); err == nil {
-			if !s.noteEarlierCommit(t, r) {
+			if !s.addEarlierCommit(t, r) {
 				return derived.ErrIndexBehind
 			}
 			earlier.since.Store(r.View.StoreTimestamp)
@@ -71,26 +71,26 @@ func (s *Service) readPageOfCommits(ctx context.Context, t *term) error {
 	return nil
 }
 
-// noteEarlierCommit is noteCommit for a half record that a term has read. It reports whether the term still lasts.
-func (s *Service) noteEarlierCommit(t *term, half waiting.Record) bool {
+// addEarlierCommit is addCommit for a half record that a term has read. It reports whether the term still lasts.
+func (s *Service) addEarlierCommit(t *term, half waiting.Record) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if t == s.term {
-		s.noteCommit(half)
+		s.addCommit(half)
 	}
 	return t == s.term
 }
 
-// noteCommit adds a delivered half record to Service.commits, if its topic has a window. Service.mu is held.
-func (s *Service) noteCommit(half waiting.Record) {
+// addCommit adds a delivered half record to Service.commits, if its topic has a window. Service.mu is held.
+func (s *Service) addCommit(half waiting.Record) {
 	if s.o.Window(half.Topic()).Length > 0 {
 		s.commits.Add(half.View)
 	}
 }
 
-// isRepeat reports whether a half message with the same identity was delivered within the topic's window. Service.mu
-// is held, so of two repeats that are committed at the same moment the second one finds the first.
-func (s *Service) isRepeat(half waiting.Record) bool {
+// isDuplicate reports whether a half message with the same identity was delivered within the topic's window. Service.mu
+// is held, so of two duplicates that are committed at the same moment the second one finds the first.
+func (s *Service) isDuplicate(half waiting.Record) bool {
 	window, put := s.o.Window(half.Topic()), s.o.Rules.PutTime(half.View)
 	if window.Length == 0 {
 		return false

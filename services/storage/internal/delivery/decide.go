@@ -53,7 +53,7 @@ func (s *Service) Recall(ctx context.Context, topic, handle string) (id string, 
 // Withdrawn reports whether a timed or half message of the log was recalled, rolled back or given up, or whether its
 // outcome is forgotten. It waits only at the beginning of a term.
 func (s *Service) Withdrawn(ctx context.Context, e waiting.Entry) (bool, error) {
-	t, err := s.begin(ctx)
+	t, err := s.currentTerm(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -87,7 +87,7 @@ type closer func(*term, waiting.Record) (record.Draft, error)
 func (s *Service) decide(ctx context.Context, h waiting.Entry, how outcome, draft closer) (waiting.State, error) {
 	const attempts = 6
 	for range attempts {
-		t, err := s.begin(ctx)
+		t, err := s.currentTerm(ctx)
 		if err != nil {
 			return waiting.Unknown, err
 		}

@@ -9,12 +9,12 @@
 //
 // Each half message is a transaction of its own. A rollback that answers a check, and a give-up, are provisional: a
 // commit writes the half record again, and closes that one. Such a rollback in the first interval of checks is not
-// recorded at all (check.go). In a topic with a window, the commit of a repeat delivers nothing (commits.go).
+// recorded at all (check.go). In a topic with a window, the commit of a duplicate delivers nothing (commits.go).
 //
 // RocketMQ does not read outcomes from the log. Handback keeps its progress files for the day when it gets the folder.
 //
 // RocketMQ's names: ScheduleMessageService, TimerMessageStore, RecallMessageProcessor, EndTransactionProcessor,
 // TransactionalMessageCheckService.
 //
-// What this package does not do: what RocketMQ has handed out by pop is left to package revive.
+// What this package does not do: what RocketMQ has handed out by pop is left to package popretry.
 package delivery

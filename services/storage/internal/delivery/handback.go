@@ -33,7 +33,7 @@ type Handback struct {
 
 // Run saves the progress every second until ctx ends, and then once more.
 func (h *Handback) Run(ctx context.Context) error {
-	const reportAfter = 30 // a config sync node that restarts is no news
+	const reportAfter = 30 // A restart of config sync should log nothing.
 	s := h.Service
 	h.history = s.log.Readable()
 	for failures := 0; backoff.Sleep(ctx, time.Second); {
@@ -52,7 +52,7 @@ func (h *Handback) Run(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	if t, err := s.begin(ctx); err == nil {
+	if t, err := s.currentTerm(ctx); err == nil {
 		_ = s.catchUp(ctx, t) // else the progress lacks the last round
 	}
 	h.warn(h.save(ctx))
@@ -66,7 +66,7 @@ func (h *Handback) warn(err error) {
 	}
 }
 
-// outdated reports whether the files that RocketMQ has left for that kind would be wrong.
+// outdated reports whether RocketMQ's progress files for a kind of waiting records would be wrong.
 func (h *Handback) outdated(sum waiting.Summary, kind waiting.Queue) bool {
 	return sum.LastClose[kind] > 0 || h.history != nil && h.history.Err() != nil &&
 		slices.ContainsFunc(sum.Last, func(e waiting.Entry) bool { return e.Queue.Kind() == kind })

@@ -137,7 +137,7 @@ func (p *play) begin() {
 		set(rocketmq.PropertyDedupKey, identity)
 	}
 	result := p.put(&m)
-	if result.Repeat || result.Status != store.PutOK {
+	if result.Duplicate || result.Status != store.PutOK {
 		p.t.Fatalf("a new half message gets %+v", result)
 	}
 	p.transactions = append(p.transactions, transaction{message: m, result: result, identity: identity})
@@ -154,10 +154,10 @@ func (p *play) tryAgain() {
 	tx.message.FirstTry, tx.message.Age, tx.message.BornTimestamp = tx.result.StoreTimestamp, age, p.born
 	result := p.put(&tx.message)
 	switch withdrawn := tx.fate == isProvisional || tx.fate == isRolledBack; {
-	case withdrawn && !result.Repeat:
+	case withdrawn && !result.Duplicate:
 		p.seen["try after a rollback"]++
 		p.transactions = append(p.transactions, transaction{message: tx.message, result: result, identity: tx.identity})
-	case !withdrawn && result.Repeat && result.Waits.Handle() == tx.result.Waits.Handle():
+	case !withdrawn && result.Duplicate && result.Ticket.Handle() == tx.result.Ticket.Handle():
 		p.seen["shared try"]++
 	default:
 		p.t.Fatalf("a try of %+v gets %+v", tx, result)
@@ -170,7 +170,7 @@ func (p *play) call(tx transaction, commit, checked, byOffset bool) string {
 	if byOffset {
 		e.Offset, e.MessageID = &tx.result.Offset, tx.result.MessageID
 	} else {
-		ticket := *tx.result.Waits
+		ticket := *tx.result.Ticket
 		if ticket.Answer = checked && !commit; ticket.Answer { // its id says the same
 			e.Checked = false
 		}
@@ -366,7 +366,7 @@ func (p *play) verify() {
 	if p.log.End() == 0 { // no index is read then
 		return
 	}
-	term, err := p.service.begin(p.t.Context())
+	term, err := p.service.currentTerm(p.t.Context())
 	p.must(err)
 	p.must(p.service.catchUp(p.t.Context(), term))
 	if counted := p.service.Status().Halves; counted != open {

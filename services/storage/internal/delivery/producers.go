@@ -25,12 +25,12 @@ const (
 
 // producer is a live producer as one stream has registered it. It is immutable.
 type producer struct {
-	id       string
-	groups   []string
-	possible []string // see Checker.PossibleGroups; none of them is among groups
-	marks    bool     // see Checker.MarksAnswers
-	stream   *stream
-	number   int64 // grows with each registration
+	id           string
+	groups       []string
+	possible     []string // see Checker.PossibleGroups; none of them is among groups
+	marksAnswers bool     // see Checker.MarksAnswers
+	stream       *stream
+	number       int64 // grows with each registration
 }
 
 // producers knows who can be asked about open transactions.
@@ -39,19 +39,19 @@ type producers struct {
 
 	mu              sync.Mutex
 	numbered        int64
-	byID            lists // a producer that has moved is in two streams until the old one ends
-	byGroup         lists
-	byPossibleGroup lists
-	left            map[string]time.Time // when each producer has left, for at least the grace
+	byID            producerIndex // a producer that has moved is in two streams until the old one ends
+	byGroup         producerIndex
+	byPossibleGroup producerIndex
+	leftAt          map[string]time.Time // when each producer has left, for at least the grace
 	pruned          time.Time
 	epoch           store.Writer
 	began           time.Time // when the first stream of that epoch was opened
 }
 
-// lists has producers by a name, in the order of their numbers.
-type lists map[string][]*producer
+// producerIndex has producers by a name, in the order of their numbers.
+type producerIndex map[string][]*producer
 
-func (l lists) remove(name string, p *producer) {
+func (l producerIndex) remove(name string, p *producer) {
 	if i, found := search(l[name], p.number); found {
 		l[name] = slices.Delete(l[name], i, i+1)
 	}
@@ -66,8 +66,8 @@ func search(list []*producer, number int64) (int, bool) {
 
 func newProducers(checkInterval time.Duration) *producers {
 	return &producers{
-		grace: min(max(checkInterval, minGrace), maxGrace), byID: lists{}, byGroup: lists{},
-		byPossibleGroup: lists{}, left: map[string]time.Time{},
+		grace: min(max(checkInterval, minGrace), maxGrace), byID: producerIndex{}, byGroup: producerIndex{},
+		byPossibleGroup: producerIndex{}, leftAt: map[string]time.Time{},
 	}
 }
 
@@ -110,7 +110,7 @@ func (ps *producers) add(st *stream, c Checker) error {
 			WithRemedy("spread the producers over more streams")
 	}
 	ps.numbered++
-	p := &producer{id: id, groups: groups, possible: possible, marks: c.MarksAnswers, stream: st, number: ps.numbered}
+	p := &producer{id: id, groups: groups, possible: possible, marksAnswers: c.MarksAnswers, stream: st, number: ps.numbered}
 	st.producers[id], st.registered = p, st.registered+size
 	if id != "" {
 		ps.byID[id] = append(ps.byID[id], p)
@@ -144,21 +144,21 @@ func (ps *producers) drop(st *stream, id string) {
 	for _, group := range p.possible {
 		ps.byPossibleGroup.remove(group, p)
 	}
-	ps.left[id] = now
+	ps.leftAt[id] = now
 	if now.Sub(ps.pruned) > ps.grace {
-		maps.DeleteFunc(ps.left, func(_ string, at time.Time) bool { return now.Sub(at) > ps.grace })
+		maps.DeleteFunc(ps.leftAt, func(_ string, at time.Time) bool { return now.Sub(at) > ps.grace })
 		ps.pruned = now
 	}
 }
 
 // named returns the registrations of a producer that take checks of the group and the topic.
 func (ps *producers) named(id, group, topic string) []*producer {
-	return slices.DeleteFunc(slices.Clone(taking(ps.byID[id], topic)),
+	return slices.DeleteFunc(slices.Clone(filterByTopic(ps.byID[id], topic)),
 		func(p *producer) bool { return p.stream.group != "" && p.stream.group != group })
 }
 
-// taking returns the producers that take checks of the topic: the list itself if all do.
-func taking(list []*producer, topic string) []*producer {
+// filterByTopic returns the producers that take checks of the topic: the list itself if all do.
+func filterByTopic(list []*producer, topic string) []*producer {
 	barred := func(p *producer) bool { return p.stream.takes != nil && !p.stream.takes(topic) }
 	if !slices.ContainsFunc(list, barred) {
 		return list
@@ -174,7 +174,7 @@ func (ps *producers) expects(sender, group, topic string, stored, now time.Time)
 	if sender == "" || len(ps.named(sender, group, topic)) > 0 {
 		return false
 	}
-	return now.Sub(ps.left[sender]) < ps.grace || stored.Before(ps.began) && now.Sub(ps.began) < ps.grace
+	return now.Sub(ps.leftAt[sender]) < ps.grace || stored.Before(ps.began) && now.Sub(ps.began) < ps.grace
 }
 
 // next returns whom to ask about a transaction. The first check goes to its sender, and each further one to the
@@ -182,7 +182,7 @@ func (ps *producers) expects(sender, group, topic string, stored, now time.Time)
 func (ps *producers) next(sender, group, topic string, it waiting.Item) *producer {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	senders, members := ps.named(sender, group, topic), taking(ps.byGroup[group], topic)
+	senders, members := ps.named(sender, group, topic), filterByTopic(ps.byGroup[group], topic)
 	switch {
 	case len(senders)+len(members) == 0:
 		return nil
@@ -192,8 +192,8 @@ func (ps *producers) next(sender, group, topic string, it waiting.Item) *produce
 		return members[it.QueueOffset%int64(len(members))] // spreads the load
 	case len(senders) > 0 && it.Retry.Checks == 0 && it.Retry.Failures < senderTries:
 		members = nil
-	case len(senders) > 0 && slices.ContainsFunc(members, answersForGood):
-		members = slices.DeleteFunc(slices.Clone(members), answersForGood)
+	case len(senders) > 0 && slices.ContainsFunc(members, rollbackIsFinal):
+		members = slices.DeleteFunc(slices.Clone(members), rollbackIsFinal)
 	}
 	return after(it.Retry.LastProducer, senders, members) // a gRPC client may be a sender without being in the group
 }
@@ -203,7 +203,7 @@ func (ps *producers) next(sender, group, topic string, it waiting.Item) *produce
 func (ps *producers) nextPossible(sender, group, topic string, it waiting.Item, alone bool) *producer {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	list, r := taking(ps.byPossibleGroup[group], topic), it.Retry
+	list, r := filterByTopic(ps.byPossibleGroup[group], topic), it.Retry
 	if len(list) == 0 || !alone && (r.Checks == 0 || (r.Checks+r.Uncounted+r.Failures)%2 == 0) {
 		return nil
 	}
@@ -217,8 +217,8 @@ func (ps *producers) nextPossible(sender, group, topic string, it waiting.Item, 
 	return list[(it.QueueOffset+int64(turn))%int64(len(list))]
 }
 
-// answersForGood reports whether a producer's rollback is final, so that the sender's commit would be refused.
-func answersForGood(p *producer) bool { return !p.marks }
+// rollbackIsFinal reports whether a producer's rollback is final, so that the sender's commit would be refused.
+func rollbackIsFinal(p *producer) bool { return !p.marksAnswers }
 
 // after returns the producer with the next higher number in any of the lists, or else the one with the lowest.
 func after(number int64, lists ...[]*producer) *producer {

@@ -15,7 +15,7 @@ func (s *Service) Move(ctx context.Context, before, most int64) error {
 	if floor, err := s.index.Table().FirstWaitingOffset(0); err != nil || floor >= before {
 		return err
 	}
-	t, err := s.begin(ctx)
+	t, err := s.currentTerm(ctx)
 	if err != nil {
 		return err
 	}

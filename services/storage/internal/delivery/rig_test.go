@@ -130,7 +130,7 @@ func (r *rig) openServices(queues *queue.Set) {
 	})
 	r.must(err)
 	r.store, err = store.New(store.Options{
-		StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Waiting: rules, Repeats: r.repeats,
+		StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Waiting: rules, Dedup: r.repeats,
 		Withdrawn: func(ctx context.Context, e waiting.Entry) (bool, error) { return r.service.Withdrawn(ctx, e) },
 	}, r.log, noSlaves{}, queues, topics.NewStatic(1, nil), &r.guard)
 	r.must(err)

@@ -45,7 +45,7 @@ type Options struct {
 	MaxAge time.Duration
 	// Queue returns a queue of the topic that is read now, queueID if it is one. It fails only when ctx ends.
 	Queue func(ctx context.Context, topic string, queueID int32) (int32, error)
-	// Window returns the window within which a topic delivers the repeats of a transaction once.
+	// Window returns the window within which a topic delivers the duplicates of a transaction once.
 	Window func(topic string) dedup.TopicWindow
 	Rules  waiting.Rules
 	Log    *slog.Logger
@@ -86,7 +86,7 @@ func New(o Options, log Log, st *store.Store, index *waiting.Index, feed *derive
 func (s *Service) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.loop(ctx, waiting.Deliver, 10*time.Millisecond, s.deliver) })
-	wg.Go(func() { s.loop(ctx, waiting.Check, 250*time.Millisecond, s.check) })
+	wg.Go(func() { s.loop(ctx, waiting.Check, 250*time.Millisecond, s.checkTransactions) })
 	wg.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,7 +132,7 @@ type roundFunc func(context.Context, *term, []waiting.Item) error
 
 // drain runs rounds until nothing is left that was due at the time now.
 func (s *Service) drain(ctx context.Context, task waiting.Task, now int64, round roundFunc) error {
-	t, err := s.begin(ctx)
+	t, err := s.currentTerm(ctx)
 	for err == nil && t.table.Next(task) <= now {
 		var due []waiting.Item
 		if due, err = t.table.Due(task, now, roundRecords); err == nil && len(due) > 0 {
@@ -142,7 +142,7 @@ func (s *Service) drain(ctx context.Context, task waiting.Task, now int64, round
 	return err
 }
 
-// deliver is the round of delayed and timed messages.
+// deliver delivers one round of delayed and timed messages.
 func (s *Service) deliver(ctx context.Context, t *term, due []waiting.Item) error {
 	size := 0
 	for _, it := range due {
@@ -151,7 +151,7 @@ func (s *Service) deliver(ctx context.Context, t *term, due []waiting.Item) erro
 			s.postpone(ctx, t, it, err)
 			continue
 		}
-		d, err := s.release(ctx, r)
+		d, err := s.deliveryDraft(ctx, r)
 		if err == nil {
 			_, err = s.close(ctx, t, r, delivered, d)
 		}
@@ -175,8 +175,8 @@ func (s *Service) deliver(ctx context.Context, t *term, due []waiting.Item) erro
 	return nil
 }
 
-// release returns the message of r for a queue that is read: the topic may have been shrunk since the put.
-func (s *Service) release(ctx context.Context, r waiting.Record) (record.Draft, error) {
+// deliveryDraft returns the message of r for a queue that is read: the topic may have been shrunk since the put.
+func (s *Service) deliveryDraft(ctx context.Context, r waiting.Record) (record.Draft, error) {
 	d, err := r.Delivered()
 	if err == nil && !rocketmq.IsInternalTopic(d.Topic) { // the queue of a receipt of pop has a meaning
 		d.QueueID, err = s.o.Queue(ctx, d.Topic, d.QueueID)

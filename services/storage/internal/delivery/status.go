@@ -20,7 +20,7 @@ const (
 	givenUp
 	setAside
 	moved
-	dropped  // committed, and not delivered because a repeat of it was
+	dropped  // committed, and not delivered because a duplicate of it was
 	reopened // written again for an outcome that overrides a provisional rollback
 )
 

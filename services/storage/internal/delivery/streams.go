@@ -71,7 +71,7 @@ func (s *Service) Serve(ctx context.Context, to Checker, takes func(topic string
 	if err := send(nil); err != nil {
 		return err
 	}
-	return s.pump(ctx, st, func(c *Check) error {
+	return s.forwardChecks(ctx, st, func(c *Check) error {
 		err := send(c)
 		c.reached <- err == nil
 		return err
@@ -97,7 +97,7 @@ func (s *Service) ServeRelay(ctx context.Context, listen func(*Relay) error, sen
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() { cancel(listen(r)) }()
-	return s.pump(ctx, r.stream, func(c *Check) error {
+	return s.forwardChecks(ctx, r.stream, func(c *Check) error {
 		select {
 		case r.unreported <- c.reached:
 			return send(c)
@@ -135,7 +135,7 @@ func (r *Relay) Report(reached bool) error {
 	}
 }
 
-func (s *Service) pump(ctx context.Context, st *stream, send func(*Check) error) (err error) {
+func (s *Service) forwardChecks(ctx context.Context, st *stream, send func(*Check) error) (err error) {
 	look := time.NewTicker(offerTime)
 	defer look.Stop()
 	for err == nil {

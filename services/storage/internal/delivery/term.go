@@ -13,13 +13,13 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-// patience bounds a wait for the log's end to become readable.
-const patience = 5 * time.Second
+// catchUpTimeout bounds a wait for the log's end to become readable.
+const catchUpTimeout = 5 * time.Second
 
 // errClosed says that a record has been closed since it was looked up.
 var errClosed = errors.New("the record does not wait any more")
 
-// term is the time for which both an epoch and a table last.
+// term is the service's state while both the node's epoch and its table of waiting records stay the same.
 type term struct {
 	writer  store.Writer
 	table   *waiting.Table
@@ -27,39 +27,39 @@ type term struct {
 	earlier *earlierCommits
 
 	// Guarded by Service.mu.
-	closing map[subject]closure // until the table has read that
-	pruned  int64               // the table's end at the last look
-	// notesCommits is set by the first commit in a topic with a window. From then on Service.commits is kept.
-	notesCommits bool
+	closing map[messageKey]closing // until the table has read that
+	pruned  int64                  // the table's end at the last look
+	// tracksCommits is set by the first commit in a topic with a window. From then on Service.commits is kept.
+	tracksCommits bool
 }
 
-// closure is how a subject was closed.
-type closure struct {
+// closing says how a waiting message was closed.
+type closing struct {
 	end int64 // of the record that closes it
 	how outcome
 }
 
-// subject is what has one outcome: a record, or all half records with one key.
-type subject struct {
+// messageKey identifies what has one outcome: a record, or all half records with one key.
+type messageKey struct {
 	ref waiting.Ref
 	key uint64
 }
 
-func subjectOf(e waiting.Entry) subject {
+func subjectOf(e waiting.Entry) messageKey {
 	if e.Queue == waiting.Halves {
-		return subject{key: e.Key}
+		return messageKey{key: e.Key}
 	}
-	return subject{ref: e.Ref}
+	return messageKey{ref: e.Ref}
 }
 
-// begin returns the present term.
-func (s *Service) begin(ctx context.Context) (*term, error) {
+// currentTerm returns the present term.
+func (s *Service) currentTerm(ctx context.Context) (*term, error) {
 	for {
 		s.mu.Lock()
 		w, err := s.store.Writer()
 		t := s.term
 		if table := s.index.Table(); err == nil && (t == nil || t.writer != w || t.table != table) {
-			t = &term{writer: w, table: table, earlier: newEarlierCommits(), closing: map[subject]closure{}}
+			t = &term{writer: w, table: table, earlier: newEarlierCommits(), closing: map[messageKey]closing{}}
 			s.setTerm(t)
 		}
 		s.mu.Unlock()
@@ -85,7 +85,7 @@ func (s *Service) setTerm(next *term) {
 
 // catchUp waits until the table of the term has read all that is in the log now.
 func (s *Service) catchUp(ctx context.Context, t *term) error {
-	if err := s.log.Readable().WaitUntil(ctx, s.log.End(), time.Now().Add(patience)); err != nil {
+	if err := s.log.Readable().WaitUntil(ctx, s.log.End(), time.Now().Add(catchUpTimeout)); err != nil {
 		return store.ErrNotConfirmed.WithMsg("too few slaves have the end of the log")
 	}
 	if err := s.feed.Read(ctx, func() error { return s.index.Table().Err() }); err != nil {
@@ -98,12 +98,12 @@ func (s *Service) catchUp(ctx context.Context, t *term) error {
 }
 
 // close appends d, which closes r, unless another record does: errClosed. It returns the end of what it has appended.
-// In place of the commit record of a repeat it appends an op record that says so.
+// In place of the commit record of a duplicate it appends an op record that says so.
 func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outcome, d record.Draft) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if read := t.table.End(); read != t.pruned {
-		maps.DeleteFunc(t.closing, func(_ subject, c closure) bool { return c.end <= read })
+		maps.DeleteFunc(t.closing, func(_ messageKey, c closing) bool { return c.end <= read })
 		t.pruned = read
 	}
 	if t != s.term || t.table.Err() != nil {
@@ -116,7 +116,7 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 	if t.closing[subjectOf(r.Entry)].end > 0 || t.table.State(r.Entry.Ref) != from {
 		return 0, errClosed
 	}
-	if how == committed && s.isRepeat(r) {
+	if how == committed && s.isDuplicate(r) {
 		how, d = dropped, waiting.DroppedCommit(r.Entry.QueueOffset, time.Now().UnixMilli())
 	}
 	ops := t.opsAfter(r.Entry, how)
@@ -128,11 +128,11 @@ func (s *Service) close(ctx context.Context, t *term, r waiting.Record, how outc
 		opEnd, _ := t.writer.Append(ctx, waiting.Op(half, time.Now().UnixMilli())) // else RocketMQ checks it once more
 		end = max(end, opEnd)
 	}
-	t.closing[subjectOf(r.Entry)] = closure{end, how}
-	if how == committed && t.notesCommits {
-		s.noteCommit(r)
+	t.closing[subjectOf(r.Entry)] = closing{end, how}
+	if how == committed && t.tracksCommits {
+		s.addCommit(r)
 	} else if how == dropped {
-		s.store.CountRepeat(r.Topic())
+		s.store.CountDuplicate(r.Topic())
 	}
 	s.closed[how].Add(1)
 	return end, nil
@@ -160,7 +160,7 @@ func (t *term) backOff(it waiting.Item, most time.Duration) {
 
 // DeliveredUntil returns a time, ms, before which all that was due is delivered, or postponed as it is damaged.
 func (s *Service) DeliveredUntil(ctx context.Context) (int64, error) {
-	t, err := s.begin(ctx)
+	t, err := s.currentTerm(ctx)
 	if err != nil {
 		return 0, err
 	}

@@ -102,9 +102,9 @@ func (s *Service) end(ctx context.Context, e Ending) error {
 	return nil
 }
 
-// commitRecord returns the record that delivers a half message. It also reads the earlier commits that isRepeat needs.
+// commitRecord returns the record that delivers a half message. It also reads the earlier commits that isDuplicate needs.
 func (s *Service) commitRecord(ctx context.Context, t *term, r waiting.Record, checked bool) (record.Draft, error) {
-	d, err := s.release(ctx, r)
+	d, err := s.deliveryDraft(ctx, r)
 	if err != nil {
 		return d, err
 	}
@@ -141,7 +141,7 @@ func (s *Service) transactionOf(ctx context.Context, e Ending) (waiting.Ticket, 
 // transactionAt returns the entry of the half message at an offset of the log. The message id tells it from another
 // message that a later master has put there.
 func (s *Service) transactionAt(ctx context.Context, offset int64, messageID string) (waiting.Entry, error) {
-	if _, err := s.begin(ctx); err != nil {
+	if _, err := s.currentTerm(ctx); err != nil {
 		return waiting.Entry{}, err
 	}
 	unknown := ErrNoTransaction.WithField("offset").With("offset", offset)

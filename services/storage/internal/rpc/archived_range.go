@@ -11,15 +11,15 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 )
 
-// ArchivedRangeTracker keeps the note of the log's archived past.
+// ArchivedRangeTracker keeps the log's archived range.
 type ArchivedRangeTracker interface {
 	Current() *storagev1.ArchivedPast
 	Adopt(*storagev1.ArchivedPast)
 	Changed() <-chan struct{}
 }
 
-// ArchivedRangeCarrier adds the note of the archived past to control streams, so that the rules of replication need not know
-// it. A nil ArchivedRangeCarrier leaves the streams as they are.
+// ArchivedRangeCarrier adds the archived range to control streams, so that the rules of replication need not know it. A
+// nil ArchivedRangeCarrier leaves the streams as they are.
 type ArchivedRangeCarrier struct {
 	Tracker ArchivedRangeTracker
 	// LacksArchive says that this node has no archive.url.
@@ -43,12 +43,12 @@ func (c *ArchivedRangeCarrier) FollowersWithoutArchive() (addresses []string) {
 	return slices.Compact(addresses)
 }
 
-// sending returns a follower's stream with the notes added. The caller calls stop before its handler returns.
-func (c *ArchivedRangeCarrier) sending(req *storagev1.FollowRequest, stream followServer) (_ followServer, stop func()) {
+// wrapServer returns a follower's stream with the archived range added. The caller calls stop before it returns.
+func (c *ArchivedRangeCarrier) wrapServer(req *storagev1.FollowRequest, stream followServer) (_ followServer, stop func()) {
 	if c == nil {
 		return stream, func() {}
 	}
-	s := &archivedRangeSender{followServer: stream, notes: c.Tracker}
+	s := &archivedRangeSender{followServer: stream, tracker: c.Tracker}
 	if req.GetLacksArchive() {
 		c.lacking.Store(s, req.GetAddress())
 	}
@@ -67,23 +67,23 @@ func (c *ArchivedRangeCarrier) sending(req *storagev1.FollowRequest, stream foll
 type archivedRangeSender struct {
 	followServer
 
-	notes ArchivedRangeTracker
-	mu    sync.Mutex                // orders the answers
-	last  *storagev1.FollowResponse // nil before the first answer
+	tracker ArchivedRangeTracker
+	mu      sync.Mutex                // orders the answers
+	last    *storagev1.FollowResponse // nil before the first answer
 }
 
-// Send adds the note to the answer that grants the link.
+// Send adds the range to the answer that grants the link.
 func (s *archivedRangeSender) Send(resp *storagev1.FollowResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last == nil && keepsLink(resp) {
-		resp.ArchivedPast = s.notes.Current()
+		resp.ArchivedPast = s.tracker.Current()
 	}
 	s.last = resp
 	return s.followServer.Send(resp)
 }
 
-// sendChanges repeats the last answer with each new note, as an idle link has no other answers.
+// sendChanges repeats the last answer with each new range, as an idle link has no other answers.
 func (s *archivedRangeSender) sendChanges(ctx context.Context, changed <-chan struct{}) {
 	for {
 		select {
@@ -91,12 +91,12 @@ func (s *archivedRangeSender) sendChanges(ctx context.Context, changed <-chan st
 		case <-ctx.Done():
 			return
 		}
-		changed = s.notes.Changed()
+		changed = s.tracker.Changed()
 		s.mu.Lock()
 		if keepsLink(s.last) {
 			resp := proto.CloneOf(s.last)
-			resp.Action, resp.ArchivedPast = storagev1.FollowAction_FOLLOW_ACTION_PROGRESS, s.notes.Current()
-			_ = s.followServer.Send(resp) // A broken stream ends the link, and the next link begins with the note.
+			resp.Action, resp.ArchivedPast = storagev1.FollowAction_FOLLOW_ACTION_PROGRESS, s.tracker.Current()
+			_ = s.followServer.Send(resp) // A broken stream ends the link, and the next link begins with the range.
 		}
 		s.mu.Unlock()
 	}
@@ -112,7 +112,7 @@ func keepsLink(resp *storagev1.FollowResponse) bool {
 	}
 }
 
-// follow opens a control stream whose notes this node takes over.
+// follow opens a control stream whose archived range this node adopts.
 func (c *ArchivedRangeCarrier) follow(
 	ctx context.Context, upstream storagev1.ReplicationServiceClient, req *storagev1.FollowRequest,
 ) (followClient, error) {
@@ -121,22 +121,22 @@ func (c *ArchivedRangeCarrier) follow(
 	}
 	req.LacksArchive = c.LacksArchive
 	stream, err := upstream.Follow(ctx, req)
-	return &pastReceiver{followClient: stream, notes: c.Tracker}, err
+	return &archivedRangeReceiver{followClient: stream, tracker: c.Tracker}, err
 }
 
-// pastReceiver is the follower's end of a control stream.
-type pastReceiver struct {
+// archivedRangeReceiver is the follower's end of a control stream.
+type archivedRangeReceiver struct {
 	followClient
 
-	notes   ArchivedRangeTracker
+	tracker ArchivedRangeTracker
 	offered *storagev1.ArchivedPast
 }
 
-// Recv takes over the note of the answer before. A follower that refuses an answer asks for no further one, so it
-// keeps its own note.
-func (r *pastReceiver) Recv() (*storagev1.FollowResponse, error) {
+// Recv takes over the range of the answer before. A follower that refuses an answer asks for no further one, so it
+// keeps its own range.
+func (r *archivedRangeReceiver) Recv() (*storagev1.FollowResponse, error) {
 	if r.offered != nil {
-		r.notes.Adopt(r.offered)
+		r.tracker.Adopt(r.offered)
 	}
 	resp, err := r.followClient.Recv()
 	r.offered = resp.GetArchivedPast()

@@ -91,7 +91,7 @@ func (s *Admin) ReadRollback(req *storagev1.ReadRollbackRequest, stream grpc.Ser
 			return stream.Send(&storagev1.ReadRollbackResponse{Offset: offset, Data: append([]byte(nil), b...)})
 		})
 	}
-	g := &gatherer{stream: stream}
+	g := &rollbackBatcher{stream: stream}
 	if err := s.Rollbacks.Records(stream.Context(), req.GetName(), g); err != nil {
 		return err
 	}
@@ -101,15 +101,15 @@ func (s *Admin) ReadRollback(req *storagev1.ReadRollbackRequest, stream grpc.Ser
 // gatherBytes is how much of records goes into one answer, unless a single one is larger.
 const gatherBytes = 256 << 10
 
-// gatherer sends records and gaps in answers of some size.
-type gatherer struct {
+// rollbackBatcher collects the records and gaps of a saved range into answers of about gatherBytes.
+type rollbackBatcher struct {
 	stream grpc.ServerStreamingServer[storagev1.ReadRollbackResponse]
 	next   *storagev1.ReadRollbackResponse // nil: nothing gathered
 	bytes  int
 }
 
-// Record implements rollback.Visitor.
-func (g *gatherer) Record(offset int64, v *record.View) error {
+// Record implements truncation.Visitor.
+func (g *rollbackBatcher) Record(offset int64, v *record.View) error {
 	if g.bytes > 0 && g.bytes+int(v.Size) > gatherBytes {
 		if err := g.send(); err != nil {
 			return err
@@ -122,21 +122,21 @@ func (g *gatherer) Record(offset int64, v *record.View) error {
 	return nil
 }
 
-// Gap implements rollback.Visitor.
-func (g *gatherer) Gap(from, to int64, reason string) error {
+// Gap implements truncation.Visitor.
+func (g *rollbackBatcher) Gap(from, to int64, reason string) error {
 	next := g.gather()
 	next.Gaps = append(next.Gaps, &storagev1.RollbackGap{FromOffset: from, ToOffset: to, Reason: reason})
 	return nil
 }
 
-func (g *gatherer) gather() *storagev1.ReadRollbackResponse {
+func (g *rollbackBatcher) gather() *storagev1.ReadRollbackResponse {
 	if g.next == nil {
 		g.next = &storagev1.ReadRollbackResponse{}
 	}
 	return g.next
 }
 
-func (g *gatherer) send() error {
+func (g *rollbackBatcher) send() error {
 	if g.next == nil {
 		return nil
 	}

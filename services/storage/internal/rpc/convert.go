@@ -158,12 +158,12 @@ func setProxyResult(out *storagev1.PutResult, r *store.Result) {
 	out.Status, out.Offset, out.Size = storagev1.PutStatus(r.Status), r.Offset, r.Size
 	out.QueueId, out.QueueOffset = r.QueueID, r.QueueOffset
 	out.MessageId, out.AckedSlaves, out.FlushedSlaves = r.MessageID, int32(r.Acked), int32(r.Flushed)
-	if e := r.Waits; e != nil && e.Queue == waiting.Halves {
+	if e := r.Ticket; e != nil && e.Queue == waiting.Halves {
 		out.TransactionId = e.Handle()
 	} else if e != nil && e.Queue == waiting.Timers {
 		out.RecallHandle = e.Handle()
 	}
-	if r.Repeat {
+	if r.Duplicate {
 		out.Repeat = new(true)
 	}
 	if r.Err != nil {

@@ -102,7 +102,7 @@ func (s *Delivery) RelayChecks(stream storagev1.DeliveryService_RelayChecksServe
 		for {
 			req, err := stream.Recv()
 			if err == nil {
-				err = applyNews(r, req)
+				err = applyRelayUpdate(r, req)
 			}
 			if err != nil {
 				return err
@@ -118,7 +118,7 @@ func (s *Delivery) RelayChecks(stream storagev1.DeliveryService_RelayChecksServe
 	return err
 }
 
-func applyNews(r *delivery.Relay, req *storagev1.RelayChecksRequest) error {
+func applyRelayUpdate(r *delivery.Relay, req *storagev1.RelayChecksRequest) error {
 	switch news := req.GetNews().(type) {
 	case *storagev1.RelayChecksRequest_Live:
 		return r.Live(delivery.Checker{

@@ -14,7 +14,7 @@ import (
 )
 
 // GetByKey implements MessageService.
-func (s *Message) GetByKey(ctx context.Context, req *storagev1.GetByKeyRequest) (*storagev1.GetByKeyResponse, error) {
+func (s *MessageServer) GetByKey(ctx context.Context, req *storagev1.GetByKeyRequest) (*storagev1.GetByKeyResponse, error) {
 	limits, err := s.getOf(req.GetTopic(), 0, 0, "", req.GetMaxMessages(), req.GetMaxBytes())
 	if err != nil {
 		return nil, err
@@ -29,7 +29,7 @@ func (s *Message) GetByKey(ctx context.Context, req *storagev1.GetByKeyRequest) 
 		return nil, err
 	}
 	found, more, err := s.store.GetByKey(ctx, &store.KeyGet{
-		Query: q, MaxMessages: limits.MaxMessages, MaxBytes: min(limits.MaxBytes, room), HardBytes: limits.HardBytes,
+		Query: q, MaxMessages: limits.MaxMessages, MaxBytes: min(limits.MaxBytes, room), MaxFirstBytes: limits.MaxFirstBytes,
 	})
 	if err == nil {
 		err = checkRecords(who, rights.Sub|rights.Get, q.Topic, found...)

@@ -19,11 +19,11 @@ const (
 )
 
 // GetMany implements MessageService.
-func (s *Message) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*storagev1.GetManyResponse, error) {
+func (s *MessageServer) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*storagev1.GetManyResponse, error) {
 	return s.getMany(ctx, authz.From(ctx), req, replyLayout(ctx))
 }
 
-func (s *Message) getMany(
+func (s *MessageServer) getMany(
 	ctx context.Context, who *authz.Caller, req *storagev1.GetManyRequest, into store.Layout,
 ) (*storagev1.GetManyResponse, error) {
 	if n := len(req.GetReads()); n == 0 || n > maxReads {
@@ -51,10 +51,10 @@ func (s *Message) getMany(
 }
 
 // getOne makes the read of a Get. A caller that names no wait may not know ArchivePending, and gets an error instead.
-func (s *Message) getOne(
+func (s *MessageServer) getOne(
 	ctx context.Context, who *authz.Caller, anyOf rights.Action, req *storagev1.GetRequest, room int, into store.Layout,
 ) (*storagev1.GetResponse, error) {
-	wait := store.ArchivePatience
+	wait := store.ArchiveTimeout
 	if req.ArchiveWaitMs != nil {
 		if req.GetArchiveWaitMs() < 0 {
 			return nil, errdefs.Invalid("archive_wait_ms", "%d is negative", req.GetArchiveWaitMs())
@@ -74,7 +74,7 @@ const atOnce time.Duration = -1
 
 // get makes one read for a reply that has so many bytes of records already, and returns the bytes that it adds.
 // room is what the caller's quota leaves.
-func (s *Message) get(
+func (s *MessageServer) get(
 	ctx context.Context, who *authz.Caller, anyOf rights.Action, req *storagev1.GetRequest, used, room int,
 	archiveWait time.Duration, into store.Layout,
 ) (*storagev1.GetResponse, int, error) {
@@ -92,9 +92,9 @@ func (s *Message) get(
 	if who.Unrestricted() { // only a proxy reads for other groups
 		g.FurtherGroups = req.GetFurtherGroups()
 	}
-	g.Layout, g.ArchiveWait, g.AtOnce = into, archiveWait, archiveWait == atOnce
-	g.HardBytes -= used
-	g.MaxBytes = min(g.MaxBytes, g.HardBytes, room)
+	g.Layout, g.ArchiveWait, g.NonBlocking = into, archiveWait, archiveWait == atOnce
+	g.MaxFirstBytes -= used
+	g.MaxBytes = min(g.MaxBytes, g.MaxFirstBytes, room)
 	r, err := s.store.Get(ctx, g)
 	if err == nil {
 		err = checkRecords(who, anyOf, g.Topic, r.Records...)
@@ -106,7 +106,7 @@ func (s *Message) get(
 		Status: storagev1.GetStatus(r.Status), Gap: r.Gap,
 		NextQueueOffset: r.Next, MinQueueOffset: r.Min, MaxQueueOffset: r.Max, SlaveHints: hintsOf(r.Hints),
 	}
-	if s.EpochID != nil { // after the read: an epoch is in the lineage before the log has its bytes
+	if s.EpochID != nil { // This follows the read, as an epoch is saved before the log has its bytes.
 		resp.EpochId = s.EpochID()
 	}
 	if req.GetRaw() {

@@ -15,12 +15,12 @@ import (
 
 const (
 	maxHeads = 1024
-	// headsPatience bounds the wait of one call for the archive. Metrics ask for heads, and must not time out.
-	headsPatience = 500 * time.Millisecond
+	// headsTimeout bounds the wait of one call for the archive. Metrics ask for heads, and must not time out.
+	headsTimeout = 500 * time.Millisecond
 )
 
 // FindTopics implements MessageService.
-func (s *Message) FindTopics(
+func (s *MessageServer) FindTopics(
 	ctx context.Context, req *storagev1.FindTopicsRequest,
 ) (*storagev1.FindTopicsResponse, error) {
 	if n := len(req.GetMessageId()); n == 0 || n > math.MaxInt16 {
@@ -31,13 +31,13 @@ func (s *Message) FindTopics(
 }
 
 // GetHeads implements MessageService.
-func (s *Message) GetHeads(ctx context.Context, req *storagev1.GetHeadsRequest) (*storagev1.GetHeadsResponse, error) {
+func (s *MessageServer) GetHeads(ctx context.Context, req *storagev1.GetHeadsRequest) (*storagev1.GetHeadsResponse, error) {
 	if n := len(req.GetPositions()); n == 0 || n > maxHeads {
 		return nil, errdefs.Invalid("positions", "has %d, not 1 to %d", n, maxHeads)
 	}
 	resp, who := &storagev1.GetHeadsResponse{}, authz.From(ctx)
 	watches := who.MayWatch()
-	wait, cancel := context.WithTimeout(ctx, headsPatience)
+	wait, cancel := context.WithTimeout(ctx, headsTimeout)
 	defer cancel()
 	for _, at := range req.GetPositions() {
 		if err := ctx.Err(); err != nil { // old messages come from the disk
@@ -45,7 +45,7 @@ func (s *Message) GetHeads(ctx context.Context, req *storagev1.GetHeadsRequest) 
 		}
 		h, err := s.store.AwaitHead(wait, at.GetTopic(), at.GetQueueId(), at.GetQueueOffset(), func(v *record.View) bool {
 			return watches || who.May(authz.See, rights.Topic(at.GetTopic())) &&
-				who.MayRead(rights.Sub|rights.Get, described(at.GetTopic(), v))
+				who.MayRead(rights.Sub|rights.Get, rightsMessage(at.GetTopic(), v))
 		})
 		if err != nil {
 			return nil, err

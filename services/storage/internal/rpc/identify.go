@@ -47,7 +47,7 @@ func (p *Peers) AskOnce(ctx context.Context, addr string, r epoch.PromiseRequest
 func (p *Peers) askState(
 	ctx context.Context, addr string, conn *grpc.ClientConn, r epoch.PromiseRequest,
 ) (epoch.PeerState, error) {
-	resp, err := p.callPromise(ctx, addr, conn, keyToWire(r))
+	resp, err := p.callPromise(ctx, addr, conn, promiseToWire(r))
 	if err != nil {
 		return epoch.PeerState{}, err
 	}

@@ -13,12 +13,12 @@ import (
 
 // inProcessReads is the part of InProcess that implements node.Reader.
 type inProcessReads struct {
-	reader *Message
+	reader *MessageServer
 	// Its calls count as calls of these methods.
 	get, getMany, watch, follow *grpcx.Entry
 }
 
-func newInProcessReads(service *Message, server *grpcx.Server) inProcessReads {
+func newInProcessReads(service *MessageServer, server *grpcx.Server) inProcessReads {
 	return inProcessReads{
 		reader:  service,
 		get:     server.Entry(storagev1.MessageService_Get_FullMethodName),

@@ -86,7 +86,7 @@ func ballotFromWire(b *storagev1.Ballot) epoch.Ballot {
 	}
 }
 
-func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
+func promiseToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	return &storagev1.PromiseRequest{
 		Cluster: p.Cluster, BrokerName: p.BrokerName, NodeId: p.NodeID, Epoch: p.Epoch.Number, Id: p.Epoch.ID,
 		Required: int32(p.Required), ProcessId: p.Process, Address: p.Address, Identify: p.Identify,
@@ -97,7 +97,7 @@ func keyToWire(p epoch.PromiseRequest) *storagev1.PromiseRequest {
 	}
 }
 
-func keyFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
+func promiseFromWire(r *storagev1.PromiseRequest) epoch.PromiseRequest {
 	return epoch.PromiseRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
 		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()}, Required: int(r.GetRequired()),

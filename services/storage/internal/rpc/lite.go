@@ -22,7 +22,7 @@ type Lite interface {
 }
 
 // listPage returns up to limit queues that a request asks for and its caller may see.
-func (s *Message) listPage(
+func (s *MessageServer) listPage(
 	who *authz.Caller, req *storagev1.ListQueuesRequest, after store.QueueInfo, limit int,
 ) (queues []store.QueueInfo, err error) {
 	topic, parent := req.GetTopic(), req.GetLiteParent()
@@ -63,7 +63,7 @@ func queueOf(q store.QueueInfo) *storagev1.Queue {
 }
 
 // ExpireLiteQueues implements MessageService. It answers when this node has removed the queues.
-func (s *Message) ExpireLiteQueues(
+func (s *MessageServer) ExpireLiteQueues(
 	ctx context.Context, req *storagev1.ExpireLiteQueuesRequest,
 ) (*storagev1.ExpireLiteQueuesResponse, error) {
 	if n := len(req.GetQueues()); n > liteexpiry.MaxQueues {

@@ -21,11 +21,11 @@ const (
 	// A look makes lookAttempts connections. The first lateListener of them may succeed at a dead process, as the
 	// kernel closes its listener after its connections.
 	lookAttempts, lateListener = 6, 3
-	// attemptsPerPatience gives the pause between the beginnings of two attempts.
-	attemptsPerPatience = 16
+	// attemptsPerTimeout gives the pause between the beginnings of two attempts.
+	attemptsPerTimeout = 16
 )
 
-// callPromise calls Promise, and notes the IP address that addr has led to. A name may vanish with its container.
+// callPromise calls Promise, and remembers the IP address that addr has led to. A name may vanish with its container.
 func (p *Peers) callPromise(
 	ctx context.Context, addr string, conn *grpc.ClientConn, r *storagev1.PromiseRequest,
 ) (*storagev1.PromiseResponse, error) {
@@ -52,10 +52,10 @@ func (p *Peers) AwaitClose(ctx context.Context, addr string) bool {
 }
 
 // IsGone implements mastership.Lookout. It is false for a node that has never answered.
-func (p *Peers) IsGone(ctx context.Context, addr string, patience time.Duration) bool {
+func (p *Peers) IsGone(ctx context.Context, addr string, timeout time.Duration) bool {
 	last, _ := p.lastReached.Load(addr)
 	at, known := last.(*net.TCPAddr)
-	return known && takesNoConnection(ctx, patience, func(ctx context.Context) error {
+	return known && takesNoConnection(ctx, timeout, func(ctx context.Context) error {
 		conn, err := p.network.Dial(ctx, "tcp", at.String())
 		if err == nil {
 			_ = conn.Close() // Nothing was sent.
@@ -65,20 +65,20 @@ func (p *Peers) IsGone(ctx context.Context, addr string, patience time.Duration)
 }
 
 // takesNoConnection reports whether an attempt to connect is refused, or whether the last attempts all reach no machine.
-func takesNoConnection(ctx context.Context, patience time.Duration, connect func(context.Context) error) bool {
+func takesNoConnection(ctx context.Context, timeout time.Duration, connect func(context.Context) error) bool {
 	look, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	var attempts sync.WaitGroup
 	var failures [lookAttempts]error
 	for i := range failures {
 		attempts.Go(func() {
-			attempt, cancel := context.WithTimeout(look, patience)
+			attempt, cancel := context.WithTimeout(look, timeout)
 			defer cancel()
 			if failures[i] = connect(attempt); errors.Is(failures[i], syscall.ECONNREFUSED) {
 				end(syscall.ECONNREFUSED)
 			}
 		})
-		if !backoff.Sleep(look, patience/attemptsPerPatience) {
+		if !backoff.Sleep(look, timeout/attemptsPerTimeout) {
 			break
 		}
 	}

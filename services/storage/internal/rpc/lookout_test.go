@@ -13,7 +13,7 @@ import (
 )
 
 func TestWhichAttemptsShowADeath(t *testing.T) {
-	const patience = 375 * time.Millisecond
+	const timeout = 375 * time.Millisecond
 	failure := func(code syscall.Errno) error { return &net.OpError{Err: os.NewSyscallError("connect", code)} }
 	refused, silent := failure(syscall.ECONNREFUSED), errors.New("no answer")
 	for name, tc := range map[string]struct {
@@ -22,18 +22,18 @@ func TestWhichAttemptsShowADeath(t *testing.T) {
 		within   time.Duration
 	}{
 		"refused":                      {[]error{refused}, true, 0},
-		"the listener closes late":     {[]error{nil, nil, refused}, true, patience / 4},
-		"the address has vanished":     {[]error{nil, silent}, true, 2 * patience},
-		"no route leads there":         {[]error{failure(syscall.EHOSTUNREACH)}, true, patience},
-		"alive":                        {[]error{nil}, false, patience},
-		"alive behind a lossy link":    {[]error{silent, silent, silent, silent, nil, silent}, false, 2 * patience},
-		"this node lacks descriptors":  {[]error{failure(syscall.EMFILE)}, false, patience},
-		"only the text says a refusal": {[]error{errors.New("connection refused")}, false, patience},
+		"the listener closes late":     {[]error{nil, nil, refused}, true, timeout / 4},
+		"the address has vanished":     {[]error{nil, silent}, true, 2 * timeout},
+		"no route leads there":         {[]error{failure(syscall.EHOSTUNREACH)}, true, timeout},
+		"alive":                        {[]error{nil}, false, timeout},
+		"alive behind a lossy link":    {[]error{silent, silent, silent, silent, nil, silent}, false, 2 * timeout},
+		"this node lacks descriptors":  {[]error{failure(syscall.EMFILE)}, false, timeout},
+		"only the text says a refusal": {[]error{errors.New("connection refused")}, false, timeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var made atomic.Int64
 			began := time.Now()
-			gone := takesNoConnection(t.Context(), patience, func(ctx context.Context) error {
+			gone := takesNoConnection(t.Context(), timeout, func(ctx context.Context) error {
 				if err := tc.attempts[min(int(made.Add(1)), len(tc.attempts))-1]; !errors.Is(err, silent) {
 					return err
 				}

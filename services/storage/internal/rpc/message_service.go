@@ -25,9 +25,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store"
 )
 
-// Store is the put rule and the get rule.
+// Store carries out puts and reads.
 type Store interface {
-	// Prepare returns what creates a topic that the next put to it would create; nil: there is nothing to do.
+	// Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
 	Prepare(topic string) func(context.Context)
 	Begin(ctx context.Context, m *store.Message, w store.Wait) (store.Pending, error)
 	Finish(ctx context.Context, p *store.Pending) (store.Result, error)
@@ -39,7 +39,7 @@ type Store interface {
 	Lite
 }
 
-// Reader is the get rule.
+// Reader is the reading part of a Store.
 type Reader interface {
 	Get(ctx context.Context, g *store.Get) (store.GetResult, error)
 	WaitNew(ctx context.Context, topic string, queueID int32, queueOffset int64, dispatched func() *watermark.Mark) error
@@ -58,8 +58,8 @@ type Reader interface {
 	SearchWithArchive(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, store.QueueInfo, error)
 }
 
-// Message implements MessageService.
-type Message struct {
+// MessageServer implements MessageService.
+type MessageServer struct {
 	storagev1.UnimplementedMessageServiceServer
 
 	// Epoch returns the last epoch of the log. It is set before WatchQueues is called.
@@ -76,22 +76,22 @@ type Message struct {
 	store      Store
 	dispatched func() *watermark.Mark
 	maxReply   int
-	shares     putShares
+	budgets    streamBudgets
 	unpacking  *semaphore.Weighted
 }
 
 // Room that a reply keeps for everything that is not record bytes, bytes.
 const replyRoom = 64 << 10
 
-// NewMessage makes the service. dispatched is the mark of what is built into queues; maxReply is the largest reply, bytes.
-func NewMessage(s Store, dispatched func() *watermark.Mark, maxReply int) *Message {
-	return &Message{
+// NewMessageServer makes the service. dispatched is the mark of what is built into queues; maxReply is the largest reply, bytes.
+func NewMessageServer(s Store, dispatched func() *watermark.Mark, maxReply int) *MessageServer {
+	return &MessageServer{
 		store: s, dispatched: dispatched, maxReply: maxReply, unpacking: semaphore.NewWeighted(packedbatch.Room),
 	}
 }
 
 // Put implements MessageService.
-func (s *Message) Put(ctx context.Context, req *storagev1.PutRequest) (*storagev1.PutResponse, error) {
+func (s *MessageServer) Put(ctx context.Context, req *storagev1.PutRequest) (*storagev1.PutResponse, error) {
 	w, err := waitOf(req.Acks, req.GetTimeout())
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (h earlyHeader) Appended() {
 }
 
 // Get implements MessageService.
-func (s *Message) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
+func (s *MessageServer) Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error) {
 	who, anyOf := authz.From(ctx), rights.Sub
 	if who.OwnsDeadLetters(req.GetTopic()) { // they are looked up, each by the right on its own topic
 		anyOf |= rights.Get
@@ -154,13 +154,13 @@ func hintsOf(hints []store.SlaveHint) (out []*storagev1.SlaveHint) {
 }
 
 // GetStream implements MessageService.
-func (s *Message) GetStream(req *storagev1.GetStreamRequest, stream grpc.ServerStreamingServer[storagev1.GetStreamResponse]) error {
+func (s *MessageServer) GetStream(req *storagev1.GetStreamRequest, stream grpc.ServerStreamingServer[storagev1.GetStreamResponse]) error {
 	g, err := s.getOf(req.GetTopic(), req.GetQueueId(), req.GetQueueOffset(), req.GetTagFilter(), req.GetMaxMessages(), req.GetMaxBytes())
 	if err != nil {
 		return err
 	}
 	ctx := stream.Context()
-	g.ArchiveWait = store.ArchivePatience
+	g.ArchiveWait = store.ArchiveTimeout
 	for who, maxBytes := authz.From(ctx), g.MaxBytes; ; {
 		room, err := who.AwaitReceive(ctx, time.Minute)
 		if err != nil {
@@ -208,7 +208,7 @@ var errOffsetOutside = errdefs.New(errdefs.OutOfRange, "QUEUE_OFFSET_OUTSIDE", "
 	WithField("queue_offset").WithRemedy("read between min and max")
 
 // GetByOffset implements MessageService.
-func (s *Message) GetByOffset(ctx context.Context, req *storagev1.GetByOffsetRequest) (*storagev1.GetByOffsetResponse, error) {
+func (s *MessageServer) GetByOffset(ctx context.Context, req *storagev1.GetByOffsetRequest) (*storagev1.GetByOffsetResponse, error) {
 	if req.GetSize() < 0 {
 		return nil, errdefs.Invalid("size", "%d is negative", req.GetSize())
 	}
@@ -237,7 +237,7 @@ const (
 )
 
 // ListQueues implements MessageService.
-func (s *Message) ListQueues(ctx context.Context, req *storagev1.ListQueuesRequest) (*storagev1.ListQueuesResponse, error) {
+func (s *MessageServer) ListQueues(ctx context.Context, req *storagev1.ListQueuesRequest) (*storagev1.ListQueuesResponse, error) {
 	size, err := pageSize(req.GetPageSize())
 	if err != nil {
 		return nil, err
@@ -270,7 +270,7 @@ func (s *Message) ListQueues(ctx context.Context, req *storagev1.ListQueuesReque
 }
 
 // SearchOffset implements MessageService.
-func (s *Message) SearchOffset(
+func (s *MessageServer) SearchOffset(
 	ctx context.Context, req *storagev1.SearchOffsetRequest,
 ) (*storagev1.SearchOffsetResponse, error) {
 	switch {
@@ -298,8 +298,8 @@ func (s *Message) SearchOffset(
 }
 
 // getOf checks a read. Bounds are filled in where the caller left them 0.
-func (s *Message) getOf(topic string, queue int32, offset int64, filter string, messages, maxBytes int32) (*store.Get, error) {
-	g := &store.Get{Topic: topic, QueueID: queue, QueueOffset: offset, MaxMessages: 32, MaxBytes: 256 << 10, HardBytes: s.maxReply - replyRoom}
+func (s *MessageServer) getOf(topic string, queue int32, offset int64, filter string, messages, maxBytes int32) (*store.Get, error) {
+	g := &store.Get{Topic: topic, QueueID: queue, QueueOffset: offset, MaxMessages: 32, MaxBytes: 256 << 10, MaxFirstBytes: s.maxReply - replyRoom}
 	switch {
 	case topic == "":
 		return nil, errdefs.Invalid("topic", "is empty")
@@ -318,7 +318,7 @@ func (s *Message) getOf(topic string, queue int32, offset int64, filter string, 
 	if maxBytes > 0 {
 		g.MaxBytes = int(maxBytes)
 	}
-	g.MaxBytes = min(g.MaxBytes, g.HardBytes)
+	g.MaxBytes = min(g.MaxBytes, g.MaxFirstBytes)
 	f, err := record.ParseTagFilter(filter)
 	if err != nil {
 		return nil, underField("tag_filter", err)

@@ -48,25 +48,25 @@ func (p *Peers) Promise(ctx context.Context, addr string, r epoch.PromiseRequest
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
-	req := keyToWire(r)
+	req := promiseToWire(r)
 	if !r.ToOtherSite {
-		req.TablesNote, req.SaveNote = exchange(p.Versions, nil), r.SaveTableVersion
+		req.TablesNote, req.SaveNote = exchangeVersions(p.Versions, nil), r.SaveTableVersion
 	}
 	resp, err := p.callPromise(ctx, addr, conn, req)
 	if err != nil {
 		return epoch.PeerState{}, err
 	}
 	if !r.ToOtherSite || !resp.GetSiteNote().GetElsewhere() { // The tables of a deposed site are given up.
-		exchange(p.Versions, resp.GetTablesNote())
+		exchangeVersions(p.Versions, resp.GetTablesNote())
 	}
-	if r.SaveTableVersion && !hasTaken(resp.GetTablesNote(), req.GetTablesNote()) {
+	if r.SaveTableVersion && !hasAdopted(resp.GetTablesNote(), req.GetTablesNote()) {
 		return epoch.PeerState{}, mastership.ErrVersionNotReplicated
 	}
 	return stateFromWire(resp)
 }
 
-// answers is the receiving side of a Follow. Recv is for one goroutine.
-type answers struct {
+// followStream is the receiving side of a Follow. Recv is for one goroutine.
+type followStream struct {
 	stream grpc.ServerStreamingClient[storagev1.FollowResponse]
 	cancel context.CancelFunc
 }
@@ -83,11 +83,11 @@ func (p *Peers) Follow(ctx context.Context, addr string, r epoch.FollowRequest) 
 		cancel()
 		return nil, err
 	}
-	return &answers{stream: s, cancel: cancel}, nil
+	return &followStream{stream: s, cancel: cancel}, nil
 }
 
 // Recv returns the next answer; io.EOF when the upstream has ended the link.
-func (a *answers) Recv() (epoch.FollowAnswer, error) {
+func (a *followStream) Recv() (epoch.FollowAnswer, error) {
 	resp, err := a.stream.Recv()
 	if err != nil {
 		return epoch.FollowAnswer{}, err
@@ -96,7 +96,7 @@ func (a *answers) Recv() (epoch.FollowAnswer, error) {
 }
 
 // Close ends the control stream.
-func (a *answers) Close() { a.cancel() }
+func (a *followStream) Close() { a.cancel() }
 
 // RangeChecksum returns the checksums of stretches of the log of addr, and the offset up to which they go.
 func (p *Peers) RangeChecksum(ctx context.Context, addr string, from, to, stretch int64) ([]uint32, int64, error) {

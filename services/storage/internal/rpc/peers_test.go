@@ -89,14 +89,14 @@ func TestPeersLoseNothing(t *testing.T) {
 	}
 }
 
-func dialPeers(t *testing.T, l rpc.Lineage) *rpc.Peers {
+func dialPeers(t *testing.T, l rpc.PeerHandler) *rpc.Peers {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	srv := grpc.NewServer()
-	storagev1.RegisterReplicationServiceServer(srv, &rpc.Replication{Lineage: l})
+	storagev1.RegisterReplicationServiceServer(srv, &rpc.Replication{Handler: l})
 	ended := make(chan error, 1)
 	go func() { ended <- srv.Serve(ln) }()
 	p := rpc.NewPeers(nil, func(string) (*grpc.ClientConn, error) {

@@ -14,9 +14,10 @@ const (
 	aheadBytes    = 1 << 20
 )
 
-// ahead reads a PutStream. While a message waits for its topic to be created it reads on and has the topics of later messages
-// created beside it, so that many new topics cost about as much time as one. What it has read comes in its order.
-type ahead struct {
+// readAhead reads a PutStream. While a message waits for its topic to be created it reads on and has the topics of
+// later messages created beside it, so that many new topics cost about as much time as one. What it has read comes in
+// its order.
+type readAhead struct {
 	recv func() (*storagev1.PutStreamRequest, error)
 	// prepare returns what creates the topic, nil where there is nothing to do.
 	prepare func(topic string) func(context.Context)
@@ -33,13 +34,13 @@ type received struct {
 }
 
 // keep has next return r, behind what is kept already.
-func (a *ahead) keep(r received) {
+func (a *readAhead) keep(r received) {
 	a.requests = append(a.requests, r)
 	a.bytes += proto.Size(r.req)
 }
 
 // isNew reports whether a put to the topic would create it, or wait until somebody has.
-func (a *ahead) isNew(topic string) bool {
+func (a *readAhead) isNew(topic string) bool {
 	if topic == a.ready {
 		return false
 	}
@@ -51,7 +52,7 @@ func (a *ahead) isNew(topic string) bool {
 }
 
 // next returns the next request.
-func (a *ahead) next() (*storagev1.PutStreamRequest, error) {
+func (a *readAhead) next() (*storagev1.PutStreamRequest, error) {
 	switch {
 	case len(a.requests) > 0:
 		r := a.requests[0]
@@ -66,8 +67,9 @@ func (a *ahead) next() (*storagev1.PutStreamRequest, error) {
 	return a.recv()
 }
 
-// during calls do, which appends ms, and reads ahead meanwhile where a topic of ms is new, unless do leaves out such messages.
-func (a *ahead) during(ctx context.Context, ms []*storagev1.Message, leftOut bool, do func() error) error {
+// readDuring calls do, which appends ms, and reads ahead meanwhile where a topic of ms is new, unless do leaves out
+// such messages.
+func (a *readAhead) readDuring(ctx context.Context, ms []*storagev1.Message, leftOut bool, do func() error) error {
 	if leftOut || !a.create(ctx, ms) {
 		return do()
 	}
@@ -83,7 +85,7 @@ func (a *ahead) during(ctx context.Context, ms []*storagev1.Message, leftOut boo
 	return do()
 }
 
-func (a *ahead) read(ctx context.Context, stop <-chan struct{}) {
+func (a *readAhead) read(ctx context.Context, stop <-chan struct{}) {
 	for len(a.requests) < aheadRequests && a.bytes < aheadBytes {
 		if a.pending == nil {
 			pending := make(chan received, 1)
@@ -108,7 +110,7 @@ func (a *ahead) read(ctx context.Context, stop <-chan struct{}) {
 }
 
 // create begins to create the topics of ms that are new and reports whether there are any. The put itself reports the outcome.
-func (a *ahead) create(ctx context.Context, ms []*storagev1.Message) (any bool) {
+func (a *readAhead) create(ctx context.Context, ms []*storagev1.Message) (any bool) {
 	var begun map[string]bool
 	for _, m := range ms {
 		topic := m.GetTopic()

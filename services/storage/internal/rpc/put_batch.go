@@ -11,7 +11,7 @@ import (
 )
 
 // PutBatch implements MessageService.
-func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) (*storagev1.PutBatchResponse, error) {
+func (s *MessageServer) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) (*storagev1.PutBatchResponse, error) {
 	w, err := waitOf(req.Acks, req.GetTimeout())
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (s *Message) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) 
 	return resp, nil
 }
 
-func (s *Message) listedMessages(ctx context.Context, list []*storagev1.Message) (_ []store.Message, err error) {
+func (s *MessageServer) listedMessages(ctx context.Context, list []*storagev1.Message) (_ []store.Message, err error) {
 	if len(list) > packedbatch.MaxUnpacked {
 		return nil, errdefs.Invalid("messages", "%d messages, the list has 1 to %d", len(list), packedbatch.MaxUnpacked).
 			WithRemedy("send a larger batch in the field packed")
@@ -59,7 +59,7 @@ func (s *Message) listedMessages(ctx context.Context, list []*storagev1.Message)
 }
 
 // admitPacked waits for the caller's quota, and then for room in s.unpacking, which the caller releases.
-func (s *Message) admitPacked(ctx context.Context, req *storagev1.PutBatchRequest) error {
+func (s *MessageServer) admitPacked(ctx context.Context, req *storagev1.PutBatchRequest) error {
 	n := len(req.GetPacked().GetBodySizes())
 	if len(req.GetMessages()) > 0 {
 		return errdefs.Invalid("packed", "is set together with messages")
@@ -75,7 +75,7 @@ func (s *Message) admitPacked(ctx context.Context, req *storagev1.PutBatchReques
 	return s.unpacking.Acquire(ctx, packedbatch.Weight(n))
 }
 
-func (s *Message) packedMessages(ctx context.Context, p *storagev1.PackedMessages) ([]store.Message, error) {
+func (s *MessageServer) packedMessages(ctx context.Context, p *storagev1.PackedMessages) ([]store.Message, error) {
 	ms, who, from := make([]store.Message, len(p.GetBodySizes())), authz.From(ctx), callerOf(ctx)
 	return ms, packedbatch.Each(p, func(i int, m *storagev1.Message) (err error) {
 		if err := checkPut(who, s.store, m); err != nil {

@@ -37,7 +37,7 @@ const (
 
 // PutStream implements MessageService: one goroutine reads and appends, this one waits for the messages in order and
 // answers, all of a request at once.
-func (s *Message) PutStream(stream putStream) error {
+func (s *MessageServer) PutStream(stream putStream) error {
 	first, err := stream.Recv()
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -54,7 +54,7 @@ func (s *Message) PutStream(stream putStream) error {
 		if err := s.welcome(stream, first, &counted); err != nil {
 			return err
 		}
-		// That the server stops does not end it: its callers count on what they have sent.
+		// The server's stop does not end the stream, because its callers still need the results of what they have sent.
 		ctx, stopping = context.WithoutCancel(ctx), ctx.Done()
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -62,7 +62,7 @@ func (s *Message) PutStream(stream putStream) error {
 	in := &putReader{
 		store: s.store, who: who, from: callerOf(ctx), shared: first.GetShared(),
 		appended: make(chan []store.Pending, streamRequests), room: semaphore.NewWeighted(streamWindow),
-		ahead: ahead{recv: stream.Recv, prepare: s.prepareFor(who)},
+		ahead: readAhead{recv: stream.Recv, prepare: s.prepareFor(who)},
 	}
 	in.ahead.keep(received{req: first})
 	go in.run(ctx, cancel)
@@ -98,7 +98,7 @@ func (s *Message) PutStream(stream putStream) error {
 type putStream = grpc.BidiStreamingServer[storagev1.PutStreamRequest, storagev1.PutStreamResponse]
 
 // welcome answers the first request of a shared stream.
-func (s *Message) welcome(stream putStream, first *storagev1.PutStreamRequest, counted *int) error {
+func (s *MessageServer) welcome(stream putStream, first *storagev1.PutStreamRequest, counted *int) error {
 	w, err := waitOf(first.Acks, first.GetTimeout())
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func flushOf(req *storagev1.PutStreamRequest) time.Duration {
 }
 
 // answer waits for the results of what was appended.
-func (s *Message) answer(ctx context.Context, ps []store.Pending) (*storagev1.PutStreamResponse, error) {
+func (s *MessageServer) answer(ctx context.Context, ps []store.Pending) (*storagev1.PutStreamResponse, error) {
 	answer := &storagev1.PutStreamResponse{Results: make([]*storagev1.PutResult, len(ps))}
 	results := make([]storagev1.PutResult, len(ps)) // in one piece, as they come and go together
 	waits := [2]context.Context{ctx, ctx}           // of the first message, and of the others
@@ -146,7 +146,7 @@ func (s *Message) answer(ctx context.Context, ps []store.Pending) (*storagev1.Pu
 // putReader is the reading half of a PutStream; it owns the stream's receiving side.
 type putReader struct {
 	store    Store
-	ahead    ahead
+	ahead    readAhead
 	who      *authz.Caller
 	from     caller
 	shared   bool                 // by callers who do not wait for each other
@@ -186,12 +186,12 @@ func (r *putReader) run(ctx context.Context, gone func()) {
 		}
 		w, err := waitOf(req.Acks, req.GetTimeout())
 		if err != nil {
-			r.err = from(next, err)
+			r.err = withSequence(next, err)
 			return
 		}
 		w.Flush = flushOf(req)
 		for part := range slices.Chunk(req.GetMessages(), partSize(r.who, req.GetMessages())) {
-			if r.err = r.ahead.during(ctx, part, r.shared, func() error { return r.append(ctx, part, w, next) }); r.err != nil {
+			if r.err = r.ahead.readDuring(ctx, part, r.shared, func() error { return r.append(ctx, part, w, next) }); r.err != nil {
 				return
 			}
 			next += uint64(len(part))
@@ -205,7 +205,7 @@ func (r *putReader) append(ctx context.Context, ms []*storagev1.Message, w store
 	count := max(len(ms), min(len(ms[0].GetBatch().GetMessages()), packedbatch.MaxUnpacked))
 	if r.who.HasQuota() { // the stream is not read meanwhile
 		if err := r.who.Pace(ctx, count, quotaBytes(ms)); err != nil {
-			return from(next, err)
+			return withSequence(next, err)
 		}
 	}
 	if err := r.room.Acquire(ctx, int64(count)); err != nil {
@@ -218,7 +218,7 @@ func (r *putReader) append(ctx context.Context, ms []*storagev1.Message, w store
 	var failed error
 	for part := range slices.Chunk(ms, streamGroupSize) {
 		if ps, failed = r.begin(ctx, part, w, ps); failed != nil {
-			failed = from(next+uint64(len(ps)), failed)
+			failed = withSequence(next+uint64(len(ps)), failed)
 			break
 		}
 	}
@@ -236,8 +236,8 @@ func (r *putReader) append(ctx context.Context, ms []*storagev1.Message, w store
 	}
 }
 
-// from adds the number of the first message that was not stored, so that the client can send it again.
-func from(sequence uint64, err error) error {
+// withSequence adds the number of the first message that was not stored, so that the client can send it again.
+func withSequence(sequence uint64, err error) error {
 	if e := errdefs.As(err); e != nil {
 		return e.With("sequence", sequence)
 	}
@@ -300,11 +300,11 @@ func (r *putReader) begin(
 // convert checks a message of the stream, and fills in p.Messages, which has room for one.
 func (r *putReader) convert(m *storagev1.Message, p *store.Put) error {
 	err := checkPut(r.who, r.store, m)
-	switch p.Listed = isBatch(m); {
+	switch p.IsBatch = isBatch(m); {
 	case err != nil:
 	case r.shared && r.ahead.isNew(m.GetTopic()):
 		err = errNewTopic
-	case p.Listed:
+	case p.IsBatch:
 		p.Messages, err = r.batchOf(m)
 	default:
 		p.Messages[0], err = messageOf(r.from, "messages", m)

@@ -12,8 +12,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 )
 
-// Lineage answers peers; it is the owner of role, promise and epochs. A promise is on the disk when OnPromise returns.
-type Lineage interface {
+// PeerHandler answers peers; it is the owner of role, promise and epochs. A promise is on the disk when OnPromise
+// returns.
+type PeerHandler interface {
 	OnPromise(ctx context.Context, r epoch.PromiseRequest) (epoch.PeerState, error)
 	// OnFollow calls send with the first answer and every later one, from one goroutine, until the link ends.
 	OnFollow(ctx context.Context, r epoch.FollowRequest, send func(epoch.FollowAnswer) error) error
@@ -24,21 +25,21 @@ type Lineage interface {
 	OnTakeOver(ctx context.Context, r epoch.DrainRequest) (int64, error)
 }
 
-// CommittedVersions keeps the note of the leading config sync node's tables. It travels with each Promise, in both
-// directions, so a new master has the latest note of all nodes that have elected it.
+// CommittedVersions keeps the committed versions of config sync's tables. They travel with each Promise, in both
+// directions, so a new master has the latest versions of all nodes that have elected it.
 type CommittedVersions interface {
 	Adopt(*storagev1.TablesNote)
 	Committed() *storagev1.TablesNote
-	// Behind reports whether the local config sync node lacks changes that are in the note.
+	// Behind reports whether the local config sync node lacks committed changes.
 	Behind() bool
-	// Raise adds versions to the note of the master of an epoch. It reports false if a later master has made the note.
+	// Raise commits versions as the master of an epoch. It reports false if a later master has committed some.
 	Raise(epoch int64, versions *storagev1.TableVersions) bool
-	// Save returns nil when the present note is on the disk.
+	// Save returns nil when the committed versions are on the disk.
 	Save(ctx context.Context) error
 }
 
-// exchange gives n, which may be nil, the note of a peer, and returns the later one.
-func exchange(n CommittedVersions, note *storagev1.TablesNote) *storagev1.TablesNote {
+// exchangeVersions gives n, which may be nil, the versions of a peer, and returns the later ones.
+func exchangeVersions(n CommittedVersions, note *storagev1.TablesNote) *storagev1.TablesNote {
 	if n == nil {
 		return nil
 	}
@@ -50,7 +51,7 @@ func exchange(n CommittedVersions, note *storagev1.TablesNote) *storagev1.Tables
 type Replication struct {
 	storagev1.UnimplementedReplicationServiceServer
 
-	Lineage       Lineage
+	Handler       PeerHandler
 	Starts        Starts            // nil: QueueStarts is not implemented
 	Versions      CommittedVersions // nil: none
 	Master        VersionReplicator
@@ -65,15 +66,15 @@ func (s *Replication) Promise(ctx context.Context, req *storagev1.PromiseRequest
 	if (req.GetEpoch() == 0) != (req.GetId() == 0) {
 		return nil, errdefs.Invalid("id", "epoch and id are both 0 (ask only) or both set")
 	}
-	r := keyFromWire(req)
+	r := promiseFromWire(req)
 	r.From = sourceOf(ctx)
-	h, err := s.Lineage.OnPromise(ctx, r)
+	h, err := s.Handler.OnPromise(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	// OnPromise has checked the caller's names. The ballot must already go by the caller's note.
+	// OnPromise has checked the caller's names. The ballot must already go by the caller's table versions.
 	resp := stateToWire(h)
-	resp.TablesNote = exchange(s.Versions, req.GetTablesNote())
+	resp.TablesNote = exchangeVersions(s.Versions, req.GetTablesNote())
 	if b := resp.GetBallot(); b != nil && s.Versions != nil {
 		b.TablesBehind = s.Versions.Behind()
 	}
@@ -92,16 +93,16 @@ func (s *Replication) Follow(req *storagev1.FollowRequest, stream grpc.ServerStr
 		return err
 	}
 	r.From = sourceOf(stream.Context())
-	stream, stop := s.ArchivedRange.sending(req, stream)
+	stream, stop := s.ArchivedRange.wrapServer(req, stream)
 	defer stop()
-	return s.Lineage.OnFollow(stream.Context(), r, func(a epoch.FollowAnswer) error {
+	return s.Handler.OnFollow(stream.Context(), r, func(a epoch.FollowAnswer) error {
 		return stream.Send(answerToWire(a))
 	})
 }
 
 // RangeChecksum implements ReplicationService.
 func (s *Replication) RangeChecksum(ctx context.Context, req *storagev1.RangeChecksumRequest) (*storagev1.RangeChecksumResponse, error) {
-	sums, to, err := s.Lineage.OnRangeChecksum(ctx, req.GetFromOffset(), req.GetToOffset(), req.GetStretchSize())
+	sums, to, err := s.Handler.OnRangeChecksum(ctx, req.GetFromOffset(), req.GetToOffset(), req.GetStretchSize())
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +111,7 @@ func (s *Replication) RangeChecksum(ctx context.Context, req *storagev1.RangeChe
 
 // Drain implements ReplicationService.
 func (s *Replication) Drain(req *storagev1.DrainRequest, stream grpc.ServerStreamingServer[storagev1.DrainResponse]) error {
-	return s.Lineage.OnDrain(stream.Context(), epoch.DrainRequest{
+	return s.Handler.OnDrain(stream.Context(), epoch.DrainRequest{
 		Cluster: req.GetCluster(), BrokerName: req.GetBrokerName(), NodeID: req.GetNodeId(),
 		Epoch: epochs.Key{Number: req.GetEpoch(), ID: req.GetId()},
 	}, func(end int64) error { return stream.Send(&storagev1.DrainResponse{EndOffset: end}) })
@@ -118,7 +119,7 @@ func (s *Replication) Drain(req *storagev1.DrainRequest, stream grpc.ServerStrea
 
 // TakeOver implements ReplicationService.
 func (s *Replication) TakeOver(ctx context.Context, r *storagev1.TakeOverRequest) (*storagev1.TakeOverResponse, error) {
-	number, err := s.Lineage.OnTakeOver(ctx, epoch.DrainRequest{
+	number, err := s.Handler.OnTakeOver(ctx, epoch.DrainRequest{
 		Cluster: r.GetCluster(), BrokerName: r.GetBrokerName(), NodeID: r.GetNodeId(),
 		Epoch: epochs.Key{Number: r.GetEpoch(), ID: r.GetId()},
 	})

@@ -70,7 +70,7 @@ func checkOwnTopic(who *authz.Caller, in Store, m *storagev1.Message) error {
 }
 
 // admitPuts checks the messages of a call with one answer, and waits for the caller's quota.
-func (s *Message) admitPuts(ctx context.Context, ms ...*storagev1.Message) error {
+func (s *MessageServer) admitPuts(ctx context.Context, ms ...*storagev1.Message) error {
 	who := authz.From(ctx)
 	for _, m := range ms {
 		if err := checkPut(who, s.store, m); err != nil {
@@ -112,14 +112,14 @@ func partSize(who *authz.Caller, ms []*storagev1.Message) int {
 }
 
 // windowOf returns what a stream should have under way: its share, within the caller's quota.
-func (s *Message) windowOf(who *authz.Caller, counted *int) (messages int32, bytes int64) {
-	messages, bytes = s.shares.share(counted)
+func (s *MessageServer) windowOf(who *authz.Caller, counted *int) (messages int32, bytes int64) {
+	messages, bytes = s.budgets.budget(counted)
 	quotaMessages, quotaBytes := who.SendWindow()
 	return min(messages, quotaMessages), min(bytes, quotaBytes)
 }
 
 // prepareFor keeps a stream from creating topics to which its caller may not put.
-func (s *Message) prepareFor(who *authz.Caller) func(string) func(context.Context) {
+func (s *MessageServer) prepareFor(who *authz.Caller) func(string) func(context.Context) {
 	return func(topic string) func(context.Context) {
 		if !who.May(rights.Pub, rights.Topic(topic)) {
 			return nil
@@ -131,11 +131,11 @@ func (s *Message) prepareFor(who *authz.Caller) func(string) func(context.Contex
 // awaitRoom waits for the caller's quota, and returns how many bytes a read should take. One that is still over its quota
 // gets a single message: an empty answer would say that the queue has ended.
 func awaitRoom(ctx context.Context, who *authz.Caller) (int, error) {
-	patience := time.Duration(0)
+	timeout := time.Duration(0)
 	if who.HasQuota() {
-		patience = authz.Patience(ctx)
+		timeout = authz.Patience(ctx)
 	}
-	room, err := who.AwaitReceive(ctx, patience)
+	room, err := who.AwaitReceive(ctx, timeout)
 	return max(room, 1), err
 }
 
@@ -167,15 +167,15 @@ func checkRecords(who *authz.Caller, anyOf rights.Action, topic string, records 
 				return err
 			}
 		}
-		if err := who.CheckRead(anyOf, described(topic, view), what); err != nil {
+		if err := who.CheckRead(anyOf, rightsMessage(topic, view), what); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// described returns a record in a queue of a topic as rights see it.
-func described(topic string, v *record.View) rights.Message {
+// rightsMessage returns a record in a queue of a topic as rights see it.
+func rightsMessage(topic string, v *record.View) rights.Message {
 	property := func(name string) string {
 		value, _ := v.Property(name)
 		return string(value)
@@ -192,7 +192,7 @@ func described(topic string, v *record.View) rights.Message {
 // checkRecord checks the right to read a record that was found by its offset. Any producer can put bytes that look like
 // a record into a body, and their properties would reach into the records behind it; so its queue must name it.
 // That holds for nodes too, because a proxy asks for the offsets that its clients name.
-func (s *Message) checkRecord(ctx context.Context, who *authz.Caller, r *store.Record) error {
+func (s *MessageServer) checkRecord(ctx context.Context, who *authz.Caller, r *store.Record) error {
 	if who.Unrestricted() && who.Name() != rights.NodeName {
 		return nil
 	}
@@ -234,7 +234,7 @@ func visibleQueues(who *authz.Caller, all []store.QueueInfo) []store.QueueInfo {
 
 // listVisible is Store.ListQueues without what the caller may not see. It reads on until it has limit queues, since the
 // token of a page names its last one.
-func (s *Message) listVisible(
+func (s *MessageServer) listVisible(
 	who *authz.Caller, topic string, after store.QueueInfo, below int64, limit int,
 ) (visible []store.QueueInfo, err error) {
 	if topic != "" {

@@ -71,7 +71,7 @@ func (r *recorder) BeginGroup(puts []*store.Put) {
 		switch {
 		case p.After != nil && !p.After.InLog():
 			p.Err = store.ErrNotNext
-		case p.Listed:
+		case p.IsBatch:
 			p.Pending, p.Err = r.BeginBatch(p.Context, p.Messages, p.Wait)
 		default:
 			p.Pending, p.Err = r.Begin(p.Context, &p.Messages[0], p.Wait)
@@ -119,7 +119,7 @@ func (r *recorder) SearchWithArchive(
 
 func (*recorder) CountArchivedBeyond(context.Context, []store.QueueInfo, int64) {}
 
-func newService(r *recorder) *rpc.Message { return rpc.NewMessage(r, nil, 1<<20) }
+func newService(r *recorder) *rpc.MessageServer { return rpc.NewMessageServer(r, nil, 1<<20) }
 
 func wireMessage(topic, body string) *storagev1.Message {
 	return &storagev1.Message{Topic: topic, Body: []byte(body)}
@@ -309,7 +309,7 @@ func TestReadsAreChecked(t *testing.T) {
 	if _, err := s.Get(t.Context(), &storagev1.GetRequest{Topic: "T", MaxBytes: 1 << 30}); err != nil {
 		t.Fatal(err)
 	}
-	if g := r.gets[0]; g.MaxMessages != 32 || g.MaxBytes >= 1<<20 || g.HardBytes >= 1<<20 {
+	if g := r.gets[0]; g.MaxMessages != 32 || g.MaxBytes >= 1<<20 || g.MaxFirstBytes >= 1<<20 {
 		t.Errorf("a reply may not exceed the server's limit: %+v", g)
 	}
 }
@@ -470,7 +470,7 @@ func TestAStreamBeforeItsQueue(t *testing.T) {
 		defer cancel()
 		n := &newborn{}
 		s := &getStream{ctx: ctx}
-		err := rpc.NewMessage(n, nil, 1<<20).GetStream(&storagev1.GetStreamRequest{Topic: "T", QueueOffset: at}, s)
+		err := rpc.NewMessageServer(n, nil, 1<<20).GetStream(&storagev1.GetStreamRequest{Topic: "T", QueueOffset: at}, s)
 		if got := n.gets[len(n.gets)-1].QueueOffset; len(n.gets) != 2 || got != at {
 			t.Errorf("from %d on: asked %d times, at last from %d on", at, len(n.gets), got)
 		}

@@ -28,8 +28,8 @@ const (
 
 func checkRate(rate int64) error { return errdefs.Within("bytes_per_second", rate, 0, maxRate) }
 
-// seldom returns a function that calls send at once and then about once a second.
-func seldom(send func(*storagev1.ScrubProgress) error) func(offset, to int64) {
+// throttleProgress returns a function that calls send at once and then about once a second.
+func throttleProgress(send func(*storagev1.ScrubProgress) error) func(offset, to int64) {
 	var last time.Time
 	return func(offset, to int64) {
 		if now := time.Now(); now.Sub(last) >= progressEvery {
@@ -49,7 +49,7 @@ func (s *Admin) Scrub(req *storagev1.ScrubRequest, stream grpc.ServerStreamingSe
 		Emit: func(f check.Finding) error {
 			return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Damage{Damage: damageToWire(f)}})
 		},
-		Progress: seldom(func(p *storagev1.ScrubProgress) error {
+		Progress: throttleProgress(func(p *storagev1.ScrubProgress) error {
 			return stream.Send(&storagev1.ScrubResponse{News: &storagev1.ScrubResponse_Progress{Progress: p}})
 		}),
 	})
@@ -75,7 +75,7 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 		Found: func(f check.Finding) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Damage{Damage: damageToWire(f)}})
 		},
-		Progress: seldom(func(p *storagev1.ScrubProgress) error {
+		Progress: throttleProgress(func(p *storagev1.ScrubProgress) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Progress{Progress: p}})
 		}),
 		Done: func(r repair.RangeResult) error {

@@ -29,8 +29,8 @@ func (s *Sends) activate(
 	ctx context.Context, a *activeSend, send *sendgroup.Send, list []store.Message,
 ) []store.Message {
 	a.number, a.after, a.count = send.Number, send.After, len(send.Messages)
-	a.Context, a.Listed = ctx, send.Batch
-	a.Wait = store.Wait{Acks: -1, Deadline: send.Deadline, Hurried: true}
+	a.Context, a.IsBatch = ctx, send.Batch
+	a.Wait = store.Wait{Acks: -1, Deadline: send.Deadline, NonBlocking: true}
 	method := s.put
 	if send.Batch {
 		method = s.putBatch
@@ -71,7 +71,7 @@ func (s *Sends) conclude(a *activeSend) {
 func (a *activeSend) outcome(results []*storagev1.PutResult) sendgroup.Outcome {
 	o := sendgroup.Outcome{Number: a.number}
 	switch {
-	case a.Err == nil && a.Listed:
+	case a.Err == nil && a.IsBatch:
 		for i, result := range results {
 			setProxyResult(result, &a.Pending.Batch[i])
 		}
@@ -81,7 +81,7 @@ func (a *activeSend) outcome(results []*storagev1.PutResult) sendgroup.Outcome {
 		o.Results = results
 	case errors.Is(a.Err, store.ErrNotNext):
 		o.Err = sendgroup.ErrNotNext
-	case a.Listed:
+	case a.IsBatch:
 		o.Err = asOverGRPC(a.Err)
 	default:
 		o.Err = asOverGRPC(underField("message", a.Err))

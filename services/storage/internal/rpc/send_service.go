@@ -40,21 +40,21 @@ type Sends struct {
 	storagev1.UnimplementedSendServiceServer
 
 	o       SendOptions
-	service *Message
+	service *MessageServer
 	// Each send counts as a call of one of these methods.
 	put, putBatch *grpcx.Entry
 	appending     *semaphore.Weighted // Each append holds 1, and Run takes all at its end.
-	aside         *semaphore.Weighted // See asideRoom.
+	parked        *semaphore.Weighted // See parkedMemory.
 }
 
 // NewSends makes the service.
-func NewSends(service *Message, server *grpcx.Server, o SendOptions) *Sends {
+func NewSends(service *MessageServer, server *grpcx.Server, o SendOptions) *Sends {
 	o.Log = cmp.Or(o.Log, slog.Default())
 	return &Sends{
 		o: o, service: service,
 		put:       server.Entry(storagev1.MessageService_Put_FullMethodName),
 		putBatch:  server.Entry(storagev1.MessageService_PutBatch_FullMethodName),
-		appending: semaphore.NewWeighted(math.MaxInt64), aside: semaphore.NewWeighted(asideRoom),
+		appending: semaphore.NewWeighted(math.MaxInt64), parked: semaphore.NewWeighted(parkedMemory),
 	}
 }
 

@@ -38,8 +38,8 @@ type sendSession struct {
 type sendState struct {
 	number uint64
 	inLog  bool
-	put    *store.Put // is set while its group is being appended.
-	aside  *asideSend // is set if it has left its group to wait.
+	put    *store.Put  // is set while its group is being appended.
+	parked *parkedSend // is set if it has left its group to wait.
 }
 
 // sendGroup is the sends of a group until they are answered.
@@ -92,7 +92,7 @@ func (s *sendSession) Append(group []*sendgroup.Send) {
 	go s.await(g)
 }
 
-// remember notes the state of a send. An invalid send gets the state of the one before it, which its follower then
+// remember records the state of a send. An invalid send gets the state of the one before it, which its follower then
 // follows.
 func (s *sendSession) remember(send *activeSend, state sendState) {
 	if send.Invalid() {
@@ -106,7 +106,7 @@ func (s *sendSession) remember(send *activeSend, state sendState) {
 // order ties a send to the one that it follows.
 func (s *sendSession) order(send *activeSend) {
 	switch before := s.state(send.after); {
-	case send.Err != nil, send.after == 0, before.inLog, before.aside.isInLog():
+	case send.Err != nil, send.after == 0, before.inLog, before.parked.isInLog():
 	case before.put != nil && before.put.Err == nil:
 		send.After, send.PassesInvalid = before.put, true
 	default:
@@ -142,12 +142,12 @@ func (s *sendSession) distribute(g *sendGroup) (ended []*activeSend) {
 		send := &g.sends[i]
 		state := sendState{inLog: send.InLog()}
 		if send.Err != nil {
-			state.aside, send.Err = s.afterRefusal(send)
+			state.parked, send.Err = s.afterRefusal(send)
 		}
 		s.remember(send, state)
 		send.Messages, send.After = nil, nil
 		switch {
-		case state.aside != nil:
+		case state.parked != nil:
 		case send.Err != nil, !send.Pending.MayWait():
 			ended = append(ended, send)
 		case send.span != nil: // The spans of its waits must begin now, and not after the waits of its neighbours.

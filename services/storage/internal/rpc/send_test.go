@@ -35,7 +35,7 @@ func (s *groupStore) BeginGroup(puts []*store.Put) {
 		switch {
 		case m.Topic == "refused":
 			p.Err = store.ErrStopping
-		case m.Topic == "new" && p.Wait.Hurried:
+		case m.Topic == "new" && p.Wait.NonBlocking:
 			p.Err = store.ErrWouldWait
 		case p.After != nil && !p.After.InLog():
 			p.Err = store.ErrNotNext
@@ -74,7 +74,7 @@ func withGroupCall(t *testing.T, test func(*testing.T, *groupCall)) {
 			responses: make(chan *storagev1.SendGroupsResponse, 16), ended: make(chan error, 1),
 		}
 		c.ctx, c.stop = context.WithCancel(t.Context())
-		sends := rpc.NewSends(rpc.NewMessage(c.store, nil, 1<<20), new(grpcx.Server), rpc.SendOptions{})
+		sends := rpc.NewSends(rpc.NewMessageServer(c.store, nil, 1<<20), new(grpcx.Server), rpc.SendOptions{})
 		go func() { c.ended <- sends.SendGroups(c) }()
 		defer synctest.Wait()
 		defer close(c.requests)

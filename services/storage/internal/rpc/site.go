@@ -21,7 +21,7 @@ func (s *Admin) ChangeSite(
 		done, err = s.Sites.Rejoin(ctx)
 	case storagev1.SiteAction_SITE_ACTION_UNFENCE:
 		done, err = s.Sites.Unfence(ctx, req.GetDepose())
-		if err == nil && !done.Unchanged && s.GiveUpTables != nil { // The note may be of tables that only the standby has.
+		if err == nil && !done.Unchanged && s.GiveUpTables != nil { // Only the standby may have the committed tables.
 			s.GiveUpTables(done.Epoch, false)
 		}
 	default:

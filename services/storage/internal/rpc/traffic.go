@@ -12,7 +12,7 @@ import (
 )
 
 // GetTraffic implements MessageService.
-func (s *Message) GetTraffic(
+func (s *MessageServer) GetTraffic(
 	_ context.Context, req *storagev1.GetTrafficRequest,
 ) (*storagev1.GetTrafficResponse, error) {
 	table, err := s.trafficOf(req.GetKind(), req.GetTopic() != "", req.GetGroup() != "")
@@ -37,7 +37,7 @@ func (s *Message) GetTraffic(
 }
 
 // trafficOf returns the table of a kind, if that is counted by these names.
-func (s *Message) trafficOf(kind storagev1.TrafficKind, topic, group bool) (*traffic.Table, error) {
+func (s *MessageServer) trafficOf(kind storagev1.TrafficKind, topic, group bool) (*traffic.Table, error) {
 	switch {
 	case kind == storagev1.TrafficKind_TRAFFIC_KIND_STORED && !group:
 		return s.Traffic.Stored, nil

@@ -13,13 +13,13 @@ import (
 )
 
 // WatchQueues implements MessageService.
-func (s *Message) WatchQueues(
+func (s *MessageServer) WatchQueues(
 	req *storagev1.WatchQueuesRequest, stream grpc.ServerStreamingServer[storagev1.WatchQueuesResponse],
 ) error {
 	return s.watch(stream.Context(), authz.From(stream.Context()), req, stream.Send)
 }
 
-func (s *Message) watch(
+func (s *MessageServer) watch(
 	ctx context.Context, who *authz.Caller, req *storagev1.WatchQueuesRequest,
 	answer func(*storagev1.WatchQueuesResponse) error,
 ) error {
@@ -38,7 +38,7 @@ func (s *Message) watch(
 }
 
 // FollowQueues implements MessageService.
-func (s *Message) FollowQueues(stream storagev1.MessageService_FollowQueuesServer) error {
+func (s *MessageServer) FollowQueues(stream storagev1.MessageService_FollowQueuesServer) error {
 	ctx := stream.Context()
 	return s.follow(ctx, authz.From(ctx), stream.Recv, func(queues []*storagev1.Queue, more bool) error {
 		return stream.Send(&storagev1.FollowQueuesResponse{Queues: queues, More: more})
@@ -46,7 +46,7 @@ func (s *Message) FollowQueues(stream storagev1.MessageService_FollowQueuesServe
 }
 
 // follow carries out a call of FollowQueues. receive must fail soon after follow has returned.
-func (s *Message) follow(
+func (s *MessageServer) follow(
 	ctx context.Context, who *authz.Caller, receive func() (*storagev1.FollowQueuesRequest, error), send sendPage,
 ) error {
 	ctx, cancel := context.WithCancelCause(ctx)

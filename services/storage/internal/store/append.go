@@ -10,15 +10,15 @@ import (
 )
 
 // append gives all puts that were added their outcomes, and empties the group.
-func (g *group) append() {
+func (g *putGroup) append() {
 	for rest := g.entries; len(rest) > 0; {
 		switch e := &rest[0]; {
-		case !e.underWay:
+		case !e.inProgress:
 			rest = rest[1:]
 		case !e.mayFollow():
 			e.fail(ErrNotNext)
 		case e.needsSearch:
-			if err := g.s.search(e); err != nil {
+			if err := g.s.searchDuplicates(e); err != nil {
 				e.fail(err)
 			}
 		default:
@@ -31,29 +31,29 @@ func (g *group) append() {
 	g.reset()
 }
 
-// appendInEpoch appends puts while the epoch lasts, up to the first one that has to wait for a search. An error refuses
-// only the first put, so that the guard counts each refusal.
-func (g *group) appendInEpoch(entries []entry) error {
+// appendInEpoch appends puts while the epoch lasts, up to the first one that has to wait for a search for duplicates.
+// An error refuses only the first put, so that the write gate counts each refusal.
+func (g *putGroup) appendInEpoch(entries []entry) error {
 	s := g.s
-	if err := s.guard.Enter(); err != nil {
+	if err := s.gate.Enter(); err != nil {
 		return err
 	}
-	defer s.guard.Leave()
+	defer s.gate.Leave()
 	switch g.epoch = s.epoch.Load(); {
 	case s.stopped.Load():
 		return ErrStopping
 	case g.epoch == nil:
 		return ErrOffsetsUnknown
-	case g.only != nil && g.only != g.epoch:
+	case g.requiredEpoch != nil && g.requiredEpoch != g.epoch:
 		return errEpochEnded
 	case s.refused(&entries[0].Pending):
-		entries[0].underWay = false
+		entries[0].inProgress = false
 		return nil
 	}
-	entries, light := g.survey(entries)
-	if s.o.Repeats != nil {
-		s.o.Repeats.Hold(&g.held)
-		defer s.o.Repeats.Release(&g.held)
+	entries, light := g.readyPrefix(entries)
+	if s.o.Dedup != nil {
+		s.o.Dedup.Hold(&g.held)
+		defer s.o.Dedup.Release(&g.held)
 	}
 	if light {
 		g.epoch.light.Lock()
@@ -63,7 +63,7 @@ func (g *group) appendInEpoch(entries []entry) error {
 		g.now = s.o.Now()
 	}
 	for i := range entries {
-		if e := &entries[i]; e.underWay && !g.admit(e) {
+		if e := &entries[i]; e.inProgress && !g.admit(e) {
 			break
 		}
 	}
@@ -71,17 +71,17 @@ func (g *group) appendInEpoch(entries []entry) error {
 	return nil
 }
 
-// survey returns the puts before the first one that needs a search, and whether they need the lock of the light queues.
-// It includes them in g.held.
-func (g *group) survey(entries []entry) (_ []entry, light bool) {
+// readyPrefix returns the puts before the first one that needs a search for duplicates, and whether they need the lock
+// of the light queues. It includes them in g.held.
+func (g *putGroup) readyPrefix(entries []entry) (_ []entry, light bool) {
 	for i := range entries {
 		switch e := &entries[i]; {
-		case !e.underWay:
+		case !e.inProgress:
 		case e.needsSearch:
 			return entries[:i], light
 		default:
 			light = light || e.movesLight()
-			if e.mayRepeat() {
+			if e.needsDedup() {
 				g.held.Include(&e.check)
 			}
 		}
@@ -89,20 +89,20 @@ func (g *group) survey(entries []entry) (_ []entry, light bool) {
 	return entries, light
 }
 
-// needsOwnWrite reports whether a put cannot share a write. Other tries find a repeat only in the log, the cursor of a
+// needsOwnWrite reports whether a put cannot share a write. Other tries find a retry only in the log, the cursor of a
 // light topic moves only with the write, and a put that may be too large for a file must not fail others.
-func (g *group) needsOwnWrite(e *entry) bool {
+func (g *putGroup) needsOwnWrite(e *entry) bool {
 	most := int64(e.size + len(e.light)*record.MaxProperties + record.BlankSize)
 	return e.check.FirstTry != 0 || record.IsLight(e.topic) || most > g.s.log.FileSize()
 }
 
 // admit adds a put to the next write, or gives it its outcome. It reports false if the put needs a search first.
-func (g *group) admit(e *entry) bool {
+func (g *putGroup) admit(e *entry) bool {
 	if g.needsOwnWrite(e) {
 		g.write()
 		defer g.write()
 	}
-	if e.mayRepeat() && !g.findRepeats(e) {
+	if e.needsDedup() && !g.findDuplicates(e) {
 		e.needsSearch = true
 		return false
 	}
@@ -110,16 +110,16 @@ func (g *group) admit(e *entry) bool {
 		e.fail(ErrNotNext)
 		return true
 	}
-	g.takeMarks(&e.Pending)
+	g.bindWatermarks(&e.Pending)
 	if len(e.check.Duplicates) > 0 {
-		e.dropRepeats()
+		e.dropDuplicates()
 	}
 	if len(e.batch.Records) == 0 {
-		e.Pending.Status, e.underWay = PutOK, false
+		e.Pending.Status, e.inProgress = PutOK, false
 		return true
 	}
 	if e.light != nil {
-		if err := g.placeLight(e); err != nil {
+		if err := g.assignLightOffsets(e); err != nil {
 			e.fail(err)
 			return true
 		}
@@ -132,18 +132,18 @@ func (g *group) admit(e *entry) bool {
 	return true
 }
 
-// takeMarks gives a put the marks of the present epoch, so that a later epoch cannot answer for it.
-func (g *group) takeMarks(p *Pending) {
+// bindWatermarks gives a put the watermarks of the present epoch, so that a later epoch cannot confirm it.
+func (g *putGroup) bindWatermarks(p *Pending) {
 	if p.flushed != nil {
 		p.flushed = g.s.log.Flushed()
 	}
 	if p.acks > 0 {
-		p.acked = p.from.Acked(p.acks)
+		p.acked = p.replicas.Acked(p.acks)
 	}
 }
 
 // write appends the admitted puts to the log.
-func (g *group) write() {
+func (g *putGroup) write() {
 	if len(g.admitted) == 0 {
 		return
 	}
@@ -151,9 +151,9 @@ func (g *group) write() {
 	for _, e := range g.admitted[:n] {
 		p, at := &e.Pending, e.batch.At
 		p.Status, p.Offset, p.QueueOffset, p.StoreTimestamp = PutOK, at.Offset, at.QueueOffset, at.StoreTimestamp
-		p.Size, p.next, e.underWay = int32(len(e.batch.Records[0])), at.Next, false
-		if e.mayRepeat() {
-			g.s.o.Repeats.Stored(&e.check, e.batch.Records)
+		p.Size, p.next, e.inProgress = int32(len(e.batch.Records[0])), at.Next, false
+		if e.needsDedup() {
+			g.s.o.Dedup.Stored(&e.check, e.batch.Records)
 		}
 		if e.light != nil {
 			g.s.advanceLight(g.epoch, e)
@@ -161,7 +161,7 @@ func (g *group) write() {
 	}
 	for _, e := range g.admitted[n:] {
 		if e.mayFollow() || errdefs.ClassOf(err) == errdefs.DataLoss { // A log that has failed may hold the put.
-			e.notWritten(err)
+			e.setWriteError(err)
 		} else {
 			e.fail(ErrNotNext)
 		}
@@ -171,9 +171,9 @@ func (g *group) write() {
 	g.admitted, g.batches, g.newLiteTopics = g.admitted[:0], g.batches[:0], 0
 }
 
-// notWritten makes an error of the log the outcome of a put. Some of these errors are statuses.
-func (p *Put) notWritten(err error) {
-	switch p.underWay = false; {
+// setWriteError makes an error of the log the outcome of a put. Some of these errors are statuses.
+func (p *Put) setWriteError(err error) {
+	switch p.inProgress = false; {
 	case errors.Is(err, vfs.ErrNoSpace):
 		p.Pending.Status, p.Pending.Err = DiskFull, err
 	case errors.Is(err, commitlog.ErrTooLarge):
@@ -183,4 +183,4 @@ func (p *Put) notWritten(err error) {
 	}
 }
 
-func (p *Put) fail(err error) { p.Pending, p.Err, p.underWay = Pending{}, err, false }
+func (p *Put) fail(err error) { p.Pending, p.Err, p.inProgress = Pending{}, err, false }

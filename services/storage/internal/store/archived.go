@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// ArchivePatience is the longest wait of one call for the archive.
-	ArchivePatience = 2 * time.Second
-	// askAgain is the pause before the next question to an archive that has refused one at once.
-	askAgain = 50 * time.Millisecond
+	// ArchiveTimeout is the longest wait of one call for the archive.
+	ArchiveTimeout = 2 * time.Second
+	// archiveRetryPause is the pause before the next question to an archive that has refused one at once.
+	archiveRetryPause = 50 * time.Millisecond
 )
 
-// oldest returns the first offset that can be read of a queue whose local first offset is lo. While that is not known
-// it returns 0, which moves no consumer.
-func (s *Store) oldest(q *queue.Queue, lo int64) (_ int64, known bool) {
+// oldestOffset returns the first offset that can be read of a queue whose local first offset is lo. While that is not
+// known it returns 0, which moves no consumer.
+func (s *Store) oldestOffset(q *queue.Queue, lo int64) (_ int64, known bool) {
 	if s.archive == nil || lo == 0 || staysLocal(q.Topic()) {
 		return lo, true
 	}
@@ -44,14 +44,14 @@ func staysLocal(topic string) bool {
 // awaitArchive asks until the archive answers or the wait is over. It uses up the wait also if the archive fails at
 // once, so that callers who repeat without a pause do not spin.
 func awaitArchive[T any](ctx context.Context, wait time.Duration, ask func(context.Context) (T, error)) (T, error) {
-	waiting, cancel := context.WithTimeout(ctx, patience(ctx, wait))
+	waiting, cancel := context.WithTimeout(ctx, boundedWait(ctx, wait))
 	defer cancel()
 	for {
 		answer, err := ask(waiting)
 		if !errors.Is(err, ErrArchiveUnavailable) {
 			return answer, err
 		}
-		if waiting.Err() != nil || !backoff.Sleep(waiting, askAgain) {
+		if waiting.Err() != nil || !backoff.Sleep(waiting, archiveRetryPause) {
 			if ctx.Err() != nil {
 				err = ctx.Err()
 			}
@@ -72,7 +72,7 @@ func (s *Store) getArchived(ctx context.Context, q *queue.Queue, g *Get, r GetRe
 		return r, nil
 	case absent:
 		// A gap must not raise Min, as consumers would give up the earlier messages that they have not finished.
-		r.Min, _ = s.oldest(q, lo)
+		r.Min, _ = s.oldestOffset(q, lo)
 		r.Status, r.Next, r.Gap = NoMatchedMessage, min(block.First, lo), true
 		if g.QueueOffset < r.Min {
 			r.Status, r.Next, r.Gap = OffsetTooSmall, r.Min, false
@@ -89,7 +89,7 @@ func (s *Store) getArchived(ctx context.Context, q *queue.Queue, g *Get, r GetRe
 	if len(r.Records) > 0 {
 		r.Status = Found
 	}
-	s.count(ctx, g, r.Records)
+	s.countRead(ctx, g, r.Records)
 	return r, nil
 }
 
@@ -110,8 +110,8 @@ func takeArchived(g *Get, r *GetResult, records [][]byte) error {
 		if len(picks) > 0 && used+len(b) > g.MaxBytes {
 			break
 		}
-		if len(b) > g.HardBytes {
-			return ErrTooLargeForReply.With("size", len(b)).With("limit", g.HardBytes)
+		if len(b) > g.MaxFirstBytes {
+			return ErrTooLargeForReply.With("size", len(b)).With("limit", g.MaxFirstBytes)
 		}
 		if err = checkArchived(b, &v); err != nil && len(picks) > 0 {
 			break
@@ -151,7 +151,7 @@ func checkArchived(b []byte, v *record.View) error {
 
 // archivedByOffset reads a record below the log's first offset. It returns gone if the archive lacks it too.
 func (s *Store) archivedByOffset(ctx context.Context, offset int64, size int, gone error) (Record, error) {
-	b, err := awaitArchive(ctx, ArchivePatience, func(ctx context.Context) ([]byte, error) {
+	b, err := awaitArchive(ctx, ArchiveTimeout, func(ctx context.Context) ([]byte, error) {
 		return s.archive.Record(ctx, offset)
 	})
 	switch {
@@ -178,7 +178,7 @@ func (s *Store) SearchWithArchive(
 	if err != nil || info.Archived == 0 || s.beginsBefore(storeTime) {
 		return offset, info, err
 	}
-	archived, err := awaitArchive(ctx, ArchivePatience, func(ctx context.Context) (int64, error) {
+	archived, err := awaitArchive(ctx, ArchiveTimeout, func(ctx context.Context) (int64, error) {
 		return s.archive.Search(ctx, topic, queueID, storeTime)
 	})
 	if err != nil {
@@ -194,7 +194,7 @@ func (s *Store) CountArchivedBeyond(ctx context.Context, queues []QueueInfo, bel
 	if s.archive == nil || below <= 0 || below >= s.log.FirstOffset() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience(ctx, ArchivePatience))
+	ctx, cancel := context.WithTimeout(ctx, boundedWait(ctx, ArchiveTimeout))
 	defer cancel()
 	for i := range queues {
 		q := &queues[i]
@@ -232,7 +232,7 @@ func (s *Store) AwaitHead(
 		return head, nil
 	}
 	lo, err := q.MinFrom(s.log.FirstOffset())
-	if oldest, _ := s.oldest(q, lo); err != nil || queueOffset < oldest || queueOffset >= lo {
+	if oldest, _ := s.oldestOffset(q, lo); err != nil || queueOffset < oldest || queueOffset >= lo {
 		return head, err
 	}
 	if block, err := s.archive.Read(ctx, topic, queueID, queueOffset); err == nil && block.First <= queueOffset {

@@ -182,7 +182,7 @@ func TestReadsGoFromTheArchiveIntoTheLog(t *testing.T) {
 		g.Filter, _ = record.ParseTagFilter("other")
 		a.expect(g, store.NoMatchedMessage, 1, 8)
 		g = get(4)
-		g.MaxBytes, g.HardBytes = 1, 1
+		g.MaxBytes, g.MaxFirstBytes = 1, 1
 		if _, err := a.Get(t.Context(), g); !errors.Is(err, store.ErrTooLargeForReply) {
 			t.Errorf("a record that is too large gives %v", err)
 		}
@@ -225,7 +225,7 @@ func TestDamageInTheArchiveFailsTheReadThatMeetsIt(t *testing.T) {
 		a.damaged = true
 		_, inBlock := a.Get(t.Context(), get(4))
 		for _, err := range []error{inRecord, byOffset, inBlock} {
-			if !errors.Is(err, store.ErrRotten) {
+			if !errors.Is(err, store.ErrDamaged) {
 				t.Errorf("got %v", err)
 			}
 		}

@@ -11,15 +11,14 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store/dedup"
 )
 
-// BeginBatch is Begin for messages of one topic and queue: it appends all that are no repeats or none, side by side in
-// one file. Finish waits for them as one, and completes Pending.Batch. An error names the number of the message at
-// fault.
+// BeginBatch is Begin for messages of one topic and queue. It appends all that are no duplicates, contiguously in one
+// file, or none. Finish waits for them as one, and completes Pending.Batch. An error names the message at fault.
 func (s *Store) BeginBatch(ctx context.Context, ms []Message, w Wait) (Pending, error) {
-	return s.newGroup().beginOne(Put{Context: ctx, Messages: ms, Listed: true, Wait: w})
+	return s.newGroup().beginOne(Put{Context: ctx, Messages: ms, IsBatch: true, Wait: w})
 }
 
-// placeBatch gives each message of a batch its place, and returns how many were repeats. stored are the others.
-func (p *Pending) placeBatch(c *dedup.Check, stored [][]byte) (repeats int) {
+// fillBatchResults gives each message of a batch its offsets, and counts the duplicates. stored has the other records.
+func (p *Pending) fillBatchResults(c *dedup.Check, stored [][]byte) (repeats int) {
 	next := p.Result
 	for i := range p.Batch {
 		r := &p.Batch[i]
@@ -36,7 +35,7 @@ func (p *Pending) placeBatch(c *dedup.Check, stored [][]byte) (repeats int) {
 			*r = resultOf(c.Duplicates[i].First)
 		default:
 			*r = p.Batch[c.Duplicates[i].InBatch-1]
-			r.Repeat = true
+			r.Duplicate = true
 		}
 		repeats++
 	}
@@ -61,7 +60,7 @@ func (s *Store) checkBatch(ms []Message) error {
 		if ms[i].Topic != ms[0].Topic || ms[i].QueueID != ms[0].QueueID {
 			return errdefs.Invalid("messages", "message %d is of another topic or queue than the first", i)
 		}
-		// RocketMQ's clients get what a broker does with a batch: no message of it waits.
+		// As on a RocketMQ broker, no message in a batch of RocketMQ's clients is delayed.
 		if !ms[0].Routed && waiting.RequestsWait(ms[i].Properties) {
 			return ErrNotBuilt.WithField("properties").With("message", i).
 				WithRemedy("send delayed, timed and half messages with Put or PutStream")

@@ -9,9 +9,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue"
 )
 
-// lookAgain is the pause before another look at a queue that could not be read, or has messages that are not readable
-// yet. Neither is usual: the dispatcher follows what is readable.
-const lookAgain = 50 * time.Millisecond
+// recheckPause is the pause before another look at a queue that could not be read, or has messages that are not
+// readable yet. Neither is usual: the dispatcher follows what is readable.
+const recheckPause = 50 * time.Millisecond
 
 // Muting says whether the changes of a queue may be left out from now on.
 type Muting struct {
@@ -27,14 +27,14 @@ func (s *Store) WatchQueues(ctx context.Context, mutings <-chan Muting, changed 
 	defer w.Close()
 	v := s.newView()
 	for queues, first := s.queues.List(), true; ; queues, first = w.Take(queues[:0]), false {
-		if news := s.look(&v, slices.AppendSeq(queues, maps.Keys(v.unsettled))); first || len(news) > 0 {
+		if news := s.changedQueues(&v, slices.AppendSeq(queues, maps.Keys(v.toRecheck))); first || len(news) > 0 {
 			if err := changed(news); err != nil {
 				return err
 			}
 		}
 		var again <-chan time.Time
-		if len(v.unsettled) > 0 {
-			again = time.After(lookAgain)
+		if len(v.toRecheck) > 0 {
+			again = time.After(recheckPause)
 		}
 		select {
 		case <-w.News():
@@ -46,17 +46,17 @@ func (s *Store) WatchQueues(ctx context.Context, mutings <-chan Muting, changed 
 				w.Unmute(m.Topic, m.QueueID)
 			}
 		case <-v.archive:
-			s.unsettleAll(&v)
+			s.recheckAll(&v)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// view is what a caller of WatchQueues has seen.
-type view struct {
+// watchState is what a caller of WatchQueues has seen.
+type watchState struct {
 	shown     map[*queue.Queue]shownBounds
-	unsettled map[*queue.Queue]bool // they need another look
+	toRecheck map[*queue.Queue]bool // they need another look
 	archive   <-chan struct{}       // closed when the archive's first offsets change; nil without an archive
 }
 
@@ -65,30 +65,30 @@ type shownBounds struct {
 	archiveUnknown     bool
 }
 
-func (s *Store) newView() view {
-	v := view{shown: map[*queue.Queue]shownBounds{}, unsettled: map[*queue.Queue]bool{}}
+func (s *Store) newView() watchState {
+	v := watchState{shown: map[*queue.Queue]shownBounds{}, toRecheck: map[*queue.Queue]bool{}}
 	if s.archive != nil {
 		v.archive = s.archive.Changed()
 	}
 	return v
 }
 
-// unsettleAll has the next look include all queues, after a change of the archive.
-func (s *Store) unsettleAll(v *view) {
+// recheckAll has the next check include all queues, after a change of the archive.
+func (s *Store) recheckAll(v *watchState) {
 	v.archive = s.archive.Changed()
 	for q := range v.shown {
-		v.unsettled[q] = true
+		v.toRecheck[q] = true
 	}
 }
 
-// look returns the queues whose bounds differ from the bounds that were last shown.
-func (s *Store) look(v *view, queues []*queue.Queue) (news []QueueInfo) {
+// changedQueues returns the queues whose bounds differ from the bounds that were last shown.
+func (s *Store) changedQueues(v *watchState, queues []*queue.Queue) (news []QueueInfo) {
 	for _, q := range queues {
 		built := q.Max()
 		lo, hi, err := s.bounds(q, s.log.Readable().Load())
-		delete(v.unsettled, q)
+		delete(v.toRecheck, q)
 		if err != nil || hi < built {
-			v.unsettled[q] = true
+			v.toRecheck[q] = true
 		}
 		info := s.infoOf(q, lo, hi)
 		now := shownBounds{lo, hi, info.Archived, info.ArchiveUnknown}

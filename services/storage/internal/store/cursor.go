@@ -11,9 +11,8 @@ import (
 // maxView bounds one look into the log, bytes; views end at a file's end anyway.
 const maxView = 64 << 20
 
-// BeginEpoch prepares for puts; Guard lets them in. The cursors of all queues start at what the queues hold and at what the log holds beyond
-// dispatched, the offset up to which the queues are built, a record's
-// first byte. Nothing may be appended while it runs. end is the log's end.
+// BeginEpoch prepares the store for puts. It sets each queue's cursor from the queue, and from the log's records
+// between dispatched and end. Nothing may be appended while it runs.
 func (s *Store) BeginEpoch(dispatched, end int64) error {
 	s.epoch.Store(nil)
 	tail, recreated := map[queueKey]int64{}, map[queueKey]bool{}
@@ -37,15 +36,15 @@ func (s *Store) BeginEpoch(dispatched, end int64) error {
 		}
 		cursors[k] = commitlog.NewCursor(next)
 	}
-	if s.o.Repeats != nil {
-		s.o.Repeats.BeginEpoch(dispatched)
+	if s.o.Dedup != nil {
+		s.o.Dedup.BeginEpoch(dispatched)
 	}
 	s.epoch.Store(&epoch{cursors: cursors, inherited: tail, lite: lites})
 	return nil
 }
 
 // tailOffsets walks the records of b, which lies at offset at, and returns how far it got. What is damaged is stepped
-// over as dispatch does: to the next sound record, or else to the end of b. recreated gets the queues that begin
+// over as dispatch does: to the next valid record, or else to the end of b. recreated gets the queues that begin
 // at 0 in b: what they held before does not count.
 func tailOffsets(
 	b []byte, at int64, v *record.View, tail map[queueKey]int64, recreated map[queueKey]bool, lites *liteCursors,

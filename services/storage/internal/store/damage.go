@@ -54,9 +54,9 @@ func (s *Store) explainFailure(q *queue.Queue, queueOffset int64, err error) err
 	return fmtQueue(errWrongUnit.WithMsg("%s: %v", errWrongUnit.Msg, err), q, queueOffset)
 }
 
-// isRecordOf reports whether a sound record is the one that a queue has at the picked place. For a light queue it
+// isRecordOf reports whether a valid record is the one that a queue has at the picked place. For a light queue it
 // looks only for the name: the exact test allocates, and would refuse the retries that RocketMQ 4.9 adds to it.
-func isRecordOf(v *record.View, q *queue.Queue, p pick) bool {
+func isRecordOf(v *record.View, q *queue.Queue, p selectedUnit) bool {
 	if record.IsLight(q.Topic()) && bytes.Contains(v.Properties, []byte(q.Topic())) {
 		return v.Size == p.Size
 	}
@@ -64,7 +64,7 @@ func isRecordOf(v *record.View, q *queue.Queue, p pick) bool {
 }
 
 // viewMessage calls use with the record of a unit, unless that is removed or damaged. It verifies no checksum.
-func (s *Store) viewMessage(q *queue.Queue, p pick, use func(*record.View)) error {
+func (s *Store) viewMessage(q *queue.Queue, p selectedUnit, use func(*record.View)) error {
 	b, release, err := s.log.View(p.Offset, int(p.Size))
 	if err != nil && !errors.Is(err, commitlog.ErrOutOfRange) {
 		return err

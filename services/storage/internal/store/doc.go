@@ -1,11 +1,11 @@
-// Package store holds the two rules of a storage: what a put means and what a get may show.
+// Package store carries out the puts and the reads of a storage.
 //
-// The put rule (RocketMQ's DefaultMessageStore.asyncPutMessage, CommitLog.handleDiskFlushAndHA):
+// A put takes these steps (RocketMQ's DefaultMessageStore.asyncPutMessage, CommitLog.handleDiskFlushAndHA):
 //
 //	BeginGroup: legal? -> encode -> writable master? -> enough slaves? -> Log.AppendGroup   the message exists now
 //	Finish:     wait Flushed (sync flush) -> wait Acked(k) (sync master)                    each with the put's deadline
 //
-// The puts of a group are checked and encoded without a lock (encode.go). They then share the guard, the locks and one
+// The puts of a group are checked and encoded without a lock (encode.go). They then share the write gate, the locks and one
 // write (append.go), and each gets its own result (report.go). Begin and BeginBatch are groups of one put.
 //
 // A repeat is not appended. It waits in the same way for its first copy, which package dedup finds.
@@ -13,8 +13,8 @@
 // Both waits are on watermarks that rise on their own, so they follow one another without a goroutine, a
 // callback or a future. Passing the deadline is a status, not an error: the message is in the log.
 //
-// The get rule: readers see what lies completely below Readable, by queue offset, filtered by tag. Each record is
-// copied once, into the reader's buffer if it has one (Layout), and checked there.
+// Readers see what lies completely below Readable, by queue offset, filtered by tag. Each record is copied once, into
+// the reader's buffer if it has one (Layout), and checked there.
 //
 // Below the local first offset of a queue, readers get its messages from the Archive, if there is one. While that
 // cannot answer they wait, and no message counts as gone. The node's own work reads only the local log.

@@ -15,8 +15,8 @@ import (
 )
 
 // add checks and encodes a put, or refuses it.
-func (g *group) add(p *Put) {
-	p.Pending, p.Err, p.underWay = Pending{}, nil, false
+func (g *putGroup) add(p *Put) {
+	p.Pending, p.Err, p.inProgress = Pending{}, nil, false
 	size := 0
 	for i := range p.Messages {
 		m := &p.Messages[i]
@@ -33,14 +33,14 @@ func (g *group) add(p *Put) {
 		p.fail(err)
 	}
 	g.bytes += size
-	if p.underWay && !p.Wait.Hurried && g.entries[len(g.entries)-1].needsSearch {
+	if p.inProgress && !p.Wait.NonBlocking && g.entries[len(g.entries)-1].needsSearch {
 		g.append() // The timeouts of later puts begin after the search.
 	}
 }
 
-func (g *group) encodePut(p *Put) error {
+func (g *putGroup) encodePut(p *Put) error {
 	s := g.s
-	if p.Listed {
+	if p.IsBatch {
 		if err := s.checkBatch(p.Messages); err != nil {
 			return err
 		}
@@ -60,13 +60,13 @@ func (g *group) encodePut(p *Put) error {
 		g.encode(e, s.o.AppendPropCRC)
 		noWait = noWait || i == 0 && found.noWait
 	}
-	e.needsSearch = e.mayRepeat() && s.o.Repeats.MustPrepare(&e.check)
-	return s.plan(p.Context, &p.Pending, p.Wait, noWait)
+	e.needsSearch = e.needsDedup() && s.o.Dedup.MustPrepare(&e.check)
+	return s.planWaits(p.Context, &p.Pending, p.Wait, noWait)
 }
 
 // inMessage adds to the error of a batch which message is at fault.
 func (p *Put) inMessage(index int, err error) error {
-	if e := errdefs.As(err); e != nil && p.Listed {
+	if e := errdefs.As(err); e != nil && p.IsBatch {
 		return e.With("message", index)
 	}
 	return err
@@ -80,15 +80,15 @@ type knownTopic struct {
 	queues uint64 // has a bit for each of the first queues that has taken a put
 }
 
-// ended is the context of look-ups that must not wait.
-var ended = func() context.Context {
+// noWaitContext is the context of look-ups that must not wait.
+var noWaitContext = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }()
 
 // chooseQueue checks the topic of a put, makes it g.topic, and returns the queue that takes the put.
-func (g *group) chooseQueue(p *Put) (int32, error) {
+func (g *putGroup) chooseQueue(p *Put) (int32, error) {
 	s, m := g.s, &p.Messages[0]
 	known, bit := g.topic.name == m.Topic && g.topic.routed == m.Routed, uint64(1)<<uint32(m.QueueID)
 	if known && g.topic.queues&bit != 0 {
@@ -101,26 +101,26 @@ func (g *group) chooseQueue(p *Put) (int32, error) {
 		return 0, ErrBatchTopic.With("topic", m.Topic)
 	}
 	if !known && s.topics.Prepare(m.Topic) != nil {
-		if p.Wait.Hurried {
+		if p.Wait.NonBlocking {
 			return 0, ErrWouldWait
 		}
 		g.append() // Earlier puts do not wait for the topic.
 	}
 	ctx := p.Context
-	if p.Wait.Hurried { // The topic may have been deleted just now.
-		ctx = ended
+	if p.Wait.NonBlocking { // The topic may have been deleted just now.
+		ctx = noWaitContext
 	}
 	queueID, err := s.queueFor(ctx, m)
 	if err != nil {
-		if p.Wait.Hurried && (errors.Is(err, context.Canceled) || s.topics.Prepare(m.Topic) != nil) {
+		if p.Wait.NonBlocking && (errors.Is(err, context.Canceled) || s.topics.Prepare(m.Topic) != nil) {
 			err = ErrWouldWait
 		}
 		return 0, err
 	}
 	if !known {
 		g.topic = knownTopic{name: m.Topic, routed: m.Routed}
-		if s.o.Repeats != nil {
-			g.topic.window = s.o.Repeats.Window(m.Topic)
+		if s.o.Dedup != nil {
+			g.topic.window = s.o.Dedup.Window(m.Topic)
 		}
 	}
 	if queueID == m.QueueID {
@@ -149,24 +149,24 @@ func checkMessage(m, first *Message) error {
 }
 
 // newEntry begins the entry of a put. The pointer is valid until the next call.
-func (g *group) newEntry(p *Put) *entry {
+func (g *putGroup) newEntry(p *Put) *entry {
 	if g.now.IsZero() {
 		g.now = g.s.o.Now()
 	}
 	n := len(g.entries)
 	g.entries = slices.Grow(g.entries, 1)[:n+1]
 	e := &g.entries[n]
-	e.Put, e.first, p.Pending.began, p.underWay = p, len(g.records), g.now, true
+	e.Put, e.first, p.Pending.began, p.inProgress = p, len(g.records), g.now, true
 	return e
 }
 
-// scanned is what one pass over a message's properties has found.
-type scanned struct {
+// scannedProperties is what one pass over a message's properties has found.
+type scannedProperties struct {
 	id                             []byte
 	noWait, namesLight, asksToWait bool
 }
 
-func scanProperties(props []byte) (found scanned) {
+func scanProperties(props []byte) (found scannedProperties) {
 	record.EachProperty(props, func(name, value []byte) bool {
 		switch string(name) {
 		case record.PropertyUniqueKey:
@@ -184,7 +184,7 @@ func scanProperties(props []byte) (found scanned) {
 }
 
 // makeDraft checks a message of a put, makes it g.draft, and adds its id to g.ids.
-func (g *group) makeDraft(e *entry, index int, found scanned) error {
+func (g *putGroup) makeDraft(e *entry, index int, found scannedProperties) error {
 	s, m, d := g.s, &e.Messages[index], &g.draft
 	if err := checkMessage(m, &e.Messages[0]); err != nil {
 		return err
@@ -210,19 +210,19 @@ func (g *group) makeDraft(e *entry, index int, found scanned) error {
 	if err := s.o.Limits.Validate(d); err != nil {
 		return err
 	}
-	if err := g.notePut(m, &e.check); err != nil {
+	if err := g.prepareDedup(m, &e.check); err != nil {
 		return err
 	}
 	if e.check.Window > 0 {
-		g.countSentOn()
+		g.addResendCount()
 	}
 	if found.namesLight {
-		if err := s.draftLight(d, index, e); err != nil {
+		if err := s.collectLightQueues(d, index, e); err != nil {
 			return err
 		}
 	}
-	if found.asksToWait && !e.Listed {
-		if err := g.divert(e); err != nil {
+	if found.asksToWait && !e.IsBatch {
+		if err := g.divertToWaiting(e); err != nil {
 			return err
 		}
 	}
@@ -230,8 +230,9 @@ func (g *group) makeDraft(e *entry, index int, found scanned) error {
 	return nil
 }
 
-// divert makes g.draft the record of a waiting message, unless it is due. Its light queues get it when it is delivered.
-func (g *group) divert(e *entry) (err error) {
+// divertToWaiting makes g.draft the record of a waiting message, unless it is due. Its light queues get it when it is
+// delivered.
+func (g *putGroup) divertToWaiting(e *entry) (err error) {
 	m, d := &e.Messages[0], &g.draft
 	if m.Routed && waiting.HasWaited(m.Properties, g.now.UnixMilli()) {
 		if m.PutID == 0 { // without an id the record would count as a delivery that RocketMQ has made
@@ -252,7 +253,7 @@ func (g *group) divert(e *entry) (err error) {
 }
 
 // encode makes g.draft the next record of a put.
-func (g *group) encode(e *entry, crc bool) {
+func (g *putGroup) encode(e *entry, crc bool) {
 	size := record.EncodedSize(&g.draft, crc)
 	if size > cap(g.buffer)-len(g.buffer) { // The earlier records stay in the old buffer.
 		g.buffer = make([]byte, 0, max(size, min(2*(cap(g.buffer)+size), maxGroupBytes)))

@@ -65,16 +65,16 @@ func (s *Store) waitAcked(ctx context.Context, p *Pending) error {
 	if p.acked.Load() >= p.next {
 		return nil
 	}
-	if n := p.from.InSync(); n < p.acks && (s.o.ExpectsSlaves == nil || !s.o.ExpectsSlaves()) {
+	if n := p.replicas.InSync(); n < p.acks && (s.o.ExpectsSlaves == nil || !s.o.ExpectsSlaves()) {
 		p.Status = SlaveNotAvailable
 		p.Err = errTooFew.With("in_sync", n).With("required", p.acks)
 		return nil
 	}
-	return s.judge(ctx, p, p.acked.WaitUntil(ctx, p.next, p.deadline))
+	return s.setAckStatus(ctx, p, p.acked.WaitUntil(ctx, p.next, p.deadline))
 }
 
-// judge makes a status of how the wait for slaves ended.
-func (s *Store) judge(ctx context.Context, p *Pending, err error) error {
+// setAckStatus turns the result of the wait for slaves into the put's status.
+func (s *Store) setAckStatus(ctx context.Context, p *Pending, err error) error {
 	switch {
 	case err == nil:
 	case ctx.Err() != nil && !errors.Is(err, context.DeadlineExceeded):

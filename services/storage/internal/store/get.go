@@ -35,16 +35,16 @@ type Get struct {
 	QueueOffset int64
 	MaxMessages int // above 0
 	MaxBytes    int // of records, above 0; the first message may exceed it
-	// HardBytes is the most that the first message may have, bytes.
-	HardBytes int
-	Filter    record.TagFilter
-	Group     string // for which the messages are counted; empty: none
+	// MaxFirstBytes is the most that the first message may have, bytes.
+	MaxFirstBytes int
+	Filter        record.TagFilter
+	Group         string // for which the messages are counted; empty: none
 	// FurtherGroups receive the same records, which are counted for them too.
 	FurtherGroups []string
 	// ArchiveWait is the longest wait for the archive, after which the status is ArchivePending.
 	ArchiveWait time.Duration
-	// AtOnce has the read fail, and count nothing, unless it is short and needs only memory.
-	AtOnce bool
+	// NonBlocking has the read fail, and count nothing, unless it is short and needs only memory.
+	NonBlocking bool
 	Layout
 }
 
@@ -52,9 +52,9 @@ type Get struct {
 type Layout struct {
 	// Buffer returns a buffer of so many bytes; nil: it is allocated.
 	Buffer func(size int) []byte
-	// Added leaves room behind each record, so that record.AppendPatched can add so many bytes to it where it lies.
+	// Added leaves room after each record, so that record.AppendPatched can add so many bytes to it where it lies.
 	Added int
-	// Gap, in place of Added, leaves exactly so many bytes behind each record.
+	// Gap, in place of Added, leaves exactly so many bytes after each record.
 	Gap int
 	// Records is memory for GetResult.Records, which would be most of what a read allocates; may be nil. The read
 	// extends it to all entries that it may have written.
@@ -87,7 +87,7 @@ const maxScan = 16384
 var ErrTooLargeForReply = errdefs.New(errdefs.ResourceExhausted, "MESSAGE_LARGER_THAN_REPLY",
 	"the next message is larger than the reply may be").WithRemedy("raise the message size limit of the caller, or skip the message")
 
-// Get reads messages from a queue. It waits for the disk unless g says AtOnce, but not for new messages.
+// Get reads messages from a queue. It waits for the disk unless g says NonBlocking, but not for new messages.
 func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	if err := s.topics.CheckRead(rocketmq.ParentOrSelf(g.Topic), g.QueueID); err != nil {
 		return GetResult{}, err
@@ -104,8 +104,8 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 		return r, nil
 	}
 	readable := s.log.Readable().Load()
-	if g.AtOnce {
-		return s.getAtOnce(ctx, q, g, readable)
+	if g.NonBlocking {
+		return s.getNonBlocking(ctx, q, g, readable)
 	}
 	lo, hi, err := s.bounds(q, readable)
 	if err != nil {
@@ -113,7 +113,7 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	}
 	r := GetResult{Next: g.QueueOffset, Min: lo, Max: hi}
 	if s.archive != nil {
-		r.Min, _ = s.oldest(q, lo)
+		r.Min, _ = s.oldestOffset(q, lo)
 	}
 	switch {
 	case g.QueueOffset < r.Min:
@@ -142,14 +142,14 @@ func (s *Store) Get(ctx context.Context, g *Get) (GetResult, error) {
 	}
 	r.Status = NoMatchedMessage
 	if len(r.Records) > 0 {
-		r.Status, r.Hints = Found, s.hints(q, &r, readable)
+		r.Status, r.Hints = Found, s.slaveHints(q, &r, readable)
 	}
-	s.count(ctx, g, r.Records)
+	s.countRead(ctx, g, r.Records)
 	return r, nil
 }
 
-// count notes the records of a read in the traffic and the metrics.
-func (s *Store) count(ctx context.Context, g *Get, records []Record) {
+// countRead counts the records of a read in the traffic and the metrics.
+func (s *Store) countRead(ctx context.Context, g *Get, records []Record) {
 	if len(records) > 0 {
 		if g.Group != "" {
 			s.traffic.read(s.o.Now(), g.Topic, g.Group, records)
@@ -171,21 +171,21 @@ func (s *Store) removed(q *queue.Queue, at int64) bool {
 // log has these messages, in the queue, which ends at queued, or in what it has taken over with its epoch.
 func (s *Store) mayLag(g *Get, queued int64) bool {
 	r := s.epoch.Load()
-	if r == nil || s.guard.CheckWritable() != nil {
+	if r == nil || s.gate.CheckWritable() != nil {
 		return true
 	}
 	return g.QueueOffset >= 0 && g.QueueOffset <= max(queued, r.inherited[queueKey{g.Topic, g.QueueID}])
 }
 
-// pick is a unit whose record a read takes, unless it has another tag of the same hash.
-type pick struct {
+// selectedUnit is a unit whose record a read takes, unless it has another tag of the same hash.
+type selectedUnit struct {
 	queue.Unit
 	queueOffset int64
 }
 
 // collect fills r.Records and moves r.Next. After an error, r.Next is the first message that was not read.
 func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResult) error {
-	picks, size, err := s.choose(ctx, q, g, r, make([]pick, 0, 64))
+	picks, size, err := s.selectUnits(ctx, q, g, r, make([]selectedUnit, 0, 64))
 	if err != nil || len(picks) == 0 {
 		return err
 	}
@@ -204,10 +204,10 @@ func (s *Store) collect(ctx context.Context, q *queue.Queue, g *Get, r *GetResul
 }
 
 // copyRecords fills r.Records with the picked records, which have size bytes together.
-func (s *Store) copyRecords(q *queue.Queue, g *Get, r *GetResult, picks []pick, size int) error {
+func (s *Store) copyRecords(q *queue.Queue, g *Get, r *GetResult, picks []selectedUnit, size int) error {
 	fill := s.fill
-	if g.AtOnce {
-		fill = s.fillAtOnce
+	if g.NonBlocking {
+		fill = s.fillFromCache
 	}
 	free := g.buffer(size, len(picks))
 	r.Records = g.list(len(picks))
@@ -235,8 +235,8 @@ func (s *Store) copyRecords(q *queue.Queue, g *Get, r *GetResult, picks []pick, 
 }
 
 // fetch has the disk read the records that are not in memory, all at once.
-func (s *Store) fetch(ctx context.Context, picks []pick) error {
-	first := slices.IndexFunc(picks, func(p pick) bool { return !s.log.Cached(p.Offset, int(p.Size)) })
+func (s *Store) fetch(ctx context.Context, picks []selectedUnit) error {
+	first := slices.IndexFunc(picks, func(p selectedUnit) bool { return !s.log.Cached(p.Offset, int(p.Size)) })
 	if first < 0 {
 		return nil
 	}
@@ -247,15 +247,15 @@ func (s *Store) fetch(ctx context.Context, picks []pick) error {
 	return s.log.Fetch(ctx, spans)
 }
 
-// choose appends the units that a read takes to picks, returns the size of their records, and moves r.Next.
-func (s *Store) choose(
-	ctx context.Context, q *queue.Queue, g *Get, r *GetResult, picks []pick,
-) (_ []pick, used int, _ error) {
+// selectUnits appends the units that a read takes to picks, returns the size of their records, and moves r.Next.
+func (s *Store) selectUnits(
+	ctx context.Context, q *queue.Queue, g *Get, r *GetResult, picks []selectedUnit,
+) (_ []selectedUnit, used int, _ error) {
 	var units [64]queue.Unit
 	first, end := s.log.FirstOffset(), s.log.End()
 	for scanned := 0; scanned < maxScan && r.Next < r.Max && ctx.Err() == nil; {
 		n, err := g.readUnits(q, r.Next, units[:min(int64(len(units)), r.Max-r.Next)])
-		if err != nil && len(picks) > 0 && !g.AtOnce { // The next read meets the error.
+		if err != nil && len(picks) > 0 && !g.NonBlocking { // The next read meets the error.
 			return picks, used, nil
 		}
 		if err != nil || n == 0 {
@@ -274,11 +274,11 @@ func (s *Store) choose(
 			case !g.Filter.MatchCode(u.TagsCode):
 			case len(picks) > 0 && (used+size > g.MaxBytes || len(picks) == g.MaxMessages):
 				return picks, used, nil
-			case size > g.HardBytes:
+			case size > g.MaxFirstBytes:
 				tooLarge := ErrTooLargeForReply.With("queue_offset", r.Next).With("size", size)
-				return nil, 0, tooLarge.With("limit", g.HardBytes)
+				return nil, 0, tooLarge.With("limit", g.MaxFirstBytes)
 			default:
-				picks, used = append(picks, pick{u, r.Next}), used+size
+				picks, used = append(picks, selectedUnit{u, r.Next}), used+size
 			}
 			r.Next++
 		}
@@ -288,9 +288,9 @@ func (s *Store) choose(
 
 // readUnits reads the next units of a queue.
 func (g *Get) readUnits(q *queue.Queue, from int64, units []queue.Unit) (int, error) {
-	if g.AtOnce {
+	if g.NonBlocking {
 		if from-g.QueueOffset > maxScanAtOnce {
-			return 0, ErrNotAtOnce
+			return 0, ErrWouldBlock
 		}
 		return q.ReadCached(from, units)
 	}
@@ -362,7 +362,7 @@ func (s *Store) fill(r *Record) error {
 	n := copy(r.Bytes, b)
 	release()
 	if err := s.log.Unreadable(offset, size); err != nil {
-		return rotten(offset, err)
+		return damagedAt(offset, err)
 	}
 	return r.check(n)
 }
@@ -405,7 +405,7 @@ func (s *Store) bounds(q *queue.Queue, readable int64) (lo, hi int64, err error)
 	return lo, first, nil
 }
 
-// unitEnd is the log offset behind the message of the unit, 0 where there is none.
+// unitEnd is the log offset after the message of the unit, 0 where there is none.
 func unitEnd(q *queue.Queue, at int64) (int64, error) {
 	var u [1]queue.Unit
 	if _, err := q.Read(at, u[:]); err != nil || u[0].Blank() {

@@ -14,7 +14,7 @@ var errOtherSize = ErrNoRecord.WithMsg("the record there has another size")
 // GetByOffset reads the record that starts at offset in the local log; size is its size where known, else 0.
 func (s *Store) GetByOffset(offset int64, size int) (Record, error) {
 	r, err := s.recordAt(offset, size)
-	if errors.Is(err, ErrRotten) || errors.Is(err, ErrNoRecord) {
+	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNoRecord) {
 		s.o.Inspector.InspectOffset(offset)
 	}
 	return r, err
@@ -39,13 +39,13 @@ func (s *Store) recordAt(offset int64, size int) (Record, error) {
 	n, kind, err := record.Check(b, offset, record.CheckOptions{CRC: true, Offset: true})
 	if err != nil || kind != record.Record {
 		if bad := s.log.Unreadable(offset, len(b)); bad != nil {
-			return Record{}, rotten(offset, bad)
+			return Record{}, damagedAt(offset, bad)
 		}
 	}
 	switch {
 	case err != nil:
 		if record.Begins(b, offset) {
-			return Record{}, rotten(offset, err)
+			return Record{}, damagedAt(offset, err)
 		}
 		return Record{}, ErrNoRecord.With("offset", offset)
 	case kind != record.Record:
@@ -57,8 +57,8 @@ func (s *Store) recordAt(offset int64, size int) (Record, error) {
 	return r, record.Decode(r.Bytes, &r.View)
 }
 
-// readablePatience bounds the wait for a record that the master's log has, and that is not readable yet.
-const readablePatience = 2 * time.Second
+// readableTimeout bounds the wait for a record that the master's log has, and that is not readable yet.
+const readableTimeout = 2 * time.Second
 
 // AwaitByOffset is GetByOffset for a caller that may have the offset from a put, whose answer can come before Readable
 // has followed. The writable master waits for that, for half of the caller's time at most. It also reads the archive.
@@ -67,17 +67,17 @@ func (s *Store) AwaitByOffset(ctx context.Context, offset int64, size int) (Reco
 	if err != nil && s.archive != nil && offset >= 0 && offset < s.log.FirstOffset() {
 		return s.archivedByOffset(ctx, offset, size, err)
 	}
-	early := errors.Is(err, ErrNotReadable) || errors.Is(err, ErrRotten) // Readable may lie inside the record
-	if !early || offset < 0 || offset >= s.log.End() || s.guard.CheckWritable() != nil {
+	early := errors.Is(err, ErrNotReadable) || errors.Is(err, ErrDamaged) // Readable may lie inside the record
+	if !early || offset < 0 || offset >= s.log.End() || s.gate.CheckWritable() != nil {
 		return r, err
 	}
-	until := time.Now().Add(patience(ctx, readablePatience))
+	until := time.Now().Add(boundedWait(ctx, readableTimeout))
 	_ = s.log.Readable().WaitUntil(ctx, s.log.End(), until) // the read says what is wrong
 	return s.GetByOffset(offset, size)
 }
 
-// patience shortens a wait to half of the caller's time, so that the answer still reaches it.
-func patience(ctx context.Context, wait time.Duration) time.Duration {
+// boundedWait shortens a wait to half of the caller's time, so that the answer still reaches it.
+func boundedWait(ctx context.Context, wait time.Duration) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return min(wait, time.Until(deadline)/2)
 	}
@@ -98,8 +98,8 @@ func (s *Store) CheckQueued(r *Record) error {
 	return ErrNoRecord.With("offset", r.Offset)
 }
 
-func rotten(offset int64, why error) error {
-	return ErrRotten.WithMsg("%s: %v", ErrRotten.Msg, why).With("offset", offset)
+func damagedAt(offset int64, why error) error {
+	return ErrDamaged.WithMsg("%s: %v", ErrDamaged.Msg, why).With("offset", offset)
 }
 
 // peek is how much of a record identifies it, bytes.

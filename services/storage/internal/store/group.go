@@ -15,7 +15,7 @@ import (
 // ErrNotNext says that a put was not stored, because the put that it must follow was not stored.
 var ErrNotNext = errors.New("the put before this one is not in the log")
 
-// ErrWouldWait refuses a put that is Hurried. Nothing of it is stored.
+// ErrWouldWait refuses a put with Wait.NonBlocking. Nothing of it is stored.
 var ErrWouldWait = errors.New("the put would have to wait for its topic, or for the search for its first copy")
 
 const (
@@ -29,19 +29,19 @@ const (
 type Put struct {
 	Context  context.Context //nolint:containedctx // Each put of a group has its own trace.
 	Messages []Message
-	// Listed says that the messages are a batch, even if there is only one.
-	Listed bool
-	Wait   Wait
+	// IsBatch says that the messages are a batch, even if there is only one.
+	IsBatch bool
+	Wait    Wait
 	// After is an earlier put of the same group that must be in the log before this one, or nil.
 	After *Put
-	// PassesInvalid lets the put follow the predecessor of an After that is Invalid. BeginGroup then changes After.
+	// PassesInvalid says that an invalid After does not block this put, which then follows the put before After.
 	PassesInvalid bool
 
 	// Pending and Err are what Begin or BeginBatch would return.
 	Pending Pending
 	Err     error
 
-	underWay bool // it is encoded, and has no outcome yet
+	inProgress bool // it is encoded, and has no outcome yet
 }
 
 // InLog reports whether BeginGroup has appended the put, or has found it in the log.
@@ -62,7 +62,7 @@ func (p *Put) mayFollow() bool {
 	for p.PassesInvalid && p.After != nil && p.After.Invalid() {
 		p.After = p.After.After
 	}
-	return p.After == nil || p.After.underWay || p.After.InLog()
+	return p.After == nil || p.After.inProgress || p.After.InLog()
 }
 
 // BeginGroup appends puts in their order, and gives each its own outcome. It keeps none of their bytes.
@@ -75,10 +75,10 @@ func (s *Store) BeginGroup(puts []*Put) {
 	g.release()
 }
 
-// group is the memory of one BeginGroup. Puts are added without a lock (encode.go), and then appended (append.go).
-type group struct {
-	s    *Store
-	only *epoch // the epoch that may take the puts; nil: any
+// putGroup is the memory of one BeginGroup. Puts are added without a lock (encode.go), and then appended (append.go).
+type putGroup struct {
+	s             *Store
+	requiredEpoch *epoch // the epoch that may take the puts; nil: any
 	// one and message spare a group of one its allocations.
 	one     Put
 	message [1]Message
@@ -121,26 +121,26 @@ type entry struct {
 	lightEnds   []lightEnd
 }
 
-var groups = sync.Pool{New: func() any { return &group{lightEnds: map[string]int64{}} }}
+var groups = sync.Pool{New: func() any { return &putGroup{lightEnds: map[string]int64{}} }}
 
-func (s *Store) newGroup() *group {
-	g := groups.Get().(*group) //nolint:errcheck // the pool holds nothing else
+func (s *Store) newGroup() *putGroup {
+	g := groups.Get().(*putGroup) //nolint:errcheck // the pool holds nothing else
 	g.s = s
 	return g
 }
 
 // release gives the group back to the pool, unless it has grown large. It is not deferred, as a panic leaves the group
 // in any state.
-func (g *group) release() {
+func (g *putGroup) release() {
 	if cap(g.buffer) <= maxGroupBytes && cap(g.records) <= 2*maxGroupBytes/recordOverhead {
 		g.reset()
-		g.s, g.only, g.epoch, g.one, g.message[0], g.draft = nil, nil, nil, Put{}, Message{}, record.Draft{}
+		g.s, g.requiredEpoch, g.epoch, g.one, g.message[0], g.draft = nil, nil, nil, Put{}, Message{}, record.Draft{}
 		groups.Put(g)
 	}
 }
 
 // reset forgets the puts that were added.
-func (g *group) reset() {
+func (g *putGroup) reset() {
 	for i := range g.entries {
 		e := &g.entries[i]
 		e.check.Reset()
@@ -152,7 +152,7 @@ func (g *group) reset() {
 }
 
 // beginOne appends a group of one put, and releases the group.
-func (g *group) beginOne(p Put) (Pending, error) {
+func (g *putGroup) beginOne(p Put) (Pending, error) {
 	g.one = p
 	g.add(&g.one)
 	g.append()

@@ -50,7 +50,7 @@ func newGroupRig(t *testing.T) *rig {
 	}
 	t.Cleanup(filter.Close)
 	r.Store, err = store.New(store.Options{
-		Repeats: filter, Now: groupTime, LightQueues: true, MaxLiteTopics: 3, AppendPropCRC: true, Waiting: rules,
+		Dedup: filter, Now: groupTime, LightQueues: true, MaxLiteTopics: 3, AppendPropCRC: true, Waiting: rules,
 		StoreHost: netip.MustParseAddrPort("10.1.2.3:10911"),
 		Withdrawn: func(context.Context, waiting.Entry) (bool, error) { return false, nil },
 	}, r.log, r.slaves, r.queues, oneNewTopic{table}, r.guard)
@@ -68,7 +68,7 @@ func plainPuts(t *testing.T, topic string, n int) (puts []*store.Put) {
 	for i := range n {
 		m := store.Message{Topic: topic, QueueID: int32(i % 4), Routed: true, PutID: uint64(i + 1), Body: []byte("x")}
 		puts = append(puts, &store.Put{
-			Context: t.Context(), Messages: []store.Message{m}, Wait: store.Wait{Acks: -1, Hurried: true},
+			Context: t.Context(), Messages: []store.Message{m}, Wait: store.Wait{Acks: -1, NonBlocking: true},
 		})
 	}
 	return puts
@@ -82,7 +82,7 @@ func mixedPuts(t *testing.T, seed uint64) []*store.Put {
 		m.Topic, m.QueueID = []string{"T", "T", "W", "W", "new"}[rnd.IntN(5)], rnd.Int32N(6)-1
 		m.Body, m.PutID = make([]byte, 500), rnd.Uint64N(30)
 		m.Properties = record.AppendProperty(nil, record.PropertyUniqueKey, fmt.Sprint("id", rnd.IntN(10)))
-		p.Wait.Hurried = rnd.IntN(2) == 0 && m.Topic != "new"
+		p.Wait.NonBlocking = rnd.IntN(2) == 0 && m.Topic != "new"
 		switch rnd.IntN(12) {
 		case 0, 1:
 			m.Properties = record.AppendProperty(m.Properties, record.PropertyInnerMultiDispatch, "%LMQ%a,%LMQ%b")
@@ -101,7 +101,7 @@ func mixedPuts(t *testing.T, seed uint64) []*store.Put {
 		if i > 0 && m.QueueID >= 0 && m.QueueID < 4 && m.Topic != "new" && rnd.IntN(3) == 0 {
 			p.After = puts[i-1]
 		}
-		if p.Listed = rnd.IntN(4) == 0; p.Listed {
+		if p.IsBatch = rnd.IntN(4) == 0; p.IsBatch {
 			p.Messages = append(p.Messages, *m, *m)
 			p.Messages[1].Flag = int32(i)
 		}
@@ -213,7 +213,7 @@ func TestAHurriedPutDoesNotWait(t *testing.T) {
 		if !errors.Is(p.Err, store.ErrWouldWait) {
 			t.Errorf("put %d: %v", i, p.Err)
 		}
-		p.Wait.Hurried = false
+		p.Wait.NonBlocking = false
 		if r.BeginGroup(puts[i : i+1]); !p.InLog() {
 			t.Errorf("put %d without hurry: %v", i, p.Err)
 		}

@@ -39,7 +39,7 @@ func (s *Store) Head(topic string, queueID int32, queueOffset int64, shown func(
 		return Head{}, nil
 	}
 	var head Head
-	err = s.viewMessage(q, pick{u, queueOffset}, func(v *record.View) { head = headOf(v, shown) })
+	err = s.viewMessage(q, selectedUnit{u, queueOffset}, func(v *record.View) { head = headOf(v, shown) })
 	return head, fmtQueue(err, q, queueOffset)
 }
 
@@ -70,7 +70,7 @@ func (s *Store) FindTopics(ctx context.Context, messageID string) (found []strin
 		for _, topic := range slices.Compact(topics) {
 			records, _, err := s.collectByKey(ctx, &KeyGet{
 				Query:       keyindex.Query{Topic: topic, Key: messageID, Unique: true, To: math.MaxInt64, Before: math.MaxInt64},
-				MaxMessages: 1, HardBytes: math.MaxInt,
+				MaxMessages: 1, MaxFirstBytes: math.MaxInt,
 			})
 			if err = cmp.Or(err, ctx.Err()); err != nil {
 				return err

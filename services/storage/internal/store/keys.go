@@ -27,7 +27,7 @@ var ErrNoKeyIndex = errdefs.New(errdefs.FailedPrecondition, "KEY_INDEX_DISABLED"
 // KeyGet asks for messages by key. Its limits mean the same as in Get.
 type KeyGet struct {
 	keyindex.Query
-	MaxMessages, MaxBytes, HardBytes int
+	MaxMessages, MaxBytes, MaxFirstBytes int
 }
 
 // GetByKey returns the newest messages that match, newest first; more says that there are older ones.
@@ -57,15 +57,15 @@ func (s *Store) collectByKey(ctx context.Context, g *KeyGet) (found []Record, mo
 		switch size := len(r.Bytes); {
 		case errors.Is(err, commitlog.ErrOutOfRange): // the log begins later
 		case errors.Is(err, ErrNoRecord) && !s.o.Inspector.InspectOffset(offset) && s.mayCompareKeys():
-			failed = derived.ErrIndexDamaged.With("offset", offset) // The log is sound, so the entry is wrong.
+			failed = derived.ErrIndexDamaged.With("offset", offset) // The log is valid, so the entry is wrong.
 		case errors.Is(err, ErrNotReadable), errors.Is(err, ErrNoRecord), err == nil && !g.Matches(&r.View):
 			return true
 		case len(found) > 0 && (err != nil || len(found) == g.MaxMessages || used+size > g.MaxBytes):
 			more = true
 		case err != nil:
 			failed = err
-		case size > g.HardBytes:
-			failed = ErrTooLargeForReply.With("offset", offset).With("size", size).With("limit", g.HardBytes)
+		case size > g.MaxFirstBytes:
+			failed = ErrTooLargeForReply.With("offset", offset).With("size", size).With("limit", g.MaxFirstBytes)
 		default:
 			found, used = append(found, r), used+size
 			return true

@@ -39,7 +39,7 @@ func TestASearchPassesOverASurplusEntry(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.show(t)
-	search := &store.KeyGet{Query: keyindex.Query{Topic: "T", Key: "k", To: math.MaxInt64}, HardBytes: 1 << 20}
+	search := &store.KeyGet{Query: keyindex.Query{Topic: "T", Key: "k", To: math.MaxInt64}, MaxFirstBytes: 1 << 20}
 	for range 2 {
 		if found, _, err := r.GetByKey(t.Context(), search); err != nil || len(found) != 1 || keys.comparisons != 1 {
 			t.Fatalf("%d messages after %d comparisons, %v", len(found), keys.comparisons, err)

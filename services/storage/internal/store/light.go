@@ -19,9 +19,9 @@ type lightDraft struct {
 	queues []string
 }
 
-// draftLight notes in e the light queues that d, a record of the batch, names. Offsets in them that the producer has
-// sent are removed: every node would obey them.
-func (s *Store) draftLight(d *record.Draft, index int, e *entry) error {
+// collectLightQueues records in e the light queues that d, a record of the batch, names. Offsets in them that the
+// producer has sent are removed: every node would obey them.
+func (s *Store) collectLightQueues(d *record.Draft, index int, e *entry) error {
 	names, ok := record.FindProperty(d.Properties, record.PropertyInnerMultiDispatch)
 	if !ok {
 		return nil
@@ -75,8 +75,9 @@ func without(all []byte, property string) []byte {
 // movesLight reports whether the put moves the cursor of a light queue, which may be its own topic.
 func (e *entry) movesLight() bool { return e.light != nil || record.IsLight(e.topic) }
 
-// placeLight encodes the records of a put again, with their offsets in light queues. The epoch's light lock is held.
-func (g *group) placeLight(e *entry) error {
+// assignLightOffsets encodes the records of a put again, with their offsets in light queues. The epoch's light lock is
+// held.
+func (g *putGroup) assignLightOffsets(e *entry) error {
 	s, r := g.s, g.epoch
 	next, added := map[string]int64{}, 0
 	for _, d := range e.light {
@@ -102,7 +103,7 @@ func (g *group) placeLight(e *entry) error {
 		e.batch.Records[d.record] = record.Append(nil, &d.Draft, s.o.AppendPropCRC)
 	}
 	// The limit does not hold for a Writer: a message that has waited is confirmed already.
-	if added > 0 && g.only == nil && !r.lite.hasRoom(g.newLiteTopics+added, s.o.MaxLiteTopics) {
+	if added > 0 && g.requiredEpoch == nil && !r.lite.hasRoom(g.newLiteTopics+added, s.o.MaxLiteTopics) {
 		return ErrTooManyLiteTopics.With("limit", s.o.MaxLiteTopics)
 	}
 	g.newLiteTopics += added

@@ -87,8 +87,8 @@ func (s *Store) WatchWithLite(ctx context.Context, changed func(queues []QueueIn
 		return true
 	})
 	for queues, first := s.queues.List(), true; ; queues, first = w.Take(queues[:0]), false {
-		news := s.look(&v, slices.AppendSeq(queues, maps.Keys(v.unsettled)))
-		news, unsettled, expiries, err := s.lookBetweenExpiries(news, names, first)
+		news := s.changedQueues(&v, slices.AppendSeq(queues, maps.Keys(v.toRecheck)))
+		news, unsettled, expiries, err := s.changedBetweenExpiries(news, names, first)
 		if err == nil && (first || len(news) > 0) {
 			err = changed(news, expiries)
 		}
@@ -96,15 +96,15 @@ func (s *Store) WatchWithLite(ctx context.Context, changed func(queues []QueueIn
 			return err
 		}
 		var again <-chan time.Time
-		if len(v.unsettled) > 0 || len(unsettled) > 0 {
-			again = time.After(lookAgain)
+		if len(v.toRecheck) > 0 || len(unsettled) > 0 {
+			again = time.After(recheckPause)
 		}
 		select {
 		case <-w.News():
 		case <-lw.News():
 		case <-again:
 		case <-v.archive:
-			s.unsettleAll(&v)
+			s.recheckAll(&v)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -117,22 +117,22 @@ func (s *Store) WatchWithLite(ctx context.Context, changed func(queues []QueueIn
 	}
 }
 
-// lookBetweenExpiries is lookLite at a time when no lite topic expires, and also returns the number of expiries. A
+// changedBetweenExpiries is changedLiteQueues at a time when no lite topic expires, and also returns the number of expiries. A
 // caller that has obeyed an expiry would take the bounds from before it for the bounds of the next life.
-func (s *Store) lookBetweenExpiries(
+func (s *Store) changedBetweenExpiries(
 	others []QueueInfo, names []string, first bool,
 ) (news []QueueInfo, unsettled []string, expiries int64, err error) {
 	expiries, err = s.liteExpiries()
 	for before := int64(-1); err == nil && before != expiries; {
-		news, unsettled = s.lookLite(others, names, first)
+		news, unsettled = s.changedLiteQueues(others, names, first)
 		before = expiries
 		expiries, err = s.liteExpiries()
 	}
 	return news, unsettled, expiries, err
 }
 
-// lookLite appends the bounds of the named queues to news, and returns the names that need another look.
-func (s *Store) lookLite(news []QueueInfo, names []string, first bool) (_ []QueueInfo, unsettled []string) {
+// changedLiteQueues appends the bounds of the named queues to news, and returns the names that need another look.
+func (s *Store) changedLiteQueues(news []QueueInfo, names []string, first bool) (_ []QueueInfo, unsettled []string) {
 	news = slices.Grow(news, len(names))
 	for _, name := range names {
 		life, q := s.queues.Lite().Lookup(name)

@@ -40,21 +40,22 @@ type Message struct {
 	Body           []byte
 	Properties     []byte // encoded as record.AppendProperty does
 	PutID          uint64 // the same in all tries of a put; 0: none
-	// Of a repeat: when its first try began by the caller's clock, and how long ago, ms. FirstTry is 0 for a first try.
+	// For a retry, FirstTry is when the first try began by the caller's clock, and Age how long ago, in ms. Otherwise
+	// both are 0.
 	FirstTry, Age int64
 }
 
 // Wait says what a put waits for.
 type Wait struct {
-	Acks    int           // slaves; below 0: as the store is set up
-	Timeout time.Duration // for slaves; 0: the store's
-	Flush   time.Duration // for the flush, where that is less than the store's; 0: the store's
+	Acks    int           // how many slaves must confirm; below 0, the store's setting applies
+	Timeout time.Duration // bounds the wait for slaves; with 0, the store's setting applies
+	Flush   time.Duration // shortens the store's wait for the flush, unless it is 0
 	// Deadline takes the place of the context's deadline, unless it is zero.
 	Deadline time.Time
 	// Early learns that the messages are in the log, if the put then waits; it may be nil.
 	Early interface{ Appended() }
-	// Hurried refuses a put with ErrWouldWait if its append would wait for anything but the disk.
-	Hurried bool
+	// NonBlocking refuses a put with ErrWouldWait if its append would wait for anything but the disk.
+	NonBlocking bool
 }
 
 // appended informs Early.
@@ -67,7 +68,7 @@ func (w Wait) appended(p *Pending) {
 // Result says where a message is stored, and which nodes have it. Status says whether Offset and the rest are valid.
 type Result struct {
 	Status         Status
-	Offset         int64 // of the record, bytes; -1 when it is not in the log
+	Offset         int64 // the record's log offset; -1 when it is not in the log
 	Size           int32
 	QueueID        int32
 	QueueOffset    int64
@@ -75,8 +76,8 @@ type Result struct {
 	StoreHost      netip.AddrPort
 	MessageID      string          // UNIQ_KEY
 	Acked, Flushed int             // slaves that have it, and those among them that flushed it
-	Waits          *waiting.Ticket // of a message that waits; its QueueOffset is -1
-	Repeat         bool            // the message was in the log before, and the rest describes that copy
+	Ticket         *waiting.Ticket // of a message that waits; its QueueOffset is -1
+	Duplicate      bool            // the message was in the log before, and the rest describes that copy
 	Err            error           // why Status is not PutOK
 }
 
@@ -86,14 +87,14 @@ type Pending struct {
 	// Batch has the result of each message after BeginBatch and Finish.
 	Batch []Result
 
-	next int64 // end of what must be flushed and acked, bytes
-	acks int
-	from Replicas // which give the acks
-	// The marks of the epoch that took the message: another epoch's marks may pass next with other bytes.
+	next     int64 // end of what must be flushed and acked, bytes
+	acks     int
+	replicas Replicas // the replicas that confirm the put
+	// The marks of the epoch that took the message: another epoch's watermarks may pass next with other bytes.
 	flushed, acked *watermark.Mark // nil: not waited for
-	began          time.Time       // when all that may wait before the append was behind
-	deadline       time.Time       // of the wait for slaves
-	flushBy        time.Time       // the same for the flush
+	began          time.Time       // when the waits before the append were over
+	deadline       time.Time       // ends the wait for slaves
+	flushBy        time.Time       // ends the wait for the flush
 }
 
 // Begin is BeginGroup for one message. When the message is refused by a status (Offset is -1) Finish returns that at
@@ -104,7 +105,7 @@ func (s *Store) Begin(ctx context.Context, m *Message, w Wait) (Pending, error) 
 	return g.beginOne(Put{Context: ctx, Messages: g.message[:], Wait: w})
 }
 
-// Prepare returns what creates a topic that the next put to it would create; nil: there is nothing to do.
+// Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
 func (s *Store) Prepare(topic string) func(context.Context) {
 	if record.CheckTopic(topic) != nil || rocketmq.IsInternalTopic(topic) {
 		return nil
@@ -149,7 +150,7 @@ func (s *Store) writeQueue(ctx context.Context, m *Message) (int32, error) {
 	case err != nil:
 		return 0, err
 	case m.QueueID < 0:
-		return s.topics.ReadableQueue(m.Topic, int32(s.turn.Add(1)%uint32(n))), nil
+		return s.topics.ReadableQueue(m.Topic, int32(s.nextQueue.Add(1)%uint32(n))), nil
 	// RocketMQ also takes a send to a queue that is only read.
 	case int(m.QueueID) >= n && (!m.Routed || m.QueueID >= s.topics.ReadQueues(m.Topic)):
 		return 0, errdefs.Invalid("queue_id", "%d is not a queue of topic %s, which has %d", m.QueueID, m.Topic, n)
@@ -157,8 +158,8 @@ func (s *Store) writeQueue(ctx context.Context, m *Message) (int32, error) {
 	return m.QueueID, nil
 }
 
-// plan decides what the put will wait for and until when. With noWait, its message has asked to wait for nothing.
-func (s *Store) plan(ctx context.Context, p *Pending, w Wait, noWait bool) error {
+// planWaits decides what the put will wait for and until when. With noWait, its message has asked to wait for nothing.
+func (s *Store) planWaits(ctx context.Context, p *Pending, w Wait, noWait bool) error {
 	if err := s.checkWait(w); err != nil {
 		return err
 	}
@@ -166,9 +167,9 @@ func (s *Store) plan(ctx context.Context, p *Pending, w Wait, noWait bool) error
 	if s.o.SyncFlush {
 		p.flushed = s.log.Flushed()
 	}
-	p.acks, p.from = w.Acks, s.replicas
+	p.acks, p.replicas = w.Acks, s.replicas
 	if w.Acks < 0 {
-		p.acks, p.from = 0, s.o.Confirming
+		p.acks, p.replicas = 0, s.o.Confirming
 		if s.o.SyncMaster {
 			p.acks = s.o.Required
 		}
@@ -179,15 +180,15 @@ func (s *Store) plan(ctx context.Context, p *Pending, w Wait, noWait bool) error
 	slaves, flush := cmp.Or(w.Timeout, s.o.SlaveTimeout), min(cmp.Or(w.Flush, s.o.FlushTimeout), s.o.FlushTimeout)
 	if d, ok := deadlineOf(ctx, w); ok { // so that the caller learns that the message is in the log
 		left := d.Sub(p.began)
-		left -= margin(left)
+		left -= replyMargin(left)
 		slaves, flush = min(slaves, left), min(flush, left)
 	}
 	p.deadline, p.flushBy = p.began.Add(slaves), p.began.Add(flush)
 	return nil
 }
 
-// margin is the part of a caller's remaining time that is kept for the way of the answer.
-func margin(left time.Duration) time.Duration {
+// replyMargin is the part of a caller's remaining time that is kept for the way of the answer.
+func replyMargin(left time.Duration) time.Duration {
 	return min(left/10, 100*time.Millisecond)
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // report completes the results of the group's puts, and counts them. No lock is held any more.
-func (g *group) report() {
+func (g *putGroup) report() {
 	var stored traffic.Count // of adjacent puts to one topic
 	var traced trace.Span    // The messages of a stream have the same span, and share one for their write.
 	topic, ids := "", string(g.ids)
@@ -28,30 +28,30 @@ func (g *group) report() {
 			}
 		}
 		if e.Err == nil && len(e.Messages) > 0 { // The record of a Writer has no message.
-			g.describe(e, ids)
+			g.fillResults(e, ids)
 			e.Wait.appended(&e.Pending)
 		}
 	}
 	g.countStored(topic, stored)
 }
 
-func (g *group) countStored(topic string, c traffic.Count) {
+func (g *putGroup) countStored(topic string, c traffic.Count) {
 	if c.Calls > 0 {
 		g.s.metrics.appended(int(c.Messages), c.Bytes)
 		g.s.traffic.Stored.AddCalls(g.now, c, traffic.Name{Topic: topic})
 	}
 }
 
-// describe gives each message of a put its result. ids is g.ids.
-func (g *group) describe(e *entry, ids string) {
+// fillResults gives each message of a put its result. ids is g.ids.
+func (g *putGroup) fillResults(e *entry, ids string) {
 	s, p, repeats := g.s, &e.Pending, 0
 	switch p.MessageID = g.idOf(e.first, ids); {
-	case e.Listed:
+	case e.IsBatch:
 		p.Batch = make([]Result, len(e.Messages))
 		for i := range p.Batch {
 			p.Batch[i].MessageID = g.idOf(e.first+i, ids)
 		}
-		repeats = p.placeBatch(&e.check, e.batch.Records)
+		repeats = p.fillBatchResults(&e.check, e.batch.Records)
 	case len(e.batch.Records) == 0:
 		p.Result, repeats = resultOf(e.check.Duplicates[0].First), 1
 	case p.Status == PutOK:
@@ -66,7 +66,7 @@ func (g *group) describe(e *entry, ids string) {
 }
 
 // idOf returns the message id of a record of the group.
-func (g *group) idOf(index int, ids string) string {
+func (g *putGroup) idOf(index int, ids string) string {
 	if index == 0 {
 		return ids[:g.idEnds[0]]
 	}
@@ -78,6 +78,6 @@ func (s *Store) addTicket(p *Pending, rec []byte) {
 	var v record.View
 	if record.Decode(rec, &v) == nil {
 		ticket, _ := s.o.Waiting.TicketOf(&v)
-		p.Waits, p.QueueOffset = &ticket, -1
+		p.Ticket, p.QueueOffset = &ticket, -1
 	}
 }

@@ -62,7 +62,7 @@ func (s *Store) storedFrom(q *queue.Queue, at, end int64) (int64, int64, error) 
 			break
 		}
 		for _, u := range units[:n] {
-			if stored, ok, err := s.storeTime(q, pick{u, at}); ok || err != nil {
+			if stored, ok, err := s.storeTime(q, selectedUnit{u, at}); ok || err != nil {
 				return at, stored, fmtQueue(err, q, at)
 			}
 			at++
@@ -72,7 +72,7 @@ func (s *Store) storedFrom(q *queue.Queue, at, end int64) (int64, int64, error) 
 }
 
 // storeTime reads when the unit's message was stored; false where it is not in the log any more, or is damaged.
-func (s *Store) storeTime(q *queue.Queue, p pick) (stored int64, ok bool, err error) {
+func (s *Store) storeTime(q *queue.Queue, p selectedUnit) (stored int64, ok bool, err error) {
 	if !p.Blank() {
 		err = s.viewMessage(q, p, func(v *record.View) { stored, ok = v.StoreTimestamp, true })
 	}

@@ -21,11 +21,11 @@ type SlaveHint struct {
 	Until   int64
 }
 
-// hints are for a read that has found records. The reader comes back in the middle of what is cached, so that one
-// that is as fast as the writers does not change nodes all the time.
-func (s *Store) hints(q *queue.Queue, r *GetResult, readable int64) (hints []SlaveHint) {
+// slaveHints names the slaves at which a reader of old messages should go on. The reader comes back in the middle of
+// the cached range, so that a reader as fast as the writers does not change nodes all the time.
+func (s *Store) slaveHints(q *queue.Queue, r *GetResult, readable int64) (hints []SlaveHint) {
 	o, last := s.o.SlaveReads, r.Records[len(r.Records)-1].Offset
-	if o.Slaves == nil || readable-last <= o.Cached || s.guard.CheckWritable() != nil {
+	if o.Slaves == nil || readable-last <= o.Cached || s.gate.CheckWritable() != nil {
 		return nil
 	}
 	for _, slave := range o.Slaves() {

@@ -80,15 +80,15 @@ type Topics interface {
 	ReadQueues(topic string) int32
 	// ReadableQueue returns queueID, or another queue if that one is not read.
 	ReadableQueue(topic string, queueID int32) int32
-	// Prepare returns what creates a topic that WriteQueues would create; nil: there is nothing to do.
+	// Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
 	Prepare(topic string) func(context.Context)
 	// CheckRead returns nil when the queue may be read.
 	CheckRead(topic string, queueID int32) error
 }
 
-// Guard says whether this node takes puts. Between an Enter that returned nil and its Leave that stays true: the end of an
-// epoch waits. The error of Enter names the reason, the remedy and, where known, the master.
-type Guard interface {
+// WriteGate says whether this node takes puts. Between an Enter that returned nil and its Leave that stays true: the
+// end of an epoch waits. The error of Enter names the reason, the remedy and, where known, the master.
+type WriteGate interface {
 	CheckWritable() error
 	Enter() error
 	Leave()
@@ -104,9 +104,9 @@ type Options struct {
 	SlaveReads SlaveReads
 	// Waiting has the limits of delayed messages.
 	Waiting waiting.Rules
-	// Repeats finds the first copy of a message; nil: every put is stored.
-	Repeats *dedup.Filter
-	// Withdrawn reports whether a timed or half message was recalled or rolled back. It is needed with Repeats.
+	// Dedup finds the first copy of a message; nil: every put is stored.
+	Dedup *dedup.Filter
+	// Withdrawn reports whether a timed or half message was recalled or rolled back. It is needed with Dedup.
 	Withdrawn func(ctx context.Context, e waiting.Entry) (bool, error)
 	// Deleted reports whether a topic is deleted, so that its metrics end. It may be nil.
 	Deleted func(topic string) (deleted, known bool)
@@ -152,30 +152,30 @@ var (
 			WithField("topic").WithRemedy("use a RocketMQ broker for this topic")
 	// ErrNoRecord: no record starts at the offset.
 	ErrNoRecord = errdefs.New(errdefs.InvalidArgument, "NO_RECORD", "no record starts at this offset")
-	// ErrRotten: a record starts at the offset and is damaged.
-	ErrRotten = errdefs.New(errdefs.DataLoss, record.ErrCorrupt.Reason, "the record at this offset is damaged").
+	// ErrDamaged: a record starts at the offset and is damaged.
+	ErrDamaged = errdefs.New(errdefs.DataLoss, record.ErrCorrupt.Reason, "the record at this offset is damaged").
 			WithRemedy("read it from another node; `tandemctl repair NODE --from PEER` takes its bytes, `tandemctl scrub NODE` looks for more")
 	// ErrNotReadable: the offset lies outside of what readers may see.
 	ErrNotReadable = errdefs.New(errdefs.OutOfRange, "NOT_READABLE", "the offset is outside of the readable log")
 )
 
-// Store applies the put rule and the get rule. All methods may be called concurrently.
+// Store carries out puts and reads. All methods may be called concurrently.
 type Store struct {
 	o        Options
 	log      Log
 	replicas Replicas
 	queues   Queues
 	topics   Topics
-	guard    Guard
+	gate     WriteGate
 	archive  Archive // nil: there is none
 	metrics  *metrics
 	traffic  Traffic
 	ids      idSource
 	since    func(time.Time) time.Duration
 
-	turn atomic.Uint32 // the next queue of a message that names none
+	nextQueue atomic.Uint32 // the next queue of a message that names none
 
-	epoch   atomic.Pointer[epoch] // set by BeginEpoch, while Guard lets no puts in
+	epoch   atomic.Pointer[epoch] // is set by BeginEpoch, while the WriteGate lets no puts in
 	stopped atomic.Bool
 
 	keysCompared atomic.Pointer[time.Time] // see mayCompareKeys
@@ -212,7 +212,7 @@ type queueKey struct {
 }
 
 // New makes a Store. It takes puts after BeginEpoch.
-func New(o Options, log Log, replicas Replicas, queues Queues, topics Topics, guard Guard) (*Store, error) {
+func New(o Options, log Log, replicas Replicas, queues Queues, topics Topics, guard WriteGate) (*Store, error) {
 	o.Required, o.Confirming = cmp.Or(o.Required, 1), cmp.Or(o.Confirming, replicas)
 	o.MaxAcks, o.MaxLiteTopics = cmp.Or(o.MaxAcks, 8), cmp.Or(o.MaxLiteTopics, DefaultMaxLiteTopics)
 	o.Inspector = cmp.Or[Inspector](o.Inspector, noInspector{})
@@ -238,7 +238,7 @@ func New(o Options, log Log, replicas Replicas, queues Queues, topics Topics, gu
 		return nil, err
 	}
 	return &Store{
-		o: o, log: log, replicas: replicas, queues: queues, topics: topics, guard: guard, metrics: m,
+		o: o, log: log, replicas: replicas, queues: queues, topics: topics, gate: guard, metrics: m,
 		ids: newIDSource(o.StoreHost, o.Now()), since: since, traffic: counted,
 	}, nil
 }

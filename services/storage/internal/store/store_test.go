@@ -172,7 +172,7 @@ func TestPutAndGet(t *testing.T) {
 }
 
 func get(from int64) *store.Get {
-	return &store.Get{Topic: "T", QueueOffset: from, MaxMessages: 100, MaxBytes: 1 << 20, HardBytes: 1 << 20}
+	return &store.Get{Topic: "T", QueueOffset: from, MaxMessages: 100, MaxBytes: 1 << 20, MaxFirstBytes: 1 << 20}
 }
 
 func TestGetOutside(t *testing.T) {
@@ -203,11 +203,11 @@ func TestGetOutside(t *testing.T) {
 	}
 	r.guard.err = nil
 	g := get(0)
-	g.MaxBytes, g.HardBytes = 1, 10
+	g.MaxBytes, g.MaxFirstBytes = 1, 10
 	if _, err := r.Get(t.Context(), g); !errors.Is(err, store.ErrTooLargeForReply) {
 		t.Errorf("a message beyond the reply: %v", err)
 	}
-	g.HardBytes = 1 << 20
+	g.MaxFirstBytes = 1 << 20
 	if got, err := r.Get(t.Context(), g); err != nil || len(got.Records) != 1 {
 		t.Errorf("the first message goes whatever its size: %d, %v", len(got.Records), err)
 	}

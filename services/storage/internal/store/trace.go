@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/tracing"
 )
 
-// traceAppend notes in a recorded trace that a put has been appended. The span of the write begins with the encoding,
+// traceAppend shows in a recorded trace that a put has been appended. The span of the write begins with the encoding,
 // so it includes the wait for the writes of other puts.
 func (s *Store) traceAppend(e *entry, withSpan bool) {
 	offset, topic := attribute.Int64("tandem.offset", e.batch.At.Offset), e.topic

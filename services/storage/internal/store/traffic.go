@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
-// Traffic has a table for each TrafficKind of the proto, and one for the repeats that were not stored.
+// Traffic has a table for each TrafficKind of the proto, and one for the duplicates that were not stored.
 type Traffic struct{ Stored, Read, SentBack, dropped *traffic.Table }
 
 // Traffic returns what the store has counted.

@@ -24,7 +24,7 @@ type Writer struct {
 // Writer returns the writer of the present epoch, or the error that a put would get.
 func (s *Store) Writer() (Writer, error) {
 	w := Writer{s, s.epoch.Load()}
-	switch err := s.guard.CheckWritable(); {
+	switch err := s.gate.CheckWritable(); {
 	case err != nil:
 		return w, err
 	case s.stopped.Load():
@@ -47,9 +47,9 @@ func (w Writer) Append(ctx context.Context, d record.Draft) (end int64, err erro
 	}
 	d.StoreHost, d.BornHost = s.o.StoreHost, cmp.Or(d.BornHost, s.o.StoreHost)
 	g := s.newGroup()
-	g.only, g.draft, g.one = w.epoch, d, Put{Context: ctx}
+	g.requiredEpoch, g.draft, g.one = w.epoch, d, Put{Context: ctx}
 	e := g.newEntry(&g.one)
-	if err = s.draftLight(&g.draft, 0, e); err == nil {
+	if err = s.collectLightQueues(&g.draft, 0, e); err == nil {
 		g.encode(e, s.o.AppendPropCRC && len(g.draft.Properties)+record.CRCSize < record.MaxProperties)
 		g.append()
 	}
@@ -62,14 +62,14 @@ func (w Writer) Append(ctx context.Context, d record.Draft) (end int64, err erro
 func (w Writer) Confirm(ctx context.Context, end int64) error {
 	s := w.s
 	p := Pending{Result: Result{Status: PutOK}, next: end, began: s.o.Now()}
-	if err := s.plan(ctx, &p, Wait{Acks: -1}, false); err != nil {
+	if err := s.planWaits(ctx, &p, Wait{Acks: -1}, false); err != nil {
 		return err
 	}
 	p.Offset = end
 	if p.acks > 0 {
-		p.acked = p.from.Acked(p.acks)
+		p.acked = p.replicas.Acked(p.acks)
 	}
-	if now, err := s.Writer(); err != nil || now != w { // else the marks belong to w's epoch
+	if now, err := s.Writer(); err != nil || now != w { // else the watermarks belong to w's epoch
 		return errEpochEnded
 	}
 	if err := s.wait(ctx, &p); err != nil || p.Status == PutOK {

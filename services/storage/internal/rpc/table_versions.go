@@ -9,10 +9,10 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/mastership"
 )
 
-// maxNoteWait bounds a NoteTables call that has no earlier deadline.
-const maxNoteWait = 10 * time.Second
+// maxVersionsWait bounds a NoteTables call that has no earlier deadline.
+const maxVersionsWait = 10 * time.Second
 
-// VersionReplicator brings a master's note of the tables to its slaves; see mastership.Manager.
+// VersionReplicator brings a master's committed table versions to its slaves; see mastership.Manager.
 type VersionReplicator interface {
 	IsMasterOf(epoch int64) bool
 	ReplicateTableVersion(ctx context.Context, epoch int64, onlyAlone bool) error
@@ -28,7 +28,7 @@ func (s *Replication) NoteTables(
 	if !s.Master.IsMasterOf(req.GetEpoch()) || !s.Versions.Raise(req.GetEpoch(), req.GetVersions()) {
 		return nil, mastership.ErrVersionNotReplicated.WithMsg("this storage is not the master of epoch %d", req.GetEpoch())
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxNoteWait)
+	ctx, cancel := context.WithTimeout(ctx, maxVersionsWait)
 	defer cancel()
 	spread := make(chan error, 1)
 	go func() { spread <- s.Master.ReplicateTableVersion(ctx, req.GetEpoch(), req.GetAlone()) }()
@@ -42,7 +42,7 @@ func (s *Replication) NoteTables(
 	return &storagev1.NoteTablesResponse{}, nil
 }
 
-// hasTaken reports whether a peer answers with the note that was sent, or with a later note of the same master.
-func hasTaken(answered, sent *storagev1.TablesNote) bool {
+// hasAdopted reports whether a peer answers with the versions that were sent, or with later ones of the same master.
+func hasAdopted(answered, sent *storagev1.TablesNote) bool {
 	return sent == nil || answered.GetEpoch() == sent.GetEpoch() && answered.GetNumber() >= sent.GetNumber()
 }

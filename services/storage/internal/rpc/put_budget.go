@@ -16,14 +16,14 @@ const (
 	leastBytes     = 64 << 10
 )
 
-// putShares counts the streams that put, so that each gets its part.
-type putShares struct {
+// streamBudgets counts the streams that put, so that each gets its part.
+type streamBudgets struct {
 	mu      sync.Mutex
 	streams census.Census
 }
 
-// share is what a stream should have under way at most, now that it puts. counted is for its next call, 0 for the first one.
-func (s *putShares) share(counted *int) (messages int32, bytes int64) {
+// budget returns the most that a stream should have in flight. counted is the stream's own state, and 0 at first.
+func (s *streamBudgets) budget(counted *int) (messages int32, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	*counted = s.streams.Count(time.Now(), *counted)

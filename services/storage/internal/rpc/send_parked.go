@@ -15,63 +15,63 @@ import (
 
 // Sizes, bytes.
 const (
-	// asideRoom bounds the memory of these sends. A further one is refused, and its proxy tries again.
-	asideRoom = 64 << 20
-	// asideCost is the stack of a goroutine, and asideMessageCost is what a message takes beside its bytes.
-	asideCost, asideMessageCost = 8 << 10, 160
+	// parkedMemory bounds the memory of these sends. A further one is refused, and its proxy tries again.
+	parkedMemory = 64 << 20
+	// parkedSendCost is the stack of a goroutine, and parkedMessageCost is what a message takes beside its bytes.
+	parkedSendCost, parkedMessageCost = 8 << 10, 160
 )
 
-// asideSend is what the following send knows of a send that has left its group.
-type asideSend struct {
+// parkedSend is what the following send knows of a send that has left its group.
+type parkedSend struct {
 	decided chan struct{} // is closed when inLog is final.
 	inLog   atomic.Bool
 }
 
-func (a *asideSend) isInLog() bool { return a != nil && a.inLog.Load() }
+func (a *parkedSend) isInLog() bool { return a != nil && a.inLog.Load() }
 
-// afterRefusal sets a send aside if a wait can still get it into the log in its order, and else returns its error.
-func (s *sendSession) afterRefusal(send *activeSend) (*asideSend, error) {
+// afterRefusal parks a send if a wait can still get it into the log in its order, and else returns its error.
+func (s *sendSession) afterRefusal(send *activeSend) (*parkedSend, error) {
 	wouldWait := errors.Is(send.Err, store.ErrWouldWait)
 	if !wouldWait && !errors.Is(send.Err, store.ErrNotNext) {
 		return nil, send.Err
 	}
 	// The store may find that a send has to wait before it refuses the send before that one.
-	if before := s.state(send.after); before.aside != nil || wouldWait && (send.after == 0 || before.inLog) {
-		return s.setAside(*send, before.aside)
+	if before := s.state(send.after); before.parked != nil || wouldWait && (send.after == 0 || before.inLog) {
+		return s.park(*send, before.parked)
 	}
 	return nil, store.ErrNotNext
 }
 
-// setAside carries a send out beside the session, after the send before it. That one may be nil.
-func (s *sendSession) setAside(send activeSend, before *asideSend) (*asideSend, error) {
-	size := int64(asideCost)
+// park carries a send out beside the session, after the send before it. That one may be nil.
+func (s *sendSession) park(send activeSend, before *parkedSend) (*parkedSend, error) {
+	size := int64(parkedSendCost)
 	for i := range send.Messages {
-		size += int64(asideMessageCost + len(send.Messages[i].Body) + len(send.Messages[i].Properties))
+		size += int64(parkedMessageCost + len(send.Messages[i].Body) + len(send.Messages[i].Properties))
 	}
-	if size = min(size, asideRoom); !s.aside.TryAcquire(size) {
+	if size = min(size, parkedMemory); !s.parked.TryAcquire(size) {
 		return nil, grpcx.ErrNoMemory
 	}
 	send.Put = store.Put{
-		Context: send.Context, Messages: slices.Clone(send.Messages), Listed: send.Listed, Wait: send.Wait,
+		Context: send.Context, Messages: slices.Clone(send.Messages), IsBatch: send.IsBatch, Wait: send.Wait,
 	}
 	for i := range send.Messages { // The caller uses their memory again.
 		m := &send.Messages[i]
 		m.Body, m.Properties = slices.Clone(m.Body), slices.Clone(m.Properties)
 	}
-	own := &asideSend{decided: make(chan struct{})}
+	own := &parkedSend{decided: make(chan struct{})}
 	go func() {
 		s.beginAfter(before, &send.Put)
 		own.inLog.Store(send.InLog() || send.Invalid()) // The store sees a send only after its predecessor.
 		close(own.decided)
 		send.Messages = nil
-		s.aside.Release(size)
+		s.parked.Release(size)
 		s.finish([]*activeSend{&send})
 	}()
 	return own, nil
 }
 
 // beginAfter appends a put that may wait until its deadline.
-func (s *sendSession) beginAfter(before *asideSend, p *store.Put) {
+func (s *sendSession) beginAfter(before *parkedSend, p *store.Put) {
 	unbounded := p.Context
 	ctx, cancel := context.WithDeadline(unbounded, p.Wait.Deadline)
 	defer cancel()
@@ -85,7 +85,7 @@ func (s *sendSession) beginAfter(before *asideSend, p *store.Put) {
 			return
 		}
 	}
-	p.Context, p.Wait.Hurried = ctx, false
+	p.Context, p.Wait.NonBlocking = ctx, false
 	s.begin([]*store.Put{p})
 	p.Context = unbounded
 }

@@ -12,11 +12,11 @@ func TestPutShares(t *testing.T) {
 		for streams, want := range map[int][2]int{
 			1: {sharedMessages, sharedBytes}, 64: {sharedMessages / 64, sharedBytes / 64}, 20000: {leastMessages, leastBytes},
 		} {
-			var s putShares
+			var s streamBudgets
 			var messages int32
 			var bytes int64
 			for range streams {
-				messages, bytes = s.share(new(int))
+				messages, bytes = s.budget(new(int))
 			}
 			if got := [2]int{int(messages), int(bytes)}; got != want {
 				t.Errorf("%d streams: %v messages and bytes each, want %v", streams, got, want)

@@ -13,9 +13,9 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/store/traffic"
 )
 
-// notePut gives g.draft the put id of m, and notes in c how repeats are recognised.
-func (g *group) notePut(m *Message, c *dedup.Check) error {
-	if g.s.o.Repeats == nil {
+// prepareDedup gives g.draft the put id of m, and records in c how duplicates are recognised.
+func (g *putGroup) prepareDedup(m *Message, c *dedup.Check) error {
+	if g.s.o.Dedup == nil {
 		return nil
 	}
 	g.draft.SetPutID(m.PutID, m.FirstTry != 0)
@@ -34,49 +34,50 @@ func (g *group) notePut(m *Message, c *dedup.Check) error {
 	return nil
 }
 
-// countSentOn tells a consumed message that is sent again from the copy that was consumed, if its record has the room.
-func (g *group) countSentOn() {
+// addResendCount tells a consumed message that is sent again from the copy that was consumed, if its record has the
+// room.
+func (g *putGroup) addResendCount() {
 	props := dedup.AppendResendCount(g.sentOn[:0], g.draft.Properties)
 	if props != nil && len(props)+record.CRCSize <= record.MaxProperties {
 		g.sentOn, g.draft.Properties = props, props
 	}
 }
 
-// mayRepeat reports whether the put has to pass the filter.
-func (e *entry) mayRepeat() bool { return e.check.HasPutIDs || e.check.Window > 0 }
+// needsDedup reports whether the put has to pass the filter for duplicates.
+func (e *entry) needsDedup() bool { return e.check.HasPutIDs || e.check.Window > 0 }
 
-// search does what may take long to find out which records of a put are repeats. No lock is held.
-func (s *Store) search(e *entry) error {
-	if e.Wait.Hurried {
+// searchDuplicates does what may take long to find out which records of a put are duplicates. No lock is held.
+func (s *Store) searchDuplicates(e *entry) error {
+	if e.Wait.NonBlocking {
 		return ErrWouldWait
 	}
-	if err := s.guard.CheckWritable(); err != nil {
+	if err := s.gate.CheckWritable(); err != nil {
 		return err
 	}
-	if err := s.askOutcomes(e.Context, &e.check); err != nil {
+	if err := s.findWithdrawn(e.Context, &e.check); err != nil {
 		return err
 	}
 	e.needsSearch = false
-	return s.o.Repeats.Prepare(e.Context, &e.check)
+	return s.o.Dedup.Prepare(e.Context, &e.check)
 }
 
-// findRepeats fills e.check.Repeats. It reports false if the put needs a search first.
-func (g *group) findRepeats(e *entry) bool {
-	filter, c := g.s.o.Repeats, &e.check
+// findDuplicates fills e.check.Duplicates. It reports false if the put needs a search first.
+func (g *putGroup) findDuplicates(e *entry) bool {
+	filter, c := g.s.o.Dedup, &e.check
 	decided := filter.Find(c, e.batch.Records)
-	// The first copy may be among the admitted puts. And a repeat succeeds without a write, so the outcome of the put
+	// The first copy may be among the admitted puts. And a duplicate succeeds without a write, so the outcome of the put
 	// that it follows has to be known.
 	if len(g.admitted) > 0 && (len(c.Duplicates) > 0 || g.held.Collides(c)) {
 		g.write()
 		decided = filter.Find(c, e.batch.Records)
 	}
-	return decided && !slices.ContainsFunc(c.Duplicates, func(r dedup.Duplicate) bool { return inDoubt(c, r) })
+	return decided && !slices.ContainsFunc(c.Duplicates, func(r dedup.Duplicate) bool { return mayBeWithdrawn(c, r) })
 }
 
-// inDoubt reports whether the first copy of a repeat may have been recalled or rolled back, so that the repeat has to be
-// stored. Another try of the same put only replaces a half message whose check has come before any answer did: whoever
-// has recalled a message has had the answer, and wants no copy of it.
-func inDoubt(c *dedup.Check, r dedup.Duplicate) bool {
+// mayBeWithdrawn reports whether the first copy of a duplicate may have been recalled or rolled back, so that the duplicate
+// has to be stored. Another try of the same put only replaces a half message whose check has come before any answer
+// did: whoever has recalled a message has had the answer, and wants no copy of it.
+func mayBeWithdrawn(c *dedup.Check, r dedup.Duplicate) bool {
 	if r.First == nil || r.First.Ticket == nil {
 		return false
 	}
@@ -85,10 +86,10 @@ func inDoubt(c *dedup.Check, r dedup.Duplicate) bool {
 	return !asked && (queue == waiting.Timers && !r.SamePut || queue == waiting.Halves && c.FirstTry != 0)
 }
 
-// askOutcomes notes in c which first copies were withdrawn.
-func (s *Store) askOutcomes(ctx context.Context, c *dedup.Check) error {
+// findWithdrawn records in c which first copies were withdrawn.
+func (s *Store) findWithdrawn(ctx context.Context, c *dedup.Check) error {
 	for _, r := range c.Duplicates {
-		if !inDoubt(c, r) {
+		if !mayBeWithdrawn(c, r) {
 			continue
 		}
 		withdrawn, err := s.o.Withdrawn(ctx, r.First.Ticket.Entry)
@@ -103,9 +104,9 @@ func (s *Store) askOutcomes(ctx context.Context, c *dedup.Check) error {
 	return nil
 }
 
-// dropRepeats leaves in the batch, and in the drafts for light queues, only the records that have to be stored. The put
-// will wait for the first copies of the others.
-func (e *entry) dropRepeats() {
+// dropDuplicates leaves in the batch, and in the drafts for light queues, only the records that have to be stored. The
+// put will wait for the first copies of the others.
+func (e *entry) dropDuplicates() {
 	c, b := &e.check, &e.batch
 	var records [][]byte
 	var light []lightDraft
@@ -124,16 +125,16 @@ func (e *entry) dropRepeats() {
 	b.Records, e.light = records, light
 }
 
-// CountRepeat counts a repeat that was dropped at its commit.
-func (s *Store) CountRepeat(topic string) {
+// CountDuplicate counts a duplicate that was dropped at its commit.
+func (s *Store) CountDuplicate(topic string) {
 	s.traffic.dropped.Add(s.o.Now(), 1, 0, traffic.Name{Topic: topic})
 }
 
-// resultOf returns the first copy's result for its repeat.
+// resultOf returns the first copy's result for its duplicate.
 func resultOf(first *dedup.FirstCopy) Result {
 	return Result{
-		Status: PutOK, Repeat: true, Offset: first.Offset, Size: first.Size, QueueID: first.QueueID,
+		Status: PutOK, Duplicate: true, Offset: first.Offset, Size: first.Size, QueueID: first.QueueID,
 		QueueOffset: first.QueueOffset, StoreTimestamp: first.StoreTimestamp, StoreHost: first.StoreHost,
-		MessageID: first.MessageID, Waits: first.Ticket,
+		MessageID: first.MessageID, Ticket: first.Ticket,
 	}
 }

@@ -37,7 +37,7 @@ func (c *Config) dedupMemory() int64 {
 var machineMemory = sync.OnceValue(service.Memory)
 
 func (a *app) openRepeats() (err error) {
-	a.repeats, err = dedup.Open(a.fs, a.cfg.StorePathRootDir, a.log, dedup.Options{
+	a.dedup, err = dedup.Open(a.fs, a.cfg.StorePathRootDir, a.log, dedup.Options{
 		Windows: a.topics.Windows, Memory: a.cfg.dedupMemory(), Waiting: a.cfg.waitingRules(),
 		Dispatched: func() int64 { return a.dispatch.Dispatched().Load() },
 		Queued: func(v *record.View) bool {
@@ -45,13 +45,13 @@ func (a *app) openRepeats() (err error) {
 		},
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "dedup"),
 	})
-	a.env.Defer("dedup", func(error) error { a.repeats.Close(); return nil })
+	a.env.Defer("dedup", func(error) error { a.dedup.Close(); return nil })
 	return err
 }
 
 func (a *app) runRepeats(ctx context.Context) error {
 	_ = a.dispatch.Ready() // it sets Dispatched, and the dispatcher reports a failure
-	return a.repeats.Run(ctx)
+	return a.dedup.Run(ctx)
 }
 
 // withdrawn is store.Options.Withdrawn. Its error tells a client that the put is not stored, and may be tried again.
@@ -66,7 +66,7 @@ func (a *app) withdrawn(ctx context.Context, e waiting.Entry) (bool, error) {
 }
 
 func (a *app) dedupStatus() *storagev1.DedupStatus {
-	s := a.repeats.Status()
+	s := a.dedup.Status()
 	if s.Topics == 0 {
 		return &storagev1.DedupStatus{}
 	}

@@ -30,7 +30,7 @@ func TestAReadAtOnceTakesOnlyWhatIsInMemory(t *testing.T) {
 	for range 3 {
 		r.putShown(t)
 	}
-	g.AtOnce = true
+	g.NonBlocking = true
 	if got, err := r.Get(t.Context(), g); err != nil || len(got.Records) != 2 || got.Next != 3 || got.Max != 3 {
 		t.Errorf("from memory: %+v, %v", got, err)
 	}
@@ -39,7 +39,7 @@ func TestAReadAtOnceTakesOnlyWhatIsInMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := cold.Get(t.Context(), g); !errors.Is(err, store.ErrNotAtOnce) {
+	if _, err := cold.Get(t.Context(), g); !errors.Is(err, store.ErrWouldBlock) {
 		t.Errorf("from the disk: %v", err)
 	}
 }

@@ -7,16 +7,16 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// Offered implements node.Storage. It adds the other frequent calls to the puts and reads of InProcess.
-type Offered struct {
+// LocalStorage implements node.Storage. It adds the other frequent calls to the puts and reads of InProcess.
+type LocalStorage struct {
 	*InProcess
 	delivery    *Delivery
 	lists, ends *grpcx.Entry
 }
 
-// NewOffered returns the storage as its process calls it. The calls count as calls of the server.
-func NewOffered(messages *InProcess, delivery *Delivery, server *grpcx.Server) *Offered {
-	return &Offered{
+// NewLocalStorage returns the storage as its process calls it. The calls count as calls of the server.
+func NewLocalStorage(messages *InProcess, delivery *Delivery, server *grpcx.Server) *LocalStorage {
+	return &LocalStorage{
 		InProcess: messages, delivery: delivery,
 		lists: server.Entry(storagev1.MessageService_ListQueues_FullMethodName),
 		ends:  server.Entry(storagev1.DeliveryService_EndTransaction_FullMethodName),
@@ -24,7 +24,7 @@ func NewOffered(messages *InProcess, delivery *Delivery, server *grpcx.Server) *
 }
 
 // ListQueues is Message.ListQueues.
-func (o *Offered) ListQueues(
+func (o *LocalStorage) ListQueues(
 	ctx context.Context, req *storagev1.ListQueuesRequest,
 ) (*storagev1.ListQueuesResponse, error) {
 	return grpcx.Enter(ctx, o.lists, func(ctx context.Context) (*storagev1.ListQueuesResponse, error) {
@@ -33,7 +33,7 @@ func (o *Offered) ListQueues(
 }
 
 // EndTransaction is Delivery.EndTransaction.
-func (o *Offered) EndTransaction(
+func (o *LocalStorage) EndTransaction(
 	ctx context.Context, req *storagev1.EndTransactionRequest,
 ) (*storagev1.EndTransactionResponse, error) {
 	return grpcx.Enter(ctx, o.ends, func(ctx context.Context) (*storagev1.EndTransactionResponse, error) {
