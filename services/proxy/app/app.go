@@ -82,9 +82,9 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 	}
 	behind = append(behind, service.Actor{Name: "guard", Run: gate.Run}, service.Actor{Name: "accounts", Run: accounts.Run},
 		service.Actor{Name: "reach", Run: func(ctx context.Context) error {
-			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l peers.Leave) {
-				leave(l, server, front)
-				node.noteIfLast(cluster)
+			return announcer.WatchMasters(ctx, shared.Delivered.Load, func(l peers.Redirect) {
+				redirectClients(l, server, front)
+				node.recordIfLast(cluster)
 			})
 		}},
 		service.Actor{Name: "announce", Run: announcer.Run}, service.Actor{Name: "renewals", Run: messaging.RenewForSilent})
@@ -97,16 +97,16 @@ func buildBeside(ctx context.Context, c *Config, env *service.Env, node *Node) (
 // ErrCutOff is why a proxy is not ready while it cannot reach a master that serves.
 var ErrCutOff = peers.ErrCutOff
 
-func (n *Node) noteIfLast(cluster *route.Cluster) {
+func (n *Node) recordIfLast(cluster *route.Cluster) {
 	if n != nil {
 		n.SetLast(cluster.ServesAsLast(n.BrokerName))
 	}
 }
 
-// leave sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name another
+// redirectClients sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name another
 // proxy, as this one may be their only name server.
-func leave(l peers.Leave, server *grpcx.Server, front *classicFront) {
-	server.TurnAway(l.Left || l.Reconnect)
+func redirectClients(l peers.Redirect, server *grpcx.Server, front *classicFront) {
+	server.TurnAway(l.CutOff || l.Reconnect)
 	if l.Reconnect {
 		front.Reconnect()
 	}
@@ -114,7 +114,7 @@ func leave(l peers.Leave, server *grpcx.Server, front *classicFront) {
 		front.ReconnectProducers()
 	}
 	front.HandOver(l.Successor)
-	front.TurnAway(l.Left && l.Successor == nil)
+	front.TurnAway(l.CutOff && l.Successor == nil)
 }
 
 func newCore(ctx context.Context, c *Config, env *service.Env, gate *access.Gate) (*core.Core, error) {

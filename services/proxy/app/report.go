@@ -46,8 +46,8 @@ func (f *classicFront) reportTo(
 		"autoCreateSubscriptionGroup=%t maxMessageSize=%d", c.Classic.ClusterName, c.Classic.AllowAdmin,
 		c.Classic.VIPChannel, strings.EqualFold(c.Rights.Mode, authz.Enforce), c.AutoCreateTopicEnable,
 		c.AutoCreateSubscriptionGroup, int64(c.MaxMessageSize))
-	a.Classic, a.Advertises, a.Ready = f.Addresses(main[0].Addr()), f.Advertises, ready
-	a.Survey = func() *clusterv1.ClassicAccess {
+	a.ClassicAddresses, a.Advertises, a.Ready = f.Addresses(main[0].Addr()), f.Advertises, ready
+	a.DescribeClassic = func() *clusterv1.ClassicAccess {
 		access := &clusterv1.ClassicAccess{
 			Settings: settings, RequiresTls: !c.AllowPlainText, HasCertificate: c.TLS.CertFile != "",
 			RequiresClientCertificate: c.TLS.RequireClientCert, NamedProxies: f.NamedProxies(),

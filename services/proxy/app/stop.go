@@ -83,7 +83,7 @@ func drainer(c *Config, env *service.Env, node *Node, announcer *peers.Announcer
 	d := departure{log: env.Logger, limit: c.longestWait(node), look: func(ctx context.Context) holders {
 		view := announcer.View(ctx)
 		return holders{
-			connections: front.Moving(view), elsewhere: view.IsNamedElsewhere(), mayBeChosen: view.MayBeChosen(),
+			connections: front.Moving(view), elsewhere: view.IsInOthersRoutes(), mayBeChosen: view.MayBeChosen(),
 			groupIsDown: announcer.OwnGroupIsDown(),
 		}
 	}}
@@ -100,10 +100,10 @@ func drainer(c *Config, env *service.Env, node *Node, announcer *peers.Announcer
 			defer time.AfterFunc(shortenAfter, front.ShortenPulls).Stop()
 		}
 		// A master that cannot hand over would only prolong the time in which its group takes no sends.
-		if node == nil || node.FailsOver || !announcer.IsBesideMaster(ctx) {
+		if node == nil || node.FailsOver || !announcer.LocalNodeIsMaster(ctx) {
 			d.await(ctx)
 		}
-		if !announcer.Shares() {
+		if !announcer.SharesRoutes() {
 			announcer.Drain(delay, front.HandOver)
 		}
 		<-delay.Done()

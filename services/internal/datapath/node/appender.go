@@ -24,43 +24,44 @@ var ErrReplaced = errdefs.New(errdefs.Unavailable, grpcx.ReasonUnreachable,
 	grpcx.UnreachableText+"the node has not confirmed the put, and another node is master")
 
 const (
-	// coresPerLane divides the work: a lane encodes on one core, and more lanes make smaller groups.
-	coresPerLane = 4
-	// largeLane carries the puts that would hold up the others.
-	largeLane = -1
-	// olderTime is how long a storage that takes no groups is not asked again. It may be upgraded meanwhile.
-	olderTime = 10 * time.Second
+	// coresPerShard sets the number of links to a storage. A link encodes on one core, and more links make smaller
+	// groups.
+	coresPerShard = 4
+	// largePutShard is the link for large puts, which would hold up the others.
+	largePutShard = -1
+	// unsupportedRetryDelay is how long a storage that refuses SendGroups is not asked again. It may be upgraded meanwhile.
+	unsupportedRetryDelay = 10 * time.Second
 )
 
 // Appender stores messages at the master of a broker group. Its methods may be called concurrently.
 type Appender struct {
-	storages client.Carrier
-	network  *network.Network
-	lanes    uint32
-	large    *semaphore.Weighted // is the room for large batches.
+	storages     client.Carrier
+	network      *network.Network
+	shards       uint32
+	largeBatches *semaphore.Weighted // It bounds the memory of large batches.
 
 	mu     sync.Mutex
-	master string // is the address of SetMaster.
+	master string // It is the address that SetMaster was last given.
 	links  map[linkKey]*link
 	closed bool
 }
 
 type linkKey struct {
 	addr  string
-	local sendgroup.Storage // is nil if the node is reached over gRPC.
-	lane  int
+	local sendgroup.Storage // It is nil if the node is reached over gRPC.
+	shard int
 }
 
 // NewAppender returns the Appender for the storages of a client, in the process that has the network.
 func NewAppender(n *network.Network, c *client.Client) *Appender {
 	return &Appender{
-		storages: c.Carrier(), network: n, lanes: uint32(max(runtime.GOMAXPROCS(0)/coresPerLane, 1)),
-		large: semaphore.NewWeighted(packedbatch.Room), links: map[linkKey]*link{},
+		storages: c.Carrier(), network: n, shards: uint32(max(runtime.GOMAXPROCS(0)/coresPerShard, 1)),
+		largeBatches: semaphore.NewWeighted(packedbatch.Room), links: map[linkKey]*link{},
 	}
 }
 
-// SetMaster notes the address at which the master has been found. The storage of this process is called without
-// gRPC only while it is that master. The puts that it still has then leave it, as its disk may hang.
+// SetMaster records the address at which the master has been found. The storage of this process is called without gRPC
+// only while it is that master. After a change of the master, its pending tries fail, as its disk may hang.
 func (a *Appender) SetMaster(addr string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -89,8 +90,8 @@ func (a *Appender) Close() {
 	}
 }
 
-// link returns a lane's link to the node that is taken for the master. It does not wait for a connection.
-func (a *Appender) link(lane int) (*link, error) {
+// link returns a shard's link to the node that is taken for the master. It does not wait for a connection.
+func (a *Appender) link(shard int) (*link, error) {
 	addr, err := a.storages.Master()
 	if err != nil {
 		return nil, err
@@ -100,12 +101,12 @@ func (a *Appender) link(lane int) (*link, error) {
 	if a.closed {
 		return nil, client.ErrClosed
 	}
-	key := linkKey{addr: addr, lane: lane}
+	key := linkKey{addr: addr, shard: shard}
 	if addr == a.master {
 		key.local = storageAt(a.network, addr)
 	}
 	if l := a.links[key]; l != nil {
-		if at, err := l.closure(); err == nil || errors.Is(err, errNoGroups) && time.Since(at) < olderTime {
+		if at, err := l.closeReason(); err == nil || errors.Is(err, errNoSendGroups) && time.Since(at) < unsupportedRetryDelay {
 			return l, nil
 		}
 	}
@@ -121,23 +122,23 @@ func (a *Appender) link(lane int) (*link, error) {
 
 // Start begins the first tries of one sender's puts together, and never waits. The Sender learns of the end of each
 // try, perhaps before Start returns. It then passes the try to Append, as Put.Started. The list is not kept.
-func (a *Appender) Start(lane uint32, from Sender, tries []*Try) {
+func (a *Appender) Start(shard uint32, from Sender, tries []*Try) {
 	for _, t := range tries {
 		t.sender = from
 	}
-	if l, err := a.link(int(lane % a.lanes)); err == nil {
+	if l, err := a.link(int(shard % a.shards)); err == nil {
 		tries = l.add(tries)
 	}
 	for _, t := range tries {
 		t.err = errNotQueued
 	}
-	report(tries)
+	notifySenders(tries)
 }
 
 // Prepare makes t the first try of a put, for Start. It reports false for a large put, which only Append takes. The
 // context must have a deadline.
 func (a *Appender) Prepare(ctx context.Context, p *Put, t *Try) bool {
-	if p.large() {
+	if p.isLarge() {
 		return false
 	}
 	ctx, t.putSpan = a.begin(ctx, p)
@@ -177,7 +178,7 @@ func (a *Appender) Append(ctx context.Context, p Put) (results []*client.Result,
 	if first != nil && first.Confirmed() {
 		results = first.results
 	} else {
-		results, err = (&delivery{Appender: a, put: p}).run(ctx, first)
+		results, err = (&retrier{Appender: a, put: p}).run(ctx, first)
 	}
 	if span != nil {
 		a.storages.EndSpan(span, p.Messages[0].Proto(), results, err)

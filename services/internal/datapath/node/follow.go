@@ -10,11 +10,11 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// Follower takes the bounds of the queues from one storage.
+// Follower receives the first and next offsets of the queues from one storage.
 type Follower interface {
 	// Changed is called with all queues, and then with those that change. With more, the next call continues the list.
 	Changed(queues []*storagev1.Queue, more bool)
-	// NextMuting waits until a queue is to be muted or reported again. It fails only when ctx has ended.
+	// NextMuting waits until the storage should stop or resume reporting a queue. It fails only when ctx has ended.
 	NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error)
 	// End says that the storage is not followed any more. The Follower ignores the calls that a hung one makes later.
 	End()
@@ -63,7 +63,7 @@ func followOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Fol
 	return receiveBounds(stream.Recv, f)
 }
 
-// watchOverGRPC follows a storage of release 5 or earlier, which mutes nothing.
+// watchOverGRPC follows a storage of release 5 or earlier, which always reports all queues.
 func watchOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Follower) error {
 	stream, err := m.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
 	if err != nil {

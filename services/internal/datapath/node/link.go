@@ -17,8 +17,8 @@ import (
 const (
 	// groupBytes bounds a group of several sends, so that its bytes stay in the CPU's cache.
 	groupBytes = 256 << 10
-	// enoughSends is a group that is taken at once. A link that always yielded would get one group done for each round
-	// of thousands of readers, and fall behind them.
+	// enoughSends is the number of queued sends from which a link does not yield to gather more. A link that always
+	// yielded would get one group done for each round of thousands of readers, and fall behind them.
 	enoughSends = 64
 	// One timer of a link looks for tries whose context has ended. It runs sweepDelay after a deadline, so that tries
 	// share a sweep, and at least every sweepEvery, for those that were cancelled.
@@ -32,20 +32,20 @@ var errWrongAnswer = errdefs.New(errdefs.Internal, "SEND_ANSWER_MALFORMED", "the
 // that hangs holds only that goroutine. The queue is bounded by the memory that the proxy grants its requests.
 type link struct {
 	addr   string
-	cancel context.CancelCauseFunc // fails all of its tries with the cause.
+	cancel context.CancelCauseFunc // It fails all tries of the link with the cause.
 	wake   syncx.Wakeup
 
-	mu       sync.Mutex
-	last     uint64 // is the number of the last try.
-	queue    []*Try
-	sent     map[uint64]*Try
-	sweeper  *time.Timer
-	sweepFor time.Time // is the deadline for which the sweeper is set, or zero.
-	closed   error     // says why it takes no more tries.
-	closedAt time.Time
+	mu         sync.Mutex
+	lastNumber uint64 // It is the number of the last try.
+	queue      []*Try
+	sent       map[uint64]*Try
+	sweeper    *time.Timer
+	sweepAt    time.Time // It is the deadline for which the sweeper is set, or zero.
+	closed     error     // It says why the link takes no more tries.
+	closedAt   time.Time
 }
 
-// openLink returns a link whose goroutine is run. The link ends with the error of run.
+// openLink returns a link, and calls run in a new goroutine. The link ends with the error of run.
 func openLink(addr string, run func(context.Context, *link) error) *link {
 	ctx, cancel := context.WithCancelCause(tracing.Untraced(context.Background()))
 	l := &link{addr: addr, cancel: cancel, wake: syncx.NewWakeup(), sent: map[uint64]*Try{}}
@@ -54,7 +54,7 @@ func openLink(addr string, run func(context.Context, *link) error) *link {
 	return l
 }
 
-// add queues the tries whose turn it is, and returns the others.
+// add queues the tries that need not wait for an earlier put of their sender, and returns the others.
 func (l *link) add(tries []*Try) (others []*Try) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,13 +62,13 @@ func (l *link) add(tries []*Try) (others []*Try) {
 		return tries
 	}
 	for _, t := range tries {
-		after, joined := t.turn.Join(l.addr, l, l.last+1)
+		after, joined := t.turn.Join(l.addr, l, l.lastNumber+1)
 		if !joined {
 			others = append(others, t)
 			continue
 		}
-		l.last++
-		t.queuedAt(l.addr, l.last, after)
+		l.lastNumber++
+		t.setQueued(l.addr, l.lastNumber, after)
 		l.queue = append(l.queue, t)
 		l.sweepAfter(t.send.Deadline)
 	}
@@ -116,12 +116,12 @@ func (l *link) takeGroup(group []*sendgroup.Send) (_ []*sendgroup.Send, size int
 			l.wake.Send()
 			break
 		}
-		t.left, l.sent[t.send.Number] = true, t
+		t.wasSent, l.sent[t.send.Number] = true, t
 		group, size = append(group, &t.send), size+t.size
 	}
 	l.queue = slices.Delete(l.queue, 0, len(group)+len(expired))
 	l.mu.Unlock()
-	report(expired)
+	notifySenders(expired)
 	return group, size
 }
 
@@ -141,20 +141,20 @@ func (l *link) answer(outcomes []sendgroup.Outcome) {
 		ended = append(ended, t)
 	}
 	l.mu.Unlock()
-	report(ended)
+	notifySenders(ended)
 }
 
-// sweepAfter sees that a sweep follows a deadline. It needs the lock.
+// sweepAfter schedules a search for expired tries just after a deadline. The caller holds the lock.
 func (l *link) sweepAfter(deadline time.Time) {
-	if !l.sweepFor.IsZero() && !deadline.Before(l.sweepFor) {
+	if !l.sweepAt.IsZero() && !deadline.Before(l.sweepAt) {
 		return
 	}
 	now := time.Now()
-	if !l.sweepFor.IsZero() && !l.sweepFor.After(now) { // The sweep is about to run, and must not be put off.
+	if !l.sweepAt.IsZero() && !l.sweepAt.After(now) { // The sweep is about to run, and must not be put off.
 		return
 	}
 	wait := min(max(deadline.Sub(now), 0), sweepEvery)
-	if l.sweepFor = now.Add(wait); l.sweeper == nil {
+	if l.sweepAt = now.Add(wait); l.sweeper == nil {
 		l.sweeper = time.AfterFunc(wait+sweepDelay, l.sweep)
 	} else {
 		l.sweeper.Reset(wait + sweepDelay)
@@ -185,21 +185,21 @@ func (l *link) sweep() {
 		return true
 	}
 	l.mu.Lock()
-	l.sweepFor = time.Time{}
+	l.sweepAt = time.Time{}
 	maps.DeleteFunc(l.sent, func(_ uint64, t *Try) bool { return expires(t) })
 	l.queue = slices.DeleteFunc(l.queue, expires)
 	l.mu.Unlock()
-	report(ended)
+	notifySenders(ended)
 }
 
-// closure returns since when and why the link takes no tries, or nil.
-func (l *link) closure() (time.Time, error) {
+// closeReason returns since when and why the link takes no tries, or nil.
+func (l *link) closeReason() (time.Time, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.closedAt, l.closed
 }
 
-// close takes no more tries, and fails those that have not left. The others still get their answers.
+// close takes no more tries, and fails those that were not sent yet. The others still get their answers.
 func (l *link) close(cause error) {
 	l.mu.Lock()
 	ended := l.queue
@@ -209,10 +209,10 @@ func (l *link) close(cause error) {
 	for _, t := range ended {
 		t.err = cause
 	}
-	report(ended)
+	notifySenders(ended)
 }
 
-// fail is close for all tries. The outcome of those that have left is unknown, whatever the cause says.
+// fail closes the link and fails all its tries. The outcome of the sent ones is unknown, whatever the cause says.
 func (l *link) fail(cause error) {
 	l.close(cause)
 	l.mu.Lock()
@@ -220,9 +220,9 @@ func (l *link) fail(cause error) {
 	clear(l.sent)
 	l.mu.Unlock()
 	for _, t := range ended {
-		t.err, t.lost = cause, true
+		t.err, t.answerLost = cause, true
 	}
-	report(ended)
+	notifySenders(ended)
 }
 
 // runInProcess hands the groups to the storage of this process.

@@ -33,7 +33,7 @@ func (l *link) runOverGRPC(ctx context.Context, storages client.Carrier) error {
 		err = l.receiveOutcomes(stream)
 	// The storage is older, or does not take this proxy for a node. Its put methods then decide on each send.
 	case class == errdefs.Unimplemented, class == errdefs.PermissionDenied, class == errdefs.Unauthenticated:
-		return errNoGroups
+		return errNoSendGroups
 	}
 	if errors.Is(err, io.EOF) {
 		return errStreamEnded

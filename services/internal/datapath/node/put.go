@@ -22,10 +22,10 @@ type Put struct {
 	Messages []Message
 	// Listed says that the client has sent a batch, which may have a single message.
 	Listed bool
-	// Queue follows a route, which may be old.
+	// Queue is the id of the queue. It comes from a client's route, which may be out of date.
 	Queue   int32
 	Retries Retries
-	// Turn keeps the put behind earlier ones of its sender; nil: it has no order.
+	// Turn is the ordering ticket that keeps the put behind earlier ones of its sender. It may be nil.
 	Turn *turn.Turn
 	// Lane is any number that is the same for the puts of one sender. It spreads senders over the cores.
 	Lane uint32
@@ -34,7 +34,7 @@ type Put struct {
 	Tries
 }
 
-// IsBatch reports whether the put is stored as a batch, in which no message waits.
+// IsBatch reports whether the put is stored as a batch, which has no delayed or transactional messages.
 func (p *Put) IsBatch() bool { return p.Listed || len(p.Messages) > 1 }
 
 // size estimates the bytes of the put in a group.
@@ -47,8 +47,8 @@ func (p *Put) size() int {
 	return size
 }
 
-// large reports whether the put is more than a group.
-func (p *Put) large() bool { return len(p.Messages) > sendgroup.MaxMessages || p.size() > groupBytes }
+// isLarge reports whether the put exceeds the size of a group of sends.
+func (p *Put) isLarge() bool { return len(p.Messages) > sendgroup.MaxMessages || p.size() > groupBytes }
 
 // addMissingIDs sees that all copies of a message have the same UNIQ_KEY. The messages of a very large batch get theirs
 // from the storage, as a request has no room for them.
@@ -83,9 +83,9 @@ func (p *Put) addTrace(ctx context.Context) {
 // Tries is what all tries of a put have in common, so that a broker group stores it once. The zero value is for a put
 // that is not repeated.
 type Tries struct {
-	id       uint64 // of the first message; the others follow
+	id       uint64 // It is the put id of the first message; the other messages count on from it.
 	began    time.Time
-	repeated bool // an earlier try may be stored
+	repeated bool // An earlier try may be stored.
 }
 
 // Begin is called before each try. The first call gives the put its id.

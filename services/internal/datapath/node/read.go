@@ -58,16 +58,16 @@ func NewConsumer(n *network.Network, c *coordinator.Client) Consumer {
 	return consumer{c, n, new(readAhead)}
 }
 
-// consumer leaves the search for nodes, the detours and the retries to its client.
+// consumer leaves the search for nodes, the choice among them and the retries to its client.
 type consumer struct {
 	*coordinator.Client
 	network *network.Network
 	ahead   *readAhead
 }
 
-// Room is what a reader wants left free in the buffer of its records, bytes.
+// Room is the number of bytes that a reader wants left free in the buffer of its records.
 type Room struct {
-	// Front lies before the first record.
+	// Front is the free space before the first record.
 	Front int
 	// Added lets record.AppendPatched add so many bytes of properties to each record where it lies.
 	Added int
@@ -76,7 +76,7 @@ type Room struct {
 // Records is the result of a read. Its records are checked copies. A storage of release 2 sends messages instead.
 type Records struct {
 	*storagev1.GetResponse
-	// Buffer has all records, with their Room. The caller may return it to gRPC's pool. It is nil if the records lie
+	// Buffer has all records, with their padding. The caller may return it to gRPC's pool. It is nil if the records lie
 	// elsewhere, as after a single read over gRPC.
 	Buffer *[]byte
 }
@@ -92,7 +92,7 @@ func (c consumer) ReadAtOnce(
 	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
 ) (Records, bool) {
 	req.Raw = true
-	got, ok := c.ahead.readHeld(by, req, room)
+	got, ok := c.ahead.readBuffered(by, req, room)
 	if ok {
 		return got, true
 	}

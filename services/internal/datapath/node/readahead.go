@@ -18,87 +18,87 @@ import (
 // backlog, one call fetches the messages of many pulls.
 
 const (
-	// usualPull is the number of messages for which classic clients ask by default.
-	usualPull = 32
-	// aheadMessages and aheadBytes bound a short read ahead. Its reply takes one place: a pooled buffer of 256 KiB.
-	aheadMessages = 512
-	aheadBytes    = 248 << 10
-	// longMessages and longBytes bound a long read ahead, which takes longPlaces. A storage allows no more messages.
-	longMessages = 1024
-	longBytes    = 1016 << 10
-	longPlaces   = 4
-	// maxAhead is the number of places for a broker group. Queues that find none are read pull by pull.
-	maxAhead = 64
-	// maxWithLong is up to how many places may be in use with a new long read, so that further queues find a place.
-	maxWithLong = maxAhead * 3 / 4
-	// longPace is the time for each place within which a read must be fetched and pulled for the next to be long. So a
+	// defaultPullSize is the number of messages for which classic clients ask by default.
+	defaultPullSize = 32
+	// shortReadMessages and shortReadBytes bound a short read ahead. Its reply takes one slot: a pooled buffer of 256 KiB.
+	shortReadMessages = 512
+	shortReadBytes    = 248 << 10
+	// longReadMessages and longReadBytes bound a long read ahead, which takes longReadSlots. A storage allows no more messages.
+	longReadMessages = 1024
+	longReadBytes    = 1016 << 10
+	longReadSlots    = 4
+	// maxSlots is the number of buffer slots for a broker group. Queues that find none are read pull by pull.
+	maxSlots = 64
+	// maxSlotsWithLongRead is how many slots may be in use with a new long read, so that further queues find one.
+	maxSlotsWithLongRead = maxSlots * 3 / 4
+	// longReadTimePerSlot is the time for each slot within which a read must be fetched and pulled for the next to be long. So a
 	// slow disk, network or consumer gets short reads.
-	longPace = 50 * time.Millisecond
-	// aheadPace is how soon a pull must follow the last one to start a read ahead. A slower consumer gains nothing.
-	aheadPace = 100 * time.Millisecond
-	// aheadTime is how long messages wait for their pulls.
-	aheadTime = 2 * time.Second
+	longReadTimePerSlot = 50 * time.Millisecond
+	// maxPullGap is how soon a pull must follow the last one to start a read ahead. A slower consumer gains nothing.
+	maxPullGap = 100 * time.Millisecond
+	// readAheadTTL is how long messages that were read ahead are kept for their pulls.
+	readAheadTTL = 2 * time.Second
 )
 
-// aheadKey names the pull that would continue a read. The proxy has a position checked again after a reset, and when
+// nextPullKey names the pull that would continue a read. The proxy has a position checked again after a reset, and when
 // the master changes. Each check yields another Serving, so nothing that was read before a check is used after it.
-type aheadKey struct {
+type nextPullKey struct {
 	by                 *coordinator.Serving
 	group, topic, tags string
 	queue              int32
 	offset             int64
 }
 
-func keyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset int64) aheadKey {
-	return aheadKey{by, req.GetGroup(), req.GetTopic(), req.GetTagFilter(), req.GetQueueId(), offset}
+func keyOf(by *coordinator.Serving, req *storagev1.GetRequest, offset int64) nextPullKey {
+	return nextPullKey{by, req.GetGroup(), req.GetTopic(), req.GetTagFilter(), req.GetQueueId(), offset}
 }
 
-// run is a series of pulls, each of which continues the last.
-type run struct {
-	key     aheadKey
-	rest    *storagev1.GetResponse // what has been read and not handed out; nil: nothing
-	wire    *wireReply             // has the records of rest
-	expires time.Time
-	pulled  time.Time // when its last pull was answered
-	places  int       // that it holds while it has a rest or reads one
-	// Its next read may be long until longUntil. With onlyLong, its answers are too large for a short read to have two.
+// pullSeries is a series of pulls, each of which continues the last.
+type pullSeries struct {
+	key      nextPullKey
+	buffered *storagev1.GetResponse // It has the records that no pull has taken yet, or is nil.
+	codec    *zeroCopyCodec         // It owns the memory of the buffered records.
+	expires  time.Time
+	pulledAt time.Time // It is when the last pull was answered.
+	slots    int       // It counts the slots that the buffered records take.
+	// The next read may be long until longUntil. onlyLong says that a short read could not serve two pulls.
 	longUntil time.Time
 	onlyLong  bool
 }
 
-// readAhead holds the runs of one broker group. The zero value is empty.
+// readAhead holds the series of pulls of one broker group. The zero value is empty.
 type readAhead struct {
-	mu      sync.Mutex
-	runs    map[aheadKey]*run // a pull removes its run while it uses it
-	holding int               // the places of all runs
-	crowded bool              // since the last sweep, a run has found no place
-	sweeper *time.Timer       // nil while there are no runs
+	mu         sync.Mutex
+	series     map[nextPullKey]*pullSeries // A pull removes its series while it uses it.
+	usedSlots  int                         // It counts the buffer slots of all series.
+	outOfSlots bool                        // A series has found no slot since the last sweep.
+	sweeper    *time.Timer                 // It is nil while there are no series.
 }
 
-// fetchWith reads at the storage, with options for its gRPC call.
-type fetchWith func(*storagev1.GetRequest, ...grpc.CallOption) (Records, error)
+// fetchFunc reads at the storage, with options for its gRPC call.
+type fetchFunc func(*storagev1.GetRequest, ...grpc.CallOption) (Records, error)
 
-// read answers a request as the storage would have answered it at most aheadTime ago.
+// read answers a request as the storage would have answered it at most readAheadTTL ago.
 func (a *readAhead) read(
-	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room, from fetchWith,
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room, from fetchFunc,
 ) (got Records, err error) {
 	r, began := a.take(keyOf(by, req, req.GetQueueOffset())), time.Now()
-	if r.places > 0 {
+	if r.slots > 0 {
 		got, err = r.next(req, room, from)
 	}
 	// A read ahead may have failed at a damaged record that lies beyond this request.
-	if r.places == 0 || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
+	if r.slots == 0 || err != nil && ctx.Err() == nil && !errors.Is(err, coordinator.ErrOtherLog) {
 		var inProcess bool
-		if got, inProcess, err = readExactly(req, room, from); inProcess { // such a read costs no call
-			a.put(nil, r.places)
+		if got, inProcess, err = readExactly(req, room, from); inProcess { // Reading ahead would save no call.
+			a.put(nil, r.slots)
 			return got, err
 		}
-		if sizeOf(got) > aheadBytes/2 {
-			r.longUntil = began.Add(longPace)
+		if sizeOf(got) > shortReadBytes/2 {
+			r.longUntil = began.Add(longReadTimePerSlot)
 		}
 	}
 	if err != nil {
-		a.put(nil, r.places)
+		a.put(nil, r.slots)
 		return got, err
 	}
 	a.keep(r, by, req, got)
@@ -106,12 +106,12 @@ func (a *readAhead) read(
 }
 
 // readExactly reads no more than a request asks for. Many records pass only pooled buffers, as in a read ahead.
-func readExactly(req *storagev1.GetRequest, room Room, from fetchWith) (got Records, inProcess bool, err error) {
-	if req.GetMaxMessages() <= usualPull {
+func readExactly(req *storagev1.GetRequest, room Room, from fetchFunc) (got Records, inProcess bool, err error) {
+	if req.GetMaxMessages() <= defaultPullSize {
 		got, err = from(req)
 		return got, got.Buffer != nil, err
 	}
-	wire := newWireReply()
+	wire := newZeroCopyCodec()
 	defer wire.free()
 	got, err = from(req, grpc.ForceCodecV2(wire))
 	if err != nil || got.Buffer != nil || len(got.GetRecords()) == 0 {
@@ -120,57 +120,58 @@ func readExactly(req *storagev1.GetRequest, room Room, from fetchWith) (got Reco
 	return inOneBuffer(got.GetResponse, room), false, nil
 }
 
-// readHeld is read if the records were read ahead. The storage has counted those for one group only.
-func (a *readAhead) readHeld(by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, bool) {
+// readBuffered answers a request only from records that were read ahead. The storage has counted those for one consumer
+// group only.
+func (a *readAhead) readBuffered(by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, bool) {
 	a.mu.Lock()
-	r := a.runs[keyOf(by, req, req.GetQueueOffset())]
-	if r == nil || r.rest == nil || len(req.GetFurtherGroups()) > 0 || time.Now().After(r.expires) {
+	r := a.series[keyOf(by, req, req.GetQueueOffset())]
+	if r == nil || r.buffered == nil || len(req.GetFurtherGroups()) > 0 || time.Now().After(r.expires) {
 		a.mu.Unlock()
 		return Records{}, false
 	}
-	delete(a.runs, r.key) // it keeps its places
+	delete(a.series, r.key) // The series keeps its slots.
 	a.mu.Unlock()
 	got, err := r.next(req, room, nil)
 	if err != nil {
-		a.put(nil, r.places)
+		a.put(nil, r.slots)
 		return Records{}, false
 	}
 	a.keep(*r, by, req, got)
 	return got, true
 }
 
-// keep puts a run back for the pull that follows an answer, if that pull can gain by it.
-func (a *readAhead) keep(r run, by *coordinator.Serving, req *storagev1.GetRequest, got Records) {
-	held := r.places
-	if r.rest == nil && !isWorthReadingAhead(req, got) {
+// keep saves a series for the pull that follows an answer, if that pull can gain by it.
+func (a *readAhead) keep(r pullSeries, by *coordinator.Serving, req *storagev1.GetRequest, got Records) {
+	held := r.slots
+	if r.buffered == nil && !isWorthReadingAhead(req, got) {
 		a.put(nil, held)
 		return
 	}
-	r.key, r.pulled = keyOf(by, req, got.GetNextQueueOffset()), time.Now()
-	if r.rest == nil {
-		r.expires, r.places, r.onlyLong = r.pulled.Add(aheadPace), 0, sizeOf(got) > aheadBytes/2
+	r.key, r.pulledAt = keyOf(by, req, got.GetNextQueueOffset()), time.Now()
+	if r.buffered == nil {
+		r.expires, r.slots, r.onlyLong = r.pulledAt.Add(maxPullGap), 0, sizeOf(got) > shortReadBytes/2
 	}
 	a.put(new(r), held)
 }
 
-// next hands out the first part of the rest, which it reads if there is none.
-func (r *run) next(req *storagev1.GetRequest, room Room, from fetchWith) (Records, error) {
-	if r.rest == nil {
+// next returns the buffered records for one pull. It reads ahead first if there are none.
+func (r *pullSeries) next(req *storagev1.GetRequest, room Room, from fetchFunc) (Records, error) {
+	if r.buffered == nil {
 		wide := proto.CloneOf(req)
-		wide.MaxMessages, wide.MaxBytes = aheadMessages, aheadBytes
-		if r.places == longPlaces {
-			wide.MaxMessages, wide.MaxBytes = longMessages, longBytes
+		wide.MaxMessages, wide.MaxBytes = shortReadMessages, shortReadBytes
+		if r.slots == longReadSlots {
+			wide.MaxMessages, wide.MaxBytes = longReadMessages, longReadBytes
 		}
-		r.wire, r.longUntil = newWireReply(), time.Now().Add(time.Duration(r.places)*longPace)
-		got, err := from(wide, grpc.ForceCodecV2(r.wire))
+		r.codec, r.longUntil = newZeroCopyCodec(), time.Now().Add(time.Duration(r.slots)*longReadTimePerSlot)
+		got, err := from(wide, grpc.ForceCodecV2(r.codec))
 		if err != nil {
 			return Records{}, err
 		}
-		r.rest, r.expires = got.GetResponse, time.Now().Add(aheadTime)
+		r.buffered, r.expires = got.GetResponse, time.Now().Add(readAheadTTL)
 	}
-	first, rest, err := split(r.rest, req)
-	if r.rest = rest; rest == nil {
-		defer r.wire.free()
+	first, rest, err := split(r.buffered, req)
+	if r.buffered = rest; rest == nil {
+		defer r.codec.free()
 	}
 	if err != nil || len(first.GetRecords()) == 0 {
 		return Records{GetResponse: first}, err
@@ -178,83 +179,83 @@ func (r *run) next(req *storagev1.GetRequest, room Room, from fetchWith) (Record
 	return inOneBuffer(first, room), nil
 }
 
-// take removes the run that a pull continues. The result has places if it has a rest, or may read one.
-func (a *readAhead) take(key aheadKey) run {
+// take removes the series that a pull continues. The result has slots if it has buffered records, or may read ahead.
+func (a *readAhead) take(key nextPullKey) pullSeries {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	r := a.runs[key]
+	r := a.series[key]
 	if r == nil {
-		return run{}
+		return pullSeries{}
 	}
 	a.remove(r)
 	switch now := time.Now(); {
 	case now.After(r.expires):
-		return run{}
-	case r.rest != nil: // it keeps its places
-	case now.Before(r.longUntil) && a.holding+longPlaces <= maxWithLong:
-		r.places = longPlaces
+		return pullSeries{}
+	case r.buffered != nil: // The series keeps its slots.
+	case now.Before(r.longUntil) && a.usedSlots+longReadSlots <= maxSlotsWithLongRead:
+		r.slots = longReadSlots
 	case r.onlyLong:
-		return run{}
-	case a.holding < maxAhead:
-		r.places = 1
+		return pullSeries{}
+	case a.usedSlots < maxSlots:
+		r.slots = 1
 	default:
-		a.crowded = true
-		return run{}
+		a.outOfSlots = true
+		return pullSeries{}
 	}
-	a.holding += r.places
+	a.usedSlots += r.slots
 	return *r
 }
 
-// put gives back the places that a pull has held, and keeps a run for its next pull unless it is nil.
-func (a *readAhead) put(r *run, held int) {
+// put gives back the slots that a pull has held, and keeps a series for its next pull unless it is nil.
+func (a *readAhead) put(r *pullSeries, held int) {
 	if r == nil && held == 0 {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.holding -= held
-	if r == nil || a.runs[r.key] != nil {
+	a.usedSlots -= held
+	if r == nil || a.series[r.key] != nil {
 		return
 	}
 	if a.sweeper == nil {
-		a.runs, a.sweeper = map[aheadKey]*run{}, time.AfterFunc(aheadPace, a.sweep)
+		a.series, a.sweeper = map[nextPullKey]*pullSeries{}, time.AfterFunc(maxPullGap, a.sweep)
 	}
-	a.runs[r.key] = r
-	a.holding += r.places
+	a.series[r.key] = r
+	a.usedSlots += r.slots
 }
 
-// remove forgets a run. The caller holds the lock.
-func (a *readAhead) remove(r *run) {
-	delete(a.runs, r.key)
-	a.holding -= r.places
+// remove forgets a series. The caller holds the lock.
+func (a *readAhead) remove(r *pullSeries) {
+	delete(a.series, r.key)
+	a.usedSlots -= r.slots
 }
 
-// sweep frees the runs whose consumers have not gone on. While places are short, a pause is enough for that.
+// sweep frees the series whose consumers have not gone on. While slots are short, a pause is enough for that.
 func (a *readAhead) sweep() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
-	for _, r := range a.runs {
-		if now.After(r.expires) || a.crowded && now.Sub(r.pulled) >= aheadPace {
+	for _, r := range a.series {
+		if now.After(r.expires) || a.outOfSlots && now.Sub(r.pulledAt) >= maxPullGap {
 			a.remove(r)
 		}
 	}
-	a.crowded = false
-	if len(a.runs) == 0 {
-		a.runs, a.sweeper = nil, nil
+	a.outOfSlots = false
+	if len(a.series) == 0 {
+		a.series, a.sweeper = nil, nil
 	} else {
-		a.sweeper.Reset(aheadPace)
+		a.sweeper.Reset(maxPullGap)
 	}
 }
 
 // isWorthReadingAhead reports whether one call could serve several pulls like this one. The records of a light queue
 // state the offsets of another queue, so split could not divide them.
 func isWorthReadingAhead(req *storagev1.GetRequest, got Records) bool {
-	if record.IsLight(req.GetTopic()) || req.GetMaxMessages() > aheadMessages/2 {
+	if record.IsLight(req.GetTopic()) || req.GetMaxMessages() > shortReadMessages/2 {
 		return false
 	}
 	count, left := len(got.GetRecords()), got.GetMaxQueueOffset()-got.GetNextQueueOffset()
-	return count > 0 && left > int64(count) && sizeOf(got) <= min(longBytes/2, int(req.GetMaxBytes()))
+	return count > 0 && left > int64(count) && sizeOf(got) <= min(longReadBytes/2, int(req.GetMaxBytes()))
 }
 
 // sizeOf returns the bytes of all records.

@@ -82,18 +82,18 @@ func (b *backlog) pull(by *coordinator.Serving, offset int64, pulls int) int64 {
 func kibibyte() int { return 1 << 10 }
 
 func TestOnlyAQuickRunGetsLongReads(t *testing.T) {
-	const short, long = aheadMessages, longMessages
+	const short, long = shortReadMessages, longReadMessages
 	for name, tc := range map[string]struct {
 		pull        int32
 		call, pause time.Duration
 		want        []int32 // the messages for which the first calls ask
 	}{
 		"usual pulls":                  {32, 0, 0, []int32{32, short, long, long}},
-		"usual pulls, a slow storage":  {32, longPace, 0, []int32{32, short, short, short}},
-		"usual pulls, a slow consumer": {32, 0, longPace / 4, []int32{32, short, short, short}},
+		"usual pulls, a slow storage":  {32, longReadTimePerSlot, 0, []int32{32, short, short, short}},
+		"usual pulls, a slow consumer": {32, 0, longReadTimePerSlot / 4, []int32{32, short, short, short}},
 		"wide pulls":                   {256, 0, 0, []int32{256, long, long}},
-		"wide pulls, a slow storage":   {256, longPace, 0, []int32{256, 256, 256}},
-		"wide pulls, a slow consumer":  {256, 0, longPace, []int32{256, 256, 256}},
+		"wide pulls, a slow storage":   {256, longReadTimePerSlot, 0, []int32{256, 256, 256}},
+		"wide pulls, a slow consumer":  {256, 0, longReadTimePerSlot, []int32{256, 256, 256}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b, by, req := newBacklog(3000, kibibyte), new(coordinator.Serving), pullAt(0)
@@ -120,20 +120,20 @@ func TestOnlyAQuickRunGetsLongReads(t *testing.T) {
 func TestLongReadsKeepTheBoundAndLeavePlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBacklog(2000, kibibyte)
-		for range maxAhead {
+		for range maxSlots {
 			b.pull(new(coordinator.Serving), 0, 11) // into its second read ahead
 		}
 		held, byPlaces := 0, map[int]int{}
 		b.mu.Lock()
-		for _, r := range b.runs {
-			held += sizeOf(Records{GetResponse: r.rest})
-			byPlaces[r.places]++
+		for _, r := range b.series {
+			held += sizeOf(Records{GetResponse: r.buffered})
+			byPlaces[r.slots]++
 		}
 		b.mu.Unlock()
-		if held > 16<<20 || byPlaces[longPlaces] != 12 || byPlaces[1] != 16 {
+		if held > 16<<20 || byPlaces[longReadSlots] != 12 || byPlaces[1] != 16 {
 			t.Errorf("%d bytes are held, and the runs by their places are %v", held, byPlaces)
 		}
-		<-time.After(aheadTime + 2*aheadPace)
+		<-time.After(readAheadTTL + 2*maxPullGap)
 		synctest.Wait()
 		if holding, runs := b.size(); holding != 0 || runs != 0 {
 			t.Errorf("%d places are held, and %d runs are left", holding, runs)
@@ -173,7 +173,7 @@ func endsARead(got, want Records) bool {
 	if n == 0 || n >= len(want.GetRecords()) {
 		return false
 	}
-	short, _, err := split(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: longBytes})
+	short, _, err := split(want.GetResponse, &storagev1.GetRequest{MaxMessages: int32(n), MaxBytes: longReadBytes})
 	return err == nil && proto.Equal(got.GetResponse, short)
 }
 
@@ -205,7 +205,7 @@ func TestASlowConsumerIsNotReadAhead(t *testing.T) {
 		b, by, offset := newBacklog(1000, small), new(coordinator.Serving), int64(0)
 		for range 5 {
 			offset = b.pull(by, offset, 1)
-			<-time.After(aheadPace + 1)
+			<-time.After(maxPullGap + 1)
 		}
 		if b.calls != 5 {
 			t.Errorf("%d calls for 5 pulls", b.calls)
@@ -216,14 +216,14 @@ func TestASlowConsumerIsNotReadAhead(t *testing.T) {
 func TestWhatIsReadAheadIsBoundedAndFreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBacklog(1000, small)
-		for range 3 * maxAhead {
+		for range 3 * maxSlots {
 			b.pull(new(coordinator.Serving), 0, 3)
 		}
-		want := 2*maxAhead + 3*2*maxAhead
-		if holding, _ := b.size(); holding != maxAhead || b.calls != want {
-			t.Errorf("%d queues hold messages after %d calls, want %d after %d", holding, b.calls, maxAhead, want)
+		want := 2*maxSlots + 3*2*maxSlots
+		if holding, _ := b.size(); holding != maxSlots || b.calls != want {
+			t.Errorf("%d queues hold messages after %d calls, want %d after %d", holding, b.calls, maxSlots, want)
 		}
-		<-time.After(aheadTime + 2*aheadPace)
+		<-time.After(readAheadTTL + 2*maxPullGap)
 		synctest.Wait()
 		if holding, runs := b.size(); holding != 0 || runs != 0 {
 			t.Errorf("%d queues hold messages, and %d runs are left", holding, runs)
@@ -234,11 +234,11 @@ func TestWhatIsReadAheadIsBoundedAndFreed(t *testing.T) {
 func TestConsumersThatHaveLeftGiveWayToABusyOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, by := newBacklog(1000, small), new(coordinator.Serving)
-		for range maxAhead {
+		for range maxSlots {
 			b.pull(new(coordinator.Serving), 0, 3)
 		}
 		offset := b.pull(by, 0, 2)
-		<-time.After(aheadPace + 1)
+		<-time.After(maxPullGap + 1)
 		b.calls = 0
 		if b.pull(by, offset, 17); b.calls != 2 {
 			t.Errorf("%d calls for 17 pulls", b.calls)
@@ -249,24 +249,24 @@ func TestConsumersThatHaveLeftGiveWayToABusyOne(t *testing.T) {
 func (b *backlog) size() (holding, runs int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.holding, len(b.runs)
+	return b.usedSlots, len(b.series)
 }
 
 func TestOnlyWhatWasReadAheadIsHandedOutAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, by := newBacklog(4*aheadMessages, small), new(coordinator.Serving)
+		b, by := newBacklog(4*shortReadMessages, small), new(coordinator.Serving)
 		offset := b.pull(by, 0, 2)
-		if _, ok := b.readHeld(new(coordinator.Serving), pullAt(offset), Room{}); ok {
+		if _, ok := b.readBuffered(new(coordinator.Serving), pullAt(offset), Room{}); ok {
 			t.Error("records from before a check are handed out")
 		}
 		for {
-			got, ok := b.readHeld(by, pullAt(offset), Room{})
+			got, ok := b.readBuffered(by, pullAt(offset), Room{})
 			if !ok {
 				break
 			}
 			offset += int64(len(got.GetRecords()))
 		}
-		if holding, runs := b.size(); offset != 32+aheadMessages || holding != 0 || runs != 1 {
+		if holding, runs := b.size(); offset != 32+shortReadMessages || holding != 0 || runs != 1 {
 			t.Errorf("at the offset %d, %d of %d runs hold records", offset, holding, runs)
 		}
 	})

@@ -17,32 +17,32 @@ import (
 
 // Outcomes of a try that never leave this package.
 var (
-	errNotQueued = errors.New("the put has to wait for its turn, or for another link")
-	errNoGroups  = errors.New("the storage takes no groups from this proxy")
+	errNotQueued    = errors.New("the put has to wait for its turn, or for another link")
+	errNoSendGroups = errors.New("the storage takes no groups from this proxy")
 )
 
 // Try is one try of a put at one node. It belongs to its link until the Sender gets it back.
 type Try struct {
-	// Owner is for the caller of Start.
+	// Owner is any value by which the caller of Start finds its request again.
 	Owner any
 
 	ctx    context.Context //nolint:containedctx // No goroutine waits for a try.
 	send   sendgroup.Send
-	size   int // estimates its bytes in a group.
+	size   int // It estimates the bytes of the try in a group.
 	turn   *turn.Turn
 	sender Sender
 	// The spans are nil unless the trace is recorded.
 	span, putSpan trace.Span
 	claimed       bool // Append has taken it over.
 
-	addr    string
-	left    bool // It may have reached the storage.
-	lost    bool // Its link has ended without an answer to it.
-	results []*client.Result
-	err     error
+	addr       string
+	wasSent    bool // It may have reached the storage.
+	answerLost bool // Its link has ended without an answer to it.
+	results    []*client.Result
+	err        error
 }
 
-// Sender is who has started tries. It must be comparable.
+// Sender gets the outcomes of the tries that it has started. It must be comparable.
 type Sender interface {
 	// Tried takes tries that have ended. It must not wait, or keep the list.
 	Tried(tries []*Try)
@@ -68,8 +68,8 @@ func (t *Try) prepare(ctx context.Context, p *Put) {
 	}
 }
 
-// queuedAt notes that a link has taken the try.
-func (t *Try) queuedAt(addr string, number, after uint64) {
+// setQueued records that a link has taken the try.
+func (t *Try) setQueued(addr string, number, after uint64) {
 	t.addr, t.send.Number, t.send.After = addr, number, after
 	if parent := trace.SpanFromContext(t.ctx); parent.IsRecording() {
 		ctx, span := t.send.StartSpan(t.ctx, parent.TracerProvider(), trace.SpanKindClient)
@@ -90,8 +90,8 @@ func (t *Try) expire() bool {
 // asCallError returns the error of a context as a gRPC call would.
 func asCallError(err error) error { return grpcx.FromStatus(status.FromContextError(err).Err()) }
 
-// report gives ended tries back to their senders, neighbours together.
-func report(tries []*Try) {
+// notifySenders gives ended tries back to their senders, with one call for adjacent tries of a sender.
+func notifySenders(tries []*Try) {
 	from := 0
 	for i, t := range tries {
 		if t.span != nil {

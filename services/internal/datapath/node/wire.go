@@ -20,17 +20,19 @@ const recordsField = 7
 // smallestRecord is the size of a record without a body, a topic or properties.
 const smallestRecord = 91
 
-// wireReply is the codec of one wide read. It leaves the records in the pooled buffers in which they have arrived. An
-// allocation for each record would be a fifth of what a backlog costs the proxy.
-type wireReply struct {
+// zeroCopyCodec is the codec of one read of many records. It leaves the records in the pooled buffers in which they have
+// arrived. An allocation for each record would be a fifth of what a backlog costs the proxy.
+type zeroCopyCodec struct {
 	encoding.CodecV2
 	frames mem.BufferSlice
 }
 
-func newWireReply() *wireReply { return &wireReply{CodecV2: encoding.GetCodecV2(protocodec.Name)} }
+func newZeroCopyCodec() *zeroCopyCodec {
+	return &zeroCopyCodec{CodecV2: encoding.GetCodecV2(protocodec.Name)}
+}
 
 // Unmarshal implements encoding.CodecV2.
-func (w *wireReply) Unmarshal(data mem.BufferSlice, v any) error {
+func (w *zeroCopyCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	resp, ok := v.(*storagev1.GetResponse)
 	if !ok {
 		return w.CodecV2.Unmarshal(data, v)
@@ -40,8 +42,8 @@ func (w *wireReply) Unmarshal(data mem.BufferSlice, v any) error {
 	return decodeInPlace(w.frames, resp)
 }
 
-// free ends the life of the records.
-func (w *wireReply) free() {
+// free returns the buffers to their pool. The records must not be used afterwards.
+func (w *zeroCopyCodec) free() {
 	w.frames.Free()
 	w.frames = nil
 }
@@ -49,7 +51,7 @@ func (w *wireReply) free() {
 // decodeInPlace is proto.Unmarshal, but each record that lies within one frame points into it.
 func decodeInPlace(frames mem.BufferSlice, resp *storagev1.GetResponse) error {
 	var others []byte
-	records := make([][]byte, 0, min(longMessages, frames.Len()/smallestRecord))
+	records := make([][]byte, 0, min(longReadMessages, frames.Len()/smallestRecord))
 	for in := (fieldReader{later: frames, left: frames.Len()}); in.left > 0; {
 		field := in.take(in.nextSize())
 		number, kind, tag := protowire.ConsumeTag(field)
@@ -70,7 +72,7 @@ func decodeInPlace(frames mem.BufferSlice, resp *storagev1.GetResponse) error {
 type fieldReader struct {
 	frame []byte // what is left of the present frame
 	later mem.BufferSlice
-	left  int // bytes in both
+	left  int // It counts the unread bytes of all frames.
 }
 
 // nextSize returns the size of the next field. At an unusual or broken field, it returns all that is left.
@@ -121,7 +123,7 @@ func inOneBuffer(resp *storagev1.GetResponse, room Room) Records {
 	for i, raw := range resp.GetRecords() {
 		n := copy(free, raw)
 		resp.Records[i] = free[:n:n]
-		if record.Decode(raw, &v) == nil { // else the caller meets the error
+		if record.Decode(raw, &v) == nil { // Otherwise the caller meets the error when it decodes the record.
 			n = max(n, record.PatchedSize(&v, room.Added))
 		}
 		free = free[n:]

@@ -37,7 +37,7 @@ func FuzzDecodeInPlaceAgreesWithProtobuf(f *testing.F) {
 }
 
 func TestAReadAheadAllocatesNothingForEachRecord(t *testing.T) {
-	data, _ := proto.Marshal(&storagev1.GetResponse{Records: newBacklog(aheadMessages, small).records})
+	data, _ := proto.Marshal(&storagev1.GetResponse{Records: newBacklog(shortReadMessages, small).records})
 	var resp storagev1.GetResponse
 	frames := mem.BufferSlice{mem.SliceBuffer(data)}
 	if n := testing.AllocsPerRun(5, func() { _ = decodeInPlace(frames, &resp) }); n > 4 {
@@ -53,13 +53,15 @@ type spoiling struct {
 
 func (p *spoiling) Put(b *[]byte) { clear(*b); p.freed++ }
 
-func TestAnswersOutliveTheBufferOfTheirReadAhead(t *testing.T) { testAnswersOutlive(t, usualPull) }
+func TestAnswersOutliveTheBufferOfTheirReadAhead(t *testing.T) {
+	testAnswersOutlive(t, defaultPullSize)
+}
 
 func TestAnswersOutliveTheBufferOfTheirWideRead(t *testing.T) { testAnswersOutlive(t, 600) }
 
 func testAnswersOutlive(t *testing.T, pullSize int32) {
 	synctest.Test(t, func(t *testing.T) {
-		b, by, pool := newBacklog(32+2*aheadMessages, small), new(coordinator.Serving), new(spoiling)
+		b, by, pool := newBacklog(32+2*shortReadMessages, small), new(coordinator.Serving), new(spoiling)
 		overGRPC := func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
 			got, err := b.get(req)
 			if len(opts) == 0 {

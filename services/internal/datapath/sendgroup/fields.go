@@ -25,7 +25,7 @@ func flagOf(set bool) int64 {
 	return 0
 }
 
-// fieldReader reads numbers and byte strings. After the first fault, which it notes, it returns the least values.
+// fieldReader reads numbers and byte strings. After the first fault, kept in err, it returns the lowest allowed values.
 type fieldReader struct {
 	data []byte
 	at   int

@@ -17,7 +17,7 @@ const (
 	groupTag = 1<<3 | byte(protowire.BytesType)
 	// headSize is the size of that tag and of the length, which is padded so that it can be written last.
 	headSize = 6
-	// maxPooled bounds the buffers that are used again, bytes.
+	// maxPooled bounds the buffers that are used again, in bytes.
 	maxPooled = 8 << 20
 )
 

@@ -32,9 +32,10 @@ type Send struct {
 	Messages []Message
 	Batch    bool
 	Queue    int32
-	// PutID is the same in all tries. It belongs to the first message, and the others count on from it; 0: none.
+	// PutID is the same in all tries. It belongs to the first message, and the others count on from it. It is 0 if the
+	// put has no id.
 	PutID uint64
-	// If an earlier try may be stored, FirstTry is when the first one began, and Age is how long ago that was, ms.
+	// If an earlier try may be stored, FirstTry is when the first one began, and Age is how long ago that was, in ms.
 	FirstTry, Age int64
 	// Deadline is when the proxy stops waiting for the outcome.
 	Deadline time.Time

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// leastMessageSize is the size of an encoded message that is empty, bytes.
-	leastMessageSize = 6
-	// longestTime bounds the time that is left for a send.
-	longestTime = time.Hour
+	// minMessageSize is the size of an encoded message that is empty, in bytes.
+	minMessageSize = 6
+	// maxTimeLeft bounds the time that is left for a send.
+	maxTimeLeft = time.Hour
 )
 
 // AppendGroup appends the encoding of a group. Each deadline becomes the time that is left, as clocks differ.
@@ -24,7 +24,7 @@ func AppendGroup(b []byte, group []*Send, now time.Time) []byte {
 	}
 	b = appendNumbers(b, int64(count))
 	for _, s := range group {
-		left := min(max(s.Deadline.Sub(now), 0), longestTime)
+		left := min(max(s.Deadline.Sub(now), 0), maxTimeLeft)
 		b = appendNumbers(b, int64(s.Number), int64(s.After), flagOf(s.Batch), int64(s.Queue), int64(s.PutID),
 			s.FirstTry, s.Age, left.Milliseconds())
 		var room [18]byte
@@ -49,13 +49,13 @@ func Peek(encoded []byte) (messages int, first uint64) {
 }
 
 func (r *fieldReader) messageCount() int {
-	return int(r.number("messages", 1, int64(len(r.data)/leastMessageSize)))
+	return int(r.number("messages", 1, int64(len(r.data)/minMessageSize)))
 }
 
 // Decoder reads the groups of one session. The zero value is ready.
 type Decoder struct {
-	last     uint64 // is the number of the last send.
-	topic    string // is the topic of the last send.
+	last     uint64 // It is the number of the last send.
+	topic    string // It is the topic of the last send.
 	sends    []Send
 	group    []*Send
 	messages []Message
@@ -104,7 +104,7 @@ func (d *Decoder) send(r *fieldReader, free []Message, now time.Time) (s Send) {
 	if s.FirstTry != 0 && s.PutID == 0 {
 		r.fail("put_id")
 	}
-	s.Deadline = now.Add(time.Duration(r.number("time_left", 0, longestTime.Milliseconds())) * time.Millisecond)
+	s.Deadline = now.Add(time.Duration(r.number("time_left", 0, maxTimeLeft.Milliseconds())) * time.Millisecond)
 	s.TraceParent = string(r.bytes("traceparent"))
 	if topic := r.bytes("topic"); string(topic) != d.topic {
 		d.topic = string(topic)

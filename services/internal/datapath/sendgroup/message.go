@@ -13,7 +13,7 @@ import (
 type Message struct {
 	Topic                         string
 	Flag, SysFlag, ReconsumeTimes int32
-	BornTimestamp                 int64 // ms; 0: now
+	BornTimestamp                 int64 // It is in milliseconds, and 0 means now.
 	BornHost                      netip.AddrPort
 	Body                          []byte
 	// Properties are encoded by record.AppendProperty: UTF-8, each name once, and no __CRC32#.

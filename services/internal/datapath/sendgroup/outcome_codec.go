@@ -11,8 +11,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// The sizes of an encoded result, bytes.
-const leastResultSize, usualResultSize = 12, 80
+// The sizes of an encoded result, in bytes.
+const minResultSize, usualResultSize = 12, 80
 
 // EncodeOutcomes returns the encoding of outcomes.
 func EncodeOutcomes(outcomes []Outcome) []byte {
@@ -44,13 +44,13 @@ func DecodeOutcomes(list []Outcome, encoded []byte) ([]Outcome, error) {
 		size := len(r.bytes(field))
 		return all[r.at-size : r.at]
 	}
-	free := NewResults(int(r.number("results", 0, int64(len(encoded)/leastResultSize))))
+	free := NewResults(int(r.number("results", 0, int64(len(encoded)/minResultSize))))
 	for r.more() {
 		o := Outcome{Number: uint64(r.number("number", 1, math.MaxInt64))}
 		if count := r.number("results", 0, int64(len(free))); count > 0 {
 			o.Results, free = free[:count:count], free[count:]
 		} else {
-			o.Err = r.refusal()
+			o.Err = r.statusError()
 		}
 		for _, result := range o.Results {
 			result.Status, result.Offset = storagev1.PutStatus(r.int32("status")), r.int64("offset")
@@ -67,8 +67,8 @@ func DecodeOutcomes(list []Outcome, encoded []byte) ([]Outcome, error) {
 	return list, r.err
 }
 
-// refusal reads the error of an outcome.
-func (r *fieldReader) refusal() error {
+// statusError reads the error of an outcome.
+func (r *fieldReader) statusError() error {
 	var s statuspb.Status
 	if proto.Unmarshal(r.bytes("error"), &s) != nil || s.GetCode() == 0 {
 		r.fail("error")

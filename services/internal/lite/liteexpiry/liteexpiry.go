@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
-// Topic has the records in its queue 0.
+// Topic has the expiry records in its queue 0.
 const Topic = rocketmq.SystemPrefix + "TANDEM_LITE_EXPIRY"
 
 // MaxQueues bounds the queues in one call of ExpireLiteQueues.

@@ -5,8 +5,8 @@ type Candidate struct {
 	Broker string
 	// Part is nil if no part was found there.
 	Part *Part
-	// Suspected says that the broker group has not answered, and that there is reason to expect a part there.
-	Suspected bool
+	// MayHavePart says that the broker group has not answered, and that there is reason to expect a part there.
+	MayHavePart bool
 }
 
 // Choose returns the home of a lite topic. hashed is the broker group to which the hash of its name leads. If decided
@@ -17,7 +17,7 @@ func Choose(candidates []Candidate, hashed string) (home string, decided bool) {
 	for _, c := range candidates {
 		switch {
 		case c.Part == nil:
-			if c.Suspected && (suspect == "" || suspect == hashed) {
+			if c.MayHavePart && (suspect == "" || suspect == hashed) {
 				suspect = c.Broker
 			}
 		case latest == nil, c.Part.LastSent > latest.LastSent, c.Part.LastSent == latest.LastSent && c.Broker == hashed:

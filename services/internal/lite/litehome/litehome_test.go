@@ -12,7 +12,7 @@ import (
 )
 
 func TestChoose(t *testing.T) {
-	none, suspected := Candidate{}, Candidate{Suspected: true}
+	none, suspected := Candidate{}, Candidate{MayHavePart: true}
 	older, newer := Candidate{Part: &Part{LastSent: 1}}, Candidate{Part: &Part{LastSent: 2}}
 	for name, c := range map[string]struct {
 		other, hashed Candidate
@@ -65,12 +65,12 @@ func TestOffsetOptionsSpanTheParts(t *testing.T) {
 	for n, want := range map[int64][]int64{
 		0: {4, 3}, 1: {4, 2}, 2: {4, 1}, 3: {3, 1}, 4: {3, 0}, 5: {2, 0}, 7: {0, 0}, math.MaxInt64: {0, 0},
 	} {
-		if got, err := StartsOfTail(t.Context(), parts, n); err != nil || !slices.Equal(got, want) {
+		if got, err := OffsetsOfLastMessages(t.Context(), parts, n); err != nil || !slices.Equal(got, want) {
 			t.Errorf("the last %d messages begin at %v, %v; want %v", n, got, err, want)
 		}
 	}
 	for offset, want := range map[int64][]int64{0: {0, 0}, 2: {2, 0}, 4: {4, 1}, 9: {9, 9}} {
-		if got, err := StartsOfOffset(t.Context(), parts, offset); err != nil || !slices.Equal(got, want) {
+		if got, err := OffsetsFrom(t.Context(), parts, offset); err != nil || !slices.Equal(got, want) {
 			t.Errorf("the offset %d begins at %v, %v; want %v", offset, got, err, want)
 		}
 	}

@@ -15,7 +15,7 @@ type Part struct {
 	// First and End are the queue offsets of the first message and of the next one.
 	First, End int64
 	// LastStored is when the last message entered the queue, and LastSent is when it was sent, in milliseconds since
-	// 1970. They differ only after DateParts.
+	// 1970. They differ only after LoadSendTimes.
 	LastStored, LastSent int64
 
 	node  storagev1.MessageServiceClient
@@ -48,10 +48,10 @@ func FindPart(ctx context.Context, storages *client.Client, address, queue strin
 	}, nil
 }
 
-// DateParts prepares Choose for a lite topic with several parts. A delayed or transactional message can enter a part
-// long after the lite topic has gone on elsewhere, and must not draw it back. A message that cannot be read counts by
-// its store time.
-func DateParts(ctx context.Context, candidates []Candidate) {
+// LoadSendTimes sets LastSent, which Choose needs for a lite topic with several parts. A delayed or transactional message
+// can enter a part long after the lite topic has gone on elsewhere, and must not draw it back. A message that cannot be
+// read counts by its store time.
+func LoadSendTimes(ctx context.Context, candidates []Candidate) {
 	var parts []*Part
 	for _, c := range candidates {
 		if c.Part != nil {

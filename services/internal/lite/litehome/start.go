@@ -9,8 +9,8 @@ import (
 // This file applies a subscriber's offset option to a lite topic with several parts. Each part counts its offsets from
 // 0, so only the store times relate the parts to each other.
 
-// StartsOfTail returns the offset in each part from which the last n messages of all parts together are read.
-func StartsOfTail(ctx context.Context, parts []*Part, n int64) ([]int64, error) {
+// OffsetsOfLastMessages returns the offset in each part from which the last n messages of all parts together are read.
+func OffsetsOfLastMessages(ctx context.Context, parts []*Part, n int64) ([]int64, error) {
 	// Bisection finds the millisecond in which the tail begins: at most n messages were stored at late or after it.
 	var early, late, taken int64
 	var earlier, starts []int64
@@ -19,7 +19,7 @@ func StartsOfTail(ctx context.Context, parts []*Part, n int64) ([]int64, error) 
 	}
 	for late-early > 1 && taken < n {
 		middle := early + (late-early)/2
-		offsets, count, err := startsAtTime(ctx, parts, middle)
+		offsets, count, err := offsetsAtTime(ctx, parts, middle)
 		switch {
 		case err != nil:
 			return nil, err
@@ -36,9 +36,9 @@ func StartsOfTail(ctx context.Context, parts []*Part, n int64) ([]int64, error) 
 	return starts, nil
 }
 
-// StartsOfOffset returns the offset in each part from which a subscriber reads who names one offset. Several parts can
+// OffsetsFrom returns the offset in each part from which a subscriber reads who names one offset. Several parts can
 // have reached that offset. The part that has reached it first counts, so that no message is skipped.
-func StartsOfOffset(ctx context.Context, parts []*Part, offset int64) ([]int64, error) {
+func OffsetsFrom(ctx context.Context, parts []*Part, offset int64) ([]int64, error) {
 	named, since := -1, int64(0)
 	starts := make([]int64, len(parts))
 	for i, p := range parts {
@@ -56,15 +56,15 @@ func StartsOfOffset(ctx context.Context, parts []*Part, offset int64) ([]int64, 
 	if named < 0 {
 		return starts, nil
 	}
-	starts, _, err := startsAtTime(ctx, parts, since)
+	starts, _, err := offsetsAtTime(ctx, parts, since)
 	if err == nil {
 		starts[named] = offset
 	}
 	return starts, err
 }
 
-// startsAtTime returns where the messages begin that were stored at or after a time, and how many they are.
-func startsAtTime(ctx context.Context, parts []*Part, millis int64) (starts []int64, count int64, _ error) {
+// offsetsAtTime returns where the messages begin that were stored at or after a time, and how many they are.
+func offsetsAtTime(ctx context.Context, parts []*Part, millis int64) (starts []int64, count int64, _ error) {
 	for _, p := range parts {
 		resp, err := p.node.SearchOffset(ctx,
 			&storagev1.SearchOffsetRequest{Topic: p.queue, StoreTimestamp: millis, Local: true})

@@ -21,7 +21,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq/remoting/frame"
 )
 
-// Gate is the guard of a proxy.
+// Gate authenticates the clients of a proxy, and checks their rights.
 type Gate struct {
 	*authz.Guard
 	// Cluster is the resource of requests about brokers.
@@ -35,7 +35,8 @@ type Gate struct {
 // Enforces reports whether denied requests fail.
 func (g *Gate) Enforces() bool { return g.Mode() == authz.Enforce }
 
-// Peer is one connection. It is nil where rights are off. Its methods may be called concurrently.
+// Peer authenticates the requests of one client connection. It is nil where rights are off. Its methods may be called
+// concurrently.
 type Peer struct {
 	gate     *Gate
 	from     netip.AddrPort
@@ -43,7 +44,7 @@ type Peer struct {
 	verifier signatureVerifier
 }
 
-// Peer returns the peer of a connection. The state is nil without TLS.
+// Peer returns the authenticator for a new connection. The state is nil without TLS.
 func (g *Gate) Peer(remote net.Addr, state *tls.ConnectionState) *Peer {
 	if !g.On() {
 		return nil
@@ -84,7 +85,7 @@ func (g *Gate) AwaitVersion(ctx context.Context, v rights.Version) {
 	}
 }
 
-// addressOf gives an address without IP one that no rule for loopback matches.
+// addressOf returns the IP address and port of a. Without one it returns 0.0.0.0, which no rule for loopback matches.
 func addressOf(a net.Addr) netip.AddrPort {
 	p, err := netip.ParseAddrPort(a.String())
 	if err != nil {
@@ -100,7 +101,7 @@ func (p *Peer) ByHeader(method, authorization, dateTime string) Caller {
 	}
 	if token, ok := strings.CutPrefix(authorization, grpcx.BearerPrefix); ok {
 		name, _, found := strings.Cut(token, ":")
-		if !found { // all of it may be a secret
+		if !found { // The whole token may be a secret.
 			name = ""
 		}
 		return p.caller(method, name, authz.ByToken(token))
@@ -118,7 +119,8 @@ func (p *Peer) ByFields(method string, header *frame.Command, body []byte) Calle
 	return p.bySignature(method, &signed, err)
 }
 
-// bySignature keeps nothing of the request. After a change the caller stays known while its secret is the account's.
+// bySignature returns who has signed a request, and keeps nothing of that request. After a change of the accounts, the
+// caller stays authenticated as long as its account has the same secret.
 func (p *Peer) bySignature(method string, signed *signedRequest, malformed error) Caller {
 	name := signed.AccessKey
 	switch {
@@ -153,8 +155,8 @@ func (p *Peer) caller(method, claimed string, proof authz.Proof) Caller {
 // Caller is who makes a request. The zero value serves a proxy whose rights are off, and may do everything.
 type Caller struct {
 	*authz.Caller
-	gate    *Gate
-	claimed string
+	gate      *Gate
+	accessKey string
 }
 
 type callerKey struct{}
@@ -173,8 +175,8 @@ func From(ctx context.Context) Caller {
 	return c
 }
 
-// maxID is the longest id of a client, bytes.
-const maxID = 255
+// maxClientIDLength is the longest id of a client, in bytes.
+const maxClientIDLength = 255
 
 // Own returns a name for a client id that no other account can have. Clients choose their ids, and others see them.
 // In mode audit it does not change when the account is created.
@@ -183,11 +185,11 @@ func (c Caller) Own(clientID string) string {
 		return clientID
 	}
 	name := c.Name()
-	if name == "" && !c.gate.Snapshot().IsSecret(c.claimed) { // mode audit serves a client that swaps key and secret
-		name = c.claimed
+	if name == "" && !c.gate.Snapshot().IsSecret(c.accessKey) { // mode audit serves a client that swaps key and secret
+		name = c.accessKey
 	}
 	id := cmp.Or(name, rights.Anonymous) + "/" + clientID // no account has a slash
-	if len(id) > maxID {
+	if len(id) > maxClientIDLength {
 		sum := sha256.Sum256([]byte(id))
 		return "/" + hex.EncodeToString(sum[:])
 	}
@@ -199,8 +201,8 @@ func (c Caller) Gone() bool {
 	return c.Caller != nil && c.Identity() == nil && !c.May(authz.See, rights.Resource{})
 }
 
-// CheckRoute is Check for the queues of a topic, which any right on it shows. The request does not say whether a
-// producer or a consumer asks, so the denial names both grants.
+// CheckRoute checks that the caller may see a topic's route, for which any right on the topic is enough. The request
+// does not say whether a producer or a consumer asks, so the denial names both grants.
 func (c Caller) CheckRoute(topic string) error {
 	on := rights.Topic(topic)
 	if c.Caller == nil || c.Strict().May(authz.See, on) {
@@ -213,7 +215,7 @@ func (c Caller) CheckRoute(topic string) error {
 	return err
 }
 
-// Creating calls create for a topic that a request creates on its way, if the caller may.
+// Creating checks that the caller may create a topic automatically, calls create, and audits the result.
 func (c Caller) Creating(topic string, create func() error) error {
 	on := rights.Topic(topic)
 	err := c.Check(rights.Create, on)
@@ -224,7 +226,7 @@ func (c Caller) Creating(topic string, create func() error) error {
 	return err
 }
 
-// OrInvalid returns what is wrong with a name in place of its denial, as no grant would help. invalid may be nil.
+// OrInvalid returns the error about an invalid name, if there is one, in place of a denial: no grant would help.
 func OrInvalid(denial, invalid error) error {
 	if invalid != nil && errdefs.ClassOf(denial) == errdefs.PermissionDenied {
 		return invalid

@@ -83,12 +83,12 @@ func TestOnlyACallerWithoutCredentialsIsAnonymous(t *testing.T) {
 func TestNoAccountCanNameAnothersClient(t *testing.T) {
 	g, p := open(t, authz.Audit)
 	g.install(rights.Anonymous)
-	early, long, seen := p.signedBy("app", "secret").Own("c"), strings.Repeat("c", maxID), map[string]bool{}
+	early, long, seen := p.signedBy("app", "secret").Own("c"), strings.Repeat("c", maxClientIDLength), map[string]bool{}
 	for _, id := range []string{
 		early, p.signedBy("", "").Own("app/c"), p.signedBy("", "").Own("c"), p.signedBy("ap", "").Own("p/c"),
 		p.signedBy("app", "").Own(long), p.signedBy("other", "").Own(long),
 	} {
-		if seen[id] || len(id) > maxID {
+		if seen[id] || len(id) > maxClientIDLength {
 			t.Errorf("%s is taken, or too long", id)
 		}
 		seen[id] = true

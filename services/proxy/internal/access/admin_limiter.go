@@ -16,23 +16,23 @@ var ErrTooManyAdminCalls = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_ADMI
 	WithRemedy("make fewer calls at a time, close streams that you do not need, or ask another proxy").
 	WithRetry(200 * time.Millisecond)
 
-// bounds apply to one kind of call. The open calls that cannot run wait for their turn.
-type bounds struct {
+// callLimits apply to one kind of call. The open calls that cannot run wait for their turn.
+type callLimits struct {
 	open, running int64
 	duration      time.Duration
 }
 
 var (
-	unaryBounds  = bounds{open: 256, running: 32, duration: 10 * time.Minute}
-	streamBounds = bounds{open: 64, running: 64, duration: 24 * time.Hour}
+	unaryBounds  = callLimits{open: 256, running: 32, duration: 10 * time.Minute}
+	streamBounds = callLimits{open: 64, running: 64, duration: 24 * time.Hour}
 )
 
-// shares is the number of callers that it takes to use up a bound.
-const shares = 4
+// callersPerBound is the number of callers that it takes to use up a bound.
+const callersPerBound = 4
 
 // AdminLimiter admits calls. Its methods may be called concurrently.
 type AdminLimiter struct {
-	unary, streams *pool
+	unary, streams *callPool
 	stopped        context.Context //nolint:containedctx // Its end is a state of the limiter.
 	stop           context.CancelFunc
 }
@@ -63,11 +63,11 @@ func (l *AdminLimiter) Admit(ctx context.Context, caller string, stream bool) (c
 	}
 	ctx, cancel := l.bounded(ctx, p.duration)
 	leave := func() { cancel(); p.leave(caller) }
-	if own.turns.Acquire(ctx, 1) == nil {
-		if p.all.turns.Acquire(ctx, 1) == nil {
-			return ctx, func() { p.all.turns.Release(1); own.turns.Release(1); leave() }, nil
+	if own.slots.Acquire(ctx, 1) == nil {
+		if p.all.slots.Acquire(ctx, 1) == nil {
+			return ctx, func() { p.all.slots.Release(1); own.slots.Release(1); leave() }, nil
 		}
-		own.turns.Release(1)
+		own.slots.Release(1)
 	}
 	leave()
 	return nil, nil, context.Cause(ctx)
@@ -81,33 +81,33 @@ func (l *AdminLimiter) bounded(ctx context.Context, limit time.Duration) (contex
 	return ctx, func() { forget(); cancel(); end(nil) }
 }
 
-// pool counts the calls of one kind.
-type pool struct {
-	bounds
+// callPool counts the calls of one kind.
+type callPool struct {
+	callLimits
 
 	mu      sync.Mutex // guards the map and all counts
 	all     usage
-	callers map[string]*usage // only those with open calls
+	callers map[string]*usage // It has only the callers with open calls.
 }
 
 type usage struct {
 	open  int64
-	turns *semaphore.Weighted
+	slots *semaphore.Weighted
 }
 
-func newPool(b bounds) *pool {
-	return &pool{bounds: b, all: usage{turns: semaphore.NewWeighted(b.running)}, callers: map[string]*usage{}}
+func newPool(b callLimits) *callPool {
+	return &callPool{callLimits: b, all: usage{slots: semaphore.NewWeighted(b.running)}, callers: map[string]*usage{}}
 }
 
 // enter counts an open call, and returns its caller's usage. It returns nil if there is no room.
-func (p *pool) enter(caller string) *usage {
+func (p *callPool) enter(caller string) *usage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	own := p.callers[caller]
 	if own == nil {
-		own = &usage{turns: semaphore.NewWeighted(p.running / shares)}
+		own = &usage{slots: semaphore.NewWeighted(p.running / callersPerBound)}
 	}
-	if p.all.open == p.open || own.open == p.open/shares {
+	if p.all.open == p.open || own.open == p.open/callersPerBound {
 		return nil
 	}
 	p.callers[caller] = own
@@ -116,7 +116,7 @@ func (p *pool) enter(caller string) *usage {
 	return own
 }
 
-func (p *pool) leave(caller string) {
+func (p *callPool) leave(caller string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.all.open--

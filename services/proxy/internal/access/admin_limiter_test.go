@@ -40,10 +40,10 @@ func TestEachCallerGetsItsShareUntilTheStop(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		l := NewAdminLimiter()
 		var calls, streams flood
-		for callers := int64(1); callers <= shares+1; callers++ {
+		for callers := int64(1); callers <= callersPerBound+1; callers++ {
 			streams.start(t.Context(), l, fmt.Sprint(callers), true)
 			calls.start(t.Context(), l, fmt.Sprint(callers), false)
-			served := min(callers, shares)
+			served := min(callers, callersPerBound)
 			if calls.ran.Load() != 8*served || streams.ran.Load() != 16*served || calls.refused.Load() != 100*callers-64*served {
 				t.Fatal(callers, calls.ran.Load(), streams.ran.Load(), calls.refused.Load())
 			}
@@ -59,7 +59,7 @@ func TestEachCallerGetsItsShareUntilTheStop(t *testing.T) {
 func TestAWaitingCallRunsWhenTheTimeOfAnotherIsOver(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		l, start := NewAdminLimiter(), time.Now()
-		for range unaryBounds.running / shares {
+		for range unaryBounds.running / callersPerBound {
 			ctx, leave, _ := l.Admit(t.Context(), "a", false)
 			context.AfterFunc(ctx, leave)
 		}

@@ -24,16 +24,17 @@ const (
 	signatureField = "Signature"
 )
 
-// unsigned are the fields that some clients leave out of the signed text: Java up to 4.9.3 the first, Go the second.
-var unsigned = [...]string{"_UNIQUE_KEY_QUERY", "SecurityToken"}
+// unsignedFields are the fields that some clients leave out of the signed text: Java up to 4.9.3 the first, Go the second.
+var unsignedFields = [...]string{"_UNIQUE_KEY_QUERY", "SecurityToken"}
 
-// signedRequest is what a request claims. Without an AccessKey it has no credentials.
+// signedRequest is the signature of a request, with the data that it covers. Without an AccessKey it has no
+// credentials.
 type signedRequest struct {
 	AccessKey string
 
 	sum      [sha1.Size]byte
 	dateTime string
-	header   *frame.Command // nil for a gRPC call
+	header   *frame.Command // It is nil for a gRPC call.
 	body     []byte
 }
 
@@ -80,7 +81,7 @@ func parseClassicSignature(header *frame.Command, body []byte) (signedRequest, e
 	if s.AccessKey == "" {
 		return s, nil
 	}
-	var sum [sha1.Size + 1]byte // what the last four letters can hold
+	var sum [sha1.Size + 1]byte // Base64 decodes three bytes at a time, so it needs one more.
 	if text := header.Field(signatureField); len(text) == base64.StdEncoding.EncodedLen(len(s.sum)) {
 		if n, err := base64.StdEncoding.Decode(sum[:], []byte(text)); err == nil && n == len(s.sum) {
 			copy(s.sum[:], sum[:])
@@ -94,9 +95,9 @@ func parseClassicSignature(header *frame.Command, body []byte) (signedRequest, e
 // works, also concurrently.
 type signatureVerifier struct{ idle atomic.Pointer[scratch] }
 
-// scratch is what one verification works with.
+// scratch is the reusable memory of one verification.
 type scratch struct {
-	keyed  [2]keyedHash // for the secrets of a rotation
+	keyed  [2]keyedHash // An account has two secrets during a rotation.
 	fields []frame.Field
 	text   []byte
 	sum    [sha1.Size]byte
@@ -107,8 +108,8 @@ type keyedHash struct {
 	secret []byte
 }
 
-// maxKept bounds the text of fields whose memory a Verifier keeps, bytes.
-const maxKept = 4 << 10
+// maxKeptBuffer is the largest buffer that a verifier keeps for the next request, in bytes.
+const maxKeptBuffer = 4 << 10
 
 // Verify returns the one of the secrets that has signed, or nil. It does not change them, and the caller must not. The
 // time that it takes depends neither on where a signature differs, nor on whether there is one secret or none.
@@ -126,7 +127,7 @@ func (v *signatureVerifier) Verify(s *signedRequest, secrets [][]byte) (secret [
 		}
 	}
 	clear(w.fields)
-	if cap(w.text) <= maxKept && cap(w.fields) <= maxKept/32 {
+	if cap(w.text) <= maxKeptBuffer && cap(w.fields) <= maxKeptBuffer/32 {
 		v.idle.Store(w)
 	}
 	return secret
@@ -142,18 +143,18 @@ func (w *scratch) hashOf(i int, secret []byte) hash.Hash {
 
 // matches tries the texts that clients sign, the usual one first.
 func (w *scratch) matches(s *signedRequest, mac hash.Hash) bool {
-	if w.signs(s, mac, "") {
+	if w.matchesWithout(s, mac, "") {
 		return true
 	}
-	for _, name := range unsigned {
-		if s.header != nil && s.header.Field(name) != "" && w.signs(s, mac, name) {
+	for _, name := range unsignedFields {
+		if s.header != nil && s.header.Field(name) != "" && w.matchesWithout(s, mac, name) {
 			return true
 		}
 	}
 	return false
 }
 
-func (w *scratch) signs(s *signedRequest, mac hash.Hash, without string) bool {
+func (w *scratch) matchesWithout(s *signedRequest, mac hash.Hash, without string) bool {
 	w.fields, w.text = w.fields[:0], append(w.text[:0], s.dateTime...)
 	if s.header != nil {
 		w.fields = s.header.SortedFields(w.fields)

@@ -7,8 +7,8 @@ import (
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 )
 
-// OfTopic returns the right that stands for one on a topic that a client names. Clients name only classic retry topics,
-// which are named after their group alone, so no other reading of such a name counts for its messages.
+// OfTopic returns the right that a client needs for a topic. The messages of a retry topic need Sub on its consumer
+// group. Clients name only classic retry topics, whose names have the group alone.
 func OfTopic(anyOf rights.Action, topic string) (rights.Action, rights.Resource) {
 	if group, retry := strings.CutPrefix(topic, rocketmq.RetryPrefix); retry && anyOf&(rights.Pub|rights.Sub) != 0 {
 		return anyOf&^rights.Pub | rights.Sub, rights.Group(group)

@@ -33,9 +33,9 @@ func findSplitStarts(ctx context.Context, t route.Topic, change *coordinator.Lit
 	var offsets []int64
 	var err error
 	if tail > 0 {
-		offsets, err = litehome.StartsOfTail(ctx, parts, tail)
+		offsets, err = litehome.OffsetsOfLastMessages(ctx, parts, tail)
 	} else {
-		offsets, err = litehome.StartsOfOffset(ctx, parts, offset)
+		offsets, err = litehome.OffsetsFrom(ctx, parts, offset)
 	}
 	starts := splitStarts{}
 	for i, start := range offsets {

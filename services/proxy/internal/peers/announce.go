@@ -18,10 +18,11 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// goodbyeTimeout is how long a config sync node that does not answer holds up the proxy's stop.
-const goodbyeTimeout = 300 * time.Millisecond
+// stopReportTimeout is how long a config sync node that does not answer holds up the proxy's stop.
+const stopReportTimeout = 300 * time.Millisecond
 
-// Announcer makes a proxy known to operators: it implements DiscoveryService, and reports to the config sync nodes.
+// Announcer represents this proxy among the others. It implements DiscoveryService, reports to the config sync nodes,
+// and keeps the other proxies' reports.
 type Announcer struct {
 	clusterv1.UnimplementedDiscoveryServiceServer
 
@@ -29,33 +30,33 @@ type Announcer struct {
 	Host, Listen, Version string
 	Started               time.Time
 	Cluster               *route.Cluster
-	// Classic has the host:port at which classic clients reach each broker group here, where that is known.
-	Classic map[string]string
-	// Limits returns the limits that the proxy has lately reached; may be nil.
+	// ClassicAddresses has the host:port at which classic clients reach each broker group here, where that is known.
+	ClassicAddresses map[string]string
+	// Limits returns the limits that the proxy has lately reached. It may be nil.
 	Limits func() []*clusterv1.Limit
-	// Advertises reports whether a broker group's address in Classic is from classic.advertise.
+	// Advertises reports whether a broker group's classic address is from classic.advertise.
 	Advertises func(broker string) bool
 	// Routes is the key classic.routes.
 	Routes clusterv1.ClassicRoutes
-	// Node is the storage in this process; nil: the proxy is separate.
+	// Node is the storage in this process. It is nil if the proxy is a separate service.
 	Node *clusterv1.Node
 	// Ready is the proxy's health check.
 	Ready func(context.Context) error
-	// Survey describes the classic ports and their clients. It is called once a second.
-	Survey func() *clusterv1.ClassicAccess
-	// Certificates returns the expiring certificates of the proxy; may be nil.
+	// DescribeClassic describes the classic ports and their clients. It is called once a second.
+	DescribeClassic func() *clusterv1.ClassicAccess
+	// Certificates returns the expiring certificates of the proxy. It may be nil.
 	Certificates func() []*clusterv1.ExpiringCertificate
 
-	log       *slog.Logger
-	network   *network.Network
-	draining  atomic.Bool
-	stopBegun chan struct{}
-	access    atomic.Pointer[clusterv1.ClassicAccess] // the last result of Survey
-	directory directory
-	asked     atomic.Int32 // see askedAll
-	view      atomic.Pointer[datedView]
+	log           *slog.Logger
+	network       *network.Network
+	draining      atomic.Bool
+	stopBegun     chan struct{}
+	classicAccess atomic.Pointer[clusterv1.ClassicAccess] // It is the last result of DescribeClassic.
+	directory     directory
+	nodesAsked    atomic.Int32 // It counts the config sync nodes that were asked once.
+	view          atomic.Pointer[datedView]
 	// WatchMasters sets these three.
-	left, isolated, alone atomic.Bool
+	cutOff, isolated, alone atomic.Bool
 }
 
 // NewAnnouncer makes an announcer. The caller sets the other exported fields before it is used.
@@ -68,13 +69,13 @@ func NewAnnouncer(c *route.Cluster, n *network.Network, log *slog.Logger) *Annou
 func (a *Announcer) BeginStop(ctx context.Context) {
 	a.draining.Store(true)
 	close(a.stopBegun)
-	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), goodbyeTimeout)
+	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), stopReportTimeout)
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
 			if b.Uses(addr) {
-				calls.Go(func() { a.learnFrom(ctx, b, addr) })
+				calls.Go(func() { a.fetchReports(ctx, b, addr) })
 			}
 		}
 	}
@@ -89,15 +90,15 @@ func (a *Announcer) CheckServing(ctx context.Context) error {
 	return a.Ready(ctx)
 }
 
-// Shares reports whether the proxy gives shared routes.
-func (a *Announcer) Shares() bool { return a.routesInForce() == RoutesShared }
+// SharesRoutes reports whether the proxy gives shared routes.
+func (a *Announcer) SharesRoutes() bool { return a.routesInForce() == RoutesShared }
 
 // Report describes the proxy and its broker groups. The caller may change the result.
 func (a *Announcer) Report() *clusterv1.Proxy {
 	p := &clusterv1.Proxy{
 		Host: a.Host, Listen: a.Listen, Version: a.Version, StartedAt: timestamppb.New(a.Started),
 		Draining: a.draining.Load(), KnowsLiteTopics: true,
-		Classic: proto.CloneOf(a.access.Load()), Node: proto.CloneOf(a.Node),
+		Classic: proto.CloneOf(a.classicAccess.Load()), Node: proto.CloneOf(a.Node),
 	}
 	if p.Classic != nil {
 		p.Classic.Routes, p.Classic.Ready = a.routesInForce(), a.Ready(context.Background()) == nil
@@ -114,7 +115,7 @@ func (a *Announcer) Report() *clusterv1.Proxy {
 			p.Node.Master = true
 		}
 		r := b.Report()
-		r.BesideMaster, r.Advertised, r.ClassicAddress = isMaster, a.Advertises(b.Name), a.Classic[b.Name]
+		r.BesideMaster, r.Advertised, r.ClassicAddress = isMaster, a.Advertises(b.Name), a.ClassicAddresses[b.Name]
 		p.Routes = append(p.Routes, r)
 	}
 	return p
@@ -131,11 +132,11 @@ func (a *Announcer) Describe(context.Context, *clusterv1.DescribeRequest) (*clus
 // polls report a node that is away, and one of release 2 lacks the call.
 func (a *Announcer) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
-	a.access.Store(a.Survey())
+	a.classicAccess.Store(a.DescribeClassic())
 	var all sync.WaitGroup
 	all.Go(func() {
 		for backoff.Sleep(ctx, route.PollInterval) {
-			a.access.Store(a.Survey())
+			a.classicAccess.Store(a.DescribeClassic())
 		}
 	})
 	all.Go(func() {
@@ -164,7 +165,7 @@ func (a *Announcer) reportTo(ctx context.Context, b *route.Broker, addr string) 
 		p.Stopped = stopped
 		_ = node.AnnounceProxy(ctx, p)
 	}
-	noteAsked, stopBegun := sync.OnceFunc(func() { a.asked.Add(1) }), a.stopBegun
+	countAsked, stopBegun := sync.OnceFunc(func() { a.nodesAsked.Add(1) }), a.stopBegun
 	// The first reports come sooner, as the polls are just finding the masters.
 	for pause := route.PollInterval / 16; ; pause = min(2*pause, route.HeartbeatInterval) {
 		select {
@@ -172,26 +173,26 @@ func (a *Announcer) reportTo(ctx context.Context, b *route.Broker, addr string) 
 		case <-stopBegun: // The next reports come sooner again, as the other proxies may be stopping too.
 			stopBegun, pause = nil, route.PollInterval/16
 		case <-ctx.Done():
-			send(context.WithoutCancel(ctx), goodbyeTimeout, true)
+			send(context.WithoutCancel(ctx), stopReportTimeout, true)
 			return
 		}
-		if b.Uses(addr) { // else its cluster's operators would be led to this one
+		if b.Uses(addr) { // A node of another cluster would lead its operators to this proxy.
 			send(ctx, route.PollTimeout, false)
-			a.learnFrom(ctx, b, addr)
+			a.fetchReports(ctx, b, addr)
 		}
-		noteAsked()
+		countAsked()
 	}
 }
 
-// learnFrom takes the reports of the other proxies from a config sync node.
-func (a *Announcer) learnFrom(ctx context.Context, b *route.Broker, addr string) {
-	if !a.mayShare() {
+// fetchReports takes the reports of the other proxies from a config sync node.
+func (a *Announcer) fetchReports(ctx context.Context, b *route.Broker, addr string) {
+	if !a.mayShareRoutes() {
 		return
 	}
 	asked := time.Now()
 	for _, p := range a.Cluster.FetchProxies(ctx, b, addr) {
 		if p.GetHost() != a.Host || p.GetListen() != a.Listen {
-			a.directory.note(p, asked)
+			a.directory.record(p, asked)
 		}
 	}
 }

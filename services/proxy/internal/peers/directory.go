@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// overdue is the age of a report from which its proxy is asked directly. A report waits for up to route.PollInterval at a
+	// overdueAge is the age of a report from which its proxy is asked directly. A report waits for up to route.PollInterval at a
 	// config sync node, and is then kept here for as long.
-	overdue = 2*route.PollInterval + route.PollInterval/4
+	overdueAge = 2*route.PollInterval + route.PollInterval/4
 	// forgetAfter is how long config sync nodes keep a report.
 	forgetAfter = 2 * time.Minute
 )
@@ -28,7 +28,7 @@ const (
 // which forgets its reports, changes no route.
 type directory struct {
 	mu      sync.Mutex
-	entries map[string]datedReport // by ID
+	entries map[string]datedReport // The key is the proxyID.
 }
 
 type datedReport struct {
@@ -36,14 +36,14 @@ type datedReport struct {
 	at     time.Time
 }
 
-// note takes a report that was asked for at a time, unless a later one is known.
-func (d *directory) note(p *clusterv1.Proxy, asked time.Time) {
+// record takes a report that was asked for at a time, unless a later one is known.
+func (d *directory) record(p *clusterv1.Proxy, asked time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.entries == nil {
 		d.entries = map[string]datedReport{}
 	}
-	id, next := ID(p), datedReport{p, asked.Add(-p.GetAge().AsDuration())}
+	id, next := proxyID(p), datedReport{p, asked.Add(-p.GetAge().AsDuration())}
 	old := d.entries[id]
 	isNewer := next.at.After(old.at)
 	if proto.Equal(old.report.GetStartedAt(), p.GetStartedAt()) && old.report.GetDraining() != p.GetDraining() {
@@ -90,8 +90,8 @@ func (a *Announcer) askOverdue(ctx context.Context) {
 	defer calls.Wait()
 	for _, p := range a.directory.reports() {
 		age, addr := p.GetAge().AsDuration(), a.addressOf(p)
-		isDoubtful := age > overdue || slices.ContainsFunc(p.GetRoutes(), hadLostMaster)
-		if isDoubtful && age < 2*SilenceLimit && addr != "" && Shares(p) && !p.GetStopped() {
+		isDoubtful := age > overdueAge || slices.ContainsFunc(p.GetRoutes(), hadLostMaster)
+		if isDoubtful && age < 2*SilenceLimit && addr != "" && sharesRoutes(p) && !p.GetStopped() {
 			calls.Go(func() { a.askDirectly(ctx, p, addr) })
 		}
 	}
@@ -100,8 +100,8 @@ func (a *Announcer) askOverdue(ctx context.Context) {
 // askDirectly renews the report p. A proxy whose machine refuses the connection counts as stopped until it reports.
 func (a *Announcer) askDirectly(ctx context.Context, p *clusterv1.Proxy, addr string) {
 	asked := time.Now()
-	if now := a.describeProxy(ctx, addr); now != nil && ID(now) == ID(p) {
-		a.directory.note(now, asked)
+	if now := a.describeProxy(ctx, addr); now != nil && proxyID(now) == proxyID(p) {
+		a.directory.record(now, asked)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, route.ShortTimeout)
@@ -111,6 +111,6 @@ func (a *Announcer) askDirectly(ctx context.Context, p *clusterv1.Proxy, addr st
 		_ = conn.Close() // Nothing was written to it.
 	} else if errors.Is(err, syscall.ECONNREFUSED) {
 		p.Stopped, p.Age = true, nil
-		a.directory.note(p, asked)
+		a.directory.record(p, asked)
 	}
 }

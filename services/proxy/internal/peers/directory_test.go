@@ -27,7 +27,7 @@ func TestTheDirectoryKeepsTheLatestReport(t *testing.T) {
 		{"a restart", 2, time.Second, false, true},
 		{"the stop before the restart", 1, 3 * time.Second, true, false},
 	} {
-		d.note(&clusterv1.Proxy{
+		d.record(&clusterv1.Proxy{
 			Version: step.name, StartedAt: &timestamppb.Timestamp{Seconds: step.started}, Age: durationpb.New(step.age),
 			Draining: step.draining,
 		}, now)
@@ -51,7 +51,7 @@ func TestOneOlderBrokerGroupKeepsRoutesLocal(t *testing.T) {
 		{groups: []*route.MasterInfo{fresh}, key: RoutesLocal, want: RoutesLocal},
 	} {
 		a := &Announcer{Routes: tc.key}
-		a.directory.note(&clusterv1.Proxy{Classic: &clusterv1.ClassicAccess{Routes: tc.other}}, time.Now())
+		a.directory.record(&clusterv1.Proxy{Classic: &clusterv1.ClassicAccess{Routes: tc.other}}, time.Now())
 		if got := a.routesFor(tc.groups); got != tc.want {
 			t.Errorf("case %d: %v, want %v", i, got, tc.want)
 		}

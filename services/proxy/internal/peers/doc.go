@@ -3,7 +3,7 @@
 //	announce.go, directory.go   Proxies exchange reports through the config sync nodes.
 //	view.go, placement.go       These pure rules choose the proxy that a classic route names.
 //	successor.go                A stopping proxy with local routes hands its clients over.
-//	leave.go                    A proxy that is cut off from a serving master sends its clients away.
+//	cutoff.go                   A proxy that is cut off from a serving master sends its clients away.
 //	isolation.go                A proxy that most nodes do not answer makes its clients try other proxies.
 //
 // Proxies that have the same reports of each other choose the same address for a client. Brokers choose the master's

@@ -9,8 +9,8 @@ import (
 )
 
 // If most members of a broker group fall silent together, the proxy cannot tell whether they are lost or have a master
-// without it. Only its clients can find out. So it stays ready and serves consumers from a stand-in, and now and then
-// it ends all connections. Clients that reach another proxy stay there, and the others come back.
+// without it. Only its clients can find out. So it stays ready and serves consumers from an acting master, and now and
+// then it ends all connections. Clients that reach another proxy stay there, and the others come back.
 
 const (
 	// reconnectTime is how long gRPC clients are refused in a round, as they try their first address first.
@@ -38,15 +38,15 @@ func (i *isolation) observe(isolated bool, delivered int64, now time.Time) {
 	}
 }
 
-// lasts reports whether the other members have had the time to elect a master.
-func (i *isolation) lasts(now time.Time) bool {
+// outlastsElection reports whether the other members have had the time to elect a master.
+func (i *isolation) outlastsElection(now time.Time) bool {
 	return !i.since.IsZero() && now.Sub(i.since) > route.ElectionTime
 }
 
-// beginRound reports whether the clients must reconnect now.
-func (i *isolation) beginRound(now time.Time) bool {
+// beginReconnectRound reports whether the clients must reconnect now.
+func (i *isolation) beginReconnectRound(now time.Time) bool {
 	pause := now.Sub(i.lastRound)
-	due := i.lasts(now) && (pause >= longestRoundPause || min(pause, now.Sub(i.lastDelivery)) >= roundPause)
+	due := i.outlastsElection(now) && (pause >= longestRoundPause || min(pause, now.Sub(i.lastDelivery)) >= roundPause)
 	if due {
 		i.lastRound, i.rounds = now, i.rounds+1
 	}
@@ -62,9 +62,9 @@ func (i *isolation) refusalTime() time.Duration {
 	return reconnectTime
 }
 
-// hearsTooFew reports whether this proxy reaches no master, while a silent proxy might reach one among silent nodes.
-func (a *Announcer) hearsTooFew(reports []*clusterv1.Proxy) bool {
-	isSilent := func(p *clusterv1.Proxy) bool { return !p.GetStopped() && !p.GetDraining() && !runs(p) }
+// seemsIsolated reports whether this proxy reaches no master, while a silent proxy might reach one among silent nodes.
+func (a *Announcer) seemsIsolated(reports []*clusterv1.Proxy) bool {
+	isSilent := func(p *clusterv1.Proxy) bool { return !p.GetStopped() && !p.GetDraining() && !isRunning(p) }
 	return !slices.ContainsFunc(a.Cluster.Brokers(), (*route.Broker).Up) && slices.ContainsFunc(reports, isSilent) &&
 		slices.ContainsFunc(a.Cluster.Brokers(), (*route.Broker).MajorityIsSilent)
 }
@@ -72,7 +72,7 @@ func (a *Announcer) hearsTooFew(reports []*clusterv1.Proxy) bool {
 // Alone reports whether the proxy is isolated and hears from no other proxy.
 func (a *Announcer) Alone() bool { return a.alone.Load() }
 
-func (a *Announcer) noteIsolated(isolated bool) {
+func (a *Announcer) setIsolated(isolated bool) {
 	switch {
 	case a.isolated.Swap(isolated) == isolated:
 	case isolated:

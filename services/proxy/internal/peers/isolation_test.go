@@ -20,7 +20,7 @@ func TestWhenAnIsolatedProxyMakesItsClientsReconnect(t *testing.T) {
 		var rounds []int64
 		for second := range int64(500) {
 			now := time.Unix(second, 0)
-			if i.observe(second < tc.isolatedFor, min(second, tc.deliversFor), now); i.beginRound(now) {
+			if i.observe(second < tc.isolatedFor, min(second, tc.deliversFor), now); i.beginReconnectRound(now) {
 				rounds = append(rounds, second)
 			}
 		}
@@ -36,7 +36,7 @@ func TestOneRoundOutlastsAnApplicationsPauseAfterAnError(t *testing.T) {
 	var outlasts []bool
 	for second := range int64(100) {
 		now := time.Unix(second, 0)
-		if i.observe(true, 0, now); i.beginRound(now) {
+		if i.observe(true, 0, now); i.beginReconnectRound(now) {
 			outlasts = append(outlasts, i.refusalTime() > pause)
 		}
 	}

@@ -46,7 +46,7 @@ func (v *View) Choose(c Client, broker, own string) Choice {
 			continue
 		}
 		if rank := v.rank(p, c, broker, addr); slices.Compare(rank, bestRank) > 0 {
-			best, bestRank = Choice{Address: addr, Other: ID(p.Proxy)}, rank
+			best, bestRank = Choice{Address: addr, Other: proxyID(p.Proxy)}, rank
 		}
 	}
 	return best
@@ -65,7 +65,7 @@ func (v *View) SilentMaster(c Client, broker string) (_ Choice, found bool) {
 		return Choice{}, false
 	}
 	addr := v.address(last, c, broker)
-	return Choice{Address: addr, Other: ID(last.Proxy)}, addr != ""
+	return Choice{Address: addr, Other: proxyID(last.Proxy)}, addr != ""
 }
 
 // rank orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it gets the
@@ -98,7 +98,7 @@ func oneIf(condition bool) uint64 {
 // address returns where a client reaches a broker group at another proxy, or "" if that is in doubt.
 func (v *View) address(p *proxy, c Client, broker string) string {
 	switch {
-	case p.route(broker) == nil, !v.admits(p, c):
+	case p.route(broker) == nil, !v.acceptsHandshake(p, c):
 		return ""
 	case c.Advertised:
 		return v.advertisedAddress(p, c, broker)
@@ -106,7 +106,7 @@ func (v *View) address(p *proxy, c Client, broker string) string {
 		return ""
 	}
 	for _, at := range v.portsFor(p, c, broker) {
-		if ip := v.reachableIP(p, at.Addr(), c.Local.Addr()); ip.IsValid() && (!c.VIP || p.hasVIPBelow(at)) {
+		if ip := v.reachableIP(p, at.Addr(), c.Local.Addr()); ip.IsValid() && (!c.VIP || p.hasVIPPort(at)) {
 			return netip.AddrPortFrom(ip, at.Port()).String()
 		}
 	}
@@ -118,15 +118,15 @@ func (v *View) advertisedAddress(p *proxy, c Client, broker string) string {
 	host, _, _ := net.SplitHostPort(addr) // The other proxy has checked it.
 	ip, _ := netip.ParseAddr(host)        // A name gives the zero address.
 	isLocal := ip.IsLoopback() || strings.EqualFold(host, "localhost")
-	if v.self.balanced || p.balanced || isLocal && (!p.sameMachine || !c.From.IsLoopback()) ||
-		c.VIP && !slices.ContainsFunc(v.portsFor(p, c, broker), p.hasVIPBelow) {
+	if v.self.behindBalancer || p.behindBalancer || isLocal && (!p.sameMachine || !c.From.IsLoopback()) ||
+		c.VIP && !slices.ContainsFunc(v.portsFor(p, c, broker), p.hasVIPPort) {
 		return ""
 	}
 	return addr
 }
 
-// admits reports whether the client's handshake, which this proxy has accepted, also succeeds at p.
-func (v *View) admits(p *proxy, c Client) bool {
+// acceptsHandshake reports whether the client's handshake, which this proxy has accepted, also succeeds at p.
+func (v *View) acceptsHandshake(p *proxy, c Client) bool {
 	here, there := v.self.GetClassic(), p.GetClassic()
 	if !c.TLS {
 		return !there.GetRequiresTls()
@@ -158,7 +158,7 @@ func (v *View) portsFor(p *proxy, c Client, broker string) (ports []port) {
 	return ports
 }
 
-func (p *proxy) hasVIPBelow(main port) bool {
+func (p *proxy) hasVIPPort(main port) bool {
 	return slices.ContainsFunc(p.ports, func(at port) bool {
 		return at.Port() == main.Port()-VIPDistance && (at.broker == "" || at.broker == main.broker)
 	})

@@ -174,15 +174,15 @@ func TestClientsAreSharedAndMoveOnlyFromAProxyThatLeaves(t *testing.T) {
 
 func TestWhatHoldsAStoppingProxy(t *testing.T) {
 	slave, master := inBroker(1, false), inBroker(2, true)
-	slave.Classic.NamedProxies = []string{ID(master)}
-	if v := NewView(slave, []*report{master}); v.MayBeChosen() || v.IsNamedElsewhere() {
+	slave.Classic.NamedProxies = []string{proxyID(master)}
+	if v := NewView(slave, []*report{master}); v.MayBeChosen() || v.IsInOthersRoutes() {
 		t.Error("a slave is held")
 	}
-	if v := NewView(master, []*report{slave}); !v.MayBeChosen() || !v.IsNamedElsewhere() {
+	if v := NewView(master, []*report{slave}); !v.MayBeChosen() || !v.IsInOthersRoutes() {
 		t.Error("the master is not held")
 	}
 	slave.Draining = true
-	if v := NewView(master, []*report{slave}); v.MayBeChosen() || v.IsNamedElsewhere() {
+	if v := NewView(master, []*report{slave}); v.MayBeChosen() || v.IsInOthersRoutes() {
 		t.Error("the master is held without a successor")
 	}
 }

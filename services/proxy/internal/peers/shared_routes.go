@@ -9,8 +9,8 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// viewLife is how long a view is used for further routes.
-const viewLife = 100 * time.Millisecond
+// viewCacheTime is how long a view is used for further routes.
+const viewCacheTime = 100 * time.Millisecond
 
 // The kinds of routes, as a report names them.
 const (
@@ -28,9 +28,9 @@ func isGroupOf(b *route.Broker, storage *clusterv1.Node) (belongs, isMaster bool
 	return belongs, belongs && b.Up() && m.NodeID == storage.GetNodeId()
 }
 
-// IsBesideMaster reports whether the storage in this process is a master now. The last poll may be older than a
+// LocalNodeIsMaster reports whether the storage in this process is a master now. The last poll may be older than a
 // promotion that an operator has made right before a stop.
-func (a *Announcer) IsBesideMaster(ctx context.Context) bool {
+func (a *Announcer) LocalNodeIsMaster(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, route.ShortTimeout)
 	defer cancel()
 	for _, b := range a.Cluster.Brokers() {
@@ -74,14 +74,14 @@ func (a *Announcer) routesFor(masters []*route.MasterInfo) clusterv1.ClassicRout
 		}
 		knowsAll = knowsAll && m != nil
 	}
-	if knowsAll || a.directory.has(Shares) {
+	if knowsAll || a.directory.has(sharesRoutes) {
 		return RoutesShared
 	}
 	return RoutesAuto
 }
 
-// mayShare reports whether the proxy needs the reports of the others.
-func (a *Announcer) mayShare() bool {
+// mayShareRoutes reports whether the proxy needs the reports of the others.
+func (a *Announcer) mayShareRoutes() bool {
 	routes := a.routesInForce()
 	return routes == RoutesShared || routes == RoutesAuto
 }
@@ -94,11 +94,11 @@ type datedView struct {
 
 // View returns what the proxy knows of all proxies. Right after the start it waits a moment for their reports.
 func (a *Announcer) View(ctx context.Context) *View {
-	for ctx.Err() == nil && time.Since(a.Started) < route.ShortTimeout && a.mayShare() && !a.askedAll() {
-		backoff.Sleep(ctx, viewLife/10)
+	for ctx.Err() == nil && time.Since(a.Started) < route.ShortTimeout && a.mayShareRoutes() && !a.askedAll() {
+		backoff.Sleep(ctx, viewCacheTime/10)
 	}
 	v, draining := a.view.Load(), a.draining.Load()
-	if v == nil || time.Since(v.at) >= viewLife || v.draining != draining {
+	if v == nil || time.Since(v.at) >= viewCacheTime || v.draining != draining {
 		v = &datedView{NewView(a.Report(), a.directory.reports()), time.Now(), draining}
 		a.view.Store(v)
 	}
@@ -111,5 +111,5 @@ func (a *Announcer) askedAll() bool {
 	for _, b := range a.Cluster.Brokers() {
 		nodes += len(b.Addresses.ConfigSyncs)
 	}
-	return int(a.asked.Load()) == nodes
+	return int(a.nodesAsked.Load()) == nodes
 }

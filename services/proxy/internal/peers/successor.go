@@ -23,7 +23,7 @@ func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string))
 	}
 }
 
-// reports returns those that the first config sync node has which answers.
+// reports returns the proxies' reports from the first config sync node that answers.
 func (a *Announcer) reports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
 	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
@@ -42,10 +42,10 @@ func (a *Announcer) reports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
 	return nil, false
 }
 
-// successor returns the classic addresses of a proxy that can take the clients of own, or nil. draw chooses among
-// several.
+// successor returns the classic addresses of a proxy that can take this proxy's clients, or nil. The random number draw
+// chooses among several proxies.
 func successor(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
-	reports = slices.DeleteFunc(slices.Clone(reports), func(p *clusterv1.Proxy) bool { return !succeeds(p, own) })
+	reports = slices.DeleteFunc(slices.Clone(reports), func(p *clusterv1.Proxy) bool { return !canTakeOver(p, own) })
 	if len(reports) == 0 {
 		return nil
 	}
@@ -59,19 +59,19 @@ func successor(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[s
 	return addresses
 }
 
-// succeeds reports whether p runs on, and serves each broker group of own as well and at another address. Both must
-// know their addresses: else clients may come through a balancer, and not reach p.
-func succeeds(p, own *clusterv1.Proxy) bool {
+// canTakeOver reports whether p keeps running, and serves each broker group of this proxy equally well at another address.
+// Both must know their addresses: else clients may come through a balancer, and not reach p.
+func canTakeOver(p, own *clusterv1.Proxy) bool {
 	serves := func(mine, its *clusterv1.Route) bool {
 		from, to := mine.GetClassicAddress(), its.GetClassicAddress()
 		ip, _ := netip.ParseAddrPort(to)
 		return mine.GetName() == its.GetName() && from != "" && to != "" && from != to &&
 			(its.GetHasMaster() || !mine.GetHasMaster()) && (!ip.Addr().IsLoopback() || p.GetHost() == own.GetHost())
 	}
-	return runs(p) && slices.EqualFunc(own.GetRoutes(), p.GetRoutes(), serves)
+	return isRunning(p) && slices.EqualFunc(own.GetRoutes(), p.GetRoutes(), serves)
 }
 
-// runs reports whether a report is current, and its proxy is not about to stop.
-func runs(p *clusterv1.Proxy) bool {
+// isRunning reports whether a report is current, and its proxy is not about to stop.
+func isRunning(p *clusterv1.Proxy) bool {
 	return !p.GetStopped() && !p.GetDraining() && p.GetAge().AsDuration() < 3*route.PollInterval
 }

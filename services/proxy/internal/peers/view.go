@@ -23,18 +23,18 @@ type View struct {
 	others []*proxy
 	// silent are the proxies that took clients until they fell silent. It is empty while any other proxy reports.
 	silent []*proxy
-	// awaitsOther says that there are none, but that a proxy is not ready and may be so in a moment.
+	// awaitsOther says that no other proxy takes clients, but that one may be ready in a moment.
 	awaitsOther bool
 }
 
 // proxy is a report with its addresses parsed, and with what follows from the other reports.
 type proxy struct {
 	*clusterv1.Proxy
-	networks    []netip.Prefix
-	ports       []port
-	sameMachine bool // It runs on the machine of the proxy that has the view.
-	standby     bool
-	balanced    bool // Another proxy advertises one of its addresses too.
+	networks       []netip.Prefix
+	ports          []port
+	sameMachine    bool // It runs on the machine of the proxy that has the view.
+	standby        bool
+	behindBalancer bool // Another proxy advertises one of its addresses too.
 }
 
 type port struct {
@@ -42,27 +42,28 @@ type port struct {
 	broker string
 }
 
-// ID identifies a proxy across its restarts.
-func ID(p *clusterv1.Proxy) string { return p.GetHost() + "/" + p.GetListen() }
+// proxyID identifies a proxy across its restarts.
+func proxyID(p *clusterv1.Proxy) string { return p.GetHost() + "/" + p.GetListen() }
 
-// Shares reports whether a proxy takes part in shared routes.
-func Shares(p *clusterv1.Proxy) bool {
+// sharesRoutes reports whether a proxy takes part in shared routes.
+func sharesRoutes(p *clusterv1.Proxy) bool {
 	return p.GetClassic().GetRoutes() == clusterv1.ClassicRoutes_CLASSIC_ROUTES_SHARED
 }
 
-// NewView makes the view of the proxy that reports own. The reports must not be changed afterwards.
+// NewView makes a view from this proxy's report and the other proxies' reports. The reports must not be changed
+// afterwards.
 func NewView(own *clusterv1.Proxy, others []*clusterv1.Proxy) *View {
 	all := append(slices.Clip(others), own)
-	v := &View{self: parse(own, own, all)}
+	v := &View{self: parseReport(own, own, all)}
 	limit, hearsNone := SilenceLimit, !slices.ContainsFunc(others, isReporting)
 	if hearsNone && !own.GetDraining() && mayBeIsolated(own) {
 		limit = isolationTime
 	}
 	for _, p := range others {
-		if !Shares(own) || !Shares(p) || !takesClients(p) || !isAlike(p, own) {
+		if !sharesRoutes(own) || !sharesRoutes(p) || !takesClients(p) || !isSameKind(p, own) {
 			continue
 		}
-		other := parse(p, own, all)
+		other := parseReport(p, own, all)
 		if !other.standby && p.GetAge().AsDuration() < limit {
 			v.others = append(v.others, other)
 		}
@@ -70,7 +71,7 @@ func NewView(own *clusterv1.Proxy, others []*clusterv1.Proxy) *View {
 			v.silent = append(v.silent, other)
 		}
 	}
-	v.awaitsOther = Shares(own) && len(v.others) == 0 && slices.ContainsFunc(others, func(p *clusterv1.Proxy) bool {
+	v.awaitsOther = sharesRoutes(own) && len(v.others) == 0 && slices.ContainsFunc(others, func(p *clusterv1.Proxy) bool {
 		return isReporting(p) && !p.GetDraining() && p.GetClassic() != nil && !p.GetClassic().GetReady()
 	})
 	return v
@@ -93,11 +94,11 @@ func takesClients(p *clusterv1.Proxy) bool {
 	return p.GetClassic().GetReady() && !p.GetDraining() && !p.GetStopped()
 }
 
-// isAlike reports whether both proxies are part of a broker, or both are separate. Separate proxies often stand before
+// isSameKind reports whether both proxies are part of a broker, or both are separate. Separate proxies often stand before
 // brokers so that clients need no access to these.
-func isAlike(a, b *clusterv1.Proxy) bool { return (a.GetNode() == nil) == (b.GetNode() == nil) }
+func isSameKind(a, b *clusterv1.Proxy) bool { return (a.GetNode() == nil) == (b.GetNode() == nil) }
 
-func parse(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {
+func parseReport(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {
 	networks := report.GetClassic().GetNetworks()
 	p := &proxy{
 		Proxy:       report,
@@ -115,15 +116,15 @@ func parse(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {
 	}
 	for _, other := range all {
 		if other != report {
-			p.standby = p.standby || leavesOut(other.GetNode(), report.GetNode())
-			p.balanced = p.balanced || isReporting(other) && p.sharesAddressWith(other)
+			p.standby = p.standby || excludesSlave(other.GetNode(), report.GetNode())
+			p.behindBalancer = p.behindBalancer || isReporting(other) && p.sharesAddressWith(other)
 		}
 	}
 	return p
 }
 
-// leavesOut reports whether a node does not count a slave of its broker group as a member.
-func leavesOut(node, slave *clusterv1.Node) bool {
+// excludesSlave reports whether a node does not count a slave of its broker group as a member.
+func excludesSlave(node, slave *clusterv1.Node) bool {
 	return node != nil && node.GetBrokerName() == slave.GetBrokerName() && !slave.GetMaster() &&
 		!slices.Contains(node.GetPeers(), slave.GetAddress())
 }
@@ -154,10 +155,10 @@ func (p *proxy) advertised(broker string) string {
 
 func (p *proxy) isMasterOf(broker string) bool { return p.route(broker).GetBesideMaster() }
 
-// IsNamedElsewhere reports whether another proxy has given a client a route that names this one and may be in use.
-func (v *View) IsNamedElsewhere() bool {
+// IsInOthersRoutes reports whether another proxy has given a client a route that names this one and may be in use.
+func (v *View) IsInOthersRoutes() bool {
 	return slices.ContainsFunc(v.others, func(p *proxy) bool {
-		return slices.Contains(p.GetClassic().GetNamedProxies(), ID(v.self.Proxy))
+		return slices.Contains(p.GetClassic().GetNamedProxies(), proxyID(v.self.Proxy))
 	})
 }
 
@@ -167,7 +168,7 @@ func (v *View) MayBeChosen() bool {
 	if v.awaitsOther {
 		return true
 	}
-	if len(v.others) == 0 || v.self.standby || v.self.balanced {
+	if len(v.others) == 0 || v.self.standby || v.self.behindBalancer {
 		return false
 	}
 	return slices.ContainsFunc(v.self.GetRoutes(), func(r *clusterv1.Route) bool {

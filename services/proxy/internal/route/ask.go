@@ -31,42 +31,42 @@ func DoAll[B any](brokers []B, do func(B) error) []error {
 	return errs
 }
 
-// finding is what one broker group has of a topic.
-type finding struct {
+// brokerTopic is one broker group's entry of a topic, with the permissions that an operator has taken from that group.
+type brokerTopic struct {
 	cached[config.Topic]
-	closed closure
+	restriction restriction
 }
 
-// findCached returns a finding, and true if it needs no wait for a lookup.
-func (b *Broker) findCached(name string, f freshness) (finding, bool) {
-	e, ok := b.topics.lookCached(name, f)
+// findCached returns the cached entry of a topic. It returns false if the caller has to wait for a lookup.
+func (b *Broker) findCached(name string, f freshness) (brokerTopic, bool) {
+	e, ok := b.topics.loadCached(name, f)
 	if !ok || e.value == nil {
-		return finding{cached: e}, ok
+		return brokerTopic{cached: e}, ok
 	}
-	mark, ok := b.topics.lookCached(rocketmq.TopicWiped, f)
-	return finding{e, closureOf(mark.value)}, ok
+	marker, ok := b.topics.loadCached(rocketmq.TopicWiped, f)
+	return brokerTopic{e, restrictionOf(marker.value)}, ok
 }
 
-// find looks a topic and the mark of a closed group up side by side.
-func (b *Broker) find(ctx context.Context, name string, f freshness) (found finding) {
-	var mark sync.WaitGroup
-	mark.Go(func() { found.closed = b.closure(ctx, f) })
-	found.cached = b.topics.look(ctx, name, f)
-	mark.Wait()
+// find looks up a topic and the broker group's restriction in parallel.
+func (b *Broker) find(ctx context.Context, name string, f freshness) (found brokerTopic) {
+	var marker sync.WaitGroup
+	marker.Go(func() { found.restriction = b.restriction(ctx, f) })
+	found.cached = b.topics.load(ctx, name, f)
+	marker.Wait()
 	return found
 }
 
-// findAll returns the findings of all broker groups. The arguments are as for Cluster.findFor.
-func (c *Cluster) findAll(ctx context.Context, name string, f freshness, only *Broker) []finding {
-	all, _ := AskAll(c.brokers, func(b *Broker) (finding, error) { return b.find(ctx, name, c.atFor(b, f, only)), nil })
+// findAll returns the entries of a topic in all broker groups. The arguments are as for Cluster.findFor.
+func (c *Cluster) findAll(ctx context.Context, name string, f freshness, only *Broker) []brokerTopic {
+	all, _ := AskAll(c.brokers, func(b *Broker) (brokerTopic, error) { return b.find(ctx, name, c.freshnessFor(b, f, only)), nil })
 	return all
 }
 
-// atFor is at for a request that only one broker group will serve. It does not wait for another group that has
-// answered before.
-func (c *Cluster) atFor(b *Broker, f freshness, only *Broker) freshness {
-	if f = c.at(b, f); f == recent && only != nil && only != b && only.Up() {
-		return anyAge
+// freshnessFor is like freshnessAt, for a request that only one broker group will serve. Such a request does not wait for
+// another broker group that has answered before.
+func (c *Cluster) freshnessFor(b *Broker, f freshness, only *Broker) freshness {
+	if f = c.freshnessAt(b, f); f == recentlyCached && only != nil && only != b && only.Up() {
+		return cachedOrFirstLookup
 	}
 	return f
 }

@@ -24,7 +24,7 @@ func heldCluster(t *testing.T, n int) (c *Cluster, asked *atomic.Int32, answer c
 	spawn := func(f func(context.Context)) { go f(t.Context()) }
 	for i := range n {
 		b := &Broker{Name: strconv.Itoa(i)}
-		b.found.up.Store(true)
+		b.health.up.Store(true)
 		b.topics.spawn, b.groups.spawn = spawn, spawn
 		b.topics.fetch = func(context.Context, string) (*config.Topic, error) { hold(); return &config.Topic{}, nil }
 		b.groups.fetch = func(context.Context, string) (*config.Group, error) { hold(); return &config.Group{}, nil }

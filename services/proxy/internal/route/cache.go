@@ -21,7 +21,7 @@ const (
 	// ShortTimeout is how long a lookup holds up callers who can do without it.
 	ShortTimeout  = 500 * time.Millisecond
 	lookupTimeout = 5 * time.Second
-	// sweepEvery new names, those that are not in the table are forgotten.
+	// sweepEvery is the number of new names after which the cache forgets those that are not in the table.
 	sweepEvery = 16 << 10
 )
 
@@ -34,7 +34,7 @@ type cache[E any] struct {
 	fetch func(ctx context.Context, name string) (*E, error)
 	spawn func(func(context.Context))
 
-	changes atomic.Uint64 // counts the lookups that have found another value than the cache had
+	changes atomic.Uint64 // It counts the lookups that have changed a cached value.
 
 	mu      sync.Mutex
 	entries map[string]cached[E]
@@ -42,12 +42,12 @@ type cache[E any] struct {
 }
 
 type cached[E any] struct {
-	value   *E        // nil: not in the table, or not known
-	known   bool      // a lookup has succeeded
-	stale   bool      // the value came with errStale
-	err     error     // of the last lookup
-	at      time.Time // when that began
-	running *lookup
+	value      *E        // It is nil if the table lacks the name, or no lookup has succeeded.
+	known      bool      // A lookup has succeeded.
+	stale      bool      // The value came from a slave that may be behind.
+	err        error     // It is the error of the last lookup.
+	lookedUpAt time.Time // It is when the last lookup began.
+	running    *lookup
 }
 
 type lookup struct {
@@ -60,7 +60,7 @@ func (c *cache[E]) peek(name string, now time.Time, maxAge time.Duration) cached
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, there := c.entries[name]
-	if e.running != nil || there && maxAge > 0 && now.Sub(e.at) < maxAge {
+	if e.running != nil || there && maxAge > 0 && now.Sub(e.lookedUpAt) < maxAge {
 		return e
 	}
 	if c.entries == nil {
@@ -95,7 +95,7 @@ func (c *cache[E]) refresh(ctx context.Context, name string) {
 		c.changes.Add(1)
 	}
 	close(e.running.done)
-	e.err, e.at, e.running = err, e.running.began, nil
+	e.err, e.lookedUpAt, e.running = err, e.running.began, nil
 	c.entries[name] = e
 }
 
@@ -112,11 +112,11 @@ func (c *cache[E]) has(name string) bool {
 	return c.entries[name].value != nil
 }
 
-// await returns the entry once its lookup has ended or has taken that long, or ctx has ended.
-func (c *cache[E]) await(ctx context.Context, name string, l *lookup, patience time.Duration) cached[E] {
+// await returns the entry once its lookup has ended or has timed out, or ctx has ended.
+func (c *cache[E]) await(ctx context.Context, name string, l *lookup, timeout time.Duration) cached[E] {
 	select {
 	case <-l.done:
-	case <-time.After(time.Until(l.began.Add(patience))):
+	case <-time.After(time.Until(l.began.Add(timeout))):
 	case <-ctx.Done():
 	}
 	c.mu.Lock()
@@ -124,63 +124,63 @@ func (c *cache[E]) await(ctx context.Context, name string, l *lookup, patience t
 	return c.entries[name]
 }
 
-// freshness is what a caller asks of the cache.
+// freshness says how current a cached entry must be for a caller.
 type freshness uint8
 
 const (
-	recent  freshness = iota // what is cached, unless it is stale
-	current                  // a new lookup, unless it is slow or the last one has just failed
-	certain                  // a new lookup, however long it takes
-	instant                  // what is cached, however old
-	anyAge                   // the same, but the first lookup of a name is awaited as for recent
+	recentlyCached      freshness = iota // The cached entry serves, unless it is older than staleAge.
+	freshIfQuick                         // The caller awaits a new lookup, unless that is slow or has just failed.
+	alwaysFresh                          // The caller awaits a new lookup, however long it takes.
+	cachedOnly                           // The cached entry serves, however old it is.
+	cachedOrFirstLookup                  // Any cached entry serves, but the first lookup of a name is awaited.
 )
 
 // get returns the entry, nil if the table has none, and an error if that is not known.
 func (c *cache[E]) get(ctx context.Context, name string, f freshness) (*E, error) {
-	e := c.look(ctx, name, f)
-	return e.value, e.unknown()
+	e := c.load(ctx, name, f)
+	return e.value, e.unknownError()
 }
 
-// look is get with all that the cache knows.
-func (c *cache[E]) look(ctx context.Context, name string, f freshness) cached[E] {
-	now, maxAge, patience := time.Now(), time.Duration(0), ShortTimeout
+// load is like get, but also returns the age and the state of the entry.
+func (c *cache[E]) load(ctx context.Context, name string, f freshness) cached[E] {
+	now, maxAge, timeout := time.Now(), time.Duration(0), ShortTimeout
 	switch f {
-	case recent, instant, anyAge:
+	case recentlyCached, cachedOnly, cachedOrFirstLookup:
 		maxAge = refreshAge
-	case certain:
-		patience = lookupTimeout
-	case current:
+	case alwaysFresh:
+		timeout = lookupTimeout
+	case freshIfQuick:
 	}
 	e := c.peek(name, now, maxAge)
-	if l := e.running; e.awaited(f, now) {
-		e = c.await(ctx, name, l, patience)
-		if maxAge == 0 && e.err == nil && e.at.Equal(l.began) && l.began.Before(now) { // may have missed a change
-			e = c.await(ctx, name, c.peek(name, time.Now(), 0).running, patience)
+	if l := e.running; e.mustWait(f, now) {
+		e = c.await(ctx, name, l, timeout)
+		if maxAge == 0 && e.err == nil && e.lookedUpAt.Equal(l.began) && l.began.Before(now) { // It may have missed a change.
+			e = c.await(ctx, name, c.peek(name, time.Now(), 0).running, timeout)
 		}
 	}
 	return e
 }
 
-// lookCached returns what look would, and true, if that needs no wait.
-func (c *cache[E]) lookCached(name string, f freshness) (cached[E], bool) {
-	if f == current || f == certain {
+// loadCached is like load, but returns false instead of waiting for a lookup.
+func (c *cache[E]) loadCached(name string, f freshness) (cached[E], bool) {
+	if f == freshIfQuick || f == alwaysFresh {
 		return cached[E]{}, false
 	}
 	now := time.Now()
 	e := c.peek(name, now, refreshAge)
-	return e, !e.awaited(f, now)
+	return e, !e.mustWait(f, now)
 }
 
-// awaited reports whether a caller waits for the lookup that is running.
-func (e cached[E]) awaited(f freshness, now time.Time) bool {
-	wanted := f == current || f == recent && now.Sub(e.at) > staleAge || f == anyAge && !e.known
+// mustWait reports whether a caller waits for the lookup that is running.
+func (e cached[E]) mustWait(f freshness, now time.Time) bool {
+	wanted := f == freshIfQuick || f == recentlyCached && now.Sub(e.lookedUpAt) > staleAge || f == cachedOrFirstLookup && !e.known
 	// An old failure says nothing about the present, and a client keeps an incomplete route for 30 s.
-	maySucceed := e.err == nil || f == current && now.Sub(e.at) > lookupTimeout+staleAge
-	return e.running != nil && (f == certain || wanted && maySucceed)
+	maySucceed := e.err == nil || f == freshIfQuick && now.Sub(e.lookedUpAt) > lookupTimeout+staleAge
+	return e.running != nil && (f == alwaysFresh || wanted && maySucceed)
 }
 
-// unknown returns why no lookup has succeeded, or nil.
-func (e cached[E]) unknown() error {
+// unknownError returns why no lookup has succeeded, or nil.
+func (e cached[E]) unknownError() error {
 	if e.known {
 		return nil
 	}
@@ -188,4 +188,6 @@ func (e cached[E]) unknown() error {
 }
 
 // fresh reports whether the value is the answer to a lookup of a moment ago.
-func (e cached[E]) fresh() bool { return e.known && e.err == nil && time.Since(e.at) <= staleAge }
+func (e cached[E]) fresh() bool {
+	return e.known && e.err == nil && time.Since(e.lookedUpAt) <= staleAge
+}

@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// clockLife is how long a reading of a master's clock is used.
-const clockLife = 2 * time.Second
+// clockCacheTime is how long a reading of a master's clock is used.
+const clockCacheTime = 2 * time.Second
 
 // clockReading is the time at a master, and when this proxy got it.
-type clockReading struct{ there, here time.Time }
+type clockReading struct{ masterTime, receivedAt time.Time }
 
 // MasterTime returns the time at a master, or the zero time if none has said it. A master's clock decides when a
 // message is due, so a wrong clock at this proxy must not refuse one.
 func (c *Cluster) MasterTime(ctx context.Context) time.Time {
 	last := c.clock.Load()
-	if last == nil || time.Since(last.here) >= clockLife {
+	if last == nil || time.Since(last.receivedAt) >= clockCacheTime {
 		for _, b := range c.brokers {
 			if answer := b.masterTime(ctx); !answer.IsZero() {
 				c.clock.Store(&clockReading{answer, time.Now()})
@@ -30,15 +30,15 @@ func (c *Cluster) MasterTime(ctx context.Context) time.Time {
 
 // now returns the present time by a reading, or the zero time without one.
 func (r *clockReading) now() time.Time {
-	if r == nil || r.there.IsZero() {
+	if r == nil || r.masterTime.IsZero() {
 		return time.Time{}
 	}
-	return r.there.Add(time.Since(r.here))
+	return r.masterTime.Add(time.Since(r.receivedAt))
 }
 
 // masterTime returns the zero time unless the group's master answers promptly.
 func (b *Broker) masterTime(ctx context.Context) time.Time {
-	master := b.found.master.Load()
+	master := b.health.master.Load()
 	if master == nil || !b.Up() {
 		return time.Time{}
 	}

@@ -25,14 +25,14 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
-// avoidFor is how long a broker group that has failed a send gets none that another group can take.
-const avoidFor = 3 * time.Second
+// avoidAfterFailure is how long a broker group that has failed a send gets none that another group can take.
+const avoidAfterFailure = 3 * time.Second
 
 // Addresses are the nodes of one broker group.
 type Addresses struct {
 	Name                  string
 	Storages, ConfigSyncs []string
-	// Unnamed: Name is the default of addresses without one.
+	// Unnamed says that the configuration gives the broker group no name, so Name is the default.
 	Unnamed bool
 }
 
@@ -41,12 +41,12 @@ type Options struct {
 	// Brokers are sorted by name: their order decides the queue of an ordering key.
 	Brokers     []Addresses
 	TLS         grpcx.TLS
-	Credentials grpcx.Credentials // of this node; nil: none
-	MaxMessage  int               // bytes of a gRPC message
+	Credentials grpcx.Credentials // They identify this proxy at the nodes, and may be nil.
+	MaxMessage  int               // It is the largest size of a gRPC message in bytes.
 	// CreateTopics and CreateGroups add unknown names to the tables; a topic gets Queues queues in each broker group.
 	CreateTopics, CreateGroups bool
 	Queues                     int32
-	// Network is that of this process.
+	// Network makes the connections of this process.
 	Network *network.Network
 
 	Log    *slog.Logger
@@ -64,66 +64,68 @@ type Broker struct {
 	// Coordinator knows the members and the positions of consumer groups.
 	Coordinator *coordinator.Client
 
-	storage *client.Client
-	tables  *config.Client
-	topics  cache[config.Topic]
-	newest  atomic.Pointer[config.Version] // of the topics, as a master has last answered
-	groups  cache[config.Group]
-	started sync.Map // a keptStart for each subscription that has started here
+	storage       *client.Client
+	tables        *config.Client
+	topics        cache[config.Topic]
+	topicsVersion atomic.Pointer[config.Version] // It is the topic table's version in the master's last answer.
+	groups        cache[config.Group]
+	startTimes    sync.Map // It has a cachedStart for each subscription that has started here.
 
-	Addresses Addresses
-	roster    *roster.Roster // of all its clients
-	found     health
-	failedAt  atomic.Pointer[time.Time] // the last send that failed
-	silentAt  atomic.Pointer[time.Time] // the last receive that met an outage
-	hungAt    sync.Map                  // by address, when a storage last left litePartAt without an answer
+	Addresses       Addresses
+	roster          *roster.Roster // It knows which listed nodes really belong to the broker group.
+	health          health
+	sendFailedAt    atomic.Pointer[time.Time] // It is when a send last failed.
+	receiveFailedAt atomic.Pointer[time.Time] // It is when a receive last met an outage.
+	liteTimeouts    sync.Map                  // It has, by address, when a lookup of a lite topic last timed out.
 }
 
 // Up reports whether the group had a writable master when it was last polled.
-func (b *Broker) Up() bool { return b.found.up.Load() }
+func (b *Broker) Up() bool { return b.health.up.Load() }
 
-// Down reports whether a poll has found that the group has no writable master. Before the first, it is not Up either.
-func (b *Broker) Down() bool { return b.found.down.Load() }
+// Down reports whether a poll has found that the group has no writable master. Before the first poll, both Down and Up
+// are false.
+func (b *Broker) Down() bool { return b.health.down.Load() }
 
 // Gone reports whether the group has been Down for longer than an election takes.
 func (b *Broker) Gone() bool {
-	at := b.found.upAt.Load()
+	at := b.health.upAt.Load()
 	return b.Down() && at != nil && time.Since(*at) > ElectionTime
 }
 
-// GoneForAll reports whether the group is Gone, and no other proxy is known to reach its master.
-func (b *Broker) GoneForAll() bool { return b.Gone() && !b.found.servesOthers.Load() }
+// GoneForAll reports whether the broker group is in a long outage, and no other proxy is known to reach its master.
+func (b *Broker) GoneForAll() bool { return b.Gone() && !b.health.reachedByOthers.Load() }
 
-// BackAt returns when the group was last Gone. That is the present while it is, and the zero time if it never was.
+// BackAt returns when the broker group's last long outage ended. It returns the present time during such an outage, and
+// the zero time if there was none.
 func (b *Broker) BackAt() time.Time {
 	if b.Gone() {
 		return time.Now()
 	}
-	return *cmp.Or(b.found.backAt.Load(), &time.Time{})
+	return *cmp.Or(b.health.recoveredAt.Load(), &time.Time{})
 }
 
-// Receivable reports whether the group is up or a slave stands in, and no receive has lately met an outage there.
+// Receivable reports whether the group is up or has an acting master, and no receive has lately met an outage there.
 func (b *Broker) Receivable() bool {
-	at := b.silentAt.Load()
-	return (b.Up() || b.found.standsIn.Load()) && (at == nil || time.Since(*at) >= avoidFor)
+	at := b.receiveFailedAt.Load()
+	return (b.Up() || b.health.hasActingMaster.Load()) && (at == nil || time.Since(*at) >= avoidAfterFailure)
 }
 
-// ReceiveFailed notes an outage for Receivable.
-func (b *Broker) ReceiveFailed() { b.silentAt.Store(new(time.Now())) }
+// ReceiveFailed records that a receive has met an outage, so that receives avoid the broker group for a while.
+func (b *Broker) ReceiveFailed() { b.receiveFailedAt.Store(new(time.Now())) }
 
 // Cluster is all broker groups. Its methods may be called concurrently.
 type Cluster struct {
-	o           Options
-	brokers     []*Broker
-	ProxyDialer *grpcx.Dialer // to other proxies
-	conns       *grpcx.Conns  // to the config sync nodes
-	reached     atomic.Bool
-	turns       [256]atomic.Uint32 // by the hash of a topic
-	clock       atomic.Pointer[clockReading]
-	homes       homeCache
-	parents     liteParents
-	rerouted    metric.Int64Counter
-	diverted    metric.Int64Counter
+	o             Options
+	brokers       []*Broker
+	ProxyDialer   *grpcx.Dialer // It connects to other proxies.
+	conns         *grpcx.Conns  // These lead to the config sync nodes.
+	reachedMaster atomic.Bool
+	roundRobin    [256]atomic.Uint32 // These counters choose a topic's next queue, by the hash of its name.
+	clock         atomic.Pointer[clockReading]
+	liteHomes     homeCache
+	liteParents   liteParents
+	rerouted      metric.Int64Counter
+	diverted      metric.Int64Counter
 
 	spawn func(func(context.Context))
 	stop  func()
@@ -159,13 +161,13 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	c.rerouted = set.Counter("proxy.sends.rerouted", "{call}", "Sends that a broker group failed and another one got")
 	c.diverted = set.Counter("proxy.sends.diverted", "{call}",
 		"Sends that may be one-way and were stored in another broker group than their client chose")
-	c.measureHealth(set)
+	c.registerHealthGauges(set)
 	set.LogErr(o.Log)
 	return c, nil
 }
 
 func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
-	var logged atomic.Int64 // the second of the last line
+	var logged atomic.Int64 // It is the Unix time of the last warning.
 	expected := roster.Options{Name: a.Name, NameIsDefault: a.Unnamed}
 	for _, other := range c.o.Brokers {
 		if other.Name != a.Name {
@@ -210,7 +212,7 @@ func (c *Cluster) dial(ctx context.Context, a Addresses) (*Broker, error) {
 		},
 		groups: cache[config.Group]{fetch: tables.Groups().Get, spawn: c.spawn},
 	}
-	b.found.storages, b.found.configSyncs = newClaims(a.Storages), newClaims(a.ConfigSyncs)
+	b.health.storages, b.health.configSyncs = newHeartbeats(a.Storages), newHeartbeats(a.ConfigSyncs)
 	b.topics.fetch, b.topics.spawn = b.fetchTopic, c.spawn
 	return b, nil
 }
@@ -251,10 +253,10 @@ func (c *Cluster) ClusterNames() (names []string) {
 var errNotReady = errdefs.New(errdefs.Unavailable, "NOT_READY", "no writable master was reached yet").
 	WithRemedy("check `storages` of the proxy and `tandemctl status`")
 
-// Ready fails until a master was reached, or a slave that stands in. The loss of a master does not count: it would
-// take all proxies out of their balancer at once, and clients would lose their connections for a failover.
+// Ready fails until a master was reached, or an acting master. The loss of a master does not count: it would take all
+// proxies out of their balancer at once, and clients would lose their connections for a failover.
 func (c *Cluster) Ready(context.Context) error {
-	if !c.reached.Load() {
+	if !c.reachedMaster.Load() {
 		return errNotReady
 	}
 	return nil

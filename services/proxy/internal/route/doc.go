@@ -9,11 +9,11 @@
 // goes to the broker group that has the lite topic (lite_home.go).
 //
 // Routes lead no producer to a broker group that has had no master for longer than an election takes, unless the topic
-// is ordered or has no other group (offer.go). The route of an ordered topic is complete in any outage (ordered.go),
+// is ordered or has no other group (writable.go). The route of an ordered topic is complete in any outage (ordered.go),
 // and a slave that has been away does not shorten it (stale.go).
 //
-// Storages push their status, which also shows those without the topic table. Polls find the master and the config
-// sync node that leads, but make no call while all nodes confirm their roles in time (claims.go). Listed nodes of
+// Storages push their status, which also shows those without the topic table. Polls find the master and the config sync
+// node that leads, but make no call while all nodes confirm their roles in time (heartbeats.go). Listed nodes of
 // another broker group are never used.
 //
 // What this package does not do: it knows no client protocol, and saves nothing outside the tables.

@@ -20,8 +20,10 @@ import (
 )
 
 const (
+	// PollInterval is how often the proxy looks for the master of a broker group.
 	PollInterval = time.Second
-	PollTimeout  = 4 * time.Second
+	// PollTimeout is how long a poll waits for a silent node.
+	PollTimeout = 4 * time.Second
 	// ElectionTime is more than a broker group needs to replace a lost master, counted from the last poll that found
 	// it.
 	ElectionTime = 7 * time.Second
@@ -29,26 +31,26 @@ const (
 
 // health is what the polls have found of a broker group.
 type health struct {
-	up       atomic.Bool // a storage accepts writes
-	leads    atomic.Bool // a config sync node does
-	standsIn atomic.Bool // none does, and a slave serves consumers
-	// These are the opposites of up and leads, but false until the first poll has ended.
+	up              atomic.Bool // A storage accepts writes.
+	hasLeader       atomic.Bool // A config sync node accepts writes.
+	hasActingMaster atomic.Bool // No config sync node leads, and a slave serves consumers.
+	// These are the opposites of up and hasLeader, but false until the first poll has ended.
 	down, leaderless      atomic.Bool
-	upAt                  atomic.Pointer[time.Time] // the last poll that found a master, or the start of the polls
-	backAt                atomic.Pointer[time.Time] // see Broker.BackAt
-	servesOthers          atomic.Bool               // another proxy reaches the master that this one lacks
-	served                atomic.Pointer[servedWord]
-	contacts              contacts
-	storages, configSyncs *claims
+	upAt                  atomic.Pointer[time.Time] // It is when a poll last found a master, or the polls began.
+	recoveredAt           atomic.Pointer[time.Time] // It is when the last long outage ended.
+	reachedByOthers       atomic.Bool               // Another proxy reaches the master that this one lacks.
+	masterReport          atomic.Pointer[masterReport]
+	reachability          reachability
+	storages, configSyncs *heartbeats
 	// master is nil until a master has answered.
 	master atomic.Pointer[MasterInfo]
-	// withoutTable counts the storages that judge puts without the topic table.
+	// withoutTable counts the storages that check puts without the topic table.
 	withoutTable atomic.Int64
 }
 
-// servedWord is the last time at which a storage has said that a master serves. It goes on saying so for timeout after
+// masterReport is the last time at which a storage has said that a master serves. It goes on saying so for timeout after
 // the master's loss.
-type servedWord struct {
+type masterReport struct {
 	at      time.Time
 	timeout time.Duration
 }
@@ -61,26 +63,26 @@ func (c *Cluster) Run(ctx context.Context) error {
 		log := c.o.Log.With(slog.String("broker", b.Name))
 		all.Go(func() { c.pollMaster(ctx, b, log) })
 		all.Go(func() { c.pollLeader(ctx, b, log) })
-		all.Go(func() { b.reportRefusals(ctx, log) })
+		all.Go(func() { b.logForeignNodes(ctx, log) })
 		if len(c.brokers) > 1 {
-			all.Go(func() { c.keepCensuses(ctx, b, log) })
+			all.Go(func() { c.refreshInventories(ctx, b, log) })
 		}
 		for _, addr := range b.Addresses.Storages {
 			all.Go(func() { b.watchStorage(ctx, addr, log) })
 		}
 	}
 	if len(c.brokers) > 1 {
-		all.Go(func() { c.keepNotes(ctx) })
+		all.Go(func() { c.keepQueueCountsCopied(ctx) })
 	}
 	all.Wait()
 	return nil
 }
 
-// poll looks for a master until ctx ends, sooner while that fails. It calls find unless the nodes' claims confirm the
-// last master, each with every result, and found with each failure and each new address.
+// poll looks for a master until ctx ends, sooner while that fails. It calls find unless the nodes' heartbeats confirm
+// the last master. It passes every result to onResult, and calls onChange with each failure and each new address.
 func (b *Broker) poll(
-	ctx context.Context, nodes *claims, find func(context.Context) (string, error),
-	each func(context.Context, string, error), found func(string, error),
+	ctx context.Context, nodes *heartbeats, find func(context.Context) (string, error),
+	onResult func(context.Context, string, error), onChange func(string, error),
 ) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: PollInterval}
 	for last, confirmed := "?", false; b.roster.Survey(ctx) == nil; {
@@ -89,13 +91,13 @@ func (b *Broker) poll(
 		if !confirmed {
 			addr, err = find(probe)
 		}
-		each(probe, addr, err)
+		onResult(probe, addr, err)
 		cancel()
 		if ctx.Err() != nil {
 			return
 		}
 		if addr != last || err != nil {
-			found(addr, err)
+			onChange(addr, err)
 		}
 		last = addr
 		if err != nil {
@@ -103,33 +105,33 @@ func (b *Broker) poll(
 			continue
 		}
 		pause.Reset()
-		confirmed = nodes.confirm(ctx, addr) && b.refused() == 0
+		confirmed = nodes.confirmMaster(ctx, addr) && b.countForeignNodes() == 0
 	}
 }
 
 func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
-	b.found.upAt.Store(new(time.Now()))
-	isNew := true // other proxies may have found the group Gone before this one started
+	b.health.upAt.Store(new(time.Now()))
+	isNew := true // Other proxies may have seen a long outage before this one started.
 	each := func(ctx context.Context, master string, err error) {
 		if err == nil {
 			if b.Gone() || isNew && b.Down() {
-				b.found.backAt.Store(new(time.Now()))
+				b.health.recoveredAt.Store(new(time.Now()))
 			}
-			b.found.upAt.Store(new(time.Now()))
+			b.health.upAt.Store(new(time.Now()))
 			isNew = false
 			b.describeMaster(ctx, master)
 		}
 	}
 	var failure loglevel.Failure
-	b.poll(ctx, b.found.storages, b.storage.FindMaster, each, func(master string, err error) {
-		b.found.down.Store(err != nil)
-		b.found.up.Store(err == nil)
+	b.poll(ctx, b.health.storages, b.storage.FindMaster, each, func(master string, err error) {
+		b.health.down.Store(err != nil)
+		b.health.up.Store(err == nil)
 		if err != nil {
 			log.Log(ctx, failure.Failed(""), "the broker group has no writable master", slog.Any("error", err))
 			return
 		}
 		b.Node.SetMaster(master)
-		c.reached.Store(true)
+		c.reachedMaster.Store(true)
 		failure.Worked()
 		log.Info("master found", slog.String("address", master))
 	})
@@ -141,15 +143,15 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 			_ = b.Coordinator.OfferReports(ctx) // The next poll tries again.
 		}
 		standsIn := err != nil && b.Coordinator.HasStandIn(ctx)
-		b.found.standsIn.Store(standsIn)
+		b.health.hasActingMaster.Store(standsIn)
 		if standsIn {
-			c.reached.Store(true)
+			c.reachedMaster.Store(true)
 		}
 	}
 	var failure loglevel.Failure
-	b.poll(ctx, b.found.configSyncs, b.tables.FindMaster, each, func(leader string, err error) {
-		b.found.leaderless.Store(err != nil)
-		b.found.leads.Store(err == nil)
+	b.poll(ctx, b.health.configSyncs, b.tables.FindMaster, each, func(leader string, err error) {
+		b.health.leaderless.Store(err != nil)
+		b.health.hasLeader.Store(err == nil)
 		if err != nil {
 			log.Log(ctx, failure.Failed(""),
 				"no config sync node leads: consumers of this broker group wait, or go on at a slave", slog.Any("error", err))
@@ -185,43 +187,43 @@ func followStatus(ctx context.Context, admin *client.Admin, take func(*client.No
 }
 
 // watchStorage finds out whether a storage is silent, whether it knows of a master that serves, and whether it has the
-// topic table. For the table, one that does not answer counts as it did last.
+// topic table. For the table, a silent storage's last answer counts.
 func (b *Broker) watchStorage(ctx context.Context, addr string, log *slog.Logger) {
 	admin, err := b.storage.Admin(addr)
 	if err != nil {
 		return
 	}
-	// One that has just started gets its table in a moment.
+	// A storage that has just started gets its table in a moment.
 	const startTime = 10 * time.Second
 	lacked := false
 	followStatus(ctx, admin, func(st *client.NodeStatus, err error) {
-		b.found.contacts.note(addr, st, err, time.Now())
+		b.health.reachability.observe(addr, st, err, time.Now())
 		if err != nil {
 			return
 		}
 		isMaster := st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER || st.GetRole() == storagev1.Role_ROLE_ASYNC_MASTER
-		b.found.storages.note(addr, claim{isMaster && st.GetOpen(), st.GetLogId(), st.GetStartedAt().AsTime()})
+		b.health.storages.record(addr, heartbeat{isMaster && st.GetOpen(), st.GetLogId(), st.GetStartedAt().AsTime()})
 		if f := st.GetFailover(); f.GetMasterServes() && b.Uses(addr) {
-			b.found.served.Store(&servedWord{time.Now(), f.GetTimeout().AsDuration()})
+			b.health.masterReport.Store(&masterReport{time.Now(), f.GetTimeout().AsDuration()})
 		}
 		table := st.GetTopicTable()
 		lacks := b.Uses(addr) &&
 			(table == nil || !table.GetKnown() && time.Since(st.GetStartedAt().AsTime()) > startTime)
 		switch {
 		case lacks && !lacked:
-			b.found.withoutTable.Add(1)
+			b.health.withoutTable.Add(1)
 			log.Warn("a storage lacks the topic table: sends can fail, and messages can land where no group reads",
 				slog.String("address", addr),
 				slog.String("remedy", "set its configsync.address, and start the config sync node there"))
 		case lacked && !lacks:
-			b.found.withoutTable.Add(-1)
+			b.health.withoutTable.Add(-1)
 		}
 		lacked = lacks
 	})
 }
 
-// reportRefusals logs each listed node that is not used, as it belongs to another broker group or may.
-func (b *Broker) reportRefusals(ctx context.Context, log *slog.Logger) {
+// logForeignNodes logs each listed node that is not used, as it belongs to another broker group or may.
+func (b *Broker) logForeignNodes(ctx context.Context, log *slog.Logger) {
 	for logged := map[string]string{}; b.roster.Survey(ctx) == nil && ctx.Err() == nil; backoff.Sleep(ctx, PollInterval) {
 		for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
 			err := b.roster.Refusal(addr)
@@ -235,15 +237,15 @@ func (b *Broker) reportRefusals(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-func (b *Broker) refused() (n int64) {
+func (b *Broker) countForeignNodes() (n int64) {
 	for _, addr := range slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs) {
 		n += instrument.OneIf(!b.Uses(addr))
 	}
 	return n
 }
 
-// measureHealth makes the gauges of what the polls find.
-func (c *Cluster) measureHealth(set *instrument.Set) {
+// registerHealthGauges makes the gauges of what the polls find.
+func (c *Cluster) registerHealthGauges(set *instrument.Set) {
 	gauge := func(name, unit, about string, of func(*Broker) int64) {
 		set.Gauges(name, unit, about, func(see instrument.Observe) {
 			for _, b := range c.brokers {
@@ -254,9 +256,9 @@ func (c *Cluster) measureHealth(set *instrument.Set) {
 	gauge("proxy.broker.up", "{master}", "1 if the group has a writable master",
 		func(b *Broker) int64 { return instrument.OneIf(b.Up()) })
 	gauge("proxy.configsync.up", "{leader}", "1 if a config sync node of the group leads",
-		func(b *Broker) int64 { return instrument.OneIf(b.found.leads.Load()) })
+		func(b *Broker) int64 { return instrument.OneIf(b.health.hasLeader.Load()) })
 	gauge("proxy.storages.without_topic_table", "{node}", "Storages of the group that lack the topic table",
-		func(b *Broker) int64 { return b.found.withoutTable.Load() })
+		func(b *Broker) int64 { return b.health.withoutTable.Load() })
 	gauge("proxy.nodes.refused", "{node}", "Listed nodes that are not used, as they belong to another group",
-		(*Broker).refused)
+		(*Broker).countForeignNodes)
 }

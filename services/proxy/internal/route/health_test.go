@@ -90,7 +90,7 @@ func besideIdleMaster(t *testing.T, f func(*testing.T, *idleMaster, *route.Broke
 		}
 		a := peers.NewAnnouncer(c, network.New(m), slog.New(slog.DiscardHandler))
 		a.Routes, a.Advertises = peers.RoutesShared, func(string) bool { return false }
-		a.Survey = func() *clusterv1.ClassicAccess { return nil }
+		a.DescribeClassic = func() *clusterv1.ClassicAccess { return nil }
 		var all sync.WaitGroup
 		all.Go(func() { server.Serve(m.listener) })
 		all.Go(func() { c.Run(t.Context()) })
@@ -133,4 +133,3 @@ func TestALostMasterIsNoticedWithinOnePoll(t *testing.T) {
 		}
 	}
 }
-

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// homeCacheTime is how long a home that was found is used without another search.
+	// homeCacheTime is how long the broker group that was found for a lite topic (its home) is used without another
+	// search.
 	homeCacheTime = 10 * time.Second
 	// maxCachedHomes bounds the cache, which is emptied when it is full.
 	maxCachedHomes = 100_000
@@ -19,7 +20,7 @@ const (
 	clockMargin = 20 * time.Second
 )
 
-// homeCache has the homes that were found lately. Its methods may be called concurrently.
+// homeCache remembers which broker group has a lite topic. Its methods may be called concurrently.
 type homeCache struct {
 	mu    sync.RWMutex
 	homes map[homeKey]cachedHome
@@ -62,11 +63,11 @@ func (c *homeCache) forget(parent, name string) {
 	delete(c.homes, homeKeyOf(parent, name))
 }
 
-// isLasting reports whether a home may be cached. It may not if the lite topic could expire meanwhile and begin again
+// mayCacheHome reports whether a home may be cached. It may not if the lite topic could expire meanwhile and begin again
 // elsewhere, or if another proxy may still be sending to another part. An expiry of 0 is none.
-func isLasting(home *litehome.Part, candidates []litehome.Candidate, expiry time.Duration, now time.Time) bool {
+func mayCacheHome(home *litehome.Part, candidates []litehome.Candidate, expiry time.Duration, now time.Time) bool {
 	const span = homeCacheTime + clockMargin
 	idle := func(p *litehome.Part) time.Duration { return now.Sub(time.UnixMilli(p.LastStored)) }
-	isRival := func(c litehome.Candidate) bool { return c.Part != nil && c.Part != home && idle(c.Part) < span }
-	return (expiry == 0 || idle(home)+span < expiry) && !slices.ContainsFunc(candidates, isRival)
+	isBusy := func(c litehome.Candidate) bool { return c.Part != nil && c.Part != home && idle(c.Part) < span }
+	return (expiry == 0 || idle(home)+span < expiry) && !slices.ContainsFunc(candidates, isBusy)
 }

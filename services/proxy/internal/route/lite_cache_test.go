@@ -36,7 +36,7 @@ func TestAHomeThatMayChangeIsNotCached(t *testing.T) {
 	} {
 		home := &litehome.Part{LastStored: now.Add(-c.idle).UnixMilli()}
 		other := &litehome.Part{LastStored: now.Add(-c.otherIdle).UnixMilli()}
-		if got := isLasting(home, []litehome.Candidate{{Part: home}, {Part: other}, {}}, c.expiry, now); got != c.want {
+		if got := mayCacheHome(home, []litehome.Candidate{{Part: home}, {Part: other}, {}}, c.expiry, now); got != c.want {
 			t.Errorf("%s: isLasting returns %v", name, got)
 		}
 	}

@@ -12,11 +12,11 @@ import (
 	"github.com/tandemlog/tandem/services/internal/lite/litehome"
 )
 
-// This file finds the home of a lite topic, by the rule of the package litehome.
+// This file finds the broker group that stores a lite topic (its home), by the rule of the package litehome.
 
 const (
-	// settleTime is how long a parent's layout must have lasted before a lite topic leaves a read-only home. A change
-	// of the permission in all broker groups reaches one of them first, and that must move nothing.
+	// settleTime is how long a parent topic's queue counts must have lasted before a lite topic leaves a read-only
+	// home. A change of the permission in all broker groups reaches one of them first, and that must move nothing.
 	settleTime = time.Second
 	// homeRetryPause lies between two searches for a home that is in doubt.
 	homeRetryPause = 100 * time.Millisecond
@@ -34,31 +34,31 @@ func (s Share) QueuesInUse() int32 {
 	return min(s.Config.GetWriteQueues(), max(s.Config.GetReadQueues(), 1))
 }
 
-// keepsLiteTopics reports whether the lite topics of a share stay in it. A wiped broker group gets no new lite topics,
-// but it stores the sends to its own for as long as it runs.
+// keepsLiteTopics reports whether the lite topics stay in this broker group. After wipeWritePerm it gets no new lite
+// topics, but it stores the sends to its own for as long as it runs.
 func (s Share) keepsLiteTopics() bool {
-	return s.targets > 0 || s.Perm()&permWrite != 0 && s.QueuesInUse() > 0 && !s.Gone()
+	return s.sendQueues > 0 || s.Perm()&permWrite != 0 && s.QueuesInUse() > 0 && !s.Gone()
 }
 
-// hashedShare returns the share in which a new lite topic of this name begins. One of the shares must take sends.
-func (t Topic) hashedShare(name string) Share {
-	share, _ := nth(t.Shares, rocketmq.KeyQueue(name, queues(t.Shares)))
-	return share
+// hashedHome returns the broker group in which a new lite topic of this name begins. Some group must take sends.
+func (t Topic) hashedHome(name string) Share {
+	data, _ := nthSendQueue(t.Shares, rocketmq.KeyQueue(name, countSendQueues(t.Shares)))
+	return data
 }
 
-// CachedLiteHome returns what LiteHome would, and true, if that needs no wait.
+// CachedLiteHome is like LiteHome, but returns false instead of asking the storages.
 func (c *Cluster) CachedLiteHome(t Topic, name string) (Share, bool) {
-	home, there := t.At(c.homes.get(t.Name, name, time.Now()))
+	home, there := t.At(c.liteHomes.get(t.Name, name, time.Now()))
 	return home, there && home.keepsLiteTopics()
 }
 
-// LiteHome returns the share of a parent topic that stores the next message of a lite topic.
+// LiteHome returns the parent topic's queues in the broker group that stores the next message of a lite topic.
 func (c *Cluster) LiteHome(ctx context.Context, t Topic, name string) (Share, error) {
 	if home, ok := c.CachedLiteHome(t, name); ok {
 		return home, nil
 	}
-	c.homes.forget(t.Name, name) // A home that is read-only now must not count again when it is reopened.
-	t, err := c.forSend(ctx, t, true)
+	c.liteHomes.forget(t.Name, name) // A home that is read-only now must not count again when it is reopened.
+	t, err := c.resolveForSend(ctx, t, true)
 	if err != nil {
 		return Share{}, err
 	}
@@ -67,74 +67,74 @@ func (c *Cluster) LiteHome(ctx context.Context, t Topic, name string) (Share, er
 		switch {
 		case outcome == homeFound:
 			return home, nil
-		case ctx.Err() != nil, outcome == homeInDoubt && (home.Gone() || !backoff.Sleep(ctx, homeRetryPause)):
+		case ctx.Err() != nil, outcome == homeUndecided && (home.Gone() || !backoff.Sleep(ctx, homeRetryPause)):
 			return Share{}, errHomeUnknown.With("broker", home.Name).With("lite_topic", name)
 		}
 		// Only the present layout may place a lite topic, as another proxy may have placed it by that layout already.
-		searched := layoutOf(t)
+		searched := queueLayoutOf(t)
 		if t, err = c.Current(ctx, t.Name); err == nil {
-			t, err = c.forSend(ctx, t, true)
+			t, err = c.resolveForSend(ctx, t, true)
 		}
 		if err != nil {
 			return Share{}, err
 		}
-		if outcome == homeChosen && layoutOf(t) == searched {
+		if outcome == homeChosen && queueLayoutOf(t) == searched {
 			return home, nil
 		}
 	}
 }
 
-// searchOutcome says what the share is that searchHome returns.
+// searchOutcome says why searchHome has returned a broker group.
 type searchOutcome uint8
 
 const (
-	homeFound   searchOutcome = iota // The share has the lite topic.
-	homeChosen                       // No share is known to have the lite topic, and this one gets the send.
-	homeInDoubt                      // The decision has to wait for this share.
+	homeFound     searchOutcome = iota // The broker group has the lite topic.
+	homeChosen                         // No broker group is known to have the lite topic, and this one gets the send.
+	homeUndecided                      // The decision has to wait for this broker group.
 )
 
 // searchHome asks the broker groups of a parent for a lite topic, and caches the home if it finds one.
 func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (Share, searchOutcome) {
 	began, queue := time.Now(), rocketmq.LiteQueue(t.Name, name)
-	hashed := t.hashedShare(name)
-	isSettled := c.parents.layoutAge(t, began) >= settleTime
+	hashed := t.hashedHome(name)
+	isSettled := c.liteParents.layoutAge(t, began) >= settleTime
 	parts, errs := AskAll(t.Shares, func(s Share) (*litehome.Part, error) { return s.LitePart(ctx, queue) })
 	var candidates []litehome.Candidate
 	for i, s := range t.Shares {
 		if !s.keepsLiteTopics() {
 			if parts[i] != nil && !isSettled && !s.Gone() {
-				return s, homeInDoubt
+				return s, homeUndecided
 			}
 			continue
 		}
 		candidate := litehome.Candidate{Broker: s.Name, Part: parts[i]}
 		if errs[i] != nil {
-			switch known, hasCensus := c.parents.census(t.Name, s.Broker); {
+			switch known, hasInventory := c.liteParents.inventory(t.Name, s.Broker); {
 			case ctx.Err() != nil: // A search that was cut short must not fill the cache.
-				return s, homeInDoubt
-			case hasCensus:
+				return s, homeUndecided
+			case hasInventory:
 				seemsNew := cmp.Or(parts...) == nil
-				candidate.Suspected = known.Has(queue) || seemsNew && known.mayHaveMissed(s.Broker, t, name)
+				candidate.MayHavePart = known.Has(queue) || seemsNew && known.mayHaveMissed(s.Broker, t, name)
 			case s.Down():
-				candidate.Suspected = s.Broker == hashed.Broker || t.notesDisplaced(s.Broker)
+				candidate.MayHavePart = s.Broker == hashed.Broker || t.hasMovedLiteTopics(s.Broker)
 			default: // The next poll shows whether it is only slow.
-				return s, homeInDoubt
+				return s, homeUndecided
 			}
 		}
 		candidates = append(candidates, candidate)
 	}
-	litehome.DateParts(ctx, candidates)
+	litehome.LoadSendTimes(ctx, candidates)
 	broker, decided := litehome.Choose(candidates, hashed.Name)
 	at := slices.IndexFunc(t.Shares, func(s Share) bool { return s.Name == broker })
 	home := t.Shares[at]
 	switch {
 	case !decided:
-		return home, homeInDoubt
+		return home, homeUndecided
 	case parts[at] == nil:
 		return home, homeChosen
 	}
-	if isLasting(parts[at], candidates, rocketmq.LiteExpiration(home.Config.GetAttributes()), began) {
-		c.homes.put(t.Name, name, home.Broker, began)
+	if mayCacheHome(parts[at], candidates, rocketmq.LiteExpiration(home.Config.GetAttributes()), began) {
+		c.liteHomes.put(t.Name, name, home.Broker, began)
 	}
 	return home, homeFound
 }
@@ -160,9 +160,9 @@ func (b *Broker) LitePart(ctx context.Context, queue string) (*litehome.Part, er
 // litePartAt asks one storage. A storage that hangs would hold up the sends to all broker groups, so it is left
 // out for a while, or until a poll finds a master.
 func (b *Broker) litePartAt(ctx context.Context, address, queue string) (*litehome.Part, error) {
-	noted, _ := b.hungAt.Load(address)
-	at, hung := noted.(time.Time)
-	if hung && time.Since(at) < avoidFor && (!b.Up() || b.found.upAt.Load().Before(at)) {
+	saved, _ := b.liteTimeouts.Load(address)
+	at, hung := saved.(time.Time)
+	if hung && time.Since(at) < avoidAfterFailure && (!b.Up() || b.health.upAt.Load().Before(at)) {
 		return nil, errHomeUnknown
 	}
 	began := time.Now()
@@ -170,7 +170,7 @@ func (b *Broker) litePartAt(ctx context.Context, address, queue string) (*liteho
 	defer cancel()
 	part, err := litehome.FindPart(ctx, b.storage, address, queue)
 	if err != nil && time.Since(began) >= ShortTimeout {
-		b.hungAt.Store(address, time.Now())
+		b.liteTimeouts.Store(address, time.Now())
 	}
 	return part, err
 }

@@ -9,7 +9,8 @@ import (
 )
 
 // Operators close a whole broker group with mqadmin's wipeWritePerm, or with RocketMQ's setting brokerPermission. Both
-// are saved in one mark in the topic table, rocketmq.TopicWiped, so that all proxies and the next master know them:
+// are saved in one marker entry of the topic table, rocketmq.TopicWiped, so that all proxies and the next master know
+// them:
 //
 //   - Its perm is 0 if routes lead no producer to the broker group, for either reason, and else permInherit.
 //   - Its sysFlag has the bits for writing and reading that brokerPermission lacks, shifted right by one.
@@ -23,82 +24,82 @@ const (
 var ErrClosed = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "brokerPermission forbids the request").
 	WithRemedy("permit it: `mqadmin updateBrokerConfig -b ADDRESS -k brokerPermission -v 6`")
 
-// closure is what the mark says. The zero value is an open broker group.
-type closure struct {
-	wiped  bool  // routes show no permission to write
-	denied int32 // permWrite and permRead, as far as brokerPermission lacks them
+// restriction is the permissions that an operator has taken from a broker group. The zero value restricts nothing.
+type restriction struct {
+	writeWiped bool  // Routes show no permission to write.
+	deniedPerm int32 // It has the bits permWrite and permRead that brokerPermission lacks.
 }
 
-func closureOf(mark *config.Topic) closure {
-	if mark == nil || mark.GetPerm()&permReadWrite != 0 { // an application's topic of that name is no mark
-		return closure{}
+func restrictionOf(marker *config.Topic) restriction {
+	if marker == nil || marker.GetPerm()&permReadWrite != 0 { // An application's topic of that name is no marker.
+		return restriction{}
 	}
-	return closure{wiped: config.Wipes(mark), denied: mark.GetSysFlag() << 1}
+	return restriction{writeWiped: config.Wipes(marker), deniedPerm: marker.GetSysFlag() << 1}
 }
 
-// forTopic returns the part of a closure that holds for a topic. Retries and dead letters are always stored.
-func (c closure) forTopic(name string) closure {
-	if ofGroup(name) {
-		return closure{denied: c.denied & permRead}
+// forTopic returns the part of a restriction that holds for a topic. Retries and dead letters are always stored.
+func (c restriction) forTopic(name string) restriction {
+	if isRetryOrDLQ(name) {
+		return restriction{deniedPerm: c.deniedPerm & permRead}
 	}
 	return c
 }
 
-// closure returns how the broker group is closed, as far as that is known.
-func (b *Broker) closure(ctx context.Context, f freshness) closure {
-	mark, _ := b.topics.get(ctx, rocketmq.TopicWiped, f)
-	return closureOf(mark)
+// restriction returns which permissions the broker group has lost, as far as that is known.
+func (b *Broker) restriction(ctx context.Context, f freshness) restriction {
+	marker, _ := b.topics.get(ctx, rocketmq.TopicWiped, f)
+	return restrictionOf(marker)
 }
 
-func (b *Broker) saveClosure(ctx context.Context, c closure) (err error) {
-	mark := &config.Topic{
-		Name: rocketmq.TopicWiped, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permInherit)), SysFlag: c.denied >> 1,
+func (b *Broker) saveRestriction(ctx context.Context, c restriction) (err error) {
+	marker := &config.Topic{
+		Name: rocketmq.TopicWiped, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permInherit)), SysFlag: c.deniedPerm >> 1,
 	}
-	if c.wiped {
-		mark.Perm = new(int32(0))
+	if c.writeWiped {
+		marker.Perm = new(int32(0))
 	}
-	if c == (closure{}) {
+	if c == (restriction{}) {
 		err = b.tables.Topics().Delete(ctx, rocketmq.TopicWiped, config.Condition{})
 	} else {
 		fields := []string{"read_queues", "write_queues", "perm", "sys_flag"}
-		_, err = b.tables.Topics().Update(ctx, mark, fields, true, config.Condition{})
+		_, err = b.tables.Topics().Update(ctx, marker, fields, true, config.Condition{})
 	}
 	if err != nil && errdefs.ClassOf(err) != errdefs.NotFound {
 		return err
 	}
-	b.closure(ctx, certain) // so that the next request knows
+	b.restriction(ctx, alwaysFresh) // This refreshes the cache for the next request.
 	return nil
 }
 
 // Wipe takes the permission to write from the group's queues in the routes of all proxies. As in RocketMQ its topics
 // stay as they are, so it still stores what is sent to it.
 func (b *Broker) Wipe(ctx context.Context) error {
-	return b.saveClosure(ctx, closure{wiped: true, denied: b.closure(ctx, certain).denied})
+	return b.saveRestriction(ctx, restriction{writeWiped: true, deniedPerm: b.restriction(ctx, alwaysFresh).deniedPerm})
 }
 
-// Unwipe takes Wipe back, and also lets brokerPermission permit writing again.
+// Unwipe undoes WipeWritePerm, and also lets brokerPermission permit writing again.
 func (b *Broker) Unwipe(ctx context.Context) error {
-	return b.saveClosure(ctx, closure{denied: b.closure(ctx, certain).denied & permRead})
+	return b.saveRestriction(ctx, restriction{deniedPerm: b.restriction(ctx, alwaysFresh).deniedPerm & permRead})
 }
 
-// SetPermission sets brokerPermission. As in RocketMQ, that also ends an earlier Wipe.
+// SetPermission sets brokerPermission. As in RocketMQ, that also ends an earlier WipeWritePerm.
 func (b *Broker) SetPermission(ctx context.Context, perm int32) error {
-	return b.saveClosure(ctx, closure{wiped: perm&permWrite == 0, denied: permReadWrite &^ perm})
+	return b.saveRestriction(ctx, restriction{writeWiped: perm&permWrite == 0, deniedPerm: permReadWrite &^ perm})
 }
 
 // Permission returns the current brokerPermission.
 func (b *Broker) Permission(ctx context.Context) int32 {
-	return permReadWrite &^ b.closure(ctx, certain).denied
+	return permReadWrite &^ b.restriction(ctx, alwaysFresh).deniedPerm
 }
 
 // RefusesReads reports whether brokerPermission has forbidden reading a moment ago.
 func (b *Broker) RefusesReads(ctx context.Context) bool {
-	return b.closure(ctx, recent).denied&permRead != 0
+	return b.restriction(ctx, recentlyCached).deniedPerm&permRead != 0
 }
 
 // Perm returns the topic's perm without what brokerPermission forbids.
-func (s Share) Perm() int32 { return s.Config.GetPerm() &^ s.denied }
+func (s Share) Perm() int32 { return s.Config.GetPerm() &^ s.deniedPerm }
 
-// RefusesSends reports whether brokerPermission forbids sends to the share. RocketMQ refuses them only for a topic with
-// `order`; other producers go on until they have the new route.
-func (s Share) RefusesSends() bool { return s.denied&permWrite != 0 && s.Config.GetOrder() }
+// RefusesSends reports whether brokerPermission forbids sends to these queues. RocketMQ refuses them only for a topic
+// with `order`; other producers go on until they have the new route.
+func (s Share) RefusesSends() bool { return s.deniedPerm&permWrite != 0 && s.Config.GetOrder() }

@@ -11,22 +11,22 @@ import (
 // ReadPermit says that a broker group has a consumer group, and a queue that may be read. Its holder need not look at
 // the tables while the permit holds. The zero value does not hold.
 type ReadPermit struct {
-	changes uint64    // of the caches, before the permit was made
-	until   time.Time // when one of its entries is due for a lookup
+	changes uint64    // It is the caches' count of changes before the permit was made.
+	until   time.Time // It is when one of the cached entries is due for a lookup.
 }
 
 // PermitRead returns a permit from the caches, and the settings of the consumer group, which may still forbid the read.
 // These are nil if the answer needs a lookup, or may be a refusal.
 func (b *Broker) PermitRead(group, topic string, queueID int32) (ReadPermit, *config.Group) {
 	changes := b.tableChanges()
-	g, hasGroup := b.groups.lookCached(group, recent)
-	t, hasTopic := b.topics.lookCached(topic, recent)
-	mark, hasMark := b.topics.lookCached(rocketmq.TopicWiped, recent)
-	if !hasGroup || !hasTopic || !hasMark || g.value == nil || t.value == nil ||
-		queueID >= shareOf(b, t.value, closureOf(mark.value)).Readable {
+	g, hasGroup := b.groups.loadCached(group, recentlyCached)
+	t, hasTopic := b.topics.loadCached(topic, recentlyCached)
+	marker, hasMarker := b.topics.loadCached(rocketmq.TopicWiped, recentlyCached)
+	if !hasGroup || !hasTopic || !hasMarker || g.value == nil || t.value == nil ||
+		queueID >= queueDataOf(b, t.value, restrictionOf(marker.value)).Readable {
 		return ReadPermit{}, nil
 	}
-	oldest := slices.MinFunc([]time.Time{g.at, t.at, mark.at}, time.Time.Compare)
+	oldest := slices.MinFunc([]time.Time{g.lookedUpAt, t.lookedUpAt, marker.lookedUpAt}, time.Time.Compare)
 	return ReadPermit{changes, oldest.Add(refreshAge)}, g.value
 }
 

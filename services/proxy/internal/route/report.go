@@ -19,12 +19,12 @@ type MasterInfo struct {
 }
 
 // LastMaster returns nil until a master has answered.
-func (b *Broker) LastMaster() *MasterInfo { return b.found.master.Load() }
+func (b *Broker) LastMaster() *MasterInfo { return b.health.master.Load() }
 
 // describeMaster asks the master that a poll has found for its facts, unless they are known. After a failure the next
 // poll asks again.
 func (b *Broker) describeMaster(ctx context.Context, addr string) {
-	if known := b.found.master.Load(); known != nil && known.Address == addr && b.Up() {
+	if known := b.health.master.Load(); known != nil && known.Address == addr && b.Up() {
 		return
 	}
 	admin, err := b.storage.Admin(addr)
@@ -34,7 +34,7 @@ func (b *Broker) describeMaster(ctx context.Context, addr string) {
 	ctx, cancel := context.WithTimeout(ctx, ShortTimeout)
 	defer cancel()
 	if st, err := admin.Status(ctx); err == nil {
-		b.found.master.Store(&MasterInfo{
+		b.health.master.Store(&MasterInfo{
 			Address: addr, BrokerName: st.GetBrokerName(), NodeID: st.GetNodeId(),
 			SharesRoutes: len(st.GetEpochs()) > 0 && epochs.HasSharedRoutes(st.GetEpochs()[0].GetId()),
 		})
@@ -47,7 +47,7 @@ func (b *Broker) Uses(addr string) bool { return b.roster.Refusal(addr) == nil }
 // Report describes the broker group as this proxy sees it. The caller may change the result.
 func (b *Broker) Report() *clusterv1.Route {
 	return &clusterv1.Route{
-		Name: b.Name, Unnamed: b.Addresses.Unnamed, HasMaster: b.Up(), HasLeader: b.found.leads.Load(),
+		Name: b.Name, Unnamed: b.Addresses.Unnamed, HasMaster: b.Up(), HasLeader: b.health.hasLeader.Load(),
 		Storages: slices.Clone(b.Addresses.Storages), ConfigSyncs: slices.Clone(b.Addresses.ConfigSyncs),
 		Refused: slices.DeleteFunc(slices.Concat(b.Addresses.Storages, b.Addresses.ConfigSyncs), b.Uses),
 	}
@@ -67,17 +67,17 @@ func (c *Cluster) FetchProxies(ctx context.Context, b *Broker, addr string) []*c
 		return nil
 	}
 	node := resp.GetNode()
-	b.found.configSyncs.note(addr, claim{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
+	b.health.configSyncs.record(addr, heartbeat{node.GetMaster(), node.GetLogId(), node.GetStartedAt().AsTime()})
 	return resp.GetProxies()
 }
 
 // SetReachedByOthers records whether another proxy reaches the master that this proxy lacks.
-func (b *Broker) SetReachedByOthers(reached bool) { b.found.servesOthers.Store(reached) }
+func (b *Broker) SetReachedByOthers(reached bool) { b.health.reachedByOthers.Store(reached) }
 
 // MasterReported returns whether a storage has just reported that a master serves, and for how long that storage would
 // go on reporting so after the master's loss.
 func (b *Broker) MasterReported() (timeout time.Duration, reported bool) {
-	if last := b.found.served.Load(); last != nil && time.Since(last.at) < 3*PollInterval {
+	if last := b.health.masterReport.Load(); last != nil && time.Since(last.at) < 3*PollInterval {
 		return last.timeout, true
 	}
 	return 0, false

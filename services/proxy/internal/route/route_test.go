@@ -39,16 +39,16 @@ func TestCache(t *testing.T) {
 			asks          freshness
 			takes         time.Duration
 		}{
-			{"first use", 0, 0, 1, 1, recent, trip},
-			{"cached", 0, 0, 2, 1, recent, 0},
-			{"refreshed in the background", refreshAge, 0, 2, 1, recent, 0},
-			{"changed during that lookup", trip / 2, 0, 3, 3, current, trip * 3 / 2},
-			{"stale and removed", time.Hour, 0, 0, 0, recent, trip},
-			{"created", 0, 0, 4, 4, certain, trip},
-			{"config sync hangs", time.Hour, time.Hour, 5, 4, recent, ShortTimeout},
-			{"and holds up no further call", 0, time.Hour, 5, 4, current, 0},
-			{"it is back", time.Hour, 0, 5, 4, recent, 0},
-			{"and has answered", 2 * trip, 0, 5, 5, recent, 0},
+			{"first use", 0, 0, 1, 1, recentlyCached, trip},
+			{"cached", 0, 0, 2, 1, recentlyCached, 0},
+			{"refreshed in the background", refreshAge, 0, 2, 1, recentlyCached, 0},
+			{"changed during that lookup", trip / 2, 0, 3, 3, freshIfQuick, trip * 3 / 2},
+			{"stale and removed", time.Hour, 0, 0, 0, recentlyCached, trip},
+			{"created", 0, 0, 4, 4, alwaysFresh, trip},
+			{"config sync hangs", time.Hour, time.Hour, 5, 4, recentlyCached, ShortTimeout},
+			{"and holds up no further call", 0, time.Hour, 5, 4, freshIfQuick, 0},
+			{"it is back", time.Hour, 0, 5, 4, recentlyCached, 0},
+			{"and has answered", 2 * trip, 0, 5, 5, recentlyCached, 0},
 		} {
 			backoff.Sleep(t.Context(), step.after)
 			table.Store(step.table)
@@ -61,7 +61,7 @@ func TestCache(t *testing.T) {
 		}
 		table.Store(0)
 		for i := range sweepEvery {
-			c.get(t.Context(), strconv.Itoa(i), recent)
+			c.get(t.Context(), strconv.Itoa(i), recentlyCached)
 		}
 		if len(c.entries) > 3 || c.entries["name"].value == nil {
 			t.Errorf("%d entries after many unknown names; the known one: %v", len(c.entries), c.entries["name"])
@@ -72,14 +72,14 @@ func TestCache(t *testing.T) {
 func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		a, b, readOnly := &Broker{Name: "a"}, &Broker{Name: "b"}, &Broker{Name: "c"}
-		readOnly.found.up.Store(true)
+		readOnly.health.up.Store(true)
 		expect := func(want string) {
 			t.Helper()
 			got := ""
-			for _, s := range usable([]Share{
-				{Broker: a, Readable: 1, Writable: 1, targets: 1},
-				{Broker: b, Readable: 1, Writable: 1, targets: 1},
-				{Broker: readOnly, Readable: 1, Writable: 0, targets: 0},
+			for _, s := range healthiest([]Share{
+				{Broker: a, Readable: 1, Writable: 1, sendQueues: 1},
+				{Broker: b, Readable: 1, Writable: 1, sendQueues: 1},
+				{Broker: readOnly, Readable: 1, Writable: 0, sendQueues: 0},
 			}) {
 				got += s.Name
 			}
@@ -88,12 +88,12 @@ func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 			}
 		}
 		expect("ab")
-		b.found.up.Store(true)
-		b.failedAt.Store(new(time.Now()))
+		b.health.up.Store(true)
+		b.sendFailedAt.Store(new(time.Now()))
 		expect("b")
-		a.found.up.Store(true)
+		a.health.up.Store(true)
 		expect("a")
-		backoff.Sleep(t.Context(), avoidFor)
+		backoff.Sleep(t.Context(), avoidAfterFailure)
 		expect("ab")
 	})
 }
@@ -110,8 +110,8 @@ func TestAGroupThatIsNotPolledYetIsAskedForItsTopics(t *testing.T) {
 				return &config.Topic{}, nil
 			}
 		}
-		c.brokers[0].found.up.Store(true)
-		c.brokers[2].found.down.Store(true)
+		c.brokers[0].health.up.Store(true)
+		c.brokers[2].health.down.Store(true)
 		topic, err := c.Current(t.Context(), "t")
 		if _, there := topic.At(c.brokers[1]); err != nil || !there || len(topic.Shares) != 2 {
 			t.Errorf("%d shares, %v; that of the group which is not polled: %v", len(topic.Shares), err, there)
@@ -125,25 +125,25 @@ func TestAGroupThatIsNotPolledYetIsAskedForItsTopics(t *testing.T) {
 
 func TestOnlyRepeatedClaimsOfAllNodesSpareAPoll(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		cs := newClaims([]string{"master", "slave"})
+		cs := newHeartbeats([]string{"master", "slave"})
 		for _, step := range []struct {
 			what  string
-			slave *claim
+			slave *heartbeat
 			want  bool
 		}{
-			{"the first claims", &claim{}, false},
-			{"repeated claims", &claim{}, true},
+			{"the first claims", &heartbeat{}, false},
+			{"repeated claims", &heartbeat{}, true},
 			{"a silent slave", nil, false},
-			{"another log", &claim{logID: 1}, false},
-			{"that log again", &claim{logID: 1}, true},
-			{"a second master", &claim{leads: true}, false},
-			{"the second master again", &claim{leads: true}, false},
+			{"another log", &heartbeat{logID: 1}, false},
+			{"that log again", &heartbeat{logID: 1}, true},
+			{"a second master", &heartbeat{leads: true}, false},
+			{"the second master again", &heartbeat{leads: true}, false},
 		} {
 			<-time.After(PollInterval)
-			if cs.note("master", claim{leads: true}); step.slave != nil {
-				cs.note("slave", *step.slave)
+			if cs.record("master", heartbeat{leads: true}); step.slave != nil {
+				cs.record("slave", *step.slave)
 			}
-			if got := cs.confirm(t.Context(), "master"); got != step.want {
+			if got := cs.confirmMaster(t.Context(), "master"); got != step.want {
 				t.Errorf("after %s, confirmed is %v", step.what, got)
 			}
 		}

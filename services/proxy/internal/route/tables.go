@@ -31,32 +31,32 @@ const (
 	permRead      = 4
 )
 
-// Share is the queues that a topic has in one broker group.
+// Share is the queues that a topic has in one broker group, as in RocketMQ's routes.
 type Share struct {
 	*Broker
-	// Readable and Writable count the queues, from 0 on, that permit it. A wiped broker group has none that is
-	// Writable.
+	// Readable and Writable count the queues, from 0 on, that may be read and written. After wipeWritePerm, Writable is
+	// 0.
 	Readable, Writable int32
 	// Searchable is Readable for the queries of tools, which brokerPermission does not forbid.
 	Searchable int32
 	// Config is the topic's entry in the table. It must not be changed.
 	Config *config.Topic
 
-	// targets counts the writable queues that sends go to: one beyond the topic's read queues would hide them.
-	targets int32
-	denied  int32 // see closure
+	// sendQueues counts the writable queues that sends go to. A queue beyond the read queues would hide its messages.
+	sendQueues int32
+	deniedPerm int32 // It has the permission bits that brokerPermission lacks.
 }
 
-func shareOf(b *Broker, e *config.Topic, closed closure) Share {
-	s := Share{Broker: b, Config: e, denied: closed.denied}
+func queueDataOf(b *Broker, e *config.Topic, closed restriction) Share {
+	s := Share{Broker: b, Config: e, deniedPerm: closed.deniedPerm}
 	if e.GetPerm()&permRead != 0 {
 		s.Searchable = e.GetReadQueues()
 	}
-	if closed.denied&permRead == 0 {
+	if closed.deniedPerm&permRead == 0 {
 		s.Readable = s.Searchable
 	}
-	if e.GetPerm()&permWrite != 0 && !closed.wiped {
-		s.Writable, s.targets = e.GetWriteQueues(), s.QueuesInUse()
+	if e.GetPerm()&permWrite != 0 && !closed.writeWiped {
+		s.Writable, s.sendQueues = e.GetWriteQueues(), s.QueuesInUse()
 	}
 	return s
 }
@@ -64,17 +64,17 @@ func shareOf(b *Broker, e *config.Topic, closed closure) Share {
 // Topic is a topic across the broker groups that have it.
 type Topic struct {
 	Name string
-	// Type is the attribute message.type in the first of them, in upper case; NORMAL where there is none.
+	// Type is the attribute message.type in the first broker group, in upper case. The default is NORMAL.
 	Type   string
 	Shares []Share
 
-	incomplete error     // why it is not known whether another broker group has the topic
-	doubtful   []*Broker // whose config sync leader has not just answered
-	stale      []*Broker // whose share is known only from a slave that has been away
-	unwritable bool      // routes show no permission to write
+	incomplete error     // It says why it is unknown whether another broker group has the topic.
+	unanswered []*Broker // The config sync leaders of these groups have not just answered.
+	stale      []*Broker // The queues of these groups are known only from a slave that has been away.
+	unwritable bool      // Routes show no permission to write.
 }
 
-// Accepting counts the queues of a share, from 0 on, that take sends: also those which only an old route still has. A
+// Accepting counts a broker group's queues, from 0 on, that take sends: also those which only an old route still has. A
 // topic that no broker group lets producers write to takes none, as no new route would help them.
 func (t Topic) Accepting(s Share) int32 {
 	permits := func(s Share) bool { return s.Config.GetPerm()&permWrite != 0 }
@@ -92,33 +92,33 @@ func (t Topic) Accepting(s Share) int32 {
 
 // Topic returns a topic as it was a moment ago. Only an unknown one waits for the tables.
 func (c *Cluster) Topic(ctx context.Context, name string) (Topic, error) {
-	return c.find(ctx, name, recent)
+	return c.find(ctx, name, recentlyCached)
 }
 
 // TopicAt is Topic for a request to one broker group. What the other groups have of the topic may be older.
 func (c *Cluster) TopicAt(ctx context.Context, b *Broker, name string) (Topic, error) {
-	return c.findFor(ctx, name, recent, b)
+	return c.findFor(ctx, name, recentlyCached, b)
 }
 
 // Route returns a topic as ForRoute does, and creates it where the options say so and the caller in ctx may.
 func (c *Cluster) Route(ctx context.Context, name string) (Topic, error) {
-	t, err := c.findOrCreate(ctx, name, current)
+	t, err := c.findOrCreate(ctx, name, freshIfQuick)
 	if err != nil {
 		return t, err
 	}
 	t, err = c.ForRoute(ctx, t)
-	t.unwritable = false // here the proxy chooses the queue of a key, and Send refuses
+	t.unwritable = false // Here the proxy chooses the queue of a key, so Send refuses instead.
 	return t, err
 }
 
-// Destination is Topic for a send, which creates the topic where the options say so.
+// Destination returns the topic of a send, and creates it if the options say so.
 func (c *Cluster) Destination(ctx context.Context, name string) (Topic, error) {
-	return c.findOrCreate(ctx, name, recent)
+	return c.findOrCreate(ctx, name, recentlyCached)
 }
 
 func (c *Cluster) findOrCreate(ctx context.Context, name string, f freshness) (Topic, error) {
 	t, err := c.find(ctx, name, f)
-	if !errors.Is(err, ErrNoTopic) || !c.o.CreateTopics || ofGroup(name) {
+	if !errors.Is(err, ErrNoTopic) || !c.o.CreateTopics || isRetryOrDLQ(name) {
 		return t, err
 	}
 	topic := &config.Topic{
@@ -130,7 +130,7 @@ func (c *Cluster) findOrCreate(ctx context.Context, name string, f freshness) (T
 				return nil
 			}
 			// It goes on if the client gives up, as no later call would complete it.
-			if _, err := b.tables.Topics().CreateForClient(context.WithoutCancel(ctx), topic); !created(err) {
+			if _, err := b.tables.Topics().CreateForClient(context.WithoutCancel(ctx), topic); !createdOrExists(err) {
 				return err
 			}
 			return nil
@@ -139,13 +139,15 @@ func (c *Cluster) findOrCreate(ctx context.Context, name string, f freshness) (T
 	if err != nil {
 		return t, err
 	}
-	return c.find(ctx, name, certain)
+	return c.find(ctx, name, alwaysFresh)
 }
 
-func created(err error) bool { return err == nil || errdefs.ClassOf(err) == errdefs.AlreadyExists }
+func createdOrExists(err error) bool {
+	return err == nil || errdefs.ClassOf(err) == errdefs.AlreadyExists
+}
 
-// ofGroup reports whether a topic has the retries or the dead letters of a consumer group.
-func ofGroup(topic string) bool {
+// isRetryOrDLQ reports whether a topic has the retries or the dead letters of a consumer group.
+func isRetryOrDLQ(topic string) bool {
 	return strings.HasPrefix(topic, rocketmq.RetryPrefix) || strings.HasPrefix(topic, rocketmq.DeadLetterPrefix)
 }
 
@@ -153,27 +155,27 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 	return c.findFor(ctx, name, f, nil)
 }
 
-// findFor is find for a request that only one broker group will serve; nil: any may.
+// findFor looks a topic up in all broker groups. only is the group that will serve the request, or nil if any may.
 func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *Broker) (Topic, error) {
 	t := Topic{Name: name, Shares: make([]Share, 0, len(c.brokers))}
-	var unknown []error   // for each of t.doubtful
-	var awaited []finding // nil as long as the cache has all that is needed
+	var unknown []error       // It has an entry for each of t.unanswered.
+	var awaited []brokerTopic // It stays nil as long as the cache has all that is needed.
 	for i, b := range c.brokers {
-		e, ok := b.findCached(name, c.atFor(b, f, only))
+		e, ok := b.findCached(name, c.freshnessFor(b, f, only))
 		if !ok && awaited == nil {
 			awaited = c.findAll(ctx, name, f, only)
 		}
 		if awaited != nil {
 			e = awaited[i]
 		}
-		unknown = t.take(b, e, unknown)
+		unknown = t.addBrokerGroup(b, e, unknown)
 	}
-	t.takeNotes(unknown)
+	t.useCopiedQueueCounts(unknown)
 	switch {
 	case len(t.Shares) > 0:
 		return t, nil
-	case f != certain:
-		return c.find(ctx, name, certain)
+	case f != alwaysFresh:
+		return c.find(ctx, name, alwaysFresh)
 	case t.incomplete != nil:
 		return t, t.incomplete
 	case strings.HasPrefix(name, "%LMQ%"):
@@ -181,7 +183,7 @@ func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *B
 	case strings.HasPrefix(name, rocketmq.DeadLetterPrefix):
 		return t, ErrNoTopic.With("topic", name).
 			WithRemedy("it is created with the first dead letter, or by `tandemctl topic create %s --queues 1`", name)
-	case c.o.CreateTopics: // a classic client that gives up after this answer never makes the send that would
+	case c.o.CreateTopics: // A classic client may give up before the send that would create the topic.
 		return t, ErrNoTopic.With("topic", name).
 			WithRemedy("create it: `tandemctl topic create %s`; a send does that only if its client takes the route of %s",
 				name, rocketmq.TopicAutoCreate)
@@ -190,25 +192,25 @@ func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *B
 		WithRemedy("create it: `tandemctl topic create %s`; or set autoCreateTopicEnable of the proxy", name)
 }
 
-// CachedTopicAt returns what TopicAt would, and true, if that needs no wait.
+// CachedTopicAt is like TopicAt, but returns false instead of waiting for a lookup.
 func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
 	t := Topic{Name: name, Shares: make([]Share, 0, len(c.brokers))}
 	var unknown []error
 	for _, b := range c.brokers {
-		e, ok := b.findCached(name, c.atFor(b, recent, only))
+		e, ok := b.findCached(name, c.freshnessFor(b, recentlyCached, only))
 		if !ok {
 			return Topic{}, false
 		}
-		unknown = t.take(b, e, unknown)
+		unknown = t.addBrokerGroup(b, e, unknown)
 	}
-	t.takeNotes(unknown)
+	t.useCopiedQueueCounts(unknown)
 	return t, len(t.Shares) > 0
 }
 
-// take adds what a broker group has of the topic. It appends to unknown for each of t.doubtful.
-func (t *Topic) take(b *Broker, e finding, unknown []error) []error {
+// addBrokerGroup adds what a broker group has of the topic. If the group has not just answered, it appends to unknown.
+func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []error {
 	if !e.fresh() || b.Leaderless() {
-		t.doubtful, unknown = append(t.doubtful, b), append(unknown, e.unknown())
+		t.unanswered, unknown = append(t.unanswered, b), append(unknown, e.unknownError())
 	}
 	if e.stale {
 		t.stale = append(t.stale, b)
@@ -217,22 +219,23 @@ func (t *Topic) take(b *Broker, e finding, unknown []error) []error {
 		e.value = &config.Topic{Name: t.Name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
 	}
 	if e.value != nil {
-		t.Shares = append(t.Shares, shareOf(b, e.value, e.closed.forTopic(t.Name)))
+		t.Shares = append(t.Shares, queueDataOf(b, e.value, e.restriction.forTopic(t.Name)))
 		t.Type = cmp.Or(t.Type, typeOf(e.value))
 	}
 	return unknown
 }
 
-// at lowers what is asked of a broker group that is down while others serve.
-func (c *Cluster) at(b *Broker, f freshness) freshness {
-	if f != certain && b.Down() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
-		return instant
+// freshnessAt returns how current a broker group's entry must be. Requests do not wait for a group that is down while others
+// serve.
+func (c *Cluster) freshnessAt(b *Broker, f freshness) freshness {
+	if f != alwaysFresh && b.Down() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
+		return cachedOnly
 	}
 	return f
 }
 
 func typeOf(t *config.Topic) string {
-	if ofGroup(t.GetName()) {
+	if isRetryOrDLQ(t.GetName()) {
 		return Mixed
 	}
 	return rocketmq.TopicType(t.GetAttributes())
@@ -242,16 +245,16 @@ func typeOf(t *config.Topic) string {
 // the options let the first receive create it, the settings are nil, which means the defaults.
 func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error) {
 	var unknown error
-	for _, f := range []freshness{current, certain} {
+	for _, f := range []freshness{freshIfQuick, alwaysFresh} {
 		unknown = nil
 		groups, errs := AskAll(c.brokers, func(b *Broker) (*config.Group, error) {
-			return b.groups.get(ctx, name, c.at(b, f))
+			return b.groups.get(ctx, name, c.freshnessAt(b, f))
 		})
 		for i, b := range c.brokers {
 			if groups[i] != nil {
 				return groups[i], nil
 			}
-			if err := errs[i]; err != nil { // it may be an ordered group there
+			if err := errs[i]; err != nil { // The consumer group may be an ordered one there.
 				unknown = errdefs.As(err).With("broker", b.Name).With("group", name).
 					WithRemedy("start config sync there, or create the group in a broker group that is up")
 			}
@@ -267,15 +270,15 @@ func (c *Cluster) Group(ctx context.Context, name string) (*config.Group, error)
 // HasGroup reports whether a broker group that is up may know a consumer group: by its entry, or by its offsets in a
 // topic, as Go consumers make no entry.
 func (c *Cluster) HasGroup(ctx context.Context, name, topic string) bool {
-	has, _ := AskAll(c.brokers, func(b *Broker) (bool, error) { return b.mayKnow(ctx, name, topic), nil })
+	has, _ := AskAll(c.brokers, func(b *Broker) (bool, error) { return b.mayKnowGroup(ctx, name, topic), nil })
 	return slices.Contains(has, true)
 }
 
-func (b *Broker) mayKnow(ctx context.Context, group, topic string) bool {
-	if !b.Up() { // it gets no copy now
+func (b *Broker) mayKnowGroup(ctx context.Context, group, topic string) bool {
+	if !b.Up() { // Nothing is sent to this broker group now.
 		return false
 	}
-	if g, err := b.groups.get(ctx, group, current); g != nil || err != nil {
+	if g, err := b.groups.get(ctx, group, freshIfQuick); g != nil || err != nil {
 		return true
 	}
 	offsets, err := b.tables.Offsets().Query(ctx, group, topic)
@@ -296,29 +299,29 @@ func (c *Cluster) ExistingGroupAt(ctx context.Context, b *Broker, name string) (
 }
 
 func (c *Cluster) groupAt(ctx context.Context, b *Broker, name string, mayBeNew bool) (*config.Group, error) {
-	g, err := b.groups.get(ctx, name, recent)
+	g, err := b.groups.get(ctx, name, recentlyCached)
 	if g == nil {
-		g, err = b.groups.get(ctx, name, certain)
+		g, err = b.groups.get(ctx, name, alwaysFresh)
 	}
 	if g != nil || err != nil {
 		return g, err
 	}
 	g, err = c.Group(ctx, name)
-	if err != nil || g == nil && !mayBeNew || b.found.standsIn.Load() { // a slave creates nothing
+	if err != nil || g == nil && !mayBeNew || b.health.hasActingMaster.Load() { // An acting master creates nothing.
 		return g, err
 	}
 	_, err = b.tables.Groups().CreateForClient(ctx, cmp.Or(g, &config.Group{Name: name}))
 	if e := errdefs.As(err); g != nil && e != nil && e.Class == errdefs.InvalidArgument {
-		_, err = b.tables.Groups().CreateForClient(ctx, withoutRefused(g, e.Field))
+		_, err = b.tables.Groups().CreateForClient(ctx, withoutInvalidSettings(g, e.Field))
 	}
-	if !created(err) {
+	if !createdOrExists(err) {
 		return nil, err
 	}
-	return b.groups.get(ctx, name, certain)
+	return b.groups.get(ctx, name, alwaysFresh)
 }
 
-// withoutRefused returns a group without the stored settings that have no effect, and that a new entry may not have.
-func withoutRefused(g *config.Group, field string) *config.Group {
+// withoutInvalidSettings returns a group without the stored settings that have no effect, and that a new entry may not have.
+func withoutInvalidSettings(g *config.Group, field string) *config.Group {
 	g, known := proto.CloneOf(g), rocketmq.GroupAttributes()
 	maps.DeleteFunc(g.GetAttributes(), func(name, value string) bool {
 		_, obeyed := known[name]

@@ -62,9 +62,9 @@ func FindLitePlace(ctx context.Context, c *admin.Cluster, parent, name string) (
 		part, err := findPart(ctx, c, broker, rocketmq.LiteQueue(parent, name))
 		notes := func(t admin.In[*config.Topic]) bool { return config.NotesDisplaced(t.Value, broker) }
 		suspected := err != nil && (broker == hashed.Broker || slices.ContainsFunc(found, notes))
-		candidates = append(candidates, litehome.Candidate{Broker: broker, Part: part, Suspected: suspected})
+		candidates = append(candidates, litehome.Candidate{Broker: broker, Part: part, MayHavePart: suspected})
 	}
-	litehome.DateParts(ctx, candidates)
+	litehome.LoadSendTimes(ctx, candidates)
 	switch home, decided := litehome.Choose(candidates, hashed.Broker); {
 	case !decided:
 		return nil, client.ErrNoMaster.WithMsg("%s may have the lite topic %s, and was not reached", home, name).

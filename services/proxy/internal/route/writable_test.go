@@ -8,7 +8,7 @@ func TestABrokerGroupIsASpareUntilAPollFindsItDown(t *testing.T) {
 	if !topic.Spares(chosen) {
 		t.Error("a broker group that has not been polled yet is no spare")
 	}
-	other.found.down.Store(true)
+	other.health.down.Store(true)
 	if topic.Spares(chosen) {
 		t.Error("a broker group that is down is a spare")
 	}

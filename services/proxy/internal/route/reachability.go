@@ -16,37 +16,37 @@ import (
 const (
 	// reasonNoWitness is what a storage reports of a witness that does not respond.
 	reasonNoWitness = "NO_WITNESS"
-	// together is within what the polls notice the loss of all members that one partition has cut off.
-	together = 15 * time.Second
+	// partitionWindow is the time within which the polls notice the loss of all members that one partition has cut off.
+	partitionWindow = 15 * time.Second
 	// oldRouteLife is how long RocketMQ's name server goes on naming a master that has fallen silent.
 	oldRouteLife = 2 * time.Minute
 )
 
-// sinceWhen has a time by the address of a storage. The witness has the empty address.
-type sinceWhen map[string]time.Time
+// timeByAddress has a time by the address of a storage. The witness has the empty address.
+type timeByAddress map[string]time.Time
 
-// contacts knows since when members of a broker group have been silent. The zero value is empty.
-type contacts struct {
-	mu          sync.Mutex
-	silentSince sinceWhen
-	lostSince   sinceWhen // also has the members that refuse connections
-	elected     string    // the address of a master with ha.failover, while it answers
-	hasWitness  bool
+// reachability knows since when members of a broker group have been silent. The zero value is empty.
+type reachability struct {
+	mu            sync.Mutex
+	silentSince   timeByAddress
+	lostSince     timeByAddress // It also has the members that refuse connections.
+	electedMaster string        // It is the address of a master with ha.failover, while that answers.
+	hasWitness    bool
 	// asynchronous says that the last master that has answered needs no other member.
 	asynchronous bool
-	absent       []string // the storages at whose addresses no process answers
+	absent       []string // No process answers at the addresses of these storages.
 }
 
-// note takes the result of a poll of a storage.
-func (cs *contacts) note(addr string, st *client.NodeStatus, err error, now time.Time) {
+// observe takes the result of a poll of a storage.
+func (cs *reachability) observe(addr string, st *client.NodeStatus, err error, now time.Time) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	cs.silentSince.set(addr, isSilence(err), now)
 	cs.lostSince.set(addr, isSilence(err) || isAbsence(err), now)
 	if st.GetFailover() != nil && st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER {
-		cs.elected = addr
-	} else if cs.elected == addr {
-		cs.elected = ""
+		cs.electedMaster = addr
+	} else if cs.electedMaster == addr {
+		cs.electedMaster = ""
 	}
 	cs.absent = slices.DeleteFunc(cs.absent, func(other string) bool { return other == addr })
 	if isAbsence(err) {
@@ -62,9 +62,9 @@ func (cs *contacts) note(addr string, st *client.NodeStatus, err error, now time
 	}
 }
 
-func (s *sinceWhen) set(addr string, holds bool, now time.Time) {
+func (s *timeByAddress) set(addr string, holds bool, now time.Time) {
 	if *s == nil {
-		*s = sinceWhen{}
+		*s = timeByAddress{}
 	}
 	if !holds {
 		delete(*s, addr)
@@ -73,7 +73,8 @@ func (s *sinceWhen) set(addr string, holds bool, now time.Time) {
 	}
 }
 
-// isSilence is false for an error that shows a process to be down.
+// isSilence reports whether a call got no answer, as in a partition. It is false if the process is known to be down. It
+// has to read the error's text, as isAbsence does: gRPC reports why a dial has failed only as text.
 func isSilence(err error) bool {
 	if errdefs.ReasonOf(err) == client.ErrUnreachable.Reason {
 		return !strings.Contains(err.Error(), "connection refused") && !strings.Contains(err.Error(), "no such host")
@@ -88,7 +89,7 @@ func isAbsence(err error) bool {
 			func(text string) bool { return strings.Contains(err.Error(), text) }))
 }
 
-func (cs *contacts) countAbsent() int {
+func (cs *reachability) countAbsent() int {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	return len(cs.absent)
@@ -96,11 +97,11 @@ func (cs *contacts) countAbsent() int {
 
 // majorityIsSilent reports whether so many members have fallen silent together that they could have a master by
 // themselves. Members that were lost one after the other are no sign of a partition.
-func (cs *contacts) majorityIsSilent(storages int) bool {
+func (cs *reachability) majorityIsSilent(storages int) bool {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	since := cs.silentSince
-	if cs.elected != "" { // Behind a firewall that rejects, the others take this master for dead, and replace it.
+	if cs.electedMaster != "" { // Behind a firewall that rejects, the others take this master for dead, and replace it.
 		since = cs.lostSince
 	}
 	times := slices.SortedFunc(maps.Values(since), time.Time.Compare)
@@ -109,27 +110,27 @@ func (cs *contacts) majorityIsSilent(storages int) bool {
 	if cs.asynchronous {
 		most = 1
 	}
-	return len(times) >= most && times[len(times)-1].Sub(times[len(times)-most]) <= together
+	return len(times) >= most && times[len(times)-1].Sub(times[len(times)-most]) <= partitionWindow
 }
 
 // MajorityIsSilent reports whether the members that have fallen silent could have a master without this proxy.
 func (b *Broker) MajorityIsSilent() bool {
-	return b.found.contacts.majorityIsSilent(len(b.Addresses.Storages))
+	return b.health.reachability.majorityIsSilent(len(b.Addresses.Storages))
 }
 
 // RecentlyIsolated reports whether the routes that clients have may well be better than any that this proxy can give.
 func (c *Cluster) RecentlyIsolated() bool {
 	return !slices.ContainsFunc(c.brokers, (*Broker).Up) && slices.ContainsFunc(c.brokers, func(b *Broker) bool {
-		return b.Down() && b.MajorityIsSilent() && time.Since(*b.found.upAt.Load()) < oldRouteLife
+		return b.Down() && b.MajorityIsSilent() && time.Since(*b.health.upAt.Load()) < oldRouteLife
 	})
 }
 
-// ServesAsLast reports whether a node stands in for a broker group because half of its storages or more are absent.
-// A node that its peers reject, as after a wrong change of its settings, does not count.
+// ServesAsLast reports whether a slave is the acting master of a broker group because half of its storages or more are
+// absent. A node that its peers reject, as after a wrong change of its settings, does not count.
 func (c *Cluster) ServesAsLast(broker string) bool {
 	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
 		_, hasMaster := b.MasterReported()
-		return (b.Name == broker || b.Addresses.Unnamed) && b.found.standsIn.Load() && b.GoneForAll() &&
-			!hasMaster && 2*b.found.contacts.countAbsent() >= len(b.Addresses.Storages)
+		return (b.Name == broker || b.Addresses.Unnamed) && b.health.hasActingMaster.Load() && b.GoneForAll() &&
+			!hasMaster && 2*b.health.reachability.countAbsent() >= len(b.Addresses.Storages)
 	})
 }

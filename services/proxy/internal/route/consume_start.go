@@ -14,7 +14,8 @@ type subscription struct{ group, topic string }
 // AlignStart comes before a consumer group reads a topic at b. If the group is new only there, as when the topic was
 // extended to b or another proxy did not know b, it gets all that b has stored since it started elsewhere. By b's own
 // rule it could start at the end, and skip messages. A broker group in which no config sync node leads is not asked;
-// the time that it has reported earlier counts instead. So that time is fetched even while the topic has one share.
+// the time that it has reported earlier counts instead. So that time is fetched even while only one broker group has
+// the topic.
 func (c *Cluster) AlignStart(ctx context.Context, b *Broker, t Topic, group string) error {
 	if len(c.brokers) < 2 {
 		return nil
@@ -24,52 +25,52 @@ func (c *Cluster) AlignStart(ctx context.Context, b *Broker, t Topic, group stri
 		var since time.Time
 		var found bool
 		if since, found, err = c.startElsewhere(ctx, b, t, group); found && err == nil {
-			err = b.Coordinator.AlignStart(ctx, group, t.Name, since) // it stays new if all queues have history
+			err = b.Coordinator.AlignStart(ctx, group, t.Name, since) // The group stays new if all queues have old messages.
 		}
 	}
-	if ofRelease2(err) {
+	if isUnimplemented(err) {
 		return nil
 	}
 	return err
 }
 
-// keptStart is when a consumer group has started in a topic at a broker group, and when that was asked.
-type keptStart struct{ at, asked time.Time }
+// cachedStart is when a consumer group has started in a topic at a broker group, and when that was asked.
+type cachedStart struct{ at, asked time.Time }
 
 // isCurrent reports whether the answer needs no check. A group loses its offsets in a deleted topic some seconds after
 // the deletion, and is new to a later topic of that name.
-func (k keptStart) isCurrent() bool { return time.Since(k.asked) < staleAge }
+func (k cachedStart) isCurrent() bool { return time.Since(k.asked) < staleAge }
 
 // startTime returns when a consumer group has started in a topic at b. The last answer counts while b gives no other.
 func (b *Broker) startTime(ctx context.Context, key subscription) (_ time.Time, started bool, _ error) {
-	kept, known := b.keptStart(key)
+	kept, known := b.cachedStart(key)
 	if known && (kept.isCurrent() || b.Leaderless()) {
 		return kept.at, true, nil
 	}
 	at, started, err := b.Coordinator.StartTime(ctx, key.group, key.topic)
 	switch {
 	case started:
-		b.started.Store(key, keptStart{at, time.Now()})
+		b.startTimes.Store(key, cachedStart{at, time.Now()})
 	case err == nil:
-		b.started.Delete(key)
+		b.startTimes.Delete(key)
 	case known:
 		return kept.at, true, nil
 	}
 	return at, started, err
 }
 
-func (b *Broker) keptStart(key subscription) (keptStart, bool) {
-	value, _ := b.started.Load(key)
-	kept, known := value.(keptStart)
+func (b *Broker) cachedStart(key subscription) (cachedStart, bool) {
+	value, _ := b.startTimes.Load(key)
+	kept, known := value.(cachedStart)
 	return kept, known
 }
 
-// MarkHistory comes before a puller reads or commits at b. If its group is new to the topic, the other broker groups
-// note which queues have old messages now, as b does itself. AlignStart leaves these queues to their pullers, which may
-// come much later. A broker group without such notes is read from its start.
+// MarkHistory is called before a classic consumer reads or commits at b. If its group is new to the topic, the other
+// broker groups record which queues have old messages now, as b does itself. AlignStart leaves these queues to their
+// consumers, which may come much later. A broker group without such a record is read from its start.
 func (c *Cluster) MarkHistory(ctx context.Context, b *Broker, topic, group string) error {
 	key := subscription{group, topic}
-	if kept, known := b.keptStart(key); known && kept.isCurrent() {
+	if kept, known := b.cachedStart(key); known && kept.isCurrent() {
 		return nil
 	}
 	t, err := c.Topic(ctx, topic)
@@ -87,29 +88,29 @@ func (c *Cluster) MarkHistory(ctx context.Context, b *Broker, topic, group strin
 		if other.Broker == b || other.Leaderless() {
 			return nil
 		}
-		if _, err := c.GroupAt(ctx, other.Broker, group); err != nil { // its consume.from says what is old
+		if _, err := c.GroupAt(ctx, other.Broker, group); err != nil { // The group's consume.from says what is old.
 			return err
 		}
-		// A coordinator makes the notes when it checks the first position of a group.
+		// A coordinator records the old messages when it checks the first position of a group.
 		_, err := other.Coordinator.CheckPosition(ctx, group, topic, 0, &configsyncv1.PositionClaim{Chosen: true})
 		return err
 	})...)
 }
 
-// startElsewhere returns when the group first started in the topic at another broker group than b. A broker group
-// whose lookup is slow is not among the shares, so all are asked then.
+// startElsewhere returns when the group first started in the topic at another broker group than b. A broker group whose
+// lookup is slow is missing from t, so all are asked then.
 func (c *Cluster) startElsewhere(
 	ctx context.Context, b *Broker, t Topic, group string,
 ) (first time.Time, found bool, _ error) {
 	times, errs := AskAll(c.brokers, func(other *Broker) (_ *time.Time, err error) {
 		var at time.Time
 		var started bool
-		switch _, shares := t.At(other); {
+		switch _, hasTopic := t.At(other); {
 		case other == b:
 		case other.Leaderless():
-			kept, known := other.keptStart(subscription{group, t.Name})
+			kept, known := other.cachedStart(subscription{group, t.Name})
 			at, started = kept.at, known
-		case shares || t.incomplete != nil:
+		case hasTopic || t.incomplete != nil:
 			at, started, err = other.Coordinator.StartTime(ctx, group, t.Name)
 		}
 		if !started {
@@ -118,7 +119,7 @@ func (c *Cluster) startElsewhere(
 		return &at, nil
 	})
 	for i, at := range times {
-		if errs[i] != nil && !ofRelease2(errs[i]) {
+		if errs[i] != nil && !isUnimplemented(errs[i]) {
 			return first, false, errs[i]
 		}
 		if at != nil && (!found || at.Before(first)) {
@@ -128,4 +129,4 @@ func (c *Cluster) startElsewhere(
 	return first, found, nil
 }
 
-func ofRelease2(err error) bool { return errdefs.ClassOf(err) == errdefs.Unimplemented }
+func isUnimplemented(err error) bool { return errdefs.ClassOf(err) == errdefs.Unimplemented }

@@ -14,10 +14,10 @@ func TestRefusalsAroundAnElectedMasterMayBeAPartition(t *testing.T) {
 	for role, want := range map[storagev1.Role]bool{
 		storagev1.Role_ROLE_SYNC_MASTER: true, storagev1.Role_ROLE_SLAVE: false,
 	} {
-		var cs contacts
-		cs.note("own", &client.NodeStatus{Role: role, Failover: &storagev1.FailoverStatus{}}, nil, time.Now())
-		cs.note("second", nil, refused, time.Now())
-		cs.note("third", nil, refused, time.Now())
+		var cs reachability
+		cs.observe("own", &client.NodeStatus{Role: role, Failover: &storagev1.FailoverStatus{}}, nil, time.Now())
+		cs.observe("second", nil, refused, time.Now())
+		cs.observe("third", nil, refused, time.Now())
 		if got := cs.majorityIsSilent(3); got != want {
 			t.Errorf("beside a %v, a partition is possible: %t", role, got)
 		}
@@ -37,12 +37,12 @@ func TestOnlyANodeWhosePeersAreAbsentServesAsTheLast(t *testing.T) {
 		"running":           {nil, false, false},
 	} {
 		b := &Broker{Name: "a", Addresses: Addresses{Storages: []string{"own", "peer"}}}
-		b.found.down.Store(true)
-		b.found.standsIn.Store(true)
-		b.found.upAt.Store(new(time.Time))
-		b.found.contacts.note("peer", nil, tc.err, time.Now())
+		b.health.down.Store(true)
+		b.health.hasActingMaster.Store(true)
+		b.health.upAt.Store(new(time.Time))
+		b.health.reachability.observe("peer", nil, tc.err, time.Now())
 		if tc.masterServes {
-			b.found.served.Store(&servedWord{at: time.Now().Add(time.Hour)})
+			b.health.masterReport.Store(&masterReport{at: time.Now().Add(time.Hour)})
 		}
 		if c := (&Cluster{brokers: []*Broker{b}}); c.ServesAsLast("a") != tc.want || c.ServesAsLast("b") {
 			t.Errorf("%s: want %t for this broker group only", name, tc.want)
@@ -51,4 +51,4 @@ func TestOnlyANodeWhosePeersAreAbsentServesAsTheLast(t *testing.T) {
 }
 
 // CountAbsent is for the tests of package route_test.
-func (b *Broker) CountAbsent() int { return b.found.contacts.countAbsent() }
+func (b *Broker) CountAbsent() int { return b.health.reachability.countAbsent() }

@@ -18,49 +18,50 @@ import (
 )
 
 const (
-	// defaultTime bounds a put whose context has no deadline.
-	defaultTime = 10 * time.Second
-	// maxTurnBacks is how often a put follows others to a node in vain. It then waits until they have ended. Otherwise
-	// a node that refuses everything, as with a full disk, would get the whole line again for each put of it.
-	maxTurnBacks = 3
+	// defaultTimeout bounds a put whose context has no deadline.
+	defaultTimeout = 10 * time.Second
+	// maxRequeues is how often a node may reject a put because an earlier put of its sender has failed. The put then
+	// waits until the earlier ones have ended. Otherwise a node that refuses everything, as with a full disk, would get
+	// all waiting puts again for each of them.
+	maxRequeues = 3
 )
 
-// delivery tries one put until it has an outcome, in the goroutine of its caller.
-type delivery struct {
+// retrier tries one put until it has an outcome, in the goroutine of its caller.
+type retrier struct {
 	*Appender
-	put     Put
-	search  client.Search
-	failure error // is the error of the last try that has failed.
-	unknown bool  // One of these tries may be stored.
+	put         Put
+	search      client.Search
+	failure     error // It is the error of the last try that has failed.
+	mayBeStored bool  // One of the failed tries may be stored.
 
-	turnedBackBy string // is the address of the last node that has turned the put back.
-	turnBacks    int    // counts how often that node has done so.
+	requeuedBy string // It is the last node that has made the put queue again.
+	requeues   int    // It counts how often that node has done so.
 }
 
 // run goes on after the first try, or begins with it if that is nil.
-func (d *delivery) run(ctx context.Context, first *Try) ([]*client.Result, error) {
+func (d *retrier) run(ctx context.Context, first *Try) ([]*client.Result, error) {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, defaultTime)
+		ctx, cancel = context.WithTimeout(ctx, defaultTimeout)
 		defer cancel()
 	}
 	if count := len(d.put.Messages); count > packedbatch.MaxUnpacked {
-		// The turn comes first, or a put could hold the room for which an earlier one waits.
-		if d.put.Turn.Await(ctx, nil) != nil || d.large.Acquire(ctx, packedbatch.Weight(count)) != nil {
+		// The put waits for the earlier ones first, or it could hold the memory for which one of them waits.
+		if d.put.Turn.Await(ctx, nil) != nil || d.largeBatches.Acquire(ctx, packedbatch.Weight(count)) != nil {
 			return nil, asCallError(ctx.Err())
 		}
-		defer d.large.Release(packedbatch.Weight(count))
+		defer d.largeBatches.Release(packedbatch.Weight(count))
 	}
 	d.search = d.storages.Search(ctx, d.put.Retries != Never)
 	defer d.search.End(ctx)
 	results, err := d.repeat(ctx, first)
-	if err != nil && d.unknown {
+	if err != nil && d.mayBeStored {
 		err = client.ErrOutcomeUnknown.Wrap(err)
 	}
 	return results, err
 }
 
-func (d *delivery) repeat(ctx context.Context, t *Try) (_ []*client.Result, err error) {
+func (d *retrier) repeat(ctx context.Context, t *Try) (_ []*client.Result, err error) {
 	for ; ; t = nil {
 		if t == nil {
 			if t, err = d.try(ctx); err != nil {
@@ -68,14 +69,14 @@ func (d *delivery) repeat(ctx context.Context, t *Try) (_ []*client.Result, err 
 			}
 		}
 		switch {
-		case t.err == nil && d.unknown && !client.Stored(t.results[0].GetStatus()):
+		case t.err == nil && d.mayBeStored && !client.Stored(t.results[0].GetStatus()):
 			reason := client.StatusName(t.results[0].GetStatus())
 			return nil, errdefs.New(errdefs.FailedPrecondition, reason, "a later try was refused")
 		case t.err == nil:
 			return t.results, nil
 		case errors.Is(t.err, errNotQueued):
-		case errors.Is(t.err, sendgroup.ErrNotNext), errors.Is(t.err, errNoGroups):
-			d.turnBack(t.addr)
+		case errors.Is(t.err, sendgroup.ErrNotNext), errors.Is(t.err, errNoSendGroups):
+			d.requeue(t.addr)
 		default:
 			if err = d.afterFailure(ctx, t); err != nil {
 				return nil, err
@@ -84,64 +85,64 @@ func (d *delivery) repeat(ctx context.Context, t *Try) (_ []*client.Result, err 
 	}
 }
 
-// turnBack notes that a node has not stored the put, for no fault of the put's own.
-func (d *delivery) turnBack(addr string) {
+// requeue records that a node has not stored the put, for no fault of the put's own.
+func (d *retrier) requeue(addr string) {
 	d.put.Turn.TurnBack()
-	if d.turnedBackBy != addr {
-		d.turnedBackBy, d.turnBacks = addr, 0
+	if d.requeuedBy != addr {
+		d.requeuedBy, d.requeues = addr, 0
 	}
-	if d.turnBacks++; d.turnBacks >= maxTurnBacks {
+	if d.requeues++; d.requeues >= maxRequeues {
 		d.put.Turn.Repeat()
 	}
 }
 
 // afterFailure returns nil when the next try may begin, and else the error of the put.
-func (d *delivery) afterFailure(ctx context.Context, t *Try) error {
+func (d *retrier) afterFailure(ctx context.Context, t *Try) error {
 	d.put.Turn.Repeat()
-	failure := d.storages.Judge(t.addr, t.err, t.left)
+	failure := d.storages.Judge(t.addr, t.err, t.wasSent)
 	d.failure = failure.Err
-	if t.lost || failure.MayBeStored {
-		d.unknown, d.put.repeated = true, d.put.id != 0
+	if t.answerLost || failure.MayBeStored {
+		d.mayBeStored, d.put.repeated = true, d.put.id != 0
 		failure.Passes = d.put.Retries == EvenIfUnknown
 	}
 	switch {
 	case !failure.Passes:
 		return d.failure
-	case d.put.Turn.Behind(): // The first put of a line searches for the master, and the others follow it.
+	case d.put.Turn.Behind(): // A sender's first put searches for the master, and the others follow it.
 		return nil
 	}
 	return d.search.Next(ctx, t.addr, d.failure)
 }
 
 // try makes one try at the node that is taken for the master. An error says that none could begin.
-func (d *delivery) try(ctx context.Context) (*Try, error) {
-	l, err := d.awaitTurn(ctx)
+func (d *retrier) try(ctx context.Context) (*Try, error) {
+	l, err := d.awaitEarlierPuts(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := l.closure(); errors.Is(err, errNoGroups) {
-		return d.tryPlainly(ctx, l.addr)
+	if _, err := l.closeReason(); errors.Is(err, errNoSendGroups) {
+		return d.tryUnary(ctx, l.addr)
 	}
 	done := make(waiter)
 	t := &Try{sender: done, addr: l.addr}
 	t.prepare(ctx, &d.put)
 	if len(l.add([]*Try{t})) == 0 {
 		l.await(ctx, done)
-	} else if _, t.err = l.closure(); t.err == nil {
+	} else if _, t.err = l.closeReason(); t.err == nil {
 		t.err = errNotQueued
 	}
 	return t, nil
 }
 
-// awaitTurn returns the link on which the put can follow the earlier puts of its line.
-func (d *delivery) awaitTurn(ctx context.Context) (*link, error) {
-	lane := int(d.put.Lane % d.lanes)
-	if d.put.large() {
-		lane = largeLane
+// awaitEarlierPuts returns the link on which the put can follow the earlier puts of its sender.
+func (d *retrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
+	shard := int(d.put.Lane % d.shards)
+	if d.put.isLarge() {
+		shard = largePutShard
 	}
 	began := time.Now()
 	for awaited := (*link)(nil); ctx.Err() == nil; {
-		l, err := d.link(lane)
+		l, err := d.link(shard)
 		if err != nil {
 			return nil, err
 		}
@@ -162,8 +163,8 @@ func (d *delivery) awaitTurn(ctx context.Context) (*link, error) {
 	return nil, err
 }
 
-// tryPlainly is try for a storage that takes no groups.
-func (d *delivery) tryPlainly(ctx context.Context, addr string) (*Try, error) {
+// tryUnary makes one try by a call of Put or PutBatch, for a storage that refuses SendGroups.
+func (d *retrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
 	d.put.Turn.To(addr)
 	if err := d.put.Turn.Await(ctx, nil); err != nil {
 		return nil, asCallError(err)
@@ -185,6 +186,6 @@ func (d *delivery) tryPlainly(ctx context.Context, addr string) (*Try, error) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		ctx = tracing.Untraced(ctx)
 	}
-	t.results, t.left, t.err = d.storages.PutAt(turn.With(ctx, d.put.Turn), addr, messages, t.send.Batch)
+	t.results, t.wasSent, t.err = d.storages.PutAt(turn.With(ctx, d.put.Turn), addr, messages, t.send.Batch)
 	return t, nil
 }

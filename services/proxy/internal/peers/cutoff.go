@@ -20,46 +20,46 @@ import (
 	"github.com/tandemlog/tandem/services/proxy/internal/route"
 )
 
-// A proxy that cannot reach a serving master leaves, so that its clients go to another proxy. It leaves on the word
-// of others: where no master serves at all, clients have nowhere better to go, and may read from a stand-in. A proxy
-// that gets no word at all does not leave; see isolation.go.
+// A proxy that cannot reach a serving master is cut off, and sends its clients to another proxy. It does so only if
+// another proxy or a storage reports such a master: where none serves, clients have nowhere better to go, and may read
+// from an acting master. For a proxy that gets no report at all, see isolation.go.
 
 const (
-	// rememberEvery is how often a proxy that lacks nothing learns which other proxies there are.
-	rememberEvery = 5 * time.Second
-	// maxAsked bounds the silent proxies that are asked directly.
-	maxAsked = 4
+	// refreshInterval is how often a proxy that reaches all masters learns which other proxies there are.
+	refreshInterval = 5 * time.Second
+	// maxDirectQueries bounds the silent proxies that are asked directly.
+	maxDirectQueries = 4
 )
 
-// ErrCutOff is why a proxy is not ready while it has left.
+// ErrCutOff is why a proxy is not ready while it sends its clients away.
 var ErrCutOff = errdefs.New(errdefs.Unavailable, "MASTER_NOT_REACHED",
 	"this proxy cannot reach a master that serves, or may serve").
 	WithRemedy("repair the network between them, or correct `storages` and `configsyncs` of the proxy")
 
-// Leave is what a proxy does about its clients.
-type Leave struct {
-	// Left says that they must go to another proxy.
-	Left bool
-	// Successor has the addresses of that proxy for classic clients, by broker group; nil: they are not known.
+// Redirect says whether a proxy keeps its clients or sends them to another proxy.
+type Redirect struct {
+	// CutOff says that the clients must go to another proxy.
+	CutOff bool
+	// Successor has the addresses of that proxy for classic clients, by broker group. It is nil if they are unknown.
 	Successor map[string]string
-	// Reconnect says that they must try their other addresses now, although the proxy stays.
+	// Reconnect says that the clients must try their other addresses now, although the proxy stays.
 	Reconnect bool
 	// Isolated says that the proxy stays for consumers only, as a master may serve elsewhere.
 	Isolated bool
 }
 
-// WatchMasters calls leave about once a second until ctx ends or the proxy drains. delivered counts the messages that
-// consumers have got from this proxy.
-func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, leave func(Leave)) error {
+// WatchMasters calls redirect about once a second until ctx ends or the proxy drains. delivered counts the messages
+// that consumers have got from this proxy.
+func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, redirect func(Redirect)) error {
 	ctx = tracing.Untraced(ctx)
 	var others []*clusterv1.Proxy
 	var alone isolation
-	var remembered, since time.Time // since: others say that a master serves which this proxy lacks
+	var remembered, since time.Time // since is when this proxy was first found to be cut off.
 	for draw := rand.Int(); backoff.Sleep(ctx, route.PollInterval); {
 		own, reports, lacks := a.Report(), others, slices.ContainsFunc(a.Cluster.Brokers(), lacksMaster)
 		if lacks {
 			reports = a.askOthers(ctx, others)
-		} else if time.Since(remembered) >= rememberEvery || time.Since(a.Started) < rememberEvery {
+		} else if time.Since(remembered) >= refreshInterval || time.Since(a.Started) < refreshInterval {
 			if now, ok := a.otherReports(ctx); ok {
 				others, remembered = now, time.Now()
 			}
@@ -68,29 +68,29 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, le
 			reaches := func(p *clusterv1.Proxy) bool { return reachesMaster(p, b.Name) }
 			b.SetReachedByOthers(lacks && slices.ContainsFunc(reports, reaches))
 		}
-		patience, cutOff := a.cutOff(own, reports)
+		delay, cutOff := a.isCutOff(own, reports)
 		if !lacks || !cutOff {
 			since = time.Time{}
 		} else if since.IsZero() {
 			since = time.Now()
 		}
-		l := Leave{Left: !since.IsZero() && time.Since(since) > patience}
-		if l.Left {
-			l.Successor = heir(own, reports, draw)
+		l := Redirect{CutOff: !since.IsZero() && time.Since(since) > delay}
+		if l.CutOff {
+			l.Successor = successorWhenCutOff(own, reports, draw)
 		}
 		if a.draining.Load() {
 			break
 		}
-		a.noteLeft(l.Left)
-		alone.observe(!cutOff && a.hearsTooFew(reports), delivered(), time.Now())
-		l.Isolated = alone.lasts(time.Now())
-		a.noteIsolated(l.Isolated)
-		a.alone.Store(l.Isolated && !slices.ContainsFunc(reports, runs))
-		if alone.beginRound(time.Now()) {
-			leave(Leave{Reconnect: true})
+		a.setCutOff(l.CutOff)
+		alone.observe(!cutOff && a.seemsIsolated(reports), delivered(), time.Now())
+		l.Isolated = alone.outlastsElection(time.Now())
+		a.setIsolated(l.Isolated)
+		a.alone.Store(l.Isolated && !slices.ContainsFunc(reports, isRunning))
+		if alone.beginReconnectRound(time.Now()) {
+			redirect(Redirect{Reconnect: true})
 			backoff.Sleep(ctx, alone.refusalTime())
 		}
-		leave(l)
+		redirect(l)
 	}
 	<-ctx.Done()
 	return nil
@@ -99,22 +99,22 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, le
 func lacksMaster(b *route.Broker) bool { return b.Down() || b.Leaderless() }
 
 func reachesMaster(p *clusterv1.Proxy, broker string) bool {
-	return runs(p) && slices.ContainsFunc(p.GetRoutes(), func(r *clusterv1.Route) bool {
+	return isRunning(p) && slices.ContainsFunc(p.GetRoutes(), func(r *clusterv1.Route) bool {
 		return r.GetName() == broker && r.GetHasMaster()
 	})
 }
 
 // CheckCutOff returns ErrCutOff while the proxy sends its clients to other proxies.
 func (a *Announcer) CheckCutOff() error {
-	if a.left.Load() {
+	if a.cutOff.Load() {
 		return ErrCutOff
 	}
 	return nil
 }
 
-func (a *Announcer) noteLeft(left bool) {
+func (a *Announcer) setCutOff(left bool) {
 	switch {
-	case a.left.Swap(left) == left:
+	case a.cutOff.Swap(left) == left:
 	case left:
 		a.log.Warn("this proxy sends its clients to other proxies, and is not ready", slog.Any("error", ErrCutOff))
 	default:
@@ -122,11 +122,11 @@ func (a *Announcer) noteLeft(left bool) {
 	}
 }
 
-// cutOff reports whether clients would be better off elsewhere, and for how long that has to hold: others may take a
+// isCutOff reports whether clients would be better off elsewhere, and for how long that has to hold: others may take a
 // lost master for serving until they notice its loss. A proxy that still reaches some master leaves only for one that
 // reaches more, as else all proxies might leave over one broker group.
-func (a *Announcer) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (patience time.Duration, yes bool) {
-	if slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return runs(p) && reachesMore(p, own) }) {
+func (a *Announcer) isCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (delay time.Duration, yes bool) {
+	if slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return isRunning(p) && reachesMoreMasters(p, own) }) {
 		return route.ElectionTime, true
 	}
 	for _, b := range a.Cluster.Brokers() {
@@ -134,14 +134,14 @@ func (a *Announcer) cutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (pa
 			return 0, false
 		}
 		if timeout, reported := b.MasterReported(); reported {
-			patience, yes = max(patience, route.ElectionTime, timeout+route.PollTimeout), true
+			delay, yes = max(delay, route.ElectionTime, timeout+route.PollTimeout), true
 		}
 	}
-	return patience, yes
+	return delay, yes
 }
 
-// reachesMore reports whether p reaches each master and each leader that own does, and a further one.
-func reachesMore(p, own *clusterv1.Proxy) bool {
+// reachesMoreMasters reports whether p reaches each master and each leader that this proxy reaches, and a further one.
+func reachesMoreMasters(p, own *clusterv1.Proxy) bool {
 	more := false
 	asMuch := slices.EqualFunc(own.GetRoutes(), p.GetRoutes(), func(mine, its *clusterv1.Route) bool {
 		more = more || its.GetHasMaster() != mine.GetHasMaster() || its.GetHasLeader() != mine.GetHasLeader()
@@ -151,20 +151,21 @@ func reachesMore(p, own *clusterv1.Proxy) bool {
 	return asMuch && more
 }
 
-// heir returns the classic addresses of the proxy that takes the clients of own, or nil. A silent proxy counts only if
-// it is the only other one, such as the proxy beside the master of a pair. Of several silent ones any may be dead, so
-// clients then do better to try their other addresses.
-func heir(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
+// successorWhenCutOff returns the classic addresses of the proxy that takes this proxy's clients, or nil. A silent proxy counts only
+// if it is the only other one, such as the proxy beside the master of a pair. Of several silent ones any may be dead,
+// so clients then do better to try their other addresses.
+func successorWhenCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
 	reports = slices.DeleteFunc(slices.Clone(reports), (*clusterv1.Proxy).GetStopped)
 	if len(reports) == 1 {
 		reports[0] = proto.CloneOf(reports[0])
 		reports[0].Age = nil
 	}
-	reports = slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return !reachesMore(p, own) })
+	reports = slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return !reachesMoreMasters(p, own) })
 	return successor(own, reports, draw)
 }
 
-// otherReports returns the reports of the other proxies that a config sync node has; false: none answers.
+// otherReports returns the reports of the other proxies that a config sync node has. It returns false if no node
+// answers.
 func (a *Announcer) otherReports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
 	reports, ok := a.reports(ctx)
 	own := a.Report()
@@ -176,7 +177,8 @@ func sameProxy(a, b *clusterv1.Proxy) bool {
 }
 
 // askOthers returns the latest reports of the other proxies. It asks those itself that no config sync node hears from,
-// as this proxy may reach no such node. remembered are the reports from before the outage.
+// as this proxy may reach no such node. remembered are the reports from before the outage. The directory cannot replace
+// them: it is empty with local routes, and forgets a proxy after two minutes of a partition.
 func (a *Announcer) askOthers(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
 	reports, _ := a.otherReports(ctx)
 	for _, old := range remembered {
@@ -190,7 +192,7 @@ func (a *Announcer) askOthers(ctx context.Context, remembered []*clusterv1.Proxy
 	defer calls.Wait()
 	asked := 0
 	for i, p := range reports {
-		if addr := a.addressOf(p); addr != "" && !runs(p) && !p.GetStopped() && asked < maxAsked {
+		if addr := a.addressOf(p); addr != "" && !isRunning(p) && !p.GetStopped() && asked < maxDirectQueries {
 			asked++
 			calls.Go(func() {
 				if now := a.describeProxy(ctx, addr); now != nil && sameProxy(now, p) {
@@ -224,7 +226,7 @@ func (a *Announcer) describeProxy(ctx context.Context, addr string) *clusterv1.P
 	defer conn.Close() //nolint:errcheck // the answer has come, or is given up
 	ctx, cancel := context.WithTimeout(ctx, route.ShortTimeout)
 	defer cancel()
-	resp, _ := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{}) // nil: silent
+	resp, _ := clusterv1.NewDiscoveryServiceClient(conn).Describe(ctx, &clusterv1.DescribeRequest{}) // It may be nil.
 	if resp.GetKind() != clusterv1.NodeKind_NODE_KIND_PROXY || len(resp.GetProxies()) != 1 {
 		return nil
 	}

@@ -26,9 +26,9 @@ func (b *Broker) Tables() *config.Client { return b.tables }
 func (b *Broker) Storage() *client.Client { return b.storage }
 
 // Leaderless reports whether no config sync node led when the group was last polled.
-func (b *Broker) Leaderless() bool { return b.found.leaderless.Load() }
+func (b *Broker) Leaderless() bool { return b.health.leaderless.Load() }
 
-// At returns the share of a broker group, and whether it has the topic.
+// At returns the topic's queues in a broker group, and whether that group has the topic.
 func (t Topic) At(b *Broker) (Share, bool) {
 	if i := slices.IndexFunc(t.Shares, func(s Share) bool { return s.Broker == b }); i >= 0 {
 		return t.Shares[i], true
@@ -41,51 +41,51 @@ func (t Topic) Incomplete() error { return t.incomplete }
 
 // Current returns a topic as it is now, and never creates it.
 func (c *Cluster) Current(ctx context.Context, name string) (Topic, error) {
-	return c.find(ctx, name, current)
+	return c.find(ctx, name, freshIfQuick)
 }
 
 // EnsureTopic creates a topic for all types of messages in a broker group, unless it is there.
 func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) error {
-	if t, _ := b.topics.get(ctx, name, recent); t != nil { // the creation reports an outage
+	if t, _ := b.topics.get(ctx, name, recentlyCached); t != nil { // The creation reports an outage.
 		return nil
 	}
 	topic := &config.Topic{Name: name, ReadQueues: queues, WriteQueues: queues}
-	if !ofGroup(name) {
+	if !isRetryOrDLQ(name) {
 		topic.Attributes = map[string]string{typeAttribute: Mixed}
 	}
-	if _, err := b.tables.Topics().CreateForClient(ctx, topic); !created(err) {
+	if _, err := b.tables.Topics().CreateForClient(ctx, topic); !createdOrExists(err) {
 		return err
 	}
-	_, err := b.topics.get(ctx, name, certain)
+	_, err := b.topics.get(ctx, name, alwaysFresh)
 	return err
 }
 
-// lastTryTime is what a put gets at a broker group that is known to have no master, in case one has just come.
-const lastTryTime = 250 * time.Millisecond
+// lastTryTimeout is the timeout of a put at a broker group that is known to have no master, in case one has just come.
+const lastTryTimeout = 250 * time.Millisecond
 
-// Prepare makes first the first try of Put, and reports whether it has. The caller then starts that try by Node.Start,
-// and calls Put when it has ended.
+// Prepare fills in the first try of a put, and returns false if the batch is too large for that. The caller then starts
+// the try by Node.Start, and calls Put when it has ended.
 func (b *Broker) Prepare(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
 	batch.Begin()
-	if put := batch.put(batch.retries(), queue); b.Node.Prepare(ctx, &put, first) {
+	if put := batch.toPut(batch.retries(), queue); b.Node.Prepare(ctx, &put, first) {
 		batch.Started = first
 	}
 	return batch.Started != nil
 }
 
-// Put stores a batch in a queue of the group. It waits for a master, unless the group is Gone, or is Down and the
-// sender can go elsewhere.
+// Put stores a batch in a queue of the broker group. It waits for a master, unless there has been none for longer than
+// an election takes, or the sender can go to another broker group.
 func (b *Broker) Put(ctx context.Context, queue int32, batch Batch, elsewhere bool) ([]*client.Result, error) {
 	retries := batch.retries()
 	if b.Down() && (elsewhere || b.Gone()) {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, lastTryTime)
+		ctx, cancel = context.WithTimeout(ctx, lastTryTimeout)
 		defer cancel()
 		retries = node.Never
 	}
 	results, err := b.put(ctx, retries, queue, batch)
 	switch {
-	case err == nil || !b.Down() || Final(nil, err) || ofTopic(err):
+	case err == nil || !b.Down() || Final(nil, err) || isTopicRefusal(err):
 		return results, err
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return nil, client.ErrOutcomeUnknown.
@@ -110,11 +110,11 @@ func OfQueue(err error) bool {
 	return e != nil && e.Class == errdefs.InvalidArgument && strings.HasSuffix(e.Field, "queue_id")
 }
 
-// Divert stores a batch in another broker group than from, which t Spares. It is for a client that would not learn
-// of a failure. The batches for one queue of from stay together, as the client may have chosen that by a key.
+// Divert stores a batch in another broker group than the one that the client has chosen. It is for a client that would
+// not learn of a failure. The batches for one queue stay together, as the client may have chosen it by a key.
 func (c *Cluster) Divert(ctx context.Context, t Topic, from *Broker, queue int32, batch Batch) ([]*client.Result, error) {
 	t.Shares = slices.DeleteFunc(slices.Clone(t.Shares), func(s Share) bool { return s.Broker == from })
-	_, results, err := c.spread(ctx, t, uint32(max(queue, 0)), batch)
+	_, results, err := c.sendToAnyGroup(ctx, t, uint32(max(queue, 0)), batch)
 	if err == nil && client.Stored(results[0].GetStatus()) {
 		c.diverted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))
 	}

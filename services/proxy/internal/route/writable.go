@@ -15,8 +15,8 @@ func (t Topic) Ordered() bool {
 	return slices.ContainsFunc(t.Shares, func(s Share) bool { return config.Ordered(s.Config) })
 }
 
-// Offers reports whether a route gives a share the permission to write. A broker group that is Gone loses it, unless
-// keys would move to other queues, or producers would see only "no route" in place of the reason.
+// Offers reports whether a route shows a broker group's queues as writable. A group in a long outage loses that
+// permission, unless keys would move to other queues, or producers would see only "no route" in place of the reason.
 func (t Topic) Offers(s Share) bool {
 	spare := func(other Share) bool { return other.Writable > 0 && !other.Gone() }
 	return s.Writable > 0 && !t.unwritable && (!s.Gone() || t.Ordered() || !slices.ContainsFunc(t.Shares, spare))
@@ -31,29 +31,31 @@ func (t Topic) Spares(b *Broker) bool {
 
 // Template returns the topic whose route classic producers take for one that does not exist yet.
 func (c *Cluster) Template(ctx context.Context, e *config.Topic) Topic {
-	shares, _ := AskAll(c.brokers, func(b *Broker) (Share, error) {
-		closed := b.closure(ctx, c.at(b, current))
-		closed.wiped = closed.wiped || c.retiring(ctx, b, c.at(b, current))
-		return shareOf(b, e, closed), nil
+	datas, _ := AskAll(c.brokers, func(b *Broker) (Share, error) {
+		closed := b.restriction(ctx, c.freshnessAt(b, freshIfQuick))
+		closed.writeWiped = closed.writeWiped || c.retiring(ctx, b, c.freshnessAt(b, freshIfQuick))
+		return queueDataOf(b, e, closed), nil
 	})
-	return Topic{Name: rocketmq.TopicAutoCreate, Shares: shares}
+	return Topic{Name: rocketmq.TopicAutoCreate, Shares: datas}
 }
 
 // Retiring reports whether a broker group is being retired, and so gets no new topic.
-func (c *Cluster) Retiring(ctx context.Context, b *Broker) bool { return c.retiring(ctx, b, certain) }
+func (c *Cluster) Retiring(ctx context.Context, b *Broker) bool {
+	return c.retiring(ctx, b, alwaysFresh)
+}
 
 func (c *Cluster) retiring(ctx context.Context, b *Broker, f freshness) bool {
 	if len(c.brokers) == 1 {
 		return false
 	}
-	mark, _ := b.topics.get(ctx, rocketmq.TopicRetiring, f) // the creation reports an outage
-	return mark != nil
+	marker, _ := b.topics.get(ctx, rocketmq.TopicRetiring, f) // The creation reports an outage.
+	return marker != nil
 }
 
-// Offered counts the topics whose routes Wipe changes.
+// Offered counts the applications' writable topics, whose routes wipeWritePerm changes.
 func (b *Broker) Offered(ctx context.Context) (n int, err error) {
 	err = b.tables.Topics().List(ctx, "", func(e *config.Topic) error {
-		if e.GetPerm()&permWrite != 0 && !ofGroup(e.GetName()) && !rocketmq.IsInternalTopic(e.GetName()) {
+		if e.GetPerm()&permWrite != 0 && !isRetryOrDLQ(e.GetName()) && !rocketmq.IsInternalTopic(e.GetName()) {
 			n++
 		}
 		return nil

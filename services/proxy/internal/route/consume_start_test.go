@@ -100,8 +100,8 @@ func TestAGroupIsAlignedAgainInATopicThatWasDeletedAndCreated(t *testing.T) {
 	later.started.Store(nil) // the offsets are removed, and the group starts anew at the other broker group
 	first.started.Store(new(int64(2000)))
 	key := subscription{"billing", "orders"}
-	kept, _ := b.keptStart(key)
-	b.started.Store(key, keptStart{kept.at, kept.asked.Add(-staleAge)})
+	kept, _ := b.cachedStart(key)
+	b.startTimes.Store(key, cachedStart{kept.at, kept.asked.Add(-staleAge)})
 	if err := c.AlignStart(t.Context(), b, topic, "billing"); err != nil {
 		t.Fatal(err)
 	}

@@ -10,28 +10,28 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 )
 
-// Census is the lite topics that a parent had in one broker group at some time. It takes eight bytes for each.
-type Census struct {
+// Inventory is the lite topics that a parent had in one broker group at some time. It takes eight bytes for each.
+type Inventory struct {
 	// HasDisplaced says that the hash of some of the names leads to another broker group.
 	HasDisplaced bool
 
 	hashes []uint64 // They are sorted.
 }
 
-// TakeCensus lists the lite topics of a parent at a storage.
-func TakeCensus(
+// TakeInventory lists the lite topics of a parent at a storage.
+func TakeInventory(
 	ctx context.Context, storages *client.Client, address, parent string, isDisplaced func(queue string) bool,
-) (Census, error) {
+) (Inventory, error) {
 	node, err := nodeAt(storages, address)
 	if err != nil {
-		return Census{}, err
+		return Inventory{}, err
 	}
 	var hashes []uint64
 	hasDisplaced := false
 	for token := ""; ; {
 		page, err := node.ListQueues(ctx, &storagev1.ListQueuesRequest{LiteParent: parent, PageToken: token})
 		if err != nil {
-			return Census{}, err
+			return Inventory{}, err
 		}
 		for _, q := range page.GetQueues() {
 			hashes = append(hashes, xxhash.Sum64String(q.GetTopic()))
@@ -39,13 +39,13 @@ func TakeCensus(
 		}
 		if token = page.GetNextPageToken(); token == "" {
 			slices.Sort(hashes)
-			return Census{hasDisplaced, slices.Clone(hashes)}, nil
+			return Inventory{hasDisplaced, slices.Clone(hashes)}, nil
 		}
 	}
 }
 
-// Has reports whether the census has the queue of a lite topic.
-func (c Census) Has(queue string) bool {
+// Has reports whether the inventory has the queue of a lite topic.
+func (c Inventory) Has(queue string) bool {
 	_, found := slices.BinarySearch(c.hashes, xxhash.Sum64String(queue))
 	return found
 }

@@ -1,0 +1,212 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/client/config"
+	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/services/internal/lite/litehome"
+)
+
+// A broker group that is down cannot say which lite topics it has. So the proxy takes an inventory of each broker group
+// after each change of a parent topic's queue counts (its layout). A lite topic that is younger than the inventory
+// lives where its hash led then. For a proxy that starts during the outage, the other broker groups save whether that
+// holds for all lite topics.
+
+const (
+	// inventoryInterval is how often an inventory is repeated, so that it loses the lite topics that have expired.
+	inventoryInterval = 10 * time.Minute
+	// lateSendTime is how long after a change a send can be under way that was placed by the earlier layout.
+	lateSendTime     = 15 * time.Second
+	inventoryTimeout = time.Minute
+)
+
+// queueLayoutOf describes all that decides where the hash of a name leads.
+func queueLayoutOf(t Topic) string {
+	var text []byte
+	for _, s := range t.Shares {
+		text = strconv.AppendInt(append(append(text, s.Name...), ':'), int64(s.sendQueues), 10)
+		text = append(text, ' ')
+	}
+	return string(text)
+}
+
+// liteParents is what the proxy remembers of parent topics. Its methods may be called concurrently.
+type liteParents struct {
+	mu     sync.Mutex
+	byName map[string]*liteParent
+}
+
+type liteParent struct {
+	layout      string
+	since       time.Time // It is when this proxy first saw the layout.
+	inventories map[*Broker]liteInventory
+}
+
+type liteInventory struct {
+	litehome.Inventory
+	began  time.Time
+	parent Topic // It has the queue counts at the time of the inventory.
+	// isSaved says that the other broker groups have once saved HasDisplaced. Another proxy may change it later.
+	isSaved bool
+}
+
+// isDue reports whether an inventory has to be taken again, given the age of its parent's layout.
+func (c liteInventory) isDue(layoutAge time.Duration, now time.Time) bool {
+	age := now.Sub(c.began)
+	return age > min(layoutAge, inventoryInterval) || layoutAge >= lateSendTime && age > layoutAge-lateSendTime
+}
+
+// mayHaveMissed reports whether a lite topic can have begun in b after the inventory, although its hash leads to
+// another broker group now. That is possible if the layout has changed since b last answered.
+func (c liteInventory) mayHaveMissed(b *Broker, t Topic, name string) bool {
+	return c.parent.hashedHome(name).Broker == b && t.hashedHome(name).Broker != b
+}
+
+// entry returns a parent, and adds it if it is new. The caller holds the lock.
+func (p *liteParents) entry(name string) *liteParent {
+	if p.byName == nil {
+		p.byName = map[string]*liteParent{}
+	}
+	if p.byName[name] == nil {
+		p.byName[name] = &liteParent{inventories: map[*Broker]liteInventory{}}
+	}
+	return p.byName[name]
+}
+
+func (p *liteParents) add(name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.entry(name)
+}
+
+func (p *liteParents) remove(name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.byName, name)
+}
+
+func (p *liteParents) names() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Sorted(maps.Keys(p.byName))
+}
+
+// layoutAge records the layout of a parent topic, and returns for how long it has been the same.
+func (p *liteParents) layoutAge(t Topic, now time.Time) time.Duration {
+	layout := queueLayoutOf(t)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	parent := p.entry(t.Name)
+	if parent.layout != layout {
+		parent.layout, parent.since = layout, now
+	}
+	return now.Sub(parent.since)
+}
+
+func (p *liteParents) inventory(name string, b *Broker) (_ liteInventory, taken bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c, taken := p.entry(name).inventories[b]
+	return c, taken
+}
+
+func (p *liteParents) setInventory(name string, b *Broker, c liteInventory) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.entry(name).inventories[b] = c
+}
+
+// refreshInventories renews the inventories of the lite topics in a broker group until ctx ends.
+func (c *Cluster) refreshInventories(ctx context.Context, b *Broker, log *slog.Logger) {
+	for pause := PollInterval / 8; backoff.Sleep(ctx, pause); pause = min(2*pause, PollInterval) {
+		for _, name := range c.liteParents.names() {
+			if err := c.refreshInventory(ctx, b, name); err != nil { // The polls report an outage.
+				log.Debug("lite topics were not listed", slog.String("topic", name), slog.Any("error", err))
+			}
+		}
+	}
+}
+
+func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) error {
+	t, err := c.Topic(ctx, name)
+	if errors.Is(err, ErrNoTopic) || err == nil && !c.NeedsHomes(t) {
+		c.liteParents.remove(name)
+		return nil
+	}
+	if _, there := t.At(b); !there || countSendQueues(t.Shares) == 0 {
+		return err
+	}
+	now := time.Now()
+	layoutAge := c.liteParents.layoutAge(t, now)
+	last, taken := c.liteParents.inventory(name, b)
+	switch {
+	case !b.Up() && !taken:
+		return nil
+	case !b.Up():
+		if !last.HasDisplaced && queueLayoutOf(last.parent) != queueLayoutOf(t) { // The hashes may lead elsewhere.
+			last.HasDisplaced, last.isSaved = true, false
+		}
+	case last.isDue(layoutAge, now):
+		last = liteInventory{began: now, parent: t}
+		if last.Inventory, err = b.takeInventory(ctx, t); err != nil {
+			return err
+		}
+		c.liteParents.setInventory(name, b, last)
+	}
+	if !last.isSaved {
+		last.isSaved, err = b.saveMovedLiteFlag(ctx, t, last.HasDisplaced)
+		c.liteParents.setInventory(name, b, last)
+	}
+	return err
+}
+
+func (b *Broker) takeInventory(ctx context.Context, t Topic) (litehome.Inventory, error) {
+	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
+	defer cancel()
+	master, err := b.storage.FindMaster(ctx)
+	if err != nil {
+		return litehome.Inventory{}, err
+	}
+	return litehome.TakeInventory(ctx, b.storage, master, t.Name, func(queue string) bool {
+		_, name, _ := rocketmq.SplitLiteQueue(queue)
+		return t.hashedHome(name).Broker != b
+	})
+}
+
+// saveMovedLiteFlag saves in the other broker groups whether b has lite topics whose hash leads elsewhere. It reports
+// whether they all had that value already.
+func (b *Broker) saveMovedLiteFlag(ctx context.Context, t Topic, displaced bool) (agreed bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	agreed = true
+	for _, s := range t.Shares {
+		if s.Broker == b || config.NotesDisplaced(s.Config, b.Name) == displaced {
+			continue
+		}
+		if s.Leaderless() {
+			agreed = false
+			continue
+		}
+		// A node of release 5 refuses the request, and is asked again only after the next inventory.
+		failure := s.tables.Topics().NoteDisplaced(ctx, t.Name, b.Name, displaced)
+		if errdefs.ClassOf(failure) != errdefs.InvalidArgument {
+			agreed, err = false, errors.Join(err, failure)
+		}
+	}
+	return agreed, err
+}
+
+// hasMovedLiteTopics reports whether a broker group is recorded as having lite topics whose hash leads to another one.
+func (t Topic) hasMovedLiteTopics(b *Broker) bool {
+	return slices.ContainsFunc(t.Shares, func(s Share) bool { return config.NotesDisplaced(s.Config, b.Name) })
+}
