@@ -56,7 +56,7 @@ func withBothConsumers(t *testing.T, test func(*testing.T, consuming)) {
 
 func (c consuming) read(req *storagev1.GetRequest) (groupnode.Records, error) {
 	req.Topic = cmp.Or(req.GetTopic(), "orders")
-	return c.Read(c.bounded(), &coordinator.Serving{}, req, groupnode.Room{Front: 100, Added: 50})
+	return c.Read(c.bounded(), &coordinator.Serving{}, req, groupnode.Padding{Front: 100, Added: 50})
 }
 
 func TestConsumerReadsRecords(t *testing.T) {
@@ -123,7 +123,7 @@ func TestConsumerRefusesReads(t *testing.T) {
 		got, err := c.read(&storagev1.GetRequest{})
 		c.must(err)
 		other := &coordinator.Serving{EpochId: got.GetEpochId() ^ 1}
-		_, err = c.Read(c.bounded(), other, &storagev1.GetRequest{Topic: "orders"}, groupnode.Room{})
+		_, err = c.Read(c.bounded(), other, &storagev1.GetRequest{Topic: "orders"}, groupnode.Padding{})
 		if !errors.Is(err, coordinator.ErrOtherLog) {
 			t.Errorf("a position in another log: %v", err)
 		}

@@ -267,7 +267,7 @@ func (a *app) providers() grpcx.Providers {
 // serve answers calls until ctx ends: over gRPC, and from the proxy of this process.
 func (a *app) serve(ctx context.Context, ln net.Listener) error {
 	addr := a.env.Direct(a.cfg.Advertise)
-	defer groupnode.OfferCoordinator(a.env.Machine.Network, addr, a.groups.InProcess(a.server))()
+	defer groupnode.RegisterCoordinator(a.env.Machine.Network, addr, a.groups.InProcess(a.server))()
 	return a.server.Serve(ctx, ln)
 }
 

@@ -464,7 +464,7 @@ func (a *app) openServer() error {
 // serve answers calls until ctx ends: over gRPC, and from the other services of this process.
 func (a *app) serve(ctx context.Context, ln net.Listener) error {
 	offered := rpc.NewLocalStorage(a.inProcess, &rpc.Delivery{Service: a.delivery}, a.server)
-	withdraw := groupnode.Offer(a.env.Machine.Network, a.env.Direct(a.cfg.Advertise), offered)
+	withdraw := groupnode.RegisterStorage(a.env.Machine.Network, a.env.Direct(a.cfg.Advertise), offered)
 	defer withdraw()
 	defer context.AfterFunc(ctx, withdraw)()
 	return a.server.Serve(ctx, ln)

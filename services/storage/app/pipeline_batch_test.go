@@ -24,7 +24,7 @@ func (r *appenderRig) batchesInLine(count int) (bodies []string, wait func()) {
 		for j := range p.Messages {
 			p.Messages[j].Properties = fmt.Appendf(nil, "UNIQ_KEY\x01%s\x02", p.Messages[j].Body)
 		}
-		p.Turn, p.Retries = new(turn.Turn), groupnode.EvenIfUnknown
+		p.Turn, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
 		lines.Take(turn.Queue{}, p.Turn)
 		all.Go(func() {
 			defer p.Turn.End()

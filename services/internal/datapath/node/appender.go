@@ -29,7 +29,8 @@ const (
 	coresPerShard = 4
 	// largePutShard is the link for large puts, which would hold up the others.
 	largePutShard = -1
-	// unsupportedRetryDelay is how long a storage that refuses SendGroups is not asked again. It may be upgraded meanwhile.
+	// unsupportedRetryDelay is how long a storage that refuses SendGroups is not asked again. It may be upgraded
+	// meanwhile.
 	unsupportedRetryDelay = 10 * time.Second
 )
 
@@ -148,7 +149,7 @@ func (a *Appender) Prepare(ctx context.Context, p *Put, t *Try) bool {
 
 // begin gives a put what all of its tries have in common. The span is nil unless the trace is recorded.
 func (a *Appender) begin(ctx context.Context, p *Put) (_ context.Context, span trace.Span) {
-	if p.Retries == EvenIfUnknown {
+	if p.Retries == RetryEvenIfUnknown {
 		p.Begin()
 		p.addMissingIDs()
 	}

@@ -36,7 +36,7 @@ func startAppender(t *testing.T) (*Appender, *clienttest.Storage) {
 }
 
 func numberedPut(number int) Put {
-	return Put{Messages: []Message{{Topic: "orders", Body: []byte(strconv.Itoa(number))}}, Retries: EvenIfUnknown}
+	return Put{Messages: []Message{{Topic: "orders", Body: []byte(strconv.Itoa(number))}}, Retries: RetryEvenIfUnknown}
 }
 
 // appendInLine makes concurrent puts in one line, and returns their results. Every second put is a batch.
@@ -47,7 +47,7 @@ func appendInLine(t *testing.T, a *Appender, count int) []*client.Result {
 	var all sync.WaitGroup
 	for i := range count {
 		p := numberedPut(i)
-		p.Listed, p.Turn = i%2 == 1, new(turn.Turn)
+		p.SentAsBatch, p.Turn = i%2 == 1, new(turn.Turn)
 		lines.Take(turn.Queue{}, p.Turn)
 		all.Go(func() {
 			defer p.Turn.End()
@@ -103,7 +103,7 @@ func TestALineOfRefusedPutsTakesFewTriesForEach(t *testing.T) {
 	const count = 60
 	a, master := startAppender(t)
 	storage := new(sessionStorage)
-	defer Offer(nil, master.Addr(), storage)()
+	defer RegisterStorage(nil, master.Addr(), storage)()
 	for i, result := range appendInLine(t, a, count) {
 		if result.GetStatus() != client.StatusDiskFull {
 			t.Errorf("put %d: %v", i, result)
@@ -117,7 +117,7 @@ func TestALineOfRefusedPutsTakesFewTriesForEach(t *testing.T) {
 func TestATracedSendTakesTheSameWay(t *testing.T) {
 	a, master := startAppender(t)
 	storage := new(sessionStorage)
-	defer Offer(nil, master.Addr(), storage)()
+	defer RegisterStorage(nil, master.Addr(), storage)()
 	traced, span := sdktrace.NewTracerProvider().Tracer("test").Start(t.Context(), "send")
 	defer span.End()
 	id := span.SpanContext().TraceID().String()

@@ -10,18 +10,18 @@ import (
 	"github.com/tandemlog/tandem/pkg/grpcx"
 )
 
-// Follower receives the first and next offsets of the queues from one storage.
-type Follower interface {
+// QueueWatcher receives the first and next offsets of the queues from one storage.
+type QueueWatcher interface {
 	// Changed is called with all queues, and then with those that change. With more, the next call continues the list.
 	Changed(queues []*storagev1.Queue, more bool)
 	// NextMuting waits until the storage should stop or resume reporting a queue. It fails only when ctx has ended.
 	NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error)
-	// End says that the storage is not followed any more. The Follower ignores the calls that a hung one makes later.
+	// End says that the storage is not followed any more. The watcher ignores the calls that a hung one makes later.
 	End()
 }
 
 // Follow implements Consumer.
-func (c consumer) Follow(ctx context.Context, by *coordinator.Serving, begin func() Follower) error {
+func (c consumer) Follow(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error {
 	inProcess := func(addr string) func(context.Context) error {
 		storage := storageAt(c.network, addr)
 		if storage == nil {
@@ -44,7 +44,7 @@ func (c consumer) Follow(ctx context.Context, by *coordinator.Serving, begin fun
 	})
 }
 
-func followOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Follower) error {
+func followOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f QueueWatcher) error {
 	var sender sync.WaitGroup
 	defer sender.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -64,7 +64,7 @@ func followOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Fol
 }
 
 // watchOverGRPC follows a storage of release 5 or earlier, which always reports all queues.
-func watchOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f Follower) error {
+func watchOverGRPC(ctx context.Context, m storagev1.MessageServiceClient, f QueueWatcher) error {
 	stream, err := m.WatchQueues(ctx, &storagev1.WatchQueuesRequest{})
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ type queuePage interface {
 	GetMore() bool
 }
 
-func receiveBounds[P queuePage](receive func() (P, error), f Follower) error {
+func receiveBounds[P queuePage](receive func() (P, error), f QueueWatcher) error {
 	for {
 		page, err := receive()
 		if err != nil {

@@ -15,16 +15,18 @@ type Storage interface {
 	Queues
 }
 
-// Offer lets the proxy of a process call a storage without gRPC, until withdraw is called. An empty address offers
-// nothing.
-func Offer(n *network.Network, addr string, s Storage) (withdraw func()) { return offer(n, addr, s) }
-
-// OfferCoordinator is Offer for the coordinator of a config sync node.
-func OfferCoordinator(n *network.Network, addr string, c coordinator.InProcessSkipper) (withdraw func()) {
-	return offer(n, addr, c)
+// RegisterStorage lets the proxy of a process call a storage without gRPC, until withdraw is called. An empty address
+// registers nothing.
+func RegisterStorage(n *network.Network, addr string, s Storage) (withdraw func()) {
+	return register(n, addr, s)
 }
 
-func offer(n *network.Network, addr string, service any) (withdraw func()) {
+// RegisterCoordinator is RegisterStorage for the coordinator of a config sync node.
+func RegisterCoordinator(n *network.Network, addr string, c coordinator.InProcessSkipper) (withdraw func()) {
+	return register(n, addr, c)
+}
+
+func register(n *network.Network, addr string, service any) (withdraw func()) {
 	n.Nodes().Add(addr, service)
 	return func() { n.Nodes().Remove(addr, service) }
 }

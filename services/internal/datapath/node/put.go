@@ -20,22 +20,22 @@ import (
 // Append has returned, so they must not be changed.
 type Put struct {
 	Messages []Message
-	// Listed says that the client has sent a batch, which may have a single message.
-	Listed bool
+	// SentAsBatch says that the client has sent a batch, which may have a single message.
+	SentAsBatch bool
 	// Queue is the id of the queue. It comes from a client's route, which may be out of date.
 	Queue   int32
 	Retries Retries
 	// Turn is the ordering ticket that keeps the put behind earlier ones of its sender. It may be nil.
 	Turn *turn.Turn
-	// Lane is any number that is the same for the puts of one sender. It spreads senders over the cores.
-	Lane uint32
+	// ShardKey is any number that is the same for the puts of one sender. It spreads senders over the cores.
+	ShardKey uint32
 	// Started is the put's first try if Appender.Start has made it, and else nil. Only one Append takes it over.
 	Started *Try
 	Tries
 }
 
 // IsBatch reports whether the put is stored as a batch, which has no delayed or transactional messages.
-func (p *Put) IsBatch() bool { return p.Listed || len(p.Messages) > 1 }
+func (p *Put) IsBatch() bool { return p.SentAsBatch || len(p.Messages) > 1 }
 
 // size estimates the bytes of the put in a group.
 func (p *Put) size() int {
@@ -110,12 +110,12 @@ type Retries uint8
 
 // Values of Retries.
 const (
-	// WhileNotStored waits for a master, and stores the messages at most once.
-	WhileNotStored Retries = iota
-	// EvenIfUnknown also sends again what may be stored. Only a master of release 3 or older then stores it twice.
-	EvenIfUnknown
-	// Never fails at once without a master.
-	Never
+	// RetryWhileNotStored waits for a master, and stores the messages at most once.
+	RetryWhileNotStored Retries = iota
+	// RetryEvenIfUnknown also sends again what may be stored. Only a master of release 3 or older then stores it twice.
+	RetryEvenIfUnknown
+	// NoRetry fails at once without a master.
+	NoRetry
 )
 
 // Message is what a producer has sent.

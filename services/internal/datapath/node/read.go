@@ -18,15 +18,15 @@ type Consumer interface {
 	// Read returns records from a position that a coordinator has checked. It fails with coordinator.ErrOtherLog where
 	// the position may mean other messages. The request states MaxMessages and MaxBytes. Records of a backlog may have
 	// been read ahead, but only by a call with the same pointer by; so pass a new one after each check.
-	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
+	Read(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, error)
 	// ReadAtOnce is Read for a caller that must not wait. It returns false unless the records are in the memory of this
 	// process, as they were read ahead or the storage is here.
-	ReadAtOnce(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, bool)
+	ReadAtOnce(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, bool)
 	// Follow reports the bounds of the queues until ctx ends, or an error that is no outage. It calls begin for each
 	// storage that it tries.
-	Follow(ctx context.Context, by *coordinator.Serving, begin func() Follower) error
+	Follow(ctx context.Context, by *coordinator.Serving, begin func() QueueWatcher) error
 	// Scan is Read for a caller that may go on at another offset than the answer names. Nothing is read ahead for it.
-	Scan(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, error)
+	Scan(ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, error)
 	// Receive leases the next messages to a member of a group. The batch is empty when the wait is over.
 	Receive(ctx context.Context, req coordinator.Request) (*coordinator.Batch, error)
 	// Ack finishes leased messages, and returns an error or nil for each handle.
@@ -41,11 +41,11 @@ type Consumer interface {
 type Reader interface {
 	coordinator.InProcessStorage
 	// Read is one try of Consumer.Read.
-	Read(ctx context.Context, req *storagev1.GetRequest, room Room) (Records, error)
+	Read(ctx context.Context, req *storagev1.GetRequest, room Padding) (Records, error)
 	// ReadAtOnce is Read on the caller's goroutine. Its result has no response where Read would wait or fail.
-	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Room) Records
+	ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room Padding) Records
 	// Follow is one try of Consumer.Follow.
-	Follow(ctx context.Context, f Follower) error
+	Follow(ctx context.Context, f QueueWatcher) error
 }
 
 // Storages returns the function that finds the storages of a process, for coordinator.Options.InProcessStorage.
@@ -65,8 +65,8 @@ type consumer struct {
 	ahead   *readAhead
 }
 
-// Room is the number of bytes that a reader wants left free in the buffer of its records.
-type Room struct {
+// Padding is the number of bytes that a reader wants left free in the buffer of its records.
+type Padding struct {
 	// Front is the free space before the first record.
 	Front int
 	// Added lets record.AppendPatched add so many bytes of properties to each record where it lies.
@@ -82,14 +82,14 @@ type Records struct {
 }
 
 // Allocate gives r a pooled buffer, and returns the part of it that takes size bytes of records.
-func (r *Records) Allocate(room Room, size int) []byte {
+func (r *Records) Allocate(room Padding, size int) []byte {
 	r.Buffer = mem.DefaultBufferPool().Get(room.Front + size)
 	return (*r.Buffer)[room.Front:]
 }
 
 // ReadAtOnce implements Consumer.
 func (c consumer) ReadAtOnce(
-	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (Records, bool) {
 	req.Raw = true
 	got, ok := c.ahead.readBuffered(by, req, room)
@@ -107,7 +107,7 @@ func (c consumer) ReadAtOnce(
 
 // Read implements Consumer.
 func (c consumer) Read(
-	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (Records, error) {
 	req.Raw = true
 	return c.ahead.read(ctx, by, req, room, func(req *storagev1.GetRequest, opts ...grpc.CallOption) (Records, error) {
@@ -117,7 +117,7 @@ func (c consumer) Read(
 
 // Scan implements Consumer.
 func (c consumer) Scan(
-	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room,
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding,
 ) (Records, error) {
 	req.Raw = true
 	return c.fetch(ctx, by, req, room)
@@ -125,7 +125,7 @@ func (c consumer) Scan(
 
 // fetch reads at the storage that serves just now.
 func (c consumer) fetch(
-	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room, opts ...grpc.CallOption,
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding, opts ...grpc.CallOption,
 ) (Records, error) {
 	var buffer *[]byte
 	resp, err := c.PullWith(ctx, by, req, func(addr string) coordinator.InProcessRead {

@@ -23,7 +23,8 @@ const (
 	// shortReadMessages and shortReadBytes bound a short read ahead. Its reply takes one slot: a pooled buffer of 256 KiB.
 	shortReadMessages = 512
 	shortReadBytes    = 248 << 10
-	// longReadMessages and longReadBytes bound a long read ahead, which takes longReadSlots. A storage allows no more messages.
+	// longReadMessages and longReadBytes bound a long read ahead, which takes longReadSlots. A storage allows no more
+	// messages.
 	longReadMessages = 1024
 	longReadBytes    = 1016 << 10
 	longReadSlots    = 4
@@ -31,8 +32,8 @@ const (
 	maxSlots = 64
 	// maxSlotsWithLongRead is how many slots may be in use with a new long read, so that further queues find one.
 	maxSlotsWithLongRead = maxSlots * 3 / 4
-	// longReadTimePerSlot is the time for each slot within which a read must be fetched and pulled for the next to be long. So a
-	// slow disk, network or consumer gets short reads.
+	// longReadTimePerSlot is the time for each slot within which a read must be fetched and pulled for the next to be
+	// long. So a slow disk, network or consumer gets short reads.
 	longReadTimePerSlot = 50 * time.Millisecond
 	// maxPullGap is how soon a pull must follow the last one to start a read ahead. A slower consumer gains nothing.
 	maxPullGap = 100 * time.Millisecond
@@ -80,7 +81,7 @@ type fetchFunc func(*storagev1.GetRequest, ...grpc.CallOption) (Records, error)
 
 // read answers a request as the storage would have answered it at most readAheadTTL ago.
 func (a *readAhead) read(
-	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Room, from fetchFunc,
+	ctx context.Context, by *coordinator.Serving, req *storagev1.GetRequest, room Padding, from fetchFunc,
 ) (got Records, err error) {
 	r, began := a.take(keyOf(by, req, req.GetQueueOffset())), time.Now()
 	if r.slots > 0 {
@@ -106,7 +107,7 @@ func (a *readAhead) read(
 }
 
 // readExactly reads no more than a request asks for. Many records pass only pooled buffers, as in a read ahead.
-func readExactly(req *storagev1.GetRequest, room Room, from fetchFunc) (got Records, inProcess bool, err error) {
+func readExactly(req *storagev1.GetRequest, room Padding, from fetchFunc) (got Records, inProcess bool, err error) {
 	if req.GetMaxMessages() <= defaultPullSize {
 		got, err = from(req)
 		return got, got.Buffer != nil, err
@@ -122,7 +123,7 @@ func readExactly(req *storagev1.GetRequest, room Room, from fetchFunc) (got Reco
 
 // readBuffered answers a request only from records that were read ahead. The storage has counted those for one consumer
 // group only.
-func (a *readAhead) readBuffered(by *coordinator.Serving, req *storagev1.GetRequest, room Room) (Records, bool) {
+func (a *readAhead) readBuffered(by *coordinator.Serving, req *storagev1.GetRequest, room Padding) (Records, bool) {
 	a.mu.Lock()
 	r := a.series[keyOf(by, req, req.GetQueueOffset())]
 	if r == nil || r.buffered == nil || len(req.GetFurtherGroups()) > 0 || time.Now().After(r.expires) {
@@ -155,7 +156,7 @@ func (a *readAhead) keep(r pullSeries, by *coordinator.Serving, req *storagev1.G
 }
 
 // next returns the buffered records for one pull. It reads ahead first if there are none.
-func (r *pullSeries) next(req *storagev1.GetRequest, room Room, from fetchFunc) (Records, error) {
+func (r *pullSeries) next(req *storagev1.GetRequest, room Padding, from fetchFunc) (Records, error) {
 	if r.buffered == nil {
 		wide := proto.CloneOf(req)
 		wide.MaxMessages, wide.MaxBytes = shortReadMessages, shortReadBytes

@@ -70,7 +70,7 @@ func pullAt(offset int64) *storagev1.GetRequest {
 // pull makes so many pulls from an offset, or fewer if one fails, and returns the next offset.
 func (b *backlog) pull(by *coordinator.Serving, offset int64, pulls int) int64 {
 	for range pulls {
-		got, err := b.read(context.Background(), by, pullAt(offset), Room{}, b.get)
+		got, err := b.read(context.Background(), by, pullAt(offset), Padding{}, b.get)
 		if err != nil {
 			break
 		}
@@ -104,7 +104,7 @@ func TestOnlyAQuickRunGetsLongReads(t *testing.T) {
 				return b.get(req)
 			}
 			for req.MaxMessages = tc.pull; len(asked) < len(tc.want); <-time.After(tc.pause) {
-				got, err := b.read(t.Context(), by, req, Room{}, get)
+				got, err := b.read(t.Context(), by, req, Padding{}, get)
 				if err != nil || len(got.GetRecords()) > int(tc.pull) || sizeOf(got) > int(req.GetMaxBytes()) {
 					t.Fatalf("%s: %d records of %d bytes, %v", name, len(got.GetRecords()), sizeOf(got), err)
 				}
@@ -153,7 +153,7 @@ func TestEachAnswerIsTheStoragesOwn(t *testing.T) {
 					req.MaxMessages, req.MaxBytes = 8*req.GetMaxMessages(), 8*req.GetMaxBytes()
 				}
 				want, _ := b.get(req)
-				got, err := b.read(t.Context(), by, req, Room{}, b.get)
+				got, err := b.read(t.Context(), by, req, Padding{}, b.get)
 				if err != nil || !proto.Equal(got.GetResponse, want.GetResponse) && !endsARead(got, want) {
 					t.Fatalf("seed %d, offset %d: %d records up to %d, want %d up to %d: %v", seed, offset,
 						len(got.GetRecords()), got.GetNextQueueOffset(), len(want.GetRecords()), want.GetNextQueueOffset(), err)
@@ -183,7 +183,7 @@ func TestNothingThatWasReadBeforeACheckIsUsedAfterIt(t *testing.T) {
 		b := newBacklog(1000, small)
 		offset := b.pull(new(coordinator.Serving), 0, 3)
 		b.records = newBacklog(1000, func() int { return 500 }).records
-		got, err := b.read(t.Context(), new(coordinator.Serving), pullAt(offset), Room{}, b.get)
+		got, err := b.read(t.Context(), new(coordinator.Serving), pullAt(offset), Padding{}, b.get)
 		if err != nil || len(got.GetRecords()[0]) < 500 {
 			t.Errorf("got a record of the old log: %v", err)
 		}
@@ -256,11 +256,11 @@ func TestOnlyWhatWasReadAheadIsHandedOutAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, by := newBacklog(4*shortReadMessages, small), new(coordinator.Serving)
 		offset := b.pull(by, 0, 2)
-		if _, ok := b.readBuffered(new(coordinator.Serving), pullAt(offset), Room{}); ok {
+		if _, ok := b.readBuffered(new(coordinator.Serving), pullAt(offset), Padding{}); ok {
 			t.Error("records from before a check are handed out")
 		}
 		for {
-			got, ok := b.readBuffered(by, pullAt(offset), Room{})
+			got, ok := b.readBuffered(by, pullAt(offset), Padding{})
 			if !ok {
 				break
 			}

@@ -52,7 +52,7 @@ func (d *retrier) run(ctx context.Context, first *Try) ([]*client.Result, error)
 		}
 		defer d.largeBatches.Release(packedbatch.Weight(count))
 	}
-	d.search = d.storages.Search(ctx, d.put.Retries != Never)
+	d.search = d.storages.Search(ctx, d.put.Retries != NoRetry)
 	defer d.search.End(ctx)
 	results, err := d.repeat(ctx, first)
 	if err != nil && d.mayBeStored {
@@ -103,7 +103,7 @@ func (d *retrier) afterFailure(ctx context.Context, t *Try) error {
 	d.failure = failure.Err
 	if t.answerLost || failure.MayBeStored {
 		d.mayBeStored, d.put.repeated = true, d.put.id != 0
-		failure.Passes = d.put.Retries == EvenIfUnknown
+		failure.Passes = d.put.Retries == RetryEvenIfUnknown
 	}
 	switch {
 	case !failure.Passes:
@@ -136,7 +136,7 @@ func (d *retrier) try(ctx context.Context) (*Try, error) {
 
 // awaitEarlierPuts returns the link on which the put can follow the earlier puts of its sender.
 func (d *retrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
-	shard := int(d.put.Lane % d.shards)
+	shard := int(d.put.ShardKey % d.shards)
 	if d.put.isLarge() {
 		shard = largePutShard
 	}

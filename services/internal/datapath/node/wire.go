@@ -20,8 +20,8 @@ const recordsField = 7
 // smallestRecord is the size of a record without a body, a topic or properties.
 const smallestRecord = 91
 
-// zeroCopyCodec is the codec of one read of many records. It leaves the records in the pooled buffers in which they have
-// arrived. An allocation for each record would be a fifth of what a backlog costs the proxy.
+// zeroCopyCodec is the codec of one read of many records. It leaves the records in the pooled buffers in which they
+// have arrived. An allocation for each record would be a fifth of what a backlog costs the proxy.
 type zeroCopyCodec struct {
 	encoding.CodecV2
 	frames mem.BufferSlice
@@ -113,7 +113,7 @@ func (r *fieldReader) copyTo(to []byte) {
 }
 
 // inOneBuffer moves the records of a response into a pooled buffer, each to the place at which it is patched.
-func inOneBuffer(resp *storagev1.GetResponse, room Room) Records {
+func inOneBuffer(resp *storagev1.GetResponse, room Padding) Records {
 	got, size := Records{GetResponse: resp}, 0
 	for _, raw := range resp.GetRecords() {
 		size += len(raw) + room.Added + 1 // the last property may lack its separator

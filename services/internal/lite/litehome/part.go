@@ -48,9 +48,9 @@ func FindPart(ctx context.Context, storages *client.Client, address, queue strin
 	}, nil
 }
 
-// LoadSendTimes sets LastSent, which Choose needs for a lite topic with several parts. A delayed or transactional message
-// can enter a part long after the lite topic has gone on elsewhere, and must not draw it back. A message that cannot be
-// read counts by its store time.
+// LoadSendTimes sets LastSent, which Choose needs for a lite topic with several parts. A delayed or transactional
+// message can enter a part long after the lite topic has gone on elsewhere, and must not draw it back. A message that
+// cannot be read counts by its store time.
 func LoadSendTimes(ctx context.Context, candidates []Candidate) {
 	var parts []*Part
 	for _, c := range candidates {

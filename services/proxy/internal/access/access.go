@@ -94,8 +94,8 @@ func addressOf(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(p.Addr().Unmap().WithZone(""), p.Port())
 }
 
-// ByHeader returns who makes a gRPC call. Besides RocketMQ's signature it takes the tokens of Tandem's own clients.
-func (p *Peer) ByHeader(method, authorization, dateTime string) Caller {
+// GRPCCaller returns who makes a gRPC call. Besides RocketMQ's signature it takes the tokens of Tandem's own clients.
+func (p *Peer) GRPCCaller(method, authorization, dateTime string) Caller {
 	if p == nil {
 		return Caller{}
 	}
@@ -110,8 +110,8 @@ func (p *Peer) ByHeader(method, authorization, dateTime string) Caller {
 	return p.bySignature(method, &signed, err)
 }
 
-// ByFields returns who sends a classic request. Each is verified, as a signature covers only its own body.
-func (p *Peer) ByFields(method string, header *frame.Command, body []byte) Caller {
+// ClassicCaller returns who sends a classic request. Each is verified, as a signature covers only its own body.
+func (p *Peer) ClassicCaller(method string, header *frame.Command, body []byte) Caller {
 	if p == nil {
 		return Caller{}
 	}
@@ -178,9 +178,9 @@ func From(ctx context.Context) Caller {
 // maxClientIDLength is the longest id of a client, in bytes.
 const maxClientIDLength = 255
 
-// Own returns a name for a client id that no other account can have. Clients choose their ids, and others see them.
-// In mode audit it does not change when the account is created.
-func (c Caller) Own(clientID string) string {
+// ScopedClientID returns a name for a client id that no other account can have. Clients choose their ids, and others
+// see them. In mode audit it does not change when the account is created.
+func (c Caller) ScopedClientID(clientID string) string {
 	if c.Caller == nil {
 		return clientID
 	}
@@ -196,8 +196,8 @@ func (c Caller) Own(clientID string) string {
 	return id
 }
 
-// Gone reports whether the caller's requests are refused now, whatever they are.
-func (c Caller) Gone() bool {
+// IsRevoked reports whether the caller's requests are refused now, whatever they are.
+func (c Caller) IsRevoked() bool {
 	return c.Caller != nil && c.Identity() == nil && !c.May(authz.See, rights.Resource{})
 }
 
@@ -215,8 +215,8 @@ func (c Caller) CheckRoute(topic string) error {
 	return err
 }
 
-// Creating checks that the caller may create a topic automatically, calls create, and audits the result.
-func (c Caller) Creating(topic string, create func() error) error {
+// AutoCreateTopic checks that the caller may create a topic automatically, calls create, and audits the result.
+func (c Caller) AutoCreateTopic(topic string, create func() error) error {
 	on := rights.Topic(topic)
 	err := c.Check(rights.Create, on)
 	if err == nil {
@@ -226,8 +226,8 @@ func (c Caller) Creating(topic string, create func() error) error {
 	return err
 }
 
-// OrInvalid returns the error about an invalid name, if there is one, in place of a denial: no grant would help.
-func OrInvalid(denial, invalid error) error {
+// PreferInvalid returns the error about an invalid name, if there is one, in place of a denial: no grant would help.
+func PreferInvalid(denial, invalid error) error {
 	if invalid != nil && errdefs.ClassOf(denial) == errdefs.PermissionDenied {
 		return invalid
 	}

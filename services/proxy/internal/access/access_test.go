@@ -42,13 +42,13 @@ func (g *Gate) install(name string, secrets ...string) {
 func (p *Peer) signedBy(name, secret string) Caller {
 	mac := hmac.New(sha1.New, []byte(secret))
 	mac.Write([]byte("now"))
-	return p.ByHeader("test", fmt.Sprintf("MQv2-HMAC-SHA1 Credential=%s, Signature=%x", name, mac.Sum(nil)), "now")
+	return p.GRPCCaller("test", fmt.Sprintf("MQv2-HMAC-SHA1 Credential=%s, Signature=%x", name, mac.Sum(nil)), "now")
 }
 
 func expect(t *testing.T, what string, c Caller, want error) {
 	t.Helper()
-	if err := c.Authenticate(); !errors.Is(err, want) || c.Gone() != (want != nil) {
-		t.Errorf("%s: %v, gone %v; want %v", what, err, c.Gone(), want)
+	if err := c.Authenticate(); !errors.Is(err, want) || c.IsRevoked() != (want != nil) {
+		t.Errorf("%s: %v, gone %v; want %v", what, err, c.IsRevoked(), want)
 	}
 }
 
@@ -74,19 +74,19 @@ func TestOnlyACallerWithoutCredentialsIsAnonymous(t *testing.T) {
 	expect(t, "without the account", p.signedBy("", ""), rights.ErrNoCredentials)
 	g.install(rights.Anonymous)
 	expect(t, "empty keys", p.signedBy("", ""), nil)
-	expect(t, "no fields", p.ByFields("test", &frame.Command{}, nil), nil)
+	expect(t, "no fields", p.ClassicCaller("test", &frame.Command{}, nil), nil)
 	expect(t, "an unknown account", p.signedBy("app", "secret"), rights.ErrBadCredentials)
 	expect(t, "an account without a secret", p.signedBy(rights.Anonymous, ""), rights.ErrBadCredentials)
-	expect(t, "no signature", p.ByFields("test", &frame.Command{Fields: map[string]string{"AccessKey": "app"}}, nil), errBadSignature)
+	expect(t, "no signature", p.ClassicCaller("test", &frame.Command{Fields: map[string]string{"AccessKey": "app"}}, nil), errBadSignature)
 }
 
 func TestNoAccountCanNameAnothersClient(t *testing.T) {
 	g, p := open(t, authz.Audit)
 	g.install(rights.Anonymous)
-	early, long, seen := p.signedBy("app", "secret").Own("c"), strings.Repeat("c", maxClientIDLength), map[string]bool{}
+	early, long, seen := p.signedBy("app", "secret").ScopedClientID("c"), strings.Repeat("c", maxClientIDLength), map[string]bool{}
 	for _, id := range []string{
-		early, p.signedBy("", "").Own("app/c"), p.signedBy("", "").Own("c"), p.signedBy("ap", "").Own("p/c"),
-		p.signedBy("app", "").Own(long), p.signedBy("other", "").Own(long),
+		early, p.signedBy("", "").ScopedClientID("app/c"), p.signedBy("", "").ScopedClientID("c"), p.signedBy("ap", "").ScopedClientID("p/c"),
+		p.signedBy("app", "").ScopedClientID(long), p.signedBy("other", "").ScopedClientID(long),
 	} {
 		if seen[id] || len(id) > maxClientIDLength {
 			t.Errorf("%s is taken, or too long", id)
@@ -94,7 +94,7 @@ func TestNoAccountCanNameAnothersClient(t *testing.T) {
 		seen[id] = true
 	}
 	g.install("app", "secret")
-	if late := p.signedBy("app", "secret").Own("c"); late != early || (Caller{}).Own("c") != "c" {
+	if late := p.signedBy("app", "secret").ScopedClientID("c"); late != early || (Caller{}).ScopedClientID("c") != "c" {
 		t.Errorf("%s before the account was created, and %s afterwards", early, late)
 	}
 }
@@ -103,7 +103,7 @@ func TestNoAccountCanNameAnothersClient(t *testing.T) {
 func TestASecretInPlaceOfTheKeyStaysOutOfTheClientsID(t *testing.T) {
 	g, p := open(t, authz.Audit)
 	g.install("app", "s3cret")
-	if id := p.signedBy("s3cret", "app").Own("c"); strings.Contains(id, "s3cret") {
+	if id := p.signedBy("s3cret", "app").ScopedClientID("c"); strings.Contains(id, "s3cret") {
 		t.Errorf("the id is %s", id)
 	}
 }

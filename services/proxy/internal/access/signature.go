@@ -24,7 +24,8 @@ const (
 	signatureField = "Signature"
 )
 
-// unsignedFields are the fields that some clients leave out of the signed text: Java up to 4.9.3 the first, Go the second.
+// unsignedFields are the fields that some clients leave out of the signed text: Java up to 4.9.3 the first, Go the
+// second.
 var unsignedFields = [...]string{"_UNIQUE_KEY_QUERY", "SecurityToken"}
 
 // signedRequest is the signature of a request, with the data that it covers. Without an AccessKey it has no
@@ -38,8 +39,8 @@ type signedRequest struct {
 	body     []byte
 }
 
-// parseGRPCSignature reads the headers authorization and x-mq-date-time of a gRPC call. After an error the result has the
-// access key, if that was read.
+// parseGRPCSignature reads the headers authorization and x-mq-date-time of a gRPC call. After an error the result has
+// the access key, if that was read.
 func parseGRPCSignature(authorization, dateTime string) (signedRequest, error) {
 	s := signedRequest{dateTime: dateTime}
 	if authorization == "" {
@@ -91,8 +92,8 @@ func parseClassicSignature(header *frame.Command, body []byte) (signedRequest, e
 	return s, errBadSignature.WithMsg("the field Signature is not 20 bytes in Base64")
 }
 
-// signatureVerifier verifies the signatures of one connection, and keeps its keyed hashes from one to the next. The zero value
-// works, also concurrently.
+// signatureVerifier verifies the signatures of one connection, and keeps its keyed hashes from one to the next. The
+// zero value works, also concurrently.
 type signatureVerifier struct{ idle atomic.Pointer[scratch] }
 
 // scratch is the reusable memory of one verification.

@@ -63,7 +63,7 @@ func newClients() *clients {
 // registerClient records the first client id that a connection names, and returns the id for the client's replies.
 func (s *Server) registerClient(r *Request, id string) (own string) {
 	r.rememberCaller()
-	cs, c, own := s.clients, r.conn, r.Caller.Own(id)
+	cs, c, own := s.clients, r.conn, r.Caller.ScopedClientID(id)
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if _, known := cs.ids[c]; !known {

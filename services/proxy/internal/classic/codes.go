@@ -123,7 +123,7 @@ func sendErrorCode(_ *Request, err error) Code {
 		return NoPermission
 	case errdefs.ReasonOf(err) == client.ErrTooManyLiteTopics.Reason:
 		return tooManyLiteTopics
-	case route.OfQueue(err):
+	case route.IsQueueRefusal(err):
 		return notAvailable
 	case errdefs.ClassOf(err) == errdefs.InvalidArgument, errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge:
 		return messageIllegal

@@ -240,7 +240,7 @@ func (c *cursor) checkPosition(ctx context.Context) error {
 // askCoordinator has the coordinator judge a position report, and gives its answer to the position.
 func (c *cursor) askCoordinator(ctx context.Context, report position.Report, checkID position.CheckID) error {
 	if s := c.conn.s; len(s.brokers) > 1 && !isRetry(c.topic) && report.Broadcaster == "" {
-		s.logFailure("MarkHistory", c.conn, s.core.MarkHistory(ctx, c.broker.Broker, c.topic, c.group))
+		s.logFailure("MarkHistory", c.conn, s.core.RecordOldMessages(ctx, c.broker.Broker, c.topic, c.group))
 	}
 	report.RetryLogEnd, report.Conn = c.conn.retryLogEnd(c.broker, c.group), c.describeConn(report)
 	at, err := c.broker.Coordinator.CheckPosition(ctx, c.group, c.topic, c.id, report.Proto())

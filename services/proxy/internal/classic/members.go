@@ -63,7 +63,7 @@ func (s *Server) queryAssignment(ctx context.Context, r *Request) (Answer, error
 	if isRetry(body.Topic) && body.Topic != rocketmq.RetryPrefix+body.ConsumerGroup { // no pull would create it
 		fallback = nil
 	}
-	if errors.Is(err, route.ErrNoTopic) || err == nil && fallback == nil && len(t.Shares) == 0 {
+	if errors.Is(err, route.ErrNoTopic) || err == nil && fallback == nil && len(t.QueueDatas) == 0 {
 		return JSONAnswer(object{}) // without a list the client keeps what it has
 	}
 	ids := []string{body.ClientID}
@@ -77,7 +77,7 @@ func (s *Server) queryAssignment(ctx context.Context, r *Request) (Answer, error
 	for _, b := range s.brokers {
 		data, there := t.At(b.Broker)
 		if !there {
-			data = route.Share{Readable: fallback.GetReadQueues()}
+			data = route.QueueData{Readable: fallback.GetReadQueues()}
 		}
 		for id := range data.Readable {
 			all = append(all, MessageQueue{b.Name, id, body.Topic})

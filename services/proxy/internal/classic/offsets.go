@@ -100,7 +100,7 @@ func (s *Server) groupOffset(
 	}
 	t, err := s.core.Topic(ctx, q.topic)
 	if err == nil {
-		err = s.core.AlignStart(ctx, b.Broker, t, q.group)
+		err = s.core.AlignConsumeStart(ctx, b.Broker, t, q.group)
 	}
 	if err != nil && !errors.Is(err, route.ErrNoTopic) {
 		return nil, err

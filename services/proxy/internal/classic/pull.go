@@ -296,7 +296,7 @@ func (s *Server) checkPull(ctx context.Context, p *pull) error {
 		}
 	}
 	topic, id := p.topic, p.id
-	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.Share) bool { return id < data.Readable })
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.QueueData) bool { return id < data.Readable })
 	switch {
 	case errors.Is(err, route.ErrNoTopic) && topic == rocketmq.RetryPrefix+name && id == 0: // see topicForRoute
 		if b.Leaderless() {
@@ -304,7 +304,7 @@ func (s *Server) checkPull(ctx context.Context, p *pull) error {
 		}
 		_, _, err = s.ensureRetryTopic(ctx, b, name)
 	case err == nil && id >= data.Readable && b.RefusesReads(ctx):
-		err = route.ErrClosed.With("broker", b.Name)
+		err = route.ErrBrokerPermission.With("broker", b.Name)
 	case err == nil && id >= data.Readable:
 		err = Refuse(NoPermission, "the topic %s may not be read, or has no read queue %d", topic, id)
 	}

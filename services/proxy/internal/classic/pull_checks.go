@@ -20,7 +20,7 @@ func (p *pull) isPermitted() bool {
 	c.mu.Lock()
 	permit := c.permit
 	c.mu.Unlock()
-	if p.broker.Holds(permit, p.now) {
+	if p.broker.IsPermitValid(permit, p.now) {
 		return true
 	}
 	permit, group := p.broker.PermitRead(p.group, p.topic, p.id)
@@ -97,7 +97,7 @@ func (s *Server) recheckForbidden(p *pull) error {
 	}
 	ctx := s.pullContext()
 	if p.broker.RefusesReads(ctx) {
-		return route.ErrClosed.With("broker", p.broker.Name)
+		return route.ErrBrokerPermission.With("broker", p.broker.Name)
 	}
 	if p.group == toolsGroup || p.subscription != nil {
 		return nil

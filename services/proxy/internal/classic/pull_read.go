@@ -57,7 +57,7 @@ func (p *pull) read(sub *subscription, by *coordinator.Serving) (_ Code, body []
 }
 
 // fetch returns the next records that pass a subscription, if the caller may see them.
-func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Room) (node.Records, error) {
+func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Padding) (node.Records, error) {
 	if p.mustNotBlock && sub.sql { // it may have to look at many messages
 		return node.Records{}, errMustWait
 	}

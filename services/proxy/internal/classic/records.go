@@ -50,7 +50,9 @@ func (r *Request) Encode(b *Broker, messages ...*client.StoredMessage) []byte {
 }
 
 // bufferRoom returns the spare bytes that encoder.body needs in the buffer of a read.
-func (e *encoder) bufferRoom() node.Room { return node.Room{Front: headerRoom, Added: len(e.added)} }
+func (e *encoder) bufferRoom() node.Padding {
+	return node.Padding{Front: headerRoom, Added: len(e.added)}
+}
 
 // body returns the records of a read, and their number. Records are patched where they lie, or copied once if they have
 // come over gRPC. buffer has the body behind headerRoom, and is nil if the body has left it.
@@ -218,7 +220,7 @@ func (r *Request) MessageAt(
 			return nil, err
 		}
 	}
-	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.Share) bool { return data.Searchable > 0 })
+	_, data, err := b.QueueData(ctx, topic, func(_ route.Topic, data route.QueueData) bool { return data.Searchable > 0 })
 	if err == nil && data.Searchable == 0 {
 		err = Refuse(NoPermission, "the topic %s may not be read", topic)
 	}

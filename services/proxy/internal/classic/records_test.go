@@ -44,7 +44,7 @@ func randomRecord(r *rand.Rand, gzipped []byte) []byte {
 }
 
 // inOneBuffer lays records out as the storage of the same process does.
-func inOneBuffer(records [][]byte, views []record.View, room node.Room) node.Records {
+func inOneBuffer(records [][]byte, views []record.View, room node.Padding) node.Records {
 	buffer, starts := bytes.Repeat([]byte{0xff}, room.Front), []int{}
 	for i, rec := range records {
 		starts = append(starts, len(buffer))

@@ -147,8 +147,8 @@ func (r *Request) Require(anyOf rights.Action, on rights.Resource) error {
 
 // RequireTopic is Require for a topic.
 func (r *Request) RequireTopic(anyOf rights.Action, name string) error {
-	if err := r.Require(access.OfTopic(anyOf, name)); err != nil {
-		return access.OrInvalid(err, checkReadTopic(name))
+	if err := r.Require(access.RightForTopic(anyOf, name)); err != nil {
+		return access.PreferInvalid(err, checkReadTopic(name))
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (r *Request) RequireTopic(anyOf rights.Action, name string) error {
 // RequireGroup is Require for a consumer group.
 func (r *Request) RequireGroup(anyOf rights.Action, name string) error {
 	if err := r.Require(anyOf, rights.Group(name)); err != nil {
-		return access.OrInvalid(err, core.CheckGroup(name))
+		return access.PreferInvalid(err, core.CheckGroup(name))
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func (r *Request) requireLightQueues(messages []node.Message) error {
 
 // RequireInBody decodes a JSON body, and then calls check. The body of an unknown caller is not decoded.
 func (r *Request) RequireInBody(into any, check func() error) error {
-	if r.Caller.Gone() {
+	if r.Caller.IsRevoked() {
 		return r.Caller.Authenticate()
 	}
 	r.DecodeBody(into)
@@ -231,7 +231,7 @@ func (r *Request) checkPulled(topic string, resp *storagev1.GetResponse) (denial
 
 // requireStoredTopic is RequireTopic for the topic of a stored message, which a denial does not reveal.
 func (r *Request) requireStoredTopic(anyOf rights.Action, topic string, offset int64) error {
-	anyOf, on := access.OfTopic(anyOf, topic)
+	anyOf, on := access.RightForTopic(anyOf, topic)
 	return r.Caller.CheckFound(anyOf, on, "the topic of the message at offset "+itoa(offset))
 }
 
@@ -246,7 +246,7 @@ func (r *Request) checkRoute() error {
 	if errdefs.ClassOf(err) == errdefs.PermissionDenied {
 		r.conn.recordDeniedRoute()
 	}
-	return access.OrInvalid(err, checkReadTopic(name))
+	return access.PreferInvalid(err, checkReadTopic(name))
 }
 
 // audit writes a request that changes something to the audit log.
@@ -266,7 +266,7 @@ func (r *Request) permittedPart(c consumerData) (_ consumerData, ok bool) {
 	all := c.Subscriptions
 	c.Subscriptions = nil
 	for _, sub := range all {
-		if r.Caller.Check(access.OfTopic(rights.Sub, sub.Topic)) == nil {
+		if r.Caller.Check(access.RightForTopic(rights.Sub, sub.Topic)) == nil {
 			c.Subscriptions = append(c.Subscriptions, sub)
 		}
 	}
@@ -299,7 +299,7 @@ func (s *Server) dropDeniedMembers(c *conn) {
 			s.groups.leave(c, name)
 		}
 	}
-	if c.caller().Gone() {
+	if c.caller().IsRevoked() {
 		s.forgetProducer(c)
 		s.clients.remove(c)
 	}

@@ -80,12 +80,12 @@ func (r *Request) routeAddress(ctx context.Context, b *Broker) string {
 	if master, found := view.SilentMaster(c.placementClient(b), b.Name); found && c.goRoutes.prefersMaster() {
 		chosen = master
 	}
-	if other := c.s.successor.Load(); chosen.Other == "" && other != nil && (*other)[b.Name] != "" {
+	if other := c.s.successor.Load(); chosen.ProxyID == "" && other != nil && (*other)[b.Name] != "" {
 		return (*other)[b.Name]
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.routing.recordRoute(chosen.Other)
+	c.routing.recordRoute(chosen.ProxyID)
 	return chosen.Address
 }
 
@@ -131,7 +131,7 @@ func (s *Server) Moving(v *peers.View) (count int) {
 		clear(proxies)
 		c.addRoutedProxies(proxies)
 		if proxies[""] && slices.ContainsFunc(s.brokers, func(b *Broker) bool {
-			return (c.portBroker == nil || c.portBroker == b) && c.chooseProxy(v, b).Other != ""
+			return (c.portBroker == nil || c.portBroker == b) && c.chooseProxy(v, b).ProxyID != ""
 		}) {
 			count++
 		}

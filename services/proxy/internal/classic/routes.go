@@ -80,8 +80,8 @@ func (r *Request) usesVIPChannel() bool {
 }
 
 // permOf returns a broker group's permission in a route. Retry topics stay writable, as consumers send to them.
-func permOf(t route.Topic, data route.Share) int32 {
-	if t.Offers(data) || isRetry(t.Name) {
+func permOf(t route.Topic, data route.QueueData) int32 {
+	if t.ShowsWritable(data) || isRetry(t.Name) {
 		return data.Perm()
 	}
 	return data.Perm() &^ permWrite
@@ -104,14 +104,14 @@ func failedRecently(at *atomic.Int64) bool {
 func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
 	switch {
 	case name == rocketmq.TopicAutoCreate && s.o.CreateTopics:
-		return s.core.Template(ctx, topicWithQueues(s.o.Queues, permReadWrite|permInherit)), nil, nil
+		return s.core.AutoCreateTopic(ctx, topicWithQueues(s.o.Queues, permReadWrite|permInherit)), nil, nil
 	case name == s.o.ClusterName+ReplyTopicSuffix:
 		return t, topicWithQueues(1, permReadWrite), nil
 	}
 	if err = checkReadTopic(name); err != nil {
 		err = route.ErrNoTopic.WithMsg("%v", err)
 	} else {
-		t, err = s.core.Current(ctx, name)
+		t, err = s.core.CurrentTopic(ctx, name)
 	}
 	missing := errors.Is(err, route.ErrNoTopic)
 	switch {
@@ -141,16 +141,16 @@ func (r *Request) BrokerData(ctx context.Context, b *Broker) map[string]any {
 }
 
 // AnyQueues lets QueueData accept whatever queues the cache has.
-func AnyQueues(route.Topic, route.Share) bool { return true }
+func AnyQueues(route.Topic, route.QueueData) bool { return true }
 
 // QueueData returns a topic and its queues in the broker group. If the cached queues do not fit, it fetches them.
 func (b *Broker) QueueData(
-	ctx context.Context, topic string, fits func(route.Topic, route.Share) bool,
-) (route.Topic, route.Share, error) {
+	ctx context.Context, topic string, fits func(route.Topic, route.QueueData) bool,
+) (route.Topic, route.QueueData, error) {
 	t, err := b.s.core.TopicAt(ctx, b.Broker, topic)
 	data, there := t.At(b.Broker)
 	if err == nil && (!there || !fits(t, data)) {
-		t, err = b.s.core.Current(ctx, topic)
+		t, err = b.s.core.CurrentTopic(ctx, topic)
 		data, there = t.At(b.Broker)
 	}
 	if err == nil && !there {

@@ -198,12 +198,12 @@ func (x *pendingSend) prepare() error {
 	}
 	s, first, batch := x.conn.s, &x.messages[0], &x.batch
 	x.markForwarded(x.topic, x.to, x.messages)
-	*batch = route.Batch{Messages: x.messages, Listed: x.isBatch(), Turn: &x.ticket, Lane: x.conn.id}
+	*batch = route.Batch{Messages: x.messages, SentAsBatch: x.isBatch(), Turn: &x.ticket, ShardKey: x.conn.id}
 	if x.hasHome {
 		batch.Turn = &x.homeTicket
 	}
 	asked := sendOptionsOf(first)
-	batch.Timed, batch.Half = asked.timed && !batch.Listed, asked.half && !batch.Listed
+	batch.Timed, batch.Half = asked.timed && !batch.SentAsBatch, asked.half && !batch.SentAsBatch
 	if asked.priority {
 		applyPriority(x.topic, batch)
 	}
@@ -242,9 +242,9 @@ func (x *pendingSend) store() error {
 	}
 	err := x.refusal
 	if err == nil {
-		x.results, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topic.Spares(b.Broker))
+		x.results, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topic.CanSendElsewhere(b.Broker))
 	}
-	if !route.Final(x.results, err) && x.mayBeOneWay() && !needsItsQueue(x.batch) && x.topic.Spares(b.Broker) {
+	if !route.IsFinalOutcome(x.results, err) && x.mayBeOneWay() && !needsItsQueue(x.batch) && x.topic.CanSendElsewhere(b.Broker) {
 		x.results, err = b.divert(x.ctx, x.topic, x.queueID, x.batch)
 	}
 	return err
@@ -278,9 +278,9 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 	results, err := []*client.Result(nil), refusal
 	batch.Begin()
 	for try := 1; ; try++ {
-		spared := !batch.Half && t.Spares(b.Broker)
+		spared := !batch.Half && t.CanSendElsewhere(b.Broker)
 		if batch.Started.Unclaimed() || refusal == nil && (!spared || !b.Down()) {
-			if results, err = b.StoreBatch(ctx, queueID, batch, false); route.Final(results, err) {
+			if results, err = b.StoreBatch(ctx, queueID, batch, false); route.IsFinalOutcome(results, err) {
 				break
 			}
 			batch.End(results, err)
@@ -290,7 +290,7 @@ func (b *Broker) putOneWay(ctx context.Context, t route.Topic, queueID int32, ba
 			results, err = b.divert(ctx, t, queueID, batch)
 			break
 		}
-		if refusal != nil || try == oneWayTries || b.Gone() || syncx.IsClosed(b.s.stopping) {
+		if refusal != nil || try == oneWayTries || b.InLongOutage() || syncx.IsClosed(b.s.stopping) {
 			break
 		}
 		var cancel context.CancelFunc
@@ -330,23 +330,23 @@ func sendOptionsOf(m *node.Message) (w sendOptions) {
 func (s *Server) destination(
 	ctx context.Context, who access.Caller, b *Broker, topic string, queueID int32, queues int64,
 ) (route.Topic, int32, error) {
-	fits := func(t route.Topic, data route.Share) bool { return max(queueID, 0) < t.Accepting(data) }
+	fits := func(t route.Topic, data route.QueueData) bool { return max(queueID, 0) < t.AcceptingQueues(data) }
 	t, data, err := b.QueueData(ctx, topic, fits)
 	if errors.Is(err, route.ErrNoTopic) && (s.o.CreateTopics || topic == b.Name) {
-		if err = who.Creating(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
+		if err = who.AutoCreateTopic(topic, func() error { return s.createTopic(ctx, b, t, topic, queues) }); err == nil {
 			t, data, err = b.QueueData(ctx, topic, fits)
 		}
 	}
 	switch {
 	case err != nil:
 	case data.RefusesSends():
-		err = route.ErrClosed.With("broker", b.Name)
-	case t.Accepting(data) == 0:
+		err = route.ErrBrokerPermission.With("broker", b.Name)
+	case t.AcceptingQueues(data) == 0:
 		err = Refuse(NoPermission, "the topic may not be written; `tandemctl topic update %s --perm rw`", topic)
 	case !fits(t, data):
 		err = Refuse(notAvailable, "the topic %s has no write queue %d", topic, queueID)
 	case queueID < 0:
-		queueID = rand.Int32N(min(cmp.Or(data.Writable, t.Accepting(data)), max(data.Config.GetReadQueues(), 1)))
+		queueID = rand.Int32N(min(cmp.Or(data.Writable, t.AcceptingQueues(data)), max(data.Config.GetReadQueues(), 1)))
 	}
 	return t, queueID, err
 }
@@ -368,7 +368,7 @@ func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topi
 		if other == b {
 			return b.EnsureTopic(ctx, topic, queues)
 		}
-		if len(t.Shares) == 0 && !other.Down() && !s.core.Retiring(ctx, other.Broker) {
+		if len(t.QueueDatas) == 0 && !other.Down() && !s.core.Retiring(ctx, other.Broker) {
 			s.logFailure("CreateTopic", nil, other.EnsureTopic(ctx, topic, queues)) // its first send tries again
 		}
 		return nil

@@ -56,7 +56,7 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 		if x.finish(err) {
 			go c.writeSoon(true)
 		}
-	case x.to.Prepare(x.ctx, x.queueID, &x.batch, &x.try):
+	case x.to.PreparePut(x.ctx, x.queueID, &x.batch, &x.try):
 		x.try.Owner = x
 		x.to.sends.count.Add(1)
 		c.sendGroup.tries = append(c.sendGroup.tries, &x.try)
@@ -79,11 +79,11 @@ func (c *conn) tryFindDestination(x *pendingSend) bool {
 		}
 	}
 	data, there := g.topic.At(x.to.Broker)
-	if !there || x.queueID < 0 || x.queueID >= g.topic.Accepting(data) || needsTypeLookup(g.topic, x.messages) {
+	if !there || x.queueID < 0 || x.queueID >= g.topic.AcceptingQueues(data) || needsTypeLookup(g.topic, x.messages) {
 		return false
 	}
 	x.topic = g.topic
-	if c.s.core.NeedsHomes(x.topic) && !x.tryRouteToHome() {
+	if c.s.core.NeedsLiteLookup(x.topic) && !x.tryRouteToHome() {
 		return false
 	}
 	c.switchSendGroup(x.to)

@@ -31,12 +31,12 @@ type liteRouting struct {
 	hasHome, isRedirected bool
 	homeTicket            turn.Turn
 	// homes has the home of each message of a batch whose messages have different homes, and is otherwise nil.
-	homes []route.Share
+	homes []route.QueueData
 }
 
 // tryRouteToHome is the non-blocking routeToHome. It succeeds only if all messages have the same, cached home.
 func (x *pendingSend) tryRouteToHome() bool {
-	var home route.Share
+	var home route.QueueData
 	for i := range x.messages {
 		data, cached := x.conn.s.core.CachedLiteHome(x.topic, liteTopicOf(&x.messages[i]))
 		if !cached || i > 0 && data.Broker != home.Broker {
@@ -55,11 +55,11 @@ func (x *pendingSend) tryRouteToHome() bool {
 func (x *pendingSend) routeToHome() error {
 	s := x.conn.s
 	if len(s.brokers) > 1 && needsTypeLookup(x.topic, x.messages) {
-		if t, err := s.core.Current(x.ctx, x.messages[0].Topic); err == nil { // prepare reports a failure.
+		if t, err := s.core.CurrentTopic(x.ctx, x.messages[0].Topic); err == nil { // prepare reports a failure.
 			x.topic = t
 		}
 	}
-	if !s.core.NeedsHomes(x.topic) {
+	if !s.core.NeedsLiteLookup(x.topic) {
 		return nil
 	}
 	homes, err := x.findHomes()
@@ -70,7 +70,7 @@ func (x *pendingSend) routeToHome() error {
 		return err
 	}
 	x.refusal = nil
-	if slices.ContainsFunc(homes, func(home route.Share) bool { return home.Broker != homes[0].Broker }) {
+	if slices.ContainsFunc(homes, func(home route.QueueData) bool { return home.Broker != homes[0].Broker }) {
 		x.homes = homes
 	} else {
 		x.redirect(homes[0])
@@ -79,13 +79,13 @@ func (x *pendingSend) routeToHome() error {
 }
 
 // findHomes returns the home of each message. A message without a legal lite topic stays where it was sent.
-func (x *pendingSend) findHomes() ([]route.Share, error) {
+func (x *pendingSend) findHomes() ([]route.QueueData, error) {
 	indexesByName := map[string][]int{}
 	for i := range x.messages {
 		name := liteTopicOf(&x.messages[i])
 		indexesByName[name] = append(indexesByName[name], i)
 	}
-	homes := make([]route.Share, len(x.messages))
+	homes := make([]route.QueueData, len(x.messages))
 	searches, ctx := errgroup.WithContext(x.ctx)
 	searches.SetLimit(searchesAtOnce)
 	for name, indexes := range indexesByName {
@@ -107,21 +107,21 @@ func (x *pendingSend) findHomes() ([]route.Share, error) {
 }
 
 // redirect points a send at its home, and exchanges its ordering ticket. No earlier ticket may be outstanding.
-func (x *pendingSend) redirect(home route.Share) {
+func (x *pendingSend) redirect(home route.QueueData) {
 	x.hasHome, x.isRedirected = true, home.Broker != x.to.Broker
 	x.to, x.queueID = x.conn.s.broker(home.Name), x.queueAt(home)
 	x.takeHomeTicket(home, &x.homeTicket)
 	x.ticket.End()
 }
 
-func (x *pendingSend) takeHomeTicket(home route.Share, t *turn.Turn) {
+func (x *pendingSend) takeHomeTicket(home route.QueueData, t *turn.Turn) {
 	x.conn.sendOrder.Take(turn.Queue{Broker: home.Name, Topic: x.topic.Name, ID: rocketmq.TypeLite}, t)
 }
 
 // queueAt returns the parent's queue at a home. The sends to one queue of the client stay together there.
-func (x *pendingSend) queueAt(home route.Share) int32 {
+func (x *pendingSend) queueAt(home route.QueueData) int32 {
 	queueID := max(x.queueID, 0)
-	if home.Broker == x.to.Broker && queueID < x.topic.Accepting(home) {
+	if home.Broker == x.to.Broker && queueID < x.topic.AcceptingQueues(home) {
 		return queueID
 	}
 	return queueID % max(home.QueuesInUse(), 1)
@@ -129,7 +129,7 @@ func (x *pendingSend) queueAt(home route.Share) int32 {
 
 // batchPart is the messages of a batch that have the same home.
 type batchPart struct {
-	home    route.Share
+	home    route.QueueData
 	batch   route.Batch
 	indexes []int // are the indexes of its messages in the send.
 }
@@ -139,7 +139,7 @@ func (x *pendingSend) splitByHome() (parts []*batchPart) {
 	for i, home := range x.homes {
 		at := slices.IndexFunc(parts, func(p *batchPart) bool { return p.home.Broker == home.Broker })
 		if at < 0 {
-			batch := route.Batch{Listed: true, Lane: x.batch.Lane, Turn: new(turn.Turn)}
+			batch := route.Batch{SentAsBatch: true, ShardKey: x.batch.ShardKey, Turn: new(turn.Turn)}
 			x.takeHomeTicket(home, batch.Turn)
 			at, parts = len(parts), append(parts, &batchPart{home: home, batch: batch})
 		}
@@ -153,7 +153,7 @@ func (x *pendingSend) splitByHome() (parts []*batchPart) {
 // storeAtHomes stores a batch whose messages have different homes. The send succeeds only if all parts do.
 func (x *pendingSend) storeAtHomes() error {
 	// The client repeats the whole batch after a failure, and each repeat would store the other parts again.
-	if i := slices.IndexFunc(x.homes, route.Share.Gone); i >= 0 && !x.OneWay() {
+	if i := slices.IndexFunc(x.homes, route.QueueData.InLongOutage); i >= 0 && !x.OneWay() {
 		return client.ErrNoMaster.WithMsg("the broker group %s has no master", x.homes[i].Name).
 			WithRemedy("see `tandemctl status`")
 	}

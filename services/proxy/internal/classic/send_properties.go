@@ -71,7 +71,7 @@ func (s *Server) addLiteQueues(ctx context.Context, t route.Topic, messages []no
 		}
 		if t.Type != rocketmq.TypeLite { // the type may just have been changed
 			var err error
-			if t, err = s.core.Current(ctx, m.Topic); err != nil || t.Type != rocketmq.TypeLite {
+			if t, err = s.core.CurrentTopic(ctx, m.Topic); err != nil || t.Type != rocketmq.TypeLite {
 				return err
 			}
 		}
@@ -90,7 +90,7 @@ func applyPriority(t route.Topic, batch *route.Batch) {
 	m := &batch.Messages[0]
 	priority, ok := rocketmq.ParsePriority(m.Property(rocketmq.PropertyPriority))
 	switch {
-	case !ok || batch.Listed:
+	case !ok || batch.SentAsBatch:
 	case batch.Timed || batch.Half || m.Property(record.PropertyDelay) != "" || m.Property(propShardingKey) != "":
 		replaceProperty(m, rocketmq.PropertyPriority, "")
 	case !t.Ordered() && !strings.HasPrefix(m.Topic, rocketmq.DeadLetterPrefix):

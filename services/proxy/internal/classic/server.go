@@ -254,7 +254,7 @@ func (s *Server) beginRequest(k *RequestType, r *Request) (Answer, error) {
 func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a Answer, _ error) {
 	err := r.refused
 	if err == nil {
-		r.kind, r.Caller = k, r.conn.peer.ByFields(k.Name, r.Command, r.Body)
+		r.kind, r.Caller = k, r.conn.peer.ClassicCaller(k.Name, r.Command, r.Body)
 		err = r.authorize()
 	}
 	switch {

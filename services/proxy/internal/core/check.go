@@ -95,7 +95,7 @@ func (c *Core) Accepts(t route.Topic, kind string) bool {
 
 // TopicFor returns a topic that takes messages of a type. It refuses only by the current table, not by the cache.
 func (c *Core) TopicFor(ctx context.Context, name, kind string) (route.Topic, error) {
-	t, err := c.Destination(ctx, name)
+	t, err := c.TopicForSend(ctx, name)
 	if err == nil && !c.Accepts(t, kind) {
 		t, err = c.Route(ctx, name)
 	}
@@ -110,12 +110,12 @@ func (c *Core) TopicFor(ctx context.Context, name, kind string) (route.Topic, er
 // Readable returns a topic with only the shares that may be read, at least one.
 func (c *Core) Readable(ctx context.Context, name string) (route.Topic, error) {
 	t, err := c.Topic(ctx, name)
-	permitted := slices.ContainsFunc(t.Shares, func(s route.Share) bool { return s.Searchable > 0 })
-	t.Shares = slices.DeleteFunc(t.Shares, func(s route.Share) bool { return s.Readable == 0 })
-	if err == nil && len(t.Shares) == 0 && permitted {
-		err = route.ErrClosed.With("topic", name)
+	permitted := slices.ContainsFunc(t.QueueDatas, func(s route.QueueData) bool { return s.Searchable > 0 })
+	t.QueueDatas = slices.DeleteFunc(t.QueueDatas, func(s route.QueueData) bool { return s.Readable == 0 })
+	if err == nil && len(t.QueueDatas) == 0 && permitted {
+		err = route.ErrBrokerPermission.With("topic", name)
 	}
-	if err == nil && len(t.Shares) == 0 {
+	if err == nil && len(t.QueueDatas) == 0 {
 		err = errNotReadable.WithRemedy("permit it: `tandemctl topic update %s --perm rw`", name)
 	}
 	return t, err

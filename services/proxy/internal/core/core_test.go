@@ -136,8 +136,8 @@ func TestReadableLeavesOutWhatMayNotBeRead(t *testing.T) {
 	r.addTopic("a", "half", "NORMAL", writeOnly)
 	r.addTopic("b", "half", "NORMAL", readWrite)
 	r.know("half", 2)
-	if topic, err := r.Readable(t.Context(), "half"); err != nil || len(topic.Shares) != 1 || topic.Shares[0].Name != "b" {
-		t.Errorf("%+v, %v", topic.Shares, err)
+	if topic, err := r.Readable(t.Context(), "half"); err != nil || len(topic.QueueDatas) != 1 || topic.QueueDatas[0].Name != "b" {
+		t.Errorf("%+v, %v", topic.QueueDatas, err)
 	}
 	for name, want := range map[string]error{"closed": errNotReadable, "missing": route.ErrNoTopic} {
 		if _, err := r.Readable(t.Context(), name); !errors.Is(err, want) {
@@ -151,7 +151,7 @@ func (r *rig) know(name string, shares int) {
 	r.t.Helper()
 	for tick, late := time.Tick(time.Millisecond), time.After(testkit.Patience); ; {
 		topic, err := r.Topic(r.t.Context(), name)
-		if len(topic.Shares) == shares {
+		if len(topic.QueueDatas) == shares {
 			return
 		}
 		select {

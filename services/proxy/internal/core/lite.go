@@ -105,18 +105,18 @@ func (c *Core) SyncLite(ctx context.Context, m *LiteMember, change *coordinator.
 			change.Add = m.withoutGivenUp(change.GetAdd())
 		}
 		hasAll := change.GetReplace() || m.isBlank()
-		needsAll := len(t.Shares) == 1 || change.GetStart() != nil
+		needsAll := len(t.QueueDatas) == 1 || change.GetStart() != nil
 		removes := change.GetAsked() && len(change.GetRemove()) > 0
 		var missesNeeded atomic.Bool
-		results, errs := route.AskAll(t.Shares, func(s route.Share) (*coordinator.LiteResult, error) {
-			needed := needsAll || removes && !s.GoneForAll()
+		results, errs := route.AskAll(t.QueueDatas, func(s route.QueueData) (*coordinator.LiteResult, error) {
+			needed := needsAll || removes && !s.DownForAllProxies()
 			result, err := c.syncAt(ctx, m, s.Broker, starts.changeAt(s.Broker, change), needed)
 			if err != nil && needed {
 				missesNeeded.Store(true)
 			}
 			return result, err
 		})
-		err := syncFailure(errs, missesNeeded.Load() || change.GetAsked() && c.missesRewind(ctx, m.Group, t.Shares, errs))
+		err := syncFailure(errs, missesNeeded.Load() || change.GetAsked() && c.missesRewind(ctx, m.Group, t.QueueDatas, errs))
 		m.finish(t, change, results, err == nil, hasAll)
 		return err
 	})
@@ -126,7 +126,7 @@ func (c *Core) syncAt(
 	ctx context.Context, m *LiteMember, b *route.Broker, change *coordinator.LiteChange, needed bool,
 ) (*coordinator.LiteResult, error) {
 	if !needed {
-		if b.Gone() {
+		if b.InLongOutage() {
 			return nil, errBrokerGone.With("broker", b.Name)
 		}
 		var cancel context.CancelFunc
@@ -143,7 +143,7 @@ func (c *Core) syncAt(
 }
 
 // missesRewind reports whether a broker group has failed a change of a group that rewinds at such changes.
-func (c *Core) missesRewind(ctx context.Context, name string, shares []route.Share, errs []error) bool {
+func (c *Core) missesRewind(ctx context.Context, name string, shares []route.QueueData, errs []error) bool {
 	answered := slices.Index(errs, nil)
 	if answered < 0 || errors.Join(errs...) == nil {
 		return false
@@ -261,7 +261,7 @@ func (m *LiteMember) finish(
 	if hasSucceeded {
 		m.apply(change, time.Now())
 	}
-	for i, s := range t.Shares {
+	for i, s := range t.QueueDatas {
 		if hasSucceeded {
 			m.noteDelivery(s.Broker, change, results[i])
 		}
@@ -351,7 +351,7 @@ func (m *LiteMember) receive(
 		}
 		m.lose(b, m.withoutRegained(b, batch.LostLiteTopics))
 		// A call that has begun during an outage ends at the returning coordinator, whatever others have done there.
-		isInformed := request.LiteToken != 0 && m.token(b) != 0 && (len(t.Shares) == 1 || asked.After(b.BackAt()))
+		isInformed := request.LiteToken != 0 && m.token(b) != 0 && (len(t.QueueDatas) == 1 || asked.After(b.RecoveredAt()))
 		if len(batch.Messages) == 0 || isInformed {
 			return batch, nil
 		}

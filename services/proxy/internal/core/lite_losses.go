@@ -27,7 +27,7 @@ func (c *Core) WatchLiteLosses(ctx context.Context, sub Subscription, copies Lit
 		if rocketmq.LiteGroupOf(group.GetAttributes()).Exclusive {
 			t, err = c.Topic(ctx, sub.Topic)
 		}
-		for _, s := range t.Shares {
+		for _, s := range t.QueueDatas {
 			if !isWatched[s.Broker] {
 				isWatched[s.Broker] = true
 				w := &lossWatch{c: c, sub: sub, broker: s.Broker, copies: copies, notify: notify}

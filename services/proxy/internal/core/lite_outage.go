@@ -34,10 +34,10 @@ func (m *LiteMember) replaceAt(
 // isBehind reports whether a broker group may have lite topics that the member has given up while that group was gone.
 // Neither the group nor this copy can tell, as the member may have done so at another proxy.
 func (m *LiteMember) isBehind(t route.Topic, b *route.Broker) bool {
-	if len(t.Shares) == 1 {
+	if len(t.QueueDatas) == 1 {
 		return false
 	}
-	back := b.BackAt()
+	back := b.RecoveredAt()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return time.Since(back) < listTime && m.link(b).replaced.Before(back)
@@ -48,7 +48,7 @@ func (m *LiteMember) isBehind(t route.Topic, b *route.Broker) bool {
 func (m *LiteMember) prepare(ctx context.Context, t route.Topic, isList bool) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	for _, s := range t.Shares {
+	for _, s := range t.QueueDatas {
 		switch {
 		case s.Down():
 		case m.isBehind(t, s.Broker) && !isList:
@@ -66,7 +66,7 @@ func (m *LiteMember) prepare(ctx context.Context, t route.Topic, isList bool) {
 // heldElsewhere returns the member's lite topics at another broker group that has not been gone, or nil if no such
 // group answers. The caller holds m.calls.
 func (m *LiteMember) heldElsewhere(ctx context.Context, t route.Topic, b *route.Broker) *coordinator.LiteChange {
-	for _, s := range t.Shares {
+	for _, s := range t.QueueDatas {
 		if s.Broker == b || s.Down() || m.isBehind(t, s.Broker) || m.repair(ctx, t, s.Broker) != nil {
 			continue
 		}
@@ -107,7 +107,7 @@ func (m *LiteMember) renewAt(ctx context.Context, t route.Topic, b *route.Broker
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	back := b.BackAt()
+	back := b.RecoveredAt()
 	m.mu.Lock()
 	if !m.complete || m.synced.Before(back) {
 		m.names, m.complete = map[string]bool{}, false
@@ -129,7 +129,7 @@ func awaitReturn(ctx context.Context, t route.Topic, b *route.Broker, end time.T
 	if deadline, ok := ctx.Deadline(); ok && deadline.Add(-answerTime).Before(end) {
 		end = deadline.Add(-answerTime)
 	}
-	for len(t.Shares) > 1 && b.Gone() {
+	for len(t.QueueDatas) > 1 && b.InLongOutage() {
 		if left := time.Until(end); left <= 0 || !backoff.Sleep(ctx, min(left, rejoinEvery)) {
 			return false
 		}

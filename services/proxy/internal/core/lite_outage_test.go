@@ -85,7 +85,7 @@ func inLiteWorld(t *testing.T, shares int, f func(*liteWorld)) {
 			t.Fatal(err)
 		}
 		w.core, w.broker = New(Options{Log: log, Meter: noop.Meter{}}, cluster), cluster.Broker("b")
-		w.broker.Node.Consumer, w.topic.Shares = w, slices.Repeat([]route.Share{{Broker: w.broker}}, shares)
+		w.broker.Node.Consumer, w.topic.QueueDatas = w, slices.Repeat([]route.QueueData{{Broker: w.broker}}, shares)
 		w.member = NewLiteMember(Subscription{"g", "t"}, "c", nil)
 		w.member.apply(&coordinator.LiteChange{Add: []string{"x", "y"}, Replace: true}, time.Now())
 		var all sync.WaitGroup
@@ -154,7 +154,7 @@ func (w *liteWorld) Receive(context.Context, coordinator.Request) (*coordinator.
 // setAway lets the master leave or return, and waits until the proxy takes the group for gone, or for back.
 func (w *liteWorld) setAway(away bool) {
 	w.isAway.Store(away)
-	for w.broker.Gone() != away {
+	for w.broker.InLongOutage() != away {
 		<-time.After(time.Second)
 	}
 	<-time.After(time.Millisecond)

@@ -20,12 +20,12 @@ type splitStarts map[*route.Broker]int64
 // option with one lite topic at a time.
 func findSplitStarts(ctx context.Context, t route.Topic, change *coordinator.LiteChange) (splitStarts, error) {
 	tail, offset := change.GetStart().GetTail(), change.GetStart().GetOffset()
-	if len(t.Shares) == 1 || len(change.GetAdd()) != 1 || tail == 0 && offset == 0 {
+	if len(t.QueueDatas) == 1 || len(change.GetAdd()) != 1 || tail == 0 && offset == 0 {
 		return nil, nil
 	}
 	queue := rocketmq.LiteQueue(t.Name, change.GetAdd()[0])
 	// The change itself fails at a broker group that is down.
-	found, _ := route.AskAll(t.Shares, func(s route.Share) (*litehome.Part, error) { return s.LitePart(ctx, queue) })
+	found, _ := route.AskAll(t.QueueDatas, func(s route.QueueData) (*litehome.Part, error) { return s.LitePart(ctx, queue) })
 	parts := slices.DeleteFunc(slices.Clone(found), func(p *litehome.Part) bool { return p == nil })
 	if len(parts) < 2 {
 		return nil, nil
@@ -39,7 +39,7 @@ func findSplitStarts(ctx context.Context, t route.Topic, change *coordinator.Lit
 	}
 	starts := splitStarts{}
 	for i, start := range offsets {
-		starts[t.Shares[slices.Index(found, parts[i])].Broker] = start
+		starts[t.QueueDatas[slices.Index(found, parts[i])].Broker] = start
 	}
 	return starts, err
 }

@@ -102,7 +102,7 @@ func TestAProxyForgetsOldLiteGroups(t *testing.T) {
 }
 
 func TestABacklogKeepsASubscriptionUntilItIsSafe(t *testing.T) {
-	topic := route.Topic{Shares: make([]route.Share, 1)}
+	topic := route.Topic{QueueDatas: make([]route.QueueData, 1)}
 	for name, c := range map[string]struct {
 		result *coordinator.LiteResult
 		isOwed bool

@@ -45,7 +45,7 @@ func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Gr
 		if CheckTopic(sub.GetTopic()) == nil {
 			t, _ := c.Readable(ctx, sub.GetTopic()) // the receives report a failure
 			topics[sub.GetTopic()] = t
-			for _, share := range t.Shares {
+			for _, share := range t.QueueDatas {
 				at[share.Broker] = append(at[share.Broker], sub)
 			}
 			c.warnOfLostOrder(ctx, Subscription{m.GetGroup(), t.Name}, t, group)
@@ -66,7 +66,7 @@ func (c *Core) Join(ctx context.Context, m *coordinator.Member, group *config.Gr
 			if (Subscription{m.GetGroup(), sub.GetTopic()}).IsLite(group) { // it has no offsets in its parent topic
 				continue
 			}
-			if err := c.AlignStart(ctx, b, topics[sub.GetTopic()], m.GetGroup()); err != nil {
+			if err := c.AlignConsumeStart(ctx, b, topics[sub.GetTopic()], m.GetGroup()); err != nil {
 				return err
 			}
 		}

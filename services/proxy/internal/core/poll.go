@@ -38,7 +38,7 @@ func (r *receive) turns() *turns {
 	if t == nil {
 		t = &turns{}
 		if r.terms.Lite != nil || r.c.liteGroups.Get(key.Subscription) {
-			t.last = r.topic.Shares[rand.IntN(len(r.topic.Shares))].Broker
+			t.last = r.topic.QueueDatas[rand.IntN(len(r.topic.QueueDatas))].Broker
 		}
 		r.c.turns.Put(key, t)
 	}

@@ -90,7 +90,7 @@ func (c *Core) Receive(ctx context.Context, terms Terms, named string, wait time
 	}
 	end := time.Now().Add(wait)
 	brokers := r.sources(named)
-	if len(r.topic.Shares) == 1 || terms.Renew || !brokers[0].Receivable() {
+	if len(r.topic.QueueDatas) == 1 || terms.Renew || !brokers[0].Receivable() {
 		return r.at(ctx, brokers[0], wait)
 	}
 	turns := r.turns()
@@ -119,8 +119,8 @@ func (r *receive) poll(ctx context.Context, b *route.Broker) (Batch, error) {
 
 // sources returns the broker groups to receive from, at least one.
 func (r *receive) sources(named string) (brokers []*route.Broker) {
-	shares := r.topic.Shares
-	first := max(0, slices.IndexFunc(shares, func(s route.Share) bool { return s.Name == named }))
+	shares := r.topic.QueueDatas
+	first := max(0, slices.IndexFunc(shares, func(s route.QueueData) bool { return s.Name == named }))
 	for i := range shares {
 		if b := shares[(first+i)%len(shares)].Broker; !r.terms.Renew && b.Receivable() {
 			brokers = append(brokers, b)
@@ -145,7 +145,7 @@ func (r *receive) at(ctx context.Context, b *route.Broker, wait time.Duration) (
 		r.c.liteGroups.Put(r.terms.Subscription, isLite)
 	}
 	if err == nil && !isLite {
-		err = r.c.AlignStart(ctx, b, r.topic, r.terms.Group)
+		err = r.c.AlignConsumeStart(ctx, b, r.topic, r.terms.Group)
 	}
 	if err != nil {
 		return Batch{}, err

@@ -55,7 +55,7 @@ const rejoinEvery = 500 * time.Millisecond
 // atAll returns the first batch of any of the brokers, or of another group of the topic that returns from an outage
 // meanwhile. A failure counts only when all have failed.
 func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker, end time.Time) (Batch, error) {
-	results, open := make(chan waitResult, len(r.topic.Shares)), map[*route.Broker]*wait{}
+	results, open := make(chan waitResult, len(r.topic.QueueDatas)), map[*route.Broker]*wait{}
 	defer ws.leave(open, results)
 	for _, b := range brokers {
 		open[b] = ws.listen(ctx, r, b, end, results)
@@ -65,12 +65,12 @@ func (ws *waits) atAll(ctx context.Context, r *receive, brokers []*route.Broker,
 	var refusing []*route.Broker // those that have failed for another cause than an outage
 	for {
 		var rejoin <-chan time.Time
-		if len(open)+len(refusing) < len(r.topic.Shares) {
+		if len(open)+len(refusing) < len(r.topic.QueueDatas) {
 			rejoin = time.After(rejoinEvery)
 		}
 		select {
 		case <-rejoin:
-			for _, s := range r.topic.Shares {
+			for _, s := range r.topic.QueueDatas {
 				if b := s.Broker; open[b] == nil && b.Receivable() && !slices.Contains(refusing, b) {
 					open[b] = ws.listen(ctx, r, b, end, results)
 				}

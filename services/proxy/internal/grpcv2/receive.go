@@ -118,7 +118,7 @@ func (s *Server) receive(
 	}
 	ctx, stop := who.Watch(ctx)
 	defer stop()
-	err := cmp.Or(who.Hold(rights.Sub, rights.Group(terms.Group)), who.Hold(access.OfTopic(rights.Sub, terms.Topic)))
+	err := cmp.Or(who.Hold(rights.Sub, rights.Group(terms.Group)), who.Hold(access.RightForTopic(rights.Sub, terms.Topic)))
 	if err != nil {
 		return core.Batch{}, ofClient(err)
 	}

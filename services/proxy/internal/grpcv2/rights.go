@@ -63,7 +63,7 @@ func methodRights() map[string]right {
 	return map[string]right{
 		"QueryRoute": on(func(who access.Caller, r withTopic) error {
 			name := r.GetTopic().GetName()
-			return access.OrInvalid(who.CheckRoute(name), core.CheckTopic(name))
+			return access.PreferInvalid(who.CheckRoute(name), core.CheckTopic(name))
 		}),
 		"SendMessage": on(checkSend),
 		"ReceiveMessage": on(func(who access.Caller, r *v2.ReceiveMessageRequest) error {
@@ -95,15 +95,15 @@ func checkDeclared(declared map[string]right) error {
 }
 
 func checkTopic(who access.Caller, action rights.Action, topic *v2.Resource) error {
-	if err := who.Check(access.OfTopic(action, topic.GetName())); err != nil {
-		return access.OrInvalid(err, core.CheckTopic(topic.GetName()))
+	if err := who.Check(access.RightForTopic(action, topic.GetName())); err != nil {
+		return access.PreferInvalid(err, core.CheckTopic(topic.GetName()))
 	}
 	return nil
 }
 
 func checkGroup(who access.Caller, group *v2.Resource) error {
 	if err := who.Check(rights.Sub, rights.Group(group.GetName())); err != nil {
-		return access.OrInvalid(err, core.CheckSharingGroup(group.GetName()))
+		return access.PreferInvalid(err, core.CheckSharingGroup(group.GetName()))
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (s *Server) identify(ctx context.Context, method string) (context.Context, 
 		_, state := authz.PeerOf(ctx)
 		conn.peer = s.core.Gate.Peer(p.Addr, state)
 	})
-	who := conn.peer.ByHeader(method, header(ctx, grpcx.AuthorizationHeader), header(ctx, "x-mq-date-time"))
+	who := conn.peer.GRPCCaller(method, header(ctx, grpcx.AuthorizationHeader), header(ctx, "x-mq-date-time"))
 	return access.NewContext(ctx, who), who
 }
 
@@ -173,4 +173,4 @@ func ofClient(err error) error {
 }
 
 // ownID is the client id under which the proxy keeps what is a client's own.
-func ownID(ctx context.Context) string { return access.From(ctx).Own(clientID(ctx)) }
+func ownID(ctx context.Context) string { return access.From(ctx).ScopedClientID(clientID(ctx)) }

@@ -113,7 +113,7 @@ func (s *Server) converse(ctx context.Context, stream v2.MessagingService_Teleme
 	var answer *v2.Settings
 	var repeat, grace <-chan time.Time
 	stopping, changed := stream.Context().Done(), s.core.Gate.Changed()
-	if p.who.Gone() { // since its check
+	if p.who.IsRevoked() { // since its check
 		return refuseStream(stream, p.who)
 	}
 	for pause := firstRepeat; err == nil; {
@@ -189,7 +189,7 @@ func (s *Server) review(
 	ctx context.Context, stream v2.MessagingService_TelemetryServer, p *session, settings *v2.Settings,
 ) (again bool, _ error) {
 	switch {
-	case p.who.Gone():
+	case p.who.IsRevoked():
 		return false, refuseStream(stream, p.who)
 	case p.denied:
 		return true, s.fill(ctx, p, settings)

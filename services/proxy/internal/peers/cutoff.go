@@ -151,9 +151,9 @@ func reachesMoreMasters(p, own *clusterv1.Proxy) bool {
 	return asMuch && more
 }
 
-// successorWhenCutOff returns the classic addresses of the proxy that takes this proxy's clients, or nil. A silent proxy counts only
-// if it is the only other one, such as the proxy beside the master of a pair. Of several silent ones any may be dead,
-// so clients then do better to try their other addresses.
+// successorWhenCutOff returns the classic addresses of the proxy that takes this proxy's clients, or nil. A silent
+// proxy counts only if it is the only other one, such as the proxy beside the master of a pair. Of several silent ones
+// any may be dead, so clients then do better to try their other addresses.
 func successorWhenCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[string]string {
 	reports = slices.DeleteFunc(slices.Clone(reports), (*clusterv1.Proxy).GetStopped)
 	if len(reports) == 1 {

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// overdueAge is the age of a report from which its proxy is asked directly. A report waits for up to route.PollInterval at a
-	// config sync node, and is then kept here for as long.
+	// overdueAge is the age of a report from which its proxy is asked directly. A report waits for up to
+	// route.PollInterval at a config sync node, and is then kept here for as long.
 	overdueAge = 2*route.PollInterval + route.PollInterval/4
 	// forgetAfter is how long config sync nodes keep a report.
 	forgetAfter = 2 * time.Minute

@@ -30,8 +30,8 @@ type Client struct {
 // Choice is a proxy as a route names it.
 type Choice struct {
 	Address string
-	// Other is the proxy's ID. It is empty for the proxy that has the view.
-	Other string
+	// ProxyID is the proxy's ID. It is empty for the proxy that has the view.
+	ProxyID string
 }
 
 // Choose returns the proxy that serves a broker group to a client. The client reaches this proxy at the address own.
@@ -46,7 +46,7 @@ func (v *View) Choose(c Client, broker, own string) Choice {
 			continue
 		}
 		if rank := v.rank(p, c, broker, addr); slices.Compare(rank, bestRank) > 0 {
-			best, bestRank = Choice{Address: addr, Other: proxyID(p.Proxy)}, rank
+			best, bestRank = Choice{Address: addr, ProxyID: proxyID(p.Proxy)}, rank
 		}
 	}
 	return best
@@ -65,7 +65,7 @@ func (v *View) SilentMaster(c Client, broker string) (_ Choice, found bool) {
 		return Choice{}, false
 	}
 	addr := v.address(last, c, broker)
-	return Choice{Address: addr, Other: proxyID(last.Proxy)}, addr != ""
+	return Choice{Address: addr, ProxyID: proxyID(last.Proxy)}, addr != ""
 }
 
 // rank orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it gets the

@@ -59,8 +59,8 @@ func successor(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw int) map[s
 	return addresses
 }
 
-// canTakeOver reports whether p keeps running, and serves each broker group of this proxy equally well at another address.
-// Both must know their addresses: else clients may come through a balancer, and not reach p.
+// canTakeOver reports whether p keeps running, and serves each broker group of this proxy equally well at another
+// address. Both must know their addresses: else clients may come through a balancer, and not reach p.
 func canTakeOver(p, own *clusterv1.Proxy) bool {
 	serves := func(mine, its *clusterv1.Route) bool {
 		from, to := mine.GetClassicAddress(), its.GetClassicAddress()

@@ -94,8 +94,8 @@ func takesClients(p *clusterv1.Proxy) bool {
 	return p.GetClassic().GetReady() && !p.GetDraining() && !p.GetStopped()
 }
 
-// isSameKind reports whether both proxies are part of a broker, or both are separate. Separate proxies often stand before
-// brokers so that clients need no access to these.
+// isSameKind reports whether both proxies are part of a broker, or both are separate. Separate proxies often stand
+// before brokers so that clients need no access to these.
 func isSameKind(a, b *clusterv1.Proxy) bool { return (a.GetNode() == nil) == (b.GetNode() == nil) }
 
 func parseReport(report, own *clusterv1.Proxy, all []*clusterv1.Proxy) *proxy {

@@ -62,8 +62,8 @@ func (c *Cluster) findAll(ctx context.Context, name string, f freshness, only *B
 	return all
 }
 
-// freshnessFor is like freshnessAt, for a request that only one broker group will serve. Such a request does not wait for
-// another broker group that has answered before.
+// freshnessFor is like freshnessAt, for a request that only one broker group will serve. Such a request does not wait
+// for another broker group that has answered before.
 func (c *Cluster) freshnessFor(b *Broker, f freshness, only *Broker) freshness {
 	if f = c.freshnessAt(b, f); f == recentlyCached && only != nil && only != b && only.Up() {
 		return cachedOrFirstLookup

@@ -39,9 +39,9 @@ func TestBrokerGroupsAreAskedSideBySide(t *testing.T) {
 		call    func(context.Context, *Cluster)
 		lookups int32
 	}{
-		"route":    {func(ctx context.Context, c *Cluster) { c.Current(ctx, "t") }, 2 * groups},
+		"route":    {func(ctx context.Context, c *Cluster) { c.CurrentTopic(ctx, "t") }, 2 * groups},
 		"send":     {func(ctx context.Context, c *Cluster) { c.Topic(ctx, "t") }, 2 * groups},
-		"template": {func(ctx context.Context, c *Cluster) { c.Template(ctx, &config.Topic{}) }, groups},
+		"template": {func(ctx context.Context, c *Cluster) { c.AutoCreateTopic(ctx, &config.Topic{}) }, groups},
 		"group":    {func(ctx context.Context, c *Cluster) { c.Group(ctx, "g") }, groups},
 		"copy":     {func(ctx context.Context, c *Cluster) { c.HasGroup(ctx, "g", "t") }, groups},
 	} {
@@ -70,8 +70,8 @@ func TestASlowBrokerGroupDelaysNoRequestToAnother(t *testing.T) {
 		}
 		began := time.Now()
 		topic, err := c.TopicAt(t.Context(), c.brokers[0], "t")
-		if err != nil || len(topic.Shares) != 2 || time.Since(began) > 0 {
-			t.Errorf("%d shares after %v, %v", len(topic.Shares), time.Since(began), err)
+		if err != nil || len(topic.QueueDatas) != 2 || time.Since(began) > 0 {
+			t.Errorf("%d shares after %v, %v", len(topic.QueueDatas), time.Since(began), err)
 		}
 	})
 }

@@ -86,19 +86,21 @@ func (b *Broker) Up() bool { return b.health.up.Load() }
 // are false.
 func (b *Broker) Down() bool { return b.health.down.Load() }
 
-// Gone reports whether the group has been Down for longer than an election takes.
-func (b *Broker) Gone() bool {
+// InLongOutage reports whether the group has been Down for longer than an election takes.
+func (b *Broker) InLongOutage() bool {
 	at := b.health.upAt.Load()
 	return b.Down() && at != nil && time.Since(*at) > ElectionTime
 }
 
-// GoneForAll reports whether the broker group is in a long outage, and no other proxy is known to reach its master.
-func (b *Broker) GoneForAll() bool { return b.Gone() && !b.health.reachedByOthers.Load() }
+// DownForAllProxies reports whether the broker group is in a long outage, and no other proxy is known to reach its master.
+func (b *Broker) DownForAllProxies() bool {
+	return b.InLongOutage() && !b.health.reachedByOthers.Load()
+}
 
-// BackAt returns when the broker group's last long outage ended. It returns the present time during such an outage, and
+// RecoveredAt returns when the broker group's last long outage ended. It returns the present time during such an outage, and
 // the zero time if there was none.
-func (b *Broker) BackAt() time.Time {
-	if b.Gone() {
+func (b *Broker) RecoveredAt() time.Time {
+	if b.InLongOutage() {
 		return time.Now()
 	}
 	return *cmp.Or(b.health.recoveredAt.Load(), &time.Time{})

@@ -35,8 +35,8 @@ func twoBrokers(t *testing.T, a, b []string) *Cluster {
 // The fake config sync nodes do not have the call, like those of release 2: each group then starts by its own rule.
 func TestAlignStartBesideRelease2(t *testing.T) {
 	c := twoBrokers(t, configtest.Start(t, 1).Addrs(), configtest.Start(t, 1).Addrs())
-	b, topic := c.brokers[0], Topic{Name: "orders", Shares: []Share{{Broker: c.brokers[0]}, {Broker: c.brokers[1]}}}
-	if err := c.AlignStart(t.Context(), b, topic, "billing"); err != nil {
+	b, topic := c.brokers[0], Topic{Name: "orders", QueueDatas: []QueueData{{Broker: c.brokers[0]}, {Broker: c.brokers[1]}}}
+	if err := c.AlignConsumeStart(t.Context(), b, topic, "billing"); err != nil {
 		t.Errorf("at the broker group itself: %v", err)
 	}
 	if _, found, err := c.startElsewhere(t.Context(), b, topic, "billing"); found || err != nil {
@@ -80,8 +80,8 @@ func TestAlignStartAsksABrokerGroupWhoseTopicsAreNotKnownYet(t *testing.T) {
 	var fresh, slow startKeeper
 	slow.started.Store(new(int64(1000)))
 	c := twoBrokers(t, fresh.serve(t), slow.serve(t))
-	topic := Topic{Name: "orders", Shares: []Share{{Broker: c.brokers[0]}}, incomplete: errNoAnswer}
-	if err := c.AlignStart(t.Context(), c.brokers[0], topic, "billing"); err != nil {
+	topic := Topic{Name: "orders", QueueDatas: []QueueData{{Broker: c.brokers[0]}}, incomplete: errNoAnswer}
+	if err := c.AlignConsumeStart(t.Context(), c.brokers[0], topic, "billing"); err != nil {
 		t.Fatal(err)
 	}
 	if at := fresh.started.Load(); at == nil || *at != 1000 {
@@ -93,8 +93,8 @@ func TestAGroupIsAlignedAgainInATopicThatWasDeletedAndCreated(t *testing.T) {
 	var later, first startKeeper
 	later.started.Store(new(int64(1000)))
 	c := twoBrokers(t, later.serve(t), first.serve(t))
-	b, topic := c.brokers[0], Topic{Name: "orders", Shares: []Share{{Broker: c.brokers[0]}, {Broker: c.brokers[1]}}}
-	if err := c.AlignStart(t.Context(), b, topic, "billing"); err != nil {
+	b, topic := c.brokers[0], Topic{Name: "orders", QueueDatas: []QueueData{{Broker: c.brokers[0]}, {Broker: c.brokers[1]}}}
+	if err := c.AlignConsumeStart(t.Context(), b, topic, "billing"); err != nil {
 		t.Fatal(err)
 	}
 	later.started.Store(nil) // the offsets are removed, and the group starts anew at the other broker group
@@ -102,7 +102,7 @@ func TestAGroupIsAlignedAgainInATopicThatWasDeletedAndCreated(t *testing.T) {
 	key := subscription{"billing", "orders"}
 	kept, _ := b.cachedStart(key)
 	b.startTimes.Store(key, cachedStart{kept.at, kept.asked.Add(-staleAge)})
-	if err := c.AlignStart(t.Context(), b, topic, "billing"); err != nil {
+	if err := c.AlignConsumeStart(t.Context(), b, topic, "billing"); err != nil {
 		t.Fatal(err)
 	}
 	if at := later.started.Load(); at == nil || *at != 2000 {

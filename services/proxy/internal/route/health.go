@@ -114,7 +114,7 @@ func (c *Cluster) pollMaster(ctx context.Context, b *Broker, log *slog.Logger) {
 	isNew := true // Other proxies may have seen a long outage before this one started.
 	each := func(ctx context.Context, master string, err error) {
 		if err == nil {
-			if b.Gone() || isNew && b.Down() {
+			if b.InLongOutage() || isNew && b.Down() {
 				b.health.recoveredAt.Store(new(time.Now()))
 			}
 			b.health.upAt.Store(new(time.Now()))

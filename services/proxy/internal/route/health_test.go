@@ -125,9 +125,9 @@ func TestALostMasterIsNoticedWithinOnePoll(t *testing.T) {
 				m.demoted.Store(!frozen)
 				<-time.After(limit + time.Millisecond)
 				leaderless, silent := b.Leaderless(), b.CountAbsent() == 1
-				if !b.Down() || b.Gone() || !leaderless || silent != frozen {
+				if !b.Down() || b.InLongOutage() || !leaderless || silent != frozen {
 					t.Errorf("frozen %v at %v: down %v, gone %v, leaderless %v, silent %v",
-						frozen, phase, b.Down(), b.Gone(), leaderless, silent)
+						frozen, phase, b.Down(), b.InLongOutage(), leaderless, silent)
 				}
 			})
 		}

@@ -26,57 +26,59 @@ var errHomeUnknown = errdefs.New(errdefs.Unavailable, "BROKER_GROUP_DOWN",
 	"a broker group that may have the lite topic takes no sends just now").
 	WithRemedy("try again; see `tandemctl status`")
 
-// NeedsHomes reports whether a topic has lite topics, and there is more than one broker group to choose from.
-func (c *Cluster) NeedsHomes(t Topic) bool { return len(c.brokers) > 1 && t.Type == rocketmq.TypeLite }
+// NeedsLiteLookup reports whether a topic has lite topics, and there is more than one broker group to choose from.
+func (c *Cluster) NeedsLiteLookup(t Topic) bool {
+	return len(c.brokers) > 1 && t.Type == rocketmq.TypeLite
+}
 
 // QueuesInUse counts the queues, from 0 on, that the topic's entry gives to sends.
-func (s Share) QueuesInUse() int32 {
+func (s QueueData) QueuesInUse() int32 {
 	return min(s.Config.GetWriteQueues(), max(s.Config.GetReadQueues(), 1))
 }
 
 // keepsLiteTopics reports whether the lite topics stay in this broker group. After wipeWritePerm it gets no new lite
 // topics, but it stores the sends to its own for as long as it runs.
-func (s Share) keepsLiteTopics() bool {
-	return s.sendQueues > 0 || s.Perm()&permWrite != 0 && s.QueuesInUse() > 0 && !s.Gone()
+func (s QueueData) keepsLiteTopics() bool {
+	return s.sendQueues > 0 || s.Perm()&permWrite != 0 && s.QueuesInUse() > 0 && !s.InLongOutage()
 }
 
 // hashedHome returns the broker group in which a new lite topic of this name begins. Some group must take sends.
-func (t Topic) hashedHome(name string) Share {
-	data, _ := nthSendQueue(t.Shares, rocketmq.KeyQueue(name, countSendQueues(t.Shares)))
+func (t Topic) hashedHome(name string) QueueData {
+	data, _ := nthSendQueue(t.QueueDatas, rocketmq.KeyQueue(name, countSendQueues(t.QueueDatas)))
 	return data
 }
 
 // CachedLiteHome is like LiteHome, but returns false instead of asking the storages.
-func (c *Cluster) CachedLiteHome(t Topic, name string) (Share, bool) {
+func (c *Cluster) CachedLiteHome(t Topic, name string) (QueueData, bool) {
 	home, there := t.At(c.liteHomes.get(t.Name, name, time.Now()))
 	return home, there && home.keepsLiteTopics()
 }
 
 // LiteHome returns the parent topic's queues in the broker group that stores the next message of a lite topic.
-func (c *Cluster) LiteHome(ctx context.Context, t Topic, name string) (Share, error) {
+func (c *Cluster) LiteHome(ctx context.Context, t Topic, name string) (QueueData, error) {
 	if home, ok := c.CachedLiteHome(t, name); ok {
 		return home, nil
 	}
 	c.liteHomes.forget(t.Name, name) // A home that is read-only now must not count again when it is reopened.
 	t, err := c.resolveForSend(ctx, t, true)
 	if err != nil {
-		return Share{}, err
+		return QueueData{}, err
 	}
 	for {
 		home, outcome := c.searchHome(ctx, t, name)
 		switch {
 		case outcome == homeFound:
 			return home, nil
-		case ctx.Err() != nil, outcome == homeUndecided && (home.Gone() || !backoff.Sleep(ctx, homeRetryPause)):
-			return Share{}, errHomeUnknown.With("broker", home.Name).With("lite_topic", name)
+		case ctx.Err() != nil, outcome == homeUndecided && (home.InLongOutage() || !backoff.Sleep(ctx, homeRetryPause)):
+			return QueueData{}, errHomeUnknown.With("broker", home.Name).With("lite_topic", name)
 		}
 		// Only the present layout may place a lite topic, as another proxy may have placed it by that layout already.
 		searched := queueLayoutOf(t)
-		if t, err = c.Current(ctx, t.Name); err == nil {
+		if t, err = c.CurrentTopic(ctx, t.Name); err == nil {
 			t, err = c.resolveForSend(ctx, t, true)
 		}
 		if err != nil {
-			return Share{}, err
+			return QueueData{}, err
 		}
 		if outcome == homeChosen && queueLayoutOf(t) == searched {
 			return home, nil
@@ -94,15 +96,15 @@ const (
 )
 
 // searchHome asks the broker groups of a parent for a lite topic, and caches the home if it finds one.
-func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (Share, searchOutcome) {
+func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueData, searchOutcome) {
 	began, queue := time.Now(), rocketmq.LiteQueue(t.Name, name)
 	hashed := t.hashedHome(name)
 	isSettled := c.liteParents.layoutAge(t, began) >= settleTime
-	parts, errs := AskAll(t.Shares, func(s Share) (*litehome.Part, error) { return s.LitePart(ctx, queue) })
+	parts, errs := AskAll(t.QueueDatas, func(s QueueData) (*litehome.Part, error) { return s.LitePart(ctx, queue) })
 	var candidates []litehome.Candidate
-	for i, s := range t.Shares {
+	for i, s := range t.QueueDatas {
 		if !s.keepsLiteTopics() {
-			if parts[i] != nil && !isSettled && !s.Gone() {
+			if parts[i] != nil && !isSettled && !s.InLongOutage() {
 				return s, homeUndecided
 			}
 			continue
@@ -125,8 +127,8 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (Share, 
 	}
 	litehome.LoadSendTimes(ctx, candidates)
 	broker, decided := litehome.Choose(candidates, hashed.Name)
-	at := slices.IndexFunc(t.Shares, func(s Share) bool { return s.Name == broker })
-	home := t.Shares[at]
+	at := slices.IndexFunc(t.QueueDatas, func(s QueueData) bool { return s.Name == broker })
+	home := t.QueueDatas[at]
 	switch {
 	case !decided:
 		return home, homeUndecided

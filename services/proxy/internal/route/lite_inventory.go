@@ -33,7 +33,7 @@ const (
 // queueLayoutOf describes all that decides where the hash of a name leads.
 func queueLayoutOf(t Topic) string {
 	var text []byte
-	for _, s := range t.Shares {
+	for _, s := range t.QueueDatas {
 		text = strconv.AppendInt(append(append(text, s.Name...), ':'), int64(s.sendQueues), 10)
 		text = append(text, ' ')
 	}
@@ -139,11 +139,11 @@ func (c *Cluster) refreshInventories(ctx context.Context, b *Broker, log *slog.L
 
 func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) error {
 	t, err := c.Topic(ctx, name)
-	if errors.Is(err, ErrNoTopic) || err == nil && !c.NeedsHomes(t) {
+	if errors.Is(err, ErrNoTopic) || err == nil && !c.NeedsLiteLookup(t) {
 		c.liteParents.remove(name)
 		return nil
 	}
-	if _, there := t.At(b); !there || countSendQueues(t.Shares) == 0 {
+	if _, there := t.At(b); !there || countSendQueues(t.QueueDatas) == 0 {
 		return err
 	}
 	now := time.Now()
@@ -189,7 +189,7 @@ func (b *Broker) saveMovedLiteFlag(ctx context.Context, t Topic, displaced bool)
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	agreed = true
-	for _, s := range t.Shares {
+	for _, s := range t.QueueDatas {
 		if s.Broker == b || config.NotesDisplaced(s.Config, b.Name) == displaced {
 			continue
 		}
@@ -208,5 +208,5 @@ func (b *Broker) saveMovedLiteFlag(ctx context.Context, t Topic, displaced bool)
 
 // hasMovedLiteTopics reports whether a broker group is recorded as having lite topics whose hash leads to another one.
 func (t Topic) hasMovedLiteTopics(b *Broker) bool {
-	return slices.ContainsFunc(t.Shares, func(s Share) bool { return config.NotesDisplaced(s.Config, b.Name) })
+	return slices.ContainsFunc(t.QueueDatas, func(s QueueData) bool { return config.NotesDisplaced(s.Config, b.Name) })
 }

@@ -43,7 +43,7 @@ func (t *Topic) useCopiedQueueCounts(unknown []error) {
 func (t *Topic) useCopiedCountsOf(b *Broker, unknown bool) bool {
 	var from *config.Topic
 	var copied *config.Elsewhere
-	for _, s := range t.Shares {
+	for _, s := range t.QueueDatas {
 		i := slices.IndexFunc(s.Config.GetElsewhere(), func(n *config.Elsewhere) bool { return n.GetBroker() == b.Name })
 		if i >= 0 && !slices.Contains(t.stale, s.Broker) &&
 			(!slices.Contains(t.unanswered, s.Broker) || unknown && copied == nil) {
@@ -53,16 +53,16 @@ func (t *Topic) useCopiedCountsOf(b *Broker, unknown bool) bool {
 	if copied.GetReadQueues()+copied.GetWriteQueues() == 0 {
 		return copied != nil
 	}
-	at, there := slices.BinarySearchFunc(t.Shares, b.Name, func(s Share, name string) int {
+	at, there := slices.BinarySearchFunc(t.QueueDatas, b.Name, func(s QueueData, name string) int {
 		return strings.Compare(s.Name, name)
 	})
 	if !there {
-		t.Shares = slices.Insert(t.Shares, at, Share{Config: &config.Topic{Name: t.Name, Attributes: from.GetAttributes()}})
+		t.QueueDatas = slices.Insert(t.QueueDatas, at, QueueData{Config: &config.Topic{Name: t.Name, Attributes: from.GetAttributes()}})
 	}
-	e := proto.CloneOf(t.Shares[at].Config)
+	e := proto.CloneOf(t.QueueDatas[at].Config)
 	e.ReadQueues, e.WriteQueues, e.Perm = copied.GetReadQueues(), copied.GetWriteQueues(), new(copied.GetPerm())
 	e.Order = e.GetOrder() || copied.GetOrdered() && !config.Ordered(e)
-	t.Shares[at] = queueDataOf(b, e, restriction{})
+	t.QueueDatas[at] = queueDataOf(b, e, restriction{})
 	return true
 }
 

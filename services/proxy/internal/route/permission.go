@@ -20,8 +20,8 @@ const (
 	permReadWrite = permRead | permWrite
 )
 
-// ErrClosed says that the brokerPermission of a broker group forbids a request.
-var ErrClosed = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "brokerPermission forbids the request").
+// ErrBrokerPermission says that the brokerPermission of a broker group forbids a request.
+var ErrBrokerPermission = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "brokerPermission forbids the request").
 	WithRemedy("permit it: `mqadmin updateBrokerConfig -b ADDRESS -k brokerPermission -v 6`")
 
 // restriction is the permissions that an operator has taken from a broker group. The zero value restricts nothing.
@@ -71,14 +71,14 @@ func (b *Broker) saveRestriction(ctx context.Context, c restriction) (err error)
 	return nil
 }
 
-// Wipe takes the permission to write from the group's queues in the routes of all proxies. As in RocketMQ its topics
+// WipeWritePerm takes the permission to write from the group's queues in the routes of all proxies. As in RocketMQ its topics
 // stay as they are, so it still stores what is sent to it.
-func (b *Broker) Wipe(ctx context.Context) error {
+func (b *Broker) WipeWritePerm(ctx context.Context) error {
 	return b.saveRestriction(ctx, restriction{writeWiped: true, deniedPerm: b.restriction(ctx, alwaysFresh).deniedPerm})
 }
 
-// Unwipe undoes WipeWritePerm, and also lets brokerPermission permit writing again.
-func (b *Broker) Unwipe(ctx context.Context) error {
+// AddWritePerm undoes WipeWritePerm, and also lets brokerPermission permit writing again.
+func (b *Broker) AddWritePerm(ctx context.Context) error {
 	return b.saveRestriction(ctx, restriction{deniedPerm: b.restriction(ctx, alwaysFresh).deniedPerm & permRead})
 }
 
@@ -98,8 +98,8 @@ func (b *Broker) RefusesReads(ctx context.Context) bool {
 }
 
 // Perm returns the topic's perm without what brokerPermission forbids.
-func (s Share) Perm() int32 { return s.Config.GetPerm() &^ s.deniedPerm }
+func (s QueueData) Perm() int32 { return s.Config.GetPerm() &^ s.deniedPerm }
 
 // RefusesSends reports whether brokerPermission forbids sends to these queues. RocketMQ refuses them only for a topic
 // with `order`; other producers go on until they have the new route.
-func (s Share) RefusesSends() bool { return s.deniedPerm&permWrite != 0 && s.Config.GetOrder() }
+func (s QueueData) RefusesSends() bool { return s.deniedPerm&permWrite != 0 && s.Config.GetOrder() }

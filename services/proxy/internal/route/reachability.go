@@ -125,12 +125,12 @@ func (c *Cluster) RecentlyIsolated() bool {
 	})
 }
 
-// ServesAsLast reports whether a slave is the acting master of a broker group because half of its storages or more are
+// IsLastServingNode reports whether a slave is the acting master of a broker group because half of its storages or more are
 // absent. A node that its peers reject, as after a wrong change of its settings, does not count.
-func (c *Cluster) ServesAsLast(broker string) bool {
+func (c *Cluster) IsLastServingNode(broker string) bool {
 	return slices.ContainsFunc(c.brokers, func(b *Broker) bool {
 		_, hasMaster := b.MasterReported()
-		return (b.Name == broker || b.Addresses.Unnamed) && b.health.hasActingMaster.Load() && b.GoneForAll() &&
+		return (b.Name == broker || b.Addresses.Unnamed) && b.health.hasActingMaster.Load() && b.DownForAllProxies() &&
 			!hasMaster && 2*b.health.reachability.countAbsent() >= len(b.Addresses.Storages)
 	})
 }

@@ -44,7 +44,7 @@ func TestOnlyANodeWhosePeersAreAbsentServesAsTheLast(t *testing.T) {
 		if tc.masterServes {
 			b.health.masterReport.Store(&masterReport{at: time.Now().Add(time.Hour)})
 		}
-		if c := (&Cluster{brokers: []*Broker{b}}); c.ServesAsLast("a") != tc.want || c.ServesAsLast("b") {
+		if c := (&Cluster{brokers: []*Broker{b}}); c.IsLastServingNode("a") != tc.want || c.IsLastServingNode("b") {
 			t.Errorf("%s: want %t for this broker group only", name, tc.want)
 		}
 	}

@@ -30,8 +30,8 @@ func (b *Broker) PermitRead(group, topic string, queueID int32) (ReadPermit, *co
 	return ReadPermit{changes, oldest.Add(refreshAge)}, g.value
 }
 
-// Holds reports whether PermitRead would return the same, and start no lookup.
-func (b *Broker) Holds(p ReadPermit, now time.Time) bool {
+// IsPermitValid reports whether PermitRead would return the same, and start no lookup.
+func (b *Broker) IsPermitValid(p ReadPermit, now time.Time) bool {
 	return now.Before(p.until) && p.changes == b.tableChanges()
 }
 

@@ -27,12 +27,12 @@ func TestAReadPermitEndsWithAChangeOrWhenALookupIsDue(t *testing.T) {
 		synctest.Wait()
 		permit, _ := b.PermitRead("G", "T", 1)
 		b.topics.load(t.Context(), "T", alwaysFresh)
-		if !b.Holds(permit, time.Now()) || b.Holds(permit, time.Now().Add(refreshAge)) {
+		if !b.IsPermitValid(permit, time.Now()) || b.IsPermitValid(permit, time.Now().Add(refreshAge)) {
 			t.Error("without a change, the permit does not hold just until the next lookup is due")
 		}
 		queues.Store(1)
 		b.topics.load(t.Context(), "T", alwaysFresh)
-		if _, group := b.PermitRead("G", "T", 1); group != nil || b.Holds(permit, time.Now()) {
+		if _, group := b.PermitRead("G", "T", 1); group != nil || b.IsPermitValid(permit, time.Now()) {
 			t.Error("a queue that was removed may be read")
 		}
 	})

@@ -76,7 +76,7 @@ func TestFailedBrokerGroupIsAvoidedForAWhile(t *testing.T) {
 		expect := func(want string) {
 			t.Helper()
 			got := ""
-			for _, s := range healthiest([]Share{
+			for _, s := range healthiest([]QueueData{
 				{Broker: a, Readable: 1, Writable: 1, sendQueues: 1},
 				{Broker: b, Readable: 1, Writable: 1, sendQueues: 1},
 				{Broker: readOnly, Readable: 1, Writable: 0, sendQueues: 0},
@@ -112,9 +112,9 @@ func TestAGroupThatIsNotPolledYetIsAskedForItsTopics(t *testing.T) {
 		}
 		c.brokers[0].health.up.Store(true)
 		c.brokers[2].health.down.Store(true)
-		topic, err := c.Current(t.Context(), "t")
-		if _, there := topic.At(c.brokers[1]); err != nil || !there || len(topic.Shares) != 2 {
-			t.Errorf("%d shares, %v; that of the group which is not polled: %v", len(topic.Shares), err, there)
+		topic, err := c.CurrentTopic(t.Context(), "t")
+		if _, there := topic.At(c.brokers[1]); err != nil || !there || len(topic.QueueDatas) != 2 {
+			t.Errorf("%d shares, %v; that of the group which is not polled: %v", len(topic.QueueDatas), err, there)
 		}
 		if err := topic.Incomplete(); errdefs.ReasonOf(err) != "TABLES_UNKNOWN" {
 			t.Errorf("the topic counts as complete without the group that is down: %v", err)

@@ -25,13 +25,13 @@ var errNotWritable = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "the
 
 // Batch is messages that are stored together, in one queue.
 type Batch struct {
-	Messages []node.Message
-	Listed   bool // The client has sent a batch, which may have a single message.
+	Messages    []node.Message
+	SentAsBatch bool // The client has sent a batch, which may have a single message.
 	// Turn is the ordering ticket that keeps the batch behind earlier ones of its sender. It may be nil.
 	Turn *turn.Turn
 	// ShardKey spreads senders over the cores. Started is the first try, if PreparePut has made one.
-	Lane    uint32
-	Started *node.Try
+	ShardKey uint32
+	Started  *node.Try
 	// Key orders the messages with all others of that key. It is empty if any order will do.
 	Key string
 	// Lite says that Key is the name of a lite topic.
@@ -48,17 +48,17 @@ type Batch struct {
 
 func (batch *Batch) toPut(retries node.Retries, queue int32) node.Put {
 	return node.Put{
-		Messages: batch.Messages, Listed: batch.Listed, Queue: queue, Retries: retries, Turn: batch.Turn,
-		Lane: batch.Lane, Started: batch.Started, Tries: batch.Tries,
+		Messages: batch.Messages, SentAsBatch: batch.SentAsBatch, Queue: queue, Retries: retries, Turn: batch.Turn,
+		ShardKey: batch.ShardKey, Started: batch.Started, Tries: batch.Tries,
 	}
 }
 
 // retries returns how a put that waits for a master is repeated.
 func (batch *Batch) retries() node.Retries {
 	if batch.Timed {
-		return node.WhileNotStored
+		return node.RetryWhileNotStored
 	}
-	return node.EvenIfUnknown
+	return node.RetryEvenIfUnknown
 }
 
 // Send stores a batch and returns the broker group that answered last, with a result for each message.
@@ -67,11 +67,11 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 	if err != nil {
 		return nil, nil, err
 	}
-	batch.Lane = rand.Uint32()
+	batch.ShardKey = rand.Uint32()
 	if batch.Key != "" {
-		batch.Lane = uint32(xxhash.Sum64String(batch.Key))
-		data, queue := nthSendQueue(t.Shares, rocketmq.KeyQueue(batch.Key, countSendQueues(t.Shares)))
-		if batch.Lite && c.NeedsHomes(t) {
+		batch.ShardKey = uint32(xxhash.Sum64String(batch.Key))
+		data, queue := nthSendQueue(t.QueueDatas, rocketmq.KeyQueue(batch.Key, countSendQueues(t.QueueDatas)))
+		if batch.Lite && c.NeedsLiteLookup(t) {
 			home, err := c.LiteHome(ctx, t, batch.Key)
 			if err != nil {
 				return nil, nil, err
@@ -84,8 +84,8 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 		return data.Broker, results, err
 	}
 	round := c.roundRobin[xxhash.Sum64String(t.Name)%uint64(len(c.roundRobin))].Add(1)
-	if len(t.Shares) == 1 {
-		b, queue := batch.chooseQueue(t.Shares, round)
+	if len(t.QueueDatas) == 1 {
+		b, queue := batch.chooseQueue(t.QueueDatas, round)
 		results, err := b.Put(ctx, queue, batch, false)
 		return b, results, err
 	}
@@ -95,7 +95,7 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 // resolveForSend returns a topic with the broker groups among which a send may choose. At least one of them takes sends.
 func (c *Cluster) resolveForSend(ctx context.Context, t Topic, hasKey bool) (Topic, error) {
 	// The queue of a key depends on all queues, and so does a refusal.
-	if t.incomplete != nil && (hasKey || countSendQueues(t.Shares) == 0) || len(t.stale) > 0 && hasKey {
+	if t.incomplete != nil && (hasKey || countSendQueues(t.QueueDatas) == 0) || len(t.stale) > 0 && hasKey {
 		var err error
 		if t, err = c.find(ctx, t.Name, alwaysFresh); err != nil || t.incomplete != nil {
 			return t, cmp.Or(err, t.incomplete)
@@ -104,16 +104,16 @@ func (c *Cluster) resolveForSend(ctx context.Context, t Topic, hasKey bool) (Top
 			return t, errStale.With("topic", t.Name).With("broker", t.stale[0].Name)
 		}
 	}
-	if countSendQueues(t.Shares) == 0 { // After wipeWritePerm, the broker groups still take sends.
-		t.Shares = slices.Clone(t.Shares)
-		for i, s := range t.Shares {
+	if countSendQueues(t.QueueDatas) == 0 { // After wipeWritePerm, the broker groups still take sends.
+		t.QueueDatas = slices.Clone(t.QueueDatas)
+		for i, s := range t.QueueDatas {
 			if s.RefusesSends() {
-				return t, ErrClosed.With("broker", s.Name)
+				return t, ErrBrokerPermission.With("broker", s.Name)
 			}
-			t.Shares[i] = queueDataOf(s.Broker, s.Config, restriction{})
+			t.QueueDatas[i] = queueDataOf(s.Broker, s.Config, restriction{})
 		}
 	}
-	if countSendQueues(t.Shares) == 0 {
+	if countSendQueues(t.QueueDatas) == 0 {
 		return t, errNotWritable.With("topic", t.Name).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`", t.Name)
 	}
@@ -124,9 +124,9 @@ func (c *Cluster) resolveForSend(ctx context.Context, t Topic, hasKey bool) (Top
 // all were in a long outage when the send came.
 func (c *Cluster) sendToAnyGroup(ctx context.Context, t Topic, round uint32, batch Batch) (*Broker, []*client.Result, error) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: 200 * time.Millisecond}
-	hopeless := !slices.ContainsFunc(t.Shares, func(s Share) bool { return s.sendQueues > 0 && !s.Gone() })
+	hopeless := !slices.ContainsFunc(t.QueueDatas, func(s QueueData) bool { return s.sendQueues > 0 && !s.InLongOutage() })
 	batch.Begin()
-	for left := t.Shares; ; {
+	for left := t.QueueDatas; ; {
 		datas := healthiest(left)
 		b, queue := batch.chooseQueue(datas, round)
 		results, again, err := b.tryPut(ctx, queue, batch, len(datas) > 1)
@@ -134,12 +134,12 @@ func (c *Cluster) sendToAnyGroup(ctx context.Context, t Topic, round uint32, bat
 			return b, results, err
 		}
 		batch.End(results, err)
-		left = slices.DeleteFunc(slices.Clone(left), func(s Share) bool { return s.Broker == b || !s.Up() })
+		left = slices.DeleteFunc(slices.Clone(left), func(s QueueData) bool { return s.Broker == b || !s.Up() })
 		if countSendQueues(left) > 0 {
 			c.rerouted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", b.Name)))
 			continue
 		}
-		left, round = t.Shares, rand.Uint32()
+		left, round = t.QueueDatas, rand.Uint32()
 		if err == nil || isTopicRefusal(err) || hopeless || !pause.Wait(ctx) {
 			return b, results, err
 		}
@@ -153,8 +153,8 @@ func isTopicRefusal(err error) bool {
 }
 
 // healthiest returns the writable queues of the broker groups that are in the best state.
-func healthiest(all []Share) []Share {
-	best, highest := make([]Share, 0, len(all)), 0
+func healthiest(all []QueueData) []QueueData {
+	best, highest := make([]QueueData, 0, len(all)), 0
 	for _, s := range all {
 		switch h := s.sendRank(); {
 		case s.sendQueues == 0:
@@ -189,11 +189,11 @@ func (b *Broker) tryPut(
 		part, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 	}
-	results, err = b.put(part, node.Never, queue, batch)
+	results, err = b.put(part, node.NoRetry, queue, batch)
 	stored := errors.Is(err, client.ErrOutcomeUnknown)
 	if stored && !batch.Timed && part.Err() == nil { // Only this group can tell whether it has the batch.
 		batch.End(results, err)
-		repeated, failure := b.put(part, node.Never, queue, batch)
+		repeated, failure := b.put(part, node.NoRetry, queue, batch)
 		if failure == nil && client.Stored(repeated[0].GetStatus()) {
 			results, err = repeated, nil
 		}
@@ -234,7 +234,7 @@ func (b *Broker) put(
 }
 
 // countSendQueues counts the queues that sends go to.
-func countSendQueues(datas []Share) (n int32) {
+func countSendQueues(datas []QueueData) (n int32) {
 	for _, s := range datas {
 		n += s.sendQueues
 	}
@@ -242,7 +242,7 @@ func countSendQueues(datas []Share) (n int32) {
 }
 
 // nthSendQueue returns the broker group and the id of the nth queue that takes sends, counted across the groups.
-func nthSendQueue(datas []Share, n int32) (Share, int32) {
+func nthSendQueue(datas []QueueData, n int32) (QueueData, int32) {
 	for ; n >= datas[0].sendQueues; datas = datas[1:] {
 		n -= datas[0].sendQueues
 	}
@@ -250,7 +250,7 @@ func nthSendQueue(datas []Share, n int32) (Share, int32) {
 }
 
 // chooseQueue returns the broker group and the queue of a batch without a key.
-func (batch *Batch) chooseQueue(datas []Share, round uint32) (*Broker, int32) {
+func (batch *Batch) chooseQueue(datas []QueueData, round uint32) (*Broker, int32) {
 	data, queue := nthSendQueue(datas, int32(round%uint32(countSendQueues(datas))))
 	if batch.HasPriority {
 		queue = data.PriorityQueue(batch.Priority)
@@ -260,6 +260,6 @@ func (batch *Batch) chooseQueue(datas []Share, round uint32) (*Broker, int32) {
 
 // PriorityQueue returns the queue for a priority. It goes by the topic's entry, as a broker group stores sends even
 // after wipeWritePerm.
-func (s Share) PriorityQueue(priority int32) int32 {
+func (s QueueData) PriorityQueue(priority int32) int32 {
 	return rocketmq.PriorityQueue(priority, min(s.Config.GetWriteQueues(), s.Config.GetReadQueues()))
 }

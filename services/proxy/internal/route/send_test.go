@@ -22,7 +22,7 @@ func TestASendIsNotForbiddenWhileABrokerGroupIsUnknown(t *testing.T) {
 				return &config.Topic{ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}, nil
 			}
 		}
-		topic, err := c.Destination(t.Context(), "orders")
+		topic, err := c.TopicForSend(t.Context(), "orders")
 		if err == nil {
 			_, _, err = c.Send(t.Context(), topic, Batch{})
 		}

@@ -29,18 +29,18 @@ func (b *Broker) Storage() *client.Client { return b.storage }
 func (b *Broker) Leaderless() bool { return b.health.leaderless.Load() }
 
 // At returns the topic's queues in a broker group, and whether that group has the topic.
-func (t Topic) At(b *Broker) (Share, bool) {
-	if i := slices.IndexFunc(t.Shares, func(s Share) bool { return s.Broker == b }); i >= 0 {
-		return t.Shares[i], true
+func (t Topic) At(b *Broker) (QueueData, bool) {
+	if i := slices.IndexFunc(t.QueueDatas, func(s QueueData) bool { return s.Broker == b }); i >= 0 {
+		return t.QueueDatas[i], true
 	}
-	return Share{Broker: b}, false
+	return QueueData{Broker: b}, false
 }
 
 // Incomplete returns why it is not known whether a further broker group has the topic, or nil.
 func (t Topic) Incomplete() error { return t.incomplete }
 
-// Current returns a topic as it is now, and never creates it.
-func (c *Cluster) Current(ctx context.Context, name string) (Topic, error) {
+// CurrentTopic returns a topic as it is now, and never creates it.
+func (c *Cluster) CurrentTopic(ctx context.Context, name string) (Topic, error) {
 	return c.find(ctx, name, freshIfQuick)
 }
 
@@ -63,9 +63,9 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 // lastTryTimeout is the timeout of a put at a broker group that is known to have no master, in case one has just come.
 const lastTryTimeout = 250 * time.Millisecond
 
-// Prepare fills in the first try of a put, and returns false if the batch is too large for that. The caller then starts
+// PreparePut fills in the first try of a put, and returns false if the batch is too large for that. The caller then starts
 // the try by Node.Start, and calls Put when it has ended.
-func (b *Broker) Prepare(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
+func (b *Broker) PreparePut(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
 	batch.Begin()
 	if put := batch.toPut(batch.retries(), queue); b.Node.Prepare(ctx, &put, first) {
 		batch.Started = first
@@ -77,15 +77,15 @@ func (b *Broker) Prepare(ctx context.Context, queue int32, batch *Batch, first *
 // an election takes, or the sender can go to another broker group.
 func (b *Broker) Put(ctx context.Context, queue int32, batch Batch, elsewhere bool) ([]*client.Result, error) {
 	retries := batch.retries()
-	if b.Down() && (elsewhere || b.Gone()) {
+	if b.Down() && (elsewhere || b.InLongOutage()) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lastTryTimeout)
 		defer cancel()
-		retries = node.Never
+		retries = node.NoRetry
 	}
 	results, err := b.put(ctx, retries, queue, batch)
 	switch {
-	case err == nil || !b.Down() || Final(nil, err) || isTopicRefusal(err):
+	case err == nil || !b.Down() || IsFinalOutcome(nil, err) || isTopicRefusal(err):
 		return results, err
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return nil, client.ErrOutcomeUnknown.
@@ -95,17 +95,17 @@ func (b *Broker) Put(ctx context.Context, queue int32, batch Batch, elsewhere bo
 		WithRemedy("see `tandemctl status`").Wrap(err)
 }
 
-// Final reports whether a put is stored, or was refused for a reason that holds in every broker group.
-func Final(results []*client.Result, err error) bool {
+// IsFinalOutcome reports whether a put is stored, or was refused for a reason that holds in every broker group.
+func IsFinalOutcome(results []*client.Result, err error) bool {
 	if err != nil {
-		return errdefs.ClassOf(err) == errdefs.InvalidArgument && !OfQueue(err) ||
+		return errdefs.ClassOf(err) == errdefs.InvalidArgument && !IsQueueRefusal(err) ||
 			errdefs.ReasonOf(err) == grpcx.ReasonMessageTooLarge
 	}
 	return client.Stored(results[0].GetStatus()) || results[0].GetStatus() == client.StatusMessageIllegal
 }
 
-// OfQueue reports whether a storage has refused the queue of a put, which its topic has just lost.
-func OfQueue(err error) bool {
+// IsQueueRefusal reports whether a storage has refused the queue of a put, which its topic has just lost.
+func IsQueueRefusal(err error) bool {
 	e := errdefs.As(err)
 	return e != nil && e.Class == errdefs.InvalidArgument && strings.HasSuffix(e.Field, "queue_id")
 }
@@ -113,7 +113,7 @@ func OfQueue(err error) bool {
 // Divert stores a batch in another broker group than the one that the client has chosen. It is for a client that would
 // not learn of a failure. The batches for one queue stay together, as the client may have chosen it by a key.
 func (c *Cluster) Divert(ctx context.Context, t Topic, from *Broker, queue int32, batch Batch) ([]*client.Result, error) {
-	t.Shares = slices.DeleteFunc(slices.Clone(t.Shares), func(s Share) bool { return s.Broker == from })
+	t.QueueDatas = slices.DeleteFunc(slices.Clone(t.QueueDatas), func(s QueueData) bool { return s.Broker == from })
 	_, results, err := c.sendToAnyGroup(ctx, t, uint32(max(queue, 0)), batch)
 	if err == nil && client.Stored(results[0].GetStatus()) {
 		c.diverted.Add(ctx, 1, metric.WithAttributes(attribute.String("broker", from.Name)))

@@ -31,8 +31,8 @@ const (
 	permRead      = 4
 )
 
-// Share is the queues that a topic has in one broker group, as in RocketMQ's routes.
-type Share struct {
+// QueueData is the queues that a topic has in one broker group, as in RocketMQ's routes.
+type QueueData struct {
 	*Broker
 	// Readable and Writable count the queues, from 0 on, that may be read and written. After wipeWritePerm, Writable is
 	// 0.
@@ -47,8 +47,8 @@ type Share struct {
 	deniedPerm int32 // It has the permission bits that brokerPermission lacks.
 }
 
-func queueDataOf(b *Broker, e *config.Topic, closed restriction) Share {
-	s := Share{Broker: b, Config: e, deniedPerm: closed.deniedPerm}
+func queueDataOf(b *Broker, e *config.Topic, closed restriction) QueueData {
+	s := QueueData{Broker: b, Config: e, deniedPerm: closed.deniedPerm}
 	if e.GetPerm()&permRead != 0 {
 		s.Searchable = e.GetReadQueues()
 	}
@@ -65,8 +65,8 @@ func queueDataOf(b *Broker, e *config.Topic, closed restriction) Share {
 type Topic struct {
 	Name string
 	// Type is the attribute message.type in the first broker group, in upper case. The default is NORMAL.
-	Type   string
-	Shares []Share
+	Type       string
+	QueueDatas []QueueData
 
 	incomplete error     // It says why it is unknown whether another broker group has the topic.
 	unanswered []*Broker // The config sync leaders of these groups have not just answered.
@@ -74,17 +74,17 @@ type Topic struct {
 	unwritable bool      // Routes show no permission to write.
 }
 
-// Accepting counts a broker group's queues, from 0 on, that take sends: also those which only an old route still has. A
+// AcceptingQueues counts a broker group's queues, from 0 on, that take sends: also those which only an old route still has. A
 // topic that no broker group lets producers write to takes none, as no new route would help them.
-func (t Topic) Accepting(s Share) int32 {
-	permits := func(s Share) bool { return s.Config.GetPerm()&permWrite != 0 }
+func (t Topic) AcceptingQueues(s QueueData) int32 {
+	permits := func(s QueueData) bool { return s.Config.GetPerm()&permWrite != 0 }
 	switch old := s.Config.GetGrace().GetWriteQueues(); {
 	case s.RefusesSends():
 	case permits(s) && s.Config.GetWriteQueues() > 0: // RocketMQ also takes a send to a queue that is only read
 		return max(old, s.Config.GetWriteQueues(), s.Config.GetReadQueues())
 	case permits(s):
 		return old
-	case old > 0 && slices.ContainsFunc(t.Shares, permits):
+	case old > 0 && slices.ContainsFunc(t.QueueDatas, permits):
 		return old
 	}
 	return 0
@@ -111,8 +111,8 @@ func (c *Cluster) Route(ctx context.Context, name string) (Topic, error) {
 	return t, err
 }
 
-// Destination returns the topic of a send, and creates it if the options say so.
-func (c *Cluster) Destination(ctx context.Context, name string) (Topic, error) {
+// TopicForSend returns the topic of a send, and creates it if the options say so.
+func (c *Cluster) TopicForSend(ctx context.Context, name string) (Topic, error) {
 	return c.findOrCreate(ctx, name, recentlyCached)
 }
 
@@ -124,7 +124,7 @@ func (c *Cluster) findOrCreate(ctx context.Context, name string, f freshness) (T
 	topic := &config.Topic{
 		Name: name, ReadQueues: c.o.Queues, WriteQueues: c.o.Queues, Attributes: map[string]string{typeAttribute: Mixed},
 	}
-	err = access.From(ctx).Creating(name, func() error {
+	err = access.From(ctx).AutoCreateTopic(name, func() error {
 		return cmp.Or(DoAll(c.brokers, func(b *Broker) error {
 			if c.Retiring(ctx, b) {
 				return nil
@@ -157,7 +157,7 @@ func (c *Cluster) find(ctx context.Context, name string, f freshness) (Topic, er
 
 // findFor looks a topic up in all broker groups. only is the group that will serve the request, or nil if any may.
 func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *Broker) (Topic, error) {
-	t := Topic{Name: name, Shares: make([]Share, 0, len(c.brokers))}
+	t := Topic{Name: name, QueueDatas: make([]QueueData, 0, len(c.brokers))}
 	var unknown []error       // It has an entry for each of t.unanswered.
 	var awaited []brokerTopic // It stays nil as long as the cache has all that is needed.
 	for i, b := range c.brokers {
@@ -172,7 +172,7 @@ func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *B
 	}
 	t.useCopiedQueueCounts(unknown)
 	switch {
-	case len(t.Shares) > 0:
+	case len(t.QueueDatas) > 0:
 		return t, nil
 	case f != alwaysFresh:
 		return c.find(ctx, name, alwaysFresh)
@@ -194,7 +194,7 @@ func (c *Cluster) findFor(ctx context.Context, name string, f freshness, only *B
 
 // CachedTopicAt is like TopicAt, but returns false instead of waiting for a lookup.
 func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
-	t := Topic{Name: name, Shares: make([]Share, 0, len(c.brokers))}
+	t := Topic{Name: name, QueueDatas: make([]QueueData, 0, len(c.brokers))}
 	var unknown []error
 	for _, b := range c.brokers {
 		e, ok := b.findCached(name, c.freshnessFor(b, recentlyCached, only))
@@ -204,7 +204,7 @@ func (c *Cluster) CachedTopicAt(only *Broker, name string) (Topic, bool) {
 		unknown = t.addBrokerGroup(b, e, unknown)
 	}
 	t.useCopiedQueueCounts(unknown)
-	return t, len(t.Shares) > 0
+	return t, len(t.QueueDatas) > 0
 }
 
 // addBrokerGroup adds what a broker group has of the topic. If the group has not just answered, it appends to unknown.
@@ -219,7 +219,7 @@ func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []erro
 		e.value = &config.Topic{Name: t.Name, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permRead))}
 	}
 	if e.value != nil {
-		t.Shares = append(t.Shares, queueDataOf(b, e.value, e.restriction.forTopic(t.Name)))
+		t.QueueDatas = append(t.QueueDatas, queueDataOf(b, e.value, e.restriction.forTopic(t.Name)))
 		t.Type = cmp.Or(t.Type, typeOf(e.value))
 	}
 	return unknown

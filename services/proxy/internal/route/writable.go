@@ -12,31 +12,31 @@ import (
 
 // Ordered reports whether the topic has `order` or the type FIFO in any broker group.
 func (t Topic) Ordered() bool {
-	return slices.ContainsFunc(t.Shares, func(s Share) bool { return config.Ordered(s.Config) })
+	return slices.ContainsFunc(t.QueueDatas, func(s QueueData) bool { return config.Ordered(s.Config) })
 }
 
-// Offers reports whether a route shows a broker group's queues as writable. A group in a long outage loses that
+// ShowsWritable reports whether a route shows a broker group's queues as writable. A group in a long outage loses that
 // permission, unless keys would move to other queues, or producers would see only "no route" in place of the reason.
-func (t Topic) Offers(s Share) bool {
-	spare := func(other Share) bool { return other.Writable > 0 && !other.Gone() }
-	return s.Writable > 0 && !t.unwritable && (!s.Gone() || t.Ordered() || !slices.ContainsFunc(t.Shares, spare))
+func (t Topic) ShowsWritable(s QueueData) bool {
+	spare := func(other QueueData) bool { return other.Writable > 0 && !other.InLongOutage() }
+	return s.Writable > 0 && !t.unwritable && (!s.InLongOutage() || t.Ordered() || !slices.ContainsFunc(t.QueueDatas, spare))
 }
 
-// Spares reports whether a send for b may go to another broker group, and one that takes it may be up. Just after the
+// CanSendElsewhere reports whether a send for b may go to another broker group, and one that takes it may be up. Just after the
 // proxy's start a broker group has not been polled yet, and a one-way send must not be lost for that.
-func (t Topic) Spares(b *Broker) bool {
-	spare := func(other Share) bool { return other.Broker != b && other.Writable > 0 && !other.Down() }
-	return slices.ContainsFunc(t.Shares, spare) && !t.Ordered()
+func (t Topic) CanSendElsewhere(b *Broker) bool {
+	spare := func(other QueueData) bool { return other.Broker != b && other.Writable > 0 && !other.Down() }
+	return slices.ContainsFunc(t.QueueDatas, spare) && !t.Ordered()
 }
 
-// Template returns the topic whose route classic producers take for one that does not exist yet.
-func (c *Cluster) Template(ctx context.Context, e *config.Topic) Topic {
-	datas, _ := AskAll(c.brokers, func(b *Broker) (Share, error) {
+// AutoCreateTopic returns the topic whose route classic producers take for one that does not exist yet.
+func (c *Cluster) AutoCreateTopic(ctx context.Context, e *config.Topic) Topic {
+	datas, _ := AskAll(c.brokers, func(b *Broker) (QueueData, error) {
 		closed := b.restriction(ctx, c.freshnessAt(b, freshIfQuick))
 		closed.writeWiped = closed.writeWiped || c.retiring(ctx, b, c.freshnessAt(b, freshIfQuick))
 		return queueDataOf(b, e, closed), nil
 	})
-	return Topic{Name: rocketmq.TopicAutoCreate, Shares: datas}
+	return Topic{Name: rocketmq.TopicAutoCreate, QueueDatas: datas}
 }
 
 // Retiring reports whether a broker group is being retired, and so gets no new topic.
@@ -52,8 +52,8 @@ func (c *Cluster) retiring(ctx context.Context, b *Broker, f freshness) bool {
 	return marker != nil
 }
 
-// Offered counts the applications' writable topics, whose routes wipeWritePerm changes.
-func (b *Broker) Offered(ctx context.Context) (n int, err error) {
+// CountWritableTopics counts the applications' writable topics, whose routes wipeWritePerm changes.
+func (b *Broker) CountWritableTopics(ctx context.Context) (n int, err error) {
 	err = b.tables.Topics().List(ctx, "", func(e *config.Topic) error {
 		if e.GetPerm()&permWrite != 0 && !isRetryOrDLQ(e.GetName()) && !rocketmq.IsInternalTopic(e.GetName()) {
 			n++

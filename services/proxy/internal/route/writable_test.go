@@ -4,12 +4,12 @@ import "testing"
 
 func TestABrokerGroupIsASpareUntilAPollFindsItDown(t *testing.T) {
 	chosen, other := &Broker{}, &Broker{}
-	topic := Topic{Shares: []Share{{Broker: chosen, Writable: 1}, {Broker: other, Writable: 1}}}
-	if !topic.Spares(chosen) {
+	topic := Topic{QueueDatas: []QueueData{{Broker: chosen, Writable: 1}, {Broker: other, Writable: 1}}}
+	if !topic.CanSendElsewhere(chosen) {
 		t.Error("a broker group that has not been polled yet is no spare")
 	}
 	other.health.down.Store(true)
-	if topic.Spares(chosen) {
+	if topic.CanSendElsewhere(chosen) {
 		t.Error("a broker group that is down is a spare")
 	}
 }

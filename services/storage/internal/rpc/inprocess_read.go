@@ -45,7 +45,7 @@ func (s *inProcessReads) GetMany(
 }
 
 // Read implements node.Reader.
-func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Room) (node.Records, error) {
+func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, room node.Padding) (node.Records, error) {
 	return grpcx.Enter(ctx, s.get, func(ctx context.Context) (got node.Records, err error) {
 		list := takeList()
 		defer releaseList(list)
@@ -59,7 +59,7 @@ func (s *inProcessReads) Read(ctx context.Context, req *storagev1.GetRequest, ro
 
 // ReadAtOnce implements node.Reader. It is measured from when its records are known to be in memory, so that a read
 // that is repeated by Read counts as one call.
-func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room node.Room) node.Records {
+func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetRequest, room node.Padding) node.Records {
 	list := takeList()
 	defer releaseList(list)
 	var got node.Records
@@ -78,7 +78,7 @@ func (s *inProcessReads) ReadAtOnce(ctx context.Context, req *storagev1.GetReque
 }
 
 // Follow implements node.Reader.
-func (s *inProcessReads) Follow(ctx context.Context, f node.Follower) error {
+func (s *inProcessReads) Follow(ctx context.Context, f node.QueueWatcher) error {
 	_, err := grpcx.Enter(ctx, s.follow, func(ctx context.Context) (struct{}, error) {
 		receive := func() (*storagev1.FollowQueuesRequest, error) { return f.NextMuting(ctx) }
 		return struct{}{}, s.reader.follow(ctx, nil, receive, func(queues []*storagev1.Queue, more bool) error {

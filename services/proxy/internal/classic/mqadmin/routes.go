@@ -57,9 +57,9 @@ func (h *Handlers) wipeWritePerm(ctx context.Context, r *request) (answer, error
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	n, err := b.Offered(ctx)
+	n, err := b.CountWritableTopics(ctx)
 	if err == nil {
-		err = b.Wipe(ctx)
+		err = b.WipeWritePerm(ctx)
 	}
 	return answer{Fields: map[string]string{"wipeTopicCount": itoa(n)}}, err
 }
@@ -74,9 +74,9 @@ func (h *Handlers) addWritePerm(ctx context.Context, r *request) (answer, error)
 		return answer{}, classic.Refuse(classic.SystemError,
 			"%s is being retired; first use `tandemctl retire %[1]s --undo`", b.Name)
 	}
-	n, err := b.Offered(ctx)
+	n, err := b.CountWritableTopics(ctx)
 	if err == nil {
-		err = b.Unwipe(ctx)
+		err = b.AddWritePerm(ctx)
 	}
 	return answer{Fields: map[string]string{"addTopicCount": itoa(n)}}, err
 }
@@ -113,7 +113,7 @@ func (h *Handlers) orderedTopic(ctx context.Context, r *request) (route.Topic, e
 	if r.Err != nil {
 		return route.Topic{}, r.Err
 	}
-	t, err := h.core.Current(ctx, name)
+	t, err := h.core.CurrentTopic(ctx, name)
 	if err == nil {
 		t, err = h.core.ForRoute(ctx, t)
 	}
@@ -125,7 +125,7 @@ func (h *Handlers) orderedTopic(ctx context.Context, r *request) (route.Topic, e
 
 // writeQueues returns the items of a topic's entry in orderNamespace, sorted.
 func writeQueues(t route.Topic) (items []string) {
-	for _, data := range t.Shares {
+	for _, data := range t.QueueDatas {
 		items = append(items, data.Name+":"+itoa(data.Config.GetWriteQueues()))
 	}
 	slices.Sort(items)
@@ -177,7 +177,7 @@ func (h *Handlers) deleteOrderConfig(ctx context.Context, r *request) (answer, e
 // confirmOrder handles a request that finds `order` as it wants it, and so may repeat an unconfirmed change. It sends
 // each master an update that changes nothing, and fails only if that is not confirmed either.
 func confirmOrder(ctx context.Context, t route.Topic) error {
-	for _, data := range t.Shares {
+	for _, data := range t.QueueDatas {
 		unchanged := config.Condition{Etag: data.Config.GetEtag()}
 		if _, err := data.Tables().FindMaster(ctx); err != nil || unchanged.Etag == 0 {
 			continue
@@ -193,7 +193,7 @@ func confirmOrder(ctx context.Context, t route.Topic) error {
 // setOrder sets `order` of a topic in all broker groups that have it.
 func setOrder(ctx context.Context, r *request, t route.Topic, order bool) error {
 	err := r.Caller.Check(rights.Update, rights.Topic(t.Name))
-	for _, data := range t.Shares {
+	for _, data := range t.QueueDatas {
 		if err == nil {
 			e := &config.Topic{Name: t.Name, Order: order}
 			_, err = data.Tables().Topics().Update(ctx, e, []string{"order"}, false, config.Condition{})

@@ -123,13 +123,13 @@ func filterTable(file []byte, shown func(name string) bool) ([]byte, error) {
 }
 
 // queueData returns a topic's queue data in the request's broker groups. It fails if none of them has the topic.
-func (h *Handlers) queueData(ctx context.Context, r *request, topic string) (map[*broker]route.Share, error) {
+func (h *Handlers) queueData(ctx context.Context, r *request, topic string) (map[*broker]route.QueueData, error) {
 	brokers := r.Brokers()
 	if r.Err != nil {
 		return nil, r.Err
 	}
-	t, err := h.core.Current(ctx, topic)
-	byBroker := map[*broker]route.Share{}
+	t, err := h.core.CurrentTopic(ctx, topic)
+	byBroker := map[*broker]route.QueueData{}
 	for _, b := range brokers {
 		if data, there := t.At(b.Broker); there {
 			byBroker[b] = data
