@@ -103,8 +103,8 @@ func (n *Node) recordIfLast(cluster *route.Cluster) {
 	}
 }
 
-// redirectClients sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name another
-// proxy, as this one may be their only name server.
+// redirectClients sends clients to other proxies, or takes that back. Classic clients stay connected if routes can name
+// another proxy, as this one may be their only name server.
 func redirectClients(l peers.Redirect, server *grpcx.Server, front *classicFront) {
 	server.TurnAway(l.CutOff || l.Reconnect)
 	if l.Reconnect {

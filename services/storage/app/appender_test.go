@@ -289,7 +289,8 @@ func TestAnUnconfirmedPutGoesToTheNextMasterFirst(t *testing.T) {
 			ended := make(chan error, 2)
 			send := func(body string) {
 				p := putOf(body)
-				p.Turn, p.Retries, p.Messages[0].Properties = new(turn.Turn), groupnode.RetryEvenIfUnknown, []byte("UNIQ_KEY\x01id\x02")
+				p.Turn, p.Retries = new(turn.Turn), groupnode.RetryEvenIfUnknown
+				p.Messages[0].Properties = []byte("UNIQ_KEY\x01id\x02")
 				lines.Take(turn.Queue{}, p.Turn)
 				go func() {
 					defer p.Turn.End()

@@ -107,7 +107,8 @@ func (a *Appender) link(shard int) (*link, error) {
 		key.local = storageAt(a.network, addr)
 	}
 	if l := a.links[key]; l != nil {
-		if at, err := l.closeReason(); err == nil || errors.Is(err, errNoSendGroups) && time.Since(at) < unsupportedRetryDelay {
+		at, err := l.closeReason()
+		if err == nil || errors.Is(err, errNoSendGroups) && time.Since(at) < unsupportedRetryDelay {
 			return l, nil
 		}
 	}

@@ -77,15 +77,18 @@ func TestOnlyACallerWithoutCredentialsIsAnonymous(t *testing.T) {
 	expect(t, "no fields", p.ClassicCaller("test", &frame.Command{}, nil), nil)
 	expect(t, "an unknown account", p.signedBy("app", "secret"), rights.ErrBadCredentials)
 	expect(t, "an account without a secret", p.signedBy(rights.Anonymous, ""), rights.ErrBadCredentials)
-	expect(t, "no signature", p.ClassicCaller("test", &frame.Command{Fields: map[string]string{"AccessKey": "app"}}, nil), errBadSignature)
+	keyOnly := &frame.Command{Fields: map[string]string{"AccessKey": "app"}}
+	expect(t, "no signature", p.ClassicCaller("test", keyOnly, nil), errBadSignature)
 }
 
 func TestNoAccountCanNameAnothersClient(t *testing.T) {
 	g, p := open(t, authz.Audit)
 	g.install(rights.Anonymous)
-	early, long, seen := p.signedBy("app", "secret").ScopedClientID("c"), strings.Repeat("c", maxClientIDLength), map[string]bool{}
+	early := p.signedBy("app", "secret").ScopedClientID("c")
+	long, seen := strings.Repeat("c", maxClientIDLength), map[string]bool{}
 	for _, id := range []string{
-		early, p.signedBy("", "").ScopedClientID("app/c"), p.signedBy("", "").ScopedClientID("c"), p.signedBy("ap", "").ScopedClientID("p/c"),
+		early, p.signedBy("", "").ScopedClientID("app/c"), p.signedBy("", "").ScopedClientID("c"),
+		p.signedBy("ap", "").ScopedClientID("p/c"),
 		p.signedBy("app", "").ScopedClientID(long), p.signedBy("other", "").ScopedClientID(long),
 	} {
 		if seen[id] || len(id) > maxClientIDLength {

@@ -12,7 +12,8 @@ import (
 )
 
 // ErrTooManyAdminCalls refuses a call before it has done anything.
-var ErrTooManyAdminCalls = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_ADMIN_CALLS", "too many admin calls are under way").
+var ErrTooManyAdminCalls = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_ADMIN_CALLS",
+	"too many admin calls are under way").
 	WithRemedy("make fewer calls at a time, close streams that you do not need, or ask another proxy").
 	WithRetry(200 * time.Millisecond)
 

@@ -37,7 +37,7 @@ type relayedFrame struct {
 type clients struct {
 	mu             sync.Mutex
 	byID           connsByName
-	byReplyID      connsByName // by the id under which a client gets replies (access.Caller.Own)
+	byReplyID      connsByName // by the id under which a client gets replies (Caller.ScopedClientID)
 	ids            map[*conn]clientIDs
 	pendingAnswers map[string]chan relayedFrame // for answers from other proxies, by the request's random token
 }

@@ -178,7 +178,9 @@ func (s *Server) unregister(ctx context.Context, r *Request) (Answer, error) {
 	if group := r.Fields["producerGroup"]; group != "" {
 		s.leaveProducerGroup(r.conn, group)
 		if IsProducerGroup(group) {
-			r.conn.announceDepartureAsync(&configsyncv1.ClientNote{ClientId: r.Caller.ScopedClientID(id), LeftProducerGroup: group})
+			r.conn.announceDepartureAsync(&configsyncv1.ClientNote{
+				ClientId: r.Caller.ScopedClientID(id), LeftProducerGroup: group,
+			})
 		}
 	}
 	if group := r.Fields["consumerGroup"]; group != "" {

@@ -244,7 +244,8 @@ func (x *pendingSend) store() error {
 	if err == nil {
 		x.results, err = b.StoreBatch(x.ctx, x.queueID, x.batch, b.Down() && x.topic.CanSendElsewhere(b.Broker))
 	}
-	if !route.IsFinalOutcome(x.results, err) && x.mayBeOneWay() && !needsItsQueue(x.batch) && x.topic.CanSendElsewhere(b.Broker) {
+	if !route.IsFinalOutcome(x.results, err) && x.mayBeOneWay() && !needsItsQueue(x.batch) &&
+		x.topic.CanSendElsewhere(b.Broker) {
 		x.results, err = b.divert(x.ctx, x.topic, x.queueID, x.batch)
 	}
 	return err

@@ -136,7 +136,8 @@ func TestReadableLeavesOutWhatMayNotBeRead(t *testing.T) {
 	r.addTopic("a", "half", "NORMAL", writeOnly)
 	r.addTopic("b", "half", "NORMAL", readWrite)
 	r.know("half", 2)
-	if topic, err := r.Readable(t.Context(), "half"); err != nil || len(topic.QueueDatas) != 1 || topic.QueueDatas[0].Name != "b" {
+	if topic, err := r.Readable(t.Context(), "half"); err != nil ||
+		len(topic.QueueDatas) != 1 || topic.QueueDatas[0].Name != "b" {
 		t.Errorf("%+v, %v", topic.QueueDatas, err)
 	}
 	for name, want := range map[string]error{"closed": errNotReadable, "missing": route.ErrNoTopic} {

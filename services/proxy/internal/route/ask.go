@@ -58,7 +58,9 @@ func (b *Broker) find(ctx context.Context, name string, f freshness) (found brok
 
 // findAll returns the entries of a topic in all broker groups. The arguments are as for Cluster.findFor.
 func (c *Cluster) findAll(ctx context.Context, name string, f freshness, only *Broker) []brokerTopic {
-	all, _ := AskAll(c.brokers, func(b *Broker) (brokerTopic, error) { return b.find(ctx, name, c.freshnessFor(b, f, only)), nil })
+	all, _ := AskAll(c.brokers, func(b *Broker) (brokerTopic, error) {
+		return b.find(ctx, name, c.freshnessFor(b, f, only)), nil
+	})
 	return all
 }
 

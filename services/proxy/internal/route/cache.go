@@ -173,7 +173,8 @@ func (c *cache[E]) loadCached(name string, f freshness) (cached[E], bool) {
 
 // mustWait reports whether a caller waits for the lookup that is running.
 func (e cached[E]) mustWait(f freshness, now time.Time) bool {
-	wanted := f == freshIfQuick || f == recentlyCached && now.Sub(e.lookedUpAt) > staleAge || f == cachedOrFirstLookup && !e.known
+	wanted := f == freshIfQuick || f == recentlyCached && now.Sub(e.lookedUpAt) > staleAge ||
+		f == cachedOrFirstLookup && !e.known
 	// An old failure says nothing about the present, and a client keeps an incomplete route for 30 s.
 	maySucceed := e.err == nil || f == freshIfQuick && now.Sub(e.lookedUpAt) > lookupTimeout+staleAge
 	return e.running != nil && (f == alwaysFresh || wanted && maySucceed)

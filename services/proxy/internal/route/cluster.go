@@ -92,13 +92,14 @@ func (b *Broker) InLongOutage() bool {
 	return b.Down() && at != nil && time.Since(*at) > ElectionTime
 }
 
-// DownForAllProxies reports whether the broker group is in a long outage, and no other proxy is known to reach its master.
+// DownForAllProxies reports whether the broker group is in a long outage, and no other proxy is known to reach its
+// master.
 func (b *Broker) DownForAllProxies() bool {
 	return b.InLongOutage() && !b.health.reachedByOthers.Load()
 }
 
-// RecoveredAt returns when the broker group's last long outage ended. It returns the present time during such an outage, and
-// the zero time if there was none.
+// RecoveredAt returns when the broker group's last long outage ended. It returns the present time during such an
+// outage, and the zero time if there was none.
 func (b *Broker) RecoveredAt() time.Time {
 	if b.InLongOutage() {
 		return time.Now()

@@ -11,11 +11,11 @@ import (
 
 type subscription struct{ group, topic string }
 
-// AlignConsumeStart comes before a consumer group reads a topic at b. If the group is new only there, as when the topic was
-// extended to b or another proxy did not know b, it gets all that b has stored since it started elsewhere. By b's own
-// rule it could start at the end, and skip messages. A broker group in which no config sync node leads is not asked;
-// the time that it has reported earlier counts instead. So that time is fetched even while only one broker group has
-// the topic.
+// AlignConsumeStart comes before a consumer group reads a topic at b. If the group is new only there, as when the topic
+// was extended to b or another proxy did not know b, it gets all that b has stored since it started elsewhere. By b's
+// own rule it could start at the end, and skip messages. A broker group in which no config sync node leads is not
+// asked; the time that it has reported earlier counts instead. So that time is fetched even while only one broker group
+// has the topic.
 func (c *Cluster) AlignConsumeStart(ctx context.Context, b *Broker, t Topic, group string) error {
 	if len(c.brokers) < 2 {
 		return nil
@@ -65,9 +65,9 @@ func (b *Broker) cachedStart(key subscription) (cachedStart, bool) {
 	return kept, known
 }
 
-// RecordOldMessages is called before a classic consumer reads or commits at b. If its group is new to the topic, the other
-// broker groups record which queues have old messages now, as b does itself. AlignConsumeStart leaves these queues to their
-// consumers, which may come much later. A broker group without such a record is read from its start.
+// RecordOldMessages is called before a classic consumer reads or commits at b. If its group is new to the topic, the
+// other broker groups record which queues have old messages now, as b does itself. AlignConsumeStart leaves these
+// queues to their consumers, which may come much later. A broker group without such a record is read from its start.
 func (c *Cluster) RecordOldMessages(ctx context.Context, b *Broker, topic, group string) error {
 	key := subscription{group, topic}
 	if kept, known := b.cachedStart(key); known && kept.isCurrent() {

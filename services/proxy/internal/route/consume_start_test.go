@@ -35,7 +35,8 @@ func twoBrokers(t *testing.T, a, b []string) *Cluster {
 // The fake config sync nodes do not have the call, like those of release 2: each group then starts by its own rule.
 func TestAlignStartBesideRelease2(t *testing.T) {
 	c := twoBrokers(t, configtest.Start(t, 1).Addrs(), configtest.Start(t, 1).Addrs())
-	b, topic := c.brokers[0], Topic{Name: "orders", QueueDatas: []QueueData{{Broker: c.brokers[0]}, {Broker: c.brokers[1]}}}
+	b := c.brokers[0]
+	topic := Topic{Name: "orders", QueueDatas: []QueueData{{Broker: b}, {Broker: c.brokers[1]}}}
 	if err := c.AlignConsumeStart(t.Context(), b, topic, "billing"); err != nil {
 		t.Errorf("at the broker group itself: %v", err)
 	}
@@ -93,7 +94,8 @@ func TestAGroupIsAlignedAgainInATopicThatWasDeletedAndCreated(t *testing.T) {
 	var later, first startKeeper
 	later.started.Store(new(int64(1000)))
 	c := twoBrokers(t, later.serve(t), first.serve(t))
-	b, topic := c.brokers[0], Topic{Name: "orders", QueueDatas: []QueueData{{Broker: c.brokers[0]}, {Broker: c.brokers[1]}}}
+	b := c.brokers[0]
+	topic := Topic{Name: "orders", QueueDatas: []QueueData{{Broker: b}, {Broker: c.brokers[1]}}}
 	if err := c.AlignConsumeStart(t.Context(), b, topic, "billing"); err != nil {
 		t.Fatal(err)
 	}

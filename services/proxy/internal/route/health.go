@@ -48,8 +48,8 @@ type health struct {
 	withoutTable atomic.Int64
 }
 
-// masterReport is the last time at which a storage has said that a master serves. It goes on saying so for timeout after
-// the master's loss.
+// masterReport is the last time at which a storage has said that a master serves. It goes on saying so for timeout
+// after the master's loss.
 type masterReport struct {
 	at      time.Time
 	timeout time.Duration

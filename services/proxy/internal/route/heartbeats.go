@@ -18,8 +18,8 @@ type heartbeat struct {
 	startedAt time.Time
 }
 
-// heartbeats has the latest heartbeats of a broker group's storages, or of its config sync nodes. They spare a poll that
-// would find nothing new. They never choose a master: after any change or silence, a poll decides.
+// heartbeats has the latest heartbeats of a broker group's storages, or of its config sync nodes. They spare a poll
+// that would find nothing new. They never choose a master: after any change or silence, a poll decides.
 type heartbeats struct {
 	nodes      []string
 	masterSeen syncx.Wakeup // A node has said that it leads.
@@ -48,8 +48,8 @@ func (cs *heartbeats) record(addr string, c heartbeat) {
 	}
 }
 
-// confirmMaster waits for the master's next heartbeat, for PollInterval at most. It reports whether all nodes have lately
-// repeated their roles, and only that master leads.
+// confirmMaster waits for the master's next heartbeat, for PollInterval at most. It reports whether all nodes have
+// lately repeated their roles, and only that master leads.
 func (cs *heartbeats) confirmMaster(ctx context.Context, master string) bool {
 	select {
 	case <-cs.masterSeen:

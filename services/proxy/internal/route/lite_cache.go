@@ -63,8 +63,8 @@ func (c *homeCache) forget(parent, name string) {
 	delete(c.homes, homeKeyOf(parent, name))
 }
 
-// mayCacheHome reports whether a home may be cached. It may not if the lite topic could expire meanwhile and begin again
-// elsewhere, or if another proxy may still be sending to another part. An expiry of 0 is none.
+// mayCacheHome reports whether a home may be cached. It may not if the lite topic could expire meanwhile and begin
+// again elsewhere, or if another proxy may still be sending to another part. An expiry of 0 is none.
 func mayCacheHome(home *litehome.Part, candidates []litehome.Candidate, expiry time.Duration, now time.Time) bool {
 	const span = homeCacheTime + clockMargin
 	idle := func(p *litehome.Part) time.Duration { return now.Sub(time.UnixMilli(p.LastStored)) }

@@ -44,8 +44,8 @@ func (s QueueData) keepsLiteTopics() bool {
 
 // hashedHome returns the broker group in which a new lite topic of this name begins. Some group must take sends.
 func (t Topic) hashedHome(name string) QueueData {
-	data, _ := nthSendQueue(t.QueueDatas, rocketmq.KeyQueue(name, countSendQueues(t.QueueDatas)))
-	return data
+	target, _ := nthSendQueue(t.QueueDatas, rocketmq.KeyQueue(name, countSendQueues(t.QueueDatas)))
+	return target
 }
 
 // CachedLiteHome is like LiteHome, but returns false instead of asking the storages.

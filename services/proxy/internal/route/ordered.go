@@ -21,8 +21,8 @@ import (
 // Each broker group keeps, with such a topic, copies of the other groups' queue counts. Proxies write these copies, as
 // only proxies know all groups, and read them while a group does not answer.
 
-// useCopiedQueueCounts completes t with the copied queue counts of the broker groups that have not just answered. unknown has an
-// error for each of them that has never answered.
+// useCopiedQueueCounts completes t with the copied queue counts of the broker groups that have not just answered.
+// unknown has an error for each of them that has never answered.
 func (t *Topic) useCopiedQueueCounts(unknown []error) {
 	var stale []*Broker
 	for i, b := range t.unanswered {
@@ -37,9 +37,9 @@ func (t *Topic) useCopiedQueueCounts(unknown []error) {
 	t.stale = stale
 }
 
-// useCopiedCountsOf gives t the queue counts of b that another broker group has copied, and reports whether there is a copy. A
-// copy may be newer than what b last said to this proxy. If its holder has not just answered either, it counts only if
-// b is unknown. The copies of a slave that has been away never count.
+// useCopiedCountsOf gives t the queue counts of b that another broker group has copied, and reports whether there is a
+// copy. A copy may be newer than what b last said to this proxy. If its holder has not just answered either, it counts
+// only if b is unknown. The copies of a slave that has been away never count.
 func (t *Topic) useCopiedCountsOf(b *Broker, unknown bool) bool {
 	var from *config.Topic
 	var copied *config.Elsewhere
@@ -57,7 +57,8 @@ func (t *Topic) useCopiedCountsOf(b *Broker, unknown bool) bool {
 		return strings.Compare(s.Name, name)
 	})
 	if !there {
-		t.QueueDatas = slices.Insert(t.QueueDatas, at, QueueData{Config: &config.Topic{Name: t.Name, Attributes: from.GetAttributes()}})
+		t.QueueDatas = slices.Insert(t.QueueDatas, at,
+			QueueData{Config: &config.Topic{Name: t.Name, Attributes: from.GetAttributes()}})
 	}
 	e := proto.CloneOf(t.QueueDatas[at].Config)
 	e.ReadQueues, e.WriteQueues, e.Perm = copied.GetReadQueues(), copied.GetWriteQueues(), new(copied.GetPerm())
@@ -107,8 +108,8 @@ func withRoutePerm(e *config.Topic, wiped bool) *config.Topic {
 	return e
 }
 
-// copyQueueCounts copies each broker group's queue counts of a topic to the other groups. entries has the topic by broker group,
-// and nil where a group lacks it.
+// copyQueueCounts copies each broker group's queue counts of a topic to the other groups. entries has the topic by
+// broker group, and nil where a group lacks it.
 func (c *Cluster) copyQueueCounts(ctx context.Context, entries map[string]*config.Topic) error {
 	return cmp.Or(DoAll(c.brokers, func(b *Broker) error {
 		if entries[b.Name] == nil || len(entries) == 1 {
@@ -121,8 +122,8 @@ func (c *Cluster) copyQueueCounts(ctx context.Context, entries map[string]*confi
 	})...)
 }
 
-// keepQueueCountsCopied copies the queue counts of ordered topics after each change, until ctx ends. That covers the topics for
-// which no client asks before an outage.
+// keepQueueCountsCopied copies the queue counts of ordered topics after each change, until ctx ends. That covers the
+// topics for which no client asks before an outage.
 func (c *Cluster) keepQueueCountsCopied(ctx context.Context) {
 	// Large tables that change all the time are read during a tenth of the time at most.
 	const idleFactor = 10
@@ -156,8 +157,8 @@ func (c *Cluster) topicTableVersions(ctx context.Context) []*config.Version {
 	return all
 }
 
-// copyAllQueueCounts copies the queue counts of all ordered topics among the broker groups that have a leader. It also finds the
-// parents of lite topics.
+// copyAllQueueCounts copies the queue counts of all ordered topics among the broker groups that have a leader. It also
+// finds the parents of lite topics.
 func (c *Cluster) copyAllQueueCounts(ctx context.Context, versions []*config.Version) (failed error) {
 	tables, names := map[string]map[string]*config.Topic{}, map[string]bool{}
 	for i, b := range c.brokers {

@@ -21,7 +21,8 @@ const (
 )
 
 // ErrBrokerPermission says that the brokerPermission of a broker group forbids a request.
-var ErrBrokerPermission = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION", "brokerPermission forbids the request").
+var ErrBrokerPermission = errdefs.New(errdefs.PermissionDenied, "NO_PERMISSION",
+	"brokerPermission forbids the request").
 	WithRemedy("permit it: `mqadmin updateBrokerConfig -b ADDRESS -k brokerPermission -v 6`")
 
 // restriction is the permissions that an operator has taken from a broker group. The zero value restricts nothing.
@@ -71,8 +72,8 @@ func (b *Broker) saveRestriction(ctx context.Context, c restriction) (err error)
 	return nil
 }
 
-// WipeWritePerm takes the permission to write from the group's queues in the routes of all proxies. As in RocketMQ its topics
-// stay as they are, so it still stores what is sent to it.
+// WipeWritePerm takes the permission to write from the group's queues in the routes of all proxies. As in RocketMQ its
+// topics stay as they are, so it still stores what is sent to it.
 func (b *Broker) WipeWritePerm(ctx context.Context) error {
 	return b.saveRestriction(ctx, restriction{writeWiped: true, deniedPerm: b.restriction(ctx, alwaysFresh).deniedPerm})
 }

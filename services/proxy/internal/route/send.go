@@ -70,18 +70,18 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 	batch.ShardKey = rand.Uint32()
 	if batch.Key != "" {
 		batch.ShardKey = uint32(xxhash.Sum64String(batch.Key))
-		data, queue := nthSendQueue(t.QueueDatas, rocketmq.KeyQueue(batch.Key, countSendQueues(t.QueueDatas)))
+		target, queue := nthSendQueue(t.QueueDatas, rocketmq.KeyQueue(batch.Key, countSendQueues(t.QueueDatas)))
 		if batch.Lite && c.NeedsLiteLookup(t) {
 			home, err := c.LiteHome(ctx, t, batch.Key)
 			if err != nil {
 				return nil, nil, err
 			}
-			if home.Broker != data.Broker {
-				data, queue = home, rocketmq.KeyQueue(batch.Key, home.QueuesInUse())
+			if home.Broker != target.Broker {
+				target, queue = home, rocketmq.KeyQueue(batch.Key, home.QueuesInUse())
 			}
 		}
-		results, err := data.Put(ctx, queue, batch, false)
-		return data.Broker, results, err
+		results, err := target.Put(ctx, queue, batch, false)
+		return target.Broker, results, err
 	}
 	round := c.roundRobin[xxhash.Sum64String(t.Name)%uint64(len(c.roundRobin))].Add(1)
 	if len(t.QueueDatas) == 1 {
@@ -92,7 +92,8 @@ func (c *Cluster) Send(ctx context.Context, t Topic, batch Batch) (*Broker, []*c
 	return c.sendToAnyGroup(ctx, t, round, batch)
 }
 
-// resolveForSend returns a topic with the broker groups among which a send may choose. At least one of them takes sends.
+// resolveForSend returns a topic with the broker groups among which a send may choose. At least one of them takes
+// sends.
 func (c *Cluster) resolveForSend(ctx context.Context, t Topic, hasKey bool) (Topic, error) {
 	// The queue of a key depends on all queues, and so does a refusal.
 	if t.incomplete != nil && (hasKey || countSendQueues(t.QueueDatas) == 0) || len(t.stale) > 0 && hasKey {
@@ -120,16 +121,18 @@ func (c *Cluster) resolveForSend(ctx context.Context, t Topic, hasKey bool) (Top
 	return t, nil
 }
 
-// sendToAnyGroup tries the broker groups, the healthiest first. While none has a master it keeps trying each in turn, unless
-// all were in a long outage when the send came.
-func (c *Cluster) sendToAnyGroup(ctx context.Context, t Topic, round uint32, batch Batch) (*Broker, []*client.Result, error) {
+// sendToAnyGroup tries the broker groups, the healthiest first. While none has a master it keeps trying each in turn,
+// unless all were in a long outage when the send came.
+func (c *Cluster) sendToAnyGroup(
+	ctx context.Context, t Topic, round uint32, batch Batch,
+) (*Broker, []*client.Result, error) {
 	pause := backoff.Backoff{Min: 20 * time.Millisecond, Max: 200 * time.Millisecond}
 	hopeless := !slices.ContainsFunc(t.QueueDatas, func(s QueueData) bool { return s.sendQueues > 0 && !s.InLongOutage() })
 	batch.Begin()
 	for left := t.QueueDatas; ; {
-		datas := healthiest(left)
-		b, queue := batch.chooseQueue(datas, round)
-		results, again, err := b.tryPut(ctx, queue, batch, len(datas) > 1)
+		groups := healthiest(left)
+		b, queue := batch.chooseQueue(groups, round)
+		results, again, err := b.tryPut(ctx, queue, batch, len(groups) > 1)
 		if !again {
 			return b, results, err
 		}
@@ -178,8 +181,8 @@ func (b *Broker) sendRank() int {
 	return 2
 }
 
-// tryPut puts without waiting for a master, and reports whether another broker group should get the batch. With spare, it
-// leaves half of the time for another broker group.
+// tryPut puts without waiting for a master, and reports whether another broker group should get the batch. With spare,
+// it leaves half of the time for another broker group.
 func (b *Broker) tryPut(
 	ctx context.Context, queue int32, batch Batch, spare bool,
 ) (results []*client.Result, again bool, err error) {
@@ -234,28 +237,28 @@ func (b *Broker) put(
 }
 
 // countSendQueues counts the queues that sends go to.
-func countSendQueues(datas []QueueData) (n int32) {
-	for _, s := range datas {
+func countSendQueues(groups []QueueData) (n int32) {
+	for _, s := range groups {
 		n += s.sendQueues
 	}
 	return n
 }
 
 // nthSendQueue returns the broker group and the id of the nth queue that takes sends, counted across the groups.
-func nthSendQueue(datas []QueueData, n int32) (QueueData, int32) {
-	for ; n >= datas[0].sendQueues; datas = datas[1:] {
-		n -= datas[0].sendQueues
+func nthSendQueue(groups []QueueData, n int32) (QueueData, int32) {
+	for ; n >= groups[0].sendQueues; groups = groups[1:] {
+		n -= groups[0].sendQueues
 	}
-	return datas[0], n
+	return groups[0], n
 }
 
 // chooseQueue returns the broker group and the queue of a batch without a key.
-func (batch *Batch) chooseQueue(datas []QueueData, round uint32) (*Broker, int32) {
-	data, queue := nthSendQueue(datas, int32(round%uint32(countSendQueues(datas))))
+func (batch *Batch) chooseQueue(groups []QueueData, round uint32) (*Broker, int32) {
+	target, queue := nthSendQueue(groups, int32(round%uint32(countSendQueues(groups))))
 	if batch.HasPriority {
-		queue = data.PriorityQueue(batch.Priority)
+		queue = target.PriorityQueue(batch.Priority)
 	}
-	return data.Broker, queue
+	return target.Broker, queue
 }
 
 // PriorityQueue returns the queue for a priority. It goes by the topic's entry, as a broker group stores sends even

@@ -63,8 +63,8 @@ func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) err
 // lastTryTimeout is the timeout of a put at a broker group that is known to have no master, in case one has just come.
 const lastTryTimeout = 250 * time.Millisecond
 
-// PreparePut fills in the first try of a put, and returns false if the batch is too large for that. The caller then starts
-// the try by Node.Start, and calls Put when it has ended.
+// PreparePut fills in the first try of a put, and returns false if the batch is too large for that. The caller then
+// starts the try by Node.Start, and calls Put when it has ended.
 func (b *Broker) PreparePut(ctx context.Context, queue int32, batch *Batch, first *node.Try) bool {
 	batch.Begin()
 	if put := batch.toPut(batch.retries(), queue); b.Node.Prepare(ctx, &put, first) {
@@ -112,7 +112,9 @@ func IsQueueRefusal(err error) bool {
 
 // Divert stores a batch in another broker group than the one that the client has chosen. It is for a client that would
 // not learn of a failure. The batches for one queue stay together, as the client may have chosen it by a key.
-func (c *Cluster) Divert(ctx context.Context, t Topic, from *Broker, queue int32, batch Batch) ([]*client.Result, error) {
+func (c *Cluster) Divert(
+	ctx context.Context, t Topic, from *Broker, queue int32, batch Batch,
+) ([]*client.Result, error) {
 	t.QueueDatas = slices.DeleteFunc(slices.Clone(t.QueueDatas), func(s QueueData) bool { return s.Broker == from })
 	_, results, err := c.sendToAnyGroup(ctx, t, uint32(max(queue, 0)), batch)
 	if err == nil && client.Stored(results[0].GetStatus()) {

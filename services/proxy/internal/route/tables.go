@@ -74,8 +74,8 @@ type Topic struct {
 	unwritable bool      // Routes show no permission to write.
 }
 
-// AcceptingQueues counts a broker group's queues, from 0 on, that take sends: also those which only an old route still has. A
-// topic that no broker group lets producers write to takes none, as no new route would help them.
+// AcceptingQueues counts a broker group's queues, from 0 on, that take sends: also those which only an old route still
+// has. A topic that no broker group lets producers write to takes none, as no new route would help them.
 func (t Topic) AcceptingQueues(s QueueData) int32 {
 	permits := func(s QueueData) bool { return s.Config.GetPerm()&permWrite != 0 }
 	switch old := s.Config.GetGrace().GetWriteQueues(); {
@@ -225,8 +225,8 @@ func (t *Topic) addBrokerGroup(b *Broker, e brokerTopic, unknown []error) []erro
 	return unknown
 }
 
-// freshnessAt returns how current a broker group's entry must be. Requests do not wait for a group that is down while others
-// serve.
+// freshnessAt returns how current a broker group's entry must be. Requests do not wait for a group that is down while
+// others serve.
 func (c *Cluster) freshnessAt(b *Broker, f freshness) freshness {
 	if f != alwaysFresh && b.Down() && slices.ContainsFunc(c.brokers, (*Broker).Up) {
 		return cachedOnly
@@ -320,7 +320,8 @@ func (c *Cluster) groupAt(ctx context.Context, b *Broker, name string, mayBeNew 
 	return b.groups.get(ctx, name, alwaysFresh)
 }
 
-// withoutInvalidSettings returns a group without the stored settings that have no effect, and that a new entry may not have.
+// withoutInvalidSettings returns a group without the stored settings that have no effect, and that a new entry may not
+// have.
 func withoutInvalidSettings(g *config.Group, field string) *config.Group {
 	g, known := proto.CloneOf(g), rocketmq.GroupAttributes()
 	maps.DeleteFunc(g.GetAttributes(), func(name, value string) bool {

@@ -19,11 +19,12 @@ func (t Topic) Ordered() bool {
 // permission, unless keys would move to other queues, or producers would see only "no route" in place of the reason.
 func (t Topic) ShowsWritable(s QueueData) bool {
 	spare := func(other QueueData) bool { return other.Writable > 0 && !other.InLongOutage() }
-	return s.Writable > 0 && !t.unwritable && (!s.InLongOutage() || t.Ordered() || !slices.ContainsFunc(t.QueueDatas, spare))
+	return s.Writable > 0 && !t.unwritable &&
+		(!s.InLongOutage() || t.Ordered() || !slices.ContainsFunc(t.QueueDatas, spare))
 }
 
-// CanSendElsewhere reports whether a send for b may go to another broker group, and one that takes it may be up. Just after the
-// proxy's start a broker group has not been polled yet, and a one-way send must not be lost for that.
+// CanSendElsewhere reports whether a send for b may go to another broker group, and one that takes it may be up. Just
+// after the proxy's start a broker group has not been polled yet, and a one-way send must not be lost for that.
 func (t Topic) CanSendElsewhere(b *Broker) bool {
 	spare := func(other QueueData) bool { return other.Broker != b && other.Writable > 0 && !other.Down() }
 	return slices.ContainsFunc(t.QueueDatas, spare) && !t.Ordered()
