@@ -257,7 +257,8 @@ func (a *app) openQueues() error {
 	c := a.cfg
 	var err error
 	a.queues, err = queue.Open(a.fs, c.StorePathRootDir, queue.Options{
-		FileSize: int64(c.MappedFileSizeConsumeQueue), Clean: a.recovery.Clean, FromRocketMQ: a.recovery.Taken, Checkpoint: a.log.Checkpoint(),
+		FileSize: int64(c.MappedFileSizeConsumeQueue), Clean: a.recovery.Clean,
+		FromRocketMQ: a.recovery.Taken, Checkpoint: a.log.Checkpoint(),
 		Light: c.EnableLmq, Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "consumequeue"),
 		Deleted: a.newDeletions().deleted, MaxUnwritten: maxUnwrittenUnits,
 	})
@@ -456,7 +457,9 @@ func (a *app) openServer() error {
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,
-		&rpc.Replication{Handler: a.role, Starts: a.queueStarts, Versions: a.configLink, Master: a.role, ArchivedRange: a.peers.ArchivedRange})
+		&rpc.Replication{
+			Handler: a.role, Starts: a.queueStarts, Versions: a.configLink, Master: a.role, ArchivedRange: a.peers.ArchivedRange,
+		})
 	storagev1.RegisterWitnessServiceServer(a.server, &rpc.Witness{Keeper: a.witness, Certificates: a.certs.Expiring})
 	return nil
 }

@@ -35,7 +35,8 @@ var errArchiveNeeded = errdefs.New(errdefs.FailedPrecondition, "ARCHIVE_NEEDED",
 // checkParents refuses a restored folder without the archive that has its older messages. A folder that has an archived
 // range has been in use, so its node starts, and only the readers of those messages wait.
 func (a *app) checkParents() error {
-	if _, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, archivedrange.File)); err == nil || a.cfg.Archive.URL != "" {
+	_, err := a.fs.Stat(filepath.Join(a.cfg.StorePathRootDir, archivedrange.File))
+	if err == nil || a.cfg.Archive.URL != "" {
 		return nil
 	}
 	file := filepath.Join(a.cfg.StorePathRootDir, parents.File)

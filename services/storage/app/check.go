@@ -61,7 +61,8 @@ func runCheck(ctx context.Context, fsys vfs.FS, c *Config, args []string, out, t
 	}
 	p := &printer{out: out, term: term, json: asJSON, form: form}
 	began := time.Now()
-	r, err := offline.Check(ctx, fsys, dir, offline.Options{Levels: c.levels, Run: vfs.Run(dir), Now: began, Emit: p.finding, Progress: p.progress})
+	r, err := offline.Check(ctx, fsys, dir,
+		offline.Options{Levels: c.levels, Run: vfs.Run(dir), Now: began, Emit: p.finding, Progress: p.progress})
 	p.clear()
 	if err != nil {
 		return err

@@ -227,7 +227,8 @@ func knownDamage(k check.KnownDamage) *storagev1.KnownDamage {
 	}
 	out := &storagev1.KnownDamage{Records: k.Records, Units: k.Units}
 	for _, p := range k.Places {
-		out.Places = append(out.Places, &storagev1.DamagedPlace{FromOffset: p.From, ToOffset: p.To, Unit: p.Unit, FoundBy: p.FoundBy})
+		out.Places = append(out.Places,
+			&storagev1.DamagedPlace{FromOffset: p.From, ToOffset: p.To, Unit: p.Unit, FoundBy: p.FoundBy})
 	}
 	return out
 }

@@ -18,7 +18,8 @@ func (l *Log) Overwrite(offset int64, data []byte, keep int64) (overwrite.Result
 	r := overwrite.Repair{From: offset, To: offset + int64(len(data)), Data: data}
 	f := l.queue.Find(offset)
 	if f == nil || r.To > f.End() || r.To > l.Flushed().Load() {
-		return overwrite.Result{}, ErrOutOfRange.With("offset", offset).With("to", r.To).With("first", l.FirstOffset()).With("end", l.End())
+		return overwrite.Result{}, ErrOutOfRange.With("offset", offset).With("to", r.To).
+			With("first", l.FirstOffset()).With("end", l.End())
 	}
 	d, fatal, err := l.writer.Overwrite(f, r, keep)
 	if fatal {

@@ -254,7 +254,8 @@ func TestRepairNotes(t *testing.T) {
 	closeLog(t, l, true)
 
 	// A broken note is dropped.
-	if err := durable.WriteFile(fsys, filepath.Join(root, overwrite.IntentFile), []byte("tandem1 00000000 3\nabc")); err != nil {
+	if err := durable.WriteFile(fsys, filepath.Join(root, overwrite.IntentFile),
+		[]byte("tandem1 00000000 3\nabc")); err != nil {
 		t.Fatal(err)
 	}
 	l, _ = open(t, fsys, options())

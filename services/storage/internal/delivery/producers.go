@@ -110,7 +110,9 @@ func (ps *producers) add(st *stream, c Checker) error {
 			WithRemedy("spread the producers over more streams")
 	}
 	ps.numbered++
-	p := &producer{id: id, groups: groups, possible: possible, marksAnswers: c.MarksAnswers, stream: st, number: ps.numbered}
+	p := &producer{
+		id: id, groups: groups, possible: possible, marksAnswers: c.MarksAnswers, stream: st, number: ps.numbered,
+	}
 	st.producers[id], st.registered = p, st.registered+size
 	if id != "" {
 		ps.byID[id] = append(ps.byID[id], p)

@@ -82,7 +82,8 @@ func (f TimerFiles) List(last waiting.Entry, now time.Time, each func(AddTimer) 
 	return f.writeCheck(last.QueueOffset+1, now)
 }
 
-// keepFileSize returns the length of the list's files and records it; without a list, the length that was recorded last.
+// keepFileSize returns the length of the list's files and records it; without a list, the length that was recorded
+// last.
 func (f TimerFiles) keepFileSize() (int64, error) {
 	const least = unitSize + blankSize
 	text, _ := durable.ReadFile(f.FS, f.path(timerSize)) // most folders have none

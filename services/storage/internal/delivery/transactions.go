@@ -102,7 +102,8 @@ func (s *Service) end(ctx context.Context, e Ending) error {
 	return nil
 }
 
-// commitRecord returns the record that delivers a half message. It also reads the earlier commits that isDuplicate needs.
+// commitRecord returns the record that delivers a half message. It also reads the earlier commits that isDuplicate
+// needs.
 func (s *Service) commitRecord(ctx context.Context, t *term, r waiting.Record, checked bool) (record.Draft, error) {
 	d, err := s.deliveryDraft(ctx, r)
 	if err != nil {

@@ -34,8 +34,8 @@ var ErrFileSize = errdefs.New(errdefs.FailedPrecondition, "FILE_SIZE_DIFFERS", "
 	WithRemedy("set mappedFileSizeCommitLog to the broker's and start again in an empty folder")
 
 // Log is the commit log. View's bytes lie inside one file, end at Written at the latest and are valid until release is
-// called, exactly once. The watermarks are replaced when the log is truncated; the old ones are closed with watermark.ErrTruncated
-// after that.
+// called, exactly once. The watermarks are replaced when the log is truncated; the old ones are closed with
+// watermark.ErrTruncated after that.
 type Log interface {
 	Viewer
 	// OwnFrom returns the offset from which on this process made all records itself.
@@ -87,7 +87,8 @@ type Options struct {
 	// Observe sees each message that gets a unit, at its log offset, by the goroutine that dispatches; it keeps nothing of
 	// the view. May be nil.
 	Observe func(offset int64, v *record.View)
-	// OnDamage is called for each bad record that is skipped, with the offset at which the next valid one begins. May be nil.
+	// OnDamage is called for each bad record that is skipped, with the offset at which the next valid one begins. May be
+	// nil.
 	OnDamage func(offset, next int64)
 	// OnSuspect is called where an index finds no record, and for a bad record at the end of the log. It must not block.
 	// May be nil.
@@ -144,8 +145,8 @@ func New(o Options, log Log, queues Queues) (*Dispatcher, error) {
 	return d, nil
 }
 
-// Dispatched returns the watermark of the log offset below which every message is in its queue. It is replaced, and the old
-// one closed with watermark.ErrTruncated, when the log is truncated below it.
+// Dispatched returns the watermark of the log offset below which every message is in its queue. It is replaced, and the
+// old one closed with watermark.ErrTruncated, when the log is truncated below it.
 func (d *Dispatcher) Dispatched() *watermark.Mark {
 	d.markMu.Lock()
 	defer d.markMu.Unlock()
@@ -153,7 +154,8 @@ func (d *Dispatcher) Dispatched() *watermark.Mark {
 }
 
 // CatchUp dispatches what lies completely below the log offset to, which must not exceed Readable. A master calls it before
-// it takes puts, as the lengths of the queues are not known before. It returns early, without an error, only at a bad record with nothing valid behind.
+// it takes puts, as the lengths of the queues are not known before. It returns early, without an error, only at a bad
+// record with nothing valid behind.
 func (d *Dispatcher) CatchUp(ctx context.Context, to int64) error {
 	for ctx.Err() == nil {
 		if more, err := d.dispatchWindow(to); err != nil || !more {

@@ -62,7 +62,8 @@ func (d *Dispatcher) mayCross(b []byte, to, end int64) (need int64, err error) {
 	return to + 1, nil
 }
 
-// tooLong reports whether a valid record of size bytes at pos leaves no room for the filler that each file of a broker ends with.
+// tooLong reports whether a valid record of size bytes at pos leaves no room for the filler that each file of a broker
+// ends with.
 func (d *Dispatcher) tooLong(size int) bool {
 	return d.o.ForeignFiles && d.pos+int64(size) > d.fileEnd(d.pos)-record.BlankSize
 }

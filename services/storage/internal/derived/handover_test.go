@@ -89,7 +89,8 @@ func hand(t *testing.T, fsys *memfs.FS) (*handed, *commitlog.Recovery) {
 	check(t, err)
 	h.log = l
 	h.q = openQueues(t, fsys, "/s", queue.Options{
-		FileSize: queueFileSize, Clean: r.Clean, FromRocketMQ: r.Taken, Checkpoint: l.Checkpoint(), FlushInterval: 5 * time.Second,
+		FileSize: queueFileSize, Clean: r.Clean, FromRocketMQ: r.Taken, Checkpoint: l.Checkpoint(),
+		FlushInterval: 5 * time.Second,
 	})
 	h.d = newDispatcher(t, l, h.q)
 	l.SetReadable(l.End()) // only now are the next queue offsets known

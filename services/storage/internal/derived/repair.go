@@ -13,8 +13,8 @@ import (
 
 // UnitRepairer writes single units again.
 type UnitRepairer interface {
-	// Repair writes u in its place, unless it is there, and reports whether it did. keep says of another unit that is there
-	// whether it has to stay.
+	// Repair writes u in its place, unless it is there, and reports whether it did. keep says of another unit that is
+	// there whether it has to stay.
 	Repair(topic []byte, queueID int32, queueOffset int64, u queue.Unit, keep func(queue.Unit) bool) (bool, error)
 	// RepairLite is Repair for the queue of a lite topic, and RepairExpiry obeys a record with which such queues end.
 	RepairLite(topic []byte, queueOffset int64, u queue.Unit, storeTime int64, keep func(queue.Unit) bool) (bool, error)

@@ -320,7 +320,7 @@ func (d *Dispatcher) skipDamage(to int64, cause error) (need int64, err error) {
 		return 0, err
 	}
 	if next == none {
-		if d.bad.isNew { // The next message, which lets Bad be called, may be far off.
+		if d.bad.isNew { // The next message, which lets OnDamage be called, may be far off.
 			d.suspect(d.pos)
 		}
 		return to + 1, nil

@@ -44,7 +44,9 @@ func (c *ArchivedRangeCarrier) FollowersWithoutArchive() (addresses []string) {
 }
 
 // wrapServer returns a follower's stream with the archived range added. The caller calls stop before it returns.
-func (c *ArchivedRangeCarrier) wrapServer(req *storagev1.FollowRequest, stream followServer) (_ followServer, stop func()) {
+func (c *ArchivedRangeCarrier) wrapServer(
+	req *storagev1.FollowRequest, stream followServer,
+) (_ followServer, stop func()) {
 	if c == nil {
 		return stream, func() {}
 	}

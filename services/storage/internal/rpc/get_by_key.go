@@ -14,7 +14,9 @@ import (
 )
 
 // GetByKey implements MessageService.
-func (s *MessageServer) GetByKey(ctx context.Context, req *storagev1.GetByKeyRequest) (*storagev1.GetByKeyResponse, error) {
+func (s *MessageServer) GetByKey(
+	ctx context.Context, req *storagev1.GetByKeyRequest,
+) (*storagev1.GetByKeyResponse, error) {
 	limits, err := s.getOf(req.GetTopic(), 0, 0, "", req.GetMaxMessages(), req.GetMaxBytes())
 	if err != nil {
 		return nil, err

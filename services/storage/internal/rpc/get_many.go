@@ -19,7 +19,9 @@ const (
 )
 
 // GetMany implements MessageService.
-func (s *MessageServer) GetMany(ctx context.Context, req *storagev1.GetManyRequest) (*storagev1.GetManyResponse, error) {
+func (s *MessageServer) GetMany(
+	ctx context.Context, req *storagev1.GetManyRequest,
+) (*storagev1.GetManyResponse, error) {
 	return s.getMany(ctx, authz.From(ctx), req, replyLayout(ctx))
 }
 

@@ -31,7 +31,9 @@ func (s *MessageServer) FindTopics(
 }
 
 // GetHeads implements MessageService.
-func (s *MessageServer) GetHeads(ctx context.Context, req *storagev1.GetHeadsRequest) (*storagev1.GetHeadsResponse, error) {
+func (s *MessageServer) GetHeads(
+	ctx context.Context, req *storagev1.GetHeadsRequest,
+) (*storagev1.GetHeadsResponse, error) {
 	if n := len(req.GetPositions()); n == 0 || n > maxHeads {
 		return nil, errdefs.Invalid("positions", "has %d, not 1 to %d", n, maxHeads)
 	}

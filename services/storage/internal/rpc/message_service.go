@@ -83,7 +83,8 @@ type MessageServer struct {
 // Room that a reply keeps for everything that is not record bytes, bytes.
 const replyRoom = 64 << 10
 
-// NewMessageServer makes the service. dispatched is the mark of what is built into queues; maxReply is the largest reply, bytes.
+// NewMessageServer makes the service. dispatched is the mark of what is built into queues; maxReply is the largest
+// reply, bytes.
 func NewMessageServer(s Store, dispatched func() *watermark.Mark, maxReply int) *MessageServer {
 	return &MessageServer{
 		store: s, dispatched: dispatched, maxReply: maxReply, unpacking: semaphore.NewWeighted(packedbatch.Room),
@@ -154,7 +155,9 @@ func hintsOf(hints []store.SlaveHint) (out []*storagev1.SlaveHint) {
 }
 
 // GetStream implements MessageService.
-func (s *MessageServer) GetStream(req *storagev1.GetStreamRequest, stream grpc.ServerStreamingServer[storagev1.GetStreamResponse]) error {
+func (s *MessageServer) GetStream(
+	req *storagev1.GetStreamRequest, stream grpc.ServerStreamingServer[storagev1.GetStreamResponse],
+) error {
 	g, err := s.getOf(req.GetTopic(), req.GetQueueId(), req.GetQueueOffset(), req.GetTagFilter(), req.GetMaxMessages(), req.GetMaxBytes())
 	if err != nil {
 		return err
@@ -208,7 +211,9 @@ var errOffsetOutside = errdefs.New(errdefs.OutOfRange, "QUEUE_OFFSET_OUTSIDE", "
 	WithField("queue_offset").WithRemedy("read between min and max")
 
 // GetByOffset implements MessageService.
-func (s *MessageServer) GetByOffset(ctx context.Context, req *storagev1.GetByOffsetRequest) (*storagev1.GetByOffsetResponse, error) {
+func (s *MessageServer) GetByOffset(
+	ctx context.Context, req *storagev1.GetByOffsetRequest,
+) (*storagev1.GetByOffsetResponse, error) {
 	if req.GetSize() < 0 {
 		return nil, errdefs.Invalid("size", "%d is negative", req.GetSize())
 	}
@@ -237,7 +242,9 @@ const (
 )
 
 // ListQueues implements MessageService.
-func (s *MessageServer) ListQueues(ctx context.Context, req *storagev1.ListQueuesRequest) (*storagev1.ListQueuesResponse, error) {
+func (s *MessageServer) ListQueues(
+	ctx context.Context, req *storagev1.ListQueuesRequest,
+) (*storagev1.ListQueuesResponse, error) {
 	size, err := pageSize(req.GetPageSize())
 	if err != nil {
 		return nil, err
@@ -298,8 +305,13 @@ func (s *MessageServer) SearchOffset(
 }
 
 // getOf checks a read. Bounds are filled in where the caller left them 0.
-func (s *MessageServer) getOf(topic string, queue int32, offset int64, filter string, messages, maxBytes int32) (*store.Get, error) {
-	g := &store.Get{Topic: topic, QueueID: queue, QueueOffset: offset, MaxMessages: 32, MaxBytes: 256 << 10, MaxFirstBytes: s.maxReply - replyRoom}
+func (s *MessageServer) getOf(
+	topic string, queue int32, offset int64, filter string, messages, maxBytes int32,
+) (*store.Get, error) {
+	g := &store.Get{
+		Topic: topic, QueueID: queue, QueueOffset: offset, MaxMessages: 32, MaxBytes: 256 << 10,
+		MaxFirstBytes: s.maxReply - replyRoom,
+	}
 	switch {
 	case topic == "":
 		return nil, errdefs.Invalid("topic", "is empty")

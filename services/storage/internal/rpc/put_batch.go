@@ -11,7 +11,9 @@ import (
 )
 
 // PutBatch implements MessageService.
-func (s *MessageServer) PutBatch(ctx context.Context, req *storagev1.PutBatchRequest) (*storagev1.PutBatchResponse, error) {
+func (s *MessageServer) PutBatch(
+	ctx context.Context, req *storagev1.PutBatchRequest,
+) (*storagev1.PutBatchResponse, error) {
 	w, err := waitOf(req.Acks, req.GetTimeout())
 	if err != nil {
 		return nil, err

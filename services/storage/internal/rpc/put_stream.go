@@ -191,7 +191,8 @@ func (r *putReader) run(ctx context.Context, gone func()) {
 		}
 		w.Flush = flushOf(req)
 		for part := range slices.Chunk(req.GetMessages(), partSize(r.who, req.GetMessages())) {
-			if r.err = r.ahead.readDuring(ctx, part, r.shared, func() error { return r.append(ctx, part, w, next) }); r.err != nil {
+			r.err = r.ahead.readDuring(ctx, part, r.shared, func() error { return r.append(ctx, part, w, next) })
+			if r.err != nil {
 				return
 			}
 			next += uint64(len(part))

@@ -5,8 +5,8 @@
 //	BeginGroup: legal? -> encode -> writable master? -> enough slaves? -> Log.AppendGroup   the message exists now
 //	Finish:     wait Flushed (sync flush) -> wait Acked(k) (sync master)                    each with the put's deadline
 //
-// The puts of a group are checked and encoded without a lock (encode.go). They then share the write gate, the locks and one
-// write (append.go), and each gets its own result (report.go). Begin and BeginBatch are groups of one put.
+// The puts of a group are checked and encoded without a lock (encode.go). They then share the write gate, the locks and
+// one write (append.go), and each gets its own result (report.go). Begin and BeginBatch are groups of one put.
 //
 // A repeat is not appended. It waits in the same way for its first copy, which package dedup finds.
 //

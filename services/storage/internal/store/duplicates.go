@@ -74,9 +74,9 @@ func (g *putGroup) findDuplicates(e *entry) bool {
 	return decided && !slices.ContainsFunc(c.Duplicates, func(r dedup.Duplicate) bool { return mayBeWithdrawn(c, r) })
 }
 
-// mayBeWithdrawn reports whether the first copy of a duplicate may have been recalled or rolled back, so that the duplicate
-// has to be stored. Another try of the same put only replaces a half message whose check has come before any answer
-// did: whoever has recalled a message has had the answer, and wants no copy of it.
+// mayBeWithdrawn reports whether the first copy of a duplicate may have been recalled or rolled back, so that the
+// duplicate has to be stored. Another try of the same put only replaces a half message whose check has come before any
+// answer did: whoever has recalled a message has had the answer, and wants no copy of it.
 func mayBeWithdrawn(c *dedup.Check, r dedup.Duplicate) bool {
 	if r.First == nil || r.First.Ticket == nil {
 		return false

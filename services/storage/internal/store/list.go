@@ -25,9 +25,9 @@ func (s *Store) infoOf(q *queue.Queue, lo, hi int64) QueueInfo {
 	return QueueInfo{Topic: q.Topic(), ID: q.ID(), Min: lo, Max: hi, Archived: lo - oldest, ArchiveUnknown: !known}
 }
 
-// ListQueues returns up to limit queues in the order of topic and id, after the given one; topic restricts the list. below
-// bounds the messages that count to those that lie completely below that offset of the log; 0: all that are readable.
-// The queue of a lite topic is listed only by its name.
+// ListQueues returns up to limit queues in the order of topic and id, after the given one; topic restricts the list.
+// below bounds the messages that count to those that lie completely below that offset of the log; 0: all that are
+// readable. The queue of a lite topic is listed only by its name.
 func (s *Store) ListQueues(topic string, after QueueInfo, below int64, limit int) ([]QueueInfo, error) {
 	if lite.IsQueueName(topic) && after.Topic < topic {
 		return s.listOneLite(topic, below)

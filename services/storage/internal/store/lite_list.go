@@ -117,8 +117,8 @@ func (s *Store) WatchWithLite(ctx context.Context, changed func(queues []QueueIn
 	}
 }
 
-// changedBetweenExpiries is changedLiteQueues at a time when no lite topic expires, and also returns the number of expiries. A
-// caller that has obeyed an expiry would take the bounds from before it for the bounds of the next life.
+// changedBetweenExpiries is changedLiteQueues at a time when no lite topic expires, and also returns the number of
+// expiries. A caller that has obeyed an expiry would take the bounds from before it for the bounds of the next life.
 func (s *Store) changedBetweenExpiries(
 	others []QueueInfo, names []string, first bool,
 ) (news []QueueInfo, unsettled []string, expiries int64, err error) {

@@ -24,7 +24,8 @@ func TestHintsNameSlavesThatHaveTheMessages(t *testing.T) {
 	for at, want := range map[int64][]store.SlaveHint{
 		0: {lags}, 3: {lags, cleaned}, 5: {cleaned}, 11: {cleaned}, 12: nil, 20: nil,
 	} {
-		got, err := r.Get(t.Context(), &store.Get{Topic: "T", QueueOffset: at, MaxMessages: 1, MaxBytes: 1 << 20, MaxFirstBytes: 1 << 20})
+		got, err := r.Get(t.Context(),
+			&store.Get{Topic: "T", QueueOffset: at, MaxMessages: 1, MaxBytes: 1 << 20, MaxFirstBytes: 1 << 20})
 		if err != nil || !slices.Equal(got.Hints, want) {
 			t.Errorf("at %d: %v, %v; want %v", at, got.Hints, err, want)
 		}

@@ -68,8 +68,9 @@ func WriteIntent(fsys vfs.FS, root string, r Repair) error {
 // RemoveIntent removes the intent file durably.
 func RemoveIntent(fsys vfs.FS, root string) error { return durable.RemoveNote(fsys, intentPath(root)) }
 
-// Pending returns the repair that a crash interrupted, nil when there is none. The error is durable.ErrCorrupt when the intent file
-// is not what was written: then it is not known what was to be replaced, and the intent file may be removed.
+// Pending returns the repair that a crash interrupted, nil when there is none. The error is durable.ErrCorrupt when the
+// intent file is not what was written: then it is not known what was to be replaced, and the intent file may be
+// removed.
 func Pending(fsys vfs.FS, root string) (*Repair, error) {
 	data, source, err := durable.ReadChecked(fsys, intentPath(root))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && source != durable.Main { // a backup is of a repair that has ended

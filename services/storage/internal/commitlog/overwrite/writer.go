@@ -34,9 +34,10 @@ type Result struct {
 	Kept    string // file below repair/ with the old bytes
 }
 
-// Overwrite carries out r in f. It keeps the old bytes, writes the intent file, replaces and syncs the bytes while the file has no readers, and
-// removes the intent file. All kept ranges together may take keep bytes. After an error with fatal the content of the disk is unknown; any other
-// error has changed nothing: ErrFull, vfs.ErrNoSpace, mappedfile.ErrBusy, or an error of the disk while it kept the old bytes.
+// Overwrite carries out r in f. It keeps the old bytes, writes the intent file, replaces and syncs the bytes while the
+// file has no readers, and removes the intent file. All kept ranges together may take keep bytes. After an error with
+// fatal the content of the disk is unknown; any other error has changed nothing: ErrFull, vfs.ErrNoSpace,
+// mappedfile.ErrBusy, or an error of the disk while it kept the old bytes.
 func (m *Writer) Overwrite(f *mappedfile.File, r Repair, keep int64) (d Result, fatal bool, err error) {
 	old := make([]byte, len(r.Data))
 	if n, err := f.ReadAt(old, r.From-f.Start()); n < len(old) {

@@ -34,7 +34,7 @@ func FirstStamp(f *mappedfile.File) (int64, bool) {
 	var v record.View
 	ok := false
 	f.Load(0, record.BlankSize, 0)
-	f.Load(0, min(declaredSize(f, f.Start()), f.End()-f.Start(), 2*record.DefaultMaxBody), 0) // a damaged length may be any
+	f.Load(0, min(declaredSize(f, f.Start()), f.End()-f.Start(), 2*record.DefaultMaxBody), 0) // The size may be damaged.
 	mappedfile.Guard([]*mappedfile.File{f}, func() {
 		_, kind, err := record.CheckView(f.Bytes(), f.Start(), checks(), &v)
 		ok = err == nil && kind == record.Record
@@ -100,7 +100,9 @@ const noHoles = math.MaxInt64
 // as after a clean stop; -1 trusts no offset. From holesFrom on, a crash of the machine may have left holes, and the
 // first hole is the end. For writeLimit, see Hints.
 func walkFrom(files []*mappedfile.File, from int, trusted, holesFrom, writeLimit int64) Result {
-	w := walk{files: files, i: from, holesFrom: holesFrom, writeLimit: writeLimit, Result: Result{End: files[from].Start()}}
+	w := walk{
+		files: files, i: from, holesFrom: holesFrom, writeLimit: writeLimit, Result: Result{End: files[from].Start()},
+	}
 	mappedfile.Guard(files, func() { w.run(trusted) })
 	return w.Result
 }

@@ -87,12 +87,12 @@ type Cleaner struct {
 	holds   Holds
 	removed metric.Int64Counter
 
-	written          *watermark.Mark // the Written watermark for which the next three fields are valid
-	expired          expiry          // by this node's clock
-	expiredByPeer    expiry          // by the second clock
-	indexesFirst     int64           // first offset of the indexes
-	otherFilesSize   cachedValue     // bytes of other files on the disk, before a removal
-	archiveWaitSince time.Time       // since when files wait for the archive; zero: they do not
+	written        *watermark.Mark // the Written watermark for which the next three fields are valid
+	expired        expiry          // by this node's clock
+	expiredByPeer  expiry          // by the second clock
+	indexesFirst   int64           // first offset of the indexes
+	otherFilesSize cachedValue     // bytes of other files on the disk, before a removal
+	heldSince      time.Time       // since when files wait for the archive; zero: they do not
 
 	removing sync.Mutex // held during a removal, and during a pause
 
@@ -148,8 +148,8 @@ func (c *Cleaner) Round(ctx context.Context) {
 		s.Reason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
 	}
 	if s.Reason != ReasonArchiveLacks {
-		c.archiveWaitSince = time.Time{}
-	} else if c.archiveWaitSince = cmp.Or(c.archiveWaitSince, time.Now()); time.Since(c.archiveWaitSince) < c.o.ArchiveGrace {
+		c.heldSince = time.Time{}
+	} else if c.heldSince = cmp.Or(c.heldSince, time.Now()); time.Since(c.heldSince) < c.o.ArchiveGrace {
 		s.Held, s.Reason, s.Remedy = 0, "", ""
 	}
 	if s.Reason != "" && s.Reason != was {

@@ -160,7 +160,8 @@ func (s *Set) LaterStarts(present []Start, first int64) (later []Start, err erro
 // Seed takes the Starts of another node, durably, for an empty log that begins at first.
 func (s *Set) Seed(first int64, starts []Start) error {
 	for _, e := range starts {
-		if checkTopicName([]byte(e.Topic)) != nil || e.ID < 0 || e.Offset < 0 || e.Offset > math.MaxInt64/UnitSize-s.fileSize {
+		if checkTopicName([]byte(e.Topic)) != nil || e.ID < 0 || e.Offset < 0 ||
+			e.Offset > math.MaxInt64/UnitSize-s.fileSize {
 			return errdefs.Invalid("queues", "queue %d of %.200q cannot start at %d", e.ID, e.Topic, e.Offset)
 		}
 	}

@@ -134,7 +134,9 @@ func (s *Set) fail(err error) error {
 
 // summarize returns the summary of all visible units. s.writing is held.
 func (s *Set) summarize() *summary.Summary {
-	u := &summary.Summary{FileSize: s.fileSize, Dispatched: s.dispatched, FirstUnbuilt: s.firstUnbuilt, Light: s.light && s.usesLight()}
+	u := &summary.Summary{
+		FileSize: s.fileSize, Dispatched: s.dispatched, FirstUnbuilt: s.firstUnbuilt, Light: s.light && s.usesLight(),
+	}
 	u.Lite = s.lite.Stored()
 	if m := s.batched.Load(); m != nil {
 		u.Batched = slices.Sorted(maps.Keys(*m))

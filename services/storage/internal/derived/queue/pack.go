@@ -28,7 +28,8 @@ func (s *Set) openPackedFile(u *summary.Summary) (err error) {
 		return err
 	}
 	for _, x := range u.Queues {
-		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.topics[x.Topic][x.ID] == nil {
+		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max &&
+			s.topics[x.Topic][x.ID] == nil {
 			q := s.add(x.Topic, x.ID)
 			q.existedAtOpen = true
 			q.files.AddPacked(e)
@@ -37,9 +38,10 @@ func (s *Set) openPackedFile(u *summary.Summary) (err error) {
 	return nil
 }
 
-// Tidy moves the queues of deleted topics from their files to the packed file, and back when their topic exists again. A
-// queue has to be the same in two calls. Nothing changes for readers and writers, so a wrong answer of Options.Deleted
-// loses no message. Only Run calls it while that runs. The only errors are failed syncs; others are logged.
+// Tidy moves the queues of deleted topics from their files to the packed file, and back when their topic exists again.
+// A queue has to be the same in two calls. Nothing changes for readers and writers, so a wrong answer of
+// Options.Deleted loses no message. Only Run calls it while that runs. The only errors are failed syncs; others are
+// logged.
 func (s *Set) Tidy() error {
 	err := s.tidyLite()
 	if err == nil && s.o.Deleted != nil {
@@ -99,7 +101,8 @@ func (s *Set) packAndUnpack() error {
 	return err
 }
 
-// planTidy returns the queues that go to the packed file with their items, and the ones that come back. s.flushing is held.
+// planTidy returns the queues that go to the packed file with their items, and the ones that come back. s.flushing is
+// held.
 func (s *Set) planTidy(verdicts map[string]topicStatus) (gone []*Queue, items []queuefile.QueueToPack, back []*Queue) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -157,8 +160,8 @@ func (q *Queue) readBytes(b []byte, pos int64) error {
 	return nil
 }
 
-// compactPackedFile writes the packed file anew when most of it is not needed any more: queues have come back, or retention
-// has removed their messages. It holds no lock meanwhile, as entries do not change.
+// compactPackedFile writes the packed file anew when most of it is not needed any more: queues have come back, or
+// retention has removed their messages. It holds no lock meanwhile, as entries do not change.
 func (s *Set) compactPackedFile() error {
 	if s.packedFile.Size() == 0 {
 		return nil
@@ -172,7 +175,9 @@ func (s *Set) compactPackedFile() error {
 
 // packedQueues returns the packed queues, their entries, what is needed of these, and its size. The size is -1 while
 // the packed file must stay as it is, because what has replaced a part of it is not durable yet.
-func (s *Set) packedQueues() (queues []*Queue, entries []*queuefile.PackedQueue, items []queuefile.QueueToPack, size int64) {
+func (s *Set) packedQueues() (
+	queues []*Queue, entries []*queuefile.PackedQueue, items []queuefile.QueueToPack, size int64,
+) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	for _, q := range s.all() {

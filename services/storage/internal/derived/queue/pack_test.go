@@ -123,7 +123,8 @@ func TestTheShelfShrinksWithTheLog(t *testing.T) {
 	check(t, s.DropBefore(func() int64 { return 100 * (n - 2) }))
 	r.tick(1)
 	want := []Unit{{Offset: 100 * (n - 2), Size: 100}, {Offset: 100 * (n - 1), Size: 100}}
-	if size, got := len(read(t, fsys, "/s/"+queuefile.PackedFileName)), all(t, s.Lookup("T", 0)); size > 100 || !slices.Equal(got, want) {
+	if size, got := len(read(t, fsys, "/s/"+queuefile.PackedFileName)), all(t, s.Lookup("T", 0)); size > 100 ||
+		!slices.Equal(got, want) {
 		t.Errorf("%d bytes for %v", size, got)
 	}
 }

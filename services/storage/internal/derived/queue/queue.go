@@ -28,7 +28,7 @@ type Queue struct {
 	dirty         bool   // is in set.dirty
 	existedAtOpen bool   // had files at Open, with unknown bytes after the end
 	zeroAfterEnd  bool   // Open found only zeros after the end, and nothing was written since
-	foreign       bool   // another program made it, and the log has no message of it: min and max are its next queue offset
+	foreign       bool   // another program made it; min and max are its next queue offset
 	files         queuefile.FileList
 
 	deletedAt int64 // max at the last Tidy if the topic was deleted then; else None
@@ -75,8 +75,8 @@ func (q *Queue) MaxBelow(offset int64) (next int64, known bool) {
 	return q.max, 0 < q.visibleEnd && q.visibleEnd <= offset
 }
 
-// Grown returns the watermark that follows Max. It is closed with watermark.ErrTruncated, and replaced, when the queue is
-// truncated or begins again.
+// Grown returns the watermark that follows Max. It is closed with watermark.ErrTruncated, and replaced, when the queue
+// is truncated or begins again.
 func (q *Queue) Grown() *watermark.Mark {
 	if q.lite != nil {
 		return watermark.New(q.max)
@@ -188,8 +188,8 @@ func (q *Queue) unit(at int64) (Unit, error) {
 	return u[0], err
 }
 
-// search returns the first queue offset in [lo, hi) from which on all messages start at or after the log offset; hi when
-// none does. Blank units count as the message after them, what is no unit as one after the offset.
+// search returns the first queue offset in [lo, hi) from which on all messages start at or after the log offset; hi
+// when none does. Blank units count as the message after them, what is no unit as one after the offset.
 func (q *Queue) search(lo, hi, offset int64) (int64, error) {
 	for lo < hi {
 		mid := lo + (hi-lo)/2

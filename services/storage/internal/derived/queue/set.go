@@ -61,8 +61,9 @@ type Options struct {
 	Clean bool
 	// Light says that puts enter light queues, so that these have to be complete even if the folder shows none.
 	Light bool
-	// FromRocketMQ says that RocketMQ has used the folder last. It has then built the units that Tandem had left to it, and after a clean stop its
-	// other kinds of queues hold all of the log. When the log is empty it is in another folder, and the queues are not truncated.
+	// FromRocketMQ says that RocketMQ has used the folder last. It has then built the units that Tandem had left to it,
+	// and after a clean stop its other kinds of queues hold all of the log. When the log is empty it is in another folder,
+	// and the queues are not truncated.
 	FromRocketMQ bool
 	// Deleted reports whether a topic is deleted, and whether that is known; see Tidy. It may take long, and may
 	// be nil.
@@ -107,7 +108,7 @@ type Set struct {
 	dispatched      int64      // all messages below are in the queues; None: not known yet
 	lastStoreTime   int64      // store time of the last message, ms
 	builtByRocketMQ int64      // below this log offset RocketMQ has built the queues that only it builds
-	firstUnbuilt    int64      // end, in the log, of the first message that lacks a unit in a queue which only RocketMQ builds; 0: none
+	firstUnbuilt    int64      // see FirstUnbuilt
 	gathered        []*Queue
 	buffered        []*Queue // those with a chunk
 	dirty           []*Queue
@@ -341,7 +342,8 @@ func (s *Set) Commit(dispatched, storeTime int64) error {
 
 func (s *Set) commit() error {
 	if len(s.buffered) > maxHeld {
-		if err := s.spill(); err != nil && (!s.observeFullDisk(err) || (len(s.buffered)-maxHeld)*chunkSize > s.o.MaxUnwritten) {
+		if err := s.spill(); err != nil &&
+			(!s.observeFullDisk(err) || (len(s.buffered)-maxHeld)*chunkSize > s.o.MaxUnwritten) {
 			s.discard()
 			return err
 		}

@@ -8,7 +8,8 @@ import (
 )
 
 // Resume says where the log must be read from, given the log's first offset and its end: from the result on every
-// message has to be gathered, though it may have been before. What the queues have of messages after the end is truncated.
+// message has to be gathered, though it may have been before. What the queues have of messages after the end is
+// truncated.
 func (s *Set) Resume(first, end int64) (int64, error) {
 	s.writing.Lock()
 	s.first, s.logEnd = first, end
@@ -42,9 +43,10 @@ func (s *Set) Resume(first, end int64) (int64, error) {
 	return max(min(from, end), first), nil
 }
 
-// Settle is called when the queues have caught up with the readable part of the log. It zeroes the bytes after the end of each queue, which
-// are not part of it. A queue of which the log has no message keeps its old units, which hold its next queue offset. Until the entire log
-// is read, a queue whose units point into the rest of the log stays unknown: otherwise readers would skip messages that follow.
+// Settle is called when the queues have caught up with the readable part of the log. It zeroes the bytes after the end
+// of each queue, which are not part of it. A queue of which the log has no message keeps its old units, which hold its
+// next queue offset. Until the entire log is read, a queue whose units point into the rest of the log stays unknown:
+// otherwise readers would skip messages that follow.
 func (s *Set) Settle(complete bool) error {
 	s.flushing.Lock()
 	defer s.flushing.Unlock()
@@ -80,7 +82,7 @@ func (q *Queue) settle(complete bool) error {
 	}
 	q.existedAtOpen = false
 	switch {
-	case q.set.Batched(q.topic) && q.files.HasFiles(): // RocketMQ would not start with such a queue, so it has not made it.
+	case q.set.Batched(q.topic) && q.files.HasFiles(): // RocketMQ never makes such a queue.
 		q.set.saved = None // the summary names it
 		return q.truncate(0)
 	case !q.known && !q.files.HasFiles():

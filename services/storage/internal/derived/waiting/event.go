@@ -41,7 +41,9 @@ func (r Rules) events(dst []event, v *record.View) []event {
 		dst = append(dst, event{e, at, actionOpen, closedPlain, retryGroup(e.Queue, v)})
 	}
 	claim := func(kind Queue) []event {
-		return append(dst, event{Entry{Ref: Ref{Queue: kind}, Key: keyOf(kind, v.Topic, v)}, at, actionClaim, closedPlain, ""})
+		return append(dst, event{
+			Entry{Ref: Ref{Queue: kind}, Key: keyOf(kind, v.Topic, v)}, at, actionClaim, closedPlain, "",
+		})
 	}
 	switch ref, refers := refIn(v); {
 	case string(v.Topic) == rocketmq.TopicTransactionCheckMax:

@@ -79,7 +79,8 @@ func FuzzDivert(f *testing.F) {
 		w.verify()
 		r := Record{w.open[0], &record.View{}}
 		w.must(record.Decode(w.log, r.View))
-		if d, err := r.Delivered(); err != nil || d.Topic != "T" || d.QueueID != 3 || !RequestsWait(props) || r.Entry.Due < w.now {
+		if d, err := r.Delivered(); err != nil || d.Topic != "T" || d.QueueID != 3 ||
+			!RequestsWait(props) || r.Entry.Due < w.now {
 			t.Errorf("%+v, %+v: %v", r.Entry, d, err)
 		}
 	})

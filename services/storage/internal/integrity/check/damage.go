@@ -231,9 +231,12 @@ func (b *DamageList) Known() KnownDamage {
 		}
 		k.Places = append(k.Places, p)
 	}
-	slices.SortFunc(k.Places, func(a, b DamagedPlace) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Unit, b.Unit)) })
+	slices.SortFunc(k.Places, func(a, b DamagedPlace) int {
+		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Unit, b.Unit))
+	})
 	if n := len(k.Places); n > 2*listedAtEachEnd {
-		if i := slices.IndexFunc(k.Places[:n-listedAtEachEnd], func(p DamagedPlace) bool { return p.FoundBy == ByConsumer }); i >= listedAtEachEnd {
+		i := slices.IndexFunc(k.Places[:n-listedAtEachEnd], func(p DamagedPlace) bool { return p.FoundBy == ByConsumer })
+		if i >= listedAtEachEnd {
 			k.Places[listedAtEachEnd-1] = k.Places[i] // The status must show that a consumer is stopped.
 		}
 		k.Places = slices.Delete(k.Places, listedAtEachEnd, n-listedAtEachEnd)

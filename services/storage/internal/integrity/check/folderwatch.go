@@ -24,9 +24,9 @@ var ErrFolderGone = errdefs.New(errdefs.DataLoss, "FOLDER_GONE", "the folder of 
 
 // FolderWatch is a file system which notices that the folder of a running storage was removed or replaced.
 //
-// A process with open and mapped files would otherwise go on, and confirm messages that nobody can find again. The watch
-// checks the folder and its lock file periodically, and when a write misses a path. Once they are gone, Run and all
-// calls that take a path fail with ErrFolderGone. Writes to open files go on until the service stops.
+// A process with open and mapped files would otherwise go on, and confirm messages that nobody can find again. The
+// watch checks the folder and its lock file periodically, and when a write misses a path. Once they are gone, Run and
+// all calls that take a path fail with ErrFolderGone. Writes to open files go on until the service stops.
 type FolderWatch struct {
 	vfs.FS
 	root      string
@@ -68,7 +68,8 @@ func (g *FolderWatch) Run(ctx context.Context) error {
 	}
 }
 
-// checkFolder returns ErrFolderGone when the folder is gone. A folder that cannot be read is not gone: its users report the error.
+// checkFolder returns ErrFolderGone when the folder is gone. A folder that cannot be read is not gone: its users report
+// the error.
 func (g *FolderWatch) checkFolder() error {
 	if e := g.gone.Load(); e != nil {
 		return e

@@ -61,7 +61,8 @@ func (s *Scrubber) DamageAt(ctx context.Context, offset int64) (_ Finding, damag
 	if offset < s.log.FirstOffset() || offset >= s.log.Written().Load() {
 		return Finding{}, false
 	}
-	if _, kind, bad, err := s.walkFrom(offset, probeSize).checkCurrent(ctx); err != nil || bad == nil && kind != record.End {
+	_, kind, bad, err := s.walkFrom(offset, probeSize).checkCurrent(ctx)
+	if err != nil || bad == nil && kind != record.End {
 		return Finding{}, false
 	}
 	fileStart := offset - offset%s.log.FileSize()

@@ -270,7 +270,9 @@ func (m *unitMatcher) checkUnmatched(ctx context.Context, t *queueCursor, to int
 
 // checkUnmatchedUnit checks a unit for which the walk has met no record, and reports whether to go on with the next
 // one. last says that the entire log was read.
-func (m *unitMatcher) checkUnmatchedUnit(ctx context.Context, t *queueCursor, u queue.Unit, last bool) (more bool, err error) {
+func (m *unitMatcher) checkUnmatchedUnit(
+	ctx context.Context, t *queueCursor, u queue.Unit, last bool,
+) (more bool, err error) {
 	w := m.w
 	switch {
 	case u.Offset < w.o.From:

@@ -40,7 +40,9 @@ type Scrubber struct {
 
 // NewScrubber makes a Scrubber; dispatched returns the offset below which every record has its unit, levels are those that the
 // units were made with.
-func NewScrubber(log LiveLog, queues *queue.Set, dispatched func() int64, levels record.DelayLevels, m metric.Meter) (*Scrubber, error) {
+func NewScrubber(
+	log LiveLog, queues *queue.Set, dispatched func() int64, levels record.DelayLevels, m metric.Meter,
+) (*Scrubber, error) {
 	ms, err := newMetrics(m)
 	if err != nil {
 		return nil, err
@@ -76,8 +78,9 @@ func (s *Scrubber) Run(ctx context.Context, o ScrubOptions) (ScrubResult, error)
 		return out, err
 	}
 	opts := Options{
-		From: out.From, To: out.To, Queues: liveQueues{s.queues}, Levels: s.levels, FromLogStart: out.From == s.log.FirstOffset(),
-		Dispatched: min(s.dispatched(), out.To), leadsToRecord: s.leadsToRecord,
+		From: out.From, To: out.To, Queues: liveQueues{s.queues}, Levels: s.levels,
+		FromLogStart: out.From == s.log.FirstOffset(),
+		Dispatched:   min(s.dispatched(), out.To), leadsToRecord: s.leadsToRecord,
 		Emit: func(f Finding) error {
 			if err := l.checkNotTruncated(); err != nil {
 				return err // The finding is false, because the log was truncated.

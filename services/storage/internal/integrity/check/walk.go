@@ -107,7 +107,7 @@ func (w *walk) run(ctx context.Context) error {
 		case err != nil:
 			return err
 		case bad == nil && kind == record.Record:
-			err = w.valid(ctx, size)
+			err = w.acceptRecord(ctx, size)
 		case bad == nil && kind == record.Blank:
 			w.at = fileEnd(w.log, w.at)
 			if err = w.reportPending(); err == nil {
@@ -174,7 +174,7 @@ func isRecord(b []byte, offset int64) bool {
 }
 
 // acceptRecord counts the valid record in w.view, checks its unit, and moves past it.
-func (w *walk) valid(ctx context.Context, size int64) error {
+func (w *walk) acceptRecord(ctx context.Context, size int64) error {
 	if err := w.reportPending(); err != nil {
 		return err
 	}

@@ -88,7 +88,8 @@ func TestAHoleIsWhatTheNextStartMakesOfIt(t *testing.T) {
 		must(t, err)
 		must(t, l.Close(false))
 		about := findingsAbout(found, "")
-		if kept := rec.End == end; kept != (run == "boot") || len(about) != 1 || about[0].Harmless == kept || r.Damages > 0 != kept {
+		if kept := rec.End == end; kept != (run == "boot") || len(about) != 1 ||
+			about[0].Harmless == kept || r.Damages > 0 != kept {
 			t.Errorf("%s: the start has kept %t: %+v", run, kept, found)
 		}
 	}
@@ -111,7 +112,8 @@ func TestATruncationThatTheLineageDoesNotKnow(t *testing.T) {
 		}
 		must(t, l.Truncate(8<<10))
 		r, found := inspect(t, fsys.CrashClone(memfs.All), "/s")
-		if about := findingsAbout(found, "tandem/lineage"); len(about) != 1 || about[0].Harmless != keep || r.Damages > 0 == keep {
+		if about := findingsAbout(found, "tandem/lineage"); len(about) != 1 ||
+			about[0].Harmless != keep || r.Damages > 0 == keep {
 			t.Errorf("kept %t: %+v", keep, found)
 		}
 	}

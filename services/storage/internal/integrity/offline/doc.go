@@ -1,4 +1,5 @@
-// Package offline checks a store folder that is not in use, Tandem's or RocketMQ's, and changes nothing in it: `storage check`.
+// Package offline checks a store folder that is not in use, Tandem's or RocketMQ's, and changes nothing in it: `storage
+// check`.
 //
 //	lock, shared ─▶ abort, checkpoint, lineage, summary, notes ─▶ files of log and queues ─▶ check.Records
 //	                       └───────────── compared with the end that was found ◀──────────────────┘

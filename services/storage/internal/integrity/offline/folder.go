@@ -91,7 +91,8 @@ func (f *folder) emit(x check.Finding) error {
 	if x.BeyondLog && (!f.r.Clean || f.state.summary == nil) {
 		x.Harmless = true // the queues were ahead of a log that has lost its end: the next start truncates them
 	}
-	if x.Kind == check.BadRecord && !f.r.Clean && f.state.byTandem && x.Offset >= f.state.flushed && !slices.Contains(f.log.bad, x) {
+	if x.Kind == check.BadRecord && !f.r.Clean && f.state.byTandem && x.Offset >= f.state.flushed &&
+		!slices.Contains(f.log.bad, x) {
 		x.Harmless = !f.sameBoot
 		x.Detail += "; it was not durable yet: "
 		if f.sameBoot {
@@ -153,7 +154,8 @@ func (f *folder) check(ctx context.Context) (err error) {
 	}
 	f.r.End, f.r.Records, f.r.Units, f.r.Undispatched = res.End, res.Records, res.Units, res.Undispatched
 	for _, judge := range []func() error{
-		f.reportBeyond, func() error { return f.checkLogEnd(res) }, f.checkSavedState, func() error { return f.checkSummary(queues) }, f.listSavedRanges,
+		f.reportBeyond, func() error { return f.checkLogEnd(res) }, f.checkSavedState,
+		func() error { return f.checkSummary(queues) }, f.listSavedRanges,
 		func() error { return f.checkKeyIndex(ctx) },
 	} {
 		if err := judge(); err != nil {
@@ -184,7 +186,8 @@ func (f *folder) checkRecords(ctx context.Context, queues *queueFiles) (check.Re
 	case f.state.summary == nil && res.Undispatched == 0:
 		f.r.Dispatched = res.End
 	case f.state.summary == nil && f.r.Clean:
-		err = f.remark("consumequeue", "%d messages are not in their queues: the next start adds them from the log", res.Undispatched)
+		err = f.remark("consumequeue", "%d messages are not in their queues: the next start adds them from the log",
+			res.Undispatched)
 	}
 	if err == nil {
 		err = f.log.reportUnreadable(f.emit)

@@ -49,7 +49,10 @@ type queueFile struct {
 
 // openQueues lists the queue files and reports what is wrong with their names and lengths.
 func (f *folder) openQueues() (*queueFiles, error) {
-	s := &queueFiles{fsys: f.fsys, dir: filepath.Join(f.root, "consumequeue"), byTopic: map[string]map[int32]*queueFile{}, batched: map[string]bool{}}
+	s := &queueFiles{
+		fsys: f.fsys, dir: filepath.Join(f.root, "consumequeue"), byTopic: map[string]map[int32]*queueFile{},
+		batched: map[string]bool{},
+	}
 	found, foreign, err := queuefile.Scan(f.fsys, s.dir, func(topic string) bool { return topic != "" })
 	if err != nil {
 		return nil, fmt.Errorf("list queues: %w", err)
@@ -87,7 +90,8 @@ func (f *folder) openQueues() (*queueFiles, error) {
 			case file.Start%s.size != 0 || s.size%queue.UnitSize != 0:
 				err = f.damaged(name, "the name or the length does not fit the queue file size %d", s.size)
 			case file.Size < s.size && f.r.Clean && f.state.summary == nil:
-				err = f.remark(name, "has %d bytes, the others have %d: the next start completes it from the log", file.Size, s.size)
+				err = f.remark(name, "has %d bytes, the others have %d: the next start completes it from the log",
+					file.Size, s.size)
 			case file.Size < s.size && f.r.Clean:
 				err = f.damaged(name, "has %d bytes, the others have %d", file.Size, s.size)
 			}
@@ -122,7 +126,8 @@ func (s *queueFiles) addPacked(root string, u *summary.Summary) (err error) {
 		return err
 	}
 	for _, x := range u.Queues {
-		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max && s.byTopic[x.Topic][x.ID] == nil {
+		if e := entries[queuefile.Key{Topic: x.Topic, ID: x.ID}]; e != nil && e.To == x.Max &&
+			s.byTopic[x.Topic][x.ID] == nil {
 			s.add(&queueFile{set: s, topic: x.Topic, id: x.ID, starts: []int64{e.From * queue.UnitSize}, packed: e})
 		}
 	}

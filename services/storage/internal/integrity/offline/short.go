@@ -104,5 +104,6 @@ func (f *folder) reportBeyond() error {
 	if f.unitsBeyondEnd == 0 {
 		return nil
 	}
-	return f.damaged("consumequeue", "%d units point behind the end of the log, into what the short file has lost", f.unitsBeyondEnd)
+	return f.damaged("consumequeue", "%d units point behind the end of the log, into what the short file has lost",
+		f.unitsBeyondEnd)
 }

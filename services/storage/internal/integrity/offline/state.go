@@ -169,7 +169,8 @@ func (f *folder) readPending() error {
 	}
 	if c != nil {
 		f.state.interrupted = true
-		if err := f.remark(truncationFile, "a truncation to %d was interrupted: the next start finishes it", c.To); err != nil {
+		if err := f.remark(truncationFile, "a truncation to %d was interrupted: the next start finishes it",
+			c.To); err != nil {
 			return err
 		}
 	}
@@ -179,7 +180,8 @@ func (f *folder) readPending() error {
 	}
 	if p != nil {
 		f.state.interrupted = true
-		return f.remark(overwrite.IntentFile, "a repair of [%d, %d) was interrupted: the next start finishes it", p.From, p.To)
+		return f.remark(overwrite.IntentFile, "a repair of [%d, %d) was interrupted: the next start finishes it",
+			p.From, p.To)
 	}
 	return nil
 }
@@ -268,7 +270,8 @@ func (f *folder) checkRecordedEnd(held, end int64) error {
 	}
 	for _, k := range kept {
 		if k.Complete && k.From == end && k.To >= held {
-			return f.remark(lineageFile, "the log was truncated from %d to %d, and the process ended before that was written down", held, end)
+			return f.remark(lineageFile,
+				"the log was truncated from %d to %d, and the process ended before that was written down", held, end)
 		}
 	}
 	return f.damaged(lineageFile, "the log was held up to %d and ends at %d", held, end)

@@ -45,7 +45,8 @@ func (j *job) repairRange(ctx context.Context, s logRange) RangeResult {
 // checkSameHistory fails unless the source's bytes in a range are those that this node had.
 func (j *job) checkSameHistory(ctx context.Context, s logRange) error {
 	if s.from < j.peer.First || s.to > j.peer.End {
-		return ErrSourceLacks.With("from", s.from).With("to", s.to).With("source_first", j.peer.First).With("source_end", j.peer.End)
+		return ErrSourceLacks.With("from", s.from).With("to", s.to).With("source_first", j.peer.First).
+			With("source_end", j.peer.End)
 	}
 	if s.to > j.divergesAt {
 		return ErrHistoryDiffers.With("from", s.from).With("to", s.to).With("parted_at", j.divergesAt)
@@ -81,7 +82,8 @@ func (j *job) checkSameHistory(ctx context.Context, s logRange) error {
 		equal += side.to - side.from
 	}
 	if equal == 0 && j.commonEpochs == 0 {
-		return ErrHistoryDiffers.With("from", s.from).With("to", s.to).WithMsg("neither epochs nor equal bytes say that the source has the same history")
+		return ErrHistoryDiffers.With("from", s.from).With("to", s.to).
+			WithMsg("neither epochs nor equal bytes say that the source has the same history")
 	}
 	return nil
 }
@@ -143,7 +145,8 @@ func (j *job) fetch(ctx context.Context, at, to int64) ([]byte, error) {
 		}
 		last := upTo == min(to, end)
 		if last && n < len(data) || n == 0 && want > maxRecordSize {
-			return nil, ErrHistoryDiffers.With("offset", at+int64(n)).With("to", upTo).WithMsg("the source's records do not end where this node's do")
+			return nil, ErrHistoryDiffers.With("offset", at+int64(n)).With("to", upTo).
+				WithMsg("the source's records do not end where this node's do")
 		}
 		if n > 0 {
 			return data[:n], j.compareChecksum(ctx, at, data[:n])

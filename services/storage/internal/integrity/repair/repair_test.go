@@ -125,7 +125,7 @@ func (s *store) bytes(from, to int64) []byte {
 	return out
 }
 
-// Mend implements repair.Queues.
+// Repair implements repair.Queues.
 func (s *store) Repair(from, to int64) (int, error) {
 	n, err := s.dispatch.Repair(s.queues, from, to)
 	return n, errors.Join(err, s.queues.Flush())
@@ -168,7 +168,8 @@ func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair
 	must(s.t, err)
 	k, err := repair.New(repair.Options{
 		Self: epoch.PromiseRequest{Cluster: "here", BrokerName: "b", NodeID: 5}, Log: slog.New(slog.NewTextHandler(&s.said, nil)),
-		Epochs: func() epochs.History { return s.epochs }, Keep: 1 << 20, Scrubs: scrubs, Queues: s, Sources: src, Damage: registry,
+		Epochs: func() epochs.History { return s.epochs }, Keep: 1 << 20, Scrubs: scrubs,
+		Queues: s, Sources: src, Damage: registry,
 		OnReplaced: func(_, _ int64) { s.replaced++ },
 	}, s.log)
 	must(s.t, err)
@@ -222,7 +223,8 @@ func TestRepairRefuses(t *testing.T) {
 			src := &source{store: &store{t: t, log: well.log, epochs: well.epochs}}
 			c.change(src)
 			sum, all, err := sick.repairs(src, repair.Request{})
-			if err != nil || sum.Unrepaired != 1 || len(all) != 1 || errdefs.ReasonOf(all[0].Err) != c.reason || sum.Changed != 0 {
+			if err != nil || sum.Unrepaired != 1 || len(all) != 1 || errdefs.ReasonOf(all[0].Err) != c.reason ||
+				sum.Changed != 0 {
 				t.Errorf("%+v, %+v, %v", sum, all, err)
 			}
 			if !bytes.Equal(sick.bytes(0, sick.log.End()), before) {

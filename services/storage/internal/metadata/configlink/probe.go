@@ -42,7 +42,7 @@ type probeResult struct {
 
 // interpretProbe evaluates the answer to a probe, or its error.
 func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.StatusResponse, err error) probeResult {
-	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // For a wrong service, the table's state has the reason.
+	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // The table's state reports a wrong service.
 		remedy := "start it, or correct configsync.address" + o.consequence(role)
 		return probeResult{report: Report{o.Address, ReasonDown, remedy}}
 	}

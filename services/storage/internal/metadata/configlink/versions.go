@@ -112,12 +112,14 @@ func (n *versionTracker) commit(number int64, versions *storagev1.TableVersions,
 
 // adopt takes a peer's committed versions if they are newer, and reports whether they were.
 func (n *versionTracker) adopt(committed *storagev1.TablesNote) bool {
-	later := cmp.Or(cmp.Compare(committed.GetEpoch(), n.committed.GetEpoch()), cmp.Compare(committed.GetNumber(), n.committed.GetNumber()))
+	later := cmp.Or(cmp.Compare(committed.GetEpoch(), n.committed.GetEpoch()),
+		cmp.Compare(committed.GetNumber(), n.committed.GetNumber()))
 	if later <= 0 || !n.isOfThisLog(committed) || epochs.GenerationOf(committed.GetEpoch()) > n.generation {
 		return false
 	}
 	n.committed = &storagev1.TablesNote{
-		LogId: committed.GetLogId(), Epoch: committed.GetEpoch(), Number: committed.GetNumber(), Versions: committed.GetVersions(),
+		LogId: committed.GetLogId(), Epoch: committed.GetEpoch(), Number: committed.GetNumber(),
+		Versions: committed.GetVersions(),
 	}
 	return true
 }

@@ -20,8 +20,9 @@ var (
 	// ErrRefused: the configsync does not take the topic as it is.
 	ErrRefused = errdefs.New(errdefs.InvalidArgument, "TOPIC_REFUSED", "the topic is new and the configsync refuses it").WithField("topic")
 	// ErrTooManyCreations: too many topics are being created.
-	ErrTooManyCreations = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_NEW_TOPICS", "too many topics are being created at once").
-				WithField("topic").WithRetry(minBackoff)
+	ErrTooManyCreations = errdefs.New(errdefs.ResourceExhausted, "TOO_MANY_NEW_TOPICS",
+		"too many topics are being created at once").
+		WithField("topic").WithRetry(minBackoff)
 )
 
 // Reasons not to take what the configsync sent; the view stays as it is.

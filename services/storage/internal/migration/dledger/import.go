@@ -41,7 +41,9 @@ type Report struct {
 // Prepare checks the queues of a member, and the new folder. It writes nothing.
 func Prepare(ctx context.Context, c Choice, to string) (p *Plan, err error) {
 	from := c.Log
-	p = &Plan{from: from, tables: c.Tables, fromLeader: c.fromLeader, to: to, Need: int64(len(from.files)) * from.files[0].size}
+	p = &Plan{
+		from: from, tables: c.Tables, fromLeader: c.fromLeader, to: to, Need: int64(len(from.files)) * from.files[0].size,
+	}
 	left, err := p.leftovers()
 	if err != nil {
 		return nil, err
@@ -108,7 +110,9 @@ func (p *Plan) Run(ctx context.Context, progress func(offset int64)) (r Report, 
 			return r, err
 		}
 	}
-	r = Report{c.records, int64(len(p.queues.all)), p.from.First + c.shift, c.end, p.queues.warnings(p.tables.consumerOffsets)}
+	r = Report{
+		c.records, int64(len(p.queues.all)), p.from.First + c.shift, c.end, p.queues.warnings(p.tables.consumerOffsets),
+	}
 	if p.from.defect != "" {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("left out what follows log offset %d, which is not known as committed: %s",
 			p.from.End, p.from.defect))

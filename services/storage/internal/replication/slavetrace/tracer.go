@@ -137,7 +137,9 @@ func (t *Tracer) takeTimes(end int64, parent trace.SpanID) (stageTimes, bool) {
 	confirmed, _ := confirming.reached(end)
 	busy, _ := confirming.reached(preceding.offset)
 	// The flusher and the dispatcher may overtake the goroutine that has written the record.
-	at := stageTimes{received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()), busyFrom: preceding.at, busyTo: busy.at}
+	at := stageTimes{
+		received: received.at, confirmed: cmp.Or(confirmed.at, time.Now()), busyFrom: preceding.at, busyTo: busy.at,
+	}
 	at.written = earlier(cmp.Or(written.at, at.confirmed), at.confirmed)
 	return at, true
 }

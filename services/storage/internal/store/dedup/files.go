@@ -88,7 +88,8 @@ func decode(b []byte) (s fileHeader, entries []byte, ok bool) {
 	}
 	r := packed.NewReader(b[9:n], false)
 	s = fileHeader{
-		seed: binary.BigEndian.Uint64(b[1:]), head: r.Varint(), last: recordIdentity{r.Varint(), r.Varint(), uint32(r.Varint())},
+		seed: binary.BigEndian.Uint64(b[1:]), head: r.Varint(),
+		last:    recordIdentity{r.Varint(), r.Varint(), uint32(r.Varint())},
 		evicted: r.Varint(), expiry: r.Varint(), oldest: r.Varint(), covered: map[string]time.Duration{},
 		isOldFormat: b[0] == oldFormat,
 	}

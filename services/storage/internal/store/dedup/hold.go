@@ -9,12 +9,14 @@ import (
 type Group struct {
 	hasPutIDs, hasRetry, hasWindow bool
 	now                            time.Time
-	unwritten                      map[uint64]bool // hashes of the records that have passed Find and are not in the log yet
+	unwritten                      map[uint64]bool // hashes of the unwritten records that have passed Find
 }
 
 // Include adds a put before Hold.
 func (g *Group) Include(c *Check) {
-	g.hasPutIDs, g.hasRetry, g.hasWindow = g.hasPutIDs || c.HasPutIDs, g.hasRetry || c.FirstTry != 0, g.hasWindow || c.Window > 0
+	g.hasPutIDs = g.hasPutIDs || c.HasPutIDs
+	g.hasRetry = g.hasRetry || c.FirstTry != 0
+	g.hasWindow = g.hasWindow || c.Window > 0
 	g.now = c.Now
 }
 

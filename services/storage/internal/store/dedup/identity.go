@@ -62,8 +62,8 @@ func AppendResendCount(dst, props []byte) []byte {
 	return append(strconv.AppendUint(append(dst, propertyResendCount+"\x01"...), count+1, 10), 2)
 }
 
-// appendIdentity appends what a duplicate has in common with the send v to the topic. keyed says that the application has
-// named the message; else the bodies must be equal too. Files hold hashes of the result: see FORMAT.md.
+// appendIdentity appends what a duplicate has in common with the send v to the topic. keyed says that the application
+// has named the message; else the bodies must be equal too. Files hold hashes of the result: see FORMAT.md.
 func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
 	var key, group, cancels []byte
 	pairs := make([][]byte, 0, fewProperties) // on the stack
@@ -99,7 +99,8 @@ func appendIdentity(dst, topic []byte, v *record.View) (_ []byte, keyed bool) {
 // setBySender reports whether a property is the same in all tries of a send, as its sender has set it.
 func setBySender(name, value []byte) bool {
 	switch string(name) {
-	case record.PropertyUniqueKey, record.PropertyTags, record.PropertyKeys, propertyResendCount, rocketmq.PropertySentOnBy:
+	case record.PropertyUniqueKey, record.PropertyTags, record.PropertyKeys, propertyResendCount,
+		rocketmq.PropertySentOnBy:
 		return true
 	case record.PropertyWait: // only some clients and servers write the default
 		return string(value) == "false"

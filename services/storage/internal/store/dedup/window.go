@@ -126,7 +126,8 @@ func (w *window) matchesLog(s fileHeader) bool {
 func (w *window) unload() {
 	w.table.clear()
 	w.files.pending = nil
-	w.windows, w.covered, w.head, w.last, w.backfill, w.evicted = nil, nil, 0, recordIdentity{}, logRange{}, recordIdentity{}
+	w.windows, w.covered, w.head = nil, nil, 0
+	w.last, w.backfill, w.evicted = recordIdentity{}, logRange{}, recordIdentity{}
 	w.complete.Store(nil)
 }
 

@@ -406,7 +406,9 @@ func TestAnIdleGroupIsQuiet(t *testing.T) {
 func TestAQuietMasterLetsGoOfItsBuffers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		m := w.newMaster().put(perFile + 1)
-		a, err := New(Options{Node: m, Tables: m, Interval: interval, OnArchiveFound: func() {}, Log: slog.New(slog.DiscardHandler)})
+		a, err := New(Options{
+			Node: m, Tables: m, Interval: interval, OnArchiveFound: func() {}, Log: slog.New(slog.DiscardHandler),
+		})
 		if err != nil {
 			w.Fatal(err)
 		}
@@ -425,7 +427,7 @@ func TestAQuietMasterLetsGoOfItsBuffers(t *testing.T) {
 	})
 }
 
-// notedPast is a Past that counts its doubts.
+// notedPast is a RangeTracker that counts the calls of Recheck.
 type notedPast struct{ to, doubts atomic.Int64 }
 
 func (p *notedPast) Archived() archive.Range              { return archive.Range{To: p.to.Load()} }

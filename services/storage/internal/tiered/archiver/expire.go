@@ -143,7 +143,9 @@ func (p *expiryPass) nextCandidate(offset int64) int64 {
 
 // expireBatch expires the objects that end after an offset, and not after the offset that it returns.
 func (p *expiryPass) expireBatch(ctx context.Context, from int64) (to int64, err error) {
-	l := remote.Listing{Contents: p.nonSegments.Contents, Sizes: map[archive.Name]int64{}, Damaged: map[archive.Name]error{}}
+	l := remote.Listing{
+		Contents: p.nonSegments.Contents, Sizes: map[archive.Name]int64{}, Damaged: map[archive.Name]error{},
+	}
 	l.Names, l.Packs = slices.Clone(l.Names), map[archive.Name][]archive.Pack{}
 	if to, err = p.readIndexes(ctx, &l, from); err != nil {
 		return 0, err

@@ -104,7 +104,8 @@ func (s *session) listKind(ctx context.Context, kind archive.Kind) (names []arch
 func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err error) {
 	began := time.Now()
 	var log archive.Log
-	if err := s.withInventory(func(k *inventory, l archive.Log) { log, k.uploadedDuringListing = l, []uploadedObject{} }); err != nil {
+	err = s.withInventory(func(k *inventory, l archive.Log) { log, k.uploadedDuringListing = l, []uploadedObject{} })
+	if err != nil {
 		return nil, err
 	}
 	announced, cold, err := s.readArchivedHistory(ctx, log.History.Last().Key())
@@ -141,7 +142,9 @@ func (s *session) refreshInventory(ctx context.Context) (damagedMarker, err erro
 	s.setWarning(coldInListing, cold)
 	return damagedMarker, s.withInventory(func(k *inventory, _ archive.Log) {
 		missed := k.uploadedDuringListing
-		*k = inventory{Contents: listing.Contents, listedAt: began, maxAge: s.o.scaled(listingMaxAge), archivedHistory: announced}
+		*k = inventory{
+			Contents: listing.Contents, listedAt: began, maxAge: s.o.scaled(listingMaxAge), archivedHistory: announced,
+		}
 		for _, c := range missed {
 			k.add(c)
 		}

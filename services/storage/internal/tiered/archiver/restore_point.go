@@ -78,7 +78,8 @@ func (p *pointWriter) takeIfDue(ctx context.Context) error {
 		return err
 	}
 	changed := log != p.last.Range || v.Offsets != p.versions.Offsets || v.Progress != p.versions.Progress
-	urgent := v.TopicsAndGroups != p.versions.TopicsAndGroups || v.Accounts != p.versions.Accounts || v.Starts != p.versions.Starts
+	urgent := v.TopicsAndGroups != p.versions.TopicsAndGroups || v.Accounts != p.versions.Accounts ||
+		v.GroupStarts != p.versions.GroupStarts
 	if p.last.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointInterval, 6*p.o.Interval)) {
 		return nil
 	}
@@ -156,8 +157,8 @@ func (s *pointBuilder) First() (first int64) {
 	return first
 }
 
-// findStarts returns where the queues start at the first offset of a restore point. If the node has older files, the earlier
-// point with that offset spares it a search in every queue.
+// findStarts returns where the queues start at the first offset of a restore point. If the node has older files, the
+// earlier point with that offset spares it a search in every queue.
 func (s *pointBuilder) findStarts(first, local int64, earlier archive.Name) ([]object.Start, error) {
 	if first > local {
 		if point, err := s.objects.ReadPoint(s.ctx, earlier); !remote.Unreadable(err) {

@@ -87,7 +87,8 @@ func (s *session) currentRetentions(ctx context.Context) (*retentions, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r := s.retentions.Load(); r.versions != nil && r.versions.TopicsAndGroups[0] == v.TopicsAndGroups[0] && r.versions.ProcessStart == v.ProcessStart {
+	if r := s.retentions.Load(); r.versions != nil && r.versions.TopicsAndGroups[0] == v.TopicsAndGroups[0] &&
+		r.versions.ProcessStart == v.ProcessStart {
 		return r, nil
 	}
 	r, err := s.readRetentions(ctx)

@@ -35,7 +35,7 @@ type TableVersions struct {
 	TopicsAndGroups [2]uint64
 	Offsets         uint64
 	// GroupStarts changes when a group gets its first offset in a topic, or is reset.
-	Starts uint64
+	GroupStarts uint64
 	// Progress stands for what the groups have finished beyond their offsets.
 	Progress int64
 	// Accounts is empty unless the broker group keeps the accounts of its cluster, and there are some.
@@ -68,7 +68,7 @@ func (c ConfigSync) Versions(ctx context.Context, epoch int64) (TableVersions, e
 	v := TableVersions{
 		TopicsAndGroups: [2]uint64{noted.GetTopics().GetSum(), noted.GetGroups().GetSum()},
 		Offsets:         noted.GetOffsets().GetSum(), ProcessStart: st.GetStartedAt().AsTime().UnixNano(),
-		Starts: st.GetStartsSum(), Progress: st.GetProgressVersion(),
+		GroupStarts: st.GetStartsSum(), Progress: st.GetProgressVersion(),
 	}
 	if r := st.GetRights(); st.GetKeepsAccounts() && r.GetDocumentId() != "" {
 		v.Accounts = fmt.Sprintf("%s %d %d", r.GetDocumentId(), r.GetEpoch(), r.GetCounter())

@@ -17,8 +17,8 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// A restore brings back the topics of its restore point, with the retentions of that time. So expiry obeys the table of each
-// point in the window. The file of a table contains its version, so that two points of an epoch with the same file
+// A restore brings back the topics of its restore point, with the retentions of that time. So expiry obeys the table of
+// each point in the window. The file of a table contains its version, so that two points of an epoch with the same file
 // have no other table between them. A bisection therefore finds all tables by reading few points.
 
 // No topic has these names. They stand for the topics without an entry in the table, and for all topics.
@@ -67,7 +67,8 @@ func (r windowRetentions) exceptions() map[string]int64 {
 	return all
 }
 
-// restoreWindowStart returns when the restore window begins. A clock that is ahead of all other nodes' does not shorten it.
+// restoreWindowStart returns when the restore window begins. A clock that is ahead of all other nodes' does not shorten
+// it.
 func (s *session) restoreWindowStart() int64 {
 	at := now()
 	if s.o.PeerTime != nil {

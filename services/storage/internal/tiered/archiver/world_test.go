@@ -207,7 +207,8 @@ func (n *node) Versions(context.Context, int64) (TableVersions, error) {
 		return TableVersions{}, errors.New("it does not lead")
 	}
 	return TableVersions{
-		TopicsAndGroups: [2]uint64{n.topics}, Offsets: n.offsets, Starts: n.starts, Progress: n.progress, Accounts: n.accounts,
+		TopicsAndGroups: [2]uint64{n.topics}, Offsets: n.offsets, GroupStarts: n.starts,
+		Progress: n.progress, Accounts: n.accounts,
 	}, nil
 }
 

@@ -14,8 +14,9 @@
 // packs have expired, by the deletion markers and by the reads that miss a pack. Readers share three bounded caches.
 //
 // It promises that a record belongs to the node's own history, and to the queue since that last began at 0. It reports
-// a message as absent only if it lies in a recorded gap, or is missing and has expired by a deletion marker or by the record of
-// expiry. On any doubt, the reader has to wait, and the indexer looks for the missing objects until they are back.
+// a message as absent only if it lies in a recorded gap, or is missing and has expired by a deletion marker or by the
+// record of expiry. On any doubt, the reader has to wait, and the indexer looks for the missing objects until they are
+// back.
 //
 // # Limits
 //

@@ -117,7 +117,9 @@ func (k *indexer) finalBelow(ctx context.Context, source Source) (floor int64, e
 }
 
 // chooseSegments returns the segments at the beginning of a range, and the offset up to which that list is final.
-func (k *indexer) chooseSegments(ctx context.Context, source Source, r archive.Range) (chosen []segment, to int64, err error) {
+func (k *indexer) chooseSegments(
+	ctx context.Context, source Source, r archive.Range,
+) (chosen []segment, to int64, err error) {
 	floor, err := k.finalBelow(ctx, source)
 	if err != nil {
 		return nil, 0, err

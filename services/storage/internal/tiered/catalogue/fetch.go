@@ -32,7 +32,8 @@ func retryIfDamaged[T any](request func() (T, error)) (T, error) {
 }
 
 func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
-	return fetch[[]segment]{cacheKey{kind: kindPage, id: p.serial}, p.size, func(context.Context) ([]segment, int64, error) {
+	key := cacheKey{kind: kindPage, id: p.serial}
+	return fetch[[]segment]{key, p.size, func(context.Context) ([]segment, int64, error) {
 		_, segments, err := r.readPage(p)
 		if err != nil {
 			if r.v == r.view.Load() { // The indexer loads the pages again, and builds what is broken.
@@ -87,7 +88,8 @@ func (r reader) readPlace(ctx context.Context, pack archive.Name, p object.Place
 
 func (r reader) mapOf(ctx context.Context, p *object.Pack) ([]byte, error) {
 	n, place := p.Name, p.Map
-	return fetch[[]byte]{cacheKey{kind: kindMap, id: idOf(n)}, place.Size, func(ctx context.Context) ([]byte, int64, error) {
+	key := cacheKey{kind: kindMap, id: idOf(n)}
+	return fetch[[]byte]{key, place.Size, func(ctx context.Context) ([]byte, int64, error) {
 		data, err := r.readPlace(ctx, n, place)
 		return data, place.Size, err
 	}}.get(ctx, &r.objects)

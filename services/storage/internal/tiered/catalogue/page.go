@@ -168,7 +168,8 @@ func parseSegment(r *packed.Reader) (s segment) {
 		r.Fail(err)
 	}
 	s.fault, _ = archive.Parse(r.Text()) // The empty text is no name.
-	s.cause, s.From, s.To, s.size, s.packs = faultCause(readNumber(r)), readNumber(r), readNumber(r), readNumber(r), readNumber(r)
+	s.cause = faultCause(readNumber(r))
+	s.From, s.To, s.size, s.packs = readNumber(r), readNumber(r), readNumber(r), readNumber(r)
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		s.expiredPacks = append(s.expiredPacks, r.Uvarint(math.MaxUint64))
 	}

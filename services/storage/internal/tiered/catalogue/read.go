@@ -38,7 +38,9 @@ func noWaitContext() context.Context {
 
 // serveRead tries to answer a call from the caches. Otherwise it runs the call in the background, so that all its
 // fetches happen even if the caller does not wait.
-func serveRead[T any](ctx context.Context, c *Catalogue, k cacheKey, call func(context.Context, reader) (T, error)) (T, error) {
+func serveRead[T any](
+	ctx context.Context, c *Catalogue, k cacheKey, call func(context.Context, reader) (T, error),
+) (T, error) {
 	try := func(ctx context.Context) (value T, size int64, err error) {
 		for {
 			first := c.o.Node.First()
@@ -241,7 +243,9 @@ func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (
 }
 
 // findRun returns the first run of a queue that passes a test, which all later runs pass too.
-func (r reader) findRun(ctx context.Context, q queueKey, e queueExtent, test func(blockRun) bool) (found blockRun, ok bool, err error) {
+func (r reader) findRun(
+	ctx context.Context, q queueKey, e queueExtent, test func(blockRun) bool,
+) (found blockRun, ok bool, err error) {
 	for lo, hi := r.v.pageAt(e.firstRunAt), r.v.pageAt(e.lastRunAt)+1; lo < hi; {
 		mid := (lo + hi) / 2
 		var runs []blockRun

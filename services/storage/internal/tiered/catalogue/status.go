@@ -74,8 +74,8 @@ const (
 	grace = 10 * time.Second
 	// quietTime is how long damage that a read has met is shown, and how long a reason is not logged again.
 	quietTime = 10 * time.Minute
-	// fetchFailureTTL is how long a reader's failed request is shown. It outlasts the timeout of the reader's next request.
-	// If the reader has left, no request shows that the bucket is back.
+	// fetchFailureTTL is how long a reader's failed request is shown. It outlasts the timeout of the reader's next
+	// request. If the reader has left, no request shows that the bucket is back.
 	fetchFailureTTL = 90 * time.Second
 )
 

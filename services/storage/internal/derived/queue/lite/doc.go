@@ -12,7 +12,7 @@
 // takes back the end of an incarnation has the log read from its first offset.
 //
 // RocketMQ's own files of these queues are written only for a hand-back (Export), and read only for what the log no
-// longer says (Settle).
+// longer says (Reconcile).
 //
 // What this package does not do: it does not decide what expires, and it reads no record.
 package lite

@@ -56,8 +56,8 @@ type Queue struct {
 	hasFolder bool // it has a folder below consumequeue/
 }
 
-// Table is the queues of all lite topics. Gather, Commit, Discard, Repair, Truncate and Reconcile exclude each other. All
-// other methods may be called at any time.
+// Table is the queues of all lite topics. Gather, Commit, Discard, Repair, Truncate and Reconcile exclude each other.
+// All other methods may be called at any time.
 type Table struct {
 	fsys   vfs.FS
 	root   string

@@ -11,8 +11,8 @@
 // A packed queue has no files of its own. Its entry in the [PackedFile] is read in their place, and its first change
 // makes them again. ../FORMAT.md has both formats.
 //
-// Open files are shared. ReadAt may be called at any time by anybody; all other methods of a FileList belong to its writer.
-// A read and a write of the same bytes take turns.
+// Open files are shared. ReadAt may be called at any time by anybody; all other methods of a FileList belong to its
+// writer. A read and a write of the same bytes take turns.
 //
 // What this package does not do: it decides nothing about what is in the files, and syncs only when asked to.
 package queuefile

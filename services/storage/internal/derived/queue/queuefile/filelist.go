@@ -317,9 +317,9 @@ func (r *FileList) DropBefore(pos int64) error {
 	return nil
 }
 
-// Shorten ends the file list at pos, which is above 0: files after it go, and what lies after it in its own file becomes zeros.
-// A file that begins at pos stays only when it is the first: it is the last trace of where the file list has got to. The result
-// says whether bytes were changed.
+// Shorten ends the file list at pos, which is above 0: files after it go, and what lies after it in its own file
+// becomes zeros. A file that begins at pos stays only when it is the first: it is the last trace of where the file list
+// has got to. The result says whether bytes were changed.
 func (r *FileList) Shorten(pos int64) (changed bool, err error) {
 	if r.Files.Empty() {
 		return false, nil

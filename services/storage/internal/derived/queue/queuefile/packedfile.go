@@ -59,7 +59,8 @@ func (e Extent) header() []byte {
 
 // parseHeader reads the header that b begins with; false when there is none.
 func parseHeader(b []byte) (Extent, bool) {
-	if len(b) < packedHeaderSize || len(b) < packedHeaderSize+int(b[packedHeaderSize-1]) || binary.BigEndian.Uint32(b) != packedMagic {
+	if len(b) < packedHeaderSize || len(b) < packedHeaderSize+int(b[packedHeaderSize-1]) ||
+		binary.BigEndian.Uint32(b) != packedMagic {
 		return Extent{}, false
 	}
 	b = b[:packedHeaderSize+int(b[packedHeaderSize-1])]
@@ -115,8 +116,8 @@ type PackedFile struct {
 	end  int64    // the position after the last entry
 }
 
-// OpenPackedFile opens the packed file of a store's folder, which need not have one, with os.O_RDONLY or os.O_RDWR. It returns the
-// last entry of each queue.
+// OpenPackedFile opens the packed file of a store's folder, which need not have one, with os.O_RDONLY or os.O_RDWR. It
+// returns the last entry of each queue.
 func OpenPackedFile(fsys vfs.FS, root string, flag int) (*PackedFile, map[Key]*PackedQueue, error) {
 	s := &PackedFile{fsys: fsys, name: filepath.Join(root, PackedFileName)}
 	f, err := fsys.OpenFile(s.name, flag, 0)

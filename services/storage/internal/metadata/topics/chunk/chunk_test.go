@@ -23,7 +23,8 @@ import (
 // examples are the hex blocks of the format's description.
 func examples(t *testing.T) [][]byte {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(testkit.ModuleRoot(t), "services/configsync/internal/tables/table/chunk/FORMAT.md"))
+	text, err := os.ReadFile(filepath.Join(testkit.ModuleRoot(t),
+		"services/configsync/internal/tables/table/chunk/FORMAT.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

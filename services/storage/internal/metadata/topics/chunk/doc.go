@@ -1,6 +1,6 @@
 // Package chunk reads the topic table as the config sync service sends it: what has changed between two versions of it,
-// or all of it, as a sequence of chunks. Package services/internal/metadata/tablechunk reads the frame of a chunk, and this package
-// the topics in it.
+// or all of it, as a sequence of chunks. Package services/internal/metadata/tablechunk reads the frame of a chunk, and
+// this package the topics in it.
 //
 // Of a topic's config only what a storage obeys is taken: permission and queue counts.
 //
