@@ -98,7 +98,7 @@ type app struct {
 	archivedRange *archivedrange.Tracker
 	catalogue     *catalogue.Catalogue // nil: there is no archive
 
-	unconfirmed  unconfirmed               // of the goroutine of retention
+	unconfirmed  unconfirmed               // belongs to retention's goroutine
 	queuesBehind bool                      // the queues could not follow a truncation of the log
 	stopped      atomic.Pointer[time.Time] // when the stop began
 }
@@ -452,8 +452,9 @@ func (a *app) openServer() error {
 	storagev1.RegisterStorageAdminServiceServer(a.server, &rpc.Admin{
 		Log: commitlog.Intact{Log: a.log}, Flusher: flusher{a.log, a.queues}, Repairer: repairer,
 		Operator: a.role, Sites: a.role.Sites(),
-		Rollbacks: truncation.NewReader(a.fs, a.cfg.StorePathRootDir), Compose: a.status, Watched: a.configLink.Watched,
-		GiveUpTables: a.configLink.GiveUp, GiveUpArchive: a.giveUpArchive, NextRole: a.role.NextRole,
+		Rollbacks: truncation.NewReader(a.fs, a.cfg.StorePathRootDir), Compose: a.status,
+		Watched:      a.configLink.OnWatcherChange,
+		GiveUpTables: a.configLink.GiveUpMissing, GiveUpArchive: a.giveUpArchive, NextRole: a.role.NextRole,
 	})
 	clusterv1.RegisterDiscoveryServiceServer(a.server, discovery{a: a})
 	storagev1.RegisterReplicationServiceServer(a.server,

@@ -75,8 +75,9 @@ func (a *app) openArchive() error {
 	o := archiver.Options{
 		Cluster: c.BrokerClusterName, Broker: c.BrokerName, URL: c.Archive.URL, Bucket: b, Node: archivedNode{a},
 		Tables: archiver.FileTables{FS: a.fs, Root: c.StorePathRootDir}, Parents: a.parents, OnDamage: a.inspector.Suspect,
-		Interval: c.Archive.Interval, Keep: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
-		Window: time.Duration(c.Archive.RestoreWindow), Hour: c.Archive.Hour, BacklogRate: int64(c.Archive.BacklogRate),
+		Interval: c.Archive.Interval, Retention: time.Duration(cmp.Or(c.Archive.Keep, c.FileReservedTime)),
+		RestoreWindow: time.Duration(c.Archive.RestoreWindow), HourLength: c.Archive.Hour,
+		BacklogRate: int64(c.Archive.BacklogRate),
 		OnArchiveFound: func() {
 			if !noted.Load() { // After a failure, as on a full disk, the next listing tries again.
 				noted.Store(durable.WriteFile(a.fs, note, []byte(c.Archive.URL)) == nil)
@@ -116,7 +117,7 @@ func (a *app) archived(due int64) int64 {
 	if a.archiver == nil || a.followsRocketMQ() {
 		return retention.None
 	}
-	return a.catalogue.AwaitIndexed(a.archiver.Archived(due))
+	return a.catalogue.AwaitIndexed(a.archiver.RemovableUpTo(due))
 }
 
 func (a *app) followsRocketMQ() bool { return a.cfg.Master.Legacy && !a.role.State().Role.Master() }

@@ -115,7 +115,7 @@ func (a *app) giveUpMissing(ctx context.Context, validateOnly bool) (*storagev1.
 	if a.cfg.HA.Drill {
 		return nil, errDrillOnlyReads
 	}
-	missing, size, err := a.catalogue.Missing(ctx)
+	missing, size, err := a.catalogue.MissingRanges(ctx)
 	if err != nil && a.archiver.Status().GetFailure().GetReason() == parents.ErrFails.Reason {
 		return nil, parents.ErrFails.Wrap(err) // Its remedy names the command for a parent that does not answer.
 	}
@@ -123,7 +123,7 @@ func (a *app) giveUpMissing(ctx context.Context, validateOnly bool) (*storagev1.
 	if err != nil || validateOnly || len(missing) == 0 {
 		return out, err
 	}
-	if err := a.archiver.GiveUp(ctx, missing); err != nil {
+	if err := a.archiver.GiveUpMissing(ctx, missing); err != nil {
 		return nil, err
 	}
 	a.env.Logger.WarnContext(ctx, "an operator has given up what the archive lacks",

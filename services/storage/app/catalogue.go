@@ -21,7 +21,7 @@ func (a *app) openCatalogue(b bucket.Bucket, formerURL string) (err error) {
 	c := a.cfg
 	a.catalogue, err = catalogue.New(catalogue.Options{
 		FS: a.fs, Folder: filepath.Join(c.StorePathRootDir, catalogueFolder), URL: c.Archive.URL, Node: readingNode{a},
-		FormerURL: formerURL, Hour: c.Archive.Hour,
+		FormerURL: formerURL, HourLength: c.Archive.Hour,
 		Sources: func(ctx context.Context, logID uint64) ([]catalogue.Source, error) {
 			return a.archiveSources(ctx, b, remote.Log{Cluster: c.BrokerClusterName, Broker: c.BrokerName, ID: logID})
 		},

@@ -94,7 +94,7 @@ type Config struct {
 	Rights        authz.Section    `yaml:"rights"`
 	MaxReplySize  service.Size     `yaml:"maxReplySize"`
 
-	levels   record.DelayLevels `yaml:"-"` // of MessageDelayLevel; Validate reads it
+	levels   record.DelayLevels `yaml:"-"` // is parsed from MessageDelayLevel by Validate
 	idChosen bool               `yaml:"-"` // see NoteChosenID
 }
 

@@ -54,7 +54,7 @@ func (a *app) configSyncStatus(master bool) *storagev1.ConfigSyncStatus {
 	standIn := a.configLink.ActingMaster()
 	return &storagev1.ConfigSyncStatus{
 		Address: r.Address, Reason: r.Reason, Remedy: r.Remedy, StandsIn: standIn != nil, StandsInSince: standIn.GetSince(),
-		Behind: a.configLink.Waits(),
+		Behind: a.configLink.WaitsForPeer(),
 	}
 }
 

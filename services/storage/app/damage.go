@@ -63,7 +63,7 @@ func (a *app) copiesAtPeers(ctx context.Context, from, to int64) [][]byte {
 	var reads sync.WaitGroup
 	for i, addr := range peers {
 		reads.Go(func() {
-			copies[i], _ = a.repairer.Copy(ctx, addr, from, to) // The archiver asks again while damage is left.
+			copies[i], _ = a.repairer.ReadFromPeer(ctx, addr, from, to) // The archiver asks again while damage is left.
 		})
 	}
 	reads.Wait()

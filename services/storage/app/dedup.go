@@ -20,7 +20,8 @@ import (
 
 const (
 	defaultDedupMemory, maxDedupMemory = 384 << 20, 256 << 30
-	// outcomeTime bounds the wait of a repeat for what has become of its first copy, as other puts may wait behind it.
+	// outcomeTime bounds the wait of a duplicate for what has become of its first copy, as other puts may wait behind
+	// it.
 	outcomeTime = time.Second
 )
 

@@ -233,7 +233,7 @@ func TestARepairBringsBackAMessageThatTheIndexHasPassedOver(t *testing.T) {
 	n.app.waiting.Rewind(0)
 	n.awaitWaiting(1, 0, 0)
 	setMagic(byte(record.MagicV1 >> 24))
-	if _, err := (mender{n.app}).Repair(r.GetOffset(), r.GetOffset()+int64(r.GetSize())); err != nil {
+	if _, err := (unitRepairer{n.app}).Repair(r.GetOffset(), r.GetOffset()+int64(r.GetSize())); err != nil {
 		t.Fatal(err)
 	}
 	n.awaitWaiting(2, 0, 0)

@@ -29,7 +29,7 @@ func (a *app) forecastDisk(ctx context.Context) {
 		}
 		in, rate := trend.Forecast(a.workingPolicy(), retention.Disk{
 			Free: free, Unused: max(own-(end-first), 0), Length: end - first, FileSize: a.log.FileSize(),
-			Older: func(age time.Duration) int64 { return a.bytesBefore(time.Now().Add(-age), first, end) },
+			BytesOlderThan: func(age time.Duration) int64 { return a.bytesBefore(time.Now().Add(-age), first, end) },
 		})
 		var forecast *storagev1.DiskForecast
 		if rate > 0 {

@@ -14,10 +14,12 @@ import (
 // newRepairer wires scrub and repair.
 func (a *app) newRepairer() (*repair.Repairer, error) {
 	return repair.New(repair.Options{
-		Self:   epoch.PromiseRequest{Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID},
-		Epochs: func() epochs.History { return a.role.State().Lineage.Epochs },
-		Keep:   int64(a.cfg.HA.RollbackKeep),
-		Scrubs: a.scrubs, Queues: mender{a}, Sources: a.peers, Damage: a.damage, OnReplaced: a.archiveRepair,
+		Self: epoch.PromiseRequest{
+			Cluster: a.cfg.BrokerClusterName, BrokerName: a.cfg.BrokerName, NodeID: a.cfg.BrokerID,
+		},
+		Epochs:        func() epochs.History { return a.role.State().Lineage.Epochs },
+		MaxSavedBytes: int64(a.cfg.HA.RollbackKeep),
+		Scrubs:        a.scrubs, Queues: unitRepairer{a}, Sources: a.peers, Damage: a.damage, OnReplaced: a.archiveRepair,
 		Log: a.env.Logger, Meter: a.env.MeterProvider.Meter(scope + "repair"),
 	}, a.log)
 }
@@ -29,19 +31,19 @@ func (a *app) archiveRepair(from, to int64) {
 	}
 }
 
-// mender writes units anew, durably.
-type mender struct{ *app }
+// unitRepairer writes units again, durably.
+type unitRepairer struct{ *app }
 
-func (m mender) Repair(from, to int64) (int, error) {
+func (m unitRepairer) Repair(from, to int64) (int, error) {
 	n, err := m.dispatch.Repair(m.queues, from, to)
 	if n > 0 && err == nil {
 		err = m.queues.Flush()
 	}
-	return n, cmp.Or(err, m.mendWaiting(from, to))
+	return n, cmp.Or(err, m.reindexWaiting(from, to))
 }
 
-// mendWaiting has the index of waiting messages read what it may have passed over, or misread, in a repaired range.
-func (m mender) mendWaiting(from, to int64) error {
+// reindexWaiting has the index of waiting messages read what it may have passed over, or misread, in a repaired range.
+func (m unitRepairer) reindexWaiting(from, to int64) error {
 	at, err := m.dispatch.RecordStart(from)
 	records, start, found := derived.Records{Viewer: m.log, End: m.log.End}, at, false
 	for before := int64(-1); err == nil && !found && before < at && at < to; {

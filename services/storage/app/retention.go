@@ -75,7 +75,7 @@ func (r retained) Secure(offset int64) error {
 
 func (r retained) Follow() error {
 	first := r.log.FirstOffset()
-	r.damage.Repaired(0, first)
+	r.damage.RemoveRepaired(0, first)
 	r.dispatch.DropBefore(first)
 	if err := r.queues.DropBefore(r.log.FirstOffset); err != nil {
 		return err
@@ -225,8 +225,8 @@ func (a *app) retentionStatus() *storagev1.RetentionStatus {
 	}
 	s := a.cleaner.State()
 	return &storagev1.RetentionStatus{
-		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.Oldest), RemovedBytes: s.Removed, ForcedBytes: s.Forced,
-		HeldBytes: s.Held, Reason: s.Reason, Remedy: s.Remedy, Overridden: s.Overridden,
+		Policy: a.cfg.describe(), OldestStoredAt: stamp(s.Oldest), RemovedBytes: s.Removed, ForcedBytes: s.ForcedBytes,
+		HeldBytes: s.HeldBytes, Reason: s.Reason, Remedy: s.Remedy, Overridden: s.Overridden,
 		MaxAge: durationpb.New(time.Duration(a.cfg.FileReservedTime)),
 	}
 }

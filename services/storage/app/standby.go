@@ -63,8 +63,8 @@ func (a *app) shownPeers(st mastership.State) []string {
 // drillBits turn the id of a log into the id of its drill. They spare the mark of epochs.WithSharedRoutes.
 const drillBits = 0xd1 << 56
 
-// shownLogID returns the id by which clients and config sync nodes tell this log from others. The lineage of a drill
-// keeps the original id, under which the archive has the older messages.
+// shownLogID returns the id by which clients and config sync nodes tell this log from others. The epoch history of a
+// drill keeps the original id, under which the archive has the older messages.
 func (a *app) shownLogID(st mastership.State) uint64 {
 	if a.cfg.HA.Drill {
 		return st.Lineage.Epochs.First().ID ^ drillBits

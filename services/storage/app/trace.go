@@ -51,7 +51,7 @@ func (a *app) slaveSink() replication.Sink {
 	return timedSink{plain, a.slaveTracer}
 }
 
-// timedSink notes the times of a slave's appends.
+// timedSink records the times of a slave's appends.
 type timedSink struct {
 	sink
 	arrivals *slavetrace.Tracer

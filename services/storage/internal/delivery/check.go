@@ -23,7 +23,7 @@ const (
 
 // round is one round of checks.
 type round struct {
-	waited map[*stream]time.Duration // for each stream to take its checks
+	waited map[*stream]time.Duration // how long each stream has held up the round
 	sent   []sentCheck
 }
 

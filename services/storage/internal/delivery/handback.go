@@ -26,7 +26,7 @@ type Handback struct {
 	SaveLevels func(context.Context, map[int32]int64) error
 
 	levels    map[int32]int64 // as last saved
-	timer     *int64          // the same of the timer's queue
+	timer     *int64          // the offset in the timer's queue, as last saved
 	history   *watermark.Mark // a truncation of the log closes it
 	resolveAt time.Time
 }

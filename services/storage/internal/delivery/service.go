@@ -63,13 +63,13 @@ type Service struct {
 	closed    [len(outcomeNames)]atomic.Int64
 	problems  atomic.Int64
 	lateness  metric.Float64Histogram
-	warnedAt  time.Time // of the last warning about an absent sender; only the round of checks uses it
+	warnedAt  time.Time // when an absent sender was last logged; only the round of checks uses it
 
 	unknownCommits atomic.Int64
 
 	mu      sync.Mutex // held from the look at a record's state to the append that closes it
 	term    *term
-	commits *dedup.CommittedHalves // of the term
+	commits *dedup.CommittedHalves // the commits of the present term
 }
 
 // New makes a Service. feed is the index's feed.

@@ -32,7 +32,7 @@ var outcomeNames = [...]string{
 type Status struct {
 	Delivering             bool
 	Levels, Timers, Halves int64
-	Behind                 time.Duration // of the oldest message that is due, on the node that delivers
+	Behind                 time.Duration // how late the oldest due message is, on the node that delivers
 	SetAside               int64         // since the start
 }
 

@@ -35,7 +35,7 @@ type term struct {
 
 // closing says how a waiting message was closed.
 type closing struct {
-	end int64 // of the record that closes it
+	end int64 // the log offset after the closing record
 	how outcome
 }
 

@@ -115,7 +115,7 @@ type Dispatcher struct {
 	pos             int64 // log offset of the next record
 	committed       int64 // everything below is committed
 	gathered        int   // messages since the last commit
-	storeTime       int64 // of the last message, ms
+	storeTime       int64 // the last message's store time, in ms
 	view            record.View
 	bad             badSpot
 	damageCount     int64 // damaged places and unfit messages met so far

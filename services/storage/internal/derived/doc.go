@@ -11,8 +11,8 @@
 // leads to the next file. A record also gets a unit in each light queue (%LMQ%) that its properties name.
 //
 // Records are checked here, with their checksums and their own offset, not when they arrive. A bad one with a valid one
-// after it is damage: it is reported once, counted and passed over, and the log is left as it is. A bad one with
-// nothing sound after it stops the dispatcher there until there is.
+// after it is damage: it is reported once, counted and passed over, and the log is left as it is. A bad one with no
+// valid record after it stops the dispatcher there until there is.
 //
 // The start is what Queues.Resume says. A queue that turns out to be short makes the dispatcher go back in the log to
 // where the queue ends; queues pass over what they have. After a truncation of the log its owner calls Truncated, or Reset,

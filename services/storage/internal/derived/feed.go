@@ -54,7 +54,7 @@ type IndexState struct {
 	Name    string
 	Started bool
 	Lag     int64 // bytes of the log that the queues have and the index lacks
-	Err     error // of the last attempt
+	Err     error // the error of the last attempt
 }
 
 // State returns the state of the index.

@@ -20,7 +20,7 @@ import (
 // caller is what all messages of a call have in common.
 type caller struct {
 	host        netip.AddrPort // the zero value when it has none (in-process connections)
-	traceParent string         // of a sampled trace, else empty
+	traceParent string         // is empty unless the trace is sampled
 }
 
 func callerOf(ctx context.Context) caller {

@@ -18,7 +18,7 @@ import (
 type Peers struct {
 	grpcx.Conns
 
-	Versions      CommittedVersions // nil: none
+	Versions      CommittedVersions // may be nil
 	ArchivedRange *ArchivedRangeCarrier
 
 	network     *network.Network

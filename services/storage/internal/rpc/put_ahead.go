@@ -23,8 +23,8 @@ type readAhead struct {
 	prepare func(topic string) func(context.Context)
 
 	requests []received
-	bytes    int           // in requests
-	pending  chan received // of a recv that runs; nil: none does
+	bytes    int           // the size of requests
+	pending  chan received // gets the result of a running recv; nil if none runs
 	ready    string        // the topic of the last message that was looked at
 }
 

@@ -46,7 +46,7 @@ func (s *MessageServer) PutStream(stream putStream) error {
 	}
 	ctx, stopping, counted := stream.Context(), (<-chan struct{})(nil), 0
 	who := authz.From(ctx)
-	who.Checks() // in putReader.begin
+	who.Checks() // putReader.begin checks the rights.
 	if first.GetShared() {
 		if trace.SpanFromContext(ctx).IsRecording() {
 			return nil // spans are wanted, one a call
@@ -120,8 +120,8 @@ func flushOf(req *storagev1.PutStreamRequest) time.Duration {
 // answer waits for the results of what was appended.
 func (s *MessageServer) answer(ctx context.Context, ps []store.Pending) (*storagev1.PutStreamResponse, error) {
 	answer := &storagev1.PutStreamResponse{Results: make([]*storagev1.PutResult, len(ps))}
-	results := make([]storagev1.PutResult, len(ps)) // in one piece, as they come and go together
-	waits := [2]context.Context{ctx, ctx}           // of the first message, and of the others
+	results := make([]storagev1.PutResult, len(ps)) // One allocation serves all results.
+	waits := [2]context.Context{ctx, ctx}           // The first message has its own context.
 	if tracing.Recorded(ctx) {                      // They travel together, so only the first one's waits have spans.
 		waits[1] = tracing.Untraced(ctx)
 	}
@@ -151,8 +151,8 @@ type putReader struct {
 	from     caller
 	shared   bool                 // by callers who do not wait for each other
 	appended chan []store.Pending // the messages of a request, or of a part of a large one
-	room     *semaphore.Weighted  // for messages in appended
-	spare    sync.Pool            // of *[]store.Pending
+	room     *semaphore.Weighted  // bounds the messages in appended
+	spare    sync.Pool            // has *[]store.Pending
 	err      error                // why it ended, nil when the client closed; read after appended is closed
 	panicked any                  // what it has panicked with, likewise
 }

@@ -53,7 +53,7 @@ type Replication struct {
 
 	Handler       PeerHandler
 	Starts        Starts            // nil: QueueStarts is not implemented
-	Versions      CommittedVersions // nil: none
+	Versions      CommittedVersions // may be nil
 	Master        VersionReplicator
 	ArchivedRange *ArchivedRangeCarrier
 }

@@ -72,13 +72,13 @@ func (s *Admin) Repair(req *storagev1.RepairRequest, stream grpc.ServerStreaming
 	}
 	sum, err := s.Repairer.Repair(stream.Context(), repair.Request{
 		Source: req.GetSource(), From: req.GetFromOffset(), To: req.GetToOffset(), DryRun: req.GetDryRun(), Rate: req.GetBytesPerSecond(),
-		Found: func(f check.Finding) error {
+		OnFinding: func(f check.Finding) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Damage{Damage: damageToWire(f)}})
 		},
 		Progress: throttleProgress(func(p *storagev1.ScrubProgress) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Progress{Progress: p}})
 		}),
-		Done: func(r repair.RangeResult) error {
+		OnRange: func(r repair.RangeResult) error {
 			return stream.Send(&storagev1.RepairResponse{News: &storagev1.RepairResponse_Range{Range: rangeToWire(r)}})
 		},
 	})
@@ -110,7 +110,7 @@ func damageToWire(f check.Finding) *storagev1.Damage {
 
 func rangeToWire(r repair.RangeResult) *storagev1.RepairedRange {
 	out := &storagev1.RepairedRange{
-		FromOffset: r.From, ToOffset: r.To, ChangedBytes: r.Changed, Units: int64(r.Units), Kept: r.Kept,
+		FromOffset: r.From, ToOffset: r.To, ChangedBytes: r.Changed, Units: int64(r.Units), Kept: r.SavedFiles,
 	}
 	if r.Err == nil {
 		return out

@@ -125,7 +125,7 @@ func (g *putGroup) admit(e *entry) bool {
 		}
 	}
 	if e.check.Window > 0 {
-		g.held.Expect(&e.check)
+		g.held.AddUnwritten(&e.check)
 	}
 	e.batch.Cursor, e.batch.Now = g.s.cursor(g.epoch, e.topic, e.queueID), g.now
 	g.admitted, g.batches = append(g.admitted, e), append(g.batches, &e.batch)
@@ -153,7 +153,7 @@ func (g *putGroup) write() {
 		p.Status, p.Offset, p.QueueOffset, p.StoreTimestamp = PutOK, at.Offset, at.QueueOffset, at.StoreTimestamp
 		p.Size, p.next, e.inProgress = int32(len(e.batch.Records[0])), at.Next, false
 		if e.needsDedup() {
-			g.s.o.Dedup.Stored(&e.check, e.batch.Records)
+			g.s.o.Dedup.AddStored(&e.check, e.batch.Records)
 		}
 		if e.light != nil {
 			g.s.advanceLight(g.epoch, e)

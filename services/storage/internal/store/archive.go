@@ -28,12 +28,12 @@ type Archive interface {
 	// nil if the offset has expired or lies in a recorded gap, ErrNoRecord if no record starts there, and
 	// ErrArchiveDamaged.
 	Record(ctx context.Context, offset int64) ([]byte, error)
-	// Search returns the offset of the first archived message of a queue that was stored at or after storeTime, in ms
-	// since 1970, or NotArchived. If that message may be in a damaged block, it returns the block's first offset.
-	Search(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, error)
-	// Beyond returns the offset of the first archived message of a queue that may end after an offset of the log, or
-	// NotArchived. It may be too low by the messages of one segment. It makes no request to the bucket.
-	Beyond(ctx context.Context, topic string, queueID int32, offset int64) (int64, error)
+	// SearchByTime returns the offset of the first archived message of a queue that was stored at or after storeTime, in
+	// ms since 1970, or NotArchived. If that message may be in a damaged block, it returns the block's first offset.
+	SearchByTime(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, error)
+	// FirstAfterLogOffset returns the offset of the first archived message of a queue that may end after an offset of the
+	// log, or NotArchived. It may be too low by the messages of one segment. It makes no request to the bucket.
+	FirstAfterLogOffset(ctx context.Context, topic string, queueID int32, offset int64) (int64, error)
 	// Changed returns a channel that is closed when First may answer differently than before the call: when the
 	// catalogue has been loaded, and when blocks have expired. New segments need not close it.
 	Changed() <-chan struct{}

@@ -179,7 +179,7 @@ func (s *Store) SearchWithArchive(
 		return offset, info, err
 	}
 	archived, err := awaitArchive(ctx, ArchiveTimeout, func(ctx context.Context) (int64, error) {
-		return s.archive.Search(ctx, topic, queueID, storeTime)
+		return s.archive.SearchByTime(ctx, topic, queueID, storeTime)
 	})
 	if err != nil {
 		return 0, info, err
@@ -201,7 +201,7 @@ func (s *Store) CountArchivedBeyond(ctx context.Context, queues []QueueInfo, bel
 		if q.Archived == 0 {
 			continue
 		}
-		first, err := s.archive.Beyond(ctx, q.Topic, q.ID, below)
+		first, err := s.archive.FirstAfterLogOffset(ctx, q.Topic, q.ID, below)
 		if err != nil || q.ArchiveUnknown {
 			first, q.Archived, q.ArchiveUnknown = 0, q.Min, true
 		}

@@ -119,7 +119,7 @@ func (a fakeArchive) Record(_ context.Context, offset int64) ([]byte, error) {
 	return nil, nil
 }
 
-func (a fakeArchive) Search(_ context.Context, _ string, _ int32, storeTime int64) (int64, error) {
+func (a fakeArchive) SearchByTime(_ context.Context, _ string, _ int32, storeTime int64) (int64, error) {
 	if a.down {
 		return 0, store.ErrArchiveUnavailable
 	}
@@ -131,7 +131,7 @@ func (a fakeArchive) Search(_ context.Context, _ string, _ int32, storeTime int6
 	return store.NotArchived, nil
 }
 
-func (a fakeArchive) Beyond(_ context.Context, _ string, _ int32, offset int64) (int64, error) {
+func (a fakeArchive) FirstAfterLogOffset(_ context.Context, _ string, _ int32, offset int64) (int64, error) {
 	if a.damaged || a.loading {
 		return 0, store.ErrArchiveUnavailable
 	}

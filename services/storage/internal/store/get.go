@@ -34,11 +34,11 @@ type Get struct {
 	QueueID     int32
 	QueueOffset int64
 	MaxMessages int // above 0
-	MaxBytes    int // of records, above 0; the first message may exceed it
+	MaxBytes    int // bounds the records, and is above 0; the first message may exceed it
 	// MaxFirstBytes is the most that the first message may have, bytes.
 	MaxFirstBytes int
 	Filter        record.TagFilter
-	Group         string // for which the messages are counted; empty: none
+	Group         string // the consumer group whose traffic is counted, or empty
 	// FurtherGroups receive the same records, which are counted for them too.
 	FurtherGroups []string
 	// ArchiveWait is the longest wait for the archive, after which the status is ArchivePending.

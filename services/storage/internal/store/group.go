@@ -99,21 +99,21 @@ type putGroup struct {
 
 	// These are valid while the locks are held. An admitted put only lacks its write.
 	epoch         *epoch
-	held          dedup.Group
+	held          dedup.PutGroup
 	admitted      []*entry
-	batches       []*commitlog.Batch // of the admitted puts
+	batches       []*commitlog.Batch // the records of the admitted puts
 	lightEnds     map[string]int64   // the next offsets of light queues after the admitted puts
-	newLiteTopics int                // those that the admitted puts begin
+	newLiteTopics int                // how many lite topics the admitted puts create
 }
 
 // entry is an encoded put.
 type entry struct {
 	*Put
-	topic       string // of its records, which differs from the message's if that waits
-	queueID     int32  // likewise
+	topic       string // the records' topic, which is a system topic if the message waits
+	queueID     int32  // the records' queue in that topic
 	waits       bool
 	first       int // the index of its first record in the group
-	size        int // of its records, bytes
+	size        int // the bytes of its records
 	batch       commitlog.Batch
 	check       dedup.Check
 	needsSearch bool

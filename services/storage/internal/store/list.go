@@ -9,7 +9,7 @@ import (
 type QueueInfo struct {
 	Topic    string
 	ID       int32
-	Min, Max int64 // in the local log
+	Min, Max int64 // the queue offsets that the local log has
 	// Archived offsets before Min are read from the archive. With ArchiveUnknown it equals Min, and may be too high.
 	Archived       int64
 	ArchiveUnknown bool

@@ -76,7 +76,7 @@ type Result struct {
 	StoreHost      netip.AddrPort
 	MessageID      string          // UNIQ_KEY
 	Acked, Flushed int             // slaves that have it, and those among them that flushed it
-	Ticket         *waiting.Ticket // of a message that waits; its QueueOffset is -1
+	Ticket         *waiting.Ticket // is set for a message that waits, whose QueueOffset is -1
 	Duplicate      bool            // the message was in the log before, and the rest describes that copy
 	Err            error           // why Status is not PutOK
 }

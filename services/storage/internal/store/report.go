@@ -9,7 +9,7 @@ import (
 
 // report completes the results of the group's puts, and counts them. No lock is held any more.
 func (g *putGroup) report() {
-	var stored traffic.Count // of adjacent puts to one topic
+	var stored traffic.Count // It sums up adjacent puts to one topic.
 	var traced trace.Span    // The messages of a stream have the same span, and share one for their write.
 	topic, ids := "", string(g.ids)
 	for i := range g.entries {

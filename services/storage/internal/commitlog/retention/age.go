@@ -61,5 +61,5 @@ func (c *Cleaner) findExpired(f *Facts, now time.Time) {
 			agreed = c.expiredAt(stored.Add(clockTolerance), &c.expiredByPeer, *f)
 		}
 	}
-	f.Disputed = max(0, f.Expired-max(agreed, g.UpstreamFirst, f.First))
+	f.UnconfirmedBytes = max(0, f.Expired-max(agreed, g.UpstreamFirst, f.First))
 }

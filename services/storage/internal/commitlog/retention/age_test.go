@@ -13,7 +13,7 @@ func TestAClockThatIsAheadRemovesNothing(t *testing.T) {
 		w.after(t, 100*time.Hour, 0, "")
 		group = PeerClocks{Now: time.Now().Add(-90 * time.Hour)}
 		w.after(t, 0, 0, ReasonClocksDiffer)
-		if s := w.State(); s.Held != 900 || !strings.Contains(s.Remedy, "90h") {
+		if s := w.State(); s.HeldBytes != 900 || !strings.Contains(s.Remedy, "90h") {
 			t.Errorf("%+v", s)
 		}
 		w.used = 9900 // Only a full disk overrules the second clock.

@@ -71,11 +71,11 @@ type Options struct {
 // State is what a Cleaner has done since its start, and what it cannot do now. Sizes are in bytes.
 type State struct {
 	Oldest time.Time // store time of the first message; zero: not known
-	// Forced is the part of Removed that a full disk has caused. Overridden is the last Decision.Overridden.
-	Removed, Forced int64
-	Overridden      string
-	// Held is the size of the files that are due for removal, but stay for Reason.
-	Held           int64
+	// ForcedBytes is the part of Removed that a full disk has caused. Overridden is the last Decision.Overridden.
+	Removed, ForcedBytes int64
+	Overridden           string
+	// HeldBytes is the size of the files that are due for removal, but stay for Reason.
+	HeldBytes      int64
 	Reason, Remedy string
 }
 
@@ -143,17 +143,17 @@ func (c *Cleaner) Round(ctx context.Context) {
 	}
 	s := c.State()
 	was := s.Reason
-	s.Held, s.Reason, s.Remedy, s.Oldest = 0, "", "", time.Time{}
+	s.HeldBytes, s.Reason, s.Remedy, s.Oldest = 0, "", "", time.Time{}
 	if err := c.clean(ctx, &s); err != nil {
 		s.Reason, s.Remedy = ReasonFailed, fmt.Sprintf("it is tried again; remove the cause: %v", err)
 	}
 	if s.Reason != ReasonArchiveLacks {
 		c.heldSince = time.Time{}
 	} else if c.heldSince = cmp.Or(c.heldSince, time.Now()); time.Since(c.heldSince) < c.o.ArchiveGrace {
-		s.Held, s.Reason, s.Remedy = 0, "", ""
+		s.HeldBytes, s.Reason, s.Remedy = 0, "", ""
 	}
 	if s.Reason != "" && s.Reason != was {
-		c.o.Log.WarnContext(ctx, "files that are due stay", "reason", s.Reason, "bytes", s.Held, "remedy", s.Remedy)
+		c.o.Log.WarnContext(ctx, "files that are due stay", "reason", s.Reason, "bytes", s.HeldBytes, "remedy", s.Remedy)
 	}
 	if first := c.log.FirstOffset(); first < c.indexes.Dispatched() {
 		if at, ok := c.log.Begun(first); ok {
@@ -175,7 +175,7 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 		return err
 	}
 	d, err := c.decide(ctx, &f)
-	s.Held = d.First + d.Held - f.First
+	s.HeldBytes = d.First + d.HeldBytes - f.First
 	c.removing.Lock()
 	defer c.removing.Unlock()
 	if err != nil || c.written.Err() != nil {
@@ -183,11 +183,11 @@ func (c *Cleaner) clean(ctx context.Context, s *State) error {
 	}
 	first, err := c.log.DropBefore(d.First)
 	if first > d.First { // the log has started anew
-		s.Held = 0
+		s.HeldBytes = 0
 		return err
 	}
 	if n := first - f.First; n > 0 {
-		s.Held -= n
+		s.HeldBytes -= n
 		c.report(ctx, s, d, f, n)
 		if !c.otherFilesSize.valid() {
 			c.otherFilesSize = cachedValue{others, time.Now().Add(releaseTime)}
@@ -208,9 +208,9 @@ func (c *Cleaner) collectFacts() (f Facts, peer int64) {
 	now := time.Now()
 	f = Facts{
 		First: c.log.FirstOffset(), End: c.written.Load(), FileSize: c.log.FileSize(), Hour: now.Hour(),
-		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), Waiting: None, Archive: None,
+		Dispatched: min(c.indexes.Dispatched(), c.log.Flushed().Load()), FirstWaiting: None, ArchiveNeeds: None,
 	}
-	f.Peer, peer = c.holds.Peer()
+	f.PeerNeeds, peer = c.holds.Peer()
 	if c.o.Policy.Age > 0 {
 		c.findExpired(&f, now)
 	}
@@ -239,13 +239,13 @@ func (c *Cleaner) decide(ctx context.Context, f *Facts) (d Decision, err error) 
 	// only the master can move what waits in them.
 	due := d.First
 	if c.o.Archived != nil {
-		f.Archive = c.o.Archived(due)
+		f.ArchiveNeeds = c.o.Archived(due)
 		d = Decide(c.o.Policy, *f)
 	}
-	if err = c.indexes.Secure(d.First + d.Held); err != nil {
+	if err = c.indexes.Secure(d.First + d.HeldBytes); err != nil {
 		return d, err
 	}
-	if f.Waiting, err = c.holds.Waiting(ctx, due, f.Expired-f.Disputed); err != nil {
+	if f.FirstWaiting, err = c.holds.Waiting(ctx, due, f.Expired-f.UnconfirmedBytes); err != nil {
 		return d, fmt.Errorf("look for waiting messages: %w", err)
 	}
 	return Decide(c.o.Policy, *f), nil
@@ -258,10 +258,10 @@ func (c *Cleaner) report(ctx context.Context, s *State, d Decision, f Facts, n i
 	log := c.o.Log.With("cause", d.Cause, "files", n/f.FileSize, "first", f.First+n, "disk_free", f.Free)
 	switch {
 	case d.Overridden != "":
-		s.Forced, s.Overridden = s.Forced+n, d.Overridden
+		s.ForcedBytes, s.Overridden = s.ForcedBytes+n, d.Overridden
 		log.ErrorContext(ctx, "the disk is full: files were removed that were still needed", "overridden", d.Overridden)
 	case d.Cause == ByDisk:
-		s.Forced += n
+		s.ForcedBytes += n
 		log.WarnContext(ctx, "the disk is short of space: files were removed early")
 	default:
 		log.InfoContext(ctx, "old files removed")
@@ -271,13 +271,13 @@ func (c *Cleaner) report(ctx context.Context, s *State, d Decision, f Facts, n i
 func remedy(reason string, f Facts, peer int64) string {
 	switch reason {
 	case ReasonPeerLacks:
-		return fmt.Sprintf("wait: node %d is in sync and lacks the log from %d on", peer, f.Peer)
+		return fmt.Sprintf("wait: node %d is in sync and lacks the log from %d on", peer, f.PeerNeeds)
 	case ReasonMessagesWait:
 		return fmt.Sprintf("a message may wait from offset %d on: give the master its slaves, the same retention keys, "+
-			"and room for twice what waits", f.Waiting)
+			"and room for twice what waits", f.FirstWaiting)
 	case ReasonArchiveLacks:
 		return fmt.Sprintf("wait: this node has not seen the log from %d on in the archive. If that lasts, give all nodes "+
-			"the same archive.url, and see what `tandemctl status` says about the archive", f.Archive)
+			"the same archive.url, and see what `tandemctl status` says about the archive", f.ArchiveNeeds)
 	case ReasonClocksDiffer:
 		return fmt.Sprintf("this node's clock is %s ahead of the clock that it was last compared with: correct the "+
 			"clocks of the broker group. If the node with the wrong clock is gone, restart this node",

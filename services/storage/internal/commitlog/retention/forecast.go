@@ -65,8 +65,8 @@ type Disk struct {
 	Free, Unused int64
 	// Length is the log from its first offset to its end.
 	Length, FileSize int64
-	// Older returns the bytes of the log's files that hold only messages older than an age.
-	Older func(age time.Duration) int64
+	// BytesOlderThan returns the bytes of the log's files that hold only messages older than an age.
+	BytesOlderThan func(age time.Duration) int64
 }
 
 // Forecast returns when the disk will be full in spite of a policy, and at which rate in bytes a second it fills. The
@@ -98,7 +98,7 @@ func (p Policy) removableBytes(d Disk, after time.Duration, written int64) (n in
 	case p.ForceAbove > 0:
 		return removable
 	case p.Age > after:
-		n = d.Older(p.Age - after)
+		n = d.BytesOlderThan(p.Age - after)
 	case p.Age > 0:
 		n = d.Length + int64(float64(written)*(1-p.Age.Seconds()/after.Seconds()))
 	}

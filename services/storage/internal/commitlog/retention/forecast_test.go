@@ -34,7 +34,7 @@ func TestForecast(t *testing.T) {
 			seconds := int64(max(at, 0).Seconds())
 			trend.Add(tc.log*seconds, tc.others*seconds)
 		}
-		in, rate := trend.Forecast(tc.policy, Disk{Free: tc.room, Length: 36_000 * mib, FileSize: 64 * mib, Older: older})
+		in, rate := trend.Forecast(tc.policy, Disk{Free: tc.room, Length: 36_000 * mib, FileSize: 64 * mib, BytesOlderThan: older})
 		if int(in.Minutes()) != tc.minutes || (rate > 0) != (tc.minutes > 0) || len(trend.samples) > maxSamples {
 			t.Errorf("%s: full in %v at %d bytes a second, want %d minutes", name, in, rate, tc.minutes)
 		}

@@ -24,7 +24,7 @@ func (c *Cleaner) instrument(m metric.Meter) error {
 		c.removed.Add(context.Background(), 0, byCause(cause))
 	}
 	set.Gauge("storage.retention.held", "By", "Bytes of the log that are due for removal and stay; Status says why.",
-		func() int64 { return c.State().Held })
+		func() int64 { return c.State().HeldBytes })
 	_, oldest := m.Float64ObservableGauge("storage.retention.oldest", metric.WithUnit("s"),
 		metric.WithDescription("Age of the first message in the log."),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {

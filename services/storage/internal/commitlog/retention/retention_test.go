@@ -38,18 +38,18 @@ func TestDecide(t *testing.T) {
 		"above it":        {force, func(f f) { f.Used, f.Free = 8800, 1200 }, Decision{First: 400, Cause: ByDisk}},
 		"unknown disk":    {force, func(f f) { f.Used, f.Free = 0, 0 }, Decision{First: 100}},
 		"not dispatched":  {size, func(f f) { f.Dispatched, f.Free = 200, 0 }, Decision{100, "", 500, ReasonNotDispatched, ""}},
-		"peer":            {size, func(f f) { f.Peer = 250 }, Decision{200, BySize, 400, ReasonPeerLacks, ""}},
-		"peer, ratio":     {force, func(f f) { f.Peer, f.Used, f.Free = 150, 8800, 1200 }, Decision{100, "", 300, ReasonPeerLacks, ""}},
-		"peer, disk full": {size, func(f f) { f.Peer, f.Free = 150, 50 }, Decision{300, ByDisk, 300, ReasonPeerLacks, ReasonPeerLacks}},
-		"archive":         {size, func(f f) { f.Archive = 250 }, Decision{200, BySize, 400, ReasonArchiveLacks, ""}},
-		"archive, ratio":  {force, func(f f) { f.Archive, f.Used, f.Free = 150, 8800, 1200 }, Decision{100, "", 300, ReasonArchiveLacks, ""}},
-		"archive, full":   {size, func(f f) { f.Archive, f.Free = 150, 50 }, Decision{300, ByDisk, 300, ReasonArchiveLacks, ReasonArchiveLacks}},
-		"waiting":         {age, func(f f) { f.Waiting, f.Free = 150, 0 }, Decision{100, "", 300, ReasonMessagesWait, ""}},
-		"waiting, forced": {force, func(f f) { f.Waiting, f.Free = 150, 0 }, Decision{300, ByDisk, 0, "", ReasonMessagesWait}},
+		"peer":            {size, func(f f) { f.PeerNeeds = 250 }, Decision{200, BySize, 400, ReasonPeerLacks, ""}},
+		"peer, ratio":     {force, func(f f) { f.PeerNeeds, f.Used, f.Free = 150, 8800, 1200 }, Decision{100, "", 300, ReasonPeerLacks, ""}},
+		"peer, disk full": {size, func(f f) { f.PeerNeeds, f.Free = 150, 50 }, Decision{300, ByDisk, 300, ReasonPeerLacks, ReasonPeerLacks}},
+		"archive":         {size, func(f f) { f.ArchiveNeeds = 250 }, Decision{200, BySize, 400, ReasonArchiveLacks, ""}},
+		"archive, ratio":  {force, func(f f) { f.ArchiveNeeds, f.Used, f.Free = 150, 8800, 1200 }, Decision{100, "", 300, ReasonArchiveLacks, ""}},
+		"archive, full":   {size, func(f f) { f.ArchiveNeeds, f.Free = 150, 50 }, Decision{300, ByDisk, 300, ReasonArchiveLacks, ReasonArchiveLacks}},
+		"waiting":         {age, func(f f) { f.FirstWaiting, f.Free = 150, 0 }, Decision{100, "", 300, ReasonMessagesWait, ""}},
+		"waiting, forced": {force, func(f f) { f.FirstWaiting, f.Free = 150, 0 }, Decision{300, ByDisk, 0, "", ReasonMessagesWait}},
 	} {
 		facts := Facts{
 			First: 100, End: 1050, FileSize: 100, Expired: 400, Hour: 12, Used: 1000, Free: 9000,
-			Dispatched: 1050, Peer: None, Waiting: None, Archive: None,
+			Dispatched: 1050, PeerNeeds: None, FirstWaiting: None, ArchiveNeeds: None,
 		}
 		tc.change(&facts)
 		if got := Decide(tc.policy, facts); got != tc.want {
@@ -144,7 +144,7 @@ func TestAFullDiskOverridesAPeerLoudly(t *testing.T) {
 		w.used = 9900
 		w.after(t, 0, 100, ReasonPeerLacks)
 		s, log := w.State(), w.logged.String()
-		if s.Overridden != ReasonPeerLacks || s.Forced != 100 || s.Held != 600 ||
+		if s.Overridden != ReasonPeerLacks || s.ForcedBytes != 100 || s.HeldBytes != 600 ||
 			strings.Count(log, "level=ERROR") != 1 || strings.Count(log, "node 7") != 1 {
 			t.Errorf("%+v\n%s", s, log)
 		}
@@ -162,7 +162,7 @@ func TestFilesWaitForTheArchive(t *testing.T) {
 		w.after(t, releaseTime, 300, ReasonArchiveLacks)
 		archived = 900
 		w.after(t, 0, 700, "")
-		if s := w.State(); s.Overridden != ReasonArchiveLacks || s.Forced != 100 || strings.Count(w.logged.String(), "level=WARN") != 1 {
+		if s := w.State(); s.Overridden != ReasonArchiveLacks || s.ForcedBytes != 100 || strings.Count(w.logged.String(), "level=WARN") != 1 {
 			t.Errorf("%+v\n%s", s, w.logged.String())
 		}
 	})
@@ -186,7 +186,7 @@ func TestASizeBelowTwoFilesRemovesNothing(t *testing.T) {
 	inWorld(t, Policy{Size: 199, Age: time.Hour}, func(t *testing.T, w *world) {
 		w.after(t, 0, 0, "SIZE_TOO_SMALL")
 		w.after(t, 2*time.Hour, 100, "SIZE_TOO_SMALL") // the other rules go on
-		if s := w.State(); s.Held != 700 || !strings.Contains(s.Remedy, "200 bytes") {
+		if s := w.State(); s.HeldBytes != 700 || !strings.Contains(s.Remedy, "200 bytes") {
 			t.Errorf("%+v", s)
 		}
 	})

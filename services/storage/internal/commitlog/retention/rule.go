@@ -55,19 +55,19 @@ type Facts struct {
 	First, End, FileSize int64
 	// Expired is the end of the files that are older than Policy.Age.
 	Expired int64
-	// Disputed is the size of the last of these files, whose age no second clock confirms. ClockAhead is by how much this
-	// node's clock is ahead of that clock; 0: not known.
-	Disputed   int64
-	ClockAhead time.Duration
-	Hour       int
+	// UnconfirmedBytes is the size of the last of these files, whose age no second clock confirms. ClockAhead is by how
+	// much this node's clock is ahead of that clock; 0: not known.
+	UnconfirmedBytes int64
+	ClockAhead       time.Duration
+	Hour             int
 	// Used and Free space of the disk; both 0: not known.
 	Used, Free int64
 	// Dispatched is the offset up to which the log is durable and in the indexes.
 	Dispatched int64
-	// Peer is the first offset that a peer in sync lacks, Waiting the first undelivered message's offset; or None.
-	Peer, Waiting int64
-	// Archive is the first offset that the archive lacks, or None.
-	Archive int64
+	// PeerNeeds is the first offset that a peer in sync lacks, Waiting the first undelivered message's offset; or None.
+	PeerNeeds, FirstWaiting int64
+	// ArchiveNeeds is the first offset that the archive lacks, or None.
+	ArchiveNeeds int64
 }
 
 // Decision says what to remove.
@@ -75,9 +75,9 @@ type Decision struct {
 	// First is the new first offset of the log. Cause is the first of ByAge, BySize and ByDisk that asks for as much.
 	First int64
 	Cause string
-	// Held bytes are due as well, and stay for Reason.
-	Held   int64
-	Reason string
+	// HeldBytes bytes are due as well, and stay for Reason.
+	HeldBytes int64
+	Reason    string
 	// Overridden is the reason of a hold that gives way to a full disk.
 	Overridden string
 }
@@ -91,13 +91,13 @@ func Decide(p Policy, f Facts) Decision {
 	age, size, disk := p.due(f, room)
 	due := min(max(age, size, disk), f.fileOf(f.End-1))
 	d := Decision{First: due}
-	if agreed := max(f.fileOf(f.Expired-f.Disputed), size, disk, room); f.ClockAhead > 0 {
+	if agreed := max(f.fileOf(f.Expired-f.UnconfirmedBytes), size, disk, room); f.ClockAhead > 0 {
 		d.hold(agreed, ReasonClocksDiffer)
 	} else { // Nothing is wrong: the files are due when the upstream has removed them.
 		due = min(due, agreed)
 		d.First = due
 	}
-	peer, waiting, archive := f.fileOf(f.Peer), f.fileOf(f.Waiting), f.fileOf(f.Archive)
+	peer, waiting, archive := f.fileOf(f.PeerNeeds), f.fileOf(f.FirstWaiting), f.fileOf(f.ArchiveNeeds)
 	if p.ForceAbove > 0 {
 		d.hold(max(waiting, room), ReasonMessagesWait)
 	} else {
@@ -110,7 +110,7 @@ func Decide(p Policy, f Facts) Decision {
 		d.Reason = ReasonSizeTooSmall
 		due = max(due, min(f.firstAfterFreeing(f.End-f.First-p.Size), f.fileOf(f.End-1)))
 	}
-	d.Held = due - d.First
+	d.HeldBytes = due - d.First
 	switch {
 	case d.First == f.First:
 	case d.First > waiting:

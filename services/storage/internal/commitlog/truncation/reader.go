@@ -87,7 +87,9 @@ func (r *Reader) readFiles(k SavedRange, f func(start int64, b []byte) error) er
 		if !ok || info.Size == 0 || start >= k.To {
 			continue
 		}
-		err := r.readFile(filepath.Join(dir, info.Name), min(info.Size, k.To-start), func(b []byte) error { return f(start, b) })
+		err := r.readFile(filepath.Join(dir, info.Name), min(info.Size, k.To-start), func(b []byte) error {
+			return f(start, b)
+		})
 		if err != nil {
 			return err
 		}

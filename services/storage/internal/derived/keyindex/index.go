@@ -42,7 +42,7 @@ type Index struct {
 	mu sync.RWMutex // guards what follows against Find; never held across I/O
 	folder
 	files []file // oldest first; empty while the table is loaded
-	table table  // of the newest file
+	table table  // the hash slots of the newest file
 	tail  []byte // its last entries, which are not written yet
 }
 

@@ -27,7 +27,7 @@ type verifier struct {
 	compareAll bool  // also the part of the log that the summary covers
 
 	saved   summary
-	expired []file // of records that the log no longer has
+	expired []file // the files whose records the log no longer has
 	found   []file // the others, as they are on disk
 	files   []file // the first of the found files, as far as their entries are valid
 	trusted int    // how many of those files are as the summary says

@@ -83,7 +83,7 @@ func (s *Set) finishDrop(u *summary.Summary, first int64) error {
 		return err
 	}
 	for _, e := range u.Queues {
-		s.writing.Lock() // for one queue at a time: the dispatcher goes on in between
+		s.writing.Lock() // It is held for one queue at a time, so the dispatcher goes on.
 		q := s.topics[e.Topic][e.ID]
 		err := q.files.DropBefore(min(e.Min, q.min, e.Max-1) * UnitSize)
 		s.writing.Unlock()

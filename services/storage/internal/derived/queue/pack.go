@@ -76,7 +76,7 @@ func (s *Set) packAndUnpack() error {
 	defer s.flushing.Unlock()
 	gone, items, back := s.planTidy(verdicts)
 	for _, q := range back {
-		s.writing.Lock() // for one queue at a time: the dispatcher goes on in between
+		s.writing.Lock() // It is held for one queue at a time, so the dispatcher goes on.
 		err := q.files.Unpack()
 		s.writing.Unlock()
 		if err != nil {
@@ -137,7 +137,7 @@ func (q *Queue) isPackable() bool {
 }
 
 // rebuildable reports whether the queue's offsets are known without its files and the summary, which an entry of the
-// shelf needs. A folder of RocketMQ has no starts before retention has run here. s.writing is held.
+// packed file needs. A folder of RocketMQ has no starts before retention has run here. s.writing is held.
 func (q *Queue) rebuildable() bool {
 	return q.min < q.max || q.set.starts != nil && q.set.starts.Dispatched == q.set.first
 }

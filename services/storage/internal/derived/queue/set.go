@@ -110,7 +110,7 @@ type Set struct {
 	builtByRocketMQ int64      // below this log offset RocketMQ has built the queues that only it builds
 	firstUnbuilt    int64      // see FirstUnbuilt
 	gathered        []*Queue
-	buffered        []*Queue // those with a chunk
+	buffered        []*Queue // the queues that have units in memory
 	dirty           []*Queue
 	unwritten       int // by how many bytes chunks have grown for want of space
 
@@ -128,7 +128,7 @@ type Set struct {
 	mu     sync.RWMutex // guards the following; topics is changed with writing held too
 	topics map[string]map[int32]*Queue
 	sorted []*Queue // see all
-	added  []*Queue // those that sorted lacks
+	added  []*Queue // the queues that are not in sorted yet
 
 	watching sync.Mutex // guards watchers
 	watchers []*Watcher

@@ -47,7 +47,7 @@ type Index struct {
 	claims       int
 	dirty        map[string]bool // files that are not synced
 	previous     map[string]bool // files that the last snapshot needs
-	nextSnapshot int             // of snapshotNames
+	nextSnapshot int             // an index into snapshotNames
 }
 
 // New makes the index of the storage in the folder root. It makes no file before a record waits.

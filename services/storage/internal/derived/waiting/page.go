@@ -47,7 +47,7 @@ type outcomes struct {
 type page struct {
 	savedPage
 	outcomes outcomes
-	position int // in its heap, which has it while an entry is open
+	position int // the page's index in its heap, while an entry is open
 }
 
 func (p *page) closed() bool { return p.Open == flags{} }

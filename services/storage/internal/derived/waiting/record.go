@@ -76,9 +76,9 @@ func refIn(v *record.View) (Ref, bool) {
 // Entry is what the index knows of a waiting record.
 type Entry struct {
 	Ref
-	Offset int64 // in the log
+	Offset int64 // the record's log offset
 	Size   int32
-	Due    int64  // of the delivery, or of the first check; ms since 1970
+	Due    int64  // the time of the delivery, or of the first check, in Unix ms
 	Key    uint64 // the same for all records of one message
 }
 

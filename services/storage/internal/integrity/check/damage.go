@@ -20,8 +20,8 @@ const (
 	ByScrub    = "scrub"
 	ByDisk     = "disk" // the disk could not read the place
 	ByRead     = "read"
-	// ByConsumer replaces the finder while reads of a queue fail at the place. That makes the damage a problem in the
-	// status, where it is otherwise a note.
+	// ByConsumer is shown while a consumer is stuck at the place. The status then reports a problem, and not only a
+	// remark.
 	ByConsumer = "consumer"
 )
 
@@ -199,8 +199,8 @@ func (b *DamageList) Clear(from, to int64, since time.Time) {
 	b.remove(func(p DamagedPlace) bool { return p.From >= from && p.From < to && p.foundAt.Before(since) })
 }
 
-// Repaired removes the places in [from, to).
-func (b *DamageList) Repaired(from, to int64) {
+// RemoveRepaired removes the places in [from, to).
+func (b *DamageList) RemoveRepaired(from, to int64) {
 	b.remove(func(p DamagedPlace) bool { return p.From >= from && p.From < to })
 }
 

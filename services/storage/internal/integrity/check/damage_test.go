@@ -51,7 +51,7 @@ func TestRegistryMergesRanges(t *testing.T) {
 	b.AddRange(ByScrub, 500, 600)
 	b.Clear(100, 550, since)
 	want("1 1 300-400t/1 unit 7(scrub) 500-600(recovery)")
-	b.Repaired(300, 400)
+	b.RemoveRepaired(300, 400)
 	want("1 0 500-600(recovery)")
 	b.Truncated(500)
 	want("0 0")
@@ -67,7 +67,7 @@ func TestRegistryIsBounded(t *testing.T) {
 	if k.Records != 2*maxPlaces || len(b.places) != maxPlaces || len(k.Places) != 2*listedAtEachEnd || k.Places[0].From != 0 || k.Places[2*listedAtEachEnd-1].From != 10*(maxPlaces-1) {
 		t.Errorf("%d, %d in the registry, shows %v", k.Records, len(b.places), k.Places)
 	}
-	b.Repaired(0, 10*maxPlaces)
+	b.RemoveRepaired(0, 10*maxPlaces)
 	if k := b.Known(); k.Records != 0 {
 		t.Errorf("%d left", k.Records)
 	}

@@ -12,7 +12,7 @@ func TestAnOvertakenInspectionEntersNothing(t *testing.T) {
 		want      int64
 	}{
 		"nothing":                {func(*DamageList) {}, 1},
-		"a repair, or retention": {func(r *DamageList) { r.Repaired(0, 100) }, 0},
+		"a repair, or retention": {func(r *DamageList) { r.RemoveRepaired(0, 100) }, 0},
 		"a truncation":           {func(r *DamageList) { r.BeginTruncation()() }, 0},
 		"half a truncation":      {func(r *DamageList) { r.BeginTruncation() }, 0},
 	} {

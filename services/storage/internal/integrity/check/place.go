@@ -47,11 +47,11 @@ func unitAt(q Queue, queueOffset int64) (_ queue.Unit, ok bool, _ error) {
 // walkFrom prepares a walk to the end of the log that is neither paced nor counted as a scrub.
 func (s *Scrubber) walkFrom(offset, readAhead int64) *walk {
 	l := s.paced(math.MaxInt64)
-	l.count = func(int64) {}
+	l.countRead = func(int64) {}
 	end := l.written.Load()
 	return &walk{
 		log: l, at: offset, o: Options{To: end, Emit: func(Finding) error { return nil }},
-		main: readBuffer{log: l, to: end, ahead: readAhead}, probe: readBuffer{log: l, to: end, ahead: probeSize},
+		buffer: readBuffer{log: l, to: end, ahead: readAhead}, probe: readBuffer{log: l, to: end, ahead: probeSize},
 	}
 }
 
@@ -69,7 +69,7 @@ func (s *Scrubber) DamageAt(ctx context.Context, offset int64) (_ Finding, damag
 	for back := int64(lookBack); ; back *= 4 {
 		from := max(fileStart, offset-back)
 		w := s.walkFrom(from, chunkSize)
-		w.step = func(_, end int64) bool { return end > offset }
+		w.onStep = func(_, end int64) bool { return end > offset }
 		err := w.run(ctx)
 		found := slices.Concat(w.damaged, w.pending)
 		i := slices.IndexFunc(found, func(f Finding) bool { return f.Offset <= offset && offset < f.End })

@@ -126,15 +126,15 @@ func (s *Scrubber) rangeOf(o ScrubOptions) (ScrubResult, error) {
 
 var errOutside = errdefs.New(errdefs.OutOfRange, "OFFSET_OUTSIDE", "the offset is outside of the log")
 
-// Align widens [from, to) to complete records, or damaged ranges, of the log.
-func (s *Scrubber) Align(ctx context.Context, from, to int64) (int64, int64, error) {
+// AlignToRecords widens [from, to) to complete records, or damaged ranges, of the log.
+func (s *Scrubber) AlignToRecords(ctx context.Context, from, to int64) (int64, int64, error) {
 	if from < s.log.FirstOffset() || to > s.log.Written().Load() || from >= to {
 		return 0, 0, errOutside.WithField("from_offset").With("offset", from).With("to", to).
 			With("first", s.log.FirstOffset()).With("end", s.log.Written().Load())
 	}
 	a, b := from, to
 	w := s.walkFrom(from-from%s.log.FileSize(), chunkSize)
-	w.step = func(start, end int64) bool {
+	w.onStep = func(start, end int64) bool {
 		if start <= from {
 			a = start
 		}
@@ -147,19 +147,21 @@ func (s *Scrubber) Align(ctx context.Context, from, to int64) (int64, int64, err
 
 // pacedLog reads a LiveLog at a bounded rate, until it is truncated.
 type pacedLog struct {
-	log     LiveLog
-	written *watermark.Mark
-	began   time.Time
-	rate    float64 // bytes a second
-	read    int64
-	count   func(n int64)
+	log       LiveLog
+	written   *watermark.Mark
+	began     time.Time
+	rate      float64 // bytes a second
+	read      int64
+	countRead func(n int64)
 }
 
 func (s *Scrubber) paced(rate int64) *pacedLog {
 	if rate <= 0 {
 		rate = DefaultRate
 	}
-	return &pacedLog{log: s.log, written: s.log.Written(), began: time.Now(), rate: float64(rate), count: s.metrics.read}
+	return &pacedLog{
+		log: s.log, written: s.log.Written(), began: time.Now(), rate: float64(rate), countRead: s.metrics.read,
+	}
 }
 
 // FileSize implements Log.
@@ -198,7 +200,7 @@ func (l *pacedLog) ReadAt(ctx context.Context, p []byte, offset int64) error {
 
 // pace waits until n more bytes are within the rate.
 func (l *pacedLog) pace(ctx context.Context, n int64) error {
-	l.count(n)
+	l.countRead(n)
 	wait := time.Until(l.began.Add(time.Duration(float64(l.read) / l.rate * float64(time.Second))))
 	l.read += n
 	if wait > 0 {

@@ -60,18 +60,18 @@ type Result struct {
 func Records(ctx context.Context, log Log, o Options) (Result, error) {
 	w := &walk{
 		log: log, o: o, at: o.From,
-		main:  readBuffer{log: log, to: o.To, ahead: chunkSize},
-		probe: readBuffer{log: log, to: o.To, ahead: probeSize},
+		buffer: readBuffer{log: log, to: o.To, ahead: chunkSize},
+		probe:  readBuffer{log: log, to: o.To, ahead: probeSize},
 	}
 	w.res.End = o.From
 	if o.Queues != nil {
-		w.match = newMatcher(w)
+		w.matcher = newMatcher(w)
 	}
 	if err := w.run(ctx); err != nil {
 		return w.res, err
 	}
-	if w.match != nil {
-		if err := w.match.finish(ctx); err != nil {
+	if w.matcher != nil {
+		if err := w.matcher.finish(ctx); err != nil {
 			return w.res, err
 		}
 	}
@@ -84,15 +84,15 @@ type walk struct {
 	o           Options
 	res         Result
 	at          int64
-	main        readBuffer
+	buffer      readBuffer
 	probe       readBuffer
 	view        record.View
 	pending     []Finding // bad records that no valid one has followed yet
 	damaged     []Finding // the reported ranges, sorted by offset
-	match       *unitMatcher
+	matcher     *unitMatcher
 	progressDue int64 // progress is due from this offset on
-	// step, where it is not nil, is called for every record and damaged range that was passed; true ends the walk.
-	step func(start, end int64) bool
+	// onStep, where it is not nil, is called for every record and damaged range that was passed; true ends the walk.
+	onStep func(start, end int64) bool
 }
 
 func (w *walk) run(ctx context.Context) error {
@@ -121,7 +121,7 @@ func (w *walk) run(ctx context.Context) error {
 				return err
 			}
 		}
-		if err != nil || w.step != nil && w.step(from, w.at) {
+		if err != nil || w.onStep != nil && w.onStep(from, w.at) {
 			return err
 		}
 	}
@@ -130,8 +130,8 @@ func (w *walk) run(ctx context.Context) error {
 
 // checkCurrent checks the bytes at the walk's offset.
 func (w *walk) checkCurrent(ctx context.Context) (size int64, kind record.Kind, bad *record.CorruptError, err error) {
-	room := w.main.remaining(w.at)
-	b, err := w.main.peek(ctx, w.at, min(room, headerSize))
+	room := w.buffer.remaining(w.at)
+	b, err := w.buffer.peek(ctx, w.at, min(room, headerSize))
 	if err != nil {
 		return 0, 0, nil, err
 	}
@@ -156,7 +156,7 @@ func (w *walk) checkCurrent(ctx context.Context) (size int64, kind record.Kind, 
 			n = max(claim, headerSize)
 		}
 	}
-	if b, err = w.main.peek(ctx, w.at, n); err != nil {
+	if b, err = w.buffer.peek(ctx, w.at, n); err != nil {
 		return 0, 0, nil, err
 	}
 	got, kind, cerr := record.CheckView(b, w.at, record.CheckOptions{CRC: true, Offset: true}, &w.view)
@@ -179,8 +179,8 @@ func (w *walk) acceptRecord(ctx context.Context, size int64) error {
 		return err
 	}
 	w.res.Records++
-	if w.match != nil {
-		if err := w.match.checkRecord(ctx, w.at, &w.view); err != nil {
+	if w.matcher != nil {
+		if err := w.matcher.checkRecord(ctx, w.at, &w.view); err != nil {
 			return err
 		}
 	}
@@ -298,8 +298,8 @@ var magicPrefix = []byte{0xDA, 0xA3, 0x20}
 // findNextRecord looks for a valid record from an offset on. last is the end of the non-zero bytes before it.
 func (w *walk) findNextRecord(ctx context.Context, from int64) (next int64, ok bool, last int64, err error) {
 	for at := from; at < w.o.To; {
-		end := at + w.main.remaining(at)
-		b, err := w.main.peek(ctx, at, chunkSize)
+		end := at + w.buffer.remaining(at)
+		b, err := w.buffer.peek(ctx, at, chunkSize)
 		if err != nil {
 			return 0, false, 0, err
 		}

@@ -92,7 +92,7 @@ func (f *folder) emit(x check.Finding) error {
 		x.Harmless = true // the queues were ahead of a log that has lost its end: the next start truncates them
 	}
 	if x.Kind == check.BadRecord && !f.r.Clean && f.state.byTandem && x.Offset >= f.state.flushed &&
-		!slices.Contains(f.log.bad, x) {
+		!slices.Contains(f.log.unreadable, x) {
 		x.Harmless = !f.sameBoot
 		x.Detail += "; it was not durable yet: "
 		if f.sameBoot {
@@ -109,7 +109,7 @@ func (f *folder) emit(x check.Finding) error {
 	return f.o.Emit(x)
 }
 
-func (f *folder) damaged(file, format string, args ...any) error {
+func (f *folder) reportDamage(file, format string, args ...any) error {
 	return f.emit(check.Finding{Kind: check.BadFile, File: file, Detail: fmt.Sprintf(format, args...)})
 }
 

@@ -23,7 +23,7 @@ func (f *folder) checkKeyIndex(ctx context.Context) error {
 	case x.File == "":
 		return nil
 	case x.Damaged && f.r.Clean:
-		return f.damaged(x.File, "searches by key may miss messages from offset %d on: "+
+		return f.reportDamage(x.File, "searches by key may miss messages from offset %d on: "+
 			"remove this file, and the next start builds it from the log", x.Offset)
 	}
 	return f.remark(x.File, "the key index does not match the log from offset %d on: the next start builds it from there",

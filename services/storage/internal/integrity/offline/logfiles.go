@@ -27,7 +27,7 @@ type logFiles struct {
 	open  vfs.File // the file that was read last
 	start int64
 
-	bad []check.Finding // pages that the disk cannot read
+	unreadable []check.Finding // pages that the disk cannot read
 }
 
 const page = 4 << 10
@@ -59,15 +59,16 @@ func (f *folder) openLog() (*logFiles, error) {
 		case file.size == 0 && file == all[len(all)-1]:
 			err = f.remark(name, "is empty: the next start removes it")
 		case file.start%max(l.size, 1) != 0:
-			err = f.damaged(name, "the name is no multiple of the file size %d", l.size)
+			err = f.reportDamage(name, "the name is no multiple of the file size %d", l.size)
 		default:
 			if i == shortFile {
 				err = f.reportTruncated(name, file, l.expectedSize)
 			} else if file.size != l.size {
-				err = f.damaged(name, "has %d bytes, the others have %d", file.size, l.size)
+				err = f.reportDamage(name, "has %d bytes, the others have %d", file.size, l.size)
 			}
 			if l.files > 0 && file.start != l.end {
-				err = errors.Join(err, f.damaged(filepath.Join("commitlog", mappedfile.Name(l.end)), "is missing; the next file begins at %d", file.start))
+				err = errors.Join(err, f.reportDamage(filepath.Join("commitlog", mappedfile.Name(l.end)),
+					"is missing; the next file begins at %d", file.start))
 			}
 			if l.files == 0 {
 				l.first = file.start
@@ -141,15 +142,17 @@ func (l *logFiles) ReadAt(ctx context.Context, p []byte, offset int64) error {
 }
 
 func (l *logFiles) cannotRead(from, to int64, err error) {
-	if n := len(l.bad); n > 0 && from <= l.bad[n-1].End && to > l.bad[n-1].End {
-		l.bad[n-1].End = to
-	} else if n == 0 || from >= l.bad[n-1].End || to <= l.bad[n-1].Offset {
-		l.bad = append(l.bad, check.Finding{Kind: check.BadRecord, Offset: from, End: to, Detail: fmt.Sprintf("the disk does not give these bytes: %v", err)})
+	if n := len(l.unreadable); n > 0 && from <= l.unreadable[n-1].End && to > l.unreadable[n-1].End {
+		l.unreadable[n-1].End = to
+	} else if n == 0 || from >= l.unreadable[n-1].End || to <= l.unreadable[n-1].Offset {
+		l.unreadable = append(l.unreadable, check.Finding{
+			Kind: check.BadRecord, Offset: from, End: to, Detail: fmt.Sprintf("the disk does not give these bytes: %v", err),
+		})
 	}
 }
 
 func (l *logFiles) reportUnreadable(emit func(check.Finding) error) error {
-	for _, f := range l.bad {
+	for _, f := range l.unreadable {
 		if err := emit(f); err != nil {
 			return err
 		}

@@ -88,12 +88,12 @@ func (f *folder) openQueues() (*queueFiles, error) {
 			var err error
 			switch {
 			case file.Start%s.size != 0 || s.size%queue.UnitSize != 0:
-				err = f.damaged(name, "the name or the length does not fit the queue file size %d", s.size)
+				err = f.reportDamage(name, "the name or the length does not fit the queue file size %d", s.size)
 			case file.Size < s.size && f.r.Clean && f.state.summary == nil:
 				err = f.remark(name, "has %d bytes, the others have %d: the next start completes it from the log",
 					file.Size, s.size)
 			case file.Size < s.size && f.r.Clean:
-				err = f.damaged(name, "has %d bytes, the others have %d", file.Size, s.size)
+				err = f.reportDamage(name, "has %d bytes, the others have %d", file.Size, s.size)
 			}
 			if err != nil {
 				return nil, err

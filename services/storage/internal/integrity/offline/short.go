@@ -27,7 +27,7 @@ func CheckSizes(fsys vfs.FS, root string) error {
 	if data, _, err := durable.ReadChecked(fsys, filepath.Join(root, filepath.FromSlash(lineageFile))); err == nil {
 		var l epoch.Lineage
 		if l.UnmarshalText(data) == nil {
-			f.state.lineage = &l
+			f.state.epochState = &l
 		}
 	}
 	if c, err := checkpoint.Load(fsys, filepath.Join(root, checkpointFile)); err == nil {
@@ -59,8 +59,8 @@ func (s *savedState) knownEnd() (end int64) {
 	if s.byTandem {
 		end = s.flushed
 	}
-	if s.lineage != nil {
-		end = max(end, s.lineage.DurableEnd)
+	if s.epochState != nil {
+		end = max(end, s.epochState.DurableEnd)
 	}
 	return end
 }
@@ -70,8 +70,8 @@ func (s *savedState) findShortFile(files []logFile) (i int, want int64) {
 	if len(files) == 0 {
 		return -1, 0
 	}
-	if s.lineage != nil {
-		want = s.lineage.FileSize
+	if s.epochState != nil {
+		want = s.epochState.FileSize
 	}
 	if len(files) > 1 { // The names of two files show the length, if some file has it.
 		for _, f := range files {
@@ -94,9 +94,10 @@ func (s *savedState) findShortFile(files []logFile) (i int, want int64) {
 // reportTruncated reports a log file that is too short.
 func (f *folder) reportTruncated(name string, file logFile, want int64) error {
 	if want == 0 {
-		return f.damaged(name, "was truncated: it has %d bytes, and the log was held up to %d", file.size, f.state.knownEnd())
+		return f.reportDamage(name, "was truncated: it has %d bytes, and the log was held up to %d",
+			file.size, f.state.knownEnd())
 	}
-	return f.damaged(name, "was truncated: it has %d bytes and must have %d", file.size, want)
+	return f.reportDamage(name, "was truncated: it has %d bytes and must have %d", file.size, want)
 }
 
 // reportBeyond reports the units that point into what a truncated file has lost.
@@ -104,6 +105,6 @@ func (f *folder) reportBeyond() error {
 	if f.unitsBeyondEnd == 0 {
 		return nil
 	}
-	return f.damaged("consumequeue", "%d units point behind the end of the log, into what the short file has lost",
+	return f.reportDamage("consumequeue", "%d units point behind the end of the log, into what the short file has lost",
 		f.unitsBeyondEnd)
 }

@@ -30,7 +30,7 @@ type savedState struct {
 	checkpoint  *checkpoint.File
 	flushed     int64
 	byTandem    bool // Tandem has written the checkpoint, so flushed is valid
-	lineage     *epoch.Lineage
+	epochState  *epoch.Lineage
 	summary     *summary.Summary
 	recreated   []summary.Extent
 	interrupted bool // a truncation or a repair was interrupted
@@ -53,12 +53,12 @@ func (f *folder) readCheckpoint() error {
 		return nil
 	}
 	if err != nil {
-		return f.damaged(checkpointFile, "%v", err)
+		return f.reportDamage(checkpointFile, "%v", err)
 	}
 	f.state.checkpoint = c
 	f.state.flushed, f.state.byTandem = c.Flushed()
 	if c.Damaged() {
-		if err := f.damaged(checkpointFile, "Tandem's fields do not match the checksum behind them"); err != nil {
+		if err := f.reportDamage(checkpointFile, "Tandem's fields do not match the checksum behind them"); err != nil {
 			return err
 		}
 	}
@@ -68,7 +68,8 @@ func (f *folder) readCheckpoint() error {
 		pos  checkpoint.Field
 	}{{"physicMsgTimestamp", checkpoint.Physic}, {"logicsMsgTimestamp", checkpoint.Logics}, {"indexMsgTimestamp", checkpoint.Index}} {
 		if v := c.Get(field.pos); v < 0 || v > tomorrow {
-			if err := f.damaged(checkpointFile, "%s is %d, which is no time: it counts as none", field.name, v); err != nil {
+			if err := f.reportDamage(checkpointFile, "%s is %d, which is no time: it counts as none",
+				field.name, v); err != nil {
 				return err
 			}
 		}
@@ -83,11 +84,12 @@ func (f *folder) readChecksummed(file string) ([]byte, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
 	case errors.Is(err, durable.ErrCorrupt):
-		return nil, f.damaged(file, "neither it nor its backup is what was written")
+		return nil, f.reportDamage(file, "neither it nor its backup is what was written")
 	case err != nil:
 		return nil, fmt.Errorf("read %s: %w", file, err)
 	case source == durable.Backup:
-		return data, f.damaged(file, "is not what was written; its backup is intact, and may be older than what was promised")
+		return data, f.reportDamage(file,
+			"is not what was written; its backup is intact, and may be older than what was promised")
 	}
 	return data, nil
 }
@@ -102,9 +104,9 @@ func (f *folder) readLineage() error {
 	}
 	var l epoch.Lineage
 	if err := l.UnmarshalText(data); err != nil {
-		return f.damaged(lineageFile, "%v", err)
+		return f.reportDamage(lineageFile, "%v", err)
 	}
-	f.state.lineage = &l
+	f.state.epochState = &l
 	return nil
 }
 
@@ -129,7 +131,7 @@ func (f *folder) readSummary() error {
 	}
 	s, err := summary.Decode(data)
 	if err != nil {
-		return f.damaged(summaryFile, "%v; the queues are built anew from the log", err)
+		return f.reportDamage(summaryFile, "%v; the queues are built anew from the log", err)
 	}
 	f.state.summary, f.r.Summary = s, true
 	return nil
@@ -157,7 +159,7 @@ func (f *folder) readStarts() error {
 		return err
 	}
 	if _, err := summary.Decode(data); err != nil {
-		return f.damaged(summary.StartsFile, "%v", err)
+		return f.reportDamage(summary.StartsFile, "%v", err)
 	}
 	return nil
 }
@@ -165,7 +167,7 @@ func (f *folder) readStarts() error {
 func (f *folder) readPending() error {
 	c, err := truncation.Pending(f.fsys, f.root)
 	if err != nil {
-		return f.damaged(truncationFile, "%v", err)
+		return f.reportDamage(truncationFile, "%v", err)
 	}
 	if c != nil {
 		f.state.interrupted = true
@@ -176,7 +178,7 @@ func (f *folder) readPending() error {
 	}
 	p, err := overwrite.Pending(f.fsys, f.root)
 	if err != nil {
-		return f.damaged(overwrite.IntentFile, "%v", err)
+		return f.reportDamage(overwrite.IntentFile, "%v", err)
 	}
 	if p != nil {
 		f.state.interrupted = true
@@ -194,7 +196,7 @@ func (f *folder) checkLogEnd(res check.Result) error {
 	tail, claim := res.Tail, res.TailRecordSize
 	if f.log.files == 0 {
 		if f.state.byTandem && f.state.flushed > 0 {
-			return f.damaged("commitlog", "is empty, and was durable up to %d", f.state.flushed)
+			return f.reportDamage("commitlog", "is empty, and was durable up to %d", f.state.flushed)
 		}
 		return nil
 	}
@@ -241,7 +243,7 @@ func (f *folder) checkSavedState() error {
 			}
 		}
 	}
-	l := f.state.lineage
+	l := f.state.epochState
 	if l == nil {
 		return nil
 	}
@@ -250,7 +252,8 @@ func (f *folder) checkSavedState() error {
 	}
 	for _, e := range l.Epochs {
 		if l.Writable && e.Start > max(end, f.state.flushed) {
-			if err := f.damaged(lineageFile, "this node began epoch %d at %d, behind the end of the log at %d", e.Epoch, e.Start, end); err != nil {
+			if err := f.reportDamage(lineageFile, "this node began epoch %d at %d, behind the end of the log at %d",
+				e.Epoch, e.Start, end); err != nil {
 				return err
 			}
 		}
@@ -274,7 +277,7 @@ func (f *folder) checkRecordedEnd(held, end int64) error {
 				"the log was truncated from %d to %d, and the process ended before that was written down", held, end)
 		}
 	}
-	return f.damaged(lineageFile, "the log was held up to %d and ends at %d", held, end)
+	return f.reportDamage(lineageFile, "the log was held up to %d and ends at %d", held, end)
 }
 
 // checkSummary compares the summary of the queues with the log and the queues.

@@ -2,9 +2,9 @@ package repair
 
 import "context"
 
-// Copy returns the bytes [from, to) of another node's log, if the epochs show that it has this node's history there.
-// It changes nothing and may run beside a repair. The caller checks the records.
-func (k *Repairer) Copy(ctx context.Context, source string, from, to int64) ([]byte, error) {
+// ReadFromPeer returns the bytes [from, to) of another node's log, if the epochs show that it has this node's history
+// there. It changes nothing and may run beside a repair. The caller checks the records.
+func (k *Repairer) ReadFromPeer(ctx context.Context, source string, from, to int64) ([]byte, error) {
 	j := &job{Repairer: k, Request: Request{Source: source}}
 	if err := j.compareEpochs(ctx); err != nil {
 		return nil, err

@@ -53,7 +53,7 @@ func (j *job) checkSameHistory(ctx context.Context, s logRange) error {
 	}
 	before := logRange{max(s.from-compareMargin, j.log.FirstOffset(), j.peer.First), s.from}
 	behind := logRange{s.to, min(s.to+compareMargin, j.log.Written().Load(), j.divergesAt)}
-	for _, o := range append(j.nearbyDamage, j.bad...) {
+	for _, o := range append(j.nearbyDamage, j.damaged...) {
 		if o.to <= s.from {
 			before.from = max(before.from, o.to)
 		}
@@ -188,13 +188,13 @@ func (j *job) replace(at int64, data []byte, r *RangeResult) error {
 		}
 		return err
 	}
-	did, err := j.log.Overwrite(at, data, j.o.Keep)
+	did, err := j.log.Overwrite(at, data, j.o.MaxSavedBytes)
 	if err != nil {
 		return fmt.Errorf("write [%d, %d): %w", at, at+int64(len(data)), err)
 	}
 	r.Changed += did.Changed
 	if did.Kept != "" {
-		r.Kept = append(r.Kept, did.Kept)
+		r.SavedFiles = append(r.SavedFiles, did.Kept)
 	}
 	if j.o.OnReplaced != nil {
 		j.o.OnReplaced(at, at+int64(len(data)))

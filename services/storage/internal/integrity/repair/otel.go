@@ -26,7 +26,7 @@ func newMetrics(m metric.Meter) (*metrics, error) {
 	}, set.Err()
 }
 
-func (m *metrics) done(changed int64, failed bool) {
+func (m *metrics) countRange(changed int64, failed bool) {
 	result := "repaired"
 	if failed {
 		result = "left"

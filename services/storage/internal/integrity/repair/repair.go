@@ -17,22 +17,22 @@ const maxFindings = 100_000
 
 // Request is one repair.
 type Request struct {
-	Source   string // gRPC address
-	From, To int64  // both 0: everything that a scrub finds
-	DryRun   bool
-	Rate     int64                     // the scrub's bytes per second
-	Found    func(check.Finding) error // gets each finding of the scrub
-	Progress func(offset, to int64)    // gets the scrub's progress; may be nil
-	Done     func(RangeResult) error
+	Source    string // gRPC address
+	From, To  int64  // both 0: everything that a scrub finds
+	DryRun    bool
+	Rate      int64                     // the scrub's bytes per second
+	OnFinding func(check.Finding) error // gets each finding of the scrub
+	Progress  func(offset, to int64)    // gets the scrub's progress; may be nil
+	OnRange   func(RangeResult) error
 }
 
 // RangeResult says what was done with one range of the log.
 type RangeResult struct {
-	From, To int64
-	Changed  int64    // bytes that were, or with DryRun would be, replaced
-	Units    int      // units that were written again
-	Kept     []string // the files below repair/ that have the old bytes
-	Err      error    // why it, or the rest of it, was left as it is
+	From, To   int64
+	Changed    int64    // bytes that were, or with DryRun would be, replaced
+	Units      int      // units that were written again
+	SavedFiles []string // the files below repair/ that have the old bytes
+	Err        error    // why it, or the rest of it, was left as it is
 }
 
 // Summary adds up ranges.
@@ -49,7 +49,7 @@ type job struct {
 	peer         epoch.PeerState
 	divergesAt   int64 // below this offset, both logs have the same history
 	commonEpochs int
-	bad          []logRange // the ranges to be replaced, sorted
+	damaged      []logRange // the ranges to be replaced, sorted
 	nearbyDamage []logRange // damaged ranges nearby, which are not replaced
 	units        []check.Finding
 	sum          Summary
@@ -58,7 +58,7 @@ type job struct {
 type logRange struct{ from, to int64 }
 
 // Repair carries out r. An error means that the repair could not begin or not finish. Ranges that were left as they are, each for its
-// own reason, are passed to Done.
+// own reason, are passed to OnRange.
 func (k *Repairer) Repair(ctx context.Context, r Request) (Summary, error) {
 	if !k.busy.TryLock() {
 		return Summary{}, ErrBusy
@@ -71,7 +71,7 @@ func (k *Repairer) Repair(ctx context.Context, r Request) (Summary, error) {
 	if err := j.findDamage(ctx); err != nil {
 		return j.sum, err
 	}
-	for _, s := range j.bad {
+	for _, s := range j.damaged {
 		if err := j.finish(ctx, j.repairRange(ctx, s)); err != nil {
 			return j.sum, err
 		}
@@ -115,12 +115,12 @@ func (j *job) explainRefusal(err error) error {
 
 // findDamage fills in the ranges and units that are to be repaired.
 func (j *job) findDamage(ctx context.Context) error {
-	s := check.ScrubOptions{From: j.From, To: j.To, Rate: j.Rate, Progress: j.Progress, Emit: j.found}
+	s := check.ScrubOptions{From: j.From, To: j.To, Rate: j.Rate, Progress: j.Progress, Emit: j.addFinding}
 	if j.From == 0 && j.To == 0 {
 		_, err := j.scrub(ctx, s)
 		return err
 	}
-	a, b, err := j.o.Scrubs.Align(ctx, j.From, j.To)
+	a, b, err := j.o.Scrubs.AlignToRecords(ctx, j.From, j.To)
 	if err != nil {
 		return err
 	}
@@ -128,34 +128,34 @@ func (j *job) findDamage(ctx context.Context) error {
 	s.From, s.To = max(a-compareMargin, j.log.FirstOffset()), min(b+compareMargin, j.log.Written().Load())
 	s.Emit = func(f check.Finding) error {
 		if f.Kind == check.BadRecord {
-			j.bad = append(j.bad, logRange{f.Offset, f.End})
+			j.damaged = append(j.damaged, logRange{f.Offset, f.End})
 		}
 		return nil
 	}
 	if _, err := j.o.Scrubs.Run(ctx, s); err != nil {
 		return err
 	}
-	j.bad = slices.DeleteFunc(j.bad, func(s logRange) bool { return s.from < b && s.to > a })
-	j.nearbyDamage = append(j.nearbyDamage, j.bad...)
-	j.bad = []logRange{{a, b}}
+	j.damaged = slices.DeleteFunc(j.damaged, func(s logRange) bool { return s.from < b && s.to > a })
+	j.nearbyDamage = append(j.nearbyDamage, j.damaged...)
+	j.damaged = []logRange{{a, b}}
 	return nil
 }
 
-func (j *job) found(f check.Finding) error {
-	if len(j.bad)+len(j.units) >= maxFindings {
+func (j *job) addFinding(f check.Finding) error {
+	if len(j.damaged)+len(j.units) >= maxFindings {
 		return errdefs.Newf(errdefs.ResourceExhausted, "TOO_DAMAGED", "there are more than %d damages", maxFindings).
 			WithRemedy("empty the folder and let the node follow anew")
 	}
 	if f.Kind == check.BadRecord {
-		if n := len(j.bad); n > 0 && j.bad[n-1].to == f.Offset {
-			j.bad[n-1].to = f.End
+		if n := len(j.damaged); n > 0 && j.damaged[n-1].to == f.Offset {
+			j.damaged[n-1].to = f.End
 		} else {
-			j.bad = append(j.bad, logRange{f.Offset, f.End})
+			j.damaged = append(j.damaged, logRange{f.Offset, f.End})
 		}
 	} else {
 		j.units = append(j.units, f)
 	}
-	return j.Found(f)
+	return j.OnFinding(f)
 }
 
 // finish counts, logs and reports r.
@@ -174,17 +174,17 @@ func (j *job) finish(ctx context.Context, r RangeResult) error {
 		j.sum.Unrepaired++
 	}
 	if !j.DryRun {
-		j.metrics.done(r.Changed, r.Err != nil)
+		j.metrics.countRange(r.Changed, r.Err != nil)
 		log := j.o.Log.With(slog.String("source", j.Source), slog.Int64("from", r.From), slog.Int64("to", r.To),
 			slog.Int64("changed", r.Changed), slog.Int("units", r.Units))
 		if r.Err != nil {
 			log.WarnContext(ctx, "range left as it is", slog.String("reason", errdefs.ReasonOf(r.Err)), slog.Any("error", r.Err))
 		} else {
-			j.o.Damage.Repaired(r.From, r.To)
+			j.o.Damage.RemoveRepaired(r.From, r.To)
 			log.InfoContext(ctx, "range repaired")
 		}
 	}
-	return j.Done(r)
+	return j.OnRange(r)
 }
 
 // canContinueAfter reports whether the next range is worth a try after err.

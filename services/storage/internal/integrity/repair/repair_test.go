@@ -168,14 +168,14 @@ func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair
 	must(s.t, err)
 	k, err := repair.New(repair.Options{
 		Self: epoch.PromiseRequest{Cluster: "here", BrokerName: "b", NodeID: 5}, Log: slog.New(slog.NewTextHandler(&s.said, nil)),
-		Epochs: func() epochs.History { return s.epochs }, Keep: 1 << 20, Scrubs: scrubs,
+		Epochs: func() epochs.History { return s.epochs }, MaxSavedBytes: 1 << 20, Scrubs: scrubs,
 		Queues: s, Sources: src, Damage: registry,
 		OnReplaced: func(_, _ int64) { s.replaced++ },
 	}, s.log)
 	must(s.t, err)
 	var all []repair.RangeResult
-	r.Found = func(check.Finding) error { return nil }
-	r.Done = func(x repair.RangeResult) error { all = append(all, x); return nil }
+	r.OnFinding = func(check.Finding) error { return nil }
+	r.OnRange = func(x repair.RangeResult) error { all = append(all, x); return nil }
 	sum, err := k.Repair(s.t.Context(), r)
 	known := registry.Known()
 	if complete := r.From == 0 && r.To == 0 && !r.DryRun && err == nil; complete && (known.Records+known.Units == 0) != (sum.Unrepaired == 0) {

@@ -66,20 +66,20 @@ type DamageList interface {
 	AddFinding(f check.Finding)
 	// Clear removes the places in [from, to) that a complete scrub, which began at since, has not found again.
 	Clear(from, to int64, since time.Time)
-	Repaired(from, to int64)
+	RemoveRepaired(from, to int64)
 }
 
 // Options of a Repairer.
 type Options struct {
-	Self    epoch.PromiseRequest  // identifies this node to the source
-	Epochs  func() epochs.History // returns this node's epoch history
-	Keep    int64                 // bounds the saved copies of replaced bytes
-	Log     *slog.Logger
-	Meter   metric.Meter
-	Scrubs  *check.Scrubber
-	Queues  Queues
-	Sources Source
-	Damage  DamageList
+	Self          epoch.PromiseRequest  // identifies this node to the source
+	Epochs        func() epochs.History // returns this node's epoch history
+	MaxSavedBytes int64                 // bounds the saved copies of replaced bytes
+	Log           *slog.Logger
+	Meter         metric.Meter
+	Scrubs        *check.Scrubber
+	Queues        Queues
+	Sources       Source
+	Damage        DamageList
 	// OnReplaced, which may be nil, gets each range of complete records that now has the source's bytes.
 	OnReplaced func(from, to int64)
 }

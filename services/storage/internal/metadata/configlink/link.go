@@ -71,7 +71,7 @@ type Link struct {
 
 	failure loglevel.Failure
 
-	saving      syncx.Lock    // guards the next three fields
+	saveLock    syncx.Lock    // guards the next three fields
 	file        *versionsFile // It is nil without an Address.
 	savedAt     time.Time
 	saveFailing bool
@@ -90,7 +90,7 @@ type Link struct {
 // New makes a link.
 func New(o Options) (*Link, error) {
 	o.Log = o.Log.With("component", "configsync")
-	l := &Link{o: o, probeNow: syncx.NewWakeup(), saving: syncx.NewLock(), watch: epoch.NewSyncWatch(o.Timeout)}
+	l := &Link{o: o, probeNow: syncx.NewWakeup(), saveLock: syncx.NewLock(), watch: epoch.NewSyncWatch(o.Timeout)}
 	l.report.Address = o.Address
 	if o.Address == "" {
 		return l, nil
@@ -132,8 +132,8 @@ func (l *Link) ActingMaster() *configsyncv1.StandIn {
 	return l.actingMaster
 }
 
-// Watched records that the config sync node at addr begins or ends to take its role from this storage.
-func (l *Link) Watched(addr string) {
+// OnWatcherChange records that the config sync node at addr begins or ends to take its role from this storage.
+func (l *Link) OnWatcherChange(addr string) {
 	if l.o.Address == "" {
 		l.publish(tableNotUsedReport(addr))
 		return

@@ -163,7 +163,7 @@ func TestAStorageThatIgnoresItsConfigSyncNode(t *testing.T) {
 	if queue, _ := r.DeliveryQueue(t.Context(), "t", 3); r.Report() != (configlink.Report{}) || queue != 3 {
 		t.Errorf("alone: %+v, queue %d", r.Report(), queue)
 	}
-	r.Watched("c:1")
+	r.OnWatcherChange("c:1")
 	if got := r.Report(); got.Reason != configlink.ReasonTableNotUsed || !strings.Contains(got.Remedy, "address: c:1") {
 		t.Errorf("%+v", got)
 	}

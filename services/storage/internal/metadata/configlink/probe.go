@@ -43,7 +43,7 @@ type probeResult struct {
 // interpretProbe evaluates the answer to a probe, or its error.
 func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.StatusResponse, err error) probeResult {
 	if err != nil && errdefs.ClassOf(err) != errdefs.Unimplemented { // The table's state reports a wrong service.
-		remedy := "start it, or correct configsync.address" + o.consequence(role)
+		remedy := "start it, or correct configsync.address" + o.impactText(role)
 		return probeResult{report: Report{o.Address, ReasonDown, remedy}}
 	}
 	ours := st.GetCluster() == o.Cluster && st.GetBrokerName() == o.BrokerName
@@ -71,12 +71,12 @@ func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.
 	}
 	switch r := &f.report; {
 	case unfit != "":
-		r.Reason, r.Remedy = ReasonUnfit, unfit+o.consequence(role)
+		r.Reason, r.Remedy = ReasonUnfit, unfit+o.impactText(role)
 	case role.Epoch > 0 && !f.probe.Serves && !own:
 		r.Reason, r.Remedy = ReasonNotLeading,
-			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.consequence(role)
+			fmt.Sprintf("it is that of node %d: give each storage its own", st.GetNodeId())+o.impactText(role)
 	case role.Epoch > 0 && !f.probe.Serves:
-		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.consequence(role)
+		r.Reason, r.Remedy = ReasonNotLeading, st.GetReason()+": "+st.GetRemedy()+o.impactText(role)
 	case role.Follows && own && !follows:
 		r.Reason, r.Remedy = ReasonNotFollowing, "`tandemctl config status` says why its tables are not in sync"
 	case !table.Current:
@@ -85,8 +85,8 @@ func (o Options) interpretProbe(role Role, table topics.State, st *configsyncv1.
 	return f
 }
 
-// consequence ends a remedy with what follows from a config sync node that cannot lead.
-func (o Options) consequence(role Role) string {
+// impactText ends a remedy with what follows from a config sync node that cannot lead.
+func (o Options) impactText(role Role) string {
 	const stopped = ". Until then topics cannot be changed, and consumers wait or go on at a slave"
 	switch {
 	case role.Epoch == 0:

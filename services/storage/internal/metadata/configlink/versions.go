@@ -176,9 +176,9 @@ func (l *Link) Raise(number int64, versions *storagev1.TableVersions) bool {
 	return l.o.Address == "" || l.versions.raise(number, versions)
 }
 
-// GiveUp lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster says
+// GiveUpMissing lets the config sync node of the master of an epoch lead with the tables that it has. wasMaster says
 // that the storage had this role before: it then gives up only what it knows to be missing.
-func (l *Link) GiveUp(number int64, wasMaster bool) {
+func (l *Link) GiveUpMissing(number int64, wasMaster bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.o.Address == "" || l.fixedRole || !l.versions.behind() || wasMaster && !l.versions.blocksLeading() {
@@ -192,8 +192,8 @@ func (l *Link) GiveUp(number int64, wasMaster bool) {
 // Behind reports whether the config sync node lacks committed changes.
 func (l *Link) Behind() bool { return l.ConfigSync().Behind }
 
-// Waits reports whether the config sync node would wait for a silent peer before it leads.
-func (l *Link) Waits() bool {
+// WaitsForPeer reports whether the config sync node would wait for a silent peer before it leads.
+func (l *Link) WaitsForPeer() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.fixedRole && l.versions.blocksLeading()

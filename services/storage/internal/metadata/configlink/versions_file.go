@@ -63,8 +63,8 @@ func (l *Link) runSaver(ctx context.Context) {
 	for backoff.Sleep(ctx, probeEvery) {
 		_ = l.Save(ctx) // The failure is logged, and the next round tries again.
 	}
-	if l.saving.Acquire(context.WithoutCancel(ctx)) == nil {
-		defer l.saving.Release()
+	if l.saveLock.Acquire(context.WithoutCancel(ctx)) == nil {
+		defer l.saveLock.Release()
 		_ = l.write(time.Now(), l.Committed()) // The failure is logged.
 	}
 }
@@ -75,10 +75,10 @@ func (l *Link) Save(ctx context.Context) error {
 	if l.file == nil {
 		return nil
 	}
-	if err := l.saving.Acquire(ctx); err != nil {
+	if err := l.saveLock.Acquire(ctx); err != nil {
 		return err
 	}
-	defer l.saving.Release()
+	defer l.saveLock.Release()
 	if now, committed := time.Now(), l.Committed(); l.isSaveDue(now, committed) {
 		return l.write(now, committed)
 	}

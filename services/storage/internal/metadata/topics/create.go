@@ -113,7 +113,7 @@ func (v *View) checkCreator(ctx context.Context, topic string) (exists bool, err
 	if !who.May(rights.Create, rights.Topic(topic)) {
 		err := v.inTable(ctx, topic)
 		if err == nil {
-			return true, v.await(ctx, topic, nil)
+			return true, v.awaitTopic(ctx, topic, nil)
 		}
 		if errdefs.ClassOf(err) != errdefs.NotFound {
 			return false, creationError(topic, err)
@@ -137,7 +137,7 @@ func (v *View) justCreated(ctx context.Context, topic string) bool {
 	const timeout = time.Second // A config sync that hangs delays each put to a missing topic that long.
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return v.State().Current && v.inTable(ctx, topic) == nil && v.await(ctx, topic, nil) == nil
+	return v.State().Current && v.inTable(ctx, topic) == nil && v.awaitTopic(ctx, topic, nil) == nil
 }
 
 // Prepare returns a function that creates a missing topic ahead of its put, or nil if there is nothing to create.
@@ -171,9 +171,9 @@ func (v *View) tryCreate(ctx context.Context, topic string) error {
 		version, err := v.requestCreation(ctx, addr, topic)
 		if err == nil {
 			v.metrics.created(ctx)
-			err = v.await(ctx, topic, version)
+			err = v.awaitTopic(ctx, topic, version)
 		} else if errdefs.ReasonOf(err) == reasonExists {
-			err = v.await(ctx, topic, nil)
+			err = v.awaitTopic(ctx, topic, nil)
 		}
 		if err == nil {
 			return nil
@@ -231,8 +231,8 @@ func (v *View) requestCreation(ctx context.Context, addr, topic string) (*chunk.
 	return &version, nil
 }
 
-// await waits until the view has the topic, or has passed the version at which the table did.
-func (v *View) await(ctx context.Context, topic string, at *chunk.Version) error {
+// awaitTopic waits until the view has the topic, or has passed the version at which the table did.
+func (v *View) awaitTopic(ctx context.Context, topic string, at *chunk.Version) error {
 	for {
 		seen := v.published.Load()
 		s := v.table.Load()

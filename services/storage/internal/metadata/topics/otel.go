@@ -56,8 +56,8 @@ func (m *metrics) countBreak(reason string) {
 
 func (m *metrics) created(ctx context.Context) { m.creations.Add(ctx, 1) }
 
-// refused counts err and returns it.
-func (v *View) refused(err error) error {
+// countRefusal counts err and returns it.
+func (v *View) countRefusal(err error) error {
 	if v.metrics == nil { // a static view
 		return err
 	}

@@ -133,7 +133,7 @@ func New(o Options) (*View, error) {
 // ErrNotCreated, ErrTooManyCreations, MayCreate's error, ctx's, or an errdefs.Invalid of field topic.
 func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
 	if v.o.Saved[topic].Batch {
-		return 0, v.refused(ErrBatch.With("topic", topic))
+		return 0, v.countRefusal(ErrBatch.With("topic", topic))
 	}
 	s := v.table.Load()
 	if s == nil {
@@ -142,10 +142,10 @@ func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
 	c, ok := s.get(topic)
 	if !ok {
 		if err := v.create(ctx, topic, true); err != nil {
-			return 0, v.refused(err)
+			return 0, v.countRefusal(err)
 		}
 		if c, ok = v.table.Load().get(topic); !ok { // it was deleted again
-			return 0, v.refused(ErrNotFound.With("topic", topic))
+			return 0, v.countRefusal(ErrNotFound.With("topic", topic))
 		}
 	}
 	return v.writeQueues(topic, c)
@@ -154,10 +154,11 @@ func (v *View) WriteQueues(ctx context.Context, topic string) (int, error) {
 func (v *View) writeQueues(topic string, c topicConfig) (int, error) {
 	switch {
 	case c.perm&chunk.PermWrite == 0:
-		return 0, v.refused(ErrNoPermission.WithMsg("the topic takes no sends").With("topic", topic).With("perm", c.perm).
+		return 0, v.countRefusal(ErrNoPermission.WithMsg("the topic takes no sends").
+			With("topic", topic).With("perm", c.perm).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.remedySuffix()))
 	case c.write < 1:
-		return 0, v.refused(ErrNoQueues.With("topic", topic).With("queues", c.write).
+		return 0, v.countRefusal(ErrNoQueues.With("topic", topic).With("queues", c.write).
 			WithRemedy("give it some: `tandemctl topic update %s --write-queues 8`%s", topic, v.remedySuffix()))
 	}
 	return int(c.write), nil
@@ -240,10 +241,11 @@ func (v *View) CheckRead(topic string, queueID int32) error {
 	case !ok:
 		return nil
 	case c.perm&chunk.PermRead == 0:
-		return v.refused(ErrNoPermission.WithMsg("the topic may not be read").With("topic", topic).With("perm", c.perm).
+		return v.countRefusal(ErrNoPermission.WithMsg("the topic may not be read").With("topic", topic).With("perm", c.perm).
 			WithRemedy("permit it: `tandemctl topic update %s --perm rw`%s", topic, v.remedySuffix()))
 	case queueID >= c.read:
-		return v.refused(errdefs.Invalid("queue_id", "%d is not a read queue of topic %s, which has %d", queueID, topic, c.read).
+		return v.countRefusal(errdefs.Invalid("queue_id", "%d is not a read queue of topic %s, which has %d",
+			queueID, topic, c.read).
 			WithRemedy("read another queue, or give it more: `tandemctl topic update %s --read-queues %d`", topic, queueID+1))
 	}
 	return nil

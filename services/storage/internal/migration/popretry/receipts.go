@@ -44,17 +44,17 @@ type reviveBody struct {
 	Offsets   []int64 `json:"aol"`
 }
 
-// pending is a message without an acknowledgement.
-type pending struct {
+// unackedMessage is a message without an acknowledgement.
+type unackedMessage struct {
 	poppedMessage
 
 	receipt   int64 // offset in the revive queue
-	visible   int64 // ms since 1970
+	visibleAt int64 // ms since 1970
 	suspended bool
 }
 
 // unacknowledged has the messages that a range of a revive queue leaves without an acknowledgement.
-type unacknowledged map[poppedMessage]pending
+type unacknowledged map[poppedMessage]unackedMessage
 
 // add takes the record at an offset of the revive queue. One that names no message changes nothing.
 func (u unacknowledged) add(at int64, tag string, text []byte) {
@@ -76,14 +76,14 @@ func (u unacknowledged) add(at int64, tag string, text []byte) {
 				b.Offset = b.Start + b.Distances[i]
 			}
 			if b.Acked>>i&1 == 0 {
-				u[b.key()] = pending{b.poppedMessage, at, b.PopTime + b.Invisible, b.Suspended}
+				u[b.key()] = unackedMessage{b.poppedMessage, at, b.PopTime + b.Invisible, b.Suspended}
 			}
 		}
 	}
 }
 
 // retry returns the copy of the message v for the retry topic, without the properties that have delayed v.
-func (p pending) retry(v *record.View) (record.Draft, error) {
+func (p unackedMessage) retry(v *record.View) (record.Draft, error) {
 	d := record.Draft{
 		Topic: p.Topic, Flag: v.Flag, SysFlag: v.SysFlag &^ record.TransactionMask, BornTimestamp: v.BornTimestamp,
 		BornHost: v.BornHost, ReconsumeTimes: v.ReconsumeTimes, Body: v.Body,
@@ -112,10 +112,10 @@ func (p pending) retry(v *record.View) (record.Draft, error) {
 }
 
 // ack returns the acknowledgement for a revive queue.
-func (p pending) ack(topic string, queueID int32) record.Draft {
+func (p unackedMessage) ack(topic string, queueID int32) record.Draft {
 	text, _ := json.Marshal(p.poppedMessage) // numbers and strings
 	return record.Draft{
-		Topic: topic, QueueID: queueID, BornTimestamp: p.visible, Body: text,
+		Topic: topic, QueueID: queueID, BornTimestamp: p.visibleAt, Body: text,
 		Properties: record.AppendProperty(nil, record.PropertyTags, tagAck),
 	}
 }

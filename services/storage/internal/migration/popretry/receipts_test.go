@@ -49,13 +49,13 @@ func TestACopyIsAPlainMessage(t *testing.T) {
 		Properties: []byte("TRAN_MSG\x01true\x02REAL_TOPIC\x01T\x02TIMER_OUT_MS\x015\x02TAGS\x01a\x02"),
 	}
 	for from, to := range map[string]string{"T": "%RETRY%g_T", "%RETRY%g+T": "%RETRY%g+T"} {
-		d, err := pending{poppedMessage: poppedMessage{Group: "g", Topic: from}}.retry(v)
+		d, err := unackedMessage{poppedMessage: poppedMessage{Group: "g", Topic: from}}.retry(v)
 		props := "TAGS\x01a\x02" + map[string]string{"T": "RETRY_TOPIC\x01T\x02"}[from]
 		if err != nil || d.Topic != to || d.SysFlag != 1 || d.ReconsumeTimes != 3 || string(d.Properties) != props {
 			t.Errorf("%+v, %v", d, err)
 		}
 	}
-	_, refusal := (pending{poppedMessage: poppedMessage{Group: "../g", Topic: "T"}}).retry(v)
+	_, refusal := (unackedMessage{poppedMessage: poppedMessage{Group: "../g", Topic: "T"}}).retry(v)
 	if !strings.Contains(fmt.Sprint(refusal), "is not allowed") {
 		t.Errorf("a path is taken as a group: %v", refusal)
 	}

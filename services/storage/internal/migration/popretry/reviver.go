@@ -36,8 +36,9 @@ type Reviver struct {
 	Store       *store.Store
 	Queues      *queue.Set
 	FirstOffset func() int64 // returns the first offset of the log
-	// Settled waits until the queues have the entire log, and returns a time, ms, before which no timed message is left.
-	Settled func(context.Context) (int64, error)
+	// DeliveredUntil waits until the queues have the entire log, and returns a time, ms, before which no timed message is
+	// left.
+	DeliveredUntil func(context.Context) (int64, error)
 	// Progress returns the offset of the last record that RocketMQ has dealt with, for each queue of a revive topic.
 	Progress func(ctx context.Context, topic string) (map[int64]int64, error)
 	// CreateTopic adds a retry topic to the topic table, unless it is there.
@@ -45,10 +46,10 @@ type Reviver struct {
 	Log         *slog.Logger
 
 	// The following fields belong to the present epoch.
-	writer    store.Writer
-	next      map[*queue.Queue]int64 // all messages before this offset are acknowledged
-	created   map[string]bool
-	confirmed int64 // the log offset up to which the appends are confirmed
+	writer        store.Writer
+	next          map[*queue.Queue]int64 // all messages before this offset are acknowledged
+	createdTopics map[string]bool
+	confirmed     int64 // the log offset up to which the appends are confirmed
 }
 
 // Run makes a pass every second until ctx ends; less often where the queues are so many that listing them takes time.
@@ -59,7 +60,7 @@ func (r *Reviver) Run(ctx context.Context) error {
 			continue
 		}
 		if w != r.writer {
-			r.writer, r.next, r.created, r.confirmed = w, map[*queue.Queue]int64{}, map[string]bool{}, 0
+			r.writer, r.next, r.createdTopics, r.confirmed = w, map[*queue.Queue]int64{}, map[string]bool{}, 0
 		}
 		began := time.Now()
 		all := r.Queues.List()
@@ -83,7 +84,7 @@ func (r *Reviver) Run(ctx context.Context) error {
 
 // redeliverDue delivers what is visible again. A record that cannot be read stays open, and holds up no other.
 func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
-	until, err := r.Settled(ctx)
+	until, err := r.DeliveredUntil(ctx)
 	if err != nil {
 		return err
 	}
@@ -102,7 +103,7 @@ func (r *Reviver) redeliverDue(ctx context.Context, q *queue.Queue) error {
 		}
 	}
 	for _, p := range slices.SortedFunc(maps.Values(open), inOrder) {
-		if p.visible+ackMargin >= until || ctx.Err() != nil {
+		if p.visibleAt+ackMargin >= until || ctx.Err() != nil {
 			next = min(next, p.receipt)
 			continue
 		}
@@ -155,7 +156,7 @@ func tagOf(v *record.View) string {
 	return string(tag)
 }
 
-func inOrder(a, b pending) int {
+func inOrder(a, b unackedMessage) int {
 	return cmp.Or(cmp.Compare(a.receipt, b.receipt), cmp.Compare(a.Offset, b.Offset))
 }
 
@@ -171,11 +172,11 @@ func (r *Reviver) read(q *queue.Queue, at int64) (*record.View, error) {
 	return &rec.View, err
 }
 
-func (r *Reviver) appendRetry(ctx context.Context, p pending, v *record.View) error {
+func (r *Reviver) appendRetry(ctx context.Context, p unackedMessage, v *record.View) error {
 	d, err := p.retry(v)
-	if err == nil && !r.created[d.Topic] {
+	if err == nil && !r.createdTopics[d.Topic] {
 		err = r.CreateTopic(ctx, d.Topic)
-		r.created[d.Topic] = err == nil
+		r.createdTopics[d.Topic] = err == nil
 	}
 	if err == nil {
 		_, err = r.writer.Append(ctx, d)
@@ -189,7 +190,7 @@ func (r *Reviver) appendRetry(ctx context.Context, p pending, v *record.View) er
 	return err
 }
 
-func (r *Reviver) appendAck(ctx context.Context, p pending, q *queue.Queue) error {
+func (r *Reviver) appendAck(ctx context.Context, p unackedMessage, q *queue.Queue) error {
 	end, err := r.writer.Append(ctx, p.ack(q.Topic(), q.ID()))
 	if err != nil || end < r.confirmed+roundBytes {
 		return err

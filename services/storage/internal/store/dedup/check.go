@@ -129,14 +129,14 @@ func (f *Filter) findCopy(c *Check, maxSize int, same func(*record.View) bool) (
 		}
 		f.ids.log.withRecord(offset, maxSize, func(v *record.View) {
 			if same(v) {
-				first = f.describe(v)
+				first = f.firstCopyOf(v)
 			}
 		})
 	}
 	return first
 }
 
-func (f *Filter) describe(v *record.View) *FirstCopy {
+func (f *Filter) firstCopyOf(v *record.View) *FirstCopy {
 	id, _ := v.Property(record.PropertyUniqueKey)
 	first := &FirstCopy{v.PhysicalOffset, v.QueueOffset, v.StoreTimestamp, v.Size, v.QueueID, v.StoreHost, string(id), nil}
 	if e, waits := f.o.Waiting.TicketOf(v); waits {
@@ -223,8 +223,8 @@ func isSameMessage(rec []byte, v *record.View) bool {
 	return record.Decode(rec, first) == nil && sameMessage(first, v)
 }
 
-// Stored registers the records of a put that were appended after Find, as they are in the log. The Hold still lasts.
-func (f *Filter) Stored(c *Check, stored [][]byte) {
+// AddStored registers the records of a put that were appended after Find, as they are in the log. The Hold still lasts.
+func (f *Filter) AddStored(c *Check, stored [][]byte) {
 	w, v, now := &f.window, &c.view, c.Now.Unix()
 	for i, rec := range stored {
 		if c.FirstTry == 0 && c.Window == 0 || record.Decode(rec, v) != nil {

@@ -1,6 +1,6 @@
 // Package dedup finds the first copy of a message that is put again, so that a master stores it once.
 //
-//	put ─▶ Prepare ─▶ Find: same put id? ─ no ─▶ same message in the topic's window? ─ no ─▶ append ─▶ Stored
+//	put ─▶ Prepare ─▶ Find: same put id? ─ no ─▶ same message in the topic's window? ─ no ─▶ append ─▶ AddStored
 //	                          │ yes                        │ yes
 //	                          └────────▶ the first copy ◀──┘
 //

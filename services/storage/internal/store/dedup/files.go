@@ -38,8 +38,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // recordIdentity distinguishes a record from one that another master has stored at the same offset.
 type recordIdentity struct {
-	offset, stored int64
-	bodyCRC        uint32
+	offset, storeTime int64
+	bodyCRC           uint32
 }
 
 func identityOf(v *record.View) recordIdentity {
@@ -60,7 +60,9 @@ type fileHeader struct {
 
 func (s fileHeader) appendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(append(b, format), s.seed)
-	for _, n := range []int64{s.head, s.last.offset, s.last.stored, int64(s.last.bodyCRC), s.evicted, s.expiry, s.oldest} {
+	for _, n := range []int64{
+		s.head, s.last.offset, s.last.storeTime, int64(s.last.bodyCRC), s.evicted, s.expiry, s.oldest,
+	} {
 		b = binary.AppendVarint(b, n)
 	}
 	b = binary.AppendUvarint(b, uint64(len(s.covered)))
@@ -181,7 +183,7 @@ func (f *windowFiles) load(t *table, now int64, fits func(fileHeader) bool) (_ f
 			}
 			f.kept, f.saved = append(f.kept, keptFile{n, s.head, s.expiry}), s
 			if i < first && s.expiry >= now {
-				t.evicted = max(t.evicted, s.last.offset)
+				t.evictedBelow = max(t.evictedBelow, s.last.offset)
 			}
 			for ; i >= first && s.expiry >= now && len(b) > 0; b = b[entrySize:] {
 				add(entryAt(b))
@@ -210,8 +212,8 @@ func (f *windowFiles) add(e entry, expiry int64) {
 	f.pending, f.expiry = e.appendTo(f.pending), max(f.expiry, expiry)
 }
 
-// due reports whether enough has gathered for a file when the log is read up to head.
-func (f *windowFiles) due(head int64) bool {
+// isSaveDue reports whether enough has gathered for a file when the log is read up to head.
+func (f *windowFiles) isSaveDue(head int64) bool {
 	return len(f.pending) >= saveEntries*entrySize || head-f.saved.head >= saveBytes
 }
 

@@ -118,7 +118,7 @@ func (f *Filter) Window(topic string) time.Duration { return f.windows().ByTopic
 // Status returns the state of the windows, which is up to a second old. It waits for no put.
 func (f *Filter) Status() Status {
 	s, windows := *f.status.Load(), f.windows()
-	s.Topics, s.Longest = len(windows.ByTopic), longest(windows.ByTopic)
+	s.Topics, s.Longest = len(windows.ByTopic), longestWindow(windows.ByTopic)
 	s.Building = s.Topics > 0 && f.window.complete.Load() != windows
 	if s.ShortenedTo >= s.Longest {
 		s.ShortenedTo = 0
@@ -145,7 +145,7 @@ func (f *Filter) Truncated(to int64) {
 // Run follows the log until ctx ends, and then saves what the files lack.
 func (f *Filter) Run(ctx context.Context) error {
 	for pause := time.Duration(0); backoff.Sleep(ctx, pause); {
-		switch more := f.follow(false); {
+		switch more := f.followLog(false); {
 		case more && f.window.sawPut.Swap(false):
 			pause = time.Millisecond // about as long as a step, so that puts have the lock half of the time
 		case more:
@@ -156,12 +156,12 @@ func (f *Filter) Run(ctx context.Context) error {
 			pause = idleEvery
 		}
 	}
-	f.follow(true)
+	f.followLog(true)
 	return nil
 }
 
-// follow does one step of Run, and reports whether the next one is due at once.
-func (f *Filter) follow(last bool) (more bool) {
+// followLog does one step of Run, and reports whether the next one is due at once.
+func (f *Filter) followLog(last bool) (more bool) {
 	w, now := &f.window, f.o.Now()
 	f.ids.sweep(now.Unix())
 	w.mu.Lock()

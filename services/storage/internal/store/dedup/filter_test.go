@@ -68,7 +68,7 @@ func TestTheListOfWindowsOutlastsALossOfPower(t *testing.T) {
 	for _, windows := range []map[string]time.Duration{{"T": time.Minute}, {"T": time.Hour}, nil} {
 		r.windows = &Windows{ByTopic: windows}
 		r.fill(0, 1)
-		for r.follow(false) {
+		for r.followLog(false) {
 		}
 		restarted, err := Open(disk.CrashClone(memfs.OnlySynced), r.root, r.log, Options{
 			Windows: func() *Windows { return &Windows{Provisional: true} }, Memory: MinMemory,
@@ -92,7 +92,7 @@ func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
 		r.stop()
 	}
 	for range 2 {
-		r.follow(false)
+		r.followLog(false)
 		s := r.Status()
 		kept := int(s.ShortenedTo / time.Millisecond)
 		if s.Memory > MinMemory || kept < MinMemory/40 || kept >= n || s.Building {
@@ -117,7 +117,7 @@ func TestTheBoundOnMemoryShortensTheWindow(t *testing.T) {
 	r.now = r.now.Add(2 * time.Hour)
 	r.fill(0, 1)
 	for range shardCount + 1 {
-		r.follow(true)
+		r.followLog(true)
 	}
 	numbers, _ := r.window.files.list()
 	if s := r.Status(); s.ShortenedTo != 0 || s.Messages != 1 || s.Memory != pageSlots*entrySize || len(numbers) != 1 {
@@ -141,7 +141,7 @@ func TestAMessageTakesAtMost32Bytes(t *testing.T) {
 func TestAPutDoesNotWaitLongForEarlierMessages(t *testing.T) {
 	r := windowedRig(t)
 	r.windows = &Windows{}
-	r.follow(false)
+	r.followLog(false)
 	r.fill(0, 30_000)
 	r.o.Now = func() time.Time { // each look at the clock takes long
 		r.now = r.now.Add(waitAfterChange)
@@ -171,10 +171,10 @@ func TestARecordInABodyIsNoPlaceToStart(t *testing.T) {
 		r.write(&record.Draft{Topic: "other", Body: body})
 	}
 	log := r.window.log
-	if log.identityAt(bodyAt).stored != 1 {
+	if log.identityAt(bodyAt).storeTime != 1 {
 		t.Fatal("the forgery fails")
 	}
-	if from := log.offsetAtTime(r.now.UnixMilli()); log.identityAt(from).stored != r.now.UnixMilli() {
+	if from := log.offsetAtTime(r.now.UnixMilli()); log.identityAt(from).storeTime != r.now.UnixMilli() {
 		t.Errorf("the reading begins at %d, in a body", from)
 	}
 }
@@ -230,8 +230,8 @@ func TestALongReadingForgetsNoRepeat(t *testing.T) {
 		r.write(d)
 	}
 	r.put(try{overtaken.messages, 2, r.now})
-	if _, stored := r.put(overtaken); stored[0] || r.ids.scanned.evicted == 0 {
-		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.ids.scanned.evicted)
+	if _, stored := r.put(overtaken); stored[0] || r.ids.scanned.evictedBelow == 0 {
+		t.Errorf("the stalled try is stored, or nothing was evicted: %d", r.ids.scanned.evictedBelow)
 	}
 }
 
@@ -294,7 +294,7 @@ func BenchmarkLoad(b *testing.B) {
 	const total = 10_000_000
 	f := &windowFiles{fs: vfs.OS(), dir: b.TempDir()}
 	for n := int64(1); n <= total; n++ {
-		if f.add(newEntry(uint64(n)*0x9E3779B97F4A7C15, 100, n), 100); f.due(0) || n == total {
+		if f.add(newEntry(uint64(n)*0x9E3779B97F4A7C15, 100, n), 100); f.isSaveDue(0) || n == total {
 			if err := f.prepareWrite(fileHeader{head: n}, 0)(); err != nil {
 				b.Fatal(err)
 			}
@@ -320,7 +320,7 @@ func BenchmarkPut(b *testing.B) {
 			c.Put = Put{Topic: "T", Window: time.Hour, HasPutIDs: true, Now: r.now}
 			for n := int64(0); b.Loop(); n++ {
 				strconv.AppendInt(digits[:0], 1e12+n, 10)
-				var g Group
+				var g PutGroup
 				if role == "master" {
 					g.Include(c)
 					r.Hold(&g)
@@ -329,10 +329,10 @@ func BenchmarkPut(b *testing.B) {
 				_, err := r.log.Append(batch)
 				r.must(err)
 				if role == "master" {
-					r.Stored(c, batch.Records)
+					r.AddStored(c, batch.Records)
 					r.Release(&g)
 				}
-				for role != "plain" && n%5000 == 0 && r.follow(false) {
+				for role != "plain" && n%5000 == 0 && r.followLog(false) {
 				}
 			}
 		})

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Group is a number of puts that pass a Filter together. The zero value is empty, and so is a group after Release.
-type Group struct {
+// PutGroup is a number of puts that pass a Filter together. The zero value is empty, and so is a group after Release.
+type PutGroup struct {
 	hasPutIDs, hasRetry, hasWindow bool
 	now                            time.Time
 	unwritten                      map[uint64]bool // hashes of the unwritten records that have passed Find
 }
 
 // Include adds a put before Hold.
-func (g *Group) Include(c *Check) {
+func (g *PutGroup) Include(c *Check) {
 	g.hasPutIDs = g.hasPutIDs || c.HasPutIDs
 	g.hasRetry = g.hasRetry || c.FirstTry != 0
 	g.hasWindow = g.hasWindow || c.Window > 0
@@ -21,10 +21,10 @@ func (g *Group) Include(c *Check) {
 }
 
 // Exclusive reports whether Hold waits for the appends of other groups.
-func (g *Group) Exclusive() bool { return g.hasRetry || g.hasWindow }
+func (g *PutGroup) Exclusive() bool { return g.hasRetry || g.hasWindow }
 
-// Expect records that a put which has passed Find is about to be written.
-func (g *Group) Expect(c *Check) {
+// AddUnwritten records that a put which has passed Find is about to be written.
+func (g *PutGroup) AddUnwritten(c *Check) {
 	for _, hash := range c.hashes {
 		if g.unwritten == nil {
 			g.unwritten = map[uint64]bool{}
@@ -34,15 +34,15 @@ func (g *Group) Expect(c *Check) {
 }
 
 // Collides reports whether a put may repeat an expected one. It then needs another Find after that one is written.
-func (g *Group) Collides(c *Check) bool {
+func (g *PutGroup) Collides(c *Check) bool {
 	return slices.ContainsFunc(c.hashes, func(hash uint64) bool { return g.unwritten[hash] })
 }
 
 // Written records that each expected put is in the log, or has failed.
-func (g *Group) Written() { clear(g.unwritten) }
+func (g *PutGroup) Written() { clear(g.unwritten) }
 
 // Hold lets no other copy of the group's puts pass until Release.
-func (f *Filter) Hold(g *Group) {
+func (f *Filter) Hold(g *PutGroup) {
 	if g.hasRetry {
 		f.ids.mu.Lock()
 	} else if g.hasPutIDs {
@@ -56,7 +56,7 @@ func (f *Filter) Hold(g *Group) {
 }
 
 // Release ends a Hold.
-func (f *Filter) Release(g *Group) {
+func (f *Filter) Release(g *PutGroup) {
 	if g.hasWindow {
 		f.window.mu.Unlock()
 	}
@@ -65,5 +65,5 @@ func (f *Filter) Release(g *Group) {
 	} else if g.hasPutIDs {
 		f.ids.mu.RUnlock()
 	}
-	*g = Group{unwritten: g.unwritten}
+	*g = PutGroup{unwritten: g.unwritten}
 }

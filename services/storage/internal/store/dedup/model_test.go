@@ -82,7 +82,7 @@ func (w *walk) play(p try) {
 				w.t.Fatalf("%+v of put %d was stored, though %+v is at %d", m, putID, w.model[offset], offset)
 			}
 		}
-		w.model[offsets[i]] = logged{m, putID, time.UnixMilli(w.window.log.identityAt(offsets[i]).stored)}
+		w.model[offsets[i]] = logged{m, putID, time.UnixMilli(w.window.log.identityAt(offsets[i]).storeTime)}
 	}
 }
 
@@ -143,7 +143,7 @@ func (w *walk) replicate() {
 	for range w.random.IntN(40) {
 		m := w.message(pick(w, "A", "B", "C"), false)
 		offset := w.write(m.draft())
-		w.model[offset] = logged{m, 0, time.UnixMilli(w.window.log.identityAt(offset).stored)}
+		w.model[offset] = logged{m, 0, time.UnixMilli(w.window.log.identityAt(offset).storeTime)}
 	}
 }
 
@@ -183,7 +183,7 @@ func (w *walk) step() {
 	case n < 80:
 		w.sendAgain()
 	case n < 88:
-		w.follow(n < 84)
+		w.followLog(n < 84)
 	case n < 91:
 		w.truncate(false)
 	case n < 93:

@@ -64,9 +64,9 @@ func (r *rig) open() {
 
 // stop reads the whole log, and saves.
 func (r *rig) stop() {
-	for r.follow(false) {
+	for r.followLog(false) {
 	}
-	r.follow(true)
+	r.followLog(true)
 }
 
 // message is a send. Equal values are the same message.
@@ -123,7 +123,7 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		records = append(records, record.Append(nil, d, true))
 	}
 	r.must(r.Prepare(r.t.Context(), c))
-	var g Group
+	var g PutGroup
 	g.Include(c)
 	r.Hold(&g)
 	defer r.Release(&g)
@@ -141,7 +141,7 @@ func (r *rig) put(p try) (offsets []int64, stored []bool) {
 		a, err = r.log.Append(&commitlog.Batch{Records: fresh, Now: r.now})
 		r.must(err)
 	}
-	r.Stored(c, fresh)
+	r.AddStored(c, fresh)
 	for i, rec := range records {
 		switch {
 		case stored[i]:

@@ -55,14 +55,14 @@ func (e entry) secondsLeft(now int64) uint64 { return (e.key - uint64(now)) & ex
 // table is a hash table of entries with a bound on its memory. That memory is mapped and not on the heap, where the
 // collector would let as much garbage gather again. Times are seconds since 1970. Only find may run concurrently.
 type table struct {
-	shards   [shardCount]shard
-	maxSlots int   // bounds the slots of one shard
-	maxEqual int   // bounds the entries with one hash
-	used     int64 // slots of all shards, expired entries included
-	slots    int64
-	evicted  int64 // entries before this log offset may have been removed for lack of memory
-	swept    uint8 // the shard that sweep looked at last
-	scratch  []entry
+	shards       [shardCount]shard
+	maxSlots     int   // bounds the slots of one shard
+	maxEqual     int   // bounds the entries with one hash
+	used         int64 // slots of all shards, expired entries included
+	slots        int64
+	evictedBelow int64 // entries before this log offset may have been removed for lack of memory
+	swept        uint8 // the shard that sweep looked at last
+	scratch      []entry
 }
 
 // shard is a part of a table that is rebuilt by itself, so that no put waits long. It probes linearly.
@@ -124,7 +124,7 @@ func (t *table) add(e entry, now int64) {
 		t.rebuild(s, now)
 	}
 	if s.full() { // the system has no memory
-		t.evicted = max(t.evicted, e.offset)
+		t.evictedBelow = max(t.evictedBelow, e.offset)
 		return
 	}
 	t.place(s, e, now)
@@ -200,7 +200,7 @@ func (t *table) evict(live []entry, keep int) (from int64) {
 	}
 	slices.Sort(sample)
 	from = sample[min((len(live)-keep)*len(sample)/len(live), len(sample)-1)]
-	t.evicted = max(t.evicted, from)
+	t.evictedBelow = max(t.evictedBelow, from)
 	return from
 }
 
@@ -240,7 +240,7 @@ func (t *table) clear() {
 	for i := range t.shards {
 		t.resize(&t.shards[i], 0)
 	}
-	t.evicted, t.scratch = 0, nil
+	t.evictedBelow, t.scratch = 0, nil
 }
 
 // fill gives an empty table about n entries, which each passes to add. They are first sorted into their shards, and

@@ -27,7 +27,7 @@ type Windows struct {
 	Provisional bool
 }
 
-func longest(windows map[string]time.Duration) (d time.Duration) {
+func longestWindow(windows map[string]time.Duration) (d time.Duration) {
 	for _, window := range windows {
 		d = max(d, window)
 	}
@@ -53,7 +53,7 @@ type window struct {
 	last      recordIdentity // identifies the record before head
 	backfill  logRange
 	waitUntil time.Time      // until when a put waits for the backfill
-	evicted   recordIdentity // identifies the record at table.evicted
+	evicted   recordIdentity // identifies the record at table.evictedBelow
 	identity  []byte
 }
 
@@ -106,14 +106,14 @@ func (w *window) load(now int64) {
 		saved = fileHeader{seed: rand.Uint64(), head: min(w.dispatched(), w.log.End())}
 	}
 	w.seed, w.head, w.last, w.covered = saved.seed, saved.head, saved.last, saved.covered
-	w.table.evicted = max(w.table.evicted, saved.evicted)
+	w.table.evictedBelow = max(w.table.evictedBelow, saved.evicted)
 	// After the bound on memory was raised, what it has evicted is read from the log again.
 	if w.table.used < w.table.capacity()*3/4 {
-		age := time.Duration(now-w.log.identityAt(w.table.evicted).stored/1000) * time.Second
-		if w.table.evicted > 0 && age <= longest(w.covered) {
+		age := time.Duration(now-w.log.identityAt(w.table.evictedBelow).storeTime/1000) * time.Second
+		if w.table.evictedBelow > 0 && age <= longestWindow(w.covered) {
 			w.covered = nil
 		}
-		w.table.evicted = 0
+		w.table.evictedBelow = 0
 	}
 }
 
@@ -134,7 +134,7 @@ func (w *window) unload() {
 // readHead reads a part of the log between head and end, and reports whether more is left.
 func (w *window) readHead(end int64, now time.Time) (more bool) {
 	if end-w.head > farBehind {
-		w.head = max(w.head, min(w.log.offsetAtTime(now.Add(-longest(w.windows.ByTopic)).UnixMilli()), end))
+		w.head = max(w.head, min(w.log.offsetAtTime(now.Add(-longestWindow(w.windows.ByTopic)).UnixMilli()), end))
 	}
 	if w.head >= end {
 		return false
@@ -197,9 +197,9 @@ func (w *window) contains(topic string, first *record.View, now time.Time) bool 
 
 // save prepares a file if one is due or, with always, if anything has changed. It returns its write function, or nil.
 func (w *window) save(now int64, always bool) (write func() error) {
-	s := fileHeader{seed: w.seed, head: w.head, last: w.last, evicted: w.table.evicted, covered: w.covered}
+	s := fileHeader{seed: w.seed, head: w.head, last: w.last, evicted: w.table.evictedBelow, covered: w.covered}
 	was := w.files.saved
-	if w.last == (recordIdentity{}) || maps.Equal(s.covered, was.covered) && !w.files.due(s.head) &&
+	if w.last == (recordIdentity{}) || maps.Equal(s.covered, was.covered) && !w.files.isSaveDue(s.head) &&
 		(!always || s.head == was.head && len(w.files.pending) == 0) {
 		return nil
 	}
@@ -208,11 +208,11 @@ func (w *window) save(now int64, always bool) (write func() error) {
 
 // status describes the window.
 func (w *window) status(now time.Time) Status {
-	if w.evicted.offset != w.table.evicted {
-		w.evicted = recordIdentity{offset: w.table.evicted, stored: w.log.identityAt(w.table.evicted).stored}
+	if w.evicted.offset != w.table.evictedBelow {
+		w.evicted = recordIdentity{offset: w.table.evictedBelow, storeTime: w.log.identityAt(w.table.evictedBelow).storeTime}
 	}
 	s := Status{Messages: w.table.used, Memory: w.table.slots * entrySize}
-	if age := now.Sub(time.UnixMilli(w.evicted.stored)); age < longest(w.windows.ByTopic) {
+	if age := now.Sub(time.UnixMilli(w.evicted.storeTime)); age < longestWindow(w.windows.ByTopic) {
 		s.ShortenedTo = max(age, time.Millisecond)
 	}
 	return s

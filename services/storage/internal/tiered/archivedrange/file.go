@@ -34,7 +34,7 @@ type Options struct {
 
 // Open reads the archived range from a node's folder, if it has one.
 func Open(o Options) (*Tracker, error) {
-	k := &Tracker{o: o, saving: syncx.NewLock()}
+	k := &Tracker{o: o, saveLock: syncx.NewLock()}
 	k.file.FS, k.file.Path = o.FS, filepath.Join(o.Root, File)
 	k.current.Store(newVersion(nil))
 	switch err := k.file.Load(&storagev1.ArchivedPast{}); {
@@ -66,7 +66,7 @@ func (k *Tracker) adoptRestoredParents() {
 
 // Save makes the current state durable.
 func (k *Tracker) Save(ctx context.Context) error {
-	return k.saving.Do(ctx, func() error {
+	return k.saveLock.Do(ctx, func() error {
 		if state := k.current.Load().state; state != k.file.Saved {
 			return k.file.Save(state)
 		}

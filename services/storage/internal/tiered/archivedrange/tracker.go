@@ -26,8 +26,8 @@ type Log interface {
 type Tracker struct {
 	o Options
 
-	saving syncx.Lock // guards file
-	file   protofile.File[*storagev1.ArchivedPast]
+	saveLock syncx.Lock // guards file
+	file     protofile.File[*storagev1.ArchivedPast]
 
 	updateMu sync.Mutex
 	current  atomic.Pointer[version]

@@ -50,12 +50,12 @@ func (u UnconfiguredArchive) Record(context.Context, int64) ([]byte, error) {
 	return nil, u.readError()
 }
 
-// Search implements store.Archive.
-func (u UnconfiguredArchive) Search(context.Context, string, int32, int64) (int64, error) {
+// SearchByTime implements store.Archive.
+func (u UnconfiguredArchive) SearchByTime(context.Context, string, int32, int64) (int64, error) {
 	return store.NotArchived, u.readError()
 }
 
-// Beyond implements store.Archive.
-func (u UnconfiguredArchive) Beyond(context.Context, string, int32, int64) (int64, error) {
+// FirstAfterLogOffset implements store.Archive.
+func (u UnconfiguredArchive) FirstAfterLogOffset(context.Context, string, int32, int64) (int64, error) {
 	return store.NotArchived, u.readError()
 }

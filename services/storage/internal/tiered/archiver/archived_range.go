@@ -31,9 +31,9 @@ func (s *session) updateProgress(k *inventory, l archive.Log) {
 	}
 }
 
-// GiveUp has the master record that the objects which are missing in some ranges will not come back. Its gaps get the
-// time at which the archive began, as an operator's decision needs no alert.
-func (a *Archiver) GiveUp(ctx context.Context, missing []archive.Range) error {
+// GiveUpMissing has the master record that the objects which are missing in some ranges will not come back. Its gaps
+// get the time at which the archive began, as an operator's decision needs no alert.
+func (a *Archiver) GiveUpMissing(ctx context.Context, missing []archive.Range) error {
 	s := a.session.Load()
 	if s == nil || !s.isMaster() {
 		return errNotBegun

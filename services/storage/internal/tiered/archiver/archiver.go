@@ -57,10 +57,10 @@ type Options struct {
 	ArchivedRange RangeTracker
 	// Interval is the time between two uploads of the log's tail. Keep is the default retention of topics, and 0 keeps
 	// them for ever. Window is how far back a restore can go.
-	Interval, Keep, Window time.Duration
-	// Hour lets tests speed up expiry: each hour of a retention, of the restore window, and of the age of a deletion
+	Interval, Retention, RestoreWindow time.Duration
+	// HourLength lets tests speed up expiry: each hour of a retention, of the restore window, and of the age of a deletion
 	// marker or a listing lasts this long. It must divide an hour, and 0 is a real hour.
-	Hour time.Duration
+	HourLength time.Duration
 	// BacklogRate is in bytes a second, and 0 is no limit.
 	BacklogRate int64
 	// OnArchiveFound is called whenever the bucket has shown that it has this log's archive.
@@ -77,9 +77,9 @@ type Options struct {
 	Meter       metric.Meter
 }
 
-// scaled converts a duration of expiry to real time; see Options.Hour.
+// scaled converts a duration of expiry to real time; see Options.HourLength.
 func (o *Options) scaled(d time.Duration) time.Duration {
-	return d / (time.Hour / cmp.Or(o.Hour, time.Hour))
+	return d / (time.Hour / cmp.Or(o.HourLength, time.Hour))
 }
 
 // Archiver uploads a node's log and expires old objects. Archived and Status may be called at any time.
@@ -98,7 +98,7 @@ type Archiver struct {
 // New makes an Archiver. It makes no request.
 func New(o Options) (*Archiver, error) {
 	o.Log = o.Log.With("component", "archive")
-	o.Keep, o.Window = o.scaled(o.Keep), o.scaled(o.Window)
+	o.Retention, o.RestoreWindow = o.scaled(o.Retention), o.scaled(o.RestoreWindow)
 	a := &Archiver{o: o}
 	a.firstBeforeRetention.Store(-1)
 	a.retentions.Store(a.retentionsOf(nil))
@@ -142,15 +142,16 @@ func (a *Archiver) Finish(ctx context.Context) {
 	if s == nil || !s.isMaster() || !s.matches(st) {
 		s = a.nextSession(st)
 	}
-	if err := s.finish(ctx); err != nil && !errors.Is(err, errLogChanged) && s.progress.completeOffset < st.Log.Readable {
+	if err := s.uploadLogEnd(ctx); err != nil && !errors.Is(err, errLogChanged) &&
+		s.progress.completeOffset < st.Log.Readable {
 		a.o.Log.WarnContext(ctx, "the node stops, and the archive may lack the end of its log", "error", err,
 			"remedy", "keep the nodes' folders until a master has started again and has uploaded it")
 	}
 }
 
-// Archived returns the offset, at most due, below which the node may remove its files. It does not wait: what the
+// RemovableUpTo returns the offset, at most due, below which the node may remove its files. It does not wait: what the
 // node has yet to see in the archive, it looks for in the background.
-func (a *Archiver) Archived(due int64) int64 {
+func (a *Archiver) RemovableUpTo(due int64) int64 {
 	first := a.o.Node.State().Log.First
 	a.firstBeforeRetention.CompareAndSwap(-1, first)
 	if s := a.session.Load(); s != nil {

@@ -12,7 +12,7 @@
 //	pin     pins the archives from which the group was restored
 //	count   adds up the size
 //
-// Any other node only lists, when it starts and when retention asks ([Archiver.Archived]). A master that stops
+// Any other node only lists, when it starts and when retention asks ([Archiver.RemovableUpTo]). A master that stops
 // makes a last upload ([Archiver.Finish]).
 //
 // What this package does not do: it takes no part in a send or a start, removes no local file, and serves no message

@@ -41,12 +41,12 @@ type expiryPass struct {
 	nonSegments remote.Listing
 	tails       []archive.Name
 	// Pins keep the segments up to pinnedUpTo, and restore points keep the segments beyond neededFrom.
-	pinnedUpTo, neededFrom int64
-	reachedUnexpired       bool // the pass has met a segment within the shortest retention, so all later ones stay too
-	markedCount            int
-	damaged                error
-	cold, locked           errorCount
-	refusedDeletions       int // the deletions that were refused or left out since the last one that succeeded
+	pinnedUpTo, neededFrom     int64
+	reachedUnexpired           bool // the pass has met a segment within the shortest retention, so all later ones stay too
+	markedCount                int
+	damaged                    error
+	coldObjects, lockedObjects errorCount
+	refusedDeletions           int // the deletions that were refused or left out since the last one that succeeded
 }
 
 func (s *session) expire(ctx context.Context) error {
@@ -68,8 +68,8 @@ func (s *session) expire(ctx context.Context) error {
 		return errLogChanged
 	}
 	if err == nil {
-		p.cold.addCold(p.nonSegments)
-		s.setWarning(coldInExpiry, p.cold)
+		p.coldObjects.addCold(p.nonSegments)
+		s.setWarning(coldInExpiry, p.coldObjects)
 		p.warnOfLocked()
 	}
 	return cmp.Or(err, p.damaged)
@@ -85,7 +85,7 @@ func (p *expiryPass) run(ctx context.Context) (err error) {
 	}
 	p.topics, err = p.addWindowRetentions(ctx, p.topics.retentions, p.nonSegments.Contents, p.history)
 	if errors.Is(err, bucket.ErrCold) {
-		p.cold.add(err)
+		p.coldObjects.add(err)
 	} else if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (p *expiryPass) expireBatch(ctx context.Context, from int64) (to int64, err
 		p.retained.addListing(l.Contents, archive.Range{From: from, To: min(to, p.neededFrom)}, p.windowStart)
 	}
 	l.TrustColdIndexes() // Their ranges are not cached, so the next pass reads these indexes again.
-	p.cold.addCold(l)
+	p.coldObjects.addCold(l)
 	tails := p.tailsAfter(from)
 	for _, n := range tails[:len(tails)-len(p.tailsAfter(to))] {
 		l.Names, l.Sizes[n] = append(l.Names, n), p.nonSegments.Sizes[n]
@@ -249,7 +249,7 @@ func (p *expiryPass) markAndDelete(ctx context.Context, l remote.Listing, test f
 	// The restore window must begin where it did when the indexes were read. Otherwise a pack could be deleted without
 	// an entry in the record of expiry.
 	at := now()
-	policy := archive.Policy{Window: at - p.windowStart, Topics: map[string]int64{}, Hour: p.o.Hour.Milliseconds()}
+	policy := archive.Policy{Window: at - p.windowStart, Topics: map[string]int64{}, Hour: p.o.HourLength.Milliseconds()}
 	mark, remove := l.Expire(p.history, policy, at)
 	other := func(n archive.Name) bool { return !test(n) }
 	// The oldest objects go first, as their locks end first.

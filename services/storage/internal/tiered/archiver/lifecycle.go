@@ -66,7 +66,7 @@ func (s *session) setWarning(source warningKind, t errorCount) {
 	e := t.first.With("objects", t.count)
 	if s.warnings[source] = (failure{err: e, since: cmp.Or(was.since, time.Now())}); was.err == nil {
 		s.o.Log.Warn("the archive has cold or locked objects; uploads go on",
-			"reason", e.Reason, "error", cause(e), "remedy", e.Remedy)
+			"reason", e.Reason, "error", errorText(e), "remedy", e.Remedy)
 	}
 }
 
@@ -92,7 +92,7 @@ func (p *expiryPass) delete(ctx context.Context, n archive.Name, size int64) err
 		p.subtractSize(n, size)
 	case errors.Is(err, bucket.ErrLocked):
 		p.refusedDeletions++
-		p.locked.add(err)
+		p.lockedObjects.add(err)
 	default:
 		return err
 	}
@@ -101,12 +101,12 @@ func (p *expiryPass) delete(ctx context.Context, n archive.Name, size int64) err
 
 // warnOfLocked keeps the warning of an earlier pass until the locked objects have been tried again.
 func (p *expiryPass) warnOfLocked() {
-	if p.locked.count > 0 {
+	if p.lockedObjects.count > 0 {
 		p.lastLocked = time.Now()
 	} else if time.Since(p.lastLocked) < p.o.scaled(lockedWarningTTL) {
 		return
 	}
-	p.setWarning(lockedInExpiry, p.locked)
+	p.setWarning(lockedInExpiry, p.lockedObjects)
 }
 
 // readEpoch returns the history in the first object of an epoch that can be read. Without one, it returns nil and the

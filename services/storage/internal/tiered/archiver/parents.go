@@ -79,7 +79,7 @@ func (p *parentPinner) longestRetention(ctx context.Context) int64 {
 		return archive.End
 	}
 	_, longest := present.bounds()
-	for _, keep := range topics.earlier {
+	for _, keep := range topics.longestInWindow {
 		longest = max(longest, keep)
 	}
 	return longest
@@ -92,7 +92,7 @@ func (p *parentPinner) pin(ctx context.Context, parent parents.Found) error {
 	}
 	if e := errdefs.As(err); !p.warned { // Such credentials are a valid choice, so this is no failure.
 		p.warned = true
-		p.o.Log.WarnContext(ctx, "a parent's messages may expire", "error", cause(e), "remedy", e.Remedy)
+		p.o.Log.WarnContext(ctx, "a parent's messages may expire", "error", errorText(e), "remedy", e.Remedy)
 	}
 	return nil
 }

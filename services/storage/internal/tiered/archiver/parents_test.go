@@ -33,7 +33,7 @@ func (w *world) restoredMaster() (*node, *remote.Archive) {
 
 func TestEachMasterRenewsThePinWhileTheParentHasMessages(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.options.Keep, w.options.Window = 2*day, day
+		w.options.Retention, w.options.RestoreWindow = 2*day, day
 		m, parent := w.restoredMaster()
 		pinAge := func() time.Duration {
 			w.Helper()

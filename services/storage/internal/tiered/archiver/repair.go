@@ -27,7 +27,7 @@ const (
 )
 
 // suspectRanges are ranges of the log in which the archive may have wrong bytes. Each lies in one file, and divides no
-// sound record.
+// valid record.
 type suspectRanges struct {
 	mu     sync.Mutex
 	ranges []archive.Range
@@ -155,7 +155,7 @@ func (p *segmentWriter) repairArchive(ctx context.Context) {
 	}
 	m.notBefore = time.Now().Add(m.pause)
 	if ctx.Err() == nil && !errors.Is(err, errLogChanged) {
-		p.report(taskRepair, err)
+		p.reportTask(taskRepair, err)
 	}
 }
 

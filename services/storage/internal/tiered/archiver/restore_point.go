@@ -25,10 +25,10 @@ const (
 // pointWriter is the task that takes and uploads restore points.
 type pointWriter struct {
 	*session
-	// last is the newest restore point, and versions has the versions of its tables. body is nil once it is uploaded.
-	last     archive.Name
-	versions TableVersions
-	body     []byte
+	// lastPoint is the newest restore point, and versions has the versions of its tables. body is nil once it is uploaded.
+	lastPoint archive.Name
+	versions  TableVersions
+	body      []byte
 
 	startsAt     int64
 	queueStarts  []object.Start
@@ -60,7 +60,7 @@ func (p *pointWriter) step(ctx context.Context) error {
 }
 
 func (p *pointWriter) takeIfDue(ctx context.Context) error {
-	age := time.Duration(now()-p.last.Time) * time.Millisecond
+	age := time.Duration(now()-p.lastPoint.Time) * time.Millisecond
 	var listed, hasPoint bool
 	var log archive.Range
 	err := p.withInventory(func(k *inventory, l archive.Log) {
@@ -77,10 +77,10 @@ func (p *pointWriter) takeIfDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed := log != p.last.Range || v.Offsets != p.versions.Offsets || v.Progress != p.versions.Progress
+	changed := log != p.lastPoint.Range || v.Offsets != p.versions.Offsets || v.Progress != p.versions.Progress
 	urgent := v.TopicsAndGroups != p.versions.TopicsAndGroups || v.Accounts != p.versions.Accounts ||
 		v.GroupStarts != p.versions.GroupStarts
-	if p.last.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointInterval, 6*p.o.Interval)) {
+	if p.lastPoint.Kind != "" && hasPoint && !urgent && (!changed || age.Abs() < min(pointInterval, 6*p.o.Interval)) {
 		return nil
 	}
 	src := &pointBuilder{pointWriter: p, ctx: ctx, currentVersions: v, point: object.Point{Tables: map[string][]byte{}}}
@@ -92,7 +92,7 @@ func (p *pointWriter) takeIfDue(ctx context.Context) error {
 	if after, err := p.tableVersions(ctx); err != nil || after.ProcessStart != v.ProcessStart {
 		return cmp.Or(err, errLogChanged)
 	}
-	p.last, p.versions, p.body, p.accounts = n, v, src.point.Encode(), src.point.Accounts
+	p.lastPoint, p.versions, p.body, p.accounts = n, v, src.point.Encode(), src.point.Accounts
 	return nil
 }
 
@@ -108,17 +108,17 @@ func (s *session) tableVersions(ctx context.Context) (TableVersions, error) {
 func (p *pointWriter) writeIfCovered(ctx context.Context) error {
 	var covered bool
 	err := p.withInventory(func(k *inventory, l archive.Log) {
-		covered = k.isFresh() && k.MayWrite(l, p.last)
+		covered = k.isFresh() && k.MayWrite(l, p.lastPoint)
 		first := l.First
-		if l.First = p.last.From; !covered && k.isFresh() && !k.MayRemove(l, first) {
-			p.last, p.body = archive.Name{}, nil // A part of its range is lost.
+		if l.First = p.lastPoint.From; !covered && k.isFresh() && !k.MayRemove(l, first) {
+			p.lastPoint, p.body = archive.Name{}, nil // A part of its range is lost.
 		}
 		p.progress.pointWaits = !covered
 	})
 	if err != nil || !covered {
 		return err
 	}
-	if err := p.write(ctx, p.last, p.body); err != nil {
+	if err := p.write(ctx, p.lastPoint, p.body); err != nil {
 		return err
 	}
 	p.body = nil

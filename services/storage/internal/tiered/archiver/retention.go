@@ -36,8 +36,8 @@ type retentions struct {
 
 func (a *Archiver) retentionsOf(topics map[string]time.Duration) *retentions {
 	r := &retentions{topics: topics, overrides: map[string]int64{}, defaultKeep: math.MaxInt64}
-	if a.o.Keep != 0 {
-		r.defaultKeep = a.o.Keep.Milliseconds()
+	if a.o.Retention != 0 {
+		r.defaultKeep = a.o.Retention.Milliseconds()
 	}
 	_, isSaved := a.o.Tables.(FileTables)
 	r.allowsUnlisted = isSaved && topics != nil // Before the first table, any topic may have a longer retention.

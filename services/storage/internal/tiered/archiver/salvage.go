@@ -30,7 +30,7 @@ func (u *uploader) salvageTails(ctx context.Context, gap archive.Name, l archive
 	}
 	index := archive.Name{Kind: archive.KindIndex, Range: covered[0], Epoch: gap.Epoch, Time: now()}
 	index.To = min(index.To, index.From-index.From%l.FileSize+l.FileSize)
-	log := &tailReader{ctx: ctx, objects: u.objects, tails: tails, rest: index.Range}
+	log := &tailReader{ctx: ctx, objects: u.objects, tails: tails, unfetched: index.Range}
 	topics, _ := u.bestEffortRetentions(ctx, retentionsWait)
 	segment, err := u.objects.WriteSegment(ctx, index, log, topics.ofTopic, &u.buffers.Buffers)
 	if remote.Unreadable(log.err) {
@@ -44,12 +44,12 @@ func (u *uploader) salvageTails(ctx context.Context, gap archive.Name, l archive
 
 // tailReader reads a range of the log from tails that cover it. After an error, the first tail is the one that failed.
 type tailReader struct {
-	ctx     context.Context //nolint:containedctx // io.Reader has no place for it
-	objects *remote.Archive
-	tails   archive.Cover
-	rest    archive.Range // what has not been fetched yet
-	fetched []byte
-	err     error
+	ctx       context.Context //nolint:containedctx // io.Reader has no place for it
+	objects   *remote.Archive
+	tails     archive.Cover
+	unfetched archive.Range // what has not been fetched yet
+	fetched   []byte
+	err       error
 }
 
 func (r *tailReader) Read(b []byte) (int, error) {
@@ -57,8 +57,8 @@ func (r *tailReader) Read(b []byte) (int, error) {
 		if len(r.tails) == 0 {
 			return 0, io.EOF
 		}
-		r.err = r.objects.ReadPiece(r.ctx, r.tails[0], r.rest, func(s object.Stretch) {
-			r.fetched, r.rest.From = s.Data, s.Range().To
+		r.err = r.objects.ReadPiece(r.ctx, r.tails[0], r.unfetched, func(s object.Stretch) {
+			r.fetched, r.unfetched.From = s.Data, s.Range().To
 		})
 		if r.err != nil {
 			return 0, r.err

@@ -31,7 +31,7 @@ type session struct {
 	firstEpoch epochs.Key
 	epoch      epochs.Key // zero unless the node is the master
 	written    *watermark.Mark
-	began      time.Time
+	startedAt  time.Time
 
 	wakeUpload, wakePack, wakePoint syncx.Wakeup
 	pacer                           pacer
@@ -64,13 +64,13 @@ func (s *session) unlock() {
 
 func newSession(a *Archiver, objects *remote.Archive, st NodeState) *session {
 	s := &session{
-		Archiver: a, objects: objects, logID: st.Log.History[0].ID, written: st.Written, began: time.Now(),
+		Archiver: a, objects: objects, logID: st.Log.History[0].ID, written: st.Written, startedAt: time.Now(),
 		firstEpoch: st.Log.History[0].Key(),
 		wakeUpload: syncx.NewWakeup(), wakePack: syncx.NewWakeup(), wakePoint: syncx.NewWakeup(),
 		pacer:  pacer{rate: a.o.BacklogRate, readable: st.Log.Readable},
 		window: windowTables{lock: syncx.NewLock(), lastSeen: map[topicRetention]int64{}},
 	}
-	s.size.since = s.began.UnixMilli()
+	s.size.since = s.startedAt.UnixMilli()
 	s.published.Store(&statusData{})
 	if st.Writable {
 		s.epoch = st.Log.History.Last().Key()
@@ -127,8 +127,8 @@ func (s *session) run(ctx context.Context) {
 	}
 }
 
-// finish takes the steps that bring the log's end into the archive. No task runs beside it.
-func (s *session) finish(ctx context.Context) error {
+// uploadLogEnd takes the steps that bring the log's end into the archive. No task runs beside it.
+func (s *session) uploadLogEnd(ctx context.Context) error {
 	if failed := s.failures[taskUpload].err; failed != nil {
 		return failed
 	}
@@ -154,7 +154,7 @@ func (s *session) runTask(
 		switch err := step(ctx); {
 		case ctx.Err() != nil:
 		case err == nil:
-			s.report(t, nil)
+			s.reportTask(t, nil)
 			retry.Reset()
 			select {
 			case <-next:
@@ -164,7 +164,7 @@ func (s *session) runTask(
 		case errors.Is(err, errLogChanged):
 			retry.Wait(ctx)
 		default:
-			s.report(t, err)
+			s.reportTask(t, err)
 			retry.Wait(ctx)
 		}
 	}

@@ -17,10 +17,10 @@ const (
 
 // archiveSize is the bytes of the objects that a session has written, and of the older ones that it has counted.
 type archiveSize struct {
-	bytes int64
-	since int64  // objects from this time on are counted when they are written
-	last  string // the last name that is counted
-	done  bool
+	bytes   int64
+	since   int64  // objects from this time on are counted when they are written
+	lastKey string // the last name that is counted
+	done    bool
 }
 
 // measureSize lists the whole archive once. It takes its time, as a year has millions of objects.
@@ -32,7 +32,7 @@ func (s *session) measureSize(ctx context.Context) error {
 		return nil
 	}
 	listed, readable := 0, s.o.Node.State().Log.Readable
-	err := s.objects.Walk(ctx, at.last, func(key string, bytes int64) bool {
+	err := s.objects.Walk(ctx, at.lastKey, func(key string, bytes int64) bool {
 		s.mu.Lock()
 		if s.size.since != at.since { // The archive was emptied, and the next step begins again.
 			s.unlock()
@@ -41,12 +41,12 @@ func (s *session) measureSize(ctx context.Context) error {
 		if n, err := archive.Parse(key); err == nil && n.Time < at.since {
 			s.size.bytes += bytes
 		}
-		s.size.last = key
+		s.size.lastKey = key
 		s.unlock()
 		if listed++; listed%pageSize != 0 || listed < pagesWithoutPause*pageSize {
 			return true
 		}
-		s.report(taskSize, nil)
+		s.reportTask(taskSize, nil)
 		pause, was := idlePause, readable
 		if readable = s.o.Node.State().Log.Readable; readable > was {
 			pause = s.o.Interval
@@ -63,7 +63,7 @@ func (s *session) measureSize(ctx context.Context) error {
 func (s *session) subtractSize(n archive.Name, bytes int64) {
 	s.mu.Lock()
 	defer s.unlock()
-	if s.size.done || n.Time >= s.size.since || n.String() <= s.size.last {
+	if s.size.done || n.Time >= s.size.since || n.String() <= s.size.lastKey {
 		s.size.bytes = max(s.size.bytes-bytes, 0)
 	}
 }

@@ -66,12 +66,12 @@ type failure struct {
 
 func (f failure) toProto() *storagev1.ArchiveFailure {
 	return &storagev1.ArchiveFailure{
-		Reason: f.err.Reason, Message: cause(f.err), Remedy: f.err.Remedy, Since: timestampOrNil(f.since),
+		Reason: f.err.Reason, Message: errorText(f.err), Remedy: f.err.Remedy, Since: timestampOrNil(f.since),
 	}
 }
 
-// report records how a task's last step went. It logs a reason that no task has had, and the end of all failures.
-func (s *session) report(t task, err error) {
+// reportTask records how a task's last step went. It logs a reason that no task has had, and the end of all failures.
+func (s *session) reportTask(t task, err error) {
 	e := errdefs.As(err)
 	if e == nil && err != nil {
 		e = bucket.ErrUnavailable.Wrap(err)
@@ -97,12 +97,12 @@ func (s *session) report(t task, err error) {
 	} else if time.Since(at) >= logRepeatInterval {
 		f.logged = true
 		s.loggedAt.Store(e.Reason, time.Now())
-		s.o.Log.Warn("something is wrong with the archive", "reason", e.Reason, "error", cause(e), "remedy", e.Remedy)
+		s.o.Log.Warn("something is wrong with the archive", "reason", e.Reason, "error", errorText(e), "remedy", e.Remedy)
 	}
 	s.failures[t] = f
 }
 
-func cause(e *errdefs.Error) string { return e.WithRemedy("").Error() }
+func errorText(e *errdefs.Error) string { return e.WithRemedy("").Error() }
 
 // checkForOtherMaster reports a failure if another master has written to the archive.
 func (s *session) checkForOtherMaster() {
@@ -113,9 +113,9 @@ func (s *session) checkForOtherMaster() {
 	s.progress.isNewestMaster = s.inventory.Leads(s.epoch)
 	s.unlock()
 	if len(others) == 0 {
-		s.report(taskOtherMaster, nil)
+		s.reportTask(taskOtherMaster, nil)
 	} else {
-		s.report(taskOtherMaster, errOtherMaster.With("epoch", s.epoch.Number).
+		s.reportTask(taskOtherMaster, errOtherMaster.With("epoch", s.epoch.Number).
 			With("epoch_id", fmt.Sprintf("%016x", s.epoch.ID)).With("other_epoch", others[0].Number))
 	}
 }
@@ -215,10 +215,10 @@ func (a *Archiver) Status() *storagev1.ArchiveStatus {
 	}
 	out.CompleteUntil, out.Behind = timestampOrNil(until), durationpb.New(0)
 	if out.BehindBytes > 0 {
-		out.Behind = durationpb.New(time.Since(cmp.Or(until, s.began)))
+		out.Behind = durationpb.New(time.Since(cmp.Or(until, s.startedAt)))
 	}
 	for _, gap := range p.gaps[max(len(p.gaps)-maxGaps, 0):] {
-		if at := time.UnixMilli(gap.Object.Time); time.Since(at) <= a.o.Window {
+		if at := time.UnixMilli(gap.Object.Time); time.Since(at) <= a.o.RestoreWindow {
 			out.Gaps = append(out.Gaps, &storagev1.ArchiveGap{FromOffset: gap.From, ToOffset: gap.To, Time: timestampOrNil(at)})
 		}
 	}

@@ -74,7 +74,7 @@ func (u *uploader) step(ctx context.Context) error {
 		}
 		if err = u.upload(ctx, n, backlog); err == nil && u.damagedMarker == nil {
 			u.hasWritten = true
-			u.report(taskUpload, nil) // A backlog can make the step last for hours.
+			u.reportTask(taskUpload, nil) // A backlog can make the step last for hours.
 			u.wakePoint.Send()
 		}
 	}
@@ -157,7 +157,7 @@ func (u *uploader) uploadEpoch(ctx context.Context, n archive.Name) error {
 		}
 		emptied = k.archiveStartTime() == 0 && k.Had.To > 0
 		seen.Time, ahead = k.SeenAhead(n.Epoch, n.Time)
-		history, n.Time = l.History, k.Beginning(n.Epoch, u.began.UnixMilli(), n.Time)
+		history, n.Time = l.History, k.Beginning(n.Epoch, u.startedAt.UnixMilli(), n.Time)
 	}); err != nil {
 		return err
 	}
@@ -244,10 +244,10 @@ func (u *uploader) writeTail(ctx context.Context, n archive.Name, backlog int64)
 // segmentWriter is the task that writes segments.
 type segmentWriter struct {
 	*session
-	failed   archive.Name // the last segment, if its upload has failed
-	stopping bool         // the node stops, and has no time to ask for the topics
-	buffers  buffers
-	repairs  repairState
+	failedSegment archive.Name // the last segment, if its upload has failed
+	stopping      bool         // the node stops, and has no time to ask for the topics
+	buffers       buffers
+	repairs       repairState
 }
 
 func (p *segmentWriter) step(ctx context.Context) error {
@@ -259,10 +259,10 @@ func (p *segmentWriter) step(ctx context.Context) error {
 	}
 	n := due[len(due)-1]
 	// A retry under the same name makes the same packs, so it leaves no orphans.
-	if f := p.failed; f.Epoch == n.Epoch && f.From == n.From && f.To <= n.To {
+	if f := p.failedSegment; f.Epoch == n.Epoch && f.From == n.From && f.To <= n.To {
 		n = f
 	}
-	p.failed = n
+	p.failedSegment = n
 	log := &logReader{session: p.session, ctx: ctx, offset: n.From, pacedBelow: math.MaxInt64}
 	topics := p.retentions.Load()
 	if !p.stopping {
@@ -272,7 +272,7 @@ func (p *segmentWriter) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.failed = archive.Name{}
+	p.failedSegment = archive.Name{}
 	err = p.recordUpload(uploadedObject{segment.Index, segment.Packs}, segment.Size)
 	for _, task := range []syncx.Wakeup{p.wakePack, p.wakeUpload, p.wakePoint} {
 		task.Send()

@@ -27,8 +27,8 @@ const unlistedTopics, allTopics = "", "*"
 // windowTables is what a master has read of the restore points in the restore window.
 type windowTables struct {
 	lock syncx.Lock // is held during the requests
-	// known has the restore points whose retentions are in lastSeen.
-	known map[archive.Name]bool
+	// readPoints has the restore points whose retentions are in lastSeen.
+	readPoints map[archive.Name]bool
 	// lastSeen has for each retention of each topic the time of the newest restore point with it.
 	lastSeen map[topicRetention]int64
 }
@@ -41,8 +41,9 @@ type topicRetention struct {
 // windowRetentions are the present retentions together with the retentions of the restore window.
 type windowRetentions struct {
 	*retentions
-	// earlier has the longest retention within the window, for the topics that have a shorter one now or are deleted.
-	earlier map[string]int64
+	// longestInWindow has the longest retention within the window, for the topics that have a shorter one now or are
+	// deleted.
+	longestInWindow map[string]int64
 }
 
 // ofPack returns the longest retention among the topics of a pack. A deleted topic has at least the one that the index
@@ -53,9 +54,9 @@ func (r windowRetentions) ofPack(p archive.Pack) (longest int64) {
 			keep = present
 		}
 		if r.allowsUnlisted || rocketmq.IsInternalTopic(topic) {
-			keep = max(keep, r.earlier[unlistedTopics])
+			keep = max(keep, r.longestInWindow[unlistedTopics])
 		}
-		longest = max(longest, keep, r.earlier[topic], r.earlier[allTopics])
+		longest = max(longest, keep, r.longestInWindow[topic], r.longestInWindow[allTopics])
 	}
 	return longest
 }
@@ -63,7 +64,7 @@ func (r windowRetentions) ofPack(p archive.Pack) (longest int64) {
 // exceptions returns the retentions that differ from the present default.
 func (r windowRetentions) exceptions() map[string]int64 {
 	all := maps.Clone(r.overrides)
-	maps.Copy(all, r.earlier)
+	maps.Copy(all, r.longestInWindow)
 	return all
 }
 
@@ -76,7 +77,7 @@ func (s *session) restoreWindowStart() int64 {
 			at = min(at, peers.UnixMilli())
 		}
 	}
-	return at - s.o.Window.Milliseconds()
+	return at - s.o.RestoreWindow.Milliseconds()
 }
 
 // addWindowRetentions adds the retentions of the window's points, which are among the contents, to the present ones.
@@ -92,13 +93,13 @@ func (s *session) addWindowRetentions(
 	defer w.lock.Release()
 	known, unread, oldest := map[archive.Name]bool{}, map[epochs.Key][]archive.Name{}, archive.End
 	for _, n := range c.PointsSince(h, s.restoreWindowStart()) {
-		if oldest = min(oldest, n.Time); w.known[n] {
+		if oldest = min(oldest, n.Time); w.readPoints[n] {
 			known[n] = true
 		} else {
 			unread[n.Epoch] = append(unread[n.Epoch], n)
 		}
 	}
-	w.known = known
+	w.readPoints = known
 	for _, points := range unread {
 		slices.SortFunc(points, func(a, b archive.Name) int { return cmp.Compare(a.Time, b.Time) })
 		if err := s.bisectPoints(ctx, points, map[archive.Name]uint64{}); err != nil {
@@ -109,7 +110,7 @@ func (s *session) addWindowRetentions(
 		if keep, exists := present.ofExistingTopic(r.topic); time < oldest {
 			delete(w.lastSeen, r)
 		} else if r.keep > keep || !exists && r.topic != unlistedTopics {
-			result.earlier[r.topic] = max(result.earlier[r.topic], r.keep)
+			result.longestInWindow[r.topic] = max(result.longestInWindow[r.topic], r.keep)
 		}
 	}
 	return result, nil
@@ -132,7 +133,7 @@ func (s *session) bisectPoints(ctx context.Context, points []archive.Name, sums 
 		return s.bisectPoints(ctx, points[middle:], sums)
 	}
 	for _, n := range points {
-		s.window.known[n] = true
+		s.window.readPoints[n] = true
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 
 // withOldFile returns a master whose first file only the archive has. The window is three days.
 func (w *world) withOldFile(keep time.Duration, days int) *node {
-	w.options.Interval, w.options.Window, w.options.Keep = time.Hour, 3*day, keep
+	w.options.Interval, w.options.RestoreWindow, w.options.Retention = time.Hour, 3*day, keep
 	m := w.newMaster().keep(map[string]int{"T": days}).put(2 * perFile).start()
 	elapse(time.Hour)
 	m.retain(fileSize, false)
@@ -42,7 +42,7 @@ func TestAMistakeDeletesNothingWithinTheWindow(t *testing.T) {
 					elapse(2 * time.Hour)
 				}
 				m.stop()
-				w.options.Keep = time.Hour
+				w.options.Retention = time.Hour
 				m = m.copy(m.end()).promote().start() // It knows the earlier tables only from the archive.
 				if elapse(3 * day); !w.hasFirstFile() {
 					w.Fatal("a restore to the time before the mistake lacks messages")
@@ -58,7 +58,7 @@ func TestAMistakeDeletesNothingWithinTheWindow(t *testing.T) {
 
 func TestAShortLivedTableIsFoundWithFewReads(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.options.Keep = time.Hour
+		w.options.Retention = time.Hour
 		m := w.newMaster().start()
 		for i := range 200 {
 			if days, changes := map[int]int{70: 365, 71: 0}[i]; changes {
@@ -70,9 +70,9 @@ func TestAShortLivedTableIsFoundWithFewReads(t *testing.T) {
 		m.stop()
 		s, points, before := m.nextSession(m.State()), w.all(archive.KindPoint), w.bucket.Requests(buckettest.Get)
 		got := must(s.addWindowRetentions(w.Context(), m.retentions.Load(), archive.Contents{Names: points}, m.history))(w)
-		if reads := w.bucket.Requests(buckettest.Get) - before; got.earlier["T"] != (365*day).Milliseconds() ||
+		if reads := w.bucket.Requests(buckettest.Get) - before; got.longestInWindow["T"] != (365*day).Milliseconds() ||
 			reads > 20 || len(points) < 200 {
-			w.Errorf("%d reads of %d points have found %v", reads, len(points), got.earlier)
+			w.Errorf("%d reads of %d points have found %v", reads, len(points), got.longestInWindow)
 		}
 	})
 }
@@ -129,7 +129,7 @@ func TestAPackThatALongerRetentionSavesIsNotRecorded(t *testing.T) {
 
 func TestWhatRelease5HasDeletedStaysExplained(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.options.Interval, w.options.Window = time.Hour, day
+		w.options.Interval, w.options.RestoreWindow = time.Hour, day
 		m := w.newMaster().put(perFile)
 		m.first = fileSize
 		n := archive.Name{Kind: archive.KindEpoch, Epoch: m.history.Last().Key(), Time: now() - 1}

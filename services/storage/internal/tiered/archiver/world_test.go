@@ -52,7 +52,7 @@ func inWorld(t *testing.T, f func(w *world)) {
 		b := buckettest.New()
 		f(&world{
 			T: t, bucket: b, objects: remote.New(b, remote.Log{Cluster: "c", Broker: "b", ID: logID}), ids: logID,
-			options: Options{Cluster: "c", Broker: "b", URL: "memory", Bucket: b, Interval: interval, Window: 7 * day},
+			options: Options{Cluster: "c", Broker: "b", URL: "memory", Bucket: b, Interval: interval, RestoreWindow: 7 * day},
 		})
 	})
 }
@@ -166,11 +166,11 @@ func (n *node) end() int64 { return n.State().Log.Readable }
 // retain removes the files before an offset, as far as the archive allows within an interval, or all of them as a full
 // disk does.
 func (n *node) retain(due int64, diskFull bool) (first int64) {
-	if first = n.Archived(due); diskFull {
+	if first = n.RemovableUpTo(due); diskFull {
 		first = due
 	} else if first < due {
 		elapse(n.o.Interval)
-		first = n.Archived(due)
+		first = n.RemovableUpTo(due)
 	}
 	n.change(func() { n.first = first })
 	return first

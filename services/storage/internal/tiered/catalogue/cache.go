@@ -53,12 +53,12 @@ type fetch[T any] struct {
 
 type cacheEntry struct {
 	fetch[any]
-	done    chan struct{} // closed when value and err are set
-	value   any
-	err     error
-	until   time.Time // the end of its lease, or of its failure
-	list    *list.List
-	element *list.Element
+	done       chan struct{} // closed when value and err are set
+	value      any
+	err        error
+	validUntil time.Time // the end of its lease, or of its failure
+	list       *list.List
+	element    *list.Element
 }
 
 // cache runs fetches, and keeps their values within a number of bytes. An entry waits for room, runs, is leased, and is
@@ -68,13 +68,13 @@ type cache struct {
 	maxFetches int
 	lease      time.Duration
 
-	mu                    sync.Mutex
-	spawn                 func(func(context.Context)) // nil unless the catalogue runs
-	entries               map[cacheKey]*cacheEntry
-	waiting, leased, idle list.List
-	running               int
-	used, held            int64 // held is the part of used that is running or leased
-	timer                 *time.Timer
+	mu                     sync.Mutex
+	spawn                  func(func(context.Context)) // nil unless the catalogue runs
+	entries                map[cacheKey]*cacheEntry
+	waiting, leased, idle  list.List
+	running                int
+	usedBytes, pinnedBytes int64 // held is the part of used that is running or leased
+	timer                  *time.Timer
 }
 
 // setSpawn begins the work of the cache, or ends it with nil.
@@ -116,7 +116,7 @@ func (c *cache) request(f fetch[any], ahead bool) *cacheEntry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.entries[f.key]; e != nil {
-		if e.err == nil || time.Now().Before(e.until) {
+		if e.err == nil || time.Now().Before(e.validUntil) {
 			if e.list == &c.idle {
 				c.idle.MoveToBack(e.element)
 			}
@@ -124,15 +124,15 @@ func (c *cache) request(f fetch[any], ahead bool) *cacheEntry {
 		}
 		c.evict(e)
 	}
-	c.advance()
+	c.schedule()
 	if c.spawn == nil || c.waiting.Len() >= maxWaiting ||
-		ahead && (c.waiting.Len() > 0 || c.running >= c.maxFetches/2 || c.held+f.cost > c.limit/2) {
+		ahead && (c.waiting.Len() > 0 || c.running >= c.maxFetches/2 || c.pinnedBytes+f.cost > c.limit/2) {
 		return nil
 	}
 	e := &cacheEntry{fetch: f, done: make(chan struct{})}
 	c.entries[f.key] = e
 	e.move(&c.waiting)
-	c.advance()
+	c.schedule()
 	return e
 }
 
@@ -141,28 +141,28 @@ func (c *cache) release(k cacheKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.entries[k]; e != nil && e.list == &c.leased {
-		c.held -= e.cost
+		c.pinnedBytes -= e.cost
 		e.move(&c.idle)
-		c.advance()
+		c.schedule()
 	}
 }
 
-// advance ends leases, starts the entries that have room, and evicts what is too much. c.mu is held.
-func (c *cache) advance() {
-	for e := front(&c.leased); e != nil && !time.Now().Before(e.until); e = front(&c.leased) {
-		c.held -= e.cost
+// schedule ends leases, starts the entries that have room, and evicts what is too much. c.mu is held.
+func (c *cache) schedule() {
+	for e := front(&c.leased); e != nil && !time.Now().Before(e.validUntil); e = front(&c.leased) {
+		c.pinnedBytes -= e.cost
 		e.move(&c.idle)
 	}
 	for e := front(&c.waiting); e != nil && c.spawn != nil && c.running < c.maxFetches; e = front(&c.waiting) {
-		if c.limit > 0 && c.held > 0 && c.held+e.cost > c.limit {
+		if c.limit > 0 && c.pinnedBytes > 0 && c.pinnedBytes+e.cost > c.limit {
 			c.advanceAfterLease()
 			break
 		}
 		e.move(nil)
-		c.running, c.used, c.held = c.running+1, c.used+e.cost, c.held+e.cost
+		c.running, c.usedBytes, c.pinnedBytes = c.running+1, c.usedBytes+e.cost, c.pinnedBytes+e.cost
 		c.spawn(func(ctx context.Context) { c.run(ctx, e) })
 	}
-	for c.used > c.limit && c.idle.Len() > 0 {
+	for c.usedBytes > c.limit && c.idle.Len() > 0 {
 		c.evict(front(&c.idle))
 	}
 }
@@ -172,12 +172,12 @@ func (c *cache) advanceAfterLease() {
 	switch {
 	case e == nil:
 	case c.timer != nil:
-		c.timer.Reset(time.Until(e.until))
+		c.timer.Reset(time.Until(e.validUntil))
 	default:
-		c.timer = time.AfterFunc(time.Until(e.until), func() {
+		c.timer = time.AfterFunc(time.Until(e.validUntil), func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.advance()
+			c.schedule()
 		})
 	}
 }
@@ -186,30 +186,30 @@ func (c *cache) run(ctx context.Context, e *cacheEntry) {
 	value, size, err := e.load(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running, c.used, c.held = c.running-1, c.used-e.cost, c.held-e.cost
+	c.running, c.usedBytes, c.pinnedBytes = c.running-1, c.usedBytes-e.cost, c.pinnedBytes-e.cost
 	if e.load, e.value, e.err = nil, value, err; err != nil {
-		e.cost, e.until = entryCost, time.Now().Add(failureTTL)
+		e.cost, e.validUntil = entryCost, time.Now().Add(failureTTL)
 		e.move(&c.idle)
 	} else {
-		e.cost, e.until = size+entryCost, time.Now().Add(c.lease)
-		c.held += e.cost
+		e.cost, e.validUntil = size+entryCost, time.Now().Add(c.lease)
+		c.pinnedBytes += e.cost
 		e.move(&c.leased)
 	}
-	c.used += e.cost
+	c.usedBytes += e.cost
 	close(e.done)
-	c.advance()
+	c.schedule()
 }
 
 func (c *cache) evict(e *cacheEntry) {
 	e.move(nil)
-	c.used -= e.cost
+	c.usedBytes -= e.cost
 	delete(c.entries, e.key)
 }
 
 func (c *cache) size() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.used
+	return c.usedBytes
 }
 
 func (e *cacheEntry) move(to *list.List) {

@@ -59,10 +59,10 @@ type Options struct {
 	Sources func(ctx context.Context, logID uint64) ([]Source, error)
 	// Archived returns the range that the node remembers its own archive to have had.
 	Archived func() archive.Range
-	// Hour is how long an hour of expiry lasts, as for the archiver. 0 is a real one.
-	Hour  time.Duration
-	Log   *slog.Logger
-	Meter metric.Meter
+	// HourLength is how long an hour of expiry lasts, as for the archiver. 0 is a real one.
+	HourLength time.Duration
+	Log        *slog.Logger
+	Meter      metric.Meter
 }
 
 // Catalogue reads a node's archived records. All methods may be called concurrently, also before Run.
@@ -70,25 +70,25 @@ type Catalogue struct {
 	o        Options
 	pageSize int
 	view     atomic.Pointer[view] // nil until it is loaded
-	// records caches blocks, objects caches pages, indexes and maps, and lists caches what they say about one queue.
+	// blockCache caches blocks, objects caches pages, indexes and maps, and lists caches what they say about one queue.
 	// calls caches nothing: it runs the reads that wait for the other caches.
-	records, objects, lists, calls cache
+	blockCache, objectCache, queueCache, pendingReads cache
 
 	// wake has the indexer look for work. wakeUrgently also ends its long pause while the archive is behind.
 	wake, wakeUrgently syncx.Wakeup
-	wanted             atomic.Pointer[retentionTarget]
+	target             atomic.Pointer[retentionTarget]
 	reload             atomic.Bool // a page could not be read
 	recheckAll         atomic.Bool // all pages are to be compared with the bucket
 	reportRequests     chan chan missingReport
 	fetchedBytes       atomic.Int64
 
-	mu       sync.Mutex // guards the following, and is never held during a request
-	changed  syncx.Broadcast
-	missed   map[archive.Range]bool     // the segments in which a read has missed an object
-	damaged  map[archive.Name]block     // a block of each pack in which a read has met damage
-	streaks  [2]map[blockEnd]readStreak // two generations, the newer one first
-	failures [tasks]failure
-	loggedAt map[string]time.Time
+	mu             sync.Mutex // guards the following, and is never held during a request
+	changed        syncx.Broadcast
+	missedSegments map[archive.Range]bool     // the segments in which a read has missed an object
+	damagedPacks   map[archive.Name]block     // a block of each pack in which a read has met damage
+	streaks        [2]map[blockEnd]readStreak // two generations, the newer one first
+	failures       [tasks]failure
+	loggedAt       map[string]time.Time
 }
 
 // retentionTarget is the offset up to which retention waits for the catalogue. A later epoch may have a shorter log.
@@ -102,17 +102,18 @@ func New(o Options) (*Catalogue, error) {
 	o.Log = o.Log.With("component", "catalogue")
 	c := &Catalogue{
 		o: o, pageSize: pageSize,
-		records: cache{limit: 64 << 20, maxFetches: 128, lease: 5 * time.Second},
-		objects: cache{limit: 32 << 20, maxFetches: 64}, lists: cache{limit: 32 << 20, maxFetches: 1024},
-		calls: cache{maxFetches: 4096}, reportRequests: make(chan chan missingReport),
+		blockCache:  cache{limit: 64 << 20, maxFetches: 128, lease: 5 * time.Second},
+		objectCache: cache{limit: 32 << 20, maxFetches: 64}, queueCache: cache{limit: 32 << 20, maxFetches: 1024},
+		pendingReads: cache{maxFetches: 4096}, reportRequests: make(chan chan missingReport),
 		wake: syncx.NewWakeup(), wakeUrgently: syncx.NewWakeup(),
-		missed: map[archive.Range]bool{}, streaks: [2]map[blockEnd]readStreak{{}, {}}, loggedAt: map[string]time.Time{},
-		damaged: map[archive.Name]block{},
+		missedSegments: map[archive.Range]bool{}, streaks: [2]map[blockEnd]readStreak{{}, {}},
+		loggedAt:     map[string]time.Time{},
+		damagedPacks: map[archive.Name]block{},
 	}
 	set := instrument.New(o.Meter)
 	set.Total("storage.archive.read", "By", "Bytes of messages that were fetched from the archive.", c.fetchedBytes.Load)
 	set.Gauge("storage.archive.cache", "By", "Memory for what is read from the archive.",
-		func() int64 { return c.records.size() + c.objects.size() + c.lists.size() })
+		func() int64 { return c.blockCache.size() + c.objectCache.size() + c.queueCache.size() })
 	return c, set.Err()
 }
 
@@ -120,7 +121,7 @@ func New(o Options) (*Catalogue, error) {
 func (c *Catalogue) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	for _, cache := range []*cache{&c.records, &c.objects, &c.lists, &c.calls} {
+	for _, cache := range []*cache{&c.blockCache, &c.objectCache, &c.queueCache, &c.pendingReads} {
 		cache.setSpawn(func(f func(context.Context)) { running.Go(func() { f(ctx) }) })
 		defer cache.setSpawn(nil)
 	}
@@ -159,14 +160,14 @@ func (c *Catalogue) viewUpTo(offset int64) *view {
 
 // matchesHistory reports whether the pages belong to the node's epoch history. Only a new epoch changes the answer.
 func (c *Catalogue) matchesHistory(v *view) bool {
-	if id := c.o.Node.EpochID(); len(v.pages) == 0 || id != 0 && id == v.epoch.Load() {
+	if id := c.o.Node.EpochID(); len(v.pages) == 0 || id != 0 && id == v.verifiedEpoch.Load() {
 		return true
 	}
 	h := c.o.Node.History()
 	if fingerprint(c.o.URL, h, v.indexedEnd()) != v.pages[len(v.pages)-1].history {
 		return false
 	}
-	v.epoch.Store(h.Last().ID)
+	v.verifiedEpoch.Store(h.Last().ID)
 	return true
 }
 
@@ -178,7 +179,7 @@ func (c *Catalogue) AwaitIndexed(offset int64) int64 {
 		return offset
 	}
 	w := retentionTarget{offset, c.o.Node.EpochID()}
-	if before := c.wanted.Swap(&w); before == nil || *before != w {
+	if before := c.target.Swap(&w); before == nil || *before != w {
 		c.wakeUrgently.Send()
 	}
 	patience := time.NewTimer(indexWaitTimeout)
@@ -199,7 +200,7 @@ func (c *Catalogue) AwaitIndexed(offset int64) int64 {
 
 // extentOf returns the archived part of a queue, given the first offset of the local log.
 func (c *Catalogue) extentOf(v *view, q queueKey, first int64) (e queueExtent, ok bool, err error) {
-	if e = v.extent(q); !e.live {
+	if e = v.extent(q); !e.hasUnexpired {
 		return e, false, nil
 	}
 	// The queue may have restarted at offset 0, in the local log or in a gap. Its archived part does not count then.

@@ -87,7 +87,7 @@ func TestWithoutItsCatalogueANodeKnowsNothing(t *testing.T) {
 		w.wantFailure("ARCHIVE_UNAVAILABLE")
 		w.waits(qa, 0)
 		_, known := w.First("a", 0)
-		_, searchErr := w.Search(t.Context(), "a", 0, 0)
+		_, searchErr := w.SearchByTime(t.Context(), "a", 0, 0)
 		if _, err := w.Record(t.Context(), 0); known || !errors.Is(err, store.ErrArchiveUnavailable) ||
 			!errors.Is(searchErr, store.ErrArchiveUnavailable) {
 			t.Errorf("known: %t, record: %v, search: %v", known, err, searchErr)
@@ -167,7 +167,7 @@ func TestADamagedBlockIsFetchedTwiceAndReported(t *testing.T) {
 		if _, err := w.Record(t.Context(), m.at); !errors.Is(err, store.ErrArchiveDamaged) {
 			t.Error(err)
 		}
-		if got, err := w.Search(t.Context(), "a", 0, m.time+3); got != m.offset || err != nil {
+		if got, err := w.SearchByTime(t.Context(), "a", 0, m.time+3); got != m.offset || err != nil {
 			t.Errorf("the time is at %d, want %d: %v", got, m.offset, err)
 		}
 		w.wantFailure("ARCHIVE_DAMAGED")
@@ -433,8 +433,8 @@ func TestTheExampleOfTheFormat(t *testing.T) {
 	}
 	var s segment
 	s.setRuns([]queueRun{
-		{queueKey{"T", 2}, blockRun{logOffset: 100, end: 1, newest: 99, keep: 10}},
-		{queueKey{"T", 1}, blockRun{first: 7, end: 10, newest: 100, keep: 10, blocks: 1}},
+		{queueKey{"T", 2}, blockRun{logOffset: 100, end: 1, newestTime: 99, retention: 10}},
+		{queueKey{"T", 1}, blockRun{first: 7, end: 10, newestTime: 100, retention: 10, blocks: 1}},
 	})
 	_, text, _ := strings.Cut(string(page), "```hex rows\n")
 	text, _, _ = strings.Cut(text, "```")

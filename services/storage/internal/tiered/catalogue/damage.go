@@ -49,8 +49,8 @@ func isGivenUp(ctx context.Context, source Source, b block) bool {
 func (c *Catalogue) rememberDamage(b block) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.damaged) < maxDamagedPacks {
-		c.damaged[b.pack] = b
+	if len(c.damagedPacks) < maxDamagedPacks {
+		c.damagedPacks[b.pack] = b
 	}
 }
 
@@ -58,20 +58,20 @@ func (c *Catalogue) rememberDamage(b block) {
 func (c *Catalogue) forgetDamage(b block) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if met, known := c.damaged[b.pack]; !known || met.At != b.At {
+	if met, known := c.damagedPacks[b.pack]; !known || met.At != b.At {
 		return
 	}
-	if len(c.damaged) == 1 {
+	if len(c.damagedPacks) == 1 {
 		c.failures[taskDamage] = failure{}
 	}
-	delete(c.damaged, b.pack)
+	delete(c.damagedPacks, b.pack)
 }
 
 // damagedBlocks returns the damaged blocks of each pack in which a read has met one that is still damaged and not given
 // up.
 func (k *indexer) damagedBlocks(ctx context.Context) (found []object.Block, _ error) {
 	k.mu.Lock()
-	blocks := maps.Clone(k.damaged)
+	blocks := maps.Clone(k.damagedPacks)
 	k.mu.Unlock()
 	for _, b := range blocks {
 		_, err := k.readBlock(ctx, k.v.sourceAt(b.pack.From), b)

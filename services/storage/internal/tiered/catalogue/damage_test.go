@@ -16,7 +16,7 @@ func TestADamagedBlockCanBeGivenUp(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		misses := func(want ...archive.Range) {
 			t.Helper()
-			if got, _, err := w.Missing(t.Context()); err != nil || !slices.Equal(got, want) {
+			if got, _, err := w.MissingRanges(t.Context()); err != nil || !slices.Equal(got, want) {
 				t.Fatalf("%v is missing, want %v: %v", got, want, err)
 			}
 		}
@@ -54,7 +54,7 @@ func TestADamagedBlockCanBeGivenUp(t *testing.T) {
 
 // giveUp records what the catalogue misses, as the master does for an operator.
 func (w *world) giveUp() {
-	missing, _, err := w.Missing(w.t.Context())
+	missing, _, err := w.MissingRanges(w.t.Context())
 	w.must(err)
 	for _, r := range missing {
 		w.write(archive.PartsOf(w.history, archive.KindGap, r, 1)[0], nil)

@@ -265,7 +265,7 @@ func (c *segmentChecker) describeAll(ctx context.Context, segments []segment) er
 
 // describe makes the runs of a segment from its index. If an object fails for good, it records the fault instead.
 func (c *segmentChecker) describe(ctx context.Context, s *segment) error {
-	if s.unlisted() {
+	if s.lacksIndex() {
 		s.fault = s.Object
 		return nil
 	}
@@ -349,7 +349,9 @@ func (c *segmentChecker) describeWithoutIndex(s *segment, next segment) (err err
 	var live []archive.Pack
 	s.eachRun(func(q queueKey, r blockRun) {
 		if r.blocks > 0 {
-			live = append(live, archive.Pack{Name: s.Object, Newest: r.newest, Topics: map[string]int64{q.topic: r.keep}})
+			live = append(live, archive.Pack{
+				Name: s.Object, Newest: r.newestTime, Topics: map[string]int64{q.topic: r.retention},
+			})
 		}
 		r.blocks = 0
 		runs = append(runs, queueRun{q, r})

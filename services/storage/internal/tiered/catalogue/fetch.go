@@ -43,7 +43,7 @@ func (r reader) segmentsOf(ctx context.Context, p page) ([]segment, error) {
 			return nil, 0, errDisk.Wrap(err)
 		}
 		return segments, 2*p.size + sizeOf(segments), nil
-	}}.get(ctx, &r.objects)
+	}}.get(ctx, &r.objectCache)
 }
 
 // runsOf returns the runs of a queue in a page that have not expired, and belong to an extent.
@@ -59,7 +59,8 @@ func (r reader) runsOf(ctx context.Context, p page, q queueKey, e queueExtent) (
 		}
 		return runs, sizeOf(runs), err
 	}
-	runs, err := fetch[[]blockRun]{key: cacheKey{kind: kindRuns, id: p.serial, queue: q}, load: load}.get(ctx, &r.lists)
+	key := cacheKey{kind: kindRuns, id: p.serial, queue: q}
+	runs, err := fetch[[]blockRun]{key: key, load: load}.get(ctx, &r.queueCache)
 	for len(runs) > 0 && runs[0].logOffset < e.firstRunAt {
 		runs = runs[1:]
 	}
@@ -77,7 +78,7 @@ func (r reader) indexOf(ctx context.Context, s *segment) (object.Index, error) {
 		}
 		return index, cost, err
 	}
-	return fetch[object.Index]{cacheKey{kind: kindIndex, id: idOf(n)}, cost, load}.get(ctx, &r.objects)
+	return fetch[object.Index]{cacheKey{kind: kindIndex, id: idOf(n)}, cost, load}.get(ctx, &r.objectCache)
 }
 
 func (r reader) readPlace(ctx context.Context, pack archive.Name, p object.Place) ([]byte, error) {
@@ -92,7 +93,7 @@ func (r reader) mapOf(ctx context.Context, p *object.Pack) ([]byte, error) {
 	return fetch[[]byte]{key, place.Size, func(ctx context.Context) ([]byte, int64, error) {
 		data, err := r.readPlace(ctx, n, place)
 		return data, place.Size, err
-	}}.get(ctx, &r.objects)
+	}}.get(ctx, &r.objectCache)
 }
 
 // blocksOf returns the blocks that a run consists of.
@@ -120,7 +121,7 @@ func (r reader) blocksOf(ctx context.Context, q queueKey, of blockRun) ([]block,
 		}
 		return blocks, sizeOf(blocks), err
 	}
-	return fetch[[]block]{key: cacheKey{kindBlocks, p.serial, of.logOffset, q}, load: load}.get(ctx, &r.lists)
+	return fetch[[]block]{key: cacheKey{kindBlocks, p.serial, of.logOffset, q}, load: load}.get(ctx, &r.queueCache)
 }
 
 // eachBlock calls f for the blocks of queues within the segment, in the order of the log for each queue. With a topic,
@@ -195,7 +196,7 @@ func (r reader) blockFetch(b block) fetch[blockRecords] {
 
 // recordsOf returns the records of a block from a queue offset on.
 func (r reader) recordsOf(ctx context.Context, b block, from int64) ([][]byte, error) {
-	all, err := r.blockFetch(b).get(ctx, &r.records)
+	all, err := r.blockFetch(b).get(ctx, &r.blockCache)
 	if err != nil {
 		return nil, err
 	}

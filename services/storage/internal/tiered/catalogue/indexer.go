@@ -23,9 +23,9 @@ const sweptFile = "swept"
 // indexer is the goroutine that builds the pages and publishes the views.
 type indexer struct {
 	*Catalogue
-	v       *view // the published view
-	history epochs.History
-	serial  uint64
+	v          *view // the published view
+	history    epochs.History
+	lastSerial uint64
 	// markers has the packs and indexes that each deletion marker of the sources names.
 	markers map[archive.Name][]markedObject
 	// sweptAt is when the last complete sweep began. The pages beyond uncheckedFrom may have missed a deletion marker.
@@ -48,7 +48,7 @@ func (k *indexer) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		k.report(taskIndex, err)
+		k.reportTask(taskIndex, err)
 		k.lastStepFailed = err != nil && !errors.Is(err, ErrBehind)
 		k.scheduleSearch(began)
 		pause, wake := retry.Next(), k.wakeUrgently
@@ -83,7 +83,7 @@ func (k *indexer) run(ctx context.Context) {
 func (k *indexer) step(ctx context.Context) error {
 	target := k.o.Node.First()
 	k.history = k.o.Node.History()
-	if w := k.wanted.Load(); w != nil && w.epoch == k.history.Last().ID {
+	if w := k.target.Load(); w != nil && w.epoch == k.history.Last().ID {
 		target = max(target, w.offset)
 	}
 	if target == 0 {
@@ -117,7 +117,7 @@ func (k *indexer) step(ctx context.Context) error {
 	if behind != nil && !errors.Is(behind, ErrBehind) {
 		return behind
 	}
-	if err := k.sweep(ctx, due && refresh == nil); err != nil {
+	if err := k.sweepExpired(ctx, due && refresh == nil); err != nil {
 		return err
 	}
 	k.dropExpectedRanges()
@@ -134,7 +134,7 @@ func (k *indexer) sweepIsDue() bool {
 		pause = quietTime / 2
 	}
 	return len(k.v.pages) > 0 && (time.Since(k.sweptAt).Abs() >= pause || k.uncheckedFrom != archive.End ||
-		k.v.missing && !time.Now().Before(k.nextSearch))
+		k.v.hasMissing && !time.Now().Before(k.nextSearch))
 }
 
 // load makes the view from the newest pages that follow each other, as far as they are valid, fit the history and begin
@@ -147,7 +147,7 @@ func (k *indexer) load(ctx context.Context, below int64) error {
 	newest := map[int64]page{}
 	for _, f := range files {
 		if p, ok := parsePageName(f.Name); ok {
-			newest[p.From], k.serial = p, max(k.serial, p.serial)
+			newest[p.From], k.lastSerial = p, max(k.lastSerial, p.serial)
 		}
 	}
 	if err := k.loadExpectedRanges(newest); err != nil {
@@ -185,9 +185,9 @@ func (k *indexer) load(ctx context.Context, below int64) error {
 // commit publishes a view, and removes the files that it does not need.
 func (k *indexer) commit(v *view) {
 	if k.v = v; v.fault == nil {
-		k.report(taskFault, nil)
+		k.reportTask(taskFault, nil)
 	} else {
-		k.report(taskFault, v.fault)
+		k.reportTask(taskFault, v.fault)
 	}
 	k.publish(v)
 	needed := map[string]bool{sweptFile: true, expectedFile: len(k.expected.Ranges) > 0}
@@ -226,8 +226,8 @@ func parentsFingerprint(sources []Source) (sum uint64) {
 
 // writePage makes a new version of a page, which counts from the next load on.
 func (k *indexer) writePage(p *page, segments []segment) error {
-	k.serial++
-	p.serial, p.history, p.parents = k.serial, fingerprint(k.o.URL, k.history, p.To), parentsFingerprint(k.v.sources)
+	k.lastSerial++
+	p.serial, p.history, p.parents = k.lastSerial, fingerprint(k.o.URL, k.history, p.To), parentsFingerprint(k.v.sources)
 	data := p.encode(segments)
 	p.size = int64(len(data))
 	return k.writeFile(p.name(), data)

@@ -17,8 +17,8 @@ import (
 // While objects are missing, the pause between two searches for them grows within these bounds.
 const minSearchPause, maxSearchPause = time.Second, time.Minute
 
-// unlisted reports whether the segment stands for bytes for which the bucket has listed no index.
-func (s *segment) unlisted() bool { return s.Object.Sum == [16]byte{} }
+// lacksIndex reports whether the segment stands for bytes for which the bucket has listed no index.
+func (s *segment) lacksIndex() bool { return s.Object.Sum == [16]byte{} }
 
 func (s *segment) missing() bool { return s.fault.Kind != "" && s.cause == causeMissing }
 
@@ -127,7 +127,7 @@ func (k *indexer) dropOutdatedPages(ctx context.Context) error {
 		}
 		unexplained := coverOf(now)
 		if slices.ContainsFunc(faulty, func(old segment) bool {
-			replaces := func(s segment) bool { return s.Overlaps(old.Range) && !s.unlisted() && s.Object != old.Object }
+			replaces := func(s segment) bool { return s.Overlaps(old.Range) && !s.lacksIndex() && s.Object != old.Object }
 			// The runs of a segment say more than a listing does, so the sweep decides whether they have expired.
 			explained := len(old.runs) == 0 && old.To <= to && !covers(unexplained, old.Range)
 			return explained || slices.ContainsFunc(now, replaces)
@@ -140,7 +140,7 @@ func (k *indexer) dropOutdatedPages(ctx context.Context) error {
 
 // scheduleSearch sets when the indexer looks for missing objects next.
 func (k *indexer) scheduleSearch(stepBegan time.Time) {
-	if k.v == nil || !k.v.missing {
+	if k.v == nil || !k.v.hasMissing {
 		k.missingSince, k.nextSearch = time.Time{}, time.Time{}
 	} else if !stepBegan.Before(k.nextSearch) {
 		k.missingSince = cmp.Or(k.missingSince, stepBegan)
@@ -161,17 +161,17 @@ func (c *Catalogue) Recheck() {
 	c.wake.Send()
 }
 
-// missingReport is the indexer's answer to [Catalogue.Missing].
+// missingReport is the indexer's answer to [Catalogue.MissingRanges].
 type missingReport struct {
 	missing []archive.Range
 	size    int64
 	err     error
 }
 
-// Missing compares all pages with the bucket. It returns the ranges before the local log in which objects are missing
-// without an explanation, and an [archive.BlockGap] for each damaged block of the packs in which a read has met one.
-// They are in the order of the log. The size counts the bytes of those ranges and blocks.
-func (c *Catalogue) Missing(ctx context.Context) (_ []archive.Range, size int64, _ error) {
+// MissingRanges compares all pages with the bucket. It returns the ranges before the local log in which objects are
+// missing without an explanation, and an [archive.BlockGap] for each damaged block of the packs in which a read has met
+// one. They are in the order of the log. The size counts the bytes of those ranges and blocks.
+func (c *Catalogue) MissingRanges(ctx context.Context) (_ []archive.Range, size int64, _ error) {
 	answer := make(chan missingReport, 1)
 	select {
 	case c.reportRequests <- answer:
@@ -211,7 +211,7 @@ func (k *indexer) findMissing(ctx context.Context) missingReport {
 	}
 	// A node without these pages would also miss the ranges whose explanation the bucket has lost.
 	_, err = k.chooseAll(ctx, older, func(s segment) {
-		if s.unlisted() {
+		if s.lacksIndex() {
 			missing = append(missing, s)
 		}
 	})

@@ -74,7 +74,7 @@ func TestAMissingPastHoldsNoLaterMessageAndEndsWithAGap(t *testing.T) {
 			}
 			w.start().fill(1, 100, qa)
 			w.remove(w.end())
-			if missing, _, err := w.Missing(t.Context()); err != nil || !slices.Equal(missing, []archive.Range{lost}) {
+			if missing, _, err := w.MissingRanges(t.Context()); err != nil || !slices.Equal(missing, []archive.Range{lost}) {
 				t.Fatalf("%v is missing: %v", missing, err)
 			}
 			w.waits(qa, 0)

@@ -154,7 +154,7 @@ func (p *play) check() {
 			want = p.archived(q)[i].offset
 		}
 		local, _ := node{p.world}.QueueFirst(q.topic, q.id, p.first)
-		if got, err := p.Search(ctx, q.topic, q.id, m.time); err != nil || min(got, local) != min(want, local) {
+		if got, err := p.SearchByTime(ctx, q.topic, q.id, m.time); err != nil || min(got, local) != min(want, local) {
 			p.t.Fatalf("%v has the time of %d at %d, want %d: %v", q, m.offset, got, want, err)
 		}
 		if m.at >= p.first {
@@ -177,7 +177,7 @@ func (p *play) check() {
 func (p *play) checkBeyond(q queueKey, at int64) {
 	synctest.Wait() // Earlier reads may be fetching ahead.
 	requests := p.bucket.Requests()
-	got, err := p.Beyond(p.t.Context(), q.topic, q.id, at)
+	got, err := p.FirstAfterLogOffset(p.t.Context(), q.topic, q.id, at)
 	if err != nil || p.bucket.Requests() != requests {
 		p.t.Fatalf("%v beyond %d: %v, after %d requests", q, at, err, p.bucket.Requests()-requests)
 	}

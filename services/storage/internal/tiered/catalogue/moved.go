@@ -67,7 +67,7 @@ func (k *indexer) keptAtFormerURL(pages map[int64]page) (kept archive.Cover, err
 		}
 		for _, s := range segments {
 			var isKept bool
-			s.eachRun(func(_ queueKey, r blockRun) { isKept = isKept || r.blocks > 0 && now-r.newest <= r.keep })
+			s.eachRun(func(_ queueKey, r blockRun) { isKept = isKept || r.blocks > 0 && now-r.newestTime <= r.retention })
 			if isKept {
 				kept = append(kept, s.Piece)
 			}
@@ -92,7 +92,7 @@ func (k *indexer) withoutExpected(expired archive.Cover, guessedBelow int64) (re
 
 // dropExpectedRanges forgets the expected ranges once the new address has them all, so that they can expire.
 func (k *indexer) dropExpectedRanges() {
-	if n := len(k.expected.Ranges); n > 0 && !k.v.missing && k.v.indexedEnd() >= k.expected.Ranges[n-1][1] {
+	if n := len(k.expected.Ranges); n > 0 && !k.v.hasMissing && k.v.indexedEnd() >= k.expected.Ranges[n-1][1] {
 		k.expected.Ranges = nil
 		k.commit(k.v)
 	}

@@ -62,7 +62,7 @@ func TestWhatAMoveHasLostCanBeGivenUp(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.moveArchiveOfRelease5(1)
 		lost := archive.Range{From: w.fileSize, To: 2 * w.fileSize}
-		if missing, _, err := w.Missing(t.Context()); err != nil || !slices.Equal(missing, []archive.Range{lost}) {
+		if missing, _, err := w.MissingRanges(t.Context()); err != nil || !slices.Equal(missing, []archive.Range{lost}) {
 			t.Fatalf("%v is missing: %v", missing, err)
 		}
 		w.write(archive.PartsOf(w.history, archive.KindGap, lost, 1)[0], nil)

@@ -34,8 +34,9 @@ type page struct {
 	// history and parents are fingerprints of the epoch history and the parent archives for which the page was built.
 	history, parents uint64
 	size             int64
-	// live says that it has records which may still exist, and faulty that a segment has a fault or damaged records.
-	live, faulty bool
+	// hasUnexpired says that it has records which may still exist, and faulty that a segment has a fault or damaged
+	// records.
+	hasUnexpired, faulty bool
 }
 
 // segment is the part of an archived segment that belongs to the node's log.
@@ -56,9 +57,9 @@ type segment struct {
 type blockRun struct {
 	// logOffset is the log offset of the first record, and first to end are the queue offsets.
 	logOffset, first, end int64
-	newest                int64
-	// keep is the topic's retention as the index records it.
-	keep int64
+	newestTime            int64
+	// retention is the topic's retention as the index records it.
+	retention int64
 	// blocks is the number of blocks, or 0 if they have expired. An expired run only shows where a queue has restarted.
 	blocks int32
 	// segment is the position of the run's segment in its page. It is not stored.
@@ -103,7 +104,8 @@ func appendBlock(runs []queueRun, b object.Block, keep int64, gone bool) []queue
 	}
 	if len(runs) > 0 {
 		if r := &runs[len(runs)-1]; r.queueKey == q && r.end == b.First && (r.blocks == 0) == gone {
-			r.end, r.newest, r.keep, r.blocks = r.end+b.Count, max(r.newest, b.Newest), max(r.keep, keep), r.blocks+blocks
+			r.end, r.blocks = r.end+b.Count, r.blocks+blocks
+			r.newestTime, r.retention = max(r.newestTime, b.Newest), max(r.retention, keep)
 			return runs
 		}
 	}
@@ -124,7 +126,7 @@ func (s *segment) setRuns(runs []queueRun) {
 		}
 		s.runs = appendNumbers(packed.AppendText(s.runs, topic),
 			int64(r.id), r.logOffset-s.From, r.first, r.end-r.first, int64(r.blocks))
-		s.runs = binary.AppendVarint(binary.AppendVarint(s.runs, r.newest-last.newest), r.keep-last.keep)
+		s.runs = binary.AppendVarint(binary.AppendVarint(s.runs, r.newestTime-last.newestTime), r.retention-last.retention)
 		last = r
 	}
 }
@@ -139,12 +141,12 @@ func (s *segment) eachRun(f func(queueKey, blockRun)) {
 		}
 		q.id, r.logOffset, r.first = int32(readNumber(in)), s.From+readNumber(in), readNumber(in)
 		r.end, r.blocks = r.first+readNumber(in), int32(readNumber(in))
-		r.newest, r.keep = r.newest+in.Varint(), r.keep+in.Varint()
+		r.newestTime, r.retention = r.newestTime+in.Varint(), r.retention+in.Varint()
 		f(q, r)
 	}
 }
 
-func (s *segment) live() (live bool) {
+func (s *segment) hasUnexpired() (live bool) {
 	s.eachRun(func(_ queueKey, r blockRun) { live = live || r.blocks > 0 })
 	return live || s.fault.Kind != ""
 }

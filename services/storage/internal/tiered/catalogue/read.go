@@ -59,7 +59,7 @@ func serveRead[T any](
 	k.id = uint64(c.o.Node.First()) // An answer for an earlier first offset lacks messages.
 	value, _, err := try(noWaitContext())
 	if err == error(errPending) { //nolint:errorlint // Other errors have the same reason.
-		value, err = fetch[T]{key: k, load: try}.get(ctx, &c.calls)
+		value, err = fetch[T]{key: k, load: try}.get(ctx, &c.pendingReads)
 	}
 	switch {
 	case err == nil, errors.Is(err, store.ErrNoRecord), errors.Is(err, store.ErrArchiveUnavailable):
@@ -90,8 +90,8 @@ func (c *Catalogue) Read(ctx context.Context, topic string, queueID int32, offse
 		})
 }
 
-// Search implements store.Archive.
-func (c *Catalogue) Search(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, error) {
+// SearchByTime implements store.Archive.
+func (c *Catalogue) SearchByTime(ctx context.Context, topic string, queueID int32, storeTime int64) (int64, error) {
 	q := queueKey{topic, queueID}
 	return serveRead(ctx, c, cacheKey{kind: kindSearch, at: storeTime, queue: q},
 		func(ctx context.Context, r reader) (int64, error) {
@@ -119,8 +119,8 @@ func (c *Catalogue) Search(ctx context.Context, topic string, queueID int32, sto
 		})
 }
 
-// Beyond implements store.Archive. It reads only pages, so that a new master does not wait for the bucket.
-func (c *Catalogue) Beyond(ctx context.Context, topic string, queueID int32, offset int64) (int64, error) {
+// FirstAfterLogOffset implements store.Archive. It reads only pages, so that a new master does not wait for the bucket.
+func (c *Catalogue) FirstAfterLogOffset(ctx context.Context, topic string, queueID int32, offset int64) (int64, error) {
 	q, r := queueKey{topic, queueID}, reader{Catalogue: c, first: c.o.Node.First()}
 	if r.v = c.viewUpTo(r.first); r.v == nil {
 		c.wakeUrgently.Send()
@@ -159,14 +159,14 @@ func (c *Catalogue) Record(ctx context.Context, offset int64) ([]byte, error) {
 		}
 		segments, err := r.segmentsOf(ctx, r.v.pages[r.v.pageAt(offset)])
 		i := slices.IndexFunc(segments, func(s segment) bool { return s.From <= offset && offset < s.To })
-		if i < 0 || segments[i].packs == 0 && segments[i].fault.Kind == "" && !segments[i].live() {
+		if i < 0 || segments[i].packs == 0 && segments[i].fault.Kind == "" && !segments[i].hasUnexpired() {
 			return nil, err
 		}
 		b, ok, err := r.blockAt(ctx, &segments[i], offset)
 		if !ok {
 			return nil, err
 		}
-		all, err := r.blockFetch(b).get(ctx, &r.records)
+		all, err := r.blockFetch(b).get(ctx, &r.blockCache)
 		if errors.Is(err, errGivenUp) {
 			return nil, nil
 		}
@@ -221,7 +221,7 @@ func (r reader) findBlock(ctx context.Context, q queueKey, offset, time int64) (
 	var found blockRun
 	e, ok, err := r.extentOf(r.v, q, r.first)
 	if ok && err == nil {
-		found, ok, err = r.findRun(ctx, q, e, func(r blockRun) bool { return r.end > offset && r.newest >= time })
+		found, ok, err = r.findRun(ctx, q, e, func(r blockRun) bool { return r.end > offset && r.newestTime >= time })
 	}
 	if err != nil {
 		return b, false, err
@@ -277,8 +277,8 @@ type blockEnd struct {
 
 // readStreak says how many consecutive blocks a consumer has read, and has the cache key of the last one.
 type readStreak struct {
-	blocks int
-	last   cacheKey
+	blocks    int
+	lastBlock cacheKey
 }
 
 // trackReadAhead records that a consumer reads a block. If it has just finished the block before, that block is
@@ -298,8 +298,8 @@ func (r reader) trackReadAhead(q queueKey, offset int64, b block) {
 	}
 	r.mu.Unlock()
 	if entered {
-		r.records.release(t.last)
-		r.records.request(r.blockFetch(b).boxed(), false) // The current block is fetched before those that are read ahead.
+		r.blockCache.release(t.lastBlock)
+		r.blockCache.request(r.blockFetch(b).boxed(), false) // The current block is fetched before those that are read ahead.
 		r.fetchAhead(q, b, t.blocks)
 	}
 }
@@ -320,7 +320,7 @@ func (r reader) fetchAhead(q queueKey, after block, blocks int) {
 			for _, b := range list {
 				if b.First >= after.end() {
 					blocks, room = blocks-1, room-b.Size
-					if blocks < 0 || room < 0 || r.records.request(r.blockFetch(b).boxed(), true) == nil {
+					if blocks < 0 || room < 0 || r.blockCache.request(r.blockFetch(b).boxed(), true) == nil {
 						return
 					}
 				}

@@ -81,7 +81,7 @@ func TestMoreReadersThanFitAllAdvance(t *testing.T) {
 			readers.Go(func() { size.Add(w.consume(noWaitContext(), q, 2, time.Second)) })
 		}
 		pass(10 * time.Second)
-		if used := w.records.size(); used > w.room {
+		if used := w.blockCache.size(); used > w.room {
 			t.Errorf("the cache has %d bytes", used)
 		}
 		readers.Wait()

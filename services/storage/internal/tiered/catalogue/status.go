@@ -112,8 +112,8 @@ func (f failure) isShown(t task) bool {
 	}
 }
 
-// report records how a task's last step went.
-func (c *Catalogue) report(t task, err error) {
+// reportTask records how a task's last step went.
+func (c *Catalogue) reportTask(t task, err error) {
 	e := errdefs.As(err)
 	if e == nil && err != nil {
 		e = bucket.ErrUnavailable.Wrap(err)
@@ -144,14 +144,14 @@ func (c *Catalogue) observeFetch(ctx context.Context, n archive.Name, err error)
 	case ctx.Err() != nil:
 	case errors.Is(err, bucket.ErrNoObject):
 		c.mu.Lock()
-		c.missed[n.Range] = true
+		c.missedSegments[n.Range] = true
 		c.mu.Unlock()
 		c.wake.Send()
 	case errors.Is(err, object.ErrDamaged):
-		c.report(taskDamage, errdefs.As(err).
+		c.reportTask(taskDamage, errdefs.As(err).
 			WithRemedy("put the original object back, or skip its messages; for a pack, run `tandemctl archive give-up`"))
 	default:
-		c.report(taskFetch, err)
+		c.reportTask(taskFetch, err)
 	}
 }
 

@@ -21,9 +21,9 @@ const (
 	markerDueAfter, markerOutlasts = 18 * time.Hour, 12 * time.Hour
 )
 
-// scaled converts a duration of expiry to real time; see Options.Hour.
+// scaled converts a duration of expiry to real time; see Options.HourLength.
 func (o *Options) scaled(d time.Duration) time.Duration {
-	return d / (time.Hour / cmp.Or(o.Hour, time.Hour))
+	return d / (time.Hour / cmp.Or(o.HourLength, time.Hour))
 }
 
 // markedObject is a pack or an index that a deletion marker names.
@@ -75,19 +75,19 @@ func (k *indexer) markedIDs(ctx context.Context) (map[uint64]bool, error) {
 	return ids, err
 }
 
-// sweep checks the segments in which a read has missed an object. If it is due, it also checks those that have a fault
-// or a due deletion marker, or all of them if markers may have come and gone since the last time.
-func (k *indexer) sweep(ctx context.Context, due bool) (err error) {
+// sweepExpired checks the segments in which a read has missed an object. If it is due, it also checks those that have a
+// fault or a due deletion marker, or all of them if markers may have come and gone since the last time.
+func (k *indexer) sweepExpired(ctx context.Context, due bool) (err error) {
 	began := time.Now()
 	k.mu.Lock()
-	missed := maps.Clone(k.missed)
-	clear(k.missed)
+	missed := maps.Clone(k.missedSegments)
+	clear(k.missedSegments)
 	k.mu.Unlock()
 	defer func() {
 		if err != nil { // Otherwise the next step would succeed, and the failure would never be shown.
 			k.mu.Lock()
 			defer k.mu.Unlock()
-			maps.Copy(k.missed, missed)
+			maps.Copy(k.missedSegments, missed)
 		}
 	}()
 	suspects := map[int][]markedObject{} // by the position of their page
@@ -112,10 +112,10 @@ func (k *indexer) sweep(ctx context.Context, due bool) (err error) {
 			}
 		}
 	}
-	serial := k.serial
+	serial := k.lastSerial
 	for i, p := range k.v.pages {
 		all := due && p.To > k.uncheckedFrom
-		if err == nil && (all && p.live || due && p.faulty || len(suspects[i]) > 0) {
+		if err == nil && (all && p.hasUnexpired || due && p.faulty || len(suspects[i]) > 0) {
 			err = k.sweepPage(ctx, p, missed, func(s *segment) bool {
 				return all || s.fault.Kind != "" || slices.ContainsFunc(suspects[i], func(m markedObject) bool {
 					return m.Range == s.Object.Range && !slices.Contains(s.expiredPacks, m.id)
@@ -126,7 +126,7 @@ func (k *indexer) sweep(ctx context.Context, due bool) (err error) {
 			k.uncheckedFrom = p.To
 		}
 	}
-	if k.serial != serial {
+	if k.lastSerial != serial {
 		err = errors.Join(err, k.reloadAfterSweep(ctx))
 	}
 	if due && err == nil {
@@ -146,7 +146,7 @@ func (k *indexer) sweepPage(
 	before := p.encode(segments)
 	for _, source := range k.v.sources {
 		some := slices.DeleteFunc(slices.Clone(segments), func(s segment) bool {
-			return !s.Overlaps(source.Range) || !suspect(&s) || !s.live() && !missed[s.Object.Range]
+			return !s.Overlaps(source.Range) || !suspect(&s) || !s.hasUnexpired() && !missed[s.Object.Range]
 		})
 		c, err := k.newChecker(ctx, source, some)
 		if err != nil {
@@ -175,7 +175,7 @@ func (k *indexer) reloadAfterSweep(ctx context.Context) error {
 		return err
 	}
 	last := len(k.v.pages) - 1
-	first := slices.IndexFunc(k.v.pages, func(p page) bool { return p.live || p.To == k.v.pages[last].To })
+	first := slices.IndexFunc(k.v.pages, func(p page) bool { return p.hasUnexpired || p.To == k.v.pages[last].To })
 	if first <= 0 {
 		return nil
 	}

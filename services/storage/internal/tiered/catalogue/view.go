@@ -22,13 +22,13 @@ type view struct {
 	// unreadFrom has the first offsets of these segments, and unreadErr the fault of one.
 	fault, unreadErr *errdefs.Error
 	unreadFrom       []int64
-	// missing says that one of the faults is a missing object, or a damaged one, which may be a file that is being
+	// hasMissing says that one of the faults is a missing object, or a damaged one, which may be a file that is being
 	// copied.
-	missing bool
+	hasMissing bool
 	// repairable says that a segment has damaged records, so that a master may upload it again.
 	repairable bool
-	// epoch is the id of the last epoch of a history that the pages are known to fit.
-	epoch atomic.Uint64
+	// verifiedEpoch is the id of the last epoch of a history that the pages are known to fit.
+	verifiedEpoch atomic.Uint64
 }
 
 // queueExtent is what the archive has of a queue since the queue last restarted at offset 0.
@@ -37,7 +37,7 @@ type queueExtent struct {
 	first, end int64
 	// firstRunAt and lastRunAt are the log offsets of the queue's first unexpired run and of its last run.
 	firstRunAt, lastRunAt int64
-	live                  bool
+	hasUnexpired          bool
 }
 
 // indexedEnd returns the offset up to which the view knows the log.
@@ -60,7 +60,7 @@ func (v *view) sourceAt(offset int64) Source {
 func (v *view) clone() *view {
 	return &view{
 		pages: slices.Clone(v.pages), queues: maps.Clone(v.queues), extents: slices.Clone(v.extents),
-		sources: v.sources, missing: v.missing, repairable: v.repairable,
+		sources: v.sources, hasMissing: v.hasMissing, repairable: v.repairable,
 		fault: v.fault, unreadErr: v.unreadErr, unreadFrom: slices.Clone(v.unreadFrom),
 	}
 }
@@ -72,10 +72,10 @@ func (v *view) addSegment(p *page, s *segment) {
 	}
 	if s.fault.Kind != "" {
 		err := faultOf(s.fault, s.cause)
-		if p.live, p.faulty = true, true; v.fault == nil {
+		if p.hasUnexpired, p.faulty = true, true; v.fault == nil {
 			v.fault = err
 		}
-		v.missing = v.missing || s.cause != causeCold
+		v.hasMissing = v.hasMissing || s.cause != causeCold
 		if len(s.runs) == 0 {
 			v.unreadErr, v.unreadFrom = err, append(v.unreadFrom, s.From)
 		}
@@ -87,10 +87,10 @@ func (v *view) addSegment(p *page, s *segment) {
 			v.queues[q] = i
 		}
 		e := &v.extents[i]
-		if !e.live || r.first < e.end { // If the offset goes back, the earlier messages are of a deleted topic.
-			e.first, e.firstRunAt, e.live = r.first, r.logOffset, r.blocks > 0
+		if !e.hasUnexpired || r.first < e.end { // If the offset goes back, the earlier messages are of a deleted topic.
+			e.first, e.firstRunAt, e.hasUnexpired = r.first, r.logOffset, r.blocks > 0
 		}
-		e.end, e.lastRunAt, p.live = r.end, r.logOffset, p.live || r.blocks > 0
+		e.end, e.lastRunAt, p.hasUnexpired = r.end, r.logOffset, p.hasUnexpired || r.blocks > 0
 	})
 }
 

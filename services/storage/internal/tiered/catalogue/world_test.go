@@ -161,7 +161,7 @@ func (w *world) launch() {
 	})
 	w.must(err)
 	if c.pageSize = w.pageSize; w.room > 0 {
-		c.records.limit = w.room
+		c.blockCache.limit = w.room
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

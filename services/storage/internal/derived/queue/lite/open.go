@@ -33,8 +33,8 @@ type head struct {
 	dispatched int64 // the table has all records below this log offset
 	rebuildTo  int64 // up to this log offset, the other queues are ahead of the table
 	lastEnded  int64 // the log offset of the last record that has ended an incarnation, or none
-	number     int64 // of the file of units
-	size       int64 // of that file, bytes; 0: there is none
+	number     int64 // the number in the name of the file of units
+	size       int64 // the size of that file, or 0 if there is none
 }
 
 func (h head) rebuilding() bool { return h.dispatched < h.rebuildTo }

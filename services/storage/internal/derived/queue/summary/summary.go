@@ -13,7 +13,7 @@ import (
 
 // Summary says what the queues hold.
 type Summary struct {
-	FileSize   int64 // of every queue file, bytes
+	FileSize   int64 // the bytes of each queue file
 	Dispatched int64 // log offset below which every message is in its queue
 	// FirstUnbuilt is the log offset after the first message that lacks a unit in a queue which only RocketMQ builds,
 	// or 0.
