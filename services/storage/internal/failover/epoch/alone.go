@@ -62,7 +62,7 @@ func (e *Elector) slaveKeepsUp(s LocalState) bool {
 }
 
 // couldServeAlone reports whether the node may ask to be the only one in the record, which the pair would then wait
-// for. It is stricter than diskFault, as a disk that fails can make the slave look absent before it counts as failed.
+// for. It is stricter than diskFault, because a failing disk can make the slave look absent before it counts as failed.
 func (e *Elector) couldServeAlone(s LocalState) bool {
 	return !s.Stopping && !e.disk.Full && e.lastTick.Sub(e.diskMovedAt) <= min(e.Round(), e.StallTimeout)
 }
@@ -75,8 +75,8 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 	switch {
 	case e.Witness == "" || !s.Writable:
 	case e.slaveAway(s):
-		// A master that cannot append, or would not hear the answer, leaves its slave in the record to replace it.
-		// It needs no agreed members, which a new slave allows only once it has copied the whole log.
+		// A master that cannot append, or would not hear the answer, leaves its slave in the record to replace it. Agreed
+		// members are not required here, because a new slave must first copy the whole log for that.
 		if !e.NeverAlone && e.record(s).ID != 0 && e.witnessResponds(s) && e.couldServeAlone(s) {
 			asks = e.requestRecord(s, []int64{e.NodeID})
 		}
@@ -94,9 +94,9 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 	return asks
 }
 
-// awaitsTables reports whether the slave stays out of the record for its config sync node. That node may lack topics,
-// groups, offsets and accounts from the time alone. A ballot from before the slave's restart says nothing about them,
-// and neither does a ballot from before the last change.
+// awaitsTables reports whether the slave stays out of the witness's record because its config sync node may lack
+// topics, groups, offsets or accounts that changed while the master was alone. A ballot does not count if it is older
+// than the slave's restart or the last change.
 func (e *Elector) awaitsTables(s LocalState) bool {
 	b := e.peers[0].Ballot
 	return len(e.record(s).Nodes) < 2 && b.ConfigSync > SyncNotConfigured &&
@@ -172,8 +172,8 @@ func (e *Elector) DecideRecord(s LocalState) (id uint64, changed bool) {
 }
 
 // AfterWitnessRemoval returns the lineage of a master without ha.witness that has polled its peers in a group of n
-// nodes. The group goes by ha.required again once all nodes have what was confirmed alone, and no witness can elect one
-// of them.
+// nodes. The group's quorums follow ha.required again once all nodes have what was confirmed alone, and no witness can
+// elect one of them.
 func AfterWitnessRemoval(l Lineage, n int, peers []PeerState, everywhere bool) Lineage {
 	paired := func(h PeerState) bool { return h.Ballot.Agreed && len(h.Ballot.Members) == 2 }
 	if everywhere && len(peers) == n-1 && !slices.ContainsFunc(peers, paired) {

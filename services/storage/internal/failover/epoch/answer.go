@@ -55,8 +55,8 @@ type FollowPlan struct {
 	CatchUpEnd int64
 }
 
-// CopyLineage returns what a starting master asks with when it copies a better-ranked log: epochs of which it has no
-// bytes, and its own promises, do not bind a copy that only extends its log.
+// CopyLineage returns the lineage that a starting master sends when it copies a better-ranked log. It omits empty
+// epochs and the node's promises, which do not matter for a copy that only extends the log.
 func CopyLineage(l Lineage, end int64) Lineage {
 	l.Epochs = l.Epochs.Below(end)
 	l.Promised, l.Candidate = epochs.Key{}, epochs.Key{}

@@ -4,8 +4,7 @@ package epoch
 // promotion takes one number, so a node may miss four billion attempts before it refuses a legal one.
 const MaxEpochJump = 1 << 32
 
-// maxEpoch bounds every number that is taken over from somewhere else: a candidate has to be able to go above all of
-// them.
+// maxEpoch bounds the epoch numbers that a node accepts, so that a candidate can always choose a higher one.
 const maxEpoch = 1 << 62
 
 // ReasonEpochTooFar is the reason when a caller names an epoch that no promotion can have led to. If such epochs were

@@ -65,12 +65,12 @@ type SyncProbe struct {
 const (
 	// SettleTime is how long a change of the tables may take to reach the slaves: 2 s.
 	SettleTime time.Duration = 2e9
-	// maxDoublings bounds how often the time doubles after which a node that has failed counts as steady.
+	// maxDoublings bounds the exponential backoff before a config sync node that has failed counts as steady again.
 	maxDoublings = 6
 )
 
 // SyncWatch turns the probes of a config sync node into a ConfigSync. Times count from the first probe that saw a
-// condition, so a pause of the storage is no silence of its config sync node. It is not safe for concurrent use.
+// condition, so a paused storage does not blame its config sync node. It is not safe for concurrent use.
 type SyncWatch struct {
 	timeout time.Duration
 	rules   disabledRules

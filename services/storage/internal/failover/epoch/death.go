@@ -6,7 +6,7 @@ import (
 )
 
 // A peer that has closed its connections, and whose address takes no new one, is not waited for. This sign can be
-// false, as behind a firewall that rejects. Like the clocks, it only decides when a node tries.
+// false, as behind a firewall that rejects. Like a timeout, it affects when an election starts, never its safety.
 
 // CouldHaveDied reports whether a connection to a peer that has ended at the time closed is worth a probe of its
 // address. It is not after a later answer, or after an announced stop. Nor is it after a silence, because this node has

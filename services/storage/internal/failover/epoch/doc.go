@@ -56,7 +56,7 @@
 // whether the group would survive the loss of its master.
 //
 // Consumers need the config sync node beside the master. A SyncWatch judges it from probes. Slaves that have one come
-// first among candidates and successors, and a master whose own one stays away asks them to take over (DecideHandover).
+// first among candidates and successors, and a master without one asks them to take over (DecideHandover).
 //
 // A quorum is N - required complete nodes that have the same agreed members (Membership). After a change of ha.peers or
 // ha.failover an election takes all nodes, until a master has agreed the members again. A node that leaves ha.peers

@@ -8,8 +8,7 @@ const (
 	ReasonOtherEpoch        = "OTHER_REIGN"
 )
 
-// DrainRequest asks a writable master to hold its puts back while the caller, who is about to be promoted, fetches the
-// rest.
+// DrainRequest asks a writable master to hold its puts back while its successor fetches the rest of the log.
 type DrainRequest struct {
 	Cluster, BrokerName string
 	NodeID              int64
@@ -17,9 +16,9 @@ type DrainRequest struct {
 	Epoch epochs.Key
 }
 
-// DecideDrain says whether a node drains for the caller: it has to be the writable master of the epoch that the caller
-// follows. A reason other than "" means that it does not. Draining decides nothing about who may be master: a master
-// that takes puts again too early is one whose log ranks best, and is copied from.
+// DecideDrain returns why a node does not hold its puts back for the caller, or "" if it is the writable master of the
+// epoch that the caller follows. Safety does not depend on draining: if a master takes puts again too early, its log
+// ranks best, and its successor copies it.
 func DecideDrain(l Lineage, writable bool, r DrainRequest) (reason, remedy string) {
 	switch {
 	case !l.Role.Master() || !writable:

@@ -8,7 +8,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// ReasonSourceChanged ends a candidacy: the node with the best log no longer has what it promised with.
+// ReasonSourceChanged ends a candidacy: the best-ranked log has changed since its node made the promise.
 const ReasonSourceChanged = "SOURCE_CHANGED"
 
 // These texts are logged when a node refuses its vote.
@@ -107,9 +107,8 @@ func (e *Elector) candidates(s LocalState) []candidateRank {
 	return slices.DeleteFunc(all, func(r candidateRank) bool { return r.priority <= 0 })
 }
 
-// candidateOrder returns the ids of the nodes that would be candidates, the preferred one first. Candidates yield to
-// each other by it, so all have to compute the same: config sync counts only where none of them is of a version that
-// ignores it.
+// candidateOrder returns the ids of the nodes that would be candidates, the preferred one first. All nodes must compute
+// the same order, so the state of config sync counts only if no candidate runs a release that ignores it.
 func (e *Elector) candidateOrder(s LocalState) []int64 {
 	all := e.candidates(s)
 	ignoresSync := func(r candidateRank) bool { return r.sync == SyncUnknown }
@@ -248,9 +247,8 @@ func (e *Elector) DecideTakeOver(s LocalState, epoch epochs.Key) (Candidacy, boo
 		follows && !e.isCandidate && e.priority(s) > 0 && e.hasQuorum(s, peers)
 }
 
-// DecideElected decides what a candidate does with the answers to its request for promises: LeadNow; LeadCopy, with
-// SlaveState.Source, and decide again on the same answers; or LeadWait, which ends the candidacy once the Round is
-// over.
+// DecideElected decides what a candidate does with the answers to its request for promises: after LeadCopy, which uses
+// SlaveState.Source, it decides again on the same answers. LeadWait ends the candidacy once the Round is over.
 func DecideElected(s LeadState) LeadDecision { return disabledRules(0).decideElected(s) }
 
 func (w disabledRules) decideElected(s LeadState) LeadDecision {
@@ -302,8 +300,8 @@ func (e *Elector) OnWritable(s LocalState) {
 	}
 }
 
-// OnOutranked records that a writable master is about to step down, as a peer knows of a newer epoch. Its candidate may
-// be gone: a master that could serve is the first to try again.
+// OnOutranked records that a writable master is about to step down, as a peer knows of a newer epoch. That epoch's
+// candidate may be gone, so a master that could serve is the first to try again.
 func (e *Elector) OnOutranked(s LocalState) {
 	e.promisedTo, e.promisedAt, e.wasMaster, e.notBefore = None, s.Now, e.serves(s), s.Now.Add(e.Round())
 }

@@ -69,8 +69,7 @@ type LocalState struct {
 
 // DiskHealth says whether the appends to a log succeed and make progress.
 type DiskHealth struct {
-	// Full says that the last append found no space. Busy says that an append is under way, or a flush that a put waits
-	// for.
+	// Full says that the last append found no space. Busy says that an append runs, or a put waits for a flush.
 	Full, Busy bool
 	// NearlyFull says that a slave has no space for the file that its log needs next.
 	NearlyFull bool
@@ -87,7 +86,7 @@ type Ballot struct {
 	Agreed  bool
 	// Votes says that the sender would promise an epoch to the caller now. Follows says that the caller is its upstream.
 	Votes, Follows bool
-	// CannotServe is the reason of a writable master that counts as silent.
+	// CannotServe says why a writable master cannot confirm puts. Its peers then treat it as silent.
 	CannotServe string
 	// Priority is 0 if the sender would not be a candidate now.
 	Priority int
@@ -121,9 +120,9 @@ type peerContact struct {
 	diedAt        time.Time // when the peer's address took no connection
 }
 
-// Elector decides when a node is a candidate, whom it votes for, and when it cannot serve as master. It only decides
-// who tries: what is confirmed stays safe by the promises, whatever the clocks do. It has no clock, disk or network of
-// its own, forgets everything at a restart, and is not safe for concurrent use.
+// Elector decides when a node is a candidate, whom it votes for, and when it cannot serve as master. It only starts
+// elections: promises protect the confirmed messages, even if clocks are wrong. It has no clock, disk or network of its
+// own, forgets everything at a restart, and is not safe for concurrent use.
 type Elector struct {
 	ElectorConfig
 	rules disabledRules

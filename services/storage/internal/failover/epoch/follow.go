@@ -32,7 +32,7 @@ func (a Action) String() string {
 	return fmt.Sprintf("action %d", uint8(a))
 }
 
-// Reasons of REFUSE.
+// An upstream refuses a slave, or a slave rejects an answer, for these reasons.
 const (
 	ReasonWrongCluster = "WRONG_CLUSTER"
 	ReasonSameNode     = "DUPLICATE_NODE_ID"
@@ -47,7 +47,7 @@ const (
 	ReasonRollbackFull = "ROLLBACK_FULL"
 )
 
-// NothingEqual in ComparedTo: the slave has found not one equal byte, or has the log of another group, and gives it up.
+// NothingEqual is the ComparedTo of a slave that gives up its log, which has nothing in common with the upstream's.
 const NothingEqual = -1
 
 // FollowRequest is a slave's handshake with its upstream. Offsets and sizes are in bytes.

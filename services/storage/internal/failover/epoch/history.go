@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// ErrBadHistory is an epoch list that no storage can have written.
+// ErrBadHistory reports an epoch history that no storage can have written.
 var ErrBadHistory = errdefs.New(errdefs.InvalidArgument, "BAD_EPOCH_LIST", "the epoch list contradicts itself")
 
 // maxEntries bounds an epoch history: about one change of masters an hour for seven years.
@@ -21,8 +21,7 @@ func higher(a, b epochs.Key) epochs.Key {
 	return a
 }
 
-// CheckHistory returns ErrBadHistory when numbers do not grow or are beyond all bounds, starts fall or an id is
-// missing.
+// CheckHistory returns ErrBadHistory if epoch numbers or start offsets are out of order or range, or an id is missing.
 func CheckHistory(l epochs.History) error {
 	if len(l) > maxEntries {
 		return ErrBadHistory.WithMsg("the epoch list has %d entries, at most %d are legal", len(l), maxEntries)
@@ -37,7 +36,7 @@ func CheckHistory(l epochs.History) error {
 	return nil
 }
 
-// Rank orders logs: the highest epoch whose start is reached, then the end in bytes.
+// Rank orders logs by the highest epoch whose start they have reached, and then by their end offset.
 type Rank struct{ Epoch, End int64 }
 
 // rank returns the rank of a log.

@@ -47,8 +47,7 @@ type LeadState struct {
 	// the number of the epoch in its record.
 	WitnessElects bool
 	WitnessEpoch  int64
-	// Record is the pair's record as the node knows it, which names nodes by NodeID. WitnessSilent says that it may be
-	// outdated.
+	// Record is the witness's last known record, which may be outdated if WitnessSilent. NodeID is this node's id.
 	Record        WitnessRecord
 	NodeID        int64
 	WitnessSilent bool
@@ -85,9 +84,8 @@ type LeadDecision struct {
 	Complete, Alone bool
 }
 
-// DecideLead decides whether a node may accept writes as master, by one rule for a start and for a promotion. They
-// differ in two things: a promotion does not yield to a newer epoch, it outbids it; and it needs a log that ranks best
-// from the outset.
+// DecideLead decides whether a node may accept writes as master, by one rule for a start and for a promotion. A
+// promotion, however, needs the best-ranked log from the outset, and answers a newer epoch with a still higher one.
 func DecideLead(s LeadState) LeadDecision { return disabledRules(0).decideLead(s) }
 
 func (w disabledRules) decideLead(s LeadState) LeadDecision {

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// Role of a storage. Sync and async masters differ in what a put waits for and in what a new epoch needs.
+// Role is a storage's role. Sync and async masters differ in what a put waits for and in what a new epoch needs.
 type Role uint8
 
 // The roles of a storage.
@@ -84,7 +84,7 @@ func (l Lineage) Clone() Lineage {
 	return l
 }
 
-// Boot is what a starting node finds.
+// Boot describes the configuration and the recovered log of a starting node.
 type Boot struct {
 	// Role is the configured role.
 	Role Role
@@ -103,7 +103,7 @@ type Boot struct {
 	First, End int64
 	// Lost says that the log lacks bytes that were durable once.
 	Lost bool
-	// Unfinished bounds the record that had begun at End, and was truncated. A slave may have stopped below it.
+	// Unfinished bounds the end of a partial record at End, which recovery has truncated. A slave may stop mid-record.
 	Unfinished int64
 	// Restored says that the lineage is an older copy, as the newest could not be read; what was promised since is
 	// forgotten.
@@ -128,8 +128,8 @@ func (l Lineage) withDefaultAcks(required int) Lineage {
 }
 
 // AfterBoot returns the lineage after a start. A killed process loses nothing that was written; a machine that went
-// down loses, under async flush, what was not flushed. Mastership on disk beats the config, which only says which kind
-// of master.
+// down loses, under async flush, what was not flushed. The saved role decides whether the node is a master, and the
+// configuration only whether it is sync or async.
 func AfterBoot(l Lineage, b Boot) Lineage {
 	if !b.Clean {
 		l.Writable = false
@@ -165,8 +165,7 @@ func AfterBoot(l Lineage, b Boot) Lineage {
 }
 
 // CanSkipSave reports whether a start from saved is at least as careful as one from next, so that next need not be
-// written. An older boot id makes every crash count as one of the machine; an async flush and a lower end were true
-// before.
+// written. An older boot id, an async flush mode and a lower durable end only make the next start assume less.
 func CanSkipSave(saved, next Lineage) bool {
 	if next.DurableEnd < saved.DurableEnd || saved.SyncFlush && !next.SyncFlush {
 		return false

@@ -18,7 +18,7 @@ func (h PeerState) lacksLog() bool { return h.hasNoEpochs() || h.lostBytes() }
 
 func (h PeerState) rank() Rank { return disabledRules(0).rank(h.Epochs, h.End) }
 
-// asPeerState returns what this file needs to know of a node whose log ends at end.
+// asPeerState describes this node, whose log ends at end, with the fields that show a missing log.
 func (l Lineage) asPeerState(end int64) PeerState {
 	return PeerState{Epochs: l.Epochs, End: end, DurableEnd: l.DurableEnd, Complete: l.Complete(), Empty: l.Empty}
 }
@@ -147,6 +147,6 @@ func (e *Elector) missingLog(s LocalState) string {
 	return d.Remedy
 }
 
-// onlyCopyLost is missingLog for a pair, whose nodes then neither vote nor are candidates. In a larger group a
-// candidate may reach nodes that a voter does not.
+// onlyCopyLost reports whether a pair waits for a missing log. Its nodes then neither vote nor are candidates. In a
+// larger group a candidate may reach nodes that a voter does not.
 func (e *Elector) onlyCopyLost(s LocalState) bool { return len(e.peers) == 1 && e.missingLog(s) != "" }

@@ -47,7 +47,7 @@ func (e *Elector) MissedWitness(reason, remedy string) {
 
 func (e *Elector) witnessResponds(s LocalState) bool { return s.within(e.Round(), e.witness.at) }
 
-// record returns the last known record if it is the one that this node has saved the id of, else the zero value.
+// record returns the witness's last known record if this node has saved its id, or else the zero value.
 func (e *Elector) record(s LocalState) WitnessRecord {
 	if r := e.witness.Record; r.ID == s.Lineage.Required.Witness || !e.rules.enabled(ruleOwnRecord) {
 		return r
@@ -90,7 +90,7 @@ func (e *Elector) witnessElects(s LocalState, asked epochs.Key) bool {
 	return member && e.witness.Votes && e.witnessFault(s) == ""
 }
 
-// WithWitnessVote returns state with what the witness says.
+// WithWitnessVote adds the witness's vote and record to state.
 func (e *Elector) WithWitnessVote(s LocalState, state LeadState) LeadState {
 	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.Asked), e.record(s).Epoch.Number
 	state.NodeID, state.WitnessSilent = e.NodeID, e.Witness != "" && !e.witnessResponds(s)

@@ -37,8 +37,7 @@ type PromiseRequest struct {
 	Automatic bool
 	// KnownEpoch is the newest epoch that the caller has in its log or has promised.
 	KnownEpoch int64
-	// WasMaster says that the caller was the last master and has not found another one. WritableMaster says that it is the
-	// master.
+	// WasMaster says that the caller was the last master and knows of no newer one, WritableMaster that it still is.
 	WasMaster, WritableMaster bool
 	// Members are the node ids of the caller's ha.peers, or nil if it does not know all.
 	Members []int64

@@ -51,7 +51,7 @@ var obstacleRemedies = map[string]string{
 type Readiness struct {
 	// GroupReason is "" when a master serves and another node would take over if it were lost now.
 	GroupReason, GroupRemedy string
-	// Obstacle is why this slave could not take over. A master has none but ReasonCannotSave.
+	// Obstacle is why this slave could not take over. On a master it is ReasonCannotSave or "".
 	Obstacle, ObstacleRemedy string
 	// Silence is the time since a master was last known to serve, or since the start.
 	Silence time.Duration

@@ -50,8 +50,8 @@ const (
 	ruleUndecided   // a node that has forgotten its promises waits for the end of a peer's candidacy
 	ruleSyncFirst   // a slave with a config sync node comes before one without
 	ruleSyncSteady  // a master without config sync hands over only to a slave with a steady one
-	ruleSyncFutile  // no slave gets that handover whose config sync node has failed to lead
-	ruleSyncTables  // no slave gets that handover whose config sync node lacks topics or groups
+	ruleSyncFutile  // a master does not hand over to a slave whose config sync node has failed to lead
+	ruleSyncTables  // a master does not hand over to a slave whose config sync node lacks topics or groups
 
 	// Rules of a pair with a witness.
 
@@ -70,7 +70,7 @@ const (
 	ruleBothKnow     // a master fills a record only after the slave has saved its id
 	ruleAgreedPair   // a node whose members are not agreed does without the witness
 	ruleBothNodes    // if a master may have been alone, all nodes must vote, also without ha.witness
-	ruleLeaves       // a master goes on alone at once when its slave stops in order
+	ruleLeaves       // a master goes on alone at once when its slave announces its stop
 )
 
 // disabledRules is a set of rules. Production code uses the zero value: every rule is enabled.

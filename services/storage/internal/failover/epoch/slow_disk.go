@@ -11,7 +11,7 @@ import (
 // failing every attempt.
 
 const (
-	// savesPerStep is how many saves' time a step may take: a node may have to end a candidacy or flush its log first.
+	// savesPerStep is how many disk writes a step may need, as a node may first end a candidacy or flush its log.
 	savesPerStep = 3
 	// saveMemory is for how many timeouts a slow save is remembered.
 	saveMemory = 20
@@ -37,9 +37,8 @@ func (e *Elector) saveTime(s LocalState) time.Duration {
 	return e.slowestSave.took
 }
 
-// slowDiskDelay returns how much longer a step may take for the disk of the peer with this id, or with None of any
-// peer. Only saves that have ended count, and only of peers that respond, so no one waits longer for a stalled or lost
-// node.
+// slowDiskDelay returns the extra time that an election step allows for the disk of peer id, or of any peer if id is
+// None. Only finished saves of responding peers count, so a stalled or lost node adds no delay.
 func (e *Elector) slowDiskDelay(s LocalState, id int64) (most time.Duration) {
 	for i := range e.peers {
 		if c := &e.peers[i]; e.Responds(s, i) && (id == None || c.NodeID == id) {

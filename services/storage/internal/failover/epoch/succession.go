@@ -11,7 +11,7 @@ type Succession struct {
 	Complete, SameNode bool
 }
 
-// Takeover is how a node comes to begin an epoch.
+// Takeover describes the circumstances in which a node begins an epoch.
 type Takeover struct {
 	Lineage      Lineage    // the node's state before the epoch begins
 	LastLedEpoch epochs.Key // the last epoch of which the node is known to have been master

@@ -19,7 +19,7 @@ const (
 type MasterClaim struct {
 	// Address is the caller's address. It is empty if there is no claim.
 	Address string
-	// Epoch is the one that the caller would lose by giving way; zero for a node that is about to be promoted.
+	// Epoch is the epoch that the caller would lose by stepping down. It is zero before a promotion.
 	Epoch epochs.Key
 	// Confirms says that the caller confirms puts in Epoch.
 	Confirms bool

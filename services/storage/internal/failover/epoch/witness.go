@@ -13,16 +13,16 @@ type WitnessRecord struct {
 	ID uint64
 	// First is the first epoch of the pair's log.
 	First epochs.Entry
-	// Epoch and Number order the requests. Number counts those of one master.
+	// Epoch and Number order the requests. Number counts the requests of one master.
 	Epoch  epochs.Key
 	Number int64
-	// Nodes have every confirmed message, unless they are not complete. The ids ascend. A new record has none.
+	// Nodes are the ascending ids of the nodes that have received every confirmed message. A new record has none.
 	Nodes []int64
 	// SharedEnd is an offset up to which both nodes have had the log, or 0 if none is known.
 	SharedEnd int64
 }
 
-// Valid reports whether a pair can have led to the record.
+// Valid reports whether the record's numbers are in range, and it lists at most two nodes in ascending order.
 func (r WitnessRecord) Valid() bool {
 	distinct := len(r.Nodes) < 2 || len(r.Nodes) == 2 && r.Nodes[0] < r.Nodes[1]
 	return distinct && r.Number >= 0 && r.SharedEnd >= 0 && r.Epoch.Number >= 0 && r.Epoch.Number <= maxEpoch

@@ -79,7 +79,7 @@ func (s Checksums) sum(ctx context.Context, from, to int64) (uint32, error) {
 	return sum, nil
 }
 
-// ofTail returns the checksum of the last block of [first, end), and its size, bytes; a Follow carries it.
+// ofTail returns the checksum of the last block of [first, end), and its size in bytes, for a FollowRequest.
 func (s Checksums) ofTail(ctx context.Context, first, end int64) (sum uint32, size int64, err error) {
 	size = min(tailSize, end-first)
 	sum, err = s.sum(ctx, end-size, end)

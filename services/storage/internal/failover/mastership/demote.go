@@ -13,8 +13,8 @@ type DemoteResult struct {
 	Successor    string // address of the node that has taken over, if one has
 }
 
-// Demote makes a master a slave, durably: puts are refused, those that wait are given a moment, links end. It also
-// gives a promotion up that has not ended in an epoch. With ha.failover a slave takes over if one can.
+// Demote durably makes a master a slave: it refuses new puts, waits briefly for pending ones, and ends the links. It
+// also cancels an unfinished promotion. With ha.failover a slave takes over if one can.
 func (m *Manager) Demote(ctx context.Context) (DemoteResult, error) {
 	if successor := m.handOver(ctx); successor != "" && !m.State().isLeader {
 		return DemoteResult{End: m.log.End(), Successor: successor}, nil

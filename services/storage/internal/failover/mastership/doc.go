@@ -9,8 +9,8 @@
 // the network is a task. An input that ends a role stops the task and waits for it, so that no append or truncation of
 // the old role comes after a promise. Enter and Leave give package store the same for its appends.
 //
-//   - runSlave finds the upstream and follows it, in the order that survives a crash: links below end; what goes is
-//     kept under rollback/ and synced; checkpoint and log are truncated and synced; the list is saved; bytes are appended.
+//   - runSlave finds the upstream and follows it, in a crash-safe order: it disconnects its slaves, copies diverging
+//     bytes to rollback/, truncates the checkpoint and the log, saves the epoch history, and only then appends.
 //   - runStart is a master that does not accept writes yet, after a start or a promotion: it polls the peers, copies
 //     the best-ranked log, has an epoch promised and begins it. It goes on until it has, or is demoted.
 //   - runElection does the same for a slave with ha.failover, once: if it fails, the node follows again.

@@ -16,7 +16,7 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// Why a link or a candidacy ends with ha.failover.
+// These errors end a link or a candidacy in a group with ha.failover.
 var (
 	errMasterChanged = errdefs.New(errdefs.Aborted, "MASTER_CHANGED", "the upstream is silent or no longer the master").
 				WithRemedy("none is needed: this node follows the next master")
@@ -179,9 +179,9 @@ func (m *Manager) decideElected(el *election, r pollResult) epoch.LeadDecision {
 	return epoch.DecideElected(m.withWitnessVote(state))
 }
 
-// collectPromises asks all peers. With ha.failover, as those that have promised do not wait long, it does not wait for
-// peers that answer no heartbeats, and only briefly for the others once decide has enough. Where the peer of a
-// pair has not promised, it asks the witness.
+// collectPromises asks all peers. With ha.failover, voters soon give up on a candidate, so it does not wait for peers
+// that miss heartbeats, and only briefly for the others once it has a quorum. Where the peer of a pair has not
+// promised, it asks the witness.
 func (m *Manager) collectPromises(
 	ctx context.Context, req epoch.PromiseRequest, deadline time.Duration, decide func(pollResult) epoch.LeadDecision,
 ) pollResult {

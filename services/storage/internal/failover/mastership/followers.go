@@ -158,8 +158,7 @@ func (m *Manager) admitFollower(
 }
 
 // needsHigherEpoch reports whether a slave that is no peer, such as a standby, can follow only an epoch above its own.
-// It may be the last node that knows of that epoch, and no candidate asks it, so the group would use the number a
-// second time.
+// It may be the last node that knows of that epoch, and no candidate asks it, so the group would reuse the number.
 func (m *Manager) needsHigherEpoch(f *follower, r epoch.FollowRequest, a epoch.FollowAnswer) bool {
 	refusedForEpoch := a.Reason == epoch.ReasonStaleEpoch || a.Reason == epoch.ReasonEpochConflict
 	sameLog := r.Epochs.First() == m.lineage.Epochs.First() // An emptied or restored group must not overrule its standby.

@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// Heartbeats are sent, taken and answered beside the actor, which may wait for the disk. They only fill the Elector's
-// table; whatever follows from it is the actor's to do, at its next tick.
+// Heartbeats are sent, taken and answered beside the actor, which may wait for the disk. They only update the Elector,
+// and the actor acts on that at its next tick.
 
 // electorInput returns the snapshot of this node that the Elector decides on. m.mu is held.
 func (m *Manager) electorInput() epoch.LocalState {
@@ -55,7 +55,7 @@ func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
 		if on = !s.Site.Elsewhere; on {
 			r = e.Readiness(s)
-			// Otherwise all proxies would send their clients away.
+			// Beside a divergent master, this group's master does not serve. Else every proxy would redirect its clients.
 			r.MasterServes = r.MasterServes && m.st.divergent.address == ""
 		}
 	})

@@ -95,8 +95,7 @@ func (m *Manager) setUpCloneCheck(calls Peers) {
 // Duplicates returns the processes that call this node under the id of another running node.
 func (m *Manager) Duplicates() []clonecheck.Report { return m.callers.Duplicates() }
 
-// withListedAddress gives a caller its listed address. A member may advertise another one, and is then recognised by
-// its id.
+// withListedAddress gives a caller its address from ha.peers. A peer that advertises another one is found by its id.
 func (m *Manager) withListedAddress(c clonecheck.Caller) clonecheck.Caller {
 	if slices.Contains(m.o.Peers, c.Address) {
 		return c
@@ -151,8 +150,7 @@ func (m *Manager) watchFollowerIdentity(ctx context.Context, f *follower) {
 	}
 }
 
-// showUnreachableSlave sets what Status says of a slave that does not answer at its address. A nil refusal removes
-// that.
+// showUnreachableSlave lists in Status a slave that does not answer at its address, or removes it if refusal is nil.
 func (m *Manager) showUnreachableSlave(nodeID int64, refusal *errdefs.Error) {
 	m.update(func(s *State) {
 		absent := map[int64]string{} // Callers of State have the old map.

@@ -17,7 +17,7 @@ type Upstream struct {
 	LastReceive time.Time
 	// Reason says why the link does not replicate, and Remedy says what to do.
 	Reason, Remedy string
-	// NotReached says that the upstream has granted the link without reaching this node, which so confirms nothing.
+	// NotReached says that the upstream has granted the link without reaching this node, whose acks do not count.
 	NotReached bool
 	// Connects counts the links since the start.
 	Connects int64

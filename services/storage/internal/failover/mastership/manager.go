@@ -84,8 +84,8 @@ type Manager struct {
 	lastPairStatus epoch.PairStatus // the pair's status at the last tick
 }
 
-// Open reads the lineage, takes stock of how the last run ended, and saves that: afterwards a second crash cannot hide
-// the first. The log has been recovered and is not in use yet.
+// Open reads the lineage, and saves in it how the last run ended, so that a second crash cannot hide the first. The log
+// has been recovered and is not in use yet.
 func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (*Manager, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {

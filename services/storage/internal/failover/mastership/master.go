@@ -50,7 +50,7 @@ func (m *Manager) watchPeers(ctx context.Context) {
 	}
 }
 
-// applyPeerStates takes what the peers of a writable master say of newer epochs, of its own one, and of ha.required.
+// applyPeerStates ends this master's epoch if a peer knows a newer or conflicting one, and tracks ha.required.
 func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 	m.sites.learnDivergentMasters(states)
 	replaced := false
@@ -88,8 +88,7 @@ func (m *Manager) applyPeerStates(states []epoch.PeerState) error {
 	return nil
 }
 
-// allPeersCaughtUp reports whether all peers have what was confirmed before this master began with its own
-// configuration.
+// allPeersCaughtUp reports whether all peers have the log up to the offset at which this master became writable.
 func (m *Manager) allPeersCaughtUp() bool {
 	return m.links.Acked(len(m.o.Peers)).Load() >= m.writeStart
 }

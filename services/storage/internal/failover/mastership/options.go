@@ -22,18 +22,18 @@ const (
 	callTimeout      = 3 * time.Second  // bounds a call to a peer
 	maxPromiseWait   = 24 * time.Second // bounds the wait of a starting or promoted master for promises
 	checksumTimeout  = 30 * time.Second // bounds a RangeChecksum call
-	peerPollInterval = 5 * time.Second  // is the time between a writable master's polls of its peers
-	catchUpWait      = 5 * time.Second  // is how long a node that is to be promoted may take to get close to the master
-	drainWait        = 2 * time.Second  // is how long pending puts, and the promoted node's last bytes, may take
-	promoteWait      = 10 * time.Second // is how long a promoted node may take to accept writes
-	stallAfter       = 30 * time.Second // is the time without progress after which a link counts as stalled
+	peerPollInterval = 5 * time.Second  // the time between a writable master's polls of its peers
+	catchUpWait      = 5 * time.Second  // how long a node that is to be promoted may take to get close to the master
+	drainWait        = 2 * time.Second  // how long pending puts, and the promoted node's last bytes, may take
+	promoteWait      = 10 * time.Second // how long a promoted node may take to accept writes
+	stallAfter       = 30 * time.Second // the time without progress after which a link counts as stalled
 )
 
 // Recovery is what the recovery of the log found.
 type Recovery struct {
 	Clean bool  // there was no abort file
 	Lost  int64 // durable bytes that are gone
-	// Unfinished is epoch.Boot.Unfinished.
+	// Unfinished bounds the end of a partial last record, which recovery has truncated.
 	Unfinished int64
 }
 

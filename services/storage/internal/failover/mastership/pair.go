@@ -27,8 +27,8 @@ type PairOptions struct {
 	Acks    PairAcks
 }
 
-// PairAcks is what is confirmed by the slave, or by a master that is alone. That master counts as a slave in sync, and
-// raises the watermark itself.
+// PairAcks tracks the offset that the slave, or a master that is alone, has confirmed. That master counts as a slave in
+// sync, and raises the watermark itself.
 type PairAcks interface {
 	Acks
 	SetAlone(alone bool)
@@ -135,8 +135,7 @@ func (m *Manager) logSoloChanges() {
 	}
 }
 
-// saveWitnessRecordID saves the id of a record that the witness has made for this master. The slave learns it on its
-// link.
+// saveWitnessRecordID saves the id of the witness's new record. The slave learns the id from the control stream.
 func (m *Manager) saveWitnessRecordID() {
 	next, changed := m.lineage, false
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { next.Required.Witness, changed = e.DecideRecord(s) })

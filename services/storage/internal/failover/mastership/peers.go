@@ -125,8 +125,7 @@ func (s peerSet) Has(ctx context.Context, addr string, id int64) bool {
 	return seen
 }
 
-// WaitJoined returns a channel that closes once Has is true, which it checks at every interval until ctx ends; nil if
-// it already is.
+// WaitJoined returns a channel that closes once Has is true, which it polls until ctx ends. With has, it returns nil.
 func (s peerSet) WaitJoined(ctx context.Context, has bool, addr string, id int64, every time.Duration) <-chan struct{} {
 	if has {
 		return nil

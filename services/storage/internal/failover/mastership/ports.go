@@ -18,7 +18,7 @@ type Log interface {
 	// RecordStart returns the last log offset at or below offset at which a record begins or the last one ends.
 	RecordStart(offset int64) (int64, error)
 	SetReadable(n int64)
-	// Ready returns an error while something is left to do of a truncation: nothing may be appended before.
+	// Ready returns an error while a truncation is unfinished. Nothing may be appended until then.
 	Ready() error
 	FlushNow(ctx context.Context) (int64, error)
 	// MarkComplete records that the log has regained what it lost in a crash of the machine.
@@ -31,8 +31,8 @@ type Log interface {
 
 	// The following methods remove bytes. Their effect is durable when they return.
 
-	// Rollback keeps [to, End) for the Truncate or Reset that follows; an error of reason ROLLBACK_FULL when more than
-	// keep bytes would be kept.
+	// Rollback copies [to, End) to rollback/ before a Truncate or Reset. It fails with ROLLBACK_FULL if that folder would
+	// hold more than keep bytes.
 	Rollback(to, epoch, keep int64) error
 	Truncate(to int64) error
 	Reset(start int64) error
@@ -40,10 +40,9 @@ type Log interface {
 	Adopt(fileSize int64) error
 }
 
-// Links are the links to slaves, and what they confirm. Shut and Revoke return when no ended link uses the log any
-// more.
+// Links are the links to slaves, and what they confirm. Shut and Revoke wait until the links have stopped.
 type Links interface {
-	// Prepare does what Open needs and what may take long; an error of ctx means that it was not done.
+	// Prepare does the slow work that must precede Open, such as building queues. It fails if ctx ends first.
 	Prepare(ctx context.Context) error
 	// Open begins an epoch: reports below ownStart confirm nothing. Shut ends it, all links and all waiting puts.
 	Open(ownStart int64)

@@ -20,8 +20,7 @@ var (
 	// ErrNotPromoted says that nothing has changed. Metadata: reason.
 	ErrNotPromoted = errdefs.New(errdefs.FailedPrecondition, "NOT_PROMOTED",
 		"this node was not promoted, nothing has changed")
-	// ErrHalfWay says that the node is a master that does not accept writes yet and goes on trying by itself. Metadata:
-	// reason.
+	// ErrHalfWay says that the promoted node does not accept writes yet, and keeps trying. Metadata: reason.
 	ErrHalfWay = errdefs.New(errdefs.Unavailable, ReasonHalfWay,
 		"the promotion has begun and this node does not accept writes yet: sends are refused")
 	// ErrOvertaken says that another command or another master came in between.
@@ -34,7 +33,7 @@ var (
 		WithRemedy("promote it when Status shows it in sync, or force it and lose what only the master has")
 )
 
-// promotion is a Promote from the moment at which the node is a master that does not accept writes yet.
+// promotion is an operator's Promote that is under way: the node has the master's role, but accepts no writes yet.
 type promotion struct {
 	// force begins the epoch with the local log and with the peers that respond.
 	force bool

@@ -93,8 +93,7 @@ func remedyOf(err error) string {
 	return err.Error() + ": " + seeLog
 }
 
-// mostRelevantError returns the error that an operator needs: a full disk's error where there is one in the chain, else
-// the outermost.
+// mostRelevantError returns the error of a full disk if the chain has one, or else the outermost error.
 func mostRelevantError(err error) *errdefs.Error {
 	first := errdefs.As(err)
 	for e := first; e != nil; e = errdefs.As(e.Cause) {

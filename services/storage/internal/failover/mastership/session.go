@@ -332,8 +332,7 @@ func (m *Manager) pull(ctx context.Context, args replication.StreamArgs, beside 
 	return err
 }
 
-// readControlStream takes the later answers of an upstream, and passes them to progress; it returns why the control
-// stream ended.
+// readControlStream passes an upstream's later answers to progress, and returns why the control stream has ended.
 func (m *Manager) readControlStream(fs FollowStream, learned *watermark.Mark, progress func(epoch.FollowAnswer)) error {
 	for {
 		a, err := fs.Recv()

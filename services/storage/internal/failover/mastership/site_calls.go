@@ -39,7 +39,7 @@ type remoteNode struct {
 
 func (r *remoteNode) responds() bool { return time.Since(r.answeredAt) < remoteAnswerTTL }
 
-// copyProgress finds out by one clock how old a copy is, from samples of the ends of both logs.
+// copyProgress measures replication lag as a time, from the local clock and samples of the ends of both logs.
 type copyProgress struct {
 	sampleEnd            int64
 	sampledAt, currentAt time.Time
@@ -170,7 +170,7 @@ func (c *SiteController) receiveReport(ctx context.Context, r epoch.PromiseReque
 	return nil // A node with a full disk still votes.
 }
 
-// observeRemoteClaim lets a caller from the other site stop the master by its claim, if it cannot set a saved fence.
+// observeRemoteClaim lets the MasterClaim of the other site stop this master if no generation can fence it.
 func (c *SiteController) observeRemoteClaim(ctx context.Context, r epoch.PromiseRequest) {
 	if r.Site.Generation == 0 || !c.agreesOnSites(r.Site) {
 		c.observeClaim(ctx, r)

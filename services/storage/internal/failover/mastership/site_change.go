@@ -211,8 +211,7 @@ func needsOperator(err error) bool {
 	return e != nil && (e.Reason == epoch.ReasonCannotSave || e.Meta["reason"] == reasonLostData)
 }
 
-// joinOtherSite lets this site copy the other one if that has a master. It returns the master once this node follows
-// it.
+// joinOtherSite lets this site copy the other site's master, and returns that master once this node follows it.
 func (c *SiteController) joinOtherSite(ctx context.Context) (pollResult, error) {
 	r := c.askOtherSite(ctx, 1, func(h epoch.PeerState) bool {
 		return h.WritableMaster && !c.node.State().site.Outdates(h.Epochs)

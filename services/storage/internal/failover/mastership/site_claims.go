@@ -102,7 +102,7 @@ func (c *SiteController) observeClaim(ctx context.Context, r epoch.PromiseReques
 	own, claim := c.node.State().Lineage, r.Claim
 	switch {
 	case claim.Address == "" || !epoch.ClaimApplies(own, r):
-	case c.peers.Size() == 1: // a slave without peers is of no other group, and a master is replaced by a promise
+	case c.peers.Size() == 1: // a lone slave is in no group; a promotion replaces a master by a promise
 		unlisted = own.Role.Master() && claim.Epoch.Number > 0
 	case own.Role.Master() || claim.Address != c.o.MasterAddress:
 		unlisted = !c.peers.Has(ctx, claim.Address, r.NodeID)

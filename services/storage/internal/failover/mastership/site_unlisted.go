@@ -60,8 +60,7 @@ func (c *SiteController) watchListing(ctx context.Context, w *listingWatch) {
 	})
 }
 
-// isUnlisted decides by a poll of the peers, or else by what was saved, whether this node is a standby without
-// ha.standby.
+// isUnlisted reports whether this node is a standby without ha.standby, by the poll r or else by the saved record.
 func (c *SiteController) isUnlisted(r pollResult) bool {
 	if !c.o.mayBeUnlisted() {
 		return false
@@ -73,7 +72,7 @@ func (c *SiteController) isUnlisted(r pollResult) bool {
 	return c.node.State().site.Unlisted || slices.ContainsFunc(r.Peers, omits)
 }
 
-// forceUnlisted promotes such a standby in a new generation. It saves the addresses of the nodes that it replaces.
+// forceUnlisted promotes an unlisted standby in a new generation, and saves the addresses of the nodes it replaces.
 func (c *SiteController) forceUnlisted(
 	ctx context.Context, s epoch.LeadState, r pollResult, depose bool,
 ) (PromoteResult, error) {

@@ -13,11 +13,11 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// steadyLink is how long a link has to hold for the next pause to be short again.
+// steadyLink is how long a link must last to reset the backoff between reconnects.
 const steadyLink = 10 * time.Second
 
-// runSlave is the task of a slave. It finds an upstream, follows it, and begins again, until ctx ends. With
-// ha.failover it follows master, if there is one: the actor starts it anew for the next.
+// runSlave is the task of a slave. It finds an upstream, follows it, and begins again, until ctx ends. With ha.failover
+// it follows only the address master, and the actor restarts the task when the master changes.
 func (m *Manager) runSlave(ctx context.Context, master string) {
 	m.update(func(s *State) { s.Reason, s.Remedy = ReasonSlave, "send to the master" })
 	pause := m.o.backoff()

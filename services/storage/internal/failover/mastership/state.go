@@ -151,8 +151,7 @@ func (s *State) reasonAndRemedy() (reason, remedy string) {
 	return s.Reason, s.Remedy
 }
 
-// updateUpstream changes what Status says of the link; master is the address of the writable master where it was
-// learned.
+// updateUpstream changes what Status says of the link. master is the writable master's address, or "" if unknown.
 func (m *Manager) updateUpstream(change func(up *Upstream), master string) {
 	m.update(func(s *State) {
 		change(&s.Upstream)
@@ -177,8 +176,7 @@ func (m *Manager) showNotWritable(reason, remedy string) {
 	m.slog.Log(context.Background(), m.startFailure.Failed(reason), "puts are refused", "reason", reason, "remedy", remedy)
 }
 
-// CheckWritable returns nil on a writable master, else ErrNotMaster with reason, remedy and, where known, the master's
-// address.
+// CheckWritable returns nil on a writable master, or else ErrNotMaster with the master's address if that is known.
 func (m *Manager) CheckWritable() error {
 	if e := m.putRefusal.Load(); e != nil {
 		return e

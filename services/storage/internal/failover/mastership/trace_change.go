@@ -19,14 +19,14 @@ import (
 
 const epochKey = attribute.Key("tandem.epoch")
 
-// nodeAttribute is a text, because the same attribute names the members of a ledger.
+// nodeAttribute returns the node id for spans. It is a string, because the same attribute names the members of a
+// ledger.
 func (o Options) nodeAttribute() attribute.KeyValue {
 	return attribute.String("tandem.node.id", strconv.FormatInt(o.NodeID, 10))
 }
 
 const (
-	// slavesTraceTimeout and writeTraceTimeout bound how long the trace of a change stays open for slaves, and then for a
-	// write.
+	// These timeouts bound how long the trace of a master change waits for slaves, and then for the first write.
 	slavesTraceTimeout, writeTraceTimeout = 10 * time.Second, 3 * time.Second
 	// changeJoinable is how long other services may add their spans to the trace of a change.
 	changeJoinable = time.Minute

@@ -9,7 +9,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 )
 
-// promotionSuffix names the file beside the lineage. It is no line of the lineage, which older releases could not read.
+// promotionSuffix names the file beside the lineage. Older releases could not read a new line in the lineage itself.
 const promotionSuffix = "-promotion"
 
 // ReadPromotion returns the number of the epoch with which the node last became master, or 0.

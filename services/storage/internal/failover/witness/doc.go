@@ -4,5 +4,5 @@
 // A file that is gone or broken counts as none: the pair then gets a record with a new id, which elects no node before
 // both nodes are in sync. An older copy of a file is never used, as it could elect a node that lacks messages.
 //
-// What this package does not do: it has no log, calls no node, and knows no gRPC.
+// What this package does not do: it has no log, calls a node only to check a request, and knows no gRPC.
 package witness

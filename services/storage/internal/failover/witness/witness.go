@@ -135,7 +135,7 @@ func (k *Service) load(p *pair) error {
 	return nil
 }
 
-// publish makes a record current that the disk holds.
+// publish makes a saved record the pair's current one.
 func (k *Service) publish(p *pair, r epoch.WitnessRecord) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -219,7 +219,7 @@ func (p *pair) checkProcess(ctx context.Context, r epoch.WitnessRequest) error {
 	return p.callers.Admit(c, p.callers.CheckDuplicate(ctx, c, r.Timeout/8), false)
 }
 
-// check refuses a request whatever the record is.
+// check validates a request without looking at the pair's record.
 func (k *Service) check(r epoch.WitnessRequest) error {
 	switch {
 	case r.Cluster != k.o.Cluster:
