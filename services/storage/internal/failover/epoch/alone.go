@@ -30,7 +30,7 @@ type soloState struct {
 // slave is far behind asks for that at once.
 func (e *Elector) initSoloState(s LocalState) {
 	e.solo = soloState{confirmedAlone: s.End, sharedEnd: e.initialSharedEnd(s), probeEnd: s.End, probedAt: s.Now}
-	if r := e.record(s); r.Epoch == s.Lineage.Epochs.Last().Key() {
+	if r := e.witnessRecord(s); r.Epoch == s.Lineage.Epochs.Last().Key() {
 		e.solo.request = WitnessRecord{ID: r.ID, Epoch: r.Epoch, Nodes: []int64{e.NodeID}}
 	} else if slave := &e.peers[0]; e.Responds(s, 0) && slave.End >= slave.localEnd-maxLagForPriority {
 		e.solo.caughtUpAt = s.Now
@@ -53,7 +53,7 @@ func (e *Elector) probeSlave(s LocalState) {
 // slaveAway is true one Interval before the master would count as silent, which leaves the witness time to answer.
 func (e *Elector) slaveAway(s LocalState) bool {
 	timeout := e.Timeout - e.Interval()
-	return !e.peers[0].stopAnnounced.IsZero() && e.rules.enabled(ruleLeaves) || e.isDead(s, 0) && s.FewInSync ||
+	return !e.peers[0].stopAnnounced.IsZero() && e.rules.enabled(ruleSlaveStops) || e.isDead(s, 0) && s.FewInSync ||
 		!s.within(timeout, e.solo.caughtUpAt) || !s.within(timeout, e.peers[0].at)
 }
 
@@ -77,7 +77,7 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 	case e.slaveAway(s):
 		// A master that cannot append, or would not hear the answer, leaves its slave in the record to replace it. Agreed
 		// members are not required here, because a new slave must first copy the whole log for that.
-		if !e.NeverAlone && e.record(s).ID != 0 && e.witnessResponds(s) && e.couldServeAlone(s) {
+		if !e.NeverAlone && e.witnessRecord(s).ID != 0 && e.witnessResponds(s) && e.couldServeAlone(s) {
 			asks = e.requestRecord(s, []int64{e.NodeID})
 		}
 		sole := len(c.request.Nodes) == 1 && !e.NeverAlone
@@ -85,7 +85,7 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 	case e.slaveKeepsUp(s):
 		c.alone = c.alone && !e.rules.enabled(ruleWaitFirst)
 		// Once the witness's record lists nodes, both nodes must use that record and no other.
-		knows := e.peers[0].GroupAcks.Witness == e.record(s).ID || !e.rules.enabled(ruleBothKnow)
+		knows := e.peers[0].GroupAcks.Witness == e.witnessRecord(s).ID || !e.rules.enabled(ruleBothKnow)
 		caughtUp := s.Acked >= c.confirmedAlone && !e.awaitsTables(s) || !e.rules.enabled(ruleCaughtUp)
 		if e.usesWitness(s) && knows && caughtUp {
 			asks = e.requestRecord(s, e.members(s))
@@ -99,14 +99,14 @@ func (e *Elector) UpdateSoloMode(s LocalState) (asks bool) {
 // than the slave's restart or the last change.
 func (e *Elector) awaitsTables(s LocalState) bool {
 	b := e.peers[0].Ballot
-	return len(e.record(s).Nodes) < 2 && b.ConfigSync > SyncNotConfigured &&
+	return len(e.witnessRecord(s).Nodes) < 2 && b.ConfigSync > SyncNotConfigured &&
 		(e.absent(s, 0) || e.peers[0].at.Before(e.solo.tablesAloneAt) || b.ConfigSync < SyncUp ||
 			lacksTables(b, s.ConfigSync))
 }
 
 // requestRecord makes a new request, unless the last one was for the same nodes.
 func (e *Elector) requestRecord(s LocalState, nodes []int64) bool {
-	last, id := e.solo.request, e.record(s).ID
+	last, id := e.solo.request, e.witnessRecord(s).ID
 	if last.ID == id && slices.Equal(last.Nodes, nodes) {
 		return false
 	}
@@ -118,7 +118,7 @@ func (e *Elector) requestRecord(s LocalState, nodes []int64) bool {
 
 // witnessHasSaved reports whether the witness has saved the last request.
 func (e *Elector) witnessHasSaved(s LocalState) bool {
-	r, asked := e.record(s), e.solo.request
+	r, asked := e.witnessRecord(s), e.solo.request
 	return r.ID == asked.ID && r.Epoch == asked.Epoch && r.Number == asked.Number
 }
 
@@ -148,7 +148,7 @@ func (e *Elector) ConfirmTablesAlone(s LocalState) bool {
 // WitnessRequest returns the next heartbeat to the witness.
 func (e *Elector) WitnessRequest(s LocalState) WitnessRequest {
 	r, asked := e.readRequest(s), e.solo.request
-	switch _, renewed := e.DecideRecord(s); {
+	switch _, renewed := e.DecideRecordID(s); {
 	case !s.Writable || renewed:
 	case r.Record.ID == 0:
 		// The witness is new to the pair. The slave has to learn of its record, and the old witness serves until then.
@@ -163,9 +163,9 @@ func (e *Elector) WitnessRequest(s LocalState) WitnessRequest {
 	return r
 }
 
-// DecideRecord returns the id of the record that a master has to save as Required.Witness. It is one that the witness
+// DecideRecordID returns the id of the record that a master has to save as Required.Witness. It is one that the witness
 // has made for this epoch: an older record says nothing about what was confirmed since.
-func (e *Elector) DecideRecord(s LocalState) (id uint64, changed bool) {
+func (e *Elector) DecideRecordID(s LocalState) (id uint64, changed bool) {
 	r := e.witness.Record
 	fresh := r.Epoch == s.Lineage.Epochs.Last().Key() && len(r.Nodes) == 0 || !e.rules.enabled(ruleFreshRecord)
 	return r.ID, s.Writable && fresh && r.ID != 0 && r.ID != s.Lineage.Required.Witness

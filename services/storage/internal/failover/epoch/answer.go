@@ -55,9 +55,9 @@ type FollowPlan struct {
 	CatchUpEnd int64
 }
 
-// CopyLineage returns the lineage that a starting master sends when it copies a better-ranked log. It omits empty
+// LineageForCopying returns the lineage that a starting master sends when it copies a better-ranked log. It omits empty
 // epochs and the node's promises, which do not matter for a copy that only extends the log.
-func CopyLineage(l Lineage, end int64) Lineage {
+func LineageForCopying(l Lineage, end int64) Lineage {
 	l.Epochs = l.Epochs.Below(end)
 	l.Promised, l.Candidate = epochs.Key{}, epochs.Key{}
 	return l
@@ -72,7 +72,7 @@ func DecideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 func (w disabledRules) decideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 	l := o.Lineage
 	if o.Copying {
-		l = CopyLineage(l, o.End)
+		l = LineageForCopying(l, o.End)
 	}
 	if p, bad := w.checkAnswer(l, o, a); bad {
 		return p
@@ -110,7 +110,7 @@ func (w disabledRules) decideAnswer(o SlaveState, a FollowAnswer) FollowPlan {
 	p.DropLinks = p.Truncate || p.Reset || !slices.Equal(o.Lineage.Epochs, a.Epochs) || !slices.Equal(o.Path, a.Path)
 	p.Next.Epochs, p.Next.Writable = slices.Clone(a.Epochs), false // another node is master of the last epoch
 	p.Next.DurableEnd = o.durableEndAfter(a, p)
-	p.Next.Promised = higher(a.Epochs.Last().Key(), p.Next.Promised)
+	p.Next.Promised = higherEpoch(a.Epochs.Last().Key(), p.Next.Promised)
 	p.Next.Required = o.Lineage.Required.WithUpstream(a.Required, a.WritableMaster && !o.Copying)
 	p.Next.Elected = a.Elected
 	return p
@@ -158,7 +158,7 @@ func (w disabledRules) checkAnswer(l Lineage, o SlaveState, a FollowAnswer) (Fol
 	if a.FileSize <= 0 || o.FileSize != 0 && o.FileSize != a.FileSize {
 		return refused(ReasonFileSize, "the upstream's log files have another size: rebuild this slave in an empty folder"), true
 	}
-	if known, last := l.HighestEpoch(), a.Epochs.Last().Key(); w.enabled(rulePromise) && w.enabled(ruleLowRef) &&
+	if known, last := l.HighestEpoch(), a.Epochs.Last().Key(); w.enabled(rulePromise) && w.enabled(ruleStaleEpoch) &&
 		(known.Number > last.Number || known.Number == last.Number && known.ID != last.ID && !w.outvoted(a.Elected, a.Epochs, l.Epochs)) {
 		return refused(ReasonStaleEpoch, "this node has promised a newer epoch than the upstream serves: follow the newer master, or promote again"), true
 	}

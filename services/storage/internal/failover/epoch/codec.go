@@ -51,7 +51,7 @@ func (l Lineage) MarshalText() ([]byte, error) {
 // UnmarshalText reads what MarshalText wrote; ErrBadLineage names the line.
 func (l *Lineage) UnmarshalText(text []byte) error {
 	lines := strings.Split(string(bytes.TrimSuffix(text, []byte("\n"))), "\n")
-	p := parser{keys: keys[:keyCountByVersion[lines[0]]]}
+	p := parser{keys: lineageKeys[:keyCountByVersion[lines[0]]]}
 	if len(p.keys) == 0 {
 		return ErrBadLineage.With("line", 1).WithRemedy("the file is of another version: run the version that wrote it")
 	}
@@ -67,8 +67,8 @@ func (l *Lineage) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// keys names the lines that precede the epoch history in the file, in their order.
-var keys = [...]string{
+// lineageKeys names the lines that precede the epoch history in the file, in their order.
+var lineageKeys = [...]string{
 	"role", "promise", "candidate", "empty", "unclean", "open", "sync-flush", "boot", "held", "cluster", "broker", "file-size",
 	"required", "elected", "group", "witness",
 }

@@ -100,7 +100,7 @@ func (w *SyncWatch) Observe(now time.Time, epoch int64, p SyncProbe) {
 		w.epoch, w.silentSince, w.idleSince, w.state.Overdue = epoch, time.Time{}, time.Time{}, 0
 	}
 	if p.Answers {
-		w.answered(now, p)
+		w.recordAnswer(now, p)
 	}
 	steadyAfter := w.timeout << min(max(w.failures-1, 0), maxDoublings)
 	steady := hasHeldFor(&w.canLeadSince, p.CanLead, now, steadyAfter) || !w.rules.enabled(ruleSyncSteady)
@@ -127,8 +127,8 @@ func (w *SyncWatch) Observe(now time.Time, epoch int64, p SyncProbe) {
 	}
 }
 
-// answered records the process and the tables of a config sync node that has answered.
-func (w *SyncWatch) answered(now time.Time, p SyncProbe) {
+// recordAnswer records the process and the tables of a config sync node that has answered.
+func (w *SyncWatch) recordAnswer(now time.Time, p SyncProbe) {
 	if p.Process != w.process {
 		w.process, w.canLeadSince, w.failedToLead = p.Process, time.Time{}, false
 	}
@@ -178,7 +178,7 @@ func (e *Elector) OnHandoverAttempt(s LocalState) { e.nextHandover = s.Now.Add(3
 // in the record, so the witness does not elect it either, and the pair waits for its master. Where both config sync
 // nodes run, the new leader takes what it lacks from the old one.
 func (e *Elector) leavesStaleTables(s LocalState) bool {
-	if !s.Stopping || e.Witness == "" || len(e.record(s).Nodes) != 1 {
+	if !s.Stopping || e.Witness == "" || len(e.witnessRecord(s).Nodes) != 1 {
 		return false
 	}
 	b := e.peers[0].Ballot

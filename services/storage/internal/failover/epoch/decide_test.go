@@ -47,7 +47,7 @@ func TestRank(t *testing.T) {
 			t.Errorf("end %d: %v, want %v", end, got, want)
 		}
 	}
-	if disabledRules(0).rank(nil, 50) != (Rank{0, 50}) || !Less(Rank{1, 900}, Rank{2, 0}) || !Less(Rank{2, 1}, Rank{2, 2}) || Less(Rank{2, 2}, Rank{2, 2}) {
+	if disabledRules(0).rank(nil, 50) != (Rank{0, 50}) || !RanksBelow(Rank{1, 900}, Rank{2, 0}) || !RanksBelow(Rank{2, 1}, Rank{2, 2}) || RanksBelow(Rank{2, 2}, Rank{2, 2}) {
 		t.Error("ranks are not ordered by epoch, then end")
 	}
 }

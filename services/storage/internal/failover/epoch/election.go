@@ -33,7 +33,7 @@ func (e *Elector) PromiseRefusal(s LocalState, r PromiseRequest) string {
 	switch {
 	case !r.Automatic || !e.rules.enabled(ruleSticky):
 		return ""
-	case r.Epoch.Number < e.candidacy(s): // promises to this node would depose the caller
+	case r.Epoch.Number < e.candidateEpoch(s): // promises to this node would depose the caller
 		return voteOtherCandidate
 	}
 	return e.voteRefusal(s, r)
@@ -59,10 +59,10 @@ func (e *Elector) voteRefusal(s LocalState, r PromiseRequest) string {
 		return voteNotAwake
 	case e.isCandidate:
 		favourite = e.NodeID
-	case s.within(e.Timeout, e.promiseDue(s)):
+	case s.within(e.Timeout, e.candidateWaitStart(s)):
 		favourite = e.promisedTo
 	}
-	if favourite == None || favourite == r.NodeID || !e.rules.enabled(rulePatience) {
+	if favourite == None || favourite == r.NodeID || !e.rules.enabled(ruleOneVote) {
 		return ""
 	}
 	order := e.candidateOrder(s)
@@ -119,7 +119,7 @@ func (e *Elector) candidateOrder(s LocalState) []int64 {
 func (w disabledRules) sortCandidates(all []candidateRank, bySync bool) []int64 {
 	var best Rank
 	for _, r := range all {
-		if Less(best, r.Rank) {
+		if RanksBelow(best, r.Rank) {
 			best = r.Rank
 		}
 	}
@@ -202,8 +202,8 @@ func (e *Elector) DecideCandidacy(s LocalState) (Candidacy, bool) {
 		return Candidacy{}, false
 	}
 	since = latest(since, e.started, e.electionUselessAt)
-	if e.rules.enabled(rulePatience) {
-		since = latest(since, e.promiseDue(s))
+	if e.rules.enabled(ruleOneVote) {
+		since = latest(since, e.candidateWaitStart(s))
 	}
 	if e.rules.enabled(ruleAwake) {
 		since = latest(since, e.awakeSince)
@@ -236,7 +236,8 @@ func (e *Elector) awaitsRestoredPeer(s LocalState) bool {
 
 // highestEpoch returns the highest epoch number that this node, a peer, the witness or a refused slave knows of.
 func (e *Elector) highestEpoch(s LocalState) int64 {
-	return max(HighestKnownEpoch(s.Lineage, e.CurrentPeers(s)), e.record(s).Epoch.Number, s.Site.Floor(), s.OutsideEpoch)
+	known := HighestKnownEpoch(s.Lineage, e.CurrentPeers(s))
+	return max(known, e.witnessRecord(s).Epoch.Number, s.Site.Floor(), s.OutsideEpoch)
 }
 
 // DecideTakeOver decides whether a slave becomes a candidate at the request of the master of epoch. It needs no votes.
@@ -257,7 +258,7 @@ func (w disabledRules) decideElected(s LeadState) LeadDecision {
 	}
 	best, from := w.rank(s.Lineage.Epochs, s.End), None
 	for i, h := range s.Peers {
-		if r := w.rank(h.Epochs, h.End); h.Accepted && Less(best, r) {
+		if r := w.rank(h.Epochs, h.End); h.Accepted && RanksBelow(best, r) {
 			best, from = r, i
 		}
 	}
@@ -269,7 +270,7 @@ func (w disabledRules) decideElected(s LeadState) LeadDecision {
 
 // PromiseTimeout is how long a candidate waits for promises: a Round, and more after it has lost, as disks may be slow.
 func (e *Elector) PromiseTimeout(s LocalState) time.Duration {
-	return e.Round()<<min(e.losses, 2) + e.slowDiskDelay(s, None)
+	return e.Round()<<min(e.lostElections, 2) + e.slowDiskDelay(s, None)
 }
 
 // OnCandidacy records that the node has saved its candidacy.
@@ -277,13 +278,13 @@ func (e *Elector) OnCandidacy(s LocalState) { e.isCandidate, e.lastTried = true,
 
 // OnElectionLost records the end of a candidacy without an epoch, and returns the pause before the next one.
 func (e *Elector) OnElectionLost(s LocalState) time.Duration {
-	most := e.Timeout << min(e.losses, 2)
-	if e.candidatePosition(s) == 0 && e.rules.enabled(ruleYield) && e.losses < 3 {
+	most := e.Timeout << min(e.lostElections, 2)
+	if e.candidatePosition(s) == 0 && e.rules.enabled(ruleYield) && e.lostElections < 3 {
 		most = 3 * e.Interval() // The preferred candidate retries soon, unless it keeps failing.
 	}
 	pause := e.Interval() + e.Jitter(most)
 	e.isCandidate, e.notBefore, e.jitter = false, s.Now.Add(pause), e.Jitter(e.Interval())
-	e.losses++
+	e.lostElections++
 	return pause
 }
 
@@ -294,7 +295,7 @@ func (e *Elector) OnPromised(s LocalState, id int64) {
 
 // OnWritable records that the node is about to accept writes.
 func (e *Elector) OnWritable(s LocalState) {
-	e.writableAt, e.servedAt, e.wasMaster, e.isCandidate, e.losses = s.Now, s.Now, false, false, 0
+	e.writableAt, e.servedAt, e.wasMaster, e.isCandidate, e.lostElections = s.Now, s.Now, false, false, 0
 	if e.Witness != "" {
 		e.initSoloState(s)
 	}

@@ -29,7 +29,7 @@ func agreedPeer(id int64) *PeerState {
 func newView() *view {
 	v := &view{LocalState: LocalState{Now: time.Unix(1, 0), End: viewEnd}, master: agreedPeer(0), slave: agreedPeer(2)}
 	v.master.WritableMaster, v.master.Ballot.Priority, v.master.Ballot.Votes = true, 0, false
-	v.Lineage = SteppedDown(startingMaster().Lineage)
+	v.Lineage = AfterStepDown(startingMaster().Lineage)
 	v.restart()
 	v.Lineage.Group = Membership{Peers: PeersHash(v.e.Peers), Members: []int64{0, 1, 2}}
 	v.pass(20)

@@ -140,16 +140,16 @@ type Elector struct {
 	saveFailure             string    // why the node could not save a vote now, or ""
 	hadSpaceAt, diskMovedAt time.Time // the last ticks at which the disk was not full, and not stalled
 
-	promisedTo   int64
-	promisedAt   time.Time // when the node last promised or stepped down; the election timeout counts from then
-	wasMaster    bool
-	isCandidate  bool       // The node is a candidate in an election.
-	losses       int        // how many elections the node has lost in a row
-	lastTried    epochs.Key // the epoch of its last candidacy
-	slowestSave  slowSave
-	notBefore    time.Time
-	jitter       time.Duration
-	nextHandover time.Time
+	promisedTo    int64
+	promisedAt    time.Time // when the node last promised or stepped down; the election timeout counts from then
+	wasMaster     bool
+	isCandidate   bool       // The node is a candidate in an election.
+	lostElections int        // how many elections the node has lost in a row
+	lastTried     epochs.Key // the epoch of its last candidacy
+	slowestSave   slowSave
+	notBefore     time.Time
+	jitter        time.Duration
+	nextHandover  time.Time
 
 	// Only a pair with a witness uses the following.
 	witness witnessContact
@@ -245,7 +245,7 @@ func (e *Elector) Observe(s LocalState, peer int, sent time.Time, h PeerState) {
 	if h.WritableMaster && h.Ballot.CannotServe == "" {
 		c.servedAt, c.epoch = sent, h.HighestEpoch().Number
 		if c.epoch >= s.Lineage.HighestEpoch().Number {
-			e.wasMaster, e.losses = false, 0
+			e.wasMaster, e.lostElections = false, 0
 		}
 	}
 	// A node that was promoted by force during a partition has no slaves yet, so they get time to connect.
@@ -307,7 +307,7 @@ func (e *Elector) diskFault() string {
 
 // CannotServe returns why a writable master has not been able to confirm puts for Timeout; "" for every other node.
 func (e *Elector) CannotServe(s LocalState) string {
-	if !s.Writable || !e.rules.enabled(ruleAble) {
+	if !s.Writable || !e.rules.enabled(ruleCannotServe) {
 		return ""
 	}
 	slaves := 0
@@ -362,13 +362,13 @@ func (e *Elector) ballot(s LocalState, r PromiseRequest) Ballot {
 	return Ballot{
 		Enabled: true, Members: e.members(s), Agreed: e.MembersAgreed(s), Votes: e.voteRefusal(s, r) == "",
 		Follows: s.Upstream == r.NodeID, CannotServe: e.CannotServe(s), Priority: e.priority(s),
-		Candidate: e.candidacy(s), Obstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
+		Candidate: e.candidateEpoch(s), Obstacle: e.diskFault(), ConfigSync: s.ConfigSync.State, Tables: s.ConfigSync.Tables,
 		TablesBehind: s.ConfigSync.Behind, Alone: e.Alone(s), SaveTime: e.saveTime(s),
 	}
 }
 
-// candidacy returns the number of the epoch that the node tries to begin, by an election or a promotion, or 0.
-func (e *Elector) candidacy(s LocalState) int64 {
+// candidateEpoch returns the number of the epoch that the node tries to begin, by an election or a promotion, or 0.
+func (e *Elector) candidateEpoch(s LocalState) int64 {
 	if e.isCandidate || s.Lineage.Role.Master() {
 		return s.Lineage.Candidate.Number
 	}

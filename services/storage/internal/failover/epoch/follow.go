@@ -72,7 +72,9 @@ type FollowRequest struct {
 }
 
 // HighestEpoch returns the newest epoch that the slave has in its log or has promised.
-func (r FollowRequest) HighestEpoch() epochs.Key { return higher(r.Epochs.Last().Key(), r.Promised) }
+func (r FollowRequest) HighestEpoch() epochs.Key {
+	return higherEpoch(r.Epochs.Last().Key(), r.Promised)
+}
 
 // FollowAnswer is sent by the upstream. The first one decides what the slave does; later ones report progress or the
 // end of the link.
@@ -119,7 +121,7 @@ type Upstream struct {
 }
 
 // DecideFollow answers a FollowRequest, but does not grant the link. stepDown says that the slave knows of a newer
-// epoch, so this master must save SteppedDown and end its waiting puts before it answers.
+// epoch, so this master must save AfterStepDown and end its waiting puts before it answers.
 func DecideFollow(u Upstream, r FollowRequest) (a FollowAnswer, stepDown bool) {
 	return disabledRules(0).decideFollow(u, r)
 }
@@ -172,13 +174,13 @@ func (w disabledRules) checkEpochs(u Upstream, r FollowRequest) (a FollowAnswer,
 	}
 	master := u.Lineage.Role.Master()
 	if theirs.Number > mine.Number {
-		down = master && theirs.Number > higher(u.Lineage.HighestEpoch(), u.Lineage.Candidate).Number
-		if w.enabled(ruleLowRef) || down && w.enabled(ruleNotWritable) {
+		down = master && theirs.Number > higherEpoch(u.Lineage.HighestEpoch(), u.Lineage.Candidate).Number
+		if w.enabled(ruleStaleEpoch) || down && w.enabled(ruleNotWritable) {
 			return refuse(ReasonStaleEpoch, "the slave has promised epoch %d, this node serves epoch %d: follow the newer master, or promote again",
 				theirs.Number, mine.Number), down, true
 		}
 	}
-	if theirs.Number == mine.Number && theirs.ID != mine.ID && w.enabled(ruleLowRef) && !w.outvoted(u.Lineage.Elected, u.Lineage.Epochs, r.Epochs) {
+	if theirs.Number == mine.Number && theirs.ID != mine.ID && w.enabled(ruleStaleEpoch) && !w.outvoted(u.Lineage.Elected, u.Lineage.Epochs, r.Epochs) {
 		return refuse(ReasonEpochConflict, "the slave knows another epoch %d: %s", mine.Number, RemedyEpochConflict), down, true
 	}
 	if master && !down && !u.Writable && w.enabled(ruleNotWritable) {
@@ -214,7 +216,7 @@ func (w disabledRules) resumeOffset(u Upstream, r FollowRequest) FollowAnswer {
 
 // merelyAhead reports whether a slave's log extends the log of its upstream, which has not reached a newer epoch.
 func (w disabledRules) merelyAhead(m divergence, up epochs.History, upEnd int64, own epochs.History, end int64) bool {
-	return m.at < end && m.at == upEnd && !Less(w.rank(own, end), w.rank(up, upEnd))
+	return m.at < end && m.at == upEnd && !RanksBelow(w.rank(own, end), w.rank(up, upEnd))
 }
 
 // divergence is the offset from which two logs differ. With needsChecksums, at is only an upper bound.

@@ -203,7 +203,7 @@ func TestCopyIgnoresEmptyEpochs(t *testing.T) {
 	u := testUpstream()
 	slaveOf(&u)
 	own := Lineage{Role: RoleSyncMaster, Epochs: append(slices.Clone(u.Lineage.Epochs), entryOf(3, 900, 3)), Promised: keyOf(3, 3), Candidate: keyOf(4, 4)}
-	l := CopyLineage(own, 800)
+	l := LineageForCopying(own, 800)
 	a, down := DecideFollow(u, FollowRequest{NodeID: 2, Epochs: l.Epochs, Promised: l.Promised, First: 200, End: 800, FileSize: testSize})
 	if a.Action != ActionStream || down {
 		t.Fatalf("%+v", a)

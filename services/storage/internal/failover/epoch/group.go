@@ -100,7 +100,7 @@ func (e *Elector) allFollow(s LocalState) bool {
 // agreedQuorum reports whether the nodes that have this node's agreed members are a quorum by themselves. A peer that
 // has ended the agreement may have promised a master with other members, whose slaves this node does not count.
 func (w disabledRules) agreedQuorum(s LeadState) bool {
-	s.Lineage.Required = s.required()
+	s.Lineage.Required = s.groupAcks()
 	s.Peers = slices.DeleteFunc(slices.Clone(s.Peers), func(h PeerState) bool {
 		return !h.Ballot.Agreed || !sameMembers(h.Ballot.Members, s.Lineage.Group.Members)
 	})

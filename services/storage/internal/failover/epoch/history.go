@@ -13,8 +13,8 @@ var ErrBadHistory = errdefs.New(errdefs.InvalidArgument, "BAD_EPOCH_LIST", "the 
 // maxEntries bounds an epoch history: about one change of masters an hour for seven years.
 const maxEntries = 1 << 16
 
-// higher returns the key with the higher number, or a if the numbers are equal.
-func higher(a, b epochs.Key) epochs.Key {
+// higherEpoch returns the key with the higher number, or a if the numbers are equal.
+func higherEpoch(a, b epochs.Key) epochs.Key {
 	if b.Number > a.Number {
 		return b
 	}
@@ -50,8 +50,8 @@ func (w disabledRules) rank(l epochs.History, end int64) Rank {
 	return r
 }
 
-// Less reports whether a ranks below b.
-func Less(a, b Rank) bool {
+// RanksBelow reports whether a ranks below b.
+func RanksBelow(a, b Rank) bool {
 	if a.Epoch != b.Epoch {
 		return a.Epoch < b.Epoch
 	}

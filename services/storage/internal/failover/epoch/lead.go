@@ -92,7 +92,7 @@ func (w disabledRules) decideLead(s LeadState) LeadDecision {
 	if s.Failover && s.Agreed && !s.Promote {
 		return LeadDecision{Action: LeadStepDown} // A restarted master needs votes, like any other candidate.
 	}
-	if d, done := w.overtaken(s); done {
+	if d, done := w.promotionOvertaken(s); done {
 		return d
 	}
 	if w.canResumeEpoch(s) && !s.NeverResume {
@@ -129,12 +129,12 @@ func (s LeadState) leadNow(elected bool) LeadDecision {
 	}
 }
 
-// overtaken ends a promotion when the group has elected another master since it began, or a master has taken more puts.
-// It would copy that master's growing log without end, or depose it long after the operator's command.
-func (w disabledRules) overtaken(s LeadState) (LeadDecision, bool) {
+// promotionOvertaken ends a promotion if the group has elected another master since it began, or a master has taken
+// more puts. The node would copy that master's growing log forever, or depose it long after the operator's command.
+func (w disabledRules) promotionOvertaken(s LeadState) (LeadDecision, bool) {
 	begun := s.Failover && s.Promote && !s.Force && s.Lineage.Role.Master()
 	for _, h := range s.Peers {
-		behind := Less(w.rank(s.Lineage.Epochs, s.End), w.rank(h.Epochs, h.End))
+		behind := RanksBelow(w.rank(s.Lineage.Epochs, s.End), w.rank(h.Epochs, h.End))
 		if k := h.HighestEpoch(); begun && h.WritableMaster && (behind || k.Number >= s.Lineage.Candidate.Number) {
 			return LeadDecision{Action: LeadStepDown, Epoch: k}, true
 		}
@@ -159,7 +159,7 @@ func (w disabledRules) canResumeEpoch(s LeadState) bool {
 	l := s.Lineage
 	unchanged := s.Clean && l.Writable && l.Complete() && len(l.Epochs) > 0 && l.Promised == l.Epochs.Last().Key()
 	replaced := Outranked(l, s.Peers) || HasEpochConflict(l, s.Peers)
-	return unchanged && !replaced && !s.Promote && !s.Failover && w.mayContinue(s)
+	return unchanged && !replaced && !s.Promote && !s.Failover && w.acksAllowResume(s)
 }
 
 // waitForQuorum lets the node wait until enough peers have responded, or have promised once they were asked to.
@@ -176,7 +176,7 @@ func (w disabledRules) waitForQuorum(s LeadState) (LeadDecision, bool) {
 	if d, done := w.waitForNodes(s); done {
 		return d, true
 	}
-	if d, done := w.waitForInformed(s); done {
+	if d, done := w.waitForLoweredAcks(s); done {
 		return d, true
 	}
 	return w.waitForMembers(s)
@@ -184,7 +184,7 @@ func (w disabledRules) waitForQuorum(s LeadState) (LeadDecision, bool) {
 
 // waitForPair lets a node wait for all others where a master confirms alone, or may have done so.
 func (w disabledRules) waitForPair(s LeadState) (LeadDecision, bool) {
-	witnessed := s.Failover && s.N == 2 || s.required().Witness != 0 && w.enabled(ruleBothNodes)
+	witnessed := s.Failover && s.N == 2 || s.groupAcks().Witness != 0 && w.enabled(ruleBothNodes)
 	if !witnessed || s.Force || s.countNodes() >= s.N {
 		return LeadDecision{}, false
 	}
@@ -223,7 +223,8 @@ func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 	own := w.rank(s.Lineage.Epochs, s.End)
 	best, from := own, -1
 	for i, h := range s.Peers {
-		if r := w.rank(h.Epochs, h.End); Less(best, r) && (s.Promote || w.enabled(ruleStartOrder) || w.sameLastEpoch(s, h)) {
+		r := w.rank(h.Epochs, h.End)
+		if RanksBelow(best, r) && (s.Promote || w.enabled(ruleStartOrder) || w.sameLastEpoch(s, h)) {
 			best, from = r, i
 		}
 	}
@@ -247,11 +248,11 @@ func (w disabledRules) compareLogs(s LeadState) (LeadDecision, bool) {
 	if s.Failover {
 		return LeadDecision{Action: LeadStepDown, Epoch: h.HighestEpoch()}, true // the group may need it as a slave
 	}
-	return Diverges(h.NodeID), true
+	return WaitOnDivergence(h.NodeID), true
 }
 
-// Diverges is the decision of a starting master whose log is no prefix of a better-ranked one.
-func Diverges(nodeID int64) LeadDecision {
+// WaitOnDivergence is the decision of a starting master whose log is no prefix of a better-ranked one.
+func WaitOnDivergence(nodeID int64) LeadDecision {
 	return LeadDecision{
 		Action: LeadWait, Reason: ReasonLogDiverges,
 		Remedy: fmt.Sprintf("promote node %d, whose log ranks above this one and does not extend it. Only where this log is the one to keep: "+
@@ -300,8 +301,8 @@ func (w disabledRules) waitForNodes(s LeadState) (LeadDecision, bool) {
 		complete++
 	}
 	required := s.Required
-	if w.enabled(ruleLeast) {
-		required = s.required().Min
+	if w.enabled(ruleMinAcks) {
+		required = s.groupAcks().Min
 	}
 	need := max(1, s.N-required)
 	switch {
@@ -339,7 +340,7 @@ func (w disabledRules) nextEpoch(s LeadState) epochs.Key {
 	c := s.Lineage.Candidate
 	top := max(s.Lineage.HighestEpoch().Number, c.Number, s.WitnessEpoch, s.EpochFloor)
 	for _, h := range s.Peers {
-		if w.enabled(ruleMaxE) {
+		if w.enabled(ruleNewNumber) {
 			top = max(top, h.HighestEpoch().Number)
 		}
 	}

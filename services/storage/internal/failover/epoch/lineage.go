@@ -69,7 +69,7 @@ type Lineage struct {
 }
 
 // HighestEpoch returns the newest epoch that the node has in its log or has promised.
-func (l Lineage) HighestEpoch() epochs.Key { return higher(l.Epochs.Last().Key(), l.Promised) }
+func (l Lineage) HighestEpoch() epochs.Key { return higherEpoch(l.Epochs.Last().Key(), l.Promised) }
 
 // Complete reports whether the node still has everything that it ever confirmed.
 func (l Lineage) Complete() bool { return disabledRules(0).complete(l) }
@@ -197,9 +197,9 @@ func (w disabledRules) afterEpochStart(l Lineage, end int64, d LeadDecision, r R
 	return l
 }
 
-// SteppedDown returns the lineage of a node that is a slave from now on. It ends a candidacy: no other node could have
-// begun that epoch.
-func SteppedDown(l Lineage) Lineage {
+// AfterStepDown returns the lineage of a node that is a slave from now on. It ends a candidacy: no other node could
+// have begun that epoch.
+func AfterStepDown(l Lineage) Lineage {
 	l.Role, l.Writable, l.Candidate = RoleSlave, false, epochs.Key{}
 	return l
 }
@@ -210,8 +210,8 @@ func AfterLogReset(l Lineage) Lineage {
 	return l
 }
 
-// CaughtUp returns the lineage of a slave that holds, on its disk, all that a writable master had when it followed.
-func CaughtUp(l Lineage, end int64, required int) Lineage {
+// AfterCatchUp returns the lineage of a slave that holds, on its disk, all that a writable master had when it followed.
+func AfterCatchUp(l Lineage, end int64, required int) Lineage {
 	l.Empty, l.Unclean, l.DurableEnd = false, false, end
 	return l.withDefaultAcks(required)
 }

@@ -40,7 +40,7 @@ func (r WitnessRecord) isUpToDate(h PeerState) bool {
 func (s LeadState) hasAllConfirmed() bool {
 	logs := slices.DeleteFunc(s.nodeStates(), func(h PeerState) bool { return s.Asked.Number > 0 && !h.Accepted })
 	complete := slices.DeleteFunc(slices.Clone(logs), func(h PeerState) bool { return !h.Complete })
-	switch r := s.required(); {
+	switch r := s.groupAcks(); {
 	// The logs were restored from a backup.
 	case !slices.ContainsFunc(logs, func(h PeerState) bool { return h.End >= s.Record.SharedEnd }):
 		return false
@@ -89,7 +89,7 @@ const remedyMissingLog = ". If its log is lost for good, `tandemctl promote NODE
 
 // missingInPair says why a pair with a witness waits for the log of h, or returns "".
 func (s LeadState) missingInPair(h PeerState, others []PeerState) string {
-	if s.N != 2 || s.required().Witness == 0 {
+	if s.N != 2 || s.groupAcks().Witness == 0 {
 		return ""
 	}
 	state := "is now empty"
@@ -124,7 +124,7 @@ func (s LeadState) missingBytes(h PeerState, logs []PeerState) string {
 	// After a crash DurableEnd lags behind what an async master has confirmed, so no log is sure to replace its own.
 	unsure := starts && !s.Sync && !s.Clean && s.End <= s.First
 	had := disabledRules(0).rank(h.Epochs.Below(h.DurableEnd), h.DurableEnd)
-	replaced := slices.ContainsFunc(logs, func(o PeerState) bool { return !Less(o.rank(), had) })
+	replaced := slices.ContainsFunc(logs, func(o PeerState) bool { return !RanksBelow(o.rank(), had) })
 	if replaced && !unsure || s.hasAllConfirmed() && !starts {
 		return ""
 	}
@@ -136,8 +136,8 @@ func (s LeadState) missingBytes(h PeerState, logs []PeerState) string {
 	return why
 }
 
-// missingLog returns a remedy if the last heartbeats show that the group waits for a missing log, or else "".
-func (e *Elector) missingLog(s LocalState) string {
+// missingLogRemedy returns a remedy if the last heartbeats show that the group waits for a missing log, or else "".
+func (e *Elector) missingLogRemedy(s LocalState) string {
 	if s.Writable || !s.Lineage.asPeerState(s.End).lacksLog() && !slices.ContainsFunc(e.peers, peerContact.lacksLog) {
 		return ""
 	}
@@ -149,4 +149,6 @@ func (e *Elector) missingLog(s LocalState) string {
 
 // onlyCopyLost reports whether a pair waits for a missing log. Its nodes then neither vote nor are candidates. In a
 // larger group a candidate may reach nodes that a voter does not.
-func (e *Elector) onlyCopyLost(s LocalState) bool { return len(e.peers) == 1 && e.missingLog(s) != "" }
+func (e *Elector) onlyCopyLost(s LocalState) bool {
+	return len(e.peers) == 1 && e.missingLogRemedy(s) != ""
+}

@@ -27,7 +27,7 @@ type witnessContact struct {
 // ObserveWitness takes the answer of the witness to a request that was sent at sent.
 func (e *Elector) ObserveWitness(s LocalState, sent time.Time, a WitnessAnswer) {
 	if !a.Record.Valid() || epochOutOfRange(a.Record.Epoch.Number, HighestKnownEpoch(s.Lineage, nil)) {
-		e.MissedWitness(ReasonNoWitness, "its record contradicts itself: start the witness on an empty folder")
+		e.OnWitnessFailure(ReasonNoWitness, "its record contradicts itself: start the witness on an empty folder")
 		return
 	}
 	e.recordResponse(s)
@@ -40,15 +40,15 @@ func (e *Elector) ObserveWitness(s LocalState, sent time.Time, a WitnessAnswer) 
 	e.witness = witnessContact{WitnessAnswer: a, at: latest(sent, e.witness.at), arrived: s.Now}
 }
 
-// MissedWitness records why a request to the witness has failed.
-func (e *Elector) MissedWitness(reason, remedy string) {
+// OnWitnessFailure records why a request to the witness has failed.
+func (e *Elector) OnWitnessFailure(reason, remedy string) {
 	e.witness.reason, e.witness.remedy = reason, remedy
 }
 
 func (e *Elector) witnessResponds(s LocalState) bool { return s.within(e.Round(), e.witness.at) }
 
-// record returns the witness's last known record if this node has saved its id, or else the zero value.
-func (e *Elector) record(s LocalState) WitnessRecord {
+// witnessRecord returns the witness's last known record if this node has saved its id, or else the zero value.
+func (e *Elector) witnessRecord(s LocalState) WitnessRecord {
 	if r := e.witness.Record; r.ID == s.Lineage.Required.Witness || !e.rules.enabled(ruleOwnRecord) {
 		return r
 	}
@@ -64,7 +64,7 @@ func (e *Elector) witnessFault(s LocalState) string {
 		return e.witness.reason
 	case !e.witnessResponds(s):
 		return ReasonNoWitness
-	case len(e.record(s).Nodes) == 0:
+	case len(e.witnessRecord(s).Nodes) == 0:
 		return ReasonWitnessNew
 	}
 	return ""
@@ -73,12 +73,12 @@ func (e *Elector) witnessFault(s LocalState) string {
 // usesWitness reports whether the node may act on the answers of its witness. A node that has promised a master with
 // other members may not: that master's puts can be confirmed by other nodes.
 func (e *Elector) usesWitness(s LocalState) bool {
-	return e.record(s).ID != 0 && (e.MembersAgreed(s) || !e.rules.enabled(ruleAgreedPair))
+	return e.witnessRecord(s).ID != 0 && (e.MembersAgreed(s) || !e.rules.enabled(ruleAgreedPair))
 }
 
 // witnessElects reports whether the witness has elected this node for the epoch asked, or would now for the zero key.
 func (e *Elector) witnessElects(s LocalState, asked epochs.Key) bool {
-	r := e.record(s)
+	r := e.witnessRecord(s)
 	switch {
 	case !e.usesWitness(s), !e.rules.complete(s.Lineage):
 		return false
@@ -92,9 +92,9 @@ func (e *Elector) witnessElects(s LocalState, asked epochs.Key) bool {
 
 // WithWitnessVote adds the witness's vote and record to state.
 func (e *Elector) WithWitnessVote(s LocalState, state LeadState) LeadState {
-	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.Asked), e.record(s).Epoch.Number
+	state.WitnessElects, state.WitnessEpoch = e.witnessElects(s, state.Asked), e.witnessRecord(s).Epoch.Number
 	state.NodeID, state.WitnessSilent = e.NodeID, e.Witness != "" && !e.witnessResponds(s)
-	if r := e.witness.Record; r.ID == state.required().Witness { // An empty node learns the record's id from its peer.
+	if r := e.witness.Record; r.ID == state.groupAcks().Witness { // An empty node learns the record's id from its peer.
 		state.Record = r
 	}
 	return state
@@ -115,14 +115,14 @@ func (e *Elector) readRequest(s LocalState) WitnessRequest {
 	return WitnessRequest{
 		NodeID: e.NodeID, Serves: e.serves(s) && e.witnessResponds(s), Timeout: e.Timeout,
 		MasterDead: !s.Writable && !e.masterDied(s).IsZero(),
-		Record:     WitnessRecord{ID: e.record(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last().Key()},
+		Record:     WitnessRecord{ID: e.witnessRecord(s).ID, First: l.Epochs.First(), Epoch: l.Epochs.Last().Key()},
 	}
 }
 
 // WitnessOutranks reports whether the witness has saved another epoch in place of this master's epoch. The master
 // could never go on alone, and steps down.
 func (e *Elector) WitnessOutranks(s LocalState) bool {
-	saved, own := e.record(s).Epoch, s.Lineage.Epochs.Last().Key()
+	saved, own := e.witnessRecord(s).Epoch, s.Lineage.Epochs.Last().Key()
 	return s.Writable && saved.Number >= own.Number && saved != own
 }
 
@@ -140,7 +140,7 @@ type PairStatus struct {
 // PairStatus returns the zero value without a witness.
 func (e *Elector) PairStatus(s LocalState) PairStatus {
 	reason := e.witnessFault(s)
-	return PairStatus{reason, e.witnessRemedy(reason), e.record(s).Nodes, e.Alone(s), e.witness.Machine}
+	return PairStatus{reason, e.witnessRemedy(reason), e.witnessRecord(s).Nodes, e.Alone(s), e.witness.Machine}
 }
 
 // witnessRemedy returns what to do about a reason of witnessFault, which may be a peer's.

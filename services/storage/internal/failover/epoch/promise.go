@@ -82,7 +82,7 @@ type PeerState struct {
 }
 
 // HighestEpoch returns the newest epoch that the peer has in its log or has promised.
-func (h PeerState) HighestEpoch() epochs.Key { return higher(h.Epochs.Last().Key(), h.Promised) }
+func (h PeerState) HighestEpoch() epochs.Key { return higherEpoch(h.Epochs.Last().Key(), h.Promised) }
 
 // Check returns ErrBadHistory when the epochs contradict themselves or are beyond all bounds.
 func (h PeerState) Check() error {
@@ -124,7 +124,7 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 	if d.TooFar = epochOutOfRange(p.Number, HighestKnownEpoch(l, peers)); d.TooFar {
 		return d
 	}
-	if w.enabled(rulePromise) && w.enabled(ruleMaxE) {
+	if w.enabled(rulePromise) && w.enabled(ruleNewNumber) {
 		if l.Promised == p && l.Role == RoleSlave {
 			d.Accepted, d.DropLinks = true, l.Epochs.Last().Key() != p
 			return d
@@ -136,7 +136,7 @@ func (w disabledRules) decidePromise(l Lineage, r PromiseRequest, peers []PeerSt
 	}
 	d.Accepted, d.Changed, d.StepDown = true, true, l.Role.Master()
 	if d.StepDown {
-		d.Next = SteppedDown(d.Next)
+		d.Next = AfterStepDown(d.Next)
 	}
 	if w.enabled(rulePromise) {
 		d.Next.Promised, d.Next.Candidate = p, epochs.Key{}
@@ -189,7 +189,7 @@ func (w disabledRules) decideFollowWithoutPromise(l Lineage, peers []PeerState, 
 		return d
 	}
 	for _, h := range peers {
-		d.Next.Promised = higher(d.Next.Promised, h.HighestEpoch())
+		d.Next.Promised = higherEpoch(d.Next.Promised, h.HighestEpoch())
 	}
 	d.Changed = d.Next.Promised != l.Promised
 	return d

@@ -116,7 +116,7 @@ func (e *Elector) takeoverObstacle(s LocalState) string {
 		return ReasonNotComplete
 	case e.Witness == "":
 		return ReasonNoQuorum
-	case e.witnessFault(s) != "" || slices.Contains(e.record(s).Nodes, e.NodeID):
+	case e.witnessFault(s) != "" || slices.Contains(e.witnessRecord(s).Nodes, e.NodeID):
 		return e.witnessFault(s)
 	}
 	return ReasonOneCopy
@@ -152,7 +152,7 @@ func (e *Elector) absent(s LocalState, peer int) bool {
 
 // Readiness says whether the group would survive the loss of its master, and if not, why.
 func (e *Elector) Readiness(s LocalState) Readiness {
-	r := Readiness{Obstacle: e.takeoverObstacle(s), Candidate: e.candidacy(s)}
+	r := Readiness{Obstacle: e.takeoverObstacle(s), Candidate: e.candidateEpoch(s)}
 	served := latest(e.started, e.servedAt, e.lastServed(s, None))
 	for i := range e.peers {
 		served = latest(served, e.peers[i].servedAt)
@@ -186,7 +186,7 @@ func (e *Elector) Readiness(s LocalState) Readiness {
 	switch {
 	case e.Alone(s), e.onlyCopyLost(s):
 		r.GroupReason = ReasonOneCopy
-	case e.missingLog(s) != "":
+	case e.missingLogRemedy(s) != "":
 		r.GroupReason = ReasonLogLost
 	case len(obstacles) < len(e.peers)+1-e.Required: // the others may not have noticed yet
 		r.GroupReason = ReasonNoQuorum
@@ -248,8 +248,8 @@ func (e *Elector) remedy(s LocalState, reason string) string {
 	}
 	parts := []string{e.witnessRemedy(reason)}
 	switch {
-	case e.missingLog(s) != "":
-		parts[0] = e.missingLog(s)
+	case e.missingLogRemedy(s) != "":
+		parts[0] = e.missingLogRemedy(s)
 	case e.Witness != "":
 		parts[0] = e.pairRemedy(s, reason)
 	}

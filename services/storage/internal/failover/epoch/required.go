@@ -54,8 +54,8 @@ func (r RequiredAcks) WithUpstream(o RequiredAcks, master bool) RequiredAcks {
 	return r.merge(o)
 }
 
-// required merges the RequiredAcks of the node and of the peers that have responded.
-func (s LeadState) required() RequiredAcks {
+// groupAcks merges the RequiredAcks of the node and of the peers that have responded.
+func (s LeadState) groupAcks() RequiredAcks {
 	r := s.Lineage.Required
 	for _, h := range s.Peers {
 		r = r.merge(h.GroupAcks)
@@ -63,15 +63,15 @@ func (s LeadState) required() RequiredAcks {
 	return r.merge(RequiredAcks{Min: s.Required, Max: s.Required})
 }
 
-// mayContinue reports whether a master may confirm puts in its old epoch by its ha.required. Where another node assumes
-// a higher value, that node could become master without what this one confirms.
-func (w disabledRules) mayContinue(s LeadState) bool {
+// acksAllowResume reports whether a master may confirm puts in its old epoch by its ha.required. Where another node
+// assumes a higher value, that node could become master without what this one confirms.
+func (w disabledRules) acksAllowResume(s LeadState) bool {
 	return !s.Sync || s.N == 1 || s.Required >= s.Lineage.Required.Max || !w.enabled(ruleLowered)
 }
 
 // newRequiredAcks returns the RequiredAcks of a new master. After a forced promotion no other node counts.
 func (s LeadState) newRequiredAcks() RequiredAcks {
-	r := s.required()
+	r := s.groupAcks()
 	if s.Force || s.N == 1 {
 		r.Max = max(r.Min, s.Required)
 		if !s.Failover {
@@ -81,11 +81,11 @@ func (s LeadState) newRequiredAcks() RequiredAcks {
 	return r
 }
 
-// waitForInformed makes a master whose ha.required is lower than the group's value wait until so many nodes know the
+// waitForLoweredAcks makes a master whose ha.required is lower than the group's value wait until so many nodes know the
 // lower value that the others are too few to become master by the higher one. A node that is not complete has to follow
 // a master first, and learns the value then.
-func (w disabledRules) waitForInformed(s LeadState) (LeadDecision, bool) {
-	most := min(s.required().Max, s.N-1)
+func (w disabledRules) waitForLoweredAcks(s LeadState) (LeadDecision, bool) {
+	most := min(s.groupAcks().Max, s.N-1)
 	if !s.Sync || s.Force || s.N == 1 || s.Required >= most || !w.enabled(ruleInformed) {
 		return LeadDecision{}, false
 	}
@@ -134,7 +134,7 @@ func (w disabledRules) afterPeerPoll(l Lineage, required, n int, peers []PeerSta
 	case l.Role != RoleSyncMaster || informed < n:
 	case r.Max < required:
 		l.Required.Max = required
-	case r.Min < required && (everywhere || !w.enabled(ruleEverywhere)) && (most >= required || !w.enabled(ruleMostFirst)):
+	case r.Min < required && (everywhere || !w.enabled(ruleEverywhere)) && (most >= required || !w.enabled(ruleMaxFirst)):
 		l.Required.Min = required
 	case r.Max > required && least <= required:
 		l.Required.Max = required

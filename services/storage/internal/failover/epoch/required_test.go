@@ -159,7 +159,7 @@ func TestRequiredOfAnOlderLineage(t *testing.T) {
 	if l = AfterBoot(l, Boot{Clean: true, Restored: true, Required: 2}); l.Required != (RequiredAcks{}) {
 		t.Errorf("an older copy of the lineage: %v", l.Required)
 	}
-	if l = CaughtUp(l, 0, 2); l.Required != (RequiredAcks{2, 2, 0}) {
+	if l = AfterCatchUp(l, 0, 2); l.Required != (RequiredAcks{2, 2, 0}) {
 		t.Errorf("after following a master of release 1: %v", l.Required)
 	}
 }

@@ -12,7 +12,7 @@ func (c *soloState) recordSharedEnd(s LocalState, end int64) {
 // a shorter log, which was restored or forced on the pair.
 func (e *Elector) initialSharedEnd(s LocalState) int64 {
 	followed := min(s.UpstreamReadable, s.End)
-	if shared := e.record(s).SharedEnd; shared <= s.End {
+	if shared := e.witnessRecord(s).SharedEnd; shared <= s.End {
 		return max(shared, followed)
 	}
 	return followed

@@ -6,7 +6,7 @@ type rule uint64
 
 const (
 	rulePromise     rule = 1 << iota // a peer that responds has promised, and follows nothing lower
-	ruleLowRef                       // an upstream refuses a slave that has promised a higher epoch
+	ruleStaleEpoch                   // an upstream refuses a slave that has promised a higher epoch
 	ruleReached                      // logs rank by the highest epoch whose start they have reached
 	ruleQuorum                       // a promotion needs responses of N - required complete nodes
 	ruleComplete                     // nodes that may lack something do not count
@@ -15,28 +15,28 @@ const (
 	ruleChainAhead                   // a slave never truncates a node that is merely ahead of it
 	ruleOwnStart                     // reports below the start of the local epoch confirm nothing
 	ruleFlushed                      // Readable never passes Flushed with sync flush
-	ruleDropNew                      // a new epoch closes the links
+	ruleDropLinks                    // a new epoch closes the links
 	ruleDropEmpty                    // a new epoch drops every entry at or past the end
 	ruleKeep                         // bytes that do not fit into rollback/ are not truncated
-	ruleMaxE                         // a new number is above every peer's numbers
+	ruleNewNumber                    // a new number is above every peer's numbers
 	ruleStartQuorum                  // a starting master needs the quorum as well
 	ruleEmpty                        // a node that has forgotten its promises polls its peers and promises first
 	ruleEndPuts                      // a step-down ends the waiting puts
-	ruleLeast                        // a quorum counts by the lowest ha.required that messages were confirmed by
+	ruleMinAcks                      // a quorum counts by the lowest ha.required that messages were confirmed by
 	ruleLowered                      // a lower ha.required needs a new epoch
 	ruleInformed                     // the nodes that do not know of a lower ha.required must be too few for a quorum
 	ruleEverywhere                   // a higher ha.required counts only when all nodes have the earlier messages
-	ruleMostFirst                    // all nodes learn of a higher ha.required before a quorum relies on it
+	ruleMaxFirst                     // all nodes learn of a higher ha.required before a quorum relies on it
 	ruleElected                      // of two epochs with one number, nodes follow the one that a majority has promised
 
 	// Rules of automatic failover. Without most of them no data is lost, but a master is replaced needlessly or late.
 
 	rulePrevote     // a candidate first has the votes of a quorum
 	ruleSticky      // a peer promises an automatic candidate only if it votes for it
-	rulePatience    // a node that has promised, or is a candidate, votes for no other for a while
+	ruleOneVote     // a node that has promised, or is a candidate, votes for no other for a while
 	ruleYield       // a node still votes for a candidate that comes earlier in the order
 	ruleAwake       // after a start, a pause or an isolation, a node waits a timeout before it votes
-	ruleAble        // a master that cannot serve says so, and counts as silent
+	ruleCannotServe // a master that cannot serve says so, and counts as silent
 	ruleFutile      // a master is not replaced while no other master would have enough slaves
 	ruleOrder       // the node with the best log is the first candidate
 	ruleCopy        // a candidate takes the best log of those who promised
@@ -70,7 +70,7 @@ const (
 	ruleBothKnow     // a master fills a record only after the slave has saved its id
 	ruleAgreedPair   // a node whose members are not agreed does without the witness
 	ruleBothNodes    // if a master may have been alone, all nodes must vote, also without ha.witness
-	ruleLeaves       // a master goes on alone at once when its slave announces its stop
+	ruleSlaveStops   // a master goes on alone at once when its slave announces its stop
 )
 
 // disabledRules is a set of rules. Production code uses the zero value: every rule is enabled.

@@ -40,7 +40,7 @@ func ruleCases() []ruleCase {
 			"STARTQUORUM", ruleStartQuorum, "P2", conf(1, false, 7),
 			"promote 2 6; cut 1 0; power 0; cut 0 2; follow 1 2; catchup 1 1 2; boot 0 2 3; put 0; put 2", 400000,
 		},
-		{"DROPNEW", ruleDropNew, "P2", conf(1, true, 0), "promote 0 3; put 0 2; catchup 2 1; power 0", 25000},
+		{"DROPNEW", ruleDropLinks, "P2", conf(1, true, 0), "promote 0 3; put 0 2; catchup 2 1; power 0", 25000},
 		{"DROPEMPTY", ruleDropEmpty, "P5", conf(1, false, 0), "put 0; promote 0 7; put 0; promote 0 5; power 0", 25000},
 		{"RFLUSH", ruleFlushed, "P3", conf(1, true, 5), "put 0; catchup 1 1; power 0; cut 0 1; boot 0", 200000},
 		{
@@ -48,13 +48,13 @@ func ruleCases() []ruleCase {
 			"put 0; catchup 1; checkpoint 1; power 1; power 0; restart 0; restart 1; promote 1 7; follow 0 1; ack 0; put 1; crash 1; restart 1; power 1", 0,
 		},
 		{"EMPTY", ruleEmpty, "P2", conf(1, false, 4), "put 0; catchup 1; wipe 1; restart 1; promote 2 6", 250000},
-		{"LOWREF", ruleLowRef, "P2", small, "promote 1 6; put 0; put 0; settle; put 1; settle 2 2; power 1 1; follow 2", 0},
+		{"LOWREF", ruleStaleEpoch, "P2", small, "promote 1 6; put 0; put 0; settle; put 1; settle 2 2; power 1 1; follow 2", 0},
 		{"PUTREC", ruleEndPuts, "P2", conf(2, false, 0), "put 0; promote 2 4; settle; put 2; deliver 0; promote 0 1", 250000},
 		{
-			"MAXE", ruleMaxE, "P2", conf(1, false, 3),
+			"MAXE", ruleNewNumber, "P2", conf(1, false, 3),
 			"promote 1 6; put 1; put 1; promote 0 5; follow 2 0; sync 1; catchup 2 1 2; put 0; sync 1; power 1 2", 0,
 		},
-		{"LEAST", ruleLeast, "P2", group(3, 1), "put 0; catchup 1; required 2 1; crash 0; crash 1; promote 2 4", 10000},
+		{"LEAST", ruleMinAcks, "P2", group(3, 1), "put 0; catchup 1; required 2 1; crash 0; crash 1; promote 2 4", 10000},
 		{
 			"LOWERED", ruleLowered, "P2", group(3, 2),
 			"cut 0 2; required 0 0; follow 1 0; ack 1; put 0; catchup 1; crash 0; crash 1; promote 2 4", 10000,
@@ -68,7 +68,7 @@ func ruleCases() []ruleCase {
 			"put 0; catchup 1; required 2 1; required 0 1; follow 1 0; follow 2 0; ack 1; agree 0 2; crash 0; crash 1; promote 2 4", 0,
 		},
 		{
-			"MOSTFIRST", ruleMostFirst, "P2", group(3, 1),
+			"MOSTFIRST", ruleMaxFirst, "P2", group(3, 1),
 			"required 0 1; join 1; join 2; agree 0; agree 0; crash 0; promote 1 6; join 2; put 1; catchup 2; crash 1; crash 2; restart 0; promote 0 1", 0,
 		},
 		{"ELECTED", ruleElected, "P5", group(5, 2), "promote 1 11 2; crash 1; promote 2 28", 10000},

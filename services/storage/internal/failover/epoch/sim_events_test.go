@@ -363,7 +363,7 @@ func (s *simState) oneMaster() (m int, again bool) {
 func (s *simState) best() (best int) {
 	rank := func(i int) Rank { return s.w.rank(s.n[i].lin.Epochs, s.n[i].end) }
 	for i := range s.n {
-		if Less(rank(best), rank(i)) {
+		if RanksBelow(rank(best), rank(i)) {
 			best = i
 		}
 	}

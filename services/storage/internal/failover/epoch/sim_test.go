@@ -190,7 +190,7 @@ func (s *simState) down(i int) {
 // stepDown is mastership's: durable first, then the links, the waiting puts.
 func (s *simState) stepDown(i int) {
 	n := &s.n[i]
-	n.lin, n.writable = SteppedDown(n.lin), false
+	n.lin, n.writable = AfterStepDown(n.lin), false
 	if s.w.enabled(ruleEndPuts) { // else a put waits on, for the marks of whatever epoch
 		n.acks.Shut(errSim)
 	}
@@ -330,7 +330,7 @@ func (s *simState) leadNow(m int, d LeadDecision) {
 	s.newLog = s.newLog || len(n.lin.Epochs) == 0
 	n.lin = s.w.afterEpochStart(n.lin, n.end, d, RoleSyncMaster)
 	n.lin.DurableEnd = n.synced
-	if s.w.enabled(ruleDropNew) {
+	if s.w.enabled(ruleDropLinks) {
 		s.dropSlaves(m)
 	}
 	s.unlink(m)
@@ -342,7 +342,7 @@ func (s *simState) leadNow(m int, d LeadDecision) {
 // copyLog follows b as a starting master does, to its end or until it is interrupted; the list is saved before.
 func (s *simState) copyLog(m, b int) bool {
 	n, p := &s.n[m], &s.n[b]
-	l := CopyLineage(n.lin, n.end)
+	l := LineageForCopying(n.lin, n.end)
 	r := s.request(m, l)
 	a, _ := s.w.decideFollow(s.upstream(b), r)
 	plan := s.w.decideAnswer(SlaveState{Lineage: n.lin, First: n.first, End: n.end, FileSize: 1 << 20, Copying: true}, a)
@@ -480,7 +480,7 @@ func (s *simState) stopped(i, stop int) {
 func (s *simState) caughtUp(i int) {
 	if n := &s.n[i]; n.want >= 0 && n.end >= n.want && !n.lin.Complete() {
 		n.synced = n.end
-		n.lin = CaughtUp(n.lin, n.end, n.required)
+		n.lin = AfterCatchUp(n.lin, n.end, n.required)
 	}
 }
 

@@ -48,14 +48,14 @@ func (s Site) Outdates(l epochs.History) bool {
 // Fences reports whether a node with this log must not serve consumers.
 func (s Site) Fences(l epochs.History) bool { return s.Elsewhere && s.Outdates(l) }
 
-// Copies reports whether a node follows the other site. An empty node among fenced ones does not: if their fence were
-// lifted, its copy would outrank their logs.
-func (s Site) Copies(l epochs.History, standby bool) bool {
+// FollowsOtherSite reports whether a node copies the other site. An empty node among fenced ones does not: if their
+// fence were lifted, its copy would outrank their logs.
+func (s Site) FollowsOtherSite(l epochs.History, standby bool) bool {
 	return s.Elsewhere && (s.Joined || !s.Outdates(l) || standby && len(l) == 0)
 }
 
-// Unused reports whether a planned switch has given the generation to this site, and the node has not acted on that.
-func (s Site) Unused(l Lineage) bool {
+// IsSwitchPending reports whether a planned switch has given this site the generation, which the node has not used.
+func (s Site) IsSwitchPending(l Lineage) bool {
 	return !s.Elsewhere && s.Joined && !l.Role.Master() && s.Outdates(l.Epochs)
 }
 
@@ -65,9 +65,9 @@ func (s Site) Next(l Lineage, joined bool) Site {
 	return Site{Generation: last + 1, Elsewhere: !s.Elsewhere, Joined: joined}
 }
 
-// Learn returns what a node whose log ends at end knows after a report. A node without a history cannot tell by the log
-// whether the sender is of its group, so it believes only a sender that its configuration lists.
-func (s Site) Learn(l Lineage, end int64, n SiteReport, listed bool) Site {
+// AfterReport returns the Site of a node whose log ends at end after a report. A node without a history cannot tell by
+// the log whether the sender is of its group, so it believes only a sender that its configuration lists.
+func (s Site) AfterReport(l Lineage, end int64, n SiteReport, listed bool) Site {
 	said, blank := n.Site, len(l.Epochs) == 0
 	said.Elsewhere = n.Elsewhere != n.CrossSite
 	sameLog := !blank && n.LogID == l.Epochs.First().ID

@@ -25,7 +25,7 @@ func TestWhoseNoteOfTheSitesCounts(t *testing.T) {
 		"an emptied owner":        {Lineage{}, 0, SiteReport{Site: fenced, LogID: 8, CrossSite: true}, true, Site{}, Site{}},
 		"beyond all bounds":       {own, 9, SiteReport{Site: Site{Generation: 1 << 50}, LogID: 7}, true, Site{}, Site{}},
 	} {
-		if got := c.know.Learn(c.lineage, c.end, c.note, c.listed); got != c.want {
+		if got := c.know.AfterReport(c.lineage, c.end, c.note, c.listed); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 const (
 	// savesPerStep is how many disk writes a step may need, as a node may first end a candidacy or flush its log.
 	savesPerStep = 3
-	// saveMemory is for how many timeouts a slow save is remembered.
-	saveMemory = 20
+	// slowSaveTimeouts is for how many timeouts a slow save is remembered.
+	slowSaveTimeouts = 20
 )
 
 // slowSave is the slowest recent save of a node's lineage.
@@ -31,7 +31,7 @@ func (e *Elector) ObserveSaveTime(s LocalState, took time.Duration) {
 }
 
 func (e *Elector) saveTime(s LocalState) time.Duration {
-	if !s.within(saveMemory*e.Timeout, e.slowestSave.at) {
+	if !s.within(slowSaveTimeouts*e.Timeout, e.slowestSave.at) {
 		return 0
 	}
 	return e.slowestSave.took
@@ -48,8 +48,8 @@ func (e *Elector) slowDiskDelay(s LocalState, id int64) (most time.Duration) {
 	return savesPerStep * min(most, savesPerStep*e.StallTimeout)
 }
 
-// promiseDue returns the time from which this node counts the silence of the candidate that has its promise.
-func (e *Elector) promiseDue(s LocalState) time.Time {
+// candidateWaitStart returns the time from which this node counts the silence of the candidate that has its promise.
+func (e *Elector) candidateWaitStart(s LocalState) time.Time {
 	if e.promisedAt.IsZero() || e.promisedTo == None {
 		return e.promisedAt
 	}
@@ -65,7 +65,7 @@ func (e *Elector) nextCandidacyEpoch(s LocalState) epochs.Key {
 		return other(h.HighestEpoch()) || h.Ballot.Candidate >= e.lastTried.Number
 	})
 	if e.lastTried.Number > max(s.Lineage.HighestEpoch().Number, s.OutsideEpoch) && !contested &&
-		!other(e.record(s).Epoch) {
+		!other(e.witnessRecord(s).Epoch) {
 		return e.lastTried
 	}
 	return epochs.Key{Number: e.highestEpoch(s) + 1}

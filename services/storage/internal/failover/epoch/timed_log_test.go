@@ -49,7 +49,7 @@ func (n *timedNode) copyFrom(id int64, source *PeerState) {
 func (n *timedNode) connect(u *timedNode, o SlaveState) bool {
 	w, l := n.w, n.lin
 	if o.Copying {
-		l = CopyLineage(l, n.end())
+		l = LineageForCopying(l, n.end())
 	}
 	up := Upstream{NodeID: int64(u.id), Lineage: u.lin, Writable: u.writable, End: u.end(), FileSize: timedFile}
 	for p := u; p.link != None; p = w.nodes[p.link] {
@@ -148,7 +148,7 @@ func (n *timedNode) receive(u *timedNode) {
 	n.readable = max(n.readable, min(u.readable, len(n.log)))
 	n.lin.Required = n.lin.Required.WithUpstream(u.lin.Required, u.writable)
 	if (n.lin.Empty || n.lin.Unclean) && n.want >= 0 && n.end() >= n.want {
-		n.lin, n.synced = CaughtUp(n.lin, n.end(), n.required), len(n.log)
+		n.lin, n.synced = AfterCatchUp(n.lin, n.end(), n.required), len(n.log)
 		n.note("complete")
 	}
 }

@@ -248,7 +248,7 @@ func (n *timedNode) promise(r PromiseRequest) bool {
 }
 
 func (n *timedNode) stepDown() {
-	n.lin, n.writable, n.promoted, n.clean, n.phase = SteppedDown(n.lin), false, false, false, idle
+	n.lin, n.writable, n.promoted, n.clean, n.phase = AfterStepDown(n.lin), false, false, false, idle
 	n.dropLinks()
 	n.note("steps down")
 }
@@ -268,7 +268,7 @@ func (n *timedNode) decide(tick bool) {
 		n.lin.Group, s.Lineage.Group = g, g
 		n.note("members")
 	}
-	if id, changed := n.e.DecideRecord(s); changed && !n.full {
+	if id, changed := n.e.DecideRecordID(s); changed && !n.full {
 		n.lin.Required.Witness, s.Lineage.Required.Witness = id, id
 		n.note("new record")
 	}

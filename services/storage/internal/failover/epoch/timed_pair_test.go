@@ -200,7 +200,7 @@ func TestPairScenesFindMissingRules(t *testing.T) {
 		{"CAUGHTUP", ruleCaughtUp, "master lost as the slave returns", "P2"},
 		{"AGREEDPAIR", ruleAgreedPair, "old node cut off as the pair grows", "P2"},
 		{"WITNESSWAITS", ruleWitnessWaits, "link down, slave's clock fast", "changes"},
-		{"LEAVES", ruleLeaves, "slave stopped", "gap"},
+		{"LEAVES", ruleSlaveStops, "slave stopped", "gap"},
 	} {
 		if v := pairScenes[tc.scene].check(disabledRules(tc.rule), sceneSeeds); !strings.HasPrefix(v, tc.breaks) {
 			t.Errorf("%q without %s does not break %s: %s", tc.scene, tc.name, tc.breaks, v)

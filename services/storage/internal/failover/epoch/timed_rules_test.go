@@ -15,10 +15,10 @@ func TestScenesFindMissingRules(t *testing.T) {
 	}{
 		{"PREVOTE", rulePrevote, "two slaves split off", "changes gap"},
 		{"STICKY", ruleSticky, "candidate with old votes", "gap"},
-		{"PATIENCE", rulePatience, "master demoted", "changes gap"},
+		{"PATIENCE", ruleOneVote, "master demoted", "changes gap"},
 		{"YIELD", ruleYield, "two candidates at once", "gap"},
 		{"AWAKE", ruleAwake, "all isolated", "changes"},
-		{"ABLE", ruleAble, "master's disk full", "changes"},
+		{"ABLE", ruleCannotServe, "master's disk full", "changes"},
 		{"FUTILE", ruleFutile, "most slaves' disks full", "changes"},
 		{"ORDER", ruleOrder, "master and slave killed", "gap"},
 		{"COPY", ruleCopy, "master killed, best log priority 0", "P2"},
@@ -56,7 +56,7 @@ func TestTimedWalksFindMissingRules(t *testing.T) {
 		{"COMPLETE", ruleComplete, "P2", 407},
 		{"EMPTY", ruleEmpty, "P2", 1712},
 		{"REACHED", ruleReached, "P2", 73},
-		{"LEAST", ruleLeast, "P2", 559},
+		{"LEAST", ruleMinAcks, "P2", 559},
 		{"PROMISE", rulePromise, "P7", 3},
 		{"PREVOTE and STICKY", rulePrevote | ruleSticky, "P9", 2191},
 	} {

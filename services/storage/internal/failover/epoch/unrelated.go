@@ -12,7 +12,7 @@ const RemedyUnrelated = "if it is a node of another cluster, correct DNS, ha.pee
 // Unrelated reports whether two nodes must not count for each other: their logs are of different groups, and the one
 // that would give way is not empty.
 func Unrelated(a epochs.History, aEnd int64, b epochs.History, bEnd int64) bool {
-	if Less(Rank{a.Last().Epoch, aEnd}, Rank{b.Last().Epoch, bEnd}) {
+	if RanksBelow(Rank{a.Last().Epoch, aEnd}, Rank{b.Last().Epoch, bEnd}) {
 		return a.Excludes(aEnd, b.First())
 	}
 	return b.Excludes(bEnd, a.First())

@@ -47,7 +47,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			e.done <- m.handle(e.in)
 		case <-m.ticks:
 			m.tick()
-		case <-m.sites.reviewDue:
+		case <-m.sites.reconcileDue:
 			_ = m.sites.reconcile() // A record that could not be saved stays in memory, and is saved later.
 		case <-m.task.done:
 			m.stopTask(nil)
@@ -94,7 +94,7 @@ func (m *Manager) handle(in input) (err error) {
 	case operatorLeft:
 		if m.promotion != nil {
 			m.promotion.force = false
-			m.abandonChange(ErrHalfWay)
+			m.failChangeSpan(ErrHalfWay)
 		}
 	case *takeOverCall:
 		in.election, err = m.takeOver(in.from, in.caller)
@@ -127,9 +127,9 @@ func (m *Manager) handleReport(in input) error {
 	case stepDownDecided:
 		return m.stepDownToSlave()
 	case peersPolled:
-		m.markReached(in.round.From...)
-		m.update(func(s *State) { s.unlistedByPeers = in.round.unlistedBy })
-		return m.applyPeerStates(in.round.Peers)
+		m.markReached(in.result.From...)
+		m.update(func(s *State) { s.unlistedByPeers = in.result.unlistedBy })
+		return m.applyPeerStates(in.result.Peers)
 	case syncFlushChange:
 		next.SyncFlush = m.o.SyncFlush || in.on
 		return m.save(next)
@@ -145,14 +145,14 @@ func (m *Manager) handleReport(in input) error {
 		}
 	case linkStarted:
 		m.cleanStop, m.lastPath = false, in.path
-		m.setPath(in.path)
+		m.setUpstreamPath(in.path)
 		in.next.Group = m.lineage.Group // a tick may have changed it since the task asked
 		in.next.SyncFlush = m.o.SyncFlush
 		return m.save(in.next)
 	case linkEnded:
-		m.setPath(nil)
+		m.setUpstreamPath(nil)
 	case caughtUp:
-		return m.save(epoch.CaughtUp(m.lineage, in.flushed, m.o.Required))
+		return m.save(epoch.AfterCatchUp(m.lineage, in.flushed, m.o.Required))
 	case requiredLearned:
 		next.Required = next.Required.WithUpstream(in.answer.Required, in.answer.WritableMaster)
 		return m.save(next)
@@ -164,7 +164,7 @@ func (m *Manager) handleReport(in input) error {
 
 // startTask starts the task of the current role.
 func (m *Manager) startTask(ctx context.Context) {
-	m.setPath(nil)
+	m.setUpstreamPath(nil)
 	el, master, begun := m.election, m.master.addr, m.writeStart
 	run := func(ctx context.Context) { m.runSlave(ctx, master) }
 	switch {
@@ -176,7 +176,7 @@ func (m *Manager) startTask(ctx context.Context) {
 	case el != nil:
 		run = func(ctx context.Context) { el.failure = m.runElection(ctx, el) }
 	}
-	ctx, cancel := context.WithCancelCause(m.withChange(ctx))
+	ctx, cancel := context.WithCancelCause(m.withChangeSpan(ctx))
 	t := &task{cancel: cancel, done: make(chan struct{}), begun: time.Now()}
 	m.task = t
 	go func() {
@@ -198,8 +198,8 @@ func (m *Manager) stopTask(reason error) {
 	}
 }
 
-// setPath records the node ids from the upstream to the master. above is nil without an upstream.
-func (m *Manager) setPath(above []int64) {
+// setUpstreamPath records the node ids from the upstream to the master. above is nil without an upstream.
+func (m *Manager) setUpstreamPath(above []int64) {
 	m.upstreamPath = append([]int64{m.o.NodeID}, above...)
 	m.update(func(s *State) {
 		s.upstreamID = epoch.None
@@ -212,7 +212,7 @@ func (m *Manager) setPath(above []int64) {
 // shutDown ends all puts and links at the end of the process; the role stays.
 func (m *Manager) shutDown() error {
 	m.endPromotion(ErrStopping)
-	m.abandonChange(ErrStopping)
+	m.failChangeSpan(ErrStopping)
 	m.setWritable(false, ErrStopping.Reason, "start the storage again")
 	m.dropFollowers(ErrStopping)
 	m.log.SetAhead(false)
@@ -228,7 +228,7 @@ func (m *Manager) stepDown(next epoch.Lineage, reason error) error {
 	}
 	m.cleanStop = false
 	m.endPromotion(reason)
-	m.abandonChange(reason)
+	m.failChangeSpan(reason)
 	m.setWritable(false, errdefs.ReasonOf(reason), "send to the master")
 	m.log.SetAhead(false)
 	m.dropFollowers(reason)
@@ -242,5 +242,5 @@ func (m *Manager) stepDownToSlave() error {
 	if m.writable {
 		m.withElector((*epoch.Elector).OnOutranked)
 	}
-	return m.stepDown(epoch.SteppedDown(m.lineage), ErrSteppedDown)
+	return m.stepDown(epoch.AfterStepDown(m.lineage), ErrSteppedDown)
 }

@@ -34,9 +34,9 @@ func (m *Manager) watchForDeath(ctx context.Context, peer int) {
 
 // probeAfterClose probes several times, because on a busy machine the listener of a dying process may close late.
 func (m *Manager) probeAfterClose(ctx context.Context, peer int) (looked time.Time, isGone bool) {
-	const mostLooks = 4
+	const maxProbes = 4
 	closed, suspect := time.Now(), true
-	for looks := 0; looks < mostLooks && suspect && !isGone; looks++ {
+	for probes := 0; probes < maxProbes && suspect && !isGone; probes++ {
 		looked = time.Now()
 		m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
 			suspect = !s.Stopping && e.CouldHaveDied(s, peer, closed)

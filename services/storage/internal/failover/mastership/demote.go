@@ -38,7 +38,7 @@ func (m *Manager) demote() (DemoteResult, error) {
 	if out.AlreadySlave {
 		return out, nil
 	}
-	if err := m.stepDown(epoch.SteppedDown(m.lineage), ErrDemoted); err != nil {
+	if err := m.stepDown(epoch.AfterStepDown(m.lineage), ErrDemoted); err != nil {
 		return out, err
 	}
 	m.withElector((*epoch.Elector).OnDemoted)

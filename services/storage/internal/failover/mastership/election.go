@@ -101,7 +101,7 @@ func (m *Manager) becomeCandidate(d epoch.Candidacy, planned bool, caller trace.
 	m.dropFollowers(errCandidate)
 	r, _ := m.Readiness()
 	el := &election{
-		key: m.withID(d.Epoch), planned: planned,
+		key: m.withEpochID(d.Epoch), planned: planned,
 		begun: time.Now(), silence: r.Silence, done: make(chan error, 1),
 	}
 	m.election = el
@@ -124,7 +124,7 @@ func (m *Manager) endElection(err error) {
 	m.election = nil
 	el.done <- err
 	if err != nil {
-		m.abandonChange(err)
+		m.failChangeSpan(err)
 	}
 	switch {
 	case err == nil:
@@ -140,7 +140,7 @@ func (m *Manager) endElection(err error) {
 		m.slog.Warn("election lost", "epoch", el.key.Number, "error", err, "next_try", pause)
 	}
 	if m.lineage.Candidate == el.key {
-		_ = m.save(epoch.SteppedDown(m.lineage)) // a candidacy that stays on the disk of a slave binds no node
+		_ = m.save(epoch.AfterStepDown(m.lineage)) // a candidacy that stays on the disk of a slave binds no node
 	}
 }
 

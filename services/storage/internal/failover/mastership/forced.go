@@ -6,8 +6,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
 
-// loadForced reads what saveForced has saved. Without the record, empty nodes wait for the usual number of peers.
-func (m *Manager) loadForced() {
+// loadForcedPromotion reads the saved record. Without one, empty nodes wait for the usual number of peers.
+func (m *Manager) loadForcedPromotion() {
 	forced, err := m.files.ReadForced()
 	if err != nil {
 		m.slog.Warn("the survivors of the forced promotion are not known", "error", err)
@@ -15,8 +15,8 @@ func (m *Manager) loadForced() {
 	m.update(func(s *State) { s.forced = forced })
 }
 
-// saveForced makes the record of a forced promotion durable, and then current.
-func (m *Manager) saveForced(next epoch.ForcedPromotion) error {
+// saveForcedPromotion makes the record of a forced promotion durable, and then current.
+func (m *Manager) saveForcedPromotion(next epoch.ForcedPromotion) error {
 	if old := m.State().forced; old.Epoch == next.Epoch && slices.Equal(old.Survivors, next.Survivors) {
 		return nil
 	}
@@ -32,5 +32,5 @@ func (m *Manager) recordSurvivor(f *follower) error {
 	if !f.confirmsPuts() {
 		return nil
 	}
-	return m.saveForced(m.State().forced.With(f.id, m.peers.Size()))
+	return m.saveForcedPromotion(m.State().forced.With(f.id, m.peers.Size()))
 }

@@ -55,7 +55,7 @@ func (m *Manager) Readiness() (r epoch.Readiness, on bool) {
 	m.withElector(func(e *epoch.Elector, s epoch.LocalState) {
 		if on = !s.Site.Elsewhere; on {
 			r = e.Readiness(s)
-			// Beside a divergent master, this group's master does not serve. Else every proxy would redirect its clients.
+			// If the master counted as serving beside a divergent one, all proxies would send their clients away.
 			r.MasterServes = r.MasterServes && m.st.divergent.address == ""
 		}
 	})

@@ -37,10 +37,10 @@ type (
 	holdEnded struct{ hold *putHold }
 	// promoteCall makes the node a master that does not accept writes yet, unless its lineage has changed since seen.
 	promoteCall struct {
-		seen     epoch.Lineage
-		decision epoch.LeadDecision
-		order    *promotion
-		caller   trace.SpanContext
+		seen      epoch.Lineage
+		decision  epoch.LeadDecision
+		promotion *promotion
+		caller    trace.SpanContext
 	}
 	// operatorLeft says that the operator no longer waits for a promotion, which then goes on without force.
 	operatorLeft struct{}
@@ -81,7 +81,7 @@ type (
 	// stepDownDecided says that a starting master has to become a slave.
 	stepDownDecided struct{}
 	// peersPolled has the states of a writable master's peers.
-	peersPolled struct{ round pollResult }
+	peersPolled struct{ result pollResult }
 	// syncFlushChange says whether the master confirms only flushed puts from now on.
 	syncFlushChange struct{ on bool }
 )

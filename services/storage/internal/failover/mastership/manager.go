@@ -106,7 +106,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	m.sites = &SiteController{
 		node: m, o: o, log: log, links: links, files: m.files, slog: m.slog,
 		callers: m.callers, cloneStatus: &m.cloneStatus, promoting: &m.promoting, mu: &m.mu, st: &m.st,
-		reviewDue: syncx.NewWakeup(), firstCallsDone: make(chan struct{}),
+		reconcileDue: syncx.NewWakeup(), firstCallsDone: make(chan struct{}),
 	}
 	m.peers.Peers = sitePeers{m.peers.Peers, m.sites}
 	m.sites.peers = m.peers
@@ -120,7 +120,7 @@ func Open(o Options, log Log, links Links, replicator Replicator, calls Peers) (
 	if err := m.sites.loadRecord(); err != nil {
 		return nil, err
 	}
-	m.loadForced()
+	m.loadForcedPromotion()
 	if o.mayBeStandby() {
 		m.sites.loadPromotion()
 	}

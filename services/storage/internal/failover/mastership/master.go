@@ -16,7 +16,7 @@ func (m *Manager) runMaster(ctx context.Context, begun int64) {
 	defer cancel()
 	ctx = tracing.Untraced(traced)
 	var wg sync.WaitGroup
-	wg.Go(func() { m.completeChange(traced, begun) })
+	wg.Go(func() { m.finishChangeSpan(traced, begun) })
 	wg.Go(func() {
 		advanceReadable(ctx, m.log, m.acks, epoch.Progress{
 			Required: m.o.Required, EpochStart: l.Epochs[len(l.Epochs)-1].Start, SyncFlush: m.o.SyncFlush,
@@ -100,7 +100,7 @@ func (m *Manager) stopWrites(reason, remedy string) error {
 	if err := m.save(next); err != nil {
 		return err
 	}
-	m.abandonChange(ErrSteppedDown)
+	m.failChangeSpan(ErrSteppedDown)
 	m.setWritable(false, reason, remedy)
 	m.log.SetAhead(false)
 	m.dropFollowers(ErrSteppedDown)

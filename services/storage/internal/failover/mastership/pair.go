@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// leaveWait is how long a slave that stops waits for its master to go on alone, and leavePause how often it asks.
-	leaveWait  = time.Second
-	leavePause = 10 * time.Millisecond
+	// soloWait is how long a slave that stops waits for its master to go on alone, and soloPollPause how often it asks.
+	soloWait      = time.Second
+	soloPollPause = 10 * time.Millisecond
 )
 
 // PairOptions configures a node of a pair that has a witness.
@@ -80,7 +80,7 @@ func (m *Manager) askWitness(ctx context.Context, r epoch.WitnessRequest, most t
 		return "", ""
 	}
 	reason, remedy = witnessFailure(err)
-	m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { e.MissedWitness(reason, remedy) })
+	m.withElector(func(e *epoch.Elector, _ epoch.LocalState) { e.OnWitnessFailure(reason, remedy) })
 	return reason, remedy
 }
 
@@ -138,7 +138,7 @@ func (m *Manager) logSoloChanges() {
 // saveWitnessRecordID saves the id of the witness's new record. The slave learns the id from the control stream.
 func (m *Manager) saveWitnessRecordID() {
 	next, changed := m.lineage, false
-	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { next.Required.Witness, changed = e.DecideRecord(s) })
+	m.withElector(func(e *epoch.Elector, s epoch.LocalState) { next.Required.Witness, changed = e.DecideRecordID(s) })
 	if changed && m.save(next) == nil {
 		m.slog.Info("the witness has a new record of this pair", "witness", m.o.Pair.Address)
 	}
@@ -214,11 +214,11 @@ func (m *Manager) withWitnessVote(state epoch.LeadState) epoch.LeadState {
 
 // awaitSoloMaster announces the stop of this slave, and keeps confirming puts until its master has gone on alone.
 func (m *Manager) awaitSoloMaster(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, leaveWait)
+	ctx, cancel := context.WithTimeout(ctx, soloWait)
 	defer cancel()
 	for !m.State().isLeader {
 		h, err := m.peers.Promise(ctx, m.o.Peers[0], m.promiseRequest(epochs.Key{}))
-		if err != nil || !h.WritableMaster || h.Ballot.Alone || m.o.neverAlone || !backoff.Sleep(ctx, leavePause) {
+		if err != nil || !h.WritableMaster || h.Ballot.Alone || m.o.neverAlone || !backoff.Sleep(ctx, soloPollPause) {
 			return
 		}
 	}

@@ -206,7 +206,7 @@ func (m *Manager) runPromotion(ctx context.Context, s epoch.LeadState, r pollRes
 		return ErrNotPromoted.With("reason", d.Reason).WithRemedy("%s%s", d.Remedy, r.SilentSuffix())
 	}
 	o := &promotion{force: s.Force, planned: planned, done: make(chan error, 1)}
-	call := promoteCall{seen: s.Lineage, decision: d, order: o, caller: trace.SpanContextFromContext(ctx)}
+	call := promoteCall{seen: s.Lineage, decision: d, promotion: o, caller: trace.SpanContextFromContext(ctx)}
 	if err := m.send(ctx, call); err != nil {
 		return err
 	}
@@ -240,15 +240,15 @@ func (m *Manager) beginPromotion(c promoteCall) error {
 	next := m.lineage
 	next.Role, next.Writable = m.o.MasterRole, false
 	if c.decision.Action == epoch.LeadAsk {
-		next.Candidate = m.withID(c.decision.Epoch)
+		next.Candidate = m.withEpochID(c.decision.Epoch)
 	}
 	if err := m.save(next); err != nil {
 		return err
 	}
-	m.slog.Info("promotion begins", "force", c.order.force, "candidate_epoch", next.Candidate.Number)
-	m.cleanStop, m.promotion = false, c.order
+	m.slog.Info("promotion begins", "force", c.promotion.force, "candidate_epoch", next.Candidate.Number)
+	m.cleanStop, m.promotion = false, c.promotion
 	m.stopTask(ErrPromoting)
-	m.beginChange(c.caller, "operator", time.Now())
+	m.beginChangeSpan(c.caller, "operator", time.Now())
 	m.setWritable(false, ErrPromoting.Reason, "wait: this node is about to accept writes")
 	return nil
 }

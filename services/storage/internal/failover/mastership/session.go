@@ -13,9 +13,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// reasonRollbackFull is the reason of the log's error when a range does not fit into the rollback folder.
-const reasonRollbackFull = epoch.ReasonRollbackFull
-
 // errFullResync makes a session ask again, for the entire log of its upstream.
 var errFullResync = errors.New("a truncation would lose waiting messages")
 
@@ -48,7 +45,7 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 	if err := m.log.Ready(); err != nil {
 		return err
 	}
-	compared, startAnew := int64(0), false
+	compared, fullResync := int64(0), false
 	for {
 		st := &linkQuery{}
 		if err := m.send(ctx, st); err != nil {
@@ -56,7 +53,7 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 		}
 		own := epoch.SlaveState{
 			Lineage: st.lineage, End: m.log.End(), First: m.log.FirstOffset(), FileSize: m.fileSize(), ComparedTo: compared,
-			Copying: why.copying, Source: why.source, Path: st.path, FullResync: startAnew,
+			Copying: why.copying, Source: why.source, Path: st.path, FullResync: fullResync,
 		}
 		steps.begin("handshake")
 		fs, a, err := m.sendFollow(ctx, addr, own, st.downstream)
@@ -94,7 +91,7 @@ func (m *Manager) runFollowSession(ctx context.Context, addr string, why followP
 		if err = m.replicate(ctx, addr, fs, own, a, p, steps); !errors.Is(err, errFullResync) {
 			return err
 		}
-		startAnew = true
+		fullResync = true
 	}
 }
 
@@ -134,7 +131,7 @@ func (m *Manager) fileSize() int64 {
 func (m *Manager) sendFollow(ctx context.Context, addr string, own epoch.SlaveState, below []int64) (FollowStream, epoch.FollowAnswer, error) {
 	l := own.Lineage
 	if own.Copying {
-		l = epoch.CopyLineage(l, own.End)
+		l = epoch.LineageForCopying(l, own.End)
 	}
 	self := m.peers.Request
 	req := epoch.FollowRequest{
@@ -170,7 +167,7 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 	if p.Truncate && m.o.Retention != nil {
 		resume := m.o.Retention.Pause()
 		defer resume()
-		if err := m.checkRemovedWaiting(p.At, a.First); err != nil {
+		if err := m.checkRemovedDelayed(p.At, a.First); err != nil {
 			return err
 		}
 	}
@@ -182,9 +179,10 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 	kept := p.Keep
 	if p.Keep {
 		err := m.log.Rollback(p.KeepFrom, a.Epochs.Last().Epoch, m.o.RollbackKeep)
-		switch full := errdefs.ReasonOf(err) == reasonRollbackFull; {
+		switch full := errdefs.ReasonOf(err) == epoch.ReasonRollbackFull; {
 		case full && !m.o.AllowDataLoss:
-			return refusalOf(reasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: raise ha.rollbackKeep, or make room in rollback/. Only where these bytes may be lost: allowDataLoss",
+			return refusalOf(epoch.ReasonRollbackFull, fmt.Sprintf("[%d, %d) has to be truncated and does not fit: "+
+				"raise ha.rollbackKeep, or make room in rollback/. Only where these bytes may be lost: allowDataLoss",
 				p.KeepFrom, own.End))
 		case full:
 			kept = false
@@ -212,9 +210,9 @@ func (m *Manager) applyPlan(ctx context.Context, own epoch.SlaveState, a epoch.F
 	return m.send(ctx, linkStarted{p.Next, a.Path})
 }
 
-// checkRemovedWaiting returns errFullResync if a truncation would make a message wait again that this node has removed,
+// checkRemovedDelayed returns errFullResync if a truncation would make a message wait again that this node has removed,
 // and that the upstream may still have. As the next master, this node would never deliver that message.
-func (m *Manager) checkRemovedWaiting(to, upstreamFirst int64) error {
+func (m *Manager) checkRemovedDelayed(to, upstreamFirst int64) error {
 	first := m.log.FirstOffset()
 	if first <= upstreamFirst {
 		return nil

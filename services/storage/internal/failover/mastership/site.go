@@ -38,7 +38,7 @@ type SiteController struct {
 	st *State
 
 	remotes        []*remoteNode // The list does not change after Open.
-	reviewDue      syncx.Wakeup  // It makes the actor call reconcile.
+	reconcileDue   syncx.Wakeup  // It makes the actor call reconcile.
 	firstCallsDone chan struct{} // It is closed when the first calls to the other site have ended.
 
 	// Only the actor uses the following.
@@ -128,16 +128,16 @@ func (c *SiteController) loadRecord() error {
 		return errFolderOfMaster
 	case becomesStandby:
 		r.Site, r.Replaced = epoch.Site{Elsewhere: true}, nil
-	case !o.Standby && r.Standby && r.Copies(st.Lineage.Epochs, true):
+	case !o.Standby && r.Standby && r.FollowsOtherSite(st.Lineage.Epochs, true):
 		r.Site = epoch.Site{}
 	}
 	if r.CurrentAt.After(time.Now()) { // The clock was wrong then, or is now.
 		r.CurrentAt = time.Time{}
 	}
 	r.Standby, r.Drill, r.Unlisted = o.Standby, o.Drill, r.Unlisted && c.o.mayBeUnlisted()
-	c.savedRecord, c.role = &saved, siteRole{r.Generation, r.Copies(st.Lineage.Epochs, r.Standby)}
+	c.savedRecord, c.role = &saved, siteRole{r.Generation, r.FollowsOtherSite(st.Lineage.Epochs, r.Standby)}
 	c.node.update(func(s *State) { s.site = r })
-	c.openRemotes(r.Replaced)
+	c.initRemotes(r.Replaced)
 	if r.Drill { // Otherwise the node starts on a full disk too, and reconcile saves the record later.
 		return c.saveRecord(r, 0)
 	}
@@ -181,7 +181,7 @@ func (c *SiteController) adoptGeneration(site epoch.Site) {
 	}
 	c.st.site = c.withSite(c.st.site, site)
 	c.node.publish()
-	c.reviewDue.Send()
+	c.reconcileDue.Send()
 	if site.Generation > was.Generation {
 		c.st.siteChangedAt = time.Now()
 		c.slog.Info("a new generation begins", "generation", site.Generation, "at_this_site", !site.Elsewhere)
@@ -231,11 +231,11 @@ func (c *SiteController) reconcile() error {
 	st := c.node.State()
 	site := st.site
 	// A standby on an older copy of its folder has no Asked, and cannot know whether the generation was used.
-	if site.Standby && site.Asked == site.Generation && site.Unused(st.Lineage) && !c.promoting.Load() {
+	if site.Standby && site.Asked == site.Generation && site.IsSwitchPending(st.Lineage) && !c.promoting.Load() {
 		c.slog.Warn("a switch to this standby was interrupted, so the nodes serve again")
 		return c.commitGeneration(site.Next(st.Lineage, true))
 	}
-	source, role := c.remoteMaster(), siteRole{site.Generation, site.Copies(st.Lineage.Epochs, site.Standby)}
+	source, role := c.remoteMaster(), siteRole{site.Generation, site.FollowsOtherSite(st.Lineage.Epochs, site.Standby)}
 	err := cmp.Or(c.saveRecord(site, saveAgeEvery), c.endOutdatedRole(site.Site, source))
 	switch {
 	case c.node.State().isLeader:
@@ -262,7 +262,7 @@ func (c *SiteController) endOutdatedRole(site epoch.Site, source knownMaster) (e
 	case !st.Lineage.Role.Master() || !outdated:
 		return nil
 	case c.o.Failover || replaced:
-		err = c.node.stepDown(epoch.SteppedDown(st.Lineage), errSiteChanged)
+		err = c.node.stepDown(epoch.AfterStepDown(st.Lineage), errSiteChanged)
 	case st.isLeader:
 		err = c.node.stopWrites(errSiteChanged.Reason, errSiteChanged.Remedy)
 	default:
@@ -286,7 +286,7 @@ func (c *SiteController) findUpstream(ctx context.Context) (address string, err 
 		return "", errDrill.WithRemedy("rehearse the promotion with `tandemctl promote %s --force`", c.o.Address)
 	case !c.o.Sites.hasStandby():
 		return "", refusalOf(epoch.ReasonFenced, remedyUnknownStandby)
-	case !st.site.Copies(st.Lineage.Epochs, st.site.Standby):
+	case !st.site.FollowsOtherSite(st.Lineage.Epochs, st.site.Standby):
 		return "", refusalOf(epoch.ReasonFenced, fencedRemedy(c.o.Address, st.site.Standby))
 	case source.addr == "" || st.Role.Master():
 		return "", ErrNoUpstream.WithRemedy("%s", c.silentSiteRemedy())

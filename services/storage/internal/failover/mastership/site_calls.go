@@ -58,8 +58,8 @@ func (p *copyProgress) observe(at time.Time, source, copied int64) time.Time {
 	return p.currentAt
 }
 
-// openRemotes lists the other site, and the replaced nodes that no other part of this package calls.
-func (c *SiteController) openRemotes(replaced []string) {
+// initRemotes lists the other site, and the replaced nodes that no other part of this package calls.
+func (c *SiteController) initRemotes(replaced []string) {
 	known := slices.Concat(c.o.Sites.Other, c.o.Peers, []string{c.o.Address, c.o.MasterAddress})
 	for _, address := range slices.Concat(c.o.Sites.Other, without(replaced, known...)) {
 		if !c.o.Sites.Drill {
@@ -147,7 +147,7 @@ func (c *SiteController) agreesOnSites(n epoch.SiteReport) bool {
 func (c *SiteController) applyReport(n epoch.SiteReport, listed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.adoptGeneration(c.st.site.Learn(c.st.Lineage, c.log.End(), n, listed))
+	c.adoptGeneration(c.st.site.AfterReport(c.st.Lineage, c.log.End(), n, listed))
 }
 
 // receiveReport takes the SiteReport of a caller. A standby that takes over relies on the fence in the answer, and a
@@ -197,7 +197,7 @@ func (c *SiteController) watchOtherSite(ctx context.Context) {
 	var listing listingWatch
 	for backoff.Sleep(ctx, remoteInterval) {
 		c.watchListing(ctx, &listing)
-		c.reviewDue.Send() // The actor tries again what it could not save.
+		c.reconcileDue.Send() // The actor tries again what it could not save.
 	}
 }
 
@@ -245,7 +245,7 @@ func (c *SiteController) askRemote(ctx context.Context, r *remoteNode) (epoch.Pe
 	case h.WritableMaster:
 		c.st.recordCaughtUp(r.progress.observe(sent, h.End, c.log.End()))
 	}
-	c.reviewDue.Send()
+	c.reconcileDue.Send()
 	return h, true
 }
 

@@ -94,7 +94,7 @@ func (c *SiteController) admitPromotion(ctx context.Context, force, depose bool)
 	st := c.node.State()
 	refusal := ErrNotPromoted.With("reason", "OTHER_SITE")
 	switch site := st.site; {
-	case !site.Elsewhere && (!site.Standby || !site.Unused(st.Lineage)):
+	case !site.Elsewhere && (!site.Standby || !site.IsSwitchPending(st.Lineage)):
 		return nil
 	case !site.Standby:
 		return refusal.WithRemedy("the standby has taken over. `tandemctl standby switch %[1]s` moves the master back. "+
@@ -124,7 +124,7 @@ func (c *SiteController) changeSite(
 	case !c.promoting.CompareAndSwap(false, true):
 		return done, notChanged("PROMOTION_RUNNING", "wait until the change that runs has ended, and repeat the command")
 	}
-	defer c.reviewDue.Send() // An unused generation goes back to the other site.
+	defer c.reconcileDue.Send() // An unused generation goes back to the other site.
 	defer c.promoting.Store(false)
 	done, err = change(ctx)
 	st := c.node.State()
@@ -181,7 +181,7 @@ func (c *SiteController) Switch(ctx context.Context) (SiteChangeResult, error) {
 			return SiteChangeResult{}, err
 		case len(source.From) > 0:
 			return SiteChangeResult{Master: c.o.Address}, c.takeOverFrom(ctx, source.From[0], source.Peers[0])
-		case st.site.Standby && st.site.Unused(st.Lineage):
+		case st.site.Standby && st.site.IsSwitchPending(st.Lineage):
 			return SiteChangeResult{}, notChanged(errSiteChanged.Reason, "an earlier switch is unfinished: repeat the command. "+
 				"If this standby runs on an older copy of its folder, use `tandemctl standby unfence` on a node")
 		}
@@ -243,9 +243,9 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) 
 	tables := c.settledConfigSync(ctx)
 	st, source := c.node.State(), r.Peers[0]
 	needed := epoch.FencesNeeded(source, len(c.o.Sites.Other))
-	hasKey := func(h epoch.PeerState) bool { return h.Site.Address != "" }
+	knowsStandby := func(h epoch.PeerState) bool { return h.Site.Address != "" }
 	switch {
-	case !hasKey(source):
+	case !knowsStandby(source):
 		return r, notChanged(reasonKeyMissing, "%s: %s", r.From[0], remedyKeyMissing)
 	case source.Site.Archives && !c.o.Sites.Archives:
 		return r, notChanged(reasonArchiveDiffers, remedyArchiveDiffers)
@@ -254,7 +254,7 @@ func (c *SiteController) prepareSwitch(ctx context.Context) (pollResult, error) 
 			max(0, source.End-c.log.End()))
 	case tables.State == epoch.SyncDown || tables.Behind:
 		return r, notChanged(epoch.ReasonNoTables, "start the config sync nodes of both sites, and let them catch up")
-	case len(c.askOtherSite(ctx, needed, hasKey).From) < needed:
+	case len(c.askOtherSite(ctx, needed, knowsStandby).From) < needed:
 		return r, notChanged(epoch.ReasonNotEnoughNodes, "%d nodes of the other site must respond and know the standby",
 			needed)
 	}
@@ -308,7 +308,7 @@ func (c *SiteController) takeOverFrom(ctx context.Context, addr string, source e
 	if err := c.fenceOtherSite(ctx, addr, source, last, end); err != nil {
 		return err
 	}
-	return c.leadSite(ctx, peers, true)
+	return c.promoteWithinSite(ctx, peers, true)
 }
 
 // fenceOtherSite has the master at addr give the generation away, and makes sure that its site elects no other master.
@@ -361,11 +361,11 @@ func (c *SiteController) ensureMaster(ctx context.Context) (SiteChangeResult, er
 		return SiteChangeResult{}, notChanged(ErrNoUpstream.Reason, "this site serves already, but its master does not "+
 			"respond to this node: see `tandemctl status`%s", r.SilentSuffix())
 	}
-	return SiteChangeResult{Master: c.o.Address}, c.leadSite(ctx, r, false)
+	return SiteChangeResult{Master: c.o.Address}, c.promoteWithinSite(ctx, r, false)
 }
 
-// leadSite promotes this node among its peers, whose states r has.
-func (c *SiteController) leadSite(ctx context.Context, r pollResult, planned bool) error {
+// promoteWithinSite promotes this node among its peers, whose states r has.
+func (c *SiteController) promoteWithinSite(ctx context.Context, r pollResult, planned bool) error {
 	q := &leadQuery{}
 	err := cmp.Or(c.node.send(ctx, siteCall{}), c.node.send(ctx, q))
 	if err == nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/failover/statefile"
 )
 
-// lateAfter is the age from which a master reports the copy at the other site as late.
-const lateAfter = 30 * time.Second
+// maxStandbyLag is the age from which a master reports the copy at the other site as late.
+const maxStandbyLag = 30 * time.Second
 
 const (
 	reasonTwoMasters     = "TWO_MASTERS"
@@ -86,7 +86,7 @@ func (c *SiteController) diagnoseRemote(r *remoteNode, lag time.Duration) (reaso
 	case h.Site.Obstacle != "" || h.Epochs.Last().Key() != own.Last().Key():
 		return "STANDBY_NOT_FOLLOWING", fmt.Sprintf("`tandemctl status --addr %s` says more (%s)",
 			r.address, cmp.Or(h.Site.Obstacle, "it is in another epoch"))
-	case lag > lateAfter:
+	case lag > maxStandbyLag:
 		return "STANDBY_LATE", "wait if it is new. Otherwise look at its disk, and at the bandwidth between the sites"
 	case h.Site.Address == "":
 		return reasonKeyMissing, remedyKeyMissing

@@ -13,8 +13,8 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 )
 
-// steadyLink is how long a link must last to reset the backoff between reconnects.
-const steadyLink = 10 * time.Second
+// stableLinkTime is how long a link must last to reset the backoff between reconnects.
+const stableLinkTime = 10 * time.Second
 
 // runSlave is the task of a slave. It finds an upstream, follows it, and begins again, until ctx ends. With ha.failover
 // it follows only the address master, and the actor restarts the task when the master changes.
@@ -36,11 +36,11 @@ func (m *Manager) runSlave(ctx context.Context, master string) {
 		}
 		// A link that comes up and ends for the same reason again and again has not worked.
 		reason := cmp.Or(errdefs.ReasonOf(err), err.Error())
-		if m.State().Upstream.Connects > connects && (reason != last || time.Since(begun) > steadyLink) {
+		if m.State().Upstream.Connects > connects && (reason != last || time.Since(begun) > stableLinkTime) {
 			failure.Worked()
 		}
 		m.slog.Log(ctx, failure.Failed(reason), "no link to the upstream", "error", err)
-		if last = reason; time.Since(begun) > steadyLink {
+		if last = reason; time.Since(begun) > stableLinkTime {
 			pause.Reset()
 		}
 		if !pause.Wait(ctx) {
@@ -134,7 +134,7 @@ func (m *Manager) copyLog(ctx context.Context, addr string, nodeID int64) error 
 	case errCopied.Reason:
 		return nil
 	case epoch.ReasonLogDiverges, epoch.ReasonBadAnswer:
-		d := epoch.Diverges(nodeID)
+		d := epoch.WaitOnDivergence(nodeID)
 		return errdefs.New(errdefs.FailedPrecondition, d.Reason,
 			"the best-ranked log does not extend this one").WithRemedy("%s", d.Remedy)
 	}

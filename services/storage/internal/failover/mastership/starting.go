@@ -75,7 +75,7 @@ func (m *Manager) tryToLead(
 	s.Peers, s.StartWaitOver, s.Diverged = r.Peers, waited || s.Promote, diverged
 	d := epoch.DecideLead(s)
 	if d.Action == epoch.LeadAsk {
-		s.Asked = m.withID(d.Epoch)
+		s.Asked = m.withEpochID(d.Epoch)
 		if err := m.send(ctx, candidacy{seen: s.Lineage.Promised, key: s.Asked}); err != nil {
 			return false, false, err
 		}
@@ -143,8 +143,8 @@ func (m *Manager) beginEpoch(ctx context.Context, w leadershipWon) (err error) {
 	return m.send(ctx, w)
 }
 
-// withID gives a new candidacy its id.
-func (m *Manager) withID(key epochs.Key) epochs.Key {
+// withEpochID gives a new candidacy its id.
+func (m *Manager) withEpochID(key epochs.Key) epochs.Key {
 	if key.ID == 0 {
 		key.ID = m.o.NewID()
 	}
@@ -190,7 +190,7 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 			return errCandidacy
 		}
 		restarts := m.promotion == nil && m.lastLedEpoch == m.lineage.Epochs.Last().Key()
-		if err := errors.Join(m.sites.savePromotion(d.Epoch, restarts), m.saveForced(w.survivors)); err != nil {
+		if err := errors.Join(m.sites.savePromotion(d.Epoch, restarts), m.saveForcedPromotion(w.survivors)); err != nil {
 			return err
 		}
 		m.dropFollowers(ErrNewEpoch)
@@ -214,10 +214,10 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 		m.slog.Info("accepts writes again as master", "epoch", d.Epoch.Number, "end", end, "role", next.Role.String(),
 			"unreached_peers", w.unreached)
 	}
-	m.traceLead(d.Epoch, end)
+	m.traceNewEpoch(d.Epoch, end)
 	m.update(func(s *State) { s.UnreachedPeers, s.Succession, s.writableSince = w.unreached, succession, time.Now() })
 	m.cleanStop, m.writeStart, m.lastLedEpoch = false, end, next.Epochs.Last().Key()
-	m.setPath(nil)
+	m.setUpstreamPath(nil)
 	m.links.Open(next.Epochs[len(next.Epochs)-1].Start)
 	m.log.SetAhead(true)
 	m.metrics.roles.add(next.Role.String())
@@ -230,12 +230,12 @@ func (m *Manager) becomeWritable(w leadershipWon) error {
 	if m.o.Pair != nil {
 		m.refreshServing() // a master that the witness has elected takes puts at once
 	}
-	m.reportLead()
+	m.finishMasterChange()
 	return nil
 }
 
-// reportLead counts how the node has become the master, and ends the promotion or the election.
-func (m *Manager) reportLead() {
+// finishMasterChange counts how the node has become the master, and ends the promotion or the election.
+func (m *Manager) finishMasterChange() {
 	m.sites.callRemotesNow()
 	switch {
 	case m.promotion != nil:

@@ -202,13 +202,13 @@ func (m *Manager) Enter() error {
 	return e
 }
 
-// followTime is how long the slaves may take to connect to their new master after a planned change.
-const followTime = time.Second
+// slaveConnectTime is how long the slaves may take to connect to their new master after a planned change.
+const slaveConnectTime = time.Second
 
 // ExpectsSlaves reports whether a planned change has just ended, so that the slaves are about to connect.
 func (m *Manager) ExpectsSlaves() bool {
 	at := m.handedOverAt.Load()
-	return at != nil && time.Since(*at) < followTime
+	return at != nil && time.Since(*at) < slaveConnectTime
 }
 
 // Leave ends an Enter.

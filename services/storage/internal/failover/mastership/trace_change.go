@@ -19,8 +19,7 @@ import (
 
 const epochKey = attribute.Key("tandem.epoch")
 
-// nodeAttribute returns the node id for spans. It is a string, because the same attribute names the members of a
-// ledger.
+// nodeAttribute returns the node id for spans. It is a string, because ledger members use the same attribute.
 func (o Options) nodeAttribute() attribute.KeyValue {
 	return attribute.String("tandem.node.id", strconv.FormatInt(o.NodeID, 10))
 }
@@ -28,8 +27,8 @@ func (o Options) nodeAttribute() attribute.KeyValue {
 const (
 	// These timeouts bound how long the trace of a master change waits for slaves, and then for the first write.
 	slavesTraceTimeout, writeTraceTimeout = 10 * time.Second, 3 * time.Second
-	// changeJoinable is how long other services may add their spans to the trace of a change.
-	changeJoinable = time.Minute
+	// changeTraceTTL is how long other services may add their spans to the trace of a change.
+	changeTraceTTL = time.Minute
 )
 
 // promiseTrace is the span in which this node has promised an epoch. Its first link in that epoch refers to the span.
@@ -38,9 +37,9 @@ type promiseTrace struct {
 	span  trace.SpanContext
 }
 
-// beginChange starts the span of a change that began at the given time. parent may be the zero value.
-func (m *Manager) beginChange(parent trace.SpanContext, cause string, began time.Time) context.Context {
-	m.abandonChange(ErrOvertaken)
+// beginChangeSpan starts the span of a change that began at the given time. parent may be the zero value.
+func (m *Manager) beginChangeSpan(parent trace.SpanContext, cause string, began time.Time) context.Context {
+	m.failChangeSpan(ErrOvertaken)
 	ctx, span := tracing.StartEvent(trace.ContextWithSpanContext(context.Background(), parent), m.o.Tracer,
 		"master change", trace.WithTimestamp(began), trace.WithAttributes(
 			m.o.nodeAttribute(), attribute.String("tandem.change.cause", cause)))
@@ -51,19 +50,19 @@ func (m *Manager) beginChange(parent trace.SpanContext, cause string, began time
 // traceElection starts the span of an election. A master that hands over is its parent.
 func (m *Manager) traceElection(parent trace.SpanContext, el *election) {
 	if el.planned {
-		m.beginChange(parent, "planned", el.begun)
+		m.beginChangeSpan(parent, "planned", el.begun)
 	} else {
 		lastServed := el.begun.Add(-el.silence)
-		_, span := m.o.startStep(m.beginChange(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
+		_, span := m.o.startStep(m.beginChangeSpan(parent, "failover", lastServed), "detect silent master", trace.WithTimestamp(lastServed))
 		span.End()
 	}
 	m.changeSpan.SetAttributes(epochKey.Int64(el.key.Number))
 }
 
-// traceLead records in the trace that the node is about to accept writes.
-func (m *Manager) traceLead(key epochs.Key, end int64) {
+// traceNewEpoch records in the trace that the node is about to accept writes.
+func (m *Manager) traceNewEpoch(key epochs.Key, end int64) {
 	if m.changeSpan == nil { // A master that starts may wait for hours, so its span begins in retrospect.
-		m.beginChange(trace.SpanContext{}, "start", m.task.begun)
+		m.beginChangeSpan(trace.SpanContext{}, "start", m.task.begun)
 	}
 	m.changeSpan.SetAttributes(epochKey.Int64(key.Number), attribute.Int64("tandem.log.end", end))
 	parent := tracing.Parent(trace.ContextWithSpan(context.Background(), m.changeSpan))
@@ -72,28 +71,28 @@ func (m *Manager) traceLead(key epochs.Key, end int64) {
 
 // ChangeTrace returns the W3C traceparent of the change that has just made this node master, or "".
 func (s State) ChangeTrace() string {
-	if time.Since(s.writableSince) > changeJoinable {
+	if time.Since(s.writableSince) > changeTraceTTL {
 		return ""
 	}
 	return s.changeTraceParent
 }
 
-// abandonChange ends the span of a change that has failed, if there is one.
-func (m *Manager) abandonChange(reason error) {
+// failChangeSpan ends the span of a change that has failed, if there is one.
+func (m *Manager) failChangeSpan(reason error) {
 	if m.changeSpan != nil {
 		tracing.End(m.changeSpan, reason)
 		m.changeSpan = nil
 	}
 }
 
-// withChange returns the context of a task that is about to start, with the span of the change that is under way.
-func (m *Manager) withChange(ctx context.Context) context.Context {
+// withChangeSpan returns the context of a task that is about to start, with the span of the change that is under way.
+func (m *Manager) withChangeSpan(ctx context.Context) context.Context {
 	if m.changeSpan == nil {
 		return ctx
 	}
 	ctx = trace.ContextWithSpan(ctx, m.changeSpan)
 	if m.writable {
-		m.changeSpan = nil // completeChange ends it.
+		m.changeSpan = nil // finishChangeSpan ends it.
 	}
 	return ctx
 }
@@ -109,9 +108,9 @@ func (o Options) startStep(
 	return tracing.StartStep(ctx, o.Tracer, name, opts...)
 }
 
-// completeChange ends the span of ctx when the new master has written beyond the offset start. If no write comes, the
+// finishChangeSpan ends the span of ctx when the new master has written beyond the offset start. If no write comes, the
 // span ends at the time from which a write would have been accepted.
-func (m *Manager) completeChange(ctx context.Context, start int64) {
+func (m *Manager) finishChangeSpan(ctx context.Context, start int64) {
 	change := trace.SpanFromContext(ctx)
 	if !change.IsRecording() {
 		return

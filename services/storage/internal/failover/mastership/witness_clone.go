@@ -27,7 +27,7 @@ type witnessCloneCheck struct {
 }
 
 // observeLocal takes the process that has answered this node, or 0, and reports whether there are two witnesses.
-func (w *witnessCloneCheck) observeLocal(process uint64) (isDouble bool) {
+func (w *witnessCloneCheck) observeLocal(process uint64) (isCloned bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.answered = process != 0; w.answered && process != w.process {

@@ -13,7 +13,7 @@ func TestTwoWitnessesDifferFromARestart(t *testing.T) {
 		for i, step := range []struct {
 			own, peers uint64
 			seconds    int
-			isDouble   bool
+			isCloned   bool
 		}{
 			{1, 1, 9, false},
 			{2, 1, 2, false}, // The witness has restarted.
@@ -27,7 +27,7 @@ func TestTwoWitnessesDifferFromARestart(t *testing.T) {
 				w.observePeer(step.peers, 3*time.Second)
 				<-time.After(time.Second)
 			}
-			if got := w.observeLocal(step.own); got != step.isDouble {
+			if got := w.observeLocal(step.own); got != step.isCloned {
 				t.Errorf("step %d: two witnesses: %v", i, got)
 			}
 		}

@@ -18,7 +18,7 @@ func TestANodeWithAFullDiskPromisesAndIsNoCandidate(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk.SetQuota(disk.Used())
-	for next = epoch.SteppedDown(next); next.Promised.Number < 12; {
+	for next = epoch.AfterStepDown(next); next.Promised.Number < 12; {
 		next.Promised.Number++
 		if err := f.Write(next); err != nil {
 			t.Fatalf("promise %d: %v", next.Promised.Number, err)

@@ -56,7 +56,7 @@ func TestTheSameIsNotWrittenAgain(t *testing.T) {
 	if err := f.Write(sampleLineage()); err != nil {
 		t.Error(err)
 	}
-	next := epoch.SteppedDown(sampleLineage())
+	next := epoch.AfterStepDown(sampleLineage())
 	if err := f.Write(next); !errors.Is(err, vfs.ErrNoSpace) || !f.CanStartUnsaved(err) {
 		t.Errorf("a step-down that is not on the disk: %v", err)
 	}
@@ -97,7 +97,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 		"incomplete":             {func(l *epoch.Lineage) { l.Unclean = true }, false},
 		"not open":               {func(l *epoch.Lineage) { l.Writable = false }, false},
 		"another name":           {func(l *epoch.Lineage) { l.BrokerName = "b" }, true},
-		"a slave":                {func(l *epoch.Lineage) { *l = epoch.SteppedDown(*l) }, false},
+		"a slave":                {func(l *epoch.Lineage) { *l = epoch.AfterStepDown(*l) }, false},
 	} {
 		disk := memfs.New()
 		f := opened(t, disk)
@@ -125,7 +125,7 @@ func TestAFullDiskTakesNothingAway(t *testing.T) {
 func TestOneRemedy(t *testing.T) {
 	disk := memfs.New()
 	f := opened(t, disk)
-	if err := f.Write(epoch.SteppedDown(sampleLineage())); err != nil {
+	if err := f.Write(epoch.AfterStepDown(sampleLineage())); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"root/tandem/lineage", "root/tandem/lineage.bak"} {
