@@ -81,11 +81,11 @@ const (
 	toServices = "services"
 	toBroker   = "broker"
 	toSlave    = "slave" // the same brokers, with the client at the slave's node
-	toStub     = "stub"
 	toRocketMQ = "rocketmq"
+	toScratch  = "scratch" // brokers that only warm the clients, and are never measured
 )
 
-var servers = []string{toServices, toBroker, toSlave, toStub, toRocketMQ}
+var servers = []string{toServices, toBroker, toSlave, toRocketMQ}
 
 // at names the probe of a load on a server.
 func (l load) at(server string) string {
@@ -100,9 +100,7 @@ func (l load) servers() []string {
 	if l.client.rows == rightsID {
 		return []string{toBroker, toGuarded}
 	}
-	return slices.DeleteFunc(slices.Clone(servers), func(s string) bool {
-		return s == toSlave && l != live || s == toStub && l == tagged
-	})
+	return slices.DeleteFunc(slices.Clone(servers), func(s string) bool { return s == toSlave && l != live })
 }
 
 func (l load) probe(server string) probe {

@@ -65,7 +65,6 @@
 //	services   two storages, two config sync nodes and a proxy
 //	broker     two brokers, with the client at the master's node
 //	slave      the same, with the client at the slave's node
-//	stub       stores nothing: it makes the backlog up, and hands a sent message to a waiting receive
 //	rocketmq   5.5.0: a name server and two brokers with heaps of 2 GiB, the proxy inside the master
 //
 // # Production
@@ -142,8 +141,9 @@
 // Before the rounds that count, each load of a JVM is repeated until the CPU per message differs by less than 10 %
 // between two rounds: in the client, and in RocketMQ's servers together. The JIT compilers must also take less than 5 %
 // of the CPU in the last round; as root, they get a higher priority meanwhile. Ten rounds are the cap; WARM=n fixes
-// their number. Without RocketMQ a client is warmed at the stub. Each server first gets 5,000 sends that do not
-// count.
+// their number. Without RocketMQ, a client is warmed at two scratch brokers of this revision, which are then deleted.
+// So with REF, the measured servers of both revisions start equally fresh, and share the same warm client. Each server
+// first gets 5,000 sends that do not count.
 //
 // The report lists these rounds, and the compilers' share in each measurement. On two cores RocketMQ needs about a
 // minute of full load, so a run with a small `WARM` favours Tandem.

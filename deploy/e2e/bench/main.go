@@ -43,7 +43,7 @@ func main() {
 	var s settings
 	flag.StringVar(&s.rows, "rows", "", "rows to measure, as 3,15; empty: all")
 	flag.StringVar(&s.loads, "loads", "", "loads of the rows production, applications, classic and dedup, as send1,live; empty: all")
-	flag.StringVar(&s.servers, "servers", "", "servers of those rows and of idle, as broker,stub; empty: all")
+	flag.StringVar(&s.servers, "servers", "", "servers of those rows and of idle, as broker,slave; empty: all")
 	flag.StringVar(&s.ref, "ref", "", "commit to measure beside this revision, instead of other systems")
 	flag.IntVar(&s.rounds, "rounds", leastRounds, "interleaved rounds; fewer than the default only to try something")
 	flag.DurationVar(&s.time, "time", 500*time.Millisecond, "length of one measurement of puts, appends or a plain stream")
@@ -81,7 +81,7 @@ func run(ctx context.Context, s settings) {
 		"-rounds must be 1 or more, -warm -1 or more, -stream-mib 1 to 1000")
 	must.Hold(s.inWindow >= 1 && s.sustain >= time.Second, "-in-window must be 1 or more, and -sustain 1s or more")
 	if s.ref != "" && s.servers == "" {
-		s.servers = strings.Join([]string{toServices, toBroker, toSlave}, ",") // the stub has no revisions
+		s.servers = strings.Join([]string{toServices, toBroker, toSlave}, ",") // RocketMQ has no revisions
 	}
 	chosen := must.Get(narrow(must.Get(choose(rows(), s.rows, s.ref != "")), s.loads, s.servers))
 	if s.profile != "" {

@@ -40,6 +40,7 @@ func (r *testbed) measure(ctx context.Context, probes []probe) (*results, error)
 	}
 	for _, part := range parts(probes) {
 		r.warm(ctx, warmUpsOf(part), got)
+		got.failed = errors.Join(got.failed, r.inRound.close()) // this ends the scratch brokers
 		for _, stage := range stages(part) {
 			for i := range r.rounds {
 				r.play(ctx, stage, i, got)

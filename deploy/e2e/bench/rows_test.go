@@ -196,7 +196,7 @@ func TestNarrow(t *testing.T) {
 		{"applications", "live,send1", "broker", "send1, broker; live, broker"},
 		{"applications", "tag", "", "tag, services; tag, broker; tag, rocketmq"},
 		{"applications,6", "live", "slave,rocketmq", putStream512 + "; " + putStreamAsync + "; live, slave; live, rocketmq"},
-		{"classic", "live", "broker,stub", "classic live, broker; classic live, stub"},
+		{"classic", "live", "broker,services", "classic live, services; classic live, broker"},
 		{"idle", "send1", "broker", "8 idle queues, broker; 100000 idle queues, broker"},
 		{"applications", "sned", "", `-loads: "sned" is none of send1, send64, backlog, tag, fifo, live, wide, ` +
 			"single, batch, connections, sustained, flush1, flush64, catchup, fanout, crowd, indexed, " +
@@ -223,14 +223,20 @@ func TestNarrow(t *testing.T) {
 	}
 }
 
-// TestLoadsOnTheStub compiles the Java programs, and runs each of their commands.
-func TestLoadsOnTheStub(t *testing.T) {
+// TestJavaLoads compiles the Java programs, and runs each of their commands.
+func TestJavaLoads(t *testing.T) {
 	if err := rocketmq.Installed(); err != nil {
 		t.Skip(err)
 	}
 	r := &testbed{settings: settings{disk: t.TempDir()}, began: time.Now()}
 	defer r.inRun.close()
 	defer r.inPart.close()
+	defer r.inRound.close()
+	defer maps.Copy(fills, maps.Clone(fills))
+	for topic, fill := range fills {
+		fill.count = 500
+		fills[topic] = fill
+	}
 	if err := must.Try(func() { r.open(t.Context()) }); err != nil {
 		t.Fatal(err)
 	}
@@ -240,9 +246,9 @@ func TestLoadsOnTheStub(t *testing.T) {
 	} {
 		l.count = 100
 		var got figures
-		err := must.Try(func() { got = l.measure(toStub)(t.Context(), r.revisions[0], l.name) })
+		err := must.Try(func() { got = l.measure(toScratch)(t.Context(), r.revisions[0], l.name) })
 		if err != nil || got[want] <= 0 {
-			t.Errorf("%s: %v, %v", l.at(toStub), got, err)
+			t.Errorf("%s: %v, %v", l.at(toScratch), got, err)
 		}
 	}
 }

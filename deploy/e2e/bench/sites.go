@@ -9,13 +9,10 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/tandemlog/tandem/deploy/e2e/clients"
 	"github.com/tandemlog/tandem/deploy/e2e/internal/must"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/cluster"
 	"github.com/tandemlog/tandem/deploy/e2e/rig/rocketmq"
-	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/backoff"
 	"github.com/tandemlog/tandem/pkg/client/config"
 )
@@ -36,7 +33,7 @@ type site struct {
 	endpoint, atSlave string
 	nameServer        string  // of classic clients, where that is not the endpoint
 	broker            string  // where classic clients send and pull
-	log               string  // the folder of the master's log; the stub has none
+	log               string  // the folder of the master's log
 	store             process // which maps that log
 	processes         processes
 	nodes             []siteNode
@@ -71,8 +68,6 @@ func (v *revision) site(ctx context.Context, server string, client javaClient) *
 	}
 	return shared(&v.inPart, server+" of "+v.name, func() *site {
 		switch server {
-		case toStub:
-			return v.startStub(ctx)
 		case toRocketMQ:
 			return v.startProxy(ctx, client)
 		case toRocketMQ + withSyncFlush:
@@ -114,24 +109,6 @@ func tables(rounds int) (topics []*config.Topic, groups []*config.Group) {
 	return topics, groups
 }
 
-func (r *testbed) startStub(ctx context.Context) *site {
-	s, modern, classic := newSite(), listen(ctx, &r.inPart), listen(ctx, &r.inPart)
-	s.endpoint, s.nameServer, s.processes[toStub] = modern.Addr().String(), classic.Addr().String(), self
-	for _, fill := range fills {
-		s.filled[fill] = true
-	}
-	const window = 1 << 20 // a fixed one spares the pings by which gRPC finds a size
-	server := grpc.NewServer(
-		grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(window), grpc.NumStreamWorkers(64))
-	v2.RegisterMessagingServiceServer(server, newStub())
-	go func() {
-		defer server.Stop()
-		_ = server.Serve(modern) // it ends with the listener
-	}()
-	go newClassicStub(s.nameServer).accept(classic)
-	return s
-}
-
 // startTandem starts a server of Tandem's on a new folder, with further settings of the storages.
 func (v *revision) startTandem(ctx context.Context, server string, settings ...string) *site {
 	server, traceSetting, traced := strings.Cut(server, withTraces)
@@ -139,7 +116,11 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 	if server == toServices {
 		form, programs = cluster.Services, []string{cluster.Proxy, cluster.Storage, cluster.ConfigSync}
 	}
-	l := v.launcher(ctx, &v.inPart, programs...)
+	lifetime, rounds := &v.inPart, v.rounds
+	if server == toScratch {
+		lifetime, rounds = &v.inRound, max(v.warmUp, mostWarmUps)
+	}
+	l := v.launcher(ctx, lifetime, programs...)
 	l.Form, l.Common = form, []string{"shutdownTimeout=5m"} // a stop syncs the file of each new queue
 	if traced {
 		l.Common = append(l.Common, v.exportKeys(ctx, traceSetting)...)
@@ -156,7 +137,7 @@ func (v *revision) startTandem(ctx context.Context, server string, settings ...s
 	if server == toGuarded {
 		must.Do(s.addAccount(ctx))
 	}
-	topics, groups := tables(v.rounds)
+	topics, groups := tables(rounds)
 	for _, t := range topics {
 		must.Get(s.group.Config.Topics().Create(ctx, t, nil))
 	}
@@ -216,9 +197,6 @@ func (r *testbed) startProxy(ctx context.Context, client javaClient, settings ..
 // next measurement does not pay for it.
 func (s *site) settle(ctx context.Context) {
 	const window, idleCores, mostWindows = 100 * time.Millisecond, 0.25, 30
-	if s.log == "" {
-		return
-	}
 	for range mostWindows {
 		before, _ := s.processes.spent()
 		backoff.Sleep(ctx, window)

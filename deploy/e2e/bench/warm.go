@@ -27,7 +27,7 @@ const (
 type warmUp struct {
 	probe
 	client    []float64
-	servers   []float64 // RocketMQ's together; empty at the stub
+	servers   []float64 // RocketMQ's together; empty without RocketMQ
 	compiling float64   // percent of the CPU, in the last round
 }
 
@@ -57,7 +57,7 @@ func (w *warmUp) done(fixed int) bool {
 }
 
 // warmUpsOf returns what warms the JVMs of a part. Tandem needs no such rounds. A Java client is the same JVM for all
-// servers, so it is warmed together with RocketMQ, or else at the stub, which is quickest and favours no revision.
+// servers, so it is warmed together with RocketMQ, or else at the scratch brokers.
 func warmUpsOf(part []probe) (all []*warmUp) {
 	for _, p := range part {
 		if p.part != besideRocketMQ && p.part < besideProxy {
@@ -70,8 +70,8 @@ func warmUpsOf(part []probe) (all []*warmUp) {
 	for _, l := range slices.Concat(loads, signedLoads) {
 		plays := func(p probe) bool { return strings.HasPrefix(p.name, l.at("")) || l == live && p.part == idleQueues }
 		warms := func(p probe) bool { return p.name == l.at(toRocketMQ) }
-		if slices.ContainsFunc(part, plays) && !slices.ContainsFunc(part, warms) && l != tagged { // the stub has no tags
-			all = append(all, &warmUp{probe: l.probe(toStub)})
+		if slices.ContainsFunc(part, plays) && !slices.ContainsFunc(part, warms) {
+			all = append(all, &warmUp{probe: l.probe(toScratch)})
 		}
 	}
 	return all

@@ -19,7 +19,7 @@ func TestWarmUpIsDone(t *testing.T) {
 		{"the servers fall by a tenth", []float64{100, 100}, []float64{110, 100}, untilSteady, false},
 		{"the client rises", []float64{100, 120}, []float64{100, 100}, untilSteady, false},
 		{"steady earlier", []float64{100, 100, 50}, nil, untilSteady, false},
-		{"at the stub", []float64{100, 95}, nil, untilSteady, true},
+		{"without RocketMQ", []float64{100, 95}, nil, untilSteady, true},
 		{"at the cap", slices.Repeat([]float64{1, 2}, mostWarmUps/2), nil, untilSteady, true},
 		{"no rounds wanted", nil, nil, 0, true},
 		{"steady before the fixed count", []float64{100, 100}, nil, 3, false},
@@ -31,14 +31,14 @@ func TestWarmUpIsDone(t *testing.T) {
 	}
 }
 
-// TestWarmUpsSpareTandem: RocketMQ or the stub gets each load of a JVM.
-func TestWarmUpsSpareTandem(t *testing.T) {
+// TestWarmUpsSpareTheMeasuredTandem: RocketMQ or the scratch brokers get each load of a JVM.
+func TestWarmUpsSpareTheMeasuredTandem(t *testing.T) {
 	for _, tc := range []struct{ rows, loads, servers, want string }{
 		{"applications,classic", "live", "", "live, rocketmq; classic live, rocketmq"},
-		{"applications", "send1,tag", "services,broker", "send1, stub"},
-		{"idle", "", "", "live, stub"},
-		{"rights", "", "", "signed send64, stub; signed classic send64, stub"},
-		{"dedup", "", "", "send1, stub; send64, stub; classic send1, stub; classic send64, stub"},
+		{"applications", "send1,tag", "services,broker", "send1, scratch; tag, scratch"},
+		{"idle", "", "", "live, scratch"},
+		{"rights", "", "", "signed send64, scratch; signed classic send64, scratch"},
+		{"dedup", "", "", "send1, scratch; send64, scratch; classic send1, scratch; classic send64, scratch"},
 		{"rmq,13,disk", "", "", rocket1 + "; " + rocket64},
 	} {
 		chosen, _ := choose(rows(), tc.rows, false)

@@ -123,7 +123,7 @@ func fetch(url, path string) {
 // unprofiled is the id of a JVM, or of this process.
 type unprofiled int
 
-// self is this process, where it is a client or the stub.
+// self is this process, where it is a client.
 var self = unprofiled(os.Getpid())
 
 func (p unprofiled) PID() int { return int(p) }
