@@ -49,10 +49,8 @@ type queueFile struct {
 
 // openQueues lists the queue files and reports what is wrong with their names and lengths.
 func (f *folder) openQueues() (*queueFiles, error) {
-	s := &queueFiles{
-		fsys: f.fsys, dir: filepath.Join(f.root, "consumequeue"), byTopic: map[string]map[int32]*queueFile{},
-		batched: map[string]bool{},
-	}
+	s := &queueFiles{fsys: f.fsys, dir: filepath.Join(f.root, "consumequeue")}
+	s.byTopic, s.batched = map[string]map[int32]*queueFile{}, map[string]bool{}
 	found, foreign, err := queuefile.Scan(f.fsys, s.dir, func(topic string) bool { return topic != "" })
 	if err != nil {
 		return nil, fmt.Errorf("list queues: %w", err)
