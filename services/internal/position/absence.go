@@ -104,7 +104,7 @@ func (p *Position) recordAbsence(absence Absence, offset int64) {
 
 // settleAbsence records what a verdict means for an absence. After a correction, the absence ends when the consumer
 // follows.
-func (p *Position) settleAbsence(verdict Verdict, history uint64) {
+func (p *Position) settleAbsence(verdict Verdict, truncationID uint64) {
 	switch {
 	case verdict == Stay:
 		if p.presence.absence != NotAbsent && !p.location.hasPulled { // no pull may ever come to end the pause
@@ -113,7 +113,7 @@ func (p *Position) settleAbsence(verdict Verdict, history uint64) {
 		p.presence.absence = NotAbsent
 		p.presence.highest = max(p.presence.highest, p.location.unfinished, p.location.next)
 	case verdict.isCorrection() && p.presence.absence == MaybeAbsent:
-		p.presence.rewoundInTruncation = history
+		p.presence.rewoundInTruncation = truncationID
 	}
 }
 

@@ -21,8 +21,8 @@ type commitState struct {
 }
 
 // restart drops the pending commit, because the consumer is given an offset to go on from.
-func (c *commitState) restart(stated int64) {
-	c.pending, c.lowers, c.lastExplicit = NoOffset, false, stated
+func (c *commitState) restart(offset int64) {
+	c.pending, c.lowers, c.lastExplicit = NoOffset, false, offset
 }
 
 // recordRewind widens the range of the offsets that may stem from a lost log.

@@ -42,9 +42,9 @@ func (p *Position) Connection(by ConnectionID, isOpen bool, now time.Time) Conne
 }
 
 // recordAccepted records that a check has accepted the place of a consumer that has pulled.
-func (p *Position) recordAccepted(history uint64) {
+func (p *Position) recordAccepted(id uint64) {
 	p.progress = progress{
-		broadcaster: p.progress.broadcaster, truncationID: history, next: p.location.next, accepted: true,
+		broadcaster: p.progress.broadcaster, truncationID: id, next: p.location.next, accepted: true,
 	}
 	if p.client.Broadcaster != "" { // A consumer that stops may pull once more after it has given up its name.
 		p.progress.broadcaster = p.client.Broadcaster
@@ -171,13 +171,13 @@ func (s Situation) rangeStart(r DeliveredRange, c Report) int64 {
 
 // LostLogOffsets returns the offsets of the log that SavedState.QueueEnds must have beside the results of
 // NeededLogOffsets.
-func (s Situation) LostLogOffsets(c Report) (points []int64) {
+func (s Situation) LostLogOffsets(c Report) (offsets []int64) {
 	for _, r := range [...]DeliveredRange{s.Saved.Delivered, s.Saved.UnnamedDelivered, s.Saved.SharedDelivered} {
 		if r.State == Lost && c.Next > r.Next && s.hasForeignOffset(c) {
-			points = append(points, r.LostAt)
+			offsets = append(offsets, r.LostAt)
 		}
 	}
-	return points
+	return offsets
 }
 
 // hasForeignOffset reports whether a consumer has its offset neither from this connection nor from its application.

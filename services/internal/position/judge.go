@@ -120,7 +120,7 @@ func (s Situation) Judge(c Report) Verdict {
 	case c.LookedUp:
 		return Stay
 	case s.missedReset(c), s.mustMoveToGroupOffset(c):
-		if s.awaitsHeartbeat(c) || s.awaitsMaster(c) {
+		if s.awaitsHeartbeat(c) || s.isAheadOfActingMaster(c) {
 			return Wait
 		}
 		return Move
@@ -234,8 +234,8 @@ func (s Situation) awaitsHeartbeat(c Report) bool {
 	return s.AllBroadcast && s.Group.IsAtReset() && c.Kind == Push && !c.broadcasts() && !c.Validated.Known
 }
 
-// awaitsMaster reports whether the consumer has read messages that the acting master lacks. If the master returns with
+// isAheadOfActingMaster reports whether the consumer has read messages that the acting master lacks. If the master returns with
 // them, the consumer need not move at all.
-func (s Situation) awaitsMaster(c Report) bool {
+func (s Situation) isAheadOfActingMaster(c Report) bool {
 	return s.ActingMaster != nil && c.Next > s.ActingMaster.End
 }

@@ -84,11 +84,11 @@ type SavedState struct {
 // NeededLogOffsets returns the offsets of the log to which a consumer may have to go back. SavedState.QueueEnds must
 // have them all, and must have the LostLogOffsets before this call.
 func (s Situation) NeededLogOffsets(c Report) []int64 {
-	points := append(s.rewindLogOffsets(c), s.newcomerLogOffsets(c)...)
+	offsets := append(s.rewindLogOffsets(c), s.newcomerLogOffsets(c)...)
 	if c.keepsOwnOffsets() && s.returnsFromOtherLog(c) {
-		points = append(points, s.Saved.Chain.last().LogOffset)
+		offsets = append(offsets, s.Saved.Chain.last().LogOffset)
 	}
-	return points
+	return offsets
 }
 
 // newcomerLogOffsets returns the log offsets that may count for a newcomer once its heartbeat has shown that it
@@ -103,8 +103,8 @@ func (s Situation) newcomerLogOffsets(c Report) []int64 {
 // awaitsClientID reports whether a newcomer may have to go further back than can be known before its heartbeat. If it
 // read on until then, it would get later messages before earlier ones.
 func (s Situation) awaitsClientID(c Report) bool {
-	return slices.ContainsFunc(s.newcomerLogOffsets(c), func(point int64) bool {
-		return s.Saved.QueueEnds[point] < s.RewindTo(c)
+	return slices.ContainsFunc(s.newcomerLogOffsets(c), func(logOffset int64) bool {
+		return s.Saved.QueueEnds[logOffset] < s.RewindTo(c)
 	})
 }
 
@@ -152,8 +152,8 @@ func (s Situation) RewindTo(c Report) int64 {
 	if s.RestartsAsNewGroup(c) {
 		to = min(to, s.NewStart)
 	}
-	for _, point := range s.rewindLogOffsets(c) {
-		to = min(to, s.Saved.QueueEnds[point])
+	for _, logOffset := range s.rewindLogOffsets(c) {
+		to = min(to, s.Saved.QueueEnds[logOffset])
 	}
 	if s.Truncation.Recent && s.missedTruncation(c) && !s.wasDelivered(c) {
 		to = min(to, s.Truncation.End)
@@ -204,14 +204,14 @@ func (s Situation) lastTruncationID(c Report) (_ uint64, known bool) {
 
 // knowsPresentLog reports whether the consumer's position has been accepted since the last truncation.
 func (s Situation) knowsPresentLog(c Report) bool {
-	history, known := s.lastTruncationID(c)
-	return known && history == s.Truncation.ID
+	id, known := s.lastTruncationID(c)
+	return known && id == s.Truncation.ID
 }
 
 // firstMissedTruncation returns the first truncation after the consumer's position was last accepted, if that is known.
 func (s Situation) firstMissedTruncation(c Report) (_ ChainLink, found bool) {
-	history, known := s.lastTruncationID(c)
-	i := slices.IndexFunc(s.Saved.Chain, func(link ChainLink) bool { return link.PreviousID == history })
+	id, known := s.lastTruncationID(c)
+	i := slices.IndexFunc(s.Saved.Chain, func(link ChainLink) bool { return link.PreviousID == id })
 	if !known || i < 0 {
 		return ChainLink{}, false
 	}

@@ -84,7 +84,7 @@ func (c *Coordinator) ActingMaster() *configsyncv1.StandIn {
 		NodeId: c.o.NodeID, Epoch: epoch, ReadableOffset: role.Readable, Linked: role.Upstream != "",
 		CurrentAt: timestamppb.New(time.UnixMilli(c.file.Latest().Version)),
 	}
-	if am, isActing := c.currentServer().(*actingMaster); isActing {
+	if am, isActing := c.currentOwner().(*actingMaster); isActing {
 		status.Since = timestamppb.New(am.began)
 	}
 	return status
@@ -188,7 +188,7 @@ func (am *actingMaster) capOffsets(ctx context.Context, saved *table.Table) erro
 
 // CommitAhead saves valid commits at the acting master with this number.
 func (c *Coordinator) CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error {
-	if am, isActing := c.currentServer().(*actingMaster); isActing && am.identity.GetSession() == id {
+	if am, isActing := c.currentOwner().(*actingMaster); isActing && am.identity.GetSession() == id {
 		return am.commit(ctx, cs, true)
 	}
 	return ErrOtherSession
@@ -302,6 +302,6 @@ func (am *actingMaster) describeQueue(ctx context.Context, q groupQueue) (*posit
 	am.mu.RUnlock()
 	role := am.o.StorageRole()
 	return &position.ActingMaster{
-		End: end, Readable: role.Readable, AfterCrash: am.takeover.crashed, AtOtherSite: copiesOtherSite(role),
+		End: end, Readable: role.Readable, AfterCrash: am.takeover.crashed, AtOtherSite: followsOtherSite(role),
 	}, nil
 }

@@ -14,7 +14,7 @@ import (
 func (c *Coordinator) RelayPullers(stream configsyncv1.CoordinatorService_RelayPullersServer) error {
 	s, err := c.serving(stream.Context())
 	if err != nil {
-		if isIdle(stream.Context()) { // No consumer is affected, and the proxy looks for the coordinator again.
+		if isBackgroundCall(stream.Context()) { // No consumer is affected, and the proxy looks for the coordinator again.
 			return nil
 		}
 		return err

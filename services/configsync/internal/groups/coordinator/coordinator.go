@@ -119,8 +119,8 @@ type Coordinator struct {
 	file    *snapshot.File
 	session atomic.Pointer[session] // nil while the node neither leads nor acts as master
 	events  [eventKinds]atomic.Int64
-	// savedCopy is the last snapshot that this node has saved as a follower, or nil.
-	savedCopy atomic.Pointer[snapshotVersion]
+	// savedSnapshot is the last snapshot that this node has saved as a follower, or nil.
+	savedSnapshot atomic.Pointer[snapshotVersion]
 	// oldPeerFetchedAt is when a peer that knows no internal offsets last fetched a snapshot, in milliseconds since 1970.
 	oldPeerFetchedAt atomic.Int64
 
@@ -140,7 +140,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Coordinator, error) {
 		o: o, file: snapshot.OpenFile(fsys, dir, o.Log), actingWanted: syncx.NewWakeup(),
 		expiryLock: semaphore.NewWeighted(exclusiveWeight),
 	}
-	o.Replica.SetSource(replica.Snapshots, replica.Source{Local: c.ownVersion, SavedAt: c.peerSavedVersion})
+	o.Replica.SetSource(replica.Snapshots, replica.Source{Local: c.localVersion, SavedAt: c.peerSavedVersion})
 	return c, c.registerMetrics()
 }
 

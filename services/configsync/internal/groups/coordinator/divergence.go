@@ -100,7 +100,7 @@ func (ld *leader) findDivergentMaster(ctx context.Context, end context.CancelFun
 // admitFollower keeps a divergent master from replacing its snapshot before the leader has seen it. The wait is
 // bounded, as the caller may be a node that the leader does not reach, or another peer may stay silent.
 func (c *Coordinator) admitFollower(ctx context.Context, req *configsyncv1.FetchSnapshotRequest) error {
-	ld, leads := c.currentServer().(*leader)
+	ld, leads := c.currentOwner().(*leader)
 	if !leads {
 		if _, _, err := c.o.Role.LeadingEpoch(); err == nil {
 			return errStartingOrStopping // the next session has yet to see the snapshots

@@ -165,13 +165,13 @@ func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
 func (*actingMaster) deferLiteUpdates(storageclient.Ends) {}
 
 // next takes the oldest update. The caller has passed all earlier updates on.
-func (h *deferredUpdates) next() (news deferredUpdate, ok bool) {
+func (h *deferredUpdates) next() (update deferredUpdate, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.busy = len(h.updates) > 0; h.busy {
-		news, h.updates = h.updates[0], slices.Clone(h.updates[1:])
+		update, h.updates = h.updates[0], slices.Clone(h.updates[1:])
 	}
-	return news, h.busy
+	return update, h.busy
 }
 
 // followExpiries applies the expiries that the watch reports, and passes on what has waited for them.
@@ -182,12 +182,12 @@ func (ld *leader) followExpiries(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for news, ok := ld.deferred.next(); ok; news, ok = ld.deferred.next() {
-			if !ld.applyExpiries(ctx, news.expiries) {
+		for update, ok := ld.deferred.next(); ok; update, ok = ld.deferred.next() {
+			if !ld.applyExpiries(ctx, update.expiries) {
 				return
 			}
-			ld.updateLiteBounds(news.ends)
-			ld.expiries.Advance(news.expiries)
+			ld.updateLiteBounds(update.ends)
+			ld.expiries.Advance(update.expiries)
 		}
 	}
 }

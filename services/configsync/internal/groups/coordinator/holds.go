@@ -94,8 +94,8 @@ func (ld *leader) missingHolds(group, topic string) (all []table.Reset) {
 		}
 		for id, offset := range offsets {
 			hold := table.Held(topic, group).Reset(id, offset)
-			mark, ok := saved.Internal(table.Held(topic, group)).Get(id)
-			if (!ok || mark.Offset == entry.NoOffset) && hold.Validate() == nil {
+			existing, ok := saved.Internal(table.Held(topic, group)).Get(id)
+			if (!ok || existing.Offset == entry.NoOffset) && hold.Validate() == nil {
 				all = append(all, hold)
 			}
 		}

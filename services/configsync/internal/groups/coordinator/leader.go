@@ -232,8 +232,8 @@ func (ld *leader) prepareClassicRead(ctx context.Context, q groupQueue, report *
 
 // lastReset writes the record of the reset if it is missing.
 func (ld *leader) lastReset(ctx context.Context, q groupQueue, resets uint32) *position.ResetRecord {
-	if mark := ld.resetRecord(q, resets); mark != nil {
-		return mark
+	if record := ld.resetRecord(q, resets); record != nil {
+		return record
 	}
 	ld.recordResets(ctx, q.group, q.topic)
 	return ld.resetRecord(q, resets)

@@ -127,11 +127,11 @@ func (s *session) updateLiteBounds(ends storageclient.Ends) {
 	s.forgetLite(gone...)
 	for parent, all := range byParent {
 		s.lite.changeParent(parent, func(p *liteParent) {
-			for i, news := range all {
-				if before, known := p.ends.All[news.name]; known {
+			for i, update := range all {
+				if before, known := p.ends.All[update.name]; known {
 					all[i].firstBefore = before.Min
 				}
-				p.ends.Put(news.name, news.Bounds)
+				p.ends.Put(update.name, update.Bounds)
 			}
 		})
 		s.lite.eachGroup(parent, func(lg *liteGroup) { lg.updateBounds(s.now(), all) })
@@ -139,35 +139,35 @@ func (s *session) updateLiteBounds(ends storageclient.Ends) {
 }
 
 func (lg *liteGroup) updateBounds(now int64, all []liteUpdate) {
-	for _, news := range all {
-		if news.Min > news.firstBefore {
-			lg.countRemovedUnread(news)
+	for _, update := range all {
+		if update.Min > update.firstBefore {
+			lg.countRemovedUnread(update)
 		}
-		if sub := lg.g.topics[news.topic]; sub != nil {
-			if sub.setLiteBounds(news.Bounds); !sub.schedule(now) {
+		if sub := lg.g.topics[update.topic]; sub != nil {
+			if sub.setLiteBounds(update.Bounds); !sub.schedule(now) {
 				continue
 			}
 		}
-		lg.state.Offer(news.name)
+		lg.state.Offer(update.name)
 	}
 	lg.serve(now)
 }
 
 // countRemovedUnread counts what retention has just taken from a lite topic to which the group subscribes, but of which
 // it has got nothing yet. Later, these messages would look as if they were from before the group's time.
-func (lg *liteGroup) countRemovedUnread(news liteUpdate) {
-	s, q := lg.g.s, groupQueue{lg.g.name, news.topic, 0}
+func (lg *liteGroup) countRemovedUnread(update liteUpdate) {
+	s, q := lg.g.s, groupQueue{lg.g.name, update.topic, 0}
 	at, _ := s.offsetIn(q)
-	sub := lg.g.topics[news.topic]
+	sub := lg.g.topics[update.topic]
 	hasBegun := at.Offset != entry.NoOffset || sub != nil && sub.queues[0].Next() > 0
-	if hasBegun || !lg.state.IsSubscribedOrWildcard(news.name) {
+	if hasBegun || !lg.state.IsSubscribedOrWildcard(update.name) {
 		return
 	}
 	if s.countsAllRemovedAsLost(q.group, q.topic) {
-		news.firstBefore = 0
+		update.firstBefore = 0
 	}
 	if s.owner.knowsRetention() {
-		s.countRemoved(q, at.ResetEpoch, news.Min, func(from, to int64) int64 { return max(0, to-max(from, news.firstBefore)) })
+		s.countRemoved(q, at.ResetEpoch, update.Min, func(from, to int64) int64 { return max(0, to-max(from, update.firstBefore)) })
 	}
 }
 

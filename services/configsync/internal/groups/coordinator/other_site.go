@@ -28,14 +28,14 @@ func mayAwaitHandover(role storageclient.Role, own *snapshot.Snapshot) bool {
 	return role.Site.GetSwitched() || hasNotLed && role.Succession.GetSameNode()
 }
 
-// copiesOtherSite reports whether the node is a slave for which no retry waits, as its master is at the other site.
-func copiesOtherSite(role storageclient.Role) bool {
+// followsOtherSite reports whether the node is a slave for which no retry waits, as its master is at the other site.
+func followsOtherSite(role storageclient.Role) bool {
 	return !role.Master && (role.Site.GetPassive() || role.Site.GetUndeclared())
 }
 
 // isOfLostSite reports whether a snapshot comes from the other site, and that site has not handed over.
 func (s *session) isOfLostSite(from *snapshot.Snapshot, role storageclient.Role) bool {
-	return copiesOtherSite(role) || s.generationsSince(from) > 0 && !role.Site.GetSwitched()
+	return followsOtherSite(role) || s.generationsSince(from) > 0 && !role.Site.GetSwitched()
 }
 
 // standbyNeverLed reports whether the standby has not led in the generation that lies between a snapshot and this

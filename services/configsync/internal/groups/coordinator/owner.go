@@ -65,7 +65,7 @@ var ErrOtherSession = errdefs.New(errdefs.Aborted, "COORDINATOR_CHANGED",
 // leading returns the leader, or why there is none. The calls that an acting master does not serve begin with it.
 func (c *Coordinator) leading() (*leader, error) {
 	_, over, err := c.o.Role.LeadingEpoch()
-	switch ld, leads := c.currentServer().(*leader); {
+	switch ld, leads := c.currentOwner().(*leader); {
 	case c.o.Storage == nil:
 		return nil, errNoStorage
 	case err != nil:
@@ -88,23 +88,23 @@ func (c *Coordinator) serving(ctx context.Context) (*session, error) {
 	if len(metadata.ValueFromIncomingContext(ctx, grpcx.StandInHeader)) == 0 {
 		return nil, err
 	}
-	if st, isActing := c.currentServer().(*actingMaster); isActing && !st.saver.closed.Load() {
-		return st.session, nil
+	if am, isActing := c.currentOwner().(*actingMaster); isActing && !am.saver.closed.Load() {
+		return am.session, nil
 	}
-	if c.ActingMaster() == nil || isIdle(ctx) {
+	if c.ActingMaster() == nil || isBackgroundCall(ctx) {
 		return nil, err
 	}
 	c.actingWanted.Send()
 	return nil, errStartingOrStopping
 }
 
-// isIdle reports whether no consumer waits for a call.
-func isIdle(ctx context.Context) bool {
+// isBackgroundCall reports whether no consumer waits for a call.
+func isBackgroundCall(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, node.IdleHeader)) > 0
 }
 
-// currentServer returns nil while the node neither leads nor acts as master.
-func (c *Coordinator) currentServer() sessionOwner {
+// currentOwner returns nil while the node neither leads nor acts as master.
+func (c *Coordinator) currentOwner() sessionOwner {
 	if s := c.session.Load(); s != nil {
 		return s.owner
 	}

@@ -51,9 +51,9 @@ func (c *Coordinator) FetchSnapshot(
 		}
 	}
 	if s := c.session.Load(); s != nil {
-		if st, isActing := s.owner.(*actingMaster); isActing && !req.GetWait() { // the caller leads, or is about to
+		if am, isActing := s.owner.(*actingMaster); isActing && !req.GetWait() { // the caller leads, or is about to
 			c.slaveSince.Store(new(time.Now()))
-			st.stop()
+			am.stop()
 		}
 		s.awaitEnd(stream.Context())
 	}
@@ -153,7 +153,7 @@ func (c *Coordinator) fetch(
 // follow copies the master's snapshots until ctx ends, and acts in place of a master that is lost.
 func (c *Coordinator) follow(ctx context.Context) error {
 	for {
-		if err := c.copyUntilNeeded(ctx); err != nil || ctx.Err() != nil {
+		if err := c.replicateUntilNeeded(ctx); err != nil || ctx.Err() != nil {
 			return err
 		}
 		if err := c.actAsMaster(ctx); err != nil {
@@ -162,9 +162,9 @@ func (c *Coordinator) follow(ctx context.Context) error {
 	}
 }
 
-// copyUntilNeeded copies snapshots until a consumer wants the node to act as master. That ends a fetch too, which a
+// replicateUntilNeeded copies snapshots until a consumer wants the node to act as master. That ends a fetch too, which a
 // master that hangs would hold up.
-func (c *Coordinator) copyUntilNeeded(ctx context.Context) error {
+func (c *Coordinator) replicateUntilNeeded(ctx context.Context) error {
 	var children sync.WaitGroup
 	defer children.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -176,11 +176,11 @@ func (c *Coordinator) copyUntilNeeded(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	})
-	return c.copySnapshots(ctx)
+	return c.replicateSnapshots(ctx)
 }
 
-// copySnapshots saves the master's snapshots until ctx ends. A master of release 1 has none.
-func (c *Coordinator) copySnapshots(ctx context.Context) error {
+// replicateSnapshots saves the master's snapshots until ctx ends. A master of release 1 has none.
+func (c *Coordinator) replicateSnapshots(ctx context.Context) error {
 	// After a new snapshot the next fetch follows at once, because a subscription may wait for its copy.
 	for pause, gotNew := newBackoff(), false; gotNew || pause.Wait(ctx); {
 		gotNew = false
@@ -201,7 +201,7 @@ func (c *Coordinator) copySnapshots(ctx context.Context) error {
 				return err
 			}
 		}
-		c.recordSavedCopy()
+		c.recordSavedSnapshot()
 		gotNew = s != nil
 	}
 	return nil

@@ -98,15 +98,15 @@ func (s *session) startClassicGroup(ctx context.Context, q groupQueue, report *c
 // failure they read everything.
 func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
 	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
-	var marks []table.Commit
+	var commits []table.Commit
 	for id, start := range starts {
-		mark := table.SkippedEnd(topic, group).Commit(id, start)
-		if start > firsts[id] && !s.hasOldMessages(groupQueue{group, topic, id}, firsts[id]) && mark.Validate() == nil {
-			marks = append(marks, mark)
+		skipped := table.SkippedEnd(topic, group).Commit(id, start)
+		if start > firsts[id] && !s.hasOldMessages(groupQueue{group, topic, id}, firsts[id]) && skipped.Validate() == nil {
+			commits = append(commits, skipped)
 		}
 	}
-	if len(marks) > 0 {
-		err = s.owner.commit(ctx, marks, false) // the group's first commit is saved with them, or later
+	if len(commits) > 0 {
+		err = s.owner.commit(ctx, commits, false) // the group's first commit is saved with them, or later
 	}
 	if err != nil {
 		s.o.Log.Debug("the history of a new group is not marked", slog.String("group", group), slog.Any("error", err))
@@ -116,8 +116,8 @@ func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
 // hasOldMessages reports whether a queue that begins at first still has messages from before the group has started.
 func (s *session) hasOldMessages(q groupQueue, first int64) bool {
 	q.topic, q.group = table.SkippedEnd(q.topic, q.group).Names()
-	mark, _ := s.offsetIn(q)
-	return mark.Offset > first
+	skipped, _ := s.offsetIn(q)
+	return skipped.Offset > first
 }
 
 // firstsAndStarts returns the first offsets of a topic's queues, and the offsets at which a new group would start.
@@ -225,15 +225,15 @@ func (s *session) checkPosition(
 func (s *session) recordVerdict(
 	q groupQueue, now position.Situation, report position.Report, verdict position.Verdict,
 ) {
-	readers, reset := &s.meta.Broadcasters, now.Group.ResetID()
-	changed := readers.Set(q.key(), report.Broadcaster, now.BroadcasterAfter(report, verdict))
+	broadcasters, reset := &s.meta.Broadcasters, now.Group.ResetID()
+	changed := broadcasters.Set(q.key(), report.Broadcaster, now.BroadcasterAfter(report, verdict))
 	if verdict == position.Rewind && report.Broadcaster != "" {
-		changed = readers.AddRewind(q.key(), report.SharedName(), report.Next, now.RewindTo(report)) || changed
+		changed = broadcasters.AddRewind(q.key(), report.SharedName(), report.Next, now.RewindTo(report)) || changed
 	}
 	if now.FollowsReset(report, verdict) {
-		changed = readers.SetFollowedReset(q.key(), report.Broadcaster, reset) || changed
+		changed = broadcasters.SetFollowedReset(q.key(), report.Broadcaster, reset) || changed
 		if report.Broadcaster != "" {
-			changed = readers.SetFollowedReset(q.key(), position.AllBroadcasters, reset) || changed
+			changed = broadcasters.SetFollowedReset(q.key(), position.AllBroadcasters, reset) || changed
 			s.classic.ResetFollowers.Add(q.key(), now.Group.Resets, report.Broadcaster, s.now())
 		}
 	}
@@ -271,19 +271,19 @@ func (s *session) loadSavedState(
 		Shared:          s.meta.Broadcasters.Get(q.key(), report.SharedName()),
 		SharedDelivered: s.meta.Delivered.Get(q.key(), report.SharedName()),
 	}
-	for _, point := range now.LostLogOffsets(report) {
-		end, err := s.queueEndAt(ctx, q, point, report.Next)
+	for _, logOffset := range now.LostLogOffsets(report) {
+		end, err := s.queueEndAt(ctx, q, logOffset, report.Next)
 		if err != nil {
 			return storageError(err)
 		}
-		now.Saved.QueueEnds[point] = end
+		now.Saved.QueueEnds[logOffset] = end
 	}
-	for _, point := range now.NeededLogOffsets(report) {
-		ends, err := s.endsAt(ctx, q.topic, point)
+	for _, logOffset := range now.NeededLogOffsets(report) {
+		ends, err := s.endsAt(ctx, q.topic, logOffset)
 		if err != nil {
 			return err
 		}
-		if now.Saved.QueueEnds[point], err = ends.KnownMax(q.topic, q.id); err != nil {
+		if now.Saved.QueueEnds[logOffset], err = ends.KnownMax(q.topic, q.id); err != nil {
 			return storageError(err)
 		}
 	}
@@ -291,14 +291,14 @@ func (s *session) loadSavedState(
 }
 
 // endsAt returns the queues of a topic as they were at an offset of the log.
-func (s *session) endsAt(ctx context.Context, topic string, point int64) (storageclient.Ends, error) {
-	switch point {
+func (s *session) endsAt(ctx context.Context, topic string, logOffset int64) (storageclient.Ends, error) {
+	switch logOffset {
 	case 0: // To List, 0 means the complete log.
 		return storageclient.Ends{}, nil
 	case s.truncations.last.LogOffset:
 		return s.truncatedEnds(ctx)
 	}
-	ends, err := s.o.Storage.List(ctx, topic, point)
+	ends, err := s.o.Storage.List(ctx, topic, logOffset)
 	if err != nil {
 		return nil, storageError(err)
 	}

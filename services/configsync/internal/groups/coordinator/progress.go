@@ -20,7 +20,7 @@ import (
 // maxProgresses bounds the groups in an answer.
 const maxProgresses = 4096
 
-func (q *queue) watchFloor(now int64) {
+func (q *queue) observeStall(now int64) {
 	if q.OpenCount() == 0 {
 		q.stall = limits.StallTimer{}
 		return

@@ -55,8 +55,8 @@ type callers struct {
 
 func (c *callers) list() []uint64 { return slices.Sorted(maps.Keys(c.seen)) }
 
-// wait is how long the members of the awaited callers get for their next report.
-func (c *callers) wait() int64 {
+// replayTimeout is how long the members of the awaited callers get for their next report.
+func (c *callers) replayTimeout() int64 {
 	if slices.ContainsFunc(c.awaited, func(id uint64) bool { return id != unknownCaller }) {
 		return replayWait
 	}
@@ -130,7 +130,7 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 		return
 	}
 	c.awaited = ids
-	c.blockedUntil = 1 + c.wait() + s.takeover.overlap
+	c.blockedUntil = 1 + c.replayTimeout() + s.takeover.overlap
 	for _, q := range sub.queues {
 		q.BlockUntil(c.blockedUntil)
 		// While nothing changes no snapshot is taken, so an old one can show a slow listener as just begun.
@@ -192,7 +192,7 @@ func (sub *subscription) recoverDelivery(
 		}
 	case configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED:
 		if q.AcknowledgeLost(r.QueueOffset, r.Delivery) && !replay {
-			q.BlockUntil(now + c.wait())
+			q.BlockUntil(now + c.replayTimeout())
 		}
 	default:
 	}
@@ -209,17 +209,17 @@ func acknowledgesLite(x *configsyncv1.Settlement) bool {
 	return x.GetOutcome() == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED && isAboutLiteTopic(x)
 }
 
-// reportsBeforeExpiry returns the indexes of the reports that may be about an earlier incarnation of a lite topic. As
+// settlementsBeforeExpiry returns the indexes of the reports that may be about an earlier incarnation of a lite topic. As
 // reports about lost deliveries, they would finish the present incarnation's messages at their offsets. Such a report
 // is about a message that lies before the last applied expiry in the log, and before the first message of the present
 // incarnation.
-func (s *session) reportsBeforeExpiry(ctx context.Context, all []*configsyncv1.Settlement) map[int]bool {
+func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsyncv1.Settlement) map[int]bool {
 	applied := s.appliedExpiries()
 	if applied == 0 {
 		return nil
 	}
 	lastExpiry := min(s.logOffsetFrom(ctx, liteexpiry.Topic, applied-1), s.o.StorageRole().Readable)
-	outlived, firsts := map[int]bool{}, map[string]int64{}
+	stale, firsts := map[int]bool{}, map[string]int64{}
 	for i, x := range all {
 		r, _ := receipt.Parse(x.GetHandle())
 		if !table.IsLiteTopic(r.Topic) || r.Position >= lastExpiry {
@@ -228,9 +228,9 @@ func (s *session) reportsBeforeExpiry(ctx context.Context, all []*configsyncv1.S
 		if _, known := firsts[r.Topic]; !known {
 			firsts[r.Topic] = s.logOffsetFrom(ctx, r.Topic, 0)
 		}
-		outlived[i] = r.Position < firsts[r.Topic]
+		stale[i] = r.Position < firsts[r.Topic]
 	}
-	return outlived
+	return stale
 }
 
 // logOffsetFrom returns where in the log the first message is that a topic's only queue has from an offset on. It is

@@ -81,10 +81,10 @@ func (ld resender) Consumers(name string) *resend.Consumers {
 			shared = max(shared, sub.usedAt)
 		}
 	})
-	switch pullers, pushed := ld.classic.HasConsumers(name); {
-	case pullers && (!members || ld.classic.OwnsGroup(name)):
-		r.Classic = pushed
-		if !pushed {
+	switch hasClassic, readsRetries := ld.classic.HasConsumers(name); {
+	case hasClassic && (!members || ld.classic.OwnsGroup(name)):
+		r.Classic = readsRetries
+		if !readsRetries {
 			r.Refusal = "its classic consumers are pull or broadcasting consumers"
 		}
 	case members || r.LiteParent != "" || shared > ld.committers.last(name):

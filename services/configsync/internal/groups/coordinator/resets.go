@@ -54,11 +54,11 @@ func (s *session) resetRecord(q groupQueue, resets uint32) *position.ResetRecord
 // classic consumer can follow them. A failure only means that consumers which connect anew may be moved needlessly.
 func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 	err := ld.holds.lock.Do(ctx, func() error {
-		unmarked := slices.DeleteFunc(ld.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
+		unrecorded := slices.DeleteFunc(ld.o.Tables.Offsets(topic, group), func(at entry.QueueOffset) bool {
 			wasReset := at.ResetEpoch != 0 && at.Offset != entry.NoOffset
 			return !wasReset || ld.resetRecord(groupQueue{group, topic, at.Queue}, at.ResetEpoch) != nil
 		})
-		if len(unmarked) == 0 {
+		if len(unrecorded) == 0 {
 			return nil
 		}
 		ends, err := ld.o.Storage.List(ctx, topic, 0)
@@ -66,7 +66,7 @@ func (ld *leader) recordResets(ctx context.Context, group, topic string) {
 			return err
 		}
 		var all []table.Reset
-		for _, at := range unmarked {
+		for _, at := range unrecorded {
 			end := ends.Max(topic, at.Queue)
 			all = append(all,
 				table.ResetTo(topic, group).Reset(at.Queue, at.Offset),

@@ -43,7 +43,7 @@ func (c *Coordinator) ProgressVersions() (starts uint64, progress int64) {
 // ExportProgress returns a snapshot.Progress with the queues in which groups are ahead of their saved offsets.
 // It returns nil if there is no such queue, no truncation and no loss to retention, or if the node does not lead.
 func (c *Coordinator) ExportProgress() []byte {
-	ld, leads := c.currentServer().(*leader)
+	ld, leads := c.currentOwner().(*leader)
 	if !leads {
 		return nil
 	}

@@ -117,7 +117,7 @@ func (c *Coordinator) Settle(
 	}
 	if s.recovering() && slices.ContainsFunc(req.GetSettlements(), isAboutLiteTopic) {
 		err = c.WithExpiriesPaused(ctx, func() error {
-			s.settleAll(req, resp, s.reportsBeforeExpiry(ctx, req.GetSettlements()))
+			s.settleAll(req, resp, s.settlementsBeforeExpiry(ctx, req.GetSettlements()))
 			return nil
 		})
 	} else {
@@ -134,8 +134,8 @@ func (c *Coordinator) Settle(
 }
 
 // settleAll applies the reports that resp does not refuse yet. Reports from before an expiry restore no lost delivery.
-func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, outlived map[int]bool) {
-	all := settleIterator{s: s, req: req, resp: resp, beforeExpiry: outlived, index: -1}
+func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, stale map[int]bool) {
+	all := settleIterator{s: s, req: req, resp: resp, beforeExpiry: stale, index: -1}
 	for more := all.next(); more; {
 		if all.invalid != nil {
 			s.observeLostMessage(all.receipt)
@@ -216,7 +216,7 @@ func (c *queueFinder) settle(
 	if err != nil {
 		return false, err
 	}
-	if c.s.lacksCopy(x) {
+	if c.s.lacksRetry(x) {
 		x = &configsyncv1.Settlement{Outcome: configsyncv1.Outcome_OUTCOME_POSTPONED}
 	}
 	if c.sub != nil {
@@ -228,7 +228,7 @@ func (c *queueFinder) settle(
 	} else if recovering && c.sub != nil {
 		c.sub.recoverDelivery(q, r, x, replay)
 	}
-	result, counted := apply(q, c.s.now(), r, x, resentTo != nil || table.IsLiteTopic(r.Topic))
+	result, counted := applyOutcome(q, c.s.now(), r, x, resentTo != nil || table.IsLiteTopic(r.Topic))
 	if result == inflight.Superseded {
 		return false, errSuperseded
 	}
@@ -254,9 +254,9 @@ func (c *queueFinder) settleBeforeReset(
 	}
 }
 
-// lacksCopy reports whether a settlement finishes a message whose retry or dead letter is not in this node's log. Holds
+// lacksRetry reports whether a settlement finishes a message whose retry or dead letter is not in this node's log. Holds
 // do not cover that: a caller repeats its reports at a slave that has never got the holds.
-func (s *session) lacksCopy(x *configsyncv1.Settlement) bool {
+func (s *session) lacksRetry(x *configsyncv1.Settlement) bool {
 	end := x.GetCopyEnd()
 	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].SharedLogEnd || s.owner.lacksLog(end))
 }
@@ -281,7 +281,7 @@ func (s *session) observeLostMessage(r receipt.Receipt) {
 	})
 }
 
-func apply(
+func applyOutcome(
 	q *inflight.Queue, now int64, r receipt.Receipt, x *configsyncv1.Settlement, maySuspend bool,
 ) (inflight.Result, event) {
 	switch outcome, transit := x.GetOutcome(), x.GetTransit(); {

@@ -48,7 +48,7 @@ func (ld *leader) forwardRetries(ctx context.Context) {
 			}
 		}
 		for name, topics := range ld.classic.RetryReaders() {
-			try(name, func() []strandedRetries { return ld.retriesOfSharing(name, topics) })
+			try(name, func() []strandedRetries { return ld.retriesOfSharingMembers(name, topics) })
 		}
 		for _, g := range ld.allGroups() {
 			try(g.name, func() []strandedRetries { return ld.retriesOfClassic(g.name) })
@@ -101,8 +101,8 @@ func (g *group) failedMessages(topic string, id int32) []strandedRetries {
 	}}
 }
 
-// retriesOfSharing returns the retries that a group's sharing members have left for these topics.
-func (ld *leader) retriesOfSharing(name string, topics []string) (all []strandedRetries) {
+// retriesOfSharingMembers returns the retries that a group's sharing members have left for these topics.
+func (ld *leader) retriesOfSharingMembers(name string, topics []string) (all []strandedRetries) {
 	for _, topic := range topics {
 		for _, source := range [...]receipt.Source{receipt.Retry, receipt.RetryV2} {
 			stored := source.Topic(name, topic)
@@ -135,7 +135,7 @@ func (ld *leader) retriesOfClassic(name string) []strandedRetries {
 	return ld.unreadRetries(name, stored, "", func(origin string) string {
 		to, reads := receipt.Retry.Topic(name, origin), len(ld.o.Tables.Offsets(origin, name)) > 0
 		switch {
-		case !reads && strings.HasSuffix(name, "_"+origin): // see retriesOfSharing
+		case !reads && strings.HasSuffix(name, "_"+origin): // see retriesOfSharingMembers
 			return ""
 		case entry.ValidateTopicName(origin) != nil || len(to) > rocketmq.MaxRetryTopic, // no member could get it
 			// A client chooses the origin, and must not reach the classic consumers of another group by it.

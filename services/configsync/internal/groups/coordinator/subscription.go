@@ -220,8 +220,8 @@ func readQueues(t *entry.TopicConfig) int32 {
 	return t.ReadQueues
 }
 
-// warn logs why messages stay away from members that are asking for them.
-func (sub *subscription) warn(now int64) {
+// warnIfStuck logs why messages stay away from members that are asking for them.
+func (sub *subscription) warnIfStuck(now int64) {
 	if now < sub.nextWarning || now-sub.usedAt > minute || sub.refusal != nil {
 		return
 	}
@@ -257,11 +257,11 @@ func (sub *subscription) sweep(now int64, out *sweepResult) {
 	}
 	sub.refresh()
 	sub.serve(now)
-	sub.warn(now)
+	sub.warnIfStuck(now)
 	sub.sweepCallers(now)
 	open, floors := 0, len(out.floors)
 	for _, q := range sub.queues {
-		q.watchFloor(now)
+		q.observeStall(now)
 		open += q.OpenCount()
 		if q.Floor() > q.committed {
 			out.floors = append(out.floors, table.Commit{

@@ -148,9 +148,9 @@ func (s *session) mergeSnapshots(
 
 // mergeClassicState adds what an acting master knows of classic consumers, which would otherwise seem to come from an
 // unknown log.
-func (s *session) mergeClassicState(standIn *snapshot.State) {
-	s.meta.Delivered.Merge(&standIn.Meta.Delivered)
-	s.meta.Broadcasters.MergeUnknown(&standIn.Meta.Broadcasters)
+func (s *session) mergeClassicState(acting *snapshot.State) {
+	s.meta.Delivered.Merge(&acting.Meta.Delivered)
+	s.meta.Broadcasters.MergeUnknown(&acting.Meta.Broadcasters)
 }
 
 // sharedLogEnd returns the offset below which the log of a snapshot is the present one.
@@ -183,17 +183,17 @@ func (s *session) stateInLog(from *snapshot.Snapshot, shared int64, role storage
 	if s.isOfLostSite(from, role) {
 		s.rewindToSavedOffsets(st, from.TakenAt)
 	}
-	s.undoLostCopies(st, shared, role)
+	s.undoLostRetries(st, shared, role)
 	return st
 }
 
-// undoLostCopies takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter that
+// undoLostRetries takes subscriptions back to their saved offsets if this node's log lacks a retry or dead letter that
 // has finished one of their messages. Holds guard the offsets, but a snapshot can be newer than the table.
-func (s *session) undoLostCopies(st *snapshot.State, shared int64, role storageclient.Role) {
+func (s *session) undoLostRetries(st *snapshot.State, shared int64, role storageclient.Role) {
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
 		// With elections a quorum has each copy, so the next master has it even if this acting master does not.
-		if x.RetryLogEnd <= shared && (role.Failover && !copiesOtherSite(role) || !s.owner.lacksLog(x.RetryLogEnd)) {
+		if x.RetryLogEnd <= shared && (role.Failover && !followsOtherSite(role) || !s.owner.lacksLog(x.RetryLogEnd)) {
 			continue
 		}
 		x.RetryLogEnd = 0

@@ -26,15 +26,15 @@ func (c *Coordinator) latestVersion() snapshotVersion {
 	return snapshotVersion{s.Epochs.Last().ID, s.Version}
 }
 
-func (c *Coordinator) ownVersion() replica.Version { return c.latestVersion().forReplica() }
+func (c *Coordinator) localVersion() replica.Version { return c.latestVersion().forReplica() }
 
-// recordSavedCopy publishes which snapshot is on this follower's disk. It is called between two fetches, as the file
+// recordSavedSnapshot publishes which snapshot is on this follower's disk. It is called between two fetches, as the file
 // may show an unwritten snapshot at other times.
-func (c *Coordinator) recordSavedCopy() {
+func (c *Coordinator) recordSavedSnapshot() {
 	if c.file.IsUnsaved() {
-		c.savedCopy.Store(nil)
+		c.savedSnapshot.Store(nil)
 	} else {
-		c.savedCopy.Store(new(c.latestVersion()))
+		c.savedSnapshot.Store(new(c.latestVersion()))
 	}
 }
 
@@ -43,7 +43,7 @@ func (c *Coordinator) GetSavedSnapshot(
 	context.Context, *configsyncv1.GetSavedSnapshotRequest,
 ) (*configsyncv1.GetSavedSnapshotResponse, error) {
 	resp := &configsyncv1.GetSavedSnapshotResponse{}
-	if saved := c.savedCopy.Load(); saved != nil {
+	if saved := c.savedSnapshot.Load(); saved != nil {
 		resp.EpochId, resp.Version = saved.epochID, saved.version
 	}
 	return resp, nil

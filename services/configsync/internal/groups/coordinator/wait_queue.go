@@ -61,8 +61,8 @@ func (in *waitQueue) wakeAll(which func(*waiter) bool) {
 }
 
 // saveQueues adds to a snapshot what has changed in the callers and in the queues of a topic, or all of that.
-func (in *waitQueue) saveQueues(now int64, topic string, queues []*queue, copyEnd int64, out *sweepResult) {
-	x := snapshot.Subscription{Group: in.g.name, Topic: topic, Callers: in.callers.list(), RetryLogEnd: copyEnd}
+func (in *waitQueue) saveQueues(now int64, topic string, queues []*queue, retryLogEnd int64, out *sweepResult) {
+	x := snapshot.Subscription{Group: in.g.name, Topic: topic, Callers: in.callers.list(), RetryLogEnd: retryLogEnd}
 	isBase := out.isBase || in.writer == nil
 	if isBase {
 		in.writer = new(inflight.Writer)

@@ -75,10 +75,10 @@ func (l *RetentionLosses) IsCounted(q Queue, hasOffset bool) bool {
 // LogNew logs the messages that were counted since its last call.
 func (l *RetentionLosses) LogNew(log *slog.Logger) {
 	l.mu.Lock()
-	news := l.unlogged
+	unlogged := l.unlogged
 	l.unlogged = nil
 	l.mu.Unlock()
-	for at, n := range news {
+	for at, n := range unlogged {
 		log.Warn("retention has removed messages before a group finished them",
 			slog.String("group", at[0]), slog.String("topic", at[1]), slog.Int64("messages", n))
 	}

@@ -66,9 +66,9 @@ func (q *Queue) takeChanges() (changed []int64, added []entry) {
 
 // savedMember is a member as it was last written.
 type savedMember struct {
-	member         *Member
-	seen, progress int64
-	left           bool
+	member           *Member
+	seen, reportedAt int64
+	left             bool
 }
 
 func savedMemberOf(m *Member) savedMember { return savedMember{m, m.Seen, m.reportedAt, m.Left} }

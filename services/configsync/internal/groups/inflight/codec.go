@@ -162,12 +162,12 @@ func (r *Reader) count() int32 { return int32(r.Uvarint(math.MaxInt32 - 1)) }
 
 func (r *Reader) suspicion() uint8 { return uint8(r.Uvarint(isolated)) }
 
-func (r *Reader) head(q *Queue) {
+func (r *Reader) readHead(q *Queue) {
 	q.resetEpoch, q.next, q.ordered = uint32(r.number(math.MaxUint32)), r.number(maxSaved), r.number(1) == 1
 }
 
-// push adds an open offset that was read.
-func (r *Reader) push(q *Queue, e entry) {
+// addOpen adds an open offset that was read.
+func (r *Reader) addOpen(q *Queue, e entry) {
 	if e.offset >= q.next {
 		r.Failf("open offset %d is not below next, %d", e.offset, q.next)
 	}
@@ -180,7 +180,7 @@ func (r *Reader) Read(q *Queue) {
 		r.queues = map[*Queue]bool{}
 	}
 	r.queues[q] = true
-	r.head(q)
+	r.readHead(q)
 	q.lastDelivery = r.Uvarint(math.MaxUint64)
 	q.blockedUntil, q.heldAtReset = r.WrittenAt+r.number(maxLeft), int(r.count())
 	var below int64
@@ -192,7 +192,7 @@ func (r *Reader) Read(q *Queue) {
 	var at entryCursor
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		if e := r.entry(&at); e.offset >= below {
-			r.push(q, e)
+			r.addOpen(q, e)
 		} else if i, open := q.search(e.offset); open {
 			q.open[i] = e
 		} else {

@@ -28,7 +28,7 @@ func (q *Queue) TrustLeases(hold int64) {
 func (q *Queue) ShortenRecoveryWait(since int64) {
 	for i := range q.open {
 		if l := q.open[i].lease; l != nil && l.uncertainSince > 0 && l.activeAt >= since {
-			l.isBrief, q.nextDeadline = true, 0
+			l.hasShortWait, q.nextDeadline = true, 0
 		}
 	}
 }
@@ -40,7 +40,7 @@ func (q *Queue) ShortenWaitIfSingle(since int64) {
 		return
 	}
 	if l := q.open[0].lease; l.held == 1 && l.uncertainSince > 0 && l.activeAt >= since {
-		l.isLastAndBrief, q.nextDeadline = true, 0
+		l.isShortSingle, q.nextDeadline = true, 0
 	}
 }
 

@@ -50,9 +50,9 @@ func (e *entry) deadline() int64 {
 	}
 	switch idle := max(l.idleSince(), l.uncertainSince); {
 	case l.uncertainSince == 0:
-	case l.isBrief:
+	case l.hasShortWait:
 		end = min(end, l.uncertainSince+uncertainIdleBrief)
-	case l.isLastAndBrief: // It may still wait behind older batches of its member, whose reports renew it.
+	case l.isShortSingle: // It may still wait behind older batches of its member, whose reports renew it.
 		end = min(end, idle+uncertainIdleBrief)
 	case l.Ordered:
 		end = min(end, idle+uncertainIdleInOrder)

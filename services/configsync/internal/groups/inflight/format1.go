@@ -34,7 +34,7 @@ func (w *Writer) AppendFormat1(b []byte, q *Queue) []byte {
 // ReadFormat1 reads a queue that release 2 wrote. Finish and Resume have nothing to add to it.
 func (r *Reader) ReadFormat1() Queue {
 	q := Queue{}
-	r.head(&q)
+	r.readHead(&q)
 	var lease *Lease
 	for n, from := r.Count(), int64(0); n > 0 && r.Err() == nil; n-- {
 		e := entry{offset: from + r.number(maxSaved), attempts: r.count(), phase: postponed, counted: true}
@@ -49,7 +49,7 @@ func (r *Reader) ReadFormat1() Queue {
 		if flags&hasLease != 0 {
 			e.lease = lease
 		}
-		r.push(&q, e)
+		r.addOpen(&q, e)
 	}
 	return q
 }

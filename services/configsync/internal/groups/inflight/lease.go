@@ -36,8 +36,8 @@ type Lease struct {
 	begun          bool  // the member has reported about this lease or a later one
 	couldNotReport bool  // the member could not report when the lease's time ended
 	staysUncertain bool  // its uncertainty is from an earlier crash, whose callers this coordinator may not know
-	isBrief        bool  // Queue.ShortenRecoveryWait has shortened its wait after a crash
-	isLastAndBrief bool  // Queue.ShortenWaitIfSingle has shortened its wait after a crash
+	hasShortWait   bool  // Queue.ShortenRecoveryWait has shortened its wait after a crash
+	isShortSingle  bool  // Queue.ShortenWaitIfSingle has shortened its wait after a crash
 
 	held, sent, acknowledged int32 // numbers of messages
 	activeAt                 int64 // when it was sent, or last known to be worked on
@@ -91,7 +91,7 @@ func (l *Lease) releaseMessage() {
 // overtaken each other, so they say nothing about each other.
 func (l *Lease) recordReport(now int64) {
 	l.reported, l.begun, l.arriveBy, l.activeAt = true, true, 0, now
-	if l.isBrief && l.uncertainSince > 0 {
+	if l.hasShortWait && l.uncertainSince > 0 {
 		l.uncertainSince = now
 	}
 	m := l.Member

@@ -29,7 +29,7 @@ func ReadProgress(from *packed.Reader, written int64, resetEpoch uint32) Queue {
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
 		e := entry{offset: next + r.number(maxSaved), attempts: r.count(), phase: postponed}
 		e.excused, e.until = min(r.count(), e.attempts), max(written+r.number(maxLeft), 0)
-		r.push(&q, e)
+		r.addOpen(&q, e)
 		next = e.offset + 1
 	}
 	return q

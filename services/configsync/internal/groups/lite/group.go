@@ -61,9 +61,9 @@ func NewGroup(o Options) *Group { return &Group{o: o} }
 
 // Configure applies the group's settings. It reports whether other members may get a lite topic now, in which case the
 // caller offers all lite topics again.
-func (g *Group) Configure(terms rocketmq.LiteGroup) (isRearranged bool) {
-	isRearranged = terms.Wildcard != g.settings.Wildcard || terms.Exclusive != g.settings.Exclusive
-	if g.settings = terms; isRearranged {
+func (g *Group) Configure(settings rocketmq.LiteGroup) (isRearranged bool) {
+	isRearranged = settings.Wildcard != g.settings.Wildcard || settings.Exclusive != g.settings.Exclusive
+	if g.settings = settings; isRearranged {
 		g.offers.wildcard = Member{}
 	}
 	return isRearranged
@@ -100,7 +100,7 @@ func (g *Group) Join(id string, now int64) *Member {
 // Leave removes a member with its subscriptions.
 func (g *Group) Leave(m *Member) {
 	for name := range m.topics.All {
-		g.release(m, name)
+		g.removeSubscriber(m, name)
 	}
 	g.o.Total.Add(-int64(m.Count()))
 	g.members.Remove(m.id)
@@ -207,15 +207,15 @@ func (g *Group) remove(m *Member, name string, now int64) {
 		return
 	}
 	m.topics.Remove(name)
-	g.release(m, name)
+	g.removeSubscriber(m, name)
 	g.o.Total.Add(-1)
 	g.markChanging(m, m.trustedCopy, now)
 	g.log.record(m, rowRemoved, name)
 	m.trimReady()
 }
 
-// release takes a member from the subscribers of a lite topic.
-func (g *Group) release(m *Member, name string) {
+// removeSubscriber takes a member from the subscribers of a lite topic.
+func (g *Group) removeSubscriber(m *Member, name string) {
 	rest := slices.DeleteFunc(g.subscribers.All[name], func(other *Member) bool { return other == m })
 	if len(rest) == 0 {
 		g.subscribers.Remove(name)

@@ -26,13 +26,13 @@ type Progress struct {
 }
 
 // EncodeProgress returns the bytes of a Progress, or nil if it would be empty. The queues come from AppendProgress.
-func EncodeProgress(chain position.TruncationChain, history uint64, n *groupmeta.Metadata, queues []byte) []byte {
+func EncodeProgress(chain position.TruncationChain, truncationID uint64, n *groupmeta.Metadata, queues []byte) []byte {
 	if len(queues) == 0 && len(chain) == 0 && n.Losses.Len() == 0 {
 		return nil
 	}
 	b := appendChain(binary.AppendUvarint([]byte{progressFormat}, uint64(time.Now().UnixMilli())), chain)
 	if len(chain) > 0 { // Without this state, each broadcasting consumer would go back to the oldest truncation.
-		b = n.Broadcasters.AppendAll(binary.AppendUvarint(b, history))
+		b = n.Broadcasters.AppendAll(binary.AppendUvarint(b, truncationID))
 	}
 	return append(n.Losses.AppendAll(b), queues...)
 }
