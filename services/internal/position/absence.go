@@ -102,8 +102,7 @@ func (p *Position) recordAbsence(absence Absence, offset int64) {
 	}
 }
 
-// settleAbsence records what a verdict means for an absence. After a correction, the absence ends when the consumer
-// follows.
+// settleAbsence records what a verdict means for an absence. After a correction, only restartAt ends it.
 func (p *Position) settleAbsence(verdict Verdict, truncationID uint64) {
 	switch {
 	case verdict == Stay:

@@ -2,7 +2,7 @@ package position
 
 // This file has what the proxy and the coordinator say to each other in a check.
 
-// NoOffset stands where there is no offset.
+// NoOffset means that there is no offset.
 const NoOffset = -1
 
 // Kind says who chooses where a consumer reads. The numbers are the same as on the wire.
@@ -28,8 +28,8 @@ type ValidatedEpoch struct {
 	Resets       uint32 // Group.Resets
 }
 
-// Start says where a consumer has begun that found no offset of its group. If the group is new to the topic, the
-// coordinator starts it in the same way in all queues.
+// Start says where a consumer has begun whose group had no offset. If the group is new to the topic, the coordinator
+// starts it in the same way in all queues.
 type Start struct {
 	// Timestamp is the time that the consumer has looked up, in ms since 1970. It is nil for the end of the queue.
 	Timestamp *int64
@@ -91,8 +91,7 @@ type Answer struct {
 	RewindTo     int64   // the offset at which a consumer goes on after Rewind
 	Resets       uint32  // Group.Resets
 	TruncationID uint64  // LastTruncation.ID
-	// FromRelease3 marks the answer of a coordinator that knows neither position reports nor truncations. It has only
-	// Offset and Resets.
+	// FromRelease3 marks the answer of an old coordinator, which judges nothing and sets only Offset and Resets.
 	FromRelease3 bool
 }
 

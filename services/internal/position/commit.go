@@ -64,9 +64,8 @@ func (p *Position) ObserveCommitInPull(offset int64) bool {
 	return true
 }
 
-// isStaleCommit reports whether a commit belongs to the place that a correction has sent the consumer away from. When
-// the consumer has followed the correction, such a commit shows itself by passing messages that it has not been given
-// since.
+// isStaleCommit reports whether a commit belongs to the place that a correction has sent the consumer away from. After
+// the correction, such a commit lies beyond the messages that the consumer has been given since.
 func (p *Position) isStaleCommit(offset int64) bool {
 	rewound := p.client.Kind == Push && p.commits.rewoundTo < offset && offset <= p.commits.rewoundFrom
 	return p.hasCorrection() || rewound || p.commits.mayBeStale && offset > p.location.next
@@ -125,8 +124,7 @@ func (p *Position) HasCommit() bool { return p.commits.pending != NoOffset }
 func (p *Position) DropCommit() { p.commits.pending = NoOffset }
 
 // ObserveLoweredOffset records that a commit with Lowers has been saved. resets is the new Group.Resets, or 0 if the
-// commit has lowered nothing. The consumer has made this reset itself, so the reset joins its validated epoch and does
-// not move it.
+// commit has lowered nothing. The consumer has made this reset itself, so it must not be moved by it.
 func (p *Position) ObserveLoweredOffset(offset int64, resets uint32) {
 	if p.commits.pending >= offset { // otherwise the application has meanwhile sought further back
 		p.commits.lowers = false

@@ -25,14 +25,14 @@ type Progress struct {
 	Next         int64 // the offset after the messages that the consumer has been given
 }
 
-// progress is what a Position has to report.
+// progress is the state from which TakeProgress makes a Progress.
 type progress struct {
 	broadcaster  string
 	truncationID uint64
 	next         int64
 	accepted     bool // a check has accepted a pull
-	reported     bool // nothing of this has changed since the last report
-	wasReading   bool // Connection.Reading of that report
+	reported     bool // nothing of this has changed since the last call of TakeProgress
+	wasReading   bool // Connection.Reading at that call
 }
 
 // Connection returns the Connection of a position report. isOpen says that the connection is open.
@@ -54,7 +54,7 @@ func (p *Position) recordAccepted(id uint64) {
 // TakeProgress returns what has to be reported to the coordinator, if that has changed since the last call.
 func (p *Position) TakeProgress(by ConnectionID, isOpen bool, now time.Time) (_ Progress, changed bool) {
 	known, conn := p.progress, p.Connection(by, isOpen, now)
-	uncertain := conn.Reading && p.State() != Accepted // The report would vouch for the new place.
+	uncertain := conn.Reading && p.State() != Accepted // The progress would vouch for an unchecked offset.
 	if !known.accepted || uncertain || known.reported && known.wasReading == conn.Reading {
 		return Progress{}, false
 	}
@@ -79,7 +79,7 @@ const (
 	Reading
 	// Left says that the consumer has left, and that its connection has reported the final offset.
 	Left
-	// Lost says that the reports have ended without a final offset, as after a crash, or at a Contested connection.
+	// Lost says that progress has stopped without a final offset, as after a crash, or at a Contested connection.
 	Lost
 )
 
@@ -90,13 +90,13 @@ type DeliveredRange struct {
 	// From is where the consumer has begun to read without a gap. Next is the last offset that was reported.
 	From, Next int64
 	Reader     ConnectionID // the connection that is Reading; snapshots keep neither it nor Contested
-	// Contested says that Reader has not read on since it took over from a connection without a last report.
+	// Contested says that Reader has not read on since it took over from a connection without a final offset.
 	Contested bool
-	// LostAt is the end that the log had when the reports were Lost, in bytes.
+	// LostAt is the end that the log had when the range became Lost, in bytes.
 	LostAt int64
 }
 
-// Advance returns the range after a proxy's progress report; logEnd is the present end of the log. A report from a
+// Advance returns the range after a connection's progress; logEnd is the present end of the log. Progress from a
 // connection that the consumer has left only widens the range.
 func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	switch {
@@ -112,7 +112,7 @@ func (r DeliveredRange) Advance(p Progress, logEnd int64) DeliveredRange {
 	case r.Reader != p.Conn.ID:
 	case p.Conn.Reading:
 		r.State, r.LostAt = Reading, 0
-	case r.Contested: // The connection without a last report may have read further.
+	case r.Contested: // The previous connection may have read further.
 		return r.MarkLost(logEnd)
 	default:
 		r.State, r.LostAt = Left, 0
@@ -157,8 +157,7 @@ func (s Situation) DeliveredAfter(c Report, verdict Verdict) DeliveredRange {
 	return next
 }
 
-// rangeStart returns where a consumer has begun to read without a gap, which may be on the connection of a delivered
-// range.
+// rangeStart returns where a consumer has begun to read without a gap, perhaps on the earlier connection of r.
 func (s Situation) rangeStart(r DeliveredRange, c Report) int64 {
 	at := c.Conn.ArrivedAt
 	mayBeUnreported := r.State == Reading || r.State == Lost && at <= s.Saved.QueueEnds[r.LostAt]
@@ -169,8 +168,7 @@ func (s Situation) rangeStart(r DeliveredRange, c Report) int64 {
 	return at
 }
 
-// LostLogOffsets returns the offsets of the log that SavedState.QueueEnds must have beside the results of
-// NeededLogOffsets.
+// LostLogOffsets returns the offsets of the log that SavedState.QueueEnds must have for the Lost ranges.
 func (s Situation) LostLogOffsets(c Report) (offsets []int64) {
 	for _, r := range [...]DeliveredRange{s.Saved.Delivered, s.Saved.UnnamedDelivered, s.Saved.SharedDelivered} {
 		if r.State == Lost && c.Next > r.Next && s.hasForeignOffset(c) {
@@ -204,7 +202,7 @@ func (s Situation) arrivalOffset(c Report) int64 {
 	return s.rangeStart(unnamed, c) // It may have read on here before its heartbeat.
 }
 
-// exceedsDelivered reports whether a consumer has brought an offset that lies beyond the last report.
+// exceedsDelivered reports whether a consumer has brought an offset that lies beyond its delivered range.
 func (s Situation) exceedsDelivered(c Report) bool {
 	r := s.deliveredRange(c)
 	isJudgedByNameLater := !c.broadcasts() && !c.Commits && (c.Kind == Push || s.AllBroadcast || !s.usesGroupOffset(c))
@@ -214,10 +212,10 @@ func (s Situation) exceedsDelivered(c Report) bool {
 // comesFromUnknownLog reports whether the present log cannot have delivered the messages up to a consumer's offset.
 func (s Situation) comesFromUnknownLog(c Report) bool {
 	r := s.deliveredRange(c)
-	// After a truncation, the rules for that one know better where a consumer with lost reports has to go.
+	// After a truncation, the rules for truncations decide where a consumer with a Lost range has to go.
 	exceedsLoss := r.State == Lost && r.TruncationID == s.Truncation.ID && s.arrivalOffset(c) > s.Saved.QueueEnds[r.LostAt]
 	// Another connection to this log would have taken the delivered range over.
-	jumps := r.Reader == c.Conn.ID && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent && !s.AllCopiesFollow
+	jumps := r.Reader == c.Conn.ID && !r.Contested && c.Kind == Push && c.Absence == SurelyAbsent && !s.AllReplicasFollow
 	return s.exceedsDelivered(c) && (r.State == Left || exceedsLoss || jumps)
 }
 
@@ -227,7 +225,7 @@ func (s Situation) RevealsOtherLog(c Report) bool {
 	return s.commitsProgress(c) && c.Next > s.Group.Offset && s.comesFromUnknownLog(c)
 }
 
-// needsMasterToVerify reports whether an acting master lacks the part of the log by which a brought offset is judged.
+// needsMasterToVerify reports whether an acting master lacks the part of the log needed to judge a foreign offset.
 func (s Situation) needsMasterToVerify(c Report) bool {
 	return s.ActingMaster != nil && s.exceedsDelivered(c) && s.arrivalOffset(c) > s.ActingMaster.End
 }

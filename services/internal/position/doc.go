@@ -66,8 +66,8 @@
 //	Moving, Rewinding              pull        Rechecking  it follows none of them
 //	Accepted, Waiting              pull        Unchecked   it is the connection's first, or follows a query or a lookup
 //	Accepted, Waiting              pull        Unchecked   a heartbeat has shown that the consumer broadcasts
-//	Waiting                        pull        Unchecked   the consumer is no newcomer any more
-//	Waiting                        commit      Unchecked   the consumer is no newcomer any more
+//	Waiting                        pull        Unchecked   the consumer is no longer a newcomer
+//	Waiting                        commit      Unchecked   the consumer is no longer a newcomer
 //	Accepted, Waiting              pull        Unchecked   it shows an absence, or follows a pause
 //	Accepted, Waiting              commit      Unchecked   it shows an absence
 //	Accepted, Waiting              query       Unchecked   the connection has not pulled yet
@@ -180,7 +180,7 @@
 // this:
 //
 //	the delivered range is  the offset is believed
-//	Reading                 unless a push consumer brings it back to the only connection that reads, while a copy is away
+//	Reading                 unless a push consumer brings it back to the only connection that reads, while a node is away
 //	Left                    never
 //	Lost                    up to the end that the queue had at the loss
 //
@@ -194,7 +194,7 @@
 // has no validated epoch or an outdated one, so the consumer would be moved again for an event that it has followed
 // long ago.
 //
-//  1. Before the proxy takes such a verdict, it collects the [Handoff] of each other connection that may be the
+//  1. Before the proxy applies such a verdict, it collects the [Handoff] of each other connection that may be the
 //     client's.
 //  2. If the pull continues exactly where a handoff with the present validated epoch ends, the position takes that
 //     validated epoch over ([Position.AdoptHandoff]), and is Unchecked. Without such a handoff the verdict holds.
@@ -208,8 +208,8 @@
 // # A return from a deposed master
 //
 // After a forced promotion the old master may go on serving. A consumer can read there, and return to a connection at
-// the winner whose validated epoch is still the present one. So the connection watches for an [Absence]. A pause is 27
-// s without a pull or a commit; clients keep a route for 30 s, and wait as long for an answer.
+// the winner whose validated epoch is still the present one. So the connection watches for an [Absence]. A pause is a
+// silence of 27 s; clients keep a route for 30 s, and wait as long for an answer.
 //
 //	the request                                                                   the absence is
 //	a pull that jumps without a lookup or a correction, unless it is a plain one  certain

@@ -12,8 +12,7 @@ type Handoff struct {
 	// Validated is the validated epoch of that place. It is not known unless the consumer has pulled there, and has no
 	// correction.
 	Validated ValidatedEpoch `json:"basis"`
-	// Corrected is the validated epoch of a correction that the consumer has just been given, and may still be carrying
-	// out.
+	// Corrected is the validated epoch of a recent correction, which the consumer may still be carrying out.
 	Corrected ValidatedEpoch `json:"ordered"`
 }
 
@@ -45,8 +44,7 @@ func (p *Position) AdoptHandoff(t Handoff, a Answer, checkID CheckID) bool {
 	}
 	p.restartAt(min(t.Unfinished, t.Next), t.Validated)
 	p.origin.fromOtherConn = true
-	// What the consumer has committed on this connection may be from before the correction that it has followed
-	// elsewhere.
+	// The commits on this connection may be older than the correction that the consumer has followed elsewhere.
 	p.commits.restart(NoOffset)
 	p.commits.mayBeStale = true
 	return true

@@ -60,14 +60,12 @@ func (t QueueTruncation) Affects(c Report) bool {
 	return t.ID != 0 && !c.LookedUp && !t.precedesValidation(c)
 }
 
-// precedesValidation reports whether the position report has a validated epoch, and no truncation has happened since it
-// got that validated epoch.
+// precedesValidation reports whether the position was validated after this truncation.
 func (t QueueTruncation) precedesValidation(c Report) bool {
 	return c.Validated.Known && c.Validated.TruncationID == t.ID
 }
 
-// ActingMaster describes a slave that serves consumers while there is no master. Its log may be shorter than the
-// master's.
+// ActingMaster describes a slave that serves consumers while there is no master. It may lack the end of the log.
 type ActingMaster struct {
 	End      int64 // the end of the queue at this slave
 	Readable int64 // the offset of the log up to which this slave has messages, in bytes
@@ -101,8 +99,8 @@ type Situation struct {
 
 	// AllBroadcast says that all members of the group broadcast, as far as their heartbeats have shown.
 	AllBroadcast bool
-	// AllCopiesFollow says that no node with a copy of the log is away, so that none can be serving another log.
-	AllCopiesFollow bool
+	// AllReplicasFollow says that no replica of the log is away, so that none can be serving another log.
+	AllReplicasFollow bool
 	// StartMayBeLost says that the group may have had an earlier start, which a restore has lost.
 	StartMayBeLost bool
 	// NewStart is where a new group would begin. It counts only if RestartsAsNewGroup is true.
@@ -156,8 +154,7 @@ func (s Situation) missedReset(c Report) bool {
 	if !g.WasReset() || isAtOffset || isOthersOffset {
 		return false
 	}
-	// A new master may have lost resets along with messages, so their numbers can be compared only within one log
-	// version.
+	// A new master may have lost resets along with messages, so their numbers compare only within one log version.
 	if s.Truncation.precedesValidation(c) {
 		return c.Validated.Resets < g.Resets
 	}
@@ -234,8 +231,8 @@ func (s Situation) awaitsHeartbeat(c Report) bool {
 	return s.AllBroadcast && s.Group.IsAtReset() && c.Kind == Push && !c.broadcasts() && !c.Validated.Known
 }
 
-// isAheadOfActingMaster reports whether the consumer has read messages that the acting master lacks. If the master returns with
-// them, the consumer need not move at all.
+// isAheadOfActingMaster reports whether the consumer has read messages that the acting master lacks. If the master
+// comes back with them, the consumer need not move at all.
 func (s Situation) isAheadOfActingMaster(c Report) bool {
 	return s.ActingMaster != nil && c.Next > s.ActingMaster.End
 }

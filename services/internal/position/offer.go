@@ -42,7 +42,8 @@ func (o offeredOffset) isCorrection() bool {
 
 // isTakenBy reports whether a pull at an offset goes to the offered offset.
 func (o offeredOffset) isTakenBy(offset int64) bool {
-	// Before a correction is delivered, a pull at its offset is chance, and the consumer still holds its old messages.
+	// Before a correction is delivered, a pull at its offset is a coincidence, and the consumer still holds its old
+	// messages.
 	known := o.kind == queriedOffset || o.isCorrection() && !o.deliveredAt.IsZero()
 	return known && offset == o.offset
 }

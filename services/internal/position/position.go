@@ -34,7 +34,7 @@ type Client struct {
 	Broadcaster string // its client id if it broadcasts; otherwise empty
 	// OnlyMember says that the group has no other member, so no commit can come from an earlier owner of the queue.
 	OnlyMember bool
-	// Newcomer says that its first heartbeat on this connection is still due, and that it is no member that has just
+	// Newcomer says that its first heartbeat on this connection is still due, and that it is not a member that has just
 	// come from another connection. So it may have been away for any time.
 	Newcomer bool
 }
@@ -97,8 +97,7 @@ func New() Position {
 	return Position{checks: checkState{invalidations: 1}, commits: commitState{pending: NoOffset, lastExplicit: NoOffset}}
 }
 
-// State returns the present state. It follows from the last verdict, and from whether the position was invalidated
-// since.
+// State returns the present state. It follows from the last verdict and any later invalidation.
 func (p *Position) State() State {
 	switch verdict := p.checks.verdict; {
 	case p.NeedsCheck() && verdict.isCorrection():
@@ -141,8 +140,7 @@ func (p *Position) Report() (Report, CheckID) {
 	}, p.checks.invalidations
 }
 
-// ApplyAnswer ends a check. It changes nothing and returns false if the position was invalidated since the position
-// report was made.
+// ApplyAnswer ends a check. It changes nothing and returns false if the position was invalidated meanwhile.
 func (p *Position) ApplyAnswer(a Answer, checkID CheckID) bool {
 	if checkID != p.checks.invalidations {
 		return false

@@ -85,7 +85,7 @@ func (p *Position) Jumps(offset int64) bool {
 // The cases below are the ways in which a consumer begins anew for a known reason, the strongest reason first.
 func (p *Position) ObservePull(from Client, offset int64, lookup Lookup, now time.Time) {
 	p.presence.observeRequest(now)
-	if p.presence.paused { // The coordinator takes its delivered range for Left, even after a check during the pause.
+	if p.presence.paused { // The coordinator regards the delivered range as Left, even after a check during the pause.
 		p.Invalidate()
 	}
 	if p.Jumps(offset) {
@@ -133,7 +133,7 @@ func (p *Position) ObserveClient(from Client) {
 	p.setClient(from)
 }
 
-// setClient ends the wait of a consumer that is no newcomer any more. That verdict may also be still on its way.
+// setClient ends the wait of a consumer that is no longer a newcomer, even if the verdict Wait is still on its way.
 func (p *Position) setClient(from Client) {
 	if p.client.Newcomer && !from.Newcomer && (p.checks.verdict == Wait || p.NeedsCheck()) {
 		p.Invalidate()
@@ -142,8 +142,8 @@ func (p *Position) setClient(from Client) {
 }
 
 // observeBroadcasterID has the position checked again, as a heartbeat has shown who the broadcasting consumer is. Only
-// by that name can the coordinator know what the consumer has missed on earlier connections, so a validated epoch that
-// it has given to a position from there does not count.
+// by that name can the coordinator know what the consumer has missed on earlier connections, so an earlier validation
+// of a position from another connection does not count.
 func (p *Position) observeBroadcasterID() {
 	if p.origin.fromOtherConn && p.client.Broadcaster == "" {
 		p.origin.validated, p.origin.lastUsed = ValidatedEpoch{}, ValidatedEpoch{}

@@ -14,8 +14,7 @@ type ChainLink struct {
 	LogOffset  int64  // the offset of the log, in bytes, up to which the present log is the same as in that log version
 }
 
-// TruncationChain is the last truncations, the oldest first. A coordinator keeps it in its snapshots. It is never
-// changed.
+// TruncationChain lists the last truncations, the oldest first. It is immutable, and is saved in snapshots.
 type TruncationChain []ChainLink
 
 // Extend returns the chain after a further truncation, which may reach back beyond earlier ones. A full chain keeps
@@ -68,11 +67,11 @@ func (r BroadcasterState) AfterRewind(from, to int64) BroadcasterState {
 // SavedState is what a coordinator remembers of truncations and of the consumers that have followed them.
 type SavedState struct {
 	Chain TruncationChain
-	// Broadcaster is about the report's broadcaster. Unnamed has the rewinds of the group's consumers that no heartbeat
-	// had named yet; it is the BroadcasterState of the empty client id.
+	// Broadcaster is the state of the consumer that is checked. Unnamed has the rewinds of the group's consumers that no
+	// heartbeat had named yet; it is the BroadcasterState of the empty client id.
 	Broadcaster, Unnamed BroadcasterState
-	// Delivered is about the report's broadcaster, or else about its group. UnnamedDelivered is the DeliveredRange of the
-	// empty client id.
+	// Delivered is the range of that consumer if it broadcasts, or else of its group. UnnamedDelivered is the
+	// DeliveredRange of the empty client id.
 	Delivered, UnnamedDelivered DeliveredRange
 	// Shared has the rewinds, and SharedDelivered the delivered range, of all consumers with the report's SharedName.
 	Shared          BroadcasterState
@@ -108,7 +107,7 @@ func (s Situation) awaitsClientID(c Report) bool {
 	})
 }
 
-// rewindLogOffsets returns the log offsets of the truncations that the reporting consumer may have missed.
+// rewindLogOffsets returns the log offsets of the truncations that the consumer may have missed.
 func (s Situation) rewindLogOffsets(c Report) []int64 {
 	link, found := s.firstMissedTruncation(c)
 	_, isKnown := s.lastTruncationID(c)
@@ -126,9 +125,8 @@ func (s Situation) rewindLogOffsets(c Report) []int64 {
 	return nil
 }
 
-// RestartsAsNewGroup reports whether a consumer may be about to give its group a first offset that counts in another
-// log. Where that log parts from the present one is not known, so the consumer goes back to where a new group would
-// begin.
+// RestartsAsNewGroup reports whether a consumer may be about to give its group a first offset from another log. It is
+// not known where the logs diverge, so the consumer goes back to where a new group would begin.
 func (s Situation) RestartsAsNewGroup(c Report) bool {
 	_, isCertain := s.firstMissedTruncation(c)
 	isFirstCommit := c.Commits && s.Group.Offset == NoOffset && c.Kind != Plain && !c.broadcasts()

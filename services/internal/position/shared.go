@@ -30,8 +30,7 @@ func (s Situation) SharedDeliveredAfter(c Report, verdict Verdict) DeliveredRang
 	return s.Saved.SharedDelivered.Advance(Progress{Conn: c.Conn, TruncationID: s.Truncation.ID, Next: c.Next}, noLogEnd)
 }
 
-// ReplacesBroadcaster reports whether the position report may come from the broadcasting consumer that has left a
-// delivered range, under a new id.
+// ReplacesBroadcaster reports whether a new client id may belong to the broadcasting consumer of an earlier range.
 func (s Situation) ReplacesBroadcaster(c Report, earlier DeliveredRange) bool {
 	return s.hasNewClientID(c) && (earlier.State == Lost || earlier.State == Left && s.arrivalOffset(c) <= earlier.Next)
 }
@@ -59,7 +58,7 @@ func (s Situation) deliveredRange(c Report) DeliveredRange {
 }
 
 // wasDelivered reports whether the log can have given a consumer without a validated epoch its offset since the last
-// truncation. While that is recent, and a rewind therefore short, only reports count.
+// truncation. While that is recent, and a rewind therefore short, only reported progress counts.
 func (s Situation) wasDelivered(c Report) bool {
 	r, offset := s.deliveredRange(c), s.arrivalOffset(c)
 	switch {

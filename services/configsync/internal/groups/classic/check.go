@@ -40,7 +40,7 @@ func CheckQueue(q *configsyncv1.TopicQueue) error {
 	return cmp.Or(entry.ValidateTopicName(q.GetTopic()), limits.Within("queue_id", q.GetQueueId(), 0, entry.MaxQueues-1))
 }
 
-// checkReport checks a proxy's report, and shortens the texts that are only shown to operators.
+// checkReport checks a proxy's list of consumers, and shortens the texts that are only shown to operators.
 func checkReport(report *configsyncv1.PullerReport) error {
 	err := entry.ValidateGroupName(report.GetGroup())
 	for _, p := range report.GetPullers() {

@@ -22,14 +22,14 @@ type Registry struct {
 
 	hasSharingMembers func(group string) bool
 	log               *slog.Logger
-	ownedGroups       sync.Map // the names of the groups in which consumers came first
+	ownedGroups       sync.Map // the names of the groups for which OwnsGroup is true
 	broadcasts        sync.Map // the names of the groups whose consumers all broadcast
 
-	mu           sync.Mutex // guards the following fields, with all groups and relays
+	mu           sync.Mutex // guards the following fields, with all groups and streams
 	groups       map[string]*group
 	streams      map[*proxyStream]bool
-	memberWeight int // the weight of all reports
-	lockWeight   int // the weight of all locks
+	memberWeight int // the quotaWeight of all reported consumers
+	lockWeight   int // the quotaWeight of all locks
 	// locksUnknownUntil ends the time in which a client may hold a lock that this coordinator does not know.
 	locksUnknownUntil  int64
 	isFirstCoordinator bool // no coordinator has served consumers before this one
@@ -64,7 +64,7 @@ func New(hasMembers func(string) bool, log *slog.Logger) *Registry {
 	}
 }
 
-// OwnsGroup reports whether a group belongs to its consumers, so that sharing members get nothing. It takes no lock.
+// OwnsGroup reports whether a group belongs to its classic consumers, and not to sharing members. It takes no lock.
 func (ps *Registry) OwnsGroup(group string) bool {
 	_, served := ps.ownedGroups.Load(group)
 	return served
@@ -159,8 +159,7 @@ func (g *group) consumersByID() map[string]*configsyncv1.Puller {
 	return all
 }
 
-// anyCommitsOffsets reports whether one of the consumers commits its offsets, which a broadcasting consumer does not
-// do.
+// anyCommitsOffsets reports whether one of the consumers commits offsets, that is, does not broadcast.
 func anyCommitsOffsets(consumers map[string]*configsyncv1.Puller) bool {
 	for _, p := range consumers {
 		if !p.GetBroadcasting() {

@@ -56,12 +56,12 @@ func (ps *Registry) IgnoreRosters() {
 	ps.ignoresRosters = true
 }
 
-// inheritRoster keeps the members that an earlier coordinator had, unless their proxies speak for them.
+// inheritRoster keeps the members that an earlier coordinator had, unless their proxies are connected.
 func (ps *Registry) inheritRoster(from *proxyStream, roster *configsyncv1.PullerRoster, now int64) error {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if len(from.pendingRosters) < maxCount {
-		from.sendRoster(roster.GetGroup()) // the proxy's copy is replaced in any case
+		from.sendRoster(roster.GetGroup()) // the proxy's roster is replaced in any case
 	}
 	if now >= StartupWait || ps.ignoresRosters {
 		return nil
@@ -92,7 +92,7 @@ func (ps *Registry) inheritRoster(from *proxyStream, roster *configsyncv1.Puller
 	return nil
 }
 
-// publishRoster has the roster of a group sent to all proxies.
+// publishRoster queues the roster of a group for all proxies.
 func (ps *Registry) publishRoster(g *group) {
 	g.roster, g.ownersChanged = nil, false
 	for r := range ps.streams {

@@ -186,7 +186,7 @@ func (am *actingMaster) capOffsets(ctx context.Context, saved *table.Table) erro
 	return nil
 }
 
-// CommitAhead saves valid commits at the acting master with this number.
+// CommitAhead saves valid commits if this node acts as master in the session with this id.
 func (c *Coordinator) CommitAhead(ctx context.Context, id uint64, cs []table.Commit) error {
 	if am, isActing := c.currentOwner().(*actingMaster); isActing && am.identity.GetSession() == id {
 		return am.commit(ctx, cs, true)
@@ -253,8 +253,7 @@ func (am *actingMaster) admitUnknownGroup(ctx context.Context, group, topic stri
 	return nil
 }
 
-// hasSeenNoMaster reports whether the node has neither led nor seen a master since its start, so its tables may be very
-// old.
+// hasSeenNoMaster reports whether the node has neither led nor seen a master since its start, so its tables may be old.
 func (am *actingMaster) hasSeenNoMaster() bool { return !am.hasLed && am.o.MasterLastSeen().IsZero() }
 
 // startNeedsMaster is true for an unknown group if the default rule would pass over messages, which consume.from may

@@ -79,8 +79,8 @@ func checkHandle(who *authz.Caller, handle string) error {
 	return cmp.Or(who.Check(rights.Sub, rights.Group(r.Group)), who.Check(rights.Sub, rights.Topic(topic)))
 }
 
-// denySettlements returns an answer that refuses the reports for which the caller lacks a right. It comes before any
-// group is locked, as a denial may write to the audit log.
+// denySettlements returns an answer that refuses the settlements for which the caller lacks a right. It comes before
+// any group is locked, as a denial may write to the audit log.
 func denySettlements(ctx context.Context, req *configsyncv1.SettleRequest) (*configsyncv1.SettleResponse, error) {
 	who, resp := authz.From(ctx), &configsyncv1.SettleResponse{Refused: map[int32]string{}}
 	if who.Unrestricted() {

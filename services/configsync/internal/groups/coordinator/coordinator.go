@@ -53,7 +53,7 @@ type Tables interface {
 	PutTopic(ctx context.Context, t *entry.TopicConfig, c registry.Condition) (table.Entry, error)
 }
 
-// Deletions say what calls have deleted, see package deletion.
+// Deletions knows the deleted topics and groups, see package deletion.
 type Deletions interface {
 	// Starts returns the ends that the queues of a topic had when it was last deleted.
 	Starts(topic string) []entry.QueueOffset

@@ -19,8 +19,7 @@ const (
 	deletedTimeout = 30_000
 )
 
-// MayBeReading reports whether a group may have a running consumer of a stored topic. It is true while no coordinator
-// serves.
+// MayBeReading reports whether a group may have a running consumer of a stored topic. Without a session it is true.
 func (c *Coordinator) MayBeReading(name, stored string) (reads bool) {
 	s := c.session.Load()
 	if s == nil || s.classic.MayRead(name, stored) {

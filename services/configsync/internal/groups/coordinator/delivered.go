@@ -69,7 +69,7 @@ func (s *session) updateDelivered(
 	}
 }
 
-// applyProgress advances the delivered ranges by a proxy's report.
+// applyProgress advances the delivered ranges by the progress that a proxy has sent.
 func (s *session) applyProgress(report *configsyncv1.PullerProgress) {
 	logEnd := s.o.StorageRole().Readable
 	for _, m := range report.GetQueues() {
@@ -93,7 +93,7 @@ func (s *session) recordDelivered(
 			slog.String("group", q.group), slog.String("topic", q.topic), slog.Int64("offset", report.Next))
 	}
 	s.updateDelivered(q, report.Broadcaster, func(r position.DeliveredRange) position.DeliveredRange {
-		now.Saved.Delivered = r // A report may have come during the check.
+		now.Saved.Delivered = r // Progress may have come during the check.
 		return now.DeliveredAfter(report, verdict)
 	})
 	s.updateDelivered(q, report.SharedName(), func(r position.DeliveredRange) position.DeliveredRange {

@@ -14,9 +14,9 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// A divergent master is a master that has served from a log which the present one does not continue, as after a forced
-// promotion that has not prevailed. The present log was never truncated, but to the divergent master's consumers it is
-// as if it had been. Only the divergent master's snapshot shows that there was one.
+// A divergent master has served from a log which the present one does not continue, as after a forced promotion that
+// has not prevailed. The present log was never truncated, but to the divergent master's consumers it is as if it had
+// been. Only the divergent master's snapshot shows that there was one.
 
 // isDivergent reports whether a snapshot is of a log version that the session neither has nor has ended, and whose
 // epochs the log lacks.
@@ -33,8 +33,7 @@ func (s *session) isDivergent(other *snapshot.Snapshot) bool {
 	return !slices.ContainsFunc(s.truncations.chain, func(link position.ChainLink) bool { return link.PreviousID == id })
 }
 
-// recordDivergences begins a new log version for each divergent master among the snapshots, at the point where the logs
-// part.
+// recordDivergences begins a new log version for each divergent master among the snapshots, where the logs diverge.
 func (s *session) recordDivergences(all []*snapshot.Snapshot) {
 	for _, other := range all {
 		if !s.isDivergent(other) {

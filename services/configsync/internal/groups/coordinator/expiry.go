@@ -139,8 +139,7 @@ type deferredUpdate struct {
 	ends     storageclient.Ends
 }
 
-// deferLiteUpdates takes the lite topics out of a storage's update if an expiry must be applied first. Other topics
-// never wait.
+// deferLiteUpdates takes the lite topics out of a storage's update if an expiry must be applied first.
 func (ld *leader) deferLiteUpdates(ends storageclient.Ends) {
 	h, count := &ld.deferred, ends.Max(liteexpiry.Topic, 0)
 	h.mu.Lock()

@@ -108,8 +108,8 @@ func (l *strandedRetries) copyOf(stored *storagev1.StoredMessage, failures int32
 	return resend.RetryOf(stored, origin, l.target(origin), failures)
 }
 
-// putCopies returns how many of the first copies are stored. The very first goes alone: if it fails each time, the
-// others are not repeated with it.
+// putCopies stores retries, and returns how many succeeded before the first failure. The first goes alone: if it fails
+// each time, the others are not repeated with it.
 func (ld *leader) putCopies(ctx context.Context, group string, copies []retryCopy) (stored int, _ error) {
 	if len(copies) == 0 {
 		return 0, nil
@@ -152,7 +152,7 @@ func (ld *leader) prepareTarget(ctx context.Context, group, topic string) error 
 	return ld.commit(ctx, []table.Commit{{Topic: topic, Group: group, Offset: first}}, true)
 }
 
-// put waits until the storage knows a topic, or a further queue, that was just created.
+// put stores a message. It retries until the storage knows a topic or a queue that was just created.
 func (ld *leader) put(ctx context.Context, m *storagev1.Message, acks int32) error {
 	for pause := newBackoff(); ; {
 		err := ld.o.Storage.Put(ctx, m, acks)

@@ -13,7 +13,7 @@ type InProcess struct {
 	leases, settles, skips *grpcx.Entry
 }
 
-// InProcess returns the calls that count as calls of the server.
+// InProcess returns direct calls of the coordinator, which the server s accounts for like its own.
 func (c *Coordinator) InProcess(s *grpcx.Server) *InProcess {
 	return &InProcess{
 		coordinator: c, leases: s.Entry(configsyncv1.CoordinatorService_Lease_FullMethodName),

@@ -63,7 +63,7 @@ func (s *session) countRemoved(
 	return total
 }
 
-// countRemoved counts what a queue that begins at an offset now has lost, and returns all that it has lost.
+// countRemoved counts the unfinished messages that retention has removed below begin, and returns the queue's total.
 func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
 	sub.refresh()
 	if q.committed == entry.NoOffset && (q.source != receipt.Original || sub.isLite()) && q.Next() == 0 &&
@@ -75,8 +75,8 @@ func (sub *subscription) countRemoved(q *queue, begin int64) int64 {
 }
 
 // countsAllRemovedAsLost reports whether the removed messages of a lite topic were waiting for a group that subscribes
-// to it by name, however late. They were not if another group has got past them without a loss, as this group may then
-// be new.
+// to it by name, however late. If another group has passed them without a loss, this group may be new, so they were
+// not.
 func (s *session) countsAllRemovedAsLost(name, topic string) bool {
 	parent, liteTopic, isLite := rocketmq.SplitLiteQueue(topic)
 	config := s.o.Tables.Snapshot(entry.Groups).Group(name)
@@ -132,8 +132,7 @@ func (c *Coordinator) LagAndLoss(
 	return lag, s.countRemoved(q, at.ResetEpoch, begin, unfinished)
 }
 
-// skipArchiveGap counts as removed the offsets in a gap of the archive that a classic consumer's group has not
-// committed.
+// skipArchiveGap counts as removed the offsets in a gap of the archive that a group has not committed.
 func (s *session) skipArchiveGap(q groupQueue, gap *configsyncv1.PassedGap) error {
 	first, begin, end := gap.GetMinQueueOffset(), gap.GetBegin(), gap.GetEnd()
 	if first < 0 || begin < first || end < begin || end > groupmeta.MaxCounted {

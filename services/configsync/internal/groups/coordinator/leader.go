@@ -33,7 +33,7 @@ type leader struct {
 	holds    holdState
 	readable int64 // how far the log was readable at the last sweep
 
-	poll              *replica.Poll // It knows which peers have not shown their snapshots yet.
+	poll              *replica.Poll // knows which peers have not shown their snapshots yet.
 	inheritedVersions []int64       // the versions of the snapshots with which the session began
 
 	expiring syncx.Lock      // held while lite topics are chosen for an expiry
@@ -207,7 +207,8 @@ func (ld *leader) latestSafeStart(ctx context.Context, q groupQueue) (int64, err
 	return math.MaxInt64, nil
 }
 
-// saveStart also waits a moment for the peers: a master without these offsets would choose later ones.
+// saveStart commits a group's first offsets, and waits a moment for the peers: a master without them would choose later
+// ones.
 func (ld *leader) saveStart(ctx context.Context, cs []table.Commit) error {
 	if err := ld.commit(ctx, cs, true); err != nil {
 		return err
@@ -243,7 +244,7 @@ func (*leader) describeQueue(context.Context, groupQueue) (*position.ActingMaste
 	return nil, nil
 }
 
-// prepareCopy creates the topic. Without enough slaves, a caller that can confirm its copy afterwards may store it.
+// prepareCopy creates the retry or dead-letter topic. Without enough slaves, it refuses unless mayConfirm is set.
 func (ld *leader) prepareCopy(
 	ctx context.Context, topic string, mayConfirm bool,
 ) (*configsyncv1.PrepareCopyResponse, error) {
@@ -263,7 +264,7 @@ func (ld *leader) prepareCopy(
 // copyAcks returns how many slaves must confirm a retry or dead letter. That is at least one wherever another node may
 // become master: its log could lack the copy while its snapshot has the message as finished.
 //
-// A pair with a witness can change between one and two copies until the put, so only its storage knows what to wait
+// A pair with a witness can change between one and two replicas until the put, so only its storage knows what to wait
 // for. A caller that can leave this to the storage (mayDefault) gets storageclient.DefaultAcks. Clients up to release 3
 // always name a number, and need the slave.
 func (ld *leader) copyAcks(ctx context.Context, mayDefault bool) (int32, error) {

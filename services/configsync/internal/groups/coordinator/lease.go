@@ -47,7 +47,7 @@ func (c *Coordinator) Lease(
 	return c.lease(stream.Context(), req, stream.Send)
 }
 
-// lease gives the messages back if send fails.
+// lease serves a call of Lease. It releases the leased messages if send fails.
 func (c *Coordinator) lease(
 	ctx context.Context, req *configsyncv1.LeaseRequest, send func(*configsyncv1.LeaseResponse) error,
 ) error {
@@ -110,7 +110,7 @@ func (sub *subscription) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) 
 	if w.lease.Ordered {
 		sub.recordCaller(now, req.GetCaller())
 	}
-	// An earlier copy of the request must not get what this one waits for.
+	// An earlier try of the request must not get what this one waits for.
 	if other := sub.attempts[w.lease.AttemptID]; other != nil {
 		other.wake()
 	}
@@ -371,8 +371,7 @@ func (sub *subscription) serveAfter(d time.Duration) {
 	})
 }
 
-// dueQueues appends the queues that may have a message to lease now, and returns the first time at which another one
-// may.
+// dueQueues appends the queues that may have a message to lease now, and returns when the next one becomes due.
 func (sub *subscription) dueQueues(now int64, ready []*queue) (_ []*queue, later int64) {
 	later = inflight.Never
 	limit := sub.g.s.load.openLimit()

@@ -167,7 +167,8 @@ func (lg *liteGroup) countRemovedUnread(update liteUpdate) {
 		update.firstBefore = 0
 	}
 	if s.owner.knowsRetention() {
-		s.countRemoved(q, at.ResetEpoch, update.Min, func(from, to int64) int64 { return max(0, to-max(from, update.firstBefore)) })
+		s.countRemoved(q, at.ResetEpoch, update.Min,
+			func(from, to int64) int64 { return max(0, to-max(from, update.firstBefore)) })
 	}
 }
 

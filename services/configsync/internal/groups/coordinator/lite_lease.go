@@ -47,7 +47,7 @@ func (lg *liteGroup) leaseOrWait(now int64, req *configsyncv1.LeaseRequest) (*wa
 		return nil, errRepeatLite
 	}
 	lg.addCaller(now, req.GetCaller())
-	if other := lg.attempts[w.lease.AttemptID]; other != nil { // An earlier copy of the request must get nothing.
+	if other := lg.attempts[w.lease.AttemptID]; other != nil { // An earlier try of the request must get nothing.
 		other.wake()
 	}
 	lg.repeatAttempt(now, w)

@@ -67,8 +67,7 @@ func (sub *subscription) serveLite(now int64) {
 	}
 }
 
-// schedule reports whether a lite topic may have a message to lease now. Otherwise it sets the timer for the time when
-// it may.
+// schedule reports whether a lite topic may have a message to lease now. If not, it sets the timer.
 func (sub *subscription) schedule(now int64) (isDue bool) {
 	at := sub.queues[0].NextDue(sub.g.s.load.openLimit())
 	if at > now && at != inflight.Never {

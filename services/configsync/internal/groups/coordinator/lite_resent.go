@@ -18,7 +18,7 @@ import (
 
 // The resent dead letters of a lite group lie in the retry topic of its parent topic, see resend.LiteIndex. The group's
 // subscription to the parent topic holds them, so they are settled and saved like any retries. A member that gets a
-// lite topic gets its copies in order, one at a time.
+// lite topic gets its resent messages in order, one at a time.
 
 // indexResent reads the newly resent dead letters of all lite groups once a second, until ctx ends.
 func (ld *leader) indexResent(ctx context.Context) {
@@ -62,8 +62,7 @@ func (ld *leader) indexResentOf(ctx context.Context, g *group) error {
 	return nil
 }
 
-// openResent reports whether the group has unfinished resent messages. If so, it provides their subscription and their
-// index.
+// openResent reports whether the group has unfinished resent messages. If so, it subscribes to and indexes them.
 func (lg *liteGroup) openResent() bool {
 	g, topic := lg.g, receipt.Retry.Topic(lg.g.name, lg.parent)
 	g.s.mu.RLock()
@@ -117,7 +116,7 @@ func (lg *liteGroup) offerNextResent(offset int64) {
 	}
 }
 
-// takeResent leases the first copy for the member's first ready lite topic if that copy is due. It returns how many
+// takeResent leases the first resent message of the member's first ready lite topic if it is due. It returns how many
 // more messages fit into the response.
 func (lg *liteGroup) takeResent(now int64, w *waiter, name string, room int) int {
 	q := lg.resentQueue()

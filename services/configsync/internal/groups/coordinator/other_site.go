@@ -12,9 +12,9 @@ import (
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
-// A standby keeps its offsets behind its copy of the log, so that no group is past a message whose retry it lacks. It
-// takes snapshots at once, as they have the leases and the subscriptions. This file is about a session that begins with
-// such a snapshot, which can be far ahead of the offsets.
+// A standby keeps its offsets behind its log, so that no group is past a message whose retry it lacks. It accepts
+// snapshots at once, as they have the leases and the subscriptions. This file is about a session that begins with such
+// a snapshot, which can be far ahead of the offsets.
 
 // hasMissedGeneration reports whether the other site may have served since a snapshot, as it has before a lifted fence.
 func (s *session) hasMissedGeneration(from *snapshot.Snapshot) bool {

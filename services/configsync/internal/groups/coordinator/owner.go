@@ -78,8 +78,7 @@ func (c *Coordinator) leading() (*leader, error) {
 }
 
 // serving returns the session of the leader, or an acting master's session if the caller has chosen this node as one.
-// The calls that both serve begin with it. The first such call at a slave without a master makes the slave act as
-// master.
+// The calls that both serve begin with it. The first such call makes a slave without a master act as one.
 func (c *Coordinator) serving(ctx context.Context) (*session, error) {
 	ld, err := c.leading()
 	if err == nil {
@@ -103,7 +102,7 @@ func isBackgroundCall(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, node.IdleHeader)) > 0
 }
 
-// currentOwner returns nil while the node neither leads nor acts as master.
+// currentOwner returns who runs the session, or nil while the node neither leads nor acts as master.
 func (c *Coordinator) currentOwner() sessionOwner {
 	if s := c.session.Load(); s != nil {
 		return s.owner
@@ -111,7 +110,7 @@ func (c *Coordinator) currentOwner() sessionOwner {
 	return nil
 }
 
-// CheckSession returns nil if the coordinator with this number serves, and whether it acts as master.
+// CheckSession returns an error unless the session with this id serves. isActing says that it is an acting master's.
 func (c *Coordinator) CheckSession(id uint64) (isActing bool, _ error) {
 	s := c.session.Load()
 	if s == nil || s.identity.GetSession() != id {

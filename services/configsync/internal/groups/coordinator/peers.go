@@ -150,7 +150,7 @@ func (c *Coordinator) fetch(
 	return s, nil
 }
 
-// follow copies the master's snapshots until ctx ends, and acts in place of a master that is lost.
+// follow replicates the master's snapshots until ctx ends, and acts in place of a master that is lost.
 func (c *Coordinator) follow(ctx context.Context) error {
 	for {
 		if err := c.replicateUntilNeeded(ctx); err != nil || ctx.Err() != nil {
@@ -162,8 +162,8 @@ func (c *Coordinator) follow(ctx context.Context) error {
 	}
 }
 
-// replicateUntilNeeded copies snapshots until a consumer wants the node to act as master. That ends a fetch too, which a
-// master that hangs would hold up.
+// replicateUntilNeeded fetches snapshots until a consumer wants the node to act as master. That ends a fetch too, which
+// a master that hangs would hold up.
 func (c *Coordinator) replicateUntilNeeded(ctx context.Context) error {
 	var children sync.WaitGroup
 	defer children.Wait()
@@ -181,7 +181,7 @@ func (c *Coordinator) replicateUntilNeeded(ctx context.Context) error {
 
 // replicateSnapshots saves the master's snapshots until ctx ends. A master of release 1 has none.
 func (c *Coordinator) replicateSnapshots(ctx context.Context) error {
-	// After a new snapshot the next fetch follows at once, because a subscription may wait for its copy.
+	// After a new snapshot the next fetch follows at once, because a lite subscription may wait for this node.
 	for pause, gotNew := newBackoff(), false; gotNew || pause.Wait(ctx); {
 		gotNew = false
 		addr := c.o.Master()

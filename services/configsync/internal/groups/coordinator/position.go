@@ -63,7 +63,7 @@ func (c *Coordinator) QueryPosition(
 	if at.Offset != entry.NoOffset {
 		resp.Offset = &at.Offset
 	}
-	group := s.groupAt(ctx, q, at) // also for a query, so that a reset is marked before a commit follows it
+	group := s.groupAt(ctx, q, at) // also for a query, so that a reset is recorded before a commit follows it
 	switch {
 	case report != nil:
 		err = s.checkPosition(ctx, q, group, position.ReportFromProto(report), resp)
@@ -76,8 +76,7 @@ func (c *Coordinator) QueryPosition(
 	return resp, err
 }
 
-// startClassicGroup fixes the start of a group that is new to a topic, by the place that its first classic consumer has
-// chosen.
+// startClassicGroup fixes the start of a group that is new to a topic, as its first classic consumer has chosen it.
 func (s *session) startClassicGroup(ctx context.Context, q groupQueue, report *configsyncv1.PositionClaim) error {
 	if _, started := s.offsetIn(q); started || isRetry(q.topic) || report.GetBroadcaster() != "" {
 		return nil
@@ -93,9 +92,8 @@ func (s *session) startClassicGroup(ctx context.Context, q groupQueue, report *c
 	return s.withStartLock(ctx, q.group, func(g *group) error { return g.initOffsets(ctx, q.topic, from) })
 }
 
-// recordOldMessages records the queues that a new group would not read from their start. Its classic consumer has
-// chosen a place in one queue only, and the classic consumers of the others may come after its first commit. After a
-// failure they read everything.
+// recordOldMessages records the queues that a new group would not read from their start. Its first consumer has chosen
+// an offset in one queue only, and the other consumers may come after its first commit. If this fails, they read all.
 func (s *session) recordOldMessages(ctx context.Context, group, topic string) {
 	firsts, starts, err := s.firstsAndStarts(ctx, group, topic)
 	var commits []table.Commit
@@ -190,7 +188,7 @@ func (s *session) checkPosition(
 ) (err error) {
 	now := position.Situation{Group: group, AllBroadcast: s.classic.AllBroadcast(q.group), OtherLog: s.otherLog(q.group)}
 	role := s.o.StorageRole()
-	now.AllCopiesFollow = !role.SlaveAway && !role.OtherSiteAway
+	now.AllReplicasFollow = !role.SlaveAway && !role.OtherSiteAway
 	_, now.StartMayBeLost = s.lostStartSince(q.group, q.topic)
 	if now.ActingMaster, err = s.owner.describeQueue(ctx, q); err != nil {
 		return err
@@ -259,8 +257,7 @@ func (s *session) loadFollowedReset(q groupQueue, report position.Report, now *p
 	now.AllBroadcast = now.AllBroadcast || report.Newcomer && followed(position.AllBroadcasters)
 }
 
-// loadSavedState completes a situation with what the session remembers of truncations, and of the report's classic
-// consumer.
+// loadSavedState completes a situation with what the session remembers of truncations and of the consumer.
 func (s *session) loadSavedState(
 	ctx context.Context, q groupQueue, report position.Report, now *position.Situation,
 ) error {

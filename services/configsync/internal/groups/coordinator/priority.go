@@ -58,7 +58,7 @@ func (s *session) prepareRetry(
 	return resp, err
 }
 
-// ensureQueues creates a topic with so many queues, or gives it further ones.
+// ensureQueues creates a topic with the given number of queues, or adds the missing queues.
 func (ld *leader) ensureQueues(ctx context.Context, name string, queues int32) error {
 	topics := ld.o.Tables.Snapshot(entry.Topics)
 	next, unchanged := entry.NewTopic(name), registry.Condition{Create: true}

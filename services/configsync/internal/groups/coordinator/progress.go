@@ -116,7 +116,7 @@ func (c *committers) record(name string, now int64) {
 	}
 }
 
-// last returns 0 for a group without such a commit.
+// last returns the time of a group's last recorded commit, or 0.
 func (c *committers) last(name string) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -16,28 +16,28 @@ import (
 	"github.com/tandemlog/tandem/services/internal/lite/liteexpiry"
 )
 
-// A crash loses the reports (acknowledgements and other settlements) since the last snapshot. Ordered queues cannot do
-// without them, so callers (proxies and Go clients) keep their latest ones and make them again at the next coordinator.
-// Until all callers of a subscription have done so, its ordered queues hand out nothing, and its leases may be of
-// messages that are finished.
+// A crash loses the settlements, such as acknowledgements, since the last snapshot. Ordered queues cannot do without
+// them, so callers (proxies and Go clients) keep their latest ones and make them again at the next coordinator. Until
+// all callers of a subscription have done so, its ordered queues hand out nothing, and its leases may be of messages
+// that are finished.
 
 // These times are in milliseconds.
 const (
 	// callerTimeout is how long a caller counts among a subscription's callers after its last call.
 	callerTimeout = 30_000
-	// replayWait is how long ordered queues wait for a caller that may have crashed too. Its members report by
-	// themselves meanwhile, and each report about an unknown delivery begins the wait anew.
+	// replayWait is how long ordered queues wait for a caller that may have crashed too. Its members settle by themselves
+	// meanwhile, and each settlement of an unknown delivery begins the wait anew.
 	replayWait = 15_000
 	// briefWork is how long a member may have held a batch before a crash without counting as slow.
 	briefWork = 5000
-	// recoveryTime is how long after a crash callers are asked for their reports.
+	// recoveryTime is how long after a crash callers are asked to repeat their settlements.
 	recoveryTime = 2 * minute
 )
 
-// unknownCaller stands for all callers that keep no reports.
+// unknownCaller stands for all callers that keep no settlements.
 const unknownCaller = snapshot.UnknownCaller
 
-// otherSiteCaller stands for the callers of a generation that a snapshot has missed. It never repeats its reports.
+// otherSiteCaller stands for the callers of a generation that a snapshot has missed. It never replays.
 const otherSiteCaller = math.MaxUint64
 
 // maxCallers bounds the callers of a subscription; further ones count as unknown.
@@ -49,13 +49,13 @@ var errReplay = errdefs.New(errdefs.Unavailable, "REPLAY_REPORTS", "the coordina
 // callers are the proxies and Go clients that serve the ordered queues of a subscription.
 type callers struct {
 	seen         map[uint64]int64 // the time of each caller's last call
-	awaited      []uint64         // the callers that have yet to repeat their reports
+	awaited      []uint64         // the callers that have yet to repeat their settlements
 	blockedUntil int64            // before this time its ordered queues lease nothing
 }
 
 func (c *callers) list() []uint64 { return slices.Sorted(maps.Keys(c.seen)) }
 
-// replayTimeout is how long the members of the awaited callers get for their next report.
+// replayTimeout is how long the members of the awaited callers get for their next settlement.
 func (c *callers) replayTimeout() int64 {
 	if slices.ContainsFunc(c.awaited, func(id uint64) bool { return id != unknownCaller }) {
 		return replayWait
@@ -63,7 +63,7 @@ func (c *callers) replayTimeout() int64 {
 	return inflight.GracePeriod
 }
 
-// stopAwaiting records that a caller has repeated its reports, and returns true if it was the last awaited one.
+// stopAwaiting records that a caller has repeated its settlements, and returns true if it was the last awaited one.
 func (c *callers) stopAwaiting(caller uint64) (wasLast bool) {
 	i := slices.Index(c.awaited, caller)
 	if i >= 0 {
@@ -74,7 +74,7 @@ func (c *callers) stopAwaiting(caller uint64) (wasLast bool) {
 
 func (s *session) recovering() bool { return s.takeover.crashed && s.now() < recoveryTime }
 
-// requireReplay refuses a caller that has yet to repeat its reports.
+// requireReplay refuses a caller that has yet to repeat its settlements.
 func (s *session) requireReplay(caller uint64) error {
 	if caller == unknownCaller || !s.recovering() {
 		return nil
@@ -108,7 +108,7 @@ func (in *waitQueue) addCaller(now int64, id uint64) {
 }
 
 // sweepCallers forgets the silent callers. An acting master lets no ordered lease run out, so it keeps those that are
-// awaited: the next master must not trust leases whose reports they have taken with them.
+// awaited: the next master must not trust leases whose settlements were lost with those callers.
 func (in *waitQueue) sweepCallers(now int64) {
 	maps.DeleteFunc(in.callers.seen, func(id uint64, at int64) bool {
 		kept := !in.g.s.owner.keepsOrder() && slices.Contains(in.callers.awaited, id)
@@ -141,7 +141,7 @@ func (sub *subscription) awaitCallers(ids []uint64) {
 	}
 }
 
-// endReplay records that a caller has repeated the reports that it has.
+// endReplay records that a caller has repeated the settlements that it has.
 func (s *session) endReplay(caller uint64, complete bool) {
 	if caller == unknownCaller || !s.recovering() {
 		return
@@ -209,10 +209,9 @@ func acknowledgesLite(x *configsyncv1.Settlement) bool {
 	return x.GetOutcome() == configsyncv1.Outcome_OUTCOME_ACKNOWLEDGED && isAboutLiteTopic(x)
 }
 
-// settlementsBeforeExpiry returns the indexes of the reports that may be about an earlier incarnation of a lite topic. As
-// reports about lost deliveries, they would finish the present incarnation's messages at their offsets. Such a report
-// is about a message that lies before the last applied expiry in the log, and before the first message of the present
-// incarnation.
+// settlementsBeforeExpiry returns the indexes of the settlements that may belong to an earlier incarnation of a lite
+// topic. If they counted as lost deliveries, they would finish newer messages. In the log, their messages lie before
+// both the last applied expiry and the first message of the present incarnation.
 func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsyncv1.Settlement) map[int]bool {
 	applied := s.appliedExpiries()
 	if applied == 0 {
@@ -233,8 +232,8 @@ func (s *session) settlementsBeforeExpiry(ctx context.Context, all []*configsync
 	return stale
 }
 
-// logOffsetFrom returns where in the log the first message is that a topic's only queue has from an offset on. It is
-// beyond all positions if the storage shows none: a report that is ignored needlessly only causes a duplicate.
+// logOffsetFrom returns the log offset of the first message at or after an offset in a topic's only queue. It returns
+// math.MaxInt64 if the storage shows none: a settlement that is ignored needlessly only causes a duplicate.
 func (s *session) logOffsetFrom(ctx context.Context, topic string, offset int64) int64 {
 	for {
 		resp, err := s.o.Storage.Get(ctx, &storagev1.GetRequest{Topic: topic, QueueOffset: offset, MaxMessages: 1})

@@ -16,8 +16,7 @@ import (
 
 // This file records resets as internal offsets. holds.go has the other kind of internal offsets.
 
-// rescanInterval is how often the complete table is searched. That repeats what has failed, and reaches new classic
-// consumers.
+// rescanInterval is how often the complete table is searched. That repeats failed work, and reaches new consumers.
 const rescanInterval = 30 * time.Second
 
 // holdState is what a leader knows about the offsets that it holds back (holds.go).

@@ -80,8 +80,7 @@ func newSession(c *Coordinator, by sessionOwner, epoch int64, over, done <-chan 
 func (s *session) now() int64 { return time.Since(s.began).Milliseconds() + 1 }
 
 // run serves until ctx ends, and leaves a last snapshot for the next coordinator. The caller sweeps once before it
-// shows the session to consumers: after a crash, the snapshot that the session began with must not pass for the last
-// state.
+// serves consumers, so that after a crash the inherited snapshot does not pass for the final state.
 func (s *session) run(ctx context.Context) error {
 	tick := time.NewTicker(saveInterval)
 	defer tick.Stop()

@@ -133,7 +133,8 @@ func (c *Coordinator) Settle(
 	return resp, s.saver.checkOpen()
 }
 
-// settleAll applies the reports that resp does not refuse yet. Reports from before an expiry restore no lost delivery.
+// settleAll applies the settlements that resp does not refuse yet. Those from before an expiry restore no lost
+// delivery.
 func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.SettleResponse, stale map[int]bool) {
 	all := settleIterator{s: s, req: req, resp: resp, beforeExpiry: stale, index: -1}
 	for more := all.next(); more; {
@@ -143,7 +144,7 @@ func (s *session) settleAll(req *configsyncv1.SettleRequest, resp *configsyncv1.
 			more = all.next()
 			continue
 		}
-		// Neighbouring reports about one subscription are applied together, before any waiting call is served.
+		// Neighbouring settlements of one subscription are applied together, before any waiting call is served.
 		s.withFinder(all.receipt, all.recovering && provesDelivery(all.settlement), func(at queueFinder) {
 			all.settle(at)
 			for more = all.next(); more && all.invalid == nil && at.covers(all.receipt); more = all.next() {
@@ -254,8 +255,8 @@ func (c *queueFinder) settleBeforeReset(
 	}
 }
 
-// lacksRetry reports whether a settlement finishes a message whose retry or dead letter is not in this node's log. Holds
-// do not cover that: a caller repeats its reports at a slave that has never got the holds.
+// lacksRetry reports whether a settlement finishes a message whose retry or dead letter this node's log lacks. Holds do
+// not cover that: a caller repeats its settlements at a slave that has never got the holds.
 func (s *session) lacksRetry(x *configsyncv1.Settlement) bool {
 	end := x.GetCopyEnd()
 	return end > 0 && (end > s.receipts.issuers[x.GetCopyEpoch()].SharedLogEnd || s.owner.lacksLog(end))

@@ -28,7 +28,7 @@ const (
 
 var errNoTopic = errdefs.New(errdefs.NotFound, "TOPIC_NOT_FOUND", "there is no such topic")
 
-// startOf joins the two fields by which a request says where a group starts.
+// startOf combines the two fields by which a request says where a group starts.
 func startOf(start configsyncv1.StartPosition, local bool) configsyncv1.StartPosition {
 	if local && start == earliest {
 		return localFirst
@@ -238,8 +238,7 @@ func (s *session) isFirstOffsetUnknown(ctx context.Context, topic string, firsts
 	return false, nil
 }
 
-// rewindStarts lowers starts to the first messages that were stored since a time, but not to a deleted topic's
-// messages.
+// rewindStarts lowers starts to the first messages that were stored since a time, except those of a deleted topic.
 func (s *session) rewindStarts(
 	ctx context.Context, topic string, starts map[int32]int64, since int64, local bool,
 ) error {

@@ -149,7 +149,7 @@ func (sub *subscription) queue(source receipt.Source, id int32) *queue {
 	return sub.queues[i]
 }
 
-// setBounds applies the new first and last offsets of a stored topic's queues.
+// setBounds applies the new bounds of a stored topic's queues.
 func (sub *subscription) setBounds(topic string, bounds map[int32]storageclient.Bounds) {
 	source := receipt.Source(slices.Index(sub.topicNames[:], topic))
 	if source == receipt.Original && sub.onlyRetries {

@@ -25,7 +25,7 @@ import (
 // pollInterval is the pause between two questions whether a storage or a peer has caught up.
 const pollInterval = 10 * time.Millisecond
 
-// foundSnapshots is the snapshots that a session starts from.
+// foundSnapshots holds the snapshots that a session starts from.
 type foundSnapshots struct {
 	newest *snapshot.Snapshot   // the snapshot that knows most of what leaders have done
 	others []*snapshot.Snapshot // its epoch's other snapshots, which may come from acting masters
@@ -38,15 +38,15 @@ type foundSnapshots struct {
 // takeover says how a session has begun.
 type takeover struct {
 	snapshotStamp   int64    // the stamp of the snapshot that the session began with
-	replayFrom      int64    // the version from which on that snapshot may lack reports
+	replayFrom      int64    // the version from which on that snapshot may lack settlements
 	crashed         bool     // that snapshot was not the last state of its coordinator
 	overlap         int64    // milliseconds by which the waits after a crash begin later; see oldLeaderOverlap
 	standbyNeverLed bool     // the other site has had a generation since, and has given it back unused
-	replayed        sync.Map // the callers that have repeated their reports since then
+	replayed        sync.Map // the callers that have repeated their settlements since then
 }
 
 // beginWith records the snapshot of a session. If the last master may have gone on without this node, an acting
-// master's snapshot lacks the reports that this master has taken meanwhile, however new its stamp is.
+// master's snapshot lacks the settlements that this master has applied meanwhile, however new its stamp is.
 func (t *takeover) beginWith(from *snapshot.Snapshot, role storageclient.Role) {
 	t.snapshotStamp, t.replayFrom = from.Stamp(), from.Stamp()
 	if !role.Continues(from.Epoch()) {
@@ -192,7 +192,7 @@ func (s *session) stateInLog(from *snapshot.Snapshot, shared int64, role storage
 func (s *session) undoLostRetries(st *snapshot.State, shared int64, role storageclient.Role) {
 	for i := range st.Subscriptions {
 		x := &st.Subscriptions[i]
-		// With elections a quorum has each copy, so the next master has it even if this acting master does not.
+		// With elections a quorum has each retry, so the next master has it even if this acting master does not.
 		if x.RetryLogEnd <= shared && (role.Failover && !followsOtherSite(role) || !s.owner.lacksLog(x.RetryLogEnd)) {
 			continue
 		}

@@ -28,8 +28,8 @@ func (c *Coordinator) latestVersion() snapshotVersion {
 
 func (c *Coordinator) localVersion() replica.Version { return c.latestVersion().forReplica() }
 
-// recordSavedSnapshot publishes which snapshot is on this follower's disk. It is called between two fetches, as the file
-// may show an unwritten snapshot at other times.
+// recordSavedSnapshot publishes which snapshot is on this follower's disk. It runs between two fetches, as the file may
+// show an unwritten snapshot at other times.
 func (c *Coordinator) recordSavedSnapshot() {
 	if c.file.IsUnsaved() {
 		c.savedSnapshot.Store(nil)

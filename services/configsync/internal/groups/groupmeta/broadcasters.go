@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/position"
 )
 
-// maxConsumers bounds the readers of all groups, and their delivered ranges. Beyond it, the oldest tenth is forgotten.
+// maxConsumers bounds the entries of Broadcasters and of DeliveredRanges. Beyond it, the oldest tenth is forgotten.
 const maxConsumers = 200_000
 
 // Broadcasters remembers which truncations each broadcasting consumer has followed in each queue. Such a consumer

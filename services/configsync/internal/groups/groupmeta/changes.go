@@ -141,8 +141,7 @@ func (n *trackedMap[K, V]) readRow(r *packed.Reader) {
 	n.all[key] = value.read(r)
 }
 
-// AppendAll appends the number of entries and each entry, as the older formats and the progress for a restore have
-// them.
+// AppendAll appends the number of entries and each entry, for the older formats and for snapshot.Progress.
 func (n *trackedMap[K, V]) AppendAll(b []byte) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -43,8 +43,7 @@ func (rangeEntry) read(r *packed.Reader) rangeEntry {
 	}}
 }
 
-// Get returns the delivered range of a broadcasting consumer. With an empty client id, it returns the delivered range
-// of the group.
+// Get returns the delivered range of a broadcasting consumer. An empty client id selects the group's range.
 func (rs *DeliveredRanges) Get(q Queue, client string) position.DeliveredRange {
 	return rs.load(consumerKey(q, client)).DeliveredRange
 }
@@ -79,8 +78,7 @@ func (rs *DeliveredRanges) update(key hash, next func(position.DeliveredRange) p
 	return true
 }
 
-// RecordUnknownLog records that a member of a group has come from an unknown log, and reports whether it is the first
-// such member.
+// RecordUnknownLog records that a member of a group has come from an unknown log, and returns true for the first.
 func (rs *DeliveredRanges) RecordUnknownLog(group string) (isFirst bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -5,6 +5,5 @@
 // Each kind has its own lock, which is taken after the coordinator's locks. Metadata that is being read from a
 // snapshot, or that is passed as an argument, must belong to the caller alone.
 //
-// What this package does not do: it does no I/O, and leaves the rules for delivered ranges and rewinds to package
-// position.
+// What this package does not do: it does no I/O, and leaves the rules for ranges and rewinds to package position.
 package groupmeta

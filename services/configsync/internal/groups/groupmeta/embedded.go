@@ -16,8 +16,8 @@ const (
 	otherSiteLostAtKey, untimedPrefix                     = "#site", "#untimed "
 	// resetPrefix precedes the client id in the key of a followed reset. The reset's id is stored as the truncation id.
 	resetPrefix = "#reset "
-	// rangesPrefix begins the name of a false lite group, which encodes the delivered ranges. Release 5 drops that
-	// group as it has no members. That is right, because release 5 would not keep the ranges up to date.
+	// rangesPrefix begins the name of a pseudo lite group, which encodes the delivered ranges. Release 5 drops that group
+	// as it has no members. That is right, because release 5 would not keep the ranges up to date.
 	rangesPrefix = "#"
 )
 
@@ -74,8 +74,7 @@ func (n *Metadata) HasUntimedStart(group, topic string) bool {
 	return n.StartTimes.Get(group, untimedPrefix+topic) > 0
 }
 
-// SetFollowedReset records that a consumer has followed a reset. The empty client id stands for the group's pull
-// consumers.
+// SetFollowedReset records that a consumer has followed a reset. An empty client id means all pull consumers.
 func (rs *Broadcasters) SetFollowedReset(q Queue, client string, reset uint64) (changed bool) {
 	return rs.Set(q, resetPrefix+client, position.BroadcasterState{Accepted: true, TruncationID: reset})
 }

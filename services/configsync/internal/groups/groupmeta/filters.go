@@ -16,7 +16,7 @@ const maxFilterCounts = 100_000
 // filterCount is what the filters of a group have dropped in a topic.
 type filterCount struct {
 	filtered int64
-	filter   string // the filter that has last met a message
+	filter   string // the filter that was last applied
 	missed   int64  // the messages that this filter has dropped
 	matched  bool   // this filter has passed a message
 }
@@ -57,7 +57,7 @@ func (ts *FilterCounts) Add(group, topic, filter string, missed int64, matched b
 	ts.put(at, filterCount{t.filtered + missed, filter, t.missed + missed, t.matched || matched})
 }
 
-// Filter returns the filter that has last met a message of a topic, or "".
+// Filter returns the filter that was last applied in a topic, or "".
 func (ts *FilterCounts) Filter(group, topic string) string {
 	return ts.load(groupTopic{group, topic}).filter
 }

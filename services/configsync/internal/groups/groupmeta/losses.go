@@ -84,8 +84,7 @@ func (l *RetentionLosses) LogNew(log *slog.Logger) {
 	}
 }
 
-// StartCounting records the offset from which a group is meant to get the messages of a queue, unless the queue has a
-// count.
+// StartCounting records the offset from which a group is meant to read a queue, unless the queue has a count.
 func (l *RetentionLosses) StartCounting(q Queue, resetEpoch uint32, offset int64) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

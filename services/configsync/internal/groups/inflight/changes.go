@@ -18,13 +18,12 @@ func (q *Queue) head() queueHead {
 // savedQueue says how a queue differs from what was written of it. With the zero value all of it is written.
 type savedQueue struct {
 	head queueHead
-	// The open offsets from below on are all new. So a message that is finished between two snapshots is never recorded.
+	// Only offsets lower than below were written. A message leased and finished between two snapshots is not recorded.
 	below   int64
 	changed []int64 // offsets that were written as open; unsorted, and with repeats
 }
 
-// spareChanges is by how many the recorded changes may outnumber the open offsets. Beyond it the whole queue is
-// cheaper.
+// spareChanges is by how many the changes may outnumber the open offsets before the whole queue is written instead.
 const spareChanges = 1024
 
 // markChanged records that an open offset or its lease changes, or that the offset is finished.
@@ -80,8 +79,7 @@ func (w *Writer) Changed() bool {
 	return len(w.leases) > 0 || slices.ContainsFunc(w.members, savedMember.changed)
 }
 
-// AppendLeasesAndMembers follows the changed queues. It appends the changed leases and members that these have not
-// brought along.
+// AppendLeasesAndMembers appends the changed leases and members that the preceding calls of Append have left out.
 func (w *Writer) AppendLeasesAndMembers(b []byte) []byte {
 	leases := slices.DeleteFunc(w.leases, func(l *Lease) bool { return !l.changed })
 	b, w.leases = appendNumbers(b, int64(len(leases))), nil

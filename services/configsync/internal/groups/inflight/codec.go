@@ -41,8 +41,7 @@ func bits(all ...bool) (n int64) {
 // what has changed since the last time. A queue has one such writer at most. The zero value has written nothing.
 type Writer struct {
 	Now int64
-	// OldFormat selects the formats 2 and 3. They have no changes, so the writer is used once and leaves no trace in a
-	// queue.
+	// OldFormat selects the formats 2 and 3. They are not incremental, so such a writer is used only once.
 	OldFormat bool
 
 	numbers map[*Member]int64

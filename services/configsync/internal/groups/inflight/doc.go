@@ -15,7 +15,7 @@
 // A queue records what changes in it, so that saving it costs no more than the work that was done: changes.go. Whatever
 // changes an open offset or a lease calls markChanged.
 //
-// Times are milliseconds of the caller's clock, above 0.
+// A report is a settlement, such as an acknowledgement. Times are milliseconds of the caller's clock, above 0.
 //
 // What this package does not do: it has no clock, lock, disk or network, and sees no message.
 package inflight

@@ -12,8 +12,8 @@ const (
 	GracePeriod = 3_000
 	// ArrivalTimeout is how long a lease lasts that was written to a connection and is not known to have arrived.
 	ArrivalTimeout = 45_000
-	// A lease whose reports a crash may have lost ends when it has been idle so long. In an ordered queue a second
-	// copy breaks the order, so the wait is longer there.
+	// A lease whose reports a crash may have lost ends when it has been idle so long. In an ordered queue a duplicate
+	// breaks the order, so the wait is longer there.
 	uncertainIdle, uncertainIdleInOrder = 10_000, 45_000
 	// uncertainIdleBrief is that wait after Queue.ShortenRecoveryWait. Only reports about the lease itself renew it.
 	uncertainIdleBrief = 17_000
@@ -113,9 +113,8 @@ func (e *entry) handleTimeout(now int64, firstInOrder bool) {
 	}
 }
 
-// addUnexplainedFailure records a delivery that has failed for an unknown cause, and reports whether the message is to
-// be set apart. Until then the likelier cause is an outage of its member, after which all messages should come again in
-// batches.
+// addUnexplainedFailure records a delivery that has failed for an unknown cause, and reports whether the message is now
+// suspect. Until then the likelier cause is an outage of its member, after which batches should go on.
 func (e *entry) addUnexplainedFailure() bool {
 	const fewest, most = 2, 4
 	e.unexplained = min(e.unexplained+1, most)
@@ -126,9 +125,8 @@ func (e *entry) addUnexplainedFailure() bool {
 	return int32(e.unexplained) >= min(max(e.lease.MaxAttempts/4, fewest), most)
 }
 
-// endIsolation follows the success of an isolated message that had so many failures, as at the end of an outage. The
-// due messages that have failed no more often may share a response again. Each may do so once, as one of them can be
-// bad.
+// endIsolation is called when an isolated message succeeds, as after an outage. The due messages that have failed no
+// more often than it may share a response again. Each may do so only once, as one of them can be bad.
 func (q *Queue) endIsolation(failures int32) {
 	i, _ := q.search(q.waiting[alone].from)
 	for left := q.waiting[alone].count; left > 0; i++ {

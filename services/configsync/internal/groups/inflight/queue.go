@@ -45,14 +45,14 @@ type Queue struct {
 	next         int64
 	open         []entry // ascending
 	ordered      bool
-	lastDelivery uint64 // the last delivery
+	lastDelivery uint64 // the number of the last delivery
 
 	begin, end     int64         // the range of readable offsets
 	nextDeadline   int64         // before this time no further entry becomes due
 	waiting        [2]dueEntries // the due entries: those for a batch, and those that go alone
 	blockedUntil   int64         // before this time an ordered queue leases nothing
 	lostBatchUntil int64         // an ordered queue waits until then for a batch from a lost log
-	pausedUntil    int64         // before this time no queue gives anything, as its messages wait for the archive
+	pausedUntil    int64         // before this time the queue leases nothing, as its messages wait for the archive
 	pauseLength    int64         // the length of the last such pause
 	heldAtReset    int           // messages that a member held at a reset and has not reported about
 	unreported     []int64       // their offsets, which a snapshot does not keep
@@ -217,7 +217,7 @@ func (q *Queue) Pause(now int64) {
 	q.pausedUntil = now + q.pauseLength
 }
 
-// Truncate forgets the offsets from end on, before the first call: they belong to other messages now.
+// Truncate forgets the offsets from end on, which name other messages now. It is called before the queue serves.
 func (q *Queue) Truncate(end int64) {
 	i, _ := q.search(end)
 	for _, e := range q.open[i:] {

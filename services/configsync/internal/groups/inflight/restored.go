@@ -12,7 +12,7 @@ func (q *Queue) AppendProgress(b []byte, now int64) []byte {
 		left, excused := int64(0), e.excused
 		if e.phase == postponed {
 			left = e.until - now
-		} else if e.phase == sent && e.deadline() > now { // The restore ends this attempt, and not a failure.
+		} else if e.phase == sent && e.deadline() > now { // The restore ends this attempt, so it is no failure.
 			excused++
 		}
 		b, from = appendNumbers(b, e.offset-from, int64(e.attempts), int64(excused), left), e.offset+1

@@ -8,8 +8,8 @@ import (
 // remaining converts the time that was left at the snapshot to a deadline on the new clock.
 func (r *Reader) remaining(left int64) int64 { return r.Now + max(0, left-max(r.Age, 0)) }
 
-// Resume follows Finish. It moves the times of the queues from the writer's clock, which showed WrittenAt at the
-// snapshot, to the clock that shows Now. The leases go to their members, the oldest first.
+// Resume is called after Finish. It moves the times of the queues from the writer's clock, which showed WrittenAt at
+// the snapshot, to the clock that shows Now. The leases go to their members, the oldest first.
 func (r *Reader) Resume() {
 	for q := range r.queues {
 		q.blockedUntil = r.remaining(q.blockedUntil - r.WrittenAt)

@@ -2,7 +2,7 @@ package inflight
 
 import "math"
 
-// Result says what effect a report about a delivery has had.
+// Result says what effect a report about a delivery, such as an acknowledgement, has had.
 type Result uint8
 
 // The results of a report.

@@ -1,6 +1,6 @@
 package inflight
 
-// Span is the unfinished offsets in [From, To), each of which has failed so often.
+// Span is the unfinished offsets in [From, To), which all have the same number of failures.
 type Span struct {
 	From, To int64
 	Failures int32

@@ -12,7 +12,7 @@ const (
 	Retry
 )
 
-// Run is consecutive leased offsets.
+// Run is a range of consecutive leased offsets.
 type Run struct {
 	Offset   int64
 	Count    int32
@@ -152,8 +152,7 @@ func (q *Queue) TakeAlone(now int64, l *Lease) []Run {
 	return nil
 }
 
-// leaseAlone gives a due entry to an empty lease, unless the entry has to wait for the member's trial of another
-// suspect.
+// leaseAlone gives a due entry to an empty lease, unless the member is still trying another suspect message.
 func (q *Queue) leaseAlone(now int64, l *Lease, e *entry) []Run {
 	switch {
 	case l.exhaustsAttempts(e):

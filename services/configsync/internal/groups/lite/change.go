@@ -29,7 +29,7 @@ type Source int
 const (
 	// Application has just called subscribeLite or unsubscribeLite.
 	Application Source = iota
-	// ClientList is the client's periodic repetition of what it believes to have.
+	// ClientList is the client's periodic repetition of its set of lite topics.
 	ClientList
 	// ProxyCopy is a proxy's repetition of what it has seen of the client.
 	ProxyCopy
@@ -117,7 +117,7 @@ func (g *Group) subscribe(m *Member, name string, since, now int64) {
 	m.topics.Put(name, sub)
 }
 
-// subscribeFromBacklog takes a subscription that this coordinator has missed. Of two subscribers, the later one wins.
+// subscribeFromBacklog applies a subscription that this coordinator has missed. Of two subscribers, the later one wins.
 func (g *Group) subscribeFromBacklog(m *Member, name string, since, now int64) {
 	takenAt := int64(unknownTime)
 	if holders := g.holders(name); g.settings.Exclusive && len(holders) > 0 && holders[0] != m {

@@ -19,7 +19,7 @@
 // # The server
 //
 // The coordinator of a broker group runs at its master, and has one [Group] for each lite group. It saves the changes
-// in snapshots, which the slaves copy. While there is no master, a slave acts as master, and hands out no lite
+// in snapshots, which the slaves replicate. While there is no master, a slave acts as master, and hands out no lite
 // messages.
 //
 // A change is safe when the master and as many slaves as a send needs have a snapshot with it. The coordinator waits

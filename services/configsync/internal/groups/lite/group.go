@@ -164,8 +164,7 @@ func (g *Group) IsSubscribed(name string) bool { return len(g.subscribers.All[na
 // Subscribed returns the lite topics that members have subscribed to, in any order.
 func (g *Group) Subscribed() iter.Seq[string] { return maps.Keys(g.subscribers.All) }
 
-// HeldTopics returns the lite topics in which a member is Holding, and the ages of these subscriptions where they are
-// known.
+// HeldTopics returns the lite topics in which a member is Holding, and the known ages of these subscriptions.
 func (g *Group) HeldTopics(m *Member, now int64) (names []string, ages map[string]int64) {
 	ages = map[string]int64{}
 	for name, sub := range m.topics.All {
@@ -227,8 +226,7 @@ func (g *Group) removeSubscriber(m *Member, name string) {
 	}
 }
 
-// IsSubscribedOrWildcard reports whether the group subscribes to a lite topic, which a wildcard group does even without
-// members.
+// IsSubscribedOrWildcard reports whether the group subscribes to a lite topic, as a wildcard group always does.
 func (g *Group) IsSubscribedOrWildcard(name string) bool {
 	return g.settings.Wildcard || g.IsSubscribed(name)
 }

@@ -13,7 +13,7 @@ type Member struct {
 	recordID    uint32 // a random number for this record
 	changeCount uint32 // counts the changes that the application has asked for
 	isExact     bool   // the record has inherited all changes
-	isIntact    bool   // the record has inherited all replicated changes
+	isIntact    bool   // the record has inherited all safe changes (see doc.go)
 	lastSeen    int64  // the time of its last call
 
 	topics    ShrinkingMap[subscription] // the lite topics in which it is Holding or Waiting
@@ -41,7 +41,7 @@ type subscription struct {
 // unknownTime stands for a time that the coordinator does not know. Each known time counts as later.
 const unknownTime = math.MinInt64 / 2
 
-// IsIntact reports whether the record has inherited all safe changes, so that no proxy needs to repeat its copy.
+// IsIntact reports whether the record has inherited all safe changes, so that no proxy needs to repeat them.
 func (m *Member) IsIntact() bool { return m.isIntact }
 
 // Touch records that the member is making a call.
@@ -62,7 +62,7 @@ func (m *Member) subscribes(name string) bool {
 // that the coordinator is new, or that a change has come through another proxy.
 func (m *Member) Token() uint64 { return uint64(m.recordID)<<32 | uint64(m.changeCount) }
 
-// AcceptsToken reports whether a proxy with this token may receive without comparing its copy first.
+// AcceptsToken reports whether a proxy with this token may receive without first repeating the member's topics.
 func (m *Member) AcceptsToken(token uint64, now int64) bool {
 	const exactTime = 120_000
 	return token == 0 || token == m.Token() || m.isExact && now < exactTime

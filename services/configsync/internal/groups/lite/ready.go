@@ -5,7 +5,7 @@ package lite
 
 // offers is what a group keeps beside the ready lists of its members.
 type offers struct {
-	// wildcard has the ready list of a wildcard group. It is no real member.
+	// wildcard has the ready list of a wildcard group. It is not a real member.
 	wildcard   Member
 	members    []*Member // the members that have got a ready lite topic or a loss
 	taken      int       // how many of them NextOffered has returned

@@ -19,7 +19,7 @@ const (
 	rowMember                  // The next rows are about this member.
 	rowAdded                   // The member has subscribed to this lite topic.
 	rowRemoved                 // The member has given up this lite topic.
-	rowChanging                // The member is changing, and trusts this copy.
+	rowChanging                // The member is changing, and trusts the proxy's copy with this id.
 	rowQuiet                   // The member is no longer changing.
 	rowLeft                    // The member has gone.
 	rowLost                    // Another member has taken this lite topic from the member.

@@ -13,7 +13,7 @@ import (
 // that no list of the client has renewed.
 const QuietTime = 90_000
 
-// Values of Member.trustedCopy that are not the id of a copy.
+// Values of Member.trustedCopy that are not the id of a proxy's copy.
 const (
 	anyCopy uint64 = 0
 	noCopy  uint64 = math.MaxUint64
@@ -23,7 +23,7 @@ func (m *Member) trustsCopy(copyID uint64) bool {
 	return m.trustedCopy == anyCopy || m.trustedCopy == copyID
 }
 
-// updateTrust records which copy knows all removals of a member, after a change has made its own removals.
+// updateTrust records, after a change, which proxy's copy of a member's lite topics has seen all removals.
 func (g *Group) updateTrust(m *Member, c Change, now int64) {
 	through := cmp.Or(c.CopyID, noCopy)
 	switch {

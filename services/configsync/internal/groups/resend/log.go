@@ -24,7 +24,7 @@ import (
 const (
 	// Topic holds the journal of resends.
 	Topic = rocketmq.RetryPrefix + "CID_RMQ_SYS_TANDEM_RESENT"
-	// copyWindow is the time after a begin in which all its copies are stored, with room for a clock that is set.
+	// copyWindow is the time after a begin in which all its copies are stored, with a margin for clock changes.
 	copyWindow = 6 * copyTimeout
 	// readMessages and readBytes bound one read from the storage.
 	readMessages, readBytes = 1024, 1 << 20

@@ -120,8 +120,8 @@ func isUnreadable(t *entry.TopicConfig) bool {
 
 const propertyOriginID = "ORIGIN_MESSAGE_ID"
 
-// RetryOf returns a copy of a message for the topic target. The copy is a retry of the topic origin, counts so many
-// failed deliveries, and is due at once.
+// RetryOf returns a copy of a message for the topic target. The copy is a retry of the topic origin, has the given
+// number of failed deliveries, and is due at once.
 func RetryOf(stored *storagev1.StoredMessage, origin, target string, failures int32) *storagev1.Message {
 	const bodyFlags = 0x703
 	m, props := stored.GetMessage(), map[string]string{}

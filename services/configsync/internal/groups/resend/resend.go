@@ -52,8 +52,8 @@ type Master interface {
 	DeletedUpTo(topic string, queue int32) int64
 	// EnsureTopic creates a topic with one queue, unless the topic exists.
 	EnsureTopic(ctx context.Context, topic string) error
-	// PrepareQueue makes a group's retry topic ready for a copy, with at least so many queues. It returns the present end
-	// of the copy's queue.
+	// PrepareQueue makes a group's retry topic ready for a copy, with at least the given number of queues. It returns the
+	// present end of the copy's queue.
 	PrepareQueue(ctx context.Context, group string, m *storagev1.Message, queues int32) (end int64, _ error)
 	// Acks returns how many slaves must confirm a copy.
 	Acks(ctx context.Context) (int32, error)
@@ -90,7 +90,7 @@ func (l *Log) Resend(
 		if all, err = s.plan(ctx, req); err != nil || req.GetDryRun() {
 			return err
 		}
-		// A caller that gives up does not end the work, so that only a crash leaves a begin without its end.
+		// A caller that gives up does not end the work, so that only a crash leaves a begin entry without its end.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), copyTimeout)
 		defer cancel()
 		return s.putCopies(ctx, req, all)
@@ -149,8 +149,7 @@ func (s *sender) skipIfResent(req *configsyncv1.ResendDeadLettersRequest, r *dea
 	return true
 }
 
-// putCopies stores the copies in order. Slaves confirm only the journal entries, which also confirms all earlier
-// messages.
+// putCopies stores the copies in order. Slaves confirm only the journal entries, which covers all earlier messages.
 func (s *sender) putCopies(ctx context.Context, req *configsyncv1.ResendDeadLettersRequest, all []*deadLetter) error {
 	n := &journalEntry{ID: rand.Text(), Group: req.GetGroup(), Queue: req.GetQueueId(), Begin: map[string]int64{}}
 	if !slices.ContainsFunc(all, func(r *deadLetter) bool { return r.copy != nil }) {

@@ -74,8 +74,8 @@ func (s *Snapshot) After(epoch, version int64) bool {
 	return s.Data != nil && cmp.Or(cmp.Compare(s.Epoch(), epoch), cmp.Compare(s.Version, version)) > 0
 }
 
-// Compare orders snapshots by how much they know of what leaders have done, and then by their age. A copy that was
-// made for an older release knows less than its original.
+// Compare orders snapshots by how much they know of what leaders have done, and then by their age. A snapshot that was
+// converted for an older release knows less than its original.
 func (s *Snapshot) Compare(other *Snapshot) int {
 	return cmp.Or(cmp.Compare(s.Epoch(), other.Epoch()), cmp.Compare(s.Version, other.Version),
 		cmp.Compare(s.TakenAt, other.TakenAt), cmp.Compare(s.format(), other.format()))
@@ -84,7 +84,7 @@ func (s *Snapshot) Compare(other *Snapshot) int {
 // IsFromActingMaster reports whether an acting master has taken the snapshot.
 func (s *Snapshot) IsFromActingMaster() bool { return s.TakenAt > s.Version }
 
-// Stamp returns the number by which callers know which of their reports the snapshot contains. It grows with each
+// Stamp returns the number by which callers know which of their settlements the snapshot contains. It grows with each
 // snapshot of a leader or an acting master.
 func (s *Snapshot) Stamp() int64 { return max(s.Version, s.TakenAt) }
 

@@ -83,7 +83,7 @@ func (st *State) apply(all map[groupTopic]*Subscription, r inflight.Reader, form
 }
 
 // Decode returns the state for a new coordinator, or an empty state and an error. The new coordinator's clock shows
-// now, and wall is the same moment in ms since 1970. With crashed, reports after the snapshot may be lost.
+// now, and wall is the same moment in ms since 1970. With crashed, settlements after the snapshot may be lost.
 func (s *Snapshot) Decode(now, wall int64, crashed bool) (*State, error) {
 	st, err := s.Rebuild(inflight.Reader{Now: now, Age: wall - s.TakenAt, Crashed: crashed})
 	st.Members = map[string]map[string]*inflight.Member{}

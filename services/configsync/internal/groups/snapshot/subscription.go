@@ -12,7 +12,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// UnknownCaller stands for all callers that cannot repeat their reports after a crash.
+// UnknownCaller stands for all callers that cannot repeat their settlements after a crash.
 const UnknownCaller = 0
 
 // Subscription is a group's state in a topic and its retry topics.

@@ -40,7 +40,7 @@ type Storage interface {
 	Get(ctx context.Context, req *storagev1.GetRequest) (*storagev1.GetResponse, error)
 }
 
-// Deletions say what calls have deleted, see package deletion.
+// Deletions knows the deleted topics and groups, see package deletion.
 type Deletions interface {
 	// Deleted reports whether a group was deleted, and IsGone whether a topic was.
 	Deleted(group string) bool
@@ -53,7 +53,7 @@ type Coordinator interface {
 	LiteParents() []string
 	// DescribeLite returns the end of a lite topic, and the groups in which a member has subscribed to it.
 	DescribeLite(parent, name string) (end int64, subscribers []string)
-	// AwaitExpiries returns when it watches the queues, and has called ApplyUpTo for so many expiries.
+	// AwaitExpiries waits until the coordinator watches the queues, and has applied count expiries.
 	AwaitExpiries(ctx context.Context, count int64) error
 }
 
@@ -154,8 +154,8 @@ func (e *Expirer) RunRound(ctx context.Context, c Coordinator, thorough bool) (e
 	return err
 }
 
-// RemoveAll expires all lite topics of a topic that has been deleted. If it is created again meanwhile, the lite topics
-// stay that have had a message since deleted, ms since 1970.
+// RemoveAll expires all lite topics of a topic that has been deleted. If it is created again meanwhile, a lite topic
+// stays if it has had a message since the time deleted, in ms since 1970.
 func (e *Expirer) RemoveAll(ctx context.Context, c Coordinator, parent string, deleted int64) error {
 	return e.expire(ctx, c, parent, 0, true, func(q *storagev1.Queue) bool {
 		return q.GetLastStoreTimestamp() < deleted || e.Deletions.IsGone(parent)

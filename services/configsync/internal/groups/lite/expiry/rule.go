@@ -12,8 +12,8 @@ const (
 	roundMinutes  = 2
 )
 
-// TimeToLive returns for how long a lite topic may be idle, by its parent's attribute; 0: for ever. A minute of the
-// attribute lasts for minute.
+// TimeToLive returns for how long a lite topic may be idle, by its parent's attribute; 0: for ever. The argument minute
+// is the real length of one of the attribute's minutes.
 func TimeToLive(attribute, minute time.Duration) time.Duration {
 	if attribute <= 0 {
 		return 0
