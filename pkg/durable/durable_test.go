@@ -13,40 +13,25 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// poke overwrites or, without data, truncates a file behind the package's back.
-func poke(t testing.TB, f vfs.FS, name string, data []byte) {
-	t.Helper()
-	file, err := f.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
-	must(t, err)
-	_, err = file.WriteAt(data, 0)
-	must(t, errors.Join(err, file.Close()))
-}
-
 func TestFormatExample(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
-	must(t, err)
+	testkit.Must(t, err)
 	_, block, _ := strings.Cut(string(doc), "```hex\n")
 	block, _, ok := strings.Cut(block, "```")
 	if !ok {
 		t.Fatal("FORMAT.md has no example")
 	}
 	want, err := hex.DecodeString(strings.Join(strings.Fields(block), ""))
-	must(t, err)
+	testkit.Must(t, err)
 	f := memfs.New()
-	must(t, durable.WriteChecked(f, "x", []byte("role: master\n")))
+	testkit.Must(t, durable.WriteChecked(f, "x", []byte("role: master\n")))
 	got, err := durable.ReadFile(f, "x")
-	must(t, err)
+	testkit.Must(t, err)
 	if !bytes.Equal(got, want) {
 		t.Errorf("got  %x\nwant %x", got, want)
 	}
@@ -56,21 +41,21 @@ func TestWriteAndRead(t *testing.T) {
 	for name, f := range map[string]vfs.FS{"os": vfs.OS(), "memfs": memfs.New()} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "a", "b")
-			must(t, durable.MkdirAll(f, dir))
-			must(t, durable.MkdirAll(f, dir))
+			testkit.Must(t, durable.MkdirAll(f, dir))
+			testkit.Must(t, durable.MkdirAll(f, dir))
 			file := filepath.Join(dir, "x")
 			for _, data := range []string{"first", "", "a longer third one", "4"} {
-				must(t, durable.WriteChecked(f, file, []byte(data)))
+				testkit.Must(t, durable.WriteChecked(f, file, []byte(data)))
 				if got, src, err := durable.ReadChecked(f, file); string(got) != data || src != durable.Main || err != nil {
 					t.Errorf("got %q %v %v", got, src, err)
 				}
-				must(t, durable.WriteFile(f, file+".raw", []byte(data)))
+				testkit.Must(t, durable.WriteFile(f, file+".raw", []byte(data)))
 				if got, err := durable.ReadFile(f, file+".raw"); string(got) != data || err != nil {
 					t.Errorf("raw: got %q %v", got, err)
 				}
 			}
 			infos, err := f.ReadDir(dir)
-			must(t, err)
+			testkit.Must(t, err)
 			if len(infos) != 3 {
 				t.Errorf("temporary files are left: %+v", infos)
 			}
@@ -84,9 +69,9 @@ func TestWriteAndRead(t *testing.T) {
 func TestBrokenFiles(t *testing.T) {
 	full := func(data string) []byte {
 		f := memfs.New()
-		must(t, durable.WriteChecked(f, "x", []byte(data)))
+		testkit.Must(t, durable.WriteChecked(f, "x", []byte(data)))
 		b, err := durable.ReadFile(f, "x")
-		must(t, err)
+		testkit.Must(t, err)
 		return b
 	}
 	good := full("some data")
@@ -107,25 +92,25 @@ func TestBrokenFiles(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := memfs.New()
-			poke(t, f, "x", raw)
+			testkit.WriteFile(t, f, "x", raw)
 			_, _, err := durable.ReadChecked(f, "x")
 			if !errors.Is(err, durable.ErrCorrupt) || !strings.Contains(err.Error(), "file=x") {
 				t.Errorf("without backup: %v", err)
 			}
-			poke(t, f, "x.bak", full("older"))
+			testkit.WriteFile(t, f, "x.bak", full("older"))
 			if got, src, err := durable.ReadChecked(f, "x"); string(got) != "older" || src != durable.Backup || err != nil {
 				t.Errorf("with backup: %q %v %v", got, src, err)
 			}
-			must(t, durable.WriteChecked(f, "x", []byte("newer")))
-			poke(t, f, "x", raw)
+			testkit.Must(t, durable.WriteChecked(f, "x", []byte("newer")))
+			testkit.WriteFile(t, f, "x", raw)
 			if got, src, err := durable.ReadChecked(f, "x"); string(got) != "older" || src != durable.Backup || err != nil {
 				t.Errorf("a broken file became the backup: %q %v %v", got, src, err)
 			}
-			poke(t, f, "x.bak", raw)
+			testkit.WriteFile(t, f, "x.bak", raw)
 			if _, _, err := durable.ReadChecked(f, "x"); !errors.Is(err, durable.ErrCorrupt) {
 				t.Errorf("both broken: %v", err)
 			}
-			must(t, f.Remove("x"))
+			testkit.Must(t, f.Remove("x"))
 			if _, _, err := durable.ReadChecked(f, "x"); !errors.Is(err, durable.ErrCorrupt) {
 				t.Errorf("gone, backup broken: %v", err)
 			}
@@ -138,9 +123,9 @@ func TestMissing(t *testing.T) {
 	if _, _, err := durable.ReadChecked(f, "x"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v", err)
 	}
-	must(t, durable.WriteChecked(f, "x", []byte("1")))
-	must(t, durable.WriteChecked(f, "x", []byte("2")))
-	must(t, f.Remove("x"))
+	testkit.Must(t, durable.WriteChecked(f, "x", []byte("1")))
+	testkit.Must(t, durable.WriteChecked(f, "x", []byte("2")))
+	testkit.Must(t, f.Remove("x"))
 	if got, src, err := durable.ReadChecked(f, "x"); string(got) != "1" || src != durable.Backup || err != nil {
 		t.Errorf("got %q %v %v", got, src, err)
 	}
@@ -149,8 +134,8 @@ func TestMissing(t *testing.T) {
 // TestAReadErrorIsNotCorruption: falling back to an older promise because of a passing error would be unsafe.
 func TestAReadErrorIsNotCorruption(t *testing.T) {
 	f := memfs.New()
-	must(t, durable.WriteChecked(f, "x", []byte("1")))
-	must(t, durable.WriteChecked(f, "x", []byte("2")))
+	testkit.Must(t, durable.WriteChecked(f, "x", []byte("1")))
+	testkit.Must(t, durable.WriteChecked(f, "x", []byte("2")))
 	boom := errors.New("boom")
 	f.SetHook(func(op memfs.Op) memfs.Action {
 		if op.Kind == memfs.KindRead && op.Name == "x" {
@@ -195,7 +180,7 @@ func TestEveryCrashPoint(t *testing.T) {
 	for _, fm := range formats() {
 		t.Run(fm.name, func(t *testing.T) {
 			f := memfs.New()
-			must(t, fm.write(f, "x", []byte("v0")))
+			testkit.Must(t, fm.write(f, "x", []byte("v0")))
 			version, points := 0, 0
 			check := func(op memfs.Op) memfs.Action {
 				if !op.Kind.Mutates() {
@@ -216,7 +201,7 @@ func TestEveryCrashPoint(t *testing.T) {
 			}
 			f.SetHook(check)
 			for version = range 3 {
-				must(t, fm.write(f, "x", fmt.Appendf(nil, "v%d", version+1)))
+				testkit.Must(t, fm.write(f, "x", fmt.Appendf(nil, "v%d", version+1)))
 			}
 			version = 3
 			check(memfs.Op{Kind: memfs.KindSync})
@@ -237,7 +222,7 @@ func TestEveryFault(t *testing.T) {
 		for _, action := range []memfs.Action{memfs.FailBefore(boom), memfs.FailAfter(boom)} {
 			for step := 1; ; step++ {
 				f := memfs.New()
-				must(t, fm.write(f, "x", []byte("old")))
+				testkit.Must(t, fm.write(f, "x", []byte("old")))
 				at := f.Ops() + step
 				f.SetHook(func(op memfs.Op) memfs.Action {
 					if op.Seq == at {
@@ -260,7 +245,7 @@ func TestEveryFault(t *testing.T) {
 						t.Errorf("%s step %d keep %d: %q %v", fm.name, step, keep, got, err)
 					}
 				}
-				must(t, fm.write(f, "x", []byte("next")))
+				testkit.Must(t, fm.write(f, "x", []byte("next")))
 				if got, err := fm.read(f.CrashClone(memfs.OnlySynced), "x"); got != "next" {
 					t.Errorf("%s step %d, written again: %q %v", fm.name, step, got, err)
 				}
@@ -272,7 +257,7 @@ func TestEveryFault(t *testing.T) {
 func TestFullDiskLeavesTheOldFile(t *testing.T) {
 	for _, fm := range formats() {
 		f := memfs.New()
-		must(t, fm.write(f, "x", []byte("old")))
+		testkit.Must(t, fm.write(f, "x", []byte("old")))
 		f.SetQuota(f.Used() + 8192)
 		if err := fm.write(f, "x", make([]byte, 100_000)); !errors.Is(err, vfs.ErrNoSpace) {
 			t.Errorf("%s: %v", fm.name, err)
@@ -288,7 +273,7 @@ func TestFullDiskLeavesTheOldFile(t *testing.T) {
 
 func TestMkdirAllIsDurable(t *testing.T) {
 	f := memfs.New()
-	must(t, durable.MkdirAll(f, "a/b/c"))
+	testkit.Must(t, durable.MkdirAll(f, "a/b/c"))
 	if info, err := f.CrashClone(memfs.OnlySynced).Stat("a/b/c"); err != nil || !info.Dir {
 		t.Errorf("%+v %v", info, err)
 	}
@@ -298,20 +283,20 @@ func TestLock(t *testing.T) {
 	for name, f := range map[string]vfs.FS{"os": vfs.OS(), "memfs": memfs.New()} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			must(t, durable.MkdirAll(f, dir))
+			testkit.Must(t, durable.MkdirAll(f, dir))
 			file := filepath.Join(dir, "lock")
 			l, err := durable.Lock(f, file)
-			must(t, err)
+			testkit.Must(t, err)
 			if got, err := durable.ReadFile(f, file); string(got) != "lock" || err != nil {
 				t.Errorf("content %q %v", got, err)
 			}
 			if _, err := durable.Lock(f, file); !errors.Is(err, vfs.ErrLocked) {
 				t.Errorf("second: %v", err)
 			}
-			must(t, l.Close())
+			testkit.Must(t, l.Close())
 			l, err = durable.Lock(f, file)
-			must(t, err)
-			must(t, l.Close())
+			testkit.Must(t, err)
+			testkit.Must(t, l.Close())
 		})
 	}
 }
@@ -330,6 +315,6 @@ func TestALockThatCannotBeLabelledIsReleased(t *testing.T) {
 	}
 	f.SetHook(nil)
 	l, err := durable.Lock(f, "lock")
-	must(t, err)
-	must(t, l.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, l.Close())
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -16,7 +17,7 @@ func fullDisk(t *testing.T, writes int) *memfs.FS {
 	t.Helper()
 	disk := memfs.New()
 	for range writes {
-		must(t, durable.WriteChecked(disk, "x", []byte(before)))
+		testkit.Must(t, durable.WriteChecked(disk, "x", []byte(before)))
 	}
 	disk.SetQuota(disk.Used())
 	return disk
@@ -30,7 +31,7 @@ func TestOverwriteSurvivesACrashAtEachStep(t *testing.T) {
 			crashes = append(crashes, disk.Fork(), disk.CrashClone(memfs.OnlySynced), disk.CrashClone(memfs.Torn(1)))
 			return memfs.Proceed
 		})
-		must(t, durable.OverwriteChecked(disk, "x", []byte(after)))
+		testkit.Must(t, durable.OverwriteChecked(disk, "x", []byte(after)))
 		disk.SetHook(nil)
 		for i, crashed := range crashes {
 			data, source, err := durable.ReadChecked(crashed, "x")

@@ -25,13 +25,13 @@ func torn(t *testing.T, o mappedfile.Options) (f *mappedfile.File, half int64) {
 	dir := t.TempDir()
 	q := open(t, vfs.OS(), dir, o)
 	f, err := q.Create(0, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = f.WriteAt(bytes.Repeat([]byte("a"), int(2*half)), 0)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = f.Writable()
-	must(t, err)
-	must(t, os.Truncate(filepath.Join(dir, mappedfile.Name(0)), half))
-	t.Cleanup(func() { must(t, q.Close()) })
+	testkit.Must(t, err)
+	testkit.Must(t, os.Truncate(filepath.Join(dir, mappedfile.Name(0)), half))
+	t.Cleanup(func() { testkit.Must(t, q.Close()) })
 	return f, half
 }
 
@@ -65,12 +65,12 @@ func TestAPageThatCannotBeRead(t *testing.T) {
 		t.Errorf("read %d %q: %v", n, b, err)
 	}
 	_, err = f.WriteAt([]byte("b"), half+5)
-	must(t, err)
+	testkit.Must(t, err)
 	if err := f.Unreadable(half, page); err != nil || f.Bytes()[half+5] != 'b' {
 		t.Errorf("after a write: %q, %v", f.Bytes()[half+5], err)
 	}
 	_, err = f.ReadAt(b[:1], half+5)
-	must(t, err)
+	testkit.Must(t, err)
 	if b[0] != 'b' {
 		t.Errorf("the file has %q", b[0])
 	}
@@ -100,7 +100,7 @@ func TestGuardGoesOn(t *testing.T) {
 func TestAStoreThatFails(t *testing.T) {
 	f, half := torn(t, mappedfile.Options{})
 	mem, err := f.Writable()
-	must(t, err)
+	testkit.Must(t, err)
 	if !f.Store(func() { mem[0] = 1 }) || !f.InPlace() {
 		t.Error("a store into a sound page failed")
 	}
@@ -113,13 +113,13 @@ func TestAStoreThatFails(t *testing.T) {
 func TestAStoreIntoAPageThatWasUnreadable(t *testing.T) {
 	f, half := torn(t, mappedfile.Options{})
 	mem, err := f.Writable()
-	must(t, err)
+	testkit.Must(t, err)
 	f.Touch(half, 1)
 	fd, _ := f.Fd()
-	must(t, syscall.Ftruncate(int(fd), 2*half)) // the disk can read it again
+	testkit.Must(t, syscall.Ftruncate(int(fd), 2*half)) // the disk can read it again
 	if !f.Store(func() { mem[half] = 'b' }) {
 		_, err := f.WriteAt([]byte("b"), half)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	if got := f.Bytes()[half]; got != 'b' {
 		t.Errorf("readers see %q", got)
@@ -148,16 +148,16 @@ func TestDiscardOnAFullDisk(t *testing.T) {
 		})
 	}
 	full(true)
-	must(t, f.Discard(100, 400))
-	mustIs(t, f.Settle(), vfs.ErrNoSpace)
+	testkit.Must(t, f.Discard(100, 400))
+	testkit.WantError(t, f.Settle(), vfs.ErrNoSpace)
 	if f.Store(func() {}) {
 		t.Error("a store was taken where Settle writes zeros")
 	}
 	_, err := f.WriteAt([]byte("new"), 100)
-	mustIs(t, err, vfs.ErrNoSpace)
+	testkit.WantError(t, err, vfs.ErrNoSpace)
 	full(false)
 	n, err := f.WriteAt([]byte("new"), 100)
-	must(t, err)
+	testkit.Must(t, err)
 	if n != 3 {
 		t.Errorf("%d bytes written", n)
 	}
@@ -165,13 +165,13 @@ func TestDiscardOnAFullDisk(t *testing.T) {
 	if string(b[:100])+string(b[500:]) != string(letters(0)[400:]) || string(b[100:103]) != "new" || bytes.Count(b[103:500], []byte{0}) != 397 {
 		t.Errorf("%q", b[90:510])
 	}
-	must(t, f.Settle())
+	testkit.Must(t, f.Settle())
 	if string(content(t, f)) != string(b) {
 		t.Error("nothing was left to do")
 	}
-	must(t, f.Discard(103, 400))
-	must(t, f.Settle())
-	must(t, q.Close())
+	testkit.Must(t, f.Discard(103, 400))
+	testkit.Must(t, f.Settle())
+	testkit.Must(t, q.Close())
 }
 
 // copying is a file system that takes a new block for each write.
@@ -211,12 +211,12 @@ func TestRenewLeavesWhatCannotBeRead(t *testing.T) {
 	o := mappedfile.Options{FileSize: 4 * page, Mapped: true}
 	q := open(t, vfs.OS(), dir, o)
 	_, err := q.Create(0, nil)
-	must(t, err)
-	must(t, q.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, q.Close())
 	q = open(t, testkit.Unreadable(filepath.Base(dir)), dir, o)
-	must(t, q.Renew(10, 4*page-10))
+	testkit.Must(t, q.Renew(10, 4*page-10))
 	for pos := page; pos < 4*page; pos += page {
-		mustIs(t, q.First().Unreadable(pos, 1), mappedfile.ErrUnreadable)
+		testkit.WantError(t, q.First().Unreadable(pos, 1), mappedfile.ErrUnreadable)
 	}
-	must(t, q.Close())
+	testkit.Must(t, q.Close())
 }

@@ -15,25 +15,12 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
 const size = 8 << 10
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func mustIs(t testing.TB, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("got %v, want %v", err, want)
-	}
-}
 
 // options are those of a log, and of sparse queue files.
 func options(mapped bool) mappedfile.Options {
@@ -47,7 +34,7 @@ func options(mapped bool) mappedfile.Options {
 func open(t testing.TB, fsys vfs.FS, dir string, o mappedfile.Options) *mappedfile.Queue {
 	t.Helper()
 	q, err := mappedfile.Open(fsys, dir, o)
-	must(t, err)
+	testkit.Must(t, err)
 	return q
 }
 
@@ -57,11 +44,11 @@ func filled(t testing.TB, fsys vfs.FS, dir string, o mappedfile.Options, n int) 
 	q := open(t, fsys, dir, o)
 	for i := range n {
 		f, err := q.Create(int64(i)*size, nil)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = f.WriteAt(letters(i), 0)
-		must(t, err)
+		testkit.Must(t, err)
 	}
-	must(t, q.SyncRange(0, int64(n)*size))
+	testkit.Must(t, q.SyncRange(0, int64(n)*size))
 	return q
 }
 
@@ -114,7 +101,7 @@ func TestLife(t *testing.T) {
 				dir := filepath.Join(root, "a", "q")
 				o := options(mapped)
 				if mapped {
-					must(t, fsys.MkdirAll(root, 0o755))
+					testkit.Must(t, fsys.MkdirAll(root, 0o755))
 					o.Temp = filepath.Join(root, "q.new")
 				}
 				life(t, fsys, dir, o)
@@ -129,7 +116,7 @@ func life(t *testing.T, fsys vfs.FS, dir string, o mappedfile.Options) {
 	if q.First() != nil || q.Last() != nil || q.Find(0) != nil {
 		t.Error("a file in an empty queue")
 	}
-	must(t, q.Close())
+	testkit.Must(t, q.Close())
 	q = filled(t, fsys, dir, o, 4)
 	for off, want := range map[int64]int64{-1: -1, 0: 0, size - 1: 0, size: size, 4*size - 1: 3 * size, 4 * size: -1} {
 		if f := q.Find(off); (f != nil) != (want >= 0) || f != nil && f.Start() != want {
@@ -138,7 +125,7 @@ func life(t *testing.T, fsys vfs.FS, dir string, o mappedfile.Options) {
 	}
 	if o.Mapped {
 		mem, err := q.Last().Writable()
-		must(t, err)
+		testkit.Must(t, err)
 		copy(mem[10:], "stored")
 		copy(mem[16:], "by map")
 		if !bytes.Contains(content(t, q.Last()), []byte("storedby map")) {
@@ -149,7 +136,7 @@ func life(t *testing.T, fsys vfs.FS, dir string, o mappedfile.Options) {
 	}
 	for _, start := range []int64{0, 3 * size, 5 * size, 4*size + 1, -size} {
 		_, err := q.Create(start, nil)
-		mustIs(t, err, mappedfile.ErrMisplaced)
+		testkit.WantError(t, err, mappedfile.ErrMisplaced)
 	}
 	if _, err := q.First().WriteAt(make([]byte, 2), size-1); !strings.Contains(fmt.Sprint(err), "outside of the file") {
 		t.Errorf("written across the end of a file: %v", err)
@@ -158,12 +145,12 @@ func life(t *testing.T, fsys vfs.FS, dir string, o mappedfile.Options) {
 	if !strings.Contains(fmt.Sprint(refusal), "outside of the file") {
 		t.Errorf("written across the end of a file: %v", refusal)
 	}
-	must(t, q.Truncate(size+100))
+	testkit.Must(t, q.Truncate(size+100))
 	if got := content(t, q.Last()); !slices.Equal(starts(q), []int64{0, size}) || !bytes.Equal(got, append(letters(1)[:100], make([]byte, size-100)...)) {
 		t.Errorf("files at %v after a truncation", starts(q))
 	}
 	_, err := q.Create(2*size, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	n, err := q.DropBefore(2*size - 1)
 	if n != 1 || err != nil || !slices.Equal(starts(q), []int64{size, 2 * size}) {
 		t.Errorf("%d dropped, files at %v, %v", n, starts(q), err)
@@ -171,21 +158,21 @@ func life(t *testing.T, fsys vfs.FS, dir string, o mappedfile.Options) {
 	if n, err = q.DropBefore(100 * size); n != 1 || err != nil || q.First() != q.Last() {
 		t.Errorf("%d dropped, files at %v, %v", n, starts(q), err)
 	}
-	mustIs(t, q.SetFileSize(2*size), mappedfile.ErrSize)
-	must(t, q.Close())
+	testkit.WantError(t, q.SetFileSize(2*size), mappedfile.ErrSize)
+	testkit.Must(t, q.Close())
 	o.FileSize = 0
 	q = open(t, fsys, dir, o)
 	if q.FileSize() != size || !slices.Equal(starts(q), []int64{2 * size}) {
 		t.Errorf("file size %d, files at %v", q.FileSize(), starts(q))
 	}
-	must(t, q.RemoveFrom(0, nil))
-	must(t, q.SetFileSize(2*size))
+	testkit.Must(t, q.RemoveFrom(0, nil))
+	testkit.Must(t, q.SetFileSize(2*size))
 	f, err := q.Create(6*size, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	if f.End() != 8*size {
 		t.Errorf("end %d", f.End())
 	}
-	must(t, q.Close())
+	testkit.Must(t, q.Close())
 }
 
 // TestBadFolders: each is an error that names what is wrong, and changes nothing.
@@ -194,9 +181,9 @@ func TestBadFolders(t *testing.T) {
 	resize := func(t *testing.T, fsys vfs.FS, name string, n int64) {
 		t.Helper()
 		f, err := fsys.OpenFile(name, os.O_RDWR, 0)
-		must(t, err)
-		must(t, f.Truncate(n))
-		must(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Truncate(n))
+		testkit.Must(t, f.Close())
 	}
 	for _, tc := range []struct {
 		what string
@@ -206,7 +193,7 @@ func TestBadFolders(t *testing.T) {
 		val  string
 	}{
 		{
-			"a gap", func(t *testing.T, fsys vfs.FS) { must(t, fsys.Remove(name(size))) },
+			"a gap", func(t *testing.T, fsys vfs.FS) { testkit.Must(t, fsys.Remove(name(size))) },
 			mappedfile.ErrGap, "missing", fmt.Sprint(size),
 		},
 		{
@@ -222,18 +209,19 @@ func TestBadFolders(t *testing.T) {
 			mappedfile.ErrSize, "size", "0",
 		},
 		{
-			"a misplaced file", func(t *testing.T, fsys vfs.FS) { must(t, fsys.Rename(name(3*size), name(3*size+1))) },
+			"a misplaced file",
+			func(t *testing.T, fsys vfs.FS) { testkit.Must(t, fsys.Rename(name(3*size), name(3*size+1))) },
 			mappedfile.ErrMisplaced, "file", mappedfile.Name(3*size + 1),
 		},
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			fsys := memfs.New()
-			must(t, filled(t, fsys, "/q", options(false), 4).Close())
+			testkit.Must(t, filled(t, fsys, "/q", options(false), 4).Close())
 			tc.do(t, fsys)
 			ops := fsys.Ops()
 			for _, configured := range []int64{0, size} {
 				_, err := mappedfile.Open(fsys, "/q", mappedfile.Options{FileSize: configured})
-				mustIs(t, err, tc.want)
+				testkit.WantError(t, err, tc.want)
 				if e := errdefs.As(err); e.Meta[tc.key] != tc.val || e.Remedy == "" {
 					t.Errorf("%v", err)
 				}
@@ -248,13 +236,13 @@ func TestBadFolders(t *testing.T) {
 // TestOpenChangesNothing, save for the empty file of a broker that was killed while it made one; other names are listed.
 func TestOpenChangesNothing(t *testing.T) {
 	fsys := memfs.New()
-	must(t, filled(t, fsys, "/q", options(true), 2).Close())
+	testkit.Must(t, filled(t, fsys, "/q", options(true), 2).Close())
 	touch := func(name string) {
 		f, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
-		must(t, err)
-		must(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Close())
 	}
-	must(t, fsys.MkdirAll("/q/"+mappedfile.Name(7*size), 0o755))
+	testkit.Must(t, fsys.MkdirAll("/q/"+mappedfile.Name(7*size), 0o755))
 	touch("/q/readme")
 	touch("/q/" + mappedfile.Name(2*size))
 	touch("/q.new")
@@ -263,7 +251,7 @@ func TestOpenChangesNothing(t *testing.T) {
 		if !slices.Equal(starts(q), []int64{0, size}) || !slices.Equal(q.Foreign(), []string{mappedfile.Name(7 * size), "readme"}) {
 			t.Errorf("files at %v, foreign %v", starts(q), q.Foreign())
 		}
-		must(t, q.Close())
+		testkit.Must(t, q.Close())
 	}
 	for _, gone := range []string{"/q/" + mappedfile.Name(2*size), "/q.new"} {
 		if _, err := fsys.Stat(gone); !errors.Is(err, fs.ErrNotExist) {
@@ -276,7 +264,7 @@ func TestOpenChangesNothing(t *testing.T) {
 // with it; a step that fails leaves nothing behind.
 func TestCrashWhileMaking(t *testing.T) {
 	base := memfs.New()
-	must(t, filled(t, base, "/q", options(true), 1).Close())
+	testkit.Must(t, filled(t, base, "/q", options(true), 1).Close())
 	check := func(t *testing.T, fsys *memfs.FS, least int) {
 		t.Helper()
 		q := open(t, fsys, "/q", options(true))
@@ -285,12 +273,12 @@ func TestCrashWhileMaking(t *testing.T) {
 		}
 		if len(q.Files()) == 1 {
 			_, err := q.Create(size, nil)
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		if !bytes.Equal(content(t, q.First()), letters(0)) || len(bytes.Trim(content(t, q.Last()), "\x00")) != 0 {
 			t.Error("other bytes")
 		}
-		must(t, q.Close())
+		testkit.Must(t, q.Close())
 	}
 	steps := 0
 	for k := 0; k <= steps; k++ {
@@ -333,7 +321,7 @@ func TestCrashWhileMaking(t *testing.T) {
 			if k == 0 {
 				steps = n
 			}
-			must(t, q.Close())
+			testkit.Must(t, q.Close())
 		}
 	}
 	if steps < 4 {
@@ -348,17 +336,17 @@ func TestFullDisk(t *testing.T) {
 	q := filled(t, fsys, "/q", options(true), 2)
 	used := fsys.Used()
 	_, err := q.Create(2*size, nil)
-	mustIs(t, err, vfs.ErrNoSpace)
+	testkit.WantError(t, err, vfs.ErrNoSpace)
 	if fsys.Used() != used || len(q.Files()) != 2 {
 		t.Errorf("%d bytes used, %d before", fsys.Used(), used)
 	}
 	f, err := q.CreateSparse(2 * size)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = f.Writable()
-	mustIs(t, err, vfs.ErrNoSpace)
-	mustIs(t, f.Reserve(), vfs.ErrNoSpace)
+	testkit.WantError(t, err, vfs.ErrNoSpace)
+	testkit.WantError(t, f.Reserve(), vfs.ErrNoSpace)
 	// The queue opens all the same, and may truncate.
-	must(t, q.Close())
+	testkit.Must(t, q.Close())
 	q = open(t, fsys, "/q", options(true))
 	fsys.SetHook(func(op memfs.Op) memfs.Action {
 		if op.Kind == memfs.KindZero {
@@ -366,15 +354,15 @@ func TestFullDisk(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	must(t, q.Truncate(size+5000))
+	testkit.Must(t, q.Truncate(size+5000))
 	fsys.SetHook(nil)
 	if got := content(t, q.Last()); !bytes.Equal(got, append(letters(1)[:5000], make([]byte, size-5000)...)) {
 		t.Error("not zeroed on a full disk")
 	}
 	fsys.SetQuota(0)
 	_, err = q.Create(2*size, nil)
-	must(t, err)
-	must(t, q.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, q.Close())
 }
 
 // TestLeases: what is being read is neither removed, nor truncated, nor closed; a reader that stays is an error and no harm.
@@ -399,7 +387,7 @@ func TestLeases(t *testing.T) {
 				}
 				view := f.Bytes()
 				began := time.Now()
-				mustIs(t, change(q), mappedfile.ErrBusy)
+				testkit.WantError(t, change(q), mappedfile.ErrBusy)
 				if d := time.Since(began); d != time.Second {
 					t.Errorf("waited %v", d)
 				}
@@ -421,7 +409,7 @@ func TestLeases(t *testing.T) {
 					t.Error("the owner did not wait for the second lease")
 				}
 				f.Release()
-				must(t, <-done)
+				testkit.Must(t, <-done)
 				if f.Acquire() != (what == "truncate") {
 					t.Error("leases after the change")
 				}
@@ -438,14 +426,14 @@ func TestRemoveIsDurableAndInOrder(t *testing.T) {
 		if op.Kind.Mutates() {
 			for _, keep := range []memfs.Keep{memfs.All, memfs.OnlySynced} {
 				q := open(t, fsys.CrashClone(keep), "/q", options(true))
-				must(t, q.Close())
+				testkit.Must(t, q.Close())
 			}
 		}
 		return memfs.Proceed
 	})
 	var moved []int64
-	must(t, fsys.MkdirAll("/away", 0o755))
-	must(t, q.RemoveFrom(size, func(f *mappedfile.File, path string) error {
+	testkit.Must(t, fsys.MkdirAll("/away", 0o755))
+	testkit.Must(t, q.RemoveFrom(size, func(f *mappedfile.File, path string) error {
 		moved = append(moved, f.Start())
 		return fsys.Rename(path, "/away/"+filepath.Base(path))
 	}))
@@ -472,12 +460,12 @@ func TestFailedSync(t *testing.T) {
 				return memfs.Proceed
 			})
 			_, err := q.Create(2*size, nil)
-			mustIs(t, err, mappedfile.ErrSync)
+			testkit.WantError(t, err, mappedfile.ErrSync)
 			if kind == memfs.KindSync {
-				mustIs(t, q.SyncRange(0, 1), mappedfile.ErrSync)
-				mustIs(t, q.Truncate(size+1), mappedfile.ErrSync)
+				testkit.WantError(t, q.SyncRange(0, 1), mappedfile.ErrSync)
+				testkit.WantError(t, q.Truncate(size+1), mappedfile.ErrSync)
 			} else {
-				mustIs(t, q.RemoveFrom(size, nil), mappedfile.ErrSync)
+				testkit.WantError(t, q.RemoveFrom(size, nil), mappedfile.ErrSync)
 			}
 		}
 	}
@@ -490,7 +478,7 @@ func TestRenew(t *testing.T) {
 		q := filled(t, fsys, "/q", options(mapped), 3)
 		for i, f := range q.Files() {
 			_, err := f.WriteAt(bytes.ToUpper(letters(i)), 0)
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		fsys.SetHook(func(op memfs.Op) memfs.Action {
 			if op.Kind == memfs.KindSync {
@@ -499,21 +487,21 @@ func TestRenew(t *testing.T) {
 			return memfs.Proceed
 		})
 		for _, f := range q.Files() {
-			mustIs(t, f.Sync(), mappedfile.ErrSync)
+			testkit.WantError(t, f.Sync(), mappedfile.ErrSync)
 		}
 		fsys.SetHook(nil)
-		must(t, q.Close())
+		testkit.Must(t, q.Close())
 		q = open(t, fsys, "/q", options(mapped))
-		must(t, q.SyncRange(0, 3*size))
-		must(t, q.Renew(size+5000, 2*size+10))
+		testkit.Must(t, q.SyncRange(0, 3*size))
+		testkit.Must(t, q.Renew(size+5000, 2*size+10))
 		kept := open(t, fsys.CrashClone(memfs.OnlySynced), "/q", options(mapped))
 		for at, want := range map[int64]string{0: "a", size: "b", size + 4096: "B", 2*size - 1: "B", 2 * size: "C", 2*size + 4096: "c"} {
 			if got := content(t, kept.Find(at))[at%size]; string(got) != want {
 				t.Errorf("mapped %v: %c at %d, want %s", mapped, got, at, want)
 			}
 		}
-		must(t, kept.Close())
-		must(t, q.Close())
+		testkit.Must(t, kept.Close())
+		testkit.Must(t, q.Close())
 	}
 }
 

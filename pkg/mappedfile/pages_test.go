@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -21,9 +22,9 @@ func TestPages(t *testing.T) {
 			fsys := &asked{FS: memfs.New(), ready: map[int64]bool{}}
 			q := open(t, fsys, "/q", mappedfile.Options{FileSize: large, Mapped: true, Reserve: true})
 			f, err := q.Create(0, nil)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = f.Writable()
-			must(t, err)
+			testkit.Must(t, err)
 			var p mappedfile.Pages
 			now, found := int64(1_700_000_000_000), 0
 			for pos := int64(0); pos < large; pos += page {
@@ -36,7 +37,7 @@ func TestPages(t *testing.T) {
 			if all := large / 2 / page; found == all != c.ready || !c.ready && found > 0 {
 				t.Errorf("%d of %d pages were asked for", found, all)
 			}
-			must(t, q.Close())
+			testkit.Must(t, q.Close())
 		})
 	}
 }

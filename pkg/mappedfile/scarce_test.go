@@ -17,12 +17,12 @@ func TestAQueueLeavesDescriptorsForOthers(t *testing.T) {
 	for err == nil && len(q.Files()) < limit {
 		_, err = q.Create(int64(len(q.Files()))*q.FileSize(), nil)
 	}
-	mustIs(t, err, vfs.ErrNoDescriptor)
+	testkit.WantError(t, err, vfs.ErrNoDescriptor)
 	if free, want := limit-len(q.Files()), min(40, limit/2); free < want {
 		t.Errorf("%d of %d descriptors are left, want %d", free, limit, want)
 	}
 	lift()
 	_, err = q.Create(int64(len(q.Files()))*q.FileSize(), nil)
-	must(t, err)
-	must(t, q.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, q.Close())
 }

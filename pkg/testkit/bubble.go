@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // Bubble is synctest.Test. With the race detector the process runs on one CPU meanwhile: Go 1.26 gives all timers of a
@@ -18,6 +19,12 @@ func Bubble(t *testing.T, f func(t *testing.T)) {
 		defer bubbles.count(-1)
 	}
 	synctest.Test(t, f)
+}
+
+// Elapse lets d pass in a bubble, and then waits until all its other goroutines are blocked.
+func Elapse(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
 }
 
 var withRaceDetector = sync.OnceValue(func() bool {

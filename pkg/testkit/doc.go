@@ -1,6 +1,7 @@
 // Package testkit is what tests of several packages share: real stores, crude peers, bad networks and what to compare at
 // the end.
 //
+//	Must         ends the test at an error; WantError and Eventually are the other common checks
 //	Golden       a store folder that a real RocketMQ wrote, unpacked for one test
 //	FakeSlave    plain TCP client of a replication port: sends any bytes, reads and records frames
 //	FakeMaster   plain TCP server: accepts a slave, reads its reports, sends any bytes cut anywhere

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -61,13 +62,6 @@ func contents(t *testing.T, f vfs.File) []byte {
 		t.Fatalf("read %d of %d: %v", n, size, err)
 	}
 	return b
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func TestOpenFlags(t *testing.T) {
@@ -161,9 +155,9 @@ func TestTruncate(t *testing.T) {
 	both(t, func(t *testing.T, d disk) {
 		f := d.open(t, "a", create)
 		_, err := f.WriteAt(bytes.Repeat([]byte{7}, 10000), 0)
-		must(t, err)
-		must(t, f.Truncate(5000))
-		must(t, f.Truncate(9000))
+		testkit.Must(t, err)
+		testkit.Must(t, f.Truncate(5000))
+		testkit.Must(t, f.Truncate(9000))
 		want := append(bytes.Repeat([]byte{7}, 5000), make([]byte, 4000)...)
 		if !bytes.Equal(contents(t, f), want) {
 			t.Error("truncated data came back")
@@ -178,12 +172,12 @@ func TestAllocateKeepsBytes(t *testing.T) {
 	both(t, func(t *testing.T, d disk) {
 		f := d.open(t, "a", create)
 		_, err := f.WriteAt([]byte("abc"), 5000)
-		must(t, err)
-		must(t, f.Allocate(100))
+		testkit.Must(t, err)
+		testkit.Must(t, f.Allocate(100))
 		if size, _ := f.Size(); size != 5003 {
 			t.Errorf("a smaller reservation changed the length to %d", size)
 		}
-		must(t, f.Allocate(20000))
+		testkit.Must(t, f.Allocate(20000))
 		b := contents(t, f)
 		if len(b) != 20000 || string(b[5000:5003]) != "abc" || bytes.Count(b, []byte{0}) != 20000-3 {
 			t.Errorf("%d bytes, %q", len(b), b[5000:5003])
@@ -196,9 +190,9 @@ func TestZero(t *testing.T) {
 		f := d.open(t, "a", create)
 		want := bytes.Repeat([]byte{7}, 20000)
 		_, err := f.WriteAt(want, 0)
-		must(t, err)
+		testkit.Must(t, err)
 		for _, r := range [][2]int64{{100, 50}, {4000, 9000}, {19990, 500}, {30000, 10}, {8192, 4096}, {5, 0}} {
-			must(t, f.Zero(r[0], r[1]))
+			testkit.Must(t, f.Zero(r[0], r[1]))
 			if from, to := min(r[0], 20000), min(r[0]+r[1], 20000); from < to {
 				clear(want[from:to])
 			}
@@ -216,21 +210,21 @@ func TestMappingAndFileShareMemory(t *testing.T) {
 	both(t, func(t *testing.T, d disk) {
 		f := d.open(t, "a", create)
 		_, err := f.WriteAt([]byte("before"), 4094)
-		must(t, err)
-		must(t, f.Allocate(10000))
+		testkit.Must(t, err)
+		testkit.Must(t, f.Allocate(10000))
 		m, err := f.Map(10000, true)
-		must(t, err)
+		testkit.Must(t, err)
 		if got := m.Bytes(); len(got) != 10000 || string(got[4094:4100]) != "before" {
 			t.Fatalf("%d bytes, %q", len(got), got[4094:4100])
 		}
 		copy(m.Bytes()[4000:], "stored")
-		must(t, m.Populate(0, 20000))
-		must(t, m.Populate(4100, 10))
+		testkit.Must(t, m.Populate(0, 20000))
+		testkit.Must(t, m.Populate(4100, 10))
 		_, err = f.WriteAt([]byte("written"), 9000)
-		must(t, err)
-		must(t, f.Zero(4095, 2))
+		testkit.Must(t, err)
+		testkit.Must(t, f.Zero(4095, 2))
 		second, err := f.Map(5000, false)
-		must(t, err)
+		testkit.Must(t, err)
 		if b := second.Bytes(); string(b[4000:4006]) != "stored" || string(b[4094:4100]) != "b\x00\x00ore" || len(b) != 5000 {
 			t.Errorf("second mapping: %q %q", b[4000:4006], b[4094:4100])
 		}
@@ -240,9 +234,9 @@ func TestMappingAndFileShareMemory(t *testing.T) {
 		if string(m.Bytes()[9000:9007]) != "written" {
 			t.Error("a write is not seen in the mapping")
 		}
-		must(t, f.Sync())
-		must(t, second.Close())
-		must(t, m.Close())
+		testkit.Must(t, f.Sync())
+		testkit.Must(t, second.Close())
+		testkit.Must(t, m.Close())
 		if err := m.Close(); !errors.Is(err, fs.ErrClosed) {
 			t.Errorf("second close: %v", err)
 		}
@@ -256,7 +250,7 @@ func TestMappingAndFileShareMemory(t *testing.T) {
 func TestMapRefuses(t *testing.T) {
 	both(t, func(t *testing.T, d disk) {
 		f := d.open(t, "a", create)
-		must(t, f.Allocate(5000))
+		testkit.Must(t, f.Allocate(5000))
 		for _, size := range []int64{0, -1, 5001} {
 			if _, err := f.Map(size, false); !errors.Is(err, syscall.EINVAL) {
 				t.Errorf("map of %d of 5000 bytes: %v", size, err)
@@ -270,14 +264,14 @@ func TestMapRefuses(t *testing.T) {
 
 func TestDirectories(t *testing.T) {
 	both(t, func(t *testing.T, d disk) {
-		must(t, d.MkdirAll(d.path("x", "y"), 0o755))
-		must(t, d.MkdirAll(d.path("x", "y"), 0o755))
+		testkit.Must(t, d.MkdirAll(d.path("x", "y"), 0o755))
+		testkit.Must(t, d.MkdirAll(d.path("x", "y"), 0o755))
 		f := d.open(t, "x/b", create)
 		_, err := f.WriteAt([]byte("12345"), 0)
-		must(t, err)
+		testkit.Must(t, err)
 		d.open(t, "x/a", create)
 		infos, err := d.ReadDir(d.path("x"))
-		must(t, err)
+		testkit.Must(t, err)
 		var got []vfs.Info
 		for _, i := range infos {
 			if i.ModTime.IsZero() {
@@ -292,16 +286,16 @@ func TestDirectories(t *testing.T) {
 		if len(got) != 3 || got[0] != want[0] || got[1] != want[1] || got[2] != want[2] {
 			t.Errorf("got %+v", got)
 		}
-		must(t, d.SyncDir(d.path("x")))
+		testkit.Must(t, d.SyncDir(d.path("x")))
 		if err := d.Remove(d.path("x")); !errors.Is(err, syscall.ENOTEMPTY) {
 			t.Errorf("removed a directory that is not empty: %v", err)
 		}
 		if err := d.MkdirAll(d.path("x", "a", "z"), 0o755); !errors.Is(err, syscall.ENOTDIR) {
 			t.Errorf("made a directory below a file: %v", err)
 		}
-		must(t, d.Remove(d.path("x", "y")))
-		must(t, d.RemoveAll(d.path("x")))
-		must(t, d.RemoveAll(d.path("x")))
+		testkit.Must(t, d.Remove(d.path("x", "y")))
+		testkit.Must(t, d.RemoveAll(d.path("x")))
+		testkit.Must(t, d.RemoveAll(d.path("x")))
 		for _, err := range []error{d.Remove(d.path("x")), d.SyncDir(d.path("x")), second(d.ReadDir(d.path("x"))), second(d.Stat(d.path("x")))} {
 			if !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("of what is gone: %v", err)
@@ -314,13 +308,13 @@ func second[T any](_ T, err error) error { return err }
 
 func TestRename(t *testing.T) {
 	both(t, func(t *testing.T, d disk) {
-		must(t, d.MkdirAll(d.path("x"), 0o755))
+		testkit.Must(t, d.MkdirAll(d.path("x"), 0o755))
 		a, b := d.open(t, "a", create), d.open(t, "x/b", create)
 		_, err := a.WriteAt([]byte("new"), 0)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = b.WriteAt([]byte("old"), 0)
-		must(t, err)
-		must(t, d.Rename(d.path("a"), d.path("x", "b")))
+		testkit.Must(t, err)
+		testkit.Must(t, d.Rename(d.path("a"), d.path("x", "b")))
 		if got := contents(t, d.open(t, "x/b", os.O_RDONLY)); string(got) != "new" {
 			t.Errorf("got %q", got)
 		}
@@ -330,7 +324,7 @@ func TestRename(t *testing.T) {
 		if err := d.Rename(d.path("a"), d.path("c")); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("of what is gone: %v", err)
 		}
-		must(t, d.Rename(d.path("x"), d.path("z")))
+		testkit.Must(t, d.Rename(d.path("x"), d.path("z")))
 		if got := contents(t, d.open(t, "z/b", os.O_RDONLY)); string(got) != "new" {
 			t.Errorf("in the renamed directory: %q", got)
 		}
@@ -347,21 +341,21 @@ func TestLockExcludes(t *testing.T) {
 			other = vfs.OS() // another value, as another store in this process has
 		}
 		l, err := d.Lock(d.path("lock"))
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := other.Lock(d.path("lock")); !errors.Is(err, vfs.ErrLocked) {
 			t.Fatalf("second lock: %v", err)
 		}
 		// Closing another descriptor of the file must not lose the lock, as it does with POSIX locks.
 		f, err := d.OpenFile(d.path("lock"), os.O_RDWR, 0)
-		must(t, err)
-		must(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Close())
 		if _, err := other.Lock(d.path("lock")); !errors.Is(err, vfs.ErrLocked) {
 			t.Fatalf("second lock after a close: %v", err)
 		}
-		must(t, l.Close())
+		testkit.Must(t, l.Close())
 		l, err = other.Lock(d.path("lock"))
-		must(t, err)
-		must(t, l.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, l.Close())
 		if err := l.Close(); !errors.Is(err, os.ErrClosed) {
 			t.Errorf("second close: %v", err)
 		}
@@ -374,31 +368,31 @@ func TestSharedLocks(t *testing.T) {
 			t.Fatalf("of a file that is not there: %v", err)
 		}
 		l, err := d.Lock(d.path("lock"))
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := d.LockShared(d.path("lock")); !errors.Is(err, vfs.ErrLocked) {
 			t.Fatalf("beside the exclusive one: %v", err)
 		}
-		must(t, l.Close())
+		testkit.Must(t, l.Close())
 		a, err := d.LockShared(d.path("lock"))
-		must(t, err)
+		testkit.Must(t, err)
 		b, err := d.LockShared(d.path("lock"))
-		must(t, err)
+		testkit.Must(t, err)
 		for _, shared := range []io.Closer{a, b} {
 			if _, err := d.Lock(d.path("lock")); !errors.Is(err, vfs.ErrLocked) {
 				t.Fatalf("the exclusive one beside a shared one: %v", err)
 			}
-			must(t, shared.Close())
+			testkit.Must(t, shared.Close())
 		}
 		l, err = d.Lock(d.path("lock"))
-		must(t, err)
-		must(t, l.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, l.Close())
 	})
 }
 
 func TestAfterClose(t *testing.T) {
 	both(t, func(t *testing.T, d disk) {
 		f := d.open(t, "a", create)
-		must(t, f.Close())
+		testkit.Must(t, f.Close())
 		for name, err := range map[string]error{
 			"read":     second(f.ReadAt(make([]byte, 1), 0)),
 			"write":    second(f.WriteAt([]byte("x"), 0)),
@@ -505,7 +499,7 @@ func TestRandomOperationsAgree(t *testing.T) {
 			default:
 				_, err = f.WriteAt(data, off)
 			}
-			must(t, err)
+			testkit.Must(t, err)
 			got[i] = contents(t, f)
 		}
 		if !bytes.Equal(got[0], got[1]) {

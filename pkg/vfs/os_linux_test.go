@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -54,15 +55,15 @@ func posixLock(t *testing.T, name string) (answer string, end func()) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), holderEnv+"="+name, "GORACE=atexit_sleep_ms=0")
 	in, err := cmd.StdinPipe()
-	must(t, err)
+	testkit.Must(t, err)
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testkit.Must(t, err)
+	testkit.Must(t, cmd.Start())
 	answer, err = bufio.NewReader(out).ReadString('\n')
-	must(t, err)
+	testkit.Must(t, err)
 	return answer, func() {
-		must(t, in.Close())
-		must(t, cmd.Wait())
+		testkit.Must(t, in.Close())
+		testkit.Must(t, cmd.Wait())
 	}
 }
 
@@ -77,12 +78,12 @@ func TestLockAndAPosixLockExcludeEachOther(t *testing.T) {
 	}
 	end()
 	l, err := vfs.OS().Lock(name)
-	must(t, err)
+	testkit.Must(t, err)
 	if answer, end = posixLock(t, name); answer != "refused\n" {
 		t.Errorf("a broker while Tandem runs: %q", answer)
 	}
 	end()
-	must(t, l.Close())
+	testkit.Must(t, l.Close())
 }
 
 func TestFullDevice(t *testing.T) {
@@ -106,7 +107,7 @@ func small(t *testing.T, size int64, test func(t *testing.T, d disk)) {
 		if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+strconv.FormatInt(size, 10)); err != nil {
 			t.Skipf("a small disk needs the right to mount a tmpfs; the same test runs on memfs: %v", err)
 		}
-		t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+		t.Cleanup(func() { testkit.Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
 		test(t, disk{vfs.OS(), dir})
 	})
 	t.Run("memfs", func(t *testing.T) {
@@ -120,9 +121,9 @@ func TestFullDiskIsAnError(t *testing.T) {
 	page := int64(max(4<<10, os.Getpagesize())) // a tmpfs gives whole ones
 	small(t, 16*page, func(t *testing.T, d disk) {
 		f := d.open(t, "a", create)
-		must(t, f.Allocate(8*page))
+		testkit.Must(t, f.Allocate(8*page))
 		_, err := f.WriteAt([]byte("kept"), 0)
-		must(t, err)
+		testkit.Must(t, err)
 		if err := f.Allocate(32 * page); !errors.Is(err, vfs.ErrNoSpace) {
 			t.Fatalf("allocate more than there is: %v", err)
 		}
@@ -130,7 +131,7 @@ func TestFullDiskIsAnError(t *testing.T) {
 			t.Errorf("a failed reservation left the length at %d", size)
 		}
 		free, err := d.FreeSpace(d.dir)
-		must(t, err)
+		testkit.Must(t, err)
 		if free != 8*page {
 			t.Errorf("a failed reservation kept blocks: %d free", free)
 		}
@@ -147,15 +148,15 @@ func TestFullDiskIsAnError(t *testing.T) {
 			t.Errorf("write to a full disk: %v", err)
 		}
 		m, err := f.Map(8*page, true)
-		must(t, err)
+		testkit.Must(t, err)
 		for i := range m.Bytes() {
 			m.Bytes()[i] = 9 // a SIGBUS here would end the test
 		}
-		must(t, f.Sync())
-		must(t, m.Close())
-		must(t, g.Close())
-		must(t, d.Remove(d.path("b")))
-		must(t, f.Allocate(15*page))
+		testkit.Must(t, f.Sync())
+		testkit.Must(t, m.Close())
+		testkit.Must(t, g.Close())
+		testkit.Must(t, d.Remove(d.path("b")))
+		testkit.Must(t, f.Allocate(15*page))
 	})
 }
 
@@ -173,10 +174,10 @@ func TestDescriptor(t *testing.T) {
 
 func TestDirectoryEntriesThatLeadNowhere(t *testing.T) {
 	d := disk{vfs.OS(), t.TempDir()}
-	must(t, os.Symlink("nowhere", d.path("link")))
-	must(t, os.Symlink(d.dir, d.path("self")))
+	testkit.Must(t, os.Symlink("nowhere", d.path("link")))
+	testkit.Must(t, os.Symlink(d.dir, d.path("self")))
 	infos, err := d.ReadDir(d.dir)
-	must(t, err)
+	testkit.Must(t, err)
 	if len(infos) != 1 || infos[0].Name != "self" || !infos[0].Dir {
 		t.Errorf("got %+v", infos)
 	}
@@ -198,7 +199,7 @@ func TestAFolderThatAppearsIsNoLinkToNowhere(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		must(t, <-made)
+		testkit.Must(t, <-made)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 // the time.
 func TestNoFreeDescriptor(t *testing.T) {
 	fsys, dir := vfs.OS(), t.TempDir()
-	must(t, fsys.SyncDir(dir)) // takes the reserve
+	testkit.Must(t, fsys.SyncDir(dir)) // takes the reserve
 	lift := testkit.LimitDescriptors(t, 0)
 	var files []vfs.File
 	var err error
@@ -31,16 +31,16 @@ func TestNoFreeDescriptor(t *testing.T) {
 		t.Errorf("%d files opened, then %v", len(files), err)
 	}
 	for range 10 {
-		must(t, fsys.SyncDir(dir))
+		testkit.Must(t, fsys.SyncDir(dir))
 		_, err := fsys.ReadDir(dir)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	for _, f := range files {
-		must(t, f.Close())
+		testkit.Must(t, f.Close())
 	}
 	f, err := fsys.OpenFile(filepath.Join(dir, "again"), os.O_RDWR|os.O_CREATE, 0o644) // what was closed went to the reserve
-	must(t, err)
-	must(t, f.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, f.Close())
 	lift()
 }
 
@@ -48,17 +48,17 @@ func TestNoFreeDescriptor(t *testing.T) {
 func TestNoAddressSpace(t *testing.T) {
 	fsys := vfs.OS()
 	f, err := fsys.OpenFile(filepath.Join(t.TempDir(), "large"), os.O_RDWR|os.O_CREATE, 0o644)
-	must(t, err)
+	testkit.Must(t, err)
 	err = f.Truncate(1 << 43)
-	must(t, err)
-	defer func() { must(t, f.Close()) }()
+	testkit.Must(t, err)
+	defer func() { testkit.Must(t, f.Close()) }()
 	var was unix.Rlimit
-	must(t, unix.Getrlimit(unix.RLIMIT_AS, &was))
-	must(t, unix.Setrlimit(unix.RLIMIT_AS, &unix.Rlimit{Cur: 1 << 42, Max: was.Max}))
+	testkit.Must(t, unix.Getrlimit(unix.RLIMIT_AS, &was))
+	testkit.Must(t, unix.Setrlimit(unix.RLIMIT_AS, &unix.Rlimit{Cur: 1 << 42, Max: was.Max}))
 	m, err := f.Map(1<<43, false)
-	must(t, unix.Setrlimit(unix.RLIMIT_AS, &was))
+	testkit.Must(t, unix.Setrlimit(unix.RLIMIT_AS, &was))
 	if err == nil {
-		must(t, m.Close())
+		testkit.Must(t, m.Close())
 	}
 	if !errors.Is(err, vfs.ErrNoMemory) || !vfs.IsScarce(err) {
 		t.Errorf("mapped with %v", err)

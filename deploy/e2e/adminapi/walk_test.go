@@ -24,13 +24,6 @@ import (
 
 const secret = "the secret of the walk"
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestPythonCallsEveryMethod(t *testing.T) {
 	python, bin := os.Getenv("TANDEM_TEST_PYTHON"), os.Getenv("TANDEM_TEST_BIN")
 	if python == "" || bin == "" {
@@ -38,7 +31,7 @@ func TestPythonCallsEveryMethod(t *testing.T) {
 	}
 	stubs, root := t.TempDir(), filepath.Join(testkit.ModuleRoot(t), "proto")
 	protos, err := filepath.Glob(root + "/tandem/*/v1/*.proto")
-	must(t, err)
+	testkit.Must(t, err)
 	flags := []string{"-m", "grpc_tools.protoc", "-I", root, "--python_out", stubs, "--grpc_python_out", stubs}
 	if out, err := exec.CommandContext(t.Context(), python, append(flags, protos...)...).CombinedOutput(); err != nil {
 		t.Fatalf("generate the stubs: %v\n%s", err, out)
@@ -66,13 +59,13 @@ type site struct {
 
 func start(t *testing.T, bin string, form cluster.Form) *site {
 	s, key := &site{t: t, certificate: filepath.Join(t.TempDir(), "proxy.pem")}, rights.NewKey()
-	must(t, cluster.MakeCertificate(s.certificate))
+	testkit.Must(t, cluster.MakeCertificate(s.certificate))
 	var storages, syncs []string
 	for i, nodes := range []int{3, 1} {
 		l := cluster.NewLauncher(bin, t.TempDir())
 		t.Cleanup(func() { l.Close() })
 		l.Form, l.Broker = form, fmt.Sprintf("broker-%c", 'a'+i)
-		must(t, errors.Join(l.SetKeys(key), l.Secure(cluster.Security{Rights: authz.Enforce})))
+		testkit.Must(t, errors.Join(l.SetKeys(key), l.Secure(cluster.Security{Rights: authz.Enforce})))
 		settings := smallFiles()
 		if nodes > 1 {
 			settings = append(settings,
@@ -92,13 +85,13 @@ func start(t *testing.T, bin string, form cluster.Form) *site {
 	}
 	s.addStandby(s.groups[1])
 	for _, g := range s.groups {
-		must(t, errors.Join(g.Heal(), g.Connect(t.Context(), time.Minute)))
+		testkit.Must(t, errors.Join(g.Heal(), g.Connect(t.Context(), time.Minute)))
 	}
 	for _, g := range s.groups {
 		_, err := g.Ready(t.Context())
-		must(t, err)
+		testkit.Must(t, err)
 	}
-	must(t, s.groups[0].AddAccount(t.Context(), &config.Account{Name: "admin", Super: true}, secret))
+	testkit.Must(t, s.groups[0].AddAccount(t.Context(), &config.Account{Name: "admin", Super: true}, secret))
 	return s
 }
 
@@ -128,7 +121,7 @@ func (s *site) serve(program *exec.Cmd) {
 	program.Stderr = s.t.Output()
 	answers, errIn := program.StdinPipe()
 	requests, errOut := program.StdoutPipe()
-	must(s.t, errors.Join(errIn, errOut, program.Start()))
+	testkit.Must(s.t, errors.Join(errIn, errOut, program.Start()))
 	s.t.Cleanup(func() { _ = program.Wait() }) // After a failure, the test's context ends the program.
 	for lines := bufio.NewScanner(requests); lines.Scan(); fmt.Fprintln(answers, "done") {
 		switch verb, address, _ := strings.Cut(lines.Text(), " "); verb {
@@ -138,7 +131,7 @@ func (s *site) serve(program *exec.Cmd) {
 				p.Kill()
 			}
 		case "restart":
-			must(s.t, errors.Join(s.groups[0].Heal(), s.groups[1].Heal()))
+			testkit.Must(s.t, errors.Join(s.groups[0].Heal(), s.groups[1].Heal()))
 		case "traffic":
 			s.traffic(s.groups[0])
 			s.traffic(s.groups[1])
@@ -146,7 +139,7 @@ func (s *site) serve(program *exec.Cmd) {
 			s.t.Fatalf("the program asks for %q", lines.Text())
 		}
 	}
-	must(s.t, errors.Join(program.Wait(), s.groups[0].Deaths(), s.groups[1].Deaths()))
+	testkit.Must(s.t, errors.Join(program.Wait(), s.groups[0].Deaths(), s.groups[1].Deaths()))
 }
 
 // traffic sends five messages to queue 0 of orders, of which the first has 4 MiB, and a delayed one. A member of billing
@@ -163,21 +156,21 @@ func (s *site) traffic(g *cluster.Cluster) {
 			m.Topic, m.Properties = "reminders", map[string]string{"DELAY": "1"}
 		}
 		_, err := producer.Put(ctx, m)
-		must(s.t, err)
+		testkit.Must(s.t, err)
 	}
 	co, err := coordinator.Dial(coordinator.Options{
 		Storage: g.ClientOptions(g.Addrs...), Config: g.ConfigOptions(g.SyncAddrs...),
 	})
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	defer co.Close()
 	for dead := 0; dead < 2; {
 		batch, err := co.Receive(ctx, coordinator.Request{
 			Group: "billing", Topic: "orders", ClientID: "worker", MaxMessages: 1, Invisible: time.Hour, Wait: 20 * time.Second,
 		})
-		must(s.t, err)
+		testkit.Must(s.t, err)
 		batch.Confirm(ctx, len(batch.Messages))
 		for _, d := range batch.Messages {
-			must(s.t, co.DeadLetter(ctx, "billing", "orders", d.Handle))
+			testkit.Must(s.t, co.DeadLetter(ctx, "billing", "orders", d.Handle))
 			dead++
 		}
 	}

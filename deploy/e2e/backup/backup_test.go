@@ -15,6 +15,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // group is a running broker group of a test.
@@ -23,18 +24,11 @@ type group struct {
 	t *testing.T
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func start(t *testing.T, l *cluster.Launcher, settings ...string) group {
 	t.Helper()
 	t.Cleanup(func() { _ = l.Close() })
 	c, err := l.Start(t.Context(), 3, append(settings, "maxMessageSize=512KiB")...)
-	must(t, err)
+	testkit.Must(t, err)
 	return group{c, t}
 }
 
@@ -65,7 +59,7 @@ func (g group) consume(ctx context.Context, topic, body string) (int64, error) {
 // settle waits until these nodes have one log, and serve all of it.
 func (g group) settle(nodes ...int) {
 	g.t.Helper()
-	must(g.t, g.Await(g.t.Context(), "the whole log in the queues of all nodes", func() bool {
+	testkit.Must(g.t, g.Await(g.t.Context(), "the whole log in the queues of all nodes", func() bool {
 		var ends []int64
 		for _, i := range nodes {
 			marks := g.Status(g.t.Context(), i).GetWatermarks()
@@ -80,9 +74,9 @@ func (g group) awaitTables() {
 	t, ctx := g.t, g.t.Context()
 	for _, addr := range g.SyncAddrs {
 		node, err := config.Dial(config.Options{Addresses: []string{addr}, Local: true})
-		must(t, err)
+		testkit.Must(t, err)
 		t.Cleanup(func() { _ = node.Close() })
-		must(t, g.Await(ctx, "the tables at "+addr, func() bool {
+		testkit.Must(t, g.Await(ctx, "the tables at "+addr, func() bool {
 			_, errTopic := node.Topics().Get(ctx, "emptied")
 			_, errGroup := node.Groups().Get(ctx, "G")
 			offsets, err := node.Offsets().Query(ctx, "G", "live")
@@ -95,9 +89,9 @@ func (g group) awaitTables() {
 func (g group) queue(topic string) (*client.Queue, int64) {
 	g.t.Helper()
 	queues, err := g.Client.Reader().Queues(g.t.Context(), topic)
-	must(g.t, err)
+	testkit.Must(g.t, err)
 	offsets, err := g.Config.Offsets().Query(g.t.Context(), "G", topic)
-	must(g.t, err)
+	testkit.Must(g.t, err)
 	if len(queues) == 0 || len(offsets) != 1 {
 		g.t.Fatalf("%s has the queues %v and the offsets %v", topic, queues, offsets)
 	}
@@ -107,24 +101,24 @@ func (g group) queue(topic string) (*client.Queue, int64) {
 // age gives a group a past: a later epoch, a queue of which retention has left nothing, and a delayed message.
 func (g group) age() {
 	t, ctx := g.t, g.t.Context()
-	must(t, g.AddTopic(ctx, "emptied", "FIFO"))
+	testkit.Must(t, g.AddTopic(ctx, "emptied", "FIFO"))
 	_, err := g.Config.Groups().Create(ctx, &config.Group{Name: "G", RetryMaxTimes: new(int32(3))}, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	for range 5 {
 		_, err := g.consume(ctx, "emptied", "old")
-		must(t, err)
+		testkit.Must(t, err)
 	}
-	must(t, g.ChangeMaster(ctx, 0))
+	testkit.Must(t, g.ChangeMaster(ctx, 0))
 	_, err = g.Ready(ctx)
-	must(t, err)
+	testkit.Must(t, err)
 	for range 22 { // into the eighth file, which then has room for the load
 		_, err := g.put(ctx, "filler", strings.Repeat("x", 300<<10), nil)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	_, err = g.put(ctx, "filler", "later", map[string]string{"TIMER_DELAY_SEC": "3600"})
-	must(t, err)
+	testkit.Must(t, err)
 	g.settle(0, 1, 2)
-	must(t, g.Await(ctx, "retention", func() bool {
+	testkit.Must(t, g.Await(ctx, "retention", func() bool {
 		marks := g.Status(ctx, 0).GetWatermarks()
 		return marks.GetFirstOffset() > 0 && marks.GetWrittenOffset()-marks.GetFirstOffset() <= 4<<20
 	}))
@@ -134,7 +128,7 @@ func TestBackupAndRestore(t *testing.T) {
 	ctx, bin := t.Context(), t.TempDir()
 	_, err := cluster.Output(ctx, "../../../services", "go", "build", "-o", bin,
 		"./storage", "./configsync", "./broker", "./tandemctl")
-	must(t, err)
+	testkit.Must(t, err)
 	ctl, file := filepath.Join(bin, "tandemctl"), filepath.Join(t.TempDir(), "a.tar")
 	old := start(t, cluster.NewLauncher(bin, t.TempDir()), "mappedFileSizeCommitLog=1MiB", "maxLogSize=4MiB")
 	old.age()
@@ -153,19 +147,19 @@ func TestBackupAndRestore(t *testing.T) {
 			confirmed.Store(n)
 		}
 	})
-	must(t, old.Await(ctx, "the load", func() bool { return confirmed.Load() > 20 }))
+	testkit.Must(t, old.Await(ctx, "the load", func() bool { return confirmed.Load() > 20 }))
 	before := confirmed.Load()
 	_, err = cluster.Output(ctx, "", ctl, "backup", file, "--addr", old.Addrs[2], "--from", old.Addrs[0], "--timeout=1m")
-	must(t, err)
+	testkit.Must(t, err)
 	stop()
-	must(t, old.Stop())
+	testkit.Must(t, old.Stop())
 
 	l := cluster.NewLauncher(bin, t.TempDir())
 	l.Form = cluster.Mixed
 	folder := filepath.Join(l.Dir, "n0")
 	for _, command := range [][]string{{ctl, "restore", file, folder}, {filepath.Join(bin, "storage"), "check", folder}} {
 		_, err = cluster.Output(ctx, "", command...)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	g := start(t, l)
 	g.settle(0, 1, 2)
@@ -173,8 +167,11 @@ func TestBackupAndRestore(t *testing.T) {
 	g.awaitTables()
 	g.Nodes[0].Storage().Kill()
 	_, err = g.Master(ctx, "the next master", (*client.NodeStatus).GetOpen)
-	must(t, err)
-	must(t, g.Await(ctx, "its config sync node", func() bool { _, err := g.Config.FindMaster(ctx); return err == nil }))
+	testkit.Must(t, err)
+	testkit.Must(t, g.Await(ctx, "its config sync node", func() bool {
+		_, err := g.Config.FindMaster(ctx)
+		return err == nil
+	}))
 	g.settle(1, 2)
 	g.hasAll(before)
 	if at, err := g.put(ctx, "emptied", "new", nil); at != 5 || err != nil {
@@ -188,11 +185,11 @@ func (g group) hasAll(confirmed int64) {
 	t.Helper()
 	status := func(s *client.NodeStatus) bool { return s.GetDelivery().GetTimedMessages() == 1 }
 	_, err := g.Master(ctx, "the delayed message", status)
-	must(t, err)
+	testkit.Must(t, err)
 	topic, err := g.Config.Topics().Get(ctx, "emptied")
-	must(t, err)
+	testkit.Must(t, err)
 	settings, err := g.Config.Groups().Get(ctx, "G")
-	must(t, err)
+	testkit.Must(t, err)
 	if topic.GetAttributes()["message.type"] != "FIFO" || settings.GetRetryMaxTimes() != 3 {
 		t.Errorf("the tables have %v and %v", topic, settings)
 	}

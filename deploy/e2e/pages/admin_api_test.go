@@ -20,9 +20,9 @@ func TestAdminAPIPages(t *testing.T) {
 	root := testkit.ModuleRoot(t)
 	bin := programs(t, root)
 	// A workspace reads the go.mod of modules that no build has fetched, and the page cannot download them.
-	must(t, exec.CommandContext(t.Context(), "go", "mod", "graph").Run())
+	testkit.Must(t, exec.CommandContext(t.Context(), "go", "mod", "graph").Run())
 	goEnv, err := exec.CommandContext(t.Context(), "go", "env").Output()
-	must(t, err)
+	testkit.Must(t, err)
 	tools := ""
 	for line := range strings.Lines(string(goEnv)) {
 		switch name, _, _ := strings.Cut(line, "="); name {
@@ -41,10 +41,10 @@ PATH="$PWD/tools":%q:"$GOROOT/bin:$PATH"`, root, grpcurl, filepath.Dir(python))
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			text, err := os.ReadFile(filepath.Join(root, page))
-			must(t, err)
+			testkit.Must(t, err)
 			steps, err := stepsOf(strings.ReplaceAll(string(text), "<!-- not run: needs grpcurl -->", ""))
-			must(t, err)
-			must(t, play(t, bin, append(first, steps...)))
+			testkit.Must(t, err)
+			testkit.Must(t, play(t, bin, append(first, steps...)))
 		})
 	}
 }

@@ -52,13 +52,6 @@ func loopbackUp() error {
 	return unix.IoctlIfreq(socket, unix.SIOCSIFFLAGS, request)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestCommandsOfThePages(t *testing.T) {
 	root := testkit.ModuleRoot(t)
 	bin := programs(t, root)
@@ -72,9 +65,9 @@ func TestCommandsOfThePages(t *testing.T) {
 	for _, page := range pages {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			text, err := os.ReadFile(page)
-			must(t, err)
+			testkit.Must(t, err)
 			steps, err := stepsOf(string(text))
-			must(t, err)
+			testkit.Must(t, err)
 			if len(steps) == 0 {
 				t.Fatal("the page has no block that is run")
 			}
@@ -105,7 +98,7 @@ func programs(t *testing.T, root string) string {
 	t.Helper()
 	if bin := os.Getenv("TANDEM_TEST_BIN"); bin != "" {
 		_, err := os.ReadDir(bin) // what a test has listed counts for the cache of its result
-		must(t, err)
+		testkit.Must(t, err)
 		return bin
 	}
 	bin := t.TempDir()
@@ -122,8 +115,8 @@ func programs(t *testing.T, root string) string {
 func play(t *testing.T, bin string, steps []step) error {
 	t.Helper()
 	home, outputs := t.TempDir(), t.TempDir()
-	must(t, os.Symlink(bin, filepath.Join(home, "bin")))
-	must(t, os.Symlink(filepath.Join(testkit.ModuleRoot(t), "deploy"), filepath.Join(home, "deploy")))
+	testkit.Must(t, os.Symlink(bin, filepath.Join(home, "bin")))
+	testkit.Must(t, os.Symlink(filepath.Join(testkit.ModuleRoot(t), "deploy"), filepath.Join(home, "deploy")))
 	outputOf := func(i int) string { return fmt.Sprintf("%s/%d", outputs, i) }
 
 	var script strings.Builder
@@ -154,9 +147,9 @@ func runShell(t *testing.T, home, script string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), pageTimeout)
 	defer cancel()
 	bash, err := exec.LookPath("bash")
-	must(t, err)
+	testkit.Must(t, err)
 	self, err := os.Executable()
-	must(t, err)
+	testkit.Must(t, err)
 	command := func(program string) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, program, "-c", script)
 		cmd.Dir, cmd.Stderr = home, os.Stderr
@@ -191,6 +184,6 @@ func demandFreePorts(t *testing.T) {
 		if err != nil {
 			t.Fatalf("the pages need the default ports: %v", err)
 		}
-		must(t, listener.Close())
+		testkit.Must(t, listener.Close())
 	}
 }

@@ -12,15 +12,9 @@ import (
 	"github.com/tandemlog/tandem/deploy/e2e/rig/faults"
 	v2 "github.com/tandemlog/tandem/gen/apache/rocketmq/v2"
 	"github.com/tandemlog/tandem/pkg/backoff"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // programs returns the folder that TANDEM_TEST_BIN names, or else builds the programs.
 func programs(t *testing.T) string {
@@ -29,7 +23,7 @@ func programs(t *testing.T) string {
 		bin = t.TempDir()
 		_, err := cluster.Output(t.Context(), "../../../services", "go", "build", "-ldflags=-s -w", "-o", bin,
 			"./storage", "./configsync", "./proxy", "./broker")
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	return bin
 }
@@ -46,7 +40,7 @@ type group struct {
 func start(t *testing.T, bin string, form cluster.Form) *group {
 	g := &group{t: t, spans: &spantest.Recorder{}}
 	collector, stop, err := g.spans.Listen(t.Context(), "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(stop)
 	l := cluster.NewLauncher(bin, t.TempDir())
 	t.Cleanup(func() { _ = l.Close() })
@@ -56,11 +50,11 @@ func start(t *testing.T, bin string, form cluster.Form) *group {
 		l.Common = append(l.Common, "proxy."+patient)
 	}
 	g.Cluster, err = l.Start(t.Context(), 3, "mappedFileSizeCommitLog=8MiB")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, n := range g.Nodes {
 		n.Set(cluster.Proxy, patient)
 	}
-	must(t, g.AddTopic(t.Context(), "orders", "NORMAL"))
+	testkit.Must(t, g.AddTopic(t.Context(), "orders", "NORMAL"))
 	g.connect()
 	return g
 }
@@ -68,23 +62,23 @@ func start(t *testing.T, bin string, form cluster.Form) *group {
 // connect lets the clients use the proxy of a slave's node.
 func (g *group) connect() {
 	g.proxy = g.Nodes[(g.master().ID+1)%3]
-	must(g.t, g.AddProxy(g.t.Context(), g.proxy))
+	testkit.Must(g.t, g.AddProxy(g.t.Context(), g.proxy))
 	conn, err := g.Dial(g.proxy.ProxyAddr)
-	must(g.t, err)
+	testkit.Must(g.t, err)
 	g.member = &light.Member{Conn: conn, ID: "shop", Topic: "orders"}
 }
 
 // master waits until the group is healthy.
 func (g *group) master() *cluster.Node {
 	id, err := g.Ready(g.t.Context())
-	must(g.t, err)
+	testkit.Must(g.t, err)
 	return g.Nodes[id]
 }
 
 // send returns the id of a message that the gRPC client has sent.
 func (g *group) send() string {
 	system := &v2.SystemProperties{MessageType: v2.MessageType_NORMAL}
-	must(g.t, g.member.Send(g.t.Context(), system))
+	testkit.Must(g.t, g.member.Send(g.t.Context(), system))
 	return system.GetMessageId()
 }
 
@@ -140,7 +134,7 @@ func (g *group) checkSends() {
 		      write`, (master+1)%3, (master+2)%3)
 	g.spans.AwaitTree(g.t, "SendMessage | rpc.system.name=grpc messaging.message.id="+g.send()+stored)
 	_, err := g.classicProducer().Place()
-	must(g.t, err)
+	testkit.Must(g.t, err)
 	g.spans.AwaitTree(g.t, "SendMessage | network.protocol.name=remoting"+stored)
 }
 
@@ -160,7 +154,7 @@ func (g *group) checkFailover() {
 	voter := g.Nodes[slices.IndexFunc(g.Nodes, func(n *cluster.Node) bool { return n != master && n != g.proxy })]
 	voter.Storage().Kill()
 	faults.Kill(master.Processes()...)
-	must(g.t, voter.Storage().Start())
+	testkit.Must(g.t, voter.Storage().Start())
 	const pipelined = 3
 	killed, classic := time.Now(), make(chan time.Duration, 1)
 	go func() { classic <- g.classicProducer().Flood(g.t.Context(), pipelined, pipelined, cluster.Patience) }()
@@ -194,7 +188,7 @@ func (g *group) checkFailover() {
 			return slices.ContainsFunc(change, func(s spantest.Span) bool { return slices.Contains(connection.Links, s.ID) })
 		})
 	})
-	must(g.t, g.Heal())
+	testkit.Must(g.t, g.Heal())
 	g.spans.AwaitTree(g.t, `
 		slave connection
 		  handshake
@@ -203,7 +197,7 @@ func (g *group) checkFailover() {
 }
 
 func (g *group) checkPromotion() {
-	must(g.t, g.ChangeMaster(g.t.Context(), g.master().ID))
+	testkit.Must(g.t, g.ChangeMaster(g.t.Context(), g.master().ID))
 	g.send()
 	g.spans.AwaitTree(g.t, `
 		Promote
@@ -216,7 +210,7 @@ func (g *group) checkPromotion() {
 }
 
 func (g *group) checkHandOver() {
-	must(g.t, g.master().Storage().Terminate(cluster.Patience))
+	testkit.Must(g.t, g.master().Storage().Terminate(cluster.Patience))
 	g.spans.AwaitTree(g.t, `
 		hand over
 		  TakeOver
@@ -225,7 +219,7 @@ func (g *group) checkHandOver() {
 		      master change | tandem.change.cause=planned
 		        begin epoch
 		        config sync takeover`)
-	must(g.t, g.Heal())
+	testkit.Must(g.t, g.Heal())
 	g.connect()
 	g.send()
 }

@@ -19,7 +19,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/metadata"
@@ -252,12 +251,6 @@ func TestAuditLogHasAdminCallsAndNoSecret(t *testing.T) {
 	}
 }
 
-// passes lets the clock of a bubble go on.
-func passes(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
-}
-
 func TestDenialsAreBounded(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		p := open(t, authz.Enforce)
@@ -267,14 +260,14 @@ func TestDenialsAreBounded(t *testing.T) {
 		for range 100 {
 			_ = c.Check(rights.Pub, rights.Topic("orders"))
 		}
-		passes(9 * time.Second)
+		testkit.Elapse(9 * time.Second)
 		if len(p.lines()) != 1 {
 			t.Errorf("within 10 s: %v", p.lines())
 		}
 		if err := os.Rename(p.auditFile, p.auditFile+".1"); err != nil {
 			t.Fatal(err)
 		}
-		passes(2 * time.Second)
+		testkit.Elapse(2 * time.Second)
 		if len(p.lines()) != 1 || p.lines()[0]["count"] != 99.0 {
 			t.Errorf("after 10 s, in a new file: %v", p.lines())
 		}
@@ -304,7 +297,7 @@ func TestKeysFollowTheirFile(t *testing.T) {
 			if err := os.WriteFile(p.KeyFile, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			passes(1500 * time.Millisecond)
+			testkit.Elapse(1500 * time.Millisecond)
 		}
 		write(next.Key + "\r\n" + p.Key)
 		if sends.Token() != next.Keys.NodeToken() || ctx.Err() != nil {

@@ -43,7 +43,7 @@ func TestSendQuota(t *testing.T) {
 		takes(t, "the burst", 0, sends(101))
 		c = p.limit(limits) // a new document does not fill the bucket
 		takes(t, "500 more", 5*time.Second, sends(500))
-		passes(time.Hour)
+		testkit.Elapse(time.Hour)
 
 		takes(t, "a large message", 0, func() { is(t, "large", c.Send(ctx, 1, 40_000), nil) })
 		takes(t, "a refusal", 0, func() {
@@ -54,7 +54,7 @@ func TestSendQuota(t *testing.T) {
 			}
 		})
 		takes(t, "another account", 0, func() { is(t, "other", p.caller("other").Send(ctx, 1e6, 1e9), nil) })
-		passes(2500 * time.Millisecond)
+		testkit.Elapse(2500 * time.Millisecond)
 		short, cancel := context.WithTimeout(ctx, 800*time.Millisecond)
 		defer cancel()
 		is(t, "more than half of the deadline", c.Send(short, 1, 10), authz.ErrQuota)

@@ -18,19 +18,12 @@ import (
 	"github.com/tandemlog/tandem/pkg/vfs"
 )
 
-func fail(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // write makes a file and the folders above it.
 func write(t *testing.T, data string, name ...string) {
 	t.Helper()
 	file := filepath.Join(name...)
-	fail(t, os.MkdirAll(filepath.Dir(file), 0o755))
-	fail(t, os.WriteFile(file, []byte(data), 0o600))
+	testkit.Must(t, os.MkdirAll(filepath.Dir(file), 0o755))
+	testkit.Must(t, os.WriteFile(file, []byte(data), 0o600))
 }
 
 // database makes what every RocksDB database has.
@@ -68,7 +61,7 @@ func ledgerOf(t *testing.T, dir string, bodies ...[]byte) {
 func records(t *testing.T, store string, n int) (all [][]byte) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(store, "commitlog", mappedfile.Name(0)))
-	fail(t, err)
+	testkit.Must(t, err)
 	for range n {
 		size := binary.BigEndian.Uint32(b)
 		all, b = append(all, b[:size]), b[size:]
@@ -81,12 +74,12 @@ func setMagic(t *testing.T, store string, n int, magic uint32) {
 	t.Helper()
 	file := filepath.Join(store, "commitlog", mappedfile.Name(0))
 	b, err := os.ReadFile(file)
-	fail(t, err)
+	testkit.Must(t, err)
 	for at := 0; n > 0; n-- {
 		binary.BigEndian.PutUint32(b[at+4:], magic)
 		at += int(binary.BigEndian.Uint32(b[at:]))
 	}
-	fail(t, os.WriteFile(file, b, 0o600))
+	testkit.Must(t, os.WriteFile(file, b, 0o600))
 }
 
 // touch says in the checkpoint that a broker has used the folder after Tandem, or Tandem after the broker.
@@ -94,26 +87,27 @@ func touch(t *testing.T, store string, byTandem bool) {
 	t.Helper()
 	file := filepath.Join(store, "checkpoint")
 	b, err := os.ReadFile(file)
-	fail(t, err)
+	testkit.Must(t, err)
 	copy(b[4064:], "TANDEM01")
 	copy(b[4080:], b[:8])
 	if !byTandem {
 		b[7]++
 	}
-	fail(t, os.WriteFile(file, b, 0o600))
+	testkit.Must(t, os.WriteFile(file, b, 0o600))
 	write(t, "x", store, "tandem", "lineage")
 }
 
 func remove(t *testing.T, name ...string) {
 	t.Helper()
-	fail(t, os.RemoveAll(filepath.Join(name...)))
+	testkit.Must(t, os.RemoveAll(filepath.Join(name...)))
 }
 
 func TestStore(t *testing.T) {
 	t.Parallel()
 	elsewhere := func(link string) func(*testing.T, string) string {
 		return func(t *testing.T, dir string) string {
-			fail(t, os.Symlink(strings.ReplaceAll(link, "DIR", filepath.Dir(dir)), filepath.Join(dir, "commitlog")))
+			testkit.Must(t, os.Symlink(strings.ReplaceAll(link, "DIR", filepath.Dir(dir)),
+				filepath.Join(dir, "commitlog")))
 			return dir
 		}
 	}
@@ -146,7 +140,7 @@ func TestStore(t *testing.T) {
 		"log linked, not mounted":  {"log-elsewhere", elsewhere("/not/mounted"), "NO_FOLDER", "mount the disk"},
 		"queues linked, not mounted": {"queue-numbers", func(t *testing.T, dir string) string {
 			remove(t, dir, "consumequeue")
-			fail(t, os.Symlink("/not/mounted", filepath.Join(dir, "consumequeue")))
+			testkit.Must(t, os.Symlink("/not/mounted", filepath.Join(dir, "consumequeue")))
 			return dir
 		}, "NO_FOLDER", "mount the disk"},
 		"queues in one file": {"queue-numbers", func(t *testing.T, dir string) string {
@@ -155,8 +149,8 @@ func TestStore(t *testing.T) {
 			return dir
 		}, "NO_FOLDER", "is a file"},
 		"the log of DLedger linked in": {"dledger-mode", func(t *testing.T, dir string) string {
-			fail(t, os.Rename(filepath.Join(dir, "dledger-n0"), filepath.Join(dir, "..", "n0")))
-			fail(t, os.Symlink("../n0/data", filepath.Join(dir, "commitlog")))
+			testkit.Must(t, os.Rename(filepath.Join(dir, "dledger-n0"), filepath.Join(dir, "..", "n0")))
+			testkit.Must(t, os.Symlink("../n0/data", filepath.Join(dir, "commitlog")))
 			return dir
 		}, "DLEDGER_MODE", "commitlog"},
 		"the commitlog folder itself": {"queue-numbers", below("commitlog"), "WRONG_FOLDER", "store"},
@@ -165,7 +159,7 @@ func TestStore(t *testing.T) {
 		"the folder around the store": {"queue-numbers", below(".."), "WRONG_FOLDER", "store"},
 		"around one without a log":    {"log-elsewhere", below(".."), "WRONG_FOLDER", "store"},
 		"an empty commitlog": {"log-elsewhere", func(t *testing.T, dir string) string {
-			fail(t, os.Mkdir(filepath.Join(dir, "commitlog"), 0o755))
+			testkit.Must(t, os.Mkdir(filepath.Join(dir, "commitlog"), 0o755))
 			return dir
 		}, "LOG_ELSEWHERE", "rmdir"},
 		"a log that was begun here and went on elsewhere": {"log-elsewhere", func(t *testing.T, dir string) string {
@@ -257,7 +251,7 @@ func TestStore(t *testing.T) {
 		"empty":   {"", func(t *testing.T, _ string) string { return t.TempDir() }, "", ""},
 		"the root of a disk": {"", func(t *testing.T, _ string) string {
 			dir := t.TempDir()
-			fail(t, os.Mkdir(filepath.Join(dir, "lost+found"), 0o700))
+			testkit.Must(t, os.Mkdir(filepath.Join(dir, "lost+found"), 0o700))
 			return dir
 		}, "", ""},
 	} {
@@ -273,7 +267,7 @@ func TestStore(t *testing.T) {
 				before = testkit.Tree(t, dir)
 			}
 			f, err := shape.Store(vfs.OS(), dir)
-			fail(t, err)
+			testkit.Must(t, err)
 			if got := errdefs.ReasonOf(f.Err()); got != tc.reason {
 				t.Fatalf("reason %q, want %q: %v", got, tc.reason, f.Err())
 			}
@@ -335,7 +329,7 @@ func TestTables(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"topics", "subscriptionGroups", "consumerOffsets", "rdb"} {
 		dir := testkit.Folder(t, "queue-numbers")
-		fail(t, os.Mkdir(filepath.Join(dir, "config", name), 0o755)) // brokers of 5.5 have empty ones
+		testkit.Must(t, os.Mkdir(filepath.Join(dir, "config", name), 0o755)) // brokers of 5.5 have empty ones
 		if f, err := shape.Tables(vfs.OS(), dir); err != nil || f.Err() != nil {
 			t.Errorf("an empty %s: %v, %v", name, f.Err(), err)
 		}
@@ -343,7 +337,7 @@ func TestTables(t *testing.T) {
 		if f, err := shape.Tables(vfs.OS(), dir); err != nil || !errors.Is(f.Err(), shape.ErrTablesInRocksDB) {
 			t.Errorf("%s: %v, %v", name, f.Err(), err)
 		}
-		fail(t, os.Mkdir(filepath.Join(dir, "config", "tandem"), 0o755))
+		testkit.Must(t, os.Mkdir(filepath.Join(dir, "config", "tandem"), 0o755))
 		if f, err := shape.Tables(vfs.OS(), dir); err != nil || f.Err() != nil || f.Warning() == nil {
 			t.Errorf("%s, used before: %v, %v", name, f.Err(), err)
 		}
@@ -363,9 +357,9 @@ func TestLedger(t *testing.T) {
 	blank := func(dir string, size uint32) {
 		file := filepath.Join(dir, "data", mappedfile.Name(0))
 		b, err := os.ReadFile(file)
-		fail(t, err)
+		testkit.Must(t, err)
 		b = append(binary.BigEndian.AppendUint32([]byte{255, 255, 255, 255}, size), make([]byte, len(b)-8)...)
-		fail(t, os.WriteFile(file, b, 0o600))
+		testkit.Must(t, os.WriteFile(file, b, 0o600))
 	}
 	for name, tc := range map[string]struct {
 		bodies [][]byte
@@ -380,7 +374,7 @@ func TestLedger(t *testing.T) {
 			return dir
 		}, shape.ErrSnapshot},
 		"an empty folder of snapshots": {[][]byte{[]byte("one")}, func(dir string) string {
-			fail(t, os.Mkdir(filepath.Join(dir, "snapshot"), 0o755))
+			testkit.Must(t, os.Mkdir(filepath.Join(dir, "snapshot"), 0o755))
 			return dir
 		}, nil},
 		"begins behind a snapshot": {[][]byte{[]byte("one")}, func(dir string) string {
@@ -463,12 +457,12 @@ func TestTopics(t *testing.T) {
 	t.Parallel()
 	dir := testkit.Folder(t, "batch-queues")
 	got, err := shape.Topics(vfs.OS(), dir)
-	fail(t, err)
+	testkit.Must(t, err)
 	if got["TopicQ"] != (shape.Topic{ReadQueues: 2, WriteQueues: 2, Perm: 6, Batch: true}) || got["TopicS"] != (shape.Topic{ReadQueues: 4, WriteQueues: 4, Perm: 6}) {
 		t.Errorf("%+v", got)
 	}
 	file := filepath.Join(dir, "config", "topics.json")
-	fail(t, os.Rename(file, file+".bak"))
+	testkit.Must(t, os.Rename(file, file+".bak"))
 	write(t, "{\"topicConfigTable\":{\"Top", file)
 	if again, err := shape.Topics(vfs.OS(), dir); err != nil || !maps.Equal(got, again) {
 		t.Errorf("from the backup: %v, %v", again, err)
@@ -486,7 +480,7 @@ func TestNoteBack(t *testing.T) {
 	t.Parallel()
 	dir := testkit.Folder(t, "queue-numbers")
 	f, err := shape.Store(vfs.OS(), dir)
-	fail(t, err)
+	testkit.Must(t, err)
 	f.NoteBack(vfs.OS(), dir)
 	if len(f.Notes) > 0 {
 		t.Errorf("before a put: %q", f.Notes)

@@ -3,6 +3,7 @@ package memfs_test
 import (
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
@@ -10,13 +11,13 @@ func TestAForkKeepsWhatIsNotDurableApart(t *testing.T) {
 	f := memfs.New()
 	a := open(t, f, "a", create)
 	write(t, a, 0, "old")
-	must(t, a.Sync())
-	must(t, f.SyncDir("/"))
+	testkit.Must(t, a.Sync())
+	testkit.Must(t, f.SyncDir("/"))
 	write(t, a, 0, "new")
-	must(t, f.Rename("a", "b"))
+	testkit.Must(t, f.Rename("a", "b"))
 	fork := f.Fork()
 	write(t, a, 0, "own")
-	must(t, a.Sync())
+	testkit.Must(t, a.Sync())
 
 	check := func(step string, f *memfs.FS, want string) {
 		t.Helper()
@@ -26,9 +27,9 @@ func TestAForkKeepsWhatIsNotDurableApart(t *testing.T) {
 	}
 	check("the fork", fork, "- new")
 	check("a loss of power", fork.CrashClone(memfs.OnlySynced), "old -")
-	must(t, open(t, fork, "b", create).Sync())
+	testkit.Must(t, open(t, fork, "b", create).Sync())
 	check("the file is synced", fork.CrashClone(memfs.OnlySynced), "new -")
-	must(t, fork.SyncDir("/"))
+	testkit.Must(t, fork.SyncDir("/"))
 	check("the names are synced", fork.CrashClone(memfs.OnlySynced), "- new")
 	check("the original", f.CrashClone(memfs.OnlySynced), "own -")
 	if fork.Used() != f.Used() {

@@ -12,30 +12,24 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
 const create = os.O_RDWR | os.O_CREATE
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t testing.TB, f *memfs.FS, name string, flag int) vfs.File {
 	t.Helper()
 	file, err := f.OpenFile(name, flag, 0o644)
-	must(t, err)
+	testkit.Must(t, err)
 	return file
 }
 
 func write(t testing.TB, f vfs.File, off int64, data string) {
 	t.Helper()
 	_, err := f.WriteAt([]byte(data), off)
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // read returns the content of name, or "-" when there is no such file.
@@ -45,13 +39,13 @@ func read(t testing.TB, f *memfs.FS, name string) string {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "-"
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	defer file.Close()
 	size, err := file.Size()
-	must(t, err)
+	testkit.Must(t, err)
 	b := make([]byte, size)
 	_, err = file.ReadAt(b, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	return string(b)
 }
 
@@ -69,28 +63,28 @@ func TestOnlyWhatWasSyncedSurvivesAPowerLoss(t *testing.T) {
 		}
 	}
 	check("written", "-", "one")
-	must(t, a.Sync())
+	testkit.Must(t, a.Sync())
 	check("synced, the name is not", "-", "one")
-	must(t, f.SyncDir("/"))
+	testkit.Must(t, f.SyncDir("/"))
 	check("name synced", "one", "one")
 	write(t, a, 1, "hree")
 	check("written over", "one", "ohree")
-	must(t, a.Truncate(2))
+	testkit.Must(t, a.Truncate(2))
 	check("truncated", "one", "oh")
-	must(t, a.Sync())
+	testkit.Must(t, a.Sync())
 	check("truncated synced", "oh", "oh")
-	must(t, a.Truncate(4))
-	must(t, a.Sync())
+	testkit.Must(t, a.Truncate(4))
+	testkit.Must(t, a.Sync())
 	check("grown", "oh\x00\x00", "oh\x00\x00")
-	must(t, f.Rename("a", "b"))
+	testkit.Must(t, f.Rename("a", "b"))
 	check("renamed", "oh\x00\x00", "-")
-	must(t, f.SyncDir("/"))
+	testkit.Must(t, f.SyncDir("/"))
 	check("renaming synced", "-", "-")
-	must(t, f.Remove("b"))
+	testkit.Must(t, f.Remove("b"))
 	if got := read(t, f.CrashClone(memfs.OnlySynced), "b"); got != "oh\x00\x00" {
 		t.Errorf("an unsynced removal: %q", got)
 	}
-	must(t, f.SyncDir("/"))
+	testkit.Must(t, f.SyncDir("/"))
 	if got := read(t, f.CrashClone(memfs.OnlySynced), "b"); got != "-" {
 		t.Errorf("a synced removal: %q", got)
 	}
@@ -98,15 +92,15 @@ func TestOnlyWhatWasSyncedSurvivesAPowerLoss(t *testing.T) {
 
 func TestDirectoriesNeedASyncOfTheirParent(t *testing.T) {
 	f := memfs.New()
-	must(t, f.MkdirAll("/x/y", 0o755))
+	testkit.Must(t, f.MkdirAll("/x/y", 0o755))
 	a := open(t, f, "/x/y/a", create)
 	write(t, a, 0, "a")
-	must(t, a.Sync())
+	testkit.Must(t, a.Sync())
 	for _, dir := range []string{"/x/y", "/x", "/"} {
 		if got := read(t, f.CrashClone(memfs.OnlySynced), "/x/y/a"); got != "-" {
 			t.Errorf("before the sync of %s: %q", dir, got)
 		}
-		must(t, f.SyncDir(dir))
+		testkit.Must(t, f.SyncDir(dir))
 	}
 	if got := read(t, f.CrashClone(memfs.OnlySynced), "/x/y/a"); got != "a" {
 		t.Errorf("after all: %q", got)
@@ -116,30 +110,30 @@ func TestDirectoriesNeedASyncOfTheirParent(t *testing.T) {
 func TestMappedStoresBecomeDurableAtSync(t *testing.T) {
 	f := memfs.New()
 	a := open(t, f, "a", create)
-	must(t, a.Allocate(10000))
-	must(t, f.SyncDir("/"))
-	must(t, a.Sync())
+	testkit.Must(t, a.Allocate(10000))
+	testkit.Must(t, f.SyncDir("/"))
+	testkit.Must(t, a.Sync())
 	m, err := a.Map(10000, true)
-	must(t, err)
+	testkit.Must(t, err)
 	at := func(keep memfs.Keep) string { return read(t, f.CrashClone(keep), "a")[5000:5003] }
 	copy(m.Bytes()[5000:], "abc")
 	if lost, kept := at(memfs.OnlySynced), at(memfs.All); lost != "\x00\x00\x00" || kept != "abc" {
 		t.Errorf("stored: %q %q", lost, kept)
 	}
-	must(t, a.Sync())
+	testkit.Must(t, a.Sync())
 	copy(m.Bytes()[5001:], "X")
 	if lost, kept := at(memfs.OnlySynced), at(memfs.All); lost != "abc" || kept != "aXc" {
 		t.Errorf("stored again: %q %q", lost, kept)
 	}
 	b := m.Bytes()
-	must(t, m.Close())
+	testkit.Must(t, m.Close())
 	if lost, kept := at(memfs.OnlySynced), at(memfs.All); lost != "abc" || kept != "aXc" {
 		t.Errorf("unmapped: %q %q", lost, kept)
 	}
 	if b[5000] != 0xDB || b[0] != 0xDB {
 		t.Error("memory of a closed mapping still shows the file")
 	}
-	must(t, a.Sync())
+	testkit.Must(t, a.Sync())
 	if lost := at(memfs.OnlySynced); lost != "aXc" {
 		t.Errorf("synced after unmapping: %q", lost)
 	}
@@ -149,23 +143,23 @@ func TestClonesAreIndependent(t *testing.T) {
 	f := memfs.New()
 	a := open(t, f, "a", create)
 	write(t, a, 0, "original")
-	must(t, a.Sync())
-	must(t, f.SyncDir("/"))
+	testkit.Must(t, a.Sync())
+	testkit.Must(t, f.SyncDir("/"))
 	clones := []*memfs.FS{f.CrashClone(memfs.OnlySynced), f.CrashClone(memfs.All), f.CrashClone(memfs.Torn(3))}
 	clones = append(clones, clones[0].CrashClone(memfs.All))
 	write(t, a, 0, "changed.")
-	must(t, a.Sync())
+	testkit.Must(t, a.Sync())
 	for i, c := range clones {
 		if got := read(t, c, "a"); got != "original" {
 			t.Errorf("clone %d saw a later change: %q", i, got)
 		}
 		g := open(t, c, "a", os.O_RDWR)
 		m, err := g.Map(8, true)
-		must(t, err)
+		testkit.Must(t, err)
 		m.Bytes()[0] = byte('0' + i)
 		write(t, g, 1, "mine")
-		must(t, m.Close())
-		must(t, c.Remove("a"))
+		testkit.Must(t, m.Close())
+		testkit.Must(t, c.Remove("a"))
 	}
 	if got := read(t, f, "a"); got != "changed." {
 		t.Errorf("a clone changed the original: %q", got)
@@ -175,9 +169,9 @@ func TestClonesAreIndependent(t *testing.T) {
 func TestHooks(t *testing.T) {
 	f := memfs.New()
 	a := open(t, f, "a", create)
-	must(t, a.Allocate(100))
-	must(t, a.Sync())
-	must(t, f.SyncDir("/"))
+	testkit.Must(t, a.Allocate(100))
+	testkit.Must(t, a.Sync())
+	testkit.Must(t, f.SyncDir("/"))
 	boom := errors.New("boom")
 	fail := func(kind memfs.Kind, act memfs.Action) {
 		f.SetHook(func(op memfs.Op) memfs.Action {
@@ -242,10 +236,10 @@ func TestOpsCountsWhatTheHookSees(t *testing.T) {
 	})
 	a := open(t, f, "/a", create)
 	write(t, a, 5, "abc")
-	must(t, a.Sync())
+	testkit.Must(t, a.Sync())
 	read(t, f, "/a")
-	must(t, f.Rename("/a", "/b"))
-	must(t, f.SyncDir("/"))
+	testkit.Must(t, f.Rename("/a", "/b"))
+	testkit.Must(t, f.SyncDir("/"))
 	want := []memfs.Op{
 		{Kind: memfs.KindCreate, Name: "/a", Seq: 1},
 		{Kind: memfs.KindWrite, Name: "/a", Off: 5, N: 3, Seq: 2},
@@ -265,15 +259,15 @@ func TestASyncThatFailedIsNotMadeGoodByAnother(t *testing.T) {
 	for _, mapped := range []bool{false, true} {
 		f := memfs.New()
 		a := open(t, f, "a", create)
-		must(t, a.Allocate(3*4096))
-		must(t, a.Sync())
-		must(t, f.SyncDir("/"))
+		testkit.Must(t, a.Allocate(3*4096))
+		testkit.Must(t, a.Sync())
+		testkit.Must(t, f.SyncDir("/"))
 		store := func(off int64, s string) { write(t, a, off, s) }
 		var m vfs.Mapping
 		if mapped {
 			var err error
 			m, err = a.Map(3*4096, true)
-			must(t, err)
+			testkit.Must(t, err)
 			store = func(off int64, s string) { copy(m.Bytes()[off:], s) }
 		}
 		store(0, "lost")
@@ -290,10 +284,10 @@ func TestASyncThatFailedIsNotMadeGoodByAnother(t *testing.T) {
 		f.SetHook(nil)
 		store(4096, "LAST")
 		store(8192, "more")
-		must(t, a.Sync())
+		testkit.Must(t, a.Sync())
 		if mapped {
-			must(t, m.Close())
-			must(t, a.Sync())
+			testkit.Must(t, m.Close())
+			testkit.Must(t, a.Sync())
 		}
 		got := read(t, f.CrashClone(memfs.OnlySynced), "a")
 		if got[:4] != "\x00\x00\x00\x00" || got[4096:4100] != "LAST" || got[8192:8196] != "more" {
@@ -303,17 +297,17 @@ func TestASyncThatFailedIsNotMadeGoodByAnother(t *testing.T) {
 			t.Errorf("mapped %v: the bytes are gone for readers too: %q", mapped, now[:4])
 		}
 		again, err := a.Map(3*4096, false) // as the next process does
-		must(t, err)
-		must(t, a.Sync())
+		testkit.Must(t, err)
+		testkit.Must(t, a.Sync())
 		if got := read(t, f.CrashClone(memfs.OnlySynced), "a"); got[:4] != "\x00\x00\x00\x00" {
 			t.Errorf("mapped %v: a look at the page made it durable: %q", mapped, got[:4])
 		}
 		write(t, a, 0, "lost")
-		must(t, a.Sync())
+		testkit.Must(t, a.Sync())
 		if got := read(t, f.CrashClone(memfs.OnlySynced), "a"); got[:4] != "lost" {
 			t.Errorf("mapped %v: what was written again is not durable: %q", mapped, got[:4])
 		}
-		must(t, again.Close())
+		testkit.Must(t, again.Close())
 	}
 }
 
@@ -321,9 +315,9 @@ func TestQuota(t *testing.T) {
 	f := memfs.New()
 	f.SetQuota(4 * 4096)
 	a, b := open(t, f, "a", create), open(t, f, "b", create)
-	must(t, a.Truncate(1<<30)) // a hole costs nothing
+	testkit.Must(t, a.Truncate(1<<30)) // a hole costs nothing
 	write(t, a, 1<<29, "x")
-	must(t, a.Allocate(2*4096))
+	testkit.Must(t, a.Allocate(2*4096))
 	if n, err := b.WriteAt(make([]byte, 10000), 0); n != 4096 || !errors.Is(err, vfs.ErrNoSpace) {
 		t.Errorf("wrote %d: %v", n, err)
 	}
@@ -333,23 +327,23 @@ func TestQuota(t *testing.T) {
 	if free, _ := f.FreeSpace("/"); free != 0 || f.Used() != 4*4096 {
 		t.Errorf("free %d, used %d", free, f.Used())
 	}
-	must(t, f.Remove("b"))
+	testkit.Must(t, f.Remove("b"))
 	if f.Used() != 4*4096 {
 		t.Error("an open file gave its blocks back")
 	}
-	must(t, b.Close())
+	testkit.Must(t, b.Close())
 	if f.Used() != 3*4096 {
 		t.Errorf("used %d after the removal", f.Used())
 	}
 	if c := f.CrashClone(memfs.All); c.Used() != 3*4096 {
 		t.Errorf("clone uses %d", c.Used())
 	}
-	must(t, a.Truncate(4096))
+	testkit.Must(t, a.Truncate(4096))
 	if f.Used() != 4096 {
 		t.Errorf("used %d after the truncation", f.Used())
 	}
-	must(t, f.RemoveAll("/"+"a"))
-	must(t, a.Close())
+	testkit.Must(t, f.RemoveAll("/"+"a"))
+	testkit.Must(t, a.Close())
 	if f.Used() != 0 {
 		t.Errorf("used %d in the end", f.Used())
 	}
@@ -358,17 +352,17 @@ func TestQuota(t *testing.T) {
 func TestWhatADiskWouldForgive(t *testing.T) {
 	f := memfs.New()
 	a := open(t, f, "a", create)
-	must(t, a.Truncate(8192))
+	testkit.Must(t, a.Truncate(8192))
 	if _, err := a.Map(8192, true); !strings.Contains(fmt.Sprint(err), "neither allocated nor written") {
 		t.Errorf("a writable mapping of a hole: %v", err)
 	}
 	m, err := a.Map(8192, false)
-	must(t, err)
+	testkit.Must(t, err)
 	if err := a.Truncate(100); !errors.Is(err, syscall.EBUSY) {
 		t.Errorf("truncated below a mapping: %v", err)
 	}
-	must(t, m.Close())
-	must(t, a.Truncate(100))
+	testkit.Must(t, m.Close())
+	testkit.Must(t, a.Truncate(100))
 	if f.Used() != 0 {
 		t.Errorf("reading through a mapping took %d bytes", f.Used())
 	}
@@ -380,8 +374,8 @@ func TestTornKeepsPartsOfBoth(t *testing.T) {
 	const pages = 8
 	old, now := bytes.Repeat([]byte{'o'}, pages*4096), bytes.Repeat([]byte{'n'}, pages*4096+100)
 	write(t, a, 0, string(old))
-	must(t, a.Sync())
-	must(t, f.SyncDir("/"))
+	testkit.Must(t, a.Sync())
+	testkit.Must(t, f.SyncDir("/"))
 	write(t, a, 0, string(now))
 	b := open(t, f, "b", create)
 	write(t, b, 0, "b")
@@ -419,9 +413,9 @@ func TestTornKeepsPartsOfBoth(t *testing.T) {
 func TestSyncBesideStores(t *testing.T) {
 	f := memfs.New()
 	a := open(t, f, "a", create)
-	must(t, a.Allocate(16*4096))
+	testkit.Must(t, a.Allocate(16*4096))
 	m, err := a.Map(16*4096, true)
-	must(t, err)
+	testkit.Must(t, err)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for i := range m.Bytes() {
@@ -438,8 +432,8 @@ func TestSyncBesideStores(t *testing.T) {
 		}
 	})
 	wg.Wait()
-	must(t, a.Sync())
-	must(t, f.SyncDir("/"))
+	testkit.Must(t, a.Sync())
+	testkit.Must(t, f.SyncDir("/"))
 	if got := read(t, f.CrashClone(memfs.OnlySynced), "a"); bytes.Count([]byte(got), []byte{1}) != len(got) {
 		t.Error("a store was lost")
 	}
@@ -481,15 +475,15 @@ func BenchmarkCrashClone(b *testing.B) {
 	f := memfs.New()
 	for _, name := range []string{"a", "b", "c", "d", "e", "f", "g", "h"} {
 		file := open(b, f, name, create)
-		must(b, file.Allocate(512<<10))
+		testkit.Must(b, file.Allocate(512<<10))
 		_, err := file.WriteAt(make([]byte, 512<<10), 0)
-		must(b, err)
-		must(b, file.Sync())
+		testkit.Must(b, err)
+		testkit.Must(b, file.Sync())
 	}
-	must(b, f.SyncDir("/"))
+	testkit.Must(b, f.SyncDir("/"))
 	a := open(b, f, "a", os.O_RDWR)
 	m, err := a.Map(512<<10, true)
-	must(b, err)
+	testkit.Must(b, err)
 	for i := 0; b.Loop(); i++ {
 		m.Bytes()[i%(512<<10)]++
 		f.CrashClone(memfs.All)

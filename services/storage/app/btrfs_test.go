@@ -11,6 +11,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // btrfs is a file system in a file: one that takes a new block for each write, and reads none that is not what was written.
@@ -115,7 +116,7 @@ func TestAFullCopyOnWriteDisk(t *testing.T) {
 				n.put(noise(size), func(r *storagev1.PutRequest) { r.Message.QueueId = new(int32) })
 			}
 			n.awaitDispatched(n.end64())
-			eventually(t, "queues on the disk: their folders could not be made on a full one", func() bool {
+			testkit.Eventually(t, "queues on the disk: their folders could not be made on a full one", func() bool {
 				_, err := os.Stat(filepath.Join(n.cfg.StorePathRootDir, "consumequeue", "TopicTest", "0"))
 				return err == nil
 			})
@@ -130,7 +131,7 @@ func TestAFullCopyOnWriteDisk(t *testing.T) {
 			pid := n.cmd.Process.Pid
 			free()
 			n.awaitWritable()
-			eventually(t, "puts with space again", func() bool {
+			testkit.Eventually(t, "puts with space again", func() bool {
 				return n.put(noise(size)).GetStatus() == storagev1.PutStatus_PUT_STATUS_PUT_OK
 			})
 			for range 300 {

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
@@ -541,12 +540,6 @@ func (s *bubbleStream) Recv() (epoch.FollowAnswer, error) {
 }
 
 func (s *bubbleStream) Close() { s.cancel() }
-
-// pass lets d of the bubble's time pass and everything settle.
-func pass(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
-}
 
 func (c *cell) disk() testkit.Store { return testkit.Store{FS: c.fs, Dir: bubbleRoot} }
 

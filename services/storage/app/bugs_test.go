@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // TestTheSlaveIsPromoted instead of the crashed master's being started: what the master had lost is not lost, and it comes back
@@ -130,7 +131,7 @@ func TestTruncationSurvivesACrash(t *testing.T) {
 // truncates the queues that a crash has left ahead of its log.
 func (n *node) awaitQueuesWithinTheLog(topic string) {
 	n.t.Helper()
-	eventually(n.t, "the truncation of the queues", func() bool {
+	testkit.Eventually(n.t, "the truncation of the queues", func() bool {
 		queues, err := n.message().ListQueues(n.t.Context(), &storagev1.ListQueuesRequest{Topic: topic})
 		for _, q := range queues.GetQueues() {
 			last := &storagev1.GetRequest{Topic: topic, QueueId: q.GetQueueId(), QueueOffset: q.GetMaxQueueOffset() - 1}

@@ -52,7 +52,7 @@ func TestACycleIsRefused(t *testing.T) {
 	c.halt()
 	a.start()
 	b.start()
-	eventually(t, "a refusal", func() bool {
+	testkit.Eventually(t, "a refusal", func() bool {
 		for _, n := range []*node{a, b} {
 			if up := n.status().GetUpstream(); up.GetState() == storagev1.LinkState_LINK_STATE_REFUSED && up.GetReason() != "" && up.GetRemedy() != "" {
 				return true
@@ -200,7 +200,7 @@ func TestAnotherLogIsRefused(t *testing.T) {
 	spoilt := spoil(t, s.cfg.StorePathRootDir, 100)
 	master.start().awaitWritable()
 	s.start()
-	eventually(t, "refusal", func() bool {
+	testkit.Eventually(t, "refusal", func() bool {
 		up := s.status().GetUpstream()
 		return up.GetState() == storagev1.LinkState_LINK_STATE_REFUSED && up.GetReason() == "UNRELATED_LOG"
 	})

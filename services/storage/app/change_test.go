@@ -241,7 +241,7 @@ func (m *mesh) master() *node {
 
 func (m *mesh) masterIndex() (i int) {
 	m.t.Helper()
-	eventually(m.t, "one master whom all follow", func() bool {
+	testkit.Eventually(m.t, "one master whom all follow", func() bool {
 		open := 0
 		for k, n := range m.nodes {
 			if st := n.status(); st.GetOpen() && int(st.GetInSyncSlaves()) == len(m.nodes)-1 {

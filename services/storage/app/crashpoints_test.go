@@ -55,7 +55,7 @@ func (c crashPoint) String() string {
 // and whether the crash point came.
 func liveThrough(t *testing.T, at crashPoint) (steps [2]int, came bool) {
 	testkit.Bubble(t, func(t *testing.T) {
-		pass(26 * 365 * 24 * time.Hour) // a time at which there are brokers
+		testkit.Elapse(26 * 365 * 24 * time.Hour) // a time at which there are brokers
 		b := newBubble(t, 2, at.sync)
 		var made [2]atomic.Int64
 		var reached atomic.Bool

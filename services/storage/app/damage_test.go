@@ -377,7 +377,7 @@ func TestARepairTakesOnlyItsOwnHistory(t *testing.T) {
 		var ranges []*storagev1.RepairedRange
 		var sum *storagev1.RepairSummary
 		var err error
-		eventually(t, "a connection to the source", func() bool { // it was started again
+		testkit.Eventually(t, "a connection to the source", func() bool { // it was started again
 			ranges, sum, err = sick.repair(&storagev1.RepairRequest{Source: c.source.cfg.Listen})
 			return errdefs.ClassOf(err) != errdefs.Unavailable
 		})
@@ -426,7 +426,7 @@ func TestAScrubCanBeEndedAndIsAlone(t *testing.T) {
 	}
 	n.hangUp() // the caller goes
 	n.dial()
-	eventually(t, "the next scrub", func() bool {
+	testkit.Eventually(t, "the next scrub", func() bool {
 		_, sum, err := n.scrub(&storagev1.ScrubRequest{FromOffset: 300 << 10})
 		return err == nil && sum.GetFromOffset() == 256<<10
 	})

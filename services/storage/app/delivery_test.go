@@ -357,7 +357,7 @@ func TestAKillInTheMiddleOfADeliveryRepeatsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "a delivery", func() bool {
+	testkit.Eventually(t, "a delivery", func() bool {
 		r, _ := n.message().Get(t.Context(), &storagev1.GetRequest{Topic: laterTopic})
 		return len(r.GetMessages()) > 0
 	})
@@ -389,7 +389,9 @@ func TestDeliveriesWaitOutAFullDisk(t *testing.T) {
 	n.change(levels("0s"))
 	full.Store(true)
 	n.start()
-	eventually(t, "the warning", func() bool { return strings.Contains(n.log.String(), "messages that are due have to wait") })
+	testkit.Eventually(t, "the warning", func() bool {
+		return strings.Contains(n.log.String(), "messages that are due have to wait")
+	})
 	full.Store(false)
 	n.awaitWaiting(0, 0, 0)
 	n.wantBodies(laterTopic, want...)

@@ -12,6 +12,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
@@ -53,7 +54,7 @@ func TestPowerLoss(t *testing.T) {
 				}
 			})
 		}
-		eventually(t, "half of the puts", func() bool {
+		testkit.Eventually(t, "half of the puts", func() bool {
 			mu.Lock()
 			defer mu.Unlock()
 			return len(confirmed) > 240
@@ -125,7 +126,7 @@ func TestDiskFull(t *testing.T) {
 	}
 	disk.SetQuota(16 << 20)
 	slaveDisk.SetQuota(16 << 20)
-	eventually(t, "puts with space again", func() bool {
+	testkit.Eventually(t, "puts with space again", func() bool {
 		return master.put(noise(20<<10)).GetStatus() == storagev1.PutStatus_PUT_STATUS_PUT_OK
 	})
 	for range 100 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -107,7 +108,7 @@ func TestAFullDiskHoldsBackNoConfirmedMessage(t *testing.T) {
 		t.Errorf("%d of %d confirmed messages are readable", readable, confirmed)
 	}
 	disk.SetHook(nil)
-	eventually(t, "puts with space again", func() bool {
+	testkit.Eventually(t, "puts with space again", func() bool {
 		return n.put([]byte("later")).GetStatus() == storagev1.PutStatus_PUT_STATUS_PUT_OK
 	})
 }

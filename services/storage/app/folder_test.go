@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tandemlog/tandem/pkg/testkit"
 )
 
 // A node whose folder is taken away ends, also while nothing is written. Its last log line names the folder, and what is in its
@@ -23,7 +25,9 @@ func TestAFolderThatIsTakenAway(t *testing.T) {
 		left []string
 	}{
 		{s, func(dir string) error {
-			eventually(t, "an empty folder: the node still writes into it", func() bool { return os.RemoveAll(dir) == nil })
+			testkit.Eventually(t, "an empty folder: the node still writes into it", func() bool {
+				return os.RemoveAll(dir) == nil
+			})
 			return nil
 		}, nil},
 		{master, func(dir string) error {

@@ -10,6 +10,7 @@ import (
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/client"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 )
 
@@ -117,7 +118,7 @@ func putting(t *testing.T, g []*node) *putter {
 func (l *putter) more(n int64) {
 	l.t.Helper()
 	from := l.n.Load()
-	eventually(l.t, fmt.Sprintf("%d more puts that are PUT_OK", n), func() bool { return l.n.Load() >= from+n })
+	testkit.Eventually(l.t, fmt.Sprintf("%d more puts that are PUT_OK", n), func() bool { return l.n.Load() >= from+n })
 }
 
 // allOn checks that every PUT_OK message is stored on each node exactly once, at its offset.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -40,7 +41,7 @@ func TestALoneMasterGoesOnAfterALossOfPower(t *testing.T) {
 	// With its slave it confirms before it flushes again, so it may lack messages after the next loss of power.
 	s.start()
 	m.awaitGroupReason("")
-	eventually(t, "a put that is confirmed and not flushed", func() bool {
+	testkit.Eventually(t, "a put that is confirmed and not flushed", func() bool {
 		m.fill(1)
 		return m.status().GetWatermarks().GetFlushedOffset() < m.end64() && !m.app.role.State().Lineage.SyncFlush
 	})

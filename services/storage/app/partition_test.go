@@ -69,7 +69,7 @@ func TestOneMasterInAGroup(t *testing.T) {
 			}
 			var open *node
 			var others []*node
-			eventually(t, "one writable master with two slaves", func() bool {
+			testkit.Eventually(t, "one writable master with two slaves", func() bool {
 				open, others = nil, nil
 				count := 0
 				for _, n := range g {

@@ -55,7 +55,7 @@ func TestPutsReachANewMasterWithoutWaitingForEachOther(t *testing.T) {
 			return op.Kind == memfs.KindSync && strings.Contains(op.Name, "commitlog")
 		})
 		bodies, wait := r.pipeline(len(before))
-		eventually(t, "the last put in the log", func() bool { return g[1].end64() >= 2*size })
+		testkit.Eventually(t, "the last put in the log", func() bool { return g[1].end64() >= 2*size })
 		hang.End()
 		wait()
 		g[1].awaitQueued(appendedTopic, 2*len(bodies))

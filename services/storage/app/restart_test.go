@@ -217,7 +217,7 @@ func TestAStopUnderLoad(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "a thousand confirmed puts", func() bool {
+	testkit.Eventually(t, "a thousand confirmed puts", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return len(confirmed) >= scaled(200, 1000)
@@ -329,7 +329,7 @@ func TestConfirmedMessagesSurviveKills(t *testing.T) {
 	more := func() {
 		t.Helper()
 		from := count.Load()
-		eventually(t, "more confirmed puts", func() bool { return count.Load() >= from+50 })
+		testkit.Eventually(t, "more confirmed puts", func() bool { return count.Load() >= from+50 })
 	}
 	for _, n := range []*node{g[1], g[0], g[2], g[0]} {
 		more()

@@ -322,7 +322,7 @@ func TestTheKeyIndexFollowsRetention(t *testing.T) {
 	before := count()
 	n.change(keeps(2))
 	n.start()
-	eventually(t, "fewer index files", func() bool { return count() < before })
+	testkit.Eventually(t, "fewer index files", func() bool { return count() < before })
 }
 
 func TestAStartingMasterAwaitsTheClockOfItsStandby(t *testing.T) {

@@ -59,7 +59,7 @@ func TestTheSendsOfAGroupKeepTheirResultsAndDeadlines(t *testing.T) {
 		beyond.Queue, noWait.Messages[0].Properties = 1000, []byte("WAIT\x01false\x02")
 		var patient *startedPut
 		// On a busy machine, the storage's answer may miss the short deadline.
-		eventually(t, "the storage's answer to the send with little time", func() bool {
+		testkit.Eventually(t, "the storage's answer to the send with little time", func() bool {
 			patient = r.prepare(putOf("patient"), 2*testkit.Patience)
 			refused, unflushed := r.prepare(beyond, testkit.Patience), r.prepare(noWait, testkit.Patience)
 			hurried := r.prepare(putOf("hurried"), 400*time.Millisecond)

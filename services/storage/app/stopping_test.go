@@ -13,6 +13,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/service"
 	"github.com/tandemlog/tandem/pkg/service/servicetest"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
@@ -67,7 +68,7 @@ func TestAMasterThatIsAboutToEndLeavesItsSlaveInTheRecord(t *testing.T) {
 				if r, err := m.tryPut([]byte("needs the first file")); err == nil {
 					t.Errorf("a put on a read-only disk: %v", r)
 				}
-				eventually(t, "the stop of the master", m.app.env.Stopping)
+				testkit.Eventually(t, "the stop of the master", m.app.env.Stopping)
 			}
 			var stop sync.WaitGroup
 			t.Cleanup(stop.Wait)

@@ -16,6 +16,7 @@ import (
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/service"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -111,7 +112,7 @@ func TestMasterOnAFullDisk(t *testing.T) {
 		t.Errorf("puts were taken on a full disk, up to %d", more)
 	}
 	free()
-	eventually(t, "puts with space again", func() bool {
+	testkit.Eventually(t, "puts with space again", func() bool {
 		return master.put(noise(size)).GetStatus() == storagev1.PutStatus_PUT_STATUS_PUT_OK
 	})
 	for range 100 {

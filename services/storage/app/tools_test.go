@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tandemlog/tandem/pkg/testkit"
 )
@@ -61,22 +60,10 @@ func (n *node) metric(name string, labels ...string) (sum float64, ok bool) {
 // awaitMetric waits until the metric is at least want.
 func (n *node) awaitMetric(want float64, name string, labels ...string) {
 	n.t.Helper()
-	eventually(n.t, fmt.Sprintf("%s%v is %v", name, labels, want), func() bool {
+	testkit.Eventually(n.t, fmt.Sprintf("%s%v is %v", name, labels, want), func() bool {
 		v, _ := n.metric(name, labels...)
 		return v >= want
 	})
-}
-
-// eventually waits for what has no mark.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(testkit.Patience); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
 }
 
 // copyTree copies a folder.

@@ -122,7 +122,7 @@ func TestTopicTable(t *testing.T) {
 		t.Errorf("a stream: %v", err)
 	}
 	f.Delete("orders")
-	eventually(t, "what a deleted topic has", func() bool {
+	testkit.Eventually(t, "what a deleted topic has", func() bool {
 		r, err := n.message().Get(t.Context(), &storagev1.GetRequest{Topic: "orders", QueueId: 8})
 		return err == nil && len(r.GetMessages()) == 1
 	})

@@ -262,7 +262,7 @@ func TestASlaveThatIsRefusedAgainAndAgainLeavesOneTrace(t *testing.T) {
 	master := alone(t).start().awaitWritable()
 	master.fill(1)
 	s := follower(t, 1, master, tracedBy(spans), func(c *Config) { c.MappedFileSizeCommitLog *= 2 }).start()
-	eventually(t, "three attempts", func() bool {
+	testkit.Eventually(t, "three attempts", func() bool {
 		calls, _ := master.metric("rpc_server_call_duration_seconds_count", "ReplicationService/Follow")
 		return calls >= 3
 	})

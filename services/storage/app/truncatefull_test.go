@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	storagev1 "github.com/tandemlog/tandem/gen/tandem/storage/v1"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -58,7 +59,7 @@ func TestATruncationOnADiskThatFills(t *testing.T) {
 			m.fs = before
 			m.start().awaitWritable()
 			put("second", 200)
-			eventually(t, "the full disk", met.Load)
+			testkit.Eventually(t, "the full disk", met.Load)
 			if restart {
 				crashed := slaveDisk.CrashClone(memfs.All)
 				full.Store(false)
@@ -68,7 +69,7 @@ func TestATruncationOnADiskThatFills(t *testing.T) {
 				crashed.SetHook(hook)
 				s.fs = crashed
 				s.start()
-				eventually(t, "the full disk after the restart", met.Load)
+				testkit.Eventually(t, "the full disk after the restart", met.Load)
 			}
 			full.Store(false)
 			s.awaitEnd(m.end64())

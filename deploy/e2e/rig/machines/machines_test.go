@@ -9,14 +9,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
-)
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	"github.com/tandemlog/tandem/pkg/testkit"
+)
 
 func TestTheRealMachineGetsNoNetwork(t *testing.T) {
 	if _, err := NewNetwork(t.Context(), t.TempDir()); !strings.Contains(fmt.Sprint(err), "call Isolate first") {
@@ -30,17 +25,17 @@ func TestAMachineHasItsOwnNameAndMountsAndCanBeCutOff(t *testing.T) {
 		if testing.Short() {
 			t.Skip("it needs installed programs, and the right to make namespaces")
 		}
-		check(t, run(Again(ctx, "-test.run", "^"+t.Name()+"$")))
+		testkit.Must(t, run(Again(ctx, "-test.run", "^"+t.Name()+"$")))
 		return
 	}
 	network, err := NewNetwork(ctx, t.TempDir())
-	check(t, err)
+	testkit.Must(t, err)
 	machine, err := network.Add(ctx, "mq-0")
-	check(t, err)
+	testkit.Must(t, err)
 
 	cmd := machine.Command(ctx, "sh", "-ec", `mount -n -t tmpfs none "$PWD"; uname -n >"$PWD/name"`)
 	cmd.Dir = t.TempDir()
-	check(t, run(cmd))
+	testkit.Must(t, run(cmd))
 	if name, err := os.ReadFile(machine.Path(cmd.Dir + "/name")); string(name) != "mq-0\n" {
 		t.Errorf("the machine's name is %q, %v", name, err)
 	}
@@ -55,10 +50,10 @@ func TestAMachineHasItsOwnNameAndMountsAndCanBeCutOff(t *testing.T) {
 		}
 	}
 	demandAnswer()
-	check(t, machine.CutOff(ctx))
+	testkit.Must(t, machine.CutOff(ctx))
 	if _, err := net.DialTimeout("tcp", "mq-0:8081", 200*time.Millisecond); !os.IsTimeout(err) {
 		t.Errorf("got %v from a machine that is cut off, want silence", err)
 	}
-	check(t, machine.Reconnect(ctx))
+	testkit.Must(t, machine.Reconnect(ctx))
 	demandAnswer()
 }

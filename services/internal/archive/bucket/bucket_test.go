@@ -20,17 +20,10 @@ import (
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t *testing.T, c bucket.Config) bucket.Bucket {
 	t.Helper()
 	b, err := bucket.Open(c)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(b.Close)
 	return b
 }
@@ -38,7 +31,7 @@ func open(t *testing.T, c bucket.Config) bucket.Bucket {
 func disk(t *testing.T) *memfs.FS {
 	t.Helper()
 	fsys := memfs.New()
-	must(t, durable.MkdirAll(fsys, "/mnt"))
+	testkit.Must(t, durable.MkdirAll(fsys, "/mnt"))
 	return fsys
 }
 
@@ -72,9 +65,9 @@ func TestAllBucketsBehaveAlike(t *testing.T) {
 func behaves(t *testing.T, b bucket.Bucket) {
 	ctx := t.Context()
 	for _, key := range []string{"a/x/2", "a-b/1", "a/x/1", "a/x.y", "a/%2E/3", "a/x/1", "b/1", "a/x0"} {
-		must(t, b.Put(ctx, key, []byte("<"+key+">")))
+		testkit.Must(t, b.Put(ctx, key, []byte("<"+key+">")))
 	}
-	must(t, errors.Join(b.Delete(ctx, "b/1"), b.Delete(ctx, "b/1"), b.Delete(ctx, "c/d/e")))
+	testkit.Must(t, errors.Join(b.Delete(ctx, "b/1"), b.Delete(ctx, "b/1"), b.Delete(ctx, "c/d/e")))
 	for _, tc := range []struct{ prefix, after, want string }{
 		{"", "", "a-b/1:7 a/%2E/3:9 a/x.y:7 a/x/1:7"},
 		{"a/x", "", "a/x.y:7 a/x/1:7 a/x/2:7 a/x0:6"},
@@ -84,7 +77,7 @@ func behaves(t *testing.T, b bucket.Bucket) {
 		{"none/", "", ""},
 	} {
 		var got []string
-		must(t, b.List(ctx, tc.prefix, tc.after, func(key string, size int64) bool {
+		testkit.Must(t, b.List(ctx, tc.prefix, tc.after, func(key string, size int64) bool {
 			got = append(got, fmt.Sprint(key, ":", size))
 			return len(got) < 4
 		}))
@@ -118,7 +111,7 @@ func TestAddresses(t *testing.T) {
 		"/mnt/a", "archive", "file:///mnt/a@b", "s3://bucket", "s3://my.bucket/a/b/?region=eu-1&pathStyle=true",
 		"s3://bucket?endpoint=http://[::1]:9000", "s3://bucket?endpoint=minio:9000&role=true",
 	} {
-		must(t, bucket.CheckURL(good))
+		testkit.Must(t, bucket.CheckURL(good))
 	}
 	for _, bad := range []string{
 		"", "s3://", "s3:bucket", "S3:/bucket", "gs://bucket", "https://host/bucket", "file://mnt/a", "s3://host:9000/bucket",
@@ -137,17 +130,17 @@ func TestAFolderIsNeverMadeSilently(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "mount")
 	b := open(t, bucket.Config{URL: dir})
 	failsWith(t, b, bucket.ErrNoBucket)
-	must(t, os.Mkdir(dir, 0o755))
-	must(t, b.Put(t.Context(), "a/b", nil))
-	must(t, os.Rename(dir, dir+".away"))
+	testkit.Must(t, os.Mkdir(dir, 0o755))
+	testkit.Must(t, b.Put(t.Context(), "a/b", nil))
+	testkit.Must(t, os.Rename(dir, dir+".away"))
 	failsWith(t, b, bucket.ErrNoBucket)
 	// A disk that is unmounted leaves an empty folder.
-	must(t, os.Mkdir(dir, 0o755))
+	testkit.Must(t, os.Mkdir(dir, 0o755))
 	failsWith(t, b, bucket.ErrNoBucket)
 	failsWith(t, open(t, bucket.Config{URL: dir, Used: true}), bucket.ErrNoBucket)
-	must(t, os.Remove(dir))
-	must(t, os.Rename(dir+".away", dir))
-	must(t, b.Put(t.Context(), "a/c", nil))
+	testkit.Must(t, os.Remove(dir))
+	testkit.Must(t, os.Rename(dir+".away", dir))
+	testkit.Must(t, b.Put(t.Context(), "a/c", nil))
 }
 
 func TestAPutIntoAFolderSurvivesAPowerLossOrIsNotSeen(t *testing.T) {
@@ -160,10 +153,10 @@ func TestAPutIntoAFolderSurvivesAPowerLossOrIsNotSeen(t *testing.T) {
 		return memfs.Proceed
 	})
 	data := strings.Repeat("x", 10_000)
-	must(t, open(t, bucket.Config{URL: "/mnt", FS: fsys}).Put(t.Context(), "a/b/c", []byte(data)))
+	testkit.Must(t, open(t, bucket.Config{URL: "/mnt", FS: fsys}).Put(t.Context(), "a/b/c", []byte(data)))
 	for i, clone := range append(clones, fsys.CrashClone(memfs.OnlySynced)) {
 		b, seen := open(t, bucket.Config{URL: "/mnt", FS: clone}), false
-		must(t, b.List(t.Context(), "", "", func(key string, _ int64) bool {
+		testkit.Must(t, b.List(t.Context(), "", "", func(key string, _ int64) bool {
 			got, err := b.Get(t.Context(), key, 0, bucket.All)
 			if seen = true; key != "a/b/c" || string(got) != data {
 				t.Errorf("crash %d leaves %s with %d bytes, %v", i, key, len(got), err)
@@ -178,23 +171,23 @@ func TestAPutIntoAFolderSurvivesAPowerLossOrIsNotSeen(t *testing.T) {
 
 func TestAPutSyncsTheFoldersOfAKilledProcess(t *testing.T) {
 	fsys := disk(t)
-	must(t, fsys.MkdirAll("/mnt/a/b", 0o755))
-	must(t, open(t, bucket.Config{URL: "/mnt", FS: fsys}).Put(t.Context(), "a/b/c", nil))
+	testkit.Must(t, fsys.MkdirAll("/mnt/a/b", 0o755))
+	testkit.Must(t, open(t, bucket.Config{URL: "/mnt", FS: fsys}).Put(t.Context(), "a/b/c", nil))
 	_, err := fsys.CrashClone(memfs.OnlySynced).Stat("/mnt/a/b/c")
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 func TestTheRemainsOfAKilledPutGoWithoutAnotherStart(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		const remains = "/mnt/incoming.tmp/1"
 		fsys := disk(t)
-		must(t, fsys.MkdirAll(filepath.Dir(remains), 0o755))
+		testkit.Must(t, fsys.MkdirAll(filepath.Dir(remains), 0o755))
 		f, err := fsys.OpenFile(remains, os.O_RDWR|os.O_CREATE, 0o644)
-		must(t, err)
-		must(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Close())
 		b := open(t, bucket.Config{URL: "/mnt", FS: fsys})
 		for _, stays := range []bool{true, true, false} { // Another master may be writing a young file.
-			must(t, b.Put(t.Context(), "a/b", nil))
+			testkit.Must(t, b.Put(t.Context(), "a/b", nil))
 			if _, err := fsys.Stat(remains); (err == nil) != stays {
 				t.Errorf("at %v: %v", time.Now(), err)
 			}

@@ -48,7 +48,7 @@ func TestAServersSingleFailuresAreRepeated(t *testing.T) {
 		}
 	})
 	b := open(t, s.config(""))
-	must(t, b.Put(t.Context(), "a/b", []byte("data")))
+	testkit.Must(t, b.Put(t.Context(), "a/b", []byte("data")))
 	if got, err := b.Get(t.Context(), "a/b", 0, bucket.All); string(got) != "data" || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
@@ -65,13 +65,13 @@ func TestRepeatsKeepTheirProgressAndEnd(t *testing.T) {
 		})
 		b := bucket.WithRepeats(objects, time.Minute)
 		for _, key := range want {
-			must(t, b.Put(t.Context(), key, nil))
+			testkit.Must(t, b.Put(t.Context(), key, nil))
 		}
 		if got, err := keysOf(t, b, "", 2*len(want)); !slices.Equal(got, want) || err != nil {
 			t.Errorf("a listing of which each second page fails has %d keys, %v", len(got), err)
 		}
 		_, err := b.Folders(t.Context(), "")
-		must(t, errors.Join(err, b.Delete(t.Context(), want[0])))
+		testkit.Must(t, errors.Join(err, b.Delete(t.Context(), want[0])))
 		objects.Set(buckettest.Failing)
 		for failure, tries := range map[*errdefs.Error]int{bucket.ErrThrottled: 5, bucket.ErrDenied: 1, bucket.ErrCold: 1} {
 			objects.FailWith(failure)
@@ -112,7 +112,7 @@ func TestAServerThatListsInAnotherOrder(t *testing.T) {
 func TestColdAndLockedObjectsAreNamed(t *testing.T) {
 	s, ctx := newServer(t), t.Context()
 	b := open(t, s.config(""))
-	must(t, b.Put(ctx, "a/b", []byte("data")))
+	testkit.Must(t, b.Put(ctx, "a/b", []byte("data")))
 	for code, status := range map[string]int{"FileImmutable": 409, "AccessDenied": 403, "RetentionPolicyNotMet": 403} {
 		s.answer(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodGet {
@@ -124,7 +124,7 @@ func TestColdAndLockedObjectsAreNamed(t *testing.T) {
 		if err := b.Delete(ctx, "a/b"); !errors.Is(err, bucket.ErrLocked) || !strings.Contains(err.Error(), "a/b") {
 			t.Errorf("%s: a deletion ends with %v", code, err)
 		}
-		must(t, b.Put(ctx, "a/b", []byte("data")))
+		testkit.Must(t, b.Put(ctx, "a/b", []byte("data")))
 		if err := b.Put(ctx, "a/b", []byte("else")); !strings.Contains(fmt.Sprint(err), code) {
 			t.Errorf("%s: a put of other bytes ends with %v", code, err)
 		}
@@ -146,6 +146,6 @@ func TestServerSideEncryption(t *testing.T) {
 				t.Errorf("%q: the headers say %q", options, got)
 			}
 		})
-		must(t, open(t, s.config(options)).Put(t.Context(), "a", nil))
+		testkit.Must(t, open(t, s.config(options)).Put(t.Context(), "a", nil))
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/tandemlog/tandem/pkg/network"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
 )
@@ -222,7 +223,7 @@ func TestCredentialsAsPeopleSaveThem(t *testing.T) {
 		"export AWS_ACCESS_KEY_ID=\"AKIAKEY\" # mine\nexport AWS_SECRET_ACCESS_KEY='se/cr+et='  \n",
 		"[profile tandem]\naws_access_key_id: AKIAKEY\naws_secret_access_key: se/cr+et=\n",
 	} {
-		must(t, os.WriteFile(c.CredentialsFile, []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(c.CredentialsFile, []byte(text), 0o600))
 		if err := open(t, c).Put(t.Context(), "a", nil); err != nil {
 			t.Errorf("%q: %v", text, err)
 		}
@@ -230,7 +231,7 @@ func TestCredentialsAsPeopleSaveThem(t *testing.T) {
 			t.Errorf("%q has the secret %q", text, got)
 		}
 	}
-	must(t, os.WriteFile(c.CredentialsFile, []byte(accessKey+":"+secretKey), 0o600))
+	testkit.Must(t, os.WriteFile(c.CredentialsFile, []byte(accessKey+":"+secretKey), 0o600))
 	for _, file := range []string{c.CredentialsFile, secretKey, ""} {
 		c.CredentialsFile = file
 		_, err := bucket.Open(c)
@@ -251,7 +252,7 @@ func TestARoleThatTheAddressNames(t *testing.T) {
 	s := newServer(t)
 	c := s.config("&role=" + s.URL)
 	c.Getenv = func(string) string { return "" }
-	must(t, open(t, c).Put(t.Context(), "a", nil))
+	testkit.Must(t, open(t, c).Put(t.Context(), "a", nil))
 	s.answer(func(w http.ResponseWriter, _ *http.Request) { refuse(w, http.StatusNotFound, "") })
 	withoutCredentials(t, failsWith(t, bucket.Once(open(t, c)), bucket.ErrNoCredentials))
 }

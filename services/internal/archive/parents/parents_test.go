@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
@@ -37,16 +38,9 @@ func example() Parent {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestTheExampleOfTheFormat(t *testing.T) {
 	page, err := os.ReadFile("FORMAT.md")
-	must(t, err)
+	testkit.Must(t, err)
 	_, text, _ := strings.Cut(string(page), "```json")
 	text, _, _ = strings.Cut(strings.ReplaceAll(text, "\n", ""), "```")
 	if got := string(Encode([]Parent{example()})); got != text+"\n" {
@@ -83,16 +77,16 @@ func announce(t *testing.T, b bucket.Bucket, l remote.Log) {
 	t.Helper()
 	n := archive.Name{Kind: archive.KindEpoch, Epoch: epochs.Key{Number: 1, ID: l.ID}}
 	_, _, err := remote.New(b, l).Write(t.Context(), n, nil)
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // node returns the Finder of a node, whose folder was restored if there is a list.
 func node(t *testing.T, b bucket.Bucket, list ...Parent) *Finder {
 	t.Helper()
 	fsys := memfs.New()
-	must(t, durable.MkdirAll(fsys, "/node/tandem"))
+	testkit.Must(t, durable.MkdirAll(fsys, "/node/tandem"))
 	if len(list) > 0 {
-		must(t, durable.WriteChecked(fsys, "/node/"+File, Encode(list)))
+		testkit.Must(t, durable.WriteChecked(fsys, "/node/"+File, Encode(list)))
 	}
 	f := NewFinder(b, bucket.Config{URL: "/own"}, fsys, "/node")
 	t.Cleanup(f.Close)
@@ -118,20 +112,20 @@ func TestAGroupLearnsOfItsParentPinsItAndGivesItUp(t *testing.T) {
 		t.Fatalf("before the archive has begun: %v", err)
 	}
 	for now := range int64(2) {
-		must(t, restored.Publish(ctx, child, childEpoch, now))
+		testkit.Must(t, restored.Publish(ctx, child, childEpoch, now))
 	}
 	found := finds(t, slave, child, 1)[0]
 	for _, step := range [][2]int64{{5, 5}, {renewAfter, 5}, {renewAfter + 5, renewAfter + 5}} {
-		must(t, found.Pin(ctx, childEpoch, step[0]))
+		testkit.Must(t, found.Pin(ctx, childEpoch, step[0]))
 		if pins, _ := Pins(ctx, found.Archive); len(pins) != 1 || pins[0].Time != step[1] || pins[0].To != p.To {
 			t.Fatalf("at %d the pins are %v", step[0], pins)
 		}
 	}
-	must(t, found.Pin(ctx, epochs.Key{Number: 1, ID: 8}, 0))
+	testkit.Must(t, found.Pin(ctx, epochs.Key{Number: 1, ID: 8}, 0))
 	if u, err := Unpin(ctx, b, child.ID, 0); err != nil || !u.Detached || len(u.From) != 1 {
 		t.Fatalf("%+v, %v", u, err)
 	}
-	must(t, restored.Publish(ctx, child, childEpoch, 9))
+	testkit.Must(t, restored.Publish(ctx, child, childEpoch, 9))
 	finds(t, restored, child, 0)
 	if pins, _ := Pins(ctx, found.Archive); len(pins) != 1 || pins[0].Epoch.ID != 8 {
 		t.Errorf("the pins are %v, want only the other group's", pins)
@@ -142,16 +136,16 @@ func TestAParentAtAnotherAddress(t *testing.T) {
 	own, ctx, p := buckettest.New(), t.Context(), example()
 	p.URL = t.TempDir()
 	other, err := bucket.Open(bucket.Config{URL: p.URL})
-	must(t, err)
+	testkit.Must(t, err)
 	announce(t, other, p.Log)
 	found := finds(t, node(t, own, p), child, 1)[0]
-	must(t, found.Pin(ctx, childEpoch, 1))
+	testkit.Must(t, found.Pin(ctx, childEpoch, 1))
 	if pins, _ := Pins(ctx, remote.New(other, p.Log)); len(pins) != 1 || len(own.Objects()) > 0 {
 		t.Errorf("the pins are %v", pins)
 	}
 
-	must(t, os.RemoveAll(filepath.Join(p.URL, "east")))
-	must(t, found.Pin(ctx, childEpoch, 1))
+	testkit.Must(t, os.RemoveAll(filepath.Join(p.URL, "east")))
+	testkit.Must(t, found.Pin(ctx, childEpoch, 1))
 	if logs, _ := remote.Logs(ctx, other); len(logs) > 0 {
 		t.Errorf("a pin has brought the deleted %v back", logs)
 	}
@@ -165,7 +159,7 @@ func TestAParentAtAnotherAddress(t *testing.T) {
 func TestANodeGoesByItsOwnListIfTheArchivesIsCold(t *testing.T) {
 	b := buckettest.New()
 	f := node(t, b, example())
-	must(t, f.Publish(t.Context(), child, childEpoch, 1))
+	testkit.Must(t, f.Publish(t.Context(), child, childEpoch, 1))
 	b.Refuse(buckettest.Get, bucket.ErrCold, slices.Collect(maps.Keys(b.Objects()))...)
 	announce(t, b, child)
 	announce(t, b, example().Log)
@@ -181,7 +175,7 @@ func upload(t *testing.T, b bucket.Bucket, id uint64, kind archive.Kind, o Origi
 	a := remote.New(b, remote.Log{Cluster: child.Cluster, Broker: child.Broker, ID: id})
 	n := archive.Name{Kind: archive.KindEpoch, Epoch: epochs.Key{Number: 1, ID: id}, Time: time}
 	_, _, err := a.Write(t.Context(), n, object.EncodeHistory(epochs.History{n.Epoch.At(0)}))
-	must(t, err)
+	testkit.Must(t, err)
 	data := record.Append(nil, &record.Draft{Topic: "T"}, false)
 	record.Stamp(data, 0, o.Offset, o.StoreTime)
 	n.Kind, n.Range = kind, archive.Range{From: o.Offset, To: o.Offset + int64(len(data))}
@@ -191,22 +185,22 @@ func upload(t *testing.T, b bucket.Bucket, id uint64, kind archive.Kind, o Origi
 		keep := func(string) int64 { return 1 }
 		_, err = a.WriteSegment(t.Context(), n, bytes.NewReader(data), keep, new(object.Buffers))
 	}
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 func TestTheParentOfABackupIsFoundByItsFirstRecord(t *testing.T) {
 	for _, kind := range []archive.Kind{archive.KindTail, archive.KindIndex} {
 		b, origin := buckettest.New(), Origin{Offset: 4096, StoreTime: 77}
 		f := node(t, b)
-		must(t, durable.WriteChecked(f.fs, f.originFile, origin.Encode()))
+		testkit.Must(t, durable.WriteChecked(f.fs, f.originFile, origin.Encode()))
 		upload(t, b, 1, kind, Origin{Offset: 4096, StoreTime: 76}, 100)
 		upload(t, b, child.ID, kind, origin, 400)
-		must(t, f.Publish(t.Context(), child, childEpoch, 1))
+		testkit.Must(t, f.Publish(t.Context(), child, childEpoch, 1))
 		finds(t, f, child, 0)
 
 		upload(t, b, 2, kind, origin, 300) // This log was restored from the same backup.
 		upload(t, b, 3, kind, origin, 200)
-		must(t, f.Publish(t.Context(), child, childEpoch, 1))
+		testkit.Must(t, f.Publish(t.Context(), child, childEpoch, 1))
 		if p := finds(t, node(t, b), child, 1)[0]; p.Log.ID != 3 || p.To != origin.Offset {
 			t.Errorf("the parent is %+v", p.Parent)
 		}

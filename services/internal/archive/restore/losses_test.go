@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket"
@@ -21,7 +22,7 @@ import (
 func (m *master) verifies(want string) {
 	m.t.Helper()
 	all, err := Verify(m.t.Context(), Source{Bucket: m.bucket}, func(_, _ int64) {})
-	must(m.t, err)
+	testkit.Must(m.t, err)
 	got := errors.Join(all[0].Problems...)
 	if (got == nil) != (want == "") || got != nil && !strings.Contains(got.Error(), want) {
 		m.t.Errorf("verify says %v, want %q", got, want)
@@ -33,7 +34,7 @@ func withOldSegment(t *testing.T, notes object.Notes) *master {
 	m := newMaster(t, buckettest.New(), "a", 1)
 	_, err := m.archive.WriteSegment(t.Context(), m.name(archive.KindIndex, 0, 4), bytes.NewReader(m.log),
 		func(string) int64 { return archive.End }, new(object.Buffers))
-	must(t, err)
+	testkit.Must(t, err)
 	m.notes = notes
 	m.tail(4, 8)
 	m.point(4, 8)
@@ -197,7 +198,7 @@ func TestVerifyLooksForAParentAtItsOwnAddress(t *testing.T) {
 	verifies := func(want error, others ...string) {
 		t.Helper()
 		all, err := Verify(t.Context(), source, func(_, _ int64) {})
-		must(t, err)
+		testkit.Must(t, err)
 		if !errors.Is(errors.Join(all[0].Problems...), want) || !slices.Equal(all[0].OtherArchives, others) {
 			t.Errorf("verify says %+v, want %v and %v", all[0], want, others)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
 	"github.com/tandemlog/tandem/services/internal/archive/bucket/buckettest"
@@ -22,11 +23,11 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 		o := m.options(fsys, 0)
 		o.Log, o.URL = log, url
 		_, err := Run(t.Context(), o)
-		must(t, err)
+		testkit.Must(t, err)
 		data, _, err := durable.ReadChecked(fsys.CrashClone(memfs.OnlySynced), dir+"/"+parents.File)
-		must(t, err)
+		testkit.Must(t, err)
 		list, err := parents.Parse(data)
-		if must(t, err); len(m.bucket.Objects()) != objects {
+		if testkit.Must(t, err); len(m.bucket.Objects()) != objects {
 			t.Error("a restore has written to the bucket")
 		}
 		return list
@@ -57,7 +58,7 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 	first.write(archive.Pin(second.epoch, offsetOf(4), time.Now().UnixMilli()), nil)
 	first.write(archive.Pin(epochs.Key{Number: 1, ID: 3}, offsetOf(4), 0), nil)
 	all, err := List(t.Context(), Source{Bucket: first.bucket})
-	if must(t, err); len(all[0].Pins) != 1 || all[0].Pins[0].Log != log || len(all[1].Parents) != 1 {
+	if testkit.Must(t, err); len(all[0].Pins) != 1 || all[0].Pins[0].Log != log || len(all[1].Parents) != 1 {
 		t.Errorf("the list is %+v", all)
 	}
 
@@ -68,7 +69,7 @@ func TestARestoredFolderNamesAllItsAncestors(t *testing.T) {
 		t.Errorf("with a damaged list: %v", err)
 	}
 	_, err = parents.Unpin(t.Context(), second.bucket, 2, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := Run(t.Context(), o); err != nil {
 		t.Errorf("after the parents are given up: %v", err)
 	}

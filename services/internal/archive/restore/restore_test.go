@@ -118,7 +118,7 @@ func TestALostObjectNamesTheLastGoodTime(t *testing.T) {
 					m.restores(m.options(fsys, int64(10*tc.lastGood)), tc.lastGood/12*4, tc.lastGood, tc.lastGood)
 				}
 				all, err := Verify(t.Context(), Source{Bucket: m.bucket}, func(_, _ int64) {})
-				must(t, err)
+				testkit.Must(t, err)
 				if s := all[0]; len(s.Problems) == 0 || max(s.Newest.UnixMilli(), 0) != int64(10*tc.lastGood) {
 					t.Errorf("verify says %+v", s)
 				}
@@ -157,7 +157,7 @@ func TestAGap(t *testing.T) {
 	m.fails(m.options(memfs.New(), 0), archive.ErrGap, 20)
 	summary := func() string {
 		all, err := List(t.Context(), Source{Bucket: m.bucket})
-		must(t, err)
+		testkit.Must(t, err)
 		s := all[0]
 		return fmt.Sprint(s.Oldest.UnixMilli(), s.Newest.UnixMilli(), s.End, s.EndTime.UnixMilli(), len(s.Gaps), " ",
 			errdefs.ReasonOf(errors.Join(s.Problems...)))
@@ -251,7 +251,7 @@ func TestAFailingDiskFailsTheRestore(t *testing.T) {
 		}
 		if fsys.SetHook(nil); unfinished(t, fsys) {
 			_, err := Run(t.Context(), m.options(fsys, 0))
-			must(t, err)
+			testkit.Must(t, err)
 			m.has(fsys, 4, 14, 12)
 		}
 	}
@@ -273,7 +273,7 @@ func TestAnInterruptedRestoreFollowsTheArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	emptied := fsys.Fork()
-	must(t, emptied.RemoveAll(dir+"/commitlog"))
+	testkit.Must(t, emptied.RemoveAll(dir+"/commitlog"))
 	m.restores(m.options(emptied, 0), 4, 14, 12)
 
 	other := newMaster(t, buckettest.New(), "a", 2)
@@ -341,7 +341,8 @@ func TestVerifyReadsEveryObjectAndAcceptsExpiry(t *testing.T) {
 		size += int64(len(data))
 	}
 	all, err := Verify(t.Context(), Source{Bucket: m.bucket}, func(done, _ int64) { read = done })
-	if must(t, err); len(all[0].Problems) > 0 || all[0].Size != size || read != size || all[0].Oldest.UnixMilli() != 120 {
+	testkit.Must(t, err)
+	if len(all[0].Problems) > 0 || all[0].Size != size || read != size || all[0].Oldest.UnixMilli() != 120 {
 		t.Errorf("%+v after %d of %d bytes", all, read, size)
 	}
 	for key, data := range m.bucket.Objects() {
@@ -364,7 +365,7 @@ func TestVerifyNamesALostIndexThatNoRestoreNeeds(t *testing.T) {
 	m.write(m.name(archive.KindPack, 8, 12), nil) // This upload is not finished yet.
 	problems := func() []error {
 		all, err := Verify(t.Context(), Source{Bucket: m.bucket}, func(_, _ int64) {})
-		must(t, err)
+		testkit.Must(t, err)
 		return all[0].Problems
 	}
 	if got := problems(); len(got) != 1 || !errors.Is(got[0], archive.ErrMissing) ||

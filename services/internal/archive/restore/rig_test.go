@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
@@ -73,13 +74,6 @@ func usual(t *testing.T) *master {
 	return m
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // name is for the records from one up to another, at the store time of the last one.
 func (m *master) name(kind archive.Kind, from, to int) archive.Name {
 	r := archive.Range{From: offsetOf(from), To: offsetOf(to)}
@@ -88,7 +82,7 @@ func (m *master) name(kind archive.Kind, from, to int) archive.Name {
 
 func (m *master) write(n archive.Name, body []byte) {
 	_, _, err := m.archive.Write(m.t.Context(), n, body)
-	must(m.t, err)
+	testkit.Must(m.t, err)
 }
 
 func (m *master) announce(h epochs.History) {
@@ -103,7 +97,7 @@ func (m *master) tail(from, to int) {
 func (m *master) segment(from, to int) {
 	_, err := m.archive.WriteSegment(m.t.Context(), m.name(archive.KindIndex, from, to),
 		bytes.NewReader(m.log[offsetOf(from):]), func(topic string) int64 { return int64(topic[0]) }, new(object.Buffers))
-	must(m.t, err)
+	testkit.Must(m.t, err)
 }
 
 func table(epoch, point int) string {
@@ -157,7 +151,7 @@ func (m *master) options(fsys vfs.FS, ms int64) Options {
 func (m *master) restores(o Options, from, to, point int) Result {
 	m.t.Helper()
 	r, err := Run(m.t.Context(), o)
-	must(m.t, err)
+	testkit.Must(m.t, err)
 	if r.First != offsetOf(from) || r.End != offsetOf(to) || r.TablesTime.UnixMilli() != int64(10*point) {
 		m.t.Errorf("%+v, want the records %d to %d and point %d", r, from, to, point)
 	}
@@ -202,12 +196,12 @@ func (m *master) has(fsys vfs.FS, from, to, point int) {
 func unfinished(t *testing.T, fsys vfs.FS) bool {
 	t.Helper()
 	store, err := shape.Store(fsys, dir)
-	must(t, err)
+	testkit.Must(t, err)
 	if !errors.Is(store.Err(), shape.ErrRestoreUnfinished) {
 		return false
 	}
 	tables, err := shape.Tables(fsys, dir)
-	must(t, err)
+	testkit.Must(t, err)
 	return errors.Is(tables.Err(), shape.ErrRestoreUnfinished)
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/check"
@@ -60,19 +61,8 @@ func run(t *testing.T, fsys vfs.FS) (check.Report, string) {
 // flip changes one byte of a file.
 func flip(t *testing.T, fsys vfs.FS, name string, at int64) {
 	t.Helper()
-	f, err := fsys.OpenFile(root+"/"+name, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := make([]byte, 1)
-	_, err = f.ReadAt(b, at)
-	b[0] ^= 1
-	if err == nil {
-		_, err = f.WriteAt(b, at)
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		t.Fatal(err)
-	}
+	data := testkit.ReadFile(t, fsys, root+"/"+name)
+	testkit.PatchFile(t, fsys, root+"/"+name, at, []byte{data[at] ^ 1})
 }
 
 func TestSoundFolders(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -304,8 +305,8 @@ func failAt(t *testing.T, k int, action memfs.Action) int {
 		}
 		if err != nil {
 			fault := l.Err()
-			wantErr(t, fault, entrylog.ErrFaulted)
-			wantErr(t, l.Append(made(l.Last()+1, 1, 9)), entrylog.ErrFaulted)
+			testkit.WantError(t, fault, entrylog.ErrFaulted)
+			testkit.WantError(t, l.Append(made(l.Last()+1, 1, 9)), entrylog.ErrFaulted)
 			for keep, left := range map[string]*memfs.FS{"power loss": powerLoss(fsys), "torn": killed(fsys)} {
 				left.SetHook(nil)
 				crash{left, keep, failed, step.name + " failed", s, next}.verify(t)

@@ -125,11 +125,11 @@ func TestRotBehindTheCheckpointIsDamage(t *testing.T) {
 		o := options()
 		o.Verify = true
 		_, _, err := entrylog.Open(left, root, o)
-		wantErr(t, err, entrylog.ErrDamaged)
+		testkit.WantError(t, err, entrylog.ErrDamaged)
 		// Without Verify it is found when it is read.
 		l, _ := open(t, left, options())
 		_, _, _, err = l.View(raft.Index(index), 1, 1)
-		wantErr(t, err, entrylog.ErrDamaged)
+		testkit.WantError(t, err, entrylog.ErrDamaged)
 		if index > 0 {
 			if _, n, release, err := l.View(0, 1, 1); err != nil || n != 1 {
 				t.Fatal(n, err)
@@ -141,14 +141,14 @@ func TestRotBehindTheCheckpointIsDamage(t *testing.T) {
 	}
 	patch(t, fsys, dataFile(last.Pos+int64(last.Size)), (last.Pos+int64(last.Size))%dataSize, make([]byte, 48))
 	_, _, err := entrylog.Open(fsys, root, options())
-	wantErr(t, err, entrylog.ErrDamaged)
+	testkit.WantError(t, err, entrylog.ErrDamaged)
 }
 
 // TestLeftOversAreNotEntries copies an older entry after the end, and bytes that look like one.
 func TestLeftOversAreNotEntries(t *testing.T) {
 	fsys, at := synced(t)
 	end := at[59].Pos + int64(at[59].Size)
-	file := readFile(t, fsys, dataFile(at[10].Pos))
+	file := testkit.ReadFile(t, fsys, dataFile(at[10].Pos))
 	old := file[at[10].Pos%dataSize:][:at[10].Size]
 	stale := entry.New(0, []byte("stale"))
 	entry.Stamp(stale, 60, 0, end, true) // of a term that is over
@@ -173,7 +173,7 @@ func TestBrokenVoteFileStopsTheNode(t *testing.T) {
 	fsys, _ := synced(t)
 	for _, name := range []string{"hard", "log"} {
 		path := root + "/tandem/" + name
-		full := readFile(t, fsys, path)
+		full := testkit.ReadFile(t, fsys, path)
 		for i := range full {
 			left := killed(fsys)
 			patch(t, left, path, int64(i), []byte{full[i] ^ 4})
@@ -187,7 +187,7 @@ func TestBrokenVoteFileStopsTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, _, err := entrylog.Open(left, root, options())
-		wantErr(t, err, durable.ErrCorrupt)
+		testkit.WantError(t, err, durable.ErrCorrupt)
 		left.SetHook(func(op memfs.Op) memfs.Action {
 			if op.Kind == memfs.KindOpen && op.Name == path {
 				return memfs.FailBefore(nil)
@@ -208,7 +208,7 @@ func TestBrokenVoteFileStopsTheNode(t *testing.T) {
 	if r.Voter || r.Vote != "" || r.Term != 1 || r.Last != 59 || r.NoVote == "" {
 		t.Errorf("without its vote file: %+v", r)
 	}
-	wantErr(t, l.Bootstrap(), entrylog.ErrNotEmpty)
+	testkit.WantError(t, l.Bootstrap(), entrylog.ErrNotEmpty)
 	closeLog(t, l)
 }
 
@@ -250,7 +250,7 @@ func TestIndexIsMadeAgain(t *testing.T) {
 		checkStart(t, l, r)
 		closeLog(t, l)
 		for n := range int64(3) {
-			if string(readFile(t, left, index(n))) != string(readFile(t, fsys, index(n))) {
+			if string(testkit.ReadFile(t, left, index(n))) != string(testkit.ReadFile(t, fsys, index(n))) {
 				t.Errorf("%s: index file %d differs", name, n)
 			}
 		}

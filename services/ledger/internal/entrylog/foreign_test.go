@@ -6,6 +6,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
@@ -44,12 +45,13 @@ func write(t *testing.T, fsys *memfs.FS, name string, b []byte) {
 // TestEntriesInOtherFolders: an index that goes on behind the last file of entries is refused, and stays.
 func TestEntriesInOtherFolders(t *testing.T) {
 	fsys := dledger(t, 0, 10)
-	index := readFile(t, fsys, root+"/index/"+mappedfile.Name(0))
+	index := testkit.ReadFile(t, fsys, root+"/index/"+mappedfile.Name(0))
 	copy(index[10*entry.UnitSize:], entry.AppendUnit(nil, entry.Unit{Pos: dataSize, Size: 100, Index: 10, Term: 1}))
 	write(t, fsys, "/index/"+mappedfile.Name(0), index)
 	_, _, err := entrylog.Open(fsys, root, options())
-	wantErr(t, err, entrylog.ErrElsewhere)
-	if u, ok := entry.ReadUnit(readFile(t, fsys, root+"/index/"+mappedfile.Name(0))[10*entry.UnitSize:]); !ok || u.Index != 10 {
+	testkit.WantError(t, err, entrylog.ErrElsewhere)
+	units := testkit.ReadFile(t, fsys, root+"/index/"+mappedfile.Name(0))
+	if u, ok := entry.ReadUnit(units[10*entry.UnitSize:]); !ok || u.Index != 10 {
 		t.Errorf("the unit is %+v", u)
 	}
 }

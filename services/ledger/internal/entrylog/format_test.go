@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
@@ -33,24 +33,6 @@ func example(t *testing.T, prefix string) []byte {
 	return nil
 }
 
-func readFile(t testing.TB, fsys vfs.FS, name string) []byte {
-	t.Helper()
-	f, err := fsys.OpenFile(name, os.O_RDONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := make([]byte, size)
-	if n, err := f.ReadAt(b, 0); n != len(b) {
-		t.Fatal(n, err)
-	}
-	return b
-}
-
 // TestFormatExamples writes the examples of FORMAT.md and compares the files with it.
 func TestFormatExamples(t *testing.T) {
 	fsys := memfs.New()
@@ -64,7 +46,7 @@ func TestFormatExamples(t *testing.T) {
 	p = entry.New(0, make([]byte, 45))
 	appendTo(t, l, []raft.Entry{{Index: 3, Term: 2, Size: len(p), Payload: p}})
 	closeLog(t, l)
-	data := readFile(t, fsys, root+"/data/00000000000000000000")
+	data := testkit.ReadFile(t, fsys, root+"/data/00000000000000000000")
 	for at, prefix := range map[int]string{0: "00: ", 53: "35: "} {
 		want := example(t, prefix)
 		if got := data[at : at+len(want)]; !bytes.Equal(got, want) {
@@ -74,7 +56,7 @@ func TestFormatExamples(t *testing.T) {
 	if !bytes.Equal(data[dataSize-100:], append([]byte{0xff, 0xff, 0xff, 0xff, 0, 0, 0, 100}, make([]byte, 92)...)) {
 		t.Errorf("end of the file: %x", data[dataSize-100:])
 	}
-	units := readFile(t, fsys, root+"/index/00000000000000000000")
+	units := testkit.ReadFile(t, fsys, root+"/index/00000000000000000000")
 	want := append(example(t, "u0: "), example(t, "u1: ")...)
 	if !bytes.Equal(units[:64], want) {
 		t.Errorf("units %x, FORMAT.md has %x", units[:64], want)

@@ -2,7 +2,6 @@ package entrylog_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -139,13 +138,6 @@ func checkStart(t testing.TB, l *entrylog.Log, r *entrylog.Recovery) {
 
 func truncateTo(last raft.Index, term raft.Term) consensus.Truncation {
 	return consensus.Truncation{Last: last, Term: term}
-}
-
-func wantErr(t testing.TB, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("%v, want %v", err, want)
-	}
 }
 
 // powerLoss returns the disk without all that was not synced, killed the disk after the end of the process.

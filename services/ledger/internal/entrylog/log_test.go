@@ -3,6 +3,7 @@ package entrylog_test
 import (
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
@@ -126,7 +127,7 @@ func TestResetAndPurge(t *testing.T) {
 		closeLog(t, l)
 		l, r = open(t, fsys, options())
 		checkStart(t, l, r)
-		wantErr(t, l.Truncate(truncateTo(600, 7)), entrylog.ErrCommitted)
+		testkit.WantError(t, l.Truncate(truncateTo(600, 7)), entrylog.ErrCommitted)
 		if err := l.Truncate(truncateTo(750, 9)); err != nil {
 			t.Fatal(err)
 		}

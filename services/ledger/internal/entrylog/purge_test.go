@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
@@ -96,7 +97,7 @@ func TestFullToTheLastByte(t *testing.T) {
 			l, fsys := filled(t)
 			defer closeLog(t, l)
 			fsys.SetQuota(fsys.Used())
-			wantErr(t, do(l), vfs.ErrNoSpace)
+			testkit.WantError(t, do(l), vfs.ErrNoSpace)
 			fsys.SetQuota(0)
 			l.KeepSpare()
 			fsys.SetQuota(fsys.Used())
@@ -123,7 +124,7 @@ func TestPurgeBesideAReader(t *testing.T) {
 		t.Errorf("%+v, %v", h, err)
 	}
 	_, _, _, err = l.View(0, 1, 1)
-	wantErr(t, err, entrylog.ErrOutOfRange)
+	testkit.WantError(t, err, entrylog.ErrOutOfRange)
 	release()
 	before := fsys.Used()
 	if err := l.Purge(raft.NoIndex, 0); err != nil || fsys.Used() != before-dataSize {

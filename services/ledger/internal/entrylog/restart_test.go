@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog"
@@ -60,7 +61,7 @@ func TestAPromiseThatAFailedSyncLeft(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	wantErr(t, l.SaveHard(raft.HardState{Term: 5, Vote: "n1", Voter: true}), entrylog.ErrFaulted)
+	testkit.WantError(t, l.SaveHard(raft.HardState{Term: 5, Vote: "n1", Voter: true}), entrylog.ErrFaulted)
 	fsys.SetHook(nil)
 	closeLog(t, l)
 	l, found := open(t, fsys, options())
@@ -90,7 +91,7 @@ func TestAsyncLosesItsVoteWithTheDisk(t *testing.T) {
 			}
 			return memfs.Proceed
 		})
-		wantErr(t, l.Sync(), entrylog.ErrFaulted)
+		testkit.WantError(t, l.Sync(), entrylog.ErrFaulted)
 		closeLog(t, l)
 		l, r := open(t, fsys, o)
 		if r.Voter == async || r.Term != 4 || r.Clean {
@@ -114,7 +115,7 @@ func TestWhatAFailedSyncLeft(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	wantErr(t, l.Sync(), entrylog.ErrFaulted)
+	testkit.WantError(t, l.Sync(), entrylog.ErrFaulted)
 	fsys.SetHook(nil)
 	closeLog(t, l)
 
@@ -148,7 +149,7 @@ func TestCommitIndexSurvivesAKill(t *testing.T) {
 	if r.Committed != 99 {
 		t.Errorf("committed up to %d", r.Committed)
 	}
-	wantErr(t, next.Truncate(truncateTo(98, 1)), entrylog.ErrCommitted)
+	testkit.WantError(t, next.Truncate(truncateTo(98, 1)), entrylog.ErrCommitted)
 	closeLog(t, next)
 
 	if err := l.Truncate(truncateTo(59, 1)); err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -35,8 +36,8 @@ func TestDiskFullAndBack(t *testing.T) {
 			t.Fatalf("refused, but the log goes to %d", l.Last())
 		}
 	}
-	wantErr(t, full, vfs.ErrNoSpace)
-	wantErr(t, l.Reserve(1000, 3*dataSize), vfs.ErrNoSpace)
+	testkit.WantError(t, full, vfs.ErrNoSpace)
+	testkit.WantError(t, l.Reserve(1000, 3*dataSize), vfs.ErrNoSpace)
 	if err := errors.Join(l.Sync(), l.Err()); err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +48,7 @@ func TestDiskFullAndBack(t *testing.T) {
 	if err := same(contents(t, l2), want); err != nil || !r.Voter {
 		t.Fatalf("restarted on a full disk: %v, %+v", err, r)
 	}
-	wantErr(t, l2.Append(made(l2.Last()+1, 30, 1)), vfs.ErrNoSpace)
+	testkit.WantError(t, l2.Append(made(l2.Last()+1, 30, 1)), vfs.ErrNoSpace)
 	left.SetQuota(0)
 	appendTo(t, l2, made(l2.Last()+1, 30, 1))
 	closeLog(t, l2)
@@ -84,7 +85,7 @@ func TestARefusedBatchIsGoneAfterAStop(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	wantErr(t, l.Append(made(3, 3, 1)), vfs.ErrNoSpace)
+	testkit.WantError(t, l.Append(made(3, 3, 1)), vfs.ErrNoSpace)
 	fsys.SetHook(nil)
 	closeLog(t, l)
 	l, r := open(t, fsys, options())
@@ -137,7 +138,7 @@ func TestReserveNotesHowFarIsWritten(t *testing.T) {
 			appendTo(t, l, []raft.Entry{{Index: l.Last() + 1, Term: 1, Size: len(large), Payload: large}})
 		}
 	}
-	wantErr(t, err, vfs.ErrNoSpace)
+	testkit.WantError(t, err, vfs.ErrNoSpace)
 	fsys.SetQuota(0)
 	if err := l.Reserve(1, int64(len(large))); err != nil {
 		t.Error(err)
@@ -172,23 +173,23 @@ func TestWhatDoesNotFollowIsRefused(t *testing.T) {
 	if err := l.Checkpoint(7); err != nil {
 		t.Fatal(err)
 	}
-	wantErr(t, l.Truncate(truncateTo(6, 3)), entrylog.ErrCommitted)
-	wantErr(t, l.Truncate(truncateTo(10, 3)), entrylog.ErrOutOfRange)
-	wantErr(t, l.Purge(9, 0), entrylog.ErrOutOfRange) // not durable
-	wantErr(t, l.Purge(raft.NoIndex, 10), entrylog.ErrOutOfRange)
+	testkit.WantError(t, l.Truncate(truncateTo(6, 3)), entrylog.ErrCommitted)
+	testkit.WantError(t, l.Truncate(truncateTo(10, 3)), entrylog.ErrOutOfRange)
+	testkit.WantError(t, l.Purge(9, 0), entrylog.ErrOutOfRange) // not durable
+	testkit.WantError(t, l.Purge(raft.NoIndex, 10), entrylog.ErrOutOfRange)
 	sync(t, l)
 	for _, i := range []raft.Index{-1, 10} {
 		_, _, _, err := l.View(i, 1, 1)
-		wantErr(t, err, entrylog.ErrOutOfRange)
+		testkit.WantError(t, err, entrylog.ErrOutOfRange)
 	}
 	if l.Err() != nil || l.Last() != 9 {
 		t.Fatal(l.Err())
 	}
 	appendTo(t, l, made(10, 1, 3))
 	closeLog(t, l)
-	wantErr(t, l.Append(made(11, 1, 3)), entrylog.ErrClosed)
+	testkit.WantError(t, l.Append(made(11, 1, 3)), entrylog.ErrClosed)
 	_, _, _, err := l.View(1, 1, 1)
-	wantErr(t, err, entrylog.ErrClosed)
+	testkit.WantError(t, err, entrylog.ErrClosed)
 	for _, o := range []entrylog.Options{{DataFileSize: 100}, {IndexFileSize: 4097}, {MaxEntry: 48}, {MaxEntry: 4<<20 + 1}} {
 		if _, _, err := entrylog.Open(memfs.New(), root, o); errdefs.ReasonOf(err) != "INVALID_FIELD" {
 			t.Errorf("%+v is taken: %v", o, err)
@@ -267,7 +268,7 @@ func TestOpenMakesDurableWhatItFound(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	wantErr(t, l.Append(made(30, 2, 1)), entrylog.ErrFaulted)
+	testkit.WantError(t, l.Append(made(30, 2, 1)), entrylog.ErrFaulted)
 	fsys.SetHook(nil)
 	closeLog(t, l) // as a process that ends: nothing is synced
 	l, _ = open(t, fsys, options())
@@ -310,9 +311,9 @@ func TestFailedSyncIsTheEnd(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	wantErr(t, l.Sync(), entrylog.ErrFaulted)
+	testkit.WantError(t, l.Sync(), entrylog.ErrFaulted)
 	for _, err := range []error{l.Sync(), l.Append(made(5, 1, 1)), l.Checkpoint(1), l.Truncate(truncateTo(2, 1)), l.SaveHard(raft.HardState{Term: 2})} {
-		wantErr(t, err, entrylog.ErrFaulted)
+		testkit.WantError(t, err, entrylog.ErrFaulted)
 	}
 	if syncs != 1 || len(contents(t, l)) != 5 || l.Synced() != raft.NoIndex {
 		t.Errorf("%d syncs, %d entries, synced %d", syncs, len(contents(t, l)), l.Synced())

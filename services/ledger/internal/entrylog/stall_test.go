@@ -43,7 +43,7 @@ func TestAppendsGoOnWhileACheckpointHangs(t *testing.T) {
 		return err
 	})
 	hang.End()
-	wantErr(t, <-noted, nil)
+	testkit.WantError(t, <-noted, nil)
 	closeLog(t, l)
 }
 
@@ -66,7 +66,7 @@ func TestTheNextFilesNeedNoSync(t *testing.T) {
 		synctest.Wait()
 		sync(t, l)
 		left, _ := open(t, powerLoss(fsys), o)
-		wantErr(t, same(contents(t, left), contents(t, l)), nil)
+		testkit.WantError(t, same(contents(t, left), contents(t, l)), nil)
 		closeLog(t, left)
 		closeLog(t, l)
 	})
@@ -77,14 +77,14 @@ func killedOnDisk(t *testing.T, o entrylog.Options) (dir string, data vfs.File, 
 	t.Helper()
 	own, dir := t.TempDir(), t.TempDir()
 	l, _, err := entrylog.Open(vfs.OS(), own, options())
-	wantErr(t, err, nil)
+	testkit.WantError(t, err, nil)
 	defer closeLog(t, l)
 	appendTo(t, l, made(0, 5, 1))
-	wantErr(t, os.CopyFS(dir, os.DirFS(own)), nil)
+	testkit.WantError(t, os.CopyFS(dir, os.DirFS(own)), nil)
 	data, err = vfs.OS().OpenFile(filepath.Join(dir, "data", mappedfile.Name(0)), os.O_RDWR, 0)
-	wantErr(t, err, nil)
-	t.Cleanup(func() { wantErr(t, data.Close(), nil) })
-	wantErr(t, data.Allocate(o.DataFileSize), nil)
+	testkit.WantError(t, err, nil)
+	t.Cleanup(func() { testkit.WantError(t, data.Close(), nil) })
+	testkit.WantError(t, data.Allocate(o.DataFileSize), nil)
 	return dir, data, l.End()
 }
 
@@ -94,7 +94,7 @@ func TestAStartReadsNoReservedSpace(t *testing.T) {
 	o.DataFileSize = 128 << 20
 	dir, data, _ := killedOnDisk(t, o)
 	l, _, err := entrylog.Open(vfs.OS(), dir, o)
-	wantErr(t, err, nil)
+	testkit.WantError(t, err, nil)
 	defer closeLog(t, l)
 	if end := vfs.DataEnd(data, o.DataFileSize); data.InPlace() && end > o.DataFileSize/2 {
 		t.Errorf("the start has read up to %d", end)
@@ -106,9 +106,9 @@ func TestAStartFindsBytesBehindReservedSpace(t *testing.T) {
 	o.DataFileSize = 8 << 20
 	dir, data, end := killedOnDisk(t, o)
 	_, err := data.WriteAt([]byte("torn"), 6<<20)
-	wantErr(t, err, nil)
+	testkit.WantError(t, err, nil)
 	l, r, err := entrylog.Open(vfs.OS(), dir, o)
-	wantErr(t, err, nil)
+	testkit.WantError(t, err, nil)
 	defer closeLog(t, l)
 	all := make([]byte, o.DataFileSize)
 	if _, err = data.ReadAt(all, 0); err != nil || !r.TailCleared || r.Last != 4 || int64(entry.Used(all)) != end {

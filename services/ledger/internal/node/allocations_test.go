@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 )
@@ -24,7 +25,7 @@ func TestUnsampledAppendAllocatesNothingForTraces(t *testing.T) {
 			leader := c.leader()
 			got := testing.AllocsPerRun(500, func() {
 				_, err := leader.put(t.Context(), "body")
-				wantErr(t, err, nil)
+				testkit.WantError(t, err, nil)
 				synctest.Wait()
 			})
 			if got > withoutTracing {

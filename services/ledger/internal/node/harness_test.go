@@ -3,7 +3,6 @@ package node_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -338,11 +337,4 @@ func bubble(t *testing.T, n int, tune func(*node.Options), test func(*testing.T,
 		}()
 		test(t, c)
 	})
-}
-
-func wantErr(t testing.TB, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("%v, want %v", err, want)
-	}
 }

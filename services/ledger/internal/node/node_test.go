@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
@@ -77,7 +78,7 @@ func TestReadsSeeWhatWasAcknowledged(t *testing.T) {
 		c.isolate(alone.id, true)
 		asked := time.Now()
 		_, err := alone.node.Read(t.Context())
-		wantErr(t, err, node.ErrReadLost)
+		testkit.WantError(t, err, node.ErrReadLost)
 		if d := time.Since(asked); d > 6*time.Second {
 			t.Errorf("the read ended after %v", d)
 		}
@@ -191,7 +192,7 @@ func TestTransfer(t *testing.T) {
 		if c.leader() != to {
 			t.Errorf("%s leads, not %s", c.leader().id, to.id)
 		}
-		wantErr(t, old.node.Transfer(t.Context(), to.id), node.ErrNotLeader)
+		testkit.WantError(t, old.node.Transfer(t.Context(), to.id), node.ErrNotLeader)
 		if err := to.node.Transfer(t.Context(), to.id); errdefs.ClassOf(err) != errdefs.InvalidArgument {
 			t.Error(err)
 		}
@@ -218,15 +219,15 @@ func TestFailedSyncStopsTheNode(t *testing.T) {
 			return memfs.Proceed
 		})
 		_, err := m.put(t.Context(), "y")
-		wantErr(t, err, node.ErrStopped)
+		testkit.WantError(t, err, node.ErrStopped)
 		if err := <-m.done; err == nil || errdefs.ClassOf(err) != errdefs.DataLoss {
 			t.Errorf("Run ended with %v", err)
 		}
 		for _, err := range []error{m.node.Committed().Wait(t.Context(), 1000), m.node.Transfer(t.Context(), "n1")} {
-			wantErr(t, err, node.ErrStopped)
+			testkit.WantError(t, err, node.ErrStopped)
 		}
 		_, err = m.node.Read(t.Context())
-		wantErr(t, err, node.ErrStopped)
+		testkit.WantError(t, err, node.ErrStopped)
 		if m.deliver(raft.Message{Type: raft.Heartbeat}) {
 			t.Error("a stopped node takes messages")
 		}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
@@ -53,7 +54,7 @@ func TestDiskFull(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 		leader.crowd()
-		wantErr(t, leader.putUntilRefused(), vfs.ErrNoSpace)
+		testkit.WantError(t, leader.putUntilRefused(), vfs.ErrNoSpace)
 		for range 40 {
 			if leader.node.Soft().Role != consensus.Leader {
 				break

@@ -3,6 +3,7 @@ package node_test
 import (
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
@@ -30,7 +31,7 @@ func TestProposeInATerm(t *testing.T) {
 		}
 		for _, old := range []raft.Term{term, term + 1, first.node.Soft().Term + 1} {
 			_, err := first.node.ProposeIn(t.Context(), old, batchOf("no"))
-			wantErr(t, err, node.ErrNotLeader)
+			testkit.WantError(t, err, node.ErrNotLeader)
 		}
 		if _, err := first.node.ProposeIn(t.Context(), first.node.Soft().Term, batchOf("yes")); err != nil {
 			t.Error(err)
@@ -57,6 +58,6 @@ func TestBootstrap(t *testing.T) {
 			t.Errorf("the id is %#v", got)
 		}
 		_, err := m.node.Bootstrap(t.Context(), 7)
-		wantErr(t, err, node.ErrBootstrapRace)
+		testkit.WantError(t, err, node.ErrBootstrapRace)
 	})
 }

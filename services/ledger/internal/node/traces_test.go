@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/spantest"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
@@ -289,7 +290,7 @@ func TestTraceOfAnElectionAfterALongOutage(t *testing.T) {
 
 func TestTraceOfATransferEndsWithoutAWrite(t *testing.T) {
 	traced(t, func(t *testing.T, g *tracedGroup) {
-		wantErr(t, g.first.node.Transfer(t.Context(), g.a.id), nil)
+		testkit.WantError(t, g.first.node.Transfer(t.Context(), g.a.id), nil)
 		all := g.collect()
 		found := g.match(all, `
 transfer leadership | @$L tandem.peer.id=$A
@@ -310,7 +311,7 @@ func TestTracesOfAFollowerWithAFullDiskEnd(t *testing.T) {
 		for range 5 {
 			g.put(big)
 		}
-		wantErr(t, g.first.node.Transfer(t.Context(), g.b.id), node.ErrTransferFailed)
+		testkit.WantError(t, g.first.node.Transfer(t.Context(), g.b.id), node.ErrTransferFailed)
 		all := slices.Concat(g.collect(), g.collect())
 		g.match(all, "transfer leadership | ERROR error.type=TAKE_LEADERSHIP_FAILED")
 		g.match(all, `

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -104,7 +105,7 @@ func TestABatchLandsInOneFile(t *testing.T) {
 		t.Errorf("%+v %v: 993 bytes and a blank record do not fit into 1000", a, err)
 	}
 	_, err = l.Append(&commitlog.Batch{Records: [][]byte{sized(1, fileSize/2), sized(2, fileSize/2-7)}})
-	mustIs(t, err, commitlog.ErrTooLarge)
+	testkit.WantError(t, err, commitlog.ErrTooLarge)
 	if _, err = l.Append(&commitlog.Batch{Records: [][]byte{sized(1, fileSize/2), sized(2, fileSize/2-8)}}); err != nil {
 		t.Error(err)
 	}
@@ -202,7 +203,7 @@ func TestAppendRawRefusesAGap(t *testing.T) {
 	defer closeLog(t, l, true)
 	for _, offset := range []int64{1, fileSize, -1} {
 		n, err := l.AppendRaw(offset, [][]byte{make([]byte, 10)})
-		mustIs(t, err, commitlog.ErrGap)
+		testkit.WantError(t, err, commitlog.ErrGap)
 		if e := errdefs.As(err); n != 0 || e.Meta["end"] != "0" {
 			t.Errorf("%d bytes, %v", n, err)
 		}
@@ -225,10 +226,10 @@ func TestViewAndFileAt(t *testing.T) {
 	for _, offset := range []int64{-1, end + 1, end + 1<<40} {
 		_, release, err := l.View(offset, 10)
 		release()
-		mustIs(t, err, commitlog.ErrOutOfRange)
+		testkit.WantError(t, err, commitlog.ErrOutOfRange)
 		_, _, _, release, err = l.FileAt(offset, 10)
 		release()
-		mustIs(t, err, commitlog.ErrOutOfRange)
+		testkit.WantError(t, err, commitlog.ErrOutOfRange)
 	}
 	b, release, err := l.View(end, 10)
 	release()
@@ -246,7 +247,7 @@ func TestViewAndFileAt(t *testing.T) {
 	if fd == 0 || pos != fileSize-4 || n != 4 || err != nil {
 		t.Fatalf("fd %d, position %d, %d bytes, %v", fd, pos, n, err)
 	}
-	file := readFile(t, vfs.OS(), filepath.Join(dir, "commitlog", "00000000000000000000"))
+	file := testkit.ReadFile(t, vfs.OS(), filepath.Join(dir, "commitlog", "00000000000000000000"))
 	if !bytes.Equal(file[pos:pos+4], want) {
 		t.Error("other bytes in the file")
 	}

@@ -3,6 +3,7 @@ package commitlog_test
 import (
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 )
@@ -12,16 +13,16 @@ func benchLog(b *testing.B, o commitlog.Options) (l *commitlog.Log, renew func()
 	b.Helper()
 	o.FileSize = 64 << 20
 	l, _, err := commitlog.Open(vfs.OS(), b.TempDir(), o)
-	must(b, err)
+	testkit.Must(b, err)
 	stop := run(b, l)
 	b.Cleanup(func() {
-		must(b, stop())
-		must(b, l.Close(true))
+		testkit.Must(b, stop())
+		testkit.Must(b, l.Close(true))
 	})
 	return l, func() {
 		if l.End() > 512<<20 {
 			b.StopTimer()
-			must(b, l.Reset(0))
+			testkit.Must(b, l.Reset(0))
 			b.StartTimer()
 		}
 	}
@@ -71,7 +72,7 @@ func BenchmarkView(b *testing.B) {
 			batch := &commitlog.Batch{Records: [][]byte{sized(0, size)}, Cursor: commitlog.NewCursor(0)}
 			for l.End() < 32<<20 {
 				_, err := l.Append(batch)
-				must(b, err)
+				testkit.Must(b, err)
 			}
 			record := make([]byte, size)
 			b.SetBytes(int64(size))

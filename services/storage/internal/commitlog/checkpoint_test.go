@@ -21,7 +21,7 @@ import (
 
 func checkpointOf(t *testing.T, fsys vfs.FS) []byte {
 	t.Helper()
-	b := readFile(t, fsys, root+"/checkpoint")
+	b := testkit.ReadFile(t, fsys, root+"/checkpoint")
 	if len(b) != 4096 {
 		t.Fatalf("a checkpoint of %d bytes", len(b))
 	}
@@ -40,12 +40,12 @@ func TestCheckpoint(t *testing.T) {
 		l, _ := open(t, fsys, o)
 		closeLog(t, l, true)
 		f, err := fsys.OpenFile(root+"/checkpoint", 2, 0)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = f.WriteAt([]byte("unknown"), 100)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = f.WriteAt([]byte{0, 0, 0, 0, 0, 0, 0, 9}, 24) // masterFlushedOffset
-		must(t, err)
-		must(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Close())
 
 		l, _ = open(t, fsys, o)
 		stop := run(t, l)
@@ -73,7 +73,7 @@ func TestCheckpoint(t *testing.T) {
 		if fsys.Ops() != ops {
 			t.Error("an unchanged checkpoint was written")
 		}
-		must(t, stop())
+		testkit.Must(t, stop())
 		closeLog(t, l, false)
 		l, r := open(t, left, o)
 		if r.CheckpointReadable != ends[20] || l.Readable().Load() != ends[20] || r.End != ends[29] {
@@ -97,10 +97,10 @@ func TestCheckpointReadable(t *testing.T) {
 				want = saved // 0 too: a node that was killed before anything was confirmed shows nothing
 			}
 			f, err := fsys.OpenFile(root+"/checkpoint", 2, 0)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = f.WriteAt(binary.BigEndian.AppendUint64(nil, uint64(saved)), 32)
-			must(t, err)
-			must(t, f.Close())
+			testkit.Must(t, err)
+			testkit.Must(t, f.Close())
 			l, r := open(t, fsys, options())
 			if r.CheckpointReadable != want || l.Readable().Load() != want {
 				t.Errorf("saved %d, broker %v: %+v", saved, broker, *r)
@@ -126,7 +126,7 @@ func TestSlaveMovesTheCheckpoint(t *testing.T) {
 	}
 	l.Checkpoint().SetLogics(fixedTime().UnixMilli() - 9)
 	_, err := l.AppendRaw(l.End(), [][]byte{full[:100]})
-	must(t, err)
+	testkit.Must(t, err)
 	flushNow(t, l)
 	if p := l.Checkpoint().Get(checkpoint.Physic); p != fixedTime().UnixMilli()-9 {
 		t.Errorf("physic %d", p)
@@ -178,12 +178,12 @@ func TestBadCheckpoints(t *testing.T) {
 		"far future": bytes.Repeat([]byte{0x7F}, 4096),
 	} {
 		fsys, ends := stopped(t, 100, false)
-		must(t, fsys.Remove(root+"/checkpoint"))
+		testkit.Must(t, fsys.Remove(root+"/checkpoint"))
 		f, err := fsys.OpenFile(root+"/checkpoint", 0x42, 0o644)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = f.WriteAt(content, 0)
-		must(t, err)
-		must(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Close())
 		l, r := open(t, fsys, options())
 		if r.End != ends[99] || r.ScannedFrom != 0 || r.TruncatedBytes != 0 {
 			t.Errorf("%s: %+v", name, *r)
@@ -199,7 +199,7 @@ func TestAbortFile(t *testing.T) {
 	o := options()
 	abort := func() string {
 		t.Helper()
-		return string(readFile(t, fsys, root+"/abort"))
+		return string(testkit.ReadFile(t, fsys, root+"/abort"))
 	}
 	l, r := open(t, fsys, o)
 	if !r.Clean || abort() != boot+"\n" {
@@ -220,7 +220,7 @@ func TestAbortFile(t *testing.T) {
 		closeLog(t, l, false)
 	}
 	l, _ = open(t, fsys, o)
-	must(t, l.MarkComplete())
+	testkit.Must(t, l.MarkComplete())
 	closeLog(t, l, false)
 	if l, r = open(t, fsys, o); !r.SameBoot {
 		t.Errorf("after it was complete again: %+v", *r)
@@ -229,20 +229,20 @@ func TestAbortFile(t *testing.T) {
 	if l, r = open(t, fsys, o); !r.Clean {
 		t.Errorf("after a clean stop: %+v", *r)
 	}
-	must(t, l.Close(true))
-	must(t, l.Close(true))
+	testkit.Must(t, l.Close(true))
+	testkit.Must(t, l.Close(true))
 	_, err := appendOne(l, numbered(0, 1))
-	mustIs(t, err, commitlog.ErrClosed)
+	testkit.WantError(t, err, commitlog.ErrClosed)
 	_, release, err := l.View(0, 1)
 	release()
-	mustIs(t, err, commitlog.ErrClosed)
-	mustIs(t, l.Written().Err(), commitlog.ErrClosed)
+	testkit.WantError(t, err, commitlog.ErrClosed)
+	testkit.WantError(t, l.Written().Err(), commitlog.ErrClosed)
 }
 
 // TestFormat holds the examples of FORMAT.md against what is written.
 func TestFormat(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(testkit.ModuleRoot(t), "services/storage/internal/commitlog/FORMAT.md"))
-	must(t, err)
+	testkit.Must(t, err)
 	fsys := memfs.New()
 	l, _ := open(t, fsys, options())
 	ends := fill(t, l, 3)
@@ -251,7 +251,7 @@ func TestFormat(t *testing.T) {
 	var note string
 	fsys.SetHook(func(op memfs.Op) memfs.Action {
 		if op.Kind == memfs.KindRemove && strings.HasSuffix(op.Name, "/tandem/cut") {
-			note = string(readFile(t, fsys, op.Name))
+			note = string(testkit.ReadFile(t, fsys, op.Name))
 		}
 		return memfs.Proceed
 	})
@@ -266,8 +266,8 @@ func TestFormat(t *testing.T) {
 	}
 	l, _ = open(t, fsys, options())
 	_, err = l.Rollback(ends[0], 3, noLimit)
-	must(t, err)
-	must(t, l.Truncate(ends[0]))
+	testkit.Must(t, err)
+	testkit.Must(t, l.Truncate(ends[0]))
 	if !strings.Contains(string(text), note) || note == "" {
 		t.Errorf("FORMAT.md lacks\n%s", note)
 	}

@@ -24,7 +24,7 @@ func untilFull(t *testing.T, l *commitlog.Log, write func(i int) error) {
 		if err == nil {
 			continue
 		}
-		mustIs(t, err, vfs.ErrNoSpace)
+		testkit.WantError(t, err, vfs.ErrNoSpace)
 		if l.Err() != nil || l.End() < end {
 			t.Fatalf("end %d, was %d, fault %v", l.End(), end, l.Err())
 		}
@@ -77,15 +77,15 @@ func TestDiskFull(t *testing.T) {
 				if r.End > end || len(contents(t, l2)) == 0 {
 					t.Errorf("%+v", *r)
 				}
-				mustIs(t, write(l2)(0), vfs.ErrNoSpace)
+				testkit.WantError(t, write(l2)(0), vfs.ErrNoSpace)
 				left.SetQuota(0)
 				end2 := l2.End()
-				must(t, write(l2)(0))
+				testkit.Must(t, write(l2)(0))
 				closeLog(t, l2, true)
 
 				fsys.SetQuota(0)
 				for i := range 30 {
-					must(t, write(l)(i))
+					testkit.Must(t, write(l)(i))
 				}
 				flushNow(t, l)
 				l3, r := open(t, powerLoss(fsys), o)
@@ -108,7 +108,7 @@ func TestFullFromTheStart(t *testing.T) {
 		t.Errorf("%+v", *r)
 	}
 	_, err := appendOne(l, numbered(0, 10))
-	mustIs(t, err, vfs.ErrNoSpace)
+	testkit.WantError(t, err, vfs.ErrNoSpace)
 	if _, err := fsys.Stat(root + "/abort"); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("there is an abort file: %v", err)
 	}
@@ -145,23 +145,23 @@ func TestTornTailOnAFullDisk(t *testing.T) {
 func TestSparseFile(t *testing.T) {
 	fsys := memfs.New()
 	l, _ := open(t, fsys, options())
-	must(t, l.Reset(3*fileSize))
+	testkit.Must(t, l.Reset(3*fileSize))
 	closeLog(t, l, true)
 	name := root + "/commitlog/00000000000000024576"
-	must(t, fsys.Remove(name))
+	testkit.Must(t, fsys.Remove(name))
 	f, err := fsys.OpenFile(name, 0x42, 0o644)
-	must(t, err)
-	must(t, f.Truncate(fileSize))
-	must(t, f.Sync())
-	must(t, f.Close())
-	must(t, fsys.SyncDir(root+"/commitlog"))
+	testkit.Must(t, err)
+	testkit.Must(t, f.Truncate(fileSize))
+	testkit.Must(t, f.Sync())
+	testkit.Must(t, f.Close())
+	testkit.Must(t, fsys.SyncDir(root+"/commitlog"))
 	fsys.SetQuota(fsys.Used() + fileSize/2)
 	l, r := open(t, fsys, options())
 	if r.End != 3*fileSize {
 		t.Errorf("%+v", *r)
 	}
 	_, err = appendOne(l, numbered(0, 10))
-	mustIs(t, err, vfs.ErrNoSpace)
+	testkit.WantError(t, err, vfs.ErrNoSpace)
 	fsys.SetQuota(0)
 	put(t, l, numbered(0, 10))
 	closeLog(t, l, true)
@@ -183,7 +183,7 @@ func TestWhatAFailedSyncLeft(t *testing.T) {
 			return memfs.Proceed
 		})
 		_, err := l.FlushNow(t.Context())
-		mustIs(t, err, commitlog.ErrFaulted)
+		testkit.WantError(t, err, commitlog.ErrFaulted)
 		fsys.SetHook(nil)
 		closeLog(t, l, true)
 
@@ -205,12 +205,12 @@ func TestAnEndThatCannotBeRead(t *testing.T) {
 	dir, left, o := t.TempDir(), t.TempDir(), options()
 	o.FileSize = int64(16 * os.Getpagesize())
 	l, _, err := commitlog.Open(vfs.OS(), dir, o)
-	must(t, err)
+	testkit.Must(t, err)
 	end := fill(t, l, 100)[99]
-	must(t, os.CopyFS(left, os.DirFS(dir))) // the process was killed
+	testkit.Must(t, os.CopyFS(left, os.DirFS(dir))) // the process was killed
 	closeLog(t, l, true)
 	l, r, err := commitlog.Open(testkit.Unreadable("commitlog"), left, o)
-	must(t, err)
+	testkit.Must(t, err)
 	if r.End >= end || !r.SameBoot || r.Lost <= 0 {
 		t.Errorf("of a log up to %d: %+v", end, *r)
 	}

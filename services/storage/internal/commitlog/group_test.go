@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -35,10 +36,10 @@ func TestTheLogIsWrittenOnce(t *testing.T) {
 				l, _ := open(t, fsys, options())
 				stop := run(t, l)
 				for i := range messages {
-					must(t, add(l, sized(i, size)))
+					testkit.Must(t, add(l, sized(i, size)))
 					synctest.Wait()
 				}
-				must(t, stop())
+				testkit.Must(t, stop())
 				closeLog(t, l, true)
 				if each := written.Load() / messages; each < size || each > size+record.BlankSize {
 					t.Errorf("%d bytes were written for each record of %d", each, size)
@@ -61,7 +62,7 @@ func TestAGroupGoesOnAfterAFullDisk(t *testing.T) {
 	defer closeLog(t, singly, true)
 	for _, b := range batches() {
 		_, err := singly.Append(b)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	for failing, want := range []int{0, 8, 8, 16, 16} { // Every second write is a blank record.
 		fsys, group, writes := memfs.New(), batches(), 0
@@ -75,7 +76,7 @@ func TestAGroupGoesOnAfterAFullDisk(t *testing.T) {
 			return memfs.Proceed
 		})
 		n, err := l.AppendGroup(group)
-		mustIs(t, err, vfs.ErrNoSpace)
+		testkit.WantError(t, err, vfs.ErrNoSpace)
 		if n != want || n > 0 && l.End() != group[n-1].At.Next {
 			t.Fatalf("write %d: %d batches up to %d, want %d", failing, n, l.End(), want)
 		}
@@ -85,7 +86,7 @@ func TestAGroupGoesOnAfterAFullDisk(t *testing.T) {
 		}
 		closeLog(t, recovered, true)
 		_, err = l.AppendGroup(group[n:])
-		must(t, err)
+		testkit.Must(t, err)
 		if !bytes.Equal(contents(t, l), contents(t, singly)) {
 			t.Errorf("write %d: the log differs from one that was written singly", failing)
 		}
@@ -151,9 +152,9 @@ func TestAGroupOnAFullCopyOnWriteDisk(t *testing.T) {
 		disk.room = step.room
 		n, err := l.AppendGroup(group[stored:][:step.batches])
 		if n < step.batches {
-			mustIs(t, err, vfs.ErrNoSpace)
+			testkit.WantError(t, err, vfs.ErrNoSpace)
 		} else {
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		stored += n
 		checkRecovery()

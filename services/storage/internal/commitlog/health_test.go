@@ -21,7 +21,7 @@ func TestHealthShowsAFullDiskUntilThereIsSpace(t *testing.T) {
 		}
 		want("before an append fails", false)
 		_, err := appendOne(l, numbered(0, 10))
-		mustIs(t, err, vfs.ErrNoSpace)
+		testkit.WantError(t, err, vfs.ErrNoSpace)
 		<-time.After(time.Minute)
 		want("long after it", true)
 		fsys.SetQuota(0)

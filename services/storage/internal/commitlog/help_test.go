@@ -3,7 +3,6 @@ package commitlog_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -131,44 +131,16 @@ func logFiles(t testing.TB, fsys vfs.FS, root string) map[string][]byte {
 	}
 	files := map[string][]byte{}
 	for _, info := range infos {
-		files[info.Name] = readFile(t, fsys, filepath.Join(dir, info.Name))
+		files[info.Name] = testkit.ReadFile(t, fsys, filepath.Join(dir, info.Name))
 	}
 	return files
-}
-
-func readFile(t testing.TB, fsys vfs.FS, name string) []byte {
-	t.Helper()
-	f, err := fsys.OpenFile(name, 0, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := make([]byte, size)
-	if n, err := f.ReadAt(b, 0); n < len(b) {
-		t.Fatal(err)
-	}
-	return b
 }
 
 // patch overwrites bytes of a closed log and makes that durable.
 func patch(t testing.TB, fsys vfs.FS, offset int64, b []byte) {
 	t.Helper()
 	start := offset - offset%fileSize
-	f, err := fsys.OpenFile(filepath.Join(root, "commitlog", mappedfile.Name(start)), 2, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if _, err := f.WriteAt(b, offset-start); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Sync(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.PatchFile(t, fsys, filepath.Join(root, "commitlog", mappedfile.Name(start)), offset-start, b)
 }
 
 // run runs the log until the test ends or stop is called.
@@ -189,13 +161,6 @@ func run(t testing.TB, l *commitlog.Log) (stop func() error) {
 	}
 	t.Cleanup(func() { _ = stop() })
 	return stop
-}
-
-func mustIs(t testing.TB, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("got %v, want %v", err, want)
-	}
 }
 
 // killed returns what the end of the process leaves, powerLoss what a power loss does.

@@ -48,7 +48,7 @@ func TestOverwriteReplacesBytesInPlace(t *testing.T) {
 	if !bytes.Equal(contents(t, l), want) {
 		t.Error("the log is not what it was")
 	}
-	if old := readFile(t, fsys, filepath.Join(root, "repair", did.Kept)); !bytes.Equal(old, flipped) {
+	if old := testkit.ReadFile(t, fsys, filepath.Join(root, "repair", did.Kept)); !bytes.Equal(old, flipped) {
 		t.Error("the old bytes were not kept")
 	}
 	if did, err := l.Overwrite(from, want[from:to], 0); err != nil || did != (overwrite.Result{}) {
@@ -241,7 +241,7 @@ func TestRepairNotes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if note := readFile(t, fsys, filepath.Join(root, overwrite.IntentFile)); !bytes.Contains(text, note) {
+	if note := testkit.ReadFile(t, fsys, filepath.Join(root, overwrite.IntentFile)); !bytes.Contains(text, note) {
 		t.Errorf("FORMAT.md lacks\n%s", note)
 	}
 	if _, err := overwrite.Save(fsys, root, 200, []byte("other"), 1000); err != nil {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 )
@@ -41,17 +42,17 @@ func TestAStartReadsWhatWasWritten(t *testing.T) {
 			end := fill(t, l, 5)[4]
 			closeLog(t, l, false)
 			f, err := fsys.OpenFile(root+"/commitlog/"+mappedfile.Name(0), 2, 0)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = f.WriteAt([]byte("torn"), end)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = f.WriteAt([]byte("x"), end+far-1)
-			must(t, err)
-			must(t, f.Close())
+			testkit.Must(t, err)
+			testkit.Must(t, f.Close())
 			f, err = fsys.OpenFile(root+tc.file, 2, 0)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = f.WriteAt([]byte(tc.data), tc.at)
-			must(t, err)
-			must(t, f.Close())
+			testkit.Must(t, err)
+			testkit.Must(t, f.Close())
 			l, r := open(t, fsys, largeFiles())
 			if r.End != end || r.TruncatedBytes != tc.read {
 				t.Errorf("the end is %d, want %d; %d bytes removed behind it, want %d", r.End, end, r.TruncatedBytes, tc.read)
@@ -80,7 +81,7 @@ func TestTheReachGrowsAheadOfTheLog(t *testing.T) {
 		}
 		closeLog(t, left, false)
 	}
-	must(t, l.Truncate(1<<20))
+	testkit.Must(t, l.Truncate(1<<20))
 	end := put(t, l, bytes.Clone(body)).Next
 	left, r := open(t, fsys.CrashClone(memfs.All), largeFiles())
 	if r.End != end {
@@ -109,14 +110,14 @@ func TestAPowerLossLeavesNothingBeyondTheReach(t *testing.T) {
 			closeLog(t, l, true)
 			name := root + "/commitlog/" + mappedfile.Name(0)
 			f, err := left.OpenFile(name, 2, 0)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = f.WriteAt(rec, 75<<20)
-			must(t, errors.Join(err, f.Sync(), f.Close()))
+			testkit.Must(t, errors.Join(err, f.Sync(), f.Close()))
 
 			o.BootID = "boot-2"
 			l, r := open(t, left, o)
 			defer closeLog(t, l, true)
-			behind := readFile(t, powerLoss(left), name)[end:]
+			behind := testkit.ReadFile(t, powerLoss(left), name)[end:]
 			if r.End != end || bytes.Count(behind, []byte{0}) != len(behind) {
 				t.Errorf("the log ends at %d, want %d and only zeros after it", r.End, end)
 			}

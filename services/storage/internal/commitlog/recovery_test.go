@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -75,7 +76,7 @@ func TestStaleRecord(t *testing.T) {
 func tailBytes(t *testing.T, fsys *memfs.FS, from int64) []byte {
 	t.Helper()
 	start := from - from%fileSize
-	return readFile(t, fsys, filepath.Join(root, "commitlog", mappedfile.Name(start)))[from-start:]
+	return testkit.ReadFile(t, fsys, filepath.Join(root, "commitlog", mappedfile.Name(start)))[from-start:]
 }
 
 // TestFileEnds lets the last file end with every small number of free bytes, as a slave or a foreign store may leave
@@ -273,22 +274,22 @@ func TestFailedSync(t *testing.T) {
 			} else {
 				_, err = l.FlushNow(t.Context())
 			}
-			mustIs(t, err, commitlog.ErrFaulted)
-			mustIs(t, <-waiting, commitlog.ErrFaulted)
+			testkit.WantError(t, err, commitlog.ErrFaulted)
+			testkit.WantError(t, <-waiting, commitlog.ErrFaulted)
 			for _, m := range marks {
-				mustIs(t, m.Err(), commitlog.ErrFaulted)
+				testkit.WantError(t, m.Err(), commitlog.ErrFaulted)
 			}
 			if flushed.Load() != durable {
 				t.Errorf("flushed %d after the failure", flushed.Load())
 			}
 			_, err = appendOne(l, numbered(2, 10))
-			mustIs(t, err, commitlog.ErrFaulted)
+			testkit.WantError(t, err, commitlog.ErrFaulted)
 			_, err = l.AppendRaw(l.End(), [][]byte{{1}})
-			mustIs(t, err, commitlog.ErrFaulted)
+			testkit.WantError(t, err, commitlog.ErrFaulted)
 			_, err = l.FlushNow(t.Context())
-			mustIs(t, err, commitlog.ErrFaulted)
-			mustIs(t, l.Truncate(0), commitlog.ErrFaulted)
-			mustIs(t, l.Run(t.Context()), commitlog.ErrFaulted)
+			testkit.WantError(t, err, commitlog.ErrFaulted)
+			testkit.WantError(t, l.Truncate(0), commitlog.ErrFaulted)
+			testkit.WantError(t, l.Run(t.Context()), commitlog.ErrFaulted)
 			if len(contents(t, l)) == 0 {
 				t.Error("what is there cannot be read any more")
 			}
@@ -308,8 +309,8 @@ func TestCrashAcrossFiles(t *testing.T) {
 		want := ends[99]
 		switch checkpoint {
 		case "none":
-			must(t, fsys.Remove(root+"/checkpoint"))
-			must(t, fsys.SyncDir(root))
+			testkit.Must(t, fsys.Remove(root+"/checkpoint"))
+			testkit.Must(t, fsys.SyncDir(root))
 		case "rocketmq":
 			writeCheckpoint(t, fsys, fixedTime().UnixMilli(), fixedTime().UnixMilli())
 		}
@@ -330,17 +331,7 @@ func writeCheckpoint(t *testing.T, fsys vfs.FS, physic, logics int64) {
 	b := make([]byte, 4096)
 	binary.BigEndian.PutUint64(b, uint64(physic))
 	binary.BigEndian.PutUint64(b[8:], uint64(logics))
-	f, err := fsys.OpenFile(root+"/checkpoint", 2, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if _, err := f.WriteAt(b, 0); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Sync(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.PatchFile(t, fsys, root+"/checkpoint", 0, b)
 }
 
 // TestBadFolders: each is a typed error that names what is wrong.
@@ -354,7 +345,7 @@ func TestBadFolders(t *testing.T) {
 		val  string
 	}{
 		{"a file in the middle is missing", func(t *testing.T, fsys *memfs.FS) {
-			must(t, fsys.Remove(dir+mappedfile.Name(2*fileSize)))
+			testkit.Must(t, fsys.Remove(dir+mappedfile.Name(2*fileSize)))
 		}, mappedfile.ErrGap, "missing", fmt.Sprint(2 * fileSize)},
 		{
 			"a short file", func(t *testing.T, fsys *memfs.FS) { resize(t, fsys, dir+mappedfile.Name(fileSize), 100) },
@@ -365,32 +356,32 @@ func TestBadFolders(t *testing.T) {
 			mappedfile.ErrSize, "size", fmt.Sprint(2 * fileSize),
 		},
 		{"a file at no multiple", func(t *testing.T, fsys *memfs.FS) {
-			must(t, fsys.Rename(dir+mappedfile.Name(0), dir+mappedfile.Name(12)))
+			testkit.Must(t, fsys.Rename(dir+mappedfile.Name(0), dir+mappedfile.Name(12)))
 		}, mappedfile.ErrMisplaced, "file", mappedfile.Name(12)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			fsys, _ := stopped(t, 100, true)
 			tc.do(t, fsys)
 			_, _, err := commitlog.Open(fsys, root, options())
-			mustIs(t, err, tc.want)
+			testkit.WantError(t, err, tc.want)
 			if e := errdefs.As(err); e.Meta[tc.key] != tc.val || e.Remedy == "" {
 				t.Errorf("%v", err)
 			}
 			// The lock was given back.
 			_, _, err = commitlog.Open(fsys, root, options())
-			mustIs(t, err, tc.want)
+			testkit.WantError(t, err, tc.want)
 		})
 	}
 	fsys, ends := stopped(t, 10, true)
 	o := options()
 	o.FileSize = 2 * fileSize
 	_, _, err := commitlog.Open(fsys, root, o)
-	mustIs(t, err, mappedfile.ErrSize)
+	testkit.WantError(t, err, mappedfile.ErrSize)
 	// A name that is none of ours, and the trace of a broker killed while it made a file, are no errors.
 	for _, name := range []string{"notes.txt", mappedfile.Name(fileSize)} {
 		f, err := fsys.OpenFile(dir+name, 0x42, 0o644)
-		must(t, err)
-		must(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Close())
 	}
 	l, r := open(t, fsys, options())
 	defer closeLog(t, l, true)
@@ -398,22 +389,15 @@ func TestBadFolders(t *testing.T) {
 		t.Errorf("%+v", *r)
 	}
 	_, _, err = commitlog.Open(fsys, root, options())
-	mustIs(t, err, vfs.ErrLocked)
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.WantError(t, err, vfs.ErrLocked)
 }
 
 func resize(t *testing.T, fsys *memfs.FS, name string, size int64) {
 	t.Helper()
 	f, err := fsys.OpenFile(name, 2, 0)
-	must(t, err)
-	must(t, f.Truncate(size))
-	must(t, f.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, f.Truncate(size))
+	testkit.Must(t, f.Close())
 }
 
 // completeIndex returns the index of the last of ends that is at most n.
@@ -429,7 +413,7 @@ func completeIndex(ends []int64, n int64) int {
 func TestLostTail(t *testing.T) {
 	fsys, ends := stopped(t, 100, true)
 	last := mappedfile.Name(ends[99] - ends[99]%fileSize)
-	must(t, fsys.Remove(root+"/commitlog/"+last))
+	testkit.Must(t, fsys.Remove(root+"/commitlog/"+last))
 	l, r := open(t, fsys, options())
 	if r.Lost != ends[99]-r.End || r.End%fileSize != 0 {
 		t.Errorf("%+v", *r)
@@ -455,7 +439,7 @@ func TestLostTail(t *testing.T) {
 	half := sized(1, 500)
 	record.Stamp(half, 1, 500, 2)
 	_, err := l.AppendRaw(0, [][]byte{rec, half[:300]})
-	must(t, err)
+	testkit.Must(t, err)
 	if complete, err := l.CompleteEnd(); complete != 500 || err != nil {
 		t.Errorf("complete end %d, %v", complete, err)
 	}

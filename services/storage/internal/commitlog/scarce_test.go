@@ -16,7 +16,7 @@ func TestNoDescriptorForTheNextFile(t *testing.T) {
 	for free := range 6 {
 		for _, o := range []commitlog.Options{options(), syncOptions()} {
 			l, _, err := commitlog.Open(vfs.OS(), t.TempDir(), o)
-			must(t, err)
+			testkit.Must(t, err)
 			put(t, l, sized(0, fileSize/2))
 			lift := testkit.LimitDescriptors(t, free)
 			for i := 1; err == nil && i < 100; i++ {

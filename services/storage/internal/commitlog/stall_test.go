@@ -39,7 +39,7 @@ func TestAppendsGoOnWhileSyncsHang(t *testing.T) {
 			fsys, o, rec := memfs.New(), largeFiles(), sized(0, 1<<20)
 			o.FlushInterval = time.Millisecond
 			l, _ := open(t, fsys, o)
-			must(t, add(l, rec))
+			testkit.Must(t, add(l, rec))
 			hang := testkit.HangSyncs(t, fsys)
 			stop := run(t, l)
 			hang.Await()
@@ -50,7 +50,7 @@ func TestAppendsGoOnWhileSyncsHang(t *testing.T) {
 				return err
 			})
 			hang.End()
-			must(t, stop())
+			testkit.Must(t, stop())
 			closeLog(t, l, true)
 		})
 	}
@@ -67,7 +67,7 @@ func TestTheNextFileNeedsNoSync(t *testing.T) {
 				stop := run(t, l)
 				for range 3 {
 					for l.End()%fileSize < fileSize-1500 {
-						must(t, add(l, rec))
+						testkit.Must(t, add(l, rec))
 						synctest.Wait()
 					}
 					hang := testkit.HangSyncs(t, fsys)
@@ -77,7 +77,7 @@ func TestTheNextFileNeedsNoSync(t *testing.T) {
 					hang.End()
 					synctest.Wait()
 				}
-				must(t, stop())
+				testkit.Must(t, stop())
 				closeLog(t, l, true)
 			})
 		})
@@ -117,7 +117,7 @@ func TestAnAppendEndsTheZeros(t *testing.T) {
 	}
 	want := bytes.Clone(contents(t, l))
 	close(goOn)
-	must(t, stop())
+	testkit.Must(t, stop())
 	if !bytes.Equal(contents(t, l), want) {
 		t.Error("zeros were written over records")
 	}

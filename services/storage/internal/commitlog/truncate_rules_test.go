@@ -27,15 +27,15 @@ func TestTruncateBounds(t *testing.T) {
 	defer closeLog(t, l, true)
 	end := l.End()
 	for _, to := range []int64{-1, end + 1} {
-		mustIs(t, l.Truncate(to), commitlog.ErrOutOfRange)
+		testkit.WantError(t, l.Truncate(to), commitlog.ErrOutOfRange)
 	}
 	written := l.Written()
 	ops := fsys.Ops()
 	if err := l.Truncate(end); err != nil || l.Written() != written || fsys.Ops() != ops {
 		t.Errorf("a truncation of nothing: %v", err)
 	}
-	mustIs(t, l.Reset(fileSize+1), commitlog.ErrOutOfRange)
-	mustIs(t, l.Reset(-fileSize), commitlog.ErrOutOfRange)
+	testkit.WantError(t, l.Reset(fileSize+1), commitlog.ErrOutOfRange)
+	testkit.WantError(t, l.Reset(-fileSize), commitlog.ErrOutOfRange)
 	if l.End() != end {
 		t.Errorf("end %d", l.End())
 	}
@@ -48,13 +48,13 @@ func TestRollbackBounds(t *testing.T) {
 	to := ends[len(ends)-3]
 	size := int64(len(full)) - to
 	_, err := l.Rollback(to, 1, size-1)
-	mustIs(t, err, truncation.ErrFull)
+	testkit.WantError(t, err, truncation.ErrFull)
 	k, err := l.Rollback(to, 1, size)
 	if err != nil || k.Bytes != size || !k.Complete {
 		t.Fatalf("%+v %v", k, err)
 	}
 	put(t, l, sized(1, 300))
-	mustIs(t, l.Truncate(to), commitlog.ErrNotKept)
+	testkit.WantError(t, l.Truncate(to), commitlog.ErrNotKept)
 	if k, err = l.Rollback(to, 1, 2*size+300); err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestRollbackBounds(t *testing.T) {
 	}
 	put(t, l, sized(2, 300))
 	_, err = l.Rollback(to, 2, 2*size+300)
-	mustIs(t, err, truncation.ErrFull) // the two ranges kept before count
+	testkit.WantError(t, err, truncation.ErrFull) // the two ranges kept before count
 	all, err := commitlog.ListRollbacks(fsys, root)
 	if err != nil || len(all) != 2 || all[1].Bytes != size+300 || all[1].Name != k.Name {
 		t.Errorf("%+v %v", all, err)
@@ -87,7 +87,7 @@ func TestAKeptRangeBelongsToOneTry(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	mustIs(t, l.Truncate(ends[len(ends)-3]), vfs.ErrNoSpace)
+	testkit.WantError(t, l.Truncate(ends[len(ends)-3]), vfs.ErrNoSpace)
 	fsys.SetHook(nil)
 	if err := l.Truncate(ends[len(ends)-2]); err != nil || l.End() != ends[len(ends)-2] {
 		t.Errorf("end %d: %v", l.End(), err)
@@ -103,7 +103,7 @@ func TestTruncateWaitsForReaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		mustIs(t, l.Truncate(fileSize+50), mappedfile.ErrBusy)
+		testkit.WantError(t, l.Truncate(fileSize+50), mappedfile.ErrBusy)
 		if l.End() != int64(len(full)) || l.Err() != nil || l.Written().Err() != nil {
 			t.Fatal("the log was truncated")
 		}
@@ -131,7 +131,7 @@ func TestTruncateWaitsForReaders(t *testing.T) {
 		}
 		_, r, err := l.View(fileSize+100, 10)
 		r()
-		mustIs(t, err, commitlog.ErrOutOfRange)
+		testkit.WantError(t, err, commitlog.ErrOutOfRange)
 		closeLog(t, l, true)
 	})
 }
@@ -144,11 +144,11 @@ func TestDropBefore(t *testing.T) {
 	}
 	_, r, err := l.View(2*fileSize-1, 1)
 	r()
-	mustIs(t, err, commitlog.ErrOutOfRange)
+	testkit.WantError(t, err, commitlog.ErrOutOfRange)
 	if !bytes.Equal(contents(t, l), full[first:]) {
 		t.Error("other bytes")
 	}
-	mustIs(t, l.Truncate(first-1), commitlog.ErrOutOfRange)
+	testkit.WantError(t, l.Truncate(first-1), commitlog.ErrOutOfRange)
 	l2, rec := open(t, powerLoss(fsys), options())
 	if rec.FirstOffset != first || rec.End != int64(len(full)) {
 		t.Errorf("%+v", *rec)
@@ -185,7 +185,7 @@ func TestAdopt(t *testing.T) {
 	fsys := memfs.New()
 	l, _ := open(t, fsys, options())
 	put(t, l, sized(0, 300))
-	mustIs(t, l.Adopt(2*fileSize), mappedfile.ErrSize)
+	testkit.WantError(t, l.Adopt(2*fileSize), mappedfile.ErrSize)
 	if err := l.Adopt(fileSize); err != nil {
 		t.Error(err)
 	}
@@ -204,7 +204,7 @@ func TestAdopt(t *testing.T) {
 	closeLog(t, l, true)
 	o := options()
 	_, _, err := commitlog.Open(fsys, root, o)
-	mustIs(t, err, mappedfile.ErrSize)
+	testkit.WantError(t, err, mappedfile.ErrSize)
 	o.FileSize = 0
 	l, _ = open(t, fsys, o)
 	if l.FileSize() != 3*fileSize || l.FirstOffset() != 6*fileSize {
@@ -237,14 +237,14 @@ func TestFlushedFollowsATruncation(t *testing.T) {
 // TestDamagedNote: a note that cannot be read is not guessed at.
 func TestDamagedNote(t *testing.T) {
 	fsys, _ := stopped(t, 10, true)
-	must(t, fsys.MkdirAll(root+"/tandem", 0o755))
+	testkit.Must(t, fsys.MkdirAll(root+"/tandem", 0o755))
 	f, err := fsys.OpenFile(root+"/tandem/cut", 0x42, 0o644)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = f.WriteAt([]byte("tandem1 00000000 3\n{}\n"), 0)
-	must(t, err)
-	must(t, f.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, f.Close())
 	_, _, err = commitlog.Open(fsys, root, options())
-	mustIs(t, err, durable.ErrCorrupt)
+	testkit.WantError(t, err, durable.ErrCorrupt)
 }
 
 // TestTruncateWhileRunning truncates and appends under a running group commit: waiters for bytes that were removed get an error.
@@ -259,15 +259,15 @@ func TestTruncateWhileRunning(t *testing.T) {
 		mark := l.Flushed()
 		waiter := make(chan error, 1)
 		go func() { waiter <- mark.Wait(t.Context(), ends[19]+1) }()
-		must(t, l.Flushed().Wait(t.Context(), ends[19]))
+		testkit.Must(t, l.Flushed().Wait(t.Context(), ends[19]))
 		to := ends[round%19]
-		must(t, l.Truncate(to))
-		mustIs(t, <-waiter, watermark.ErrTruncated)
+		testkit.Must(t, l.Truncate(to))
+		testkit.WantError(t, <-waiter, watermark.ErrTruncated)
 		if l.End() != to || l.Flushed().Load() != to {
 			t.Fatalf("end %d, flushed %d, want %d", l.End(), l.Flushed().Load(), to)
 		}
 	}
-	must(t, stop())
+	testkit.Must(t, stop())
 	end := l.End()
 	closeLog(t, l, false)
 	l, r := open(t, powerLoss(fsys), o)
@@ -380,7 +380,8 @@ func TestAKeepGoesOn(t *testing.T) {
 		}
 		all, err := commitlog.ListRollbacks(fsys, root)
 		last := keptBytes(t, fsys)[all[len(all)-1].Name+"/"+mappedfile.Name(to)]
-		if err != nil || len(all) != want || last != string(b.full[to:]) || want == 2 && string(readFile(t, fsys, file)) != string(left) {
+		if err != nil || len(all) != want || last != string(b.full[to:]) ||
+			want == 2 && string(testkit.ReadFile(t, fsys, file)) != string(left) {
 			t.Errorf("%s was left: %+v, %v, %d bytes", name, all, err, len(last))
 		}
 		closeLog(t, l, true)
@@ -402,7 +403,7 @@ func keptBytes(t *testing.T, fsys *memfs.FS) map[string]string {
 			t.Fatal(err)
 		}
 		for _, info := range infos {
-			m[k.Name+"/"+info.Name] = string(readFile(t, fsys, filepath.Join(dir, info.Name)))
+			m[k.Name+"/"+info.Name] = string(testkit.ReadFile(t, fsys, filepath.Join(dir, info.Name)))
 		}
 	}
 	return m

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/testkit/testmark"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
@@ -136,7 +137,7 @@ func TestTruncationSurvivesACrash(t *testing.T) {
 			}
 			fsys.SetHook(nil)
 			for i, old := range marks {
-				mustIs(t, old.Err(), watermark.ErrTruncated)
+				testkit.WantError(t, old.Err(), watermark.ErrTruncated)
 				if now := []*watermark.Mark{l.Written(), l.Flushed(), l.Readable()}[i]; now.Load() != to || now.Err() != nil {
 					t.Errorf("mark %d is at %d, want %d", i, now.Load(), to)
 				}
@@ -228,7 +229,7 @@ func (c truncationCase) verifyKept(t *testing.T, fsys vfs.FS, full []byte, to in
 	}
 	at := from
 	for _, info := range infos {
-		b := readFile(t, fsys, filepath.Join(dir, info.Name))
+		b := testkit.ReadFile(t, fsys, filepath.Join(dir, info.Name))
 		if start, ok := mappedfile.ParseName(info.Name); !ok || start != at {
 			t.Fatalf("%s does not follow %d", info.Name, at)
 		}
@@ -298,10 +299,10 @@ func (c truncationCase) fail(t *testing.T, base truncationBase, k int, action me
 		}
 		_ = l2.Close(false)
 	default:
-		mustIs(t, err, commitlog.ErrFaulted)
-		mustIs(t, l.Written().Err(), commitlog.ErrFaulted)
+		testkit.WantError(t, err, commitlog.ErrFaulted)
+		testkit.WantError(t, l.Written().Err(), commitlog.ErrFaulted)
 		_, aerr := appendOne(l, sized(5, 300))
-		mustIs(t, aerr, commitlog.ErrFaulted)
+		testkit.WantError(t, aerr, commitlog.ErrFaulted)
 		for _, left := range []crash{{killed(fsys), "all", failed, 0, 0}, {powerLoss(fsys), "synced", failed, 0, 0}} {
 			c.verify(t, left, full, ends, to, false)
 		}

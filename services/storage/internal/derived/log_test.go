@@ -3,9 +3,7 @@ package derived_test
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net/netip"
 	"os"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
@@ -248,16 +247,9 @@ func queueFiles(t testing.TB, fsys vfs.FS, root string) map[string][]byte {
 				walk(name)
 				continue
 			}
-			f, err := fsys.OpenFile(name, os.O_RDONLY, 0)
-			check(t, err)
-			b := make([]byte, i.Size)
-			if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
-				t.Fatal(err)
-			}
-			check(t, f.Close())
 			rel, err := filepath.Rel(root, name)
 			check(t, err)
-			out[rel] = b
+			out[rel] = testkit.ReadFile(t, fsys, name)
 		}
 	}
 	walk(filepath.Join(root, "consumequeue"))

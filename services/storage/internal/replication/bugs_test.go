@@ -74,20 +74,20 @@ func TestForgedAcks(t *testing.T) {
 	s := testkit.DialSlave(t, ln.Addr().String())
 	s.Send([]byte("1234567"))
 	s.Close()
-	eventually(t, "seven bytes are counted", func() bool { return m.BadFirsts() == 7 })
+	testkit.Eventually(t, "seven bytes are counted", func() bool { return m.BadFirsts() == 7 })
 	if confirmed(100) {
 		t.Error("seven bytes confirmed a put")
 	}
 
 	s = testkit.DialSlave(t, ln.Addr().String())
 	s.Report(log.End())
-	eventually(t, "the fake slave is in", func() bool { return m.InSync() == 2 })
+	testkit.Eventually(t, "the fake slave is in", func() bool { return m.InSync() == 2 })
 	if confirmed(100) {
 		t.Error("a report of the old end confirmed a new put")
 	}
 	s.Report(log.End() - 5000)
 	s.Close()
-	eventually(t, "the fake slave is out", func() bool { return m.InSync() == 1 })
+	testkit.Eventually(t, "the fake slave is out", func() bool { return m.InSync() == 1 })
 	if confirmed(100) {
 		t.Error("a slave that has gone confirmed a put")
 	}
@@ -212,7 +212,7 @@ func TestSloppyPeers(t *testing.T) {
 	await(t, m.Acked(1), 1000)
 
 	want := int64(knocks + knocks/10 + len(silent))
-	eventually(t, "all are counted", func() bool { return m.BadFirsts() == want })
+	testkit.Eventually(t, "all are counted", func() bool { return m.BadFirsts() == want })
 	for _, c := range silent {
 		if n, err := c.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
 			t.Errorf("a silent connection got %d bytes, %v", n, err)

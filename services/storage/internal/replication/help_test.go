@@ -226,18 +226,6 @@ func await(t testing.TB, m *watermark.Mark, n int64) {
 	}
 }
 
-// eventually waits for what has no mark.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(20 * time.Second); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 // joined returns the log files below dir as one slice.
 func joined(t testing.TB, dir string) []byte {
 	t.Helper()

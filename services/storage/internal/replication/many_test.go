@@ -94,7 +94,7 @@ func TestASlowSlaveDelaysNoOther(t *testing.T) {
 	}
 	slow := testkit.DialSlave(t, ln.Addr().String())
 	slow.Send(hello(token, 0))
-	eventually(t, "the slow one is in", func() bool { return m.InSync() == 1 })
+	testkit.Eventually(t, "the slow one is in", func() bool { return m.InSync() == 1 })
 	sink := newLog(32<<20, 1<<30)
 	stream(t, m, replication.NewSlave(replication.SlaveOptions{Heartbeat: 200 * time.Millisecond}, sink), sink, ln.Addr().String(), 2, 0)
 	ping := time.NewTicker(300 * time.Millisecond)
@@ -232,7 +232,7 @@ func TestMetrics(t *testing.T) {
 	done := stream(t, m, replication.NewSlave(replication.SlaveOptions{Meter: meter}, sink), sink, ln.Addr().String(), 7, 0)
 	await(t, m.Acked(1), 100_000)
 	var got map[string]int64
-	eventually(t, "both ends have counted", func() bool { // they count after the fact
+	testkit.Eventually(t, "both ends have counted", func() bool { // they count after the fact
 		got = collect(t, reader)
 		return got["storage.replication.slave.reports"] >= 2 && got["storage.replication.master.bytes"] >= 100_000
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/storage/internal/replication"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/acks"
 	"github.com/tandemlog/tandem/services/storage/internal/replication/wire"
@@ -64,15 +65,6 @@ func (b *bubble) join(node, start int64) (*testkit.FakeSlave, <-chan struct{}) {
 
 func hello(token [16]byte, report int64) []byte {
 	return append(wire.AppendPreamble(nil, token), testkit.Report(report)...)
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 func TestStartRules(t *testing.T) {
@@ -156,7 +148,7 @@ func TestLegacyPeersCount(t *testing.T) {
 			s.ReadTo(100)
 			s.Report(100)
 		}
-		eventually(t, "both acks", func() bool {
+		testkit.Eventually(t, "both acks", func() bool {
 			n := 0
 			for _, s := range m.Slaves() {
 				if s.Acked == 100 {
@@ -186,7 +178,7 @@ func TestTokens(t *testing.T) {
 
 		token, gone := b.grant(g)
 		refused("another start than granted", hello(token, 41))
-		if !isClosed(gone) {
+		if !syncx.IsClosed(gone) {
 			t.Error("the grant lives on")
 		}
 		refused("used up by that", hello(token, 40))
@@ -194,14 +186,14 @@ func TestTokens(t *testing.T) {
 		token, gone = b.grant(g)
 		<-time.After(11 * time.Second)
 		synctest.Wait()
-		if !isClosed(gone) {
+		if !syncx.IsClosed(gone) {
 			t.Error("an expired grant lives on")
 		}
 		refused("expired", hello(token, 40))
 
 		old, oldGone := b.grant(g)
 		token, gone = b.grant(g)
-		if !isClosed(oldGone) || isClosed(gone) {
+		if !syncx.IsClosed(oldGone) || syncx.IsClosed(gone) {
 			t.Error("a second grant must void the first")
 		}
 		refused("void", hello(old, 40))
@@ -242,7 +234,7 @@ func TestANewSessionReplacesTheOld(t *testing.T) {
 		<-gone
 		s.AwaitClose()
 		s2.ReadTo(100)
-		if isClosed(gone2) || len(b.m.Slaves()) != 1 {
+		if syncx.IsClosed(gone2) || len(b.m.Slaves()) != 1 {
 			t.Errorf("slaves %+v", b.m.Slaves())
 		}
 	})
@@ -264,8 +256,8 @@ func TestShutAndRevoke(t *testing.T) {
 		}
 		reason := errors.New("promised another")
 		b.m.Shut(reason)
-		if n := b.log.leases.Load(); n != 0 || !isClosed(gone) || !isClosed(tokenGone) {
-			t.Errorf("%d leases; gone %v, token gone %v", n, isClosed(gone), isClosed(tokenGone))
+		if n := b.log.leases.Load(); n != 0 || !syncx.IsClosed(gone) || !syncx.IsClosed(tokenGone) {
+			t.Errorf("%d leases; gone %v, token gone %v", n, syncx.IsClosed(gone), syncx.IsClosed(tokenGone))
 		}
 		if err := <-waited; !errors.Is(err, reason) {
 			t.Errorf("waiter got %v", err)
@@ -286,12 +278,12 @@ func TestShutAndRevoke(t *testing.T) {
 			t.Errorf("after Open the mark is %d", got)
 		}
 		b.m.Revoke(7, nil)
-		if isClosed(gone) {
+		if syncx.IsClosed(gone) {
 			t.Error("revoked the wrong node")
 		}
 		b.m.Revoke(1, nil)
-		if !isClosed(gone) || b.m.InSync() != 0 {
-			t.Errorf("revoked: gone %v, in sync %d", isClosed(gone), b.m.InSync())
+		if !syncx.IsClosed(gone) || b.m.InSync() != 0 {
+			t.Errorf("revoked: gone %v, in sync %d", syncx.IsClosed(gone), b.m.InSync())
 		}
 		if st := b.m.Slaves(); len(st) != 1 || st[0].State != replication.LinkDisconnected || st[0].Reason != "REVOKED" {
 			t.Errorf("%+v", st)
@@ -470,7 +462,7 @@ func TestRunStopsEverything(t *testing.T) {
 		_, gone := b.join(1, 100)
 		stop()
 		silent.AwaitClose()
-		if !isClosed(gone) || m.InSync() != 0 {
+		if !syncx.IsClosed(gone) || m.InSync() != 0 {
 			t.Error("the session outlived Run")
 		}
 		if err := m.Acked(1).Wait(t.Context(), 101); !errors.Is(err, replication.ErrStopped) {

@@ -12,18 +12,12 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestFileKeepsWhatIsUsed(t *testing.T) {
 	fsys := memfs.New()
@@ -31,7 +25,7 @@ func TestFileKeepsWhatIsUsed(t *testing.T) {
 	var l epochs.History
 	for epoch := range int64(epochs.MaxTail + 3) {
 		l = append(l, epochs.Entry{Epoch: epoch + 1, Start: 10 * epoch, ID: math.MaxUint64})
-		must(t, f.Save(l))
+		testkit.Must(t, f.Save(l))
 	}
 	got := OpenHistories(fsys.CrashClone(memfs.OnlySynced), "/", nil, quiet).All()
 	if want := []epochs.History{l[:2], l[3:]}; !reflect.DeepEqual(got, want) {
@@ -41,7 +35,7 @@ func TestFileKeepsWhatIsUsed(t *testing.T) {
 
 func TestBrokenFileIsLogged(t *testing.T) {
 	fsys := memfs.New()
-	must(t, durable.WriteChecked(fsys, "/lineage", []byte("[[")))
+	testkit.Must(t, durable.WriteChecked(fsys, "/lineage", []byte("[[")))
 	var log bytes.Buffer
 	if f := OpenHistories(fsys, "/", nil, slog.New(slog.NewTextHandler(&log, nil))); f.All() != nil || log.Len() == 0 {
 		t.Errorf("read %v, logged %q", f.All(), &log)
@@ -50,11 +44,11 @@ func TestBrokenFileIsLogged(t *testing.T) {
 
 func TestFormatExampleOfHistories(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
-	must(t, err)
+	testkit.Must(t, err)
 	fsys := memfs.New()
-	must(t, OpenHistories(fsys, "/", nil, quiet).Save(epochs.History{{Epoch: 1, ID: 7}}))
+	testkit.Must(t, OpenHistories(fsys, "/", nil, quiet).Save(epochs.History{{Epoch: 1, ID: 7}}))
 	got, err := durable.ReadFile(fsys, "/lineage")
-	must(t, err)
+	testkit.Must(t, err)
 	block := regexp.MustCompile("(?s)```hex\n(.*?)```").FindAllSubmatch(doc, -1)[1][1]
 	if want := strings.Join(strings.Fields(string(block)), ""); hex.EncodeToString(got) != want {
 		t.Errorf("written is %x, FORMAT.md has %s", got, want)

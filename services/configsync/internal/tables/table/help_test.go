@@ -6,15 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // edit makes the next version.
 func edit(t testing.TB, own *Table, state, now int64, f func(*Edit)) *Table {
@@ -34,7 +28,7 @@ func verify(t testing.TB, own *Table) {
 	t.Helper()
 	b := NewBuilder(own.kind)
 	for e := range own.Ascend("") {
-		must(t, b.Add(e))
+		testkit.Must(t, b.Add(e))
 		if e.Revision > own.version.Counter {
 			t.Fatalf("%s was changed at %d, the table is %v", e.Key, e.Revision, own.version)
 		}
@@ -57,7 +51,7 @@ func topics(t testing.TB, n int) *Table {
 	t.Helper()
 	return edit(t, New(entry.Topics), 1, 1, func(e *Edit) {
 		for i := range n {
-			must(t, e.Put(entry.NewTopic(fmt.Sprintf("topic-%03d", i))))
+			testkit.Must(t, e.Put(entry.NewTopic(fmt.Sprintf("topic-%03d", i))))
 		}
 	})
 }
@@ -83,7 +77,7 @@ func follow(t testing.TB, own, master *Table) (*Table, Report) {
 		d = master.Full()
 	}
 	next, r, err := Follow(own, d, FollowOptions{})
-	must(t, err)
+	testkit.Must(t, err)
 	verify(t, next)
 	return next, r
 }
@@ -101,7 +95,7 @@ func mutate(t testing.TB, rnd *rand.Rand, own *Table, state int64, resets bool) 
 				if rnd.IntN(3) == 0 {
 					e.Delete(name)
 				} else {
-					must(t, e.Put(c))
+					testkit.Must(t, e.Put(c))
 				}
 			case entry.Groups:
 				c := entry.NewGroup(name)
@@ -109,11 +103,11 @@ func mutate(t testing.TB, rnd *rand.Rand, own *Table, state int64, resets bool) 
 				if rnd.IntN(3) == 0 {
 					e.Delete(name)
 				} else {
-					must(t, e.Put(c))
+					testkit.Must(t, e.Put(c))
 				}
 			case entry.ConsumerOffsets:
 				epoch, err := e.NewResetEpoch()
-				must(t, err)
+				testkit.Must(t, err)
 				if resets && rnd.IntN(4) == 0 {
 					e.ResetAll([]Reset{{Topic: name, Group: "G", Queue: rnd.Int32N(3), Offset: rnd.Int64N(10) - 1}}, epoch)
 				} else {
@@ -121,13 +115,13 @@ func mutate(t testing.TB, rnd *rand.Rand, own *Table, state int64, resets bool) 
 				}
 			case entry.DelayOffsets:
 				epoch, err := e.NewResetEpoch()
-				must(t, err)
+				testkit.Must(t, err)
 				level := rnd.Int32N(5) + 1
 				if resets && rnd.IntN(4) == 0 {
-					must(t, e.ResetDelay(level, rnd.Int64N(10)-1, epoch))
+					testkit.Must(t, e.ResetDelay(level, rnd.Int64N(10)-1, epoch))
 				} else {
 					_, err := e.CommitDelay(level, rnd.Int64N(50))
-					must(t, err)
+					testkit.Must(t, err)
 				}
 			}
 		}

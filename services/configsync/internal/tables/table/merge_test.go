@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -19,7 +20,7 @@ func TestMergeRejectsBadMasterTables(t *testing.T) {
 	half := next.Full()
 	half.Entries = half.Entries[:25]
 	empty := edit(t, New(entry.Topics), 9, 9, (*Edit).Touch)
-	other := edit(t, New(entry.Topics), 1, 1, func(e *Edit) { must(t, e.Put(entry.NewTopic("foreign"))) })
+	other := edit(t, New(entry.Topics), 1, 1, func(e *Edit) { testkit.Must(t, e.Put(entry.NewTopic("foreign"))) })
 	wrong, _ := next.Since(master.Version())
 	wrong.Deleted = nil
 	gap, _ := next.Since(master.Version())
@@ -68,7 +69,7 @@ func TestAnEmptyTableMayFollowFromDeletions(t *testing.T) {
 			t.Errorf("full %v: %v, %+v", d.Full, err, r)
 		}
 	}
-	richer := edit(t, slave, 0, 0, func(e *Edit) { must(t, e.Put(entry.NewTopic("own"))) })
+	richer := edit(t, slave, 0, 0, func(e *Edit) { testkit.Must(t, e.Put(entry.NewTopic("own"))) })
 	gone = edit(t, gone, 2, 3, (*Edit).Touch)
 	if _, _, err := Follow(richer, gone.Full(), FollowOptions{}); !errors.Is(err, ErrEmpty) {
 		t.Errorf("one entry is not among the deletions: %v", err)
@@ -111,7 +112,7 @@ func TestOffsetsNeverGoBackwards(t *testing.T) {
 		}
 		lead := func(own, peer *Table, state int64) *Table {
 			joined, _, err := Join(own, peer, state, state)
-			must(t, err)
+			testkit.Must(t, err)
 			return edit(t, joined, state, state, (*Edit).Touch)
 		}
 		a := commit(New(kind), 1, 100)
@@ -133,11 +134,11 @@ func TestOffsetsNeverGoBackwards(t *testing.T) {
 		old := b
 		a = edit(t, a, 14, 14, func(e *Edit) {
 			epoch, err := e.NewResetEpoch()
-			must(t, err)
+			testkit.Must(t, err)
 			if kind == entry.ConsumerOffsets {
 				e.ResetAll([]Reset{{"T", "G", 0, 20}}, epoch)
 			} else {
-				must(t, e.ResetDelay(3, 20, epoch))
+				testkit.Must(t, e.ResetDelay(3, 20, epoch))
 			}
 		})
 		b, _ = follow(t, b, a)
@@ -173,7 +174,7 @@ func TestOffsetsStayAhead(t *testing.T) {
 		if e.Key == "T@G" {
 			e.Value = entry.NewOffsets(entry.QueueOffset{Offset: 150}, entry.QueueOffset{Queue: 1, Offset: 7})
 		}
-		must(t, b.Add(e))
+		testkit.Must(t, b.Add(e))
 	}
 	ahead := b.Table(slave.Version(), FormFull, nil)
 	next := edit(t, master, 1, 2, func(e *Edit) { e.Commit(at(120)) })
@@ -204,7 +205,7 @@ func TestMergesNeverLose(t *testing.T) {
 				nodes[i] = mutate(t, rnd, nodes[i], step/4, true)
 				joinBoth(t, nodes[i], nodes[j])
 				next, _, err := Join(nodes[j], nodes[i], step, step)
-				must(t, err)
+				testkit.Must(t, err)
 				if kind.HasOffsets() {
 					if lost := lost(nodes[j], next); lost != "" {
 						t.Fatal(lost)
@@ -228,15 +229,15 @@ func TestMergesNeverLose(t *testing.T) {
 func joinBoth(t *testing.T, a, b *Table) {
 	t.Helper()
 	ab, _, err := Join(a, b, 9, 9)
-	must(t, err)
+	testkit.Must(t, err)
 	ba, _, err := Join(b, a, 9, 9)
-	must(t, err)
+	testkit.Must(t, err)
 	verify(t, ab)
 	if !same(ab, ba) {
 		t.Fatalf("%v joined: %v and %v", a.Kind(), slices.Collect(Diff(ab, ba)), ab.Version())
 	}
 	again, r, err := Join(ab, b, 9, 9)
-	must(t, err)
+	testkit.Must(t, err)
 	if !same(again, ab) || r.Changed && again.Version().Compare(ab.Version()) < 0 {
 		t.Fatalf("%v joined again: %+v", a.Kind(), r)
 	}
@@ -252,7 +253,7 @@ func java(t *testing.T, kind entry.Kind, counter int64, entries ...Entry) *Table
 	t.Helper()
 	b := NewBuilder(kind)
 	for _, e := range entries {
-		must(t, b.Add(e))
+		testkit.Must(t, b.Add(e))
 	}
 	return b.Table(entry.Version{Counter: counter, Timestamp: counter}, FormNoState, nil)
 }
@@ -309,7 +310,7 @@ func TestFollowJavaOffsets(t *testing.T) {
 	}
 	delays := edit(t, New(entry.DelayOffsets), 1, 1, func(e *Edit) {
 		_, err := e.CommitDelay(1, 50)
-		must(t, err)
+		testkit.Must(t, err)
 	})
 	in = java(t, entry.DelayOffsets, 1, Entry{Key: "1", Value: &entry.Delay{Offset: 40}}, Entry{Key: "2", Value: &entry.Delay{Offset: 9}})
 	got, r, err = FollowJava(delays, in, JavaOptions{}, 2)
@@ -323,12 +324,12 @@ func TestFollowJavaOffsets(t *testing.T) {
 }
 
 func TestDiff(t *testing.T) {
-	left := edit(t, topics(t, 3), 1, 1, func(e *Edit) { must(t, e.Put(entry.NewTopic("only-left"))) })
+	left := edit(t, topics(t, 3), 1, 1, func(e *Edit) { testkit.Must(t, e.Put(entry.NewTopic("only-left"))) })
 	right := edit(t, topics(t, 3), 1, 1, func(e *Edit) {
 		c := entry.NewTopic("topic-001")
 		c.Perm, c.ReadQueues = 4, 1
-		must(t, e.Put(c))
-		must(t, e.Put(entry.NewTopic("only-right")))
+		testkit.Must(t, e.Put(c))
+		testkit.Must(t, e.Put(entry.NewTopic("only-right")))
 	})
 	var got []string
 	for d := range Diff(left, right) {

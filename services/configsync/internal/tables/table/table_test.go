@@ -9,6 +9,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
@@ -18,7 +19,7 @@ func TestEditMakesOneVersion(t *testing.T) {
 		t.Fatalf("%v with %d", one.Version(), one.Len())
 	}
 	e := one.Edit(2, 9)
-	must(t, e.Put(entry.NewTopic("topic-001")))
+	testkit.Must(t, e.Put(entry.NewTopic("topic-001")))
 	e.Delete("no such topic")
 	if next, d := e.Done(); next != one || d != nil {
 		t.Error("a version without a change")
@@ -26,7 +27,7 @@ func TestEditMakesOneVersion(t *testing.T) {
 	e = one.Edit(2, 9)
 	changed := entry.NewTopic("topic-001")
 	changed.Perm = entry.PermRead
-	must(t, e.Put(changed))
+	testkit.Must(t, e.Put(changed))
 	e.Delete("topic-002")
 	two, d := e.Done()
 	if two.Version() != (entry.Version{State: 2, Timestamp: 9, Counter: 2}) || len(d.Entries) != 1 || len(d.Deleted) != 1 || d.Full {
@@ -127,7 +128,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 	for i := range 2*maxTombstones/each + 5 {
 		e := own.Edit(1, 1)
 		for j := range each {
-			must(t, e.Put(entry.NewTopic(fmt.Sprintf("t%d-%d", i, j))))
+			testkit.Must(t, e.Put(entry.NewTopic(fmt.Sprintf("t%d-%d", i, j))))
 			e.Delete(fmt.Sprintf("t%d-%d", i, j))
 		}
 		own, _ = e.Done()
@@ -149,7 +150,7 @@ func TestCommits(t *testing.T) {
 	own := offsets(t, at(100))
 	check := func(c Commit, want Outcome, offset int64) {
 		t.Helper()
-		must(t, c.Validate())
+		testkit.Must(t, c.Validate())
 		e := own.Edit(1, 1)
 		if got := e.Commit(c); got != want {
 			t.Errorf("%+v: outcome %d, want %d", c, got, want)
@@ -164,7 +165,7 @@ func TestCommits(t *testing.T) {
 	check(at(150), Taken, 150)
 	own = edit(t, own, 1, 1, func(e *Edit) {
 		epoch, err := e.NewResetEpoch()
-		must(t, err)
+		testkit.Must(t, err)
 		e.ResetAll([]Reset{{"T", "G", 0, 60}, {"T", "G", 0, 20}}, epoch)
 	})
 	if q, _ := own.Offset("T", "G", 0); q != (entry.QueueOffset{ResetEpoch: 1, Offset: 20}) || own.ResetEpoch() != 1 {
@@ -183,7 +184,7 @@ func TestCommits(t *testing.T) {
 			t.Errorf("%s: %v", field, err)
 		}
 	}
-	must(t, Reset{"T", "G", 0, entry.NoOffset}.Validate())
+	testkit.Must(t, Reset{"T", "G", 0, entry.NoOffset}.Validate())
 	if err := (Reset{"T", "G", 0, -2}).Validate(); !errors.Is(err, entry.ErrOffset) {
 		t.Errorf("a reset to -2: %v", err)
 	}
@@ -262,9 +263,9 @@ func TestClampAfterTruncation(t *testing.T) {
 	}
 	for _, peer := range []*Table{slave, edit(t, slave, 1, 1, func(e *Edit) { e.Commit(at(120)) })} {
 		joined, _, err := Join(clamped, peer, 3, 9)
-		must(t, err)
+		testkit.Must(t, err)
 		back, _, err := Join(peer, clamped, 3, 9)
-		must(t, err)
+		testkit.Must(t, err)
 		for _, j := range []*Table{joined, back} {
 			if q, _ := j.Offset("T", "G", 0); q.Offset != 70 {
 				t.Errorf("a peer brought the offset back to %+v", q)
@@ -273,9 +274,9 @@ func TestClampAfterTruncation(t *testing.T) {
 	}
 	delays := edit(t, New(entry.DelayOffsets), 1, 1, func(e *Edit) {
 		_, err := e.CommitDelay(1, 90)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = e.CommitDelay(2, 90)
-		must(t, err)
+		testkit.Must(t, err)
 	})
 	delays, n, err = Adopt(Source{Table: delays, Limit: limit}, nil, 1, 1)
 	one, _ := delays.Delay(1)
@@ -290,7 +291,7 @@ func TestClampAfterTruncation(t *testing.T) {
 
 func TestEpochsEnd(t *testing.T) {
 	b := NewBuilder(entry.ConsumerOffsets)
-	must(t,
+	testkit.Must(t,
 		b.Add(Entry{Key: "T@G", Value: entry.NewOffsets(entry.QueueOffset{ResetEpoch: entry.MaxResetEpoch, Offset: 50})}))
 	own := b.Table(entry.Version{Counter: 1}, FormFull, nil)
 	if _, err := own.Edit(1, 1).NewResetEpoch(); !errors.Is(err, ErrResetsExhausted) {
@@ -307,7 +308,7 @@ func TestEpochsEnd(t *testing.T) {
 
 func TestBuilderRefuses(t *testing.T) {
 	b := NewBuilder(entry.Topics)
-	must(t, b.Add(Entry{Key: "T", Value: entry.NewTopic("T")}))
+	testkit.Must(t, b.Add(Entry{Key: "T", Value: entry.NewTopic("T")}))
 	for name, c := range map[string]struct {
 		e    Entry
 		want error

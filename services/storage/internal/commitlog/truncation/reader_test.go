@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/truncation"
 )
@@ -45,14 +45,7 @@ func keep(t *testing.T, fs *memfs.FS, name string, parts map[int64][]byte) {
 		t.Fatal(err)
 	}
 	for start, b := range parts {
-		f, err := fs.OpenFile(filepath.Join(dir, mappedfile.Name(start)), os.O_RDWR|os.O_CREATE, 0o600)
-		if err == nil {
-			_, err = f.WriteAt(b, 0)
-			err = errors.Join(err, f.Close())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.WriteFile(t, fs, filepath.Join(dir, mappedfile.Name(start)), b)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
@@ -19,13 +20,6 @@ import (
 const epoch = 1_700_000_000_000
 
 var small = Options{Layout: Layout{Slots: 7, Entries: 20}}
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // memLog is a log in memory.
 type memLog struct {
@@ -98,18 +92,18 @@ func build(t testing.TB, fsys vfs.FS, root string, o Options, l *memLog) (*Index
 	t.Helper()
 	x := New(fsys, root, o)
 	from, err := x.Resume(t.Context(), l.records())
-	check(t, err)
-	check(t, feed(x, l, from))
+	testkit.Must(t, err)
+	testkit.Must(t, feed(x, l, from))
 	return x, from
 }
 
 func contents(t testing.TB, d folder) (all [][]byte) {
 	t.Helper()
 	files, err := d.list()
-	check(t, err)
+	testkit.Must(t, err)
 	for _, f := range files {
 		b, err := durable.ReadFile(d.fsys, d.path(f.Name))
-		check(t, err)
+		testkit.Must(t, err)
 		all = append(all, b)
 	}
 	return all
@@ -134,8 +128,8 @@ func query(key string) Query {
 // find returns the offsets of the records that match, oldest first.
 func find(t testing.TB, x *Index, l *memLog, q Query) (found []int64) {
 	t.Helper()
-	check(t, x.Find(t.Context(), q, func(offset int64) bool {
-		check(t, l.records().At(offset, func(v *record.View) {
+	testkit.Must(t, x.Find(t.Context(), q, func(offset int64) bool {
+		testkit.Must(t, l.records().At(offset, func(v *record.View) {
 			if q.Matches(v) {
 				found = slices.Insert(found, 0, offset)
 			}

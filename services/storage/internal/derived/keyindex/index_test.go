@@ -28,7 +28,7 @@ func TestFormatExample(t *testing.T) {
 		dump = fmt.Appendf(dump, "%04x: % x\n", at, b[at:at+20])
 	}
 	page, err := os.ReadFile("FORMAT.md")
-	check(t, err)
+	testkit.Must(t, err)
 	if !bytes.Contains(page, dump) {
 		t.Errorf("FORMAT.md lacks\n%s", dump)
 	}
@@ -41,10 +41,10 @@ func TestRocketMQsFilesAreRebuiltAndKeptByteForByte(t *testing.T) {
 		for _, side := range []string{"master", "slave"} {
 			root, l := filepath.Join(dir, side), newLog()
 			names, err := filepath.Glob(filepath.Join(root, "commitlog", "*"))
-			check(t, err)
+			testkit.Must(t, err)
 			for _, name := range names {
 				b, err := os.ReadFile(name)
-				check(t, err)
+				testkit.Must(t, err)
 				l.data, l.size = append(l.data, b...), int64(len(b))
 			}
 			want := contents(t, newFolder(vfs.OS(), root))
@@ -72,7 +72,7 @@ func TestFind(t *testing.T) {
 	for _, entries := range []int32{2, 4, 100} {
 		x, _ := build(t, memfs.New(), "/", Options{Layout: Layout{3, entries}}, newLog())
 		end, err := l.records().Scan(0, x.Add)
-		check(t, errors.Join(err, x.Commit(end)))
+		testkit.Must(t, errors.Join(err, x.Commit(end)))
 		for range 2 { // from memory, and from the file
 			for q, want := range map[Query][]int64{
 				query("Aa"): {a}, query("twice"): {a}, query("a"): {a, b}, query("größe😀"): {b}, query(long): {c},
@@ -82,7 +82,7 @@ func TestFind(t *testing.T) {
 					t.Errorf("%d entries, %.20v: found %v, want %v", entries, q, got, want)
 				}
 			}
-			check(t, x.Flush())
+			testkit.Must(t, x.Flush())
 		}
 	}
 }
@@ -93,9 +93,9 @@ func TestTruncationAtEveryRecord(t *testing.T) {
 		x, _ := build(t, fsys, "/", small, l)
 		unaware := fsys.CrashClone(memfs.All)
 		to := l.keep(n)
-		check(t, x.Truncate(t.Context(), to))
+		testkit.Must(t, x.Truncate(t.Context(), to))
 		sameAsNew(t, n, x, l)
-		check(t, feed(x, l.fill("b", 25), to)) // same offsets, times and KEYS
+		testkit.Must(t, feed(x, l.fill("b", 25), to)) // same offsets, times and KEYS
 		sameAsNew(t, n, x, l)
 		x, from := build(t, unaware, "/", small, l)
 		sameAsNew(t, n, x, l)
@@ -129,7 +129,7 @@ func TestWrongFilesAreRebuilt(t *testing.T) {
 		for i := range 3 {
 			fsys, what := memfs.New(), fmt.Sprint(name, ", file ", i)
 			x, _ := build(t, fsys, "/", small, l)
-			check(t, harm(x, i))
+			testkit.Must(t, harm(x, i))
 			if f, err := Check(t.Context(), fsys, "/", l.records()); err != nil || f.File == "" {
 				t.Fatalf("%s: the check finds %+v, %v", what, f, err)
 			}
@@ -161,10 +161,10 @@ func TestABrokersHolesAreFilledAndItsTagsKept(t *testing.T) {
 			x.added = append(x.added, key{hashOf(v.Topic, []byte("T#tag")), v.PhysicalOffset, v.StoreTimestamp})
 		}
 	})
-	check(t, errors.Join(err, x.Commit(end), x.Flush(), fsys.RemoveAll("/tandem")))
+	testkit.Must(t, errors.Join(err, x.Commit(end), x.Flush(), fsys.RemoveAll("/tandem")))
 	x, _ = build(t, fsys, "/", Options{}, l)
 	tags := 0
-	check(t, x.Find(t.Context(), query("T#tag"), func(int64) bool { tags++; return true }))
+	testkit.Must(t, x.Find(t.Context(), query("T#tag"), func(int64) bool { tags++; return true }))
 	if got := find(t, x, l, query("all")); tags != 11 || !slices.Equal(got, l.offsets) {
 		t.Errorf("%d tags; found %v, want %v", tags, got, l.offsets)
 	}
@@ -173,7 +173,7 @@ func TestABrokersHolesAreFilledAndItsTagsKept(t *testing.T) {
 func TestDamageThatAStartSkipsIsRepairedAfterASearch(t *testing.T) {
 	l, fsys := newLog().fill("a", 17), memfs.New()
 	x, _ := build(t, fsys, "/", small, l)
-	check(t, overwrite(x, 0, x.layout.entryAt(3)+16, appendInt32(nil, 6))) // a chain that loops
+	testkit.Must(t, overwrite(x, 0, x.layout.entryAt(3)+16, appendInt32(nil, 6))) // a chain that loops
 	x = New(fsys, "/", small)
 	x.budget = 0
 	from, err := x.Resume(t.Context(), l.records())
@@ -185,7 +185,7 @@ func TestDamageThatAStartSkipsIsRepairedAfterASearch(t *testing.T) {
 		t.Error(err)
 	}
 	from, err = x.Resume(t.Context(), l.records())
-	check(t, errors.Join(err, feed(x, l, from)))
+	testkit.Must(t, errors.Join(err, feed(x, l, from)))
 	sameAsNew(t, "resumed again", x, l)
 }
 
@@ -194,7 +194,7 @@ func TestDropBefore(t *testing.T) {
 	x, _ := build(t, fsys, "/", small, l)
 	unaware := fsys.CrashClone(memfs.All)
 	l.first = l.offsets[14]
-	check(t, x.DropBefore(l.first))
+	testkit.Must(t, x.DropBefore(l.first))
 	if n := len(contents(t, x.folder)); n != 3 {
 		t.Errorf("%d of 5 files are left", n)
 	}
@@ -234,7 +234,7 @@ func TestCrashPoints(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	check(t, life(t, New(fsys, "/", small), l))
+	testkit.Must(t, life(t, New(fsys, "/", small), l))
 	for seq := 1; seq <= fsys.Ops(); seq++ {
 		for _, failure := range []memfs.Action{memfs.FailBefore(nil), memfs.FailAfter(nil)} {
 			l, fsys := newLog(), memfs.New()
@@ -242,7 +242,7 @@ func TestCrashPoints(t *testing.T) {
 			x := New(fsys, "/", small)
 			what := fmt.Sprint(seq, life(t, x, l))
 			from, err := x.Resume(t.Context(), l.records())
-			check(t, errors.Join(err, feed(x, l, from)))
+			testkit.Must(t, errors.Join(err, feed(x, l, from)))
 			sameAsNew(t, what, x, l)
 			x, _ = build(t, fsys.CrashClone(memfs.OnlySynced), "/", small, l)
 			sameAsNew(t, what, x, l)
@@ -273,7 +273,7 @@ func TestAFullDiskIsWaitedOut(t *testing.T) {
 			t.Errorf("%d pages: the reserve is used up", pages)
 		}
 		fsys.SetQuota(0)
-		check(t, feed(x, l, int64(len(l.data))))
+		testkit.Must(t, feed(x, l, int64(len(l.data))))
 		sameAsNew(t, pages, x, l)
 		fsys.SetQuota(fsys.Used())
 		x, _ = build(t, fsys, "/", o, l) // a complete index opens on a full disk
@@ -289,7 +289,7 @@ func BenchmarkPut(b *testing.B) {
 	}
 	x, _ := build(b, vfs.OS(), b.TempDir(), Options{}, newLog())
 	for b.Loop() {
-		check(b, feed(x, l, 0))
+		testkit.Must(b, feed(x, l, 0))
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*len(l.offsets)), "ns/message")
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -15,9 +16,9 @@ func TestATruncationIsRepeatedUntilItIsSaved(t *testing.T) {
 	fsys := newFS(t)
 	s := open(t, fsys, Options{FileSize: 100})
 	_, err := s.Gather([]byte("T"), 0, 0, 1000, 100, 9)
-	check(t, err)
-	check(t, s.Commit(5000, 0)) // what lies between is in no queue, such as prepared messages
-	check(t, s.Flush())
+	testkit.Must(t, err)
+	testkit.Must(t, s.Commit(5000, 0)) // what lies between is in no queue, such as prepared messages
+	testkit.Must(t, s.Flush())
 	fsys.SetHook(func(op memfs.Op) memfs.Action {
 		if op.Kind.Mutates() && strings.Contains(op.Name, "tandem/queues") {
 			return memfs.FailBefore(vfs.ErrNoSpace)
@@ -28,11 +29,11 @@ func TestATruncationIsRepeatedUntilItIsSaved(t *testing.T) {
 		t.Fatalf("truncated on a full disk: %v", err)
 	}
 	fsys.SetHook(nil)
-	check(t, s.Truncate(2000))
+	testkit.Must(t, s.Truncate(2000))
 	after := open(t, fsys.CrashClone(memfs.OnlySynced), Options{FileSize: 100})
 	if from, err := after.Resume(0, 9000); err != nil || from != 2000 { // the log has grown again
 		t.Errorf("after a restart the log is read from %d, %v", from, err)
 	}
-	check(t, after.Close())
-	check(t, s.Close())
+	testkit.Must(t, after.Close())
+	testkit.Must(t, s.Close())
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -14,9 +15,9 @@ func gather(t *testing.T, s *Set, from, to int64) {
 	t.Helper()
 	for i := from; i < to; i++ {
 		_, err := s.Gather([]byte("T"), 0, i, 100*i, 100, 0)
-		check(t, err)
+		testkit.Must(t, err)
 	}
-	check(t, s.Commit(100*to, 0))
+	testkit.Must(t, s.Commit(100*to, 0))
 }
 
 // checkUnits checks that readers see n units.
@@ -57,16 +58,16 @@ func TestACommitWritesCompleteChunks(t *testing.T) {
 	if from, err := q.Resume(0, 1<<20); err != nil || from != 0 || q.Lookup("T", 0) != nil {
 		t.Errorf("without a summary: read from %d, %v", from, err)
 	}
-	check(t, q.Close())
-	check(t, s.Flush())
+	testkit.Must(t, q.Close())
+	testkit.Must(t, s.Flush())
 	clone = fsys.CrashClone(memfs.OnlySynced)
 	gather(t, s, 2*chunk+chunk/2, 3*chunk)
-	check(t, s.Truncate(100*(2*chunk+chunk/2+3)))
+	testkit.Must(t, s.Truncate(100*(2*chunk+chunk/2+3)))
 	checkUnits(t, s.Lookup("T", 0), 2*chunk+chunk/2+3)
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 	s = open(t, clone, Options{})
 	checkUnits(t, s.Lookup("T", 0), 2*chunk+chunk/2)
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 // TestAFlushOnAFullDiskKeepsUnits: what could not be written stays visible, and is written once there is space.
@@ -93,12 +94,12 @@ func TestAFlushOnAFullDiskKeepsUnits(t *testing.T) {
 	}
 	gather(t, s, 12, 14)
 	fsys.SetHook(nil)
-	check(t, s.Flush())
+	testkit.Must(t, s.Flush())
 	clone := fsys.CrashClone(memfs.OnlySynced)
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 	s = open(t, clone, Options{})
 	checkUnits(t, s.Lookup("T", 0), 14)
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 // TestTheMemoryForUnitsIsBounded: more queues than may wait in memory go to disk with the commit, or the commit fails.
@@ -107,33 +108,33 @@ func TestTheMemoryForUnitsIsBounded(t *testing.T) {
 	s := open(t, fsys, Options{FileSize: UnitSize})
 	for i := range maxHeld {
 		_, err := s.Gather([]byte(fmt.Sprint("T", i)), 0, 0, 0, 100, 0)
-		check(t, err)
+		testkit.Must(t, err)
 	}
-	check(t, s.Commit(100, 0))
+	testkit.Must(t, s.Commit(100, 0))
 	_, err := s.Gather([]byte("U"), 0, 0, 100, 100, 0)
-	check(t, err)
+	testkit.Must(t, err)
 	fsys.SetHook(failing(memfs.KindWrite))
 	if err := s.Commit(200, 0); !errors.Is(err, vfs.ErrNoSpace) || s.Lookup("U", 0).Max() != 0 || s.Dispatched() != 100 {
 		t.Errorf("one queue too many on a full disk: %v", err)
 	}
 	fsys.SetHook(nil)
 	_, err = s.Gather([]byte("U"), 0, 0, 100, 100, 0)
-	check(t, err)
-	check(t, s.Commit(200, 0))
+	testkit.Must(t, err)
+	testkit.Must(t, s.Commit(200, 0))
 	if len(s.buffered) != 0 {
 		t.Errorf("%d queues wait in memory", len(s.buffered))
 	}
 	if u := all(t, s.Lookup("T7", 0)); len(u) != 1 || u[0].Size != 100 {
 		t.Errorf("units %v", u)
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 func TestUnitsWithoutSpaceStayReadableWithinABound(t *testing.T) {
 	fsys := newFS(t)
 	s := open(t, fsys, Options{})
 	gather(t, s, 0, 1)
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 	s = open(t, fsys, Options{MaxUnwritten: 20 * chunkSize}) // The write of an old queue also reads its file.
 	fsys.SetHook(failing(memfs.KindWrite))
 	gather(t, s, 1, 1000)
@@ -146,9 +147,9 @@ func TestUnitsWithoutSpaceStayReadableWithinABound(t *testing.T) {
 	}
 	checkUnits(t, s.Lookup("T", 0), 1000)
 	fsys.SetHook(nil)
-	if check(t, s.Flush()); s.LacksSpace() {
+	if testkit.Must(t, s.Flush()); s.LacksSpace() {
 		t.Error("the lack of space outlasts a flush")
 	}
 	checkUnits(t, s.Lookup("T", 0), 1000)
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }

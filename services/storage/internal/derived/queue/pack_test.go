@@ -28,17 +28,17 @@ func startShelfRig(t *testing.T, fsys *memfs.FS, first, messages int64) *shelfRi
 	r := &shelfRig{t: t, fs: fsys, deleted: true}
 	r.Set = open(t, fsys, Options{FileSize: 100, Deleted: func(string) (bool, bool) { return r.deleted, true }})
 	from, err := r.Resume(100*first, 100*messages)
-	check(t, err)
+	testkit.Must(t, err)
 	r.reread = from < 100*messages
 	gather(t, r.Set, from/100, messages)
-	check(t, r.Settle(true))
+	testkit.Must(t, r.Settle(true))
 	return r
 }
 
 func (r *shelfRig) tick(times int) {
 	r.t.Helper()
 	for range times {
-		check(r.t, errors.Join(r.Flush(), r.Tidy()))
+		testkit.Must(r.t, errors.Join(r.Flush(), r.Tidy()))
 	}
 }
 
@@ -63,13 +63,13 @@ func TestADeletedTopicKeepsItsUnitsWithoutFiles(t *testing.T) {
 		r.tick(1)
 		r.expect("deleted", false, n)
 
-		check(t, r.Close())
+		testkit.Must(t, r.Close())
 		if r = startShelfRig(t, r.fs, 0, n); r.reread {
 			t.Error("a restart has read the log")
 		}
 		r.expect("restarted", false, n)
 
-		check(t, errors.Join(r.Close(), summary.Remove(r.fs, "/s")))
+		testkit.Must(t, errors.Join(r.Close(), summary.Remove(r.fs, "/s")))
 		r = startShelfRig(t, r.fs, 0, n)
 		r.tick(2)
 		r.expect("rebuilt", false, n)
@@ -78,7 +78,7 @@ func TestADeletedTopicKeepsItsUnitsWithoutFiles(t *testing.T) {
 		r.tick(1)
 		r.expect("written to", true, n+7)
 		r.tick(1)
-		check(t, r.Truncate(100*(n+1)))
+		testkit.Must(t, r.Truncate(100*(n+1)))
 		r.tick(1)
 		r.expect("truncated", true, n+1)
 
@@ -97,9 +97,9 @@ func TestAShelvedQueueFollowsRetention(t *testing.T) {
 	for _, first := range []int64{7, 12} {
 		r := startShelfRig(t, newFS(t), 0, 12)
 		r.tick(2)
-		check(t, r.DropBefore(func() int64 { return 100 * first }))
+		testkit.Must(t, r.DropBefore(func() int64 { return 100 * first }))
 		r.tick(1)
-		check(t, r.Close())
+		testkit.Must(t, r.Close())
 		r = startShelfRig(t, r.fs, first, 12)
 		if q := r.Lookup("T", 0); r.reread || r.has("consumequeue/T") || q.Min() != first || q.Max() != 12 {
 			t.Errorf("log from %d on: the queue has %d to %d; read again: %t", first, q.Min(), q.Max(), r.reread)
@@ -118,12 +118,13 @@ func TestTheShelfShrinksWithTheLog(t *testing.T) {
 	s := open(t, fsys, Options{Deleted: func(string) (bool, bool) { return true, true }})
 	r := &shelfRig{Set: s, t: t, fs: fsys}
 	gather(t, s, 0, n)
-	check(t, s.Settle(true))
+	testkit.Must(t, s.Settle(true))
 	r.tick(2)
-	check(t, s.DropBefore(func() int64 { return 100 * (n - 2) }))
+	testkit.Must(t, s.DropBefore(func() int64 { return 100 * (n - 2) }))
 	r.tick(1)
 	want := []Unit{{Offset: 100 * (n - 2), Size: 100}, {Offset: 100 * (n - 1), Size: 100}}
-	if size, got := len(read(t, fsys, "/s/"+queuefile.PackedFileName)), all(t, s.Lookup("T", 0)); size > 100 ||
+	size, got := len(testkit.ReadFile(t, fsys, "/s/"+queuefile.PackedFileName)), all(t, s.Lookup("T", 0))
+	if size > 100 ||
 		!slices.Equal(got, want) {
 		t.Errorf("%d bytes for %v", size, got)
 	}
@@ -140,9 +141,9 @@ func TestNoCrashAroundTheShelfLosesAUnit(t *testing.T) {
 		}
 		return memfs.Action{}
 	})
-	check(t, r.Tidy())
+	testkit.Must(t, r.Tidy())
 	r.deleted = false
-	check(t, r.Tidy())
+	testkit.Must(t, r.Tidy())
 	r.fs.SetHook(nil)
 	if len(crashes) < 30 {
 		t.Fatalf("only %d crashes", len(crashes))
@@ -166,7 +167,7 @@ func TestAFullDiskLeavesAQueueWhereItIs(t *testing.T) {
 			}
 			return memfs.Action{}
 		})
-		check(t, r.Tidy())
+		testkit.Must(t, r.Tidy())
 		if r.has("consumequeue/T") != deleted {
 			t.Errorf("deleted %t: the queue has moved", deleted)
 		}
@@ -186,6 +187,6 @@ func TestAPutWhileAQueueIsShelvedStays(t *testing.T) {
 	hang.Await()
 	gather(t, r.Set, 12, 13)
 	hang.End()
-	check(t, <-done)
+	testkit.Must(t, <-done)
 	r.expect("written to meanwhile", true, 13)
 }

@@ -24,40 +24,26 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/summary"
 )
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // newFS has the store's folder, which is not this package's to make.
 func newFS(t testing.TB) *memfs.FS {
 	t.Helper()
 	fsys := memfs.New()
-	check(t, durable.MkdirAll(fsys, "/s"))
+	testkit.Must(t, durable.MkdirAll(fsys, "/s"))
 	return fsys
 }
 
 func open(t testing.TB, fsys vfs.FS, o Options) *Set {
 	t.Helper()
 	s, err := Open(fsys, "/s", o)
-	check(t, err)
+	testkit.Must(t, err)
 	return s
-}
-
-func read(t testing.TB, fsys vfs.FS, name string) []byte {
-	t.Helper()
-	b, err := durable.ReadFile(fsys, name)
-	check(t, err)
-	return b
 }
 
 func all(t testing.TB, q *Queue) []Unit {
 	t.Helper()
 	u := make([]Unit, q.Max()-q.Min())
 	n, err := q.Read(q.Min(), u)
-	check(t, err)
+	testkit.Must(t, err)
 	return u[:n]
 }
 
@@ -65,10 +51,10 @@ func all(t testing.TB, q *Queue) []Unit {
 func formatHex(t *testing.T) (dump []byte, summary string) {
 	t.Helper()
 	text, err := os.ReadFile("FORMAT.md")
-	check(t, err)
+	testkit.Must(t, err)
 	for _, m := range regexp.MustCompile(`(?m)^[0-9a-f]{4}: (.*)$`).FindAllSubmatch(text, -1) {
 		b, err := hex.DecodeString(strings.ReplaceAll(string(m[1]), " ", ""))
-		check(t, err)
+		testkit.Must(t, err)
 		dump = append(dump, b...)
 	}
 	m := regexp.MustCompile("(?s)```\n(queues 1\n.*?)```").FindSubmatch(text)
@@ -87,24 +73,24 @@ func TestFormatExample(t *testing.T) {
 		code       int64
 	}{{4, 1024, 144, 2598919}, {5, 2048, 300, 1700000010123}} {
 		back, err := s.Gather([]byte("TopicTest"), 0, m.at, m.offset, m.size, m.code)
-		check(t, err)
+		testkit.Must(t, err)
 		if back != None {
 			t.Fatalf("back to %d", back)
 		}
 	}
-	check(t, s.Commit(2348, 1))
-	check(t, s.Close())
+	testkit.Must(t, s.Commit(2348, 1))
+	testkit.Must(t, s.Close())
 	dump, text := formatHex(t)
-	if got := read(t, fsys, "/s/consumequeue/TopicTest/0/00000000000000000060"); !slices.Equal(got, dump) {
+	if got := testkit.ReadFile(t, fsys, "/s/consumequeue/TopicTest/0/00000000000000000060"); !slices.Equal(got, dump) {
 		t.Errorf("file\n%x, want\n%x", got, dump)
 	}
 	got, _, err := durable.ReadChecked(fsys, "/s/tandem/queues")
-	check(t, err)
+	testkit.Must(t, err)
 	if string(got) != text {
 		t.Errorf("summary\n%s, want\n%s", got, text)
 	}
 	u, err := summary.Decode([]byte(text))
-	check(t, err)
+	testkit.Must(t, err)
 	if string(u.Encode()) != text {
 		t.Errorf("decodes to %+v", u)
 	}
@@ -127,10 +113,10 @@ func TestUnitsOfTheSpec(t *testing.T) {
 func TestFirstUnitInTheMiddleOfAFile(t *testing.T) {
 	fsys := newFS(t)
 	s := open(t, fsys, Options{})
-	check(t, s.Append([]byte("T"), 0, 300_003, Unit{Offset: 1024, Size: 144, TagsCode: 7}))
-	check(t, s.Flush())
+	testkit.Must(t, s.Append([]byte("T"), 0, 300_003, Unit{Offset: 1024, Size: 144, TagsCode: 7}))
+	testkit.Must(t, s.Flush())
 	name := "/s/consumequeue/T/0/00000000000006000000"
-	b := read(t, fsys, name)
+	b := testkit.ReadFile(t, fsys, name)
 	want := append(slices.Repeat(queuefile.AppendUnit(nil, queuefile.BlankUnit()), 3), queuefile.AppendUnit(nil, Unit{Offset: 1024, Size: 144, TagsCode: 7})...)
 	if len(b) != DefaultFileSize || !slices.Equal(b[:80], want) || b[80+11] != 0 {
 		t.Errorf("%d bytes: %x, want %x", len(b), b[:100], want)
@@ -139,12 +125,12 @@ func TestFirstUnitInTheMiddleOfAFile(t *testing.T) {
 	if q.Min() != 300_003 || q.Max() != 300_004 || s.maxPhysical() != 1168 {
 		t.Errorf("min %d, max %d, physical %d: blank units are no place in the log", q.Min(), q.Max(), s.maxPhysical())
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 	s = open(t, fsys, Options{})
 	if s.maxPhysical() != 0 { // Append alone says nothing about the log
 		t.Errorf("max physical %d without a summary", s.maxPhysical())
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 // TestH8H9: RocketMQ ignores the one and puts the other in the wrong place.
@@ -152,9 +138,9 @@ func TestH8H9_RepeatsAndGaps(t *testing.T) {
 	s := open(t, newFS(t), Options{FileSize: 100})
 	topic := []byte("T")
 	for i := range int64(10) {
-		check(t, s.Append(topic, 1, i, Unit{Offset: 100 * i, Size: 100, TagsCode: i}))
+		testkit.Must(t, s.Append(topic, 1, i, Unit{Offset: 100 * i, Size: 100, TagsCode: i}))
 	}
-	check(t, s.Append(topic, 1, 8, Unit{Offset: 5000, Size: 100, TagsCode: 99}))
+	testkit.Must(t, s.Append(topic, 1, 8, Unit{Offset: 5000, Size: 100, TagsCode: 99}))
 	err := s.Append(topic, 1, 12, Unit{Offset: 5000, Size: 100, TagsCode: 12})
 	if !errors.Is(err, ErrQueueGap) || !strings.Contains(err.Error(), "want=10") || !strings.Contains(err.Error(), "got=12") {
 		t.Errorf("gap: %v", err)
@@ -167,7 +153,7 @@ func TestH8H9_RepeatsAndGaps(t *testing.T) {
 	if q := s.Lookup("T", 1); q.Max() != 10 || q.Grown().Load() != 10 {
 		t.Errorf("max %d, grown %d", q.Max(), q.Grown().Load())
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 func TestAGapIsLookedForAndThenFilled(t *testing.T) {
@@ -176,7 +162,7 @@ func TestAGapIsLookedForAndThenFilled(t *testing.T) {
 	gather := func(at, offset int64) int64 {
 		t.Helper()
 		back, err := s.Gather(topic, 0, at, offset, 100, 1)
-		check(t, err)
+		testkit.Must(t, err)
 		return back
 	}
 	gather(0, 0)
@@ -191,7 +177,7 @@ func TestAGapIsLookedForAndThenFilled(t *testing.T) {
 	if back := gather(3, 1000); back != None {
 		t.Fatalf("back to %d again", back)
 	}
-	check(t, s.Commit(1100, 0))
+	testkit.Must(t, s.Commit(1100, 0))
 	got := all(t, s.Lookup("T", 0))
 	if len(got) != 4 || !got[2].Blank() || got[3].Offset != 1000 {
 		t.Errorf("queue %v", got)
@@ -202,7 +188,7 @@ func TestAGapIsLookedForAndThenFilled(t *testing.T) {
 	if _, err := s.Gather(topic, 0, 1<<40, 2000, 100, 1); !errors.Is(err, ErrNotQueued) {
 		t.Errorf("a queue offset from nowhere: %v", err)
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 func TestWhatNoQueueCanHold(t *testing.T) {
@@ -232,13 +218,13 @@ func TestWhatNoQueueCanHold(t *testing.T) {
 	if len(s.List()) != 0 {
 		t.Errorf("%d queues", len(s.List()))
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 func TestReadOutside(t *testing.T) {
 	s := open(t, newFS(t), Options{FileSize: 100})
 	for i := int64(7); i < 20; i++ {
-		check(t, s.Append([]byte("T"), 0, i, Unit{Offset: 100 * i, Size: 100, TagsCode: 0}))
+		testkit.Must(t, s.Append([]byte("T"), 0, i, Unit{Offset: 100 * i, Size: 100, TagsCode: 0}))
 	}
 	q := s.Lookup("T", 0)
 	var dst [50]Unit
@@ -248,7 +234,7 @@ func TestReadOutside(t *testing.T) {
 			t.Errorf("read at %d: %d, %v", at, n, err)
 		}
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 	if _, err := q.Read(7, dst[:]); !errors.Is(err, ErrClosed) {
 		t.Errorf("read after close: %v", err)
 	}
@@ -258,7 +244,7 @@ func TestReadOutside(t *testing.T) {
 	if err := q.Grown().Err(); !errors.Is(err, ErrClosed) {
 		t.Errorf("grown after close: %v", err)
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 func TestManyQueuesCostNeitherDiskNorDescriptors(t *testing.T) {
@@ -268,10 +254,10 @@ func TestManyQueuesCostNeitherDiskNorDescriptors(t *testing.T) {
 	for round := range int64(2) {
 		for i := range queues {
 			_, err := s.Gather([]byte(fmt.Sprint("Topic", i/8)), int32(i%8), round, round*1000, 100, 0)
-			check(t, err)
+			testkit.Must(t, err)
 		}
-		check(t, s.Commit(1000*(round+1), 0))
-		check(t, s.spill())
+		testkit.Must(t, s.Commit(1000*(round+1), 0))
+		testkit.Must(t, s.spill())
 		if n := s.pool.Count(); n > limit {
 			t.Fatalf("%d files open", n)
 		}
@@ -282,14 +268,14 @@ func TestManyQueuesCostNeitherDiskNorDescriptors(t *testing.T) {
 		}
 	}
 	f, err := fsys.Stat("/s/consumequeue/Topic0/0/00000000000000000000")
-	check(t, err)
+	testkit.Must(t, err)
 	if f.Size != DefaultFileSize {
 		t.Errorf("file of %d bytes", f.Size)
 	}
 	if used := fsys.Used(); used > queues*16<<10 {
 		t.Errorf("%d queues take %d bytes of the disk", queues, used)
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 	if n := s.pool.Count(); n != 0 {
 		t.Errorf("%d files open after close", n)
 	}
@@ -331,17 +317,17 @@ func TestReadersWhileQueuesAreWrittenAndTruncated(t *testing.T) {
 		for range 30 {
 			for id := range int32(3) {
 				_, err := s.Gather([]byte("T"), id, at, 100*at, 100, 0)
-				check(t, err)
+				testkit.Must(t, err)
 			}
 			at++
 		}
-		check(t, s.Commit(100*at, 0))
+		testkit.Must(t, s.Commit(100*at, 0))
 		at -= 20
-		check(t, s.Truncate(100*at))
+		testkit.Must(t, s.Truncate(100*at))
 	}
 	cancel()
 	wg.Wait()
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 func TestTruncateAtEveryUnit(t *testing.T) {
@@ -351,17 +337,17 @@ func TestTruncateAtEveryUnit(t *testing.T) {
 		s := open(t, fsys, Options{FileSize: 100})
 		for i := range int64(n) {
 			_, err := s.Gather([]byte("T"), 0, i, 1000+100*i, 100, 9)
-			check(t, err)
+			testkit.Must(t, err)
 		}
-		check(t, s.Commit(1000+100*n, 0))
-		check(t, s.Flush())
+		testkit.Must(t, s.Commit(1000+100*n, 0))
+		testkit.Must(t, s.Flush())
 		grown := s.Lookup("T", 0).Grown()
-		check(t, s.Truncate(1000+100*keep))
+		testkit.Must(t, s.Truncate(1000+100*keep))
 		if keep < n && !errors.Is(grown.Err(), watermark.ErrTruncated) {
 			t.Errorf("truncated at %d: grown is %v", keep, grown.Err())
 		}
 		clone := fsys.CrashClone(memfs.OnlySynced)
-		check(t, s.Close())
+		testkit.Must(t, s.Close())
 		for _, fsys := range []*memfs.FS{fsys, clone} {
 			s := open(t, fsys, Options{FileSize: 100})
 			if q := s.Lookup("T", 0); keep > 0 && (q == nil || q.Max() != keep || len(all(t, q)) != int(keep)) || keep == 0 && q != nil {
@@ -379,7 +365,7 @@ func TestTruncateAtEveryUnit(t *testing.T) {
 				if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
 					t.Fatal(err)
 				}
-				check(t, f.Close())
+				testkit.Must(t, f.Close())
 				for at := range int64(5) {
 					if live := start/UnitSize+at < keep; live != (queuefile.DecodeUnit(b[at*UnitSize:]) != Unit{}) {
 						t.Errorf("truncated at %d: unit %d is %v", keep, start/UnitSize+at, queuefile.DecodeUnit(b[at*UnitSize:]))
@@ -389,7 +375,7 @@ func TestTruncateAtEveryUnit(t *testing.T) {
 			if want := int(keep+4) / 5; len(files) != want {
 				t.Errorf("truncated at %d: files %v", keep, files)
 			}
-			check(t, s.Close())
+			testkit.Must(t, s.Close())
 		}
 	}
 }
@@ -400,19 +386,19 @@ func TestMinFollowsTheLog(t *testing.T) {
 	s := open(t, fsys, Options{FileSize: 100})
 	for i := range int64(12) {
 		_, err := s.Gather([]byte("T"), 0, i, 100*i, 100, 0)
-		check(t, err)
+		testkit.Must(t, err)
 	}
-	check(t, s.Commit(1200, 0))
+	testkit.Must(t, s.Commit(1200, 0))
 	for _, c := range []struct{ first, min int64 }{{0, 0}, {1, 1}, {100, 1}, {550, 6}, {1100, 11}, {1200, 12}, {9999, 12}} {
-		check(t, s.CorrectMin(c.first))
+		testkit.Must(t, s.CorrectMin(c.first))
 		if q := s.Lookup("T", 0); q.Min() != c.min || q.Max() != 12 {
 			t.Errorf("log from %d: min %d, want %d; max %d", c.first, q.Min(), c.min, q.Max())
 		}
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 	s = open(t, fsys, Options{FileSize: 100})
 	from, err := s.Resume(9999, 20000)
-	check(t, err)
+	testkit.Must(t, err)
 	if from != 9999 {
 		t.Errorf("resume at %d", from)
 	}
@@ -420,19 +406,19 @@ func TestMinFollowsTheLog(t *testing.T) {
 		t.Errorf("after a restart: %d to %d", q.Min(), q.Max())
 	}
 	back, err := s.Gather([]byte("T"), 0, 12, 10000, 100, 0)
-	check(t, err)
+	testkit.Must(t, err)
 	if back != None {
 		t.Errorf("back to %d", back)
 	}
-	check(t, s.Commit(10100, 0))
-	check(t, s.Close())
+	testkit.Must(t, s.Commit(10100, 0))
+	testkit.Must(t, s.Close())
 }
 
 func TestAFullDiskTakesBackWhatWasGathered(t *testing.T) {
 	const n = chunkSize/UnitSize + 7
 	fsys := newFS(t)
 	s := open(t, fsys, Options{FileSize: 100})
-	check(t, s.Append([]byte("T"), 0, 0, Unit{Offset: 0, Size: 100, TagsCode: 0}))
+	testkit.Must(t, s.Append([]byte("T"), 0, 0, Unit{Offset: 0, Size: 100, TagsCode: 0}))
 	for _, kind := range []memfs.Kind{memfs.KindWrite, memfs.KindTruncate, memfs.KindCreate, memfs.KindMkdir} {
 		fsys.SetHook(failing(kind))
 		at := s.Lookup("T", 0).Max()
@@ -448,16 +434,16 @@ func TestAFullDiskTakesBackWhatWasGathered(t *testing.T) {
 		fsys.SetHook(nil)
 		for i := at; i < at+n; i++ {
 			_, err := s.Gather([]byte("T"), 0, i, 100*i, 100, 0)
-			check(t, err)
+			testkit.Must(t, err)
 		}
-		check(t, s.Commit(100*(at+n), 0))
+		testkit.Must(t, s.Commit(100*(at+n), 0))
 	}
 	for i, u := range all(t, s.Lookup("T", 0)) {
 		if u != (Unit{Offset: 100 * int64(i), Size: 100, TagsCode: 0}) {
 			t.Errorf("unit %d is %v", i, u)
 		}
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 // failing fails one kind of operation for want of space.
@@ -475,8 +461,8 @@ func TestAFailedSyncIsFatal(t *testing.T) {
 		fsys := newFS(t)
 		s := open(t, fsys, Options{FileSize: 100})
 		_, err := s.Gather([]byte("T"), 0, 0, 0, 100, 0)
-		check(t, err)
-		check(t, s.Commit(100, 0))
+		testkit.Must(t, err)
+		testkit.Must(t, s.Commit(100, 0))
 		failed := false
 		fsys.SetHook(func(op memfs.Op) memfs.Action {
 			if op.Kind == kind && !failed {
@@ -505,11 +491,11 @@ func TestAFailedSyncIsFatal(t *testing.T) {
 func TestFileSizes(t *testing.T) {
 	write := func(fsys *memfs.FS, name string, size int64) {
 		t.Helper()
-		check(t, fsys.MkdirAll(filepath.Dir(name), 0o755))
+		testkit.Must(t, fsys.MkdirAll(filepath.Dir(name), 0o755))
 		f, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
-		check(t, err)
-		check(t, f.Truncate(size))
-		check(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Truncate(size))
+		testkit.Must(t, f.Close())
 	}
 	const zero = "/s/consumequeue/T/0/00000000000000000000"
 	for name, c := range map[string]struct {
@@ -544,7 +530,7 @@ func TestFileSizes(t *testing.T) {
 			t.Errorf("%s: %v, want size %d", name, err, c.want)
 			continue
 		}
-		check(t, s.Close())
+		testkit.Must(t, s.Close())
 		for f := range c.files {
 			if _, err := fsys.Stat(f); err != nil {
 				t.Errorf("%s: %v", name, err)
@@ -559,10 +545,10 @@ func TestRunFlushesAtIntervals(t *testing.T) {
 		s := open(t, fsys, Options{FileSize: 100})
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
-		wg.Go(func() { check(t, s.Run(ctx)) })
+		wg.Go(func() { testkit.Must(t, s.Run(ctx)) })
 		_, err := s.Gather([]byte("T"), 0, 0, 0, 100, 0)
-		check(t, err)
-		check(t, s.Commit(100, 0))
+		testkit.Must(t, err)
+		testkit.Must(t, s.Commit(100, 0))
 		synctest.Wait()
 		if _, err := fsys.Stat("/s/tandem/queues"); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("written before its time: %v", err)
@@ -572,19 +558,19 @@ func TestRunFlushesAtIntervals(t *testing.T) {
 		stop()
 		synctest.Wait()
 		ops := fsys.Ops()
-		check(t, s.Flush())
+		testkit.Must(t, s.Flush())
 		if fsys.Ops() != ops {
 			t.Error("written though nothing has changed")
 		}
 		clone := fsys.CrashClone(memfs.OnlySynced)
 		cancel()
 		wg.Wait()
-		check(t, s.Close())
+		testkit.Must(t, s.Close())
 		s = open(t, clone, Options{})
 		if q := s.Lookup("T", 0); q == nil || q.Max() != 1 || s.Dispatched() != 100 {
 			t.Errorf("after a power loss: %v", q)
 		}
-		check(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -617,7 +603,7 @@ func TestNothingIsAllocatedPerUnit(t *testing.T) {
 	if n := testing.AllocsPerRun(400, step); n > 0.5 { // the test's file system has a new page now and then
 		t.Errorf("%v allocations for 40 units", n)
 	}
-	check(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 // maxPhysical returns the log offset after the last message of all queues, 0 when none is known.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
@@ -24,7 +25,7 @@ func TestATruncationOfAShelvedQueueOutlastsAFullDisk(t *testing.T) {
 		t.Fatalf("on the full disk: %v", err)
 	}
 	r.fs.SetHook(nil)
-	check(t, r.Truncate(700))
+	testkit.Must(t, r.Truncate(700))
 	r.tick(1)
 	r.expect("with space", true, 7)
 }
@@ -38,8 +39,8 @@ func TestAFailedMoveToTheShelfKeepsNoSpace(t *testing.T) {
 		}
 		return memfs.Proceed
 	})
-	check(t, r.Tidy())
-	if left := read(t, r.fs, "/s/"+queuefile.PackedFileName); len(left) > 0 {
+	testkit.Must(t, r.Tidy())
+	if left := testkit.ReadFile(t, r.fs, "/s/"+queuefile.PackedFileName); len(left) > 0 {
 		t.Errorf("the shelf has %d bytes", len(left))
 	}
 }
@@ -48,16 +49,16 @@ func TestAFailedMoveToTheShelfKeepsNoSpace(t *testing.T) {
 func TestAnEmptyQueueOfADeletedTopicKeepsItsOffsetWithoutTheSummary(t *testing.T) {
 	for _, retention := range []bool{false, true} {
 		r := startShelfRig(t, newFS(t), 0, 12)
-		check(t, r.Close())
+		testkit.Must(t, r.Close())
 		r = startShelfRig(t, r.fs, 12, 12)
 		if retention {
-			check(t, r.DropBefore(func() int64 { return 1200 }))
+			testkit.Must(t, r.DropBefore(func() int64 { return 1200 }))
 		}
 		r.tick(2)
 		if r.has("consumequeue/T") == retention {
 			t.Errorf("retention %t: the topic has a folder: %t", retention, retention)
 		}
-		check(t, errors.Join(r.Close(), summary.Remove(r.fs, "/s")))
+		testkit.Must(t, errors.Join(r.Close(), summary.Remove(r.fs, "/s")))
 		if q := startShelfRig(t, r.fs, 12, 12).Lookup("T", 0); q == nil || q.Max() != 12 {
 			t.Errorf("retention %t: the queue does not go on at 12", retention)
 		}

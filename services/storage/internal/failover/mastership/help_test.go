@@ -2,10 +2,10 @@ package mastership_test
 
 import (
 	"errors"
-	"os"
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/failover/epoch"
 )
@@ -39,16 +39,7 @@ func breakDisk(n *node) {
 // damage spoils the lineage; its backup stays.
 func damage(t *testing.T, fs *memfs.FS) {
 	t.Helper()
-	f, err := fs.OpenFile(lineageName, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := f.WriteAt([]byte("x"), 30); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.PatchFile(t, fs, lineageName, 30, []byte("x"))
 }
 
 func writeLineage(fs *memfs.FS, l epoch.Lineage) error {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog/checkpoint"
@@ -14,13 +15,6 @@ import (
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/check"
 	"github.com/tandemlog/tandem/services/storage/internal/integrity/offline"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // findingsAbout returns the findings about a file, or of bad records.
 func findingsAbout(found []check.Finding, file string) (about []check.Finding) {
@@ -40,16 +34,16 @@ func TestWhatACrashLeaves(t *testing.T) {
 	}{
 		{"a hole where nothing was durable yet", "", func(t *testing.T, fsys *memfs.FS, _ int64) {
 			f, err := fsys.OpenFile("/s/commitlog/00000000000000016384", os.O_RDWR, 0)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = f.WriteAt(make([]byte, 1000), 2000)
-			must(t, err)
-			must(t, f.Close())
+			testkit.Must(t, err)
+			testkit.Must(t, f.Close())
 		}},
 		{"slaves had more than the disk", "checkpoint", func(t *testing.T, fsys *memfs.FS, end int64) {
 			c, err := checkpoint.Load(fsys, "/s/checkpoint")
-			must(t, err)
+			testkit.Must(t, err)
 			c.Set(checkpoint.Confirm, end+5000)
-			must(t, c.Write())
+			testkit.Must(t, c.Write())
 		}},
 	} {
 		for _, clean := range []bool{false, true} {
@@ -57,7 +51,7 @@ func TestWhatACrashLeaves(t *testing.T) {
 			end := l.End()
 			left := fsys.CrashClone(memfs.All)
 			if clean {
-				must(t, l.Close(true))
+				testkit.Must(t, l.Close(true))
 				left = fsys
 			}
 			tc.spoil(t, left, end)
@@ -76,17 +70,17 @@ func TestAHoleIsWhatTheNextStartMakesOfIt(t *testing.T) {
 		end := l.End()
 		left := fsys.CrashClone(memfs.All)
 		f, err := left.OpenFile("/s/commitlog/00000000000000016384", os.O_RDWR, 0)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = f.WriteAt(make([]byte, 1000), 2000)
-		must(t, errors.Join(err, f.Close()))
+		testkit.Must(t, errors.Join(err, f.Close()))
 		var found []check.Finding
 		r, err := offline.Check(t.Context(), left, "/s", offline.Options{
 			Run: run, Now: time.Now(), Emit: func(f check.Finding) error { found = append(found, f); return nil },
 		})
-		must(t, err)
+		testkit.Must(t, err)
 		l, rec, err := commitlog.Open(left, "/s", commitlog.Options{BootID: run})
-		must(t, err)
-		must(t, l.Close(false))
+		testkit.Must(t, err)
+		testkit.Must(t, l.Close(false))
 		about := findingsAbout(found, "")
 		if kept := rec.End == end; kept != (run == "boot") || len(about) != 1 ||
 			about[0].Harmless == kept || r.Damages > 0 != kept {
@@ -103,14 +97,14 @@ func TestATruncationThatTheLineageDoesNotKnow(t *testing.T) {
 		lin := epoch.NewLineage(epoch.Boot{Role: epoch.RoleSlave, End: end})
 		lin.DurableEnd = end
 		data, err := lin.MarshalText()
-		must(t, err)
-		must(t, durable.MkdirAll(fsys, "/s/tandem"))
-		must(t, durable.WriteChecked(fsys, "/s/tandem/lineage", data))
+		testkit.Must(t, err)
+		testkit.Must(t, durable.MkdirAll(fsys, "/s/tandem"))
+		testkit.Must(t, durable.WriteChecked(fsys, "/s/tandem/lineage", data))
 		if keep {
 			_, err := l.Rollback(8<<10, 7, 1<<30)
-			must(t, err)
+			testkit.Must(t, err)
 		}
-		must(t, l.Truncate(8<<10))
+		testkit.Must(t, l.Truncate(8<<10))
 		r, found := inspect(t, fsys.CrashClone(memfs.All), "/s")
 		if about := findingsAbout(found, "tandem/lineage"); len(about) != 1 ||
 			about[0].Harmless != keep || r.Damages > 0 == keep {
@@ -122,18 +116,18 @@ func TestATruncationThatTheLineageDoesNotKnow(t *testing.T) {
 // A crash may leave queue files that are still empty, and no others.
 func TestEmptyQueueFiles(t *testing.T) {
 	fsys, l := slave(t, all)
-	must(t, durable.MkdirAll(fsys, "/s/consumequeue/Topic/0"))
+	testkit.Must(t, durable.MkdirAll(fsys, "/s/consumequeue/Topic/0"))
 	f, err := fsys.OpenFile("/s/consumequeue/Topic/0/00000000000000000000", os.O_RDWR|os.O_CREATE, 0o644)
-	must(t, err)
-	must(t, f.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, f.Close())
 	left := fsys.CrashClone(memfs.All)
 	if r, found := inspect(t, left, "/s"); r.Damages > 0 || r.Queues != 1 {
 		t.Errorf("%+v: %+v", r, found)
 	}
-	must(t, l.Close(false))
+	testkit.Must(t, l.Close(false))
 	l, _, err = commitlog.Open(left, "/s", commitlog.Options{})
-	must(t, err)
-	must(t, l.Close(true))
+	testkit.Must(t, err)
+	testkit.Must(t, l.Close(true))
 	if r, found := inspect(t, left, "/s"); r.Damages > 0 || r.Undispatched != 80 || len(found) != 2 { // the next start builds the queues
 		t.Errorf("after a clean stop: %+v: %+v", r, found)
 	}

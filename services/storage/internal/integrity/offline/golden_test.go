@@ -1,7 +1,6 @@
 package offline_test
 
 import (
-	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
@@ -43,7 +42,7 @@ func TestRocketMQsFoldersAreClean(t *testing.T) {
 				continue
 			}
 			t.Run(name+"/"+store, func(t *testing.T) {
-				before := tree(t, root)
+				before := testkit.Tree(t, root)
 				r, found := inspect(t, vfs.OS(), root)
 				t.Logf("%+v", r)
 				for _, f := range found {
@@ -56,7 +55,7 @@ func TestRocketMQsFoldersAreClean(t *testing.T) {
 				if r.Records == 0 || r.Queues == 0 || r.Clean && r.Units == 0 {
 					t.Error("nothing was checked")
 				}
-				if after := tree(t, root); len(after) != len(before) {
+				if after := testkit.Tree(t, root); len(after) != len(before) {
 					t.Errorf("%d files, were %d", len(after), len(before))
 				} else {
 					for name, b := range before {
@@ -68,28 +67,6 @@ func TestRocketMQsFoldersAreClean(t *testing.T) {
 			})
 		}
 	}
-}
-
-// tree returns all files with their contents and times.
-func tree(t *testing.T, root string) map[string]string {
-	t.Helper()
-	out := map[string]string{}
-	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		info, err := d.Info()
-		if err != nil || d.IsDir() {
-			return err
-		}
-		b, err := os.ReadFile(path)
-		out[path] = info.ModTime().String() + string(b)
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
 }
 
 // A queue that the log does not explain is left alone by the next start: that is no damage.

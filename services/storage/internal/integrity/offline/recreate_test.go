@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
 	"github.com/tandemlog/tandem/services/storage/internal/derived"
@@ -30,9 +31,9 @@ func newRemade(t *testing.T) *remade {
 	s.queues, err = queue.Open(s.fsys, "/s", queue.Options{
 		FileSize: 40 * queue.UnitSize, Deleted: func(string) (bool, bool) { return true, true },
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	s.d, err = derived.New(derived.Options{}, s.log, s.queues)
-	must(t, err)
+	testkit.Must(t, err)
 	s.put(100)
 	s.dispatch()
 	return s
@@ -44,22 +45,22 @@ func (s *remade) put(count int) {
 	for range count {
 		rec := record.Append(nil, &record.Draft{Topic: "T", BornHost: host, StoreHost: host, Body: []byte("b")}, true)
 		_, err := s.log.Append(&commitlog.Batch{Records: [][]byte{rec}, Cursor: cursor})
-		must(s.t, err)
+		testkit.Must(s.t, err)
 	}
 }
 
 func (s *remade) dispatch() {
-	must(s.t, s.d.CatchUp(s.t.Context(), s.log.End()))
-	must(s.t, s.queues.Flush())
+	testkit.Must(s.t, s.d.CatchUp(s.t.Context(), s.log.End()))
+	testkit.Must(s.t, s.queues.Flush())
 }
 
 func (s *remade) scrub(from, to int64) (found []check.Finding) {
 	scrubber, err := check.NewScrubber(s.log, s.queues, s.queues.Dispatched, record.DelayLevels{}, nil)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	_, err = scrubber.Run(s.t.Context(), check.ScrubOptions{
 		From: from, To: to, Emit: func(f check.Finding) error { found = append(found, f); return nil },
 	})
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	return found
 }
 
@@ -87,8 +88,8 @@ func TestAStoreWithARecreatedTopicIsSound(t *testing.T) {
 				t.Errorf("%d new messages, scrub of %v: %+v", count, span, found)
 			}
 		}
-		must(t, s.queues.Close())
-		must(t, s.log.Close(true))
+		testkit.Must(t, s.queues.Close())
+		testkit.Must(t, s.log.Close(true))
 		sound := func(whose string) {
 			r, found := inspect(t, s.fsys, "/s")
 			if r.Damages > 0 || r.Units != int64(count) || r.Undispatched > 0 || len(found) > 1 {
@@ -96,12 +97,12 @@ func TestAStoreWithARecreatedTopicIsSound(t *testing.T) {
 			}
 		}
 		sound("Tandem")
-		must(t, s.fsys.Remove("/s/tandem/recreated"))
+		testkit.Must(t, s.fsys.Remove("/s/tandem/recreated"))
 		old, err := durable.ReadFile(before, "/s/tandem/queues")
-		must(t, err)
-		must(t, durable.WriteFile(s.fsys, "/s/tandem/queues", old))
+		testkit.Must(t, err)
+		testkit.Must(t, durable.WriteFile(s.fsys, "/s/tandem/queues", old))
 		sound("a broker that got it from Tandem")
-		must(t, s.fsys.RemoveAll("/s/tandem"))
+		testkit.Must(t, s.fsys.RemoveAll("/s/tandem"))
 		sound("a broker")
 	}
 }
@@ -113,10 +114,10 @@ func TestLostUnitsOfARecreatedTopic(t *testing.T) {
 	s.put(3)
 	s.dispatch()
 	f, err := s.fsys.OpenFile("/s/consumequeue/T/0/00000000000000000000", os.O_RDWR, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = f.WriteAt(make([]byte, 2*queue.UnitSize), 0)
-	must(t, err)
-	must(t, f.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, f.Close())
 	if found := s.scrub(0, 0); len(found) != 2 || found[0].Offset != begin || found[0].Kind != check.UnitMissing {
 		t.Errorf("scrub: %+v", found)
 	}

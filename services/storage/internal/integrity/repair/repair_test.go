@@ -16,6 +16,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/epochs"
 	"github.com/tandemlog/tandem/services/storage/internal/commitlog"
@@ -53,41 +54,34 @@ func newStore(t *testing.T) (*store, []int64) {
 			Topic: "Topic", QueueID: int32(i % 2), BornHost: host, StoreHost: host, Body: bytes.Repeat([]byte{byte(i)}, 100+i*17%300),
 		}, true)
 		a, err := s.log.Append(&commitlog.Batch{Records: [][]byte{rec}, Cursor: cursors[i%2]})
-		must(t, err)
+		testkit.Must(t, err)
 		ends = append(ends, a.Next)
 	}
 	s.catchUp()
 	return s, ends
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func (s *store) open() {
 	var r *commitlog.Recovery
 	var err error
 	s.log, r, err = commitlog.Open(s.fs, "/s", commitlog.Options{FileSize: fileSize, BootID: "boot"})
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	s.queues, err = queue.Open(s.fs, "/s", queue.Options{FileSize: 2000, Clean: r.Clean, Checkpoint: s.log.Checkpoint()})
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	s.dispatch, err = derived.New(derived.Options{}, s.log, s.queues)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 }
 
 func (s *store) catchUp() {
 	s.t.Helper()
 	s.log.SetReadable(s.log.End())
-	must(s.t, s.dispatch.CatchUp(s.t.Context(), s.log.End()))
+	testkit.Must(s.t, s.dispatch.CatchUp(s.t.Context(), s.log.End()))
 }
 
 func (s *store) close() {
 	s.t.Helper()
-	must(s.t, s.queues.Close())
-	must(s.t, s.log.Close(true))
+	testkit.Must(s.t, s.queues.Close())
+	testkit.Must(s.t, s.log.Close(true))
 }
 
 // rotten returns a copy of s with a flipped bit at each offset.
@@ -97,13 +91,13 @@ func (s *store) rotten(offsets ...int64) *store {
 	c := &store{t: s.t, fs: s.fs.CrashClone(memfs.All), epochs: s.epochs}
 	for _, at := range offsets {
 		f, err := c.fs.OpenFile(filepath.Join("/s/commitlog", mappedfile.Name(at-at%fileSize)), os.O_RDWR, 0)
-		must(s.t, err)
+		testkit.Must(s.t, err)
 		var b [1]byte
 		_, err = f.ReadAt(b[:], at%fileSize)
-		must(s.t, err)
+		testkit.Must(s.t, err)
 		b[0] ^= 1
 		_, err = f.WriteAt(b[:], at%fileSize)
-		must(s.t, errors.Join(err, f.Sync(), f.Close()))
+		testkit.Must(s.t, errors.Join(err, f.Sync(), f.Close()))
 	}
 	for _, one := range []*store{s, c} {
 		one.open()
@@ -117,7 +111,7 @@ func (s *store) bytes(from, to int64) []byte {
 	var out []byte
 	for from < to {
 		b, release, err := s.log.View(from, int(to-from))
-		must(s.t, err)
+		testkit.Must(s.t, err)
 		out = append(out, b...)
 		release()
 		from += int64(len(b))
@@ -163,16 +157,16 @@ func (s *source) Range(_ context.Context, _ string, from, to int64) ([]byte, err
 func (s *store) repairs(src *source, r repair.Request) (repair.Summary, []repair.RangeResult, error) {
 	s.t.Helper()
 	scrubs, err := check.NewScrubber(s.log, s.queues, func() int64 { return s.dispatch.Dispatched().Load() }, record.DelayLevels{}, nil)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	registry, err := check.NewDamageList(nil)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	k, err := repair.New(repair.Options{
 		Self: epoch.PromiseRequest{Cluster: "here", BrokerName: "b", NodeID: 5}, Log: slog.New(slog.NewTextHandler(&s.said, nil)),
 		Epochs: func() epochs.History { return s.epochs }, MaxSavedBytes: 1 << 20, Scrubs: scrubs,
 		Queues: s, Sources: src, Damage: registry,
 		OnReplaced: func(_, _ int64) { s.replaced++ },
 	}, s.log)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	var all []repair.RangeResult
 	r.OnFinding = func(check.Finding) error { return nil }
 	r.OnRange = func(x repair.RangeResult) error { all = append(all, x); return nil }
@@ -250,12 +244,12 @@ func TestRepairRefuses(t *testing.T) {
 		sick = well.rotten(at + 120)
 		sick.epochs = nil
 		src = &source{store: &store{t: t, log: other.log}}
-		must(t, other.log.Truncate(ends[30]))
+		testkit.Must(t, other.log.Truncate(ends[30]))
 		host := netip.MustParseAddrPort("10.0.0.2:10911")
 		for range 300 {
 			rec := record.Append(nil, &record.Draft{Topic: "T", BornHost: host, StoreHost: host, Body: make([]byte, 150)}, true)
 			_, err := other.log.Append(&commitlog.Batch{Records: [][]byte{rec}})
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		if sum, all, err := sick.repairs(src, repair.Request{}); err != nil || sum.Unrepaired != 1 || errdefs.ReasonOf(all[0].Err) != "HISTORY_DIFFERS" {
 			t.Errorf("of others: %+v, %+v, %v", sum, all, err)
@@ -269,7 +263,7 @@ func TestRepairBesideAnUnseenDifference(t *testing.T) {
 	well, ends := newStore(t)
 	sick := well.rotten(ends[20] + 120)
 	_, err := sick.log.Overwrite(ends[23], other(ends[23], int(ends[24]-ends[23])), 1<<20)
-	must(t, err)
+	testkit.Must(t, err)
 	sum, all, err := sick.repairs(&source{store: well}, repair.Request{})
 	if err != nil || sum.Repaired != 0 || len(all) == 0 || errdefs.ReasonOf(all[0].Err) != "HISTORY_DIFFERS" {
 		t.Fatalf("%+v, %+v, %v", sum, all, err)
@@ -328,7 +322,7 @@ func TestRepairOfARange(t *testing.T) {
 	well, ends := newStore(t)
 	sick := well.rotten()
 	_, err := sick.log.Overwrite(ends[19], other(ends[19], int(ends[20]-ends[19])), 1<<20)
-	must(t, err)
+	testkit.Must(t, err)
 	if sum, _, err := sick.repairs(&source{store: well}, repair.Request{DryRun: true, From: ends[19] + 5, To: ends[20] - 5}); err != nil || sum.Changed == 0 {
 		t.Errorf("dry run: %+v, %v", sum, err)
 	}
@@ -358,7 +352,7 @@ func TestRepairOfUnits(t *testing.T) {
 	one := func(id int32, at int64) queue.Unit {
 		var u [1]queue.Unit
 		_, err := sick.queues.Lookup("Topic", id).Read(at, u[:])
-		must(t, err)
+		testkit.Must(t, err)
 		return u[0]
 	}
 	never := func(queue.Unit) bool { return false }

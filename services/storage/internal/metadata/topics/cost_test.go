@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics/chunk"
 )
 
@@ -38,7 +39,7 @@ func TestManyTopics(t *testing.T) {
 		}
 		r.fake.Set(ts...)
 		r.up()
-		pass(10 * time.Second)
+		testkit.Elapse(10 * time.Second)
 		if st := r.State(); !st.Current || st.Topics != many {
 			t.Fatalf("%+v", st)
 		}

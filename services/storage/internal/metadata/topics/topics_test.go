@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/metadata/topics"
 )
 
@@ -62,7 +63,7 @@ func TestTheQueuesOfAnOldRouteHoldUntilTheGraceEnds(t *testing.T) {
 				t.Errorf("queue %d gives %d, %v", asked, got, ok)
 			}
 		}
-		pass(time.Minute)
+		testkit.Elapse(time.Minute)
 		if _, ok := v.GraceQueue("T", 5); ok {
 			t.Error("the old route holds after the end")
 		}

@@ -114,11 +114,6 @@ func (r *rig) down() {
 	synctest.Wait()
 }
 
-func pass(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
-}
-
 // set changes topics; the view has them when it returns, without any time.
 func (r *rig) set(ts ...chunk.Topic) {
 	r.fake.Set(ts...)
@@ -202,7 +197,7 @@ func TestFollowsEveryChange(t *testing.T) {
 				if rng.IntN(2) == 0 {
 					r.fake.Forget()
 				}
-				pass(2 * time.Second)
+				testkit.Elapse(2 * time.Second)
 			default:
 				n := 1 + rng.IntN(20)
 				r.fake.Set(topic(name, 1, int32(n), 6))
@@ -241,20 +236,20 @@ func TestShrinks(t *testing.T) {
 			t.Errorf("what a deleted topic has is read: %v", err)
 		}
 		r.fake.Lose()
-		pass(5 * time.Second)
+		testkit.Elapse(5 * time.Second)
 		if st := r.State(); st.Current || st.Reason != "EMPTY_TABLE" || st.Remedy == "" || st.Topics != 1 {
 			t.Errorf("after an empty table: %+v", st)
 		}
 		r.wantQueues("B", 8)
 		r.fake.Set(topic("C", 3, 3, 6))
-		pass(5 * time.Second)
+		testkit.Elapse(5 * time.Second)
 		r.wantQueues("C", 3)
 		if st := r.State(); !st.Current || st.Topics != 1 {
 			t.Errorf("%+v", st)
 		}
 		r.fake.EndStreams()
 		r.fake.Delete("C") // meanwhile
-		pass(5 * time.Second)
+		testkit.Elapse(5 * time.Second)
 		if st := r.State(); !st.Current || st.Topics != 0 {
 			t.Errorf("after the last topic was deleted: %+v", st)
 		}
@@ -309,9 +304,9 @@ func TestBadAnswers(t *testing.T) {
 					return topicstest.ErrEnded
 				})
 				r.fake.EndStreams()
-				pass(9 * time.Second)
+				testkit.Elapse(9 * time.Second)
 				if reason == "STALLED" {
-					pass(3 * time.Second)
+					testkit.Elapse(3 * time.Second)
 				}
 				want, _, _ := strings.Cut(reason, " ")
 				if st := r.State(); st.Current || !st.Known || st.Reason != want || st.Remedy == "" || st.Topics != 1 {
@@ -324,7 +319,7 @@ func TestBadAnswers(t *testing.T) {
 				close(hold)
 				close(abandoned)
 				r.fake.Set(topic("T", 9, 9, 6))
-				pass(20 * time.Second)
+				testkit.Elapse(20 * time.Second)
 				r.wantQueues("T", 9)
 				if st := r.State(); !st.Current || st.Reason != "" {
 					t.Errorf("%+v", st)
@@ -340,7 +335,7 @@ func TestRestarts(t *testing.T) {
 		r := newRig(t, true, nil)
 		r.set(topic("T", 4, 8, 6), topic("mute", 1, 1, 4))
 		r.down()
-		pass(time.Minute)
+		testkit.Elapse(time.Minute)
 		if st := r.State(); st.Current || !st.Known || st.Topics != 2 || st.Reason == "" || st.Remedy == "" {
 			t.Errorf("without the service: %+v", st)
 		}
@@ -356,7 +351,7 @@ func TestRestarts(t *testing.T) {
 		r.fake.Set(topic("T", 4, 9, 6))
 		before := len(r.fake.Watches())
 		r.up()
-		pass(4 * time.Second)
+		testkit.Elapse(4 * time.Second)
 		r.wantQueues("T", 9)
 		r.wantQueues("new", 5)
 		asked := r.fake.Watches()[before:]
@@ -385,7 +380,7 @@ func TestNoTableYet(t *testing.T) {
 		if n, err := r.WriteQueues(t.Context(), ""); !strings.Contains(fmt.Sprint(err), "topic: is empty") {
 			t.Errorf("a topic without a name: %d: %v", n, err)
 		}
-		pass(3 * time.Second)
+		testkit.Elapse(3 * time.Second)
 		if n := strings.Count(r.log.String(), "is not known yet"); n != 1 {
 			t.Errorf("the log says %d times that there is no table:\n%s", n, r.log.String())
 		}
@@ -393,7 +388,7 @@ func TestNoTableYet(t *testing.T) {
 			t.Errorf("%+v", st)
 		}
 		r.up()
-		pass(4 * time.Second)
+		testkit.Elapse(4 * time.Second)
 		r.wantQueues("T", 2)
 		_, err := r.WriteQueues(t.Context(), "mute")
 		wantRefused(t, "a put without permission", err, topics.ErrNoPermission)

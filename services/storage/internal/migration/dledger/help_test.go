@@ -11,16 +11,10 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // broker makes the files of a member in memory. The same seed and calls give the same bytes.
 type broker struct {
@@ -113,8 +107,9 @@ func (b *broker) save(t testing.TB, fsys vfs.FS, root string) {
 	t.Helper()
 	write := func(name string, data []byte, size int) {
 		name = filepath.Join(root, name)
-		check(t, durable.MkdirAll(fsys, filepath.Dir(name)))
-		check(t, durable.WriteFile(fsys, name, append(data[:len(data):len(data)], make([]byte, max(size-len(data), 0))...)))
+		testkit.Must(t, durable.MkdirAll(fsys, filepath.Dir(name)))
+		testkit.Must(t, durable.WriteFile(fsys, name,
+			append(data[:len(data):len(data)], make([]byte, max(size-len(data), 0))...)))
 	}
 	for at := b.first; at < len(b.log); at += b.fileSize {
 		dir := logDir
@@ -146,7 +141,7 @@ func importFrom(t testing.TB, fsys vfs.FS, roots ...string) (r Report, why strin
 		if err != nil {
 			return r, "", err
 		}
-		defer func() { check(t, m.Close()) }()
+		defer func() { testkit.Must(t, m.Close()) }()
 		members = append(members, m)
 	}
 	choice, err := Choose(members)
@@ -165,16 +160,16 @@ func importFrom(t testing.TB, fsys vfs.FS, roots ...string) (r Report, why strin
 func imported(t testing.TB, fsys vfs.FS) (all []record.View) {
 	t.Helper()
 	files, err := fsys.ReadDir("/new/commitlog")
-	check(t, err)
+	testkit.Must(t, err)
 	for i, f := range files {
 		start, _ := mappedfile.ParseName(f.Name)
 		data, err := durable.ReadFile(fsys, "/new/commitlog/"+f.Name)
-		check(t, err)
+		testkit.Must(t, err)
 		for at, kind := 0, record.Record; kind == record.Record; {
 			var v record.View
 			var size int
 			size, kind, err = record.CheckView(data[at:], start+int64(at), record.CheckOptions{CRC: true, Offset: true, FileEnd: true}, &v)
-			check(t, err)
+			testkit.Must(t, err)
 			if at += size; kind == record.Record {
 				all = append(all, v)
 			} else if (kind == record.End) != (i == len(files)-1) {

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq/record"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -29,7 +30,7 @@ func wantAll(t *testing.T, fsys vfs.FS, b *broker) {
 	}
 	for i, v := range got {
 		var want record.View
-		check(t, record.Decode(b.log[kept[i]:], &want))
+		testkit.Must(t, record.Decode(b.log[kept[i]:], &want))
 		if half := slices.Index(kept, int(want.PreparedTransactionOffset)); half >= 0 && record.Transaction(want.SysFlag) != 0 {
 			want.PreparedTransactionOffset = got[half].PhysicalOffset
 		}
@@ -70,7 +71,7 @@ func TestRecordsLargerThanAChunk(t *testing.T) {
 	}
 	b.save(t, fsys, "/old")
 	_, _, err := importFrom(t, fsys, "/old")
-	check(t, err)
+	testkit.Must(t, err)
 	wantAll(t, fsys, b)
 }
 
@@ -168,7 +169,7 @@ func TestWhatIsWrongWithAFolder(t *testing.T) {
 				tc.broker(b)
 			}
 			if b.save(t, fsys, "/old"); tc.disk != nil {
-				check(t, tc.disk(fsys))
+				testkit.Must(t, tc.disk(fsys))
 			}
 			r, _, err := importFrom(t, fsys, "/old")
 			switch {
@@ -237,18 +238,18 @@ func TestAnInterruptedImportIsRefusedAndRepeated(t *testing.T) {
 	}
 	fsys.SetHook(crash)
 	_, _, err := importFrom(t, fsys, "/old")
-	check(t, err)
+	testkit.Must(t, err)
 	for i, after := range append(crashes, fsys.CrashClone(memfs.OnlySynced)) {
 		store, err := shape.Store(after, "/new")
-		check(t, err)
+		testkit.Must(t, err)
 		tables, err := shape.Tables(after, "/new")
-		check(t, err)
+		testkit.Must(t, err)
 		unfinished := errors.Is(store.Err(), shape.ErrImportUnfinished) && errors.Is(tables.Err(), shape.ErrImportUnfinished)
 		if _, empty := after.Stat("/new/commitlog"); i < len(crashes) && (unfinished || empty != nil) {
 			_, _, err := importFrom(t, after, "/old")
-			check(t, err)
+			testkit.Must(t, err)
 		} else {
-			check(t, store.Err())
+			testkit.Must(t, store.Err())
 		}
 		wantAll(t, after, b)
 		for _, name := range []string{"config/consumerOffset.json", "consumequeue/expired/0/" + mappedfile.Name(0)} {

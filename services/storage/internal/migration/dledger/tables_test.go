@@ -7,6 +7,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq/shape"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
@@ -19,9 +20,10 @@ func saveMember(t *testing.T, fsys vfs.FS, id string, v vote, offsets string) {
 	b.save(t, fsys, "/"+id)
 	node := "/" + id + "/dledger-" + id
 	if id != "n0" {
-		check(t, fsys.Rename("/"+id+"/dledger-n0", node))
+		testkit.Must(t, fsys.Rename("/"+id+"/dledger-n0", node))
 	}
-	check(t, durable.WriteFile(fsys, node+"/currterm", fmt.Appendf(nil, "voteLeader=%s\ncurrTerm=%d\n", v.leader, v.term)))
+	testkit.Must(t, durable.WriteFile(fsys, node+"/currterm",
+		fmt.Appendf(nil, "voteLeader=%s\ncurrTerm=%d\n", v.leader, v.term)))
 }
 
 func TestTheTablesAreThoseOfTheLeader(t *testing.T) {
@@ -57,7 +59,7 @@ func TestOffsetsOfAFollowerInATopicThatWasMadeAgainAreReported(t *testing.T) {
 		b.put("again", 10)
 		b.offsets = `"again@g":{0:1}`
 		b.save(t, fsys, "/old")
-		check(t, durable.WriteFile(fsys, "/old/dledger-n0/currterm", []byte("currTerm=1\nvoteLeader="+leader)))
+		testkit.Must(t, durable.WriteFile(fsys, "/old/dledger-n0/currterm", []byte("currTerm=1\nvoteLeader="+leader)))
 		r, _, err := importFrom(t, fsys, "/old")
 		if err != nil || strings.Contains(strings.Join(r.Warnings, "\n"), "group g may skip messages of again") != reported {
 			t.Errorf("the leader is %s: %q, %v", leader, r.Warnings, err)
@@ -68,9 +70,10 @@ func TestOffsetsOfAFollowerInATopicThatWasMadeAgainAreReported(t *testing.T) {
 func TestOffsetsOfABrokerWithLightQueuesAreImported(t *testing.T) {
 	fsys := memfs.New()
 	saveMember(t, fsys, "n0", vote{1, "n0"}, `"T0@g":{0:1}`)
-	check(t, durable.WriteFile(fsys, "/n0/config/"+shape.LightOffsetsFile, []byte(`{"offsetTable":{"T0@g":{0:4}}}`)))
+	testkit.Must(t, durable.WriteFile(fsys, "/n0/config/"+shape.LightOffsetsFile,
+		[]byte(`{"offsetTable":{"T0@g":{0:4}}}`)))
 	_, _, err := importFrom(t, fsys, "/n0")
-	check(t, err)
+	testkit.Must(t, err)
 	got, err := shape.ConsumerOffsets(fsys, "/new")
 	if _, stale := fsys.Stat("/new/config/consumerOffset.json"); err != nil || stale == nil || got["T0@g"][0] != 4 {
 		t.Errorf("offsets %v, %v; the outdated file: %v", got, err, stale)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/durable"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/internal/archive"
@@ -32,18 +33,11 @@ func newLog() *testLog {
 	return &testLog{first: 1024, history: epochs.History{{Epoch: 3, ID: 0xab}}}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t *testing.T, fsys vfs.FS, log Log) *Tracker {
 	t.Helper()
-	must(t, durable.MkdirAll(fsys, "/tandem"))
+	testkit.Must(t, durable.MkdirAll(fsys, "/tandem"))
 	k, err := Open(Options{FS: fsys, Root: "/", URL: "/a", Log: log, Logger: slog.New(slog.DiscardHandler)})
-	must(t, err)
+	testkit.Must(t, err)
 	return k
 }
 
@@ -61,11 +55,11 @@ func TestTheExampleOfTheFormat(t *testing.T) {
 	fsys, log := memfs.New(), newLog()
 	k := open(t, fsys, log)
 	k.Extend(log.history.Last().Key(), archive.Range{To: 4096})
-	must(t, k.Save(t.Context()))
+	testkit.Must(t, k.Save(t.Context()))
 	page, err := os.ReadFile("FORMAT.md")
-	must(t, err)
+	testkit.Must(t, err)
 	data, _, err := durable.ReadChecked(fsys, "/"+File)
-	must(t, err)
+	testkit.Must(t, err)
 	if got := hex.EncodeToString(data); !strings.Contains(strings.ReplaceAll(string(page), " ", ""), "\n"+got+"\n") {
 		t.Errorf("the note is %s", got)
 	}
@@ -109,8 +103,8 @@ func TestOnlyATruncationShortensThePast(t *testing.T) {
 
 func TestADamagedNoteGivesNothingUp(t *testing.T) {
 	fsys := memfs.New()
-	must(t, durable.MkdirAll(fsys, "/tandem"))
-	must(t, durable.WriteFile(fsys, "/"+File, []byte("damaged")))
+	testkit.Must(t, durable.MkdirAll(fsys, "/tandem"))
+	testkit.Must(t, durable.WriteFile(fsys, "/"+File, []byte("damaged")))
 	wantWaiting(t, open(t, fsys, newLog()), true)
 }
 
@@ -127,8 +121,8 @@ func TestAnEmptyNodeThatBeginsARestoredLogKnowsItsParents(t *testing.T) {
 		{Log: remote.Log{ID: 7}, History: newLog().history, Range: archive.Range{To: 1024}},
 	})
 	fsys := memfs.New()
-	must(t, durable.MkdirAll(fsys, "/tandem"))
-	must(t, durable.WriteChecked(fsys, "/"+parents.File, list))
+	testkit.Must(t, durable.MkdirAll(fsys, "/tandem"))
+	testkit.Must(t, durable.WriteChecked(fsys, "/"+parents.File, list))
 	restored, copied := open(t, fsys, &testLog{first: 1024}), &testLog{}
 	k := open(t, memfs.New(), copied)
 	k.Adopt(restored.Current())

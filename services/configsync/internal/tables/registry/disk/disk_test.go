@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/registry/journal"
@@ -49,19 +50,19 @@ func TestEveryCrashPoint(t *testing.T) {
 				f.SetHook(hook)
 				for range 3 {
 					under = n.next(t)
-					must(t, n.Record(n.table, under, false))
+					testkit.Must(t, n.Record(n.table, under, false))
 					n.table = under
 				}
-				must(t, n.BeginSave(n.table))
-				must(t, n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
+				testkit.Must(t, n.BeginSave(n.table))
+				testkit.Must(t, n.WriteTemp(jsonfile.AppendFile(nil, n.table)))
 				saved := n.table
 				under = n.next(t) // a change while the file is written
-				must(t, n.Record(n.table, under, false))
+				testkit.Must(t, n.Record(n.table, under, false))
 				n.table = under
-				must(t, n.FinishSave(saved))
+				testkit.Must(t, n.FinishSave(saved))
 				if round%2 == 1 {
 					f.SetHook(nil)
-					must(t, n.Close())
+					testkit.Must(t, n.Close())
 					n = start(t, f, kind)
 					under = n.table
 				}
@@ -70,7 +71,7 @@ func TestEveryCrashPoint(t *testing.T) {
 				t.Errorf("only %d crash points", points)
 			}
 			infos, err := f.ReadDir("/c/tandem")
-			must(t, err)
+			testkit.Must(t, err)
 			if len(infos) > 4 {
 				t.Errorf("unneeded segments: %v", infos)
 			}
@@ -131,11 +132,11 @@ func TestEveryFault(t *testing.T) {
 // broken says in which ways a file can be unusable.
 func broken() map[string]func(t *testing.T, f *memfs.FS, name string) {
 	text := func(data string) func(*testing.T, *memfs.FS, string) {
-		return func(t *testing.T, f *memfs.FS, name string) { poke(t, f, name, []byte(data)) }
+		return func(t *testing.T, f *memfs.FS, name string) { testkit.WriteFile(t, f, name, []byte(data)) }
 	}
 	return map[string]func(*testing.T, *memfs.FS, string){
 		"empty": text(""), "half": text(`{"dataVersion":{"counter":3},"topicConfigTa`), "garbage": text("\x00\x01garbage"),
-		"missing": func(t *testing.T, f *memfs.FS, name string) { must(t, f.Remove(name)) },
+		"missing": func(t *testing.T, f *memfs.FS, name string) { testkit.Must(t, f.Remove(name)) },
 		"unreadable": func(t *testing.T, f *memfs.FS, name string) {
 			f.SetHook(func(op memfs.Op) memfs.Action {
 				if op.Kind == memfs.KindRead && op.Name == name {
@@ -159,7 +160,7 @@ func TestBrokenFiles(t *testing.T) {
 				n.save(t)
 			}
 			n.change(t)
-			must(t, n.Close())
+			testkit.Must(t, n.Close())
 			spoil(t, f, "/c/topics.json")
 			d, l, err := Open(f, "/c", entry.Topics)
 			if err != nil || l.Broken != nil || l.Source != FromBackup || l.FileErr == nil || !is(l.Table, n.table) {
@@ -170,19 +171,19 @@ func TestBrokenFiles(t *testing.T) {
 			again.save(t)
 			if name != "missing" && name != "unreadable" {
 				_, err := f.Stat("/c/topics.json.broken")
-				must(t, err)
+				testkit.Must(t, err)
 			}
-			must(t, again.Close())
+			testkit.Must(t, again.Close())
 			again = start(t, f, entry.Topics)
 			if !is(again.table, n.table) {
 				t.Errorf("saved again: %v", again.table.Version())
 			}
-			must(t, again.Close())
+			testkit.Must(t, again.Close())
 			spoil(t, f, "/c/topics.json")
 			if _, l, err := Open(f, "/c", entry.Topics); err != nil || l.Broken != nil || l.Source != FromBackup || !is(l.Table, n.table) {
 				t.Errorf("broken again: %v, %+v", err, l)
 			}
-			poke(t, f, "/c/topics.json.bak", []byte("{"))
+			testkit.WriteFile(t, f, "/c/topics.json.bak", []byte("{"))
 			_, l, err = Open(f, "/c", entry.Topics)
 			if err != nil || !errors.Is(l.Broken, ErrBroken) || l.Source != NoUsableCopy {
 				t.Errorf("both broken: %v, %+v", err, l)
@@ -197,11 +198,11 @@ func TestAJournalAloneIsEnough(t *testing.T) {
 	for range 3 {
 		n.change(t)
 	}
-	must(t, n.Close())
+	testkit.Must(t, n.Close())
 	if _, l, err := Open(f, "/c", entry.Groups); err != nil || l.Broken != nil || l.Source != FromJournal || !is(l.Table, n.table) || l.Replayed != 3 {
 		t.Errorf("%v, %+v", err, l)
 	}
-	poke(t, f, "/c/subscriptionGroup.json", []byte("half"))
+	testkit.WriteFile(t, f, "/c/subscriptionGroup.json", []byte("half"))
 	if _, l, err := Open(f, "/c", entry.Groups); err != nil || l.Broken != nil || !is(l.Table, n.table) {
 		t.Errorf("%v, %+v", err, l)
 	}
@@ -215,11 +216,11 @@ func TestAnOldBackupIsNoTruth(t *testing.T) {
 		n.change(t)
 		n.save(t)
 	}
-	must(t, n.Close())
-	must(t, f.Remove("/c/topics.json"))
+	testkit.Must(t, n.Close())
+	testkit.Must(t, f.Remove("/c/topics.json"))
 	infos, err := f.ReadDir("/c/tandem")
-	must(t, err)
-	must(t, f.Remove("/c/tandem/"+infos[0].Name))
+	testkit.Must(t, err)
+	testkit.Must(t, f.Remove("/c/tandem/"+infos[0].Name))
 	if _, l, err := Open(f, "/c", entry.Topics); err != nil || !errors.Is(l.Broken, ErrBroken) {
 		t.Errorf("%v, %+v", err, l)
 	}
@@ -233,20 +234,20 @@ func TestRotInTheJournal(t *testing.T) {
 	for range 3 {
 		n.change(t)
 	}
-	must(t, n.Close())
+	testkit.Must(t, n.Close())
 	infos, err := f.ReadDir("/c/tandem")
-	must(t, err)
+	testkit.Must(t, err)
 	name := "/c/tandem/" + infos[len(infos)-1].Name
 	file, err := f.OpenFile(name, os.O_RDWR, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	size, err := file.Size()
-	must(t, err)
+	testkit.Must(t, err)
 	for at := range size {
 		b := make([]byte, 1)
 		_, err := file.ReadAt(b, at)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = file.WriteAt([]byte{b[0] ^ 1}, at)
-		must(t, err)
+		testkit.Must(t, err)
 		_, l, err := Open(f.CrashClone(memfs.All), "/c", entry.Topics)
 		if at == 7 && errors.Is(err, journal.ErrFormat) {
 			l.Broken = err // it could be the journal of another version
@@ -256,7 +257,7 @@ func TestRotInTheJournal(t *testing.T) {
 			t.Errorf("byte %d of %d: %v, %v and complete", at, size, err, l.Table.Version())
 		}
 		_, err = file.WriteAt(b, at)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 }
 
@@ -269,7 +270,7 @@ func TestUnknownShape(t *testing.T) {
 			if !main {
 				name += ".bak"
 			}
-			poke(t, f, name, []byte(text))
+			testkit.WriteFile(t, f, name, []byte(text))
 			if _, _, err := Open(f, "/c", kind); !errors.Is(err, ErrShape) || !strings.Contains(err.Error(), filepath.Base(name)) {
 				t.Errorf("%s: %v", name, err)
 			}
@@ -282,12 +283,13 @@ func TestUnknownShape(t *testing.T) {
 // has quotes where RocketMQ's had none.
 func TestUnknownFieldsAreNoOtherProgram(t *testing.T) {
 	f := newDir(t)
-	poke(t, f, "/c/consumerOffset.json", []byte(`{"offsetTable":{"T@G":{0:10}},"pullOffsetTable":{"T@G":{0:10}}}`))
+	testkit.WriteFile(t, f, "/c/consumerOffset.json",
+		[]byte(`{"offsetTable":{"T@G":{0:10}},"pullOffsetTable":{"T@G":{0:10}}}`))
 	n := start(t, f, entry.ConsumerOffsets)
 	n.change(t)
 	n.save(t)
 	n.change(t)
-	must(t, n.Close())
+	testkit.Must(t, n.Close())
 	_, l, err := Open(f, "/c", entry.ConsumerOffsets)
 	if err != nil || l.Foreign || l.Broken != nil || !is(l.Table, n.table) {
 		t.Errorf("%v, %+v", err, l)
@@ -306,12 +308,12 @@ func TestAnotherProgramsFile(t *testing.T) {
 		if crashed {
 			n.change(t)
 		}
-		must(t, n.Close())
+		testkit.Must(t, n.Close())
 		if q.Offset == entry.NoOffset || q.ResetEpoch != 1 {
 			t.Fatalf("%+v", q)
 		}
 		java := `{"offsetTable":{"T@G":{0:1000},"T@H":{0:500},"N@G":{0:7}}}`
-		poke(t, f, "/c/consumerOffset.json", []byte(java))
+		testkit.WriteFile(t, f, "/c/consumerOffset.json", []byte(java))
 		d, l, err := Open(f, "/c", entry.ConsumerOffsets)
 		if err != nil || l.Broken != nil || !l.Foreign {
 			t.Fatalf("%v, %+v", err, l)
@@ -323,13 +325,13 @@ func TestAnotherProgramsFile(t *testing.T) {
 			t.Errorf("%+v", q)
 		}
 		asides, err := f.ReadDir("/c/tandem")
-		must(t, err)
+		testkit.Must(t, err)
 		if got := strings.Contains(fmt.Sprint(asides), ".aside"); got != crashed {
 			t.Errorf("crashed %v: %v", crashed, asides)
 		}
 		again := &node{Disk: d, fs: f, table: l.Table, n: 50}
 		again.change(t)
-		must(t, again.Close())
+		testkit.Must(t, again.Close())
 		if last := start(t, f, entry.ConsumerOffsets); !is(last.table, again.table) {
 			t.Errorf("a change of it is lost: %v", last.table.Version())
 		}
@@ -338,13 +340,13 @@ func TestAnotherProgramsFile(t *testing.T) {
 
 func TestGoldenFolders(t *testing.T) {
 	folders, err := filepath.Glob("../../table/jsonfile/testdata/*")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, folder := range folders {
 		for _, kind := range entry.Kinds() {
 			f := newDir(t)
 			data, err := os.ReadFile(filepath.Join(folder, kind.File()))
-			must(t, err)
-			poke(t, f, "/c/"+kind.File(), data)
+			testkit.Must(t, err)
+			testkit.WriteFile(t, f, "/c/"+kind.File(), data)
 			n := start(t, f, kind)
 			if n.NeedsSave(n.table) {
 				t.Errorf("%s %v: a file that nothing changed is due", folder, kind)
@@ -352,13 +354,13 @@ func TestGoldenFolders(t *testing.T) {
 			first := n.table
 			n.n += 1000
 			n.change(t)
-			must(t, n.Close())
+			testkit.Must(t, n.Close())
 			n2 := start(t, f, kind)
 			if !is(n2.table, n.table) || n2.table.Len() < first.Len() {
 				t.Errorf("%s %v: %v after %v", folder, kind, n2.table.Version(), n.table.Version())
 			}
 			n2.save(t)
-			must(t, n2.Close())
+			testkit.Must(t, n2.Close())
 			if n3 := start(t, f, kind); !is(n3.table, n.table) || n3.NeedsSave(n3.table) {
 				t.Errorf("%s %v: saved and loaded %v", folder, kind, n3.table.Version())
 			}
@@ -374,12 +376,12 @@ func TestInspectChangesNothing(t *testing.T) {
 		n.save(t)
 	}
 	n.change(t)
-	must(t, n.Close())
+	testkit.Must(t, n.Close())
 	spoiled := "/c/topics.json"
 	for _, want := range []string{"file backup journal journal ", "!file backup journal journal ", "!file !backup journal journal broken"} {
 		before := f.Ops()
 		in, err := Inspect(f, "/c", entry.Topics)
-		must(t, err)
+		testkit.Must(t, err)
 		got := ""
 		for _, x := range in.Files {
 			if x.Err != nil {
@@ -398,13 +400,13 @@ func TestInspectChangesNothing(t *testing.T) {
 		if got != want || f.Ops() != before {
 			t.Errorf("%q, want %q; %d operations", got, want, f.Ops()-before)
 		}
-		poke(t, f, spoiled, []byte("{"))
+		testkit.WriteFile(t, f, spoiled, []byte("{"))
 		spoiled = "/c/topics.json.bak"
 	}
 	if in, err := Inspect(f, "/nowhere", entry.Groups); err != nil || len(in.Files) != 0 || in.Source != Fresh || in.Broken != nil {
 		t.Errorf("%+v, %v", in, err)
 	}
-	poke(t, f, "/c/topics.json", []byte("{}"))
+	testkit.WriteFile(t, f, "/c/topics.json", []byte("{}"))
 	if in, err := Inspect(f, "/c", entry.Topics); err != nil || !errors.Is(in.Broken, ErrShape) {
 		t.Errorf("%+v, %v", in, err)
 	}
@@ -420,7 +422,7 @@ func TestFullDisk(t *testing.T) {
 	big := entry.NewTopic("big")
 	big.Attributes = map[string]string{"a": strings.Repeat("x", 100_000)}
 	e := n.table.Edit(1, 1)
-	must(t, e.Put(big))
+	testkit.Must(t, e.Put(big))
 	next, _ := e.Done()
 	if err := n.Record(n.table, next, false); !errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, journal.ErrFault) {
 		t.Errorf("record: %v", err)
@@ -452,7 +454,7 @@ func TestWhatAFailedSyncLeft(t *testing.T) {
 	f := newDir(t)
 	n := start(t, f, entry.Topics)
 	first := n.next(t)
-	must(t, n.Record(n.table, first, false))
+	testkit.Must(t, n.Record(n.table, first, false))
 	n.table = first
 	f.SetHook(func(op memfs.Op) memfs.Action {
 		if op.Kind == memfs.KindSync {
@@ -464,19 +466,19 @@ func TestWhatAFailedSyncLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.SetHook(nil)
-	must(t, n.Close())
+	testkit.Must(t, n.Close())
 
 	n = start(t, f, entry.Topics)
 	if n.table.Version() == first.Version() {
 		t.Fatal("the record that was not synced is not seen")
 	}
 	last := n.next(t)
-	must(t, n.Record(n.table, last, false))
-	must(t, n.Close())
+	testkit.Must(t, n.Record(n.table, last, false))
+	testkit.Must(t, n.Close())
 	d, l, err := Open(f.CrashClone(memfs.OnlySynced), "/c", entry.Topics)
-	must(t, err)
+	testkit.Must(t, err)
 	if l.Broken != nil || !is(l.Table, last) {
 		t.Errorf("what was durable is gone after a loss of power: version %v, want %v: %v", l.Table.Version(), last.Version(), l.Broken)
 	}
-	must(t, d.Close())
+	testkit.Must(t, d.Close())
 }

@@ -10,29 +10,23 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newDir(t testing.TB) *memfs.FS {
 	t.Helper()
 	f := memfs.New()
-	must(t, f.MkdirAll("/j", 0o755))
-	must(t, f.SyncDir("/"))
+	testkit.Must(t, f.MkdirAll("/j", 0o755))
+	testkit.Must(t, f.SyncDir("/"))
 	return f
 }
 
 func openIn(t testing.TB, f vfs.FS) (*Journal, []Segment) {
 	t.Helper()
 	j, segments, err := Open(f, "/j", "topics")
-	must(t, err)
+	testkit.Must(t, err)
 	return j, segments
 }
 
@@ -55,18 +49,10 @@ func text(segments []Segment) string {
 	return b.String()
 }
 
-func poke(t testing.TB, f vfs.FS, name string, data []byte) {
-	t.Helper()
-	file, err := f.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
-	must(t, err)
-	_, err = file.WriteAt(data, 0)
-	must(t, errors.Join(err, file.Close()))
-}
-
 func peek(t testing.TB, f vfs.FS, name string) []byte {
 	t.Helper()
 	data, err := readAll(f, name)
-	must(t, err)
+	testkit.Must(t, err)
 	return data
 }
 
@@ -78,30 +64,30 @@ func TestLife(t *testing.T) {
 	}
 	for n := range 3 {
 		number, err := j.Rotate(fmt.Appendf(nil, "base%d", n))
-		must(t, err)
+		testkit.Must(t, err)
 		if number != int64(n+1) {
 			t.Errorf("segment %d", number)
 		}
-		must(t, j.Append([]byte("a")))
-		must(t, j.Append(nil))
-		must(t, j.Append(bytes.Repeat([]byte("b"), n)))
+		testkit.Must(t, j.Append([]byte("a")))
+		testkit.Must(t, j.Append(nil))
+		testkit.Must(t, j.Append(bytes.Repeat([]byte("b"), n)))
 	}
-	must(t, j.DropBelow(2))
+	testkit.Must(t, j.DropBelow(2))
 	if !slices.Equal(j.SegmentNumbers(), []int64{2, 3}) || j.Size() == 0 {
 		t.Errorf("%v", j.SegmentNumbers())
 	}
-	must(t, j.Close())
-	poke(t, f, "/j/topics.x.journal", nil)
-	poke(t, f, "/j/topics.07.journal", nil)
-	poke(t, f, "/j/groups.9.journal", nil)
+	testkit.Must(t, j.Close())
+	testkit.WriteFile(t, f, "/j/topics.x.journal", nil)
+	testkit.WriteFile(t, f, "/j/topics.07.journal", nil)
+	testkit.WriteFile(t, f, "/j/groups.9.journal", nil)
 	j, segments = openIn(t, f)
 	if got := text(segments); got != "2:base1,a,,b\n3:base2,a,,bb\n" {
 		t.Errorf("%s", got)
 	}
-	must(t, j.SetAside())
+	testkit.Must(t, j.SetAside())
 	number, err := j.Rotate([]byte("new"))
-	must(t, err)
-	must(t, j.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, j.Close())
 	if _, segments = openIn(t, f); number != 4 || text(segments) != "4:new\n" {
 		t.Errorf("%d: %s", number, text(segments))
 	}
@@ -112,16 +98,16 @@ func TestLife(t *testing.T) {
 
 func TestFormatExample(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
-	must(t, err)
+	testkit.Must(t, err)
 	_, block, _ := strings.Cut(string(doc), "```hex\n")
 	block, _, _ = strings.Cut(block, "```")
 	want, err := hex.DecodeString(strings.Join(strings.Fields(block), ""))
-	must(t, err)
+	testkit.Must(t, err)
 	f := newDir(t)
 	j, _ := openIn(t, f)
 	_, err = j.Rotate([]byte("base"))
-	must(t, err)
-	must(t, j.Append([]byte("a change")))
+	testkit.Must(t, err)
+	testkit.Must(t, j.Append([]byte("a change")))
 	if got := peek(t, f, "/j/topics.1.journal"); !bytes.Equal(got, want) {
 		t.Errorf("the file is\n%s", hex.Dump(got))
 	}
@@ -164,14 +150,14 @@ func TestEveryCrashPoint(t *testing.T) {
 	for n := 1; n <= 3; n++ {
 		under = fmt.Sprintf("%d:%s\n", n, strings.Repeat("base", 3000))
 		_, err := j.Rotate([]byte(strings.Repeat("base", 3000)))
-		must(t, err)
+		testkit.Must(t, err)
 		done = under
 		for _, record := range []string{"short", strings.Repeat("long", 5000), "last"} {
 			under = strings.TrimSuffix(done, "\n") + "," + record + "\n"
-			must(t, j.Append([]byte(record)))
+			testkit.Must(t, j.Append([]byte(record)))
 			done = under
 		}
-		must(t, j.DropBelow(int64(n)))
+		testkit.Must(t, j.DropBelow(int64(n)))
 	}
 	if points < 3*10 {
 		t.Errorf("only %d crash points", points)
@@ -218,9 +204,9 @@ func TestEveryFault(t *testing.T) {
 			}
 			if want == "" {
 				_, err = j.Rotate([]byte("base"))
-				must(t, err)
+				testkit.Must(t, err)
 			}
-			must(t, j.Append([]byte("2")))
+			testkit.Must(t, j.Append([]byte("2")))
 			_, segments := openIn(t, f.CrashClone(memfs.OnlySynced))
 			if got := text(segments[len(segments)-1:]); !strings.HasSuffix(got, ":base,2\n") {
 				t.Errorf("step %d, %v of %s: %q", step, failed.Kind, failed.Name, got)
@@ -236,7 +222,7 @@ func TestAFailedWriteThatCannotBeUndoneIsAFault(t *testing.T) {
 	f := newDir(t)
 	j, _ := openIn(t, f)
 	_, err := j.Rotate(nil)
-	must(t, err)
+	testkit.Must(t, err)
 	f.SetHook(func(op memfs.Op) memfs.Action {
 		if op.Kind == memfs.KindWrite || op.Kind == memfs.KindTruncate {
 			return memfs.FailBefore(nil)
@@ -252,8 +238,8 @@ func TestFullDiskLeavesTheJournal(t *testing.T) {
 	f := newDir(t)
 	j, _ := openIn(t, f)
 	_, err := j.Rotate([]byte("base"))
-	must(t, err)
-	must(t, j.Append([]byte("one")))
+	testkit.Must(t, err)
+	testkit.Must(t, j.Append([]byte("one")))
 	f.SetQuota(f.Used())
 	if err := j.Append(make([]byte, 100_000)); !errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, ErrFault) {
 		t.Errorf("append: %v", err)
@@ -262,7 +248,7 @@ func TestFullDiskLeavesTheJournal(t *testing.T) {
 		t.Errorf("rotate: %v", err)
 	}
 	f.SetQuota(0)
-	must(t, j.Append([]byte("two")))
+	testkit.Must(t, j.Append([]byte("two")))
 	if _, segments := openIn(t, f.CrashClone(memfs.OnlySynced)); text(segments) != "1:base,one,two\n" {
 		t.Errorf("%s", text(segments))
 	}
@@ -270,7 +256,7 @@ func TestFullDiskLeavesTheJournal(t *testing.T) {
 
 func TestAnotherVersionStopsTheStart(t *testing.T) {
 	f := newDir(t)
-	poke(t, f, "/j/topics.4.journal", []byte("TANDEMJ2 whatever"))
+	testkit.WriteFile(t, f, "/j/topics.4.journal", []byte("TANDEMJ2 whatever"))
 	if _, _, err := Open(f, "/j", "topics"); !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), "topics.4.journal") {
 		t.Errorf("%v", err)
 	}
@@ -280,9 +266,9 @@ func TestDamageDiffersFromATornTail(t *testing.T) {
 	f := newDir(t)
 	j, _ := openIn(t, f)
 	_, err := j.Rotate([]byte("base"))
-	must(t, err)
+	testkit.Must(t, err)
 	for _, r := range []string{"one", "two", "three"} {
-		must(t, j.Append([]byte(r)))
+		testkit.Must(t, j.Append([]byte(r)))
 	}
 	good := peek(t, f, "/j/topics.1.journal")
 	last := len(good) - len("three") - headSize
@@ -292,12 +278,12 @@ func TestDamageDiffersFromATornTail(t *testing.T) {
 		}
 		rotten := slices.Clone(good)
 		rotten[n] ^= 1
-		poke(t, f, "/j/topics.1.journal", rotten)
+		testkit.WriteFile(t, f, "/j/topics.1.journal", rotten)
 		_, segments := openIn(t, f)
 		if s := segments[0]; !s.Torn || s.Damaged != (n < last) {
 			t.Errorf("byte %d of %d: %s", n, len(good), text(segments))
 		}
-		poke(t, f, "/j/topics.1.journal", good[:n])
+		testkit.WriteFile(t, f, "/j/topics.1.journal", good[:n])
 		_, segments = openIn(t, f)
 		if s := segments[0]; s.Damaged || !strings.HasPrefix("1:base,one,two,three", strings.TrimSuffix(text([]Segment{s}), " torn\n")) && s.Base != nil && s.Torn {
 			t.Errorf("truncated at %d: %s", n, text(segments))

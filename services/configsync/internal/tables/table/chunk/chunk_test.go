@@ -13,6 +13,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
@@ -20,18 +21,11 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func build(t testing.TB, kind entry.Kind, entries ...table.Entry) *table.Table {
 	t.Helper()
 	b := table.NewBuilder(kind)
 	for _, e := range entries {
-		must(t, b.Add(e))
+		testkit.Must(t, b.Add(e))
 	}
 	return b.Table(entry.Version{State: 1, Counter: 3, Timestamp: 1000}, table.FormFull, nil)
 }
@@ -84,7 +78,7 @@ func examples(t testing.TB) []*table.Delta {
 // TestFormatExamples holds the examples of FORMAT.md against what is written.
 func TestFormatExamples(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
-	must(t, err)
+	testkit.Must(t, err)
 	blocks := strings.Split(string(doc), "```hex\n")[1:]
 	if len(blocks) != 2 {
 		t.Fatalf("%d examples", len(blocks))
@@ -92,7 +86,7 @@ func TestFormatExamples(t *testing.T) {
 	for i, block := range blocks {
 		text, _, _ := strings.Cut(block, "```")
 		want, err := hex.DecodeString(strings.Join(strings.Fields(text), ""))
-		must(t, err)
+		testkit.Must(t, err)
 		got := slices.Collect(Split(examples(t)[i]))
 		if len(got) != 1 || !slices.Equal(got[0], want) {
 			t.Errorf("example %d is\n%s", i, hex.Dump(got[0]))

@@ -12,17 +12,11 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rocketmq/fastjson"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // golden calls f with each file that RocketMQ wrote.
 func golden(t testing.TB, f func(name string, kind entry.Kind, text []byte)) {
@@ -30,10 +24,10 @@ func golden(t testing.TB, f func(name string, kind entry.Kind, text []byte)) {
 	n := 0
 	for _, kind := range entry.Kinds() {
 		names, err := filepath.Glob(filepath.Join("testdata", "*", kind.File()))
-		must(t, err)
+		testkit.Must(t, err)
 		for _, name := range names {
 			text, err := os.ReadFile(name)
-			must(t, err)
+			testkit.Must(t, err)
 			f(name, kind, text)
 			n++
 		}
@@ -60,7 +54,7 @@ func TestGoldenFilesComeBack(t *testing.T) {
 		loaded, err := Decode(kind, text)
 		if err == nil {
 			for e := range loaded.Ascend("") {
-				must(t, entry.ValidateImported(e.Key, e.Value))
+				testkit.Must(t, entry.ValidateImported(e.Key, e.Value))
 			}
 		}
 		if err != nil {
@@ -96,7 +90,7 @@ func TestGoldenFilesComeBack(t *testing.T) {
 
 func TestFormatExample(t *testing.T) {
 	doc, err := os.ReadFile("FORMAT.md")
-	must(t, err)
+	testkit.Must(t, err)
 	_, want, _ := strings.Cut(string(doc), "```json\n")
 	want, _, _ = strings.Cut(want, "\n```")
 	e := table.New(entry.ConsumerOffsets).Edit(1, 999)
@@ -114,9 +108,9 @@ func TestFormatExample(t *testing.T) {
 func TestWhatIsThere(t *testing.T) {
 	read := func(store string, kind entry.Kind) *table.Table {
 		text, err := os.ReadFile(filepath.Join("testdata", store, kind.File()))
-		must(t, err)
+		testkit.Must(t, err)
 		loaded, err := Decode(kind, text)
-		must(t, err)
+		testkit.Must(t, err)
 		return loaded
 	}
 	for _, store := range []string{"rocketmq-5.3.3-master", "rocketmq-4.9.7-master"} {
@@ -146,7 +140,7 @@ func TestUnknownFieldsSurvive(t *testing.T) {
 	text := `{"aNewMap":{0:{"x":[1,2]}},"dataVersion":{"counter":4,"stateVersion":2,"timestamp":9},"groupTopicMap":{"G":["T"]},` +
 		`"offsetTable":{"T@G":{0:5}},"zNull":null}`
 	loaded, err := Decode(entry.ConsumerOffsets, []byte(text))
-	must(t, err)
+	testkit.Must(t, err)
 	text = strings.Replace(text, `{0:{"x"`, `{"0":{"x"`, 1)
 	if got := string(AppendWire(nil, loaded)); got != text {
 		t.Errorf("%s", got)
@@ -166,7 +160,7 @@ func TestUnknownFieldsSurvive(t *testing.T) {
 	}
 	answer := `{"dataVersion":{"counter":1},"mappingDataVersion":{},"topicConfigTable":{},"topicQueueMappingDetailMap":{},"topicQueueMappingInfoMap":{}}`
 	topics, err := Decode(entry.Topics, []byte(answer))
-	must(t, err)
+	testkit.Must(t, err)
 	if len(topics.UnknownFields()) != 0 {
 		t.Errorf("%v", topics.UnknownFields())
 	}
@@ -182,7 +176,7 @@ func TestOnlyOffsetsHaveBareKeys(t *testing.T) {
 	text := `{"dataVersion":{"counter":1,"stateVersion":0,"timestamp":9},"offsetTable":{"T@G":{0:5}},` +
 		`"pullOffsetTable":{"T@G":{0:10,1:{2:[{3:4}]}}},"resetOffsetTable":{}}`
 	loaded, err := Decode(entry.ConsumerOffsets, []byte(text))
-	must(t, err)
+	testkit.Must(t, err)
 	for name, got := range map[string][]byte{"wire": AppendWire(nil, loaded), "file": AppendFile(nil, loaded)} {
 		if plain := strings.Replace(string(got), "{0:5", `{"0":5`, 1); !json.Valid([]byte(plain)) {
 			t.Errorf("%s: %s", name, got)
@@ -201,7 +195,7 @@ func TestAHugePullTableIsLeftOut(t *testing.T) {
 		fmt.Fprintf(&pulls, `,"TopicA@group-%d":{0:%d,1:%d,2:%d,3:%d}`, i, i, i, i, i)
 	}
 	loaded, err := Decode(entry.ConsumerOffsets, []byte(`{"offsetTable":{"T@G":{0:5}},"pullOffsetTable":{`+pulls.String()[1:]+`}}`))
-	must(t, err)
+	testkit.Must(t, err)
 	if got := string(AppendWire(nil, loaded)); !strings.HasSuffix(got, `"offsetTable":{"T@G":{0:5}}}`) {
 		t.Errorf("%.200s", got)
 	}
@@ -219,9 +213,9 @@ func TestRemovedOffsetsAreNotWritten(t *testing.T) {
 	e = table.New(entry.DelayOffsets).Edit(1, 1)
 	for _, level := range []int32{10, 2, 1} {
 		_, err := e.CommitDelay(level, int64(level))
-		must(t, err)
+		testkit.Must(t, err)
 	}
-	must(t, e.ResetDelay(2, entry.NoOffset, 1))
+	testkit.Must(t, e.ResetDelay(2, entry.NoOffset, 1))
 	next, _ = e.Done()
 	if got := string(AppendWire(nil, next)); !strings.HasSuffix(got, `"offsetTable":{1:1,10:10}}`) {
 		t.Error(got)
@@ -289,15 +283,15 @@ func FuzzDecode(f *testing.F) {
 func TestGoldenFilesGoThroughChunks(t *testing.T) {
 	through := func(name string, kind entry.Kind, text []byte) {
 		loaded, err := Decode(kind, text)
-		must(t, err)
+		testkit.Must(t, err)
 		a := chunk.NewAssembly(kind)
 		for c := range chunk.Split(loaded.Full()) {
-			must(t, a.Add(c))
+			testkit.Must(t, a.Add(c))
 		}
 		d, err := a.Delta()
-		must(t, err)
+		testkit.Must(t, err)
 		got, err := d.Table()
-		must(t, err)
+		testkit.Must(t, err)
 		if got.Len() != loaded.Len() || got.Sum() != loaded.Sum() ||
 			!slices.Equal(got.UnknownFields(), loaded.UnknownFields()) {
 			t.Errorf("%s: %d entries became %d, %v became %v",

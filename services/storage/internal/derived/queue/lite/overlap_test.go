@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/overlaptest"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
@@ -15,7 +16,7 @@ func TestTruncatedUnitsAreNotWrittenWhileTheyAreRead(t *testing.T) {
 		name := rocketmq.LiteQueue("p", "a")
 		log := []entry{{name, 0}, {name, 1}, {name, 2}, {name, 3}}
 		readLog(table, log, 0)
-		check(t, table.Save())
+		testkit.Must(t, table.Save())
 		q, _ := table.Lookup(name)
 		overlaptest.WriterWaits(t, fsys, func() error {
 			_, err := table.Read(q, 0, make([]queuefile.Unit, len(log)))

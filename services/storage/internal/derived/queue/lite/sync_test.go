@@ -14,6 +14,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
 )
@@ -76,7 +77,7 @@ func TestAnExportOfManyQueuesSyncsOnceAndKeepsItsDeadline(t *testing.T) {
 		calls++
 		return nil
 	}
-	check(t, table.Export(t.Context(), 10*queuefile.UnitSize))
+	testkit.Must(t, table.Export(t.Context(), 10*queuefile.UnitSize))
 	if calls != 1 || fsys.syncs.Load() > 10 || !isComplete() {
 		t.Errorf("%d syncs of the file system and %d others, complete: %v", calls, fsys.syncs.Load(), isComplete())
 	}
@@ -91,19 +92,19 @@ func TestAnExportRewritesWhatAPowerLossHasLeftOut(t *testing.T) {
 			log = append(log, entry{rocketmq.LiteQueue("p", "a"), i})
 		}
 		readLog(table, log, 0)
-		check(t, table.Export(t.Context(), perFile*queuefile.UnitSize))
+		testkit.Must(t, table.Export(t.Context(), perFile*queuefile.UnitSize))
 		name := filepath.Join(table.folder(log[0].name), mappedfile.Name(0))
 		want, err := durable.ReadFile(disk, name)
-		check(t, err)
+		testkit.Must(t, err)
 		if lost == "file" {
-			check(t, disk.Remove(name))
+			testkit.Must(t, disk.Remove(name))
 		} else {
 			f, err := disk.OpenFile(name, os.O_RDWR, 0)
-			check(t, err)
+			testkit.Must(t, err)
 			_, err = f.WriteAt(make([]byte, 512), 512)
-			check(t, errors.Join(err, f.Close()))
+			testkit.Must(t, errors.Join(err, f.Close()))
 		}
-		check(t, table.Export(t.Context(), perFile*queuefile.UnitSize))
+		testkit.Must(t, table.Export(t.Context(), perFile*queuefile.UnitSize))
 		if got, err := durable.ReadFile(disk, name); !bytes.Equal(got, want) {
 			t.Errorf("the lost %s did not come back: %v", lost, err)
 		}

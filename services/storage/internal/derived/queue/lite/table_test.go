@@ -15,6 +15,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/durable"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 	"github.com/tandemlog/tandem/services/storage/internal/derived/queue/queuefile"
@@ -22,19 +23,12 @@ import (
 
 const recordSize = 100
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newTable(t testing.TB) (*Table, *memfs.FS) {
 	t.Helper()
 	fsys := memfs.New()
-	check(t, durable.MkdirAll(fsys, "/s/consumequeue"))
+	testkit.Must(t, durable.MkdirAll(fsys, "/s/consumequeue"))
 	table := New(fsys, "/s", nil)
-	check(t, table.Begin(0))
+	testkit.Must(t, table.Begin(0))
 	return table, fsys
 }
 
@@ -81,7 +75,7 @@ func contents(t testing.TB, table *Table) map[string][]queuefile.Unit {
 		q, _ := table.Lookup(info.Name)
 		all[info.Name] = make([]queuefile.Unit, info.Max-info.Min)
 		_, err := table.Read(q, info.Min, all[info.Name])
-		check(t, err)
+		testkit.Must(t, err)
 		return true
 	})
 	return all
@@ -103,7 +97,7 @@ func crashDuringSave(t *testing.T, r *rand.Rand, table *Table, fsys *memfs.FS) *
 	if errors.Is(err, ErrBroken) && !table.Stored() {
 		err = next.Rebuild(0)
 	}
-	check(t, err)
+	testkit.Must(t, err)
 	return next
 }
 
@@ -123,17 +117,17 @@ func TestTheTableFollowsTheLog(t *testing.T) {
 			case dice < 29:
 				log = append(log, entry{name, 0})
 			case dice < 33:
-				check(t, table.Save())
+				testkit.Must(t, table.Save())
 			case dice < 35:
 				log = log[:len(log)-r.IntN(min(len(log), 6)+1)]
-				check(t, table.Truncate(unitOf(len(log)).Offset))
+				testkit.Must(t, table.Truncate(unitOf(len(log)).Offset))
 			case dice < 37:
 				readLog(table, log, r.IntN(len(log)+1))
 			default:
 				table = crashDuringSave(t, r, table, table.fsys.(*memfs.FS))
 				log = log[:len(log)-r.IntN(min(len(log), 2)+1)] // the log may lose its end too
 				if end := unitOf(len(log)).Offset; table.Beyond(end) {
-					check(t, table.Truncate(end))
+					testkit.Must(t, table.Truncate(end))
 				}
 			}
 			readLog(table, log, int(table.Dispatched()/recordSize))
@@ -148,22 +142,22 @@ func TestRetentionKeepsTheNextOffset(t *testing.T) {
 	table, _ := newTable(t)
 	a, b := rocketmq.LiteQueue("p", "a"), rocketmq.LiteQueue("p", "b")
 	readLog(table, []entry{{a, 0}, {b, 0}, {a, 1}, {b, 1}, {b, 2}}, 0)
-	check(t, table.Save())
+	testkit.Must(t, table.Save())
 	life, _ := table.Lookup(b)
 	if at, err := table.MinFrom(life, unitOf(3).Offset); at != 1 || err != nil {
 		t.Errorf("before the table follows, b begins at %d, %v", at, err)
 	}
-	check(t, table.DropBefore(unitOf(3).Offset))
+	testkit.Must(t, table.DropBefore(unitOf(3).Offset))
 	want := map[string][]queuefile.Unit{a: {}, b: {unitOf(3), unitOf(4)}}
 	if _, info := table.Lookup(a); info.Max != 2 || !reflect.DeepEqual(contents(t, table), want) {
 		t.Errorf("a ends at %d, and the table has %v", info.Max, contents(t, table))
 	}
 	// Only RocketMQ's files know where a ends once the table is lost.
-	check(t, table.Export(t.Context(), 10*queuefile.UnitSize))
+	testkit.Must(t, table.Export(t.Context(), 10*queuefile.UnitSize))
 	again := New(table.fsys, "/s", []string{a, b})
-	check(t, again.Rebuild(0))
+	testkit.Must(t, again.Rebuild(0))
 	readLog(again, []entry{3: {b, 1}, 4: {b, 2}}, 3)
-	check(t, again.Reconcile(StartInfo{First: unitOf(3).Offset, End: unitOf(5).Offset}))
+	testkit.Must(t, again.Reconcile(StartInfo{First: unitOf(3).Offset, End: unitOf(5).Offset}))
 	if _, info := again.Lookup(a); info.Max != 2 || !reflect.DeepEqual(contents(t, again), want) {
 		t.Errorf("after a rebuild a ends at %d, and the table has %v", info.Max, contents(t, again))
 	}
@@ -180,14 +174,14 @@ func TestMendFillsWhatDamageHasLeftOut(t *testing.T) {
 			}
 		}
 		table.Commit(unitOf(len(log)).Offset)
-		check(t, table.Save())
+		testkit.Must(t, table.Save())
 		for i, e := range log {
 			keep := func(queuefile.Unit) bool { return true }
 			if did, err := table.Repair([]byte(name), e.at, unitOf(i), 1, 0, keep); did != (i == damaged) || err != nil {
 				t.Errorf("record %d, with %d damaged: %v, %v", i, damaged, did, err)
 			}
 		}
-		check(t, table.Save())
+		testkit.Must(t, table.Save())
 		if got := contents(t, table); !reflect.DeepEqual(got, queuesOf(log)) {
 			t.Errorf("with %d damaged the table has %v", damaged, got)
 		}
@@ -204,8 +198,8 @@ func heapInUse() int64 {
 func TestAWaveLeavesNothingBehind(t *testing.T) {
 	const count = 10_000
 	table := New(vfs.OS(), t.TempDir(), nil)
-	check(t, table.Begin(0))
-	defer func() { check(t, table.Close()) }()
+	testkit.Must(t, table.Begin(0))
+	defer func() { testkit.Must(t, table.Close()) }()
 	log := make([]entry, 2*count)
 	for i := range count {
 		name := rocketmq.LiteQueue("sessions", fmt.Sprintf("session-%024d", i))
@@ -213,14 +207,14 @@ func TestAWaveLeavesNothingBehind(t *testing.T) {
 	}
 	before := heapInUse()
 	readLog(table, log[:count], 0)
-	check(t, table.Save())
+	testkit.Must(t, table.Save())
 	if each := (heapInUse() - before) / count; each > 350 || table.Count(rocketmq.LiteQueue("sessions", "")) != count {
 		t.Errorf("%d queues take %d bytes each", table.Len(), each)
 	}
 	readLog(table, log, count)
-	check(t, table.Save())
+	testkit.Must(t, table.Save())
 	files, err := os.ReadDir(table.dir())
-	check(t, err)
+	testkit.Must(t, err)
 	if each := (heapInUse() - before) / count; each > 10 || len(files) != 1 {
 		t.Errorf("%d bytes of each queue are left, and the files %v", each, files)
 	}
@@ -231,11 +225,11 @@ func TestFormatExample(t *testing.T) {
 	table, fsys := newTable(t)
 	table.Gather([]byte("%LMQ%$p$a"), 0, queuefile.Unit{Offset: 16, Size: 100}, 7)
 	table.Commit(116)
-	check(t, table.Save())
+	testkit.Must(t, table.Save())
 	got, err := durable.ReadFile(fsys, "/s/tandem/lite/table")
-	check(t, err)
+	testkit.Must(t, err)
 	text, err := os.ReadFile("FORMAT.md")
-	check(t, err)
+	testkit.Must(t, err)
 	want := strings.ReplaceAll(regexp.MustCompile(`544c5431.*`).FindString(string(text)), " ", "")
 	if body := hex.EncodeToString(got[:len(got)-sumSize]); body != want {
 		t.Errorf("the file is %s, want %s", body, want)

@@ -11,16 +11,10 @@ import (
 	"testing"
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
+	"github.com/tandemlog/tandem/pkg/testkit"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/vfs/memfs"
 )
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestPoolUnderLoad(t *testing.T) {
 	const rows, limit, users = 20, 4, 6
@@ -28,7 +22,7 @@ func TestPoolUnderLoad(t *testing.T) {
 	all := make([]FileList, rows)
 	for i := range all {
 		all[i] = NewFileList(p, filepath.Join("/q", string(rune('a'+i)), "0"), 64)
-		check(t, all[i].WriteAt(bytes.Repeat([]byte{byte(i)}, 200), 0))
+		testkit.Must(t, all[i].WriteAt(bytes.Repeat([]byte{byte(i)}, 200), 0))
 	}
 	var wg sync.WaitGroup
 	for u := range users {
@@ -47,7 +41,7 @@ func TestPoolUnderLoad(t *testing.T) {
 	if n := p.Count(); n != limit {
 		t.Errorf("%d files are open, the limit is %d", n, limit)
 	}
-	check(t, p.Close())
+	testkit.Must(t, p.Close())
 	if err := all[0].ReadAt(make([]byte, 8), 0); !errors.Is(err, ErrClosed) || p.Count() != 0 {
 		t.Errorf("after close: %v, %d open", err, p.Count())
 	}
@@ -59,9 +53,9 @@ func TestShorten(t *testing.T) {
 		fsys := memfs.New()
 		p := NewPool(fsys, 4)
 		r := NewFileList(p, "/q/T/0", 100)
-		check(t, r.WriteAt(full, 0))
+		testkit.Must(t, r.WriteAt(full, 0))
 		changed, err := r.Shorten(pos)
-		check(t, err)
+		testkit.Must(t, err)
 		if changed != (pos%100 != 0 && pos < 250) {
 			t.Errorf("at %d: changed %v", pos, changed)
 		}
@@ -70,30 +64,30 @@ func TestShorten(t *testing.T) {
 		}
 		for at := int64(0); at < r.Files.Hi; at += 10 {
 			b := make([]byte, 10)
-			check(t, r.ReadAt(b, at))
+			testkit.Must(t, r.ReadAt(b, at))
 			if (b[0] == 7) != (at < pos) {
 				t.Errorf("truncated at %d: byte %d is %d", pos, at, b[0])
 			}
 		}
 		infos, err := fsys.ReadDir("/q/T/0")
-		check(t, err)
+		testkit.Must(t, err)
 		if int64(len(infos)) != r.Files.Hi/100 {
 			t.Errorf("at %d: %d files", pos, len(infos))
 		}
-		check(t, p.Close())
+		testkit.Must(t, p.Close())
 	}
 }
 
 func TestTheFirstFileStaysWhenItIsTruncatedAtItsStart(t *testing.T) {
 	p := NewPool(memfs.New(), 4)
 	r := NewFileList(p, "/q/T/0", 100)
-	check(t, r.WriteAt(bytes.Repeat([]byte{7}, 250), 300))
+	testkit.Must(t, r.WriteAt(bytes.Repeat([]byte{7}, 250), 300))
 	changed, err := r.Shorten(300)
-	check(t, err)
+	testkit.Must(t, err)
 	if !changed || r.Files != (FileRange{300, 400}) {
 		t.Errorf("changed %v, files %v", changed, r.Files)
 	}
-	check(t, p.Close())
+	testkit.Must(t, p.Close())
 }
 
 func TestAdoptKeepsTheRunThatLeadsThere(t *testing.T) {
@@ -101,16 +95,16 @@ func TestAdoptKeepsTheRunThatLeadsThere(t *testing.T) {
 		fsys := memfs.New()
 		p := NewPool(fsys, 4)
 		r := NewFileList(p, "/q/T/0", 100)
-		check(t, fsys.MkdirAll("/q/T/0", 0o755))
+		testkit.Must(t, fsys.MkdirAll("/q/T/0", 0o755))
 		for _, at := range []int64{0, 100, 300} {
 			f, err := fsys.OpenFile(filepath.Join("/q/T/0", mappedfile.Name(at)), os.O_RDWR|os.O_CREATE, 0o644)
-			check(t, err)
-			check(t, f.Close())
+			testkit.Must(t, err)
+			testkit.Must(t, f.Close())
 			r.Add(at, 0)
 		}
-		check(t, r.Adopt(start))
+		testkit.Must(t, r.Adopt(start))
 		infos, err := fsys.ReadDir("/q/T/0")
-		check(t, err)
+		testkit.Must(t, err)
 		if r.Files != want || int64(len(infos)) != (want.Hi-want.Lo)/100 {
 			t.Errorf("from %d: files %v, want %v; %d on disk", start, r.Files, want, len(infos))
 		}
@@ -119,7 +113,7 @@ func TestAdoptKeepsTheRunThatLeadsThere(t *testing.T) {
 				t.Errorf("%s has %d bytes", i.Name, i.Size)
 			}
 		}
-		check(t, p.Close())
+		testkit.Must(t, p.Close())
 	}
 }
 
@@ -127,15 +121,15 @@ func TestAdoptKeepsTheRunThatLeadsThere(t *testing.T) {
 func TestHolesStayHoles(t *testing.T) {
 	const size = 6_000_000
 	file, err := vfs.OS().OpenFile(filepath.Join(t.TempDir(), "file"), os.O_RDWR|os.O_CREATE, 0o644)
-	check(t, err)
-	check(t, file.Truncate(size))
+	testkit.Must(t, err)
+	testkit.Must(t, file.Truncate(size))
 	for _, at := range []int64{100, 40_000, 5_000_001} {
 		_, err := file.WriteAt([]byte{1}, at)
-		check(t, err)
+		testkit.Must(t, err)
 	}
 	f := &written{File: file}
 	changed, err := zeroFrom(f, 101, size)
-	check(t, err)
+	testkit.Must(t, err)
 	if !changed {
 		t.Error("nothing changed")
 	}
@@ -144,14 +138,14 @@ func TestHolesStayHoles(t *testing.T) {
 	}
 	b := make([]byte, size)
 	_, err = f.ReadAt(b, 0)
-	check(t, err)
+	testkit.Must(t, err)
 	if b[100] != 1 || bytes.Count(b, []byte{0}) != size-1 {
 		t.Errorf("%d bytes are not zero", size-bytes.Count(b, []byte{0}))
 	}
 	if changed, err = zeroFrom(f, 101, size); changed || err != nil {
 		t.Errorf("again: %v, %v", changed, err)
 	}
-	check(t, f.Close())
+	testkit.Must(t, f.Close())
 }
 
 // written notes where a file is written.
