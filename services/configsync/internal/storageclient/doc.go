@@ -9,8 +9,8 @@
 //	answer: anything else ────────────────▶ slave, with the reason
 //	no answer for Timeout ────────────────▶ slave, STORAGE_UNREACHABLE
 //
-// Queues caches the ends of queues, so that a commit at or below a known end costs no call. Ends only grow within an epoch. Forget drops
-// them at its end.
+// Queues caches the ends of queues, so that a commit at or below a known end costs no call. Ends only grow within an
+// epoch. Forget drops them at its end.
 //
 // RocketMQ has broker and config in one process; this is the seam that replaces it.
 //

@@ -44,7 +44,7 @@ func (b Bounds) isMaxUnknown() bool { return b.MinUnknown && b.ArchivedAfterMax 
 // LocalMin returns the first offset in the storage's log.
 func (b Bounds) LocalMin() int64 { return b.Min + b.Archived }
 
-// Ends are the bounds of queues: by topic, then by queue.
+// Ends are the bounds of queues, by topic, then by queue.
 type Ends map[string]map[int32]Bounds
 
 // Max returns the next offset of a queue, 0 where the storage has no such queue.
@@ -119,7 +119,8 @@ func (q *Queues) Forget() {
 // CheckOffset returns nil when offset is at most the queue's end, and ErrBeyondEnd, with the end, when the storage says
 // that it is not.
 func (q *Queues) CheckOffset(ctx context.Context, topic string, queue int32, offset int64) error {
-	// A call that was under way already may have been answered before the queue grew: only a later one counts against offset.
+	// A call that was under way already may have been answered before the queue grew: only a later one counts against
+	// offset.
 	for later := false; ; later = true {
 		l, mine, generation := q.joinLookup(topic, queue, offset)
 		if l == nil {
@@ -148,7 +149,8 @@ func (q *Queues) CheckOffset(ctx context.Context, topic string, queue int32, off
 // boundsCacheTTL is the age up to which Bounds does not ask the storage.
 const boundsCacheTTL = 100 * time.Millisecond
 
-// Bounds returns the bounds of a queue as they were a moment ago, or the last known ones if the storage does not answer.
+// Bounds returns the bounds of a queue as they were a moment ago, or the last known ones if the storage does not
+// answer.
 func (q *Queues) Bounds(ctx context.Context, topic string, queue int32) Bounds {
 	q.mu.Lock()
 	b, fresh := q.ends[topic][queue], time.Since(q.fetchedAt[topic]) < boundsCacheTTL

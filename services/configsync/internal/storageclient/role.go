@@ -78,7 +78,7 @@ func (r Role) Continues(epoch int64) bool {
 	return epoch == r.Epoch || r.Succession.GetComplete() && r.Succession.GetPreviousEpoch() == epoch
 }
 
-// Options of a Watcher. Zero times get the defaults that are named.
+// Options of a Watcher. A zero duration gets the default in parentheses.
 type Options struct {
 	Cluster, BrokerName string
 	NodeID              int64
@@ -96,7 +96,7 @@ type Watcher struct {
 	client  storagev1.StorageAdminServiceClient
 	failure loglevel.Failure
 
-	mu        sync.Mutex // guards role, refusal and failed
+	mu        sync.Mutex // guards refusal, role and streamErr
 	refusal   error      // see Refuse
 	role      Role
 	streamErr error // why the last stream ended; nil while one answers

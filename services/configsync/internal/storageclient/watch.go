@@ -46,9 +46,9 @@ type Log struct {
 	First, Readable  int64 // offsets of the log, in bytes
 	Required, InSync int32 // numbers of slaves
 	Async            bool  // Puts do not wait for the required slaves.
-	// Witnessed says that it is the master of a pair with a witness, and Alone that it confirms puts without its slave.
+	// Witnessed says that the broker group is a pair with a witness. Alone says that puts do not wait for the slave.
 	Witnessed, Alone bool
-	// Written is its end, and Confirmed how far the best slave that may become master has it, bytes. A witness lets no
+	// Written is the log's end, and Confirmed is the highest offset at a slave that may become master. A witness lets no
 	// node become master that lacks a readable message, so there Confirmed is at least Readable.
 	Written, Confirmed int64
 	// Dispatched is how far the log is in the consume queues. A later backup or restore point reaches that far.

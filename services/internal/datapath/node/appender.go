@@ -123,7 +123,7 @@ func (a *Appender) link(shard int) (*link, error) {
 }
 
 // Start begins the first tries of one sender's puts together, and never waits. The Sender learns of the end of each
-// try, perhaps before Start returns. It then passes the try to Append, as Put.Started. The list is not kept.
+// try, perhaps before Start returns. It then passes the try to Append, as Put.Started. Start does not keep the slice.
 func (a *Appender) Start(shard uint32, from Sender, tries []*Try) {
 	for _, t := range tries {
 		t.sender = from
@@ -148,7 +148,7 @@ func (a *Appender) Prepare(ctx context.Context, p *Put, t *Try) bool {
 	return true
 }
 
-// begin gives a put what all of its tries have in common. The span is nil unless the trace is recorded.
+// begin gives a put the ids and the span that all its tries share. The span is nil unless the trace is recorded.
 func (a *Appender) begin(ctx context.Context, p *Put) (_ context.Context, span trace.Span) {
 	if p.Retries == RetryEvenIfUnknown {
 		p.Begin()

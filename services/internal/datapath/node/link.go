@@ -161,7 +161,7 @@ func (l *link) sweepAfter(deadline time.Time) {
 	}
 }
 
-// await returns when the only try of a waiter has ended.
+// await waits for the end of a try. When ctx ends, it has the sweeper expire that try.
 func (l *link) await(ctx context.Context, done waiter) {
 	select {
 	case <-done:

@@ -5,3 +5,7 @@ type Node struct {
 	*Appender
 	Consumer
 }
+
+// IdleHeader marks a call to a coordinator that no consumer waits for. A slave does not become the acting master for
+// it. The Go client knows this name too, and checks the leader less often for such a call.
+const IdleHeader = "x-tandem-idle"

@@ -118,7 +118,7 @@ func readExactly(req *storagev1.GetRequest, room Padding, from fetchFunc) (got R
 	if err != nil || got.Buffer != nil || len(got.GetRecords()) == 0 {
 		return got, got.Buffer != nil, err
 	}
-	return inOneBuffer(got.GetResponse, room), false, nil
+	return copyToOneBuffer(got.GetResponse, room), false, nil
 }
 
 // readBuffered answers a request only from records that were read ahead. The storage has counted those for one consumer
@@ -177,7 +177,7 @@ func (r *pullSeries) next(req *storagev1.GetRequest, room Padding, from fetchFun
 	if err != nil || len(first.GetRecords()) == 0 {
 		return Records{GetResponse: first}, err
 	}
-	return inOneBuffer(first, room), nil
+	return copyToOneBuffer(first, room), nil
 }
 
 // take removes the series that a pull continues. The result has slots if it has buffered records, or may read ahead.

@@ -38,47 +38,47 @@ type retrier struct {
 	requeues   int    // It counts how often that node has done so.
 }
 
-// run goes on after the first try, or begins with it if that is nil.
-func (d *retrier) run(ctx context.Context, first *Try) ([]*client.Result, error) {
+// run tries the put until it has an outcome. first is a try that has already ended, or nil.
+func (r *retrier) run(ctx context.Context, first *Try) ([]*client.Result, error) {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, defaultTimeout)
 		defer cancel()
 	}
-	if count := len(d.put.Messages); count > packedbatch.MaxUnpacked {
+	if count := len(r.put.Messages); count > packedbatch.MaxUnpacked {
 		// The put waits for the earlier ones first, or it could hold the memory for which one of them waits.
-		if d.put.Turn.Await(ctx, nil) != nil || d.largeBatches.Acquire(ctx, packedbatch.Weight(count)) != nil {
+		if r.put.Turn.Await(ctx, nil) != nil || r.largeBatches.Acquire(ctx, packedbatch.Weight(count)) != nil {
 			return nil, asCallError(ctx.Err())
 		}
-		defer d.largeBatches.Release(packedbatch.Weight(count))
+		defer r.largeBatches.Release(packedbatch.Weight(count))
 	}
-	d.search = d.storages.Search(ctx, d.put.Retries != NoRetry)
-	defer d.search.End(ctx)
-	results, err := d.repeat(ctx, first)
-	if err != nil && d.mayBeStored {
+	r.search = r.storages.Search(ctx, r.put.Retries != NoRetry)
+	defer r.search.End(ctx)
+	results, err := r.tryUntilDone(ctx, first)
+	if err != nil && r.mayBeStored {
 		err = client.ErrOutcomeUnknown.Wrap(err)
 	}
 	return results, err
 }
 
-func (d *retrier) repeat(ctx context.Context, t *Try) (_ []*client.Result, err error) {
+func (r *retrier) tryUntilDone(ctx context.Context, t *Try) (_ []*client.Result, err error) {
 	for ; ; t = nil {
 		if t == nil {
-			if t, err = d.try(ctx); err != nil {
-				return nil, cmp.Or(d.failure, err)
+			if t, err = r.try(ctx); err != nil {
+				return nil, cmp.Or(r.failure, err)
 			}
 		}
 		switch {
-		case t.err == nil && d.mayBeStored && !client.Stored(t.results[0].GetStatus()):
+		case t.err == nil && r.mayBeStored && !client.Stored(t.results[0].GetStatus()):
 			reason := client.StatusName(t.results[0].GetStatus())
 			return nil, errdefs.New(errdefs.FailedPrecondition, reason, "a later try was refused")
 		case t.err == nil:
 			return t.results, nil
 		case errors.Is(t.err, errNotQueued):
 		case errors.Is(t.err, sendgroup.ErrNotNext), errors.Is(t.err, errNoSendGroups):
-			d.requeue(t.addr)
+			r.requeue(t.addr)
 		default:
-			if err = d.afterFailure(ctx, t); err != nil {
+			if err = r.afterFailure(ctx, t); err != nil {
 				return nil, err
 			}
 		}
@@ -86,46 +86,46 @@ func (d *retrier) repeat(ctx context.Context, t *Try) (_ []*client.Result, err e
 }
 
 // requeue records that a node has not stored the put, for no fault of the put's own.
-func (d *retrier) requeue(addr string) {
-	d.put.Turn.TurnBack()
-	if d.requeuedBy != addr {
-		d.requeuedBy, d.requeues = addr, 0
+func (r *retrier) requeue(addr string) {
+	r.put.Turn.TurnBack()
+	if r.requeuedBy != addr {
+		r.requeuedBy, r.requeues = addr, 0
 	}
-	if d.requeues++; d.requeues >= maxRequeues {
-		d.put.Turn.Repeat()
+	if r.requeues++; r.requeues >= maxRequeues {
+		r.put.Turn.Repeat()
 	}
 }
 
 // afterFailure returns nil when the next try may begin, and else the error of the put.
-func (d *retrier) afterFailure(ctx context.Context, t *Try) error {
-	d.put.Turn.Repeat()
-	failure := d.storages.Judge(t.addr, t.err, t.wasSent)
-	d.failure = failure.Err
+func (r *retrier) afterFailure(ctx context.Context, t *Try) error {
+	r.put.Turn.Repeat()
+	failure := r.storages.Judge(t.addr, t.err, t.wasSent)
+	r.failure = failure.Err
 	if t.answerLost || failure.MayBeStored {
-		d.mayBeStored, d.put.repeated = true, d.put.id != 0
-		failure.Passes = d.put.Retries == RetryEvenIfUnknown
+		r.mayBeStored, r.put.repeated = true, r.put.id != 0
+		failure.Passes = r.put.Retries == RetryEvenIfUnknown
 	}
 	switch {
 	case !failure.Passes:
-		return d.failure
-	case d.put.Turn.Behind(): // A sender's first put searches for the master, and the others follow it.
+		return r.failure
+	case r.put.Turn.Behind(): // A sender's first put searches for the master, and the others follow it.
 		return nil
 	}
-	return d.search.Next(ctx, t.addr, d.failure)
+	return r.search.Next(ctx, t.addr, r.failure)
 }
 
 // try makes one try at the node that is taken for the master. An error says that none could begin.
-func (d *retrier) try(ctx context.Context) (*Try, error) {
-	l, err := d.awaitEarlierPuts(ctx)
+func (r *retrier) try(ctx context.Context) (*Try, error) {
+	l, err := r.awaitEarlierPuts(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if _, err := l.closeReason(); errors.Is(err, errNoSendGroups) {
-		return d.tryUnary(ctx, l.addr)
+		return r.tryUnary(ctx, l.addr)
 	}
 	done := make(waiter)
 	t := &Try{sender: done, addr: l.addr}
-	t.prepare(ctx, &d.put)
+	t.prepare(ctx, &r.put)
 	if len(l.add([]*Try{t})) == 0 {
 		l.await(ctx, done)
 	} else if _, t.err = l.closeReason(); t.err == nil {
@@ -135,42 +135,42 @@ func (d *retrier) try(ctx context.Context) (*Try, error) {
 }
 
 // awaitEarlierPuts returns the link on which the put can follow the earlier puts of its sender.
-func (d *retrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
-	shard := int(d.put.ShardKey % d.shards)
-	if d.put.isLarge() {
+func (r *retrier) awaitEarlierPuts(ctx context.Context) (*link, error) {
+	shard := int(r.put.ShardKey % r.shards)
+	if r.put.isLarge() {
 		shard = largePutShard
 	}
 	began := time.Now()
 	for awaited := (*link)(nil); ctx.Err() == nil; {
-		l, err := d.link(shard)
+		l, err := r.link(shard)
 		if err != nil {
 			return nil, err
 		}
-		if d.failure != nil || awaited != nil && awaited.addr != l.addr {
-			d.search.Waited(began, d.failure, nil)
+		if r.failure != nil || awaited != nil && awaited.addr != l.addr {
+			r.search.Waited(began, r.failure, nil)
 		}
-		if l == awaited || !d.put.Turn.Behind() {
+		if l == awaited || !r.put.Turn.Behind() {
 			return l, nil
 		}
-		d.put.Turn.To(l.addr)
-		if awaited = l; errors.Is(d.put.Turn.AwaitOrMove(ctx, l), turn.ErrMoved) {
+		r.put.Turn.To(l.addr)
+		if awaited = l; errors.Is(r.put.Turn.AwaitOrMove(ctx, l), turn.ErrMoved) {
 			awaited = nil
-			d.search.Waited(began, d.failure, nil)
+			r.search.Waited(began, r.failure, nil)
 		}
 	}
 	err := asCallError(ctx.Err())
-	d.search.Waited(began, d.failure, err)
+	r.search.Waited(began, r.failure, err)
 	return nil, err
 }
 
 // tryUnary makes one try by a call of Put or PutBatch, for a storage that refuses SendGroups.
-func (d *retrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
-	d.put.Turn.To(addr)
-	if err := d.put.Turn.Await(ctx, nil); err != nil {
+func (r *retrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
+	r.put.Turn.To(addr)
+	if err := r.put.Turn.Await(ctx, nil); err != nil {
 		return nil, asCallError(err)
 	}
 	t := &Try{addr: addr}
-	t.prepare(ctx, &d.put)
+	t.prepare(ctx, &r.put)
 	messages := make([]*client.Message, len(t.send.Messages))
 	for i := range messages {
 		m := t.send.Messages[i].Proto()
@@ -186,6 +186,6 @@ func (d *retrier) tryUnary(ctx context.Context, addr string) (*Try, error) {
 	if !trace.SpanFromContext(ctx).IsRecording() {
 		ctx = tracing.Untraced(ctx)
 	}
-	t.results, t.wasSent, t.err = d.storages.PutAt(turn.With(ctx, d.put.Turn), addr, messages, t.send.Batch)
+	t.results, t.wasSent, t.err = r.storages.PutAt(turn.With(ctx, r.put.Turn), addr, messages, t.send.Batch)
 	return t, nil
 }

@@ -112,8 +112,8 @@ func (r *fieldReader) copyTo(to []byte) {
 	}
 }
 
-// inOneBuffer moves the records of a response into a pooled buffer, each to the place at which it is patched.
-func inOneBuffer(resp *storagev1.GetResponse, room Padding) Records {
+// copyToOneBuffer moves the records of a response into a pooled buffer, each to the place at which it is patched.
+func copyToOneBuffer(resp *storagev1.GetResponse, room Padding) Records {
 	got, size := Records{GetResponse: resp}, 0
 	for _, raw := range resp.GetRecords() {
 		size += len(raw) + room.Added + 1 // the last property may lack its separator

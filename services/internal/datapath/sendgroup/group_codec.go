@@ -69,7 +69,7 @@ func (d *Decoder) Decode(encoded []byte, now time.Time) ([]*Send, error) {
 	d.messages = slices.Grow(d.messages, count)[:count]
 	free := d.messages
 	for r.more() && len(free) > 0 && (count <= MaxMessages || len(d.sends) == 0) {
-		s := d.send(r, free, now)
+		s := d.readSend(r, free, now)
 		d.sends, free = append(d.sends, s), free[len(s.Messages):]
 	}
 	if r.more() || len(free) > 0 {
@@ -94,8 +94,8 @@ func (d *Decoder) Release() {
 	d.sends, d.group, d.messages = d.sends[:0], d.group[:0], d.messages[:0]
 }
 
-// send reads a send, whose messages become the first ones of free.
-func (d *Decoder) send(r *fieldReader, free []Message, now time.Time) (s Send) {
+// readSend reads a send, whose messages become the first ones of free.
+func (d *Decoder) readSend(r *fieldReader, free []Message, now time.Time) (s Send) {
 	s.Number = uint64(r.number("number", int64(d.last)+1, math.MaxInt64-1))
 	s.After, d.last = uint64(r.number("after", 0, int64(s.Number)-1)), s.Number
 	s.Batch, s.Queue = r.number("batch", 0, 1) == 1, r.int32("queue_id")

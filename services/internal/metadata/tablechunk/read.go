@@ -21,8 +21,8 @@ var (
 	ErrIncomplete = errdefs.New(errdefs.DataLoss, "TABLE_NOT_WHOLE", "the table is not complete")
 )
 
-// Content takes what the chunks of a sequence hold. Its methods report bytes that they cannot read by failing the
-// reader.
+// Content receives the entries and deletions of a sequence. Its methods report bytes that they cannot read by failing
+// the reader.
 type Content interface {
 	// Begin gets the head of each chunk before anything else, and may refuse it.
 	Begin(h Head) error
@@ -47,7 +47,7 @@ type Sequence struct {
 }
 
 // Add takes the next chunk, and gives what it holds to c. After an error, the sequence and what c has got must be
-// thsequencen away.
+// thrown away.
 func (s *Sequence) Add(data []byte, c Content) error {
 	r, err := s.open(data)
 	if err != nil {

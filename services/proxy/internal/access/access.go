@@ -61,7 +61,7 @@ func (g *Gate) Source(remote net.Addr) netip.AddrPort {
 	return from
 }
 
-// AccountOrHost tells the callers of Tandem's own gRPC apart: by their account, and without one by their IP address.
+// AccountOrHost identifies a caller of Tandem's own gRPC by its account, or else by its IP address.
 func (g *Gate) AccountOrHost(ctx context.Context) string {
 	name := authz.From(ctx).Name()
 	if p, ok := peer.FromContext(ctx); ok && (name == "" || name == rights.Anonymous) {

@@ -24,12 +24,12 @@ type callLimits struct {
 }
 
 var (
-	unaryBounds  = callLimits{open: 256, running: 32, duration: 10 * time.Minute}
-	streamBounds = callLimits{open: 64, running: 64, duration: 24 * time.Hour}
+	unaryLimits  = callLimits{open: 256, running: 32, duration: 10 * time.Minute}
+	streamLimits = callLimits{open: 64, running: 64, duration: 24 * time.Hour}
 )
 
-// callersPerBound is the number of callers that it takes to use up a bound.
-const callersPerBound = 4
+// callersPerLimit is the number of callers that it takes to use up a limit.
+const callersPerLimit = 4
 
 // AdminLimiter admits calls. Its methods may be called concurrently.
 type AdminLimiter struct {
@@ -40,7 +40,7 @@ type AdminLimiter struct {
 
 // NewAdminLimiter returns a limiter without calls.
 func NewAdminLimiter() *AdminLimiter {
-	l := &AdminLimiter{unary: newPool(unaryBounds), streams: newPool(streamBounds)}
+	l := &AdminLimiter{unary: newPool(unaryLimits), streams: newPool(streamLimits)}
 	l.stopped, l.stop = context.WithCancel(context.Background())
 	return l
 }
@@ -62,7 +62,7 @@ func (l *AdminLimiter) Admit(ctx context.Context, caller string, stream bool) (c
 	if own == nil {
 		return nil, nil, ErrTooManyAdminCalls
 	}
-	ctx, cancel := l.bounded(ctx, p.duration)
+	ctx, cancel := l.callContext(ctx, p.duration)
 	leave := func() { cancel(); p.leave(caller) }
 	if own.slots.Acquire(ctx, 1) == nil {
 		if p.all.slots.Acquire(ctx, 1) == nil {
@@ -74,8 +74,8 @@ func (l *AdminLimiter) Admit(ctx context.Context, caller string, stream bool) (c
 	return nil, nil, context.Cause(ctx)
 }
 
-// bounded returns a context that ends after a time, or when the limiter stops.
-func (l *AdminLimiter) bounded(ctx context.Context, limit time.Duration) (context.Context, func()) {
+// callContext returns a context that ends after a time, or when the limiter stops.
+func (l *AdminLimiter) callContext(ctx context.Context, limit time.Duration) (context.Context, func()) {
 	ctx, end := context.WithCancelCause(ctx)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	forget := context.AfterFunc(l.stopped, func() { end(grpcx.ErrDraining) })
@@ -106,9 +106,9 @@ func (p *callPool) enter(caller string) *usage {
 	defer p.mu.Unlock()
 	own := p.callers[caller]
 	if own == nil {
-		own = &usage{slots: semaphore.NewWeighted(p.running / callersPerBound)}
+		own = &usage{slots: semaphore.NewWeighted(p.running / callersPerLimit)}
 	}
-	if p.all.open == p.open || own.open == p.open/callersPerBound {
+	if p.all.open == p.open || own.open == p.open/callersPerLimit {
 		return nil
 	}
 	p.callers[caller] = own

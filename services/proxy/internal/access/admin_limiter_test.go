@@ -40,10 +40,10 @@ func TestEachCallerGetsItsShareUntilTheStop(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		l := NewAdminLimiter()
 		var calls, streams flood
-		for callers := int64(1); callers <= callersPerBound+1; callers++ {
+		for callers := int64(1); callers <= callersPerLimit+1; callers++ {
 			streams.start(t.Context(), l, fmt.Sprint(callers), true)
 			calls.start(t.Context(), l, fmt.Sprint(callers), false)
-			served := min(callers, callersPerBound)
+			served := min(callers, callersPerLimit)
 			if calls.ran.Load() != 8*served || streams.ran.Load() != 16*served || calls.refused.Load() != 100*callers-64*served {
 				t.Fatal(callers, calls.ran.Load(), streams.ran.Load(), calls.refused.Load())
 			}
@@ -59,13 +59,13 @@ func TestEachCallerGetsItsShareUntilTheStop(t *testing.T) {
 func TestAWaitingCallRunsWhenTheTimeOfAnotherIsOver(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		l, start := NewAdminLimiter(), time.Now()
-		for range unaryBounds.running / callersPerBound {
+		for range unaryLimits.running / callersPerLimit {
 			ctx, leave, _ := l.Admit(t.Context(), "a", false)
 			context.AfterFunc(ctx, leave)
 		}
 		<-time.After(time.Second)
 		_, leave, err := l.Admit(t.Context(), "a", false)
-		if err != nil || time.Since(start) != unaryBounds.duration {
+		if err != nil || time.Since(start) != unaryLimits.duration {
 			t.Fatal(err, time.Since(start))
 		}
 		leave()

@@ -94,10 +94,10 @@ func parseClassicSignature(header *frame.Command, body []byte) (signedRequest, e
 
 // signatureVerifier verifies the signatures of one connection, and keeps its keyed hashes from one to the next. The
 // zero value works, also concurrently.
-type signatureVerifier struct{ idle atomic.Pointer[scratch] }
+type signatureVerifier struct{ idle atomic.Pointer[verifyBuffers] }
 
-// scratch is the reusable memory of one verification.
-type scratch struct {
+// verifyBuffers is the reusable memory of one verification.
+type verifyBuffers struct {
 	keyed  [2]keyedHash // An account has two secrets during a rotation.
 	fields []frame.Field
 	text   []byte
@@ -112,12 +112,12 @@ type keyedHash struct {
 // maxKeptBuffer is the largest buffer that a verifier keeps for the next request, in bytes.
 const maxKeptBuffer = 4 << 10
 
-// Verify returns the one of the secrets that has signed, or nil. It does not change them, and the caller must not. The
+// Verify returns the secret that has signed the request, or nil. The caller must not change the secrets. The
 // time that it takes depends neither on where a signature differs, nor on whether there is one secret or none.
 func (v *signatureVerifier) Verify(s *signedRequest, secrets [][]byte) (secret []byte) {
 	w := v.idle.Swap(nil)
 	if w == nil {
-		w = new(scratch)
+		w = new(verifyBuffers)
 	}
 	if len(secrets) == 0 {
 		w.matches(s, w.hashOf(0, nil))
@@ -134,7 +134,7 @@ func (v *signatureVerifier) Verify(s *signedRequest, secrets [][]byte) (secret [
 	return secret
 }
 
-func (w *scratch) hashOf(i int, secret []byte) hash.Hash {
+func (w *verifyBuffers) hashOf(i int, secret []byte) hash.Hash {
 	k := &w.keyed[i%len(w.keyed)]
 	if k.Hash == nil || subtle.ConstantTimeCompare(k.secret, secret) == 0 {
 		k.Hash, k.secret = hmac.New(sha1.New, secret), secret
@@ -143,7 +143,7 @@ func (w *scratch) hashOf(i int, secret []byte) hash.Hash {
 }
 
 // matches tries the texts that clients sign, the usual one first.
-func (w *scratch) matches(s *signedRequest, mac hash.Hash) bool {
+func (w *verifyBuffers) matches(s *signedRequest, mac hash.Hash) bool {
 	if w.matchesWithout(s, mac, "") {
 		return true
 	}
@@ -155,7 +155,7 @@ func (w *scratch) matches(s *signedRequest, mac hash.Hash) bool {
 	return false
 }
 
-func (w *scratch) matchesWithout(s *signedRequest, mac hash.Hash, without string) bool {
+func (w *verifyBuffers) matchesWithout(s *signedRequest, mac hash.Hash, without string) bool {
 	w.fields, w.text = w.fields[:0], append(w.text[:0], s.dateTime...)
 	if s.header != nil {
 		w.fields = s.header.SortedFields(w.fields)

@@ -110,7 +110,7 @@ func (a *Announcer) Report() *clusterv1.Proxy {
 		p.Limits = a.Limits()
 	}
 	for _, b := range a.Cluster.Brokers() {
-		_, isMaster := isGroupOf(b, a.Node)
+		_, isMaster := roleInGroup(b, a.Node)
 		if isMaster {
 			p.Node.Master = true
 		}
@@ -128,8 +128,8 @@ func (a *Announcer) Describe(context.Context, *clusterv1.DescribeRequest) (*clus
 	}, nil
 }
 
-// Run reports to each config sync node until ctx ends, and then that the proxy stops. Failures are not logged: the
-// polls report a node that is away, and one of release 2 lacks the call.
+// Run reports to each config sync node until ctx ends, and then reports that the proxy stops. Failures are not logged:
+// the polls report a node that is away, and one of release 2 lacks the call.
 func (a *Announcer) Run(ctx context.Context) error {
 	ctx = tracing.Untraced(ctx)
 	a.classicAccess.Store(a.DescribeClassic())

@@ -74,23 +74,23 @@ func (a *Announcer) WatchMasters(ctx context.Context, delivered func() int64, re
 		} else if since.IsZero() {
 			since = time.Now()
 		}
-		l := Redirect{CutOff: !since.IsZero() && time.Since(since) > delay}
-		if l.CutOff {
-			l.Successor = successorWhenCutOff(own, reports, draw)
+		next := Redirect{CutOff: !since.IsZero() && time.Since(since) > delay}
+		if next.CutOff {
+			next.Successor = successorWhenCutOff(own, reports, draw)
 		}
 		if a.draining.Load() {
 			break
 		}
-		a.setCutOff(l.CutOff)
+		a.setCutOff(next.CutOff)
 		alone.observe(!cutOff && a.seemsIsolated(reports), delivered(), time.Now())
-		l.Isolated = alone.outlastsElection(time.Now())
-		a.setIsolated(l.Isolated)
-		a.alone.Store(l.Isolated && !slices.ContainsFunc(reports, isRunning))
+		next.Isolated = alone.outlastsElection(time.Now())
+		a.setIsolated(next.Isolated)
+		a.alone.Store(next.Isolated && !slices.ContainsFunc(reports, isRunning))
 		if alone.beginReconnectRound(time.Now()) {
 			redirect(Redirect{Reconnect: true})
 			backoff.Sleep(ctx, alone.refusalTime())
 		}
-		redirect(l)
+		redirect(next)
 	}
 	<-ctx.Done()
 	return nil
@@ -112,10 +112,10 @@ func (a *Announcer) CheckCutOff() error {
 	return nil
 }
 
-func (a *Announcer) setCutOff(left bool) {
+func (a *Announcer) setCutOff(cutOff bool) {
 	switch {
-	case a.cutOff.Swap(left) == left:
-	case left:
+	case a.cutOff.Swap(cutOff) == cutOff:
+	case cutOff:
 		a.log.Warn("this proxy sends its clients to other proxies, and is not ready", slog.Any("error", ErrCutOff))
 	default:
 		a.log.Info("this proxy serves clients again")
@@ -123,8 +123,8 @@ func (a *Announcer) setCutOff(left bool) {
 }
 
 // isCutOff reports whether clients would be better off elsewhere, and for how long that has to hold: others may take a
-// lost master for serving until they notice its loss. A proxy that still reaches some master leaves only for one that
-// reaches more, as else all proxies might leave over one broker group.
+// lost master for serving until they notice its loss. A proxy that still reaches some master yields only to one that
+// reaches more. Otherwise all proxies might send their clients away because of one broker group.
 func (a *Announcer) isCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy) (delay time.Duration, yes bool) {
 	if slices.ContainsFunc(reports, func(p *clusterv1.Proxy) bool { return isRunning(p) && reachesMoreMasters(p, own) }) {
 		return route.ElectionTime, true
@@ -167,7 +167,7 @@ func successorWhenCutOff(own *clusterv1.Proxy, reports []*clusterv1.Proxy, draw 
 // otherReports returns the reports of the other proxies that a config sync node has. It returns false if no node
 // answers.
 func (a *Announcer) otherReports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
-	reports, ok := a.reports(ctx)
+	reports, ok := a.reportsFromAnyNode(ctx)
 	own := a.Report()
 	return slices.DeleteFunc(reports, func(p *clusterv1.Proxy) bool { return sameProxy(p, own) }), ok
 }
@@ -176,9 +176,9 @@ func sameProxy(a, b *clusterv1.Proxy) bool {
 	return a.GetHost() == b.GetHost() && a.GetListen() == b.GetListen()
 }
 
-// askOthers returns the latest reports of the other proxies. It asks those itself that no config sync node hears from,
-// as this proxy may reach no such node. remembered are the reports from before the outage. The directory cannot replace
-// them: it is empty with local routes, and forgets a proxy after two minutes of a partition.
+// askOthers returns the latest reports of the other proxies. It directly asks those that no config sync node hears
+// from, as this proxy may reach no such node. remembered are the reports from before the outage. The directory cannot
+// replace them: it is empty with local routes, and forgets a proxy after two minutes of a partition.
 func (a *Announcer) askOthers(ctx context.Context, remembered []*clusterv1.Proxy) []*clusterv1.Proxy {
 	reports, _ := a.otherReports(ctx)
 	for _, old := range remembered {

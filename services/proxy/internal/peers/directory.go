@@ -36,7 +36,7 @@ type datedReport struct {
 	at     time.Time
 }
 
-// record takes a report that was asked for at a time, unless a later one is known.
+// record keeps a report, unless a later one is known. asked is when the report was requested.
 func (d *directory) record(p *clusterv1.Proxy, asked time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

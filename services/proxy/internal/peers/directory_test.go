@@ -44,8 +44,8 @@ func TestOneOlderBrokerGroupKeepsRoutesLocal(t *testing.T) {
 		key, other, want clusterv1.ClassicRoutes
 	}{
 		{groups: []*route.MasterInfo{fresh, fresh}, want: RoutesShared},
-		{groups: []*route.MasterInfo{fresh, older}, other: RoutesShared, want: routesUpgraded},
-		{groups: []*route.MasterInfo{fresh, nil}, other: routesUpgraded, want: RoutesAuto},
+		{groups: []*route.MasterInfo{fresh, older}, other: RoutesShared, want: routesLocalAfterUpgrade},
+		{groups: []*route.MasterInfo{fresh, nil}, other: routesLocalAfterUpgrade, want: RoutesAuto},
 		{groups: []*route.MasterInfo{fresh, nil}, other: RoutesShared, want: RoutesShared},
 		{groups: []*route.MasterInfo{older}, key: RoutesShared, want: RoutesShared},
 		{groups: []*route.MasterInfo{fresh}, key: RoutesLocal, want: RoutesLocal},

@@ -26,7 +26,7 @@ type isolation struct {
 	delivered, rounds              int64
 }
 
-// observe takes whether the proxy is isolated now, and the count of the messages that it has delivered.
+// observe records whether the proxy is isolated now, and the count of the messages that it has delivered.
 func (i *isolation) observe(isolated bool, delivered int64, now time.Time) {
 	switch {
 	case !isolated:

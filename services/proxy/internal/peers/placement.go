@@ -13,7 +13,7 @@ import (
 // VIPDistance is how far below the port of a route a Java client with the VIP channel connects.
 const VIPDistance = 2
 
-// Client is what a connection shows of its client.
+// Client describes a classic client's connection.
 type Client struct {
 	// From is the client's address, and Local is the address at which its connection has arrived.
 	From  netip.Addr
@@ -69,7 +69,7 @@ func (v *View) SilentMaster(c Client, broker string) (_ Choice, found bool) {
 }
 
 // rank orders the proxies for a client. A proxy with other settings might refuse what this one serves, so it gets the
-// client only if this one leaves.
+// client only if this one takes no clients.
 func (v *View) rank(p *proxy, c Client, broker, addr string) []uint64 {
 	draw := sha256.Sum256(append(c.From.AsSlice(), addr...))
 	return []uint64{
@@ -164,7 +164,7 @@ func (p *proxy) hasVIPPort(main port) bool {
 	})
 }
 
-// reachableIP returns the address of a listener of p on the network of this proxy's address local, or the zero address.
+// reachableIP returns the IP of p's listener on the same network as local, or the zero address.
 func (v *View) reachableIP(p *proxy, listener, local netip.Addr) netip.Addr {
 	switch {
 	case p.sameMachine && (listener.IsUnspecified() || listener == local):

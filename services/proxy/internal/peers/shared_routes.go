@@ -18,11 +18,11 @@ const (
 	RoutesShared = clusterv1.ClassicRoutes_CLASSIC_ROUTES_SHARED
 	RoutesLocal  = clusterv1.ClassicRoutes_CLASSIC_ROUTES_LOCAL
 
-	routesUpgraded = clusterv1.ClassicRoutes_CLASSIC_ROUTES_LOCAL_AFTER_UPGRADE
+	routesLocalAfterUpgrade = clusterv1.ClassicRoutes_CLASSIC_ROUTES_LOCAL_AFTER_UPGRADE
 )
 
-// isGroupOf reports whether a storage, which may be nil, belongs to the broker group, and whether it is its master.
-func isGroupOf(b *route.Broker, storage *clusterv1.Node) (belongs, isMaster bool) {
+// roleInGroup reports whether a storage, which may be nil, belongs to the broker group, and whether it is its master.
+func roleInGroup(b *route.Broker, storage *clusterv1.Node) (belongs, isMaster bool) {
 	m := b.LastMaster()
 	belongs = storage != nil && m != nil && m.BrokerName == storage.GetBrokerName()
 	return belongs, belongs && b.Up() && m.NodeID == storage.GetNodeId()
@@ -35,7 +35,7 @@ func (a *Announcer) LocalNodeIsMaster(ctx context.Context) bool {
 	defer cancel()
 	for _, b := range a.Cluster.Brokers() {
 		known := b.LastMaster()
-		if _, was := isGroupOf(b, a.Node); was && known != nil {
+		if _, was := roleInGroup(b, a.Node); was && known != nil {
 			addr, err := b.Storage().FindMaster(ctx)
 			return err == nil && addr == known.Address
 		}
@@ -46,7 +46,7 @@ func (a *Announcer) LocalNodeIsMaster(ctx context.Context) bool {
 // OwnGroupIsDown reports whether the proxy is part of a broker whose group has no master.
 func (a *Announcer) OwnGroupIsDown() bool {
 	for _, b := range a.Cluster.Brokers() {
-		if belongs, _ := isGroupOf(b, a.Node); belongs {
+		if belongs, _ := roleInGroup(b, a.Node); belongs {
 			return b.Down()
 		}
 	}
@@ -70,7 +70,7 @@ func (a *Announcer) routesFor(masters []*route.MasterInfo) clusterv1.ClassicRout
 	knowsAll := true
 	for _, m := range masters {
 		if m != nil && !m.SharesRoutes {
-			return routesUpgraded
+			return routesLocalAfterUpgrade
 		}
 		knowsAll = knowsAll && m != nil
 	}

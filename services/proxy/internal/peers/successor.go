@@ -17,14 +17,14 @@ import (
 func (a *Announcer) Drain(ctx context.Context, handOver func(map[string]string)) {
 	draw := rand.Int()
 	for ctx = tracing.Untraced(ctx); ctx.Err() == nil; backoff.Sleep(ctx, route.PollInterval) {
-		if reports, ok := a.reports(ctx); ok {
+		if reports, ok := a.reportsFromAnyNode(ctx); ok {
 			handOver(successor(a.Report(), reports, draw))
 		}
 	}
 }
 
-// reports returns the proxies' reports from the first config sync node that answers.
-func (a *Announcer) reports(ctx context.Context) ([]*clusterv1.Proxy, bool) {
+// reportsFromAnyNode returns the proxies' reports from the first config sync node that answers.
+func (a *Announcer) reportsFromAnyNode(ctx context.Context) ([]*clusterv1.Proxy, bool) {
 	for _, b := range a.Cluster.Brokers() {
 		for _, addr := range b.Addresses.ConfigSyncs {
 			node, err := b.Tables().Admin(addr)

@@ -135,7 +135,7 @@ func (p *proxy) sharesAddressWith(other *clusterv1.Proxy) bool {
 	})
 }
 
-// route returns a broker group as the proxy has it, or nil.
+// route returns the proxy's report about a broker group, or nil.
 func (p *proxy) route(broker string) *clusterv1.Route {
 	for _, r := range p.GetRoutes() {
 		if r.GetName() == broker {

@@ -28,7 +28,7 @@ const (
 var errNoAnswer = errdefs.New(errdefs.Unavailable, "TABLES_UNKNOWN", "config sync has not answered").
 	WithRemedy("check `configsyncs` of the proxy and `tandemctl config status`")
 
-// cache has the entries of one table that were asked for.
+// cache holds the topics, or the consumer groups, that were looked up in one broker group.
 type cache[E any] struct {
 	// fetch may return an entry together with errStale. The cache takes it only for lack of a better one.
 	fetch func(ctx context.Context, name string) (*E, error)

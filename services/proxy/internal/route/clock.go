@@ -28,7 +28,7 @@ func (c *Cluster) MasterTime(ctx context.Context) time.Time {
 	return c.clock.Load().now()
 }
 
-// now returns the present time by a reading, or the zero time without one.
+// now estimates the master's present time. It returns the zero time without a reading.
 func (r *clockReading) now() time.Time {
 	if r == nil || r.masterTime.IsZero() {
 		return time.Time{}
@@ -36,7 +36,7 @@ func (r *clockReading) now() time.Time {
 	return r.masterTime.Add(time.Since(r.receivedAt))
 }
 
-// masterTime returns the zero time unless the group's master answers promptly.
+// masterTime reads the master's clock. It returns the zero time unless the master answers promptly.
 func (b *Broker) masterTime(ctx context.Context) time.Time {
 	master := b.health.master.Load()
 	if master == nil || !b.Up() {

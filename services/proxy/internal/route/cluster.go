@@ -25,7 +25,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/datapath/node"
 )
 
-// avoidAfterFailure is how long a broker group that has failed a send gets none that another group can take.
+// avoidAfterFailure is how long a broker group that has failed a send is avoided, if another one can serve.
 const avoidAfterFailure = 3 * time.Second
 
 // Addresses are the nodes of one broker group.

@@ -11,9 +11,9 @@ import (
 
 type subscription struct{ group, topic string }
 
-// AlignConsumeStart comes before a consumer group reads a topic at b. If the group is new only there, as when the topic
-// was extended to b or another proxy did not know b, it gets all that b has stored since it started elsewhere. By b's
-// own rule it could start at the end, and skip messages. A broker group in which no config sync node leads is not
+// AlignConsumeStart is called before a consumer group reads a topic at b. If the group is new only there, as when the
+// topic was extended to b or another proxy did not know b, it gets all that b has stored since it started elsewhere. By
+// b's own rule it could start at the end, and skip messages. A broker group in which no config sync node leads is not
 // asked; the time that it has reported earlier counts instead. So that time is fetched even while only one broker group
 // has the topic.
 func (c *Cluster) AlignConsumeStart(ctx context.Context, b *Broker, t Topic, group string) error {

@@ -142,9 +142,9 @@ func (c *Cluster) pollLeader(ctx context.Context, b *Broker, log *slog.Logger) {
 		if err == nil {
 			_ = b.Coordinator.OfferReports(ctx) // The next poll tries again.
 		}
-		standsIn := err != nil && b.Coordinator.HasStandIn(ctx)
-		b.health.hasActingMaster.Store(standsIn)
-		if standsIn {
+		hasActingMaster := err != nil && b.Coordinator.HasStandIn(ctx)
+		b.health.hasActingMaster.Store(hasActingMaster)
+		if hasActingMaster {
 			c.reachedMaster.Store(true)
 		}
 	}

@@ -38,33 +38,33 @@ func newHeartbeats(nodes []string) *heartbeats {
 	return &heartbeats{nodes: nodes, masterSeen: syncx.NewWakeup(), latest: map[string]timedHeartbeat{}}
 }
 
-func (cs *heartbeats) record(addr string, c heartbeat) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	cs.changed = cs.changed || c != cs.latest[addr].heartbeat
-	cs.latest[addr] = timedHeartbeat{c, time.Now()}
-	if c.leads {
-		cs.masterSeen.Send()
+func (hs *heartbeats) record(addr string, beat heartbeat) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	hs.changed = hs.changed || beat != hs.latest[addr].heartbeat
+	hs.latest[addr] = timedHeartbeat{beat, time.Now()}
+	if beat.leads {
+		hs.masterSeen.Send()
 	}
 }
 
 // confirmMaster waits for the master's next heartbeat, for PollInterval at most. It reports whether all nodes have
 // lately repeated their roles, and only that master leads.
-func (cs *heartbeats) confirmMaster(ctx context.Context, master string) bool {
+func (hs *heartbeats) confirmMaster(ctx context.Context, master string) bool {
 	select {
-	case <-cs.masterSeen:
+	case <-hs.masterSeen:
 	case <-time.After(PollInterval):
 		return false
 	case <-ctx.Done():
 		return false
 	}
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	holds := !cs.changed && cs.latest[master].leads
-	cs.changed = false
-	for _, addr := range cs.nodes {
-		c := cs.latest[addr]
-		holds = holds && time.Since(c.at) < PollInterval && c.leads == (addr == master)
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	holds := !hs.changed && hs.latest[master].leads
+	hs.changed = false
+	for _, addr := range hs.nodes {
+		beat := hs.latest[addr]
+		holds = holds && time.Since(beat.at) < PollInterval && beat.leads == (addr == master)
 	}
 	return holds
 }

@@ -38,7 +38,7 @@ func homeKeyOf(parent, name string) homeKey {
 	return homeKey{xxhash.Sum64String(parent), xxhash.Sum64String(name)}
 }
 
-// get returns nil if the home has to be searched for.
+// get returns the cached broker group of a lite topic, or nil.
 func (c *homeCache) get(parent, name string, now time.Time) *Broker {
 	c.mu.RLock()
 	defer c.mu.RUnlock()

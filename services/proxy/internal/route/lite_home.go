@@ -15,9 +15,9 @@ import (
 // This file finds the broker group that stores a lite topic (its home), by the rule of the package litehome.
 
 const (
-	// settleTime is how long a parent topic's queue counts must have lasted before a lite topic leaves a read-only
+	// minLayoutAge is how long a parent topic's queue counts must have lasted before a lite topic leaves a read-only
 	// home. A change of the permission in all broker groups reaches one of them first, and that must move nothing.
-	settleTime = time.Second
+	minLayoutAge = time.Second
 	// homeRetryPause lies between two searches for a home that is in doubt.
 	homeRetryPause = 100 * time.Millisecond
 )
@@ -99,7 +99,7 @@ const (
 func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueData, searchOutcome) {
 	began, queue := time.Now(), rocketmq.LiteQueue(t.Name, name)
 	hashed := t.hashedHome(name)
-	isSettled := c.liteParents.layoutAge(t, began) >= settleTime
+	isSettled := c.liteParents.layoutAge(t, began) >= minLayoutAge
 	parts, errs := AskAll(t.QueueDatas, func(s QueueData) (*litehome.Part, error) { return s.LitePart(ctx, queue) })
 	var candidates []litehome.Candidate
 	for i, s := range t.QueueDatas {
@@ -118,7 +118,7 @@ func (c *Cluster) searchHome(ctx context.Context, t Topic, name string) (QueueDa
 				seemsNew := cmp.Or(parts...) == nil
 				candidate.MayHavePart = known.Has(queue) || seemsNew && known.mayHaveMissed(s.Broker, t, name)
 			case s.Down():
-				candidate.MayHavePart = s.Broker == hashed.Broker || t.hasMovedLiteTopics(s.Broker)
+				candidate.MayHavePart = s.Broker == hashed.Broker || t.hasDisplacedLiteTopics(s.Broker)
 			default: // The next poll shows whether it is only slow.
 				return s, homeUndecided
 			}

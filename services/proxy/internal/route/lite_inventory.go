@@ -30,7 +30,7 @@ const (
 	inventoryTimeout = time.Minute
 )
 
-// queueLayoutOf describes all that decides where the hash of a name leads.
+// queueLayoutOf encodes the queue counts by broker group, which decide where the hash of a lite topic leads.
 func queueLayoutOf(t Topic) string {
 	var text []byte
 	for _, s := range t.QueueDatas {
@@ -164,7 +164,7 @@ func (c *Cluster) refreshInventory(ctx context.Context, b *Broker, name string) 
 		c.liteParents.setInventory(name, b, last)
 	}
 	if !last.isSaved {
-		last.isSaved, err = b.saveMovedLiteFlag(ctx, t, last.HasDisplaced)
+		last.isSaved, err = b.saveDisplacedFlag(ctx, t, last.HasDisplaced)
 		c.liteParents.setInventory(name, b, last)
 	}
 	return err
@@ -183,9 +183,9 @@ func (b *Broker) takeInventory(ctx context.Context, t Topic) (litehome.Inventory
 	})
 }
 
-// saveMovedLiteFlag saves in the other broker groups whether b has lite topics whose hash leads elsewhere. It reports
+// saveDisplacedFlag saves in the other broker groups whether b has lite topics whose hash leads elsewhere. It reports
 // whether they all had that value already.
-func (b *Broker) saveMovedLiteFlag(ctx context.Context, t Topic, displaced bool) (agreed bool, err error) {
+func (b *Broker) saveDisplacedFlag(ctx context.Context, t Topic, displaced bool) (agreed bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	agreed = true
@@ -206,7 +206,7 @@ func (b *Broker) saveMovedLiteFlag(ctx context.Context, t Topic, displaced bool)
 	return agreed, err
 }
 
-// hasMovedLiteTopics reports whether a broker group is recorded as having lite topics whose hash leads to another one.
-func (t Topic) hasMovedLiteTopics(b *Broker) bool {
+// hasDisplacedLiteTopics reports whether a broker group is known to have lite topics that hash to another one.
+func (t Topic) hasDisplacedLiteTopics(b *Broker) bool {
 	return slices.ContainsFunc(t.QueueDatas, func(s QueueData) bool { return config.NotesDisplaced(s.Config, b.Name) })
 }

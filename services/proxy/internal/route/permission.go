@@ -39,11 +39,11 @@ func restrictionOf(marker *config.Topic) restriction {
 }
 
 // forTopic returns the part of a restriction that holds for a topic. Retries and dead letters are always stored.
-func (c restriction) forTopic(name string) restriction {
+func (r restriction) forTopic(name string) restriction {
 	if isRetryOrDLQ(name) {
-		return restriction{deniedPerm: c.deniedPerm & permRead}
+		return restriction{deniedPerm: r.deniedPerm & permRead}
 	}
-	return c
+	return r
 }
 
 // restriction returns which permissions the broker group has lost, as far as that is known.
@@ -52,14 +52,14 @@ func (b *Broker) restriction(ctx context.Context, f freshness) restriction {
 	return restrictionOf(marker)
 }
 
-func (b *Broker) saveRestriction(ctx context.Context, c restriction) (err error) {
+func (b *Broker) saveRestriction(ctx context.Context, r restriction) (err error) {
 	marker := &config.Topic{
-		Name: rocketmq.TopicWiped, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permInherit)), SysFlag: c.deniedPerm >> 1,
+		Name: rocketmq.TopicWiped, ReadQueues: 1, WriteQueues: 1, Perm: new(int32(permInherit)), SysFlag: r.deniedPerm >> 1,
 	}
-	if c.writeWiped {
+	if r.writeWiped {
 		marker.Perm = new(int32(0))
 	}
-	if c == (restriction{}) {
+	if r == (restriction{}) {
 		err = b.tables.Topics().Delete(ctx, rocketmq.TopicWiped, config.Condition{})
 	} else {
 		fields := []string{"read_queues", "write_queues", "perm", "sys_flag"}

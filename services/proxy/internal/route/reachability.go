@@ -38,27 +38,27 @@ type reachability struct {
 }
 
 // observe takes the result of a poll of a storage.
-func (cs *reachability) observe(addr string, st *client.NodeStatus, err error, now time.Time) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	cs.silentSince.set(addr, isSilence(err), now)
-	cs.lostSince.set(addr, isSilence(err) || isAbsence(err), now)
+func (r *reachability) observe(addr string, st *client.NodeStatus, err error, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.silentSince.set(addr, isSilence(err), now)
+	r.lostSince.set(addr, isSilence(err) || isAbsence(err), now)
 	if st.GetFailover() != nil && st.GetRole() == storagev1.Role_ROLE_SYNC_MASTER {
-		cs.electedMaster = addr
-	} else if cs.electedMaster == addr {
-		cs.electedMaster = ""
+		r.electedMaster = addr
+	} else if r.electedMaster == addr {
+		r.electedMaster = ""
 	}
-	cs.absent = slices.DeleteFunc(cs.absent, func(other string) bool { return other == addr })
+	r.absent = slices.DeleteFunc(r.absent, func(other string) bool { return other == addr })
 	if isAbsence(err) {
-		cs.absent = append(cs.absent, addr)
+		r.absent = append(r.absent, addr)
 	}
 	if role := st.GetRole(); role == storagev1.Role_ROLE_ASYNC_MASTER || role == storagev1.Role_ROLE_SYNC_MASTER {
-		cs.asynchronous = role == storagev1.Role_ROLE_ASYNC_MASTER
+		r.asynchronous = role == storagev1.Role_ROLE_ASYNC_MASTER
 	}
 	if witness := st.GetFailover().GetWitness(); witness != nil {
-		cs.hasWitness = true
-		cs.silentSince.set("", witness.GetReason() == reasonNoWitness, now)
-		cs.lostSince.set("", witness.GetReason() == reasonNoWitness, now)
+		r.hasWitness = true
+		r.silentSince.set("", witness.GetReason() == reasonNoWitness, now)
+		r.lostSince.set("", witness.GetReason() == reasonNoWitness, now)
 	}
 }
 
@@ -89,25 +89,25 @@ func isAbsence(err error) bool {
 			func(text string) bool { return strings.Contains(err.Error(), text) }))
 }
 
-func (cs *reachability) countAbsent() int {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	return len(cs.absent)
+func (r *reachability) countAbsent() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.absent)
 }
 
 // majorityIsSilent reports whether so many members have fallen silent together that they could have a master by
 // themselves. Members that were lost one after the other are no sign of a partition.
-func (cs *reachability) majorityIsSilent(storages int) bool {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	since := cs.silentSince
-	if cs.electedMaster != "" { // Behind a firewall that rejects, the others take this master for dead, and replace it.
-		since = cs.lostSince
+func (r *reachability) majorityIsSilent(storages int) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	since := r.silentSince
+	if r.electedMaster != "" { // Behind a firewall that rejects, the others take this master for dead, and replace it.
+		since = r.lostSince
 	}
 	times := slices.SortedFunc(maps.Values(since), time.Time.Compare)
-	members := storages + int(instrument.OneIf(cs.hasWitness))
+	members := storages + int(instrument.OneIf(r.hasWitness))
 	most := members/2 + 1
-	if cs.asynchronous {
+	if r.asynchronous {
 		most = 1
 	}
 	return len(times) >= most && times[len(times)-1].Sub(times[len(times)-most]) <= partitionWindow

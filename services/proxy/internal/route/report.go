@@ -11,18 +11,18 @@ import (
 
 // This file has what the package peers needs to know of a broker group.
 
-// MasterInfo is what the last master of a broker group has said of itself.
+// MasterInfo identifies the last known master of a broker group.
 type MasterInfo struct {
 	Address, BrokerName string
 	NodeID              int64
 	SharesRoutes        bool
 }
 
-// LastMaster returns nil until a master has answered.
+// LastMaster returns the last known master, or nil if none has answered yet.
 func (b *Broker) LastMaster() *MasterInfo { return b.health.master.Load() }
 
-// describeMaster asks the master that a poll has found for its facts, unless they are known. After a failure the next
-// poll asks again.
+// describeMaster asks the master that a poll has found for its MasterInfo, unless that is known. After a failure the
+// next poll asks again.
 func (b *Broker) describeMaster(ctx context.Context, addr string) {
 	if known := b.health.master.Load(); known != nil && known.Address == addr && b.Up() {
 		return

@@ -159,7 +159,7 @@ func isTopicRefusal(err error) bool {
 func healthiest(all []QueueData) []QueueData {
 	best, highest := make([]QueueData, 0, len(all)), 0
 	for _, s := range all {
-		switch h := s.sendRank(); {
+		switch h := s.healthRank(); {
 		case s.sendQueues == 0:
 		case h > highest:
 			best, highest = append(best[:0], s), h
@@ -170,8 +170,8 @@ func healthiest(all []QueueData) []QueueData {
 	return best
 }
 
-// sendRank is 0 without a master, 1 shortly after a failed send, else 2.
-func (b *Broker) sendRank() int {
+// healthRank is 0 without a master, 1 shortly after a failed send, else 2.
+func (b *Broker) healthRank() int {
 	switch at := b.sendFailedAt.Load(); {
 	case !b.Up():
 		return 0

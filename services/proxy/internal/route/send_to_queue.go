@@ -46,7 +46,7 @@ func (c *Cluster) CurrentTopic(ctx context.Context, name string) (Topic, error) 
 
 // EnsureTopic creates a topic for all types of messages in a broker group, unless it is there.
 func (b *Broker) EnsureTopic(ctx context.Context, name string, queues int32) error {
-	if t, _ := b.topics.get(ctx, name, recentlyCached); t != nil { // The creation reports an outage.
+	if t, _ := b.topics.get(ctx, name, recentlyCached); t != nil { // An outage shows at the creation.
 		return nil
 	}
 	topic := &config.Topic{Name: name, ReadQueues: queues, WriteQueues: queues}

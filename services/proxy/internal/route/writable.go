@@ -49,7 +49,7 @@ func (c *Cluster) retiring(ctx context.Context, b *Broker, f freshness) bool {
 	if len(c.brokers) == 1 {
 		return false
 	}
-	marker, _ := b.topics.get(ctx, rocketmq.TopicRetiring, f) // The creation reports an outage.
+	marker, _ := b.topics.get(ctx, rocketmq.TopicRetiring, f) // An outage shows at the creation.
 	return marker != nil
 }
 

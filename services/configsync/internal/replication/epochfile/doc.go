@@ -7,7 +7,7 @@
 // not identify the log: an epoch that the current history lacks may have been empty, or may have written other
 // messages. So a node saves the history of an epoch before its offsets get a version of that epoch.
 //
-// LogID keeps the nodes of broker groups apart that have the same names but different logs.
+// LogID tells apart broker groups that have the same names but different logs.
 //
 // What this package does not do: it knows no queues and changes no offset.
 package epochfile

@@ -20,7 +20,7 @@ var errOtherLog = errdefs.New(errdefs.FailedPrecondition, "WRONG_GROUP", "the tw
 		"else start the node whose tables are to go on an empty folder, and its storage too")
 
 // LogID is the id of the log that a node's tables belong to: the last one that its storage has reported. It is saved,
-// as peers call before the storage has answered. A nil LogID is unknown. Only Set is not safe for concurrent use.
+// as peers call before the storage has answered. A nil LogID is unknown. Set must not be called concurrently.
 type LogID struct {
 	fsys vfs.FS
 	path string
@@ -51,7 +51,7 @@ func (l *LogID) Get() uint64 {
 	return l.id.Load()
 }
 
-// Set takes what the storage reports. 0 changes nothing.
+// Set saves the id that the storage reports. It ignores 0.
 func (l *LogID) Set(id uint64) {
 	if id == 0 || l == nil || l.id.Swap(id) == id {
 		return

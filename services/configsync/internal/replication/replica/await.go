@@ -20,7 +20,7 @@ const firstPause, longestPause = 500 * time.Microsecond, 50 * time.Millisecond
 type awaitTarget struct {
 	quorum   quorum
 	versions map[Subject]Version
-	// epoch is the epoch in which the node leads, and over is closed at its end.
+	// epoch is the epoch in which the node leads, and epochEnded is closed at its end.
 	epoch      int64
 	epochEnded <-chan struct{}
 }
@@ -33,11 +33,11 @@ func (r *Replica) Await(ctx context.Context, change Change) error {
 	if w.quorum == noPeer {
 		return nil
 	}
-	epoch, over, err := r.o.LeadingEpoch()
+	epoch, epochEnded, err := r.o.LeadingEpoch()
 	if err != nil && change != Handover || change == LiteSubscription && r.lacksFollowers() {
 		return notConfirmedBy(r.o.Peers)
 	}
-	t := awaitTarget{quorum: w.quorum, versions: map[Subject]Version{}, epoch: epoch, epochEnded: over}
+	t := awaitTarget{quorum: w.quorum, versions: map[Subject]Version{}, epoch: epoch, epochEnded: epochEnded}
 	for _, subject := range rules[change].subjects {
 		t.versions[subject] = r.sources[subject].Local()
 	}
@@ -47,7 +47,7 @@ func (r *Replica) Await(ctx context.Context, change Change) error {
 	ctx, cancel := context.WithTimeout(tracing.Untraced(ctx), w.limitWithin(ctx))
 	defer cancel()
 	switch w.quorum {
-	case safe:
+	case committedQuorum:
 		err = r.awaitSafe(ctx, t)
 	case anyFollower:
 		err = r.awaitFollower(ctx, t)
@@ -168,18 +168,18 @@ func (r *Replica) Apply(ctx context.Context, change Change, save func() error) e
 	if r == nil {
 		return save()
 	}
-	_, over, _ := r.o.LeadingEpoch() // If the node does not lead, save says so.
+	_, epochEnded, _ := r.o.LeadingEpoch() // If the node does not lead, save says so.
 	err := save()
 	if err != nil && !change.isAlreadyDone(err) || r.waitOf(change).quorum == noPeer {
 		return err
 	}
 	unconfirmed := errdefs.As(r.Await(ctx, change))
-	if unconfirmed == nil && syncx.IsClosed(over) { // Await may have confirmed the tables of a later epoch.
+	if unconfirmed == nil && syncx.IsClosed(epochEnded) { // Await may have confirmed the tables of a later epoch.
 		unconfirmed = notConfirmedBy(r.o.Peers)
 	}
 	if unconfirmed == nil {
 		return err
 	}
 	_, _, follows := r.o.LeadingEpoch()
-	return unconfirmed.With("made", err == nil).With("leads", follows == nil && !syncx.IsClosed(over))
+	return unconfirmed.With("made", err == nil).With("leads", follows == nil && !syncx.IsClosed(epochEnded))
 }

@@ -41,7 +41,7 @@ func (v Version) includes(other Version) bool {
 	return v.DocumentID == other.DocumentID && v.Epoch == other.Epoch && v.Counter >= other.Counter
 }
 
-// Source is what the owner of a subject supplies.
+// Source reads the versions of one subject, at this node and at its peers.
 type Source struct {
 	// Local returns the version that this node has saved.
 	Local func() Version
@@ -71,7 +71,7 @@ type Replica struct {
 	awaitCalls atomic.Int64
 	awaited    *watermark.Mark // It follows awaitCalls.
 
-	// A fetch of snapshots does not name its caller. fetched is the highest version that any caller has, and
+	// A fetch of snapshots does not name its caller. fetchedSnapshot is the highest version that any caller has, and
 	// fetchedAt is the time of the last fetch in milliseconds since 1970.
 	fetchedSnapshot *watermark.Mark
 	fetchedAt       atomic.Int64

@@ -22,7 +22,7 @@ var current, older = Version{Epoch: 2, Counter: 7}, Version{Epoch: 2, Counter: 6
 // group is a leader with the peers a and b. A peer that has no version is down.
 type group struct {
 	*Replica
-	over chan struct{}
+	epochEnded chan struct{}
 
 	mu      sync.Mutex
 	role    storageclient.Role
@@ -32,11 +32,11 @@ type group struct {
 }
 
 func newGroup(failover bool, acks int, peers map[string]Version) *group {
-	g := &group{over: make(chan struct{}), peers: peers}
+	g := &group{epochEnded: make(chan struct{}), peers: peers}
 	g.role = storageclient.Role{Master: true, ConfirmsTables: failover, SendAcks: acks}
 	g.Replica = New(Options{
 		Peers:        []string{"a", "b"},
-		LeadingEpoch: func() (int64, <-chan struct{}, error) { return 2, g.over, nil },
+		LeadingEpoch: func() (int64, <-chan struct{}, error) { return 2, g.epochEnded, nil },
 		StorageRole: func() storageclient.Role {
 			g.mu.Lock()
 			defer g.mu.Unlock()
@@ -89,9 +89,9 @@ func TestWhatAChangeWaitsFor(t *testing.T) {
 		"the master is alone":        {TopicChange, true, 0, nil, "", 0, 1},
 		"a client creates a topic":   {Automatic, true, 1, nil, "", 0, 0},
 		"a topic without failover":   {TopicChange, false, 1, nil, "", 0, 0},
-		"accounts without failover":  {AccountChange, false, 1, nil, "ab", shortTime, 0},
+		"accounts without failover":  {AccountChange, false, 1, nil, "ab", shortTimeout, 0},
 		"a reset":                    {Reset, true, 1, onlyA, "", 0, 1},
-		"a reset without failover":   {Reset, false, 1, onlyA, "b", shortTime, 0},
+		"a reset without failover":   {Reset, false, 1, onlyA, "b", shortTimeout, 0},
 		"a start beside a dead peer": {GroupStart, true, 1, onlyA, "b", 0, 0},
 		"a subscription, unfollowed": {LiteSubscription, true, 1, nil, "ab", 0, 0},
 		"a subscription, alone":      {LiteSubscription, true, 0, nil, "", 0, 0},
@@ -115,7 +115,7 @@ func TestWhatEndsAWait(t *testing.T) {
 	}{
 		"a peer saves":          {func(g *group) { g.peers["b"] = current }, nil, false},
 		"the master goes alone": {func(g *group) { g.role.SendAcks = 0 }, nil, true},
-		"the epoch ends":        {func(g *group) { close(g.over) }, ErrNotConfirmed, false},
+		"the epoch ends":        {func(g *group) { close(g.epochEnded) }, ErrNotConfirmed, false},
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			g, began := newGroup(true, 1, map[string]Version{}), time.Now()

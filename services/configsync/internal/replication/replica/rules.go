@@ -46,9 +46,9 @@ const (
 	noPeer quorum = iota
 	// sendQuorum means as many peers as a send needs slaves at that moment, which is none for a master that is alone.
 	sendQuorum
-	// safe means sendQuorum, after which as many storages commit the version. These are steps 2 and 3 of the package's
-	// comment.
-	safe
+	// committedQuorum means sendQuorum, after which as many storages commit the version. These are steps 2 and 3 of the
+	// package's comment.
+	committedQuorum
 	// allPeers means every peer.
 	allPeers
 	// reachablePeers means every peer, but a peer whose call fails is not asked again.
@@ -73,31 +73,31 @@ const (
 	// confirmTimeout outlasts the 3 s after which the master of a pair goes on without a dead slave, and ends before
 	// mqadmin gives up after 5 s.
 	confirmTimeout = 4 * time.Second
-	shortTime      = 2 * time.Second
+	shortTimeout   = 2 * time.Second
 	// A consumer is blocked during these two waits, so they are short.
-	startTime     = 300 * time.Millisecond
-	subscribeTime = 700 * time.Millisecond
+	startTimeout     = 300 * time.Millisecond
+	subscribeTimeout = 700 * time.Millisecond
 )
 
 var noWait = wait{quorum: noPeer}
 
 // rules says what each change waits for. The manual has the same table in concepts/replication.md.
 var rules = [...]rule{
-	TopicChange:   {[]Subject{Topics}, wait{safe, confirmTimeout}, noWait},
-	GroupChange:   {[]Subject{Groups}, wait{safe, confirmTimeout}, noWait},
-	TopicDeletion: {[]Subject{Topics, Offsets}, wait{safe, confirmTimeout}, noWait},
-	GroupDeletion: {[]Subject{Groups, Offsets}, wait{safe, confirmTimeout}, noWait},
-	OffsetRemoval: {[]Subject{Offsets}, wait{safe, confirmTimeout}, noWait},
-	Import:        {[]Subject{Topics, Groups, Offsets, DelayOffsets}, wait{safe, confirmTimeout}, noWait},
-	AccountChange: {[]Subject{Accounts}, wait{safe, confirmTimeout}, wait{sendQuorum, shortTime}},
-	Reset:         {[]Subject{Offsets}, wait{safe, shortTime}, wait{allPeers, shortTime}},
-	DelayReset:    {[]Subject{DelayOffsets}, wait{sendQuorum, shortTime}, noWait},
+	TopicChange:   {[]Subject{Topics}, wait{committedQuorum, confirmTimeout}, noWait},
+	GroupChange:   {[]Subject{Groups}, wait{committedQuorum, confirmTimeout}, noWait},
+	TopicDeletion: {[]Subject{Topics, Offsets}, wait{committedQuorum, confirmTimeout}, noWait},
+	GroupDeletion: {[]Subject{Groups, Offsets}, wait{committedQuorum, confirmTimeout}, noWait},
+	OffsetRemoval: {[]Subject{Offsets}, wait{committedQuorum, confirmTimeout}, noWait},
+	Import:        {[]Subject{Topics, Groups, Offsets, DelayOffsets}, wait{committedQuorum, confirmTimeout}, noWait},
+	AccountChange: {[]Subject{Accounts}, wait{committedQuorum, confirmTimeout}, wait{sendQuorum, shortTimeout}},
+	Reset:         {[]Subject{Offsets}, wait{committedQuorum, shortTimeout}, wait{allPeers, shortTimeout}},
+	DelayReset:    {[]Subject{DelayOffsets}, wait{sendQuorum, shortTimeout}, noWait},
 
-	ExistingAccount: {[]Subject{Accounts}, wait{safe, confirmTimeout}, noWait},
+	ExistingAccount: {[]Subject{Accounts}, wait{committedQuorum, confirmTimeout}, noWait},
 
 	Automatic:        {nil, noWait, noWait},
-	GroupStart:       {[]Subject{Offsets}, wait{reachablePeers, startTime}, wait{reachablePeers, startTime}},
-	LiteSubscription: {[]Subject{Snapshots}, wait{sendQuorum, subscribeTime}, wait{anyFollower, startTime}},
+	GroupStart:       {[]Subject{Offsets}, wait{reachablePeers, startTimeout}, wait{reachablePeers, startTimeout}},
+	LiteSubscription: {[]Subject{Snapshots}, wait{sendQuorum, subscribeTimeout}, wait{anyFollower, startTimeout}},
 	Handover:         {[]Subject{Snapshots}, wait{anyFollower, time.Second}, wait{anyFollower, time.Second}},
 }
 

@@ -28,8 +28,8 @@ func (m *Manager) checkNotBehind(pulled []peerOffsets) error {
 		tables = append(tables, "groups")
 	}
 	bringsOffsets := func(p peerOffsets) bool {
-		v, noted := p.table.Version(), m.source.Role().CommittedVersions
-		return p.table.Kind() == entry.ConsumerOffsets && tableversion.HasConfirmedOffsets(v.State, v.Counter, noted)
+		v, committed := p.table.Version(), m.source.Role().CommittedVersions
+		return p.table.Kind() == entry.ConsumerOffsets && tableversion.HasConfirmedOffsets(v.State, v.Counter, committed)
 	}
 	if lacks.ConfirmedOffsets && !slices.ContainsFunc(pulled, bringsOffsets) {
 		tables = append(tables, "offsets")

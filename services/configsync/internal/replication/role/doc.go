@@ -1,4 +1,5 @@
-// Package role decides whether this node takes changes, and prepares it to (RocketMQ: BrokerPreOnlineService, for this part).
+// Package role decides whether this node takes changes, and prepares it to lead, like RocketMQ's
+// BrokerPreOnlineService.
 //
 //	        storage: master of epoch E accepts writes
 //	┌───────┐ ─────────────────────▶ ┌─────────┐ tables complete, peers polled ┌──────────┐
@@ -22,12 +23,14 @@
 // no client's change, no transfer from a master, no other takeover. So the answer shows everything that this node has
 // to know of the peer.
 //
-// The peer saves the epoch before it answers (package epochfile). Without that, a restarted peer whose storage does not know the
-// epoch yet, and still leads in a lower one, would take changes of topics and groups that are lost when it follows.
+// The peer saves the epoch before it answers (package epochfile). Without that, a restarted peer whose storage does not
+// know the epoch yet, and still leads in a lower one, would take changes of topics and groups that are lost when it
+// follows.
 //
 // While it leads, the node goes on polling peers that did not respond, and polls a slave that shows higher offsets than
 // its own. It adopts their offsets when they respond. So an offset that was committed anywhere counts everywhere in the
 // end.
 //
-// What this package does not do: it promotes no node. The storage does, or the configuration of a node that runs without one.
+// What this package does not do: it promotes no node. The storage does, or the configuration of a node that runs
+// without one.
 package role

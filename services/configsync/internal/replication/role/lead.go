@@ -103,7 +103,7 @@ func (m *Manager) checkHasTables(r storageclient.Role) error {
 // SilentPeers returns the peers, and after a switch the nodes of the other site, that have not responded to the poll.
 func (m *Manager) SilentPeers() []string { return m.poll.Silent() }
 
-// lowerInheritedStates sets the state version of those of these tables that have inherited one above this node's epoch.
+// lowerInheritedStates sets the state version of each table whose file came with one above this node's epoch.
 // The peers must have been polled: if such a table is Tandem's own, it has then won against their older ones.
 func (m *Manager) lowerInheritedStates(
 	ctx context.Context, r storageclient.Role, state int64, kinds ...entry.Kind,
@@ -167,7 +167,7 @@ func (m *Manager) adoptAllOffsets(
 			m.o.Log.Warn("the epoch goes on without a saved lineage", slog.Any("error", err))
 		}
 	}
-	if err := m.lowerInheritedStates(ctx, r, 0, offsetKinds()...); err != nil { // They count as RocketMQ's.
+	if err := m.lowerInheritedStates(ctx, r, 0, offsetKinds()...); err != nil { // State 0 means RocketMQ.
 		return err
 	}
 	for _, k := range offsetKinds() {
@@ -182,12 +182,7 @@ func (m *Manager) adoptAllOffsets(
 	return nil
 }
 
-func reasonOf(err error) string {
-	if r := errdefs.ReasonOf(err); r != "" {
-		return r
-	}
-	return "UNKNOWN"
-}
+func reasonOf(err error) string { return cmp.Or(errdefs.ReasonOf(err), "UNKNOWN") }
 
 func remedyOf(err error) string {
 	e := errdefs.As(err)

@@ -134,7 +134,7 @@ const (
 	reasonStopping = "STOPPING"
 )
 
-// State is what Status shows.
+// State is the node's role, as the Status call reports it.
 type State struct {
 	Master, Writable bool
 	Epoch            int64 // the epoch in which it leads, or else the highest known one
@@ -210,19 +210,19 @@ func (m *Manager) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		seen := m.source.Changed().Load()
 		rctx, cancel := context.WithCancel(ctx)
-		b := m.beginPeriod(cancel)
-		if !b.role.Master {
-			m.refuseAsSlave(b.role) // This comes first, as awaitChange has newer reasons.
+		period := m.beginPeriod(cancel)
+		if !period.role.Master {
+			m.refuseAsSlave(period.role) // This comes first, as awaitChange has newer reasons.
 		}
 		var watching sync.WaitGroup
 		watching.Go(func() {
 			defer cancel()
-			m.awaitChange(rctx, seen, b.role)
+			m.awaitChange(rctx, seen, period.role)
 		})
-		err := m.runRole(rctx, b.role)
+		err := m.runRole(rctx, period.role)
 		cancel()
 		watching.Wait()
-		close(b.ended)
+		close(period.ended)
 		if err != nil && ctx.Err() == nil {
 			return err
 		}
@@ -294,20 +294,21 @@ func (m *Manager) refuseAsSlave(r storageclient.Role) {
 	m.refuseChanges(reasonSlave, "ask the master")
 }
 
-// maxEpochJump bounds how far an epoch may lie above the highest known one. Without a storage that counts epochs, the microseconds since
-// 1970 may serve as one, and fit. Without the bound, a few calls could use up all numbers.
+// maxEpochJump bounds how far an epoch may lie above the highest known one. Without a storage that counts epochs, the
+// microseconds since 1970 may serve as one, and fit. Without the bound, a few calls could use up all numbers.
 const maxEpochJump = 1 << 53
 
-// Promise is called when a peer is about to lead in an epoch. When it returns, this node takes no changes in a lower epoch any more,
-// and none from a master of a lower one. What it took before is saved and visible. The promise holds over restarts, unless the disk
-// was full. Callers that are not among the configured peers are ignored. An epoch out of range is ErrEpochTooFar.
+// Promise is called when a peer is about to lead in an epoch. When it returns, this node takes no changes in a lower
+// epoch any more, and none from a master of a lower one. What it took before is saved and visible. The promise holds
+// over restarts, unless the disk was full. Callers that are not among the configured peers are ignored. An epoch out of
+// range is ErrEpochTooFar.
 func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 	if !m.IsPeer(peer) && !slices.Contains(m.o.OtherSite, peer) {
 		return nil
 	}
 	m.mu.Lock()
-	b := m.period
-	if known := max(m.promisedEpoch, b.minEpoch, b.role.Epoch); epoch-known > maxEpochJump {
+	period := m.period
+	if known := max(m.promisedEpoch, period.minEpoch, period.role.Epoch); epoch-known > maxEpochJump {
 		m.mu.Unlock()
 		return ErrEpochTooFar.With("epoch", epoch).With("known", known).With("peer", peer)
 	}
@@ -316,21 +317,21 @@ func (m *Manager) Promise(ctx context.Context, peer string, epoch int64) error {
 	if err := m.epochs.Save(epoch); err != nil { // the peer needs this node's tables more than a promise that survives a restart
 		m.o.Log.Warn("a peer's higher epoch cannot be saved, a restart forgets it", slog.Int64("epoch", epoch), slog.Any("error", err))
 	}
-	if b.minEpoch >= epoch || b.role.Master && b.role.Epoch >= epoch {
+	if period.minEpoch >= epoch || period.role.Master && period.role.Epoch >= epoch {
 		return nil
 	}
-	if !syncx.IsClosed(b.ended) {
-		b.end() // The node then follows.
+	if !syncx.IsClosed(period.ended) {
+		period.end() // The node then follows.
 	}
 	select {
-	case <-b.ended:
+	case <-period.ended:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// State returns what Status shows.
+// State returns the node's current role.
 func (m *Manager) State() State {
 	master, epoch := m.follower.Master(), m.Epoch()
 	m.mu.Lock()
@@ -366,8 +367,8 @@ func (m *Manager) MinEpoch() int64 {
 	return max(m.source.Role().Epoch, m.promisedEpoch)
 }
 
-// Serves returns nil when the node's tables may be shown: it leads, or is a slave. A node that is about to lead waits for its peers.
-// A slave refuses a read that is meant for the master.
+// Serves returns nil when the node's tables may be shown: it leads, or is a slave. A node that is about to lead waits
+// for its peers. A slave refuses a read that is meant for the master.
 func (m *Manager) Serves(ctx context.Context) error {
 	forMaster := grpcx.IsForMaster(ctx)
 	m.mu.Lock()
@@ -402,7 +403,8 @@ func (m *Manager) withMasterAddress(e *errdefs.Error) error {
 	return e
 }
 
-// LeadingEpoch returns the epoch that this node leads in and a channel that is closed at its end; else the error of Enter.
+// LeadingEpoch returns the epoch that this node leads in and a channel that is closed at its end; else the error of
+// Enter.
 func (m *Manager) LeadingEpoch() (int64, <-chan struct{}, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -419,7 +421,7 @@ func (m *Manager) refuseChanges(reason, remedy string) {
 	m.status.Reason, m.status.Remedy = reason, remedy
 	m.refusal.Store(ErrNotMaster.With("reason", reason).WithRemedy("%s", remedy))
 	m.mu.Unlock()
-	if changed && reason != reasonPolling && reason != storageclient.ErrNotWritable.Reason { // New masters pass these.
+	if changed && reason != reasonPolling && reason != storageclient.ErrNotWritable.Reason { // These two are routine.
 		m.o.Log.Info("changes are refused", slog.String("reason", reason), slog.String("remedy", remedy))
 	}
 }

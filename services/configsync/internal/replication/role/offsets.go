@@ -108,7 +108,7 @@ func divergenceOffset(r storageclient.Role, t *table.Table, known []epochs.Histo
 // offsetLimit returns the ends that the queues have below an offset of the log, as the limit of t.
 //
 // A new master's queues show the last messages of its log only when slaves have confirmed them. Where that would lower
-// an offset of t, limit waits for them, for StartWait at most.
+// an offset of t, it waits for them, for StartWait at most.
 func (m *Manager) offsetLimit(ctx context.Context, t *table.Table, below int64) (table.Limit, error) {
 	var none table.Limit
 	if m.queues == nil || below == unlimited {

@@ -75,7 +75,7 @@ func (m *Upstream) Pull(ctx context.Context, addr string, k entry.Kind) (*table.
 	return m.tandem.Pull(ctx, addr, k)
 }
 
-// State returns how the replication of one table goes.
+// State returns the replication status of one table.
 func (m *Upstream) State(k entry.Kind) syncer.Progress {
 	if m.followsJava.Load() {
 		return m.java.State(k)

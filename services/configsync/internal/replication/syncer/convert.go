@@ -24,7 +24,7 @@ func KindFromProto(field string, k configsyncv1.Kind) (entry.Kind, error) {
 	return entry.Kind(k), nil
 }
 
-// KindsFromProto returns the kinds of a request in their order, all of them where there are none.
+// KindsFromProto returns the kinds of a request in the order of entry.Kinds, or all kinds if it names none.
 func KindsFromProto(field string, ks []configsyncv1.Kind) ([]entry.Kind, error) {
 	if len(ks) == 0 {
 		return entry.Kinds(), nil

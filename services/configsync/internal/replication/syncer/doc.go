@@ -1,5 +1,5 @@
-// Package syncer is the client side of synchronization. It keeps a slave's tables equal to the master's, and polls peers for a node that
-// is about to lead.
+// Package syncer is the client side of synchronization. It keeps a slave's tables equal to the master's, and polls
+// peers for a node that is about to lead.
 //
 //	Follow ─▶ find the master ─▶ session ─┬─▶ a watch stream per table: each change within a second
 //	   ▲      among the peers             └─▶ the round, every minute: one Check for all tables, a Fetch for those that differ
@@ -14,8 +14,8 @@
 // resets those that count truncated messages. A standby takes consumer offsets only when its storage has the log that
 // the master had with them.
 //
-// A round without change is one small request and one small answer. The slave requests only what it lacks, and the master keeps no state
-// about it.
+// A round without change is one small request and one small answer. The slave requests only what it lacks, and the
+// master keeps no state about it.
 //
 // RocketMQ's names: SlaveSynchronize#syncAll is the round, BrokerOuterAPI the calls; syncMetadataReverse is Pull.
 //

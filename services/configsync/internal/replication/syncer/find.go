@@ -113,7 +113,7 @@ func (s *Syncer) chooseMaster(replies []reply) (reply, error) {
 	return best, nil
 }
 
-// Probe says whether a peer is alive. One that has neither responded nor is unreachable was silent or failed.
+// Probe says whether a peer is alive. If neither Responded nor Unreachable is set, the call timed out or failed.
 type Probe struct {
 	Responded   bool
 	Unreachable bool // there is no connection to it

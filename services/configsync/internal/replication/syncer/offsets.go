@@ -49,7 +49,7 @@ func (se *session) mustSkipOffsets(c *configsyncv1.KindCheck) bool {
 	return se.awaitsLog.Load() || se.isPacedByLog.Load() && c.GetResult() == configsyncv1.CheckResult_CHECK_RESULT_CHANGED
 }
 
-// merge takes a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
+// merge applies a transfer. A table of offsets enters the master's epoch only when none of its offsets is ahead of the
 // master's: those may count truncated messages, and the table's version is what says in which log they count.
 func (se *session) merge(ctx context.Context, d *table.Delta) (table.Report, error) {
 	tables := se.s.tables

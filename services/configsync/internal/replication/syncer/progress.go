@@ -1,6 +1,7 @@
 package syncer
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -22,7 +23,7 @@ const (
 	ResultFull      = "full"
 )
 
-// Progress is how the copy of one table goes.
+// Progress is the replication status of one table at a slave.
 type Progress struct {
 	// InSync says that the master's last answer was applied, or had no change.
 	InSync                   bool
@@ -34,7 +35,7 @@ type Progress struct {
 
 // ProgressTracker is the progress of one table. The zero value is ready; it is safe for concurrent use.
 type ProgressTracker struct {
-	mu       sync.Mutex // guards st
+	mu       sync.Mutex // guards progress
 	progress Progress
 }
 
@@ -96,14 +97,9 @@ func increment(m *map[string]int64, key string) {
 	(*m)[key]++
 }
 
-func reasonLabel(err error) string {
-	if r := errdefs.ReasonOf(err); r != "" {
-		return r
-	}
-	return "UNKNOWN"
-}
+func reasonLabel(err error) string { return cmp.Or(errdefs.ReasonOf(err), "UNKNOWN") }
 
-// RegisterCounter registers a counter whose values the function of returns for each table, by label.
+// RegisterCounter registers a counter by table and label. The function `of` supplies its values.
 func RegisterCounter(
 	meter metric.Meter, log *slog.Logger, name, text, label string, of func(entry.Kind) map[string]int64,
 ) {
@@ -140,7 +136,7 @@ func (k *tableState) recordMismatch(v entry.Version, sum uint64) bool {
 	return known
 }
 
-// State returns how the replication of one table goes.
+// State returns the replication status of one table.
 func (s *Syncer) State(k entry.Kind) Progress { return s.kinds[k].State() }
 
 // registerMetrics registers the metrics of the tables' progress.

@@ -57,7 +57,7 @@ func endsSession(err error) bool {
 	case errdefs.ReasonNotMaster, "WRONG_GROUP", ErrStaleEpoch.Reason, errMasterGone.Reason:
 		return true
 	}
-	return errdefs.ClassOf(err) == errdefs.Unavailable // that the local disk has failed is of this class too
+	return errdefs.ClassOf(err) == errdefs.Unavailable // A failed local disk has this class too.
 }
 
 // keepWatching watches one table, and starts again with backoff after each failure.

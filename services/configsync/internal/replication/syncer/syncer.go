@@ -28,14 +28,15 @@ type Tables interface {
 	CheckComplete(k entry.Kind) error
 	// Follow merges, saves and publishes; an error of package table has changed nothing.
 	Follow(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.Report, error)
-	// Fault returns why nothing can be saved any more, or nil. Errors of calls do not say it: a peer's disk may have failed.
+	// Fault returns why nothing can be saved any more, or nil. Errors of calls do not say it: a peer's disk may have
+	// failed.
 	Fault() error
 }
 
 // Dial returns a client of the node at addr; it need not be closed.
 type Dial func(addr string) (configsyncv1.ConfigSyncServiceClient, error)
 
-// Options of a Syncer. Zero times get the defaults that are named.
+// Options of a Syncer. A zero duration gets the default in parentheses.
 type Options struct {
 	// IsReachable reports whether there is a connection to a peer, or one comes about in a moment. It may be nil.
 	IsReachable func(ctx context.Context, addr string) bool
@@ -243,7 +244,7 @@ func (s *Syncer) Round(ctx context.Context) error {
 	return se.round(ctx)
 }
 
-// Answer is what a peer says of itself.
+// Answer is a peer's role, and how its tables differ from the local ones.
 type Answer struct {
 	Leading bool
 	Epoch   int64
@@ -256,9 +257,9 @@ type Answer struct {
 	PollsCaller bool // The peer has this node among its peers.
 }
 
-// Ask compares tables with a peer, whatever its role. opening says that this node is about to lead, so a peer in a
+// Ask compares tables with a peer, whatever its role. takingOver says that this node is about to lead, so a peer in a
 // lower epoch stops taking changes.
-func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, error) {
+func (s *Syncer) Ask(ctx context.Context, addr string, takingOver bool) (Answer, error) {
 	client, err := s.dial(addr)
 	if err != nil {
 		return Answer{}, err
@@ -266,7 +267,7 @@ func (s *Syncer) Ask(ctx context.Context, addr string, opening bool) (Answer, er
 	ctx, cancel := context.WithTimeout(ctx, s.o.Timeout)
 	defer cancel()
 	caller := s.caller(true)
-	caller.Opening = opening
+	caller.Opening = takingOver
 	resp, err := client.Check(ctx, &configsyncv1.CheckRequest{Caller: caller, Versions: s.versions(entry.Kinds())})
 	if err != nil {
 		return Answer{}, err

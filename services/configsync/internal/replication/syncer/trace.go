@@ -62,8 +62,8 @@ func startOfPush(t *configsyncv1.TransferTrace, waitedSince, arrived time.Time) 
 	}
 }
 
-// reason returns why the transfer was a complete table, or "" if it was none.
-func (m *transferStats) reason() tabletrace.Reason {
+// fullCopyReason returns why the transfer was a complete table, or "" if it was none.
+func (m *transferStats) fullCopyReason() tabletrace.Reason {
 	switch {
 	case !m.header.GetFull():
 		return ""
@@ -83,9 +83,9 @@ func (m *transferStats) reason() tabletrace.Reason {
 type transferSpans struct {
 	tracer tabletrace.Tracer
 
-	mu    sync.Mutex
-	kinds [entry.Groups + 1]kindSpans
-	full  []tabletrace.Copy // the copies of complete tables that are not recorded yet
+	mu         sync.Mutex
+	kinds      [entry.Groups + 1]kindSpans
+	fullCopies []tabletrace.Copy // the copies of complete tables that are not recorded yet
 }
 
 // kindSpans keeps the retries of a failed transfer from getting spans until one succeeds.
@@ -100,7 +100,7 @@ func (t *transferSpans) record(ctx context.Context, m *transferStats, err error)
 	if errors.Is(err, table.ErrGap) {
 		return // Another transfer was faster, or the complete table comes next.
 	}
-	m.Ended, m.Err, m.Reason = time.Now(), err, m.reason()
+	m.Ended, m.Err, m.Reason = time.Now(), err, m.fullCopyReason()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	kind := &t.kinds[m.Kind]
@@ -110,7 +110,7 @@ func (t *transferSpans) record(ctx context.Context, m *transferStats, err error)
 		}
 	}
 	if m.Reason != "" && (err == nil || !kind.fullFailed) {
-		t.full = append(t.full, m.Copy)
+		t.fullCopies = append(t.fullCopies, m.Copy)
 	}
 	if err == nil {
 		*kind = kindSpans{}
@@ -128,7 +128,7 @@ func (t *transferSpans) record(ctx context.Context, m *transferStats, err error)
 func (t *transferSpans) awaitsTables() bool {
 	for _, k := range entry.Kinds() {
 		if !t.kinds[k].answered {
-			return len(t.full) < len(entry.Kinds())
+			return len(t.fullCopies) < len(entry.Kinds())
 		}
 	}
 	return false
@@ -136,8 +136,8 @@ func (t *transferSpans) awaitsTables() bool {
 
 // recordFull records the copies of complete tables. t.mu is held.
 func (t *transferSpans) recordFull(ctx context.Context) {
-	t.tracer.RecordFullSync(ctx, t.full)
-	t.full = nil
+	t.tracer.RecordFullSync(ctx, t.fullCopies)
+	t.fullCopies = nil
 }
 
 // endSession records the spans of the full copies that were waiting for other tables.

@@ -73,7 +73,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 // findDeletedTopics records the deleted topics in which anything has changed.
 func (c *Cleaner) findDeletedTopics() {
 	offsets := c.Deleter.Tables.Snapshot(entry.ConsumerOffsets)
-	note := func(topic, group string) {
+	record := func(topic, group string) {
 		if !offsets.Internal(table.TopicGone(topic)).Any() {
 			return
 		}
@@ -90,15 +90,15 @@ func (c *Cleaner) findDeletedTopics() {
 		c.offsets = changeTracker{}
 	}
 	for _, topic := range deleted { // a second deletion may leave the marker as it is
-		note(topic.Key, "")
+		record(topic.Key, "")
 	}
 	for topic := range topics {
-		note(topic.Key, "")
+		record(topic.Key, "")
 	}
 	changed, _, _ := c.offsets.changes(offsets)
 	for e := range changed {
 		topic, group, _ := entry.SplitOffsetKey(e.Key)
-		note(topic, group)
+		record(topic, group)
 	}
 }
 
@@ -124,7 +124,7 @@ func (c *Cleaner) clean(ctx context.Context, now time.Time) (err error) {
 	return errors.Join(err, failure)
 }
 
-// dueRemovals returns what is to be removed of a deleted topic now.
+// dueRemovals returns the resets that remove the unused offsets of a deleted topic.
 func (c *Cleaner) dueRemovals(ctx context.Context, now time.Time, topic string) (all []table.Reset, _ error) {
 	offsets, byGroup := c.Deleter.Tables.Snapshot(entry.ConsumerOffsets), map[string][]table.Reset{}
 	for e := range offsets.Prefix(entry.OffsetKey(topic, ""), "") {

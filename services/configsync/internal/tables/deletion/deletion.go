@@ -44,7 +44,7 @@ type Deleter struct {
 	byGroup groupIndex
 }
 
-// DeleteTopic deletes a topic and records where its queues end. The caller has entered the role.
+// DeleteTopic deletes a topic and records where its queues end. The caller holds Role.Enter.
 func (m *Deleter) DeleteTopic(ctx context.Context, name string, c registry.Condition) (err error) {
 	var ends storageclient.Ends
 	// The ends are read first: afterwards they might count messages of a new topic.
@@ -73,7 +73,7 @@ func (m *Deleter) deleteTopicAt(ctx context.Context, name string, c registry.Con
 }
 
 // DeleteGroup deletes a group, and marks it if it has offsets or retry topics. Without an etag, a group that has only
-// offsets is deleted too. The caller has entered the role.
+// offsets is deleted too. The caller holds Role.Enter.
 func (m *Deleter) DeleteGroup(ctx context.Context, name string, c registry.Condition) error {
 	err := m.Tables.DeleteGroup(ctx, name, c)
 	if err != nil && !errors.Is(err, registry.ErrNotFound) {

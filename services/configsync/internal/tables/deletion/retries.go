@@ -48,7 +48,7 @@ func (m *Deleter) mayBelongToOtherGroup(retryTopic, group string) bool {
 }
 
 // DropRetries deletes the retry topics of a deleted group whose offsets are about to be removed. Otherwise a new group
-// of that name would get all old retries. The caller has not entered the role.
+// of that name would get all old retries. The caller must not hold Role.Enter.
 func (m *Deleter) DropRetries(ctx context.Context, group string) error {
 	if !m.Deleted(group) {
 		return nil

@@ -56,7 +56,7 @@ func (r *Registry) withInternalFields(t *table.Table, key string, v entry.Value)
 
 // SaveRemoteQueueData saves, with a topic, the queues that other broker groups have of it.
 func (r *Registry) SaveRemoteQueueData(
-	ctx context.Context, name string, notes []entry.RemoteQueueData, displaced map[string]bool,
+	ctx context.Context, name string, queues []entry.RemoteQueueData, displaced map[string]bool,
 ) error {
 	return r.edit(ctx, entry.Topics, func(e *table.Edit) error {
 		have, _ := e.Get(name)
@@ -64,7 +64,7 @@ func (r *Registry) SaveRemoteQueueData(
 		if !ok {
 			return NotFound(entry.Topics, name).With("key", name)
 		}
-		next, err := old.WithRemoteQueues(notes, displaced)
+		next, err := old.WithRemoteQueues(queues, displaced)
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func (r *Registry) DeleteGroup(ctx context.Context, name string, c Condition) er
 	return r.remove(ctx, entry.Groups, name, c)
 }
 
-// put returns the entry as this change has left it.
+// put saves a topic or a group, and returns its new entry.
 func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid map[string][]string, c Condition,
 ) (table.Entry, error) {
 	var made table.Entry
@@ -116,7 +116,7 @@ func (r *Registry) put(ctx context.Context, key string, v entry.Value, forbid ma
 		e := t.Edit(r.epoch.Load(), r.nowMS())
 		value := v
 		if !c.Reinstate {
-			value = closedIfRetiring(t, v)
+			value = readOnlyIfRetiring(t, v)
 		}
 		if err := cmp.Or(e.Put(r.withInternalFields(t, key, value)), e.Forbid(forbid)); err != nil {
 			return nil, err
@@ -206,7 +206,7 @@ func (r *Registry) ResetDelays(ctx context.Context, offsets map[int32]int64) (ui
 // ExpireLite removes the offsets in the queues of lite topics, also the buffered ones, and records in the same change
 // that count expiries are applied.
 func (r *Registry) ExpireLite(ctx context.Context, queues []string, count int64) error {
-	if err := r.saveCommits(ctx); err != nil {
+	if err := r.Flush(ctx); err != nil {
 		return err
 	}
 	return r.edit(ctx, entry.ConsumerOffsets, func(e *table.Edit) error {

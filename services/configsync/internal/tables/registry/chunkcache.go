@@ -8,7 +8,8 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
 )
 
-// chunkCache has the chunks of one version at a time, made once however many slaves ask for them. The zero value is empty.
+// chunkCache has the chunks of one version at a time, made once however many slaves ask for them. The zero value is
+// empty.
 type chunkCache struct {
 	mu      sync.Mutex
 	current *chunks

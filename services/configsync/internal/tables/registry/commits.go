@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
-// queueKey names a group's place in a queue.
+// queueKey identifies a consumer group's offset in one queue.
 type queueKey struct {
 	topic, group string
 	queue        int32
@@ -55,7 +55,7 @@ func (r *Registry) CommitOffsets(ctx context.Context, batch []table.Commit, wait
 		return CommitResult{}, err
 	}
 	if r.pendingCommits() >= r.o.MaxPending {
-		if err := r.saveCommits(ctx); err != nil {
+		if err := r.Flush(ctx); err != nil {
 			return CommitResult{}, err
 		}
 	}
@@ -142,8 +142,8 @@ func (r *Registry) Offset(topic, group string, queue int32) (entry.QueueOffset, 
 	return r.commits.offset(r.Snapshot(entry.ConsumerOffsets), queueKey{topic, group, queue})
 }
 
-// saveCommits saves all buffered commits.
-func (r *Registry) saveCommits(ctx context.Context) error {
+// Flush saves all buffered commits.
+func (r *Registry) Flush(ctx context.Context) error {
 	r.commits.mu.Lock()
 	round := r.commits.round
 	if len(r.commits.pending) > 0 {

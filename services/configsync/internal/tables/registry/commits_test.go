@@ -81,11 +81,11 @@ func TestCommitsSavedAfterTheirEpoch(t *testing.T) {
 	if _, err := pull(t, next, r, entry.ConsumerOffsets); err != nil {
 		t.Fatal(err)
 	}
-	var gathered []table.Commit
+	var buffered []table.Commit
 	for i := range 300 {
-		gathered = append(gathered, table.Commit{Topic: "T", Group: fmt.Sprintf("group-of-some-length-%d", i), Offset: int64(i)})
+		buffered = append(buffered, table.Commit{Topic: "T", Group: fmt.Sprintf("group-of-some-length-%d", i), Offset: int64(i)})
 	}
-	_, err := r.CommitOffsets(t.Context(), append(gathered, at(150)), false)
+	_, err := r.CommitOffsets(t.Context(), append(buffered, at(150)), false)
 	must(t, err)
 	disk.SetQuota(disk.Used())
 	own := r.Snapshot(entry.ConsumerOffsets)
@@ -164,7 +164,7 @@ func TestAllOffsetsIncludesGatheredCommits(t *testing.T) {
 			t.Errorf("from %q: %v, want %v", from, keys, want)
 		}
 	}
-	must(t, r.saveCommits(t.Context()))
+	must(t, r.Flush(t.Context()))
 	for key, queues := range r.AllOffsets("") {
 		if got := slices.Collect(queues.All()); !slices.Equal(got, all[key]) {
 			t.Errorf("saved, %s: %v, want %v", key, got, all[key])
@@ -182,7 +182,7 @@ func TestAResetBeatsWhatWasGatheredBefore(t *testing.T) {
 	if epoch != 1 || err != nil || offsetOf(r) != 20 {
 		t.Fatalf("epoch %d, %v, at %d", epoch, err, offsetOf(r))
 	}
-	must(t, r.saveCommits(t.Context()))
+	must(t, r.Flush(t.Context()))
 	if offsetOf(r) != 20 || offsetOf(reopen(t, r, memfs.OnlySynced)) != 20 {
 		t.Errorf("at %d", offsetOf(r))
 	}
@@ -220,7 +220,7 @@ func TestClampAfterTruncation(t *testing.T) {
 	delays, err := r.Adopt(t.Context(), entry.DelayOffsets, 4, table.Source{Limit: limit}, nil)
 	n += delays
 	d, _ := r.Snapshot(entry.DelayOffsets).Delay(1)
-	must(t, r.saveCommits(t.Context()))
+	must(t, r.Flush(t.Context()))
 	if q, _ := r.Offset("T", "New", 0); n != 3 || err != nil || offsetOf(r) != 70 || d.Offset != 70 || q.Offset != 70 {
 		t.Errorf("%d lowered, %v: %d, %+v", n, err, offsetOf(r), d)
 	}

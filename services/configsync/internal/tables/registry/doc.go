@@ -15,18 +15,18 @@
 //
 // The JSON files are written by temporary file, sync, rename and sync of the folder; the previous one stays as .bak.
 // The journal lies below tandem/ (disk/FORMAT.md) and reaches back to the backup, so a broken file loses nothing as
-// long as its backup and the journal exist. Load reads the file, or the backup where the file is missing, empty,
+// long as its backup and the journal exist. Open reads the file, or the backup where the file is missing, empty,
 // incomplete, garbage or unreadable, and applies the journal's records that follow it. If another program has written
 // the file since, its content counts, with the reset epochs of the journal.
 //
-// If neither copy can be read, the table is not complete, and CheckComplete returns the error. The table is then neither changed nor
-// served until a peer has sent a complete one. JSON of an unknown shape is an error of Open: a newer version wrote it, and
-// nothing is changed on disk.
+// If neither copy can be read, the table is not complete, and CheckComplete returns the error. The table is then
+// neither changed nor served until a peer has sent a complete one. JSON of an unknown shape is an error of Open: a
+// newer version wrote it, and nothing is changed on disk.
 //
 // # Errors
 //
-// A full disk, or a write that failed and was undone, is the error of that change, and the table is unchanged. A failed sync is
-// ErrFaulted: Run returns it, nothing is saved any more, and reads go on.
+// A full disk, or a write that failed and was undone, is the error of that change, and the table is unchanged. A failed
+// sync is ErrFaulted: Run returns it, nothing is saved any more, and reads go on.
 //
 // What this package does not do: it does not know who leads, who may do what, or where a queue ends; package table has
 // the rules of merging, package journal the records.

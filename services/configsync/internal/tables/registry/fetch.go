@@ -21,8 +21,8 @@ type FetchResult struct {
 	Chunks iter.Seq[[]byte]
 }
 
-// Fetch answers a slave that has version have with content sum: nothing, a delta, or the complete table. A sum of 0 is not
-// compared.
+// Fetch answers a slave that has version have with content sum: nothing, a delta, or the complete table. A sum of 0 is
+// not compared.
 func (r *Registry) Fetch(kind entry.Kind, have entry.Version, sum uint64) (FetchResult, error) {
 	if !kind.Valid() {
 		return FetchResult{}, table.ErrKind.With("kind", kind)

@@ -110,7 +110,7 @@ func (s *tableStore) beginFlush() (t *table.Table, due bool, err error) {
 }
 
 func (s *tableStore) replaceFile(t *table.Table) error {
-	if err := s.disk.WriteLMQCopy(t); err != nil { // first, so that the table stays due if this fails
+	if err := s.disk.WriteLMQCopy(t); err != nil { // It comes first, so that a failure is retried.
 		return err
 	}
 	data := jsonfile.AppendFile(make([]byte, 0, s.fileSize+s.fileSize/8), t)

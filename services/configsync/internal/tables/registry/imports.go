@@ -22,7 +22,8 @@ type ImportResult struct {
 	Kept                          int // offsets that are lower in the imported table and were kept
 }
 
-// Import takes a table that an operator brings, such as RocketMQ's file. With Replace it completes a table that was broken.
+// Import takes a table that an operator brings, such as RocketMQ's file. With Replace it completes a table that was
+// broken.
 func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions) (ImportResult, error) {
 	var report table.Report
 	apply := func(own *table.Table) (next *table.Table, _ table.Report, err error) {
@@ -30,7 +31,7 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 			// Without a version: an import is not a step of a Java master's history.
 			b := table.NewBuilder(in.Kind())
 			for e := range in.Ascend("") {
-				e.Value = r.withInternalFields(own, e.Key, closedIfRetiring(own, e.Value))
+				e.Value = r.withInternalFields(own, e.Key, readOnlyIfRetiring(own, e.Value))
 				if err := b.Add(e); err != nil {
 					return nil, report, err
 				}
@@ -50,7 +51,7 @@ func (r *Registry) Import(ctx context.Context, in *table.Table, o ImportOptions)
 	case o.DryRun:
 		_, _, err = apply(r.Snapshot(in.Kind()))
 	case in.Kind() == entry.ConsumerOffsets:
-		if err := r.saveCommits(ctx); err != nil {
+		if err := r.Flush(ctx); err != nil {
 			return ImportResult{}, err
 		}
 		fallthrough
@@ -83,7 +84,7 @@ func (r *Registry) addAll(own, in *table.Table) (*table.Table, table.Report, err
 		return nil, report, err
 	}
 	for x := range in.Ascend("") {
-		x.Value = r.withInternalFields(own, x.Key, closedIfRetiring(own, x.Value))
+		x.Value = r.withInternalFields(own, x.Key, readOnlyIfRetiring(own, x.Value))
 		old, had := own.Get(x.Key)
 		switch {
 		case !had:

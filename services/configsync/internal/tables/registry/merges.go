@@ -31,7 +31,7 @@ func (r *Registry) merge(
 // Follow takes a Tandem master's delta, see table.Follow; it is saved on return. A full one repairs a broken table.
 func (r *Registry) Follow(ctx context.Context, d *table.Delta, o table.FollowOptions) (table.Report, error) {
 	if o.RefuseIfAhead && d.Kind == entry.ConsumerOffsets { // buffered commits may be ahead too
-		if err := r.saveCommits(ctx); err != nil {
+		if err := r.Flush(ctx); err != nil {
 			return table.Report{}, err
 		}
 	}
@@ -60,7 +60,7 @@ func canRepair(peer, own *table.Table) bool {
 func (r *Registry) Adopt(
 	ctx context.Context, kind entry.Kind, epoch int64, own table.Source, peers []table.Source,
 ) (int, error) {
-	if err := r.saveCommits(ctx); err != nil {
+	if err := r.Flush(ctx); err != nil {
 		return 0, err
 	}
 	repairs := func(own *table.Table) bool {

@@ -159,7 +159,7 @@ func (r *Registry) Close() error {
 // Snapshot returns the table as it is saved. It never changes; it is never nil.
 func (r *Registry) Snapshot(kind entry.Kind) *table.Table { return r.stores[kind].table.Load() }
 
-// Changes is a number of this process that grows with each publication of the table. Read it, then Snapshot, then wait
+// Changes counts the publications of the table in this process. Read it, then Snapshot, then wait
 // for one more: nothing is missed. It says nothing about versions, whose counter falls when a new master is followed.
 func (r *Registry) Changes(kind entry.Kind) *watermark.Mark { return r.stores[kind].revision }
 

@@ -307,7 +307,7 @@ func TestFullDiskChangesNothing(t *testing.T) {
 	if err != nil || result.Taken != 1 {
 		t.Errorf("a commit is gathered all the same: %+v, %v", result, err)
 	}
-	if err := r.saveCommits(t.Context()); !errors.Is(err, vfs.ErrNoSpace) {
+	if err := r.Flush(t.Context()); !errors.Is(err, vfs.ErrNoSpace) {
 		t.Errorf("%v", err)
 	}
 	if err := r.saveFiles(t.Context()); !errors.Is(err, vfs.ErrNoSpace) ||
@@ -318,7 +318,7 @@ func TestFullDiskChangesNothing(t *testing.T) {
 		t.Error("a commit is lost because of a full disk")
 	}
 	f.SetQuota(0)
-	must(t, r.saveCommits(t.Context()))
+	must(t, r.Flush(t.Context()))
 	must(t, r.saveFiles(t.Context()))
 	_, err = r.PutTopic(t.Context(), big, Condition{})
 	must(t, err)

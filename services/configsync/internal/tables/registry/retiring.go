@@ -10,14 +10,14 @@ import (
 // that name which a send has created has permissions, and is no marker.
 func retirementMarker(t *table.Table) (table.Entry, bool) {
 	e, _ := t.Get(rocketmq.TopicRetiring)
-	mark, ok := e.Value.(*entry.TopicConfig)
-	return e, ok && mark.Perm == 0
+	marker, ok := e.Value.(*entry.TopicConfig)
+	return e, ok && marker.Perm == 0
 }
 
-// closedIfRetiring returns v without the write permission, if it is a topic that would bring sends back to a broker
+// readOnlyIfRetiring returns v without the write permission, if it is a topic that would bring sends back to a broker
 // group that is being retired. The change is not refused, because a tool that goes through all broker groups would
 // then stop halfway. A topic that still takes sends keeps them, as its order may depend on that.
-func closedIfRetiring(t *table.Table, v entry.Value) entry.Value {
+func readOnlyIfRetiring(t *table.Table, v entry.Value) entry.Value {
 	topic, isTopic := v.(*entry.TopicConfig)
 	if _, retiring := retirementMarker(t); !isTopic || !retiring || !rocketmq.StopsWhenRetired(topic.Name) {
 		return v
@@ -34,9 +34,9 @@ func closedIfRetiring(t *table.Table, v entry.Value) entry.Value {
 // keepRetirementMarker adds the retirement marker of the present table to the imported one that replaces it. An empty
 // import stays empty, so that it is still refused.
 func keepRetirementMarker(b *table.Builder, present, imported *table.Table) error {
-	mark, retiring := retirementMarker(present)
+	marker, retiring := retirementMarker(present)
 	if _, has := imported.Get(rocketmq.TopicRetiring); !retiring || has || imported.Len() == 0 {
 		return nil
 	}
-	return b.Add(table.Entry{Key: mark.Key, Value: mark.Value})
+	return b.Add(table.Entry{Key: marker.Key, Value: marker.Value})
 }

@@ -24,7 +24,7 @@ func (r *Registry) Run(ctx context.Context) error {
 		case <-r.faulted.Done():
 			return r.checkUsable()
 		case <-commits.C:
-			err = r.saveCommits(ctx)
+			err = r.Flush(ctx)
 		case <-saves.C:
 			err = r.saveFiles(ctx)
 			r.dropCaches()
@@ -51,7 +51,7 @@ func (r *Registry) saveAtStop(ctx context.Context) error {
 	if err := r.checkUsable(); err != nil {
 		return err
 	}
-	return errors.Join(r.saveCommits(ctx), r.saveFiles(ctx))
+	return errors.Join(r.Flush(ctx), r.saveFiles(ctx))
 }
 
 // saveFiles writes the JSON files of the tables that have changed.

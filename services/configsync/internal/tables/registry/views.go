@@ -2,7 +2,6 @@ package registry
 
 import (
 	"cmp"
-	"context"
 	"iter"
 	"maps"
 	"slices"
@@ -10,9 +9,6 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
-
-// Flush saves all buffered commits.
-func (r *Registry) Flush(ctx context.Context) error { return r.saveCommits(ctx) }
 
 // UnsavedCommits is the number of queues with commits that are buffered and not saved yet.
 func (r *Registry) UnsavedCommits() int {
@@ -52,24 +48,24 @@ func (r *Registry) Offsets(topic, group string) []entry.QueueOffset {
 // groups that have no saved offset yet. Removed offsets appear as NoOffset, and internal offsets do not appear.
 func (r *Registry) AllOffsets(from string) iter.Seq2[string, *entry.Offsets] {
 	return table.GroupOffsetsIn(func(yield func(table.Entry) bool) {
-		saved, gathered := r.savedAndBuffered(from)
-		keys := slices.Sorted(maps.Keys(gathered))
+		saved, buffered := r.savedAndBuffered(from)
+		keys := slices.Sorted(maps.Keys(buffered))
 		for e := range saved.Ascend(from) {
 			for ; len(keys) > 0 && keys[0] < e.Key; keys = keys[1:] {
-				if !yield(table.Entry{Key: keys[0], Value: entry.NewOffsets(gathered[keys[0]]...)}) {
+				if !yield(table.Entry{Key: keys[0], Value: entry.NewOffsets(buffered[keys[0]]...)}) {
 					return
 				}
 			}
 			offsets, _ := e.Value.(*entry.Offsets)
 			if len(keys) > 0 && keys[0] == e.Key {
-				offsets, keys = offsets.JoinAll(gathered[e.Key]), keys[1:]
+				offsets, keys = offsets.JoinAll(buffered[e.Key]), keys[1:]
 			}
 			if !yield(table.Entry{Key: e.Key, Value: offsets}) {
 				return
 			}
 		}
 		for _, key := range keys {
-			if !yield(table.Entry{Key: key, Value: entry.NewOffsets(gathered[key]...)}) {
+			if !yield(table.Entry{Key: key, Value: entry.NewOffsets(buffered[key]...)}) {
 				return
 			}
 		}

@@ -29,7 +29,7 @@ func (l Limit) forQueue(kind entry.Kind, key string, queue int32) int64 {
 type Source struct {
 	Table *Table
 	Limit Limit
-	// MayLackRetries: says that the present log may lack retries that the master of that epoch has stored, so the table's
+	// MayLackRetries says that the present log may lack retries that the master of that epoch has stored, so the table's
 	// held offsets are limits too.
 	MayLackRetries bool
 	// Inherited says that the table's state version may be an epoch of RocketMQ's controller.
@@ -140,8 +140,8 @@ func highestValidOffset(sources []Source, key string, joined entry.QueueOffset) 
 		}
 		e, _ := s.Table.Get(key)
 		q, ok := asOffsets(e.Value).Get(queue)
-		if mark, held := s.heldOffset(key, queue); held {
-			q.Offset = min(q.Offset, mark)
+		if hold, held := s.heldOffset(key, queue); held {
+			q.Offset = min(q.Offset, hold)
 		}
 		if ok && q.Offset > end {
 			limit := s.Limit.forQueue(s.Table.kind, key, queue)

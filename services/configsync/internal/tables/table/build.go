@@ -16,7 +16,7 @@ func tooLarge(key string, size int) error {
 // Builder makes a table of entries that come from a file or another node. It is for one goroutine.
 type Builder struct {
 	table   Table
-	fill    ptree.BulkLoader[entry.Value]
+	bulk    ptree.BulkLoader[entry.Value]
 	edit    *ptree.Editor[entry.Value] // It is used once a key has come out of order.
 	scratch []byte
 }
@@ -24,7 +24,7 @@ type Builder struct {
 // NewBuilder begins an empty table.
 func NewBuilder(kind entry.Kind) *Builder { return &Builder{table: Table{kind: kind}} }
 
-// Add puts an entry in. A key may come once.
+// Add adds an entry. It refuses a duplicate key.
 func (b *Builder) Add(e Entry) error {
 	if e.Value.Kind() != b.table.kind {
 		return ErrKind.With("kind", b.table.kind).With("got", e.Value.Kind())
@@ -49,7 +49,7 @@ func (b *Builder) len() int {
 	if b.edit != nil {
 		return b.edit.Len()
 	}
-	return b.fill.Len()
+	return b.bulk.Len()
 }
 
 func (b *Builder) put(e Entry) {
@@ -60,10 +60,10 @@ func (b *Builder) put(e Entry) {
 	b.table.resetEpoch = max(b.table.resetEpoch, resetEpochOf(e.Value))
 	item := ptree.Item[entry.Value]{Key: e.Key, Revision: e.Revision, Value: e.Value}
 	if b.edit == nil {
-		if b.fill.Put(item) {
+		if b.bulk.Put(item) {
 			return
 		}
-		b.edit = b.fill.Tree().Edit()
+		b.edit = b.bulk.Tree().Edit()
 	}
 	b.edit.Put(item)
 }
@@ -82,7 +82,7 @@ func (b *Builder) tree() ptree.Tree[entry.Value] {
 	if b.edit != nil {
 		return b.edit.Tree()
 	}
-	return b.fill.Tree()
+	return b.bulk.Tree()
 }
 
 // Table returns the table with a version. Deltas reach back to it and no further.

@@ -2,8 +2,8 @@ package table
 
 import "github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 
-// Delta leads from one version of a table to another: deletions first, then entries. A full one holds the complete table and
-// leads there from any version.
+// Delta leads from one version of a table to another: deletions first, then entries. A full one holds the complete
+// table and leads there from any version.
 type Delta struct {
 	Kind     entry.Kind
 	Full     bool

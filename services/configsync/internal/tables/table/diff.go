@@ -7,7 +7,7 @@ import (
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/entry"
 )
 
-// Difference is one thing that two tables say differently.
+// Difference is an entry, or a field of one, in which two tables differ.
 type Difference struct {
 	Kind  entry.Kind
 	Key   string

@@ -28,7 +28,7 @@ func (t *Table) Edit(state, nowMS int64) *Edit {
 	return &Edit{next: *t, base: t, edit: t.tree.Edit(), version: v, counter: v.Counter}
 }
 
-// Done returns the next version and what it changes; the old table and nil when nothing changed. The Edit is used up.
+// Done returns the next version and what it changes; the old table and nil when nothing changed. It ends the Edit.
 func (e *Edit) Done() (*Table, *Delta) {
 	t := e.table()
 	if t == e.base {
@@ -57,7 +57,7 @@ func (e *Edit) Get(key string) (Entry, bool) {
 	return asEntry(i), ok
 }
 
-// Put puts a topic or a group in. The value must not be changed any more.
+// Put adds or replaces a topic or a group. The value must not be changed any more.
 func (e *Edit) Put(v entry.Value) error {
 	if v.Kind() != e.base.kind {
 		return ErrKind.With("kind", e.base.kind).With("got", v.Kind())
@@ -116,7 +116,7 @@ func (e *Edit) setUnknown(fields []entry.Field) {
 	}
 }
 
-// Delete takes a topic, a group or the offsets in a lite topic out; false if it is not there.
+// Delete removes a topic, a group or the offsets in a lite topic, and reports whether it has done so.
 func (e *Edit) Delete(key string) bool {
 	old, ok := e.edit.Get(key)
 	if !ok || e.base.kind.HasOffsets() && !isLiteKey(key) {

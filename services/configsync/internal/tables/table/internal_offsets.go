@@ -93,8 +93,8 @@ func GroupOffsetsIn(entries iter.Seq[Entry]) iter.Seq2[string, *entry.Offsets] {
 	}
 }
 
-// ConsumerGroup returns the consumer group whose offsets an entry has, or about which it is an internal offset. An
-// internal offset about a topic has no owner.
+// ConsumerGroup returns the consumer group whose offsets an entry has, or about which it is an internal offset. It
+// returns false for an internal offset about a topic.
 func (e Entry) ConsumerGroup() (group string, ok bool) {
 	_, name, _ := entry.SplitOffsetKey(e.Key)
 	if !strings.HasPrefix(name, internaloffset.Prefix) {
@@ -146,8 +146,8 @@ func (t *Table) HoldRemovals() (all []Reset) {
 // heldOffset returns the Held offset of a queue of the entry with this key.
 func (t *Table) heldOffset(key string, queue int32) (int64, bool) {
 	topic, group, _ := entry.SplitOffsetKey(key)
-	mark, ok := t.Internal(Held(topic, group)).Get(queue)
-	return mark.Offset, ok && mark.Offset != entry.NoOffset
+	hold, ok := t.Internal(Held(topic, group)).Get(queue)
+	return hold.Offset, ok && hold.Offset != entry.NoOffset
 }
 
 // WithoutHolds returns a table of consumer offsets whose Held offsets are released. It counts no reset, so the result

@@ -10,7 +10,7 @@ import (
 
 func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 	for _, c := range []struct {
-		mark       InternalOffset
+		hold       InternalOffset
 		key, owner string
 	}{
 		{Held("T", "G"), "T@CID_RMQ_SYS_TANDEM_HELD_G", "G"},
@@ -23,10 +23,10 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 	} {
 		edit := New(entry.ConsumerOffsets).Edit(1, 0)
 		edit.Commit(Commit{Topic: "T", Group: "G", Offset: 9})
-		edit.Commit(c.mark.Commit(1, 5))
+		edit.Commit(c.hold.Commit(1, 5))
 		offsets := edit.table()
 		stored, found := offsets.Get(c.key)
-		if at, _ := offsets.Internal(c.mark).Get(1); !found || at.Offset != 5 {
+		if at, _ := offsets.Internal(c.hold).Get(1); !found || at.Offset != 5 {
 			t.Errorf("%s: found %t, at %d", c.key, found, at.Offset)
 		}
 		if owner, ok := stored.ConsumerGroup(); owner != c.owner || ok != (c.owner != "") {
@@ -35,11 +35,11 @@ func TestMarksKeepTheirStoredKeysAndAreNoOffsetsOfGroups(t *testing.T) {
 		if groups := maps.Collect(offsets.GroupOffsets("")); len(groups) != 1 || groups["T@G"] == nil {
 			t.Errorf("%s: the offsets of groups are %v", c.key, groups)
 		}
-		removals := []Reset{c.mark.Reset(1, entry.NoOffset)}
-		if got := offsets.InternalRemovals(c.mark); !slices.Equal(got, removals) {
+		removals := []Reset{c.hold.Reset(1, entry.NoOffset)}
+		if got := offsets.InternalRemovals(c.hold); !slices.Equal(got, removals) {
 			t.Errorf("%s: the removals are %v", c.key, got)
 		}
-		if got := offsets.HoldRemovals(); slices.Equal(got, removals) != (c.mark == Held("T", "G")) {
+		if got := offsets.HoldRemovals(); slices.Equal(got, removals) != (c.hold == Held("T", "G")) {
 			t.Errorf("%s: the removals of holds are %v", c.key, got)
 		}
 	}

@@ -10,30 +10,27 @@ func Join(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 		return own, Report{}, ErrKind.With("kind", own.kind).With("got", peer.kind)
 	}
 	if own.kind.HasOffsets() {
-		return joinPeer(own, peer, state, nowMS)
+		return joinPeerOffsets(own, peer, state, nowMS)
 	}
 	order := peer.version.Compare(own.version)
 	if order == 0 && own.Sum() == peer.Sum() {
 		return own, Report{}, nil
 	}
-	if mayReplace(peer, own) != nil {
+	if checkReplaceable(peer, own) != nil {
 		order = 1 // the local one is empty without a record of deletions
-	} else if mayReplace(own, peer) != nil {
+	} else if checkReplaceable(own, peer) != nil {
 		order = -1
 	}
 	if order > 0 || order == 0 && peer.Sum() > own.Sum() {
 		next := *peer
-		return &next, withOtherContent(countChanges(own, peer), order == 0), nil
+		r := countChanges(own, peer)
+		r.OtherContent = order == 0
+		return &next, r, nil
 	}
 	return own, Report{OtherContent: order == 0}, nil
 }
 
-func withOtherContent(r Report, other bool) Report {
-	r.OtherContent = other
-	return r
-}
-
-func joinPeer(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
+func joinPeerOffsets(own, peer *Table, state, nowMS int64) (*Table, Report, error) {
 	switch {
 	case peer.yieldsTo(own):
 		return own, Report{}, nil
@@ -73,8 +70,8 @@ type JavaOptions struct {
 }
 
 // FollowJava merges a Java master's table into a slave's. Versions of a Java master are only equal or different, so the
-// slave goes on counting its own. Topics and groups become the master's. A master's offset that is lower than the local one is
-// reported, and taken only with TakeLower. An offset that the master lacks is kept.
+// slave goes on counting its own. Topics and groups become the master's. A master's offset that is lower than the local
+// one is reported, and taken only with TakeLower. An offset that the master lacks is kept.
 func FollowJava(own, java *Table, o JavaOptions, nowMS int64) (*Table, Report, error) {
 	if own.kind != java.kind {
 		return own, Report{}, ErrKind.With("kind", own.kind).With("got", java.kind)

@@ -69,14 +69,14 @@ func applyTransfer(own *Table, d *Delta, force bool) (*Table, Report, error) {
 	case order == 0:
 		return own, Report{}, ErrOtherContent.With("kind", own.kind).With("version", d.To)
 	}
-	if err := mayReplace(own, master); err != nil {
+	if err := checkReplaceable(own, master); err != nil {
 		return own, Report{}, err
 	}
 	return master, countChanges(own, master), nil
 }
 
-// mayReplace refuses an empty table, unless it has a tombstone for each local entry.
-func mayReplace(own, other *Table) error {
+// checkReplaceable refuses an empty table, unless it has a tombstone for each local entry.
+func checkReplaceable(own, other *Table) error {
 	if other.Len() > 0 || own.Len() == 0 {
 		return nil
 	}
@@ -130,7 +130,7 @@ func followDelta(own *Table, d *Delta) (*Table, Report, error) {
 	return next, r, nil
 }
 
-// mergeEntry puts an entry of another node in, joined with the local one where both have offsets.
+// mergeEntry stores an entry of another node, joined with the local one where both have offsets.
 func (e *Edit) mergeEntry(in Entry, r *Report) error {
 	if in.Value.Kind() != e.base.kind {
 		return ErrKind.With("kind", e.base.kind).With("got", in.Value.Kind())

@@ -187,12 +187,12 @@ func (t *Table) Prefix(prefix, after string) iter.Seq[Entry] {
 }
 
 // addTombstone adds a tombstone and drops the oldest where they are too many.
-func (t *Table) addTombstone(key string, change int64) {
+func (t *Table) addTombstone(key string, revision int64) {
 	count := 1
 	if t.tombstones != nil {
 		count += t.tombstones.count
 	}
-	t.tombstones = &tombstones{Tombstone: Tombstone{Key: key, Revision: change}, count: count, older: t.tombstones}
+	t.tombstones = &tombstones{Tombstone: Tombstone{Key: key, Revision: revision}, count: count, older: t.tombstones}
 	if count < 2*maxTombstones {
 		return
 	}
@@ -218,9 +218,9 @@ func (t *Table) WithState(state int64) *Table {
 // advanceVersion sets the version, and records where the previous epoch has ended.
 func (t *Table) advanceVersion(v entry.Version) {
 	if v.State != t.version.State {
-		spans := append([]pastEpoch{}, t.pastEpochs...)
-		spans = append(spans, pastEpoch{state: t.version.State, lastCounter: t.version.Counter})
-		t.pastEpochs = spans[max(0, len(spans)-maxPastEpochs):]
+		past := append([]pastEpoch{}, t.pastEpochs...)
+		past = append(past, pastEpoch{state: t.version.State, lastCounter: t.version.Counter})
+		t.pastEpochs = past[max(0, len(past)-maxPastEpochs):]
 	}
 	t.version = v
 	t.form = FormFull

@@ -54,7 +54,7 @@ func (d *Disk) JournalSize() int64 { return d.journal.Size() }
 // Close closes the journal.
 func (d *Disk) Close() error { return d.journal.Close() }
 
-// Record writes the delta from start to next into the journal, or with all the complete table next.
+// Record writes the delta from start to next into the journal. If all is set, it writes the whole table.
 func (d *Disk) Record(start, next *table.Table, all bool) error {
 	delta, ok := next.Since(start.Version())
 	if !ok || all || next.Version() == start.Version() {

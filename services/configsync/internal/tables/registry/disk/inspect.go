@@ -41,8 +41,8 @@ func Inspect(fsys vfs.FS, dir string, kind entry.Kind) (Inspection, error) {
 	out := Inspection{Kind: kind}
 	d := &Disk{fsys: fsys, dir: dir, kind: kind}
 	files := []Finding{{File: kind.File(), Role: "file"}, {File: kind.File() + backupSuffix, Role: "backup"}}
-	if light := shape.LightOffsetsFile; kind == entry.ConsumerOffsets {
-		files = append(files, Finding{File: light, Role: "file"}, Finding{File: light + backupSuffix, Role: "backup"})
+	if lmq := shape.LightOffsetsFile; kind == entry.ConsumerOffsets {
+		files = append(files, Finding{File: lmq, Role: "file"}, Finding{File: lmq + backupSuffix, Role: "backup"})
 	}
 	for _, f := range files {
 		t, err := d.readFile(f.File)

@@ -53,21 +53,21 @@ func (d *Disk) readWithLMQ(segments []journal.Segment) (Loaded, error) {
 
 // mergeLMQOffsets decides between the loaded table and the offsets that a broker with enableLmq has left.
 func (d *Disk) mergeLMQOffsets(l Loaded, found shape.LightOffsets, segments []journal.Segment) Loaded {
-	light, err := d.readLMQFile()
+	lmq, err := d.readLMQFile()
 	own := len(segments) > 0 && !l.Foreign // Tandem was the last to write consumerOffset.json
 	current := found.Current
 	// Tandem's version has the time of its last change, and the broker's version has the time of the broker's start.
 	if own && found.Order == 0 {
-		current = err == nil && light.Version().Timestamp > l.Table.Version().Timestamp
+		current = err == nil && lmq.Version().Timestamp > l.Table.Version().Timestamp
 	}
 	switch {
 	case current && err != nil:
 		l = incomplete(d.kind, err)
 	case current:
-		l = Loaded{Table: withKnownResetEpochs(light, segments), Source: FromFile, LMQ: LMQTaken}
+		l = Loaded{Table: withKnownResetEpochs(lmq, segments), Source: FromFile, LMQ: LMQTaken}
 	case l.Broken != nil:
 	case own && err == nil && !found.Abandoned && !d.wasSlave:
-		l.Table, l.LMQ = l.Table.WithOffsetsOf(light), LMQJoined
+		l.Table, l.LMQ = l.Table.WithOffsetsOf(lmq), LMQJoined
 	default:
 		l.LMQ = LMQIgnored
 	}
@@ -93,21 +93,21 @@ func (d *Disk) load(segments []journal.Segment) (Loaded, error) {
 	if err != nil || l.LMQ == NoLMQFile {
 		return l, err
 	}
-	light, loser := l.LMQ, shape.LightOffsetsFile
-	if light == LMQTaken {
+	lmq, loser := l.LMQ, shape.LightOffsetsFile
+	if lmq == LMQTaken {
 		loser = d.kind.File()
 	}
 	if err := d.keepAside(loser); err != nil {
 		return l, err
 	}
-	if light != LMQIgnored {
+	if lmq != LMQIgnored {
 		if err := durable.WriteFile(d.fsys, d.path(""), jsonfile.AppendFile(nil, l.Table)); err != nil {
 			return l, fmt.Errorf("take over %s: %w", shape.LightOffsetsFile, err)
 		}
 		if l, err = d.read(segments); err != nil {
 			return l, err
 		}
-		l.LMQ = light
+		l.LMQ = lmq
 	}
 	return l, d.WriteLMQCopy(l.Table)
 }

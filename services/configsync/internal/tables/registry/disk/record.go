@@ -2,7 +2,6 @@ package disk
 
 import (
 	"encoding/binary"
-	"iter"
 
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table"
 	"github.com/tandemlog/tandem/services/configsync/internal/tables/table/chunk"
@@ -61,26 +60,11 @@ func parseBase(kind entry.Kind, payload []byte) (segmentBase, error) {
 }
 
 func hasResetEpoch(v entry.Value) bool {
-	for q := range queuesOf(v) {
-		if q.ResetEpoch > 0 {
-			return true
-		}
+	switch v := v.(type) {
+	case *entry.Offsets:
+		return v.MaxResetEpoch() > 0
+	case *entry.Delay:
+		return v.ResetEpoch > 0
 	}
 	return false
-}
-
-// queuesOf returns the offsets of a value; a delay level is one queue.
-func queuesOf(v entry.Value) iter.Seq[entry.QueueOffset] {
-	return func(yield func(entry.QueueOffset) bool) {
-		switch v := v.(type) {
-		case *entry.Offsets:
-			for q := range v.All() {
-				if !yield(q) {
-					return
-				}
-			}
-		case *entry.Delay:
-			yield(entry.QueueOffset{ResetEpoch: v.ResetEpoch, Offset: v.Offset})
-		}
-	}
 }

@@ -180,7 +180,7 @@ func parseRecord(data []byte) ([]byte, int) {
 	return payload, headSize + int(n)
 }
 
-// checksum covers the length too, as an empty payload would have none else.
+// checksum covers the length too, as an empty payload would otherwise have no checksum.
 func checksum(payload []byte) uint32 {
 	return crc32.Update(crc32.Checksum(binary.BigEndian.AppendUint32(nil, uint32(len(payload))), castagnoli), castagnoli, payload)
 }

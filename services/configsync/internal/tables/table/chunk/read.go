@@ -10,7 +10,7 @@ import (
 	"github.com/tandemlog/tandem/services/internal/metadata/tablechunk"
 )
 
-// ErrChunk says that bytes are no chunk. One that a newer version may have made is fastjson.ErrShape.
+// ErrChunk says that the bytes are not a chunk. A chunk of a newer release gives fastjson.ErrShape.
 var ErrChunk = tablechunk.ErrBroken
 
 // Assembly puts the chunks of one delta together.
@@ -27,7 +27,7 @@ func NewAssembly(kind entry.Kind) *Assembly {
 // Add takes the next chunk. After an error the Assembly must be thrown away.
 func (a *Assembly) Add(data []byte) error { return a.withKind(a.sequence.Add(data, &a.content)) }
 
-// Done reports whether the last chunk was there.
+// Done reports whether the last chunk has come.
 func (a *Assembly) Done() bool { return a.sequence.Done() }
 
 // Delta returns the delta, or table.ErrIncomplete when chunks are missing.

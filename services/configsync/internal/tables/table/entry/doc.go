@@ -1,6 +1,6 @@
-// Package entry has what the four tables consist of: kinds, versions, the values of the entries, the rules for names and
-// numbers, the JSON of one value as RocketMQ writes it, and the packed form of chunks, over which an entry is hashed too
-// (../chunk/FORMAT.md).
+// Package entry has what the four tables consist of: kinds, versions, the values of the entries, the rules for names
+// and numbers, the JSON of one value as RocketMQ writes it, and the packed form of chunks, over which an entry is
+// hashed too (../chunk/FORMAT.md).
 //
 //	kind              key             value
 //	Topics            name            *TopicConfig
@@ -9,8 +9,8 @@
 //	Groups            name            *GroupConfig
 //
 // Values are immutable once they are in a table; Clone gives one to change. An unknown field is kept in
-// Unknown and written again. A config that came without fields of RocketMQ 5 is written without them as long as they have
-// their defaults, so that a 4.x file stays one.
+// Unknown and written again. A config that came without fields of RocketMQ 5 is written without them as long as they
+// have their defaults, so that a 4.x file stays one.
 //
 // # Offsets
 //

@@ -141,7 +141,7 @@ func mapProp[T any](name string, at func(*T) *map[string]string) property[T] {
 		write: func(w *fastjson.Writer, v *T) {
 			m := *at(v)
 			w.Begin()
-			if len(m) > 0 { // most have none, and sorting nothing allocates
+			if len(m) > 0 { // Most maps are empty, and even sorting an empty one allocates.
 				for _, k := range slices.Sorted(maps.Keys(m)) {
 					w.Key(k)
 					w.String(m[k])

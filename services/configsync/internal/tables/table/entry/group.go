@@ -118,7 +118,7 @@ func (g *GroupConfig) Clone() *GroupConfig {
 	return &c
 }
 
-// Validate checks what a change may put into the table.
+// Validate checks a group before it is saved.
 func (g *GroupConfig) Validate() error {
 	return cmp.Or(ValidateGroupName(g.Name), g.validateFields())
 }

@@ -41,7 +41,7 @@ func (k Kind) String() string { return k.names().name }
 // File returns the name of RocketMQ's file.
 func (k Kind) File() string { return k.names().file }
 
-// Valid reports whether k is one of the four.
+// Valid reports whether k is one of the four kinds.
 func (k Kind) Valid() bool { return k >= Topics && k <= Groups }
 
 // HasOffsets reports whether the entries are offsets, which only grow unless they are reset.
@@ -59,7 +59,7 @@ func (v Version) Compare(o Version) int {
 	return cmp.Or(cmp.Compare(v.State, o.State), cmp.Compare(v.Counter, o.Counter), cmp.Compare(v.Timestamp, o.Timestamp))
 }
 
-// Equal reports whether all three are equal.
+// Equal reports whether two versions are the same.
 func (v Version) Equal(o Version) bool { return v == o }
 
 // IsZero reports whether v is the version of a table that never changed.

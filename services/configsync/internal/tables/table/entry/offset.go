@@ -16,7 +16,7 @@ const NoOffset = -1
 // MaxResetEpoch is the last reset epoch; a table that has reached it takes no reset any more.
 const MaxResetEpoch = math.MaxUint32
 
-// QueueOffset is where a group goes on in a queue.
+// QueueOffset is a consumer group's offset in one queue.
 type QueueOffset struct {
 	Queue      int32
 	ResetEpoch uint32 // the number of the last reset of this offset, counted over the table
@@ -172,7 +172,7 @@ func (o *Offsets) AppendJSON(b []byte) []byte {
 	return w.Bytes()
 }
 
-// Delay is where the delivery of a delay level goes on.
+// Delay is the delivery offset of one delay level.
 type Delay struct {
 	Offset     int64  // next offset in the level's queue
 	ResetEpoch uint32 // the number of the last reset of this offset, counted over the table

@@ -172,7 +172,7 @@ func refuseKnownFields[T any](r *packed.Reader, props []property[T], fields []Fi
 
 func appendAttributes(b []byte, m map[string]string) []byte {
 	b = binary.AppendUvarint(b, uint64(len(m)))
-	if len(m) == 0 { // most have none, and sorting nothing allocates
+	if len(m) == 0 { // Most maps are empty, and even sorting an empty one allocates.
 		return b
 	}
 	for _, k := range slices.Sorted(maps.Keys(m)) {

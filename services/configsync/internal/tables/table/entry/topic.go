@@ -117,7 +117,7 @@ func (t *TopicConfig) Clone() *TopicConfig {
 	return &c
 }
 
-// Validate checks what a change may put into the table; maxQueues bounds both queue counts.
+// Validate checks a topic before it is saved; maxQueues bounds both queue counts.
 func (t *TopicConfig) Validate(maxQueues int32) error {
 	return cmp.Or(ValidateTopicName(t.Name), t.validateFields(1, maxQueues, PermPriority))
 }

@@ -24,8 +24,8 @@ type Field struct {
 	Raw  string // its value, compact
 }
 
-// Hash returns a number that depends on the key and the meaning of the value and on nothing else: it is the same on every
-// node. scratch is used as a buffer and returned for the next call.
+// Hash returns a number that depends on the key and the meaning of the value and on nothing else: it is the same on
+// every node. scratch is used as a buffer and returned for the next call.
 func Hash(key string, v Value, scratch []byte) (uint64, []byte) {
 	scratch = AppendPacked(scratch[:0], key, v)
 	return HashPacked(scratch), scratch

@@ -36,10 +36,10 @@ const pullOffsetsField = "pullOffsetTable"
 // Decode reads a table. Its deltas reach back to the version that it has here.
 func Decode(kind entry.Kind, data []byte) (*table.Table, error) { return decode(kind, data, nil) }
 
-// decode is Decode, and adds the offsets of LMQ groups to light unless that is nil.
-func decode(kind entry.Kind, data []byte, light *table.Builder) (*table.Table, error) {
+// decode is Decode, and adds the offsets of LMQ groups to lmq unless that is nil.
+func decode(kind entry.Kind, data []byte, lmq *table.Builder) (*table.Table, error) {
 	d := decoder{kind: kind, reader: fastjson.NewReader(data), build: table.NewBuilder(kind), form: table.FormNoVersion}
-	d.lmq = light
+	d.lmq = lmq
 	// The version may stand after the entries, and each entry has its counter.
 	if err := d.findVersion(data); err != nil {
 		return nil, err
@@ -56,9 +56,9 @@ func decode(kind entry.Kind, data []byte, light *table.Builder) (*table.Table, e
 			}
 			seen = true
 			return d.entries()
-		case name == lmqOffsetsField && light != nil:
+		case name == lmqOffsetsField && lmq != nil:
 			return d.readLMQOffsets()
-		case name == rocketmq.FieldOffsetsCopy && light != nil:
+		case name == rocketmq.FieldOffsetsCopy && lmq != nil:
 			return d.reader.Skip()
 		default:
 			return d.unknownField(name)

@@ -20,12 +20,12 @@ func DecodeFromBroker(kind entry.Kind, data []byte) (*table.Table, error) {
 	if kind != entry.ConsumerOffsets {
 		return Decode(kind, data)
 	}
-	light := table.NewBuilder(kind)
-	t, err := decode(kind, data, light)
+	lmq := table.NewBuilder(kind)
+	t, err := decode(kind, data, lmq)
 	if err != nil {
 		return nil, err
 	}
-	return t.WithOffsetsOf(light.Table(entry.Version{}, table.FormFull, nil)), nil
+	return t.WithOffsetsOf(lmq.Table(entry.Version{}, table.FormFull, nil)), nil
 }
 
 func (d *decoder) readLMQOffsets() error {

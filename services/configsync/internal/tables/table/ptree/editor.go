@@ -23,7 +23,7 @@ func (e *Editor[V]) Get(key string) (Item[V], bool) { return e.tree.Get(key) }
 // Len returns the number of items, changes included.
 func (e *Editor[V]) Len() int { return e.tree.len }
 
-// Put puts an item in, in place of one with the same key.
+// Put adds an item, or replaces the one with the same key.
 func (e *Editor[V]) Put(item Item[V]) {
 	if e.tree.root == nil {
 		e.tree = Tree[V]{root: &node[V]{owner: e.owner, items: []Item[V]{item}}, len: 1}
@@ -91,7 +91,7 @@ func splitAt(n, inserted int) int {
 	return n / 2
 }
 
-// Delete takes an item out; false if it was not there.
+// Delete removes an item, and reports whether it existed.
 func (e *Editor[V]) Delete(key string) bool {
 	if _, found := e.tree.Get(key); !found {
 		return false
@@ -105,7 +105,8 @@ func (e *Editor[V]) Delete(key string) bool {
 	return true
 }
 
-// remove returns the node without key, which is in it; nil when nothing is left. Neighbours that fit together are joined.
+// remove returns the node without key, which is in it; nil when nothing is left. Neighbours that fit together are
+// joined.
 func (e *Editor[V]) remove(n *node[V], key string) *node[V] {
 	n = e.mutable(n)
 	if n.children == nil {
