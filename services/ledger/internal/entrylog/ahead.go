@@ -18,10 +18,7 @@ func (l *Log) askAhead() {
 	data, units := ahead(l.data, l.end.Pos), ahead(l.idx, (int64(l.end.Index)+1)*entry.UnitSize)
 	if due := [2]int64{data / l.data.FileSize(), units / l.idx.FileSize()}; due != l.asked {
 		l.asked = due
-		select {
-		case l.near <- struct{}{}:
-		default:
-		}
+		l.near.Send()
 	}
 }
 

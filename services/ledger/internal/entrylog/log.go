@@ -10,6 +10,7 @@ import (
 
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
@@ -100,8 +101,8 @@ type Log struct {
 	hard   raft.HardState
 	asked  [2]int64 // numbers of the data and index file that RunAhead was last asked for
 
-	makeMu sync.Mutex    // one file is made, or one truncation carried out, at a time; after mu
-	near   chan struct{} // capacity 1: the log has come near the end of a file
+	makeMu sync.Mutex   // one file is made, or one truncation carried out, at a time; after mu
+	near   syncx.Wakeup // the log has come near the end of a file
 
 	commitMu  sync.Mutex
 	committed raft.Index // as last passed to Checkpoint

@@ -10,6 +10,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/identity"
 	"github.com/tandemlog/tandem/pkg/mappedfile"
 	"github.com/tandemlog/tandem/pkg/vfs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/meta"
@@ -31,7 +32,7 @@ func Open(fsys vfs.FS, root string, o Options) (*Log, *Recovery, error) {
 		return nil, nil, err
 	}
 	n := &opening{Log: &Log{fsys: fsys, root: root, o: o, lock: lock}, r: &Recovery{}}
-	n.near = make(chan struct{}, 1)
+	n.near = syncx.NewWakeup()
 	if err := n.open(); err != nil {
 		return nil, nil, errors.Join(err, n.release())
 	}

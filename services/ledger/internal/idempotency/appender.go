@@ -11,6 +11,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/vfs"
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
@@ -87,7 +88,7 @@ func Open(o Options, start consensus.Start, group Group, log Log) (*Appender, er
 	o = o.withDefaults()
 	a := &Appender{
 		o: o, group: group, log: log, window: newWindow(o.Window), inflight: newRuns(), term: raft.NoTerm,
-		queue: queue{wake: make(chan struct{}, 1), maxBytes: maxQueue, maxRequests: maxWaiting},
+		queue: queue{wake: syncx.NewWakeup(), maxBytes: maxQueue, maxRequests: maxWaiting},
 	}
 	if err := a.load(start); err != nil {
 		return nil, err
@@ -107,7 +108,7 @@ func (a *Appender) WindowStart() raft.Index {
 func (a *Appender) Window() int { return a.o.Window }
 
 // Stream returns the place of a client's stream.
-func (a *Appender) Stream() *Stream { return &Stream{a: a, room: make(chan struct{}, 1)} }
+func (a *Appender) Stream() *Stream { return &Stream{a: a, room: syncx.NewWakeup()} }
 
 // Append queues a single call.
 func (a *Appender) Append(r Request) (*Pending, error) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
@@ -105,12 +106,7 @@ func (p *Pending) finish(err error) {
 
 // Committed reports whether Wait would return without waiting.
 func (p *Pending) Committed() bool {
-	select {
-	case <-p.done:
-		return p.err != nil || !p.wait || p.proposal.Committed()
-	default:
-		return false
-	}
+	return syncx.IsClosed(p.done) && (p.err != nil || !p.wait || p.proposal.Committed())
 }
 
 // Wait blocks until the entries are committed. With ErrUnknown they may be; with every other error nothing was done, the entries
@@ -122,9 +118,7 @@ func (p *Pending) Wait(ctx context.Context) (Result, error) {
 		if p.state.CompareAndSwap(queued, abandoned) {
 			return Result{}, ErrNotTaken.Wrap(ctx.Err())
 		}
-		select {
-		case <-p.done:
-		default:
+		if !syncx.IsClosed(p.done) {
 			return Result{}, ErrUnknown.Wrap(ctx.Err())
 		}
 	}

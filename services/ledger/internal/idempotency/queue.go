@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/census"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 // queue gathers requests until the loop takes them. Single calls are refused when too many wait. Streams are not: each reads on only
 // while its part of the queue is short, and all of them are served in turn.
 type queue struct {
-	wake        chan struct{} // capacity 1
+	wake        syncx.Wakeup
 	maxBytes    int64
 	maxRequests int
 
@@ -58,9 +59,9 @@ func (l *line) pop() *Pending {
 // Stream is a client's stream of appends.
 type Stream struct {
 	a       *Appender
-	room    chan struct{} // capacity 1: the line has become shorter
-	line    line          // under the queue's lock, as is
-	counted int           // see census.Count
+	room    syncx.Wakeup // the line has become shorter
+	line    line         // under the queue's lock, as is
+	counted int          // see census.Count
 }
 
 // Append queues a request after the stream's earlier requests.
@@ -107,15 +108,8 @@ func (q *queue) put(p *Pending) error {
 		return ErrBusy
 	}
 	q.calls.put(p)
-	q.ring()
+	q.wake.Send()
 	return nil
-}
-
-func (q *queue) ring() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
 }
 
 // join takes a request of a stream.
@@ -130,7 +124,7 @@ func (q *queue) join(s *Stream, p *Pending) error {
 		q.turns = append(q.turns, s)
 	}
 	s.line.put(p)
-	q.ring()
+	q.wake.Send()
 	return nil
 }
 
@@ -186,10 +180,7 @@ func (q *queue) turn(s *Stream, b *batch) bool {
 			return false
 		}
 	}
-	select {
-	case s.room <- struct{}{}:
-	default:
-	}
+	s.room.Send()
 	q.turns = q.turns[1:]
 	if len(s.line.next) > 0 {
 		q.turns = append(q.turns, s)
@@ -205,10 +196,7 @@ func (q *queue) close() []*Pending {
 	left := q.calls.next
 	for _, s := range q.turns {
 		left = append(left, s.line.next...)
-		select {
-		case s.room <- struct{}{}:
-		default:
-		}
+		s.room.Send()
 	}
 	q.calls, q.turns = line{}, nil
 	return left

@@ -3,6 +3,7 @@ package node
 import (
 	"sync"
 
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
@@ -15,7 +16,7 @@ type batch struct {
 
 // inbox gathers what others want of the node until it takes all of it at once.
 type inbox struct {
-	wake chan struct{} // capacity 1
+	wake syncx.Wakeup
 
 	maxMessages  int
 	maxPushBytes int64
@@ -34,7 +35,7 @@ func (b *inbox) deliver(m *raft.Message) bool {
 	ok := b.put(m)
 	b.mu.Unlock()
 	if ok {
-		b.ring()
+		b.wake.Send()
 	}
 	return ok
 }
@@ -70,15 +71,8 @@ func (b *inbox) call(c *call) error {
 		return ErrBusy
 	}
 	b.next.calls = append(b.next.calls, c)
-	b.ring()
+	b.wake.Send()
 	return nil
-}
-
-func (b *inbox) ring() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
 }
 
 // take swaps what has gathered with an empty batch.

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/watermark"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/push"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
@@ -153,7 +154,9 @@ func New(o Options, start consensus.Start, log Log, net Transport) (*Node, error
 	n := &Node{
 		o: o, core: core, log: log, net: net, committed: watermark.New(int64(core.Status().Committed)), broken: make(chan error, 1),
 		reads: pendingReads{waiting: map[uint64]*readGroup{}},
-		in:    inbox{wake: make(chan struct{}, 1), maxMessages: o.MaxMessages, maxPushBytes: o.MaxPushBytes, maxCalls: o.MaxCalls},
+		in: inbox{
+			wake: syncx.NewWakeup(), maxMessages: o.MaxMessages, maxPushBytes: o.MaxPushBytes, maxCalls: o.MaxCalls,
+		},
 	}
 	status := core.Status()
 	n.spans = spans.New(o.Tracer, &status, time.Duration(o.Core.ElectionMax)*time.Millisecond)

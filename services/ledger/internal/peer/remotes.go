@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 )
 
@@ -16,7 +17,7 @@ import (
 type remotes struct {
 	current atomic.Pointer[map[raft.NodeID]*remote] // replaced, never written to
 	open    atomic.Bool                             // the members have changed: a sender may not be known yet
-	changed chan struct{}                           // capacity 1: wakes Run
+	changed syncx.Wakeup                            // wakes Run
 
 	mu      sync.Mutex // one change at a time
 	retired []*remote  // replaced, and not closed yet
@@ -57,7 +58,7 @@ func (t *Transport) SetMembers(addresses map[raft.NodeID]string, changed bool) e
 	}
 	s.current.Store(&next)
 	s.open.Store(changed)
-	offer(s.changed, struct{}{})
+	s.changed.Send()
 	return errors.Join(errs...)
 }
 

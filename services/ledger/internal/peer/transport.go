@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
 	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
@@ -74,7 +75,7 @@ type Transport struct {
 func New(o Options, log Log, inbox Inbox) (*Transport, error) {
 	o = o.withDefaults()
 	t := &Transport{o: o, log: log, inbox: inbox}
-	t.remotes.changed = make(chan struct{}, 1)
+	t.remotes.changed = syncx.NewWakeup()
 	t.answers.calls, t.answers.streams = map[uint64]*waiting{}, map[raft.NodeID]*pushStream{}
 	t.decoder = decoder{group: o.Group, self: o.Self, maxEntry: o.MaxEntry, known: t.remotes.knows, admit: o.Admit}
 	if err := t.SetMembers(o.Members, false); err != nil {

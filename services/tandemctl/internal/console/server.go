@@ -23,6 +23,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/admin"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/human"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/tandemctl/internal/traces"
 )
 
@@ -207,7 +208,7 @@ func (s *server) show(tab string, makePage maker) http.Handler {
 			case <-time.After(time.Second):
 			}
 		}
-		if v == nil || closed(v.ended) {
+		if v == nil || syncx.IsClosed(v.ended) {
 			http.Redirect(w, r, href("/login", "next", r.URL.RequestURI()), http.StatusSeeOther)
 			return
 		}

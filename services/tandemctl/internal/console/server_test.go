@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 // accounts stands for a cluster with rights. A view's picture is named after its credentials.
@@ -39,7 +40,7 @@ func (a *accounts) start(login Login) *view {
 
 func (a *accounts) running() (n int) {
 	for _, v := range a.views {
-		if !closed(v.ended) {
+		if !syncx.IsClosed(v.ended) {
 			n++
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tandemlog/tandem/pkg/errdefs"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
@@ -60,14 +61,14 @@ func (vs *visitors) viewOf(token string, now time.Time) *view {
 		s.used = now
 		return s.view
 	}
-	if !closed(vs.anonymous.ended) {
+	if !syncx.IsClosed(vs.anonymous.ended) {
 		return vs.anonymous
 	}
 	return nil
 }
 
 func (s *session) over(now time.Time) bool {
-	return closed(s.view.ended) || now.Sub(s.used) > sessionIdle || now.Sub(s.began) > sessionLife
+	return syncx.IsClosed(s.view.ended) || now.Sub(s.used) > sessionIdle || now.Sub(s.began) > sessionLife
 }
 
 // logIn has the cluster check the credentials, and returns the token of a new session; "" if rights are off by now.

@@ -13,6 +13,7 @@ import (
 	"github.com/tandemlog/tandem/pkg/client/config"
 	"github.com/tandemlog/tandem/pkg/errdefs"
 	"github.com/tandemlog/tandem/pkg/rights"
+	"github.com/tandemlog/tandem/services/internal/process/syncx"
 )
 
 const (
@@ -42,7 +43,7 @@ type view struct {
 	marks       atomic.Pointer[marks]
 	looked      atomic.Int64 // when a page was last asked for, Unix nanoseconds
 	// staleTables and staleMarks have a token when an action has outdated them.
-	staleTables, staleMarks chan struct{}
+	staleTables, staleMarks syncx.Wakeup
 	questions               questions
 	traceAccess             traceAccess
 	observed                chan struct{} // closed when traceAccess has seen the first status
@@ -57,21 +58,12 @@ type view struct {
 
 func newView(login Login) *view {
 	v := &view{login: login, tried: make(chan struct{}), observed: make(chan struct{})}
-	v.staleTables, v.staleMarks = make(chan struct{}, 1), make(chan struct{}, 1)
+	v.staleTables, v.staleMarks = syncx.NewWakeup(), syncx.NewWakeup()
 	connecting := notice{Reason: "Connecting…", Tone: toneIdle}
 	v.replication.Store(new(replication).blank(chip{"connecting", toneIdle}, connecting))
 	v.tables.Store(&tables{})
 	v.marks.Store(&marks{})
 	return v
-}
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
 
 // reached returns the cluster, or an error that a page can show.
@@ -123,7 +115,7 @@ func (v *view) connect(ctx context.Context, open Opener) *admin.Cluster {
 		if refusal(err) != nil {
 			v.stop()
 		}
-		if !closed(v.tried) {
+		if !syncx.IsClosed(v.tried) {
 			v.tryErr, v.rightsOff = err, off
 			close(v.tried)
 		}
@@ -208,12 +200,8 @@ func (v *view) statusRefusal(s *admin.Status) error {
 
 // resample has the next sample taken at once, so that the lists show what an action has changed.
 func (v *view) resample() {
-	for _, stale := range []chan struct{}{v.staleTables, v.staleMarks} {
-		select {
-		case stale <- struct{}{}:
-		default:
-		}
-	}
+	v.staleTables.Send()
+	v.staleMarks.Send()
 }
 
 // awaitSample waits until the next sample is due, and reports whether the view goes on.
