@@ -28,7 +28,6 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/idempotency"
 	"github.com/tandemlog/tandem/services/ledger/internal/node"
 	"github.com/tandemlog/tandem/services/ledger/internal/peer"
-	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
 	"github.com/tandemlog/tandem/services/ledger/internal/retention"
 	"github.com/tandemlog/tandem/services/ledger/internal/rpc"
 )
@@ -42,7 +41,7 @@ type app struct {
 	dialer    *grpcx.Dialer
 	log       *entrylog.Log
 	recovery  *entrylog.Recovery
-	refused   *refusal.Tally
+	refused   *peer.Refusals
 	node      *node.Node
 	transport *peer.Transport
 	appender  *idempotency.Appender
@@ -172,7 +171,7 @@ const (
 func (a *app) openNode() error {
 	c := a.cfg
 	var err error
-	if a.refused, err = refusal.New(a.env.MeterProvider.Meter(scope + "refusal")); err != nil {
+	if a.refused, err = peer.NewRefusals(a.env.MeterProvider.Meter(scope + "refusal")); err != nil {
 		return err
 	}
 	a.dialer, err = grpcx.NewDialer(grpcx.ClientOptions{

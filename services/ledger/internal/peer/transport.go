@@ -14,7 +14,6 @@ import (
 	"github.com/tandemlog/tandem/services/internal/process/syncx"
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/entrylog/entry"
-	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
 )
 
 // Inbox is the node. Deliver says whether it took the message, whose entries belong to it from then on.
@@ -45,7 +44,7 @@ type Options struct {
 	// Admit returns the error for a sender that the node would not take, so that the sender learns why. It gets the
 	// fields of the envelope. The node checks them again; nil: only the node does.
 	Admit   func(raft.Message) error
-	Refused *refusal.Tally
+	Refused *Refusals
 	Log     *slog.Logger
 	Meter   metric.Meter
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/tandemlog/tandem/services/ledger/internal/consensus/raft"
 	"github.com/tandemlog/tandem/services/ledger/internal/idempotency"
 	"github.com/tandemlog/tandem/services/ledger/internal/peer"
-	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
 	"github.com/tandemlog/tandem/services/ledger/internal/spans"
 )
 
@@ -60,7 +59,7 @@ type Ledger struct {
 	reads   Reader
 	log     Log
 	limits  Limits
-	refused *refusal.Tally
+	refused *peer.Refusals
 	meters  instruments
 	tracer  trace.Tracer
 }

@@ -8,12 +8,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tandemlog/tandem/pkg/instrument"
-	"github.com/tandemlog/tandem/services/ledger/internal/refusal"
+	"github.com/tandemlog/tandem/services/ledger/internal/peer"
 )
 
 // Telemetry is where a service counts and traces.
 type Telemetry struct {
-	Refused *refusal.Tally
+	Refused *peer.Refusals
 	Meter   metric.Meter
 	Tracer  trace.Tracer // If it is nil, the requests of streams have no spans.
 }
