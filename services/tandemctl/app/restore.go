@@ -10,8 +10,6 @@ import (
 type (
 	// Bucket holds an archive.
 	Bucket = bucket.Bucket
-	// BucketConfig says which bucket to open.
-	BucketConfig = bucket.Config
 	// Source is an archive, and a choice among its logs.
 	Source = restore.Source
 	// RestoreOptions describe a restore.
@@ -19,9 +17,6 @@ type (
 	// Restored is what a restored folder has.
 	Restored = restore.Result
 )
-
-// OpenBucket opens a folder or an S3 bucket.
-func OpenBucket(c BucketConfig) (Bucket, error) { return bucket.Open(c) }
 
 // Restore does what `tandemctl restore --archive` does.
 func Restore(ctx context.Context, o RestoreOptions) (Restored, error) { return restore.Run(ctx, o) }

@@ -1,7 +1,7 @@
 // Package machines gives a harness a network of machines with host names of their own, so that it can use the manual's
 // files and the default ports as they are printed.
 //
-// A harness first calls Isolate, which runs it again in new namespaces for the network, mounts and processes. There is
+// A harness first runs itself again, by Again, in new namespaces for the network, mounts and processes. There is
 // no route out of them, several runs can go side by side, and the kernel ends every process when the harness ends.
 // Whatever needs a download must therefore be installed before. The harness then calls NewNetwork and adds machines.
 //

@@ -3,17 +3,15 @@ package machines
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"syscall"
 )
 
 // isolatedVariable tells a program that Again has started it.
 const isolatedVariable = "TANDEM_ISOLATED"
 
-// Isolated reports whether this process was started by Again or Isolate. Its children are not.
+// Isolated reports whether this process was started by Again. Its children are not.
 func Isolated() bool { return os.Getenv(isolatedVariable) != "" && os.Getpid() == 1 }
 
 // Again returns a command that runs this program with these arguments in namespaces of its own.
@@ -32,23 +30,4 @@ func Again(ctx context.Context, args ...string) *exec.Cmd {
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
 	}
 	return cmd
-}
-
-// Isolate returns only in an isolated process. Any other process runs itself again, with the same arguments and
-// output, and exits with the code of that run.
-func Isolate() {
-	if Isolated() {
-		return
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	cmd := Again(ctx, os.Args[1:]...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	err := cmd.Run()
-	stop()
-	if cmd.ProcessState == nil {
-		fmt.Fprintln(os.Stderr, "this program needs root, or the right to make a user namespace:", err)
-		os.Exit(1)
-	}
-	os.Exit(cmd.ProcessState.ExitCode())
 }
