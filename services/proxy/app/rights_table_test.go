@@ -63,10 +63,10 @@ func TestEveryRequestNeedsItsRight(t *testing.T) {
 				tb.try(name, calls[name], true)
 			}
 			requests := classicRows(tb.may("Super").classic())
-			tools := new(mqadmin.Handlers).Requests()
+			server, tools := new(classic.Server), new(mqadmin.Handlers).Requests()
 			unknown := []classic.RequestType{{Code: 9999, Name: "(unknown)", Right: classic.AnyAccount}}
-			for _, k := range slices.Concat(classic.ProducerRequests(), classic.ConsumerRequests(), tools, unknown) {
-				if !k.IsSupported() {
+			for _, k := range slices.Concat(server.ProducerRequests(), server.ConsumerRequests(), tools, unknown) {
+				if k.Handler == nil {
 					requests[k.Code] = classicRow(k.Code, 3, nil, "")
 				}
 				tb.try(fmt.Sprint(k.Code, " ", k.Name), requests[k.Code], false)

@@ -265,8 +265,8 @@ func (s *Server) forwardReply(ctx context.Context, r *Request) (Answer, error) {
 	if err := r.Caller.Send(ctx, 1, len(r.Body)+len(r.Fields[n.properties])); err != nil {
 		return Answer{}, err
 	}
-	a, err := s.forwardToClient(ctx, replyTo, relayedFrame{&frame.Command{Code: pushReply, Fields: fields}, r.Body})
-	if err == nil && Code(a.Code) != success {
+	a, err := s.AskClient(ctx, replyTo, &frame.Command{Code: pushReply, Fields: fields}, r.Body)
+	if err == nil && a.Code != success {
 		err = Refuse(SystemError, "the client has refused the reply: %.256s", a.Remark)
 	}
 	return Answer{Fields: map[string]string{

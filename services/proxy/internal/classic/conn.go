@@ -253,7 +253,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 		c.orderLocks(r)
 	}
 	r.toolCommit = r.isToolCommit()
-	if k.inOrder && !r.toolCommit || !k.IsSupported() || r.refused != nil {
+	if k.inOrder && !r.toolCommit || k.Handler == nil || r.refused != nil {
 		if c.serveRequest(k, r, cost) {
 			go c.writeSoon(r.refused != nil)
 		}

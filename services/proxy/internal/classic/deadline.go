@@ -75,7 +75,7 @@ func (r *Request) javaMessageID() string {
 
 // contextFor returns the context of a request that is no send.
 func (s *Server) contextFor(r *Request) (context.Context, context.CancelFunc) {
-	if r.Code == pullMessage || r.Code == litePull {
+	if isPull(r.Code) {
 		return s.pullContext(), func() {}
 	}
 	return requestContext()

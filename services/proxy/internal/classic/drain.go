@@ -63,7 +63,7 @@ func (c *conn) admit(k *RequestType, r *Request) bool {
 		return false
 	case l.javaVersion >= firstGoAwayVersion && !r.OneWay():
 		r.refused, l.gotGoAway = errGoAway, true
-	case !slices.ContainsFunc(ProducerRequests(), func(p RequestType) bool { return p.Code == k.Code }):
+	case !slices.ContainsFunc(c.s.ProducerRequests(), func(p RequestType) bool { return p.Code == k.Code }):
 		r.refused = errStopping
 	}
 	if r.OneWay() {

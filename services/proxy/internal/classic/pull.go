@@ -89,7 +89,7 @@ func (c *conn) startPull(k *RequestType, r *Request, cost int) {
 }
 
 func (r *Request) parsePull() *pull {
-	p := &pull{r: r, conn: r.conn, groupQueue: groupQueue{r.Broker(), r.Group("consumerGroup"), r.queue()}}
+	p := &pull{r: r, conn: r.conn, groupQueue: r.groupQueue()}
 	flags := r.Int32("sysFlag")
 	p.askedOffset, p.subVersion = r.Number("queueOffset", -1, math.MaxInt64), r.NumberOr("subVersion", 0)
 	p.next = max(p.askedOffset, 0)

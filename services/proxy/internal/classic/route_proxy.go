@@ -36,7 +36,7 @@ func (r *routeState) observeRequest(req *Request) {
 	switch {
 	case req.isSend():
 		r.routeUsed, r.hasSent = true, true
-	case req.Code == pullMessage, req.Code == litePull:
+	case isPull(req.Code):
 		r.routeUsed, r.hasPulled = true, true
 	case req.Code == heartbeatCode:
 		r.routeUsed = true

@@ -119,7 +119,7 @@ func New(o Options, c *core.Core) (*Server, error) {
 	})
 	set.Gauge("proxy.classic.memory", "By", "What their requests, answers and subscriptions hold", s.memory.Load)
 	set.LogErr(o.Log)
-	return s, s.Register(slices.Concat(ProducerRequests(), ConsumerRequests()))
+	return s, s.Register(slices.Concat(s.ProducerRequests(), s.ConsumerRequests()))
 }
 
 func (s *Server) connections() []*conn {
@@ -259,17 +259,17 @@ func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a An
 	}
 	switch {
 	case err != nil:
-	case !k.IsSupported():
+	case k.Handler == nil:
 		err = k.Refusal(r.Code)
 	case k.Changes && !s.AllowsChanges():
 		err = errAdminDisabled(k.Command)
 	case k.Changes:
 		ctx, span := r.StartChangeSpan(ctx)
-		a, err = k.handle(s, ctx, r)
+		a, err = k.Handler(ctx, r)
 		EndSpan(span, a, err)
 		r.audit(err)
 	default:
-		a, err = k.handle(s, ctx, r)
+		a, err = k.Handler(ctx, r)
 	}
 	return a, err
 }

@@ -10,10 +10,9 @@ import (
 
 // RequestType describes the requests with one code: their handler, their right, and their entry in the manual.
 type RequestType struct {
-	Code   int32
-	Name   string // as in RocketMQ's RequestCode
-	handle func(*Server, context.Context, *Request) (Answer, error)
-	// Handler takes the place of handle in other packages. A request with neither is not supported.
+	Code int32
+	Name string // as in RocketMQ's RequestCode
+	// Handler is nil for a request that is not supported.
 	Handler func(context.Context, *Request) (Answer, error)
 	Right   Right
 	// errorCode chooses the code for an error; nil: codeOf.
@@ -48,107 +47,107 @@ const (
 )
 
 // ProducerRequests lists the requests of producers, with those that all clients send.
-func ProducerRequests() []RequestType {
+func (s *Server) ProducerRequests() []RequestType {
 	return []RequestType{
 		{
-			Code: 105, Name: "GET_ROUTEINFO_BY_TOPIC", handle: (*Server).route,
+			Code: 105, Name: "GET_ROUTEINFO_BY_TOPIC", Handler: s.route,
 			Right: routeRight, About: "get the queues of a topic",
 		},
 		{
-			Code: heartbeatCode, Name: "HEART_BEAT", handle: (*Server).heartbeat, inOrder: true,
+			Code: heartbeatCode, Name: "HEART_BEAT", Handler: s.heartbeat, inOrder: true,
 			Right: AnyAccount.And("Sub on each group and topic that is to be registered"),
 			About: "register a client's producer and consumer groups",
 		},
 		{
-			Code: 35, Name: "UNREGISTER_CLIENT", handle: (*Server).unregister,
+			Code: 35, Name: "UNREGISTER_CLIENT", Handler: s.unregister,
 			Right: AnyAccount, About: "remove a client from a group",
 		},
 		{
-			Code: sendWithLongNames, Name: "SEND_MESSAGE", handle: (*Server).readSend, errorCode: sendErrorCode,
+			Code: sendWithLongNames, Name: "SEND_MESSAGE", Handler: s.readSend, errorCode: sendErrorCode,
 			Right: sendRight, About: "send a message",
 		},
 		{
-			Code: sendWithShortNames, Name: "SEND_MESSAGE_V2", handle: (*Server).readSend, errorCode: sendErrorCode,
+			Code: sendWithShortNames, Name: "SEND_MESSAGE_V2", Handler: s.readSend, errorCode: sendErrorCode,
 			Right: sendRight, About: "send a message",
 		},
 		{
-			Code: sendBatch, Name: "SEND_BATCH_MESSAGE", handle: (*Server).readSend, errorCode: sendErrorCode,
+			Code: sendBatch, Name: "SEND_BATCH_MESSAGE", Handler: s.readSend, errorCode: sendErrorCode,
 			Right: sendRight, About: "send a batch",
 		},
 		{
-			Code: 37, Name: "END_TRANSACTION", handle: (*Server).endTransaction,
+			Code: 37, Name: "END_TRANSACTION", Handler: s.endTransaction,
 			Right: AnyAccount.And("Pub on the half message's topic"), About: "commit or roll back a transaction",
 		},
 		{
-			Code: 370, Name: "RECALL_MESSAGE", handle: (*Server).recall,
+			Code: 370, Name: "RECALL_MESSAGE", Handler: s.recall,
 			Right: OnTopic(rights.Pub), About: "recall a timed message",
 		},
 		{
-			Code: replyWithLongNames, Name: "SEND_REPLY_MESSAGE", handle: (*Server).forwardReply,
+			Code: replyWithLongNames, Name: "SEND_REPLY_MESSAGE", Handler: s.forwardReply,
 			Right: replyRight, About: "send a reply, which is not stored",
 		},
 		{
-			Code: 325, Name: "SEND_REPLY_MESSAGE_V2", handle: (*Server).forwardReply,
+			Code: 325, Name: "SEND_REPLY_MESSAGE_V2", Handler: s.forwardReply,
 			Right: replyRight, About: "send a reply, which is not stored",
 		},
 	}
 }
 
 // ConsumerRequests lists the requests of consumers.
-func ConsumerRequests() []RequestType {
+func (s *Server) ConsumerRequests() []RequestType {
 	return []RequestType{
-		{Code: pullMessage, Name: "PULL_MESSAGE", handle: (*Server).pull, About: "pull, with long polling", Right: pullRight},
+		{Code: pullMessage, Name: "PULL_MESSAGE", Handler: s.pull, About: "pull, with long polling", Right: pullRight},
 		{
-			Code: litePull, Name: "LITE_PULL_MESSAGE", handle: (*Server).pull,
+			Code: litePull, Name: "LITE_PULL_MESSAGE", Handler: s.pull,
 			Right: pullRight, About: "pull, with long polling",
 		},
 		{
-			Code: 14, Name: "QUERY_CONSUMER_OFFSET", handle: (*Server).queryOffset, errorCode: successWithoutOffset,
+			Code: 14, Name: "QUERY_CONSUMER_OFFSET", Handler: s.queryOffset, errorCode: successWithoutOffset,
 			Right: OnGroupAndTopic(SubOrGet, "consumerGroup"),
 			About: "get a consumer group's offset",
 		},
 		{
-			Code: updateOffset, Name: "UPDATE_CONSUMER_OFFSET", handle: (*Server).commit, inOrder: true,
+			Code: updateOffset, Name: "UPDATE_CONSUMER_OFFSET", Handler: s.commit, inOrder: true,
 			Right: OnGroupAndTopic(subOrUpdate, "consumerGroup"),
 			About: "commit an offset; only a backward seek or an admin tool can lower the offset",
 		},
 		{
-			Code: 29, Name: "SEARCH_OFFSET_BY_TIMESTAMP", handle: (*Server).searchOffset,
+			Code: 29, Name: "SEARCH_OFFSET_BY_TIMESTAMP", Handler: s.searchOffset,
 			Right: OnTopic(SubOrGet), About: "find the queue offset for a time",
 		},
 		{
-			Code: 30, Name: "GET_MAX_OFFSET", handle: (*Server).maxOffset,
+			Code: 30, Name: "GET_MAX_OFFSET", Handler: s.maxOffset,
 			Right: OnTopic(SubOrGet), About: "get the highest offset of a queue",
 		},
 		{
-			Code: 31, Name: "GET_MIN_OFFSET", handle: (*Server).minOffset,
+			Code: 31, Name: "GET_MIN_OFFSET", Handler: s.minOffset,
 			Right: OnTopic(SubOrGet), About: "get the lowest offset of a queue",
 		},
 		{
-			Code: 32, Name: "GET_EARLIEST_MSG_STORETIME", handle: (*Server).earliestTime,
+			Code: 32, Name: "GET_EARLIEST_MSG_STORETIME", Handler: s.earliestTime,
 			Right: OnTopic(SubOrGet), About: "get the store time of a queue's oldest message",
 		},
 		{
-			Code: 36, Name: "CONSUMER_SEND_MSG_BACK", handle: (*Server).sendBack, errorCode: sendBackErrorCode,
+			Code: 36, Name: "CONSUMER_SEND_MSG_BACK", Handler: s.sendBack, errorCode: sendBackErrorCode,
 			Right: OnGroup(rights.Sub, "group").And("Sub on the message's topic"),
 			About: "retry a message later, or make it a dead letter",
 		},
 		{
-			Code: 38, Name: "GET_CONSUMER_LIST_BY_GROUP", handle: (*Server).listMembers, errorCode: noAnswerForGoClient,
+			Code: 38, Name: "GET_CONSUMER_LIST_BY_GROUP", Handler: s.listMembers, errorCode: noAnswerForGoClient,
 			Right: OnGroup(SubOrGet, "consumerGroup"),
 			About: "list a consumer group's members on all proxies",
 		},
 		{
-			Code: lockQueues, Name: "LOCK_BATCH_MQ", handle: (*Server).lock,
+			Code: lockQueues, Name: "LOCK_BATCH_MQ", Handler: s.lock,
 			Right: lockRight, About: "lock queues, for orderly consumers",
 		},
-		{Code: unlockQueues, Name: "UNLOCK_BATCH_MQ", handle: (*Server).unlock, About: "unlock queues", Right: lockRight},
+		{Code: unlockQueues, Name: "UNLOCK_BATCH_MQ", Handler: s.unlock, About: "unlock queues", Right: lockRight},
 		{
-			Code: 46, Name: "CHECK_CLIENT_CONFIG", handle: (*Server).checkSubscription,
+			Code: 46, Name: "CHECK_CLIENT_CONFIG", Handler: s.checkSubscription,
 			Right: AnyAccount, About: "check an SQL92 filter",
 		},
 		{
-			Code: 400, Name: "QUERY_ASSIGNMENT", handle: (*Server).queryAssignment,
+			Code: 400, Name: "QUERY_ASSIGNMENT", Handler: s.queryAssignment,
 			Right: assignmentRight, About: "get the queues assigned to a consumer in pull mode",
 		},
 	}
@@ -163,9 +162,6 @@ func (s *Server) Register(types []RequestType) error {
 		if k.Right.Check == nil {
 			return authz.ErrNoRight.With("request", k.Name).WithRemedy("give it one in the table of requests")
 		}
-		if k.Handler != nil {
-			k.handle = func(_ *Server, ctx context.Context, r *Request) (Answer, error) { return k.Handler(ctx, r) }
-		}
 		s.requests[k.Code] = &k
 	}
 	return nil
@@ -175,9 +171,6 @@ func (s *Server) Register(types []RequestType) error {
 var unknownRequest = &RequestType{
 	Name: "UNKNOWN_REQUEST", Right: AnyAccount, Replacement: "`tandemctl --help` lists the commands",
 }
-
-// IsSupported reports whether the request has a handler.
-func (k *RequestType) IsSupported() bool { return k.handle != nil || k.Handler != nil }
 
 // Refusal returns the error for a request that is not supported.
 func (k *RequestType) Refusal(code int32) error {

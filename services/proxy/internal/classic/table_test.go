@@ -33,7 +33,8 @@ names the ACL permissions that the caller needs when [ACLs](../guides/acl.md) ar
 `
 
 func allRequests() []classic.RequestType {
-	return slices.Concat(classic.ProducerRequests(), classic.ConsumerRequests(), new(mqadmin.Handlers).Requests())
+	s := new(classic.Server)
+	return slices.Concat(s.ProducerRequests(), s.ConsumerRequests(), new(mqadmin.Handlers).Requests())
 }
 
 func supportPage() string {
@@ -56,8 +57,8 @@ func supportPage() string {
 		title string
 		kinds []classic.RequestType
 	}{
-		{"Name server and producers", classic.ProducerRequests()},
-		{"Consumers", classic.ConsumerRequests()},
+		{"Name server and producers", new(classic.Server).ProducerRequests()},
+		{"Consumers", new(classic.Server).ConsumerRequests()},
 		{"Tools", reading},
 		{
 			"Tools that change something\n\nIf ACLs are not enforced, the proxy refuses the requests in this table " +
@@ -115,7 +116,7 @@ func TestTheSupportPage(t *testing.T) {
 			t.Errorf("%d is listed twice", k.Code)
 		}
 		seen[k.Code] = true
-		if !k.IsSupported() && !strings.Contains(k.Refusal(k.Code).Error(), "`tandemctl ") {
+		if k.Handler == nil && !strings.Contains(k.Refusal(k.Code).Error(), "`tandemctl ") {
 			t.Errorf("the refusal of %s names no replacement", k.Name)
 		}
 	}

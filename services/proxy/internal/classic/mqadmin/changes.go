@@ -317,6 +317,5 @@ func (h *Handlers) updateGroupForbidden(ctx context.Context, r *request) (answer
 	if err != nil {
 		return answer{}, err
 	}
-	body, err := json.Marshal(state)
-	return answer{Body: body}, err
+	return classic.JSONAnswer(state)
 }

@@ -19,9 +19,6 @@ import (
 
 func (h *Handlers) liteRequests() []classic.RequestType {
 	const parentField = "parentTopic"
-	onParent := classic.Right{Text: "any right on the topic", Check: func(r *request) error {
-		return r.RequireTopic(authz.See, r.Fields[parentField])
-	}}
 	onGroupAndParent := classic.Right{Text: "any right on the group and on the topic", Check: func(r *request) error {
 		return r.RequireBoth(authz.See, r.Fields["group"], r.Fields[parentField])
 	}}
@@ -36,7 +33,7 @@ func (h *Handlers) liteRequests() []classic.RequestType {
 		},
 		{
 			Code: 200076, Name: "GET_LITE_TOPIC_INFO", Handler: h.liteTopicInfo,
-			Right: onParent.And(answerIsFiltered), About: "`getLiteTopicInfo`",
+			Right: onTopicInField(parentField).And(answerIsFiltered), About: "`getLiteTopicInfo`",
 		},
 		{
 			Code: 200077, Name: "GET_LITE_CLIENT_INFO", Handler: h.liteClientInfo,

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/tandemlog/tandem/pkg/client/config"
-	"github.com/tandemlog/tandem/pkg/grpcx/authz"
 	"github.com/tandemlog/tandem/pkg/rights"
 	"github.com/tandemlog/tandem/pkg/rocketmq"
 	"github.com/tandemlog/tandem/services/proxy/internal/classic"
@@ -15,13 +14,6 @@ import (
 )
 
 // This file has the requests by which tools change the producers' routes. RocketMQ's name servers carry them out.
-
-func (h *Handlers) orderRequest() classic.RequestType {
-	return classic.RequestType{
-		Code: 101, Name: "GET_KV_CONFIG", Handler: h.getOrderConfig,
-		Right: onTopicInKey(), About: "`updateOrderConf -m get`, `updateTopic -o -b`: get an ordered topic's write queues",
-	}
-}
 
 func (h *Handlers) routeRequests() []classic.RequestType {
 	const ifChanged = "Update if it changes the topic"
@@ -41,12 +33,12 @@ func (h *Handlers) routeRequests() []classic.RequestType {
 		},
 		{
 			Code: 100, Name: "PUT_KV_CONFIG", Handler: h.putOrderConfig, Changes: true,
-			Right: onTopicInKey().And(ifChanged), Command: "topic update --order",
+			Right: onTopicInField("key").And(ifChanged), Command: "topic update --order",
 			About: "`updateTopic -o`, `updateOrderConf`: mark a topic as ordered; the value must list its write queues",
 		},
 		{
 			Code: 102, Name: "DELETE_KV_CONFIG", Handler: h.deleteOrderConfig, Changes: true,
-			Right: onTopicInKey().And(ifChanged), Command: "topic update --order=false",
+			Right: onTopicInField("key").And(ifChanged), Command: "topic update --order=false",
 			About: "`deleteTopic`, `updateOrderConf -m delete`: mark a topic as not ordered",
 		},
 	}
@@ -96,12 +88,6 @@ func (h *Handlers) namedBroker(r *request) *route.Broker {
 // A name server keeps the write queues of an ordered topic in orderNamespace, as broker-a:4;broker-b:4, so that
 // producers go on counting the queues of a broker that is down. Here routes do that for each topic that has `order`.
 const orderNamespace = "ORDER_TOPIC_CONFIG"
-
-func onTopicInKey() classic.Right {
-	return classic.Right{Text: "any right on the topic", Check: func(r *request) error {
-		return r.RequireTopic(authz.See, r.Fields["key"])
-	}}
-}
 
 // orderedTopic returns the topic of a request about orderNamespace, as all broker groups have it.
 func (h *Handlers) orderedTopic(ctx context.Context, r *request) (route.Topic, error) {

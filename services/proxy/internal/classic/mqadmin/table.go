@@ -10,7 +10,7 @@ import (
 
 // Requests lists the requests of tools. TestTheSupportPage of package classic makes a page of the manual from them.
 func (h *Handlers) Requests() []classic.RequestType {
-	return slices.Concat(h.messageRequests(), h.brokerRequests(), h.queryRequests(), h.changeRequests(),
+	return slices.Concat(h.messageRequests(), h.clusterRequests(), h.queryRequests(), h.changeRequests(),
 		h.routeRequests(), h.accountRequests(), h.liteRequests(), unsupportedRequests())
 }
 
@@ -34,6 +34,12 @@ var (
 	getCluster, updateCluster = classic.OnCluster(rights.Get), classic.OnCluster(rights.Update)
 )
 
+func onTopicInField(field string) classic.Right {
+	return classic.Right{Text: "any right on the topic", Check: func(r *request) error {
+		return r.RequireTopic(authz.See, r.Fields[field])
+	}}
+}
+
 // maySee reports whether a list shows a name to the caller.
 func maySee(r *request, on rights.Resource) bool { return r.Caller.May(authz.See, on) }
 
@@ -50,7 +56,7 @@ func (h *Handlers) messageRequests() []classic.RequestType {
 	}
 }
 
-func (h *Handlers) brokerRequests() []classic.RequestType {
+func (h *Handlers) clusterRequests() []classic.RequestType {
 	return []classic.RequestType{
 		{
 			Code: 106, Name: "GET_BROKER_CLUSTER_INFO", Handler: h.clusterInfo,
@@ -77,12 +83,15 @@ func (h *Handlers) brokerRequests() []classic.RequestType {
 			Code: 315, Name: "VIEW_BROKER_STATS_DATA", Handler: h.statsData,
 			Right: getCluster, About: "`statsAll`: get message rates",
 		},
+		{
+			Code: 101, Name: "GET_KV_CONFIG", Handler: h.getOrderConfig, Right: onTopicInField("key"),
+			About: "`updateOrderConf -m get`, `updateTopic -o -b`: get an ordered topic's write queues",
+		},
 	}
 }
 
 func (h *Handlers) queryRequests() []classic.RequestType {
 	return []classic.RequestType{
-		h.orderRequest(),
 		{
 			Code: 304, Name: "GET_SYSTEM_TOPIC_LIST_FROM_NS", Handler: h.systemTopics,
 			Right: classic.AnyAccount, About: "list the system topics for the Dashboard",
