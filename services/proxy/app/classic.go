@@ -143,11 +143,11 @@ func newClassicFront(
 ) (*classicFront, error) {
 	o := classic.Options{
 		ClusterName: c.Classic.ClusterName, AllowAdmin: c.Classic.AllowAdmin, View: announcer.View, Alone: announcer.Alone,
-		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPulled: c.Classic.MaxPullMessages,
-		CreateTopics: c.AutoCreateTopicEnable, Queues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
+		Advertise: map[string]string{}, Ports: map[string]uint16{}, MaxPullMessages: c.Classic.MaxPullMessages,
+		CreateTopics: c.AutoCreateTopicEnable, DefaultQueues: c.DefaultTopicQueueNums, MaxBody: int(c.MaxMessageSize),
 		MaxMemory: max(min(512<<20, env.MemoryLimit()/4), 4*int64(c.MaxMessageSize)),
 		Log:       env.Logger, Meter: env.MeterProvider.Meter(scope + "classic"), Tracer: tracer(c, env, "classic"),
-		SendTimeout: c.Classic.SendMsgTimeout, MaxPulledBytes: int32(c.Classic.MaxPullBytes),
+		SendTimeout: c.Classic.SendMsgTimeout, MaxPullBytes: int32(c.Classic.MaxPullBytes),
 	}
 	for _, entry := range c.Classic.Advertise {
 		broker, addr := splitEntry(entry)
@@ -169,7 +169,7 @@ func newClassicFront(
 		front.ports = append(front.ports, classicPort{ln, classic.Port{Broker: broker}})
 	}
 	front.vip = newVIPPorts(c, env, main, front.ports)
-	o.OldClient = front.vip.open
+	o.OpenVIPPorts = front.vip.open
 	var err error
 	if front.Server, err = classic.New(o, shared); err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ func (c *conn) address(b *Broker) string {
 
 // isOnInternalPort reports whether the client has connected to one of Options.InternalPorts.
 func (c *conn) isOnInternalPort() bool {
-	return slices.Contains(c.s.o.InternalPorts, int(c.local.Port()))
+	return slices.Contains(c.s.o.InternalPorts, int(c.localAddr.Port()))
 }
 
 // Addresses returns the host:port at which clients reach each broker group, as far as that follows from the options and
@@ -43,14 +43,14 @@ func (s *Server) Advertises(broker string) bool { return s.broker(broker).advert
 
 // storeHost returns a broker group's address for records and message ids. Tools connect there to read by an id.
 func (c *conn) storeHost(b *Broker) netip.AddrPort {
-	ip := c.local.Addr()
+	ip := c.localAddr.Addr()
 	if c.isOnInternalPort() {
-		return netip.AddrPortFrom(ip, cmp.Or(c.s.o.Ports[b.Name], c.local.Port()))
+		return netip.AddrPortFrom(ip, cmp.Or(c.s.o.Ports[b.Name], c.localAddr.Port()))
 	}
 	if found, ok := c.s.resolvedHosts.Load(b.host); ok {
 		ip, _ = found.(netip.Addr)
 	}
-	return netip.AddrPortFrom(ip, cmp.Or(b.port, c.local.Port()))
+	return netip.AddrPortFrom(ip, cmp.Or(b.port, c.localAddr.Port()))
 }
 
 // setAddress sets where clients reach the broker group. A port of its own overrides the common address's port.
@@ -134,4 +134,4 @@ func (s *Server) Brokers() []*Broker { return s.brokers }
 func (r *Request) Address(b *Broker) string { return r.conn.address(b) }
 
 // LocalPort returns the port to which the request's client has connected.
-func (r *Request) LocalPort() uint16 { return r.conn.local.Port() }
+func (r *Request) LocalPort() uint16 { return r.conn.localAddr.Port() }

@@ -63,7 +63,7 @@ func (s *Server) connectCoordinators() {
 	}
 }
 
-// keepStream runs a stream by follow, and reopens it after each failure, from the first use until ctx ends.
+// keepStream calls follow to run a stream, and again after each failure, from the first use until ctx ends.
 func (b *Broker) keepStream(ctx context.Context, used *syncx.Event, what string, follow func() error) {
 	select {
 	case <-used.Done():

@@ -127,7 +127,7 @@ func errUnreachable(id string) error {
 }
 
 // askOtherProxies sends a request through a coordinator to all other proxies, with a token for the answers as its
-// remark. The request is for a client, or with an empty id for the proxies. The caller always calls done.
+// remark. id names the client to ask; an empty id asks the proxies themselves. The caller must always call done.
 func (b *Broker) askOtherProxies(
 	ctx context.Context, id string, question relayedFrame,
 ) (_ <-chan relayedFrame, done func(), _ error) {

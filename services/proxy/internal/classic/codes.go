@@ -143,7 +143,7 @@ func noAnswerForGoClient(r *Request, err error) Code {
 }
 
 // sendBackErrorCode is noAnswerForGoClient, but lets the Go client give up a message that retention has removed. If its
-// listener never succeeded, it would else repeat that message for ever, and commit nothing behind it.
+// listener never succeeded, it would otherwise repeat that message for ever, and commit nothing behind it.
 func sendBackErrorCode(r *Request, err error) Code {
 	if errdefs.ReasonOf(err) == "OFFSET_OUT_OF_RANGE" {
 		return SystemError

@@ -25,7 +25,7 @@ const (
 	commitInterval = 200 * time.Millisecond
 	// maxPendingCommits bounds the commits that wait for a config sync node. Clients repeat theirs every 5 s.
 	maxPendingCommits = 1 << 18
-	// parallelChecks bounds the positions that one flush has checked at a time.
+	// parallelChecks bounds the positions that one flush checks at a time.
 	parallelChecks = 16
 )
 
@@ -140,7 +140,7 @@ func isOutage(err error) bool {
 	return err != nil && (core.Outage(err) || errdefs.ReasonOf(err) == config.ErrNoMaster.Reason)
 }
 
-// pendingCommit is a commit that is to be made.
+// pendingCommit is a consumer offset that waits to be sent to the coordinator.
 type pendingCommit struct {
 	*cursor
 	offset       *config.Offset

@@ -37,7 +37,7 @@ const (
 	ioChunkSize = 256 << 10
 	// smallHeader bounds the headers that the connection's own parser reads, which needs no map for a send.
 	smallHeader = 2 << 10
-	// With so many bytes of unwritten answers, a connection stops reading messages, and then also requests.
+	// These bound a connection's unwritten answers. At the first limit its pulls wait, and at the second its reader.
 	maxUnsentForPulls = 1 << 20
 	maxUnsent         = 16 << 20
 )
@@ -51,9 +51,9 @@ type conn struct {
 	nc         net.Conn
 	socket     *socket // nil unless nc is plain TCP
 	portBroker *Broker // the broker group of its port; nil: any
-	vip        bool    // is Port.VIP of the connection's port
-	local      netip.AddrPort
-	from       netip.AddrPort
+	vip        bool    // says that the client has connected to a VIP port
+	localAddr  netip.AddrPort
+	remoteAddr netip.AddrPort
 	remote     string           // the client's address as text, or empty
 	parser     frame.Parser     // used only by the reader
 	source     socketReader     // used only by the reader
@@ -96,21 +96,21 @@ type conn struct {
 	pendingAnswers map[int32]chan relayedFrame // for the client's answers, by the request's number
 	consumeState
 	producer   producer
-	lastCaller access.Caller // is set by rememberCaller
+	lastCaller access.Caller // the account of the client, as rememberCaller has recorded it
 }
 
 func newConn(s *Server, nc net.Conn, port Port) *conn {
 	c := &conn{
 		s: s, nc: nc, socket: socketOf(nc), portBroker: s.broker(port.Broker), vip: port.VIP, id: s.accepted.Add(1),
-		local: addrOf(nc.LocalAddr()), from: addrOf(nc.RemoteAddr()),
+		localAddr: addrOf(nc.LocalAddr()), remoteAddr: addrOf(nc.RemoteAddr()),
 		readSlots: make(chan struct{}, parallelReads), closed: make(chan struct{}), backlog: newBacklog(),
 	}
 	untraced := tracing.Untraced(context.Background())
 	awaited, abandon := context.WithCancel(untraced)
 	c.awaitedSends, c.oneWaySends = sharedContexts{parent: awaited}, sharedContexts{parent: untraced}
 	c.abandonSends = abandon
-	if c.from.IsValid() {
-		c.remote = c.from.String()
+	if c.remoteAddr.IsValid() {
+		c.remote = c.remoteAddr.String()
 	}
 	var state *tls.ConnectionState
 	if secured, ok := nc.(*tls.Conn); ok {
@@ -253,7 +253,7 @@ func (c *conn) serveFrame(in *bufio.Reader) error {
 		c.orderLocks(r)
 	}
 	r.toolCommit = r.isToolCommit()
-	if k.inOrder && !r.toolCommit || k.Handler == nil || r.refused != nil {
+	if k.runsOnReader && !r.toolCommit || k.Handler == nil || r.refused != nil {
 		if c.serveRequest(k, r, cost) {
 			go c.writeSoon(r.refused != nil)
 		}
@@ -318,7 +318,7 @@ func (c *conn) finishRequest(cost int, r *Request) {
 	c.progress.Fire()
 }
 
-// await waits until done, which is called with the lock, is true. It returns false if end is closed before.
+// await waits until done returns true, and calls it under the lock. It returns false if end is closed first.
 func (c *conn) await(end <-chan struct{}, done func() bool) bool {
 	for {
 		c.mu.Lock()

@@ -219,7 +219,7 @@ func (c *cursor) observeCommit(from consumerInfo, offset int64) {
 	}
 }
 
-// checkPosition asks the coordinator until that has judged the current position.
+// checkPosition has the coordinator validate the position, and repeats that if the position changes meanwhile.
 func (c *cursor) checkPosition(ctx context.Context) error {
 	return c.checkLock.Do(ctx, func() error {
 		for {
@@ -256,14 +256,14 @@ func (c *cursor) askCoordinator(ctx context.Context, report position.Report, che
 			c.checkedBy = c.broker.coordinatorOf(at)
 		}
 	})
-	if answer.Verdict == position.Move || answer.FromRelease3 { // With release 3, the position decides itself.
+	if answer.Verdict == position.Move || answer.FromRelease3 { // A coordinator of release 3 gives no verdict.
 		c.conn.scheduleResetNotices()
 		c.conn.wakePulls()
 	}
 	return nil
 }
 
-// coordinatorOf returns the coordinator that has answered; one of release 3 says that only in its stream.
+// coordinatorOf returns the coordinator that has answered. A coordinator of release 3 names itself only in its stream.
 func (b *Broker) coordinatorOf(at *configsyncv1.QueryPositionResponse) *coordinator.Serving {
 	return cmp.Or(at.GetServing(), &coordinator.Serving{Epoch: b.serving.Load().GetEpoch()})
 }

@@ -44,7 +44,7 @@ type cursorQuery struct {
 // snapshot describes the cursor. m is its client as the last heartbeat showed it, or nil.
 func (c *cursor) snapshot(m *member, now time.Time) cursorSnapshot {
 	t := cursorSnapshot{
-		Queue: c.messageQueue(), Address: c.conn.remote, Host: c.conn.from.Addr().String(), IdleMs: -1,
+		Queue: c.messageQueue(), Address: c.conn.remote, Host: c.conn.remoteAddr.Addr().String(), IdleMs: -1,
 		Pulling: c.pulls.Load() > 0, RetryLogEnd: c.conn.retryLogEnd(c.broker, c.group),
 	}
 	if m != nil {
@@ -100,7 +100,7 @@ func (s *Server) queryCursors(ctx context.Context, question cursorQuery) []curso
 	ctx, cancel := context.WithTimeout(ctx, cursorQueryTimeout)
 	defer cancel()
 	body, _ := json.Marshal(question) // Strings and numbers cannot fail.
-	// A proxy of release 5 takes every question for one about producers, and is silent if it has none of the group.
+	// A proxy of release 5 takes every question for a producer query. It stays silent, as it lists no inner producers.
 	header := &frame.Command{Code: cursorQueryCode, Fields: map[string]string{"producerGroup": innerProducerGroup}}
 	answers, done, err := through.askOtherProxies(ctx, "", relayedFrame{header, body})
 	defer done()

@@ -65,7 +65,7 @@ func (s *sendDeadlines) recordFailure(r *Request, first time.Time) {
 	})
 }
 
-// javaMessageID returns the message id of a Java client's send, else "". Only its tries share one timeout.
+// javaMessageID returns the message id of a Java client's send, else "". Only Java's retries share a timeout.
 func (r *Request) javaMessageID() string {
 	if id := r.uniqueKey(); r.Language == frame.Java && len(id) <= maxIDLength {
 		return id
@@ -73,7 +73,7 @@ func (r *Request) javaMessageID() string {
 	return ""
 }
 
-// contextFor returns the context of a request that is no send.
+// contextFor returns the context of a request that is not a send.
 func (s *Server) contextFor(r *Request) (context.Context, context.CancelFunc) {
 	if isPull(r.Code) {
 		return s.pullContext(), func() {}

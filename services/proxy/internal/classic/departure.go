@@ -14,7 +14,7 @@ import (
 )
 
 // A client that has moved to another proxy keeps its old connections open, for ever if it asks for routes there, and
-// says only on its present connection that it leaves a group. This file keeps the old connections from speaking for it.
+// says only on its present connection that it leaves a group. This file ends its membership on the old ones too.
 
 const (
 	// As in RocketMQ, a member that sends no heartbeat for memberTimeout has left its group.

@@ -13,7 +13,7 @@ import (
 // This file moves the clients of a stopping proxy to another one without failing a send.
 //
 // A client that knows GO_AWAY gets that, and repeats its request on a new connection. Other producers, and one-way
-// sends, are served on. Their connection is ended right after a send, when the next is furthest away, and is read until
+// sends, are still served. Their connection ends right after a send, when the next is furthest away, and is read until
 // the client closes it: a one-way send that was under way is still stored.
 
 const (
@@ -58,7 +58,7 @@ func (c *conn) admit(k *RequestType, r *Request) bool {
 		l.javaVersion = r.Version
 	}
 	switch {
-	case !syncx.IsClosed(c.s.stopping) || k.inOrder:
+	case !syncx.IsClosed(c.s.stopping) || k.runsOnReader:
 	case l.ending && !r.mayBeOneWay():
 		return false
 	case l.javaVersion >= firstGoAwayVersion && !r.OneWay():

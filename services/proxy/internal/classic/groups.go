@@ -172,7 +172,7 @@ func (c *conn) hasRecentHeartbeat(now time.Time) bool {
 	return now.Sub(c.heartbeatAt) < heartbeatTimeout
 }
 
-// notifyRebalance has the client divide the queues of a group anew.
+// notifyRebalance asks the client to rebalance the queues of a consumer group.
 func (c *conn) notifyRebalance(group string) {
 	c.pushRequest(membersChanged, map[string]string{"consumerGroup": group}, nil, nil)
 }
@@ -190,7 +190,7 @@ func (gs *groups) membersAt(c *conn) map[string]*member {
 	return found
 }
 
-// connectionsOf returns the connections that have to do with a group, each with its member or nil.
+// connectionsOf returns the connections that use a consumer group, each with its member or nil.
 func (gs *groups) connectionsOf(name string) map[*conn]*member {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -237,7 +237,7 @@ type memberState struct {
 	heartbeats    *configsyncv1.PullerHeartbeats
 	hasHeartbeat  bool
 	blockedByGRPC bool // gRPC consumers are using the group
-	newcomer      bool // is explained at position.Client
+	newcomer      bool // the client has sent no heartbeat yet, and matches no known member
 	onlyMember    bool
 	subscription  *subscription // is set only in a cursor's cache, for the cursor's topic
 }
@@ -336,7 +336,7 @@ func (gs *groups) members(c *conn, name string) (ids []string, changed <-chan st
 	return ids, p.changed.Next(), nil
 }
 
-// applyView takes a coordinator's view of a group, and returns the connections that a reset may have moved.
+// applyView takes a coordinator's view of a group, and returns the connections that an offset reset may affect.
 func (gs *groups) applyView(b *Broker, news *configsyncv1.PullerView) (moved []*conn) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()

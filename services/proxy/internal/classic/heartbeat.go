@@ -70,7 +70,7 @@ func (r *Request) parseHeartbeat() (data heartbeatData, members map[string]*memb
 		if r.Err != nil || core.CheckGroup(c.GroupName) != nil { // Only that group's pulls fail for its illegal name.
 			continue
 		}
-		if c, ok := r.permittedPart(c); ok {
+		if c, ok := r.permittedSubscriptions(c); ok {
 			members[c.GroupName] = r.newMember(data.ClientID, c)
 		}
 	}
@@ -154,7 +154,7 @@ func (s *Server) heartbeat(_ context.Context, r *Request) (Answer, error) {
 	return Answer{}, nil
 }
 
-// createGroups creates groups and their retry topics, as tools list groups by these.
+// createGroups creates consumer groups and their retry topics, because tools find groups by those topics.
 func (s *Server) createGroups(c *conn, groups []string) {
 	ctx, cancel := requestContext()
 	defer cancel()

@@ -27,7 +27,7 @@ func (s *Server) TurnAway(on bool) {
 func (s *Server) Reconnect() {
 	now := s.isolationNow()
 	for _, c := range s.connections() {
-		if !c.goRoutes.isWorthKeeping(now) && !c.isKeptForJava(now) {
+		if !c.goRoutes.isWorthKeeping(now) && !c.isNeededForJavaRoute(now) {
 			go c.close() // Closing a TLS connection may block.
 		}
 	}
@@ -55,7 +55,7 @@ const (
 	skippedRoundGap = 55 * time.Second
 	// nameServerCycle is the time within which a client with other name servers shows a skippedRoundGap again.
 	nameServerCycle = 2 * time.Minute
-	// maxStartupRequests is more requests than a starting process makes until it has tried each name server once. A
+	// maxStartupRequests bounds the requests that a starting process makes until it has tried each name server once. A
 	// process numbers all its requests with one counter.
 	maxStartupRequests = 8
 )
@@ -73,7 +73,7 @@ func (c *conn) awaitGoClientTimeout() error {
 	return errRouteWithheld
 }
 
-// isolation says whether, at one time, the proxy was recently cut off from other nodes, and whether it was alone.
+// isolation records whether the proxy was recently cut off from the nodes, and whether it is alone (Options.Alone).
 type isolation struct {
 	at            time.Time
 	recent, alone bool
@@ -88,10 +88,10 @@ func (s *Server) isolationNow() isolation {
 type goRouteHistory struct {
 	mu                          sync.Mutex
 	predatesIsolation, consumes bool
-	// arrivedRunning says that the first request came early in the present isolation, from a process that was at work.
-	arrivedRunning bool
+	// wasAlreadyRunning says that the first request came early in this isolation, and not from a starting client.
+	wasAlreadyRunning bool
 	// These are the times of the first and the last request since the proxy is alone, and of the last skipped round.
-	first, last, skipped time.Time
+	first, last, skippedRoundAt time.Time
 }
 
 // withholdsRoute records a request, and reports whether the client is better off without this proxy's route.
@@ -101,14 +101,14 @@ func (g *goRouteHistory) withholdsRoute(topic string, number int32, now isolatio
 	g.consumes = g.consumes || isRetry(topic)
 	g.predatesIsolation = g.predatesIsolation || !now.recent
 	isStarting := 0 <= number && number < maxStartupRequests
-	g.arrivedRunning = now.recent && (g.arrivedRunning || g.last.IsZero() && !isStarting)
+	g.wasAlreadyRunning = now.recent && (g.wasAlreadyRunning || g.last.IsZero() && !isStarting)
 	switch {
 	case !now.alone:
-		g.first, g.skipped = time.Time{}, time.Time{}
+		g.first, g.skippedRoundAt = time.Time{}, time.Time{}
 	case g.first.IsZero():
 		g.first = now.at
 	case now.at.Sub(g.last) >= skippedRoundGap:
-		g.skipped = now.at
+		g.skippedRoundAt = now.at
 	}
 	g.last = now.at
 	return g.hasBetterRoute(now)
@@ -117,7 +117,7 @@ func (g *goRouteHistory) withholdsRoute(topic string, number int32, now isolatio
 // hasBetterRoute is true for a producer with a route from before the isolation, and for any client that reaches a name
 // server which this proxy does not. It needs the lock.
 func (g *goRouteHistory) hasBetterRoute(now isolation) bool {
-	return now.recent && g.predatesIsolation && !g.consumes || now.at.Sub(g.skipped) < nameServerCycle
+	return now.recent && g.predatesIsolation && !g.consumes || now.at.Sub(g.skippedRoundAt) < nameServerCycle
 }
 
 // prefersMaster reports whether the route is to name a silent master, as RocketMQ's name server would. The client is
@@ -125,7 +125,7 @@ func (g *goRouteHistory) hasBetterRoute(now isolation) bool {
 func (g *goRouteHistory) prefersMaster() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.arrivedRunning && !g.consumes
+	return g.wasAlreadyRunning && !g.consumes
 }
 
 // isWorthKeeping reports whether the connection shows, or may soon show, that its client has a better route.
@@ -174,7 +174,7 @@ func (c *conn) withholdJavaRoute(topic string, now isolation) bool {
 	}
 	r.java.hasNextTopic = r.java.hasNextTopic || topic != r.java.firstTopic
 	repeats := topic == r.java.firstTopic && now.at.Sub(r.java.firstAsked) >= routeRoundGap
-	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaMustMove() || repeats && r.javaWasSentHere(now)
+	hasBetter, mustMove := r.javaHasBetterRoute(now), r.javaMustMove() || repeats && r.javaOnlyFetchedRoutes(now)
 	c.mu.Unlock()
 	if mustMove && !hasBetter {
 		c.close()
@@ -182,11 +182,11 @@ func (c *conn) withholdJavaRoute(topic string, now isolation) bool {
 	return hasBetter || mustMove
 }
 
-// isKeptForJava reports whether withholdJavaRoute needs the connection for the client's next request.
-func (c *conn) isKeptForJava(now isolation) bool {
+// isNeededForJavaRoute reports whether withholdJavaRoute needs the connection for the client's next request.
+func (c *conn) isNeededForJavaRoute(now isolation) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.routing.javaHasBetterRoute(now) || c.routing.javaMustMove() || c.routing.javaWasSentHere(now)
+	return c.routing.javaHasBetterRoute(now) || c.routing.javaMustMove() || c.routing.javaOnlyFetchedRoutes(now)
 }
 
 // javaHasBetterRoute is true for a producer whose route from before the isolation names another proxy.
@@ -198,7 +198,7 @@ func (r *routeState) javaHasBetterRoute(now isolation) bool {
 // javaMustMove reports whether the client works at a proxy that is alone, and so should try another name server.
 func (r *routeState) javaMustMove() bool { return r.java.proxyWasAlone && (r.hasSent || r.hasPulled) }
 
-// javaWasSentHere is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.
-func (r *routeState) javaWasSentHere(now isolation) bool {
+// javaOnlyFetchedRoutes is true at a proxy that is alone, for a connection that has only fetched routes to this proxy.
+func (r *routeState) javaOnlyFetchedRoutes(now isolation) bool {
 	return now.alone && r.java.hasNextTopic && !r.hasSent && !r.hasPulled && now.at.Sub(r.routedAt[""]) < routeLifetime
 }

@@ -114,7 +114,7 @@ func TestWhichJavaClientsGetTheRouteOfAnIsolatedProxy(t *testing.T) {
 			c.withholdJavaRoute(tc.askedBefore, healthy)
 		}
 		withheld := c.withholdJavaRoute("orders", tc.now)
-		if kept := c.isKeptForJava(tc.now); withheld != tc.withheld || closed != tc.closed || kept != tc.withheld {
+		if kept := c.isNeededForJavaRoute(tc.now); withheld != tc.withheld || closed != tc.closed || kept != tc.withheld {
 			t.Errorf("%s: withheld %t, closed %t, spared by Reconnect %t", name, withheld, closed, kept)
 		}
 	}
@@ -130,7 +130,7 @@ func TestAJavaClientThatKnowsItsNameServerByNameMovesOn(t *testing.T) {
 		}
 		c.routing.recordRoute("")
 	}
-	if !c.isKeptForJava(now) {
+	if !c.isNeededForJavaRoute(now) {
 		t.Error("Reconnect would forget that the client has its routes")
 	}
 	now.at = now.at.Add(30 * time.Second)

@@ -36,7 +36,7 @@ func (s *Server) memberIDs(c *conn, group string) ([]string, error) {
 	}
 }
 
-// listMembers answers with the list by which clients divide the queues. After an error they keep those that they have.
+// listMembers answers with the client ids that consumers need to rebalance. After an error they keep their queues.
 func (s *Server) listMembers(_ context.Context, r *Request) (Answer, error) {
 	group := r.Group("consumerGroup")
 	if r.Err != nil {
@@ -51,7 +51,7 @@ func (s *Server) listMembers(_ context.Context, r *Request) (Answer, error) {
 
 type assignmentRequest struct{ Topic, ConsumerGroup, ClientID, StrategyName, MessageModel string }
 
-// queryAssignment divides the queues for a client that does not do it itself, and has it pull them.
+// queryAssignment assigns queues, in pull mode, to a client that leaves the rebalance to the broker.
 func (s *Server) queryAssignment(ctx context.Context, r *Request) (Answer, error) {
 	var body assignmentRequest
 	r.DecodeBody(&body)

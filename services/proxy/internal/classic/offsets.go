@@ -85,8 +85,8 @@ func (s *Server) queryOffset(ctx context.Context, r *Request) (Answer, error) {
 	return offsetAnswer(offset), nil
 }
 
-// groupOffset returns where a group is in a queue. For a member it first starts a group that is new only in this broker
-// group.
+// groupOffset returns a consumer group's position in a queue. If a member asks, and the consumer group is new only in
+// this broker group, its start is first aligned with the other broker groups.
 func (s *Server) groupOffset(
 	ctx context.Context, q groupQueue, forMember bool,
 ) (*configsyncv1.QueryPositionResponse, error) {
@@ -144,7 +144,7 @@ func (s *Server) commit(ctx context.Context, r *Request) (Answer, error) {
 	return Answer{}, err
 }
 
-// commitForTool sets an offset whatever it was, and returns when that is saved.
+// commitForTool sets an offset, even to a lower value, and returns when the offset is saved.
 func (s *Server) commitForTool(ctx context.Context, c *conn, q groupQueue, offset int64) error {
 	if err := q.broker.commits.flush(ctx); err != nil { // an older commit must not come after it
 		return err
@@ -230,8 +230,7 @@ func (s *Server) earliestTime(ctx context.Context, r *Request) (Answer, error) {
 	return Answer{Fields: map[string]string{"timestamp": itoa(at)}}, err
 }
 
-// StoreTime returns when a message was stored, or 0 if the queue lacks it, may not be read, or waits for the
-// archive.
+// StoreTime returns when a message was stored, or 0 if it is missing, unreadable, or not yet fetched from the archive.
 func (b *Broker) StoreTime(ctx context.Context, topic string, id int32, offset int64) (int64, error) {
 	if offset < 0 {
 		return 0, nil

@@ -26,16 +26,15 @@ import (
 const (
 	// framesPerPass is how many frames a connection reads in a row. Their answers can then share a write.
 	framesPerPass = 16
-	// maxBodyBudget bounds the large bodies that are read and stored at a time for a broker group. More would only wait in
-	// memory.
+	// maxBodyBudget bounds the bytes of large bodies in flight to a broker group. More would only wait in memory.
 	maxBodyBudget = 32 << 20
 	// A large body holds its reservation for at most bodyReadTimeout while it is read, and then bodyStoreTimeout. A
 	// body that takes longer has a slow link, or waits for a master.
 	bodyReadTimeout, bodyStoreTimeout = 250 * time.Millisecond, time.Second
 	// minInFlightLimit is how many sends a broker group may have under way however slow it is.
 	minInFlightLimit = 1024
-	// idleRead is a wait for the next frame which shows that the client has no backlog.
-	idleRead = 50 * time.Millisecond
+	// idleThreshold is a wait for the next frame which shows that the client has no backlog.
+	idleThreshold = 50 * time.Millisecond
 )
 
 // backlog estimates how long the sends of a connection have waited to be read. Its reader alone uses it.
@@ -71,7 +70,7 @@ func (b *backlog) age(born int64, now time.Time) time.Duration {
 // recordIdle subtracts a time for which the reader has waited for the client. Short ones count too: a client that
 // repeats its refused sends at once would otherwise be refused for ever.
 func (b *backlog) recordIdle(d time.Duration) {
-	if b.heldBack -= d; b.heldBack < 0 || d > idleRead {
+	if b.heldBack -= d; b.heldBack < 0 || d > idleThreshold {
 		b.heldBack, b.admission = 0, admission{}
 	}
 }
@@ -144,10 +143,10 @@ func (c *conn) admitSend(r *Request, size int) error {
 	return grpcx.ErrOverloaded
 }
 
-var overloaded = Answer{Code: sendErrorCode(nil, grpcx.ErrOverloaded), Remark: remarkOf(grpcx.ErrOverloaded)}
+var overloadedAnswer = Answer{Code: sendErrorCode(nil, grpcx.ErrOverloaded), Remark: remarkOf(grpcx.ErrOverloaded)}
 
 var overloadedHeader = frame.NewTemplate(frame.Command{
-	Code: int32(overloaded.Code), Remark: overloaded.Remark, Flag: frame.FlagResponse,
+	Code: int32(overloadedAnswer.Code), Remark: overloadedAnswer.Remark, Flag: frame.FlagResponse,
 	Language: frame.Java, Version: remoting.Version,
 })
 
@@ -165,11 +164,11 @@ func (c *conn) answerOverloaded(r *Request) (mustWrite bool) {
 }
 
 // refuseOverloaded answers a send that admitSend has refused, and reports whether the caller must start write. It has
-// to cost far less than a stored send, or the refusals of an overload would take the CPU from those.
+// to cost far less than a stored send, or the refusals of an overload would starve the admitted sends of CPU.
 func (x *pendingSend) refuseOverloaded() (mustWrite bool) {
-	c, outcome := x.conn, core.Outcome{Method: x.kind.Name, Code: overloaded.Code.String()}
+	c, outcome := x.conn, core.Outcome{Method: x.kind.Name, Code: overloadedAnswer.Code.String()}
 	x.startSpan(context.Background())
-	x.endSpan(overloaded, x.refused)
+	x.endSpan(overloadedAnswer, x.refused)
 	c.s.core.Measure(context.Background(), outcome, 0)
 	c.s.log(outcome, c, x.refused, levelOf(x.refused))
 	mustWrite = c.answerOverloaded(x.Request)
@@ -178,8 +177,7 @@ func (x *pendingSend) refuseOverloaded() (mustWrite bool) {
 	return mustWrite
 }
 
-// inFlightSends is the sends that are under way to a broker group. They pile up there if its storage is slower than the
-// proxy.
+// inFlightSends tracks the unfinished sends to a broker group. They pile up if its storage is slower than the proxy.
 type inFlightSends struct {
 	count       atomic.Int64
 	lastLatency atomic.Int64 // how long the last stored send took, in ns

@@ -168,8 +168,8 @@ func (c steadyClient) Read([]byte) (int, error) {
 func TestRefusalsEndWhenTheProxyWaitsForItsClient(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		c := &conn{s: overloadServer(), backlog: newBacklog()}
-		c.backlog.heldBack = c.s.maxSendDelay() + 2*idleRead
-		in := bufio.NewReader(steadyClient{idleRead / 2})
+		c.backlog.heldBack = c.s.maxSendDelay() + 2*idleThreshold
+		in := bufio.NewReader(steadyClient{idleThreshold / 2})
 		var err error
 		for range 10 {
 			if err := c.awaitFrame(in); err != nil {

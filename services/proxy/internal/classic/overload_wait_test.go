@@ -44,7 +44,7 @@ func TestOneWaitForAFullQueueAdmitsTheSendsBehindIt(t *testing.T) {
 			synctest.Wait()
 			b.sends.count.Add(1)
 		}
-		c.backlog.recordIdle(2 * idleRead)
+		c.backlog.recordIdle(2 * idleThreshold)
 		time.AfterFunc(wait, func() { b.finishSend(time.Now(), true) })
 		for _, want := range []time.Duration{b.s.o.SendTimeout * 2 / 5, 0, 0} {
 			if took, err := offer(c); took != want || !errors.Is(err, grpcx.ErrOverloaded) {

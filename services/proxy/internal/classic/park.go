@@ -15,8 +15,8 @@ import (
 // use (core.Core.Waiting). Whatever may end its wait wakes the pull, which then tries to read again.
 
 const (
-	// parkedCost is the bytes that a parked pull holds beside its filter. With ACLs it also holds signedCost.
-	parkedCost, signedCost = 1 << 10, 768
+	// parkedCost is the bytes that a parked pull holds beside its filter. With ACLs it also holds callerCost.
+	parkedCost, callerCost = 1 << 10, 768
 	// resumedAtOnce is how many pulls are resumed in each round of the scheduler's queue.
 	resumedAtOnce = 32
 	// memoryPause is the pause between two rounds of resumed pulls while the resumed pulls hold much memory.
@@ -54,7 +54,7 @@ type parkState struct {
 	state        atomic.Int32
 	continuation continuationError // says how the last step ended, or is 0
 	cursor       *cursor
-	deadline     time.Time // when the client's time is over
+	deadline     time.Time // when the long poll ends
 	timer        *time.Timer
 	chargedBytes int // taken from the memory budget of parked pulls
 }
@@ -98,7 +98,7 @@ func (p *pull) release() {
 	c.s.core.Waiting.Give(int64(p.chargedBytes))
 }
 
-// parkFor prepares the pull to be parked for so long at most, and returns errParked unless there is no memory for that.
+// parkFor prepares the pull to be parked for at most d, and returns errParked unless there is no memory for that.
 func (p *pull) parkFor(d time.Duration) error {
 	if p.timer != nil {
 		p.timer.Reset(d)
@@ -109,7 +109,7 @@ func (p *pull) parkFor(d time.Duration) error {
 		cost += p.subscription.size()
 	}
 	if r.Caller.Caller != nil {
-		cost += signedCost
+		cost += callerCost
 	}
 	if !p.conn.chargeParkedMemory(cost) {
 		p.conn.s.core.Limits.Reach(core.LimitWaiting)
@@ -161,8 +161,7 @@ func (s *Server) runResumed(work func()) {
 	})
 }
 
-// isResumeThrottled reports whether the workers of pulls hold so much memory that further pulls are resumed only
-// slowly.
+// isResumeThrottled reports whether resumed pulls hold so much memory that further pulls must be resumed slowly.
 func (s *Server) isResumeThrottled() bool { return s.resumedBytes.Load() > s.o.MaxMemory/4 }
 
 // wakePulls makes the parked pulls of the connection try to read again.

@@ -15,10 +15,10 @@ import (
 
 const (
 	progressInterval = 2 * time.Second
-	// progressBatch is the number of queues in one message. So many fit even with the longest client ids.
+	// progressBatch is the number of queues in one message. That many fit even with the longest client ids.
 	progressBatch = 100
 	// maxFinalReports bounds the reports of closed connections that wait for a coordinator. A consumer whose report is
-	// dropped is believed when it returns.
+	// dropped has its offset trusted when it returns.
 	maxFinalReports = 1 << 16
 )
 
@@ -125,7 +125,7 @@ func (c *conn) takeVIPLookup(b *Broker, q queue, offset int64) (lookup position.
 		return lookup
 	}
 	for _, other := range c.s.connections() {
-		if other.vip && other.from.Addr() == c.from.Addr() && !lookup.ExplainsStart(offset) {
+		if other.vip && other.remoteAddr.Addr() == c.remoteAddr.Addr() && !lookup.ExplainsStart(offset) {
 			lookup = other.takeLookup(b, q, offset)
 		}
 	}

@@ -37,7 +37,7 @@ const (
 	toolsGroup = "TOOLS_CONSUMER"
 	// queueDropDelay is how long the Java client 4 takes to drop a queue after PULL_OFFSET_MOVED.
 	queueDropDelay = 11 * time.Second
-	// outagePause is how long a held pull waits before it asks a broker group again that has not answered.
+	// outagePause is how long a held pull waits before it retries a broker group that has not answered.
 	outagePause = 250 * time.Millisecond
 	// A held pull whose messages wait for the archive asks again after pauses that grow between these two.
 	shortestArchivePause, longestArchivePause = 10 * time.Millisecond, 500 * time.Millisecond
@@ -49,7 +49,7 @@ var errPullNotReady = fmt.Errorf(
 	"the group is consumed by gRPC clients, its filter is not known yet, or its position cannot be judged yet: %w",
 	errNotLogged)
 
-// pull is one request for messages. Whoever reads or wakes it carries it out. A step that would hold that goroutine up
+// pull is one request for messages. It runs on the goroutine that reads or wakes it. A step that would block there
 // returns errMustWait, and a worker then repeats the step.
 type pull struct {
 	groupQueue
@@ -64,7 +64,7 @@ type pull struct {
 	kind                  position.Kind // the kind of consumer, as far as the request shows it
 	commit                int64         // the offset that it commits, or -1
 	wantsSQL              bool          // its type of expression is not TAG
-	admitted              bool          // the tables have allowed it, and its cursor counts it
+	admitted              bool          // admitPull has accepted it, and its cursor counts it
 	unidentified          bool          // its cursor has not seen a heartbeat of the client yet
 	mustNotBlock          bool          // it runs on a goroutine that must not wait
 	now                   time.Time     // when it last began to run
@@ -93,8 +93,8 @@ func (r *Request) parsePull() *pull {
 	flags := r.Int32("sysFlag")
 	p.askedOffset, p.subVersion = r.Number("queueOffset", -1, math.MaxInt64), r.NumberOr("subVersion", 0)
 	p.next = max(p.askedOffset, 0)
-	p.maxMessages = min(int32(r.Number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPulled)
-	p.maxBytes = r.conn.s.o.MaxPulledBytes
+	p.maxMessages = min(int32(r.Number("maxMsgNums", 1, math.MaxInt32)), r.conn.s.o.MaxPullMessages)
+	p.maxBytes = r.conn.s.o.MaxPullBytes
 	if asked := r.NumberOr("maxMsgBytes", 0); asked > 0 {
 		p.maxBytes = int32(min(asked, int64(p.maxBytes)))
 	}
@@ -107,7 +107,7 @@ func (r *Request) parsePull() *pull {
 	if flags&pullHasSubscription != 0 {
 		p.subscription = subscriptionOfPull(r.Field("subscription"), expressionType)
 		if p.subscription.sql {
-			r.Fail(r.Reserve(p.subscription.size()))
+			r.Fail(r.ReserveMemory(p.subscription.size()))
 		}
 	}
 	p.commit = -1
@@ -226,7 +226,7 @@ func (s *Server) readOrPark(p *pull) (Answer, error) {
 	} else if waits := p.holdTime > 0 && (c == pullNotFound || errors.Is(err, errPullNotReady)); !waits {
 		return p.answer(p.cursor, c, body), err
 	}
-	if err := p.interruption(); err != nil {
+	if err := p.interruptionError(); err != nil {
 		return Answer{}, err
 	}
 	if p.archivePause > 0 { // nothing wakes the pull when the archive has answered
@@ -244,7 +244,7 @@ func (s *Server) resumePull(p *pull) (Answer, error) {
 	if p.timer == nil { // it has not waited for messages yet
 		return s.readOrPark(p)
 	}
-	if err := p.interruption(); err != nil {
+	if err := p.interruptionError(); err != nil {
 		return Answer{}, err
 	}
 	if !p.now.Before(p.deadline) && p.fetched == nil {
@@ -256,8 +256,8 @@ func (s *Server) resumePull(p *pull) (Answer, error) {
 	return s.readOrPark(p)
 }
 
-// interruption returns why a pull must not wait any longer, or nil.
-func (p *pull) interruption() error {
+// interruptionError returns why a pull must not wait any longer, or nil.
+func (p *pull) interruptionError() error {
 	switch {
 	case syncx.IsClosed(p.conn.closed):
 		return errConnClosed
@@ -433,7 +433,7 @@ func (p *pull) answer(cursor *cursor, c Code, body []byte) Answer {
 	return Answer{Code: c, Body: body, isPull: true}
 }
 
-// pullAnswers has the header for each code of an answer that is no failure.
+// pullAnswers has the header for each result code of a pull that has not failed.
 var pullAnswers = map[Code]*frame.Template{
 	success: pullAnswer(success), pullNotFound: pullAnswer(pullNotFound),
 	pullRetry: pullAnswer(pullRetry), pullOffsetMoved: pullAnswer(pullOffsetMoved),

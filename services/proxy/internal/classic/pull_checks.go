@@ -78,7 +78,7 @@ func (p *membership) dropCachedState() {
 }
 
 // checkForbidden refuses a pull of a topic that the group may not read. As in RocketMQ, that holds only for a pull
-// without a subscription of its own, which is that of a push consumer.
+// without a subscription of its own, as a push consumer sends it.
 func checkForbidden(group *config.Group, p *pull) error {
 	if _, forbidden := slices.BinarySearch(group.GetForbiddenTopics(), p.topic); !forbidden || p.subscription != nil {
 		return nil

@@ -18,7 +18,7 @@ type readState struct {
 	fetched       *readResult // the result of a read that was made for it
 }
 
-// readResult is the result of a read.
+// readResult is what the storage has returned for a readKey.
 type readResult struct {
 	key     readKey
 	records node.Records
@@ -72,26 +72,26 @@ func (p *pull) fetch(sub *subscription, by *coordinator.Serving, room node.Paddi
 	switch key := p.readKey(sub, by); {
 	case selector != nil:
 		return readFiltered(ctx, p.storageRequest(key), selector, func(req *storagev1.GetRequest) (node.Records, error) {
-			return p.checkRights(from.Scan(ctx, by, req, room))
+			return p.checkReadRights(from.Scan(ctx, by, req, room))
 		})
 	case p.fetched != nil && p.fetched.key == key:
-		return p.checkRights(p.fetched.records, p.fetched.err)
+		return p.checkReadRights(p.fetched.records, p.fetched.err)
 	case !p.mustNotBlock:
-		return p.checkRights(from.Read(ctx, by, p.storageRequest(key), room))
+		return p.checkReadRights(from.Read(ctx, by, p.storageRequest(key), room))
 	case p.round != nil && by.StandIn == nil && p.round.join(p, key, by):
 		return node.Records{}, errSharesRead
 	case p.cursor.hadGzip.Load(): // without a free slot, the records would be read twice
 		return node.Records{}, errMustWait
 	default:
 		if got, ok := from.ReadAtOnce(ctx, by, p.storageRequest(key), room); ok {
-			return p.checkRights(got, nil)
+			return p.checkReadRights(got, nil)
 		}
 		return node.Records{}, errMustWait
 	}
 }
 
-// checkRights passes the result of a read on, unless the caller must not see one of its messages.
-func (p *pull) checkRights(got node.Records, err error) (node.Records, error) {
+// checkReadRights passes the result of a read on, unless the caller must not see one of its messages.
+func (p *pull) checkReadRights(got node.Records, err error) (node.Records, error) {
 	if err == nil {
 		err = p.r.checkPulled(p.topic, got.GetResponse)
 	}
@@ -127,7 +127,7 @@ func lacksOffset(resp *storagev1.GetResponse, offset int64) bool {
 var noWaitMs, archiveWaitMs = int32(0), int32(archiveWait / time.Millisecond)
 
 // archiveWait says how long the storage is to wait for the archive. A held pull is parked instead, so that it keeps no
-// other pull of its connection from reading. Another pull would be repeated at once after an early answer.
+// other pull of its connection from reading. A pull that is not held would be repeated at once if answered early.
 func (p *pull) archiveWait() *int32 {
 	if p.holdTime > 0 {
 		return &noWaitMs
@@ -214,7 +214,7 @@ func (p *pull) endRead() {
 	p.readState = readState{}
 }
 
-// trafficGroup returns the group for which the messages of a pull count. What tools look at is not consumed.
+// trafficGroup returns the consumer group in whose statistics a pull counts. The pulls of tools count in none.
 func trafficGroup(name string) string {
 	if name == toolsGroup {
 		return ""

@@ -9,7 +9,7 @@ import (
 // One message wakes the pulls of all groups that wait at its queue, and most of them ask for the same records. So one
 // goroutine takes them in a round, reads once for all equal pulls, and answers them.
 
-// roundSize bounds the pulls of a round, and so for how long it keeps a processor.
+// roundSize bounds the pulls of a round, and so the time for which the round occupies a processor.
 const roundSize = 128
 
 // wakeRound has the shared reads of pulls that were woken together. One goroutine uses it.

@@ -19,10 +19,10 @@ const muteAfterChanges = 16
 type queueEnds struct {
 	firstUse *syncx.Event
 
-	mu     sync.Mutex // guards the following, with each queueEnd and queueFollower
+	mu     sync.Mutex // guards the following, with each queueEnd and queueWatcher
 	queues map[queue]*queueEnd
 	live   bool               // the bounds come from the present master
-	stream *queueFollower     // is nil while no stream is open
+	stream *queueWatcher      // is nil while no stream is open
 	cancel context.CancelFunc // ends the stream
 }
 
@@ -30,7 +30,7 @@ type queueEnds struct {
 type queueEnd struct {
 	bounds
 	pulls            map[*pull]struct{} // are woken at each change
-	unwatchedChanges int                // the changes since a pull was last there
+	unwatchedChanges int                // counts the changes since a pull last waited here
 }
 
 func (x *queueEnd) muted() bool { return x.unwatchedChanges >= muteAfterChanges }
@@ -99,8 +99,8 @@ func (e *queueEnds) restart() {
 	}
 }
 
-// queueFollower receives the changes of queues from one stream of the storage. It implements node.Follower.
-type queueFollower struct {
+// queueWatcher receives the changes of queues from one stream of the storage. It implements node.QueueWatcher.
+type queueWatcher struct {
 	ends         *queueEnds
 	resume       func([]*pull)
 	pendingMutes map[queue]bool // the mutes and unmutes that the storage has not got yet
@@ -108,22 +108,22 @@ type queueFollower struct {
 }
 
 // follow begins a stream. resume gets the pulls that its reports have woken.
-func (e *queueEnds) follow(resume func([]*pull)) *queueFollower {
+func (e *queueEnds) follow(resume func([]*pull)) *queueWatcher {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.stream = &queueFollower{ends: e, resume: resume, pendingMutes: map[queue]bool{}, due: syncx.NewWakeup()}
+	e.stream = &queueWatcher{ends: e, resume: resume, pendingMutes: map[queue]bool{}, due: syncx.NewWakeup()}
 	return e.stream
 }
 
-// Changed implements node.Follower.
-func (f *queueFollower) Changed(queues []*storagev1.Queue, more bool) {
+// Changed implements node.QueueWatcher.
+func (f *queueWatcher) Changed(queues []*storagev1.Queue, more bool) {
 	if woken := f.applyBounds(queues, more); len(woken) > 0 {
 		f.resume(woken)
 	}
 }
 
 // applyBounds stores new bounds, and returns the pulls that they wake. The first complete list wakes all pulls.
-func (f *queueFollower) applyBounds(queues []*storagev1.Queue, more bool) (woken []*pull) {
+func (f *queueWatcher) applyBounds(queues []*storagev1.Queue, more bool) (woken []*pull) {
 	e := f.ends
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -150,13 +150,13 @@ func (f *queueFollower) applyBounds(queues []*storagev1.Queue, more bool) (woken
 }
 
 // setMuted asks the storage to stop or to resume its reports of a queue. It needs the lock.
-func (f *queueFollower) setMuted(q queue, muted bool) {
+func (f *queueWatcher) setMuted(q queue, muted bool) {
 	f.pendingMutes[q] = muted
 	f.due.Send()
 }
 
-// NextMuting implements node.Follower.
-func (f *queueFollower) NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error) {
+// NextMuting implements node.QueueWatcher.
+func (f *queueWatcher) NextMuting(ctx context.Context) (*storagev1.FollowQueuesRequest, error) {
 	for {
 		if req := f.takeMuting(); req != nil {
 			return req, nil
@@ -169,7 +169,7 @@ func (f *queueFollower) NextMuting(ctx context.Context) (*storagev1.FollowQueues
 	}
 }
 
-func (f *queueFollower) takeMuting() *storagev1.FollowQueuesRequest {
+func (f *queueWatcher) takeMuting() *storagev1.FollowQueuesRequest {
 	f.ends.mu.Lock()
 	defer f.ends.mu.Unlock()
 	for q, muted := range f.pendingMutes {
@@ -179,8 +179,8 @@ func (f *queueFollower) takeMuting() *storagev1.FollowQueuesRequest {
 	return nil
 }
 
-// End implements node.Follower. It forgets the bounds, as the next master may lack a queue.
-func (f *queueFollower) End() {
+// End implements node.QueueWatcher. It forgets the bounds, as the next master may lack a queue.
+func (f *queueWatcher) End() {
 	e := f.ends
 	e.mu.Lock()
 	defer e.mu.Unlock()

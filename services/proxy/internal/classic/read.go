@@ -14,8 +14,8 @@ import (
 // This file reads frames. A request that is too large, or for which there is no memory, is skipped and refused: the
 // client's producers and consumers share the connection, and must not lose it.
 
-// longestFrame is the size of the largest frame that is skipped. A greater length is the start of TLS or of a text.
-const longestFrame = 256 << 20
+// maxSkippedFrame is the size of the largest frame that is skipped. A greater length is the start of TLS or of a text.
+const maxSkippedFrame = 256 << 20
 
 // readFrame reads a frame into r, and returns how much memory it has taken.
 func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
@@ -24,7 +24,7 @@ func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
 	if err != nil {
 		return 0, err
 	}
-	p, err := frame.ParsePrefix(first, max(maxFrame, longestFrame))
+	p, err := frame.ParsePrefix(first, max(maxFrame, maxSkippedFrame))
 	if err != nil {
 		return 0, err
 	}
@@ -41,7 +41,7 @@ func (c *conn) readFrame(in *bufio.Reader, r *Request) (cost int, _ error) {
 			_, _ = in.Discard(size) // they are in the buffer
 		}
 	case c.chargeMemory(2 * p.Header):
-		r.Command, _, err = remoting.ReadHeader(in, max(maxFrame, longestFrame))
+		r.Command, _, err = remoting.ReadHeader(in, max(maxFrame, maxSkippedFrame))
 		c.chargeMemory(-2 * p.Header)
 	default:
 		r.refused = errBusy
@@ -130,8 +130,7 @@ func (c *conn) skipBody(in *bufio.Reader, size int) error {
 	}
 	buffer := growBuffer(nil, ioChunkSize) // the reader's own buffer would take a system call for each 8 KiB
 	defer releaseBuffer(buffer)
-	// The first read that reaches the connection is an ordinary one, as the parser of the PROXY protocol has a buffer
-	// too.
+	// The first read of the connection is an ordinary one, as the PROXY protocol's parser has a buffer too.
 	for emptied := false; size > 0; {
 		read, reaches := in.Read, in.Buffered()+len(c.source.ahead) == 0
 		if emptied && reaches && c.socket != nil {

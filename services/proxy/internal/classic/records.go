@@ -40,8 +40,8 @@ func (c *conn) encoder(b *Broker) *encoder {
 	return &encoder{host: c.storeHost(b), added: b.addedProperties}
 }
 
-// Encode returns stored messages as records for the request's client.
-func (r *Request) Encode(b *Broker, messages ...*client.StoredMessage) []byte {
+// EncodeRecords returns stored messages as records for the request's client.
+func (r *Request) EncodeRecords(b *Broker, messages ...*client.StoredMessage) []byte {
 	e := r.conn.encoder(b)
 	for _, m := range messages {
 		e.add(recordViewOf(m))
@@ -117,8 +117,7 @@ func (e *encoder) canPatch(v *record.View) bool {
 		(!e.onlyIPv4 || v.BornHost.Addr().Is4()) && !hasKeptProperties(v)
 }
 
-// hasKeptProperties reports whether a record is a retry or a dead letter that may have properties with
-// record.KeptPrefix.
+// hasKeptProperties reports whether a record is a retry or dead letter whose properties may have record.KeptPrefix.
 func hasKeptProperties(v *record.View) bool {
 	return bytes.HasPrefix(v.Topic, []byte("%")) && bytes.Contains(v.Properties, []byte(record.KeptPrefix))
 }
@@ -176,7 +175,7 @@ func gzipToZlib(body []byte, sysFlag int32) ([]byte, int32) {
 	return body, sysFlag &^ record.SysFlagCompressed
 }
 
-// recordViewOf returns a message that the storage has decoded as a record.
+// recordViewOf converts a decoded message to a record view.
 func recordViewOf(stored *client.StoredMessage) *record.View {
 	m := stored.GetMessage()
 	born, _ := netip.ParseAddrPort(stored.GetBornHost()) // A record may lack the born host.
@@ -193,21 +192,20 @@ func recordViewOf(stored *client.StoredMessage) *record.View {
 	return v
 }
 
-// StoredAt returns the message at an offset of the log. It checks no right.
-func (b *Broker) StoredAt(ctx context.Context, offset int64) (*client.StoredMessage, error) {
+// MessageAtOffset returns the message at an offset of the log. It checks no right.
+func (b *Broker) MessageAtOffset(ctx context.Context, offset int64) (*client.StoredMessage, error) {
 	resp, err := AtStorage(ctx, b, func(m storagev1.MessageServiceClient) (*storagev1.GetByOffsetResponse, error) {
 		return m.GetByOffset(ctx, &storagev1.GetByOffsetRequest{Offset: offset})
 	})
 	return resp.GetMessage(), err
 }
 
-// MessageAt returns the message at an offset of the log, if the caller has one of the rights on its topic, and that may
-// be read. The id of a delayed or a half message leads to the record that waits, and counts for the topic that it was
-// sent to.
+// MessageAt returns the message at an offset of the log, if its topic is readable and the caller has one of the rights
+// on it. For a delayed or a half message, the topic to which it was sent is checked.
 func (r *Request) MessageAt(
 	ctx context.Context, b *Broker, offset int64, anyOf rights.Action,
 ) (*client.StoredMessage, error) {
-	stored, err := b.StoredAt(ctx, offset)
+	stored, err := b.MessageAtOffset(ctx, offset)
 	if err != nil {
 		return nil, err
 	}

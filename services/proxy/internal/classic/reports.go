@@ -10,7 +10,7 @@ import (
 	configsyncv1 "github.com/tandemlog/tandem/gen/tandem/configsync/v1"
 )
 
-// This file makes what the proxy reports of its groups to the coordinators.
+// This file builds the reports about consumer groups that the proxy sends to the coordinators.
 
 const (
 	// maxDetailedMembers bounds the members of a report that have their subscriptions in it.

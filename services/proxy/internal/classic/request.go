@@ -32,7 +32,7 @@ type Request struct {
 	Body          []byte
 	conn          *conn
 	buffer        *[]byte // the pooled memory for the body of its answer
-	reservedBytes int     // what Reserve has taken from the memory budget
+	reservedBytes int     // what ReserveMemory has taken from the memory budget
 	refused       error   // why it is not carried out
 	Err           error
 	toolCommit    bool // a commit that waits for the coordinator, and so is not carried out in order
@@ -48,10 +48,10 @@ type Request struct {
 	locks       *lockOrder       // is set for a lock or an unlock
 	began       time.Time
 
-	kind    *RequestType
-	Caller  access.Caller
-	denied  bool
-	Audited []string // the resources that the audit log names for a change
+	kind             *RequestType
+	Caller           access.Caller
+	denied           bool
+	AuditedResources []string // the resources that the audit log names for a change
 }
 
 // Answer is the response to a request.
@@ -76,7 +76,7 @@ func (r *Request) Text(name string) string {
 	return value
 }
 
-// Number reads a field that is required.
+// Number reads a required field with a number from least to most.
 func (r *Request) Number(name string, least, most int64) int64 {
 	n, err := strconv.ParseInt(r.Field(name), 10, 64)
 	if err != nil || n < least || n > most {
@@ -124,8 +124,8 @@ func (r *Request) queue() queue {
 	return queue{r.TopicToRead("topic"), int32(r.Number("queueId", 0, maxQueueID))}
 }
 
-// Reserve takes bytes from the memory budget until the request is answered.
-func (r *Request) Reserve(size int) error {
+// ReserveMemory takes bytes from the memory budget until the request is answered.
+func (r *Request) ReserveMemory(size int) error {
 	if !r.conn.chargeMemory(size) {
 		return errBusy
 	}
@@ -136,7 +136,7 @@ func (r *Request) Reserve(size int) error {
 // DecodeBody reads a body of JSON.
 func (r *Request) DecodeBody(into any) {
 	values := bytes.Count(r.Body, []byte("{")) + bytes.Count(r.Body, []byte(","))
-	if err := r.Reserve(len(r.Body) + jsonValueCost*values); err != nil {
+	if err := r.ReserveMemory(len(r.Body) + jsonValueCost*values); err != nil {
 		r.Fail(err)
 		return
 	}
@@ -216,7 +216,7 @@ func offsetAnswer(offset int64) Answer {
 	return Answer{Fields: map[string]string{"offset": itoa(offset)}}
 }
 
-// OffsetTable is a map of Java's whose keys are queues. RocketMQ writes these keys as objects, which is no JSON.
+// OffsetTable builds a Java map whose keys are queues. RocketMQ writes these keys as objects, which is invalid JSON.
 type OffsetTable struct{ text []byte }
 
 // Add appends the entry of a queue.

@@ -129,9 +129,9 @@ func (s *Server) storeClientRetry(
 	}, limit)
 }
 
-// brokerOfOriginal returns the broker group that has the original of a copy and a master, else the one that the client
-// has chosen at random. Only there does a new master that lacks the copy go back to the original. After an error the
-// client tries again, and nothing is stored yet.
+// brokerOfOriginal returns the broker group that stores the original of a retry message, if it has a master. Only there
+// is the original redelivered if a failover loses the retry. Otherwise it returns the client's random choice. After
+// an error the client tries again, and nothing is stored yet.
 func (s *Server) brokerOfOriginal(ctx context.Context, m *client.Message, chosen *Broker) (*Broker, error) {
 	props := m.GetProperties()
 	req := &storagev1.GetByKeyRequest{
@@ -200,7 +200,7 @@ func (b *Broker) putRetry(
 	return result, nil
 }
 
-// sendBack stores a message that a consumer has failed on again, as a retry or a dead letter.
+// sendBack stores a retry or a dead letter for a message that a consumer has failed to process.
 func (s *Server) sendBack(ctx context.Context, r *Request) (Answer, error) {
 	b, group, offset := r.Broker(), r.Group("group"), r.Offset("offset")
 	level, limit := int64(r.Int32("delayLevel")), r.NumberOr("maxReconsumeTimes", -1)

@@ -62,7 +62,7 @@ var (
 			if group == toolsGroup {
 				return r.RequireTopic(SubOrGet, topic)
 			}
-			return r.RequireBoth(rights.Sub, group, topic)
+			return r.RequireGroupAndTopic(rights.Sub, group, topic)
 		},
 	}
 	lockRight = Right{"Sub on the group and on each topic", func(r *Request) error {
@@ -77,7 +77,9 @@ var (
 	}}
 	assignmentRight = Right{"Sub on the group and on the topic", func(r *Request) error {
 		var body assignmentRequest
-		return r.RequireInBody(&body, func() error { return r.RequireBoth(rights.Sub, body.ConsumerGroup, body.Topic) })
+		return r.RequireInBody(&body, func() error {
+			return r.RequireGroupAndTopic(rights.Sub, body.ConsumerGroup, body.Topic)
+		})
 	}}
 )
 
@@ -109,7 +111,7 @@ func OnGroupAndTopic(anyOf rights.Action, groupField string) Right {
 		if group == toolsGroup && anyOf&rights.Sub != 0 {
 			return r.RequireTopic(anyOf|rights.Get, topic)
 		}
-		return r.RequireBoth(anyOf, group, topic)
+		return r.RequireGroupAndTopic(anyOf, group, topic)
 	}}
 }
 
@@ -123,7 +125,7 @@ func (r *Request) authorize() error {
 	}
 	err := r.kind.Right.Check(r)
 	r.denied = err != nil && !errors.Is(err, rights.ErrNotLoaded)
-	if r.denied && errdefs.ClassOf(err) == errdefs.Unauthenticated { // From a node, this class means the proxy's key.
+	if r.denied && errdefs.ClassOf(err) == errdefs.Unauthenticated { // codeOf takes this class for the proxy's fault.
 		return &refusalError{NoPermission, err.Error()}
 	}
 	return err
@@ -140,7 +142,7 @@ func (r *Request) stillAuthorized() error {
 // Require checks that the caller may take one of the actions on a resource.
 func (r *Request) Require(anyOf rights.Action, on rights.Resource) error {
 	if r.kind.Changes {
-		r.Audited = append(r.Audited, fmt.Sprintf("%.200s", on))
+		r.AuditedResources = append(r.AuditedResources, fmt.Sprintf("%.200s", on))
 	}
 	return r.Caller.Check(anyOf, on)
 }
@@ -161,15 +163,15 @@ func (r *Request) RequireGroup(anyOf rights.Action, name string) error {
 	return nil
 }
 
-// RequireBoth is Require for a consumer group and a topic.
-func (r *Request) RequireBoth(anyOf rights.Action, group, topic string) error {
+// RequireGroupAndTopic is Require for a consumer group and a topic.
+func (r *Request) RequireGroupAndTopic(anyOf rights.Action, group, topic string) error {
 	if err := r.RequireGroup(anyOf, group); err != nil {
 		return err
 	}
 	return r.RequireTopic(anyOf, topic)
 }
 
-// requireLightQueues checks Pub on each light queue that the messages enter. The storage does not, as a node calls it.
+// requireLightQueues checks Pub on each light queue that the messages enter. The storage sees only the proxy.
 func (r *Request) requireLightQueues(messages []node.Message) error {
 	if r.Caller.Unrestricted() {
 		return nil
@@ -250,14 +252,14 @@ func (r *Request) checkRoute() error {
 }
 
 // audit writes a request that changes something to the audit log.
-func (r *Request) audit(err error) { r.Caller.AuditCall(strings.Join(r.Audited, " "), err) }
+func (r *Request) audit(err error) { r.Caller.AuditCall(strings.Join(r.AuditedResources, " "), err) }
 
 // AllowsChanges reports whether tools may change something. Where rights are enforced, they alone decide.
 func (s *Server) AllowsChanges() bool { return s.o.AllowAdmin || s.core.Gate.Enforces() }
 
-// permittedPart returns the part of a heartbeat that the caller may register. One denied group must not end the others.
-func (r *Request) permittedPart(c consumerData) (_ consumerData, ok bool) {
-	if c.GroupName == toolsGroup && r.Caller.Caller != nil { // tools are no members, and need no right on their group
+// permittedSubscriptions drops a consumer's denied topics. ok is false for a denied group, which fails no other group.
+func (r *Request) permittedSubscriptions(c consumerData) (_ consumerData, ok bool) {
+	if c.GroupName == toolsGroup && r.Caller.Caller != nil { // tools are not members, and need no right on their group
 		return c, r.Caller.Strict().May(rights.Sub, rights.Group(toolsGroup))
 	}
 	if r.Caller.Check(rights.Sub, rights.Group(c.GroupName)) != nil {

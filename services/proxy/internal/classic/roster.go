@@ -51,7 +51,7 @@ func (r *roster) filter(topic string) *subscription {
 	return sub
 }
 
-// hasFilterOf reports whether the filter of a pull with this subVersion must be among the roster's topics.
+// hasFilterOf reports whether the filter of a pull with this subVersion is certainly among the roster's topics.
 func (r *roster) hasFilterOf(version int64) bool {
 	isUnlisted := func(t *configsyncv1.PulledTopic) bool { return t.GetTopic() == "" }
 	isAsNew := func(m *configsyncv1.RosterMember) bool { return m.GetPuller().GetHeartbeats().GetVersion() >= version }
@@ -185,8 +185,7 @@ func (gs *groups) isOutdated(st memberState) bool {
 	return r.hasLaterVersion(st.member, st.heartbeats.GetVersion())
 }
 
-// otherProxies returns how many other proxies have a client of a group, and the broker group through which they can be
-// asked.
+// otherProxies returns how many other proxies have a client of a group, and the broker group that relays to them.
 func (gs *groups) otherProxies(name string) (n int, through *Broker) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()

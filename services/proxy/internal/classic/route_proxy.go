@@ -57,11 +57,11 @@ func (c *conn) placementClient(b *Broker) peers.Client {
 	_, secured := c.nc.(*tls.Conn)
 	remote := c.nc.RemoteAddr()
 	client := peers.Client{
-		From: c.from.Addr(), Local: c.local, Advertised: b.advertised != "" && !c.isOnInternalPort(), TLS: secured,
+		From: c.remoteAddr.Addr(), Local: c.localAddr, Advertised: b.advertised != "" && !c.isOnInternalPort(), TLS: secured,
 		Forwarded: grpcx.TCPPeer(remote).String() != remote.String(),
 	}
 	if c.vip {
-		client.Local = netip.AddrPortFrom(c.local.Addr(), c.local.Port()+peers.VIPDistance)
+		client.Local = netip.AddrPortFrom(c.localAddr.Addr(), c.localAddr.Port()+peers.VIPDistance)
 	}
 	c.mu.Lock()
 	client.VIP = c.vip || c.routing.vip
@@ -114,7 +114,7 @@ func (c *conn) addRoutedProxies(proxies map[string]bool) {
 }
 
 // NamedProxies returns the other proxies that the routes of connected clients may name. It has to be called about
-// once a second, which dates the use of each connection.
+// once a second, because it also records when each connection has used its route.
 func (s *Server) NamedProxies() []string {
 	proxies := map[string]bool{}
 	for _, c := range s.connections() {
@@ -124,8 +124,8 @@ func (s *Server) NamedProxies() []string {
 	return slices.Sorted(maps.Keys(proxies))
 }
 
-// Moving counts the connections whose client may have a route to this proxy, and will get a route to another one.
-func (s *Server) Moving(v *peers.View) (count int) {
+// CountMovingClients counts the connections whose client may be routed to this proxy, and will be routed to another.
+func (s *Server) CountMovingClients(v *peers.View) (count int) {
 	proxies := map[string]bool{}
 	for _, c := range s.connections() {
 		clear(proxies)

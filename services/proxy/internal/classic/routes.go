@@ -30,8 +30,8 @@ func (s *Server) route(ctx context.Context, r *Request) (Answer, error) {
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
-	if r.usesVIPChannel() && s.o.OldClient != nil {
-		s.o.OldClient()
+	if r.usesVIPChannel() && s.o.OpenVIPPorts != nil {
+		s.o.OpenVIPPorts()
 	}
 	if r.fromGo() && r.conn.goRoutes.withholdsRoute(name, r.Opaque, s.isolationNow()) {
 		return Answer{}, r.conn.awaitGoClientTimeout()
@@ -104,7 +104,7 @@ func failedRecently(at *atomic.Int64) bool {
 func (s *Server) topicForRoute(ctx context.Context, name string) (t route.Topic, fallback *config.Topic, err error) {
 	switch {
 	case name == rocketmq.TopicAutoCreate && s.o.CreateTopics:
-		return s.core.AutoCreateTopic(ctx, topicWithQueues(s.o.Queues, permReadWrite|permInherit)), nil, nil
+		return s.core.AutoCreateTopic(ctx, topicWithQueues(s.o.DefaultQueues, permReadWrite|permInherit)), nil, nil
 	case name == s.o.ClusterName+ReplyTopicSuffix:
 		return t, topicWithQueues(1, permReadWrite), nil
 	}
@@ -131,7 +131,7 @@ func topicWithQueues(n, perm int32) *config.Topic {
 	return &config.Topic{ReadQueues: n, WriteQueues: n, Perm: &perm}
 }
 
-// BrokerData names one proxy as the master. It lists no others as slaves: the Go client gives up its round of
+// BrokerData returns a broker group's route entry, with one proxy as master and no slaves: the Go client gives up its
 // heartbeats at the first address that fails, and the Java client waits there on the thread that also reads its routes.
 func (r *Request) BrokerData(ctx context.Context, b *Broker) map[string]any {
 	return object{

@@ -69,15 +69,15 @@ func (r *Request) isBatch() bool {
 	return r.Code == sendBatch || batch == "true" || batch == "1" // the C++ library writes 1
 }
 
-// messages reads the messages of a send. A single one is appended to the empty list.
-func (r *Request) messages(messages []node.Message) []node.Message {
+// parseMessages reads the messages of a send. A single one is appended to the empty list.
+func (r *Request) parseMessages(messages []node.Message) []node.Message {
 	n, err := r.sendFields(), error(nil)
 	if len(r.Body) > r.conn.s.o.MaxBody {
 		r.Fail(r.conn.s.errBodySize(len(r.Body)))
 		return nil
 	}
 	if r.isBatch() {
-		messages, err = parseBatch(r.Body, r.Reserve)
+		messages, err = parseBatch(r.Body, r.ReserveMemory)
 	} else {
 		messages = append(messages, node.Message{Body: r.Body, Flag: r.Int32(n.flag)})
 		messages[0].Properties, err = parseProperties(r.sentProperties())
@@ -91,7 +91,7 @@ func (r *Request) messages(messages []node.Message) []node.Message {
 	attempts := int32(min(max(r.NumberOr(n.attempts, 0), 0), 1<<30))
 	for i := range messages {
 		m := &messages[i]
-		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.from, attempts
+		m.Topic, m.SysFlag, m.BornTimestamp, m.BornHost, m.ReconsumeTimes = topic, sysFlag, born, r.conn.remoteAddr, attempts
 	}
 	return messages
 }
@@ -127,10 +127,10 @@ type pendingSend struct {
 	ctx  context.Context //nolint:containedctx // No goroutine waits for a usual send.
 	span trace.Span      // is nil unless its trace is recorded.
 
-	to                  *Broker
-	messages            []node.Message
-	queueID             int32
-	queues, maxAttempts int64
+	broker                     *Broker
+	messages                   []node.Message
+	queueID                    int32
+	defaultQueues, maxAttempts int64
 
 	topic   route.Topic
 	refusal error // says that only another broker group can take the send.
@@ -151,7 +151,7 @@ func newPendingSend() *pendingSend {
 	return sendPool.Get().(*pendingSend) //nolint:errcheck // The pool holds nothing else.
 }
 
-// recycle frees an answered send that no storage has, or that one has confirmed. After any other outcome, a storage
+// recycle frees an answered send that was confirmed, or never reached a storage. After any other outcome, a storage
 // that hangs may still read its messages.
 func (x *pendingSend) recycle() {
 	releaseBody(x.pooledBody)
@@ -162,8 +162,8 @@ func (x *pendingSend) recycle() {
 // readSend reads the fields and the messages of a send. It does not wait, and the answer comes later.
 func (*Server) readSend(_ context.Context, r *Request) (Answer, error) {
 	x, n := r.send, r.sendFields()
-	x.to, x.messages, x.queueID = r.Broker(), r.messages(x.single[:0]), r.Int32(n.queueID)
-	x.queues, x.maxAttempts = r.NumberOr(n.queues, 0), r.NumberOr(n.maxAttempts, -1)
+	x.broker, x.messages, x.queueID = r.Broker(), r.parseMessages(x.single[:0]), r.Int32(n.queueID)
+	x.defaultQueues, x.maxAttempts = r.NumberOr(n.queues, 0), r.NumberOr(n.maxAttempts, -1)
 	if r.Err != nil {
 		return Answer{}, r.Err
 	}
@@ -184,7 +184,8 @@ func (x *pendingSend) findDestination() error {
 	if err != nil || x.isSentBack() {
 		return err
 	}
-	x.topic, x.queueID, x.refusal = s.destination(x.ctx, x.Caller, x.to, x.messages[0].Topic, x.queueID, x.queues)
+	name := x.messages[0].Topic
+	x.topic, x.queueID, x.refusal = s.destination(x.ctx, x.Caller, x.broker, name, x.queueID, x.defaultQueues)
 	if x.refusal == nil || x.OneWay() || x.mayBeOneWay() && isOutage(x.refusal) {
 		return x.routeToHome()
 	}
@@ -197,7 +198,7 @@ func (x *pendingSend) prepare() error {
 		return nil
 	}
 	s, first, batch := x.conn.s, &x.messages[0], &x.batch
-	x.markForwarded(x.topic, x.to, x.messages)
+	x.markForwarded(x.topic, x.broker, x.messages)
 	*batch = route.Batch{Messages: x.messages, SentAsBatch: x.isBatch(), Turn: &x.ticket, ShardKey: x.conn.id}
 	if x.hasHome {
 		batch.Turn = &x.homeTicket
@@ -211,7 +212,7 @@ func (x *pendingSend) prepare() error {
 		return err
 	}
 	if batch.HasPriority {
-		data, _ := x.topic.At(x.to.Broker)
+		data, _ := x.topic.At(x.broker.Broker)
 		x.queueID = data.PriorityQueue(batch.Priority)
 	}
 	if batch.Half {
@@ -227,7 +228,7 @@ func (x *pendingSend) prepare() error {
 
 // store puts the batch, and keeps the results unless the send is one-way. It does not wait after a confirmed first try.
 func (x *pendingSend) store() error {
-	b := x.to
+	b := x.broker
 	if x.isSentBack() {
 		group := strings.TrimPrefix(x.messages[0].Topic, rocketmq.RetryPrefix)
 		result, err := b.s.storeClientRetry(x.ctx, x.conn, b, group, x.messages[0].Proto(), x.maxAttempts)
@@ -251,7 +252,7 @@ func (x *pendingSend) store() error {
 	return err
 }
 
-// needsItsQueue reports whether a batch had better fail than go to another broker group.
+// needsItsQueue reports whether a batch should fail rather than go to another broker group.
 func needsItsQueue(batch route.Batch) bool {
 	return batch.Half || batch.Messages[0].Property(propGoShardingKey) != ""
 }
@@ -352,7 +353,7 @@ func (s *Server) destination(
 	return t, queueID, err
 }
 
-// createTopic creates a topic at b. One that is new to all broker groups is created in the others too, or the client's
+// createTopic creates a topic at b. A topic that no broker group has is created in the others too, or the client's
 // next route would have only the first.
 func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topic string, asked int64) error {
 	if topic == b.Name { // `clusterRT` and `sendMsgStatus` send there
@@ -361,7 +362,7 @@ func (s *Server) createTopic(ctx context.Context, b *Broker, t route.Topic, topi
 	if s.core.Retiring(ctx, b.Broker) {
 		return Refuse(notAvailable, "the broker group %s is being retired, and gets no new topic", b.Name)
 	}
-	queues := s.o.Queues
+	queues := s.o.DefaultQueues
 	if asked > 0 {
 		queues = int32(min(asked, int64(queues)))
 	}

@@ -19,7 +19,7 @@ const maxAnsweredIDs = 1 << 18
 
 var sendOK = storedTemplate(Answer{})
 
-// storedTemplate returns the form of the answer to a send that is in the log.
+// storedTemplate returns the header template of the answer to a send that is in the log.
 func storedTemplate(a Answer) *frame.Template {
 	return frame.NewTemplate(frame.Command{
 		Code: int32(a.Code), Remark: a.Remark, Flag: frame.FlagResponse, Language: frame.Java, Version: remoting.Version,
@@ -58,7 +58,7 @@ func (x *pendingSend) answerStored(a Answer) (mustWrite bool) {
 	if a.Code != success {
 		template = storedTemplate(a)
 	}
-	host, ids := c.storeHost(x.to), make([]byte, 0, 64) // One id fits on the stack.
+	host, ids := c.storeHost(x.broker), make([]byte, 0, 64) // One id fits on the stack.
 	for i, result := range x.results[:min(len(x.results), maxAnsweredIDs)] {
 		if i == 1 {
 			ids = slices.Grow(ids, len(x.results)*(len(ids)+1))
@@ -100,6 +100,6 @@ func (x *pendingSend) recallHandle() string {
 	if handle == "" {
 		return ""
 	}
-	text := strings.Join([]string{"v1", x.messages[0].Topic, x.to.Name, "0", handle}, " ")
+	text := strings.Join([]string{"v1", x.messages[0].Topic, x.broker.Name, "0", handle}, " ")
 	return base64.URLEncoding.EncodeToString([]byte(text))
 }

@@ -13,16 +13,16 @@ import (
 
 // This file decides who carries out the steps of a send. The connection's reader checks all sends of one read, and
 // starts them together. Whoever learns that they are confirmed answers them together. Only a send that has to wait for
-// something else, or that has failed, gets a goroutine. It then reaches the log in a group all the same.
+// something else, or that has failed, gets a goroutine. Even such a send is appended together with others.
 
 // maxInlineBody bounds the body of a send that the reader itself checks. A larger one would hold up other requests.
 const maxInlineBody = 128 << 10
 
-// sendGroup is the sends that a reader has checked and not started yet. Only that reader uses it.
+// sendGroup holds the sends that a reader has checked and not started yet. Only that reader uses it.
 type sendGroup struct {
-	to    *Broker
-	tries []*node.Try
-	topic route.Topic // is the topic of the last send, so that a group looks it up once.
+	broker *Broker
+	tries  []*node.Try
+	topic  route.Topic // is the topic of the last send, so that a group looks it up once.
 	// mustWrite says that the reader has queued refusals, and must start write.
 	mustWrite bool
 }
@@ -56,9 +56,9 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 		if x.finish(err) {
 			go c.writeSoon(true)
 		}
-	case x.to.PreparePut(x.ctx, x.queueID, &x.batch, &x.try):
+	case x.broker.PreparePut(x.ctx, x.queueID, &x.batch, &x.try):
 		x.try.Owner = x
-		x.to.sends.count.Add(1)
+		x.broker.sends.count.Add(1)
 		c.sendGroup.tries = append(c.sendGroup.tries, &x.try)
 	default:
 		c.s.workers.run(func() { x.runSteps(x.store) })
@@ -68,17 +68,17 @@ func (c *conn) beginSend(k *RequestType, r *Request, cost int) {
 // tryFindDestination is the non-blocking findDestination. It returns false if that or prepare would wait or refuse.
 func (c *conn) tryFindDestination(x *pendingSend) bool {
 	g, name := &c.sendGroup, x.messages[0].Topic
-	if rights.IsCopy(name) || isRetry(name) || x.Caller.HasQuota() || x.to.Down() {
+	if rights.IsCopy(name) || isRetry(name) || x.Caller.HasQuota() || x.broker.Down() {
 		return false
 	}
-	c.switchSendGroup(x.to)
+	c.switchSendGroup(x.broker)
 	if g.topic.Name != name {
 		var cached bool
-		if g.topic, cached = c.s.core.CachedTopicAt(x.to.Broker, name); !cached {
+		if g.topic, cached = c.s.core.CachedTopicAt(x.broker.Broker, name); !cached {
 			return false
 		}
 	}
-	data, there := g.topic.At(x.to.Broker)
+	data, there := g.topic.At(x.broker.Broker)
 	if !there || x.queueID < 0 || x.queueID >= g.topic.AcceptingQueues(data) || needsTypeLookup(g.topic, x.messages) {
 		return false
 	}
@@ -86,15 +86,15 @@ func (c *conn) tryFindDestination(x *pendingSend) bool {
 	if c.s.core.NeedsLiteLookup(x.topic) && !x.tryRouteToHome() {
 		return false
 	}
-	c.switchSendGroup(x.to)
+	c.switchSendGroup(x.broker)
 	return true
 }
 
 // switchSendGroup starts the sends that the reader has checked, unless they are for this broker group too.
 func (c *conn) switchSendGroup(b *Broker) {
-	if c.sendGroup.to != b {
+	if c.sendGroup.broker != b {
 		c.startSends()
-		c.sendGroup.to = b
+		c.sendGroup.broker = b
 	}
 }
 
@@ -102,7 +102,7 @@ func (c *conn) switchSendGroup(b *Broker) {
 func (c *conn) startSends() {
 	g := &c.sendGroup
 	if len(g.tries) > 0 {
-		g.to.Node.Start(c.id, c, g.tries)
+		g.broker.Node.Start(c.id, c, g.tries)
 		g.tries = slices.Delete(g.tries, 0, len(g.tries))
 	}
 	if g.mustWrite {

@@ -90,7 +90,7 @@ func (x *pendingSend) findHomes() ([]route.QueueData, error) {
 	searches.SetLimit(searchesAtOnce)
 	for name, indexes := range indexesByName {
 		searches.Go(func() error {
-			home, there := x.topic.At(x.to.Broker)
+			home, there := x.topic.At(x.broker.Broker)
 			err := x.refusal
 			if rocketmq.CheckLiteTopic(name) == nil {
 				home, err = x.conn.s.core.LiteHome(ctx, x.topic, name)
@@ -108,8 +108,8 @@ func (x *pendingSend) findHomes() ([]route.QueueData, error) {
 
 // redirect points a send at its home, and exchanges its ordering ticket. No earlier ticket may be outstanding.
 func (x *pendingSend) redirect(home route.QueueData) {
-	x.hasHome, x.isRedirected = true, home.Broker != x.to.Broker
-	x.to, x.queueID = x.conn.s.broker(home.Name), x.queueAt(home)
+	x.hasHome, x.isRedirected = true, home.Broker != x.broker.Broker
+	x.broker, x.queueID = x.conn.s.broker(home.Name), x.queueAt(home)
 	x.takeHomeTicket(home, &x.homeTicket)
 	x.ticket.End()
 }
@@ -121,13 +121,13 @@ func (x *pendingSend) takeHomeTicket(home route.QueueData, t *turn.Turn) {
 // queueAt returns the parent's queue at a home. The sends to one queue of the client stay together there.
 func (x *pendingSend) queueAt(home route.QueueData) int32 {
 	queueID := max(x.queueID, 0)
-	if home.Broker == x.to.Broker && queueID < x.topic.AcceptingQueues(home) {
+	if home.Broker == x.broker.Broker && queueID < x.topic.AcceptingQueues(home) {
 		return queueID
 	}
 	return queueID % max(home.QueuesInUse(), 1)
 }
 
-// batchPart is the messages of a batch that have the same home.
+// batchPart holds the messages of a batch that have the same home.
 type batchPart struct {
 	home    route.QueueData
 	batch   route.Batch
@@ -189,7 +189,7 @@ func (x *pendingSend) worstResult() *client.Result {
 // transactionID returns the id by which the client ends the transaction of a half message.
 func (x *pendingSend) transactionID() string {
 	if x.isRedirected {
-		return x.results[0].GetMessageId() + homeSeparator + x.to.Name
+		return x.results[0].GetMessageId() + homeSeparator + x.broker.Name
 	}
 	return x.results[0].GetMessageId()
 }

@@ -29,8 +29,8 @@ const (
 const (
 	// BodyFlags are the bits of a system flag that describe the body and the tag.
 	BodyFlags = 0x703
-	// batchedCost is the memory in bytes that each message of a batch needs for its result, its id and its struct.
-	batchedCost = 512
+	// batchMessageCost is the memory in bytes that each message of a batch needs for its result, its id and its struct.
+	batchMessageCost = 512
 )
 
 // fewProperties is how many properties are checked for a repeated name without a map.
@@ -45,7 +45,7 @@ func checkProperties(text string) error {
 }
 
 // parseProperties leaves out what only the storage may set, and what would make a put slower without changing it. Of a
-// repeated name the last value counts. What is no UTF-8 is replaced, as in RocketMQ.
+// repeated name the last value counts. Invalid UTF-8 is replaced, as in RocketMQ.
 func parseProperties(text string) ([]byte, error) {
 	if !utf8.ValidString(text) {
 		text = strings.ToValidUTF8(text, string(utf8.RuneError))
@@ -76,17 +76,17 @@ func parseProperties(text string) ([]byte, error) {
 
 // A message of a batch is: its size, two unused numbers, its flag, its body and its properties, the last two after
 // their lengths. These are the sizes of what comes before the body, and before the properties.
-const batchedHead, batchedPropsLength = 20, 2
+const batchItemHead, propsLengthSize = 20, 2
 
 // countBatch checks the sizes in a batch, and returns the number of its messages.
 func countBatch(body []byte) (count int, _ error) {
 	for at := 0; at < len(body) || at == 0; count++ {
 		item := body[at:]
-		if len(item) < batchedHead+batchedPropsLength {
+		if len(item) < batchItemHead+propsLengthSize {
 			return 0, errdefs.Invalid("body", "the batch has no complete message at byte %d", at)
 		}
-		size, bodyEnd := int64(binary.BigEndian.Uint32(item)), batchedHead+int64(binary.BigEndian.Uint32(item[16:]))
-		propsAt := bodyEnd + batchedPropsLength
+		size, bodyEnd := int64(binary.BigEndian.Uint32(item)), batchItemHead+int64(binary.BigEndian.Uint32(item[16:]))
+		propsAt := bodyEnd + propsLengthSize
 		if size > int64(len(item)) || propsAt > size || propsAt+int64(binary.BigEndian.Uint16(item[bodyEnd:])) != size {
 			return 0, errdefs.Invalid("body", "the sizes of the batch's message at byte %d do not add up", at)
 		}
@@ -99,20 +99,20 @@ func countBatch(body []byte) (count int, _ error) {
 func parseBatch(body []byte, reserve func(bytes int) error) ([]node.Message, error) {
 	count, err := countBatch(body)
 	if err == nil {
-		err = reserve(count * batchedCost)
+		err = reserve(count * batchMessageCost)
 	}
 	if err != nil {
 		return nil, err
 	}
 	messages := make([]node.Message, count)
 	for i := range messages {
-		size, bodyEnd := binary.BigEndian.Uint32(body), batchedHead+binary.BigEndian.Uint32(body[16:])
-		props, err := parseProperties(string(body[bodyEnd+batchedPropsLength : size]))
+		size, bodyEnd := binary.BigEndian.Uint32(body), batchItemHead+binary.BigEndian.Uint32(body[16:])
+		props, err := parseProperties(string(body[bodyEnd+propsLengthSize : size]))
 		if err != nil {
 			return nil, err
 		}
 		messages[i] = node.Message{
-			Flag: int32(binary.BigEndian.Uint32(body[12:])), Body: body[batchedHead:bodyEnd], Properties: props,
+			Flag: int32(binary.BigEndian.Uint32(body[12:])), Body: body[batchItemHead:bodyEnd], Properties: props,
 		}
 		body = body[size:]
 	}

@@ -37,22 +37,22 @@ type Options struct {
 	InternalPorts []int
 	// Ports has the port that serves only one broker group, by its name.
 	Ports map[string]uint16
-	// CreateTopics lets a send create its topic, with at most Queues queues in each broker group.
-	CreateTopics bool
-	Queues       int32
+	// CreateTopics lets a send create its topic, with at most DefaultQueues queues in each broker group.
+	CreateTopics  bool
+	DefaultQueues int32
 	// AllowAdmin serves the requests that change topics, groups and offsets, also where rights are not enforced.
-	AllowAdmin bool
-	MaxPulled  int32 // messages in the answer to a pull
-	// MaxPulledBytes bounds the records in that answer; the first may have more.
-	MaxPulledBytes int32
-	MaxBody        int   // the most bytes in the body of a send
-	MaxMemory      int64 // bytes that all connections may hold
+	AllowAdmin      bool
+	MaxPullMessages int32 // messages in the answer to a pull
+	// MaxPullBytes bounds the records in that answer; the first may have more.
+	MaxPullBytes int32
+	MaxBody      int   // the most bytes in the body of a send
+	MaxMemory    int64 // bytes that all connections may hold
 	// SendTimeout is the time that producers give a send.
 	SendTimeout time.Duration
 	// Tracer makes the spans of sends and changes; nil: no spans are exported.
 	Tracer trace.Tracer
-	// OldClient is called before a route goes to a client that uses the VIP channel by default; may be nil.
-	OldClient func()
+	// OpenVIPPorts is called before a route goes to a client that uses the VIP channel by default; may be nil.
+	OpenVIPPorts func()
 	// View returns what is known of the proxies that routes may name.
 	View func(context.Context) *peers.View
 	// Alone reports whether the proxy is isolated and hears from no other proxy.
@@ -91,7 +91,7 @@ type Server struct {
 	pullContexts  sharedContexts
 	successor     atomic.Pointer[map[string]string] // the addresses that HandOver has set
 
-	holdsBriefly atomic.Bool // is set by ShortenPulls
+	holdsBriefly atomic.Bool // says that long polls last briefHold at most
 
 	stopping     chan struct{} // closed when Run begins to stop
 	mu           sync.Mutex    // guards conns, and the closing of stopping
@@ -212,7 +212,7 @@ func requestContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(tracing.Untraced(context.Background()), requestTimeout)
 }
 
-// handle carries out a request that is no send.
+// handle carries out a request that is not a send.
 func (s *Server) handle(k *RequestType, r *Request) (a Answer) {
 	var err error
 	if r.pull != nil {
@@ -260,7 +260,7 @@ func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a An
 	switch {
 	case err != nil:
 	case k.Handler == nil:
-		err = k.Refusal(r.Code)
+		err = k.UnsupportedError(r.Code)
 	case k.Changes && !s.AllowsChanges():
 		err = errAdminDisabled(k.Command)
 	case k.Changes:
@@ -274,7 +274,7 @@ func (s *Server) dispatch(ctx context.Context, k *RequestType, r *Request) (a An
 	return a, err
 }
 
-// logFailure logs an error that no answer has, unless it is nil. An outage is no warning here, as each change of the
+// logFailure logs an error that no client gets, unless it is nil. An outage is logged as Info, as each change of the
 // master brings one, and the polls of the broker group warn if it lasts.
 func (s *Server) logFailure(what string, c *conn, err error) {
 	if err == nil || syncx.IsClosed(s.stopping) {

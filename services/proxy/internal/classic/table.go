@@ -17,8 +17,8 @@ type RequestType struct {
 	Right   Right
 	// errorCode chooses the code for an error; nil: codeOf.
 	errorCode func(*Request, error) Code
-	// inOrder says that the connection's reader runs the handler, which must not wait, even while the proxy stops.
-	inOrder bool
+	// runsOnReader says that the connection's reader runs the handler, which must not wait, even while the proxy stops.
+	runsOnReader bool
 	// Changes says that the request is audited, and needs Options.AllowAdmin unless rights are enforced.
 	Changes bool
 	About   string // describes the request in the manual
@@ -54,7 +54,7 @@ func (s *Server) ProducerRequests() []RequestType {
 			Right: routeRight, About: "get the queues of a topic",
 		},
 		{
-			Code: heartbeatCode, Name: "HEART_BEAT", Handler: s.heartbeat, inOrder: true,
+			Code: heartbeatCode, Name: "HEART_BEAT", Handler: s.heartbeat, runsOnReader: true,
 			Right: AnyAccount.And("Sub on each group and topic that is to be registered"),
 			About: "register a client's producer and consumer groups",
 		},
@@ -107,7 +107,7 @@ func (s *Server) ConsumerRequests() []RequestType {
 			About: "get a consumer group's offset",
 		},
 		{
-			Code: updateOffset, Name: "UPDATE_CONSUMER_OFFSET", Handler: s.commit, inOrder: true,
+			Code: updateOffset, Name: "UPDATE_CONSUMER_OFFSET", Handler: s.commit, runsOnReader: true,
 			Right: OnGroupAndTopic(subOrUpdate, "consumerGroup"),
 			About: "commit an offset; only a backward seek or an admin tool can lower the offset",
 		},
@@ -172,8 +172,8 @@ var unknownRequest = &RequestType{
 	Name: "UNKNOWN_REQUEST", Right: AnyAccount, Replacement: "`tandemctl --help` lists the commands",
 }
 
-// Refusal returns the error for a request that is not supported.
-func (k *RequestType) Refusal(code int32) error {
+// UnsupportedError returns the error for a request that is not supported.
+func (k *RequestType) UnsupportedError(code int32) error {
 	return Refuse(NotSupported, "request type %d not supported: %s", code, k.Replacement)
 }
 

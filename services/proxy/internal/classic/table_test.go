@@ -116,7 +116,7 @@ func TestTheSupportPage(t *testing.T) {
 			t.Errorf("%d is listed twice", k.Code)
 		}
 		seen[k.Code] = true
-		if k.Handler == nil && !strings.Contains(k.Refusal(k.Code).Error(), "`tandemctl ") {
+		if k.Handler == nil && !strings.Contains(k.UnsupportedError(k.Code).Error(), "`tandemctl ") {
 			t.Errorf("the refusal of %s names no replacement", k.Name)
 		}
 	}

@@ -75,7 +75,7 @@ func (r *Request) firstProperties() string {
 		}
 		return ""
 	}
-	if len(r.Body) < batchedHead {
+	if len(r.Body) < batchItemHead {
 		return ""
 	}
 	size := min(int(binary.BigEndian.Uint32(r.Body)), len(r.Body))

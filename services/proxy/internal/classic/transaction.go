@@ -62,8 +62,8 @@ func IsProducerGroup(group string) bool {
 	return at < 0 && group != "" && len(group) <= rocketmq.MaxGroup && group != innerProducerGroup
 }
 
-// beginTransaction makes a half message one that this connection is asked about first. A message that was consumed and
-// is sent on still names the group of its first producer, and only that group can answer for it.
+// beginTransaction marks a half message, so that its checks go to this connection first. A message that was consumed
+// and is forwarded still names the group of its first producer, and only that group can answer for it.
 func (s *Server) beginTransaction(c *conn, m *node.Message, own string) {
 	own = strings.Clone(own) // The stored name must not keep the whole header alive.
 	if group := cmp.Or(m.Property(propProducerGroup), own); group == own && IsProducerGroup(own) {
@@ -101,7 +101,7 @@ func (c *conn) checkTransaction(from *route.Broker, check *client.Check) bool {
 	return sent
 }
 
-// endTransaction commits a transaction or rolls it back. Clients do not wait for it; after a failure they are asked.
+// endTransaction commits a transaction or rolls it back. Clients do not wait, so a check repairs a failure.
 func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error) {
 	b, first := r.transactionHome()
 	group, offset, id := r.Text("producerGroup"), r.Offset("commitLogOffset"), r.Text("msgId")
@@ -119,7 +119,7 @@ func (s *Server) endTransaction(ctx context.Context, r *Request) (Answer, error)
 		return Answer{}, r.Err
 	}
 	if !r.Caller.Unrestricted() { // older clients name no topic, and newer ones leave out its namespace
-		half, err := b.StoredAt(ctx, offset)
+		half, err := b.MessageAtOffset(ctx, offset)
 		if err == nil {
 			err = r.requireStoredTopic(rights.Pub, RealTopic(half), offset)
 		}

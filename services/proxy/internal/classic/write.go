@@ -22,7 +22,7 @@ const (
 // flushRounds bounds the writes of one flush, so that the answers of others cannot keep its caller for long.
 const flushRounds = 4
 
-// chunk is frames, and the pooled buffer in which they lie.
+// chunk holds encoded frames, and the pooled buffer in which they lie.
 type chunk struct {
 	frames []byte
 	buffer *[]byte
@@ -87,8 +87,7 @@ func (c *conn) answerInPlace(r *Request, a Answer) (mustWrite bool) {
 	return c.countQueued(len(frames))
 }
 
-// pushRequest sends a request to the client, unless that is not reading. The answer goes to the channel; nil: none is
-// wanted.
+// pushRequest sends a request to the client, unless the client has stopped reading. If to is nil, it is one-way.
 func (c *conn) pushRequest(
 	code int32, fields map[string]string, body []byte, to chan relayedFrame,
 ) (opaque int32, sent bool) {

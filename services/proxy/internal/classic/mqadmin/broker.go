@@ -41,7 +41,7 @@ func masterStatus(ctx context.Context, b *broker) (*client.NodeStatus, error) {
 }
 
 // runtimeInfo answers with a broker's figures. They are left out at a port of several broker groups, and for a group
-// without a master. That is no error, because after an error tools show none of the other groups.
+// without a master. That is not an error, because after an error tools show none of the other groups.
 func (h *Handlers) runtimeInfo(ctx context.Context, r *request) (answer, error) {
 	brokers := r.Brokers()
 	if r.Err != nil {
@@ -86,7 +86,7 @@ func describeLog(ctx context.Context, b *broker, table map[string]string) error 
 		table["commitLogDiskRatio"] = fmt.Sprintf("%.4f", used/(used+free))
 		table["commitLogDirCapacity"] = fmt.Sprintf("Total : %.3f GiB, Free : %.3f GiB.", (used+free)/(1<<30), free/(1<<30))
 	}
-	first, err := b.StoredAt(ctx, watermarks.GetFirstOffset())
+	first, err := b.MessageAtOffset(ctx, watermarks.GetFirstOffset())
 	if err == nil { // An empty log has no first message.
 		table["earliestMessageTimeStamp"] = itoa(first.GetStoreTimestamp())
 	}
@@ -158,7 +158,7 @@ func (h *Handlers) systemTopics(context.Context, *request) (answer, error) {
 	names := []string{
 		rocketmq.TopicAutoCreate, rocketmq.TopicSchedule, rocketmq.TopicTransactionHalf, rocketmq.TopicTransactionOp,
 		rocketmq.TopicTransactionCheckMax, rocketmq.TopicSelfTest, rocketmq.TopicOffsetMoved, rocketmq.TopicTimer,
-		classic.TraceTopic, "BenchmarkTest", h.o.ClusterName, h.o.ClusterName + classic.ReplyTopicSuffix,
+		classic.TraceTopic, "BenchmarkTest", h.options.ClusterName, h.options.ClusterName + classic.ReplyTopicSuffix,
 	}
 	for _, b := range h.brokers {
 		names = append(names, b.Name)

@@ -186,7 +186,7 @@ func (d *groupData) refuseIneffective(before *config.Group) error {
 	return nil
 }
 
-// isNewValue reports whether a tool has sent another value than the default, and than the one that a group has.
+// isNewValue reports whether a tool has sent a value that differs from both the default and the group's value.
 func isNewValue[T comparable](sent *T, standard, has T, exists bool) bool {
 	return sent != nil && *sent != standard && (!exists || *sent != has)
 }

@@ -49,7 +49,7 @@ func (h *Handlers) describeGroup(ctx context.Context, group string) (d *configsy
 	return d, err
 }
 
-// consumerConnections lists the classic members of a group, and without any its gRPC members.
+// consumerConnections lists the classic members of a consumer group, or its gRPC members if it has no classic ones.
 func (h *Handlers) consumerConnections(ctx context.Context, r *request) (answer, error) {
 	group := r.Group("consumerGroup")
 	if r.Err != nil {
@@ -103,7 +103,7 @@ func grpcConsumersJSON(members []*configsyncv1.GroupMember, sees func(topic stri
 	}
 }
 
-// askMember passes a request on to the client and group that it names, and its answer back.
+// askMember forwards a request to the consumer that it names, and returns that consumer's answer.
 func (h *Handlers) askMember(ctx context.Context, r *request, fields map[string]string, body []byte) (answer, error) {
 	id, group := r.Text("clientId"), r.Group("consumerGroup")
 	r.Fail(classic.CheckClientID(id))

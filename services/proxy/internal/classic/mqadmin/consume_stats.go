@@ -23,7 +23,7 @@ import (
 
 // This file turns the lag of consumer groups into the offsets that RocketMQ's tools read.
 
-// consumeStats gives a group's offsets in the topics that the request names, or else in those in which it has any.
+// consumeStats answers with a consumer group's offsets in the requested topics, or else in all its topics.
 // As in RocketMQ, a topic that the running members have dropped is left out, unless topicList names it.
 func (h *Handlers) consumeStats(ctx context.Context, r *request) (answer, error) {
 	brokers, group, topic := r.Brokers(), r.Group("consumerGroup"), r.Fields["topic"]
@@ -60,7 +60,7 @@ func isUnsubscribed(_ string, lags []*config.Lag) bool {
 	return slices.ContainsFunc(lags, (*config.Lag).GetUnsubscribed)
 }
 
-// lagsByTopic returns a group's lag in these topics, or without any in the topics in which it has offsets.
+// lagsByTopic returns a group's lag in these topics. An empty list means all topics in which the group has offsets.
 func lagsByTopic(ctx context.Context, b *broker, group string, topics []string) (topicLags, error) {
 	byTopic, prefix := topicLags{}, ""
 	for _, topic := range topics {
@@ -78,7 +78,7 @@ func lagsByTopic(ctx context.Context, b *broker, group string, topics []string) 
 	return byTopic, err
 }
 
-// queueLags returns where a group stands in every read queue of its topics, as RocketMQ lists them: tools take an empty
+// queueLags returns a group's lag in every read queue of its topics, as RocketMQ lists them: tools take an empty
 // answer for an error, and connectors begin at these offsets. Tools also fail at a topic that has no route.
 func (h *Handlers) queueLags(
 	ctx context.Context, r *request, b *broker, group string, byTopic topicLags,

@@ -22,7 +22,7 @@ type Server interface {
 
 // Handlers answers the requests of tools. Its methods may be called concurrently.
 type Handlers struct {
-	o       classic.Options
+	options classic.Options
 	core    *core.Core
 	server  Server
 	brokers []*broker
@@ -30,7 +30,7 @@ type Handlers struct {
 
 // New makes the handlers for a server that has these options.
 func New(o classic.Options, c *core.Core, server Server) *Handlers {
-	return &Handlers{o: o, core: c, server: server, brokers: server.Brokers()}
+	return &Handlers{options: o, core: c, server: server, brokers: server.Brokers()}
 }
 
 type (

@@ -20,7 +20,7 @@ import (
 func (h *Handlers) liteRequests() []classic.RequestType {
 	const parentField = "parentTopic"
 	onGroupAndParent := classic.Right{Text: "any right on the group and on the topic", Check: func(r *request) error {
-		return r.RequireBoth(authz.See, r.Fields["group"], r.Fields[parentField])
+		return r.RequireGroupAndTopic(authz.See, r.Fields["group"], r.Fields[parentField])
 	}}
 	return []classic.RequestType{
 		{

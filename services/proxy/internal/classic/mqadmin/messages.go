@@ -85,7 +85,7 @@ func (h *Handlers) queryMessages(ctx context.Context, r *request) (answer, error
 				return answer{}, err
 			}
 		}
-		records := r.Encode(b, found...)
+		records := r.EncodeRecords(b, found...)
 		body, q.bytesLeft = append(body, records...), q.bytesLeft-len(records)
 	}
 	r.Caller.Received(len(body))
@@ -102,7 +102,7 @@ func (q *query) find(ctx context.Context, r *request, b *broker) ([]*client.Stor
 	if errors.Is(err, route.ErrNoTopic) || q.to < q.from || q.bytesLeft <= 0 {
 		return nil, nil
 	}
-	best := &newestMessages{query: q, reserve: r.Reserve}
+	best := &newestMessages{query: q, reserve: r.ReserveMemory}
 	if q.index != indexOfTags {
 		err = best.searchIndex(ctx, b)
 		return best.messages, err
@@ -236,7 +236,7 @@ func (h *Handlers) recordAt(ctx context.Context, r *request, offset int64) (at *
 			r.Broker() // This records the error that the request must name its broker group.
 			return nil, nil, r.Err
 		default:
-			at, record = b, r.Encode(b, m)
+			at, record = b, r.EncodeRecords(b, m)
 		}
 	}
 	if at == nil {
@@ -276,7 +276,7 @@ func (h *Handlers) resumeHalfMessageCheck(ctx context.Context, r *request) (answ
 		return answer{}, errdefs.Invalid("msgId", "names no transaction that was given up").
 			WithRemedy("use the offset message id of a message of %s", rocketmq.TopicTransactionCheckMax)
 	}
-	r.Audited = append(r.Audited, rights.Topic(topic).String())
+	r.AuditedResources = append(r.AuditedResources, rights.Topic(topic).String())
 	props := maps.Clone(m.GetProperties())
 	queueID, _ := strconv.ParseInt(props["REAL_QID"], 10, 32) // Without the property, queue 0 is used.
 	maps.DeleteFunc(props, func(name, _ string) bool { return record.SteersPut(name) || name == rocketmq.PropertySender })

@@ -81,7 +81,7 @@ func (h *Handlers) namedBroker(r *request) *route.Broker {
 		r.Fail(classic.Refuse(classic.SystemError, "this proxy has no broker group %.64q; `clusterList` shows them", name))
 		return nil
 	}
-	r.Audited = append(r.Audited, name)
+	r.AuditedResources = append(r.AuditedResources, name)
 	return b
 }
 

@@ -21,10 +21,11 @@ func (h *Handlers) brokerConfig(ctx context.Context, r *request) (answer, error)
 		return answer{}, err
 	}
 	return settingsAnswer(object{
-		"brokerClusterName": h.o.ClusterName, "brokerName": b.Name, "brokerId": 0,
+		"brokerClusterName": h.options.ClusterName, "brokerName": b.Name, "brokerId": 0,
 		"brokerRole": strings.TrimPrefix(st.GetRole().String(), "ROLE_"), "mappedFileSizeCommitLog": st.GetFileSize(),
-		"autoCreateTopicEnable": h.o.CreateTopics, "defaultTopicQueueNums": h.o.Queues, "maxMessageSize": h.o.MaxBody,
-		"enablePropertyFilter": true, "traceOn": true, "brokerPermission": b.Permission(ctx),
+		"autoCreateTopicEnable": h.options.CreateTopics, "defaultTopicQueueNums": h.options.DefaultQueues,
+		"maxMessageSize": h.options.MaxBody, "enablePropertyFilter": true, "traceOn": true,
+		"brokerPermission": b.Permission(ctx),
 	}), nil
 }
 
@@ -54,7 +55,7 @@ func (h *Handlers) updateBrokerConfig(ctx context.Context, r *request) (answer, 
 	if r.Err != nil {
 		return answer{}, r.Err
 	}
-	r.Audited = append(r.Audited, b.Name, "brokerPermission="+itoa(perm))
+	r.AuditedResources = append(r.AuditedResources, b.Name, "brokerPermission="+itoa(perm))
 	return answer{}, b.SetPermission(ctx, perm)
 }
 
@@ -68,7 +69,7 @@ func parsePermission(text string) (int32, error) {
 		key, value, _ := strings.Cut(line, "=")
 		if strings.TrimSpace(key) != "brokerPermission" {
 			return 0, classic.Refuse(classic.NotSupported,
-				"only brokerPermission can be changed at run time, not %.64q; %s", key, editFile)
+				"only brokerPermission can be changed at run time, not %.64q; %s", key, adviceEditConfig)
 		}
 		n, err := strconv.ParseUint(strings.TrimSpace(value), 10, 3)
 		if err != nil {

@@ -21,7 +21,7 @@ import (
 
 // This file has the requests that describe the cluster and its topics. Tools add up the answers of a route's addresses.
 
-// maxTimestampedQueues bounds the queues of an answer for which a message is read to give its time.
+// maxTimestampedQueues bounds the queues for which topicStats reads the store time of the last message.
 const maxTimestampedQueues = 256
 
 func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) {
@@ -30,7 +30,7 @@ func (h *Handlers) clusterInfo(ctx context.Context, r *request) (answer, error) 
 		brokers[b.Name] = r.BrokerData(ctx, b)
 	}
 	return classic.JSONAnswer(object{
-		"brokerAddrTable": brokers, "clusterAddrTable": object{h.o.ClusterName: slices.Sorted(maps.Keys(brokers))},
+		"brokerAddrTable": brokers, "clusterAddrTable": object{h.options.ClusterName: slices.Sorted(maps.Keys(brokers))},
 	})
 }
 
@@ -64,7 +64,7 @@ func (h *Handlers) groupTable(ctx context.Context, r *request) (answer, error) {
 	return h.exportTable(ctx, r, configsyncv1.Kind_KIND_SUBSCRIPTION_GROUPS, rights.Group)
 }
 
-// exportTable answers with a table as RocketMQ's file has it, which is also the form of this answer.
+// exportTable answers with the topic or group table in the format of RocketMQ's config file.
 func (h *Handlers) exportTable(
 	ctx context.Context, r *request, kind config.Kind, resource func(string) rights.Resource,
 ) (answer, error) {

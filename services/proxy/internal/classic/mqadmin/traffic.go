@@ -90,7 +90,7 @@ func (h *Handlers) statsData(ctx context.Context, r *request) (answer, error) {
 	})
 }
 
-// meanRate returns the messages a second of the last minute. At a port of several broker groups it is their mean, as
+// meanRate returns the messages per second in the last minute. At a port of several broker groups it is their mean, as
 // tools ask once for each and add up.
 func meanRate(
 	ctx context.Context, brokers []*broker, kind storagev1.TrafficKind, topic, group string,

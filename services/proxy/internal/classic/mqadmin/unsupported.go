@@ -5,12 +5,13 @@ import "github.com/tandemlog/tandem/services/proxy/internal/classic"
 // This file has the requests that the proxy refuses, each with what an operator does in its place.
 
 const (
-	editFile     = "edit the configuration files, and restart the nodes in turn with `tandemctl status --wait` in between"
-	useRetention = "retention does that by itself; lower `fileReservedTime`, and see the disks in `tandemctl status`"
-	useGRPC      = "use a gRPC consumer, which shares messages as POP does; `tandemctl group describe` shows its state"
-	limitReaders = "set `slaveReadEnable` for old messages, or give the reader a quota with `tandemctl account update`"
+	adviceEditConfig = "edit the configuration files, and restart the nodes in turn " +
+		"with `tandemctl status --wait` in between"
+	adviceRetention = "retention does that by itself; lower `fileReservedTime`, and see the disks in `tandemctl status`"
+	adviceGRPC      = "use a gRPC consumer, which shares messages as POP does; `tandemctl group describe` shows its state"
+	adviceColdReads = "set `slaveReadEnable` for old messages, or give the reader a quota with `tandemctl account update`"
 	// Tools ask for the controller's leader before most of its commands, so this text has to serve them all.
-	noController = "Tandem has no controller: `tandemctl status` shows the master and the slaves in sync, " +
+	adviceNoController = "Tandem has no controller: `tandemctl status` shows the master and the slaves in sync, " +
 		"`tandemctl promote` changes the master, and the key `nodes` lists the members"
 )
 
@@ -32,17 +33,17 @@ func unsupportedRequests() []classic.RequestType {
 		unsupported(53, "UPDATE_GLOBAL_WHITE_ADDRS_CONFIG", "`updateGlobalWhiteAddr`",
 			"every client needs an account; use `tandemctl account create`"),
 		unsupported(54, "GET_BROKER_CLUSTER_ACL_CONFIG", "`getAclConfig`", "use `tandemctl rights list`"),
-		unsupported(306, "CLEAN_EXPIRED_CONSUMEQUEUE", "`cleanExpiredCQ`", useRetention),
-		unsupported(329, "DELETE_EXPIRED_COMMITLOG", "`deleteExpiredCommitLog`", useRetention),
+		unsupported(306, "CLEAN_EXPIRED_CONSUMEQUEUE", "`cleanExpiredCQ`", adviceRetention),
+		unsupported(329, "DELETE_EXPIRED_COMMITLOG", "`deleteExpiredCommitLog`", adviceRetention),
 		unsupported(316, "CLEAN_UNUSED_TOPIC", "`cleanUnusedTopic`",
 			"use `tandemctl topic delete`; retention then removes the messages"),
-		unsupported(318, "UPDATE_NAMESRV_CONFIG", "`updateNamesrvConfig`", editFile),
+		unsupported(318, "UPDATE_NAMESRV_CONFIG", "`updateNamesrvConfig`", adviceEditConfig),
 		unsupported(321, "QUERY_CONSUME_QUEUE", "`queryCq`", "use `tandemctl queues` and `tandemctl get`"),
 		unsupported(354, "CHECK_ROCKSDB_CQ_WRITE_PROGRESS", "`checkRocksdbCqWriteProgress`",
 			"Tandem has no RocksDB; `tandemctl status` reports an index that is behind"),
 		unsupported(355, "EXPORT_ROCKSDB_CONFIG_TO_JSON", "`rocksDBConfigToJson`", "use `tandemctl config export`"),
-		unsupported(401, "SET_MESSAGE_REQUEST_MODE", "`setConsumeMode`", useGRPC),
-		unsupported(200050, "POP_MESSAGE", "POP consumption", useGRPC),
+		unsupported(401, "SET_MESSAGE_REQUEST_MODE", "`setConsumeMode`", adviceGRPC),
+		unsupported(200050, "POP_MESSAGE", "POP consumption", adviceGRPC),
 		unsupported(200056, "POP_ROLLBACK", "`exportPopRecord`", "use `tandemctl group describe`"),
 		unsupported(513, "UPDATE_AND_CREATE_STATIC_TOPIC", "`updateStaticTopic`, `remappingStaticTopic`",
 			"Tandem has no static topics; use `tandemctl topic create --order`"),
@@ -54,17 +55,17 @@ func unsupportedRequests() []classic.RequestType {
 			"nodes align their logs by themselves; `tandemctl verify` compares them"),
 		unsupported(1002, "CONTROLLER_ELECT_MASTER", "`electMaster`", "use `tandemctl promote`"),
 		unsupported(1005, "CONTROLLER_GET_METADATA_INFO", "`getControllerMetaData`, and the first step of other commands",
-			noController),
+			adviceNoController),
 		unsupported(1006, "CONTROLLER_GET_SYNC_STATE_DATA", "`getSyncStateSet`",
 			"use `haStatus` or `tandemctl status`"),
 		unsupported(1007, "GET_BROKER_EPOCH_CACHE", "`getBrokerEpoch`", "use `tandemctl status`"),
-		unsupported(1009, "UPDATE_CONTROLLER_CONFIG", "`updateControllerConfig`", editFile),
-		unsupported(1010, "GET_CONTROLLER_CONFIG", "`getControllerConfig`", noController),
-		unsupported(1011, "CLEAN_BROKER_DATA", "`cleanBrokerMetadata`", noController),
-		unsupported(2001, "UPDATE_COLD_DATA_FLOW_CTR_CONFIG", "`updateColdDataFlowCtrGroupConfig`", limitReaders),
-		unsupported(2002, "REMOVE_COLD_DATA_FLOW_CTR_CONFIG", "`removeColdDataFlowCtrGroupConfig`", limitReaders),
-		unsupported(2003, "GET_COLD_DATA_FLOW_CTR_INFO", "`getColdDataFlowCtrInfo`", limitReaders),
-		unsupported(2004, "SET_COMMITLOG_READ_MODE", "`setCommitLogReadAheadMode`", limitReaders),
+		unsupported(1009, "UPDATE_CONTROLLER_CONFIG", "`updateControllerConfig`", adviceEditConfig),
+		unsupported(1010, "GET_CONTROLLER_CONFIG", "`getControllerConfig`", adviceNoController),
+		unsupported(1011, "CLEAN_BROKER_DATA", "`cleanBrokerMetadata`", adviceNoController),
+		unsupported(2001, "UPDATE_COLD_DATA_FLOW_CTR_CONFIG", "`updateColdDataFlowCtrGroupConfig`", adviceColdReads),
+		unsupported(2002, "REMOVE_COLD_DATA_FLOW_CTR_CONFIG", "`removeColdDataFlowCtrGroupConfig`", adviceColdReads),
+		unsupported(2003, "GET_COLD_DATA_FLOW_CTR_INFO", "`getColdDataFlowCtrInfo`", adviceColdReads),
+		unsupported(2004, "SET_COMMITLOG_READ_MODE", "`setCommitLogReadAheadMode`", adviceColdReads),
 		unsupported(5001, "SWITCH_TIMER_ENGINE", "`switchTimerEngine`",
 			"Tandem has one timer engine, which is always on; `tandemctl status` reports its faults"),
 		unsupported(200079, "TRIGGER_LITE_DISPATCH", "`triggerLiteDispatch`",
