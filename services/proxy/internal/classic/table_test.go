@@ -61,12 +61,12 @@ func supportPage() string {
 		{"Consumers", new(classic.Server).ConsumerRequests()},
 		{"Tools", reading},
 		{
-			"Tools that change something\n\nIf ACLs are not enforced, the proxy refuses the requests in this table " +
+			"Tools that change something\n\nIf ACLs are not enforced, the proxy refuses these requests " +
 				"unless you set\n`proxy.classic.allowAdmin: true`.",
 			changing,
 		},
 		{
-			"Users and ACLs\n\nIf ACLs are off, the proxy answers the requests in this table with the error code 3 " +
+			"Users and ACLs\n\nIf ACLs are off, the proxy answers these requests with the error code 3 " +
 				"(not supported).\nIf ACLs are on, these requests need a Super account.\n" +
 				"Tandem enforces this even with `rights.mode: audit`, which otherwise only logs missing permissions.",
 			accounts,
@@ -81,7 +81,7 @@ func supportPage() string {
 	return page.String()
 }
 
-// writeGroups writes one line for all requests that have the same text.
+// writeGroups writes the requests that have the same text together, at most five in a line.
 func writeGroups(
 	page *strings.Builder, format string, kinds []classic.RequestType, textOf func(classic.RequestType) string,
 ) {
@@ -95,7 +95,9 @@ func writeGroups(
 		requests[text] = append(requests[text], fmt.Sprintf("%d %s (%s)", k.Code, k.Name, k.About))
 	}
 	for _, text := range texts {
-		fmt.Fprintf(page, format, strings.Join(requests[text], ",<br> "), text)
+		for line := range slices.Chunk(requests[text], 5) {
+			fmt.Fprintf(page, format, strings.Join(line, ",<br> "), text)
+		}
 	}
 }
 

@@ -76,7 +76,7 @@ func (h *Handlers) clusterRequests() []classic.RequestType {
 		},
 		{
 			Code: 317, Name: "GET_BROKER_CONSUME_STATS", Handler: h.brokerConsumeStats,
-			Right: getCluster, About: "`brokerConsumeStats`: get the offsets and lag of all consumer groups",
+			Right: getCluster, About: "`brokerConsumeStats`: get every consumer group's offsets and lag",
 		},
 		{Code: 907, Name: "GET_BROKER_HA_STATUS", Handler: h.haStatus, About: "`haStatus`", Right: getCluster},
 		{
@@ -141,7 +141,7 @@ func (h *Handlers) queryRequests() []classic.RequestType {
 		},
 		{
 			Code: 328, Name: "GET_ALL_PRODUCER_INFO", Handler: h.allProducers,
-			Right: getCluster, About: "`producer`: list the classic producers of all producer groups",
+			Right: getCluster, About: "`producer`: list all classic producers",
 		},
 		{
 			Code: 307, Name: "GET_CONSUMER_RUNNING_INFO", Handler: h.runningInfo,
