@@ -14,7 +14,7 @@ import (
 )
 
 func TestTheRealMachineGetsNoNetwork(t *testing.T) {
-	if _, err := NewNetwork(t.Context(), t.TempDir()); !strings.Contains(fmt.Sprint(err), "start the program by Again") {
+	if _, err := NewNetwork(t.Context(), t.TempDir()); !strings.Contains(fmt.Sprint(err), "use Again first") {
 		t.Fatalf("got %v", err)
 	}
 }

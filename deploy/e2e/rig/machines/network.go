@@ -28,7 +28,7 @@ type Network struct{ added atomic.Int32 }
 // NewNetwork sets up the namespaces of an isolated process, which calls it once. It keeps two files in the folder dir.
 func NewNetwork(ctx context.Context, dir string) (*Network, error) {
 	if !Isolated() {
-		return nil, errors.New("a network would change the real machine: start the program by Again")
+		return nil, errors.New("a network would change the real machine: use Again first")
 	}
 	// Nothing listens at the name server's address, so the lookup of an unknown name fails at once. The spare
 	// port keeps the bridge up while all machines are cut off.
